@@ -1,7 +1,10 @@
 """Databases that come and go while the nodes run: attach, detach, drop, and
 -db-dir."""
 
+import contextlib
 import glob
+import pathlib
+import re
 import http.client
 import json
 import os
@@ -487,12 +490,12 @@ class Folder(Case):
         node, path = cluster[1], self.path(cluster[1], "app.db")
         marmot.make_database(path, ROWS)
         node.wait_log(r"\bready db=app\.db\b")
-        locks = self.locks(path)
-        self.assertGreater(locks, 0)
+        locks = self.locks(node, path)
+        self.assertTrue(locks)
         command("rename", "app.db", "store.db", node=node)
         marmot.make_database(self.path(node, "new.db"), ROWS)
         node.wait_log(r"\bready db=new\.db\b")
-        self.assertEqual(self.locks(path), locks, "a rename and a new file")
+        self.assertEqual(self.locks(node, path), locks, "a rename and a new file")
         refused = command("attach", f"other={path}", node=node)
         self.assertIn("is database store.db already", refused.stdout)
         os.symlink("app.db", self.path(node, "link.db"))
@@ -502,14 +505,21 @@ class Folder(Case):
         self.assertIn("open in this node already", refused.stdout)
         marmot.make_database(self.path(node, "last.db"), ROWS)
         node.wait_log(r"\bready db=last\.db\b")
-        self.assertEqual(self.locks(path), locks, "links")
+        self.assertEqual(self.locks(node, path), locks, "links")
         self.assertNotIn("not_attached", node.log())
         marmot.cli(path, "SELECT * FROM rows", preload=False)
         self.assertTrue(os.path.exists(path + "-wal"))
 
     @staticmethod
-    def locks(path):
-        """How many POSIX locks there are on a file."""
-        inode = f":{os.stat(path).st_ino}"
-        with open("/proc/locks", encoding="ascii") as lines:
-            return sum(line.split()[-3].endswith(inode) for line in lines)
+    def locks(node, path):
+        """The node's POSIX locks on a file: kind, first and last byte. Not from
+        /proc/locks, which repeats and skips lines while others lock."""
+        found = set()
+        process = pathlib.Path(f"/proc/{node.process.pid}")
+        for descriptor in (process / "fd").iterdir():
+            with contextlib.suppress(FileNotFoundError):
+                if descriptor.samefile(path):
+                    found.update(re.findall(
+                        r"POSIX +ADVISORY +(\w+) .* (\d+) (\w+)$",
+                        (process / "fdinfo" / descriptor.name).read_text(), re.M))
+        return found
