@@ -42,8 +42,10 @@ struct payload *payload_take(struct buf *b)
 {
     size_t len;
     void *bytes = buf_take(b, &len);
+    /* The log keeps it, and it was made in room for whole pages. */
+    void *tight = len > 0 ? realloc(bytes, len) : NULL;
 
-    return payload_new(bytes, len);
+    return payload_new(tight != NULL ? tight : bytes, len);
 }
 
 struct payload *payload_ref(struct payload *p)
