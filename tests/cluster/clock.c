@@ -16,14 +16,6 @@ static bool is_before(const struct sim_event *a, const struct sim_event *b)
                                 : a->sequence < b->sequence;
 }
 
-static void swap(struct sim_event *a, struct sim_event *b)
-{
-    struct sim_event t = *a;
-
-    *a = *b;
-    *b = t;
-}
-
 void *sim_after(struct sim *s, uint64_t delay_us,
                 void (*run)(struct sim *s, void *data), size_t size)
 {
@@ -34,34 +26,32 @@ void *sim_after(struct sim *s, uint64_t delay_us,
         s->cap_events = s->cap_events == 0 ? 256 : 2 * s->cap_events;
         s->events = must_grow(s->events, s->cap_events * sizeof *s->events);
     }
+    /* It is the last of its time. */
+    for (; i > 0 && s->now_us + delay_us < s->events[(i - 1) / 2].at_us;
+         i = (i - 1) / 2) {
+        s->events[i] = s->events[(i - 1) / 2];
+    }
     s->events[i] = (struct sim_event){.at_us = s->now_us + delay_us,
                                       .sequence = s->next_sequence++,
                                       .run = run,
                                       .data = data};
-    for (; i > 0 && is_before(&s->events[i], &s->events[(i - 1) / 2]);
-         i = (i - 1) / 2) {
-        swap(&s->events[i], &s->events[(i - 1) / 2]);
-    }
     return data;
 }
 
 static struct sim_event take_first(struct sim *s)
 {
-    struct sim_event first = s->events[0];
+    struct sim_event *e = s->events, first = e[0], last = e[--s->n_events];
     size_t i = 0;
 
-    s->events[0] = s->events[--s->n_events];
-    for (;;) {
-        size_t least = i, left = 2 * i + 1;
-        for (size_t k = left; k < left + 2 && k < s->n_events; k++) {
-            least = is_before(&s->events[k], &s->events[least]) ? k : least;
+    for (size_t k = 1; k < s->n_events; i = k, k = 2 * k + 1) {
+        k += is_before(&e[k + 1], &e[k]); /* at the end stands `last` */
+        if (!is_before(&e[k], &last)) {
+            break;
         }
-        if (least == i) {
-            return first;
-        }
-        swap(&s->events[i], &s->events[least]);
-        i = least;
+        e[i] = e[k];
     }
+    e[i] = last;
+    return first;
 }
 
 bool sim_step(struct sim *s, uint64_t until_us)
