@@ -40,7 +40,8 @@ LIBS    := -Wl,--as-needed $(RAFT_LIBS) $(shell pkg-config --libs sqlite3 libuv 
 
 # vfs/ holds two link lists that share the WAL format and the slot: guests (in other
 # people's processes; need only libc) and the node's part.
-VFS_SHARED := $(wildcard vfs/wal_format.c vfs/slot_word.c vfs/path.c vfs/rights.c vfs/managed.c)
+VFS_SHARED := $(wildcard vfs/wal_format.c vfs/slot_word.c vfs/path.c vfs/rights.c vfs/managed.c \
+              vfs/wal_index.c vfs/sqlite_code.c)
 VFS_GUEST  := $(wildcard vfs/guest_*.c)
 VFS_NODE   := $(filter-out $(VFS_SHARED) $(VFS_GUEST),$(wildcard vfs/*.c))
 
@@ -257,7 +258,8 @@ $(BUILD)/bench.a: $(call obj,$(BENCH_PURE))
 
 $(BUILD)/bench/marmot-bench: $(call obj,$(BENCH_MAIN)) $(BUILD)/base.a
 	@mkdir -p $(@D)
-	$(CC) $(LDFLAGS) -o $@ $^ $(shell pkg-config --libs sqlite3)
+	$(CC) $(LDFLAGS) -o $@ $^ $(shell pkg-config --libs sqlite3 libcurl) \
+	    $(shell pkg-config --silence-errors --libs libpq)
 
 $(BUILD)/bench/libprobe.so: $(call obj,tests/bench/probe.c)
 	@mkdir -p $(@D)

@@ -24,6 +24,8 @@ static const struct point {
     {"guest.propose", "a commit is about to be proposed"},
     {"guest.part", "a part of a large commit was sent, not the last"},
     {"guest.wait", "a commit was sent, its answer is awaited"},
+    {"guest.chained", "a turn in a chain was taken"},
+    {"guest.chain_proposed", "a chained transaction is with the node"},
     {"guest.resume", "the node went away during a commit"},
     {"guest.committed", "COMMITTED has come"},
     {"guest.frame_write", "a frame is about to be written (error)"},
@@ -47,6 +49,8 @@ static const struct point {
     {"node.answered", "COMMITTED was sent"},
     {"node.unlock", "UNLOCK has come"},
     {"node.resume", "a session asks what became of its commit"},
+    {"node.chain_offered", "a turn in a chain was offered"},
+    {"node.chain_committed", "a chained one is in the file, and not answered"},
     {"node.fence", "an empty transaction was proposed as a fence"},
     /* the local file */
     {"apply.header", "a new WAL header is written, not synced"},

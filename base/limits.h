@@ -27,6 +27,14 @@
 /* One message on a session's socket: a part, its page numbers, a header. */
 #define SESSION_BYTES_MAX (2u << 20)
 
+/* Group commit. Transactions of one chain: fewer than TOKEN_RING, so that the
+ * log can tell of each, and few enough for whoever waits for its end. */
+#define CHAIN_LENGTH_MAX 48u
+/* Pages that they have changed and the file lacks. Each writer is sent all of
+ * them: more would cost what the chain saves. */
+#define CHAIN_PAGES_MAX 64u
+#define CHAIN_BYTES_MAX (256u << 10)
+
 /* Raw page bytes of one transaction. SQLITE_FULL above. The log and the parts
  * being staged are held in memory, hence the bound. */
 #define TXN_BYTES_MAX (1ull << 30)

@@ -53,6 +53,7 @@ enum node_flag {
     F_IMAGE_RATE,
     F_SCRUB_HOURS,
     F_IDLE_SECONDS,
+    F_GROUP_COMMIT,
     F_CHANGES,
     F_CHANGES_KEEP,
     F_CHANGES_SKIP,

@@ -77,6 +77,11 @@ const struct flag node_flags[] = {
                         "a program that is idle in a write transaction for so "
                         "long gives way to other nodes; 0: never",
                         "Idle is who uses no processor time."},
+    [F_GROUP_COMMIT] = {"group-commit", "WORD", "on",
+                        "on: writers of one database share a round trip and a "
+                        "sync; off: each waits for the one before",
+                        "With on, a write transaction may read a commit that "
+                        "is still on its way, and fails if that does."},
     [F_CHANGES] = {"changes", "DIR", "",
                    "write every row that changes to files in DIR",
                    "Lines of JSON, one file after the other for each database, "

@@ -101,7 +101,7 @@ static void on_jumped(void *data, struct machine_db *m)
     if (db != NULL) {
         settle_unread(g->node, db);
         placing_jumped(db);
-        proposal_jumped(db);
+        proposal_judge(db);
     }
 }
 
@@ -125,11 +125,7 @@ static void on_accepted(void *data, struct machine_db *m,
         return;
     }
     placing_accepted(db, a);
-    if (proposal_is(db, &a->txn->token)) {
-        proposal_accepted(db, &a->position);
-    } else {
-        proposal_overtaken(db);
-    }
+    proposal_judge(db);
 }
 
 static void on_decided(void *data, struct machine_db *m,
@@ -391,8 +387,8 @@ static void on_peer(void *data, uint64_t peer, bool up)
         if (!up) {
             image_send_drop(n, db, peer);
             image_fetch_lost(db, peer);
-        } else if (db->proposal != NULL) {
-            db->proposal->sent_leader = 0; /* may have been lost: again */
+        } else {
+            proposal_send_again(db);
         }
         node_wake(n, db);
     }

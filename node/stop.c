@@ -20,7 +20,7 @@ static bool any_owner(const struct node *n)
     for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
         struct database *db = LIST_ENTRY(l, struct database, link);
         slot_look(db);
-        if (db->owner != NULL) {
+        if (db->owner != NULL || !chain_is_idle(db)) {
             return true;
         }
     }

@@ -15,6 +15,7 @@ const struct db_times db_times_default = {
     .lease_us = 300000,
     .unused_us = 1000000,
     .keep_us = 50000,
+    .gather_us = 1000,
 };
 
 void database_init(struct database *db, const struct db_env *env,
@@ -30,6 +31,7 @@ void database_init(struct database *db, const struct db_env *env,
     list_init(&db->image_asks);
     list_init(&db->sessions);
     list_init(&db->waiters);
+    list_init(&db->chain.proposals);
     list_init(&db->wake_link);
     db->slot = &db->own_slot;
     db->slot_fd = -1;
@@ -47,7 +49,10 @@ void database_become(struct database *db, enum db_state next)
 void database_close(struct database *db)
 {
     pending_drop(db, UINT64_MAX);
-    proposal_free(db);
+    while (proposal_next(db, NULL) != NULL) {
+        proposal_drop(db, proposal_next(db, NULL));
+    }
+    overlay_clear(&db->chain.pages);
     list_remove(&db->wake_link);
     free(db->order);
     free(db->whole_copy);
@@ -64,8 +69,8 @@ void database_why_locked(struct database *db, char *out, size_t size)
     if (out[0] != '\0') {
         return;
     }
-    if (db->owner != NULL) {
-        health_program(db->owner->pid, program, sizeof program);
+    if (session_writing(db) != NULL) {
+        health_program(session_writing(db)->pid, program, sizeof program);
         snprintf(out, size, "%s on this node is writing", program);
     } else if (!list_empty(&db->waiters) && !lease_is_good(db)) {
         snprintf(out, size, "another node is writing");
@@ -85,12 +90,13 @@ void database_status(struct database *db, char *out, size_t size)
     snprintf(out, size,
              "node=%" PRIu64 " role=%s db=%s state=%s shard=%u leader=%" PRIu64
              " lease=%s position=%" PRIu64 ":%016" PRIx64 " lag=%" PRIu64
-             " commits=%" PRIu64 " conflicts=%" PRIu64 "%s%s%s%s",
+             " commits=%" PRIu64 " conflicts=%" PRIu64 " chained=%" PRIu64
+             "%s%s%s%s",
              env->node_id, env->replica ? "replica" : "voter", db->name,
              database_state(db), db->group, env->leader(env->data, db->group),
              lease_is_good(db) ? "here" : "elsewhere", db->applied.txid,
              db->applied.hash,
              known > db->applied.txid ? known - db->applied.txid : 0,
-             db->commits, db->conflicts, image, why[0] ? " why=\"" : "", why,
-             why[0] ? "\"" : "");
+             db->commits, db->conflicts, db->chained_commits, image,
+             why[0] ? " why=\"" : "", why, why[0] ? "\"" : "");
 }

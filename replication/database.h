@@ -26,6 +26,7 @@
 
 #include "base/histogram.h"
 #include "base/list.h"
+#include "replication/chain.h"
 #include "replication/db_env.h"
 #include "replication/health.h"
 #include "replication/state_machine.h"
@@ -58,12 +59,17 @@ enum db_state {
  *     +--- UNLOCK -- COMMITTING <-- accepted -- PROPOSING <-----+
  *     ^                                                         |
  *     +--- the node takes the slot back --- KEEPING <-----------+
- *                                                                      */
+ *
+ * And in a chain (chain.h), without the slot:
+ *
+ *   WAITING, PARKED --CHAIN--> INVITED --> OWNED --> PROPOSING --answer--> NONE
+ */
 enum turn {
     TURN_NONE,
     TURN_WAITING,
     TURN_PARKED,
     TURN_OFFERED,
+    TURN_INVITED,
     TURN_OWNED,      /* has the slot, may be writing frames */
     TURN_PROPOSING,  /* parts or all of its transaction are here */
     TURN_COMMITTING, /* told COMMITTED, is publishing */
@@ -86,6 +92,7 @@ struct session {
     uint64_t id;
     enum turn turn;
     bool welcomed;
+    bool chains; /* it can take its turn in a chain */
     uint64_t dev, inode;
     uint32_t pid;                      /* as the session says, */
     uint32_t seen_pid;                 /* and as this node sees it; or 0 */
@@ -98,11 +105,13 @@ struct session {
     struct {
         bool wanted;
         struct token token;
-        struct position base;
+        struct position base; /* of one in a chain only the txid */
+        bool chained;
+        struct session_link link;
         uint64_t found_us; /* it was found to be committed; 0: not yet */
-        uint64_t leader, fenced_us; /* of the last fence */
-        uint64_t fences;            /* their tokens differ */
-    } resume;                       /* resume.c */
+        uint64_t leader, fenced_us, fenced_txid; /* of the last fence */
+        uint64_t fences;                         /* their tokens differ */
+    } resume;                                    /* resume.c */
 };
 
 /* In tokens no guest counts so far: from here on the numbers are the node's. */
@@ -119,9 +128,11 @@ static inline bool token_of_order(const struct token *t, uint64_t node,
            t->sequence >= ORDER_SEQUENCE;
 }
 
-/* A transaction that this node is trying to have accepted. At most one per
- * database; it outlives its session when the outcome is not known yet. */
+/* A transaction that this node is trying to have accepted. It outlives its
+ * session when the outcome is not known yet. */
 struct proposal {
+    bool chained;            /* otherwise it is db->proposal */
+    struct list link;        /* in db->chain.proposals */
     struct session *session; /* NULL: nobody waits any more */
     struct token token;
     struct position base;
@@ -136,7 +147,7 @@ struct proposal {
     bool complete; /* the ENTRY_TXN is there */
     bool sent;     /* a copy of the ENTRY_TXN left this node */
     bool accepted;
-    struct position position; /* once accepted, */
+    struct position position; /* after it, if it is accepted */
     uint64_t accepted_us;     /* as learned here */
     bool bad;                 /* refused half-way; the rest is swallowed */
     uint8_t bad_reason;
@@ -291,7 +302,8 @@ struct database {
     struct slot_page *slot; /* shared with the sessions */
     int slot_fd;
     struct slot_page own_slot; /* `slot` where there is no file */
-    struct proposal *proposal;
+    struct proposal *proposal; /* of who has the slot, or had it */
+    struct chain chain;
     struct {
         uint64_t session, since_us; /* whose turn, begun when, */
         uint64_t seen_us, cpu_us;   /* when last looked at, */
@@ -316,7 +328,7 @@ struct database {
     struct list wake_link;
     uint64_t wake_at_us; /* 0 = not asked for */
     void *server;        /* node/sessions/server.c */
-    uint64_t commits, conflicts, applied_count;
+    uint64_t commits, chained_commits, conflicts, applied_count;
     uint64_t images_sent, images_received, checkpoints;
     uint32_t wal_frames, wal_written_back; /* when last looked at (view.c) */
     struct histogram commit_times;         /* from the proposal to the answer */
@@ -352,6 +364,8 @@ void database_why_closed(struct database *db, char *out, size_t size);
 /* ---- slot.c: who may write ---- */
 void slot_lock(struct session *s);
 void slot_park(struct session *s);
+/* Both without an answer. */
+void slot_queue(struct session *s, bool may_write);
 /* Can what it is writing still be committed? */
 void slot_confirm(struct session *s);
 void slot_unlock(struct session *s, const struct session_unlock *u);
@@ -359,11 +373,20 @@ void slot_unlock(struct session *s, const struct session_unlock *u);
 void slot_gone(struct session *s);
 /* Grant, offer, ask, release: whatever is due now. */
 void slot_step(struct database *db);
-/* Nobody has or keeps the write slot, and no proposal is undecided: the local
- * file may be appended to. */
-bool slot_is_free(const struct database *db);
+
+/* ---- session.c; NULL: there is none ---- */
 void session_turn(struct session *s, enum turn next);
 void session_refuse(struct session *s, uint8_t reason, const char *text);
+struct session *session_first_waiting(const struct database *db);
+/* Who was given a turn last, and has it still. */
+struct session *session_writing(const struct database *db);
+bool session_is_chained(const struct session *s);
+/* All proposals in their order; behind NULL comes the first. */
+struct proposal *proposal_next(const struct database *db,
+                               const struct proposal *p);
+struct proposal *proposal_of(const struct session *s);
+struct proposal *proposal_find(const struct database *db,
+                               const struct token *token);
 
 /* ---- lease.c: the node's side of a lease ---- */
 void lease_granted(struct database *db, const struct host_lease *l);
@@ -382,6 +405,7 @@ void lease_step(struct database *db);
  * and should be renewed. */
 void lease_claim(struct database *db);
 /* Another node has waited for its quantum: its turn comes first. */
+bool lease_is_due_back(const struct database *db);
 void lease_yield(struct database *db);
 /* The database is in another group, which has granted nothing yet. */
 void lease_moved(struct database *db);
@@ -398,6 +422,8 @@ void slot_look(struct database *db);
 /* The node needs the slot: true when nobody has it. Otherwise whoever has it
  * tells us when it leaves. */
 bool slot_claim(struct database *db);
+/* Nobody has or keeps the write slot, and no proposal is undecided. */
+bool slot_is_free(const struct database *db);
 /* May somebody who waits take it? */
 bool slot_is_offered(const struct database *db);
 /* `s`, who waits, may take it. */
@@ -413,20 +439,20 @@ void slot_keep_step(struct database *db);
 
 /* ---- proposal_parts.c ---- */
 void proposal_part(struct session *s, const struct session_propose *m);
+/* Its first part is not even looked at. */
+void proposal_refuse(struct session *s, uint8_t reason, const char *text);
 
 /* ---- proposals.c ---- */
-/* The session is told, and has to do with it no more. */
-void proposal_fail(struct proposal *p, uint8_t reason, const char *text);
-/* The state machine has decided about a token of ours. */
-void proposal_accepted(struct database *db, const struct position *position);
+/* The session is told, and `p` is gone. */
+void proposal_fail(struct database *db, struct proposal *p, uint8_t reason,
+                   const char *text);
+/* The state machine has gone on, by an entry or a snapshot. */
+void proposal_judge(struct database *db);
+/* It has not accepted a transaction. */
 void proposal_decided(struct database *db, const struct token *token,
                       enum machine_verdict verdict);
-/* A snapshot has brought the state machine forward. */
-void proposal_jumped(struct database *db);
-/* The database is in another group, or goes on where it was: propose again. */
-void proposal_moved(struct database *db);
-/* Somebody else's transaction was accepted. */
-void proposal_overtaken(struct database *db);
+/* What was sent may be lost, or the database is in another group. */
+void proposal_send_again(struct database *db);
 /* The session has published its transaction: the local file has it now. */
 void proposal_published(struct database *db, const struct wal_state *state);
 void proposal_leader_changed(struct database *db);
@@ -437,11 +463,13 @@ bool proposal_may_show(struct database *db, uint64_t txid);
 /* It is accepted, and its session has not been told. */
 bool proposal_waits(const struct database *db);
 void proposal_step(struct database *db);
+void proposal_drop(struct database *db, struct proposal *p);
+/* The same of db->proposal, if there is one. */
 void proposal_free(struct database *db);
-bool proposal_is(const struct database *db, const struct token *token);
 
 /* ---- resume.c: transactions whose answer was lost ---- */
 void resume_begin(struct session *s, const struct session_resume *r);
+void resume_chained(struct session *s, const struct session_link *link);
 /* Answer who can be answered; fence. */
 void resume_step(struct database *db);
 

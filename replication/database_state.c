@@ -58,6 +58,7 @@ bool database_disk_full(const struct database *db, char *out, size_t size)
 void database_why_closed(struct database *db, char *out, size_t size)
 {
     const struct db_env *env = db->env;
+    const struct proposal *first = proposal_next(db, NULL);
     unsigned have, all;
 
     out[0] = '\0';
@@ -87,7 +88,7 @@ void database_why_closed(struct database *db, char *out, size_t size)
                  "%u of %u voters hold the content so far: it can be written "
                  "when a majority does",
                  have, all);
-    } else if (db->proposal != NULL && db->proposal->session == NULL) {
+    } else if (first != NULL && first->session == NULL) {
         snprintf(out, size, "the outcome of a commit is in doubt");
     }
 }

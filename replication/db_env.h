@@ -26,6 +26,7 @@ struct db_times {
     uint64_t lease_us;     /* a lease is valid so long; the same on all nodes */
     uint64_t unused_us;    /* a lease is renewed so long after its last use */
     uint64_t keep_us;      /* an idle session keeps the slot so long */
+    uint64_t gather_us;    /* proposals wait for a turn in their chain */
 };
 extern const struct db_times db_times_default;
 

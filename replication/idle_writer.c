@@ -17,13 +17,14 @@ static uint64_t cpu_of(const struct database *db)
 {
     const struct db_env *env = db->env;
 
-    return env->cpu_us == NULL ? 0 : env->cpu_us(env->data, db->owner);
+    return env->cpu_us == NULL ? 0
+                               : env->cpu_us(env->data, session_writing(db));
 }
 
 static void begin(struct database *db, uint64_t t)
 {
-    db->writer.session = db->owner->id;
-    db->writer.since_us = db->owner->since_us;
+    db->writer.session = session_writing(db)->id;
+    db->writer.since_us = session_writing(db)->since_us;
     db->writer.idle_us = 0;
     db->writer.seen_us = t;
     db->writer.cpu_us = cpu_of(db);
@@ -33,11 +34,11 @@ uint64_t writer_idle_us(struct database *db)
 {
     uint64_t t = db->env->now_us(db->env->data), cpu, passed;
 
-    if (db->owner == NULL) {
+    if (session_writing(db) == NULL) {
         return 0;
     }
-    if (db->writer.session != db->owner->id ||
-        db->writer.since_us != db->owner->since_us) {
+    if (db->writer.session != session_writing(db)->id ||
+        db->writer.since_us != session_writing(db)->since_us) {
         begin(db, t);
         return db->writer.idle_us;
     }
@@ -54,7 +55,7 @@ uint64_t writer_idle_us(struct database *db)
 
 void writer_step(struct database *db)
 {
-    if (db->owner != NULL) {
+    if (session_writing(db) != NULL) {
         (void)writer_idle_us(db);
         db->env->wake_after(db->env->data, db, LOOK_US);
     }

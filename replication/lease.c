@@ -147,7 +147,7 @@ void lease_moved(struct database *db)
 static bool is_used(struct database *db)
 {
     if (db->owner != NULL || db->keeper != NULL || db->proposal != NULL ||
-        db->ordered.asks || !list_empty(&db->waiters)) {
+        !chain_is_idle(db) || db->ordered.asks || !list_empty(&db->waiters)) {
         db->lease.used_us = now(db);
     }
     return db->lease.used_us != 0 &&
@@ -157,17 +157,23 @@ static bool is_used(struct database *db)
 /* Does the end of its transaction depend on the session alone? */
 static bool is_writing(const struct database *db)
 {
-    enum turn turn = db->owner->turn;
+    const struct session *s = session_writing(db);
 
-    return turn == TURN_OWNED ||
-           (turn == TURN_PROPOSING && !db->proposal->complete);
+    return s != NULL && (s->turn == TURN_OWNED || (s->turn == TURN_PROPOSING &&
+                                                   !proposal_of(s)->complete));
 }
 
 /* Its transaction is in the log, whatever becomes of the session. The slot is
  * claimed, so that it has to ask for its next one. */
 static bool is_only_publishing(const struct database *db)
 {
-    return db->owner != NULL && db->owner->turn == TURN_COMMITTING;
+    const struct proposal *p = proposal_next(db, NULL);
+
+    while (p != NULL && p->accepted) {
+        p = proposal_next(db, p);
+    }
+    return p == NULL && db->chain.writer == NULL && db->owner != NULL &&
+           db->owner->turn == TURN_COMMITTING;
 }
 
 /* A program at work keeps the lease however long that takes. One that has been
@@ -185,7 +191,7 @@ static void release_if_idle(struct database *db)
         wake_after(db, limit - idle);
         return;
     }
-    health_program(db->owner->pid, program, sizeof program);
+    health_program(session_writing(db)->pid, program, sizeof program);
     log_warn("gave_way",
              "db=%s why=\"%s has been idle in a write transaction for %u s: "
              "another node writes now, and its commit may fail\"",
@@ -221,17 +227,22 @@ static void maybe_release(struct database *db)
         if (!is_valid(db) && !is_used(db)) {
             release(db); /* or the others had to ask whether we live */
         }
-    } else if (db->owner != NULL && is_writing(db)) {
+    } else if (is_writing(db)) {
         release_if_idle(db);
     } else {
         release_if_free(db);
     }
 }
 
+bool lease_is_due_back(const struct database *db)
+{
+    return db->lease.recalled &&
+           now(db) - db->lease.since_us >= db->env->times.quantum_us;
+}
+
 void lease_yield(struct database *db)
 {
-    if (db->lease.recalled &&
-        now(db) - db->lease.since_us >= db->env->times.quantum_us) {
+    if (lease_is_due_back(db)) {
         maybe_release(db);
     }
 }
@@ -241,13 +252,13 @@ void lease_yield(struct database *db)
 /* Is it time to ask? A lease that is in use is renewed in good time. */
 static bool is_due(struct database *db)
 {
+    const struct session *writer = session_writing(db);
     uint64_t half = db->env->times.lease_us / 2;
     uint64_t left = is_valid(db) ? db->lease.until_us - now(db) : 0;
 
     if (!db->lease.held) {
         return !list_empty(&db->waiters) || proposal_waits(db) ||
-               db->ordered.asks ||
-               (db->owner != NULL && db->owner->confirm_us != 0);
+               db->ordered.asks || (writer != NULL && writer->confirm_us != 0);
     }
     if (!is_used(db)) {
         if (left > 0) {

@@ -9,8 +9,12 @@
 #include "replication/database.h"
 #include "vfs/wal_format.h"
 #include "wire/entry.h"
+#include "wire/page.h"
 
 #define ENTRY_BYTES_MAX (PACKET_BYTES_MAX - 4096u)
+
+/* In page 1: the schema cookie, and the other numbers that pragmas set. */
+enum { SCHEMA_AT = 40, SCHEMA_BYTES = 32 };
 
 static struct proposal *proposal_new(struct session *s, uint64_t sequence)
 {
@@ -21,6 +25,7 @@ static struct proposal *proposal_new(struct session *s, uint64_t sequence)
     }
     s->sequence = sequence;
     p->session = s;
+    p->chained = session_is_chained(s);
     p->base = s->base;
     p->token.node = s->db->env->node_id;
     p->token.start = s->db->env->start;
@@ -69,11 +74,17 @@ static int add_pages(struct proposal *p, const struct session_propose *m)
  * what the session made of it must not get into the log. */
 static bool page_before(void *data, uint32_t number, uint8_t *image)
 {
-    struct database *db = data;
+    struct proposal *p = data;
+    struct database *db = p->session->db;
     const struct db_env *env = db->env;
+    const uint8_t *newer = overlay_get(&db->chain.pages, number);
 
+    if (newer != NULL) {
+        memcpy(image, newer, p->page_size);
+        return true;
+    }
     if (env->page_before == NULL || number > db->checksum.pages ||
-        !position_equal(&db->proposal->base, &db->applied) ||
+        (!p->chained && !position_equal(&p->base, &db->applied)) ||
         !env->page_before(env->data, db, number, image)) {
         return false;
     }
@@ -81,7 +92,7 @@ static bool page_before(void *data, uint32_t number, uint8_t *image)
         db->checksum.hashes[number - 1]) {
         return true;
     }
-    db->proposal->on_damage |=
+    p->on_damage |=
         env->page_damaged != NULL && env->page_damaged(env->data, db, number);
     return false;
 }
@@ -89,7 +100,7 @@ static bool page_before(void *data, uint32_t number, uint8_t *image)
 static int add_entry(struct database *db, struct proposal *p,
                      const struct session_propose *m)
 {
-    struct entry_before before = {.get = page_before, .data = db};
+    struct entry_before before = {.get = page_before, .data = p};
     struct entry_txn e = {
         .db = db->m->uuid,
         .base = p->base,
@@ -106,8 +117,9 @@ static int add_entry(struct database *db, struct proposal *p,
     if (m->last) {
         e.db_pages = m->db_pages;
         e.parts = p->n_entries;
-        e.checksum = checksum_preview(&db->checksum, p->numbers, p->hashes,
-                                      p->n_pages, m->db_pages);
+        e.checksum = chain_checksum(db, p, m->db_pages);
+        p->position =
+            position_next(&p->base, &p->token, e.db_pages, e.checksum);
     } else {
         e.number = p->n_entries;
     }
@@ -169,12 +181,35 @@ static bool brings_growth(const struct proposal *p, uint32_t before,
     return missing == 0;
 }
 
-static int take_part(struct session *s, const struct session_propose *m)
+/* SQLite keeps a schema beyond a transaction and knows it by its number alone,
+ * so it must never read one that may yet fail. */
+static bool keeps_schema(struct proposal *p, const struct session_propose *m)
 {
-    struct database *db = s->db;
-    struct proposal *p = db->proposal;
+    uint8_t before[PAGE_SIZE_MAX];
+
+    return m->count == 0 || p->numbers[0] != 1 ||
+           (page_before(p, 1, before) &&
+            memcmp(before + SCHEMA_AT, m->images + SCHEMA_AT, SCHEMA_BYTES) ==
+                0);
+}
+
+/* May others build upon it? A session that is alone pays nothing for that. */
+static bool may_lead(struct proposal *p, const struct session_propose *m)
+{
+    const struct database *db = p->session->db;
+
+    return db->sessions.next != db->sessions.prev && p->n_entries == 1 &&
+           slot_chains(db->slot, db->env->start) && keeps_schema(p, m);
+}
+
+static int take_part(struct proposal *p, const struct session_propose *m)
+{
+    struct database *db = p->session->db;
     int rv;
 
+    if (p->chained && !chain_is_written(db)) {
+        return ERR_BUSY;
+    }
     if (p->n_entries == 0) {
         p->page_size = m->page_size;
     }
@@ -186,7 +221,8 @@ static int take_part(struct session *s, const struct session_propose *m)
     if (rv == 0) {
         rv = add_entry(db, p, m);
     }
-    if (rv == 0 && m->last && !brings_growth(p, db->m->pages, m->db_pages)) {
+    if (rv == 0 && m->last &&
+        !brings_growth(p, db->chain.db_pages, m->db_pages)) {
         rv = ERR_CORRUPT;
     }
     if (rv == 0 && p->on_damage) {
@@ -195,6 +231,9 @@ static int take_part(struct session *s, const struct session_propose *m)
     if (rv == 0 && m->last) {
         p->db_pages = m->db_pages;
         p->complete = true;
+        if (may_lead(p, m)) {
+            chain_extend(db, p, m);
+        }
     }
     return rv;
 }
@@ -207,10 +246,13 @@ static const char *text_of(uint8_t reason)
                : "the transaction is malformed";
 }
 
-static void fail_session(struct session *s, uint8_t reason, const char *text)
+void proposal_refuse(struct session *s, uint8_t reason, const char *text)
 {
     struct session_message m = {.kind = SESSION_FAILED};
 
+    if (session_is_chained(s)) {
+        chain_leave(s);
+    }
     m.refused.reason = reason;
     m.refused.text = text;
     m.refused.len = strlen(text);
@@ -224,42 +266,50 @@ static struct proposal *begin(struct session *s,
                               const struct session_propose *m)
 {
     struct database *db = s->db;
+    bool again = s == db->owner && (db->proposal != NULL || !chain_is_idle(db));
+    struct proposal *p;
 
-    if (db->proposal != NULL || m->sequence <= s->sequence ||
-        m->sequence >= FENCE_SEQUENCE) {
-        fail_session(s, REASON_IO, text_of(REASON_IO));
+    if (again || m->sequence <= s->sequence || m->sequence >= FENCE_SEQUENCE) {
+        proposal_refuse(s, REASON_IO, text_of(REASON_IO));
         return NULL;
     }
-    db->proposal = proposal_new(s, m->sequence);
-    if (db->proposal == NULL) {
-        fail_session(s, REASON_FULL, "the node is out of memory");
+    p = proposal_new(s, m->sequence);
+    if (p == NULL) {
+        proposal_refuse(s, REASON_FULL, "the node is out of memory");
         return NULL;
+    }
+    if (p->chained) {
+        list_push(&db->chain.proposals, &p->link);
+        db->chain.open = false;
+    } else {
+        db->proposal = p;
+        chain_begin(db);
     }
     session_turn(s, TURN_PROPOSING);
-    return db->proposal;
+    return p;
 }
 
 void proposal_part(struct session *s, const struct session_propose *m)
 {
     struct database *db = s->db;
-    struct proposal *p = db->proposal;
+    struct proposal *p = s->turn == TURN_OWNED ? begin(s, m) : proposal_of(s);
     int rv;
 
-    if (s->turn == TURN_OWNED) {
-        p = begin(s, m);
-    }
     if (s->turn != TURN_PROPOSING || p == NULL || p->complete) {
         return;
     }
-    rv = p->bad ? 0 : take_part(s, m);
+    rv = p->bad ? 0 : take_part(p, m);
     if (rv != 0) {
         p->bad = true;
         p->bad_reason = reason_of(rv);
     }
+    if (p->chained && m->last) {
+        db->chain.writer = NULL;
+    }
     if (p->bad && m->last) {
-        proposal_fail(p, p->bad_reason, text_of(p->bad_reason));
-        proposal_free(db);
+        proposal_fail(db, p, p->bad_reason, text_of(p->bad_reason));
         return;
     }
+    chain_step(db);
     proposal_step(db);
 }

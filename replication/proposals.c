@@ -21,17 +21,12 @@ static uint64_t now(const struct database *db)
     return db->env->now_us(db->env->data);
 }
 
-bool proposal_is(const struct database *db, const struct token *token)
+void proposal_drop(struct database *db, struct proposal *p)
 {
-    return db->proposal != NULL && token_equal(&db->proposal->token, token);
-}
-
-void proposal_free(struct database *db)
-{
-    struct proposal *p = db->proposal;
-
-    if (p == NULL) {
-        return;
+    if (p->chained) {
+        list_remove(&p->link);
+    } else {
+        db->proposal = NULL;
     }
     for (uint32_t i = 0; i < p->n_entries; i++) {
         payload_unref(p->entries[i]);
@@ -40,8 +35,14 @@ void proposal_free(struct database *db)
     free(p->numbers);
     free(p->hashes);
     free(p);
-    db->proposal = NULL;
     db->env->wake(db->env->data, db);
+}
+
+void proposal_free(struct database *db)
+{
+    if (db->proposal != NULL) {
+        proposal_drop(db, db->proposal);
+    }
 }
 
 void proposal_left(struct database *db)
@@ -52,42 +53,87 @@ void proposal_left(struct database *db)
     }
 }
 
+void proposal_published(struct database *db, const struct wal_state *state)
+{
+    struct proposal *p = db->proposal;
+
+    for (uint32_t i = 0; i < p->n_pages; i++) {
+        if (p->numbers[i] <= p->db_pages) {
+            checksum_set(&db->checksum, p->numbers[i], p->hashes[i]);
+        }
+    }
+    checksum_resize(&db->checksum, p->db_pages);
+    placing_applied(db, &p->position, db->checksum.sum, p->db_pages);
+    pending_drop(db, p->position.txid);
+    if (db->apply != NULL) {
+        apply_expect(db->apply, state);
+    } else {
+        db->look_again = true; /* the session has made the file: open it */
+    }
+    db->commits++;
+    proposal_free(db);
+}
+
 /* ---- answers to the session ---------------------------------------------- */
 
-static void answer(struct proposal *p, struct session_message *m)
+/* Its session, if there is one, has to do with it no more. */
+static struct session *part_with(struct proposal *p)
 {
     struct session *s = p->session;
 
     if (s == NULL) {
-        return;
+        return NULL;
     }
-    if (m->kind != SESSION_COMMITTED) {
-        session_turn(s, TURN_OWNED); /* it rolls back, then unlocks */
-        p->session = NULL;
-    } else {
-        session_turn(s, TURN_COMMITTING);
-    }
-    s->db->env->session_send(s->db->env->data, s, m);
+    p->session = NULL;
+    /* Who has the slot rolls back, then unlocks. */
+    session_turn(s, p->chained ? TURN_NONE : TURN_OWNED);
+    return s;
 }
 
-void proposal_fail(struct proposal *p, uint8_t reason, const char *text)
+/* A socket that breaks ends its session at once: this comes last. */
+static void tell(struct session *s, const struct session_message *m)
+{
+    if (s != NULL) {
+        s->db->env->session_send(s->db->env->data, s, m);
+    }
+}
+
+static void finish(struct database *db, struct proposal *p,
+                   const struct session_message *m)
+{
+    struct session *s = part_with(p);
+
+    proposal_drop(db, p);
+    if (chain_is_idle(db)) { /* so that it does not take itself for another */
+        slot_set_ticket(db->slot, TICKET_NO_CHAIN);
+    }
+    tell(s, m);
+}
+
+void proposal_fail(struct database *db, struct proposal *p, uint8_t reason,
+                   const char *text)
 {
     struct session_message m = {.kind = SESSION_FAILED};
 
     m.refused.reason = reason;
     m.refused.text = text;
     m.refused.len = strlen(text);
-    answer(p, &m);
+    finish(db, p, &m);
 }
 
-/* Nothing of it was or will be accepted. */
-static void conflict(struct database *db)
+/* SESSION_CONFLICT: nothing of it was or will be accepted. SESSION_UNKNOWN:
+ * nobody can tell any more. */
+static void give_up(struct database *db, struct proposal *p, uint8_t kind)
 {
-    struct session_message m = {.kind = SESSION_CONFLICT};
+    struct session_message m = {.kind = kind};
 
-    answer(db->proposal, &m);
-    db->conflicts++;
-    proposal_free(db);
+    if (!p->complete) {
+        p->bad = true; /* answered at its last part */
+        p->bad_reason = REASON_BUSY;
+        return;
+    }
+    db->conflicts += kind == SESSION_CONFLICT;
+    finish(db, p, &m);
 }
 
 /* ---- sending -------------------------------------------------------------
@@ -98,12 +144,13 @@ static void conflict(struct database *db)
 
 #define AHEAD_BYTES ((size_t)8 * PART_BYTES_MAX)
 #define LOOK_AGAIN_US 2000u
+#define GATHER_TURNS 4u /* so many times gather_us in all */
 
 /* How many parts the state machine has, from the first one on: they are in the
  * log, whoever leads now. */
-static uint32_t count_staged(const struct database *db)
+static uint32_t count_staged(const struct database *db,
+                             const struct proposal *p)
 {
-    const struct proposal *p = db->proposal;
     const struct list *parts = &db->m->parts;
     uint32_t n = 0;
 
@@ -128,11 +175,11 @@ static size_t bytes_ahead(const struct proposal *p, uint32_t staged)
 }
 
 /* Propose what has not been proposed to this leader yet. Surely failed only
- * while no copy of the ENTRY_TXN has left: parts alone do nothing. */
-static void send_all(struct database *db)
+ * while no copy of the ENTRY_TXN has left: parts alone do nothing. False: it
+ * has failed so. */
+static bool send_all(struct database *db, struct proposal *p)
 {
-    struct proposal *p = db->proposal;
-    uint32_t staged = count_staged(db);
+    uint32_t staged = count_staged(db, p);
     size_t ahead;
     int rv = 0;
 
@@ -161,21 +208,31 @@ static void send_all(struct database *db)
         p->bad_reason = REASON_FULL;
         if (p->complete) {
             proposal_fail(
-                p, REASON_FULL,
+                db, p, REASON_FULL,
                 "the log of this node is full: it cannot be shortened yet");
-            proposal_free(db);
         }
+        return false;
+    }
+    return true;
+}
+
+/* What is behind it was of no use without it. */
+static void send_again(struct database *db, struct proposal *p)
+{
+    for (; p != NULL; p = proposal_next(db, p)) {
+        p->n_sent = 0;
     }
 }
 
-static void send_again(struct proposal *p)
+void proposal_send_again(struct database *db)
 {
-    p->n_sent = 0;
+    send_again(db, proposal_next(db, NULL));
+    proposal_leader_changed(db);
 }
 
 void proposal_leader_changed(struct database *db)
 {
-    if (db->proposal != NULL && !db->proposal->accepted) {
+    if (proposal_next(db, NULL) != NULL) {
         db->env->wake(db->env->data, db);
     }
 }
@@ -195,38 +252,61 @@ static uint64_t ahead_us(const struct proposal *p)
     return bytes / COMMIT_BYTES_PER_MS * 1000u;
 }
 
-/* The session has waited long enough. What never left this node has surely
- * failed; anything else goes on without the session. */
-static void past_deadline(struct database *db)
+/* While the next of its chain is being written it waits a little: the loop is
+ * not held up by a sync meanwhile, and one sync does for all. */
+static bool gathers(struct database *db, const struct proposal *p)
 {
-    struct proposal *p = db->proposal;
-    struct session_message m = {.kind = SESSION_UNKNOWN};
+    const struct session *next = db->chain.writer;
+    uint64_t turn = db->env->times.gather_us, t = now(db);
+    uint64_t until = p->since_us + GATHER_TURNS * turn;
 
-    if (!p->sent) {
-        proposal_fail(p, REASON_BUSY, "no quorum before the deadline");
-        proposal_free(db);
-    } else {
-        answer(p, &m);
+    if (p->sent || next == NULL || next->turn == TURN_PROPOSING ||
+        next->confirm_us != 0) {
+        return false;
+    }
+    if (next->since_us + turn < until) {
+        until = next->since_us + turn;
+    }
+    if (t < until) {
+        db->env->wake_after(db->env->data, db, until - t);
+    }
+    return t < until;
+}
+
+/* The state machine keeps no parts upon a base that it has not reached. */
+static bool is_too_early(const struct database *db, const struct proposal *p)
+{
+    return (!p->complete || p->n_entries > 1) &&
+           !position_equal(&p->base, &db->m->position);
+}
+
+/* In their order, each when all before it have left. */
+static void send_due(struct database *db)
+{
+    uint64_t leader = db->env->leader(db->env->data, db->group), t = now(db);
+    uint64_t again = db->env->times.propose_again_us;
+    bool leaving = false;
+
+    for (struct proposal *p = proposal_next(db, NULL); p != NULL && leader != 0;
+         p = proposal_next(db, p)) {
+        if (p->accepted) {
+            continue;
+        }
+        if (p->bad || is_too_early(db, p) || (!leaving && gathers(db, p))) {
+            return;
+        }
+        if (leader != p->sent_leader || t >= p->sent_us + again + ahead_us(p)) {
+            p->sent_leader = leader;
+            send_again(db, p);
+        }
+        leaving = leaving || !p->sent;
+        if (!send_all(db, p) || p->n_sent < p->n_entries) {
+            return;
+        }
     }
 }
 
-/* Look again when it is to be proposed again, or at the deadline. */
-static void plan_next(struct database *db, uint64_t t)
-{
-    const struct db_times *times = &db->env->times;
-    const struct proposal *p = db->proposal;
-    uint64_t next = times->propose_again_us;
-    uint64_t end;
-
-    if (p == NULL) {
-        return;
-    }
-    end = p->since_us + times->deadline_us + allowance_us(p);
-    if (p->session != NULL && end > t && end - t < next) {
-        next = end - t;
-    }
-    db->env->wake_after(db->env->data, db, next);
-}
+/* ---- outcomes ------------------------------------------------------------ */
 
 bool proposal_waits(const struct database *db)
 {
@@ -242,115 +322,161 @@ bool proposal_may_show(struct database *db, uint64_t txid)
            db->env->may_show(db->env->data, db, txid);
 }
 
-static void answer_accepted(struct database *db)
+/* Who has the slot shows its transaction itself; who is chained must find it in
+ * the file. False: not yet. */
+static bool answer_accepted(struct database *db, struct proposal *p)
 {
-    struct proposal *p = db->proposal;
     struct session_message m = {.kind = SESSION_COMMITTED,
                                 .position = p->position};
 
-    if (lease_answer_wait(db, p->accepted_us) == 0 &&
-        proposal_may_show(db, p->position.txid)) {
-        histogram_add(&db->commit_times, now(db) - p->since_us);
-        FAILPOINT("node.committed");
-        answer(p, &m);
-        FAILPOINT("node.answered");
+    if ((p->chained ? db->applied.txid < p->position.txid
+                    : !proposal_may_show(db, p->position.txid)) ||
+        lease_answer_wait(db, p->accepted_us) != 0) {
+        return false;
     }
+    histogram_add(&db->commit_times, now(db) - p->since_us);
+    FAILPOINT("node.committed");
+    if (p->chained) {
+        FAILPOINT("node.chain_committed");
+        db->commits++;
+        db->chained_commits++;
+        finish(db, p, &m);
+    } else {
+        session_turn(p->session, TURN_COMMITTING);
+        tell(p->session, &m);
+    }
+    FAILPOINT("node.answered");
+    return true;
 }
 
-void proposal_step(struct database *db)
+static void accepted(struct database *db, struct proposal *p,
+                     const struct position *position)
 {
-    struct proposal *p = db->proposal;
-    const struct db_times *times = &db->env->times;
-    uint64_t leader, t;
-
-    if (proposal_waits(db)) {
-        answer_accepted(db);
-        return;
-    }
-    if (p == NULL || p->accepted || p->bad) {
-        return;
-    }
-    if (!position_equal(&p->base, &db->m->position)) {
-        proposal_overtaken(db);
-        return;
-    }
-    t = now(db);
-    leader = db->env->leader(db->env->data, db->group);
-    if (leader != 0 && leader != p->sent_leader) {
-        p->sent_leader = leader;
-        send_again(p);
-    } else if (t - p->sent_us >= times->propose_again_us + ahead_us(p)) {
-        send_again(p);
-    }
-    if (leader != 0) {
-        send_all(db);
-    }
-    p = db->proposal;
-    if (p == NULL || !p->complete) {
-        return;
-    }
-    if (p->session != NULL &&
-        t - p->since_us >= times->deadline_us + allowance_us(p)) {
-        past_deadline(db);
-    }
-    plan_next(db, t);
-}
-
-/* ---- outcomes ------------------------------------------------------------ */
-
-void proposal_accepted(struct database *db, const struct position *position)
-{
-    struct proposal *p = db->proposal;
-
     p->accepted = true;
     p->position = *position;
     p->accepted_us = now(db);
     if (p->session == NULL) {
-        proposal_free(db); /* the applier appends it as any other */
-        return;
+        proposal_drop(db, p); /* the applier appends it as any other */
+    } else if (p->chained || !answer_accepted(db, p)) {
+        db->env->wake(db->env->data, db);
     }
-    answer_accepted(db);
-    if (proposal_waits(db)) {
-        db->env->wake(db->env->data, db); /* to ask for the lease */
+}
+
+/* By who has taken the database past its base; or by what it was built upon. */
+static void judge(struct database *db, struct proposal *p, bool may_follow)
+{
+    struct position after = {.txid = p->base.txid + 1};
+    struct token token;
+
+    if (db->m->position.txid < after.txid) {
+        if (p->chained && !may_follow && !chain_leads_to(db, &p->base)) {
+            give_up(db, p, SESSION_CONFLICT);
+        }
+    } else if (!machine_token(db->m, after.txid, &token, &after.hash)) {
+        give_up(db, p, SESSION_UNKNOWN);
+    } else if (token_equal(&token, &p->token)) {
+        accepted(db, p, &after);
+    } else {
+        give_up(db, p, SESSION_CONFLICT);
+    }
+}
+
+void proposal_judge(struct database *db)
+{
+    bool whole = chain_leads_to(db, &db->chain.position);
+
+    if (!whole) {
+        (void)chain_withdraw(db); /* before the file goes another way */
+    }
+    for (struct proposal *p = proposal_next(db, NULL), *next; p != NULL;
+         p = next) {
+        next = proposal_next(db, p);
+        if (p->accepted && !p->chained) {
+            continue;
+        }
+        if (db->m == NULL ||
+            (p->chained && !uuid_equal(&db->m->uuid, &db->chain.db))) {
+            give_up(db, p, SESSION_UNKNOWN); /* its database was dropped */
+        } else if (!p->accepted) {
+            judge(db, p, whole);
+        }
     }
 }
 
 void proposal_decided(struct database *db, const struct token *token,
                       enum machine_verdict verdict)
 {
-    struct session_message unknown = {.kind = SESSION_UNKNOWN};
+    struct proposal *p = proposal_find(db, token);
 
-    if (!proposal_is(db, token) || db->proposal->accepted) {
+    if (p == NULL || p->accepted) {
         return;
     }
     switch (verdict) {
     case VERDICT_CONFLICT:
-        conflict(db);
+        /* One that came before its base is sent again behind that. */
+        if (p->base.txid <= db->m->position.txid || !p->chained) {
+            give_up(db, p, SESSION_CONFLICT);
+        }
         break;
     case VERDICT_INCOMPLETE:
-        send_again(db->proposal);
+        send_again(db, p);
         db->env->wake(db->env->data, db);
         break;
     case VERDICT_REPEATED:  /* seen as accepted before: cannot be ours */
     case VERDICT_FORGOTTEN: /* the session was told "unknown" long ago */
-        answer(db->proposal, &unknown);
-        proposal_free(db);
+        give_up(db, p, SESSION_UNKNOWN);
         break;
-    case VERDICT_FROZEN: /* proposed again when it is not (proposal_moved) */
+    case VERDICT_FROZEN: /* proposed again when it is not */
         break;
     }
 }
 
-void proposal_overtaken(struct database *db)
-{
-    struct proposal *p = db->proposal;
+/* ---- time ---------------------------------------------------------------- */
 
-    if (p != NULL && !p->accepted && p->base.txid < db->m->position.txid) {
-        if (p->complete) {
-            conflict(db);
-        } else {
-            p->bad = true; /* answered at its last part */
-            p->bad_reason = REASON_BUSY;
+/* When its session has waited long enough, what never left this node has surely
+ * failed; anything else goes on without the session. */
+static void mind_deadline(struct database *db, struct proposal *p, uint64_t t)
+{
+    struct session_message unknown = {.kind = SESSION_UNKNOWN};
+    uint64_t end = p->since_us + db->env->times.deadline_us + allowance_us(p);
+    uint64_t next = db->env->times.propose_again_us;
+
+    if (p->session != NULL && t < end) {
+        next = end - t < next ? end - t : next;
+    } else if (p->session != NULL && !p->sent) {
+        proposal_fail(db, p, REASON_BUSY, "no quorum before the deadline");
+    } else {
+        tell(part_with(p), &unknown);
+    }
+    db->env->wake_after(db->env->data, db, next);
+}
+
+static void step_one(struct database *db, struct proposal *p, uint64_t t)
+{
+    if (p->accepted && !p->chained) {
+        if (proposal_waits(db)) {
+            (void)answer_accepted(db, p);
         }
+    } else if (p->session == NULL && (p->accepted || !p->complete)) {
+        proposal_drop(db, p);
+    } else if (p->complete && !(p->accepted && answer_accepted(db, p))) {
+        mind_deadline(db, p, t);
+    }
+}
+
+void proposal_step(struct database *db)
+{
+    uint64_t t;
+
+    if (db->proposal == NULL && chain_is_idle(db)) {
+        return;
+    }
+    proposal_judge(db);
+    send_due(db);
+    t = now(db);
+    for (struct proposal *p = proposal_next(db, NULL), *next; p != NULL;
+         p = next) {
+        next = proposal_next(db, p);
+        step_one(db, p, t);
     }
 }

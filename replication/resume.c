@@ -5,7 +5,10 @@
  * is recorded. As long as the database still stands at that base, a copy of the
  * transaction may be on its way and win. So an empty transaction is proposed
  * upon the same base, as a fence: whichever of the two is first excludes the
- * other, by the compare-and-swap that decides everything here. */
+ * other, by the compare-and-swap that decides everything here.
+ *
+ * One of a chain (chain.h) may be further ahead. Fences follow each other until
+ * it is accepted or the chain is broken. */
 #include <string.h>
 
 #include "base/failpoint.h"
@@ -36,6 +39,19 @@ static bool was_at(const struct machine_db *m, const struct position *base)
             position_equal(&known, base));
 }
 
+static void answer_committed(struct session *s, const struct position *after)
+{
+    struct database *db = s->db;
+
+    if (s->resume.found_us == 0) {
+        s->resume.found_us = db->env->now_us(db->env->data);
+    }
+    if (lease_answer_wait(db, s->resume.found_us) == 0 &&
+        proposal_may_show(db, after->txid)) {
+        answer(s, SESSION_COMMITTED, after);
+    }
+}
+
 /* The database is past the base: who took it there? */
 static void answer_from_log(struct database *db, struct session *s)
 {
@@ -46,13 +62,7 @@ static void answer_from_log(struct database *db, struct session *s)
         !machine_token(db->m, after.txid, &token, &after.hash)) {
         answer(s, SESSION_UNKNOWN, NULL);
     } else if (token_equal(&token, &s->resume.token)) {
-        if (s->resume.found_us == 0) {
-            s->resume.found_us = db->env->now_us(db->env->data);
-        }
-        if (lease_answer_wait(db, s->resume.found_us) == 0 &&
-            proposal_may_show(db, after.txid)) {
-            answer(s, SESSION_COMMITTED, &after);
-        }
+        answer_committed(s, &after);
     } else {
         answer(s, SESSION_CONFLICT, NULL);
     }
@@ -74,15 +84,53 @@ static void fence(struct database *db, struct session *s)
     const struct db_env *env = db->env;
     uint64_t now = env->now_us(env->data);
     uint64_t leader = env->leader(env->data, db->group);
-    bool due = now - s->resume.fenced_us >= env->times.propose_again_us;
+    bool due = now - s->resume.fenced_us >= env->times.propose_again_us ||
+               db->m->position.txid != s->resume.fenced_txid;
 
     if (leader != 0 && (due || leader != s->resume.leader) &&
         propose_fence(db, s) == 0) {
         FAILPOINT("node.fence");
         s->resume.leader = leader;
         s->resume.fenced_us = now;
+        s->resume.fenced_txid = db->m->position.txid;
     }
     env->wake_after(env->data, db, env->times.propose_again_us);
+}
+
+/* Has a transaction been accepted that is surely none of its chain? */
+static bool is_broken(const struct machine_db *m, const struct session_link *l)
+{
+    struct token last;
+    uint64_t hash;
+
+    return m->position.txid > l->sure_txid &&
+           machine_token(m, m->position.txid, &last, &hash) &&
+           (last.node != l->token.node || last.start != l->token.start ||
+            last.sequence >= FENCE_SEQUENCE);
+}
+
+/* Its session has no slot: the applier shows what was accepted. */
+static void decide_chained(struct database *db, struct session *s)
+{
+    const struct session_link *l = &s->resume.link;
+    const struct machine_db *m = db->m;
+    struct position after = {.txid = l->txid};
+    struct token token;
+
+    if (m == NULL || !uuid_equal(&m->uuid, &l->db) || m->page_size == 0 ||
+        m->position.txid < l->sure_txid) {
+        answer(s, SESSION_UNKNOWN, NULL);
+    } else if (m->position.txid < l->txid && !is_broken(m, l)) {
+        fence(db, s);
+    } else if (!machine_token(m, l->txid, &token, &after.hash)) {
+        answer(s,
+               m->position.txid < l->txid ? SESSION_CONFLICT : SESSION_UNKNOWN,
+               NULL);
+    } else if (!token_equal(&token, &l->token)) {
+        answer(s, SESSION_CONFLICT, NULL);
+    } else if (db->placed && db->applied.txid >= l->txid) {
+        answer_committed(s, &after);
+    }
 }
 
 static void decide(struct database *db, struct session *s)
@@ -90,10 +138,13 @@ static void decide(struct database *db, struct session *s)
     const struct position *base = &s->resume.base;
     const struct machine_db *m = db->m;
 
-    if (!db->caught_up || (m != NULL && proposal_is(db, &s->resume.token))) {
+    if (!db->caught_up ||
+        (m != NULL && proposal_find(db, &s->resume.token) != NULL)) {
         return; /* we are woken when that changes */
     }
-    if (m != NULL && m->position.txid > base->txid) {
+    if (s->resume.chained) {
+        decide_chained(db, s);
+    } else if (m != NULL && m->position.txid > base->txid) {
         answer_from_log(db, s);
     } else if (m == NULL || m->page_size == 0 ||
                !position_equal(&m->position, base)) {
@@ -110,9 +161,19 @@ void resume_begin(struct session *s, const struct session_resume *r)
     FAILPOINT("node.resume");
     s->resume.leader = s->resume.found_us = 0;
     s->resume.wanted = true;
+    s->resume.chained = false;
     s->resume.token = r->token;
     s->resume.base = r->base;
     s->db->env->wake(s->db->env->data, s->db);
+}
+
+void resume_chained(struct session *s, const struct session_link *link)
+{
+    const struct session_resume r = {link->token, {.txid = link->txid - 1}};
+
+    resume_begin(s, &r);
+    s->resume.chained = true;
+    s->resume.link = *link;
 }
 
 void resume_step(struct database *db)

@@ -8,7 +8,6 @@
  *
  * A parked session sits in its application's busy handler and may never come
  * back, so its turn is only offered, for a short time. */
-#include <assert.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -17,36 +16,6 @@
 #include "replication/empty_file.h"
 
 #define NEW_US 1000000u
-
-#define TO(s) (1u << TURN_##s)
-static const unsigned may_become[] = {
-    [TURN_NONE] = TO(WAITING) | TO(NONE),
-    [TURN_WAITING] = TO(PARKED) | TO(OWNED) | TO(NONE),
-    [TURN_PARKED] = TO(OFFERED) | TO(WAITING) | TO(NONE),
-    [TURN_OFFERED] = TO(OWNED) | TO(NONE) | TO(WAITING),
-    [TURN_OWNED] = TO(PROPOSING) | TO(NONE) | TO(OFFERED) | TO(KEEPING),
-    [TURN_PROPOSING] = TO(COMMITTING) | TO(OWNED) | TO(NONE) | TO(KEEPING),
-    [TURN_COMMITTING] = TO(NONE) | TO(KEEPING),
-    [TURN_KEEPING] = TO(OWNED) | TO(NONE),
-};
-
-/* The only place where a session's state changes. */
-void session_turn(struct session *s, enum turn next)
-{
-    assert(may_become[s->turn] & (1u << next));
-    s->turn = next;
-    s->since_us = s->db->env->now_us(s->db->env->data);
-}
-
-void session_refuse(struct session *s, uint8_t reason, const char *text)
-{
-    struct session_message m = {.kind = SESSION_REFUSED};
-
-    m.refused.reason = reason;
-    m.refused.text = text;
-    m.refused.len = strlen(text);
-    s->db->env->session_send(s->db->env->data, s, &m);
-}
 
 static void say(struct session *s, uint8_t kind)
 {
@@ -65,20 +34,7 @@ static void wake(struct database *db)
     db->env->wake(db->env->data, db);
 }
 
-bool slot_is_free(const struct database *db)
-{
-    return db->owner == NULL && db->keeper == NULL && db->orphan == 0 &&
-           db->proposal == NULL && !slot_is_offered(db);
-}
-
 /* ---- turns --------------------------------------------------------------- */
-
-static struct session *first_waiter(const struct database *db)
-{
-    struct list *l = list_first(&db->waiters);
-
-    return l == NULL ? NULL : LIST_ENTRY(l, struct session, wait);
-}
 
 /* May the slot change hands now? The lease is checked by the caller. */
 static bool file_is_current(const struct database *db)
@@ -132,7 +88,7 @@ static void offer(struct session *s)
 /* An offer that nobody took is over: on to the next. */
 static void end_stale_offer(struct database *db)
 {
-    struct session *s = first_waiter(db);
+    struct session *s = session_first_waiting(db);
     uint64_t age;
 
     if (s == NULL || s->turn != TURN_OFFERED) {
@@ -150,8 +106,9 @@ static void end_stale_offer(struct database *db)
 /* Is what it builds on still the newest, and will it stay so? */
 static void answer_confirm(struct database *db)
 {
-    struct session *s = db->owner;
+    struct session *s = session_writing(db);
     struct session_message m = {.kind = SESSION_GRANT};
+    bool newest;
     uint64_t age, deadline = db->env->times.deadline_us;
 
     if (s == NULL || s->confirm_us == 0) {
@@ -159,10 +116,10 @@ static void answer_confirm(struct database *db)
     }
     age = now(db) - s->confirm_us;
     m.position = s->base;
-    if (s->turn != TURN_OWNED || db->m == NULL ||
-        !position_equal(&s->base, &db->m->position)) {
+    newest = db->m != NULL && position_equal(&s->base, &db->m->position);
+    if (s->turn != TURN_OWNED || !(newest || chain_is_written(db))) {
         say(s, SESSION_CONFLICT);
-    } else if (lease_is_good(db)) {
+    } else if (newest && lease_is_good(db)) {
         db->env->session_send(db->env->data, s, &m);
     } else if (age >= deadline) {
         session_refuse(s, REASON_BUSY, "no quorum before the deadline");
@@ -183,7 +140,7 @@ static void ask_for_patience(struct database *db)
     bool arriving = db->m == NULL || db->state == DB_RESTORING ||
                     !placing_majority_holds(db);
 
-    if (arriving && first_waiter(db) != NULL &&
+    if (arriving && session_first_waiting(db) != NULL &&
         env->quorum_fresh(env->data, db->group)) {
         slot_be_new(db->slot, now(db) + NEW_US);
         env->wake_after(env->data, db, NEW_US / 2);
@@ -200,7 +157,8 @@ void slot_step(struct database *db)
     answer_confirm(db);
     end_stale_offer(db);
     lease_yield(db);
-    s = first_waiter(db);
+    chain_step(db);
+    s = session_first_waiting(db);
     if (s != NULL && s->turn != TURN_OFFERED && slot_claim(db) &&
         may_grant(db)) {
         if (s->turn == TURN_WAITING) {
@@ -223,6 +181,9 @@ void slot_lock(struct session *s)
 
     FAILPOINT("node.lock");
     slot_look(db);
+    if (db->chain.writer == s && chain_withdraw(db)) {
+        s->chains = false; /* it waits for the slot instead */
+    }
     if (db->env->replica) {
         session_refuse(s, REASON_READONLY,
                        "this node is a replica: write on a voter");
@@ -237,7 +198,7 @@ void slot_lock(struct session *s)
         return;
     }
     if (s->turn == TURN_OFFERED && slot_claim(db) && may_grant(db) &&
-        first_waiter(db) == s) {
+        session_first_waiting(db) == s) {
         grant(db, s);
         return;
     }
@@ -253,7 +214,7 @@ void slot_lock(struct session *s)
     if (db->keeper == s) {
         slot_claim(db);
     }
-    if (db->owner == s) {
+    if (db->owner == s || session_is_chained(s)) {
         /* A faulty guest: it is writing and asks again. */
         session_refuse(s, REASON_BUSY, "this session has the lock already");
         return;
@@ -267,10 +228,27 @@ void slot_lock(struct session *s)
     wake(db);
 }
 
+void slot_queue(struct session *s, bool may_write)
+{
+    struct database *db = s->db;
+
+    slot_look(db);
+    if (!may_write || s->turn != TURN_NONE || db->env->replica ||
+        db->state != DB_READY) {
+        say(s, SESSION_OFFER); /* it asks, and is told why not */
+        return;
+    }
+    s->chains = true;
+    list_push(&db->waiters, &s->wait);
+    session_turn(s, TURN_WAITING);
+    session_turn(s, TURN_PARKED);
+    wake(db);
+}
+
 void slot_confirm(struct session *s)
 {
     slot_look(s->db);
-    if (s->db->owner != s) {
+    if (session_writing(s->db) != s) {
         say(s, SESSION_CONFLICT);
         return;
     }
@@ -307,6 +285,9 @@ static void unlocked(struct database *db, struct session *s, uint8_t kind)
         if (may_grant(db)) {
             slot_hand_over(s);
         }
+    } else if (s->turn == TURN_OWNED && kind == UNLOCK_CHAINED &&
+               db->m != NULL && slot_is_free(db)) {
+        chain_enter(s);
     } else {
         session_turn(s, TURN_NONE);
     }
@@ -317,6 +298,10 @@ void slot_unlock(struct session *s, const struct session_unlock *u)
     struct database *db = s->db;
 
     FAILPOINT("node.unlock");
+    if (session_is_chained(s)) {
+        chain_leave(s);
+        return;
+    }
     if (s->turn == TURN_OFFERED && db->owner == NULL) {
         slot_taken(s); /* and left before we looked */
     }
@@ -343,6 +328,9 @@ void slot_gone(struct session *s)
 
     slot_look(db);
     list_remove(&s->wait);
+    if (session_is_chained(s)) {
+        chain_leave(s);
+    }
     if (db->owner == s && s->turn == TURN_PROPOSING && db->proposal->complete &&
         !db->proposal->accepted) {
         db->proposal->session = NULL; /* it goes on without the session */

@@ -92,8 +92,7 @@ static void look_at_keeper(struct database *db)
 /* Whose turn it is, if it has not come yet. */
 static struct session *offered(const struct database *db)
 {
-    struct list *l = list_first(&db->waiters);
-    struct session *s = l == NULL ? NULL : LIST_ENTRY(l, struct session, wait);
+    struct session *s = session_first_waiting(db);
 
     return s != NULL && s->turn == TURN_OFFERED ? s : NULL;
 }
@@ -103,6 +102,12 @@ bool slot_is_offered(const struct database *db)
     const struct session *s = offered(db);
 
     return s != NULL && slot_state_of(db->slot, number_of(s)) != SLOT_FREE;
+}
+
+bool slot_is_free(const struct database *db)
+{
+    return db->owner == NULL && db->keeper == NULL && db->orphan == 0 &&
+           db->proposal == NULL && !slot_is_offered(db) && chain_is_idle(db);
 }
 
 static void look_at_offered(struct database *db)
@@ -127,6 +132,7 @@ static void look_at_orphan(struct database *db)
 
 void slot_look(struct database *db)
 {
+    chain_look(db);
     if (db->orphan != 0) {
         look_at_orphan(db);
     } else if (db->owner != NULL) {

@@ -15,6 +15,7 @@
 #include <pthread.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <stdlib.h>
 
 #include "base/buf.h"
 #include "base/list.h"
@@ -23,6 +24,18 @@
 #include "wire/session.h"
 
 #define CLIENT_TEXT_BYTES 512
+
+/* A turn in a chain that the node has offered. */
+struct guest_offer {
+    struct session_chain chain;
+    void *memory; /* that it points into; NULL: there is none */
+};
+
+static inline void guest_offer_clear(struct guest_offer *o)
+{
+    free(o->memory);
+    o->memory = NULL;
+}
 
 struct guest_client {
     const char *path;       /* of the socket; borrowed */
@@ -45,6 +58,14 @@ struct guest_client {
     sqlite3 *const *user;   /* the connection that has the file open, or NULL */
     pthread_mutex_t *mutex; /* held by who uses it; NULL: nobody else can */
     bool sure; /* its commit will not meet another: guest_attached */
+
+    bool has_views; /* its connection can take part in a chain */
+    bool asked;     /* for the lock, since it last had it */
+    bool retries;   /* SQLite has come from its busy handler */
+    struct guest_offer offer;
+    bool chained;             /* what is `granted` is a turn in a chain, */
+    struct session_link link; /* behind this transaction */
+
     struct buf in, out;
     size_t used; /* bytes of `in` that the last message took */
     char text[CLIENT_TEXT_BYTES];
@@ -70,6 +91,12 @@ struct proposal {
 
 void guest_client_init(struct guest_client *c, const char *path);
 void guest_client_close(struct guest_client *c);
+
+/* Have a connection that is in step: one whose node has gone is replaced. */
+int guest_client_ready(struct guest_client *c,
+                       const struct session_hello *hello);
+/* Read what came unasked, such as an offer that nobody waited for. */
+int guest_client_drain(struct guest_client *c);
 
 /* Forget the connection; the node sees the session end. */
 void guest_client_drop(struct guest_client *c);
@@ -111,6 +138,17 @@ int guest_client_propose(struct guest_client *c, const struct proposal *p);
  */
 void guest_client_unlock(struct guest_client *c, enum unlock_kind kind,
                          const struct wal_state *state, bool keep);
+
+/* Can both the connection and its node make chains? */
+bool guest_client_chains(const struct guest_client *c);
+/* While c->parked: has c->offer come? */
+bool guest_client_has_offer(struct guest_client *c);
+/* In the place of guest_client_unlock, while c->chained. */
+void guest_client_leave_chain(struct guest_client *c);
+/* Wait for the fate of another one's transaction, as guest_client_propose. 0:
+ * the file has it, and c->base is the position after it. */
+int guest_client_outcome(struct guest_client *c,
+                         const struct session_link *link);
 
 /* May the empty file that `hello` names be read as an empty database? ERR_BUSY:
  * it is to get content. */

@@ -12,6 +12,7 @@
 #include "base/limits.h"
 #include "vfs/guest_attached.h"
 #include "vfs/guest_propose.h"
+#include "vfs/guest_socket.h"
 #include "vfs/guest_talk.h"
 
 /* Between two attempts to find a node that has gone. */
@@ -24,17 +25,15 @@ static int unknown(struct guest_client *c, const char *why)
 }
 
 /* Ask a node that has (re)started; 0 with its answer in *m. */
-static int ask_again(struct guest_client *c, uint64_t deadline_us,
-                     struct session_message *m)
+static int ask_again(struct guest_client *c,
+                     const struct session_message *question,
+                     uint64_t deadline_us, struct session_message *m)
 {
     struct session_welcome welcome;
     int rc = guest_talk_connect(c, ANSWER_WAIT_MS, &welcome);
 
     if (rc == 0) {
-        m->kind = SESSION_RESUME;
-        m->resume.token = c->token;
-        m->resume.base = c->base;
-        rc = guest_talk_send(c, m);
+        rc = guest_talk_send(c, question);
     }
     if (rc == 0) {
         rc = guest_talk_receive(c, deadline_us, m);
@@ -45,7 +44,8 @@ static int ask_again(struct guest_client *c, uint64_t deadline_us,
     return rc;
 }
 
-static int resume(struct guest_client *c, uint64_t deadline_us,
+static int resume(struct guest_client *c,
+                  const struct session_message *question, uint64_t deadline_us,
                   struct session_message *m)
 {
     const struct timespec pause = {.tv_nsec = RESUME_PAUSE_NS};
@@ -55,7 +55,7 @@ static int resume(struct guest_client *c, uint64_t deadline_us,
     guest_client_drop(c);
     FAILPOINT("guest.resume");
     do {
-        rc = ask_again(c, deadline_us, m);
+        rc = ask_again(c, question, deadline_us, m);
         if (rc != 0) {
             nanosleep(&pause, NULL);
         }
@@ -63,18 +63,19 @@ static int resume(struct guest_client *c, uint64_t deadline_us,
     return rc;
 }
 
-static int commit_answer(struct guest_client *c, const struct proposal *p)
+/* `question` is for the next node, should this one go away. */
+static int await(struct guest_client *c, const struct session_message *question,
+                 uint64_t bytes)
 {
     struct session_message m;
-    uint64_t bytes = (uint64_t)p->count * p->page_size;
     uint64_t deadline_us =
         guest_talk_in_ms(c->answer_ms + bytes / COMMIT_BYTES_PER_MS);
     int rc;
 
     FAILPOINT("guest.wait");
-    rc = guest_talk_receive(c, deadline_us, &m);
+    rc = c->fd < 0 ? ERR_CLOSED : guest_talk_receive(c, deadline_us, &m);
     if (rc != 0 && rc != -ETIMEDOUT) {
-        rc = resume(c, deadline_us, &m);
+        rc = resume(c, question, deadline_us, &m);
     }
     if (rc != 0) {
         return unknown(c, rc == -ETIMEDOUT
@@ -96,6 +97,41 @@ static int commit_answer(struct guest_client *c, const struct proposal *p)
     default:
         return unknown(c, "the node gave no sensible answer to a commit");
     }
+}
+
+static int commit_answer(struct guest_client *c, const struct proposal *p)
+{
+    struct session_message question = {.kind = SESSION_RESUME,
+                                       .resume = {c->token, c->base}};
+
+    if (c->chained) {
+        c->granted = false; /* its turn has ended with the proposal */
+        question.kind = SESSION_OUTCOME;
+        question.link = c->link;
+        question.link.token = c->token;
+        question.link.txid++;
+        FAILPOINT("guest.chain_proposed");
+    }
+    return await(c, &question, (uint64_t)p->count * p->page_size);
+}
+
+int guest_client_outcome(struct guest_client *c,
+                         const struct session_link *link)
+{
+    const struct session_message question = {.kind = SESSION_OUTCOME,
+                                             .link = *link};
+    int rc;
+
+    if (!guest_socket_is(c->fd, c->inode) ||
+        guest_talk_send(c, &question) != 0) {
+        guest_client_drop(c);
+    }
+    rc = await(c, &question, 0);
+    if (c->resumed) {
+        guest_client_drop(c); /* the next transaction begins a new session */
+        c->resumed = false;
+    }
+    return rc;
 }
 
 int guest_client_propose(struct guest_client *c, const struct proposal *p)

@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "base/err.h"
+#include "vfs/guest_attached.h"
 #include "vfs/guest_fork.h"
 #include "vfs/guest_inherit.h"
 #include "vfs/guest_log.h"
@@ -62,6 +63,7 @@ struct guest_db *guest_db_new(char *path, char *marker, sqlite3_file *main)
 
 void guest_db_free(struct guest_db *db)
 {
+    guest_view_unmap(&db->view);
     guest_client_close(&db->client);
     guest_new_close(&db->fresh);
     capture_close(&db->capture);
@@ -157,6 +159,9 @@ int guest_db_grant(struct guest_db *db, struct position *position)
     int err = guest_client_lock(&db->client, &hello, position);
 
     guest_wait_for(err == ERR_BUSY && db->client.parked ? db->client.fd : -1);
+    if (db->client.offer.memory != NULL) {
+        guest_wait_skip();
+    }
     if (err != 0) {
         guest_db_refused(db, "the write lock was refused", err);
     }
@@ -175,9 +180,19 @@ int guest_db_read_empty(struct guest_db *db)
     return err;
 }
 
+void guest_db_begin_writing(struct guest_db *db, uint32_t page_size)
+{
+    capture_lock(&db->capture, page_size);
+    db->writer = true;
+    db->broken = false;
+    db->client.asked = false;
+    guest_attached_begin(&db->client);
+}
+
 void guest_db_stale(struct guest_db *db)
 {
     guest_client_unlock(&db->client, UNLOCK_STALE, NULL, false);
+    guest_wait_for(-1);
     guest_wait_skip();
 }
 

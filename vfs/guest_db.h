@@ -15,15 +15,24 @@
 #include "vfs/guest_client.h"
 #include "vfs/guest_new.h"
 #include "vfs/guest_sqlite.h"
+#include "vfs/guest_view.h"
 #include "wire/session.h"
 
 /* One of the two copies at the start of the wal-index. */
 #define INDEX_HEADER_BYTES 48
 #define INDEX_REGION_BYTES 32768
 
+/* guest_chain.c, while there is a view. */
+struct guest_chain {
+    int read_slot; /* the real lock */
+    bool reads;    /* SQLite has begun to read the view */
+    enum { CHAIN_UNSURE, CHAIN_COMMITTED, CHAIN_LOST } shows;
+    struct position position; /* of what is committed */
+};
+
 struct guest_db {
     sqlite3_file *main;    /* the base VFS's */
-    sqlite3_file *wal;     /* the base VFS's; NULL when not open */
+    sqlite3_file *wal;     /* the base VFS's or the view's; NULL: not open */
     sqlite3_file *journal; /* the base VFS's; NULL when not open */
     char *path;            /* without symbolic links */
     char *marker;          /* the socket: path + "-marmot" */
@@ -45,6 +54,8 @@ struct guest_db {
     uint32_t commit_frame; /* of the accepted transaction */
     struct capture capture;
     struct guest_new fresh; /* the first transaction of an empty file */
+    struct guest_view view;
+    struct guest_chain chain;
 
     struct guest_client client;
     char refusal[CLIENT_TEXT_BYTES]; /* why the node last said no, or "" */
@@ -84,6 +95,9 @@ int guest_db_read_empty(struct guest_db *db);
 
 /* Note and log, not too often, why the node said no: client.text. */
 void guest_db_refused(struct guest_db *db, const char *what, int err);
+
+/* SQLite has the write lock from now on. */
+void guest_db_begin_writing(struct guest_db *db, uint32_t page_size);
 
 /* Give it back because what we have read is older. */
 void guest_db_stale(struct guest_db *db);

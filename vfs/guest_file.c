@@ -4,6 +4,7 @@
 
 #include "base/err.h"
 #include "base/failpoint.h"
+#include "vfs/guest_chain.h"
 #include "vfs/guest_code.h"
 #include "vfs/guest_create.h"
 #include "vfs/guest_lock.h"
@@ -72,6 +73,12 @@ static int file_read(sqlite3_file *file, void *bytes, int len,
     if (f->kind == GUEST_WAL &&
         guest_resum(f->db, bytes, (size_t)len, offset)) {
         return SQLITE_OK;
+    }
+    if (f->kind == GUEST_WAL) {
+        return f->db->wal->pMethods->xRead(f->db->wal, bytes, len, offset);
+    }
+    if (f->kind == GUEST_MAIN && f->db->view.active) {
+        return guest_chain_read(f->db, bytes, len, offset);
     }
     rc = f->real->pMethods->xRead(f->real, bytes, len, offset);
     if (rc == SQLITE_OK && f->kind == GUEST_MAIN) {
@@ -191,6 +198,8 @@ static int managed_control(struct guest_db *db, int op, void *argument)
         return guest_pragma(db, argument);
     case SQLITE_FCNTL_SYNC:
         return db->fresh.active ? guest_create_commit(db) : SQLITE_NOTFOUND;
+    case SQLITE_FCNTL_COMMIT_PHASETWO:
+        return db->view.active ? guest_chain_commit_ends(db) : SQLITE_NOTFOUND;
     case SQLITE_FCNTL_SIZE_HINT:
         return db->fresh.active ? SQLITE_OK : SQLITE_NOTFOUND;
     case SQLITE_FCNTL_LOCK_TIMEOUT:
@@ -252,6 +261,10 @@ static int file_shm_map(sqlite3_file *file, int region, int size, int extend,
     if (region == 0 && f->kind == GUEST_MAIN) {
         f->db->index = rc == SQLITE_OK ? *out : NULL;
     }
+    if (rc == SQLITE_OK && *out != NULL && is_managed(f)) {
+        rc = guest_view_map(&f->db->view, (uint32_t)region, out);
+        f->db->client.has_views = guest_view_is_possible(&f->db->view);
+    }
     return rc;
 }
 
@@ -278,6 +291,8 @@ static int file_shm_unmap(sqlite3_file *file, int delete)
         delete = 0; /* the node works with it */
     }
     f->db->index = NULL;
+    f->db->client.has_views = false;
+    guest_view_unmap(&f->db->view);
     return f->real->pMethods->xShmUnmap(f->real, delete);
 }
 
@@ -286,7 +301,7 @@ static int file_fetch(sqlite3_file *file, sqlite3_int64 offset, int len,
 {
     struct guest_file *f = of(file);
 
-    if (holds_pages(f)) {
+    if (holds_pages(f) || f->db->view.active) {
         *out = NULL;
         return SQLITE_OK;
     }

@@ -21,6 +21,7 @@
 #include "base/err.h"
 #include "base/failpoint.h"
 #include "vfs/guest_attached.h"
+#include "vfs/guest_chain.h"
 #include "vfs/guest_code.h"
 #include "vfs/guest_create.h"
 #include "vfs/guest_log.h"
@@ -132,10 +133,7 @@ static int lock_write(struct guest_db *db)
         let_slot_go(db);
         return SQLITE_BUSY_SNAPSHOT;
     }
-    capture_lock(&db->capture, index_page_size(now));
-    db->writer = true;
-    db->broken = false;
-    guest_attached_begin(&db->client);
+    guest_db_begin_writing(db, index_page_size(now));
     FAILPOINT("guest.locked");
     return SQLITE_OK;
 }
@@ -275,6 +273,12 @@ int guest_shm_lock(struct guest_db *db, int slot, int count, int flags)
     if (db->managed && guest_db_forked(db)) {
         return (flags & SQLITE_SHM_UNLOCK) != 0 ? SQLITE_OK : SQLITE_MISUSE;
     }
+    if (db->view.active) {
+        return guest_chain_lock(db, slot, flags);
+    }
+    if (db->view.n_private > 0 && guest_view_end(&db->view) != SQLITE_OK) {
+        return SQLITE_IOERR_SHMMAP;
+    }
     if ((flags & SQLITE_SHM_UNLOCK) != 0) {
         return slot == WRITE && db->writer
                    ? unlock_write(db)
@@ -292,6 +296,10 @@ int guest_shm_lock(struct guest_db *db, int slot, int count, int flags)
     rc = shm_lock_real(db, slot, count, flags);
     if (rc == SQLITE_OK && db->managed && starts_over(slot, count, flags)) {
         forget_backfilled(db);
+    }
+    if (rc == SQLITE_OK && db->client.parked &&
+        begins_to_read(db, slot, flags)) {
+        guest_chain_begin(db, slot);
     }
     if (rc == SQLITE_BUSY && is_writer(db, slot, flags) && guest_db_look(db)) {
         return lock_write(db);

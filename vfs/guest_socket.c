@@ -13,7 +13,7 @@
 #include "base/clock.h"
 #include "base/err.h"
 
-#define RECEIVE_BYTES 4096u /* answers are small */
+#define RECEIVE_BYTES 4096u /* most answers are small */
 #define IOV_AT_ONCE 512     /* below IOV_MAX */
 
 uint64_t guest_socket_inode(int fd)
@@ -172,7 +172,9 @@ int guest_socket_send(int fd, struct iovec *iov, int count,
 
 int guest_socket_receive(int fd, struct buf *in, uint64_t deadline_us)
 {
-    uint8_t *room = buf_room(in, RECEIVE_BYTES);
+    size_t spare = (in->cap < in->max ? in->cap : in->max) - in->len;
+    size_t most = spare > RECEIVE_BYTES ? spare : RECEIVE_BYTES;
+    uint8_t *room = buf_room(in, most);
     ssize_t n;
     int rc;
 
@@ -184,7 +186,7 @@ int guest_socket_receive(int fd, struct buf *in, uint64_t deadline_us)
         if (rc != 0) {
             return rc;
         }
-        n = recv(fd, room, RECEIVE_BYTES, MSG_DONTWAIT);
+        n = recv(fd, room, most, MSG_DONTWAIT);
         if (n > 0) {
             buf_added(in, (size_t)n);
             return 0;

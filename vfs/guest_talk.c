@@ -10,6 +10,8 @@
 #include "vfs/guest_socket.h"
 #include "vfs/rights.h"
 
+#define REST_WAIT_MS 10
+
 uint64_t guest_talk_in_ms(uint64_t ms)
 {
     return clock_us() + ms * 1000u;
@@ -42,30 +44,66 @@ int guest_talk_send(struct guest_client *c, const struct session_message *m)
     return rc;
 }
 
-/* The next message but OFFER: an offer only wakes whoever polls the socket.
- * *m borrows from c->in until the next call. `deadline_us` 0: do not wait. */
+/* Its pages stay where they were received. */
+static int keep_offer(struct guest_client *c, const struct session_chain *chain)
+{
+    size_t used = c->used, len;
+    uint8_t *memory = buf_take(&c->in, &len);
+
+    guest_offer_clear(&c->offer);
+    c->offer = (struct guest_offer){*chain, memory};
+    c->used = 0;
+    return buf_append(&c->in, memory + used, len - used);
+}
+
+/* The rest of a message that has begun is on its way. */
+static int receive_more(struct guest_client *c, uint64_t deadline_us)
+{
+    int rc;
+
+    if (c->in.len < SESSION_HEADER_BYTES) {
+        return guest_socket_receive(c->fd, &c->in, deadline_us);
+    }
+    (void)buf_room(&c->in, session_length(c->in.data));
+    rc = guest_socket_receive(c->fd, &c->in, 0);
+    return rc != -ETIMEDOUT
+               ? rc
+               : guest_socket_receive(c->fd, &c->in,
+                                      deadline_us != 0
+                                          ? deadline_us
+                                          : guest_talk_in_ms(REST_WAIT_MS));
+}
+
+int guest_talk_next(struct guest_client *c, uint64_t deadline_us,
+                    struct session_message *m)
+{
+    int rc = 0;
+
+    if (c->used > 0) {
+        buf_consume(&c->in, c->used);
+        c->used = 0;
+    }
+    while (rc == 0) {
+        rc = c->in.len == 0
+                 ? ERR_SHORT
+                 : session_decode(c->in.data, c->in.len, m, &c->used);
+        if (rc == 0) {
+            return m->kind == SESSION_CHAIN ? keep_offer(c, &m->chain) : 0;
+        }
+        rc = rc == ERR_SHORT ? receive_more(c, deadline_us) : rc;
+    }
+    return rc;
+}
+
 int guest_talk_receive(struct guest_client *c, uint64_t deadline_us,
                        struct session_message *m)
 {
     int rc;
 
-    for (;;) {
-        if (c->used > 0) {
-            buf_consume(&c->in, c->used);
-            c->used = 0;
-        }
-        rc = c->in.len == 0
-                 ? ERR_SHORT
-                 : session_decode(c->in.data, c->in.len, m, &c->used);
-        if (rc == ERR_SHORT) {
-            rc = guest_socket_receive(c->fd, &c->in, deadline_us);
-        } else if (rc == 0 && m->kind != SESSION_OFFER) {
-            return 0;
-        }
-        if (rc != 0) {
-            return rc;
-        }
-    }
+    do {
+        rc = guest_talk_next(c, deadline_us, m);
+    } while (rc == 0 && guest_talk_is_offer(m));
+    return rc;
 }
 
 static int error_of_reason(uint8_t reason)

@@ -117,6 +117,7 @@ static struct guest_db *new_db(const char *name, sqlite3_file *file)
         free(path);
         return NULL;
     }
+    guest_view_init(&db->view, base, db->main);
     db->reads_by_offset = has_call("pread") || has_call("pread64");
     return db;
 }

@@ -7,10 +7,14 @@
 #include "base/clock.h"
 
 static _Thread_local int refused_fd = -1;
+static _Thread_local int slept_fd = -1;
 static _Thread_local bool skip;
 
 /* The attempts and sleeps of one busy timeout follow each other at once. */
 #define PAUSE_US 100000u
+/* The first sleep in the queue, unless the turn comes: SQLite's attempts after
+ * 1, 3 and 8 ms would take the processors from those who write. */
+#define FIRST_US 8000
 
 static _Thread_local struct {
     uint64_t began_us; /* 0: none */
@@ -57,13 +61,21 @@ static int balance(int microseconds)
 void guest_wait_for(int fd)
 {
     refused_fd = fd;
+    slept_fd = -1;
     skip = false;
 }
 
 void guest_wait_skip(void)
 {
-    refused_fd = -1;
     skip = true;
+}
+
+bool guest_wait_was_for(int fd)
+{
+    bool was = fd >= 0 && slept_fd == fd;
+
+    slept_fd = -1;
+    return was;
 }
 
 /* Returns how many microseconds are left: 0 when the time is over or `fd`
@@ -93,13 +105,16 @@ static int poll_for(int fd, int microseconds)
 
 int guest_wait_sleep(sqlite3_vfs *base, int microseconds)
 {
+    bool first = wait.began_us != 0 && wait.counted_us == 0;
     int left = balance(microseconds);
 
+    slept_fd = refused_fd;
     if (skip) {
+        refused_fd = -1;
         skip = false;
         left = 0;
     } else if (refused_fd >= 0) {
-        left = poll_for(refused_fd, left);
+        left = poll_for(refused_fd, first && left < FIRST_US ? FIRST_US : left);
     }
     if (left > 0) {
         base->xSleep(base, left);

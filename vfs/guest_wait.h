@@ -21,6 +21,9 @@ void guest_wait_for(int fd);
 /* This thread's next sleep is over at once: its turn is being kept. */
 void guest_wait_skip(void);
 
+/* Has this thread slept for that socket since it last asked? */
+bool guest_wait_was_for(int fd);
+
 /* The lock was refused; it had been asked for at `began_us` (clock_us). */
 void guest_wait_refused(uint64_t began_us);
 

@@ -77,7 +77,11 @@ int guest_wal_write(struct guest_db *db, const uint8_t *bytes, size_t len,
                     int64_t offset)
 {
     struct capture_answer answer;
+    int rc = db->view.active ? guest_view_write(&db->view, offset) : SQLITE_OK;
 
+    if (rc != SQLITE_OK) {
+        return rc;
+    }
     capture_write(&db->capture, bytes, len, offset, &answer);
     switch (answer.step) {
     case CAPTURE_PASS:

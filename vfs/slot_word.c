@@ -240,6 +240,7 @@ void slot_reset(struct slot_page *page, uint64_t start)
     __atomic_store_n(&page->record.txid, 0, __ATOMIC_SEQ_CST);
     slot_rest(page, 0);
     slot_be_new(page, 0);
+    slot_set_ticket(page, TICKET_NO_CHAIN);
     slot_clear(page);
 }
 
@@ -283,4 +284,34 @@ bool slot_recorded(const struct slot_page *page, uint64_t txid,
     }
     *state = page->record.state;
     return true;
+}
+
+/* ---- chains -------------------------------------------------------------- */
+
+bool slot_chains(const struct slot_page *page, uint64_t start)
+{
+    return start != 0 &&
+           __atomic_load_n(&page->chain_start, __ATOMIC_SEQ_CST) == start;
+}
+
+void slot_allow_chains(struct slot_page *page, uint64_t start)
+{
+    __atomic_store_n(&page->chain_start, start, __ATOMIC_SEQ_CST);
+}
+
+uint64_t slot_ticket(const struct slot_page *page)
+{
+    return __atomic_load_n(&page->ticket, __ATOMIC_SEQ_CST);
+}
+
+void slot_set_ticket(struct slot_page *page, uint64_t ticket)
+{
+    __atomic_store_n(&page->ticket, ticket, __ATOMIC_SEQ_CST);
+}
+
+bool slot_take_ticket(struct slot_page *page, uint64_t ticket)
+{
+    return __atomic_compare_exchange_n(&page->ticket, &ticket, TICKET_GONE,
+                                       false, __ATOMIC_SEQ_CST,
+                                       __ATOMIC_SEQ_CST);
 }

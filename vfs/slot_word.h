@@ -24,6 +24,11 @@
  * transaction after the other never lets that happen, so now and then the node
  * asks its sessions to rest for some milliseconds before they begin the next.
  *
+ * A turn in a chain (replication/chain.h) needs no slot, and has a word of its
+ * own: the ticket that came with the offer, whose upper half is the number of
+ * the session. The session takes it or the node
+ * withdraws it, whoever is first.
+ *
  * What the last transaction left in the WAL is recorded beside the word before
  * the slot is left. Whether a session lives is told by a lock on a byte of the
  * file that it holds from WELCOME on. */
@@ -51,7 +56,11 @@ struct slot_page {
         uint64_t txid; /* written last */
         struct wal_state state;
     } record;
+    uint64_t chain_start; /* of a node that makes chains */
+    uint64_t ticket;      /* or TICKET_NO_CHAIN, TICKET_GONE */
 };
+
+enum { TICKET_NO_CHAIN, TICKET_GONE };
 
 enum slot_state { SLOT_FREE, SLOT_OWNED, SLOT_KEPT, SLOT_OFFERED };
 
@@ -116,5 +125,15 @@ enum slot_claim slot_take_back(struct slot_page *page, uint32_t s);
 /* Has a transaction `txid` been recorded as published? */
 bool slot_recorded(const struct slot_page *page, uint64_t txid,
                    struct wal_state *state);
+
+/* ---- chains -------------------------------------------------------------- */
+
+/* Does this start of the node take SESSION_QUEUE and SESSION_OUTCOME? */
+bool slot_chains(const struct slot_page *page, uint64_t start);
+void slot_allow_chains(struct slot_page *page, uint64_t start);
+uint64_t slot_ticket(const struct slot_page *page);
+void slot_set_ticket(struct slot_page *page, uint64_t ticket);
+/* False: it is gone already. */
+bool slot_take_ticket(struct slot_page *page, uint64_t ticket);
 
 #endif

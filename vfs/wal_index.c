@@ -8,8 +8,6 @@
  * header copy 1, barrier, header copy 0. Whoever dies in between leaves entries
  * above mxFrame, which readers ignore and the next writer clears, or two
  * different header copies, after which the index is rebuilt from the WAL.
- * Rebuilding happens in private memory, block by block: readers with an open
- * snapshot keep using the shared one, where the same content replaces itself.
  */
 #include "vfs/wal_index.h"
 
@@ -19,20 +17,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/bytes.h"
 #include "base/err.h"
 #include "base/failpoint.h"
-#include "vfs/base_files.h"
 #include "vfs/sqlite_code.h"
 #include "vfs/wal_format.h"
+#include "vfs/wal_index_block.h"
 
-#define BLOCK_BYTES WAL_INDEX_BLOCK_BYTES
-#define BLOCK_FRAMES 4096u
-#define HASH_SLOTS 8192u
-#define HASH_FACTOR 383u
-#define HASH_OFFSET ((size_t)BLOCK_FRAMES * 4)
-#define HEADERS_BYTES 136u
-#define FIRST_FRAMES (BLOCK_FRAMES - HEADERS_BYTES / 4)
 #define SUMMED_BYTES 40
 
 static_assert(sizeof(struct wal_index_header) == 48, "SQLite's layout");
@@ -43,14 +33,6 @@ static_assert(2 * sizeof(struct wal_index_header) +
               "sessions look there");
 static_assert(HASH_OFFSET + (size_t)HASH_SLOTS * 2 == BLOCK_BYTES,
               "SQLite's layout");
-
-/* One block, seen as its two tables. */
-struct block {
-    volatile uint32_t *pages; /* of frame base+1, base+2, ... */
-    volatile uint16_t *hash;
-    uint32_t base;
-    uint32_t frames; /* how many it can hold */
-};
 
 void wal_index_init(struct wal_index *x, sqlite3_file *db)
 {
@@ -66,12 +48,7 @@ void wal_index_close(struct wal_index *x)
     *x = (struct wal_index){.db = NULL};
 }
 
-static uint32_t block_of(uint32_t frame)
-{
-    return (frame + BLOCK_FRAMES - FIRST_FRAMES - 1) / BLOCK_FRAMES;
-}
-
-static int map_block(struct wal_index *x, uint32_t number)
+int wal_index_map_block(struct wal_index *x, uint32_t number)
 {
     volatile void *block = NULL;
     int rc;
@@ -101,99 +78,19 @@ static int map_block(struct wal_index *x, uint32_t number)
     return sqlite_code_err(rc);
 }
 
-static struct block view(volatile void *bytes, uint32_t number)
-{
-    struct block b = {
-        .pages = bytes,
-        .hash = (volatile uint16_t *)((volatile uint8_t *)bytes + HASH_OFFSET),
-        .base = FIRST_FRAMES + (number - 1) * BLOCK_FRAMES,
-        .frames = BLOCK_FRAMES,
-    };
-
-    if (number == 0) {
-        b.pages += HEADERS_BYTES / 4;
-        b.base = 0;
-        b.frames = FIRST_FRAMES;
-    }
-    return b;
-}
-
 static int block_at(struct wal_index *x, uint32_t number, struct block *b)
 {
-    int err = map_block(x, number);
+    int err = wal_index_map_block(x, number);
 
     if (err == 0) {
-        *b = view(x->blocks[number], number);
+        *b = block_in(x->blocks[number], number);
     }
     return err;
 }
 
-static uint32_t hash_slot(uint32_t page)
-{
-    return (page * HASH_FACTOR) & (HASH_SLOTS - 1);
-}
-
-static uint32_t next_slot(uint32_t slot)
-{
-    return (slot + 1) & (HASH_SLOTS - 1);
-}
-
-static void block_zero(const struct block *b)
-{
-    memset((void *)b->pages, 0, (size_t)b->frames * 4);
-    memset((void *)b->hash, 0, (size_t)HASH_SLOTS * 2);
-}
-
-/* Drop all entries behind the first `keep`. */
-static void block_cut(const struct block *b, uint32_t keep)
-{
-    for (uint32_t i = 0; i < HASH_SLOTS; i++) {
-        if (b->hash[i] > keep) {
-            __atomic_store_n(&b->hash[i], 0, __ATOMIC_RELAXED);
-        }
-    }
-    memset((void *)(b->pages + keep), 0, (size_t)(b->frames - keep) * 4);
-}
-
-/* `place` is 1-based. The array first: who finds the hash entry looks there. */
-static int block_put(const struct block *b, uint32_t place, uint32_t page)
-{
-    uint32_t slot = hash_slot(page), left = place;
-
-    while (b->hash[slot] != 0) {
-        if (left-- == 0) {
-            return ERR_CORRUPT;
-        }
-        slot = next_slot(slot);
-    }
-    b->pages[place - 1] = page;
-    __atomic_store_n(&b->hash[slot], (uint16_t)place, __ATOMIC_RELEASE);
-    return 0;
-}
-
-static int block_find(const struct block *b, uint32_t min, uint32_t max,
-                      uint32_t page, uint32_t *frame)
-{
-    uint32_t slot = hash_slot(page), left = HASH_SLOTS, found = 0, place;
-
-    while ((place = __atomic_load_n(&b->hash[slot], __ATOMIC_ACQUIRE)) != 0) {
-        uint32_t at = b->base + place;
-        if (place > b->frames || left-- == 0) {
-            return ERR_CORRUPT;
-        }
-        if (at >= min && at <= max && b->pages[place - 1] == page &&
-            at > found) {
-            found = at;
-        }
-        slot = next_slot(slot);
-    }
-    *frame = found;
-    return 0;
-}
-
 int wal_index_map(struct wal_index *x)
 {
-    return map_block(x, 0);
+    return wal_index_map_block(x, 0);
 }
 
 volatile struct wal_index_info *wal_index_info(const struct wal_index *x)
@@ -255,7 +152,7 @@ void wal_index_publish(struct wal_index *x, struct wal_index_header *h)
 
 int wal_index_reserve(struct wal_index *x, uint32_t frame)
 {
-    return map_block(x, block_of(frame));
+    return wal_index_map_block(x, block_of(frame));
 }
 
 int wal_index_cleanup(struct wal_index *x, uint32_t committed)
@@ -287,7 +184,9 @@ int wal_index_append(struct wal_index *x, uint32_t committed, uint32_t frame,
     if (place == 1) {
         block_zero(&b);
     } else if (b.pages[place - 1] != 0) {
-        assert(frame > committed);
+        if (frame <= committed) {
+            return ERR_CORRUPT;
+        }
         block_cut(&b, place - 1);
     }
     return block_put(&b, place, page);
@@ -345,171 +244,4 @@ bool wal_state_equal(const struct wal_state *a, const struct wal_state *b)
     return memcmp(a->salt, b->salt, sizeof a->salt) == 0 &&
            a->frame == b->frame && a->cksum[0] == b->cksum[0] &&
            a->cksum[1] == b->cksum[1];
-}
-
-/* What a recovery works with; all of it private until it is copied over. */
-struct recovery {
-    sqlite3_file *wal;
-    struct wal_cursor cursor;
-    uint64_t size;     /* of the WAL in bytes */
-    uint8_t *frame;    /* one frame as read */
-    void *block;       /* BLOCK_BYTES: the block being built */
-    uint32_t building; /* its number */
-    struct wal_index_header h;
-};
-
-/* Read the WAL's header. ERR_NOT_FOUND: there is no log in the file. */
-static int recovery_begin(struct recovery *r, uint32_t page_size)
-{
-    uint8_t header[WAL_HEADER_BYTES];
-    sqlite3_int64 size;
-    int err = sqlite_code_err(r->wal->pMethods->xFileSize(r->wal, &size));
-
-    if (err != 0) {
-        return err;
-    }
-    r->size = (uint64_t)size;
-    if (r->size <= WAL_HEADER_BYTES) {
-        return ERR_NOT_FOUND;
-    }
-    err = sqlite_code_err(
-        r->wal->pMethods->xRead(r->wal, header, sizeof header, 0));
-    if (err == 0) {
-        err = wal_cursor_begin(&r->cursor, header);
-    }
-    if (err != 0) {
-        return err == ERR_CORRUPT ? ERR_NOT_FOUND : err;
-    }
-    if (r->cursor.page_size != page_size) {
-        return ERR_MISMATCH;
-    }
-    put_be32(r->h.salt, r->cursor.salt[0]);
-    put_be32(r->h.salt + 4, r->cursor.salt[1]);
-    r->h.big_endian = r->cursor.big_endian;
-    return 0;
-}
-
-/* The block being built takes the shared one's place. */
-static int recovery_copy_block(struct recovery *r, struct wal_index *x)
-{
-    size_t skip = r->building == 0 ? HEADERS_BYTES : 0;
-    int err = map_block(x, r->building);
-
-    if (err == 0) {
-        memcpy((uint8_t *)x->blocks[r->building] + skip,
-               (uint8_t *)r->block + skip, BLOCK_BYTES - skip);
-    }
-    return err;
-}
-
-/* The next frame of the chain; ERR_CORRUPT or ERR_SHORT at its end. */
-static int recovery_next(struct recovery *r, struct wal_frame *frame)
-{
-    size_t bytes = WAL_FRAME_HEADER_BYTES + (size_t)r->cursor.page_size;
-    uint64_t at = wal_frame_offset(r->cursor.page_size, r->cursor.frame + 1);
-    int err;
-
-    if (at + bytes > r->size) {
-        return ERR_SHORT;
-    }
-    err = sqlite_code_err(r->wal->pMethods->xRead(r->wal, r->frame, (int)bytes,
-                                                  (sqlite3_int64)at));
-    if (err != 0) {
-        return err;
-    }
-    return wal_cursor_next(&r->cursor, r->frame, bytes, frame);
-}
-
-static int recovery_scan(struct recovery *r, struct wal_index *x)
-{
-    struct wal_frame frame;
-    int err;
-
-    while ((err = recovery_next(r, &frame)) == 0) {
-        struct block b;
-        if (block_of(frame.number) != r->building) {
-            err = recovery_copy_block(r, x);
-            if (err != 0) {
-                return err;
-            }
-            r->building = block_of(frame.number);
-            memset(r->block, 0, BLOCK_BYTES);
-        }
-        b = view(r->block, r->building);
-        err = block_put(&b, frame.number - b.base, frame.page);
-        if (err != 0) {
-            return err;
-        }
-        if (frame.db_pages != 0) {
-            r->h.frames = frame.number;
-            r->h.db_pages = frame.db_pages;
-            r->h.page_size = wal_index_stored_page_size(r->cursor.page_size);
-            memcpy(r->h.frame_checksum, r->cursor.checksum,
-                   sizeof r->h.frame_checksum);
-        }
-    }
-    if (err != ERR_CORRUPT && err != ERR_SHORT) {
-        return err;
-    }
-    return recovery_copy_block(r, x);
-}
-
-/* Nothing counts as backfilled, and marks that nobody holds are free. */
-static void recovery_reset_info(struct wal_index *x, uint32_t frames)
-{
-    volatile struct wal_index_info *info = wal_index_info(x);
-
-    info->backfilled = 0;
-    info->backfill_attempted = frames;
-    info->read_mark[0] = 0;
-    for (int i = 1; i < READ_SLOTS; i++) {
-        if (base_shm_exclusive(x->db, SLOT_READ0 + i, 1) == 0) {
-            info->read_mark[i] =
-                i == 1 && frames != 0 ? frames : READ_MARK_UNUSED;
-            base_shm_unlock_exclusive(x->db, SLOT_READ0 + i, 1);
-        }
-    }
-}
-
-static int recovery_run(struct recovery *r, struct wal_index *x,
-                        uint32_t page_size)
-{
-    int err = recovery_begin(r, page_size);
-
-    if (err == 0) {
-        err = recovery_scan(r, x);
-    } else if (err == ERR_NOT_FOUND) {
-        err = recovery_copy_block(r, x);
-    }
-    if (err != 0) {
-        return err;
-    }
-    wal_index_publish(x, &r->h);
-    recovery_reset_info(x, r->h.frames);
-    return wal_index_cleanup(x, r->h.frames);
-}
-
-int wal_index_recover(struct wal_index *x, sqlite3_file *wal,
-                      uint32_t page_size, struct wal_index_header *h)
-{
-    struct recovery r = {.wal = wal};
-    int err = base_shm_exclusive(x->db, SLOT_RECOVER, 1);
-
-    if (err != 0) {
-        return err;
-    }
-    r.frame = malloc(WAL_FRAME_HEADER_BYTES + page_size);
-    r.block = calloc(1, BLOCK_BYTES);
-    if (r.frame == NULL || r.block == NULL) {
-        err = -ENOMEM;
-    } else {
-        err = recovery_run(&r, x, page_size);
-    }
-    if (err == 0) {
-        *h = r.h;
-    }
-    free(r.frame);
-    free(r.block);
-    base_shm_unlock_exclusive(x->db, SLOT_RECOVER, 1);
-    return err;
 }

@@ -19,7 +19,9 @@ enum {
     WELCOME_BYTES = 32,
     RESUME_BYTES = 48,
     TEXT_HEAD_BYTES = 4,
-    FIXED_MAX = 48
+    LINK_BYTES = 64,
+    CHAIN_BYTES = LINK_BYTES + 28,
+    FIXED_MAX = CHAIN_BYTES
 };
 
 _Static_assert(PART_BYTES_MAX / PAGE_SIZE_MIN * 4 + PART_BYTES_MAX +
@@ -43,6 +45,8 @@ static const struct shape {
     [SESSION_WAIT] = {true, WAIT_BYTES, 0},
     [SESSION_RESUME] = {true, RESUME_BYTES, 0},
     [SESSION_CONFIRM] = {true, 0, 0},
+    [SESSION_QUEUE] = {true, 0, 0},
+    [SESSION_OUTCOME] = {true, LINK_BYTES, 0},
     [SESSION_WELCOME] = {true, WELCOME_BYTES, 0},
     [SESSION_REFUSED] = {true, TEXT_HEAD_BYTES, TEXT_MAX},
     [SESSION_GRANT] = {true, POSITION_BYTES, 0},
@@ -53,6 +57,8 @@ static const struct shape {
     [SESSION_UNKNOWN] = {true, 0, 0},
     [SESSION_FAILED] = {true, TEXT_HEAD_BYTES, TEXT_MAX},
     [SESSION_TEXT] = {true, TEXT_HEAD_BYTES, TEXT_MAX},
+    [SESSION_CHAIN] = {true, CHAIN_BYTES,
+                       4 * CHAIN_PAGES_MAX + CHAIN_BYTES_MAX},
 };
 
 /* NULL when there is no such message. */
@@ -106,13 +112,36 @@ static void put_propose(uint8_t *p, const struct session_propose *r)
     put_le64(p + 20, r->sequence);
 }
 
+static void put_token(uint8_t *p, const struct token *t)
+{
+    put_le64(p, t->node);
+    put_le64(p + 8, t->start);
+    put_le64(p + 16, t->session);
+    put_le64(p + 24, t->sequence);
+}
+
 static void put_resume(uint8_t *p, const struct session_resume *r)
 {
-    put_le64(p, r->token.node);
-    put_le64(p + 8, r->token.start);
-    put_le64(p + 16, r->token.session);
-    put_le64(p + 24, r->token.sequence);
+    put_token(p, &r->token);
     put_position(p + 32, &r->base);
+}
+
+static void put_link(uint8_t *p, const struct session_link *l)
+{
+    memcpy(p, l->db.b, sizeof l->db.b);
+    put_token(p + 16, &l->token);
+    put_le64(p + 48, l->txid);
+    put_le64(p + 56, l->sure_txid);
+}
+
+static void put_chain(uint8_t *p, const struct session_chain *c)
+{
+    put_link(p, &c->link);
+    put_le64(p + 64, c->ticket);
+    put_le64(p + 72, c->until_us);
+    put_le32(p + 80, c->page_size);
+    put_le32(p + 84, c->db_pages);
+    put_le32(p + 88, c->count);
 }
 
 static void put_unlock(uint8_t *p, const struct session_unlock *u)
@@ -144,6 +173,12 @@ static void put_fixed(uint8_t *p, const struct session_message *m)
     case SESSION_RESUME:
         put_resume(p, &m->resume);
         break;
+    case SESSION_OUTCOME:
+        put_link(p, &m->link);
+        break;
+    case SESSION_CHAIN:
+        put_chain(p, &m->chain);
+        break;
     case SESSION_WELCOME:
         put_welcome(p, &m->welcome);
         break;
@@ -163,7 +198,7 @@ static void put_fixed(uint8_t *p, const struct session_message *m)
     }
 }
 
-/* Bytes behind the fixed part; *tail is NULL when the caller sends them. */
+/* Bytes behind the fixed part; *tail is NULL when they are no text. */
 static size_t tail_of(const struct session_message *m, const char **tail)
 {
     size_t len;
@@ -171,6 +206,9 @@ static size_t tail_of(const struct session_message *m, const char **tail)
     *tail = NULL;
     if (m->kind == SESSION_PROPOSE) {
         return (size_t)m->propose.count * (4u + (size_t)m->propose.page_size);
+    }
+    if (m->kind == SESSION_CHAIN) {
+        return (size_t)m->chain.count * (4u + (size_t)m->chain.page_size);
     }
     if (!is_text(m->kind)) {
         return 0;
@@ -205,6 +243,10 @@ int session_encode(const struct session_message *m, struct buf *out)
     buf_append(out, head, SESSION_HEADER_BYTES + shape->fixed);
     if (text != NULL) {
         buf_append(out, text, tail);
+    } else if (m->kind == SESSION_CHAIN) {
+        size_t numbers = 4u * (size_t)m->chain.count;
+        buf_append(out, m->chain.numbers, numbers);
+        buf_append(out, m->chain.images, tail - numbers);
     }
     return out->err;
 }
@@ -293,7 +335,7 @@ static int get_unlock(const uint8_t *p, struct session_unlock *u)
 {
     uint32_t kind = get_le32(p);
 
-    if (kind < UNLOCK_NOTHING || kind > UNLOCK_PUBLISHED) {
+    if (kind < UNLOCK_NOTHING || kind > UNLOCK_CHAINED) {
         return ERR_CORRUPT;
     }
     u->kind = (uint8_t)kind;
@@ -338,13 +380,45 @@ static int get_position(const uint8_t *p, struct position *position)
     return 0;
 }
 
+static struct token get_token(const uint8_t *p)
+{
+    return (struct token){.node = get_le64(p),
+                          .start = get_le64(p + 8),
+                          .session = get_le64(p + 16),
+                          .sequence = get_le64(p + 24)};
+}
+
 static int get_resume(const uint8_t *p, struct session_resume *r)
 {
-    r->token.node = get_le64(p);
-    r->token.start = get_le64(p + 8);
-    r->token.session = get_le64(p + 16);
-    r->token.sequence = get_le64(p + 24);
+    r->token = get_token(p);
     return get_position(p + 32, &r->base);
+}
+
+static int get_link(const uint8_t *p, struct session_link *l)
+{
+    memcpy(l->db.b, p, sizeof l->db.b);
+    l->token = get_token(p + 16);
+    l->txid = get_le64(p + 48);
+    l->sure_txid = get_le64(p + 56);
+    return l->sure_txid < l->txid && l->txid - l->sure_txid <= CHAIN_LENGTH_MAX
+               ? 0
+               : ERR_CORRUPT;
+}
+
+static int get_chain(const uint8_t *p, size_t tail, struct session_chain *c)
+{
+    c->ticket = get_le64(p + 64);
+    c->until_us = get_le64(p + 72);
+    c->page_size = get_le32(p + 80);
+    c->db_pages = get_le32(p + 84);
+    c->count = get_le32(p + 88);
+    if (!page_size_valid(c->page_size) || !page_number_valid(c->db_pages) ||
+        tail != c->count * (4u + (uint64_t)c->page_size)) {
+        return ERR_CORRUPT;
+    }
+    c->numbers = p + CHAIN_BYTES;
+    c->images = c->numbers + 4u * (size_t)c->count;
+    return get_link(p, &c->link);
 }
 
 /* `tail`: bytes behind the fixed part; m->kind is set. */
@@ -361,6 +435,10 @@ static int get_payload(const uint8_t *p, size_t tail, struct session_message *m)
         return get_wait(p, &m->wait);
     case SESSION_RESUME:
         return get_resume(p, &m->resume);
+    case SESSION_OUTCOME:
+        return get_link(p, &m->link);
+    case SESSION_CHAIN:
+        return get_chain(p, tail, &m->chain);
     case SESSION_WELCOME:
         return get_welcome(p, &m->welcome);
     case SESSION_REFUSED:

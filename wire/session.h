@@ -31,6 +31,16 @@
  *                                          (may take long)
  *   CONFIRM                  ->   GRANT | CONFLICT | REFUSED
  *                                          (may take long)
+ *
+ * Group commit (replication/chain.h), where the slot file says so:
+ *
+ *   QUEUE                         (no answer) as LOCK and PARK; an OFFER also
+ *                                          comes where LOCK would be refused
+ *                            <-   CHAIN    your turn, upon these pages. Then
+ *                                          PROPOSE or UNLOCK, not both; a LOCK
+ *                                          declines
+ *   OUTCOME                  ->   COMMITTED | CONFLICT | UNKNOWN
+ *                                          (may take long)
  */
 #ifndef WIRE_SESSION_H
 #define WIRE_SESSION_H
@@ -56,6 +66,8 @@ enum session_kind {
     SESSION_WAIT,
     SESSION_RESUME,  /* what became of a transaction whose answer was lost? */
     SESSION_CONFIRM, /* I have the lock and wrote: can it still be committed? */
+    SESSION_QUEUE,   /* another one writes; I can build on its transaction */
+    SESSION_OUTCOME, /* what became of a transaction of a chain? */
     SESSION_WELCOME = 64,
     SESSION_REFUSED,
     SESSION_GRANT,
@@ -65,7 +77,8 @@ enum session_kind {
     SESSION_CONFLICT,
     SESSION_UNKNOWN,
     SESSION_FAILED,
-    SESSION_TEXT
+    SESSION_TEXT,
+    SESSION_CHAIN
 };
 
 /* Why the node says no; each door translates it to its own codes. */
@@ -124,7 +137,8 @@ enum unlock_kind {
     UNLOCK_NOTHING = 1, /* no frame was proposed (rollback, empty commit) */
     UNLOCK_STALE,       /* granted, but the read snapshot was older: the node
                            keeps the turn for offer_ms */
-    UNLOCK_PUBLISHED    /* after COMMITTED: the wal-index shows it */
+    UNLOCK_PUBLISHED,   /* after COMMITTED: the wal-index shows it */
+    UNLOCK_CHAINED      /* the turn goes on without the slot, as after CHAIN */
 };
 
 struct session_unlock {
@@ -145,6 +159,27 @@ struct session_resume {
     struct position base;
 };
 
+/* A transaction of a chain. */
+struct session_link {
+    struct uuid db;
+    struct token token;
+    uint64_t txid;      /* that it has, if it is accepted */
+    uint64_t sure_txid; /* of one before it that was committed for sure */
+};
+
+/* CHAIN: the database as it will be after `link`. That is the local file, at
+ * any time while `ticket` is in the slot file, with these pages laid over it.
+ * `numbers` and `images` are borrowed. */
+struct session_chain {
+    struct session_link link;
+    uint64_t ticket;
+    uint64_t until_us; /* of clock_us(): the turn must be taken before */
+    uint32_t page_size, db_pages;
+    uint32_t count;
+    const uint8_t *numbers; /* count little-endian u32, in any order */
+    const uint8_t *images;  /* count * page_size bytes */
+};
+
 struct session_text {
     bool ok; /* WAIT: reached before the timeout */
     const char *text;
@@ -162,6 +197,8 @@ struct session_message {
         struct session_unlock unlock;
         struct session_wait wait;
         struct session_resume resume;
+        struct session_link link; /* OUTCOME */
+        struct session_chain chain;
         struct session_text text;
     };
 };

@@ -134,6 +134,9 @@ static const char *slot_of(const struct database *db)
     if (db->orphan != 0) {
         return "orphaned";
     }
+    if (!chain_is_idle(db)) {
+        return db->chain.writer != NULL ? "writing" : "proposing";
+    }
     if (db->owner == NULL) {
         return db->keeper != NULL                        ? "kept"
                : slot_is_free(db) || slot_is_offered(db) ? "free"
@@ -152,7 +155,9 @@ static const char *slot_of(const struct database *db)
 
 static uint32_t slot_pid(const struct database *db)
 {
-    return db->owner != NULL    ? db->owner->pid
+    const struct session *writer = session_writing(db);
+
+    return writer != NULL       ? writer->pid
            : db->keeper != NULL ? db->keeper->pid
                                 : 0;
 }

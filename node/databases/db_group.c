@@ -100,7 +100,8 @@ static void change_group(struct group_state *g, struct database *db,
     placing_switched(db, m);
     end_limbo(db);
     lease_moved(db);
-    proposal_moved(db);
+    proposal_judge(db);
+    proposal_send_again(db);
     if (db->placed && db->applied.txid < m->position.txid) {
         settle_note(n, db); /* the log that it was found in may be forgotten */
     }
@@ -243,7 +244,8 @@ void db_group_moved(struct node *n, const struct uuid *uuid)
 
     if (db != NULL && db->m != NULL) {
         seek(n, db, uuid);
-        proposal_moved(db);
+        proposal_judge(db);
+        proposal_send_again(db);
         node_wake(n, db);
     }
 }

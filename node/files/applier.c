@@ -419,8 +419,9 @@ static void start_batch(struct node *n, struct database *db)
     /* A few pages in the page cache take less than a change of threads. What
      * they change may have to come from the disk, though. */
     started = now(db);
-    if (db->apply != NULL && bytes <= HERE_BYTES &&
-        !is_ordered(b->pending.next) && started >= db->slow_until_us) {
+    if (chain_is_written(db) ||
+        (db->apply != NULL && bytes <= HERE_BYTES &&
+         !is_ordered(b->pending.next) && started >= db->slow_until_us)) {
         job_run_here(n, db, &b->job, run_batch, batch_done);
         if (now(db) - started > SLOW_US) {
             db->slow_until_us = now(db) + SLOW_FOR_US;
@@ -470,10 +471,12 @@ static void start_alone(struct node *n, struct database *db)
     }
 }
 
-/* Nothing else has to be done. A session that writes is not waited for. */
+/* Nothing else has to be done. A session that writes is not waited for; a
+ * chain is, since its answers would wait for the job. */
 static void write_back(struct node *n, struct database *db)
 {
-    enum writeback what = writeback_due(db);
+    enum writeback what =
+        chain_is_idle(db) ? writeback_due(db) : WRITEBACK_NOTHING;
 
     if (what == WRITEBACK_BACKFILL ||
         (what == WRITEBACK_RESET && slot_claim(db))) {

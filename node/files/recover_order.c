@@ -294,7 +294,7 @@ bool order_step(struct node *n, struct database *db)
         return false;
     }
     if (db->caught_up && db->scanned && db->job == NULL &&
-        db->proposal == NULL) {
+        db->proposal == NULL && chain_is_idle(db)) {
         go_on(n, db);
     }
     return db->order != NULL || db->job != NULL;

@@ -1,4 +1,6 @@
 /* Flags that are a number within bounds. */
+#include <string.h>
+
 #include "base/limits.h"
 #include "node/options/values.h"
 
@@ -23,6 +25,11 @@ int options_take_bound(struct parse *p, enum node_flag flag, const char *arg)
     case F_SCRUB_HOURS:
         return options_parse_number(p, "scrub-hours", arg, 0,
                                     UINT64_C(24) * 365, &o->scrub_hours);
+    case F_GROUP_COMMIT:
+        o->group_commit = strcmp(arg, "on") == 0;
+        return o->group_commit || strcmp(arg, "off") == 0
+                   ? 0
+                   : options_bad(p, "-group-commit %s: must be on or off", arg);
     default: /* F_IDLE_SECONDS */
         return options_parse_number(p, "idle-seconds", arg, 0,
                                     UINT64_C(24) * 3600, &o->idle_seconds);

@@ -261,6 +261,7 @@ int options_take(struct parse *p, enum node_flag flag, const char *arg)
     case F_IMAGE_RATE:
     case F_SCRUB_HOURS:
     case F_IDLE_SECONDS:
+    case F_GROUP_COMMIT:
         return options_take_bound(p, flag, arg);
     case F_ACCEPT_CLUSTER_COPY:
         return options_parse_bool(p, "accept-cluster-copy", arg,
@@ -486,6 +487,7 @@ int options_parse(struct options *o, int argc, char **argv, char *why,
                           .max_log_entries = 16384,
                           .scrub_hours = 24,
                           .idle_seconds = 20,
+                          .group_commit = true,
                           .publish_timeout_s = 60};
     snprintf(o->bind, sizeof o->bind, "127.0.0.1:8610");
     snprintf(o->pane, sizeof o->pane, "localhost:6010");

@@ -51,9 +51,10 @@ struct options {
     bool help;
     uint64_t max_log_bytes;
     unsigned max_log_entries;
-    uint64_t image_rate;    /* bytes a second; 0: no bound */
-    uint64_t scrub_hours;   /* 0: never */
-    uint64_t idle_seconds;  /* in a transaction; 0: for ever */
+    uint64_t image_rate;   /* bytes a second; 0: no bound */
+    uint64_t scrub_hours;  /* 0: never */
+    uint64_t idle_seconds; /* in a transaction; 0: for ever */
+    bool group_commit;
     char changes[PATH_MAX]; /* empty: not given */
     uint64_t changes_keep;  /* bytes a database; 0: not given */
     struct capture_skip changes_skip;

@@ -96,28 +96,25 @@ static void on_lock(struct session *s)
 /* A session that had kept the slot did not ask: the file is checked now. */
 static void on_propose(struct session *s, const struct session_propose *p)
 {
-    struct session_message m = {.kind = SESSION_FAILED};
-
     slot_look(s->db);
     if (s->turn == TURN_OWNED && !changed_has_file(s, true)) {
-        m.refused.reason = REASON_MOVED;
-        m.refused.text = moved_text;
-        m.refused.len = sizeof moved_text - 1;
-        server_send(NULL, s, &m);
+        proposal_refuse(s, REASON_MOVED, moved_text);
         return;
     }
     proposal_part(s, p);
 }
 
 /* The answer may take a transaction of the node's own. */
-static void on_resume(struct session *s, const struct session_resume *r)
+static void on_resume(struct session *s, const struct session_message *asked)
 {
     struct session_message m = {.kind = SESSION_UNKNOWN};
 
-    if (conn_may(conn_of(s)) == MAY_WRITE) {
-        resume_begin(s, r);
-    } else {
+    if (conn_may(conn_of(s)) != MAY_WRITE) {
         server_send(NULL, s, &m);
+    } else if (asked->kind == SESSION_OUTCOME) {
+        resume_chained(s, &asked->link);
+    } else {
+        resume_begin(s, &asked->resume);
     }
 }
 
@@ -170,6 +167,10 @@ int request(struct session *s, const struct session_message *m)
     case SESSION_LOCK:
         on_lock(s);
         return 0;
+    case SESSION_QUEUE:
+        slot_queue(
+            s, changed_has_file(s, true) && conn_may(conn_of(s)) == MAY_WRITE);
+        return 0;
     case SESSION_PARK:
         slot_park(s);
         return 0;
@@ -183,7 +184,8 @@ int request(struct session *s, const struct session_message *m)
         slot_confirm(s);
         return 0;
     case SESSION_RESUME:
-        on_resume(s, &m->resume);
+    case SESSION_OUTCOME:
+        on_resume(s, m);
         return 0;
     case SESSION_STATUS:
         on_status(s);

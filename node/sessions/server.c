@@ -90,7 +90,8 @@ static void write_later(struct conn *c, const uint8_t *bytes, size_t len)
     uv_buf_t b;
 
     /* Nobody asks for so much without reading the answers. */
-    if (waiting <= ANSWERS_BYTES_MAX) {
+    if (waiting <=
+        ANSWERS_BYTES_MAX + (c->session.chains ? CHAIN_BYTES_MAX : 0)) {
         w = malloc(sizeof *w + len);
     }
     if (w == NULL) {
@@ -224,7 +225,7 @@ static int parse(struct conn *c, const uint8_t *bytes, size_t len, size_t *used)
 /* The parts of a transaction follow one another. */
 static bool sends_parts(const struct session *s)
 {
-    const struct proposal *p = s->db->proposal;
+    const struct proposal *p = proposal_of(s);
 
     return s->turn == TURN_PROPOSING && p != NULL && !p->complete;
 }
@@ -419,7 +420,11 @@ int server_start(struct node *n, struct database *db, char *why, size_t size)
         rv = uv_listen((uv_stream_t *)&server->pipe, 128, on_connection);
     }
     db->server = server;
-    return rv == 0 ? open_slot(db, why, size) : explain(db, rv, why, size);
+    rv = rv == 0 ? open_slot(db, why, size) : explain(db, rv, why, size);
+    if (rv == 0 && n->options->group_commit) {
+        slot_allow_chains(db->slot, db->env->start);
+    }
+    return rv;
 }
 
 void server_share(struct database *db)

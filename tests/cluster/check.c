@@ -393,6 +393,19 @@ void check_committed(struct sim_node *n, unsigned content,
     }
 }
 
+void check_chained(struct sim_node *n, unsigned content,
+                   const struct position *p, const struct file_state *seen)
+{
+    const struct model_state *state =
+        model_state(content_of(n->sim, content), p->txid);
+
+    if (state == NULL || state->sum != file_sum(seen) ||
+        state->pages != seen->pages) {
+        violation(n->sim, "node %u: a chained session has seen what never was",
+                  n->number + 1);
+    }
+}
+
 void check_failed(struct sim_node *n, unsigned content, const struct token *t)
 {
     struct check *c = n->sim->check;

@@ -476,6 +476,7 @@ static void change_times(struct sim *s)
         s->times.propose_again_us = draw_between(s, 50 * MS, SECOND);
         s->times.idle_us = draw_between(s, 50 * MS, 5 * SECOND);
         s->times.keep_us = draw_between(s, MS, 200 * MS);
+        s->times.gather_us = s->times.keep_us / 10;
         s->times.quantum_us = draw(s, 20 * MS);
         s->times.lease_us = draw_between(s, 20 * MS, SECOND);
         if (s->times.ask_again_us > s->times.lease_us / 4) {

@@ -339,7 +339,7 @@ static bool must_append(const struct database *db)
 
 static void append_now_or_soon(struct sim_node *n, unsigned number)
 {
-    if (chance(n->sim, 1, 2)) {
+    if (chance(n->sim, 1, 2) || chain_is_written(node_db(n, number))) {
         appended(n, number); /* small ones are written at once */
         node_wake(&n->node, node_db(n, number));
     } else {

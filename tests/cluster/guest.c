@@ -29,6 +29,7 @@ static void attach(struct guest *g)
 {
     g->session = (uint32_t)g->conn->session.id;
     g->lives = true;
+    g->offer.ticket = 0;
     g->token = (struct token){.node = g->node->number + 1,
                               .start = g->node->node.env.start,
                               .session = g->session};
@@ -101,7 +102,12 @@ static void leave(struct guest *g, enum unlock_kind kind, bool keep)
 
 static void unlock(struct guest *g, enum unlock_kind kind)
 {
-    leave(g, kind, true);
+    if (!g->chained) {
+        leave(g, kind, true);
+    } else if (g->resumed) {
+        hang_up(g);
+    }
+    g->chained = g->resumed = false;
     rest(g);
 }
 
@@ -110,8 +116,13 @@ static void go_on(struct guest *g)
     struct sim *s = g->node->sim;
 
     become(g, GUEST_WRITING);
+    g->has_asked = false;
     if (g->reads) {
         step_after(g, draw(s, 200));
+        return;
+    }
+    if (s->plan.crowded && !chance(s, 1, 4)) {
+        step_after(g, draw(s, MS));
         return;
     }
     step_after(g, chance(s, 1, 40) ? draw(s, 8 * SECOND) : draw(s, 10 * MS));
@@ -180,12 +191,34 @@ static void park(struct guest *g)
     step_after(g, PARK_WAIT_US);
 }
 
+static void ask(struct guest *g)
+{
+    bool waits = slot_is_anothers(slot_of(g), g->session) ||
+                 slot_ticket(slot_of(g)) != TICKET_NO_CHAIN;
+    bool queues =
+        waits && !g->has_asked && slot_chains(slot_of(g), g->token.start);
+
+    g->granted = false;
+    g->has_asked = true;
+    post_to_node(g, queues ? SESSION_QUEUE : SESSION_LOCK);
+    if (waits && !queues) {
+        park(g);
+        return;
+    }
+    become(g, queues ? GUEST_PARKED : GUEST_LOCKING);
+    step_after(g, queues ? BUSY_WAIT_US : LOCK_WAIT_US);
+}
+
 static void begin(struct guest *g)
 {
     struct sim *s = g->node->sim;
 
     g->seen = g->node->files[g->db].version;
     g->least = check_acknowledged(s, g->db, &g->least_of);
+    if ((!s->calm || g->asked > 0) && guest_chain_take(g)) {
+        go_on(g);
+        return;
+    }
     if ((!s->calm || g->asked > 0) && retake(g)) {
         got_slot(g);
         return;
@@ -198,14 +231,32 @@ static void begin(struct guest *g)
         dial(g);
         attach(g);
     }
-    g->granted = false;
-    post_to_node(g, SESSION_LOCK);
-    if (slot_is_anothers(slot_of(g), g->session)) {
-        park(g);
+    ask(g);
+}
+
+static void await(struct guest *g)
+{
+    struct sim *s = g->node->sim;
+
+    g->deadline_us = s->now_us + s->answer_us;
+    become(g, GUEST_WAITING);
+    step_after(g, s->answer_us);
+}
+
+/* Who is chained learns whether what it has read is committed. */
+static void roll_back(struct guest *g)
+{
+    if (!g->chained) {
+        unlock(g, UNLOCK_NOTHING);
         return;
     }
-    become(g, GUEST_LOCKING);
-    step_after(g, LOCK_WAIT_US);
+    await(g);
+    if (g->conn == NULL) {
+        guest_cut_off(g);
+        return;
+    }
+    post_to_node(g, SESSION_UNLOCK)->unlock = UNLOCK_NOTHING;
+    post_to_node(g, SESSION_OUTCOME)->chain.link = g->link;
 }
 
 static void propose(struct guest *g)
@@ -214,7 +265,7 @@ static void propose(struct guest *g)
     unsigned parts;
 
     if (g->conn == NULL || (!s->calm && chance(s, g->reads ? 9 : 1, 10))) {
-        unlock(g, UNLOCK_NOTHING); /* a rollback */
+        roll_back(g);
         return;
     }
     guest_write(g);
@@ -225,9 +276,9 @@ static void propose(struct guest *g)
         l->part = guest_part(g, i, parts);
         l->token = g->token;
     }
-    g->deadline_us = s->now_us + s->answer_us;
-    become(g, GUEST_WAITING);
-    step_after(g, s->answer_us);
+    g->link.token = g->token;
+    g->link.txid++;
+    await(g);
 }
 
 static void show(struct guest *g)
@@ -320,7 +371,8 @@ static void resume(struct guest *g)
         return;
     }
     dial(g);
-    l = post_to_node(g, SESSION_RESUME);
+    l = post_to_node(g, g->chained ? SESSION_OUTCOME : SESSION_RESUME);
+    l->chain.link = g->link;
     l->token = g->token;
     l->position = g->base;
     become(g, GUEST_WAITING);
@@ -378,6 +430,11 @@ static void while_locking(struct guest *g, const struct letter *l)
 {
     uint8_t kind = l->kind;
 
+    if (kind == SESSION_CHAIN) {
+        g->offer = l->chain;
+        g->offered = *l->part;
+        g->offered_content = l->content;
+    }
     if (kind == SESSION_GRANT) {
         g->base = l->position;
         g->content = l->content;
@@ -385,10 +442,14 @@ static void while_locking(struct guest *g, const struct letter *l)
         got_slot(g);
     } else if (kind == SESSION_REFUSED) {
         rest(g);
+    } else if (kind == SESSION_CHAIN && g->state == GUEST_LOCKING) {
+        park(g);
     } else if (kind == SESSION_PARKED && g->state == GUEST_PARKING) {
         become(g, GUEST_PARKED);
         step_after(g, BUSY_WAIT_US);
-    } else if (kind == SESSION_OFFER && g->state == GUEST_PARKED) {
+    }
+    if ((kind == SESSION_OFFER || g->offer.ticket != 0) &&
+        g->state == GUEST_PARKED) {
         become(g, GUEST_IDLE); /* the transaction begins again */
         step_after(g, chance(g->node->sim, 1, 10) ? 60 * MS : 100);
     }
@@ -400,6 +461,11 @@ void guest_told(struct guest *g, const struct letter *l)
 
     if (g->state >= GUEST_LOCKING && g->state <= GUEST_PARKED) {
         while_locking(g, l);
+    } else if (g->state == GUEST_WAITING && g->chained &&
+               (kind == SESSION_COMMITTED || kind == SESSION_CONFLICT ||
+                kind == SESSION_FAILED)) {
+        guest_chain_told(g, l);
+        unlock(g, UNLOCK_NOTHING);
     } else if (g->state == GUEST_WAITING && kind == SESSION_COMMITTED) {
         committed(g, &l->position);
     } else if (g->state == GUEST_WAITING && kind == SESSION_UNKNOWN) {
@@ -436,7 +502,7 @@ void guest_kill(struct guest *g)
           0);
     hang_up(g);
     let_go(g);
-    g->lives = g->granted = g->resumed = false;
+    g->lives = g->granted = g->resumed = g->chained = false;
     become(g, GUEST_IDLE);
     step_after(g, draw_between(g->node->sim, 100 * MS, 2 * SECOND));
 }
@@ -462,8 +528,9 @@ void guests_init(struct sim_node *n)
         struct guest *g = n->guests[i] = must_alloc(sizeof *g);
         g->node = n;
         g->number = i;
-        g->db = i % SIM_DBS;
-        g->reads = n->sim->plan.readers && i / SIM_DBS == 1;
+        g->db = n->sim->plan.crowded && i >= SIM_DBS ? 0 : i % SIM_DBS;
+        g->reads = n->sim->plan.readers && i / SIM_DBS == 1 &&
+                   (!n->sim->plan.crowded || i == SIM_DBS);
         step_after(g, draw(n->sim, 3 * SECOND));
     }
 }

@@ -28,6 +28,13 @@ struct conn {
     uint64_t last_in, last_out; /* when the last message arrives */
 };
 
+/* A part of a proposal, or the pages of a CHAIN, as it travels. */
+struct guest_part {
+    uint32_t number, count, db_pages;
+    uint8_t numbers[4 * SIM_PAGES_MAX];
+    uint8_t images[SIM_PAGES_MAX * SIM_PAGE];
+};
+
 struct guest {
     struct sim_node *node;
     struct conn *conn;
@@ -54,18 +61,17 @@ struct guest {
     struct file_state next; /* the file after its transaction */
     uint32_t changed[SIM_PAGES_MAX];
     uint32_t n_changed;
+    bool has_asked;             /* for the lock, since it last had it */
+    bool chained;               /* its turn is one in a chain, upon `next` */
+    struct session_chain offer; /* ticket 0: none */
+    struct guest_part offered;
+    unsigned offered_content;
+    struct session_link link; /* whose outcome it waits for */
 };
 
 struct guest_step {
     struct guest *guest;
     uint64_t step;
-};
-
-/* A part of a proposal, as it travels. */
-struct guest_part {
-    uint32_t number, count, db_pages;
-    uint8_t numbers[4 * SIM_PAGES_MAX];
-    uint8_t images[SIM_PAGES_MAX * SIM_PAGE];
 };
 
 /* What a node or a session hears, and when. */
@@ -75,8 +81,10 @@ struct letter {
     uint8_t kind;
     struct position position;
     unsigned content;
+    uint64_t counter; /* of the file, when it left the node */
     uint8_t unlock;
-    struct token token; /* to be resumed, from `position` */
+    struct token token;         /* to be resumed, from `position` */
+    struct session_chain chain; /* of an OUTCOME only the link */
     struct guest_part *part;
 };
 
@@ -96,6 +104,14 @@ void guest_disconnect(struct guest *g);
 void guest_told(struct guest *g, const struct letter *l);
 /* Its node is gone. */
 void guest_cut_off(struct guest *g);
+
+/* ---- guest_chain.c ------------------------------------------------------- */
+
+/* Take the turn that was offered; g->next is what it sees then. False: there is
+ * none any more, or it prefers the slot. */
+bool guest_chain_take(struct guest *g);
+/* Check the answer about g->link. */
+void guest_chain_told(struct guest *g, const struct letter *l);
 
 /* ---- pages.c: what is in a database -------------------------------------- */
 

@@ -101,7 +101,9 @@ void guest_write(struct guest *g)
 {
     struct file_state *f = &g->next;
 
-    *f = g->node->files[g->db].now;
+    if (!g->chained) {
+        *f = g->node->files[g->db].now;
+    }
     g->n_changed = 0;
     change(g, 1);
     if (f->pages == 0) {

@@ -40,6 +40,7 @@ struct sim_plan sim_plan_of(uint64_t seed)
         p.members = true;
         p.spares = 2;
     }
+    p.crowded = seed % 7 < 3;
     p.names = seed % 3 != 1;
     p.faults_us = 20 * SECOND + seed * 7919 % 20 * SECOND;
     if (seed % 4 != 1) {

@@ -64,6 +64,16 @@ void server_send(void *data, struct session *session,
     if (m->kind == SESSION_GRANT || m->kind == SESSION_COMMITTED) {
         l->position = m->position;
         l->content = check_content(n->sim, session->db);
+        l->counter = pages_counter(&n->files[place_of(session->db)].now);
+    }
+    if (m->kind == SESSION_CHAIN) {
+        l->chain = m->chain;
+        l->content = check_content(n->sim, session->db);
+        l->part = must_alloc(sizeof *l->part);
+        l->part->count = m->chain.count;
+        memcpy(l->part->numbers, m->chain.numbers, 4 * (size_t)m->chain.count);
+        memcpy(l->part->images, m->chain.images,
+               SIM_PAGE * (size_t)m->chain.count);
     }
 }
 
@@ -172,9 +182,11 @@ static void take_resume(struct conn *c, const struct letter *l)
 
     if (c->node->sim->plan.mutant == MUTANT_NO_FENCE) {
         server_send(&c->node->node, &c->session, &no);
-        return;
+    } else if (l->kind == SESSION_OUTCOME) {
+        resume_chained(&c->session, &l->chain.link);
+    } else {
+        resume_begin(&c->session, &r);
     }
-    resume_begin(&c->session, &r);
 }
 
 static void on_node_letter(struct sim *s, void *data)
@@ -191,7 +203,9 @@ static void on_node_letter(struct sim *s, void *data)
             slot_park(&c->session);
         } else if (l->kind == SESSION_PROPOSE) {
             take_part(c, l);
-        } else if (l->kind == SESSION_RESUME) {
+        } else if (l->kind == SESSION_QUEUE) {
+            slot_queue(&c->session, true);
+        } else if (l->kind == SESSION_RESUME || l->kind == SESSION_OUTCOME) {
             take_resume(c, l);
         } else {
             slot_unlock(&c->session, &u);
@@ -215,6 +229,7 @@ static void on_guest_letter(struct sim *s, void *data)
               l->position.txid);
         guest_told(g, l);
     }
+    free(l->part);
     conn_drop(c);
 }
 
@@ -266,6 +281,9 @@ int server_start(struct node *node, struct database *db, char *why, size_t size)
     db->slot_fd = (int)(n->number * SIM_DBS + place);
     db->next_session = draw(n->sim, 0x3fffffff);
     slot_reset(db->slot, db->env->start);
+    if (n->sim->plan.crowded) {
+        slot_allow_chains(db->slot, db->env->start);
+    }
     return 0;
 }
 
@@ -310,9 +328,10 @@ void guests_eof(struct sim_node *n)
             node_side_close(LIST_ENTRY(l, struct conn, session.link));
         }
         list_init(&db->waiters);
-        db->owner = db->keeper = NULL;
-        if (db->proposal != NULL) {
-            db->proposal->session = NULL;
+        db->owner = db->keeper = db->chain.writer = NULL;
+        for (struct proposal *p = proposal_next(db, NULL); p != NULL;
+             p = proposal_next(db, p)) {
+            p->session = NULL;
         }
     }
 }

@@ -38,8 +38,8 @@ static void print_report(uint64_t seed, const struct sim_report *r)
            " installs=%" PRIu64 " catchups=%" PRIu64 " asides=%" PRIu64
            " syncs=%" PRIu64 " members=%" PRIu64 "+%" PRIu64 "+%" PRIu64
            "+%" PRIu64 " drops=%" PRIu64 "+%" PRIu64 "+%" PRIu64 "+%" PRIu64
-           " renames=%" PRIu64 " changes=%" PRIu64 " refusals=%" PRIu64
-           "%s%s\n",
+           " chained=%" PRIu64 " renames=%" PRIu64 " changes=%" PRIu64
+           " refusals=%" PRIu64 "%s%s\n",
            seed, r->violated ? "VIOLATION" : "ok", r->hash,
            (uint64_t)(r->end_us / SECOND), r->events, r->entries, r->commits,
            r->conflicts, r->failures, r->unknown, r->kills, r->power_cuts,
@@ -48,8 +48,8 @@ static void print_report(uint64_t seed, const struct sim_report *r)
            r->transfers, r->images, r->retaken, r->resumed, r->snapshots,
            r->installs, r->catchups, r->asides, r->syncs, r->joins, r->removals,
            r->wipes, r->moves, r->drops, r->put_aside, r->attached, r->detached,
-           r->renames, r->changes, r->refusals, r->violated ? ": " : "",
-           r->violated ? r->why : "");
+           r->chained, r->renames, r->changes, r->refusals,
+           r->violated ? ": " : "", r->violated ? r->why : "");
 }
 
 int main(int argc, char **argv)

@@ -65,7 +65,9 @@ enum sim_mutant {
     MUTANT_PATIENCE,     /* who leads waits for its disk, however long */
     MUTANT_OLD_DROP,     /* a drop is about whatever has the name today */
     MUTANT_MAJORITY,     /* of old copies, a majority is enough */
-    MUTANT_NO_FLOOR      /* then a majority elects whom it likes */
+    MUTANT_NO_FLOOR,     /* then a majority elects whom it likes */
+    MUTANT_OLD_TICKET,   /* a turn in a chain is taken after it was withdrawn */
+    MUTANT_NO_OVERLAY    /* who is chained reads the file alone */
 };
 
 struct sim_plan {
@@ -76,6 +78,7 @@ struct sim_plan {
     bool names;                /* databases are dropped, and made again */
     bool far_names;            /* new names may belong to another group */
     bool print;                /* the trace, to stdout */
+    bool crowded;              /* most sessions write one database, in chains */
     bool readers;              /* some sessions seldom write, and hardly rest */
     bool quiet; /* no guests and no faults by themselves: a directed run */
     enum sim_mutant mutant;
@@ -95,7 +98,7 @@ struct sim_report {
     uint64_t moments, transfers, elections, stalls, hangs, lost, duplicated,
         guests_killed;
     uint64_t changes, joins, removals, wipes, moves;
-    uint64_t images, entries, rereads, retaken, resumed;
+    uint64_t images, entries, rereads, retaken, resumed, chained;
     /* snapshots taken and received, as stored; images for files that were too
      * old for their log; files kept aside; syncs of files */
     uint64_t snapshots, installs, catchups, asides, syncs;
@@ -433,6 +436,9 @@ void check_committed(struct sim_node *n, unsigned content,
 /* What a session has just made visible is the database at `p`. */
 void check_published(struct sim_node *n, unsigned db, unsigned content,
                      const struct position *p);
+/* A chained session was told that `p` is committed, which it had as `seen`. */
+void check_chained(struct sim_node *n, unsigned content,
+                   const struct position *p, const struct file_state *seen);
 /* A session was told that its commit surely failed. */
 void check_failed(struct sim_node *n, unsigned content, const struct token *t);
 /* What a node's machine and file must be, wherever they stand. */

@@ -161,6 +161,18 @@ static void a_drop_that_is_replayed_onto_a_new_database_is_noticed(void **state)
     assert_noticed(MUTANT_OLD_DROP);
 }
 
+static void a_turn_in_a_chain_that_was_withdrawn_is_noticed(void **state)
+{
+    (void)state;
+    assert_noticed(MUTANT_OLD_TICKET);
+}
+
+static void a_chained_writer_that_misses_pages_is_noticed(void **state)
+{
+    (void)state;
+    assert_noticed(MUTANT_NO_OVERLAY);
+}
+
 /* Where a file stands is noted so that it need not be kept aside: a matter of
  * room and time, of no transaction. */
 static void a_place_that_is_not_noted_costs_copies_only(void **state)
@@ -202,6 +214,8 @@ int main(void)
         cmocka_unit_test(a_leader_that_waits_for_its_disk_is_noticed),
         cmocka_unit_test(
             a_drop_that_is_replayed_onto_a_new_database_is_noticed),
+        cmocka_unit_test(a_turn_in_a_chain_that_was_withdrawn_is_noticed),
+        cmocka_unit_test(a_chained_writer_that_misses_pages_is_noticed),
         cmocka_unit_test(a_place_that_is_not_noted_costs_copies_only),
     };
 

@@ -26,7 +26,7 @@ static uint64_t first_seed(void)
 static void nothing_is_lost_in_many_runs(void **state)
 {
     uint64_t commits = 0, deaths = 0, stops = 0, members = 0, wipes = 0,
-             snapshots = 0, installs = 0;
+             snapshots = 0, installs = 0, chained = 0;
 
     (void)state;
     for (uint64_t seed = first_seed(); seed < first_seed() + SEEDS; seed++) {
@@ -42,6 +42,7 @@ static void nothing_is_lost_in_many_runs(void **state)
         wipes += r.wipes;
         snapshots += r.snapshots;
         installs += r.installs;
+        chained += r.chained;
     }
     if (SEEDS < 50) {
         return; /* too few for all of the following */
@@ -53,6 +54,7 @@ static void nothing_is_lost_in_many_runs(void **state)
     assert_true(wipes > SEEDS / 10);
     assert_true(snapshots > 10 * SEEDS); /* nor did they keep all */
     assert_true(installs > SEEDS);
+    assert_true(chained > 5 * SEEDS);
 }
 
 /* Renames between groups: some databases are dropped by the new one before its

@@ -75,6 +75,34 @@ class Child:
         return {"acknowledged": acknowledged, "unknown": unknown,
                 "refused": refused, "longest": longest}
 
+    def first(self, sql):
+        """The first row; the cursor stays open for rest()."""
+        self.cursor = self.db().execute(sql)
+        return self.cursor.fetchone()
+
+    def rest(self):
+        return self.cursor.fetchall()
+
+    def tickets(self, threads, count):
+        """Each thread counts up, and reads what it has committed. Returns the
+        numbers that were drawn."""
+        def draw(_):
+            db, drawn = Child(self.path, self.busy, self.setup).db(), []
+            for i in range(count):
+                db.execute("BEGIN IMMEDIATE")
+                [(n,)] = db.execute("SELECT n + 1 FROM counter")
+                db.execute("UPDATE counter SET n = ?", (n,))
+                db.execute("INSERT INTO rows VALUES(zeroblob(?), ?)", (i * 9, n))
+                db.execute("COMMIT" if i % 10 else "ROLLBACK")
+                [(seen,)] = db.execute("SELECT n FROM counter")
+                assert seen >= (n if i % 10 else n - 1)
+                drawn += [n] if i % 10 else []
+            return drawn
+
+        from concurrent.futures import ThreadPoolExecutor  # slow, and seldom
+        with ThreadPoolExecutor(threads) as pool:
+            return sum(pool.map(draw, range(threads)), [])
+
     def random(self, seed, count):
         return workload.run(self.db(), seed, count)
 

@@ -53,6 +53,9 @@ class Armed:
     def off(self):
         self.path.unlink(missing_ok=True)
 
+    def forget(self):
+        pathlib.Path(str(self.path) + ".log").unlink(missing_ok=True)
+
     def acted(self):
         log = pathlib.Path(str(self.path) + ".log")
         return log.read_text().splitlines() if log.exists() else []

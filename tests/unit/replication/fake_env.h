@@ -187,11 +187,7 @@ static inline void world_on_accepted(void *data, struct machine_db *m,
         w->on_accept(w, &a->txn->token);
     }
     placing_accepted(&w->db, a);
-    if (proposal_is(&w->db, &a->txn->token)) {
-        proposal_accepted(&w->db, &a->position);
-    } else {
-        proposal_overtaken(&w->db);
-    }
+    proposal_judge(&w->db);
 }
 
 static inline void world_on_decided(void *data, struct machine_db *m,

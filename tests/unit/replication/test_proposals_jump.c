@@ -47,7 +47,7 @@ static void on_jumped(void *data, struct machine_db *m)
 
     assert_ptr_equal(m->local, &w->db);
     placing_jumped(&w->db);
-    proposal_jumped(&w->db);
+    proposal_judge(&w->db);
 }
 
 static int setup(void **state)

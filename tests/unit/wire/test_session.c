@@ -112,12 +112,45 @@ static void a_resume_comes_back(void **state)
     assert_true(position_equal(&back.resume.base, &m.resume.base));
 }
 
+static void a_chain_comes_back_with_its_pages(void **state)
+{
+    static const uint8_t numbers[8] = {7, 0, 0, 0, 2},
+                         images[1024] = {1, [1023] = 9};
+    struct session_message m = {
+        .kind = SESSION_CHAIN,
+        .chain = {
+            {{{5}}, {1, 2, 3, 4}, 20, 18}, 6, 7, 512, 9, 2, numbers, images}};
+    struct session_chain back = pass(*state, &m).chain;
+    struct buf *out = *state;
+
+    assert_memory_equal(&back.link, &m.chain.link, sizeof back.link);
+    assert_true(back.ticket == 6 && back.until_us == 7 && back.db_pages == 9);
+    assert_memory_equal(back.numbers, numbers, sizeof numbers);
+    assert_memory_equal(back.images, images, sizeof images);
+    out->data[SESSION_HEADER_BYTES + 88]++; /* one page more than there is */
+    assert_int_equal(decode(out->data, out->len), ERR_CORRUPT);
+}
+
+static void an_outcome_is_asked_within_one_chain_only(void **state)
+{
+    struct session_message m = {
+        .kind = SESSION_OUTCOME,
+        .link = {.txid = 5 + CHAIN_LENGTH_MAX, .sure_txid = 5}};
+    struct buf *out = *state;
+
+    assert_int_equal(pass(out, &m).link.txid, m.link.txid);
+    buf_reset(out);
+    m.link.txid++;
+    session_encode(&m, out);
+    assert_int_equal(decode(out->data, out->len), ERR_CORRUPT);
+}
+
 static void messages_without_content_come_back(void **state)
 {
     static const uint8_t kinds[] = {
-        SESSION_LOCK,     SESSION_PARK,    SESSION_STATUS,
-        SESSION_POSITION, SESSION_PARKED,  SESSION_OFFER,
-        SESSION_CONFLICT, SESSION_UNKNOWN, SESSION_CONFIRM};
+        SESSION_LOCK,    SESSION_PARK,  SESSION_STATUS,   SESSION_POSITION,
+        SESSION_PARKED,  SESSION_OFFER, SESSION_CONFLICT, SESSION_UNKNOWN,
+        SESSION_CONFIRM, SESSION_QUEUE};
 
     for (size_t i = 0; i < sizeof kinds; i++) {
         struct session_message m = {.kind = kinds[i]};
@@ -305,7 +338,7 @@ static void a_message_above_the_maximum_is_not_encoded(void **state)
 
 static void an_unknown_kind_is_not_encoded(void **state)
 {
-    struct session_message m = {.kind = SESSION_TEXT + 1};
+    struct session_message m = {.kind = SESSION_CHAIN + 1};
 
     assert_int_equal(session_encode(&m, *state), ERR_CORRUPT);
 }
@@ -356,7 +389,7 @@ static void reserved_values_are_refused(void **state)
     struct session_message hello = {.kind = SESSION_HELLO};
     struct session_message welcome = {.kind = SESSION_WELCOME};
     struct session_message unlock = {.kind = SESSION_UNLOCK,
-                                     .unlock = {.kind = UNLOCK_PUBLISHED + 1}};
+                                     .unlock = {.kind = UNLOCK_CHAINED + 1}};
     struct session_message refused = {.kind = SESSION_REFUSED};
     struct buf *out = *state;
 
@@ -444,6 +477,8 @@ int main(void)
         TEST(a_hello_comes_back),
         TEST(a_welcome_comes_back),
         TEST(a_resume_comes_back),
+        TEST(a_chain_comes_back_with_its_pages),
+        TEST(an_outcome_is_asked_within_one_chain_only),
         TEST(messages_without_content_come_back),
         TEST(positions_come_back),
         TEST(an_unlock_comes_back),

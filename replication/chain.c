@@ -1,0 +1,122 @@
+/* What the transactions of a chain make of the database. */
+#include "replication/database.h"
+
+bool chain_is_idle(const struct database *db)
+{
+    return db->chain.writer == NULL && list_empty(&db->chain.proposals);
+}
+
+void chain_begin(struct database *db)
+{
+    struct chain *c = &db->chain;
+
+    overlay_clear(&c->pages);
+    c->length = 0;
+    c->open = false;
+    c->db = db->m->uuid;
+    c->position = db->applied;
+    c->db_pages = db->applied_pages;
+    c->sure_txid = db->applied.txid;
+}
+
+void chain_extend(struct database *db, const struct proposal *p,
+                  const struct session_propose *m)
+{
+    struct chain *c = &db->chain;
+
+    c->open = ++c->length < CHAIN_LENGTH_MAX && p->db_pages >= c->db_pages &&
+              overlay_add(&c->pages, m, p->hashes, p->position.txid);
+    c->token = p->token;
+    c->position = p->position;
+    c->db_pages = p->db_pages;
+}
+
+static bool follows(const struct proposal *p, const struct position *at)
+{
+    return p->complete && position_equal(&p->base, at);
+}
+
+bool chain_leads_to(const struct database *db, const struct position *base)
+{
+    struct position at;
+
+    if (db->m == NULL || !uuid_equal(&db->m->uuid, &db->chain.db)) {
+        return false;
+    }
+    at = db->m->position;
+    for (const struct proposal *p = proposal_next(db, NULL);
+         p != NULL && at.txid < base->txid; p = proposal_next(db, p)) {
+        if (follows(p, &at)) {
+            at = p->position;
+        }
+    }
+    return position_equal(&at, base);
+}
+
+bool chain_is_written(const struct database *db)
+{
+    return db->chain.writer != NULL && db->placed && db->scanned &&
+           (db->state == DB_READY || db->state == DB_PLACING) &&
+           db->applied.txid >= db->chain.sure_txid &&
+           chain_leads_to(db, &db->chain.position);
+}
+
+static bool has_page(const struct proposal *p, uint32_t number)
+{
+    uint32_t i = 0;
+
+    while (i < p->n_pages && p->numbers[i] < number) {
+        i++;
+    }
+    return i < p->n_pages && p->numbers[i] == number;
+}
+
+uint64_t chain_checksum(const struct database *db, const struct proposal *p,
+                        uint32_t db_pages)
+{
+    const struct checksum *file = &db->checksum;
+    const struct overlay *o = &db->chain.pages;
+    uint64_t sum =
+        checksum_preview(file, p->numbers, p->hashes, p->n_pages, db_pages);
+
+    for (uint32_t i = 0; i < o->count; i++) {
+        uint32_t number = overlay_number(o, i);
+        if (number <= db_pages && !has_page(p, number)) {
+            sum ^= o->hashes[i];
+            sum ^= number <= file->pages ? file->hashes[number - 1] : 0;
+        }
+    }
+    return sum;
+}
+
+static bool is_offered(const struct chain *c)
+{
+    return c->writer != NULL && c->writer->turn == TURN_INVITED;
+}
+
+void chain_look(struct database *db)
+{
+    if (is_offered(&db->chain) && slot_ticket(db->slot) != db->chain.ticket) {
+        uint64_t since_us = db->chain.writer->since_us; /* about then */
+        session_turn(db->chain.writer, TURN_OWNED);
+        db->chain.writer->since_us = since_us;
+    }
+}
+
+bool chain_withdraw(struct database *db)
+{
+    struct session *s = db->chain.writer;
+
+    if (!is_offered(&db->chain)) {
+        return false;
+    }
+    if (!slot_take_ticket(db->slot, db->chain.ticket)) {
+        session_turn(s, TURN_OWNED);
+        return false;
+    }
+    db->chain.writer = NULL;
+    session_turn(s, TURN_PARKED);
+    list_push_front(&db->waiters, &s->wait);
+    db->env->wake(db->env->data, db);
+    return true;
+}

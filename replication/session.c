@@ -1,0 +1,87 @@
+/* The sessions of a database: their states, and what belongs to which. */
+#include <assert.h>
+#include <string.h>
+
+#include "replication/database.h"
+
+#define TO(s) (1u << TURN_##s)
+static const unsigned may_become[] = {
+    [TURN_NONE] = TO(WAITING) | TO(NONE),
+    [TURN_WAITING] = TO(PARKED) | TO(OWNED) | TO(INVITED) | TO(NONE),
+    [TURN_PARKED] = TO(OFFERED) | TO(WAITING) | TO(INVITED) | TO(NONE),
+    [TURN_OFFERED] = TO(OWNED) | TO(NONE) | TO(WAITING),
+    [TURN_INVITED] = TO(OWNED) | TO(PARKED) | TO(NONE),
+    [TURN_OWNED] = TO(PROPOSING) | TO(NONE) | TO(OFFERED) | TO(KEEPING),
+    [TURN_PROPOSING] = TO(COMMITTING) | TO(OWNED) | TO(NONE) | TO(KEEPING),
+    [TURN_COMMITTING] = TO(NONE) | TO(KEEPING),
+    [TURN_KEEPING] = TO(OWNED) | TO(NONE),
+};
+
+/* The only place where a session's state changes. */
+void session_turn(struct session *s, enum turn next)
+{
+    assert(may_become[s->turn] & (1u << next));
+    s->turn = next;
+    s->since_us = s->db->env->now_us(s->db->env->data);
+}
+
+void session_refuse(struct session *s, uint8_t reason, const char *text)
+{
+    struct session_message m = {.kind = SESSION_REFUSED};
+
+    m.refused.reason = reason;
+    m.refused.text = text;
+    m.refused.len = strlen(text);
+    s->db->env->session_send(s->db->env->data, s, &m);
+}
+
+struct session *session_first_waiting(const struct database *db)
+{
+    struct list *l = list_first(&db->waiters);
+
+    return l == NULL ? NULL : LIST_ENTRY(l, struct session, wait);
+}
+
+struct session *session_writing(const struct database *db)
+{
+    return db->chain.writer != NULL ? db->chain.writer : db->owner;
+}
+
+bool session_is_chained(const struct session *s)
+{
+    return s == s->db->chain.writer ||
+           (s->turn == TURN_PROPOSING && s != s->db->owner);
+}
+
+struct proposal *proposal_next(const struct database *db,
+                               const struct proposal *p)
+{
+    const struct list *chain = &db->chain.proposals;
+    struct list *l = p != NULL && p->chained ? p->link.next : chain->next;
+
+    if (p == NULL && db->proposal != NULL) {
+        return db->proposal;
+    }
+    return l == chain ? NULL : LIST_ENTRY(l, struct proposal, link);
+}
+
+struct proposal *proposal_of(const struct session *s)
+{
+    struct proposal *p = proposal_next(s->db, NULL);
+
+    while (p != NULL && p->session != s) {
+        p = proposal_next(s->db, p);
+    }
+    return p;
+}
+
+struct proposal *proposal_find(const struct database *db,
+                               const struct token *token)
+{
+    struct proposal *p = proposal_next(db, NULL);
+
+    while (p != NULL && !token_equal(&p->token, token)) {
+        p = proposal_next(db, p);
+    }
+    return p;
+}

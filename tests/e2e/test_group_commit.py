@@ -1,0 +1,223 @@
+"""Writers of one database on one node, who build upon each other's commits
+while those are on their way."""
+
+import re
+import signal
+import unittest
+
+import marmot
+from case import ROWS, Case
+from failpoints import ALL, FailCase
+from marmot import eventually
+
+from pane import ask
+
+COUNTER = ROWS + "; CREATE TABLE counter(n); INSERT INTO counter VALUES(0)"
+BOTH = {("first", 1), ("second", 2)}
+NEWEST = marmot.BUILD / "sqlite"
+needs_vfs = unittest.skipIf(marmot.VIA, "system calls alone make no chains")
+
+
+def chained(session):
+    return int(re.search(r"chained=(\d+)", session.value("PRAGMA marmot_status"))[1])
+
+
+@needs_vfs
+class Crowds(Case):
+    def draw(self, nodes, first="", flags=(), **options):
+        """Four threads of a program on each of `nodes`; how many were chained."""
+        cluster = self.cluster(3, start=False, flags=flags)
+        marmot.make_database(cluster[1].path(), first + COUNTER)
+        cluster.start()
+        programs = [cluster.session(n, busy_ms=30000, **options) for n in nodes]
+        for program in programs:
+            program.send("tickets", threads=4, count=50)
+        drawn = sorted(n for program in programs for n in program.receive())
+        self.assertEqual(drawn, list(range(1, 180 * len(nodes) + 1)))
+        self.assertSees(cluster[3], [(len(drawn),)], "SELECT count(*) FROM rows")
+        self.assertSamePages(cluster)
+        self.assertIntact(cluster[3])
+        return chained(programs[0])
+
+    def test_sixteen_writers_on_two_nodes_draw_each_number_once(self):
+        self.assertGreater(self.draw([1, 1, 1, 2]), 0)
+
+    def test_the_largest_pages_in_a_mapped_file(self):
+        self.assertGreater(self.draw([1], "PRAGMA page_size=65536;",
+                                     setup="PRAGMA mmap_size=100000000"), 0)
+
+    def test_the_smallest_pages_with_auto_vacuum(self):
+        self.assertGreater(
+            self.draw([1], "PRAGMA page_size=512; PRAGMA auto_vacuum=1;"), 0)
+
+    @unittest.skipUnless(NEWEST.exists(), "needs scripts/build-sqlite")
+    def test_the_newest_sqlite(self):
+        self.assertGreater(self.draw([1], env={"LD_LIBRARY_PATH": NEWEST}), 0)
+
+    def test_it_can_be_switched_off(self):
+        self.assertEqual(self.draw([1], flags=["-group-commit", "off"]), 0)
+
+    def test_any_sql_beside_small_commits(self):
+        cluster = self.rows_cluster()
+        crowd = [cluster.session(1, busy_ms=30000) for _ in range(4)]
+        crowd[0].call("random", seed=0, count=1)
+        for seed in 0, 1:
+            crowd[seed].send("random", seed=seed, count=60)
+            crowd[2 + seed].send("repeat", count=200, tag=seed,
+                                 sql=["INSERT INTO rows VALUES(?, ?)"])
+        for session in crowd:
+            session.receive()
+        self.assertGreater(chained(crowd[0]), 0)
+        self.assertSamePages(cluster)
+        self.assertIntact(cluster[2])
+
+
+@needs_vfs
+class Behind(FailCase):
+    """`second` has begun upon a commit of `first` that no majority has."""
+
+    def signal_others(self, number):
+        for node in self.others:
+            node.process.send_signal(number)
+
+    def chain(self, node_rules=None, rules=None):
+        self.nodes = cluster = self.fail_cluster()
+        self.node, *self.others = cluster.nodes
+        if node_rules:
+            self.node_armed = self.restart_with(self.node, node_rules)
+        self.first = self.fail_session(cluster, self.node, busy_ms=20000)
+        self.second, self.armed_second = self.fail_session(
+            cluster, self.node, ",".join(filter(None, [
+                "guest.chained:1+:delay=1", rules])), busy_ms=20000)
+        self.armed_second.on()
+        self.assertTrue(eventually(self.try_to_chain, 60))
+
+    def try_to_chain(self):
+        """The lease lasts 0.3 s, which a busy machine may let pass."""
+        self.writes(self.first, "DELETE FROM rows")
+        self.first.script("BEGIN IMMEDIATE; INSERT INTO rows VALUES('first', 1)")
+        self.second.send("sql", sql="BEGIN IMMEDIATE")
+        self.assertTrue(eventually(self.one_waits))
+        self.signal_others(signal.SIGSTOP)
+        self.first.send("sql", sql="COMMIT")
+        if eventually(self.armed_second.acted, 1, every=0.01):
+            self.second.receive()
+            return True
+        self.signal_others(signal.SIGCONT)
+        self.first.receive()
+        self.second.receive()
+        self.second.sql("ROLLBACK")
+        self.armed_second.forget()
+        return False
+
+    def one_waits(self):
+        [database] = ask(self.node, "/status").json()["databases"]
+        return database["writing"]["waiting"] == 1
+
+    def write(self):
+        self.second.sql("INSERT INTO rows SELECT 'second', max(n) + 1 FROM rows")
+
+    def both_commit(self):
+        self.second.send("sql", sql="COMMIT")
+        self.signal_others(signal.SIGCONT)
+        self.first.receive()
+        self.second.receive()
+
+    def lose_first(self):
+        """The others never hear of it, and write something else."""
+        for node in self.nodes.nodes:
+            node.kill()
+        for node in self.others:
+            node.start()
+        self.writes(self.nodes.session(2), "INSERT INTO rows VALUES('other', 1)")
+        self.node.start()
+        self.assertRaises(marmot.SqlError, self.first.receive)
+
+    def test_nobody_else_sees_either_before_the_quorum(self):
+        self.chain()
+        self.write()
+        self.assertEqual(marmot.read_plain(self.node.path(), ALL), [])
+        self.assertEqual(self.nodes.session(1).sql(ALL), [])
+        self.both_commit()
+        self.assertEqual(set(marmot.read_plain(self.node.path(), ALL)), BOTH)
+        self.assertWhole(self.nodes, BOTH)
+
+    def test_a_large_transaction_with_savepoints(self):
+        """More frames than one block of the wal-index has; nor does the first
+        wait for it."""
+        self.chain()
+        self.signal_others(signal.SIGCONT)
+        self.first.receive()
+        self.write()
+        self.second.call("repeat", count=1, tag=0, sql=[
+            "PRAGMA cache_size=20", "INSERT INTO wide VALUES(zeroblob(18000000))",
+            "SAVEPOINT s", "UPDATE wide SET b = randomblob(500000)",
+            "ROLLBACK TO s", "COMMIT"])
+        self.assertEqual(self.second.value("SELECT length(b) FROM wide"), 18000000)
+        self.assertWhole(self.nodes, BOTH)
+
+    def test_a_cursor_that_stays_open(self):
+        """As in SQLite: its connection writes on until another one has."""
+        self.chain()
+        self.write()
+        self.assertEqual(self.second.call("first", sql=ALL), ["first", 1])
+        self.both_commit()
+        self.writes(self.second, "INSERT INTO rows VALUES('second', 3)")
+        self.first.sql("INSERT INTO rows VALUES('first', 4)")
+        self.assertRefused(self.second, "DELETE FROM rows", "SQLITE_BUSY_SNAPSHOT")
+        self.assertEqual(self.second.call("rest"), [["second", 2]])
+        self.second.sql("DELETE FROM rows WHERE n = 4")
+        self.assertWhole(self.nodes, BOTH | {("second", 3)})
+
+    def test_it_fails_with_the_one_before(self):
+        self.chain(rules="guest.chain_proposed:1:delay=1")
+        self.write()
+        self.second.send("sql", sql="COMMIT")
+        self.assertTrue(eventually(lambda: len(self.armed_second.acted()) == 2))
+        self.lose_first()
+        self.assertRaisesRegex(marmot.SqlError, "BUSY_SNAPSHOT", self.second.receive)
+        self.writes(self.second, "INSERT INTO rows SELECT 'n', count(*) FROM rows")
+        self.assertWhole(self.nodes, {("other", 1), ("n", 1)})
+
+    def test_also_when_it_has_only_read(self):
+        self.chain()
+        self.assertEqual(self.second.sql(ALL), [["first", 1]])
+        self.lose_first()
+        self.assertRefused(self.second, "COMMIT", "SQLITE_BUSY_SNAPSHOT")
+        self.assertWhole(self.nodes, {("other", 1)})
+        self.assertEqual(self.second.sql(ALL), [["other", 1]])
+
+    def test_the_first_program_dies(self):
+        self.chain()
+        self.write()
+        self.first.kill()
+        self.signal_others(signal.SIGCONT)
+        self.second.sql("COMMIT")
+        self.assertWhole(self.nodes, BOTH)
+
+    def test_the_second_dies_while_it_writes(self):
+        self.chain()
+        self.write()
+        self.second.kill()
+        self.signal_others(signal.SIGCONT)
+        self.first.receive()
+        self.writes(self.first, "UPDATE rows SET n = 5")
+        self.assertWhole(self.nodes, {("first", 5)})
+
+    def test_the_second_dies_while_it_waits(self):
+        self.chain(rules="guest.chain_proposed:1:kill")
+        self.write()
+        self.assertRaisesRegex(marmot.SqlError, "DIED", self.second.sql, "COMMIT")
+        self.signal_others(signal.SIGCONT)
+        self.assertWhole(self.nodes, BOTH)
+
+    def test_the_node_dies_before_it_answers(self):
+        self.chain(node_rules="node.chain_committed:1:kill")
+        self.node_armed.on()
+        self.write()
+        self.second.send("sql", sql="COMMIT")
+        self.signal_others(signal.SIGCONT)
+        self.assertDies(self.node.process, "node.chain_committed")
+        self.start_again(self.node)
+        self.second.receive()
+        self.assertWhole(self.nodes, BOTH)
