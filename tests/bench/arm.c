@@ -18,16 +18,21 @@
 /* The control stands far from what it repeats, so that it sees the drift that
  * the arms between them see. */
 const struct arm_spec arm_specs[] = {
-    {ARM_SQLITE, KIND_SQLITE, "FULL", 1, false, true, 0},
-    {ARM_MARMOT, KIND_MARMOT, "FULL", 3, false, true, 0},
-    {ARM_DQLITE, KIND_DQLITE, "", 3, true, true, 0},
-    {"sqlite_off", KIND_SQLITE, "OFF", 1, false, false, 0},
-    {ARM_CONTROL, KIND_SQLITE, "FULL", 1, false, true, 0},
-    {"marmot1", KIND_MARMOT, "FULL", 1, false, false, 0},
-    {"marmot3_changes", KIND_MARMOT, "FULL", 3, false, false, 3},
-    {"marmot3_changes1", KIND_MARMOT, "FULL", 3, false, false, 1},
-    {"floor", KIND_FLOOR, "", 3, false, true, 0},
-    {"dqlite", KIND_DQLITE, "", 3, false, false, 0},
+    {ARM_SQLITE, KIND_SQLITE, "FULL", 1, false, true, 0, AS_IT_IS},
+    {ARM_MARMOT, KIND_MARMOT, "FULL", 3, false, true, 0, AS_IT_IS},
+    {"marmot3_secret", KIND_MARMOT, "FULL", 3, false, false, 0, WITH_SECRET},
+    {"marmot3_before", KIND_MARMOT, "FULL", 3, false, true, 0, AS_BEFORE},
+    {"marmot3_single", KIND_MARMOT, "FULL", 3, false, false, 0, SINGLE_COMMITS},
+    {ARM_DQLITE, KIND_DQLITE, "", 3, true, true, 0, AS_IT_IS},
+    {"sqlite_off", KIND_SQLITE, "OFF", 1, false, false, 0, AS_IT_IS},
+    {ARM_CONTROL, KIND_SQLITE, "FULL", 1, false, true, 0, AS_IT_IS},
+    {"marmot1", KIND_MARMOT, "FULL", 1, false, false, 0, AS_IT_IS},
+    {"marmot3_changes", KIND_MARMOT, "FULL", 3, false, false, 3, AS_IT_IS},
+    {"marmot3_changes1", KIND_MARMOT, "FULL", 3, false, false, 1, AS_IT_IS},
+    {"postgres", KIND_POSTGRES, "", 3, false, false, 0, AS_IT_IS},
+    {"rqlite", KIND_RQLITE, "", 3, false, true, 0, AS_IT_IS},
+    {"floor", KIND_FLOOR, "", 3, false, true, 0, AS_IT_IS},
+    {"dqlite", KIND_DQLITE, "", 3, false, false, 0, AS_IT_IS},
 };
 const int arm_specs_n = sizeof arm_specs / sizeof *arm_specs;
 
@@ -41,6 +46,12 @@ const struct arm_spec *arm_spec_named(const char *name)
     return NULL;
 }
 
+static const char *build_of(const struct arm_spec *spec,
+                            const struct options *o)
+{
+    return spec->variant == AS_BEFORE ? o->before : o->build;
+}
+
 const char *arm_missing(const struct arm_spec *spec, const struct options *o)
 {
     char path[512];
@@ -48,7 +59,16 @@ const char *arm_missing(const struct arm_spec *spec, const struct options *o)
     if (spec->kind == KIND_DQLITE && !dqlite_available(o->build)) {
         return "libdqlite-dev is not installed";
     }
-    snprintf(path, sizeof path, "%s/marmot", o->build);
+    if (spec->kind == KIND_POSTGRES && client_postgres.open == NULL) {
+        return "libpq-dev is not installed";
+    }
+    if (spec->kind == KIND_RQLITE && o->rqlite == NULL) {
+        return "-rqlite names no program";
+    }
+    if (spec->variant == AS_BEFORE && o->before == NULL) {
+        return "-before names no folder";
+    }
+    snprintf(path, sizeof path, "%s/marmot", build_of(spec, o));
     if (spec->kind == KIND_MARMOT && access(path, X_OK) != 0) {
         return "marmot is not built";
     }
@@ -91,10 +111,13 @@ int arm_init(struct arm *a, const struct arm_spec *spec,
         return -errno;
     }
     snprintf(a->library, sizeof a->library, "%s/libmarmot-preload.so",
-             o->build);
+             build_of(spec, o));
     snprintf(a->seed, sizeof a->seed, "%s/%s", o->folder, SEED_NAME);
     snprintf(a->cluster.folder, sizeof a->cluster.folder, "%s", a->folder);
-    a->cluster.build = o->build;
+    a->cluster.build = build_of(spec, o);
+    a->cluster.secret = spec->variant == WITH_SECRET;
+    a->cluster.single = spec->variant == SINGLE_COMMITS;
+    a->cluster.delay_us = (unsigned)(o->delay_ms * 1000);
     a->cluster.nodes = spec->kind == KIND_MARMOT ? spec->nodes : 0;
     a->cluster.databases = databases;
     a->cluster.changes = spec->changes;
@@ -129,6 +152,11 @@ int arm_start(struct arm *a, const char **why)
         return dqlite_cluster_start(&a->dqlite, a->options->build, a->folder,
                                     a->spec->nodelay, a->cluster.databases,
                                     a->options->rows, why);
+    case KIND_POSTGRES:
+    case KIND_RQLITE:
+        *why = "its servers do not start";
+        return peer_start(&a->peer, a->spec->name, a->options, a->folder,
+                          a->cluster.databases);
     case KIND_FLOOR:
         *why = "the floor does not start";
         return floor_start(&a->floor, a->folder);
@@ -142,6 +170,7 @@ void arm_stop(struct arm *a)
     cluster_stop(&a->cluster);
     dqlite_cluster_stop(&a->dqlite);
     floor_stop(&a->floor);
+    peer_stop(&a->peer);
 }
 
 void arm_clean(const struct options *o)
@@ -218,6 +247,13 @@ struct seat *arm_add(struct arm *a, struct crew *crew, int database, int node)
     case KIND_DQLITE:
         t->driver = DRIVER_DQLITE;
         snprintf(t->address, sizeof t->address, "%s", a->dqlite.address[0]);
+        break;
+    case KIND_POSTGRES:
+    case KIND_RQLITE:
+        t->driver =
+            a->spec->kind == KIND_RQLITE ? DRIVER_RQLITE : DRIVER_POSTGRES;
+        snprintf(t->address, sizeof t->address, "127.0.0.1:%u",
+                 a->peer.port[0]);
         break;
     case KIND_FLOOR:
         t->driver = DRIVER_FLOOR;

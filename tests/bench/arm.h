@@ -10,8 +10,18 @@
 #include "tests/bench/dqlite_cluster.h"
 #include "tests/bench/floor.h"
 #include "tests/bench/options.h"
+#include "tests/bench/peer.h"
 
-enum arm_kind { KIND_SQLITE, KIND_MARMOT, KIND_DQLITE, KIND_FLOOR };
+enum arm_kind {
+    KIND_SQLITE,
+    KIND_MARMOT,
+    KIND_DQLITE,
+    KIND_FLOOR,
+    KIND_POSTGRES,
+    KIND_RQLITE
+};
+
+enum arm_variant { AS_IT_IS, WITH_SECRET, SINGLE_COMMITS, AS_BEFORE };
 
 struct arm_spec {
     const char *name;
@@ -21,6 +31,7 @@ struct arm_spec {
     bool nodelay;
     bool in_short; /* part of the short run */
     int changes;   /* so many nodes, the last ones, have -changes */
+    enum arm_variant variant;
 };
 
 extern const struct arm_spec arm_specs[];
@@ -37,6 +48,7 @@ struct arm {
     struct cluster cluster;
     struct dqlite_cluster dqlite;
     struct floor floor;
+    struct peer peer;
 };
 
 /* Why an arm cannot run here, or NULL. */

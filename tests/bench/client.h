@@ -1,7 +1,8 @@
 /* A connection of a worker to the database of an arm.
  *
- * Three drivers: SQLite (plain, or managed when the library was preloaded),
- * dqlite's protocol, and the quorum floor, which knows OP_INSERT only. */
+ * Drivers: SQLite (plain, or managed when the library was preloaded),
+ * dqlite, PostgreSQL, rqlite, and the quorum floor, which knows OP_INSERT only.
+ */
 #ifndef BENCH_CLIENT_H
 #define BENCH_CLIENT_H
 
@@ -10,7 +11,13 @@
 
 #include "tests/bench/statement.h"
 
-enum driver { DRIVER_SQLITE, DRIVER_DQLITE, DRIVER_FLOOR };
+enum driver {
+    DRIVER_SQLITE,
+    DRIVER_DQLITE,
+    DRIVER_FLOOR,
+    DRIVER_POSTGRES,
+    DRIVER_RQLITE
+};
 
 #define CLIENT_WHY_MAX 200
 
@@ -26,6 +33,7 @@ struct client {
     char why[CLIENT_WHY_MAX]; /* the last error, for people */
     sqlite3 *db;
     sqlite3_stmt *prepared[OPS];
+    void *connection; /* libpq's or libcurl's */
     int fd;
     uint32_t db_id, prepared_id[OPS];
     uint8_t *bytes; /* one message of dqlite's or the floor's */
@@ -40,7 +48,8 @@ struct client_driver {
     void (*close)(struct client *c); /* also after a failed open */
 };
 
-extern const struct client_driver client_sqlite, client_dqlite, client_floor;
+extern const struct client_driver client_sqlite, client_dqlite, client_floor,
+    client_postgres, client_rqlite;
 
 int client_open(struct client *c, const struct target *target);
 int client_run(struct client *c, enum op op, int64_t number, const char *text,

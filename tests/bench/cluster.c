@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 
 #include "base/clock.h"
+#include "tests/bench/delay.h"
 #include "tests/bench/probe.h"
 #include "tests/bench/process.h"
 
@@ -61,6 +62,12 @@ __attribute__((format(printf, 2, 3))) static void add(struct arguments *a,
     }
 }
 
+/* At which the others reach it. */
+static unsigned public_port(const struct cluster *c, int node)
+{
+    return c->port[node + (c->delay_us > 0 ? c->nodes : 0)];
+}
+
 static void add_others(const struct cluster *c, int node, struct arguments *a)
 {
     char others[ARG_BYTES] = "";
@@ -69,7 +76,7 @@ static void add_others(const struct cluster *c, int node, struct arguments *a)
         size_t at = strlen(others);
         if (i != node) {
             snprintf(others + at, sizeof others - at, "%s%d@127.0.0.1:%u",
-                     at > 0 ? "," : "", i + 1, c->port[i]);
+                     at > 0 ? "," : "", i + 1, public_port(c, i));
         }
     }
     if (others[0] != '\0') {
@@ -88,7 +95,15 @@ static void command_line(const struct cluster *c, int node, struct arguments *a)
     add(a, "%d", node + 1);
     add(a, "-bind");
     add(a, "127.0.0.1:%u", c->port[node]);
+    add(a, "-advertise");
+    add(a, "127.0.0.1:%u", public_port(c, node));
     add_others(c, node, a);
+    if (c->secret) {
+        add(a, "-secret-file=%s/secret", c->folder);
+    }
+    if (c->single) {
+        add(a, "-group-commit=off");
+    }
     for (int d = 0; d < c->databases; d++) {
         add(a, "-db-path");
         add(a, "d%d=%s", d, cluster_path(c, node, d, "", path));
@@ -150,10 +165,29 @@ static int make_node(const struct cluster *c, int node, const char *seed)
     return err;
 }
 
+static int make_secret(const struct cluster *c)
+{
+    char program[CLUSTER_PATH_MAX], path[CLUSTER_PATH_MAX];
+    const char *argv[] = {program, "secret", NULL};
+    struct command command = {.argv = argv, .log = path, .keep_fd = -1};
+    pid_t pid;
+
+    snprintf(program, sizeof program, "%s/marmot", c->build);
+    snprintf(path, sizeof path, "%s/secret", c->folder);
+    pid = process_start(&command);
+    return process_end(&pid, 0, STOP_MS) ? 0 : -EIO;
+}
+
 int cluster_start(struct cluster *c, const char *seed, const char **why)
 {
-    int err = free_ports(c->port, c->nodes);
+    int err = free_ports(c->port, 2 * c->nodes);
 
+    if (err == 0 && c->secret) {
+        err = make_secret(c);
+    }
+    for (int i = 0; i < c->nodes && err == 0 && c->delay_us > 0; i++) {
+        c->delay[i] = delay_start(public_port(c, i), c->port[i], c->delay_us);
+    }
     for (int i = 0; i < c->nodes && err == 0; i++) {
         err = make_node(c, i, seed);
     }
@@ -247,5 +281,6 @@ void cluster_stop(struct cluster *c)
 {
     for (int i = 0; i < c->nodes; i++) {
         cluster_end_node(c, i, SIGKILL);
+        (void)process_end(&c->delay[i], SIGKILL, STOP_MS);
     }
 }

@@ -21,7 +21,12 @@ struct cluster {
     bool probed;   /* the probe counts, see probe.h */
     bool nosync;   /* and lets syncs do nothing */
     int changes;   /* so many of them, the last ones, have -changes */
-    unsigned port[CLUSTER_NODES_MAX];
+    bool secret;   /* they have a -secret-file */
+    bool single;   /* -group-commit off */
+    unsigned delay_us; /* from one to another */
+    /* Where they listen; behind those, where their delays do. */
+    unsigned port[2 * CLUSTER_NODES_MAX];
+    pid_t delay[CLUSTER_NODES_MAX];
     pid_t pid[CLUSTER_NODES_MAX];
     long log_mark[CLUSTER_NODES_MAX]; /* where the log of this start begins */
 };

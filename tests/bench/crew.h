@@ -13,7 +13,7 @@
 
 #include "tests/bench/client.h"
 
-#define CREW_MAX 17
+#define CREW_MAX 64
 #define SAMPLES_MAX (1u << 20) /* per worker; later ones are counted only */
 
 enum task {
@@ -36,7 +36,8 @@ struct seat {
     struct target target;
     enum task task;
     int64_t rows;
-    uint64_t us; /* how long */
+    uint64_t us;              /* how long */
+    int threads, connections; /* more than its own one, which do the same */
 
     volatile int ready;
     uint64_t ops;        /* acknowledged transactions */

@@ -9,8 +9,8 @@
 
 #include <sys/types.h>
 
-/* About two pages, what a row with an index changes. */
-#define FLOOR_ENTRY_BYTES 8448
+/* What marmot's log needs for a row with an index. */
+#define FLOOR_ENTRY_BYTES 700
 #define FLOOR_CLIENTS_MAX 16
 
 struct floor {

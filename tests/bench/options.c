@@ -12,10 +12,16 @@ const char options_help[] =
     "  -full            all arms and workloads; 7 rounds of 2 s\n"
     "  -rounds N        (3)\n"
     "  -seconds S       of a workload in an arm and round (0.5)\n"
+    "  -peers           PostgreSQL as well\n"
+    "  -rqlite PROGRAM  and this rqlited\n"
+    "  -before FOLDER   and marmot as it was built there\n"
+    "  -delay MS        between marmot's nodes, each way (0)\n"
     "  -arms A,B        sqlite sqlite_again sqlite_off marmot1 marmot3\n"
+    "                   marmot3_secret marmot3_single marmot3_before\n"
     "                   marmot3_changes marmot3_changes1 dqlite\n"
-    "                   dqlite_nodelay floor\n"
-    "  -workloads W,... W1 W2-4 W2-16 W3 W4 W5-update W5-delete V R1 R2\n"
+    "                   dqlite_nodelay postgres rqlite floor\n"
+    "  -workloads W,... W1 W2-4 W2-16 W2-64 W3 W4 W5-update W5-delete V\n"
+    "                   R1 R2 R2-16 R3 R4\n"
     "                   L C-10k C-100k C-100k-nosync C-far C-image F M-1 M-16 "
     "M-64\n"
     "                   I G6 G9 T (T: where the time of a commit goes)\n"
@@ -36,6 +42,8 @@ static int flag(struct options *o, const char *name)
         o->seconds = 2;
     } else if (strcmp(name, "-no-realtime") == 0) {
         o->realtime = false;
+    } else if (strcmp(name, "-peers") == 0) {
+        o->peers = true;
     } else if (strcmp(name, "-quiet") == 0) {
         o->quiet = true;
     } else {
@@ -60,6 +68,12 @@ static int setting(struct options *o, const char *name, const char *value)
         o->output = value;
     } else if (strcmp(name, "-dir") == 0) {
         o->folder = value;
+    } else if (strcmp(name, "-before") == 0) {
+        o->before = value;
+    } else if (strcmp(name, "-rqlite") == 0) {
+        o->rqlite = value;
+    } else if (strcmp(name, "-delay") == 0) {
+        o->delay_ms = atof(value);
     } else if (strcmp(name, "-build") == 0) {
         o->build = value;
     } else if (strcmp(name, "-writers") == 0 &&
@@ -90,7 +104,7 @@ int options_parse(struct options *o, int argc, char **argv)
         }
     }
     if (err != 0 || o->rounds < 1 || o->rounds > STATS_VALUES_MAX ||
-        o->seconds <= 0 || o->seconds > 60 || o->rows < 1) {
+        o->seconds <= 0 || o->seconds > 60 || o->rows < 1 || o->delay_ms < 0) {
         fputs(options_help, stderr);
         return -EINVAL;
     }

@@ -14,6 +14,10 @@ struct options {
     const char *output;    /* JSON lines go here too, or NULL */
     const char *folder;    /* where databases are made */
     const char *build;     /* where the products are */
+    const char *before;    /* those of another state, or NULL */
+    const char *rqlite;    /* its server, or NULL */
+    bool peers;            /* PostgreSQL takes part in a short run, too */
+    double delay_ms;       /* between marmot's nodes, each way */
     bool realtime;
     bool writers_at_leader; /* or all of them at node 1 */
     bool quiet;             /* JSON lines not to the standard output */

@@ -8,7 +8,8 @@ bool rounds_arm_chosen(const struct arm_spec *spec, const struct options *o)
         return false;
     }
     return o->arms != NULL ? options_listed(o->arms, spec->name)
-                           : o->full || spec->in_short;
+                           : o->full || spec->in_short ||
+                                 (o->peers && spec->kind == KIND_POSTGRES);
 }
 
 bool rounds_workload_chosen(const char *name, bool in_short,
@@ -22,7 +23,9 @@ static bool can_do(const struct arm_spec *spec, const struct workload *w,
                    const struct options *o)
 {
     return rounds_arm_chosen(spec, o) &&
-           (spec->kind != KIND_FLOOR || w->on_floor);
+           (spec->kind != KIND_FLOOR || w->on_floor) &&
+           (spec->kind != KIND_RQLITE || w->databases == 1) &&
+           (spec->kind <= KIND_MARMOT || w->threads + w->connections == 0);
 }
 
 /* Beginning with another arm than the round before. */

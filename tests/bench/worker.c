@@ -1,5 +1,6 @@
 /* What a worker does between the starting shot and the end of its time. */
 #include <errno.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -21,7 +22,7 @@ struct worker {
     struct crew_memory *memory;
     struct seat *seat;
     float *sample;
-    struct client client;
+    struct client *clients, *client; /* all, and whose turn it is */
     uint64_t random;
     int64_t first, last; /* TASK_DELETE: the rows that are left */
     int64_t next;        /* TASK_ACKS */
@@ -64,8 +65,10 @@ static int run(struct worker *w, enum op op, int64_t number, int64_t *answer)
     int64_t unused;
     int err = -EBUSY;
 
+    w->client =
+        w->clients + w->seat->ops % (unsigned)(w->seat->connections + 1);
     for (int i = 0; err == -EBUSY && i < BUSY_TRIES_MAX; i++) {
-        err = client_run(&w->client, op, number, text,
+        err = client_run(w->client, op, number, text,
                          answer != NULL ? answer : &unused);
         if (err == -EBUSY) {
             w->seat->busy++;
@@ -74,7 +77,7 @@ static int run(struct worker *w, enum op op, int64_t number, int64_t *answer)
     }
     if (err != 0) {
         w->seat->errors++;
-        memcpy(w->seat->why, w->client.why, sizeof w->seat->why);
+        memcpy(w->seat->why, w->client->why, sizeof w->seat->why);
     }
     return err;
 }
@@ -240,13 +243,21 @@ static int work(struct worker *w)
 static int prepare(struct worker *w)
 {
     int64_t last;
-    int err = client_open(&w->client, &w->seat->target);
+    int err = 0;
 
+    w->clients = calloc((size_t)w->seat->connections + 1, sizeof *w->clients);
+    if (w->clients == NULL) {
+        return -ENOMEM;
+    }
+    for (int i = 0; i <= w->seat->connections && err == 0; i++) {
+        w->client = w->clients + i;
+        err = client_open(w->client, &w->seat->target);
+    }
     if (err == -EBUSY) {
         err = -EIO;
     }
     if (err != 0) {
-        memcpy(w->seat->why, w->client.why, sizeof w->seat->why);
+        memcpy(w->seat->why, w->client->why, sizeof w->seat->why);
         return err;
     }
     err = run(w, OP_LAST, 0, &last);
@@ -258,6 +269,19 @@ static int prepare(struct worker *w)
     }
     w->seat->busy = 0;
     return err;
+}
+
+/* The same work in another thread, unmeasured. */
+static void *work_beside(void *data)
+{
+    struct seat seat = *(const struct seat *)data;
+    struct worker w = {.seat = &seat, .random = 1};
+
+    seat.samples = SAMPLES_MAX;
+    if (prepare(&w) != 0 || stream(&w) != 0) {
+        exit(1);
+    }
+    return NULL;
 }
 
 int worker_main(const char *seat)
@@ -280,10 +304,18 @@ int worker_main(const char *seat)
         while (w.memory->start_us == 0 || clock_us() < w.memory->start_us) {
             sleep_us(200);
         }
+        for (int k = 0; k < w.seat->threads; k++) {
+            pthread_t thread;
+            if (pthread_create(&thread, NULL, work_beside, w.seat) != 0) {
+                return 1;
+            }
+        }
         uint64_t cpu = clock_ns(CLOCK_PROCESS_CPUTIME_ID);
         err = work(&w);
         w.seat->cpu_us = (clock_ns(CLOCK_PROCESS_CPUTIME_ID) - cpu) / 1000;
     }
-    client_close(&w.client);
+    if (w.client != NULL) {
+        client_close(w.client);
+    }
     return err == 0 ? 0 : 1;
 }

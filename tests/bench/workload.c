@@ -10,22 +10,27 @@
 #define GRACE_MS 60000
 
 const struct workload workloads[] = {
-    {"W1", "serial insert", TASK_INSERT, 0, 1, 1, false, true, true},
-    {"W2-4", "4 writers on 1 database", TASK_INSERT, 0, 4, 1, false, true,
-     false},
-    {"W2-16", "16 writers on 1 database", TASK_INSERT, 0, 16, 1, false, true,
-     false},
-    {"W3-4", "4 writers on 4 databases", TASK_INSERT, 0, 4, 4, false, true,
-     false},
-    {"W3", "16 writers on 16 databases", TASK_INSERT, 0, 16, 16, false, true,
-     true},
-    {"W4", "1000-row batch", TASK_FILL, 1000, 1, 1, false, false, true},
-    {"W5-update", "update of a row", TASK_UPDATE, 0, 1, 1, false, false, false},
-    {"W5-delete", "deletion of a row", TASK_DELETE, 0, 1, 1, false, false,
-     false},
-    {"V", "VACUUM", TASK_VACUUM, 0, 1, 1, false, false, false},
-    {"R1", "point SELECT", TASK_READ, 0, 1, 1, false, false, true},
-    {"R2", "point SELECT during W1", TASK_READ, 0, 1, 1, true, false, false},
+    {"W1", "serial insert", TASK_INSERT, 0, 1, 1, .on_floor = true,
+     .in_short = true},
+    {"W2-4", "4 writers on 1 database", TASK_INSERT, 0, 4, 1, .on_floor = true},
+    {"W2-16", "16 writers on 1 database", TASK_INSERT, 0, 16, 1,
+     .on_floor = true, .in_short = true},
+    {"W2-64", "64 writers on 1 database", TASK_INSERT, 0, 64, .databases = 1},
+    {"W3-4", "4 writers on 4 databases", TASK_INSERT, 0, 4, 4,
+     .on_floor = true},
+    {"W3", "16 writers on 16 databases", TASK_INSERT, 0, 16, 16,
+     .on_floor = true, .in_short = true},
+    {"W4", "1000-row batch", TASK_FILL, 1000, 1, 1, .in_short = true},
+    {"W5-update", "update of a row", TASK_UPDATE, 0, 1, .databases = 1},
+    {"W5-delete", "deletion of a row", TASK_DELETE, 0, 1, .databases = 1},
+    {"V", "VACUUM", TASK_VACUUM, 0, 1, .databases = 1},
+    {"R1", "point SELECT", TASK_READ, 0, 1, 1, .in_short = true},
+    {"R2", "point SELECT during W1", TASK_READ, 0, 1, 1, .beside = 1},
+    {"R2-16", "point SELECT during W2-16", TASK_READ, 0, 1, 1, .beside = 16},
+    {"R3", "point SELECT in one of 2 threads", TASK_READ, 0, 1, 1,
+     .threads = 1},
+    {"R4", "point SELECT by 200 connections", TASK_READ, 0, 1, 1,
+     .connections = 199},
 };
 const int workloads_n = sizeof workloads / sizeof *workloads;
 
@@ -92,9 +97,11 @@ static void fill_seats(const struct workload *w, struct arm *a,
     for (int i = 0; i < w->writers; i++) {
         struct seat *s = arm_add(a, crew, i % w->databases, -1);
         s->task = w->task;
+        s->threads = w->threads;
+        s->connections = w->connections;
         s->rows = w->rows > 0 ? w->rows : s->rows;
     }
-    if (w->beside_writer) {
+    for (int i = 0; i < w->beside; i++) {
         struct seat *s = arm_add(a, crew, 0, -1);
         s->task = TASK_INSERT;
     }

@@ -9,12 +9,13 @@ struct workload {
     const char *name;
     const char *what;
     enum task task;
-    int64_t rows;       /* of TASK_FILL; 0: as many as the database has */
-    int writers;        /* workers with this task */
-    int databases;      /* among which they are spread */
-    bool beside_writer; /* one more worker inserts, unmeasured */
-    bool on_floor;      /* the quorum floor can do it */
+    int64_t rows;  /* of TASK_FILL; 0: as many as the database has */
+    int writers;   /* workers with this task */
+    int databases; /* among which they are spread */
+    int beside;    /* more workers that insert, unmeasured */
+    bool on_floor; /* the quorum floor can do it */
     bool in_short;
+    int threads, connections; /* as in struct seat */
 };
 
 extern const struct workload workloads[];

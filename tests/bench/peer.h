@@ -1,0 +1,21 @@
+/* Three servers of PostgreSQL or rqlite, as scripts/bench-peer starts them. */
+#ifndef BENCH_PEER_H
+#define BENCH_PEER_H
+
+#include <sys/types.h>
+
+#include "tests/bench/options.h"
+
+#define PEER_PORTS 6
+
+struct peer {
+    pid_t pid;
+    unsigned port[PEER_PORTS]; /* clients go to the first */
+};
+
+/* Returns 0 when the tables are there, or -EIO. `stop` is due in both cases. */
+int peer_start(struct peer *p, const char *name, const struct options *o,
+               const char *folder, int databases);
+void peer_stop(struct peer *p);
+
+#endif
