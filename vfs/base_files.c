@@ -1,13 +1,17 @@
 #include "vfs/base_files.h"
 
 #include <errno.h>
+#include <fcntl.h>
+#include <libgen.h>
 #include <limits.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "base/bytes.h"
 #include "base/err.h"
+#include "vfs/rights.h"
 #include "vfs/sqlite_code.h"
 #include "vfs/wal_format.h"
 
@@ -110,6 +114,29 @@ static bool beside_is_forbidden(const struct base_files *f)
     return is;
 }
 
+/* SQLite would make it with the umask and the group of this process, and put
+ * that right afterwards. A program that opens it in between can only read, for
+ * as long as its connection lives. Where this fails, it is left to SQLite. */
+static void make_beside(const char *path, const char *suffix)
+{
+    char name[PATH_MAX + 16], folder[PATH_MAX], made[32];
+    int fd;
+
+    snprintf(name, sizeof name, "%s%s", path, suffix);
+    snprintf(folder, sizeof folder, "%s", path);
+    fd = access(name, F_OK) == 0
+             ? -1
+             : open(dirname(folder), O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
+    if (fd < 0) {
+        return;
+    }
+    snprintf(made, sizeof made, "/proc/self/fd/%d", fd);
+    if (rights_copy(fd, path, RIGHTS_SAME) == 0) {
+        (void)!linkat(AT_FDCWD, made, AT_FDCWD, name, AT_SYMLINK_FOLLOW);
+    }
+    close(fd);
+}
+
 static int open_files(struct base_files *f)
 {
     int flags, rc, err;
@@ -132,6 +159,8 @@ static int open_files(struct base_files *f)
     if (err != 0) {
         return err;
     }
+    make_beside(f->name, "-wal");
+    make_beside(f->name, "-shm");
     if (beside_is_forbidden(f)) {
         return ERR_READONLY;
     }

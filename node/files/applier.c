@@ -68,6 +68,11 @@ static void say_forbidden(struct database *db)
 {
     char why[sizeof db->why];
 
+    /* Who has just made -wal and -shm gives them their mode a moment later. */
+    if (db->state == DB_READY && db->files.failures++ < FAILURES) {
+        retry_after(db, 3 * (uint64_t)RETRY_US);
+        return;
+    }
     snprintf(why, sizeof why,
              "%s, or what lies beside it, may not be written by this node: it "
              "needs a group that the node's user and the program's user are "

@@ -95,6 +95,24 @@ class Users(Case):
         for node in cluster.nodes:
             self.assertSees(node, [(1,)], COUNT)
 
+    def test_nobody_meets_a_wal_before_it_has_its_mode(self):
+        """SQLite makes it with the umask first; here that lasts."""
+        slow = ["strace", "-f", "-qq", "-o", "/dev/null", "-e", "trace=fchmod",
+                "-e", "inject=fchmod:delay_enter=200000"]
+        for of_node, of_program, pause in (slow, [], 0.1), ([], slow, 0):
+            node = self.packaged(1)[1]
+            if of_node:
+                tracer = marmot.spawn([*of_node, "-p", node.process.pid])
+                self.addCleanup(tracer.wait)
+                self.addCleanup(tracer.kill)
+            done = marmot.run(
+                [*of_program, *as_user(WEB), "env",
+                 f"LD_PRELOAD={self.build}/libmarmot-preload.so", "sqlite3",
+                 "-cmd", ".timeout 10000", node.path(), ".system sleep 0.2",
+                 "CREATE TABLE rows(n)", *[f".system sleep {pause}"] * (pause > 0),
+                 "INSERT INTO rows VALUES(1)"])
+            self.assertEqual(done.returncode, 0, done.stdout)
+
     def test_a_service_an_application_and_their_group(self):
         """The application makes the database; it and others of the group write
         on each node, whoever made the copy there."""
