@@ -26,9 +26,8 @@
 #include "consensus/reserve.h"
 #include "consensus/store_internal.h"
 
-/* In frames of 8 KiB; the write-ahead log has been grown to 2,048. When idle,
- * a checkpoint costs nobody anything; under load, one comes before the log
- * would grow, and the fewer the better: a commit waits 5 to 10 ms for it. */
+/* In frames of 8 KiB. When idle, a checkpoint costs nobody anything; under load
+ * the fewer the better: a large commit waits 5 to 10 ms for it. */
 #define CHECKPOINT_IDLE_FRAMES 128
 #define CHECKPOINT_FRAMES 1792
 #define IDLE_MS 50u

@@ -3,10 +3,8 @@
  * Debian's SQLite overwrites what it deletes, unless it is told not to: every
  * entry would be written twice.
  *
- * The write-ahead log is what a commit waits for. Overwriting blocks that were
- * written before costs half of what extending a file does, so the log is grown
- * once, is never truncated, and a checkpoint comes before it would grow
- * further. */
+ * Overwriting blocks that were written before costs half of what extending a
+ * file does, so the write-ahead log is never truncated. */
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -22,7 +20,6 @@
 #include "consensus/starts.h"
 #include "consensus/store_db.h"
 
-#define WAL_BYTES (16u << 20)
 #define CACHE_SIZE "PRAGMA cache_size = -4096;"
 
 static int run(sqlite3 *db, const char *sql)
@@ -249,32 +246,6 @@ static int create(struct store_db *s, const struct store_options *o)
     return rv == SQLITE_OK ? run(s->db, "COMMIT") : rv;
 }
 
-/* Write the log full once: a transaction that is too large for the cache spills
- * into it, and leaves nothing else when it is rolled back. */
-static int grow_wal(struct store_db *s)
-{
-    sqlite3_file *wal;
-    sqlite3_int64 size;
-    int rv =
-        sqlite3_file_control(s->db, NULL, SQLITE_FCNTL_JOURNAL_POINTER, &wal);
-
-    if (rv != SQLITE_OK || wal->pMethods == NULL ||
-        wal->pMethods->xFileSize(wal, &size) != SQLITE_OK ||
-        size >= WAL_BYTES) {
-        return SQLITE_OK; /* only speed depends on it */
-    }
-    rv = run(s->db,
-             "PRAGMA cache_size = 10;"
-             "BEGIN IMMEDIATE;"
-             "CREATE TABLE filler(bytes BLOB);"
-             "INSERT INTO filler VALUES(zeroblob(17825792));"
-             "ROLLBACK;" CACHE_SIZE);
-    if (rv == SQLITE_OK) {
-        rv = wal->pMethods->xSync(wal, SQLITE_SYNC_NORMAL);
-    }
-    return rv;
-}
-
 static int read_node_row(struct store_identity *id, sqlite3_stmt *st)
 {
     const char *key = (const char *)sqlite3_column_text(st, 0);
@@ -463,9 +434,6 @@ static int open_file(struct store_db *s, const struct store_options *o,
             return rv;
         }
         rv = store_db_checkpoint(s); /* so that it starts from its beginning */
-    }
-    if (rv == SQLITE_OK) {
-        rv = grow_wal(s);
     }
     if (rv == SQLITE_OK) {
         rv = count_start(s);

@@ -380,21 +380,19 @@ static off_t wal_size(const struct fixture *f)
     return stat(path, &st) == 0 ? st.st_size : -1;
 }
 
-static void the_wal_is_grown_once_and_reused(void **s)
+static void the_wal_is_reused_and_stays(void **s)
 {
     struct fixture *f = *s;
     off_t grown;
 
     open_store(f);
-    grown = wal_size(f);
-    assert_true(grown >= 16 << 20);
-    for (uint64_t i = 0; i < 2000; i++) {
+    for (uint64_t i = 0; i < 4000; i++) {
         push_append(f, 0, 2 + i, 1, 8000);
         sync_all(f);
     }
-    assert_int_equal(wal_size(f), grown);
     close_store(f);
-    assert_int_equal(wal_size(f), grown);
+    grown = wal_size(f);
+    assert_in_range(grown, 1 << 20, 24 << 20);
     open_store(f);
     assert_int_equal(wal_size(f), grown);
 }
@@ -508,7 +506,7 @@ int main(void)
         TEST(a_store_without_its_id_is_refused),
         TEST(a_gap_in_a_log_is_found_at_the_start),
         TEST(a_write_that_fails_stops_the_store_and_completes_nothing),
-        TEST(the_wal_is_grown_once_and_reused),
+        TEST(the_wal_is_reused_and_stays),
         TEST(what_was_completed_survives_a_kill),
         TEST(report_times),
     };
