@@ -235,9 +235,6 @@ void watch_start(struct node *n)
 void watch_close(struct node *n)
 {
     uv_close((uv_handle_t *)&n->watch.timer, NULL);
-    for (unsigned i = 0; i < SHARDS_MAX; i++) {
-        buf_close(&n->watch.group[i].told);
-    }
     copies_forget(n);
     kept_forget(n);
 }

@@ -4,7 +4,7 @@
  * has forgotten is in files only, and those may be behind: one that came
  * lately, or was away, still fetches them. So the leader lets nobody go before
  * its own files, with its log, are the whole of the group's databases. Of one
- * that it does not keep, somebody else has to be a holder.
+ * that it does not keep, somebody else has to have as much.
  *
  * And who is let go in the middle of a transaction never learns what became of
  * it. So a member first gives back the right to write.
@@ -13,6 +13,7 @@
  * content. So a node that still fetches it does not vote yet: a cluster of one
  * that gets a second node would not write for as long as that takes. */
 #include "node/cluster/may_leave.h"
+#include "node/core/members.h"
 #include "node/images/copies.h"
 #include "node/node.h"
 
@@ -24,26 +25,46 @@ static bool has_content(const struct machine_db *m)
     return !m->born_empty || m->position.txid > 0;
 }
 
-static bool held_by_another(const struct node *n, const struct machine_db *m,
-                            uint64_t id)
+/* Can another node give its copy now, and how far is that? Of an older release,
+ * which does not tell, the log's word counts. */
+static bool can_give(struct node *n, unsigned group, const struct machine_db *m,
+                     uint64_t id, uint64_t *txid)
 {
+    struct copy_told told;
+    bool tells = copies_told(n, group, id, &m->uuid, &told);
+
+    *txid = tells ? told.copy.position.txid : m->position.txid;
+    return id != n->env.node_id && machine_holds(m, id) &&
+           member_reached(n, id) &&
+           (!tells || (told.kept && told.copy.state == COPY_READY));
+}
+
+/* A holder that was away may lack what only `id` can give it. */
+static bool held_by_another(struct node *n, unsigned group,
+                            const struct machine_db *m, uint64_t id)
+{
+    uint64_t its, others;
+    bool needed = can_give(n, group, m, id, &its);
+
     for (unsigned i = 0; i < n->n_members; i++) {
         const struct groups_member *other = &n->members[i];
-        if (other->id != id && !other->leaving && machine_holds(m, other->id)) {
+        if (other->id != id && !other->leaving && machine_holds(m, other->id) &&
+            (!needed ||
+             (can_give(n, group, m, other->id, &others) && others >= its))) {
             return true;
         }
     }
     return false;
 }
 
-static bool is_elsewhere(const struct node *n, unsigned group, uint64_t id)
+static bool is_elsewhere(struct node *n, unsigned group, uint64_t id)
 {
     const struct list *all = &n->group[group].machine.dbs;
 
     for (const struct list *l = all->next; l != all; l = l->next) {
         const struct machine_db *m = LIST_ENTRY(l, struct machine_db, link);
         const struct database *db = m->local;
-        bool safe = db == NULL ? held_by_another(n, m, id)
+        bool safe = db == NULL ? held_by_another(n, group, m, id)
                                : db->state == DB_READY && !placing_behind(db);
         if (has_content(m) && !safe) {
             return false;

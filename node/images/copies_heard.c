@@ -79,6 +79,7 @@ void copies_forget(struct node *n)
 {
     for (unsigned i = 0; i < SHARDS_MAX; i++) {
         struct heard **first = &n->watch.group[i].heard;
+        buf_close(&n->watch.group[i].told);
         while (*first != NULL) {
             struct heard *next = (*first)->next;
             free(*first);

@@ -26,12 +26,15 @@ static bool decode(const void *bytes, size_t len, struct conf *out)
     static struct {
         uint8_t bytes[256], role[SIM_NODES_MAX];
         size_t len;
-    } last;
+    } known[4];
+    static unsigned next;
     struct raft_configuration c;
 
-    if (len > 0 && len == last.len && memcmp(bytes, last.bytes, len) == 0) {
-        memcpy(out->role, last.role, sizeof out->role);
-        return true;
+    for (unsigned i = 0; i < 4 && len > 0; i++) {
+        if (len == known[i].len && memcmp(bytes, known[i].bytes, len) == 0) {
+            memcpy(out->role, known[i].role, sizeof out->role);
+            return true;
+        }
     }
     if (raft_conf_decode(bytes, len, &c) != 0) {
         return false;
@@ -43,10 +46,11 @@ static bool decode(const void *bytes, size_t len, struct conf *out)
         }
     }
     raft_configuration_close(&c);
-    if (len <= sizeof last.bytes) {
-        memcpy(last.bytes, bytes, len);
-        memcpy(last.role, out->role, sizeof last.role);
-        last.len = len;
+    if (len <= sizeof known[0].bytes) {
+        next = (next + 1) % 4;
+        memcpy(known[next].bytes, bytes, len);
+        memcpy(known[next].role, out->role, sizeof out->role);
+        known[next].len = len;
     }
     return true;
 }

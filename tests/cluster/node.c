@@ -17,6 +17,7 @@
 #include "node/databases/kept_list.h"
 #include "node/events.h"
 #include "node/files/known_positions.h"
+#include "node/images/copies.h"
 #include "node/turn.h"
 #include "tests/cluster/sim.h"
 
@@ -51,7 +52,8 @@ struct database *node_db(const struct sim_node *n, unsigned place)
 
     for (struct list *l = all->next; n->alive && l != all; l = l->next) {
         struct database *db = LIST_ENTRY(l, struct database, link);
-        if (place_of(db) == place) {
+        /* /K/PLACE: this is asked at every step */
+        if (db->path[3] == sim_places[place][0]) {
             return db;
         }
     }
@@ -436,6 +438,8 @@ static void on_watch(struct sim *s, void *data)
 
     if (w->node->life == w->life && w->node->alive && !w->node->dying) {
         kept_try_again(&w->node->node);
+        copies_tell(&w->node->node);
+        node_turn_soon(w->node);
         next = sim_after(s, SECOND, on_watch, sizeof *next);
         *next = *w;
     }
@@ -540,6 +544,7 @@ static void bury(struct sim_node *n)
         free(db);
     }
     kept_forget(&n->node);
+    copies_forget(&n->node);
     for (unsigned i = 0; i < SIM_SHARDS; i++) {
         found_forget(&n->node.group[i]);
         machine_close(&n->node.group[i].machine);

@@ -59,7 +59,8 @@ struct file *file_at(const char *path, unsigned *place)
     }
     n = node_at(path, &name);
     for (*place = 0; *place < SIM_DBS; (*place)++) {
-        if (strcmp(sim_places[*place], name) == 0) {
+        if (name[0] == sim_places[*place][0] &&
+            strcmp(sim_places[*place], name) == 0) {
             return &n->files[*place];
         }
     }
