@@ -135,6 +135,8 @@ raft_index core_applied(const struct core *c);
 raft_index core_first(const struct core *c); /* may be core_last + 1 */
 raft_index core_last(const struct core *c);
 raft_index core_stored(const struct core *c); /* of that, on this disk */
+/* The command at `index`, borrowed; no bytes where there is none. */
+struct piece core_command(const struct core *c, raft_index index);
 /* 0 when there is none at `index`. */
 raft_term core_term_of(const struct core *c, raft_index index);
 /* As leader: index of the first entry of this leadership. Once it has been

@@ -415,6 +415,20 @@ uint64_t groups_applied(const struct groups *g, unsigned group)
     return core_applied(g->groups[group]->core);
 }
 
+void groups_reread(const struct groups *g, unsigned group,
+                   void (*take)(void *data, struct piece entry), void *data)
+{
+    const struct core *c = g->groups[group]->core;
+
+    for (raft_index i = core_snapshot(c)->index + 1;
+         i <= core_applied(c) && !core_is_installing(c); i++) {
+        struct piece entry = core_command(c, i);
+        if (entry.len > 0) {
+            take(data, entry);
+        }
+    }
+}
+
 uint64_t groups_last_index(const struct groups *g, unsigned group)
 {
     assert(group < g->options.shards);

@@ -142,6 +142,10 @@ void groups_settled(struct groups *g, unsigned group);
 uint64_t groups_leader(const struct groups *g, unsigned group);
 /* Last index applied here; last index in the leader's own log. */
 uint64_t groups_applied(const struct groups *g, unsigned group);
+/* Once more, in order: what was applied behind the last snapshot. Nothing
+ * while the next one is on its way. */
+void groups_reread(const struct groups *g, unsigned group,
+                   void (*take)(void *data, struct piece entry), void *data);
 uint64_t groups_last_index(const struct groups *g, unsigned group);
 /* Has nobody ever proposed anything, as far as this node's log tells? Of a node
  * that was elected that is the truth, whatever has been committed: it has all

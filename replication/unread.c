@@ -57,11 +57,11 @@ static void on_decided(void *data, struct machine_db *m,
     (void)verdict;
 }
 
-/* A state machine of its own reads them, from the last state that the file has
- * or is to have. Do they lead to where the group is? `to`: what is accepted on
+/* A state machine of its own reads them, from a state of so many `pages`.
+ * Do they lead to where the group is? `to`: what is accepted on
  * the way is to be applied there; or NULL. */
 static bool lead_on(const struct list *unread, const struct database *db,
-                    struct database *to)
+                    struct position from, uint32_t pages, struct database *to)
 {
     const struct machine_events events = {
         .data = to, .accepted = on_accepted, .decided = on_decided};
@@ -73,11 +73,8 @@ static bool lead_on(const struct list *unread, const struct database *db,
     machine_init(&log, &events);
     m = machine_new_db(&log);
     m->uuid = db->m->uuid;
-    m->position = placing_end(db);
-    m->pages =
-        list_empty(&db->pending)
-            ? db->applied_pages
-            : LIST_ENTRY(db->pending.prev, struct pending, link)->db_pages;
+    m->position = from;
+    m->pages = pages;
     m->page_size = m->pages == 0 ? 0 : db->m->page_size;
     there = position_equal(&m->position, goal);
     for (const struct list *l = unread->next; !there && l != unread;
@@ -91,6 +88,27 @@ static bool lead_on(const struct list *unread, const struct database *db,
 
 bool unread_follow(const struct list *unread, struct database *db)
 {
+    struct position end = placing_end(db);
+    uint32_t pages =
+        list_empty(&db->pending)
+            ? db->applied_pages
+            : LIST_ENTRY(db->pending.prev, struct pending, link)->db_pages;
+
     return db->placed && db->applied.txid < db->m->position.txid &&
-           lead_on(unread, db, NULL) && lead_on(unread, db, db);
+           lead_on(unread, db, end, pages, NULL) &&
+           lead_on(unread, db, end, pages, db);
+}
+
+bool unread_catch_up(const struct list *log, struct database *db)
+{
+    struct position from = db->placed ? db->applied : (struct position){0};
+    uint32_t pages = db->checksum.pages;
+
+    if ((!db->placed && (pages > 0 || !db->m->born_empty)) ||
+        !lead_on(log, db, from, pages, NULL)) {
+        return false;
+    }
+    pending_drop(db, UINT64_MAX);
+    placing_applied(db, &from, db->checksum.sum, pages);
+    return lead_on(log, db, from, pages, db);
 }

@@ -21,5 +21,9 @@ void unread_forget(struct list *unread);
 /* `db->m` is as in the snapshot. Is there something that leads to it? Then it
  * is to be applied. */
 bool unread_follow(const struct list *unread, struct database *db);
+/* The same for a file that has come to its group late, and `log` what the group
+ * has read without it. An empty file stands at the birth of an empty database.
+ */
+bool unread_catch_up(const struct list *log, struct database *db);
 
 #endif

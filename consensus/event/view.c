@@ -55,6 +55,15 @@ raft_index core_applied(const struct core *c)
     return c->applied;
 }
 
+struct piece core_command(const struct core *c, raft_index index)
+{
+    const struct raft_entry *e = entries_at(&c->log, index);
+
+    return e == NULL || e->type != RAFT_COMMAND
+               ? (struct piece){0}
+               : (struct piece){e->batch, e->buf.base, e->buf.len};
+}
+
 raft_index core_first(const struct core *c)
 {
     return c->log.first;

@@ -19,6 +19,7 @@
 #include "node/files/recover_order.h"
 #include "node/images/images.h"
 #include "node/node.h"
+#include "replication/unread.h"
 #include "vfs/image.h"
 #include "vfs/managed.h"
 
@@ -266,6 +267,29 @@ static void catch_up(struct node *n, struct database *db)
     start_fetch(n, db, false);
 }
 
+static void keep_entry(void *log, struct piece entry)
+{
+    unread_add(log, entry);
+}
+
+/* A database that was attached, or made anew, while its group went on. No other
+ * file may have what it lacks, so the own log comes before an image. */
+static enum placing_action next_action(struct node *n, struct database *db)
+{
+    enum placing_action next = placing_next(db);
+    struct list log;
+
+    if ((next != PLACING_CATCH_UP && next != PLACING_FETCH) ||
+        n->groups == NULL) {
+        return next;
+    }
+    list_init(&log);
+    groups_reread(n->groups, db->group, keep_entry, &log);
+    next = unread_catch_up(&log, db) ? PLACING_READY : next;
+    unread_forget(&log);
+    return next;
+}
+
 static void step_ready(struct database *db)
 {
     if (!placing_behind(db)) {
@@ -302,7 +326,7 @@ void catch_up_step(struct node *n, struct database *db)
         placing_noted(db);
         db_group_place(n, db);
     }
-    switch (placing_next(db)) {
+    switch (next_action(n, db)) {
     case PLACING_WAIT:
         break;
     case PLACING_STRANGER:

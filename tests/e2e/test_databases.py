@@ -131,6 +131,39 @@ class ByHand(Case):
                         "extra")
         self.assertEqual(glob.glob(cluster[3].path("extra") + ".before*"), [])
 
+    def test_the_own_log_does_where_no_other_copy_is_in_reach(self):
+        """For a file that is behind, and for one that is not there."""
+        cluster = self.with_extra()
+        for node in cluster[2], cluster[3]:
+            self.assertSees(node, [(1,)], "SELECT count(*) FROM rows", "extra")
+            command("detach", "extra", node=node)
+            node.wait_log(r"\bdetached db=extra\b")
+        self.writes(cluster.session(1, "extra"), "INSERT INTO rows VALUES('b', 2)")
+        cluster[1].stop()
+        os.unlink(cluster[3].path("extra"))
+        for node in cluster[2], cluster[3]:
+            attach(node)
+            self.assertSees(node, [(2,)], "SELECT count(*) FROM rows", "extra", 15)
+            command("detach", "extra", node=node)
+
+    def test_the_only_copy_in_reach_is_not_removed(self):
+        """The leader keeps none, and the other holder has missed a commit."""
+        cluster = self.cluster(3, flags=["-shards", "1"])
+        for node in cluster[2], cluster[3]:
+            attach(node)
+        self.writes(cluster.session(3, "extra"), ROWS)
+        self.assertSees(cluster[2], [], "SELECT * FROM rows", "extra")
+        command("detach", "extra", node=cluster[2])
+        cluster[2].wait_log(r"\bdetached db=extra\b")
+        self.writes(cluster.session(3, "extra"), "INSERT INTO rows VALUES('a', 1)")
+        time.sleep(2)  # nodes tell what they keep once a second
+        with self.assertRaises(subprocess.TimeoutExpired):
+            command("remove", 3, node=cluster[1], timeout=4)
+        attach(cluster[2])
+        self.assertTrue(eventually(
+            lambda: len(ask(cluster[1], "/status").json()["peers"]) == 2))
+        self.assertSees(cluster[2], [("a", 1)], "SELECT * FROM rows", "extra")
+
     def test_a_session_does_not_keep_it(self):
         """An application that has it open reads on, and writes no more."""
         cluster = self.with_extra()
