@@ -158,6 +158,9 @@ UP_bench     := bench base
 layer = $(firstword $(subst /, ,$(1)))
 archives = $(foreach a,$(UP_$(call layer,$(1))),$(BUILD)/$(a).a)
 
+# To optimize a unit test takes longer than to run it.
+$(BUILD)/obj/tests/unit/%.o: override CFLAGS += -Og
+
 # Sanitizers look into what is tested: the tests' own objects are those of TESTS.
 TESTS ?= $(BUILD)
 

@@ -109,8 +109,8 @@ def eventually(check, timeout=DEADLINE, every=0.05):
 
 
 def fast_folder():
-    """A place in memory, where there is enough of it; None: the usual one. Each
-    node begins with some 80 MB, and what disks do to them has tests of its own.
+    """A place in memory, where there is enough of it; None: the usual one.
+    What disks do to nodes has tests of its own.
     The node marks its files, which older kernels cannot do there."""
     folder = "/dev/shm"
     try:
@@ -302,7 +302,18 @@ class Node:
         return args
 
     def start(self, *extra):
+        self.spare_reserve()
         return self.start_command(self.command(*extra))
+
+    def spare_reserve(self):
+        """In memory, to fill and free a store's reserve takes longer than most
+        tests do: it gets one that is a hole. Small disks are other devices."""
+        if (FAST_FOLDER and not self.raft.exists() and self.raft.parent.exists()
+                and self.raft.parent.stat().st_dev == os.stat(FAST_FOLDER).st_dev):
+            self.raft.mkdir(0o700)
+            reserve = self.raft / "store.reserve"
+            reserve.touch(0o600)
+            os.truncate(reserve, 64 << 20)
 
     def start_command(self, command):
         """Start with a command line of the test's own."""

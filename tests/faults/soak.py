@@ -269,7 +269,7 @@ def arguments():
                         help="only faults whose name contains this")
     parser.add_argument("--workload", action="append", default=[],
                         choices=list(WORKLOADS))
-    parser.add_argument("--clients", type=int, default=1,
+    parser.add_argument("--clients", type=int, default=2,
                         help="per node and workload")
     parser.add_argument("--rate", type=float, default=5.0,
                         help="operations a second and client")

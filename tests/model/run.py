@@ -159,8 +159,9 @@ def check(variant):
     started = time.monotonic()
     variant.folder = tempfile.mkdtemp(prefix="marmot-model-")
     shutil.copy(HERE / source, variant.folder)
-    # What is broken is found among the first states: compile quickly then.
-    speed = "-O2" if variant.expected == HOLDS else "-O0"
+    # What is broken is found among the first states, and a short search takes
+    # less time than its optimizing.
+    speed = "-O2" if variant.expected == HOLDS and not variant.short else "-O0"
     steps = (["spin", "-a", *variant.macros, source],
              ["gcc", speed, "-w", "-DSAFETY", "-DCOLLAPSE",
               f"-DMEMLIM={MEMORY_MB}", "-o", "pan", "pan.c"],
