@@ -223,7 +223,9 @@ int secure_receive(struct secure *s, const void *bytes, size_t len,
 {
     int rv = 0;
 
-    ERR_clear_error();
+    if (ERR_peek_error() != 0) { /* to look costs less than to clear */
+        ERR_clear_error();
+    }
     s->from = bytes;
     s->left = len;
     s->send = send;
@@ -241,7 +243,6 @@ int secure_send(struct secure *s, const void *bytes, size_t len,
 {
     size_t n = 0;
 
-    ERR_clear_error();
     s->left = 0;
     s->send = send;
     if (len > 0 && SSL_write_ex(s->ssl, bytes, len, &n) != 1) {
