@@ -171,7 +171,9 @@ static int give_file(const struct seccomp_notif *call, struct use *u,
                  : region == REGION_SHM ? &u->shm
                                         : &u->main;
     int number = free_number((pid_t)call->pid, region);
-    int fd = number < 0 ? -1 : open(name, flags | O_CLOEXEC | O_NOCTTY, mode);
+    int fd = number < 0
+                 ? -1
+                 : open(name, flags | O_CLOEXEC | O_NOCTTY, (mode_t)mode);
     struct stat st;
     bool kept;
     int rc;

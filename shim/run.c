@@ -147,7 +147,7 @@ static _Noreturn void become(char *const argv[], int socket, pid_t parent,
 
 static void tell(int news, int what, int value)
 {
-    struct news n = {what, value};
+    struct news n = {(unsigned)what, value};
 
     (void)!write(news, &n, sizeof n);
 }

@@ -97,7 +97,7 @@ static void *work(void *arg)
 
 static void tell(int *news, int what, int value)
 {
-    struct news n = {what, value};
+    struct news n = {(unsigned)what, value};
 
     if (*news >= 0 && write(*news, &n, sizeof n) != (ssize_t)sizeof n) {
         close(*news);

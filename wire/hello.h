@@ -38,7 +38,7 @@ static inline uint64_t hello_remembers(const struct uuid *store,
                                        uint64_t number, uint64_t mark)
 {
     uint64_t which =
-        (uint64_t)store->b[0] << 16 | store->b[1] << 8 | store->b[2];
+        (uint64_t)store->b[0] << 16 | (uint64_t)store->b[1] << 8 | store->b[2];
 
     return number == 0
                ? 0
