@@ -728,7 +728,7 @@ class Ports(Case):
         with socket.socket() as taken:
             taken.bind(("127.0.0.1", cluster[1].pane))
             taken.listen()
-            cluster[1].start()
+            cluster[1].start_command(cluster[1].command())
             self.assertExits(cluster[1], rf"-bind-pane \S*:{cluster[1].pane}.*"
                                          "in use")
         self.assertFalse(cluster[1].raft.exists())

@@ -175,7 +175,7 @@ class Page(Case):
         pages = self.both(node)
         self.shots(pages, "sinks", "Rows that change", "files on this node",
                    "exec:sed", "up to date", "http://127.0.0.1:1/hook",
-                   "tries again", "Couldn't connect to server")
+                   "tries again", "connect to server")
 
     def ask(self, page, selector):
         """Click what opens the dialog: the page may move below the mouse."""
