@@ -79,11 +79,14 @@ static bool page_before(void *data, uint32_t number, uint8_t *image)
     const struct db_env *env = db->env;
     const uint8_t *newer = overlay_get(&db->chain.pages, number);
 
+    if (env->page_before == NULL) {
+        return false;
+    }
     if (newer != NULL) {
         memcpy(image, newer, p->page_size);
         return true;
     }
-    if (env->page_before == NULL || number > db->checksum.pages ||
+    if (number > db->checksum.pages ||
         (!p->chained && !position_equal(&p->base, &db->applied)) ||
         !env->page_before(env->data, db, number, image)) {
         return false;

@@ -48,8 +48,10 @@ class Points(FailCase):
 class Rows(FailCase):
     """Keeps account of the rows that must be there."""
 
+    flags = ()
+
     def setUp(self):
-        self.cluster = self.fail_cluster()
+        self.cluster = self.fail_cluster(flags=self.flags)
         self.expected, self.serial = set(), 0
 
     def insert(self, session, tag, n=1):
@@ -82,6 +84,8 @@ class Rows(FailCase):
 
 class Application(Rows):
     """The application dies; its node and the others live."""
+
+    flags = ("-group-commit", "off")  # it is to have the slot, beside others
 
     def dies_at(self, point, survives, wide=0):
         """In a transaction of its own, beside writers on all nodes."""

@@ -6,8 +6,9 @@ import signal
 import unittest
 
 import marmot
-from case import ROWS, Case
+from case import ROWS
 from failpoints import ALL, FailCase
+from lines import LinesCase, read
 from marmot import eventually
 
 from pane import ask
@@ -17,13 +18,28 @@ BOTH = {("first", 1), ("second", 2)}
 NEWEST = marmot.BUILD / "sqlite"
 needs_vfs = unittest.skipIf(marmot.VIA, "system calls alone make no chains")
 
+# Counts up 100 times through SQLite's C interface, and waits in its own way.
+OWN_WAY = """
+import ctypes, sys, time
+ctypes.CDLL("libsqlite3.so.0", ctypes.RTLD_GLOBAL)
+c, db = ctypes.CDLL(None), ctypes.c_void_p()
+handler = ctypes.CFUNCTYPE(ctypes.c_int)(lambda: time.sleep(0.001) or 1)
+c.sqlite3_open(sys.argv[1].encode(), ctypes.byref(db))
+c.sqlite3_busy_handler(db, handler if sys.argv[2] == "handler" else None, None)
+for i in range(100):
+    while rc := c.sqlite3_exec(db, b"UPDATE counter SET n = n + 1", None, None, None):
+        assert rc == 5 and sys.argv[2] == "sleep", rc
+        c.sqlite3_sleep(1)
+        assert i % 4 or not c.sqlite3_exec(db, b"SELECT * FROM rows", None, None, None)
+"""
+
 
 def chained(session):
     return int(re.search(r"chained=(\d+)", session.value("PRAGMA marmot_status"))[1])
 
 
 @needs_vfs
-class Crowds(Case):
+class Crowds(LinesCase):
     def draw(self, nodes, first="", flags=(), **options):
         """Four threads of a program on each of `nodes`; how many were chained."""
         cluster = self.cluster(3, start=False, flags=flags)
@@ -56,6 +72,41 @@ class Crowds(Case):
 
     def test_it_can_be_switched_off(self):
         self.assertEqual(self.draw([1], flags=["-group-commit", "off"]), 0)
+
+    def test_programs_that_wait_in_their_own_way_have_their_turns(self):
+        cluster = self.cluster(3, start=False)
+        marmot.make_database(cluster[1].path(), COUNTER)
+        crowd = cluster.start().session(1, busy_ms=30000)
+        crowd.send("tickets", threads=4, count=100)
+        others = [
+            marmot.spawn([marmot.PYTHON, "-c", OWN_WAY, cluster[1].path(), way],
+                         env=marmot.environment(True))
+            for way in ("handler", "sleep")]
+        self.assertEqual([other.wait(120) for other in others], [0, 0])
+        self.assertEqual(len(set(crowd.receive())), 360)
+        self.assertSees(cluster[2], [(560,)], "SELECT n FROM counter")
+
+    def test_transactions_over_two_databases(self):
+        cluster = self.cluster(3, start=False, databases=("main", "more"))
+        marmot.make_database(cluster[1].path(), COUNTER + "; DROP TABLE rows")
+        marmot.make_database(cluster[1].path("more"), ROWS)
+        crowd = cluster.start().session(
+            1, busy_ms=30000, setup=f"ATTACH '{cluster[1].path('more')}' AS more")
+        drawn = crowd.call("tickets", threads=4, count=50)
+        self.assertEqual(sorted(drawn), list(range(1, 181)))
+        self.assertSees(cluster[2], [(180,)], "SELECT count(*) FROM rows", "more")
+
+    def test_each_transaction_has_its_own_lines_of_changes(self):
+        cluster = self.cluster(3, start=False)
+        for node in [self.start(node) for node in cluster.nodes]:
+            node.wait_ready()
+        crowd = cluster.session(1, busy_ms=30000)
+        crowd.script(COUNTER)
+        crowd.call("tickets", threads=4, count=50)
+        self.assertGreater(chained(crowd), 0)
+        self.check_replay(cluster)
+        counted = [line["after"]["n"] for line in read(cluster[1]) if line["op"] == "u"]
+        self.assertEqual(counted, list(range(1, 181)))
 
     def test_any_sql_beside_small_commits(self):
         cluster = self.rows_cluster()
