@@ -127,13 +127,15 @@ static void on_status(struct session *s)
     send_text(s, true, text);
 }
 
+/* In a write transaction: what that builds upon. */
 static void on_position(struct session *s)
 {
+    const struct position *at =
+        session_is_chained(s) ? &s->base : &s->db->applied;
     char text[64];
 
     slot_look(s->db);
-    snprintf(text, sizeof text, "%" PRIu64 ":%016" PRIx64, s->db->applied.txid,
-             s->db->applied.hash);
+    snprintf(text, sizeof text, "%" PRIu64 ":%016" PRIx64, at->txid, at->hash);
     send_text(s, true, text);
 }
 
