@@ -159,7 +159,7 @@ layer = $(firstword $(subst /, ,$(1)))
 archives = $(foreach a,$(UP_$(call layer,$(1))),$(BUILD)/$(a).a)
 
 # To optimize a unit test takes longer than to run it.
-$(BUILD)/obj/tests/unit/%.o: override CFLAGS += -Og
+$(BUILD)/obj/tests/unit/%.o: override CFLAGS += -Og -DXXH_NO_INLINE_HINTS=1
 
 # Sanitizers look into what is tested: the tests' own objects are those of TESTS.
 TESTS ?= $(BUILD)

@@ -59,9 +59,10 @@ struct piece core_command(const struct core *c, raft_index index)
 {
     const struct raft_entry *e = entries_at(&c->log, index);
 
-    return e == NULL || e->type != RAFT_COMMAND
-               ? (struct piece){0}
-               : (struct piece){e->batch, e->buf.base, e->buf.len};
+    if (e == NULL || e->type != RAFT_COMMAND) {
+        return (struct piece){0};
+    }
+    return (struct piece){e->batch, e->buf.base, e->buf.len};
 }
 
 raft_index core_first(const struct core *c)

@@ -9,6 +9,8 @@ const struct goal goals[] = {
      "W3", 0.6, 1.0, 1.5},
     {"G2b", "16 databases, 16 writers / dqlite with NODELAY", "W3", "rate",
      ARM_DQLITE, "W3", 8, 15, 25},
+    {"G2c", "1 database, 16 writers / SQLite FULL", "W2-16", "rate", ARM_SQLITE,
+     "W2-16", 0.8, 1.5, 2.5},
     {"G3", "local point reads / SQLite", "R1", "rate", ARM_SQLITE, "R1", 0.95,
      0.98, 1.00},
     {"G4", "replica lag p50, ms", "L", "p50_ms", NULL, "W1", 2, 0.5, 0.3},
