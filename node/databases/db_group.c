@@ -16,6 +16,7 @@
 #include "node/databases/dropped.h"
 #include "node/files/before_forgetting.h"
 #include "node/files/known_positions.h"
+#include "node/files/member_file.h"
 
 #define SEEK_AGAIN_US 200000u
 
@@ -190,6 +191,9 @@ bool db_group_waits(struct node *n, struct database *db)
     }
     if (dropped_meanwhile(n, db)) {
         return true;
+    }
+    if (!db->since_start) { /* or the next start takes it for the dropped one */
+        member_file_forget(n->options, db->name);
     }
     memset(&db->follows, 0, sizeof db->follows);
     db_group_meet(n, db);
