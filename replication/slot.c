@@ -256,6 +256,8 @@ void slot_confirm(struct session *s)
     wake(s->db);
 }
 
+/* It may cross a CHAIN; otherwise, without a LOCK, it asks about an empty file.
+ */
 void slot_park(struct session *s)
 {
     char why[TEXT_MAX / 2];
@@ -265,7 +267,7 @@ void slot_park(struct session *s)
     }
     if (s->turn == TURN_WAITING) {
         session_turn(s, TURN_PARKED);
-    } else if (empty_file_refuses(s->db, why, sizeof why)) {
+    } else if (!s->chains && empty_file_refuses(s->db, why, sizeof why)) {
         session_refuse(s, REASON_BUSY, why);
         return;
     }

@@ -141,6 +141,8 @@ void guest_client_unlock(struct guest_client *c, enum unlock_kind kind,
 
 /* Can both the connection and its node make chains? */
 bool guest_client_chains(const struct guest_client *c);
+/* Has an offer been read together with an answer? No poll tells of that. */
+bool guest_client_has_news(const struct guest_client *c);
 /* While c->parked: has c->offer come? */
 bool guest_client_has_offer(struct guest_client *c);
 /* In the place of guest_client_unlock, while c->chained. */

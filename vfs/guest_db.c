@@ -159,7 +159,7 @@ int guest_db_grant(struct guest_db *db, struct position *position)
     int err = guest_client_lock(&db->client, &hello, position);
 
     guest_wait_for(err == ERR_BUSY && db->client.parked ? db->client.fd : -1);
-    if (db->client.offer.memory != NULL) {
+    if (err == ERR_BUSY && guest_client_has_news(&db->client)) {
         guest_wait_skip();
     }
     if (err != 0) {

@@ -155,6 +155,11 @@ static enum line look_at_line(struct guest_client *c)
     return LINE_BROKEN;
 }
 
+bool guest_client_has_news(const struct guest_client *c)
+{
+    return c->parked && (c->offer.memory != NULL || c->in.len > c->used);
+}
+
 /* A place in the queue is kept without a word until it is our turn. Now and
  * then we ask all the same: the node may have another reason by now. */
 static bool still_waits(struct guest_client *c)
@@ -162,8 +167,8 @@ static bool still_waits(struct guest_client *c)
     bool goes_on = c->hurried || (guest_wait_goes_on() &&
                                   clock_us() - c->asked_us < ASK_AGAIN_US);
 
-    return goes_on && c->parked && c->offer.memory == NULL &&
-           c->in.len <= c->used && look_at_line(c) == LINE_QUIET;
+    return goes_on && c->parked && !guest_client_has_news(c) &&
+           look_at_line(c) == LINE_QUIET;
 }
 
 bool guest_client_has_offer(struct guest_client *c)
@@ -249,7 +254,7 @@ bool guest_client_retake(struct guest_client *c)
 {
     /* The offer; anything else is read by the way of asking. Who has read it
      * and does not take the slot has lost its place. */
-    if (look_at_line(c) == LINE_SAYS) {
+    if (look_at_line(c) == LINE_SAYS || guest_client_has_news(c)) {
         c->parked = false;
         if (guest_client_drain(c) != 0) {
             guest_client_drop(c);

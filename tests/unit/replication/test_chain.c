@@ -124,6 +124,16 @@ static void nobody_passes_one_that_cannot_take_part(void **state)
     guest_not_told(third);
 }
 
+static void a_park_that_crosses_the_offer_is_no_refusal(void **state)
+{
+    struct world *w = *state;
+    struct guest *first, *second = behind(w, &first);
+
+    guest_park(w, second);
+    take_turn(w, second);
+    guest_told(second, SESSION_PARKED);
+}
+
 static void a_chain_has_an_end(void **state)
 {
     struct world *w = *state;
@@ -237,6 +247,7 @@ int main(void)
         TEST(one_that_came_before_its_base_is_sent_again),
         TEST(all_fail_with_the_first_and_the_offer_is_withdrawn),
         TEST(nobody_passes_one_that_cannot_take_part),
+        TEST(a_park_that_crosses_the_offer_is_no_refusal),
         TEST(a_chain_has_an_end),
         TEST(one_page_too_many_ends_it),
         TEST(a_lease_that_is_wanted_ends_it_and_goes_afterwards),
