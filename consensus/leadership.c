@@ -240,17 +240,33 @@ void leadership_gained(struct group *g)
     g->followed_ms = g->stay ? now : g->followed_ms;
 }
 
+/* Of this node among the voters but `gone`, from 0 on; in each group another
+ * one is the first. */
+static unsigned rank_without(const struct group *g, uint64_t gone)
+{
+    uint64_t ids[NODES_MAX];
+    unsigned n = groups_voters(g->all, g->number, ids), left = 0, below = 0;
+
+    for (unsigned i = 0; i < n; i++) {
+        left += ids[i] != gone;
+        below += ids[i] != gone && ids[i] < g->all->options.node_id;
+    }
+    return left == 0 ? 0 : (below + g->number) % left;
+}
+
 /* A process that ends closes its connections, so nobody has to wait until its
  * silence has lasted for an election timeout. A leader that lives and has lost
  * the connection alone goes on: who still hears it refuses the pre-vote, and
  * its next message is followed again. */
 static void lose_leader(struct group *g, uint64_t peer)
 {
-    unsigned election_ms = g->all->options.election_ms;
+    unsigned step_ms = g->all->options.election_ms / 20;
 
     if (g->leader == peer) {
-        /* Long enough for the others to notice it, too. */
-        core_lose_leader(g->core, election_ms / 10, election_ms / 4);
+        /* When the others have noticed it, too; and one after the other, since
+         * votes that are split cost a whole timeout. */
+        unsigned ms = (1 + 2 * rank_without(g, peer)) * step_ms;
+        core_lose_leader(g->core, ms, ms + step_ms / 4);
     }
 }
 

@@ -112,7 +112,7 @@ static struct sim_node *leader_of(struct sim *s, unsigned group)
 }
 
 /* Its connections close with it, so nobody waits for the election timeout,
- * which is 1 to 2 s. Two that stand at the same moment need a second attempt.
+ * which is 1 to 2 s. Nor do two stand at the same moment.
  */
 static void a_leader_that_dies_is_followed_soon(void **state)
 {
@@ -129,11 +129,11 @@ static void a_leader_that_dies_is_followed_soon(void **state)
         assert_true(sim_pass(s, 10 * SECOND));
         assert_non_null(leader_of(s, 0));
         node_kill(leader_of(s, 0), false);
-        assert_true(sim_pass(s, 500 * MS));
+        assert_true(sim_pass(s, 200 * MS));
         soon += leader_of(s, 0) != NULL;
         sim_free(s);
     }
-    assert_true(soon >= runs * 3 / 4);
+    assert_int_equal(soon, runs);
 }
 
 /* ---- a leader whose disk hangs --------------------------------------------
