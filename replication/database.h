@@ -363,6 +363,7 @@ void database_why_closed(struct database *db, char *out, size_t size);
 
 /* ---- slot.c: who may write ---- */
 void slot_lock(struct session *s);
+void slot_lock_or_chain(struct session *s);
 void slot_park(struct session *s);
 /* Both without an answer. */
 void slot_queue(struct session *s, bool may_write);

@@ -174,16 +174,13 @@ void slot_step(struct database *db)
 
 /* ---- what a session says ------------------------------------------------- */
 
-void slot_lock(struct session *s)
+static void lock(struct session *s)
 {
     struct database *db = s->db;
     char why[TEXT_MAX / 2];
 
     FAILPOINT("node.lock");
     slot_look(db);
-    if (db->chain.writer == s && chain_withdraw(db)) {
-        s->chains = false; /* it waits for the slot instead */
-    }
     if (db->env->replica) {
         session_refuse(s, REASON_READONLY,
                        "this node is a replica: write on a voter");
@@ -226,6 +223,23 @@ void slot_lock(struct session *s)
         session_turn(s, TURN_WAITING);
     }
     wake(db);
+}
+
+void slot_lock(struct session *s)
+{
+    s->chains = false;
+    if (s->db->chain.writer == s) {
+        (void)chain_withdraw(s->db);
+    }
+    lock(s);
+}
+
+void slot_lock_or_chain(struct session *s)
+{
+    s->chains = true;
+    if (s->turn != TURN_INVITED) { /* or its CHAIN is on its way */
+        lock(s);
+    }
 }
 
 void slot_queue(struct session *s, bool may_write)

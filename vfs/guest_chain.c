@@ -31,6 +31,7 @@ void guest_chain_begin(struct guest_db *db, int slot)
         return;
     }
     c->parked = c->retries = false;
+    c->declined = true; /* unless it gets the lock now */
     /* The ticket goes before the file gets anything that is not the chain's. */
     if (slot_ticket(c->slot) != c->offer.chain.ticket ||
         guest_view_begin(&db->view, &c->offer, db->wal) != SQLITE_OK) {

@@ -61,6 +61,7 @@ struct guest_client {
 
     bool has_views; /* its connection can take part in a chain */
     bool asked;     /* for the lock, since it last had it */
+    bool declined;  /* and has not used a turn in a chain since */
     bool retries;   /* SQLite has come from its busy handler */
     struct guest_offer offer;
     bool chained;             /* what is `granted` is a turn in a chain, */

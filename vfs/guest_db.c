@@ -185,7 +185,7 @@ void guest_db_begin_writing(struct guest_db *db, uint32_t page_size)
     capture_lock(&db->capture, page_size);
     db->writer = true;
     db->broken = false;
-    db->client.asked = false;
+    db->client.asked = db->client.declined = false;
     guest_attached_begin(&db->client);
 }
 

@@ -101,7 +101,9 @@ static bool is_patient(const struct guest_client *c, struct patience *p)
 static int ask_for_lock(struct guest_client *c, struct patience *patience,
                         struct session_message *m)
 {
-    const struct session_message lock = {.kind = SESSION_LOCK};
+    const struct session_message lock = {
+        .kind = guest_client_chains(c) && !c->declined ? SESSION_LOCK_OR_CHAIN
+                                                       : SESSION_LOCK};
     bool waits = !another_writes(c);
     int rc = waits ? guest_talk_send(c, &lock) : guest_talk_add(c, &lock);
 
@@ -199,6 +201,7 @@ static int attempt(struct guest_client *c, bool retries,
     if (retries && c->offer.memory != NULL) {
         return parked(c);
     }
+    c->declined = c->declined || c->offer.memory != NULL;
     guest_offer_clear(&c->offer);
     c->asked = true;
     c->asked_us = clock_us();

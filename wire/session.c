@@ -47,6 +47,7 @@ static const struct shape {
     [SESSION_CONFIRM] = {true, 0, 0},
     [SESSION_QUEUE] = {true, 0, 0},
     [SESSION_OUTCOME] = {true, LINK_BYTES, 0},
+    [SESSION_LOCK_OR_CHAIN] = {true, 0, 0},
     [SESSION_WELCOME] = {true, WELCOME_BYTES, 0},
     [SESSION_REFUSED] = {true, TEXT_HEAD_BYTES, TEXT_MAX},
     [SESSION_GRANT] = {true, POSITION_BYTES, 0},

@@ -36,6 +36,7 @@
  *
  *   QUEUE                         (no answer) as LOCK and PARK; an OFFER also
  *                                          comes where LOCK would be refused
+ *   LOCK_OR_CHAIN                 as LOCK; after a CHAIN the session PARKs
  *                            <-   CHAIN    your turn, upon these pages. Then
  *                                          PROPOSE or UNLOCK, not both; a LOCK
  *                                          declines
@@ -68,6 +69,7 @@ enum session_kind {
     SESSION_CONFIRM, /* I have the lock and wrote: can it still be committed? */
     SESSION_QUEUE,   /* another one writes; I can build on its transaction */
     SESSION_OUTCOME, /* what became of a transaction of a chain? */
+    SESSION_LOCK_OR_CHAIN,
     SESSION_WELCOME = 64,
     SESSION_REFUSED,
     SESSION_GRANT,

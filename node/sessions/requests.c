@@ -82,14 +82,14 @@ static void on_hello(struct session *s, const struct session_hello *h)
 }
 
 /* A file that was replaced after the hello must not be written either. */
-static void on_lock(struct session *s)
+static void on_lock(struct session *s, void (*lock)(struct session *s))
 {
     if (!changed_has_file(s, true)) {
         session_refuse(s, REASON_MOVED, moved_text);
     } else if (conn_may(conn_of(s)) != MAY_WRITE) {
         refuse_user(s, "write");
     } else {
-        slot_lock(s);
+        lock(s);
     }
 }
 
@@ -167,7 +167,10 @@ int request(struct session *s, const struct session_message *m)
         on_hello(s, &m->hello);
         return 0;
     case SESSION_LOCK:
-        on_lock(s);
+        on_lock(s, slot_lock);
+        return 0;
+    case SESSION_LOCK_OR_CHAIN:
+        on_lock(s, slot_lock_or_chain);
         return 0;
     case SESSION_QUEUE:
         slot_queue(

@@ -116,7 +116,7 @@ static void go_on(struct guest *g)
     struct sim *s = g->node->sim;
 
     become(g, GUEST_WRITING);
-    g->has_asked = false;
+    g->has_asked = g->declined = false;
     if (g->reads) {
         step_after(g, draw(s, 200));
         return;
@@ -195,12 +195,14 @@ static void ask(struct guest *g)
 {
     bool waits = slot_is_anothers(slot_of(g), g->session) ||
                  slot_ticket(slot_of(g)) != TICKET_NO_CHAIN;
-    bool queues =
-        waits && !g->has_asked && slot_chains(slot_of(g), g->token.start);
+    bool chains = slot_chains(slot_of(g), g->token.start);
+    bool queues = chains && waits && !g->has_asked;
 
     g->granted = false;
     g->has_asked = true;
-    post_to_node(g, queues ? SESSION_QUEUE : SESSION_LOCK);
+    post_to_node(g, queues                   ? SESSION_QUEUE
+                    : chains && !g->declined ? SESSION_LOCK_OR_CHAIN
+                                             : SESSION_LOCK);
     if (waits && !queues) {
         park(g);
         return;

@@ -62,6 +62,7 @@ struct guest {
     uint32_t changed[SIM_PAGES_MAX];
     uint32_t n_changed;
     bool has_asked;             /* for the lock, since it last had it */
+    bool declined;              /* a turn in a chain, since then */
     bool chained;               /* its turn is one in a chain, upon `next` */
     struct session_chain offer; /* ticket 0: none */
     struct guest_part offered;

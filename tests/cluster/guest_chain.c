@@ -23,6 +23,7 @@ bool guest_chain_take(struct guest *g)
     uint64_t ticket = g->offer.ticket;
 
     g->offer.ticket = 0;
+    g->declined = g->declined || ticket != 0;
     if (ticket == 0 || g->conn == NULL || chance(s, 1, 20) ||
         s->now_us >= g->offer.until_us ||
         (!slot_take_ticket(&g->node->slots[g->db], ticket) &&

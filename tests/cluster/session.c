@@ -199,6 +199,8 @@ static void on_node_letter(struct sim *s, void *data)
     if (c->node_side && c->node->life == l->life && !c->node->dying) {
         if (l->kind == SESSION_LOCK) {
             slot_lock(&c->session);
+        } else if (l->kind == SESSION_LOCK_OR_CHAIN) {
+            slot_lock_or_chain(&c->session);
         } else if (l->kind == SESSION_PARK) {
             slot_park(&c->session);
         } else if (l->kind == SESSION_PROPOSE) {

@@ -129,6 +129,7 @@ static void a_park_that_crosses_the_offer_is_no_refusal(void **state)
     struct world *w = *state;
     struct guest *first, *second = behind(w, &first);
 
+    slot_lock_or_chain(&second->session);
     guest_park(w, second);
     take_turn(w, second);
     guest_told(second, SESSION_PARKED);
@@ -213,6 +214,8 @@ static void do_anything(struct world *w, struct guest **at, unsigned *seed)
         world_pass(w, (unsigned)rand_r(seed) % 3000);
     } else if (what == 14) {
         (void)world_deliver(w);
+    } else if (what == 15) {
+        slot_lock_or_chain(&g->session);
     }
     world_settle(w);
 }

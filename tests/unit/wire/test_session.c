@@ -148,9 +148,9 @@ static void an_outcome_is_asked_within_one_chain_only(void **state)
 static void messages_without_content_come_back(void **state)
 {
     static const uint8_t kinds[] = {
-        SESSION_LOCK,    SESSION_PARK,  SESSION_STATUS,   SESSION_POSITION,
-        SESSION_PARKED,  SESSION_OFFER, SESSION_CONFLICT, SESSION_UNKNOWN,
-        SESSION_CONFIRM, SESSION_QUEUE};
+        SESSION_LOCK,    SESSION_PARK,  SESSION_STATUS,       SESSION_POSITION,
+        SESSION_PARKED,  SESSION_OFFER, SESSION_CONFLICT,     SESSION_UNKNOWN,
+        SESSION_CONFIRM, SESSION_QUEUE, SESSION_LOCK_OR_CHAIN};
 
     for (size_t i = 0; i < sizeof kinds; i++) {
         struct session_message m = {.kind = kinds[i]};
