@@ -72,7 +72,10 @@
 #define DB_NAME_MAX 128 /* bytes, [A-Za-z0-9._-]+ */
 #define ADDRESS_MAX 256 /* host:port */
 #define NODES_MAX 64    /* members of a cluster */
+#ifndef SHARDS_MAX /* fewer let long runs of the simulation start nodes faster \
+                    */
 #define SHARDS_MAX 1024
+#endif
 #define DATABASES_MAX 4096  /* per node */
 #define SESSIONS_MAX 4096   /* per node: one socket each */
 #define TOKEN_RING 64       /* recent (txid, token) pairs kept per database */

@@ -37,6 +37,7 @@ struct transport {
 struct flying {
     struct list link; /* in wire->held */
     struct sim_node *from, *to;
+    struct uuid store; /* of `from` */
     uint64_t connection;
     uint8_t kind;
     uint32_t group;
@@ -87,8 +88,10 @@ static bool finds_somebody(struct sim *s, const struct flying *p)
          !s->net.gate(s, p->from->number, p->to->number, &packet))) {
         return false;
     }
-    return !s->net.orderly ||
-           *connection_of(s, p->from->number, p->to->number) == p->connection;
+    /* However late it is, a handshake has said whose it is. */
+    return !s->net.orderly ? uuid_equal(&p->store, &p->from->disk.id.store)
+                           : *connection_of(s, p->from->number,
+                                            p->to->number) == p->connection;
 }
 
 static void on_arrival(struct sim *s, void *data)
@@ -171,6 +174,7 @@ static void flush_side(struct transport *t, struct side *side)
         }
         p = must_alloc(sizeof *p + packet.len);
         p->from = t->node;
+        p->store = t->node->disk.id.store;
         p->to = to;
         p->connection =
             *connection_of(t->node->sim, t->node->number, to->number);
