@@ -235,14 +235,16 @@ class Run(Case):
             "grep -E 'Sig(Blk|Ign)' /proc/self/status; ls /proc/self/fd;"
             "env | grep MARMOT_; exec >&- 2>&-; exec sleep 9"
         )
-        env = {"MARMOT_REQUIRE": "1"}
-        direct = marmot.run(
-            ["sh", "-c", look.replace("sleep 9", "true")], env=env
-        ).stdout
+        env = marmot.environment(False, MARMOT_REQUIRE="1")
+        direct, _ = marmot.spawn(
+            ["sh", "-c", look.replace("sleep 9", "true")],
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            text=True,
+            env=env,
+        ).communicate()
         started = time.monotonic()
-        below = self.start(
-            "sh", "-c", look, env=marmot.environment(False, **env)
-        ).stdout.read()
+        below = self.start("sh", "-c", look, env=env).stdout.read()
         self.assertEqual(below, direct)
         self.assertLess(time.monotonic() - started, 8)
 
