@@ -19,6 +19,7 @@
 #include "node/files/known_positions.h"
 #include "node/images/copies.h"
 #include "node/turn.h"
+#include "replication/unread.h"
 #include "tests/cluster/sim.h"
 
 #define CLOSE_TURNS_MAX 1000
@@ -547,6 +548,7 @@ static void bury(struct sim_node *n)
     copies_forget(&n->node);
     for (unsigned i = 0; i < SIM_SHARDS; i++) {
         found_forget(&n->node.group[i]);
+        unread_forget(&n->node.group[i].unread);
         machine_close(&n->node.group[i].machine);
         lease_table_clear(&n->node.group[i].leases);
     }
