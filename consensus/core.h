@@ -88,6 +88,8 @@ void core_tick(struct core *c);
 void core_receive(struct core *c, struct raft_message *m);
 /* See core_options.settle. */
 void core_settled(struct core *c);
+/* One that was taken here and is not settled yet, if there is one. */
+void core_give_up_snapshot(struct core *c);
 
 /* ---- elections ----------------------------------------------------------- */
 

@@ -49,7 +49,8 @@ static void report_leader(struct group *g)
 
 /* All that was committed before has been applied once an entry of the current
  * leader's own term has been: as leader, our own first one; as follower, all
- * that the leader says is committed, ending in its term. */
+ * that the leader says is committed, ending in its term; and what it may have
+ * applied before its start, since the leader's word may be older than that. */
 static bool has_caught_up(const struct group *g)
 {
     const struct core *c = g->core;
@@ -61,6 +62,7 @@ static bool has_caught_up(const struct group *g)
     }
     goal = core_commit_heard(c);
     return g->leader != 0 && goal > 0 && applied >= goal &&
+           (applied >= g->last_at_start || applied == core_last(c)) &&
            core_term_of(c, applied) == core_term(c);
 }
 
@@ -242,6 +244,9 @@ void group_recv(struct group *g, struct raft_message *m)
         raft_message_close(m); /* it is sent again */
         return;
     }
+    if (m->type == RAFT_INSTALL_SNAPSHOT) {
+        core_give_up_snapshot(g->core); /* it may wait for long */
+    }
     if (m->type == RAFT_TIMEOUT_NOW) {
         if (!leadership_wanted(g->all)) {
             raft_message_close(m);
@@ -323,6 +328,7 @@ void group_start(struct group *g)
         core_found(g->core, o->found, o->data);
     }
     rv = core_start(g->core);
+    g->last_at_start = core_last(g->core);
     if (rv != 0) {
         snprintf(why, sizeof why, "shard %u does not start: %s", g->number,
                  err_str(rv));

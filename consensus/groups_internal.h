@@ -71,6 +71,7 @@ struct group {
     uint64_t leader;
     raft_term term;
     bool had_leader, caught_up;
+    raft_index last_at_start;
 
     /* commit index that each member has been sent, by slot */
     raft_index commit_sent[NODES_MAX];
@@ -97,6 +98,7 @@ struct group {
     uint64_t near_ms;    /* since when the preferred one is near; 0: not */
     uint64_t retry_ms;   /* no transfer before */
     unsigned backoff_ms; /* after the last one failed; 0: it did not */
+    bool had_to;         /* the last one was not for balance */
     uint64_t invited_ms; /* when somebody handed leadership to us */
     bool drained;        /* handed over once in this node's stop */
     bool stay;           /* it was handed over on purpose: keep it */

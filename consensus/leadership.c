@@ -54,6 +54,7 @@ static int transfer(struct group *g, uint64_t to)
     if (rv == 0) {
         g->transferring = true;
         g->transfer_to = to;
+        g->had_to = false;
     }
     return rv;
 }
@@ -178,14 +179,18 @@ static uint64_t heir(const struct group *g)
 
 /* A leader that leaves, or cannot store what it is asked to commit, is in
  * everybody's way. What the reserve of a full disk gave back is enough to hand
- * its groups over. */
+ * its groups over. That a transfer for balance has failed is no reason to wait.
+ */
 void leadership_hand_over(struct group *g)
 {
     uint64_t to = group_leads(g) ? heir(g) : 0;
 
+    if (!g->had_to) {
+        g->retry_ms = g->backoff_ms = 0;
+    }
     if (to != 0 && groups_now(g->all) >= g->retry_ms &&
-        transfers(g->all) < DRAIN_TRANSFERS_MAX) {
-        (void)transfer(g, to);
+        transfers(g->all) < DRAIN_TRANSFERS_MAX && transfer(g, to) == 0) {
+        g->had_to = true;
     }
 }
 

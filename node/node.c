@@ -120,7 +120,7 @@ static void init_handles(struct node *n)
     wake_init(n, node_turn);
     folder_init(n);
     move_init(n);
-    watch_start(n);
+    watch_start(n, node_second);
     process_on_signals(n->loop, on_told_to_stop, n);
 }
 

@@ -16,6 +16,7 @@
 #include "node/files/before_forgetting.h"
 #include "node/files/consistent_read.h"
 #include "node/files/scrub.h"
+#include "node/images/copies.h"
 #include "node/images/images.h"
 #include "node/messages.h"
 #include "node/new_groups.h"
@@ -126,4 +127,11 @@ void node_turn(struct node *n)
     if (is_quiet(n) && list_empty(&n->after_sync)) {
         uv_idle_stop(&n->idle);
     }
+}
+
+void node_second(struct node *n)
+{
+    kept_try_again(n);
+    copies_tell(n);
+    settle_tick(n);
 }

@@ -1,9 +1,10 @@
-/* What is due at the end of a turn of the loop. */
+/* What is due at the end of a turn of the loop, and once a second. */
 #ifndef NODE_TURN_H
 #define NODE_TURN_H
 
 #include "node/node.h"
 
 void node_turn(struct node *n);
+void node_second(struct node *n);
 
 #endif

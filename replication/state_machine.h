@@ -55,6 +55,10 @@ struct machine_db {
     struct {
         uint64_t seen, since_us;
     } watch; /* fence.c */
+    struct {
+        uint64_t txid;   /* the newest that some node's file is known to have */
+        uint64_t wanted; /* by the snapshot that waits */
+    } filed;             /* before_forgetting.c */
 };
 
 /* An accepted transaction. Everything is borrowed for the call. */

@@ -61,6 +61,7 @@ void machine_become(struct machine_db *db, const struct snapshot_db *s)
     memcpy(db->name, s->name, sizeof db->name);
     db->uuid = s->db;
     db->position = s->position;
+    db->filed.txid = s->position.txid; /* or no log can help */
     db->page_size = s->page_size;
     db->pages = s->pages;
     db->checksum = s->checksum;

@@ -120,6 +120,13 @@ void core_take_snapshot(struct core *c)
     c->options.settle(c->options.data, false);
 }
 
+void core_give_up_snapshot(struct core *c)
+{
+    if (!c->installing) {
+        snapshot_cancel(c);
+    }
+}
+
 /* ---- received ------------------------------------------------------------ */
 
 static void installed(struct store_write *write)

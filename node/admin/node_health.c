@@ -210,24 +210,25 @@ enum pane_health watch_health(struct node *n, char *why, size_t size)
 
 static void on_time(uv_timer_t *timer)
 {
+    struct node *n = timer->data;
     char why[TEXT_MAX];
 
-    kept_try_again(timer->data);
-    (void)watch_health(timer->data, why, sizeof why);
-    copies_tell(timer->data);
-    recent_look(timer->data);
-    pane_files_look(timer->data);
-    follow_tick(timer->data);
-    publish_tick(timer->data);
+    n->watch.second(n);
+    (void)watch_health(n, why, sizeof why);
+    recent_look(n);
+    pane_files_look(n);
+    follow_tick(n);
+    publish_tick(n);
 }
 
-void watch_start(struct node *n)
+void watch_start(struct node *n, void (*second)(struct node *n))
 {
     for (unsigned i = 0; i < SHARDS_MAX; i++) {
         buf_init(&n->watch.group[i].told, PACKET_BYTES_MAX);
     }
     list_init(&n->watch.missing);
     uv_timer_init(n->loop, &n->watch.timer);
+    n->watch.second = second;
     n->watch.timer.data = n;
     uv_timer_start(&n->watch.timer, on_time, LOOK_MS, LOOK_MS);
 }

@@ -29,9 +29,11 @@ struct watch {
     uint64_t peers[NODES_MAX]; /* who was in reach, 0: nobody more */
     struct recent recent;
     struct pane_files pane_files;
+    void (*second)(struct node *n);
 };
 
-void watch_start(struct node *n);
+/* `second` is called once a second, before the node looks at itself. */
+void watch_start(struct node *n, void (*second)(struct node *n));
 void watch_close(struct node *n);
 
 /* Is this node to be used now? `why` is one line, or "". */

@@ -9,6 +9,10 @@
  * must be able to give others the pages: while an own file is fetched, or its
  * place is not known yet, no snapshot is taken.
  *
+ * Of a database that is not kept here, another node must have told that its
+ * file is so far: the only one that keeps it may have died before it heard of
+ * its own last commit.
+ *
  * A snapshot that a peer sent is newer than the file: then it is written down
  * where the file stands, or it could not be told from a file that somebody else
  * wrote to. */
@@ -30,6 +34,8 @@
 #define DRAIN_US 1000000u
 /* A file that cannot be written to for so long is worth a word. */
 #define PATIENCE_US 30000000u
+/* By so much the logs may grow for the files of other nodes. */
+#define PATIENCE_BYTES (64u << 20)
 
 static uint64_t now(const struct database *db)
 {
@@ -180,11 +186,45 @@ static bool any_wanted(const struct node *n, unsigned group)
     return false;
 }
 
+static bool is_in_a_file(const struct machine_db *m)
+{
+    const struct database *db = m->local;
+
+    return m->filed.txid >= m->filed.wanted ||
+           (db != NULL && db->placed && db->applied.txid >= m->filed.wanted);
+}
+
+static bool waits_for_others(struct node *n, unsigned group)
+{
+    struct list *all = &n->group[group].machine.dbs;
+
+    for (struct list *l = all->next; l != all; l = l->next) {
+        struct machine_db *m = LIST_ENTRY(l, struct machine_db, link);
+        if (!is_in_a_file(m) &&
+            groups_log_bytes(n->groups) <
+                n->options->max_log_bytes + PATIENCE_BYTES) {
+            return true;
+        }
+        if (m->filed.txid < m->filed.wanted) {
+            m->filed.txid = m->filed.wanted; /* not waited for again */
+        }
+    }
+    return false;
+}
+
 static void finish_group(struct node *n, unsigned group)
 {
-    if (n->group[group].settling && !any_wanted(n, group)) {
+    if (n->group[group].settling && !any_wanted(n, group) &&
+        !waits_for_others(n, group)) {
         n->group[group].settling = false;
         groups_settled(n->groups, group);
+    }
+}
+
+void settle_tick(struct node *n)
+{
+    for (unsigned i = 0; n->groups != NULL && i < n->options->shards; i++) {
+        finish_group(n, i);
     }
 }
 
@@ -223,7 +263,13 @@ static void want(struct node *n, struct database *db, bool note)
 
 void settle_begin(struct node *n, unsigned group, bool received)
 {
+    struct list *all = &n->group[group].machine.dbs;
+
     n->group[group].settling = true;
+    for (struct list *l = all->next; l != all; l = l->next) {
+        struct machine_db *m = LIST_ENTRY(l, struct machine_db, link);
+        m->filed.wanted = received ? 0 : m->position.txid;
+    }
     for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
         struct database *db = LIST_ENTRY(l, struct database, link);
         if (db->group != group || db->m == NULL) {

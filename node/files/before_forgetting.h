@@ -12,13 +12,13 @@ void settle_note(struct node *n, struct database *db);
  * nowhere else now. */
 void settle_unread(struct node *n, struct database *db);
 /* Do the local files of the group have all that its log says, or will when
- * what is pending is appended? Not before the log was read to its end: until
- * then it may take a snapshot of a peer to go on, and the core takes none while
- * its own waits for the files. */
+ * what is pending is appended? Not before the log was read to its end. */
 bool settle_may_take(struct node *n, unsigned group);
 /* Is it known where every local file of the group stands? */
 bool settle_may_restore(struct node *n, unsigned group);
 void settle_step(struct node *n, struct database *db);
+/* Once a second: other nodes may have told how far their files are. */
+void settle_tick(struct node *n);
 /* It is no longer kept here. */
 void settle_gone(struct node *n, struct database *db);
 

@@ -32,6 +32,9 @@ static void compare(struct group_state *g, struct copy_told *c)
     if (m != NULL && m->position.txid > there) {
         c->lag = m->position.txid - there;
     }
+    if (m != NULL && c->copy.state == COPY_READY && there > m->filed.txid) {
+        m->filed.txid = there;
+    }
     if (m != NULL && m->local != NULL && c->copy.state == COPY_READY) {
         health_heard(m->local, there);
     }

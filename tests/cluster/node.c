@@ -432,14 +432,12 @@ static bool find_members(struct sim_node *n)
     return membership_find(&n->node, why, sizeof why) == 0;
 }
 
-/* As watch in node/admin/node_health.c. */
 static void on_watch(struct sim *s, void *data)
 {
     struct wakening *w = data, *next;
 
     if (w->node->life == w->life && w->node->alive && !w->node->dying) {
-        kept_try_again(&w->node->node);
-        copies_tell(&w->node->node);
+        node_second(&w->node->node);
         node_turn_soon(w->node);
         next = sim_after(s, SECOND, on_watch, sizeof *next);
         *next = *w;

@@ -213,6 +213,12 @@ int remove_name(const char *path)
     return 0;
 }
 
+/* SQLite makes the file before it writes the first transaction. */
+static bool exists(const struct file *f)
+{
+    return f->now.pages > 0 || f->writers > 0;
+}
+
 /* A database is put aside. */
 int rename_file(const char *from, const char *to)
 {
@@ -222,7 +228,7 @@ int rename_file(const char *from, const char *to)
     struct file *f = file_at(from, &place);
 
     (void)to;
-    if (f == NULL || f->now.pages == 0) {
+    if (f == NULL || !exists(f)) {
         errno = ENOENT;
         return -1;
     }
@@ -241,7 +247,7 @@ int look_at(const char *path, int mode)
     const struct file *f = file_at(path, &place);
 
     (void)mode;
-    if (f != NULL ? f->now.pages > 0 : *(node_at(path, &name), name) == '\0') {
+    if (f != NULL ? exists(f) : *(node_at(path, &name), name) == '\0') {
         return 0; /* it is there, or is the folder */
     }
     errno = ENOENT;

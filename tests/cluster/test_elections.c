@@ -172,6 +172,68 @@ static void a_leader_whose_disk_hangs_gives_way(void **state)
     sim_free(s);
 }
 
+static bool nobody_is_invited(unsigned from, unsigned to,
+                              const struct raft_message *m)
+{
+    (void)from;
+    (void)to;
+    return m->type != RAFT_TIMEOUT_NOW;
+}
+
+static void it_gives_way_though_transfers_have_failed(void **state)
+{
+    struct stage *t = stage_open(3, A);
+    struct sim_node *a = &t->sim->nodes[A];
+
+    (void)state;
+    t->script = nobody_is_invited;
+    for (unsigned i = 0; i < 3; i++) {
+        assert_int_equal(groups_transfer(a->node.groups, 0, B + 1), 0);
+        stage_pass(t, 3 * SECOND);
+    }
+    t->script = NULL;
+    stage_may_stand(t, B);
+    stage_may_stand(t, C);
+    a->disk.stalled_until_us = t->sim->now_us + 60 * SECOND;
+    propose(a, 1);
+    stage_pass(t, 3 * SECOND);
+    assert_true(stage_leads(t, B) || stage_leads(t, C));
+    stage_close(t);
+}
+
+/* ---- after a start ------------------------------------------------------- */
+
+/* Else what is not read yet would be taken for dropped. */
+static void an_old_heartbeat_is_not_the_end_of_the_log(void **state)
+{
+    struct stage *t = stage_open(3, A);
+    struct sim_node *b = &t->sim->nodes[B];
+    raft_term term = core_term(sim_core(b, 0));
+    struct raft_message old = {
+        .type = RAFT_APPEND_ENTRIES,
+        .server_id = A + 1,
+        .append_entries = {.term = term,
+                           .prev_log_index = stage_last(t, A),
+                           .prev_log_term = term,
+                           .leader_commit = stage_last(t, A)}};
+
+    (void)state;
+    stage_put(t, A, 1);
+    stage_pass(t, 500 * MS);
+    stage_isolate(t, B, false);
+    node_kill(b, false);
+    node_start(b);
+    stage_pass(t, 500 * MS);
+    core_receive(sim_core(b, 0), &old);
+    stage_pass(t, 100 * MS);
+    assert_int_equal(core_applied(sim_core(b, 0)), stage_last(t, A) - 1);
+    assert_false(b->node.group[0].caught_up);
+    stage_isolate(t, B, true);
+    stage_pass(t, SECOND);
+    assert_true(b->node.group[0].caught_up);
+    stage_close(t);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -179,6 +241,8 @@ int main(void)
         cmocka_unit_test(a_slow_disk_keeps_nobody_from_being_elected),
         cmocka_unit_test(a_leader_that_dies_is_followed_soon),
         cmocka_unit_test(a_leader_whose_disk_hangs_gives_way),
+        cmocka_unit_test(it_gives_way_though_transfers_have_failed),
+        cmocka_unit_test(an_old_heartbeat_is_not_the_end_of_the_log),
     };
 
     cmocka_set_test_filter(getenv("MARMOT_TEST"));

@@ -121,11 +121,10 @@ static void a_snapshot_waits_for_appends_in_flight(void **state)
 
 /* A takes a snapshot that waits for its files. It is no longer leader when it
  * may be stored, and lacks entries that nobody has any more: the snapshot of
- * the new leader has to wait for its own. */
+ * the new leader takes the place of its own, and waits in turn. */
 static void a_leader_steps_down_while_its_snapshot_waits(void **state)
 {
     struct stage *t = stage_open_short(3, KEEP, A);
-    uint64_t taken;
 
     (void)state;
     t->sim->unsettled = 1u << A;
@@ -138,17 +137,14 @@ static void a_leader_steps_down_while_its_snapshot_waits(void **state)
     stage_forget(t, C);
     assert_true(stage_elect(t, B));
     put_many(t, B, 100, 60);
+    assert_true(core_first(core(t, B)) > core_last(core(t, A)) + 1);
     stage_isolate(t, A, true);
     stage_pass(t, 8 * SECOND);
-    assert_true(core_first(core(t, B)) > core_last(core(t, A)) + 1);
     assert_int_equal(t->sim->report.installs, 0);
-    assert_true(core_is_snapshotting(core(t, A)));
-    taken = t->sim->report.snapshots;
+    assert_true(core_is_installing(core(t, A)));
     t->sim->unsettled = 0;
     groups_settled(t->sim->nodes[A].node.groups, 0);
     node_turn_soon(&t->sim->nodes[A]);
-    stage_pass(t, 100 * MS);
-    assert_true(t->sim->report.snapshots > taken);
     pass_until_applied(t, A, core_last(core(t, B)));
     assert_true(t->sim->report.installs > 0);
     assert_false(stage_has(t, 666));
@@ -386,6 +382,7 @@ static void what_only_the_own_log_has_is_read(void **state)
     stage_pass(t, 2 * SECOND); /* a snapshot waits for the file */
     synced = f->now;
     write_many(t, A, 2);
+    stage_pass(t, SECOND); /* it tells how far its file is */
     node_kill(&t->sim->nodes[A], true);
     f->now = synced;
     stage_forget(t, C);

@@ -108,6 +108,7 @@ static int setup(void **state)
     it->node.group = &it->group;
     it->group.caught_up = true;
     list_init(&it->group.found);
+    list_init(&it->group.machine.dbs);
     list_init(&it->node.databases);
     list_push(&it->node.databases, &it->p->db.link);
     it->p->db.m = &it->p->m;
