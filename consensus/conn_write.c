@@ -162,10 +162,7 @@ void conn_set_flush(struct conn_set *set)
     struct list *link;
     struct list now;
 
-    if (list_empty(&set->unsent)) {
-        return;
-    }
-    uv_idle_stop(&set->awake);
+    uv_idle_stop(&set->awake); /* also for a connection that has closed since */
     /* What events queue meanwhile belongs to the next turn. */
     list_init(&now);
     while ((link = list_pop(&set->unsent)) != NULL) {

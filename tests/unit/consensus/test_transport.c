@@ -47,6 +47,29 @@ static void two_nodes_come_up_once_each(void **state)
     stop_pair(&a, &b);
 }
 
+static void count_turn(uv_check_t *check)
+{
+    ++*(unsigned *)check->data;
+}
+
+static void the_loop_sleeps_when_a_packet_has_gone_with_its_peer(void **state)
+{
+    unsigned turns = 0;
+    uv_check_t check = {.data = &turns};
+    struct node a, b;
+
+    start_pair(*state, &a, &b);
+    send_numbers(&a, 2, 0, 1);
+    transport_remove(a.transport, 2);
+    node_stop(&b);
+    uv_check_init(*state, &check);
+    uv_check_start(&check, count_turn);
+    run_for(*state, 200);
+    uv_close((uv_handle_t *)&check, NULL);
+    node_stop(&a);
+    assert_in_range(turns, 1, 200);
+}
+
 static void packets_arrive_in_order_both_ways(void **state)
 {
     unsigned want = 3000;
@@ -418,6 +441,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         on_loop(two_nodes_come_up_once_each),
+        on_loop(the_loop_sleeps_when_a_packet_has_gone_with_its_peer),
         on_loop(packets_arrive_in_order_both_ways),
         on_loop(one_turn_is_one_write),
         on_loop(queued_in_place_arrives_like_sent),
