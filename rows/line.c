@@ -23,7 +23,7 @@ static const char *find_place(const char *line, size_t len,
 
     memcpy(end, line + len - most, most);
     end[most] = '\0';
-    for (const char *next = end; next != NULL;) {
+    for (const char *next = end; next != NULL && *next != '\0';) {
         at = next;
         next = strstr(next + 1, ROWS_PLACE);
     }
