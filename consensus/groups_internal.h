@@ -72,6 +72,8 @@ struct group {
     raft_term term;
     bool had_leader, caught_up;
     raft_index last_at_start;
+    unsigned servers;     /* at the last tick */
+    uint64_t no_votes_ms; /* nobody is made a voter before */
 
     /* commit index that each member has been sent, by slot */
     raft_index commit_sent[NODES_MAX];

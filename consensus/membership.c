@@ -257,7 +257,8 @@ static bool may_vote(struct group *g, uint64_t id)
 {
     const struct groups_options *o = &g->all->options;
 
-    return !leadership_lags(g, id, NEAR_ENTRIES) &&
+    return groups_now(g->all) >= g->no_votes_ms &&
+           !leadership_lags(g, id, NEAR_ENTRIES) &&
            (o->may_vote == NULL || o->may_vote(o->data, g->number, id));
 }
 
@@ -351,9 +352,24 @@ static void reconcile(struct group *g)
     }
 }
 
+/* This node may see a member go before it reads in group 0 that it was to, and
+ * take it in again: for as long as it believes a deposed leader of group 0. */
+static void note_removal(struct group *g)
+{
+    uint64_t ids[NODES_MAX];
+    unsigned servers = core_servers(g->core, ids, NODES_MAX);
+
+    if (servers < g->servers) {
+        g->no_votes_ms =
+            groups_now(g->all) + 2 * (uint64_t)g->all->options.election_ms;
+    }
+    g->servers = servers;
+}
+
 void membership_tick(struct groups *g)
 {
     for (unsigned i = 0; g->registry_read && i < g->options.shards; i++) {
+        note_removal(g->groups[i]);
         reconcile(g->groups[i]);
     }
 }

@@ -270,6 +270,9 @@ static void kill_guest(struct sim *s)
 
 static bool others_have_it(struct sim *s, const struct sim_node *n, unsigned db)
 {
+    if (s->plan.members && check_voters(s) < 2) {
+        return false; /* whoever else runs has been removed */
+    }
     for (unsigned i = 0; i < s->n_nodes; i++) {
         if (i != n->number && !s->nodes[i].replica && !s->nodes[i].out &&
             !node_is_ready(&s->nodes[i], db)) {
