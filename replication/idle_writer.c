@@ -53,10 +53,16 @@ uint64_t writer_idle_us(struct database *db)
     return db->writer.idle_us;
 }
 
+/* Most turns end before the first look. */
 void writer_step(struct database *db)
 {
-    if (session_writing(db) != NULL) {
-        (void)writer_idle_us(db);
-        db->env->wake_after(db->env->data, db, LOOK_US);
+    const struct session *s = session_writing(db);
+
+    if (s == NULL) {
+        return;
     }
+    if (db->env->now_us(db->env->data) - s->since_us >= LOOK_US / 2) {
+        (void)writer_idle_us(db);
+    }
+    db->env->wake_after(db->env->data, db, LOOK_US);
 }

@@ -255,15 +255,18 @@ bool guest_client_kept(const struct guest_client *c)
 
 bool guest_client_retake(struct guest_client *c)
 {
+    enum line line = look_at_line(c);
+
     /* The offer; anything else is read by the way of asking. Who has read it
      * and does not take the slot has lost its place. */
-    if (look_at_line(c) == LINE_SAYS || guest_client_has_news(c)) {
+    if (line == LINE_SAYS || guest_client_has_news(c)) {
         c->parked = false;
         if (guest_client_drain(c) != 0) {
             guest_client_drop(c);
         }
+        line = look_at_line(c);
     }
-    if (look_at_line(c) != LINE_QUIET || c->in.len > c->used ||
+    if (line != LINE_QUIET || c->in.len > c->used ||
         !slot_retake(c->slot, c->session, clock_us(), &c->base)) {
         return false;
     }

@@ -55,7 +55,8 @@ static int write_frame(struct guest_db *db, const struct capture_answer *a)
 {
     int rc;
 
-    if (!a->commit && db->capture.count % FRAMES_BETWEEN_LOOKS == 1 &&
+    if (!a->commit &&
+        db->capture.count % FRAMES_BETWEEN_LOOKS == FRAMES_BETWEEN_LOOKS - 1 &&
         !guest_client_alive(&db->client)) {
         return SQLITE_IOERR_WRITE; /* the commit would fail anyway */
     }
