@@ -134,15 +134,28 @@ void groups_settled(struct groups *g, unsigned group)
 
 /* ---- when ---------------------------------------------------------------- */
 
-/* Of logs that are too large together, which must shrink? Not only the largest:
- * without a new entry it may have to wait for long. */
+static bool is_largest(const struct group *g)
+{
+    for (unsigned i = 0; i < g->all->options.shards; i++) {
+        if (core_bytes(g->all->groups[i]->core) > core_bytes(g->core)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Of logs that are too large together, which must shrink? The largest: its
+ * files are synced for that, and commits would wait behind the files of all.
+ * Near the bound also others, since that one may have to wait for long. */
 static bool too_large(const struct group *g)
 {
     const struct groups_options *o = &g->all->options;
     uint64_t total = groups_log_bytes(g->all);
 
-    return total > o->log_bytes_keep / 2 &&
-           core_bytes(g->core) >= total / (2 * (uint64_t)o->shards);
+    if (total > o->log_bytes_keep / 4 * 3) {
+        return core_bytes(g->core) >= total / (2 * (uint64_t)o->shards);
+    }
+    return total > o->log_bytes_keep / 2 && is_largest(g);
 }
 
 static bool too_many(const struct group *g)

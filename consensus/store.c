@@ -36,11 +36,10 @@
 #define RING_IDLE_BLOCKS 64u
 #define RING_WAITING_BLOCKS (RING_BLOCKS / 4)
 
-/* What the loop writes itself: at most so many bytes, and not for a while after
- * a write that took longer than this. */
+/* What the loop writes itself: at most so many bytes, and after a write that
+ * took longer than this, not for twice as long. */
 #define SMALL_BYTES (128u << 10)
 #define SLOW_US 20000u
-#define SLOW_PAUSE_MS 1000u
 
 /* A disk that takes longer than this for a write, or for so many bytes of one,
  * does not answer. */
@@ -70,10 +69,16 @@ static void move_all(struct list *from, struct list *to)
 }
 
 /* `batch` is on the disk. */
-static void finish_batch(struct store *s)
+static void finish_batch(struct store *s, uint64_t begun_us)
 {
+    uint64_t took = clock_us() - begun_us;
     struct list writes;
 
+    histogram_add(&s->times, took);
+    if (took > SLOW_US) {
+        uv_update_time(s->options.loop);
+        s->slow_until_ms = uv_now(s->options.loop) + 2 * took / 1000;
+    }
     FAILPOINT("store.complete");
     list_init(&writes);
     move_all(&s->batch, &writes);
@@ -229,8 +234,7 @@ static void woken(uv_async_t *handle)
         return;
     }
     if (kind == WORK_WRITE) {
-        histogram_add(&s->times, clock_us() - s->begun_us);
-        finish_batch(s);
+        finish_batch(s, s->begun_us);
     }
     if (may_use_file(s) && (kind != WORK_CHECKPOINT || s->db.wal_frames == 0)) {
         plan_housekeeping(s, false);
@@ -259,7 +263,7 @@ static bool is_small(const struct store *s, bool to_ring)
 
 static void write_here(struct store *s)
 {
-    uint64_t begun = clock_us(), took;
+    uint64_t begun = clock_us();
     int rv;
 
     take_queued(s);
@@ -271,13 +275,7 @@ static void write_here(struct store *s)
         not_written(s, rv);
         return;
     }
-    took = clock_us() - begun;
-    histogram_add(&s->times, took);
-    if (took > SLOW_US) {
-        uv_update_time(s->options.loop);
-        s->slow_until_ms = uv_now(s->options.loop) + SLOW_PAUSE_MS;
-    }
-    finish_batch(s);
+    finish_batch(s, begun);
     if (may_use_file(s)) {
         plan_housekeeping(s, false);
     }

@@ -20,7 +20,7 @@
 #include "consensus/starts.h"
 #include "consensus/store_db.h"
 
-#define CACHE_SIZE "PRAGMA cache_size = -4096;"
+#define CACHE_SIZE "PRAGMA cache_size = -1024;"
 
 static int run(sqlite3 *db, const char *sql)
 {

@@ -61,7 +61,8 @@ struct node {
     unsigned n_told;
     bool removed; /* said that this node is out */
     struct list databases;
-    uv_fs_event_t folder; /* -db-dir */
+    unsigned writing_back; /* so many of them (files/writeback.c) */
+    uv_fs_event_t folder;  /* -db-dir */
     uv_timer_t folder_timer;
     uv_poll_t folder_news;
     int folder_socket;

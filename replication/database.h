@@ -170,8 +170,14 @@ struct database {
     bool compare;          /* first contact: compare the image with the file */
     struct list pending;
     uint64_t pending_bytes;
-    void *job;       /* a job on the pool uses the file */
-    bool job_beside; /* and sessions may write meanwhile */
+    struct {
+        uint64_t txid, came_us; /* the newest that came */
+        uint64_t oldest_us;     /* when the first one came that is pending */
+        uint64_t stream_txid;   /* the first one after the last long pause */
+        uint64_t not_before_us; /* somebody has read */
+    } standby;                  /* files/standby.h */
+    void *job;                  /* a job on the pool uses the file */
+    bool job_beside;            /* and sessions may write meanwhile */
     uint64_t job_not_before_us;
     uint64_t slow_until_us; /* appending goes to the pool */
     struct image_fetch *fetch;

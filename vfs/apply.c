@@ -387,6 +387,20 @@ void apply_frames(const struct apply *a, uint32_t *frames, uint32_t *backfilled)
     *backfilled = wal_index_info(&a->index)->backfilled;
 }
 
+/* A reader moves a mark to the last frame, as writing back does. */
+bool apply_newest_was_read(const struct apply *a)
+{
+    uint32_t frames, backfilled;
+
+    apply_frames(a, &frames, &backfilled);
+    for (int i = 1; i < READ_SLOTS && backfilled < frames; i++) {
+        if (wal_index_info(&a->index)->read_mark[i] == frames) {
+            return true;
+        }
+    }
+    return false;
+}
+
 int apply_check_identity(struct apply *a)
 {
     struct file_identity now[IDENTITIES];

@@ -130,6 +130,10 @@ void apply_expect(struct apply *a, const struct wal_state *state);
 void apply_frames(const struct apply *a, uint32_t *frames,
                   uint32_t *backfilled);
 
+/* Has anybody begun to read since the last transaction? A hint, for which no
+ * lock is taken. */
+bool apply_newest_was_read(const struct apply *a);
+
 /* Write WAL frames back into the database (PASSIVE: never waits for readers),
  * beside sessions that read and write, at most 4096 a call. Returns 0 also when
  * readers kept it from getting all the way: see apply_frames. ERR_BUSY when a

@@ -117,6 +117,9 @@ void stop_begin(struct node *n)
     n->stopping = true;
     n->stop_at_us = n->env.now_us(n) + FINISH_US;
     log_info("stopping", "node=%llu", (unsigned long long)n->env.node_id);
+    for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
+        node_wake(n, LIST_ENTRY(l, struct database, link));
+    }
     node_wake(n, NULL);
 }
 

@@ -14,6 +14,10 @@ bool applier_page(void *data, struct database *db, uint32_t number,
 /* db->why says why the file cannot be kept. Where somebody asked for it while
  * the node ran, or it was found, that is no reason to stop. */
 void applier_refuse(struct node *n, struct database *db);
+/* No job begins before then. */
+void applier_retry_after(struct database *db, uint64_t us);
+/* Its disk is full: said once until something works again, and tried later. */
+void applier_say_full(struct database *db, const char *for_what);
 /* At the end: write everything back and let the file go. */
 void applier_close(struct database *db);
 

@@ -103,6 +103,7 @@ static void backfill_done(struct job *job)
     struct database *db = job->db;
     uint32_t frames, backfilled;
 
+    job->node->writing_back--;
     note_failure(job);
     db->checkpoints += job->rv == 0;
     apply_frames(db->apply, &frames, &backfilled);
@@ -181,6 +182,9 @@ enum writeback writeback_due(struct database *db)
         return WRITEBACK_NOTHING;
     }
     apply_frames(db->apply, &frames, &backfilled);
+    if (db->wal.written_back && backfilled == 0 && frames > 0) {
+        end_round(db, 0); /* it has started over with a transaction */
+    }
     if (!is_worth_it(db, frames)) {
         return WRITEBACK_NOTHING;
     }
@@ -200,6 +204,14 @@ enum writeback writeback_due(struct database *db)
     return WRITEBACK_RESET;
 }
 
+/* The syncs of the log wait behind what is written back, so one file is at a
+ * time, unless it cannot wait. */
+static bool is_its_turn(const struct node *n, const struct database *db)
+{
+    return n->writing_back == 0 || db->wal.written_back ||
+           db->wal.frames >= 2 * FULL_FRAMES;
+}
+
 static void start_backfill(struct node *n, struct database *db)
 {
     struct backfill *b = calloc(1, sizeof *b);
@@ -211,6 +223,7 @@ static void start_backfill(struct node *n, struct database *db)
     if (db->wal.written_back) {
         let_rest(db);
     }
+    n->writing_back++;
     job_start(n, db, &b->job, run_backfill, backfill_done);
     db->job_beside = true;
 }
@@ -235,9 +248,12 @@ static void start_over(struct database *db)
 
 void writeback_start(struct node *n, struct database *db, enum writeback what)
 {
-    if (what == WRITEBACK_BACKFILL) {
+    if (what != WRITEBACK_BACKFILL) {
+        start_over(db);
+    } else if (is_its_turn(n, db)) {
         start_backfill(n, db);
     } else {
-        start_over(db);
+        retry_after(db, BEHIND_US);
+        db->env->wake(db->env->data, db);
     }
 }
