@@ -24,6 +24,7 @@ PKGS    := sqlite3 libuv $(firstword $(foreach name,msgpack msgpack-c,$(shell \
 WARN    := -Wall -Wextra -Wshadow -Wconversion -Wstrict-prototypes \
            -Wmissing-prototypes -Wpointer-arith -Wvla -Wformat=2
 OPT     ?= -O2
+SYMBOLS ?= -g
 # As Debian builds. Sanitizers look for the same, and better.
 HARDEN  := $(if $(SANITIZE),,-fstack-protector-strong \
            $(if $(findstring FORTIFY,$(CPPFLAGS) $(CFLAGS)),,-D_FORTIFY_SOURCE=2))
@@ -31,7 +32,7 @@ HARDEN  := $(if $(SANITIZE),,-fstack-protector-strong \
 FIND    := -D_GNU_SOURCE -DXXH_INLINE_ALL -I. $(RAFT_FLAGS) \
            $(shell pkg-config --cflags $(PKGS))
 # What a packager gives stands behind ours and so counts more.
-override CFLAGS  := -std=gnu11 -g $(OPT) $(WARN) $(HARDEN) -fvisibility=hidden \
+override CFLAGS  := -std=gnu11 $(SYMBOLS) $(OPT) $(WARN) $(HARDEN) -fvisibility=hidden \
            -fPIC $(FIND) -MMD -MP $(SANITIZE) $(FAILPOINTS) \
            $(CPPFLAGS) $(CFLAGS)
 override LDFLAGS := $(if $(SANITIZE),,-Wl,-z,relro,-z,now) $(SANITIZE) $(LDFLAGS)

@@ -3,15 +3,21 @@
 #ifndef TESTS_SEEDS_H
 #define TESTS_SEEDS_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 /* Is there in such a program alone.
  * NOLINTNEXTLINE(bugprone-reserved-identifier) */
 extern void __asan_init(void) __attribute__((weak));
 
+static inline bool is_sanitized(void)
+{
+    return __asan_init != NULL;
+}
+
 static inline unsigned seeds(unsigned n)
 {
-    return __asan_init == NULL ? n : n / 5;
+    return is_sanitized() ? n / 5 : n;
 }
 
 #endif

@@ -78,7 +78,7 @@ static void a_seed_is_a_run(void **state)
     uint64_t before = 0;
 
     (void)state;
-    for (uint64_t seed = 1; seed <= 5; seed++) {
+    for (uint64_t seed = 1; seed <= seeds(5); seed++) {
         struct sim_plan plan = sim_plan_of(seed);
         struct sim_report a = sim_run(&plan), b = sim_run(&plan);
         assert_true(a.hash == b.hash);

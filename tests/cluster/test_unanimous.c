@@ -16,8 +16,9 @@
 #include "base/log.h"
 #include "consensus/unanimous.h"
 #include "tests/cluster/check.h"
+#include "tests/seeds.h"
 
-#define SEEDS 30
+#define SEEDS seeds(30)
 #define MUTANT_SEEDS 300
 #define MEET_US (20 * SECOND)
 #define RECOVER_US (60 * SECOND)

@@ -12,8 +12,6 @@ import sqlite3
 import sys
 import time
 
-import workload
-
 
 def plain(value):
     return value.hex() if isinstance(value, bytes) else value
@@ -104,6 +102,7 @@ class Child:
             return sum(pool.map(draw, range(threads)), [])
 
     def random(self, seed, count):
+        import workload  # few need it, and thousands are started
         return workload.run(self.db(), seed, count)
 
     def answer(self, request):

@@ -79,6 +79,13 @@ def spawn(args, **kwargs):
                             **kwargs)
 
 
+def spawn_cheaply(args, **kwargs):
+    """The same without a fork of this process, for what is started thousands
+    of times. It may return before the program has taken setpriv's place."""
+    return subprocess.Popen(
+        ["/usr/bin/setpriv", "--pdeathsig", "KILL", *map(str, args)], **kwargs)
+
+
 def run(args, preload=False, timeout=60, env=None):
     """Run a program to its end; returns a CompletedProcess with text."""
     return subprocess.run([str(a) for a in args], stdin=subprocess.DEVNULL,
@@ -170,11 +177,11 @@ class Session:
 
     def __init__(self, path, preload=True, busy_ms=5000, setup=None, env=None):
         self.path = path
-        args = [*VIA, PYTHON, CHILD, str(path),
+        args = [*VIA, PYTHON, "-S", CHILD, str(path),
                 "default" if busy_ms is None else busy_ms, setup or ""]
-        self.process = spawn(args, stdin=subprocess.PIPE,
-                             stdout=subprocess.PIPE, text=True,
-                             env=environment(preload, **(env or {})))
+        self.process = spawn_cheaply(
+            args, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True,
+            env=environment(preload, **(env or {})))
 
     def __enter__(self):
         return self
@@ -306,22 +313,22 @@ class Node:
         return self.start_command(self.command(*extra))
 
     def spare_reserve(self):
-        """In memory, to fill and free a store's reserve takes longer than most
-        tests do: it gets one that is a hole. Small disks are other devices."""
+        """In memory, to fill and free a store's reserve and ring takes longer
+        than most tests do: it gets holes. Small disks are other devices."""
         if (FAST_FOLDER and not self.raft.exists() and self.raft.parent.exists()
                 and self.raft.parent.stat().st_dev == os.stat(FAST_FOLDER).st_dev):
             self.raft.mkdir(0o700)
-            reserve = self.raft / "store.reserve"
-            reserve.touch(0o600)
-            os.truncate(reserve, 64 << 20)
+            for name, size in ("store.reserve", 64 << 20), ("store.ring", 8 << 20):
+                (self.raft / name).touch(0o600)
+                os.truncate(self.raft / name, size)
 
     def start_command(self, command):
         """Start with a command line of the test's own."""
         self.mark = self.log_path.stat().st_size if self.log_path.exists() else 0
         with open(self.log_path, "a") as log:
-            self.process = spawn(command, stdin=subprocess.DEVNULL, stdout=log,
-                                 stderr=log,
-                                 env=environment(False, "nodes", **self.env))
+            self.process = spawn_cheaply(
+                command, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
+                env=environment(False, "nodes", **self.env))
         return self
 
     def log(self, whole=False):

@@ -4,7 +4,7 @@ write to them."""
 import marmot
 from case import ROWS, Case
 from marmot import eventually
-from pane import ask, command, status
+from pane import ask, command, leaders, status
 
 SHARDS = ["-shards", "4"]
 
@@ -266,6 +266,7 @@ class InFolders(Case):
             lambda: (cluster[2].folder / "dbs" / "main.db").exists()))
         for node in cluster.nodes:
             node.wait_log(r"\bready db=main.db\b")
+        self.assertTrue(eventually(lambda: all(leaders(cluster[1]).values())))
         done = command("rename", "main.db", "alpha", node=cluster[1])
         self.assertEqual(done.returncode, 0, done.stdout)
         self.assertTrue(eventually(lambda: names(cluster[2]) == ["alpha"]),

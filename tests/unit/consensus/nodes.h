@@ -22,6 +22,7 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "consensus/groups.h"
+#include "tests/unit/consensus/hole.h"
 #include "tests/unit/folder.h"
 #include "wire/packet.h"
 
@@ -372,6 +373,7 @@ static struct cluster *cluster_new(unsigned n, unsigned shards)
         node->c = c;
         node->id = i + 1;
         snprintf(node->folder, sizeof node->folder, "%s/%u", c->folder, i + 1);
+        spare_reserve(node->folder);
         free_address(node->address, sizeof node->address);
         for (unsigned s = 0; s < shards; s++) {
             node->values[s] = malloc(ENTRIES_MAX * sizeof(uint64_t));

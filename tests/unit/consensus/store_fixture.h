@@ -10,6 +10,7 @@
 
 #include "base/err.h"
 #include "consensus/store.h"
+#include "tests/unit/consensus/hole.h"
 #include "tests/unit/folder.h"
 
 #define SHARDS 3
@@ -82,6 +83,7 @@ static inline int setup(void **state)
     struct fixture *f = calloc(1, sizeof *f);
 
     make_folder(f->folder);
+    spare_reserve(f->folder);
     uv_loop_init(&f->loop);
     f->options = (struct store_options){.loop = &f->loop,
                                         .folder = f->folder,

@@ -131,7 +131,7 @@ static void a_copied_folder_is_no_other_node(void **state)
     (void)state;
     start(&c->nodes[1]);
     stop(&c->nodes[1], 0);
-    run_command("cp -r", c->nodes[1].folder, third->folder);
+    run_command("cp -rT", c->nodes[1].folder, third->folder);
     assert_int_equal(try_start(third, why, sizeof why), ERR_MISMATCH);
     assert_non_null(strstr(why, "belongs to node 2"));
     third->g = NULL;

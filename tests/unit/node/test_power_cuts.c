@@ -487,5 +487,8 @@ int main(void)
             replay_without_a_known_state_shows_states_that_never_were),
     };
 
+    if (is_sanitized()) { /* these go the same ways, on a disk that lies */
+        cmocka_set_skip_filter("without_the_sync_*");
+    }
     return cmocka_run_group_tests(tests, setup, teardown);
 }

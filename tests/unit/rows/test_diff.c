@@ -6,6 +6,7 @@
 
 #include "rows/columns.h"
 #include "rows/json.h"
+#include "tests/seeds.h"
 #include "tests/unit/rows/oracle.h"
 #include "tests/unit/rows/random_sql.h"
 
@@ -210,7 +211,8 @@ static void run_one(uint64_t seed, unsigned transactions)
 static void changes_are_those_that_select_sees(void **state)
 {
     (void)state;
-    for (uint64_t seed = 0; seed < 24; seed++) {
+    /* Every third one still has each page size, encoding and auto_vacuum. */
+    for (uint64_t seed = 0; seed < 24; seed += is_sanitized() ? 3 : 1) {
         run_one(seed, 12);
     }
 }
