@@ -16,10 +16,9 @@
 
 #define LAST_LINES_MS 1000
 
-/* Blocks of this size go back to the system when they are freed. Left to
- * itself malloc keeps them after the first few: all that a large transaction
- * has ever needed. */
-#define LARGE_BLOCK_BYTES (256 << 10)
+/* Smaller blocks are used again, which spares batches their page faults. What
+ * is free goes back to the system once a second (admin/node_health.c). */
+#define LARGE_BLOCK_BYTES (4 << 20)
 
 /* `marmot secret`: for the file that all nodes have. */
 static int print_secret(void)
@@ -73,6 +72,7 @@ int main(int argc, char **argv)
         return 0;
     }
     mallopt(M_MMAP_THRESHOLD, LARGE_BLOCK_BYTES);
+    mallopt(M_TRIM_THRESHOLD, 2 * LARGE_BLOCK_BYTES);
     log_set_level(options.verbose ? LOG_DEBUG : LOG_INFO);
     log_never_wait();
     status = options.cleanup ? cleanup_run(&options) : node_run(&options);

@@ -2,6 +2,7 @@
  * disk. Looked at once a second, since waits become illnesses by lasting; each
  * change is said in the log. */
 #include <inttypes.h>
+#include <malloc.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -219,6 +220,7 @@ static void on_time(uv_timer_t *timer)
     pane_files_look(n);
     follow_tick(n);
     publish_tick(n);
+    malloc_trim(0);
 }
 
 void watch_start(struct node *n, void (*second)(struct node *n))
