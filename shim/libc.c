@@ -166,10 +166,13 @@ static int lock(int which, int fd, int command, struct flock *l,
     return answer == DOOR_DONE ? 0 : fail(answer);
 }
 
+/* Every frame that a system call returns through costs a reader time, so what
+ * is none of ours is passed on as the last thing. */
 static int control(int which, int fd, int command, void *argument,
                    const void *caller)
 {
-    if ((command == F_SETLK || command == F_SETLKW) && argument != NULL) {
+    if ((command == F_SETLK || command == F_SETLKW) && argument != NULL &&
+        (files_get(fd) != NULL || guest_door_is_first_lock(argument))) {
         return lock(which, fd, command, argument, caller);
     }
     return NEXT(which, int, int, int, ...)(fd, command, argument);

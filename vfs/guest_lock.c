@@ -256,16 +256,6 @@ static void note_lock(struct guest_db *db, int slot, int count, int flags)
     }
 }
 
-static int shm_lock_real(struct guest_db *db, int slot, int count, int flags)
-{
-    int rc = base_shm_lock(db, slot, count, flags);
-
-    if (rc == SQLITE_OK) {
-        note_lock(db, slot, count, flags);
-    }
-    return rc;
-}
-
 int guest_shm_lock(struct guest_db *db, int slot, int count, int flags)
 {
     int rc;
@@ -280,9 +270,11 @@ int guest_shm_lock(struct guest_db *db, int slot, int count, int flags)
         return SQLITE_IOERR_SHMMAP;
     }
     if ((flags & SQLITE_SHM_UNLOCK) != 0) {
-        return slot == WRITE && db->writer
-                   ? unlock_write(db)
-                   : shm_lock_real(db, slot, count, flags);
+        if (slot == WRITE && db->writer) {
+            return unlock_write(db);
+        }
+        note_lock(db, slot, count, flags); /* SQLite does not ask how it went */
+        return base_shm_lock(db, slot, count, flags);
     }
     if (db->managed && is_nodes_own(db, slot, count, flags)) {
         return SQLITE_BUSY;
@@ -293,7 +285,10 @@ int guest_shm_lock(struct guest_db *db, int slot, int count, int flags)
     if (db->managed && is_writer(db, slot, flags)) {
         return lock_write(db);
     }
-    rc = shm_lock_real(db, slot, count, flags);
+    rc = base_shm_lock(db, slot, count, flags);
+    if (rc == SQLITE_OK) {
+        note_lock(db, slot, count, flags);
+    }
     if (rc == SQLITE_OK && db->managed && starts_over(slot, count, flags)) {
         forget_backfilled(db);
     }
