@@ -1,6 +1,7 @@
-/* Jobs on the local file: append what was accepted, and when
- * to write the WAL back (writeback.c). One at a time per database, on the pool;
- * never while a session has the slot, but for writing back. */
+/* Jobs on the local file: append what was accepted, and when to open it
+ * (applier_open.c) or write its WAL back (writeback.c). One at a time per
+ * database, on the pool; never while a session has the slot, but for writing
+ * back. */
 #include "node/files/applier.h"
 
 #include <errno.h>
