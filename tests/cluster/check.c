@@ -59,6 +59,11 @@ void check_written(struct sim_node *n, unsigned group, uint64_t index,
     uint64_t hash = XXH3_64bits(content, sizeof content), *known;
     bool is_new;
 
+    /* A lone voter leads before its term is stored. Nobody hears of that until
+     * then, and after a power cut it leads the same term anew. */
+    if (n->leads[group] == e->term && e->term > n->disk.groups[group].term) {
+        return;
+    }
     known = map_at(&c->written, XXH3_64bits(name, sizeof name), &is_new);
     if (!is_new && *known != hash) {
         violation(n->sim,
@@ -253,8 +258,8 @@ void check_aside(struct sim_node *n, unsigned db)
 {
     trace(n->sim, n->number + 1, "aside", db, n->files[db].excused, 0);
     n->sim->report.asides++;
-    if (!n->files[db].excused && n->sim->net.orderly &&
-        n->sim->plan.mutant != MUTANT_NO_NOTE) {
+    if (!n->files[db].excused && !n->files[db].left_unsynced &&
+        n->sim->net.orderly && n->sim->plan.mutant != MUTANT_NO_NOTE) {
         violation(n->sim,
                   "node %u db %u: its file holds what its log does not know",
                   n->number + 1, db);

@@ -54,7 +54,7 @@ void file_remove(struct file *f)
 {
     memset(&f->now, 0, sizeof f->now);
     f->n_before = f->writers = 0;
-    f->damaged = f->excused = false;
+    f->damaged = f->excused = f->left_unsynced = false;
     f->version++;
     f->inode++;
 }
@@ -402,6 +402,7 @@ int apply_sync(struct apply *a)
     if (sim_now->plan.mutant != MUTANT_NO_SYNC) {
         f->n_before = 0;
     }
+    f->left_unsynced = false;
     return 0;
 }
 

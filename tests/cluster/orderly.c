@@ -78,8 +78,13 @@ void uv_stop(uv_loop_t *loop)
 /* All of it is written back, or the -wal stays. */
 void applier_close(struct database *db)
 {
-    if (db->apply != NULL && !sim_node_of(db->env->data)->mute) {
-        (void)apply_sync(db->apply);
+    struct sim_node *n = sim_node_of(db->env->data);
+
+    if (db->apply != NULL && !n->mute && apply_sync(db->apply) != 0 &&
+        db->detaching) {
+        /* A power cut may take it behind what is noted, and no log follows it
+         * any more. */
+        n->files[place_of(db)].left_unsynced = true;
     }
     db->apply = NULL;
 }

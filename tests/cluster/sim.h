@@ -251,6 +251,7 @@ struct file {
     unsigned writers;        /* living sessions that hold the write slot */
     struct file_state aside; /* what was put aside last */
     bool damaged;
+    bool left_unsynced; /* the sync failed when it was detached */
     bool excused; /* its state may be one that its node's log does not know */
 };
 
