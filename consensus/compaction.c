@@ -47,7 +47,7 @@ static unsigned trailing(const struct group *g)
     const struct groups_options *o = &g->all->options;
     uint64_t total = groups_log_bytes(g->all) + 1;
     uint64_t share = (uint64_t)((double)core_bytes(g->core) / (double)total *
-                                (double)(o->log_bytes_keep / 4));
+                                (double)o->log_bytes_keep / 4);
     raft_index applied = core_applied(g->core), needed = first_needed(g);
     unsigned n = core_entries_within(g->core, applied, share);
 

@@ -23,7 +23,7 @@
 #include "consensus/secret_file.h"
 
 #define SAY_AGAIN_S 3600
-#define WARN_S (30 * 86400)
+#define WARN_S (30 * 86400L)
 #define WARN_AGAIN_S 86400
 
 /* What the files were when they were read last. */

@@ -25,7 +25,7 @@
 #define RECORD_BLOCKS (RING_RECORD_BYTES / RING_BLOCK)
 #define RING_BYTES ((off_t)RING_BLOCKS * RING_BLOCK)
 /* What a reader takes in one go. */
-#define PIECE_BLOCKS (4 * RECORD_BLOCKS)
+#define PIECE_BLOCKS (4ull * RECORD_BLOCKS)
 #define PIECE_BYTES ((size_t)PIECE_BLOCKS * RING_BLOCK)
 
 /* ---- the file ------------------------------------------------------------ */

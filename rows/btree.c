@@ -108,7 +108,7 @@ int btree_cell_read(const struct btree_page *page, unsigned i,
         *cell = c;
         return 0;
     }
-    at = page->bytes + get_be16(page->bytes + first + 2 * i);
+    at = page->bytes + get_be16(page->bytes + first + 2 * (size_t)i);
     if (at < page->bytes + first || at + 4 > end) {
         return ERR_CORRUPT;
     }

@@ -154,6 +154,7 @@ static int add_unchanged(struct walk *w, uint32_t number)
 static int walk_down(struct walk *w, uint32_t number, uint32_t above,
                      unsigned depth);
 
+/* NOLINTNEXTLINE(misc-no-recursion): the depth is bounded */
 static int walk_cells(struct walk *w, uint32_t number,
                       const struct btree_page *page, unsigned depth)
 {
@@ -174,6 +175,7 @@ static int walk_cells(struct walk *w, uint32_t number,
     return rv;
 }
 
+/* NOLINTNEXTLINE(misc-no-recursion): likewise */
 static int walk_down(struct walk *w, uint32_t number, uint32_t above,
                      unsigned depth)
 {

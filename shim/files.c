@@ -309,6 +309,7 @@ struct shim_file *files_locked(int fd, const void *caller)
         return NULL;
     }
     snprintf(name, sizeof name, "/proc/self/fd/%d", fd);
+    /* NOLINTNEXTLINE(readability-suspicious-call-argument): as meant */
     len = readlink(name, path, sizeof path - 1);
     if (len <= 0) {
         return NULL;

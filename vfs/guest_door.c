@@ -261,7 +261,8 @@ static void note_refusal(struct guest_door *d, int rc)
 /* Is this an attempt of a busy handler? */
 static bool tries_again(const struct guest_door *d)
 {
-    return d->refused_us != 0 && clock_us() - d->refused_us < 2 * SLEEP_MAX_US;
+    return d->refused_us != 0 &&
+           clock_us() - d->refused_us < 2ull * SLEEP_MAX_US;
 }
 
 bool guest_door_sleep(uint64_t microseconds)

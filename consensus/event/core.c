@@ -61,6 +61,7 @@ void core_read_members(struct core *c)
     c->members_index = index;
 }
 
+/* NOLINTNEXTLINE(misc-no-recursion): once, see `applying` */
 void core_tell_members(struct core *c, raft_index index,
                        const struct raft_buffer *conf)
 {
@@ -79,6 +80,7 @@ void core_tell_members(struct core *c, raft_index index,
     core_step(c, &event);
 }
 
+/* NOLINTNEXTLINE(misc-no-recursion): once, see `applying` */
 static void apply_one(struct core *c, raft_index index)
 {
     const struct raft_entry *found = entries_at(&c->log, index);
@@ -111,6 +113,7 @@ static raft_index may_apply(const struct core *c)
     return committed < c->stored ? committed : c->stored;
 }
 
+/* NOLINTNEXTLINE(misc-no-recursion): once, see `applying` */
 static void apply(struct core *c)
 {
     if (c->applying) {
@@ -126,6 +129,7 @@ static void apply(struct core *c)
 
 /* ---- a step -------------------------------------------------------------- */
 
+/* NOLINTNEXTLINE(misc-no-recursion): once, see `applying` */
 int core_step(struct core *c, struct raft_event *event)
 {
     struct raft_update update;

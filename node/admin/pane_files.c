@@ -16,7 +16,7 @@
 
 #define LOOK_US 2000000u
 #define SAY_AGAIN_S 3600
-#define WARN_S (30 * 86400)
+#define WARN_S (30 * 86400L)
 #define WARN_AGAIN_S 86400
 #define FILE_BYTES_MAX 262144
 

@@ -237,7 +237,7 @@ void recent_look(struct node *n)
         (void)commits_since(n);
         (void)latency_since(n);
         r->slice_us = now;
-    } else if (now - r->slice_us >= SLICE_S * 1000000u) {
+    } else if (now - r->slice_us >= SLICE_S * 1000000ull) {
         end_slice(n);
         r->slice_us = now;
     }

@@ -257,6 +257,7 @@ int capture_txns(struct capture *c, struct txn_pages *t, uint64_t from,
     return finish(c, from + t->n, rv, io, why, size);
 }
 
+/* NOLINTNEXTLINE(readability-function-size): eight parameters */
 int capture_image(struct capture *c, const struct rows_pages *pages,
                   const uint32_t *numbers, uint32_t n, uint64_t from,
                   uint64_t to, char *why, size_t size)

@@ -196,6 +196,7 @@ static enum reply receive(struct line *l, struct join_answer *a, char *why,
     return REPLY_NONE;
 }
 
+/* NOLINTNEXTLINE(misc-no-recursion): once, without secrets */
 static enum reply ask(const char *address, const struct secrets *secrets,
                       const struct member_info *self, struct join_answer *a,
                       char *why, size_t size)

@@ -10,7 +10,7 @@
 
 /* Behind a database's name: files of SQLite and of ours. */
 static const char *const beside[] = {"-wal", "-shm", "-journal", "-marmot",
-                                     "-marmot" SLOT_SUFFIX};
+                                     ("-marmot" SLOT_SUFFIX)};
 
 bool allowed_is_store(const struct node *n, const char *path)
 {

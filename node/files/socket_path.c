@@ -111,9 +111,9 @@ void socket_share(const char *path)
     struct stat st;
 
     snprintf(name, sizeof name, "%s-marmot", path);
-    socket_like(name, path);
+    socket_like(name, path); /* NOLINT(readability-suspicious-call-argument) */
     snprintf(name, sizeof name, "%s-marmot" SLOT_SUFFIX, path);
-    socket_like(name, path);
+    socket_like(name, path); /* NOLINT(readability-suspicious-call-argument) */
     for (size_t i = 0; i < sizeof copies / sizeof copies[0]; i++) {
         int fd;
         snprintf(name, sizeof name, "%s%s", path, copies[i]);

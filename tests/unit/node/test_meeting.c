@@ -401,6 +401,7 @@ static void decide(struct world *w, struct machine *h)
     }
 }
 
+/* NOLINTNEXTLINE(readability-function-size): five levels */
 static void second(struct world *w, unsigned t)
 {
     double named = t < 120 ? .5 : .97; /* of those that run */

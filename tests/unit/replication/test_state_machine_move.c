@@ -463,6 +463,7 @@ static void a_snapshot_tells_of_a_new_name(void **state)
 /* Whoever leads may say anything that it once had reason to say, any number of
  * times: at most one group goes on with the database, and once the move has
  * ended just one does. */
+/* NOLINTNEXTLINE(readability-function-size): five levels */
 static void whatever_comes_in_whatever_order_it_is_in_one_group(void **state)
 {
     (void)state;

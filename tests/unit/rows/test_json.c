@@ -40,7 +40,7 @@ static void says_in(enum text_encoding encoding, const char *record, size_t len,
     buf_close(&out);
 }
 #define SAYS(record, value, coded) \
-    says_in(TEXT_UTF8, record, sizeof record - 1, false, value, coded)
+    says_in(TEXT_UTF8, record, sizeof(record) - 1, false, value, coded)
 #define CODED ",\"base64\":[\"c\"]"
 
 static void numbers_keep_all_their_digits(void **state)
