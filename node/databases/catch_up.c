@@ -133,6 +133,9 @@ static void become_ready(struct node *n, struct database *db)
     } else if (!db->member) {
         member_file_write(n, db);
     }
+    if (db->attached && !db->since_start) {
+        member_file_claim_path(n, db);
+    }
     db->repaired_us = 0;
     image_forget(db->path);
     managed_mark(db->path);

@@ -210,9 +210,9 @@ bool member_file_was_at(const struct options *o, const struct database *db,
     return true;
 }
 
-/* Is there one of another name for this path? */
-static bool find_path(const struct options *o, const char *path, char *name,
-                      struct said *out)
+/* Is there one of another name for its path? */
+static bool find_path(const struct options *o, const struct database *db,
+                      char *name, struct said *out)
 {
     DIR *dir = opendir(o->raft_path);
     bool found = false;
@@ -227,12 +227,26 @@ static bool find_path(const struct options *o, const char *path, char *name,
         }
         snprintf(name, DB_NAME_MAX + 1, "%.*s", (int)(len - strlen(SUFFIX)),
                  e->d_name);
-        found = read_file(o, name, out) && strcmp(out->path, path) == 0;
+        found = strcmp(name, db->name) != 0 && read_file(o, name, out) &&
+                strcmp(out->path, db->path) == 0;
     }
     if (dir != NULL) {
         closedir(dir);
     }
     return found;
+}
+
+void member_file_claim_path(struct node *n, struct database *db)
+{
+    char name[DB_NAME_MAX + 1];
+    struct said said;
+    bool its = (read_file(n->options, db->name, &said) &&
+                strcmp(said.path, db->path) == 0) ||
+               save_member(n, db, true);
+
+    if (its && find_path(n->options, db, name, &said)) {
+        member_file_forget(n->options, name);
+    }
 }
 
 /* It may have been written before the cluster had a name. */
@@ -257,7 +271,7 @@ void member_file_look_up(struct node *n, struct database *db)
     if (n->groups == NULL &&
         (!known ||
          (said.path[0] != '\0' && strcmp(said.path, db->path) != 0)) &&
-        find_path(n->options, db->path, name, &other)) {
+        find_path(n->options, db, name, &other)) {
         log_warn("renamed",
                  "db=%s to=%s path=%s why=\"the cluster calls it so; change "
                  "the flag that names it, or its name by marmot rename\"",

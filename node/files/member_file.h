@@ -30,5 +30,8 @@ void member_file_look_up(struct node *n, struct database *db);
 bool member_file_rename(struct node *n, struct database *db, const char *name);
 /* Is it from this cluster? */
 bool member_file_is_of_cluster(struct node *n, const struct database *db);
+/* It was attached by hand, perhaps where another one was detached. A start must
+ * not take the file for that one, which may have been dropped by then. */
+void member_file_claim_path(struct node *n, struct database *db);
 
 #endif

@@ -131,6 +131,26 @@ class ByHand(Case):
                         "extra")
         self.assertEqual(glob.glob(cluster[3].path("extra") + ".before*"), [])
 
+    def test_a_path_that_got_another_database_outlives_the_first(self):
+        """Though a flag still names that one."""
+        cluster = self.with_extra()
+        self.writes(cluster.session(1), ROWS)
+        node = cluster[3]
+        self.assertSees(node, [(0,)], "SELECT count(*) FROM rows")
+        for name in "main", "extra":
+            node.wait_log(rf"\bready db={name}\b")
+            command("detach", name, node=node)
+            node.wait_log(rf"\bdetached db={name}\b")
+        os.unlink(node.path())
+        command("attach", f"extra={node.path()}", node=node)
+        self.assertSees(node, [(1,)], "SELECT count(*) FROM rows")
+        node.stop()
+        self.assertTrue(eventually(
+            lambda: command("drop", "main", "-yes", node=cluster[1]).returncode == 0))
+        cluster[1].wait_log(r"\bdetached db=main\b")
+        node.start().wait_log(r"\bready db=extra\b", 10)
+        self.assertEqual(glob.glob(node.path() + ".dropped*"), [])
+
     def test_the_own_log_does_where_no_other_copy_is_in_reach(self):
         """For a file that is behind, and for one that is not there."""
         cluster = self.with_extra()
