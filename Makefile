@@ -292,7 +292,7 @@ flags: | $(filter %.a,$(RAFT_LIBS))
 
 lint:
 	scripts/lint
-	scripts/tidy $(filter-out $(if $(BENCH_DQLITE),,tests/bench/dqlite_node.c),$(C_FILES))
+	scripts/tidy $(C_FILES)
 
 install: all
 	install -d $(DESTDIR)$(PREFIX)/bin $(DESTDIR)$(LIBDIR) \
