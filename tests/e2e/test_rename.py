@@ -185,6 +185,41 @@ class Renamed(Case):
         write("again", 10, 2)
         self.assertSamePages(cluster)
 
+    def test_a_start_without_a_majority_keeps_the_new_name(self):
+        """Its snapshot has the old one, which may be another database's now."""
+        cluster = self.rows_cluster(3, flags=["-shards", "1", "-max-log-entries", "16"])
+        with cluster.session(1) as session:
+            for i in range(60):
+                self.writes(session, f"INSERT INTO rows VALUES('a', {i})")
+        self.assertSamePages(cluster)
+        self.rename(cluster, "main", "alpha")
+        for node in cluster.nodes:
+            node.kill()
+        cluster[1].start()
+        self.assertTrue(eventually(lambda: names(cluster[1])))
+        self.assertFalse(eventually(lambda: names(cluster[1]) != ["alpha"], 1))
+
+    def test_two_change_places_while_a_node_is_away(self):
+        cluster = self.rows_cluster(3, flags=["-shards", "1"], databases=["main", "next"])
+        away = cluster[3]
+
+        def paths():
+            return names(away) and {
+                d["name"]: d["path"] for d in status(away)["databases"]}
+        with marmot.Session(away.path("next")) as session:
+            self.writes(session, "CREATE TABLE other(a)")
+        away.stop()
+        for old, new in (("main", "spare"), ("next", "main"), ("spare", "next")):
+            self.rename(cluster, old, new)
+        changed = {"main": str(away.path("next")), "next": str(away.path())}
+        for _ in range(2):
+            away.start()
+            self.assertTrue(eventually(lambda: paths() == changed), away.log())
+            with marmot.Session(away.path("next")) as session:
+                self.writes(session, "INSERT INTO other VALUES(1)")
+            away.stop()
+        self.assertSees(cluster[1], [(1,), (1,)], "SELECT * FROM other", "next")
+
     def test_the_old_name_is_free_again(self):
         """Another database takes it, on the same nodes."""
         cluster = self.begin()
