@@ -66,6 +66,11 @@ static bool has_caught_up(const struct group *g)
            core_term_of(c, applied) == core_term(c);
 }
 
+bool groups_is_level(const struct groups *g, unsigned group)
+{
+    return has_caught_up(g->groups[group]);
+}
+
 static void changed(void *data)
 {
     struct group *g = data;

@@ -162,6 +162,8 @@ bool groups_is_connected(const struct groups *g, uint64_t id);
  * of voters was heard within two heartbeats (and a grace for a busy machine);
  * as follower: the link to the leader is up and it was heard lately. */
 bool groups_quorum_fresh(const struct groups *g, unsigned group);
+/* Has this node applied all that the leader last said to be committed? */
+bool groups_is_level(const struct groups *g, unsigned group);
 /* "no quorum: 1 of 3 reachable, node 2 silent for 41 s" */
 void groups_why_no_quorum(const struct groups *g, unsigned group, char *out,
                           size_t size);

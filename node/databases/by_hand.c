@@ -74,6 +74,24 @@ int by_hand_detach(struct node *n, const char *name, char *why, size_t size)
     return 0;
 }
 
+/* To a node that is behind, a name may mean another database than it does. */
+static int check_names(const struct node *n, unsigned group, char *why,
+                       size_t size)
+{
+    if (!groups_quorum_fresh(n->groups, group)) {
+        groups_why_no_quorum(n->groups, group, why, size);
+        return ERR_NO_LEADER;
+    }
+    if (!groups_is_level(n->groups, group)) {
+        snprintf(
+            why, size,
+            "this node is behind in shard %u; try again, or ask another one",
+            group);
+        return ERR_BUSY;
+    }
+    return 0;
+}
+
 int by_hand_drop(struct node *n, const char *name, char *why, size_t size)
 {
     struct group_state *g = catalog_group(n, name);
@@ -85,6 +103,10 @@ int by_hand_drop(struct node *n, const char *name, char *why, size_t size)
     if (g == NULL) {
         snprintf(why, size, "the cluster has no database %s", name);
         return ERR_NOT_FOUND;
+    }
+    rv = check_names(n, g->group, why, size);
+    if (rv != 0) {
+        return rv;
     }
     m = machine_find(&g->machine, name);
     if (m->frozen) {

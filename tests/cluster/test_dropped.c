@@ -7,7 +7,9 @@
 
 #include <cmocka.h>
 
+#include "base/err.h"
 #include "base/log.h"
+#include "node/cluster/move.h"
 #include "node/databases/by_hand.h"
 #include "tests/cluster/check.h"
 
@@ -71,10 +73,63 @@ static void what_has_just_been_fetched_is_put_aside(void **state)
     assert_true(opening > 0); /* or it is about something else */
 }
 
+static struct sim *renamed_without_b(uint64_t seed)
+{
+    struct sim_plan plan = {.seed = seed,
+                            .voters = 3,
+                            .quiet = true,
+                            .log_entries_keep = 2,
+                            .log_bytes_keep = 1u << 30};
+    struct sim *s = sim_new(&plan);
+    char why[512] = "", to[DB_NAME_MAX + 1];
+
+    pages_fill(s, &s->nodes[A].files[0].now);
+    check_brought(s, &s->nodes[A].files[0].now);
+    for (unsigned k = 0; k < plan.voters; k++) {
+        node_start(&s->nodes[k]);
+    }
+    pass(s, 10 * SECOND);
+    node_kill(&s->nodes[B], false);
+    pass(s, 5 * SECOND);
+    snprintf(to, sizeof to, "%s-4", sim_places[0]);
+    if (move_rename(&s->nodes[A].node, sim_places[0], to, why, sizeof why) !=
+        0) {
+        fail_msg("%s", why);
+    }
+    node_turn_soon(&s->nodes[A]);
+    pass(s, SECOND);
+    return s;
+}
+
+/* B comes back with a snapshot in which the database has its old name. */
+static void a_name_of_the_past_drops_nothing(void **state)
+{
+    unsigned refused = 0;
+
+    (void)state;
+    log_set_level(LOG_ERROR + 1);
+    for (uint64_t seed = 1; seed <= TRIES; seed++) {
+        struct sim *s = renamed_without_b(seed);
+        struct sim_node *b = &s->nodes[B];
+        char why[512];
+        node_start(b);
+        for (unsigned i = 0; i < 20000; i++) {
+            int rv;
+            pass(s, MS / 10);
+            rv = by_hand_drop(&b->node, sim_places[0], why, sizeof why);
+            assert_int_not_equal(rv, 0);
+            refused += rv == ERR_BUSY;
+        }
+        sim_free(s);
+    }
+    assert_true(refused > 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(what_has_just_been_fetched_is_put_aside),
+        cmocka_unit_test(a_name_of_the_past_drops_nothing),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
