@@ -252,6 +252,9 @@ static void session_and_node_never_have_it_both(void **state)
             _exit(1);
         }
         for (uint64_t n = 0; n < rounds;) {
+            while (n == rounds / 2 && *counter == n) {
+                usleep(100); /* the node has had no processor so far */
+            }
             if (slot_retake(page, ME, 1, &base)) {
                 page->record.txid++;
                 slot_leave(page, ME, true);
