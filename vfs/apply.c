@@ -264,6 +264,19 @@ static int close_as_stock(const char *path)
     return sqlite_code_err(rc);
 }
 
+/* What cannot be written back lasts all the same. */
+static int make_durable(struct apply *a)
+{
+    uint32_t frames, backfilled;
+    int err = apply_checkpoint(a);
+
+    if (err != 0) {
+        return err;
+    }
+    apply_frames(a, &frames, &backfilled);
+    return backfilled < frames ? apply_sync(a) : 0;
+}
+
 int apply_close(struct apply *a, bool checkpoint)
 {
     char *path = NULL;
@@ -271,7 +284,7 @@ int apply_close(struct apply *a, bool checkpoint)
 
     apply_abort(a);
     if (checkpoint) {
-        err = apply_checkpoint(a);
+        err = make_durable(a);
         path = sqlite3_mprintf("%s", a->files.name);
         if (err == 0 && path == NULL) {
             err = -ENOMEM;

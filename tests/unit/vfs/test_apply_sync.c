@@ -117,9 +117,34 @@ static void what_programs_have_written_is_synced_in_both_files(void **state)
     sqlite3_vfs_unregister(&vfs);
 }
 
+/* Its position is written down next, and the log may forget it. */
+static void a_wal_that_a_reader_keeps_is_synced_at_the_close(void **state)
+{
+    struct pair p;
+    sqlite3_vfs vfs;
+    sqlite3 *reader;
+
+    (void)state;
+    stand_there(&p, &vfs);
+    assert_int_equal(write_back(p.a), 0);
+    reader = open_sql(p.follower);
+    run(reader, "BEGIN; SELECT count(*) FROM sqlite_schema");
+    run(p.source.db, workload[2]);
+    assert_int_equal(follow(&p), 1);
+    syncs = writes_to_db = 0;
+    assert_int_equal(apply_close(p.a, true), 0);
+    assert_int_equal(writes_to_db, 0);
+    assert_int_equal(syncs, 1);
+    sqlite3_close(reader);
+    pair_open(&p);
+    pair_end(&p);
+    sqlite3_vfs_unregister(&vfs);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_wal_that_a_reader_keeps_is_synced_at_the_close),
         cmocka_unit_test(
             after_a_failed_sync_of_the_wal_no_page_is_written_back),
         cmocka_unit_test(after_a_failed_sync_of_the_database_the_wal_stays),
