@@ -183,7 +183,23 @@ static int failed(struct restore *r, int rv)
     return cli_fail("%s: %s; nothing was changed", r->name, sqlite3_errstr(rv));
 }
 
-static int copy(struct restore *r)
+/* A node that was behind may have known the name of the past. With the write
+ * lock it is not behind any more. */
+static int check_name(const struct call *c, const struct restore *r)
+{
+    struct restore now = {.name = r->name};
+    int rv = locate(c, &now);
+
+    if (rv == 0 && strcmp(now.path, r->path) != 0) {
+        rv = cli_fail(
+            "%s has just become the name of %s; nothing was changed, "
+            "try again",
+            r->name, now.path);
+    }
+    return rv;
+}
+
+static int copy(const struct call *c, struct restore *r)
 {
     sqlite3_backup *b = sqlite3_backup_init(r->to, "main", r->from, "main");
     uint64_t page = (uint64_t)pragma(r->from, "PRAGMA page_size");
@@ -192,10 +208,16 @@ static int copy(struct restore *r)
     if (b == NULL) {
         return failed(r, sqlite3_errcode(r->to));
     }
-    while ((rv = sqlite3_backup_step(b, STEP_PAGES)) == SQLITE_OK) {
+    rv = sqlite3_backup_step(b, 0); /* takes the lock */
+    if (rv == SQLITE_OK && check_name(c, r) != 0) {
+        (void)sqlite3_backup_finish(b);
+        return 1;
+    }
+    while (rv == SQLITE_OK) {
         uint64_t all = (uint64_t)sqlite3_backup_pagecount(b);
         uint64_t left = (uint64_t)sqlite3_backup_remaining(b);
         progress_show(&r->progress, (all - left) * page, all * page);
+        rv = sqlite3_backup_step(b, STEP_PAGES);
     }
     progress_end(&r->progress);
     (void)sqlite3_backup_finish(b);
@@ -264,7 +286,7 @@ int restore_command(const struct call *c)
     rv = rv == 0 ? open_both(&r) : rv;
     rv = rv == 0 ? check_node(&r) : rv;
     rv = rv == 0 ? check_source(&r) : rv;
-    rv = rv == 0 ? copy(&r) : rv;
+    rv = rv == 0 ? copy(c, &r) : rv;
     if (rv == 0) {
         print_done(c, &r);
     }

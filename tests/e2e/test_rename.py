@@ -1,6 +1,9 @@
 """Databases that get another name, and with it another group, while programs
 write to them."""
 
+import time
+from concurrent.futures import ThreadPoolExecutor
+
 import marmot
 from case import ROWS, Case
 from marmot import eventually
@@ -219,6 +222,26 @@ class Renamed(Case):
                 self.writes(session, "INSERT INTO other VALUES(1)")
             away.stop()
         self.assertSees(cluster[1], [(1,), (1,)], "SELECT * FROM other", "next")
+
+    def test_a_name_of_the_past_restores_nothing(self):
+        """The node learns of the new one while the command waits."""
+        cluster = self.rows_cluster(3, flags=["-shards", "1"])
+        backup = str(cluster.folder / "backup.db")
+        marmot.make_database(backup, "CREATE TABLE other(a)")
+        cluster[3].stop()
+        self.rename(cluster, "main", "alpha")
+        for node in cluster.nodes[:2]:
+            node.kill()
+        cluster[3].start()
+        self.assertTrue(eventually(lambda: names(cluster[3]) == ["main"]))
+        with ThreadPoolExecutor() as pool:
+            asked = pool.submit(command, "restore", "main", backup, node=cluster[3])
+            time.sleep(0.5)
+            cluster[1].start()
+        done = asked.result()
+        self.assertIn("has no database main", done.stdout)
+        self.assertEqual(done.returncode, 1)
+        self.assertSees(cluster[3], [], "SELECT * FROM rows")
 
     def test_the_old_name_is_free_again(self):
         """Another database takes it, on the same nodes."""
