@@ -241,7 +241,6 @@ struct database {
 
     uint64_t entry_sent_us; /* our last ENROLL or HOLDS, */
     uint64_t entry_leader;  /* and to whom */
-    struct uuid enroll_uuid;
     bool wake_queued;
     struct list wake_link;
     uint64_t wake_at_us; /* 0 = not asked for */

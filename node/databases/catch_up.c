@@ -65,12 +65,13 @@ static void enroll_at_home(struct node *n, struct database *db)
     if (!due(db)) {
         return;
     }
-    if (uuid_is_none(&db->enroll_uuid) && uuid_random(&db->enroll_uuid) != 0) {
+    /* Another id each time: an attempt that comes behind a DROP would give
+     * the same one a second history. */
+    if (uuid_random(&e.db) != 0) {
         node_fatal(n, "the kernel gives no random numbers");
         return;
     }
     memcpy(e.name, db->name, sizeof e.name);
-    e.db = db->enroll_uuid;
     database_become(db, DB_ENROLLING);
     db->why[0] = '\0';
     buf_init(&out, PACKET_BYTES_MAX);

@@ -138,7 +138,10 @@ static void enroll(struct sim *s, unsigned group, const struct entry_enroll *e)
     struct check *c = s->check;
     struct model_db *m = model_find(c, &e->db);
 
-    /* That of a dropped one counts again: an entry may come twice. */
+    if (m != NULL && s->report.duplicated == 0) {
+        violation(s, "the id of a database is enrolled twice");
+    }
+    /* That of a dropped one counts again, where a packet comes twice. */
     if (model_is_taken(c, group, e->name) || (m != NULL && !m->dropped)) {
         return;
     }
