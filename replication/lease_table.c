@@ -171,11 +171,18 @@ static void grant(struct lease_table *t, struct lease *lease, uint64_t now_us,
     }
 }
 
+static bool is_leaving(const struct lease_table *t, uint64_t node,
+                       uint64_t now_us)
+{
+    return node == t->leaving && now_us < t->leaving_until_us;
+}
+
 bool lease_table_waits(const struct lease_table *t, uint64_t now_us)
 {
     for (struct list *l = t->leases.next; l != &t->leases; l = l->next) {
         const struct lease *lease = LIST_ENTRY(l, struct lease, link);
-        if (lease->asks || (lease->queued > 0 && !is_valid(lease, now_us))) {
+        bool wanted = lease->queued > 0 || is_leaving(t, lease->holder, now_us);
+        if (lease->asks || (wanted && !is_valid(lease, now_us))) {
             return true;
         }
     }
@@ -266,7 +273,7 @@ int lease_table_ask(struct lease_table *t, uint64_t node,
         lease->stamp = l->stamp;
         return 0;
     }
-    if (node == t->leaving && now_us < t->leaving_until_us) {
+    if (is_leaving(t, node, now_us)) {
         return 0;
     }
     enqueue(lease, node, l->stamp);

@@ -105,7 +105,8 @@ void lease_table_drop(struct lease_table *t, uint64_t node);
 void lease_table_drop_absent(struct lease_table *t,
                              bool (*is_there)(void *data, uint64_t node));
 
-/* Does anybody wait for what is not valid (any more)? */
+/* Does anybody wait for what is not valid (any more), be it to let its holder
+ * leave? */
 bool lease_table_waits(const struct lease_table *t, uint64_t now_us);
 
 /* Grant what can be granted, for `valid_us` at most. */

@@ -313,6 +313,16 @@ void leases_peer_down(struct group_state *g, uint64_t peer)
     lease_table_drop(&g->leases, peer);
 }
 
+bool leases_take_back(struct group_state *g, uint64_t id)
+{
+    uint64_t now = now_of(g);
+    bool done = lease_table_is_open(&g->leases, now) &&
+                lease_table_leaves(&g->leases, id, now);
+
+    step(g); /* it may not know of a lease that the table has */
+    return done;
+}
+
 /* A lease table's `send`. */
 static void send_word(void *data, uint64_t to, enum host_kind kind,
                       struct host_lease *l)

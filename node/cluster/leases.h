@@ -8,6 +8,8 @@ void leases_init(struct group_state *g);
 void leases_leader_changed(struct group_state *g, uint64_t leader,
                            uint64_t term);
 void leases_peer_down(struct group_state *g, uint64_t peer);
+/* Take back what a member holds that is to leave. True when that is done. */
+bool leases_take_back(struct group_state *g, uint64_t id);
 /* One of the lease packets. */
 void leases_packet(struct group_state *g, uint64_t peer, uint8_t kind,
                    const void *payload, size_t len);

@@ -13,6 +13,7 @@
  * content. So a node that still fetches it does not vote yet: a cluster of one
  * that gets a second node would not write for as long as that takes. */
 #include "node/cluster/may_leave.h"
+#include "node/cluster/leases.h"
 #include "node/core/members.h"
 #include "node/images/copies.h"
 #include "node/node.h"
@@ -75,12 +76,8 @@ static bool is_elsewhere(struct node *n, unsigned group, uint64_t id)
 
 bool parting_may_go(struct node *n, unsigned group, uint64_t id)
 {
-    struct lease_table *leases = &n->group[group].leases;
-    uint64_t now = n->env.now_us(n->env.data);
-
     /* In this order: until its content is elsewhere may take long. */
-    return is_elsewhere(n, group, id) && lease_table_is_open(leases, now) &&
-           lease_table_leaves(leases, id, now);
+    return is_elsewhere(n, group, id) && leases_take_back(&n->group[group], id);
 }
 
 /* Is it going to hold the content? */

@@ -255,6 +255,22 @@ static void who_is_to_leave_gives_back_and_gets_nothing(void **state)
     assert_string_equal(heard(), "G1 ");
 }
 
+/* Its word that it has given the lease back was lost, and nobody else asks. */
+static void who_is_to_leave_and_silent_is_waited_for(void **state)
+{
+    struct lease_table *t = *state;
+
+    ask(t, 1);
+    assert_string_equal(heard(), "G1 ");
+    now += OUTLIVED;
+    assert_false(lease_table_waits(t, now));
+    assert_false(lease_table_leaves(t, 1, now));
+    assert_string_equal(heard(), "R1 ");
+    assert_true(lease_table_waits(t, now));
+    lease_table_alive(t, 1, now);
+    assert_true(lease_table_leaves(t, 1, now));
+}
+
 static void who_waits_and_is_to_leave_waits_no_more(void **state)
 {
     struct lease_table *t = *state;
@@ -622,6 +638,7 @@ int main(void)
         T(a_holder_that_asks_before_it_says_that_it_lives_keeps_it),
         T(a_node_that_is_gone_loses_its_place_but_not_its_lease),
         T(who_is_to_leave_gives_back_and_gets_nothing),
+        T(who_is_to_leave_and_silent_is_waited_for),
         T(who_waits_and_is_to_leave_waits_no_more),
         T(a_node_that_is_back_before_others_wrote_has_it_still),
         T(without_proof_nothing_is_granted),
