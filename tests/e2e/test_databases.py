@@ -97,6 +97,7 @@ class ByHand(Case):
         cluster[2].stop()
         folder.rename(away)
         cluster[2].start().wait_log("not_attached db=more")
+        cluster[2].wait_log("ready node=2")
         self.assertSees(cluster[2], [("a", 1)], "SELECT * FROM rows", "extra")
         self.assertIn("database more is to be kept here and is not",
                       ask(cluster[2], "/health").json()["why"])
@@ -107,6 +108,7 @@ class ByHand(Case):
         cluster[2].stop()
         folder.rename(away)
         cluster[2].start().wait_log("not_attached db=more")
+        cluster[2].wait_log("ready node=2")
         self.assertEqual(command("detach", "more", node=cluster[2]).returncode,
                          0)
         eventually(lambda: ask(cluster[2], "/health").status == 200)

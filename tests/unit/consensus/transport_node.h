@@ -371,7 +371,12 @@ static UNUSED int loop_teardown(void **state)
     uv_loop_t *loop = *state;
     int rc;
 
-    uv_run(loop, UV_RUN_NOWAIT);
+    /* A lookup that was given up ends in its own time. */
+    for (int i = 0; uv_run(loop, UV_RUN_NOWAIT) != 0 &&
+                    loop->active_reqs.count > 0 && i < 5000;
+         i++) {
+        uv_sleep(1);
+    }
     rc = uv_loop_close(loop);
     free(loop);
     return rc;
