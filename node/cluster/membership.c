@@ -420,6 +420,23 @@ static void note_told(struct node *n, const struct member_info *m)
     }
 }
 
+/* Where both have moved and that one leads, no log tells either of them. */
+static void try_address(struct node *n, const struct member_info *told)
+{
+    const struct groups_member *known = member_find(n, told->id);
+    struct groups_member moved;
+
+    if (known == NULL || n->group[0].caught_up ||
+        groups_is_connected(n->groups, told->id) ||
+        !uuid_equal(&known->store, &told->store) ||
+        strcmp(known->address, told->address) == 0) {
+        return;
+    }
+    moved = *known;
+    memcpy(moved.address, told->address, sizeof moved.address);
+    groups_add_member(n->groups, &moved);
+}
+
 void membership_told(struct node *n, const void *bytes, size_t len, bool once)
 {
     static struct join_answer list;
@@ -434,6 +451,8 @@ void membership_told(struct node *n, const void *bytes, size_t len, bool once)
         if (m->id != n->env.node_id && !uuid_is_none(&m->store) &&
             !is_read(n, m) && !(once && member_find(n, m->id) != NULL)) {
             note_told(n, m);
+        } else if (!once) {
+            try_address(n, m);
         }
     }
     list_told(n);

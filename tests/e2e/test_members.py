@@ -250,6 +250,23 @@ class Moving(MemberCase):
             peer["connected"] or peer["self"]
             for peer in pane.status(away)["peers"])), away.log())
 
+    def test_the_leader_has_moved_as_well(self):
+        """No log gets to the one that was away: the third one tells it."""
+        cluster = self.begin(3)
+        moved, away = cluster[1], cluster[3]
+        self.assertTrue(eventually(lambda: (away.raft / "members").exists()))
+        flags = {node: node.command() for node in (away, moved)}
+        for node, words in flags.items():
+            self.assertEqual(node.stop(), 0)
+            node.port = marmot.free_port()
+            words[words.index("-bind") + 1] = node.address()
+        moved.start_command(flags[moved]).wait_ready()
+        self.assertTrue(eventually(lambda: moved.address() in
+                        (cluster[2].raft / "members").read_text()))
+        self.assertTrue(eventually(lambda: pane.leaders(moved)[0] == moved.id))
+        away.start_command(flags[away]).wait_ready()
+        self.assertTrue(eventually(lambda: pane.leaders(away)[0] == moved.id))
+
 
 if __name__ == "__main__":
     unittest.main()
