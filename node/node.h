@@ -51,6 +51,7 @@ struct node {
     struct roster written;      /* as this start has written it; or empty */
     bool founds;                /* with a store that the roster names */
     struct groups *groups;
+    struct uuid last_cluster;  /* its id, for when they have stopped */
     struct group_state *group; /* [SHARDS_MAX], of which options->shards */
     struct list growths;       /* shards.c: decided, not begun yet */
     struct db_env env;

@@ -48,6 +48,7 @@ static void close_sessions(struct node *n)
     backup_drop(n, NULL);
     verify_scan_drop_all(n);
     if (n->groups != NULL) {
+        n->last_cluster = groups_cluster(n->groups);
         groups_stop(n->groups, DRAIN_MS, on_groups_stopped, n);
     } else {
         n->groups_stopped = true;

@@ -98,7 +98,8 @@ static void print_member(FILE *f, const struct uuid *of,
 static bool save_member(struct node *n, const struct database *db, bool member)
 {
     char path[FILE_PATH_BYTES];
-    struct uuid of = groups_cluster(n->groups);
+    struct uuid of =
+        n->groups != NULL ? groups_cluster(n->groups) : n->last_cluster;
     int rv;
     FILE *f;
 
