@@ -61,8 +61,6 @@ struct core_options {
 
 struct core_host *core_host_new(const struct core_host_options *options);
 void core_host_free(struct core_host *host);
-/* min .. max - 1 */
-unsigned core_random(struct core_host *host, unsigned min, unsigned max);
 
 struct core *core_new(struct core_host *host,
                       const struct core_options *options);

@@ -47,6 +47,16 @@ bool clock_leader_is_silent(struct core *c)
            clock_now(c) - c->heard >= c->host->options.election_ms;
 }
 
+unsigned clock_random(struct core_host *host, unsigned min, unsigned max)
+{
+    uint64_t *x = &host->random;
+
+    *x ^= *x << 13; /* xorshift64: elections need no better */
+    *x ^= *x >> 7;
+    *x ^= *x << 17;
+    return min + (unsigned)(*x % (max - min));
+}
+
 void core_hold_back(struct core *c)
 {
     if (!core_leads(c)) {
@@ -59,7 +69,7 @@ void core_hasten(struct core *c, unsigned min, unsigned max)
 {
     if (c->started && !core_leads(c) &&
         raft_timeout(&c->raft) >= clock_now(c) + max) {
-        clock_forward(c, core_random(c->host, min, max));
+        clock_forward(c, clock_random(c->host, min, max));
     }
 }
 

@@ -35,6 +35,7 @@ static void send_messages(struct core *c, struct raft_update *u)
         if (m.type == RAFT_APPEND_ENTRIES) {
             flow_append(c, &m);
         } else {
+            rules_answer(c, &m);
             send_message(c, &m);
         }
     }

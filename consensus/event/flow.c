@@ -192,13 +192,3 @@ void flow_snapshot(struct core *c, raft_id id, raft_index index)
         f->snapshot = index;
     }
 }
-
-bool flow_has_snapshot(const struct core *c, raft_id id, raft_index match)
-{
-    for (unsigned i = 0; i < NODES_MAX; i++) {
-        if (c->flows[i].id == id) {
-            return match < c->flows[i].snapshot;
-        }
-    }
-    return false;
-}

@@ -23,16 +23,6 @@ void core_host_free(struct core_host *host)
     free(host);
 }
 
-unsigned core_random(struct core_host *host, unsigned min, unsigned max)
-{
-    uint64_t *x = &host->random;
-
-    *x ^= *x << 13; /* xorshift64: elections need no better */
-    *x ^= *x >> 7;
-    *x ^= *x << 17;
-    return min + (unsigned)(*x % (max - min));
-}
-
 struct core *core_new(struct core_host *host,
                       const struct core_options *options)
 {
@@ -50,7 +40,7 @@ struct core *core_new(struct core_host *host,
         out_of_memory(sizeof c->raft);
     }
     c->raft.tracer = NULL; /* it formats all that it would say */
-    raft_seed(&c->raft, core_random(host, 0, UINT32_MAX));
+    raft_seed(&c->raft, clock_random(host, 0, UINT32_MAX));
     raft_set_heartbeat_timeout(&c->raft, o->heartbeat_ms);
     raft_set_election_timeout(&c->raft, o->election_ms);
     raft_set_install_snapshot_timeout(&c->raft, INSTALL_MS);

@@ -16,7 +16,9 @@
  *         once it is on the disk
  *  R11 A  as leader, timeouts come a heartbeat apart
  *  R12 C  one snapshot is received at a time, and none while one is taken
- *  R13 A  a configuration leaves once it is on the leader's disk */
+ *  R13 A  a configuration leaves once it is on the leader's disk
+ *
+ * Those that only make a leader wait are in rules_when.c. */
 #include <assert.h>
 #include <string.h>
 
@@ -267,30 +269,4 @@ void rules_begin_term(struct core *c)
         c->own_first++;
         lead_barrier(c);
     }
-}
-
-/* R13, timeout.c:52: a voter that an entry demotes or removes never stands
- * again, though the entry may be gone with its leader. */
-bool rules_may_leave(const struct core *c, raft_index index,
-                     const struct raft_entry *e)
-{
-    return e->type != RAFT_CHANGE || index <= c->stored;
-}
-
-/* R10, replication.c:485: TimeoutNow is sent when the heir has what one answer
- * was about; it ignores it when it lacks more. */
-bool rules_may_hand_over(const struct core *c, raft_id id)
-{
-    raft_index match;
-
-    return raft_match_index(&c->raft, id, &match) == 0 && match == core_last(c);
-}
-
-/* R11, raft.c:611: with a spare that was something else before the next timeout
- * is always in the past, and at each one who has not answered since the last is
- * taken for lost. */
-bool rules_may_time_out(const struct core *c, raft_time now)
-{
-    return !core_leads(c) ||
-           now - c->timed_out >= c->host->options.heartbeat_ms;
 }

@@ -80,7 +80,6 @@ void send_message(struct core *c, struct raft_message *m)
 {
     struct held *h;
 
-    rules_answer(c, m);
     if (m->server_id == c->host->options.node_id ||
         (m->type == RAFT_APPEND_ENTRIES_RESULT &&
          tells_nothing(c, &m->append_entries_result))) {

@@ -3,7 +3,7 @@
  *   core.c      one step: an event in, one update out
  *   persist.c   the log, the term and the vote to the disk
  *   life.c      start and end
- *   rules.c     what keeps the library's bugs away
+ *   rules.c     what keeps the library's bugs away; rules_when.c
  *   flow.c      entries on their way to the other servers
  *   send.c      all other messages, and when they may leave
  *   snapshot.c  snapshots, taken and received
@@ -139,6 +139,9 @@ unsigned rules_piece(struct core *c, const struct raft_append_entries *ae,
                      unsigned from);
 void rules_answer(struct core *c, struct raft_message *m);
 void rules_begin_term(struct core *c);
+
+/* ---- rules_when.c -------------------------------------------------------- */
+
 bool rules_may_leave(const struct core *c, raft_index index,
                      const struct raft_entry *e);
 bool rules_may_hand_over(const struct core *c, raft_id id);
@@ -154,7 +157,6 @@ void flow_snapshot(struct core *c, raft_id id, raft_index index);
 /* Send what may leave by now. */
 void flow_pump(struct core *c);
 void flow_reset(struct core *c);
-bool flow_has_snapshot(const struct core *c, raft_id id, raft_index match);
 
 /* ---- send.c -------------------------------------------------------------- */
 
@@ -179,6 +181,8 @@ void clock_heard_leader(struct core *c);
 bool clock_leader_is_silent(struct core *c);
 void clock_tick(struct core *c);
 void clock_forward(struct core *c, raft_time left);
+/* From `min` up to, but without, `max`. */
+unsigned clock_random(struct core_host *host, unsigned min, unsigned max);
 
 /* ---- lead.c -------------------------------------------------------------- */
 

@@ -132,6 +132,16 @@ unsigned core_entries_within(const struct core *c, raft_index last,
     return entries_within(&c->log, last, bytes);
 }
 
+static bool awaits_snapshot(const struct core *c, raft_id id, raft_index match)
+{
+    for (unsigned i = 0; i < NODES_MAX; i++) {
+        if (c->flows[i].id == id) {
+            return match < c->flows[i].snapshot;
+        }
+    }
+    return false;
+}
+
 bool core_progress(const struct core *c, raft_id id, struct core_progress *p)
 {
     raft_index match;
@@ -141,7 +151,7 @@ bool core_progress(const struct core *c, raft_id id, struct core_progress *p)
     }
     *p = (struct core_progress){.match = match,
                                 .probing = match == 0,
-                                .snapshot = flow_has_snapshot(c, id, match)};
+                                .snapshot = awaits_snapshot(c, id, match)};
     return true;
 }
 

@@ -66,7 +66,10 @@ bool may_time_out(const struct core *c, raft_time now);
 #define rules_may_leave may_leave
 #define rules_may_hand_over may_hand_over
 #define rules_may_time_out may_time_out
-#include "consensus/event/rules.c" /* NOLINT(bugprone-suspicious-include) */
+/* NOLINTBEGIN(bugprone-suspicious-include) */
+#include "consensus/event/rules.c"
+#include "consensus/event/rules_when.c"
+/* NOLINTEND(bugprone-suspicious-include) */
 #undef lead_barrier
 #undef core_tell_members
 #undef rules_lead_alone
