@@ -28,7 +28,7 @@ static raft_index first_needed(const struct group *g)
     raft_index needed = core_applied(g->core) + 1;
     struct core_progress p;
 
-    if (!group_leads(g) ||
+    if (!core_leads(g->core) ||
         groups_log_bytes(all) > PATIENCE * all->options.log_bytes_keep) {
         return needed;
     }

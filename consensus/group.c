@@ -1,3 +1,4 @@
+/* One group: its proposals, its messages, and what it tells node/. */
 #include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -88,16 +89,6 @@ static void changed(void *data)
 
 /* ---- proposals ---------------------------------------------------------- */
 
-bool group_leads(const struct group *g)
-{
-    return core_leads(g->core);
-}
-
-uint64_t group_bytes(const struct group *g)
-{
-    return core_bytes(g->core) + g->pending_bytes;
-}
-
 void group_propose(struct group *g, unsigned slot, struct payload *entry)
 {
     g->proposers |= 1ull << slot;
@@ -180,6 +171,19 @@ void group_peer_is_new(struct group *g, unsigned slot)
     g->commit_pushed = 0;
 }
 
+/* Only so that there is a turn of the loop. */
+static void on_push(uv_timer_t *timer)
+{
+    (void)timer;
+}
+
+static void push_soon(struct groups *g)
+{
+    if (!uv_is_active((uv_handle_t *)&g->push)) {
+        uv_timer_start(&g->push, on_push, PUSH_MS, 0);
+    }
+}
+
 /* Do the next entries come soon anyway, and is nobody waiting at that node? */
 static bool can_wait(const struct group *g, unsigned slot)
 {
@@ -195,7 +199,7 @@ static void push_commit(struct group *g)
     raft_index commit = core_commit(g->core);
     bool all_know = true;
 
-    if (!group_leads(g) || commit == g->commit_pushed) {
+    if (!core_leads(g->core) || commit == g->commit_pushed) {
         return;
     }
     for (unsigned i = 0; i < all->n_members; i++) {
@@ -206,7 +210,7 @@ static void push_commit(struct group *g)
             continue;
         }
         if (can_wait(g, i)) {
-            groups_push_soon(all);
+            push_soon(all);
         } else if (!p.probing && !p.snapshot && p.match > g->commit_sent[i]) {
             core_tell_commit(g->core, m->id, p.match);
         }

@@ -1,18 +1,19 @@
-/* The parts of groups.h, for its own files.
+/* The parts of groups.h, for its own files. Each calls those below it.
  *
- *   groups.c      the contract, start, the turn of the loop
- *   stop.c        the way down
- *   packets.c     what goes to the peers and comes from them
- *   group.c       one group: proposals, what it tells node/
- *   core.h        what a group asks of C-Raft
- *   member_list.c who they are
- *   members.c     who may connect, and from which store
- *   membership.c  the members of the groups follow the registry
+ *   start.c          the way up; grow.c: more groups later
+ *   turn.c           the turn of the loop, and the ticks
+ *   stop.c           the way down
+ *   packets.c        what goes to the peers and comes from them
+ *   membership.c     the members of the groups follow the registry
+ *   members.c        who may connect, and from which store
+ *   group.c          one group: proposals, what it tells node/
+ *   leadership.c     where leaders should be, transfers, handing over at stop
  *   follow_writer.c  leadership goes where a group is written
- *   leadership.c  where leaders should be, transfers, handing over at stop
- *   compaction.c  snapshots: when, and how much of the log stays
- *   quorum.c      may a group commit now, and if not, why
- *   unanimous.c   going on when all stores are old copies; standings.c */
+ *   compaction.c     snapshots: when, and how much of the log stays
+ *   unanimous.c      going on when all stores are old copies; standings.c
+ *   quorum.c         may a group commit now, and if not, why
+ *   member_list.c    who the members are
+ *   groups.c         what can be asked */
 #ifndef CONSENSUS_GROUPS_INTERNAL_H
 #define CONSENSUS_GROUPS_INTERNAL_H
 
@@ -148,18 +149,23 @@ struct groups {
     void *stopped_data;
 };
 
+/* ---- groups.c ---- */
+
+uint64_t groups_now(const struct groups *g);
 /* Tell node/ that it must stop, once. */
 void groups_fatal(struct groups *g, const char *why);
 
-/* Have a turn of the loop soon, to push a commit index. */
-void groups_push_soon(struct groups *g);
+/* ---- turn.c ---- */
 
-void groups_free_all(struct groups *g);
+/* The first turn starts the groups. stop.c closes the handles. */
+void groups_start_turns(struct groups *g);
 
 /* ---- stop.c ---- */
 
 /* At the end of every turn of the loop. */
 void groups_step_closing(struct groups *g);
+/* The groups, closed or never started, and the secrets; not `g` itself. */
+void groups_free_all(struct groups *g);
 
 /* ---- group.c ---- */
 
@@ -173,8 +179,6 @@ void group_flush(struct group *g);
 void group_recv(struct group *g, struct raft_message *m);
 /* Takes `bytes`. `slot`: the member that proposes it. */
 void group_propose(struct group *g, unsigned slot, struct payload *entry);
-bool group_leads(const struct group *g);
-uint64_t group_bytes(const struct group *g);
 /* The peer in `slot` may have lost messages. */
 void group_peer_is_new(struct group *g, unsigned slot);
 void group_note_sent(struct group *g, unsigned slot,
@@ -182,9 +186,9 @@ void group_note_sent(struct group *g, unsigned slot,
 
 /* ---- member_list.c ---- */
 
-uint64_t groups_now(const struct groups *g);
 /* NULL: no such member. */
 struct member *groups_member(struct groups *g, uint64_t id);
+unsigned members_ready_voters(const struct groups *g);
 int members_init(struct groups *g, char *why, size_t why_size);
 /* The configuration that every group begins with. */
 int members_conf(const struct groups *g, struct raft_buffer *conf);
@@ -196,7 +200,6 @@ int members_conf_of(const struct groups_member *list, unsigned n,
 /* After the store was opened. */
 void members_load(struct groups *g);
 void members_ping(struct groups *g);
-unsigned members_ready_voters(const struct groups *g);
 /* For the transport; data is a struct groups. */
 void members_hello(void *data, uint64_t peer, struct hello *out);
 bool members_accept(void *data, const struct hello *peer, char *why,
@@ -213,8 +216,6 @@ void members_down(void *data, uint64_t peer);
 void packets_send_raft(void *data, uint64_t peer, unsigned group,
                        const struct raft_message *message);
 void packets_take(void *data, uint64_t peer, const struct packet *p);
-/* Would so many bytes more be beyond the bound of the logs? */
-bool groups_is_full(const struct groups *g, size_t more);
 
 /* ---- quorum.c ---- */
 
@@ -224,8 +225,6 @@ bool quorum_is_connected(const struct group *g);
 /* ---- membership.c ---- */
 
 void membership_tick(struct groups *g);
-bool membership_departed(const struct groups *g, uint64_t id,
-                         const struct uuid *store);
 
 /* ---- compaction.c ---- */
 

@@ -68,7 +68,7 @@ static void judge(struct group *g)
         return;
     }
     g->transferring = false;
-    if (!group_leads(g)) {
+    if (!core_leads(g->core)) {
         g->backoff_ms = 0;
         return;
     }
@@ -123,7 +123,8 @@ static void end_stand_in(struct group *g)
 /* Who gets it keeps it, as from any other transfer. */
 static bool follow_writer(struct group *g)
 {
-    const struct member *to = group_leads(g) ? follow_writer_next(g) : NULL;
+    const struct member *to =
+        core_leads(g->core) ? follow_writer_next(g) : NULL;
 
     if (to == NULL || !to->ready || core_role(g->core, to->id) != RAFT_VOTER ||
         leadership_lags(g, to->id, NEAR_ENTRIES) ||
@@ -144,7 +145,7 @@ static void balance(struct group *g)
         return;
     }
 
-    if (!group_leads(g) || to == NULL || to->self ||
+    if (!core_leads(g->core) || to == NULL || to->self ||
         core_role(g->core, to->id) != RAFT_VOTER || g->stay || !to->ready ||
         leadership_lags(g, to->id, NEAR_ENTRIES)) {
         g->near_ms = 0;
@@ -183,7 +184,7 @@ static uint64_t heir(const struct group *g)
  */
 void leadership_hand_over(struct group *g)
 {
-    uint64_t to = group_leads(g) ? heir(g) : 0;
+    uint64_t to = core_leads(g->core) ? heir(g) : 0;
 
     if (!g->had_to) {
         g->retry_ms = g->backoff_ms = 0;
@@ -295,7 +296,7 @@ int groups_transfer(struct groups *g, unsigned group, uint64_t peer)
     if (group >= g->options.shards) {
         return ERR_NOT_FOUND;
     }
-    if (!group_leads(g->groups[group])) {
+    if (!core_leads(g->groups[group]->core)) {
         return ERR_NOT_LEADER;
     }
     return transfer(g->groups[group], peer);
@@ -320,7 +321,7 @@ int groups_prefer(struct groups *g, unsigned group, uint64_t peer,
     to->near_ms = to->retry_ms = 0;
     to->backoff_ms = 0;
     m = groups_member(g, to->preferred);
-    if (m != NULL && group_leads(to) && !m->self && m->ready) {
+    if (m != NULL && core_leads(to->core) && !m->self && m->ready) {
         (void)transfer(to, m->id); /* if it fails: balance() tries again */
     }
     return 0;
@@ -339,7 +340,7 @@ bool leadership_drain(struct groups *g)
         struct group *group = g->groups[i];
         uint64_t to;
         judge(group);
-        if (!group_leads(group)) {
+        if (!core_leads(group->core)) {
             /* Not before the new leader is known: it may have failed. */
             all_gone =
                 all_gone && (group->transfer_to == 0 || group->leader != 0);

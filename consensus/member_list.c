@@ -10,11 +10,6 @@
 #include "consensus/alloc.h"
 #include "consensus/groups_internal.h"
 
-uint64_t groups_now(const struct groups *g)
-{
-    return uv_now(g->options.loop);
-}
-
 struct member *groups_member(struct groups *g, uint64_t id)
 {
     for (unsigned i = 0; i < g->n_members; i++) {
@@ -23,6 +18,17 @@ struct member *groups_member(struct groups *g, uint64_t id)
         }
     }
     return NULL;
+}
+
+unsigned members_ready_voters(const struct groups *g)
+{
+    unsigned n = 0;
+
+    for (unsigned i = 0; i < g->n_members; i++) {
+        n += !g->members[i].replica &&
+             (g->members[i].self || g->members[i].ready);
+    }
+    return n;
 }
 
 static int by_id(const void *a, const void *b)

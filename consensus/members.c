@@ -53,17 +53,6 @@ void members_load(struct groups *g)
     }
 }
 
-unsigned members_ready_voters(const struct groups *g)
-{
-    unsigned n = 0;
-
-    for (unsigned i = 0; i < g->n_members; i++) {
-        n += !g->members[i].replica &&
-             (g->members[i].self || g->members[i].ready);
-    }
-    return n;
-}
-
 void members_ping(struct groups *g)
 {
     uint64_t now = groups_now(g);
@@ -210,12 +199,24 @@ static bool same_store(struct groups *g, struct member *m,
     return true;
 }
 
+static bool was_removed(const struct groups *g, uint64_t id,
+                        const struct uuid *store)
+{
+    for (unsigned i = 0; i < g->n_departed; i++) {
+        if (g->departed[i].id == id &&
+            uuid_equal(&g->departed[i].store, store)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void members_stranger(void *data, const struct hello *peer, char *why,
                       size_t size)
 {
     const struct groups *g = data;
 
-    if (!membership_departed(g, peer->node_id, &peer->store)) {
+    if (!was_removed(g, peer->node_id, &peer->store)) {
         if (uuid_equal(&peer->cluster, &g->identity.cluster)) {
             unanimous_note_stranger(data);
         }

@@ -154,18 +154,6 @@ void groups_add_member(struct groups *g, const struct groups_member *member)
     }
 }
 
-bool membership_departed(const struct groups *g, uint64_t id,
-                         const struct uuid *store)
-{
-    for (unsigned i = 0; i < g->n_departed; i++) {
-        if (g->departed[i].id == id &&
-            uuid_equal(&g->departed[i].store, store)) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* ---- one group ----------------------------------------------------------- */
 
 static bool is_departed(const struct groups *g, uint64_t id)
@@ -296,15 +284,15 @@ static bool adjust(struct group *g, const struct member *m, int *rv)
 static bool is_current(const struct groups *all)
 {
     const struct group *g = all->groups[0];
-    raft_index goal =
-        group_leads(g) ? core_own_first(g->core) : core_commit_heard(g->core);
+    raft_index goal = core_leads(g->core) ? core_own_first(g->core)
+                                          : core_commit_heard(g->core);
 
     return groups_quorum_fresh(all, 0) && core_applied(g->core) >= goal;
 }
 
 static bool may_change(const struct group *g)
 {
-    return group_leads(g) && is_current(g->all) && !g->transferring &&
+    return core_leads(g->core) && is_current(g->all) && !g->transferring &&
            !core_is_changing(g->core) &&
            core_applied(g->core) >= core_own_first(g->core) &&
            groups_now(g->all) - g->change_ms >= RETRY_MS;

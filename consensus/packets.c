@@ -1,4 +1,5 @@
 /* What goes to the peers and comes from them, by kind. */
+#include <assert.h>
 #include <inttypes.h>
 #include <string.h>
 
@@ -10,6 +11,9 @@
 #include "wire/raft_message.h"
 
 #define FULL_PAUSE_MS 10000u
+
+/* An entry must fit into one packet, beside the message around it. */
+#define ENTRY_BYTES_MAX (PACKET_BYTES_MAX - 4096u)
 
 void packets_send_raft(void *data, uint64_t peer, unsigned group,
                        const struct raft_message *message)
@@ -31,7 +35,8 @@ void packets_send_raft(void *data, uint64_t peer, unsigned group,
     group_note_sent(g->groups[group], (unsigned)(m - g->members), message);
 }
 
-bool groups_is_full(const struct groups *g, size_t more)
+/* Would so many bytes more be beyond the bound of the logs? */
+static bool is_full(const struct groups *g, size_t more)
 {
     return groups_log_bytes(g) + more > g->options.log_bytes_max;
 }
@@ -43,10 +48,10 @@ static void take_proposal(struct groups *g, const struct member *from,
     struct group *group = g->groups[p->group];
     void *copy;
 
-    if (!group_leads(group) || p->len == 0) {
+    if (!core_leads(group->core) || p->len == 0) {
         return; /* the origin proposes again when it hears who leads */
     }
-    if (groups_is_full(g, p->len)) {
+    if (is_full(g, p->len)) {
         if (groups_now(g) - g->full_said_ms >= FULL_PAUSE_MS) {
             g->full_said_ms = groups_now(g);
             log_warn("log_full",
@@ -98,4 +103,51 @@ void packets_take(void *data, uint64_t peer, const struct packet *p)
         g->options.packet(g->options.data, peer, p->kind, p->group, p->payload,
                           p->len);
     }
+}
+
+int groups_propose(struct groups *g, unsigned group, struct payload *entry)
+{
+    const struct member *leader;
+    struct group *to;
+    int rv = 0;
+
+    assert(group < g->options.shards);
+    to = g->groups[group];
+    if (entry->len == 0 || entry->len > ENTRY_BYTES_MAX) {
+        rv = ERR_TOO_BIG;
+    } else if (is_full(g, entry->len)) {
+        rv = ERR_FULL;
+    } else if (g->state > GROUPS_DRAINING || !g->booted) {
+        rv = ERR_NO_LEADER;
+    } else if (core_leads(to->core)) {
+        group_propose(to, g->self, entry);
+        return 0;
+    } else {
+        leader = groups_member(g, to->leader);
+        if (leader == NULL || !leader->ready ||
+            transport_send(g->transport, leader->id, PACKET_PROPOSE, group,
+                           entry->bytes, entry->len) != 0) {
+            rv = ERR_NO_LEADER;
+        }
+    }
+    payload_idle(entry);
+    payload_unref(entry);
+    return rv;
+}
+
+int groups_send(struct groups *g, uint64_t peer, uint8_t kind, unsigned group,
+                const void *payload, size_t len)
+{
+    struct member *m = groups_member(g, peer);
+    int rv;
+
+    assert(kind >= PACKET_HOST && kind <= PACKET_KIND_MAX);
+    if (m == NULL || !m->ready || g->state > GROUPS_DRAINING) {
+        return ERR_CLOSED;
+    }
+    rv = transport_send(g->transport, peer, kind, group, payload, len);
+    if (rv == 0) {
+        m->sent_ms = groups_now(g);
+    }
+    return rv;
 }

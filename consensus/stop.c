@@ -11,8 +11,26 @@
 #include <stdlib.h>
 
 #include "consensus/groups_internal.h"
+#include "consensus/unanimous.h"
 
 #define LINGER_MS 200u
+
+void groups_free_all(struct groups *g)
+{
+    for (unsigned i = 0; g->groups != NULL && i < g->options.shards; i++) {
+        if (!g->groups[i]->closed) {
+            group_close(g->groups[i]); /* never started: closes at once */
+        }
+        group_free(g->groups[i]);
+    }
+    free(g->groups);
+    g->groups = NULL;
+    unanimous_free(g);
+    core_host_free(g->host);
+    g->host = NULL;
+    secrets_close(g->secrets);
+    g->secrets = NULL;
+}
 
 static void handle_closed(uv_handle_t *handle)
 {

@@ -1,7 +1,7 @@
 /* A cluster whose stores are all old copies goes on by itself: what a majority
  * cannot know any more, all of its members together can.
  *
- * Callbacks fire from the loop. For groups.c, group.c, members.c and the
+ * Callbacks fire from the loop. For the other files of the groups and the
  * transport; what is decided is a pure function. */
 #ifndef CONSENSUS_UNANIMOUS_H
 #define CONSENSUS_UNANIMOUS_H

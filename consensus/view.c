@@ -50,7 +50,7 @@ void groups_view_group(const struct groups *g, unsigned group,
         .applied = core_applied(one->core),
         .last = core_last(one->core),
         .entries = core_last(one->core) + 1 - core_first(one->core),
-        .bytes = group_bytes(one),
+        .bytes = core_bytes(one->core) + one->pending_bytes,
         .preferred = one->preferred,
         .by_hand = one->by_hand,
         .role = role_of(one)};

@@ -1,0 +1,109 @@
+/* The turn of the loop, and the ticks.
+ *
+ * What happens during one turn of the loop (packets, completed writes, ticks)
+ * only queues: at its end, before the loop waits again, node/ decides, the
+ * proposals of each group become one append, the transport sends what is queued
+ * for each peer, and the writes of all groups become one transaction. The
+ * packets leave first: the peers write while we do. */
+#include "consensus/groups_internal.h"
+#include "consensus/unanimous.h"
+
+#define SECRETS_LOOK_MS 2000u
+
+static void flush(struct groups *g)
+{
+    if (g->state <= GROUPS_CLOSING_CORES) {
+        transport_flush(g->transport);
+    }
+}
+
+static void turn(struct groups *g)
+{
+    bool again;
+
+    do {
+        if (g->options.turn != NULL) {
+            g->options.turn(g->options.data);
+        }
+        for (unsigned i = 0; g->booted && i < g->options.shards; i++) {
+            group_flush(g->groups[i]);
+        }
+        flush(g);
+        again = g->store != NULL && store_submit(g->store);
+        if (again) {
+            flush(g); /* what waited for the sync, before anything else */
+        }
+    } while (again);
+    groups_step_closing(g);
+}
+
+static void on_prepare(uv_prepare_t *handle)
+{
+    turn(handle->data);
+}
+
+static void on_check(uv_check_t *handle)
+{
+    turn(handle->data);
+}
+
+static void boot(struct groups *g)
+{
+    g->booted = true;
+    for (unsigned i = 0; i < g->options.shards && !g->fatal; i++) {
+        group_start(g->groups[i]);
+    }
+    /* The nodes tick at different times, or they would stand together. */
+    uv_timer_start(&g->timer, g->timer.timer_cb,
+                   1 + g->options.node_id * 7 % TICK_MS, TICK_MS);
+}
+
+static void look_at_secrets(struct groups *g)
+{
+    uint64_t now = groups_now(g);
+
+    if (g->secrets != NULL && now - g->secrets_ms >= SECRETS_LOOK_MS) {
+        g->secrets_ms = now;
+        secrets_look(g->secrets);
+    }
+}
+
+static void on_timer(uv_timer_t *handle)
+{
+    struct groups *g = handle->data;
+
+    if (g->state > GROUPS_DRAINING) {
+        return;
+    }
+    if (!g->booted) {
+        boot(g);
+        return;
+    }
+    for (unsigned i = 0; i < g->options.shards; i++) {
+        group_tick(g->groups[i]);
+    }
+    unanimous_tick(g);
+    members_ping(g);
+    look_at_secrets(g);
+    compaction_tick(g);
+    membership_tick(g);
+    if (g->state == GROUPS_RUNNING) {
+        leadership_tick(g);
+    }
+}
+
+void groups_start_turns(struct groups *g)
+{
+    uv_loop_t *loop = g->options.loop;
+
+    uv_timer_init(loop, &g->timer);
+    uv_timer_init(loop, &g->push);
+    uv_prepare_init(loop, &g->prepare);
+    uv_check_init(loop, &g->check);
+    g->timer.data = g->push.data = g->prepare.data = g->check.data = g;
+    g->open_handles = 4;
+    uv_timer_start(&g->timer, on_timer, 0, 0);
+    /* Started after the transport's, so run before it. */
+    uv_prepare_start(&g->prepare, on_prepare);
+    uv_check_start(&g->check, on_check);
+}
