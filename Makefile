@@ -240,7 +240,7 @@ model:
 
 # A libFuzzer program a decoder, over the layers below and with sanitizers.
 FUZZ_SECONDS ?= 60
-$(BUILD)/fuzz/%: tests/fuzz/%.c $(BASE) $(WIRE) $(filter-out rows/columns.c,$(ROWS)) pane/access.c pane/route.c consensus/store_record.c
+$(BUILD)/fuzz/%: tests/fuzz/%.c $(BASE) $(WIRE) $(filter-out rows/columns.c,$(ROWS)) pane/access.c pane/route.c consensus/store/store_record.c
 	@mkdir -p $(@D)
 	clang $(filter-out -MMD -MP,$(CFLAGS)) -Wno-everything -O1 \
 	    -fsanitize=fuzzer,address,undefined -o $@ $^ \
@@ -281,7 +281,7 @@ bench-full: all $(BENCH)
 	scripts/bench -full
 
 # ---- checks ----------------------------------------------------------------
-C_FILES := $(wildcard */*.c */*.h tests/*/*.c tests/*/*.h tests/unit/*/*.c)
+C_FILES := $(filter-out build/% debian/%,$(wildcard */*.[ch] */*/*.[ch] tests/*/*/*.[ch]))
 
 format:
 	$$(scripts/checkers)/clang-format -i $(C_FILES)

@@ -16,3 +16,23 @@ void out_of_memory(size_t bytes)
     log_finish(LOG_WAIT_MS);
     abort();
 }
+
+void *must_alloc(size_t size)
+{
+    void *p = calloc(1, size);
+
+    if (p == NULL) {
+        out_of_memory(size);
+    }
+    return p;
+}
+
+void *must_grow(void *old, size_t size)
+{
+    void *p = realloc(old, size);
+
+    if (p == NULL) {
+        out_of_memory(size);
+    }
+    return p;
+}

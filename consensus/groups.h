@@ -13,7 +13,7 @@
 #include "base/buf.h"
 #include "base/limits.h"
 #include "base/payload.h"
-#include "consensus/secrets.h"
+#include "consensus/transport/secrets.h"
 #include "wire/ids.h"
 #include "wire/meet.h"
 #include "wire/member.h"

@@ -18,10 +18,10 @@
 #define CONSENSUS_GROUPS_INTERNAL_H
 
 #include "base/list.h"
-#include "consensus/core.h"
+#include "consensus/event/core.h"
 #include "consensus/groups.h"
-#include "consensus/store.h"
-#include "consensus/transport.h"
+#include "consensus/store/store.h"
+#include "consensus/transport/transport.h"
 
 #define TICK_MS 22u
 #define HEARTBEAT_MS 100u

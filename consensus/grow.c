@@ -10,9 +10,8 @@
 
 #include "base/failpoint.h"
 #include "base/out_of_memory.h"
-#include "consensus/alloc.h"
 #include "consensus/groups_internal.h"
-#include "consensus/store_db.h"
+#include "consensus/store/store_db.h"
 
 struct growth {
     struct store_write write;

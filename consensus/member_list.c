@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "base/err.h"
-#include "consensus/alloc.h"
+#include "base/out_of_memory.h"
 #include "consensus/groups_internal.h"
 
 struct member *groups_member(struct groups *g, uint64_t id)

@@ -15,9 +15,9 @@
 
 #include "base/err.h"
 #include "base/log.h"
-#include "consensus/alloc.h"
+#include "base/out_of_memory.h"
 #include "consensus/groups_internal.h"
-#include "consensus/starts.h"
+#include "consensus/store/starts.h"
 #include "consensus/unanimous.h"
 
 #define REFUSED_PAUSE_MS 10000u

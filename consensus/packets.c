@@ -5,7 +5,7 @@
 
 #include "base/err.h"
 #include "base/log.h"
-#include "consensus/alloc.h"
+#include "base/out_of_memory.h"
 #include "consensus/groups_internal.h"
 #include "consensus/unanimous.h"
 #include "wire/raft_message.h"

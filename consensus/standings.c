@@ -5,7 +5,6 @@
 #include <xxhash.h>
 
 #include "base/out_of_memory.h"
-#include "consensus/alloc.h"
 #include "consensus/unanimous.h"
 
 /* ---- what follows from all ----------------------------------------------- */

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/err.h"
-#include "consensus/alloc.h"
+#include "base/out_of_memory.h"
 #include "consensus/groups_internal.h"
 #include "consensus/unanimous.h"
 

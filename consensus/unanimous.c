@@ -40,7 +40,7 @@
 
 #include "base/err.h"
 #include "base/log.h"
-#include "consensus/alloc.h"
+#include "base/out_of_memory.h"
 #include "wire/raft_message.h"
 
 /* Members of whom no log here knows may be about to connect. */

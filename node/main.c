@@ -6,7 +6,7 @@
 
 #include "base/log.h"
 #include "cli/cli.h"
-#include "consensus/secrets.h"
+#include "consensus/transport/secrets.h"
 #include "node/cleanup.h"
 #include "node/cluster/recover.h"
 #include "node/node.h"

@@ -6,7 +6,7 @@
  * event. */
 #include <stdio.h>
 
-#include "consensus/alloc.h"
+#include "base/out_of_memory.h"
 #include "consensus/event/server.h"
 #include "wire/raft_message.h"
 

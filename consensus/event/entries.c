@@ -3,7 +3,7 @@
 #include <assert.h>
 #include <string.h>
 
-#include "consensus/alloc.h"
+#include "base/out_of_memory.h"
 
 void entries_init(struct entries *e, raft_index first)
 {

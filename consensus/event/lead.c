@@ -4,9 +4,9 @@
 #include <string.h>
 
 #include "base/err.h"
-#include "consensus/alloc.h"
+#include "base/out_of_memory.h"
+#include "consensus/event/raft_code.h"
 #include "consensus/event/server.h"
-#include "consensus/raft_code.h"
 
 /* Append entries of these payloads, which are taken on success. */
 static int submit(struct core *c, unsigned short type,

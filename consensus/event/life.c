@@ -3,7 +3,6 @@
 
 #include "base/err.h"
 #include "base/out_of_memory.h"
-#include "consensus/alloc.h"
 #include "consensus/event/server.h"
 
 /* A peer that did not take a snapshot is sent it again. */

@@ -2,7 +2,7 @@
  * that are queued in order, each of them an event when it is done. */
 #include <assert.h>
 
-#include "consensus/alloc.h"
+#include "base/out_of_memory.h"
 #include "consensus/event/server.h"
 
 uint64_t core_write(struct core *c, struct store_write *write)

@@ -5,7 +5,7 @@
  * the entries are stored is its own part. First in, first out. */
 #include <string.h>
 
-#include "consensus/alloc.h"
+#include "base/out_of_memory.h"
 #include "consensus/event/server.h"
 #include "wire/raft_message.h"
 

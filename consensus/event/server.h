@@ -1,4 +1,4 @@
-/* consensus/core.h on C-Raft's event core, raft_step(): the inside.
+/* consensus/event/core.h on C-Raft's event core, raft_step(): the inside.
  *
  *   core.c      one step: an event in, one update out
  *   persist.c   the log, the term and the vote to the disk
@@ -17,7 +17,7 @@
 #define CONSENSUS_EVENT_SERVER_H
 
 #include "base/list.h"
-#include "consensus/core.h"
+#include "consensus/event/core.h"
 #include "consensus/event/entries.h"
 
 struct core_host {

@@ -10,7 +10,6 @@
 
 #include "base/err.h"
 #include "base/out_of_memory.h"
-#include "consensus/alloc.h"
 #include "consensus/event/server.h"
 #include "wire/raft_message.h"
 

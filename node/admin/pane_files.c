@@ -11,7 +11,7 @@
 
 #include "base/err.h"
 #include "base/log.h"
-#include "consensus/certificate.h"
+#include "consensus/transport/certificate.h"
 #include "node/node.h"
 
 #define LOOK_US 2000000u

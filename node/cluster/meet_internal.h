@@ -6,8 +6,8 @@
 #ifndef NODE_CLUSTER_MEET_INTERNAL_H
 #define NODE_CLUSTER_MEET_INTERNAL_H
 
-#include "consensus/address.h"
-#include "consensus/conn.h"
+#include "consensus/transport/address.h"
+#include "consensus/transport/conn.h"
 #include "node/cluster/meet.h"
 #include "node/cluster/meeting.h"
 #include "node/core/places.h"

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "consensus/listeners.h"
+#include "consensus/transport/listeners.h"
 #include "node/cluster/meet_internal.h"
 
 #define ROUND_MS 1000u

@@ -1,6 +1,6 @@
 /* marmot recover: one node that was left of a cluster goes on alone, after its
- * number was typed. Its store is changed (consensus/recover.h), and the file of
- * the members, while it does not run. */
+ * number was typed. Its store is changed (consensus/store/recover.h), and the
+ * file of the members, while it does not run. */
 #include <errno.h>
 #include <inttypes.h>
 #include <limits.h>
@@ -10,7 +10,7 @@
 
 #include "base/err.h"
 #include "base/flags.h"
-#include "consensus/recover.h"
+#include "consensus/store/recover.h"
 #include "node/cluster/recover.h"
 #include "node/cluster/recover_from.h"
 #include "node/node.h"

@@ -8,7 +8,7 @@
 #include <string.h>
 #include <strings.h>
 
-#include "consensus/address.h"
+#include "consensus/transport/address.h"
 
 #define PORT ":8610"
 #define ANSWER_BYTES 65536

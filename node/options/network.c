@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "base/limits.h"
-#include "consensus/address.h"
+#include "consensus/transport/address.h"
 #include "node/options/network.h"
 
 static bool host_is(const char *address, const char *host)

@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 #include "base/limits.h"
-#include "consensus/secrets.h"
+#include "consensus/transport/secrets.h"
 
 struct option_db {
     char name[DB_NAME_MAX + 1];

@@ -14,7 +14,7 @@
 #include <string.h>
 #include <xxhash.h>
 
-#include "consensus/alloc.h"
+#include "base/out_of_memory.h"
 #include "tests/cluster/check.h"
 #include "wire/snapshot.h"
 

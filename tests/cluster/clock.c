@@ -5,7 +5,7 @@
 #include <string.h>
 #include <xxhash.h>
 
-#include "consensus/alloc.h"
+#include "base/out_of_memory.h"
 #include "tests/cluster/sim.h"
 
 /* ---- events -------------------------------------------------------------- */

@@ -1,4 +1,4 @@
-/* The store of consensus/store.h on a virtual disk, which keeps what was
+/* The store of consensus/store/store.h on a virtual disk, which keeps what was
  * written in whole transactions, and loses at a crash what was not.
  *
  * Writes queue up; store_submit makes one transaction of them. It is durable
@@ -10,8 +10,8 @@
 #include <string.h>
 
 #include "base/err.h"
-#include "consensus/alloc.h"
-#include "consensus/starts.h"
+#include "base/out_of_memory.h"
+#include "consensus/store/starts.h"
 #include "tests/cluster/platter.h"
 
 struct store {

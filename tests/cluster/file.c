@@ -8,8 +8,8 @@
 #include <string.h>
 
 #include "base/err.h"
-#include "consensus/alloc.h"
-#include "consensus/transport.h"
+#include "base/out_of_memory.h"
+#include "consensus/transport/transport.h"
 #include "node/files/applier.h"
 #include "node/files/member_file.h"
 #include "node/images/images.h"

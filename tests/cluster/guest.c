@@ -16,7 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "consensus/alloc.h"
+#include "base/out_of_memory.h"
 #include "tests/cluster/guest.h"
 
 #define LOCK_WAIT_US (10 * MS)

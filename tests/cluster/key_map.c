@@ -2,7 +2,7 @@
 
 #include <stdlib.h>
 
-#include "consensus/alloc.h"
+#include "base/out_of_memory.h"
 
 static size_t slot_for(const struct map *m, uint64_t key)
 {

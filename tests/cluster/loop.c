@@ -8,7 +8,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "consensus/alloc.h"
+#include "base/out_of_memory.h"
 #include "tests/cluster/sim.h"
 
 #define WORK_MAX_US (30 * MS)

@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "base/err.h"
-#include "consensus/transport.h"
+#include "consensus/transport/transport.h"
 #include "node/cluster/join.h"
 #include "node/cluster/meet.h"
 #include "node/cluster/welcome.h"

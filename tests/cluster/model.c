@@ -6,7 +6,7 @@
 #include <xxhash.h>
 
 #include "base/bytes.h"
-#include "consensus/alloc.h"
+#include "base/out_of_memory.h"
 #include "tests/cluster/check.h"
 
 const struct model_state *model_state(const struct model_db *m, uint64_t txid)

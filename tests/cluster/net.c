@@ -1,4 +1,4 @@
-/* The transport of consensus/transport.h on a virtual network.
+/* The transport of consensus/transport/transport.h on a virtual network.
  *
  * An orderly network is TCP's: packets of a connection arrive in order or not
  * at all, and a direction that is blocked holds them back. A wild one loses,
@@ -10,8 +10,8 @@
 #include <string.h>
 
 #include "base/err.h"
-#include "consensus/alloc.h"
-#include "consensus/transport.h"
+#include "base/out_of_memory.h"
+#include "consensus/transport/transport.h"
 #include "tests/cluster/sim.h"
 
 #define DEAD_US (3 * SECOND)
@@ -327,7 +327,7 @@ static void on_up(struct sim *s, void *data)
     node_turn_soon(n);
 }
 
-/* As consensus/handshake.c judges a hello. */
+/* As consensus/transport/handshake.c judges a hello. */
 static bool judge(struct sim_node *n, const struct hello *hello, unsigned peer,
                   char *why, size_t size)
 {

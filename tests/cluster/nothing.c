@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "consensus/store_db.h"
+#include "consensus/store/store_db.h"
 #include "node/admin/verify.h"
 #include "node/databases/folder.h"
 #include "node/databases/restore.h"

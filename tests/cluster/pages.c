@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
-#include "consensus/alloc.h"
+#include "base/out_of_memory.h"
 #include "tests/cluster/guest.h"
 
 enum { AT_VALUE = 100, AT_WRITER = 108 };

@@ -16,7 +16,7 @@
 #include <sys/stat.h>
 
 #include "base/new_file.h"
-#include "consensus/alloc.h"
+#include "base/out_of_memory.h"
 #include "tests/cluster/sim.h"
 #include "vfs/path.h"
 

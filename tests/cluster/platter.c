@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "consensus/alloc.h"
+#include "base/out_of_memory.h"
 #include "tests/cluster/platter.h"
 
 void platter_cut(struct disk_group *g, uint64_t index)

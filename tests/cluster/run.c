@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "base/log.h"
-#include "consensus/alloc.h"
-#include "consensus/core.h"
+#include "base/out_of_memory.h"
+#include "consensus/event/core.h"
 #include "tests/cluster/guest.h"
 
 #define START_MAX_US (300 * MS)

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "consensus/alloc.h"
+#include "base/out_of_memory.h"
 #include "node/sessions/server.h"
 #include "tests/cluster/guest.h"
 

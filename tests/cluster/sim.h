@@ -18,7 +18,7 @@
 #include <uv.h>
 
 #include "consensus/groups.h"
-#include "consensus/store.h"
+#include "consensus/store/store.h"
 #include "node/cluster/roster.h"
 #include "node/node.h"
 

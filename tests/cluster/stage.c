@@ -7,8 +7,8 @@
 #include <xxhash.h>
 
 #include "base/log.h"
-#include "consensus/alloc.h"
-#include "consensus/core.h"
+#include "base/out_of_memory.h"
+#include "consensus/event/core.h"
 #include "consensus/groups_internal.h"
 #include "tests/cluster/check.h"
 #include "wire/raft_message.h"

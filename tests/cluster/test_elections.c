@@ -8,7 +8,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
-#include "consensus/core.h"
+#include "consensus/event/core.h"
 #include "tests/cluster/stage.h"
 #include "wire/raft_message.h"
 

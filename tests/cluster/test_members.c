@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "base/log.h"
-#include "consensus/core.h"
+#include "consensus/event/core.h"
 #include "consensus/groups_internal.h"
 #include "node/cluster/membership.h"
 #include "replication/registry.h"

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "base/log.h"
-#include "consensus/core.h"
+#include "consensus/event/core.h"
 #include "tests/cluster/guest.h"
 #include "tests/cluster/stage.h"
 

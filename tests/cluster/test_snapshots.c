@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "consensus/core.h"
+#include "consensus/event/core.h"
 #include "consensus/groups_internal.h"
 #include "node/databases/by_hand.h"
 #include "tests/cluster/stage.h"

@@ -1,7 +1,7 @@
 /* Records of store.ring: what is accepted says the same after encoding it. */
 #include <stdbool.h>
 
-#include "consensus/store_record.h"
+#include "consensus/store/store_record.h"
 #include "tests/fuzz/fuzz.h"
 
 #define WRITES_MAX 64

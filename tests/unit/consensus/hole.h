@@ -6,7 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "consensus/reserve.h"
+#include "consensus/store/reserve.h"
 #include "tests/unit/folder.h"
 
 /* The folder of a store, with a reserve that is a hole. */

@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "consensus/alloc.h"
+#include "base/out_of_memory.h"
 #include "tests/unit/consensus/rules_off.h"
 #include "wire/raft_message.h"
 

@@ -10,7 +10,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "consensus/secrets.h"
+#include "consensus/transport/secrets.h"
 #include "tests/unit/folder.h"
 
 #define UNUSED __attribute__((unused))

@@ -1,4 +1,4 @@
-/* A log store in a folder of its own, for the tests of consensus/store.c.
+/* A log store in a folder of its own, for the tests of consensus/store/store.c.
  * Header only; include after cmocka.h. */
 #ifndef TESTS_CONSENSUS_STORE_FIXTURE_H
 #define TESTS_CONSENSUS_STORE_FIXTURE_H
@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
-#include "consensus/store.h"
+#include "consensus/store/store.h"
 #include "tests/unit/consensus/hole.h"
 #include "tests/unit/folder.h"
 

@@ -9,7 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "consensus/address.h"
+#include "consensus/transport/address.h"
 
 static void parses_to(const char *text, const char *host, const char *port)
 {

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "consensus/starts.h"
+#include "consensus/store/starts.h"
 #include "tests/unit/consensus/nodes.h"
 #include "wire/hello.h"
 

@@ -4,7 +4,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "consensus/reserve.h"
+#include "consensus/store/reserve.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "consensus/secure.h"
+#include "consensus/transport/secure.h"
 #include "tests/unit/consensus/proofs.h"
 
 #define ONE "0123456789abcdef0123456789abcdef-one"

@@ -11,7 +11,7 @@
 #include <cmocka.h>
 #include <sys/syscall.h>
 
-#include "consensus/store_ring.h"
+#include "consensus/store/store_ring.h"
 #include "tests/unit/vfs/crash_disk.h"
 
 #define SHARDS 3u

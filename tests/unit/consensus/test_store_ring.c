@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 #include <sys/wait.h>
 
-#include "consensus/store_internal.h"
+#include "consensus/store/store_internal.h"
 #include "tests/unit/consensus/store_fixture.h"
 
 static void path_of(const struct fixture *f, const char *name, char out[128])

@@ -18,7 +18,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/err.h"
-#include "consensus/transport_internal.h"
+#include "consensus/transport/transport_internal.h"
 
 #define UNUSED __attribute__((unused))
 #define WAIT_MS 20000u

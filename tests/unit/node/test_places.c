@@ -13,7 +13,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "consensus/address.h"
+#include "consensus/transport/address.h"
 #include "node/core/places.h"
 
 #define HEADER 12

@@ -1,0 +1,53 @@
+/* store.ring: blocks beside store.db, written before, where writes of the log
+ * go first: a write and a sync of a few blocks instead of a transaction.
+ *
+ * Blocks are counted from the opening of the store on, and lie in the file one
+ * lap upon the other. Codes are SQLite's. One thread writes; another one may
+ * replay and keep meanwhile. */
+#ifndef CONSENSUS_STORE_STORE_RING_H
+#define CONSENSUS_STORE_STORE_RING_H
+
+#include <stdatomic.h>
+
+#include "consensus/store/store_record.h"
+
+#define RING_BLOCK 4096u
+#define RING_BLOCKS 2048u
+#define RING_RECORD_BYTES (128u << 10) /* at most */
+
+struct ring {
+    bool open;
+    _Atomic bool over; /* it takes nothing more */
+    int fd;
+    uint64_t starts;       /* of the store, at this opening */
+    uint64_t next;         /* block of the next record */
+    _Atomic uint64_t last; /* of the last one */
+    _Atomic uint64_t kept; /* of the last one whose writes store.db has */
+    uint8_t *out;
+};
+
+/* Take writes from here on. The file is made where it is missing. Returns 0 or
+ * -errno. */
+int ring_begin(struct ring *r, const char *folder, uint64_t starts);
+
+/* What an opening before left there, behind `kept`, for ring_replay. Returns 0
+ * or -errno. */
+int ring_find(struct ring *r, const char *folder, uint64_t starts,
+              uint64_t kept);
+void ring_close(struct ring *r);
+
+/* Would a record with so many bytes of writes go into it now? */
+bool ring_has_room(const struct ring *r, size_t bytes);
+/* Make it durable. After a failure nothing more is taken. */
+int ring_write(struct ring *r, const struct list *writes);
+
+/* Blocks that store.db does not have yet. */
+uint64_t ring_waiting(const struct ring *r);
+/* Hand over, in order, what store.db does not have. `last`: the record up to
+ * which that was; ring_keep gives its place free once it is durable there. */
+int ring_replay(const struct ring *r,
+                int (*take)(void *data, const struct store_write *w),
+                void *data, uint64_t *last);
+void ring_keep(struct ring *r, uint64_t last);
+
+#endif

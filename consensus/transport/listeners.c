@@ -1,0 +1,65 @@
+#include "consensus/transport/listeners.h"
+
+#include <errno.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+/* A plain socket: bind and listen fail at once, and there is no handle of
+ * libuv yet that would need a turn of the loop to go away. */
+static int open_listener(const struct sockaddr_storage *at)
+{
+    socklen_t len = at->ss_family == AF_INET6 ? sizeof(struct sockaddr_in6)
+                                              : sizeof(struct sockaddr_in);
+    int fd =
+        socket(at->ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    int on = 1, rc;
+
+    if (fd < 0) {
+        return -errno;
+    }
+    if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) != 0 ||
+        bind(fd, (const struct sockaddr *)at, len) != 0 ||
+        listen(fd, SOMAXCONN) != 0) {
+        rc = -errno;
+        close(fd);
+        return rc;
+    }
+    return fd;
+}
+
+void listeners_close(const int *fds, unsigned count)
+{
+    while (count > 0) {
+        close(fds[--count]);
+    }
+}
+
+int listeners_open(const char *bind, int fds[ADDRESS_FOUND_MAX],
+                   unsigned *count)
+{
+    struct sockaddr_storage at[ADDRESS_FOUND_MAX];
+    struct address address;
+    unsigned n, opened = 0;
+    int rc = address_parse(bind, &address), fd = 0;
+
+    if (rc == 0) {
+        rc = address_resolve(&address, at, &n);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    for (unsigned i = 0; i < n; i++) {
+        fd = open_listener(&at[i]);
+        if (fd >= 0) {
+            fds[opened++] = fd;
+        } else if (fd != -EADDRNOTAVAIL && fd != -EAFNOSUPPORT) {
+            listeners_close(fds, opened);
+            return fd;
+        }
+    }
+    if (opened == 0) {
+        return fd;
+    }
+    *count = opened;
+    return 0;
+}

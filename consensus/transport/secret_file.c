@@ -1,0 +1,157 @@
+#include "consensus/transport/secret_file.h"
+
+#include <errno.h>
+#include <openssl/core_names.h>
+#include <openssl/crypto.h>
+#include <openssl/kdf.h>
+#include <openssl/params.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/err.h"
+#include "base/text.h"
+
+#define FILE_BYTES_MAX 65536u
+#define LINE_CHARS_MIN 32u
+
+/* ---- the key of a line --------------------------------------------------- */
+
+static int derive(const char *line, size_t len, const char *info,
+                  unsigned char *out, size_t size)
+{
+    EVP_KDF *kdf = EVP_KDF_fetch(NULL, "HKDF", NULL);
+    EVP_KDF_CTX *ctx = kdf == NULL ? NULL : EVP_KDF_CTX_new(kdf);
+    OSSL_PARAM params[] = {
+        OSSL_PARAM_construct_utf8_string("digest", (char *)"SHA256", 0),
+        OSSL_PARAM_construct_octet_string("key", (void *)line, len),
+        OSSL_PARAM_construct_octet_string("info", (void *)info, strlen(info)),
+        OSSL_PARAM_construct_end()};
+    int rv = ctx != NULL && EVP_KDF_derive(ctx, out, size, params) == 1
+                 ? 0
+                 : -ENOMEM;
+
+    EVP_KDF_CTX_free(ctx);
+    EVP_KDF_free(kdf);
+    return rv;
+}
+
+static int make_key(const char *line, size_t len, struct key *out)
+{
+    unsigned char name[SECRET_NAME_CHARS / 2];
+    int rv = derive(line, len, "marmot peer key", out->key, sizeof out->key);
+
+    if (rv == 0) {
+        rv = derive(line, len, "marmot peer name", name, sizeof name);
+    }
+    for (unsigned i = 0; rv == 0 && i < sizeof name; i++) {
+        snprintf(out->name + (size_t)2 * i, 3, "%02x", name[i]);
+    }
+    return rv;
+}
+
+/* ---- the file ------------------------------------------------------------ */
+
+int secret_file_check(const struct stat *st, const char *path, char *why,
+                      size_t size)
+{
+    if (!S_ISREG(st->st_mode)) {
+        snprintf(why, size, "%s is no file", path);
+        return ERR_MISMATCH;
+    }
+    if (st->st_uid != geteuid() && st->st_uid != 0) {
+        snprintf(why, size,
+                 "%s belongs to another user: chown it to this one or to root",
+                 path);
+        return ERR_MISMATCH;
+    }
+    if ((st->st_mode & (st->st_uid == 0 ? 027 : 077)) != 0) {
+        snprintf(why, size,
+                 "%s can be read by others, so it is no secret: "
+                 "chmod 600 %s",
+                 path, path);
+        return ERR_MISMATCH;
+    }
+    return 0;
+}
+
+static int add_line(struct keys *keys, const char *line, size_t len,
+                    unsigned number, char *why, size_t size)
+{
+    for (size_t i = 0; i < len; i++) {
+        if (line[i] < ' ' || line[i] > '~') {
+            snprintf(why, size, "line %u has a character that is no ASCII",
+                     number);
+            return ERR_MISMATCH;
+        }
+    }
+    if (len < LINE_CHARS_MIN) {
+        snprintf(why, size,
+                 "line %u is too short: what is shorter than %u characters "
+                 "can be guessed; `marmot secret` makes a good one",
+                 number, LINE_CHARS_MIN);
+        return ERR_MISMATCH;
+    }
+    if (keys->n == SECRETS_MAX) {
+        snprintf(why, size, "more than %u secrets", SECRETS_MAX);
+        return ERR_MISMATCH;
+    }
+    return make_key(line, len, &keys->of[keys->n++]);
+}
+
+/* `text` has `len` bytes and a 0. */
+static int parse(char *text, size_t len, struct keys *keys, char *why,
+                 size_t size)
+{
+    struct text t;
+    const char *line;
+    int rv = text_open(&t, text, len);
+
+    if (rv != 0) {
+        snprintf(why, size, "line %u is no plain text (ASCII or UTF-8)",
+                 t.number);
+    }
+    while (rv == 0 && (line = text_next(&t)) != NULL) {
+        rv = add_line(keys, line, strlen(line), t.number, why, size);
+    }
+    if (rv == 0 && keys->n == 0) {
+        snprintf(why, size, "it is empty: `marmot secret > FILE` fills it");
+        rv = ERR_MISMATCH;
+    }
+    return rv;
+}
+
+int secret_file_read(const char *path, struct keys *keys, char *why,
+                     size_t size)
+{
+    char text[FILE_BYTES_MAX + 1], what[256];
+    FILE *f = fopen(path, "re");
+    struct stat st;
+    size_t len;
+    int rv;
+
+    if (f == NULL || fstat(fileno(f), &st) != 0) {
+        rv = -errno;
+        snprintf(why, size, "cannot read %s: %s", path, strerror(errno));
+        if (f != NULL) {
+            fclose(f);
+        }
+        return rv;
+    }
+    rv = secret_file_check(&st, path, why, size);
+    if (rv == 0) {
+        len = fread(text, 1, FILE_BYTES_MAX, f);
+        text[len] = '\0';
+        rv = len == FILE_BYTES_MAX ? ERR_TOO_BIG : 0;
+        snprintf(what, sizeof what, "it is too large");
+        if (rv == 0) {
+            rv = parse(text, len, keys, what, sizeof what);
+        }
+        OPENSSL_cleanse(text, sizeof text);
+        if (rv != 0) {
+            snprintf(why, size, "%s: %s", path, what);
+        }
+    }
+    fclose(f);
+    return rv;
+}

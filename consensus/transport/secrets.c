@@ -1,0 +1,426 @@
+#include "consensus/transport/secrets.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <openssl/core_names.h>
+#include <openssl/crypto.h>
+#include <openssl/err.h>
+#include <openssl/kdf.h>
+#include <openssl/rand.h>
+#include <openssl/ssl.h>
+#include <openssl/x509v3.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/err.h"
+#include "base/log.h"
+#include "consensus/transport/secret_file.h"
+
+#define SAY_AGAIN_S 3600
+#define WARN_S (30 * 86400L)
+#define WARN_AGAIN_S 86400
+
+/* What the files were when they were read last. */
+struct look {
+    struct {
+        struct timespec changed;
+        ino_t inode;
+        off_t size;
+    } file[3];
+};
+
+struct secrets {
+    char path[PATH_MAX]; /* of the file, or the folder */
+    bool certificate, plain;
+    SSL_CTX *dial, *accept;
+    int64_t expires; /* time(); 0: never */
+    struct look look;
+    time_t said, warned;
+};
+
+static const char *const files[] = {"node.crt", "node.key", "ca.crt"};
+
+/* ---- a context with keys ------------------------------------------------- */
+
+static void free_keys(void *parent, void *ptr, CRYPTO_EX_DATA *ad, int idx,
+                      long argl, void *argp)
+{
+    (void)parent, (void)ad, (void)idx, (void)argl, (void)argp;
+    if (ptr != NULL) {
+        OPENSSL_cleanse(ptr, sizeof(struct keys));
+        free(ptr);
+    }
+}
+
+static int keys_index(void)
+{
+    static int index = -1;
+
+    if (index < 0) {
+        index = SSL_CTX_get_ex_new_index(0, NULL, NULL, NULL, free_keys);
+    }
+    return index;
+}
+
+static const struct keys *keys_of(const SSL *ssl)
+{
+    return SSL_CTX_get_ex_data(SSL_get_SSL_CTX(ssl), keys_index());
+}
+
+static SSL_SESSION *session_of(SSL *ssl, const struct key *key)
+{
+    static const unsigned char aes_128_gcm[] = {0x13, 0x01};
+    SSL_SESSION *session = SSL_SESSION_new();
+
+    if (session != NULL &&
+        (SSL_SESSION_set1_master_key(session, key->key, sizeof key->key) != 1 ||
+         SSL_SESSION_set_cipher(session, SSL_CIPHER_find(ssl, aes_128_gcm)) !=
+             1 ||
+         SSL_SESSION_set_protocol_version(session, TLS1_3_VERSION) != 1)) {
+        SSL_SESSION_free(session);
+        return NULL;
+    }
+    return session;
+}
+
+/* Dialling: the key of the first line. Asked a second time, with a digest,
+ * when the peer wants another cipher: there is only one. */
+static int use_key(SSL *ssl, const EVP_MD *digest, const unsigned char **id,
+                   size_t *id_len, SSL_SESSION **session)
+{
+    const struct key *key = &keys_of(ssl)->of[0];
+
+    *session = session_of(ssl, key);
+    *id = (const unsigned char *)key->name;
+    *id_len = SECRET_NAME_CHARS;
+    if (*session != NULL && digest != NULL &&
+        digest != SSL_CIPHER_get_handshake_digest(
+                      SSL_SESSION_get0_cipher(*session))) {
+        SSL_SESSION_free(*session);
+        *session = NULL;
+    }
+    return 1;
+}
+
+/* Dialled: whichever it is. */
+static int find_key(SSL *ssl, const unsigned char *id, size_t id_len,
+                    SSL_SESSION **session)
+{
+    const struct keys *keys = keys_of(ssl);
+
+    *session = NULL;
+    for (unsigned i = 0; i < keys->n; i++) {
+        if (id_len == SECRET_NAME_CHARS &&
+            CRYPTO_memcmp(id, keys->of[i].name, SECRET_NAME_CHARS) == 0) {
+            *session = session_of(ssl, &keys->of[i]);
+            return *session != NULL;
+        }
+    }
+    return 1;
+}
+
+static SSL_CTX *new_context(bool dials)
+{
+    SSL_CTX *ctx =
+        SSL_CTX_new(dials ? TLS_client_method() : TLS_server_method());
+
+    if (ctx == NULL) {
+        return NULL;
+    }
+    SSL_CTX_set_num_tickets(ctx, 0);
+    SSL_CTX_set_options(ctx, SSL_OP_NO_RENEGOTIATION);
+    SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_OFF);
+    if (SSL_CTX_set_min_proto_version(ctx, TLS1_3_VERSION) != 1 ||
+        SSL_CTX_set_ciphersuites(ctx, "TLS_AES_128_GCM_SHA256") != 1) {
+        SSL_CTX_free(ctx);
+        return NULL;
+    }
+    return ctx;
+}
+
+static SSL_CTX *context_with_keys(const struct keys *from, bool dials)
+{
+    SSL_CTX *ctx = new_context(dials);
+    struct keys *keys = malloc(sizeof *keys);
+
+    if (ctx == NULL || keys == NULL) {
+        SSL_CTX_free(ctx);
+        free(keys);
+        return NULL;
+    }
+    *keys = *from;
+    SSL_CTX_set_ex_data(ctx, keys_index(), keys);
+    if (dials) {
+        /* Else it would trust whoever comes with any certificate. The other
+         * side must not ask for one: OpenSSL takes no key then. */
+        SSL_CTX_set_verify(ctx, SSL_VERIFY_PEER, NULL);
+        SSL_CTX_set_psk_use_session_callback(ctx, use_key);
+    } else {
+        SSL_CTX_set_psk_find_session_callback(ctx, find_key);
+    }
+    return ctx;
+}
+
+static int load_keys(struct secrets *s, SSL_CTX *out[2], char *why, size_t size)
+{
+    struct keys keys = {.n = 0};
+    int rv = secret_file_read(s->path, &keys, why, size);
+
+    if (rv == 0) {
+        out[0] = context_with_keys(&keys, true);
+        out[1] = context_with_keys(&keys, false);
+    }
+    OPENSSL_cleanse(&keys, sizeof keys);
+    return rv;
+}
+
+/* ---- a context with a certificate ---------------------------------------- */
+
+static const char *last_error(void)
+{
+    const char *text = ERR_reason_error_string(ERR_peek_last_error());
+
+    return text == NULL ? "no reason given" : text;
+}
+
+/* Would the peers take our own? */
+static int check_chain(SSL_CTX *ctx, const char *dir, int64_t *expires,
+                       char *why, size_t size)
+{
+    X509 *own = SSL_CTX_get0_certificate(ctx);
+    X509_STORE_CTX *check = X509_STORE_CTX_new();
+    STACK_OF(X509) *chain = NULL;
+    int days = 0, seconds = 0, rv = ERR_MISMATCH;
+
+    SSL_CTX_get0_chain_certs(ctx, &chain);
+    if (check == NULL ||
+        X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(ctx), own, chain) !=
+            1 ||
+        ASN1_TIME_diff(&days, &seconds, NULL, X509_get0_notAfter(own)) != 1) {
+        snprintf(why, size, "%s: %s", dir, last_error());
+    } else if (X509_verify_cert(check) != 1) {
+        snprintf(
+            why, size, "%s/node.crt is not what ca.crt vouches for: %s", dir,
+            X509_verify_cert_error_string(X509_STORE_CTX_get_error(check)));
+    } else {
+        *expires = time(NULL) + (int64_t)days * 86400 + seconds;
+        rv = 0;
+    }
+    X509_STORE_CTX_free(check);
+    return rv;
+}
+
+static SSL_CTX *context_with_certificate(const char *dir, bool dials, char *why,
+                                         size_t size)
+{
+    SSL_CTX *ctx = new_context(dials);
+    char path[3][PATH_MAX + 16];
+
+    for (unsigned i = 0; i < 3; i++) {
+        snprintf(path[i], sizeof path[i], "%s/%s", dir, files[i]);
+    }
+    ERR_clear_error();
+    if (ctx == NULL) {
+        snprintf(why, size, "out of memory");
+    } else if (SSL_CTX_use_certificate_chain_file(ctx, path[0]) != 1) {
+        snprintf(why, size, "cannot use %s: %s", path[0], last_error());
+    } else if (SSL_CTX_use_PrivateKey_file(ctx, path[1], SSL_FILETYPE_PEM) !=
+                   1 ||
+               SSL_CTX_check_private_key(ctx) != 1) {
+        snprintf(why, size, "cannot use %s: %s", path[1], last_error());
+    } else if (SSL_CTX_load_verify_locations(ctx, path[2], NULL) != 1) {
+        snprintf(why, size, "cannot use %s: %s", path[2], last_error());
+    } else {
+        /* A node is both sides: what a certificate is for is not looked at,
+         * nor the name in it, since the hello says which node it is. */
+        SSL_CTX_set_purpose(ctx, X509_PURPOSE_ANY);
+        SSL_CTX_set_verify(
+            ctx, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
+        return ctx;
+    }
+    SSL_CTX_free(ctx);
+    return NULL;
+}
+
+static int load_certificate(struct secrets *s, SSL_CTX *out[2],
+                            int64_t *expires, char *why, size_t size)
+{
+    char key[PATH_MAX + 16];
+    struct stat st;
+    int rv = 0;
+
+    snprintf(key, sizeof key, "%s/node.key", s->path);
+    if (stat(key, &st) == 0) {
+        rv = secret_file_check(&st, key, why, size);
+    }
+    if (rv != 0) {
+        return rv;
+    }
+    for (int i = 0; i < 2; i++) {
+        out[i] = context_with_certificate(s->path, i == 0, why, size);
+        if (out[i] == NULL) {
+            return ERR_MISMATCH;
+        }
+    }
+    return check_chain(out[0], s->path, expires, why, size);
+}
+
+/* ---- reading and reading again ------------------------------------------- */
+
+static void look_at(const struct secrets *s, struct look *out)
+{
+    char path[PATH_MAX + 16];
+    struct stat st;
+
+    memset(out, 0, sizeof *out);
+    for (unsigned i = 0; i < (s->certificate ? 3 : 1); i++) {
+        snprintf(path, sizeof path, "%s%s%s", s->path,
+                 s->certificate ? "/" : "", s->certificate ? files[i] : "");
+        if (stat(path, &st) == 0) {
+            out->file[i].changed = st.st_ctim;
+            out->file[i].inode = st.st_ino;
+            out->file[i].size = st.st_size;
+        }
+    }
+}
+
+static int load(struct secrets *s, char *why, size_t size)
+{
+    SSL_CTX *fresh[2] = {NULL, NULL};
+    int64_t expires = 0;
+    int rv;
+
+    look_at(s, &s->look);
+    rv = s->certificate ? load_certificate(s, fresh, &expires, why, size)
+                        : load_keys(s, fresh, why, size);
+    if (rv == 0 && (fresh[0] == NULL || fresh[1] == NULL)) {
+        snprintf(why, size, "out of memory");
+        rv = -ENOMEM;
+    }
+    if (rv != 0) {
+        SSL_CTX_free(fresh[0]);
+        SSL_CTX_free(fresh[1]);
+        return rv;
+    }
+    SSL_CTX_free(s->dial);
+    SSL_CTX_free(s->accept);
+    s->dial = fresh[0];
+    s->accept = fresh[1];
+    s->expires = expires;
+    s->said = 0;
+    return 0;
+}
+
+int secrets_open(const struct secrets_options *options, struct secrets **out,
+                 char *why, size_t size)
+{
+    struct secrets *s = calloc(1, sizeof *s);
+    int rv = -ENOMEM;
+
+    if (options->secret_file != NULL && options->tls_dir != NULL) {
+        snprintf(why, size,
+                 "-secret-file and -tls-dir exclude each other: peers prove "
+                 "themselves in one way");
+        free(s);
+        return -EINVAL;
+    }
+    if (s != NULL) {
+        s->certificate = options->tls_dir != NULL;
+        s->plain = options->plain;
+        snprintf(s->path, sizeof s->path, "%s",
+                 s->certificate ? options->tls_dir : options->secret_file);
+        rv = load(s, why, size);
+    }
+    if (rv != 0) {
+        secrets_close(s);
+        return rv;
+    }
+    *out = s;
+    return 0;
+}
+
+void secrets_close(struct secrets *s)
+{
+    if (s != NULL) {
+        SSL_CTX_free(s->dial);
+        SSL_CTX_free(s->accept);
+        free(s);
+    }
+}
+
+static void warn_of_the_end(struct secrets *s, time_t now)
+{
+    int64_t left = secrets_expire_s(s);
+
+    if (left < WARN_S && now - s->warned >= WARN_AGAIN_S) {
+        s->warned = now;
+        log_warn("certificate_ends",
+                 "file=%s/node.crt days=%" PRId64
+                 " why=\"after that no new connection is taken; a new file is "
+                 "read by itself\"",
+                 s->path, left / 86400);
+    }
+}
+
+void secrets_look(struct secrets *s)
+{
+    time_t now = time(NULL);
+    char why[PATH_MAX + 512];
+    struct look look;
+
+    warn_of_the_end(s, now);
+    look_at(s, &look);
+    if (memcmp(&look, &s->look, sizeof look) == 0 &&
+        (s->said == 0 || now - s->said < SAY_AGAIN_S)) {
+        return;
+    }
+    if (load(s, why, sizeof why) == 0) {
+        log_info("secrets_read", "file=%s", s->path);
+    } else {
+        s->said = now;
+        log_error("secrets_kept", "why=\"%s; what was read before is used\"",
+                  why);
+    }
+}
+
+/* ---- what is asked for --------------------------------------------------- */
+
+bool secrets_take_plain(const struct secrets *s)
+{
+    return s->plain;
+}
+
+const char *secrets_kind(const struct secrets *s)
+{
+    return s->certificate ? "certificate" : "psk";
+}
+
+int64_t secrets_expire_s(const struct secrets *s)
+{
+    return s->expires == 0 ? INT64_MAX : s->expires - time(NULL);
+}
+
+struct ssl_ctx_st *secrets_context(const struct secrets *s, bool dials)
+{
+    return dials ? s->dial : s->accept;
+}
+
+int secrets_make(char out[SECRET_CHARS + 1])
+{
+    unsigned char random[SECRET_CHARS / 2];
+
+    if (RAND_bytes(random, sizeof random) != 1) {
+        return ERR_IO;
+    }
+    for (unsigned i = 0; i < sizeof random; i++) {
+        snprintf(out + (size_t)2 * i, 3, "%02x", random[i]);
+    }
+    OPENSSL_cleanse(random, sizeof random);
+    return 0;
+}
