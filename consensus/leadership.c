@@ -347,7 +347,7 @@ bool leadership_drain(struct groups *g)
             continue;
         }
         /* Handed over once and given back: the others stop as well. */
-        if (group->drained && group->transfer_to == 0) {
+        if (group->drained && !group->transferring) {
             continue;
         }
         all_gone = false;

@@ -18,7 +18,8 @@ class Stop(Case):
 
     def test_nodes_that_stop_together_stop_soon(self):
         """All are told at the same moment: nobody hands leadership to a node
-        that is leaving too, back and forth."""
+        that is leaving too, back and forth, or waits 3 s for that."""
+        times = []
         for count in 2, 3:
             with self.subTest(nodes=count):
                 cluster = self.rows_cluster(count)
@@ -29,6 +30,8 @@ class Stop(Case):
                          for term in re.findall(r"term=(\d+)", node.log())]
                 self.assertLess(max(terms), 50, "elections while stopping")
                 self.assertLess(took, 5)
+                times.append(took)
+        self.assertLess(min(times), 2.5)
 
     def test_an_idle_program_does_not_keep_the_rows_in_the_wal(self):
         """A connection that stays open through the stop: the database file is
