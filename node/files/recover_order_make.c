@@ -51,17 +51,10 @@ static int check_integrity(sqlite3 *db, char *why, size_t size)
 
 int order_look(sqlite3 *from, struct order *o, char *why, size_t size)
 {
-    int rv = check_integrity(from, why, size);
+    int rv;
 
-    if (rv != 0) {
-        return rv;
-    }
     o->page_size = pragma(from, "PRAGMA page_size");
     o->pages = pragma(from, "PRAGMA page_count");
-    if (o->pages == 0 || !page_size_valid(o->page_size)) {
-        snprintf(why, size, "it is an empty database");
-        return ERR_MISMATCH;
-    }
     if ((uint64_t)o->pages * o->page_size > TXN_BYTES_MAX) {
         snprintf(why, size,
                  "it has %" PRIu64
@@ -69,6 +62,14 @@ int order_look(sqlite3 *from, struct order *o, char *why, size_t size)
                  "VACUUM in a copy, or begin a new cluster with it",
                  (uint64_t)o->pages * o->page_size >> 20, TXN_BYTES_MAX >> 20);
         return ERR_FULL;
+    }
+    rv = check_integrity(from, why, size); /* reads all of it */
+    if (rv != 0) {
+        return rv;
+    }
+    if (o->pages == 0 || !page_size_valid(o->page_size)) {
+        snprintf(why, size, "it is an empty database");
+        return ERR_MISMATCH;
     }
     return 0;
 }

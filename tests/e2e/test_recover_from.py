@@ -306,11 +306,10 @@ class RecoverFrom(Orders, Case):
         cluster = self.stopped(n=1)
         large = cluster.folder / "large.db"
         marmot.make_database(large, ROWS, "delete")
-        db = sqlite3.connect(large, isolation_level=None)
-        db.execute("PRAGMA locking_mode=EXCLUSIVE")
-        db.execute("INSERT INTO rows VALUES(zeroblob(600000000), 1), "
-                   "(zeroblob(600000000), 2)")
-        db.close()
+        with open(large, "r+b") as file:
+            file.truncate(1145 << 20)
+            file.seek(28)  # the number of pages
+            file.write(((1145 << 20) // 4096).to_bytes(4, "big"))
         done = self.recover(cluster[1], large)
         self.assertEqual(done.returncode, 1, done.stdout)
         self.assertRegex(done.stderr, "has 1145 MiB, and one transaction at "
