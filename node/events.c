@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 
 #include "base/err.h"
 #include "base/log.h"
@@ -180,9 +181,15 @@ void events_init_group(struct node *n, unsigned group)
     leases_init(g);
 }
 
+/* Groups never move, and most never come to be: their room is addresses alone,
+ * whatever an allocator would do to so many megabytes. */
 int events_init(struct node *n)
 {
-    n->group = calloc(SHARDS_MAX, sizeof *n->group);
+    void *room =
+        mmap(NULL, SHARDS_MAX * sizeof *n->group, PROT_READ | PROT_WRITE,
+             MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+
+    n->group = room == MAP_FAILED ? NULL : room;
     if (n->group == NULL || db_env_fill(n) != 0) {
         return -ENOMEM;
     }
@@ -190,6 +197,21 @@ int events_init(struct node *n)
         events_init_group(n, i);
     }
     return 0;
+}
+
+void events_close(struct node *n)
+{
+    if (n->group == NULL) {
+        return;
+    }
+    for (unsigned i = 0; i < n->options->shards; i++) {
+        machine_close(&n->group[i].machine);
+        lease_table_clear(&n->group[i].leases);
+        found_forget(&n->group[i]);
+        unread_forget(&n->group[i].unread);
+    }
+    munmap(n->group, SHARDS_MAX * sizeof *n->group);
+    n->group = NULL;
 }
 
 /* ---- from consensus/ ----------------------------------------------------- */

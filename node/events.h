@@ -7,6 +7,8 @@
 /* The groups' side of the node: their machines, and the world of the databases.
  * Returns 0 or < 0: out of memory or random numbers. */
 int events_init(struct node *n);
+/* After the databases were closed. */
+void events_close(struct node *n);
 /* All that the groups are started with. */
 void events_fill(struct node *n, struct groups_options *o);
 /* One that begins later. */

@@ -151,16 +151,10 @@ static void free_all(struct node *n)
     while ((l = list_pop(&n->letters)) != NULL) {
         free(l); /* the link is its first member */
     }
-    for (unsigned i = 0; n->group != NULL && i < n->options->shards; i++) {
-        machine_close(&n->group[i].machine);
-        lease_table_clear(&n->group[i].leases);
-        found_forget(&n->group[i]);
-        unread_forget(&n->group[i].unread);
-    }
     while ((l = list_pop(&n->growths)) != NULL) {
         free(l); /* the link is its first member */
     }
-    free(n->group);
+    events_close(n);
 }
 
 static void start_notes(const struct node *n)

@@ -544,14 +544,7 @@ static void bury(struct sim_node *n)
     }
     kept_forget(&n->node);
     copies_forget(&n->node);
-    for (unsigned i = 0; i < SIM_SHARDS; i++) {
-        found_forget(&n->node.group[i]);
-        unread_forget(&n->node.group[i].unread);
-        machine_close(&n->node.group[i].machine);
-        lease_table_clear(&n->node.group[i].leases);
-    }
-    free(n->node.group);
-    n->node.group = NULL;
+    events_close(&n->node);
 }
 
 /* What was on its way to it is void. */
