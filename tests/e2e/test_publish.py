@@ -215,14 +215,11 @@ class Publish(Case):
                 self.assertEqual(by_id.setdefault(key, line), line)
             return by_id == want
 
-        self.assertTrue(
-            marmot.eventually(
-                lambda: (
-                    out.exists()
-                    and got([json.loads(line) for line in out.read_text().splitlines()])
-                )
-            )
-        )
+        def written():
+            whole = out.read_text().split("\n")[:-1]  # one may be on its way
+            return [json.loads(line) for line in whole]
+
+        self.assertTrue(marmot.eventually(lambda: out.exists() and got(written())))
         self.assertTrue(
             marmot.eventually(
                 lambda: got([dict(line, ts_ms=0) for line in list(hook.lines)])
