@@ -141,6 +141,7 @@ $(BUILD)/libmarmot-preload.so: $(call ext,$(SHIM) $(GUEST)) shim/preload.map
 UNIT := $(patsubst tests/unit/%.c,$(BUILD)/tests/%,$(wildcard tests/unit/*/test_*.c))
 CLUSTER := $(patsubst tests/%.c,$(BUILD)/tests/%,$(wildcard tests/cluster/test_*.c))
 FUZZ := $(patsubst tests/fuzz/%.c,$(BUILD)/fuzz/%,$(wildcard tests/fuzz/fuzz_*.c))
+GOLD := $(shell command -v ld.gold)
 
 UP_base      := base
 UP_rows      := rows base
@@ -164,6 +165,9 @@ $(BUILD)/obj/tests/unit/%.o: override CFLAGS += -Og -DXXH_NO_INLINE_HINTS=1
 
 # Sanitizers look into what is tested: the tests' own objects are those of TESTS.
 TESTS ?= $(BUILD)
+
+# Hundreds of programs: gold links them in half the time.
+$(UNIT) $(CLUSTER): override LDFLAGS += $(if $(GOLD),-fuse-ld=gold)
 
 $(BUILD)/tests/%: $(TESTS)/obj/tests/unit/%.o $$(call archives,$$*)
 	@mkdir -p $(@D)

@@ -152,7 +152,7 @@ static pthread_once_t once = PTHREAD_ONCE_INIT;
 static const struct point *find(const char *name, size_t len)
 {
     for (size_t i = 0; i < N_POINTS; i++) {
-        if (strlen(points[i].name) == len &&
+        if (points[i].name[0] == name[0] && strlen(points[i].name) == len &&
             memcmp(points[i].name, name, len) == 0) {
             return &points[i];
         }

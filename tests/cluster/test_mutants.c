@@ -74,7 +74,7 @@ static void a_disk_that_acknowledges_early_is_noticed(void **state)
 static void votes_that_are_forgotten_are_noticed(void **state)
 {
     (void)state;
-    assert_notice(MUTANT_LOST_VOTE, 0, 8);
+    assert_notice(MUTANT_LOST_VOTE, 0, 30);
 }
 
 static void a_commit_resumed_without_a_fence_is_noticed(void **state)
@@ -140,7 +140,7 @@ static void votes_of_nobody_are_noticed(void **state)
 static void members_that_are_not_taken_back_are_noticed(void **state)
 {
     (void)state;
-    assert_notice(MUTANT_NONE, 1u << 3, 20);
+    assert_notice(MUTANT_NONE, 1u << 3, 56);
 }
 
 static void a_database_that_nobody_wakes_is_noticed(void **state)

@@ -146,7 +146,6 @@ static void image_resize(struct disk_image *m, size_t len)
 
 static void image_copy(struct disk_image *to, const struct disk_image *from)
 {
-    to->len = 0;
     image_resize(to, from->len);
     if (from->len > 0) {
         memcpy(to->bytes, from->bytes, from->len);
@@ -214,23 +213,32 @@ static void image_sector(struct disk_image *m, const struct disk_image *now,
     memcpy(m->bytes + from, now->bytes + from, n);
 }
 
-/* `now`: the file as programs see it; `m`: what is on the disk. */
+/* To the file as programs see it. */
+static void image_change(struct disk_image *now, const struct disk_op *op)
+{
+    if (op->kind == DISK_TRUNCATE) {
+        image_resize(now, op->offset);
+        return;
+    }
+    if (op->offset + op->len > now->len) {
+        image_resize(now, op->offset + op->len);
+    }
+    memcpy(now->bytes + op->offset, op->bytes, op->len);
+}
+
+/* The same, and by chance to `m`, which is on the disk. */
 static void image_do(struct disk_image *m, struct disk_image *now,
                      const struct disk_op *op, double survival)
 {
     size_t end = op->offset + op->len;
 
+    image_change(now, op);
     if (op->kind == DISK_TRUNCATE) {
-        image_resize(now, op->offset);
         if (disk_happens(survival)) {
             image_resize(m, op->offset);
         }
         return;
     }
-    if (end > now->len) {
-        image_resize(now, end);
-    }
-    memcpy(now->bytes + op->offset, op->bytes, op->len);
     for (size_t at = op->offset; at < end; at += SECTOR - at % SECTOR) {
         if (disk_happens(survival)) {
             image_sector(m, now, at);
@@ -250,16 +258,21 @@ static void cut_file(const struct disk *d, int file, const struct cut *cut,
     static struct disk_image now; /* kept for the next one */
     int synced = 0;
 
-    image_copy(m, &d->start[file]);
     image_copy(&now, &d->start[file]);
     for (int i = 0; i < cut->at; i++) {
         if (syncs(&d->ops[i], file, cut->unsynced)) {
             synced = i;
         }
     }
-    for (int i = 0; i < cut->at; i++) {
+    for (int i = 0; i < synced; i++) {
         if (d->ops[i].kind <= DISK_TRUNCATE && d->ops[i].file == file) {
-            image_do(m, &now, &d->ops[i], i < synced ? 1 : cut->survival);
+            image_change(&now, &d->ops[i]);
+        }
+    }
+    image_copy(m, &now);
+    for (int i = synced; i < cut->at; i++) {
+        if (d->ops[i].kind <= DISK_TRUNCATE && d->ops[i].file == file) {
+            image_do(m, &now, &d->ops[i], cut->survival);
         }
     }
 }

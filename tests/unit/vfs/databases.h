@@ -109,15 +109,17 @@ UNUSED static uint8_t *slurp(const char *path, size_t *len)
     return bytes;
 }
 
+/* Over what is there: to give its pages back and get others takes longer. */
 UNUSED static void spill(const char *path, const uint8_t *bytes, size_t len)
 {
-    FILE *f = fopen(path, "wb");
+    int fd = open(path, O_WRONLY | O_CREAT, 0666);
 
-    assert_non_null(f);
+    assert_true(fd >= 0);
     if (len > 0) {
-        assert_int_equal(fwrite(bytes, 1, len, f), len);
+        assert_int_equal(write(fd, bytes, len), len);
     }
-    assert_int_equal(fclose(f), 0);
+    assert_int_equal(ftruncate(fd, (off_t)len), 0);
+    assert_int_equal(close(fd), 0);
 }
 
 UNUSED static void copy_file(const char *from, const char *to)
