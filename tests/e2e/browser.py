@@ -15,7 +15,8 @@ import time
 
 def program():
     """The browser's path, or None."""
-    for name in "chromium", "chromium-browser", "google-chrome":
+    for name in ("chromium-headless-shell", "chromium", "chromium-browser",
+                 "google-chrome"):
         path = shutil.which(name)
         if path:
             return path

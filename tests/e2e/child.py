@@ -2,18 +2,26 @@
 
     child.py PATH BUSY_MS|default SETUP-SQL
 
-Reads one JSON command a line and answers with one JSON line: {"value": ...} or
+Reads marshalled commands and answers each in the same way: {"value": ...} or
 {"error": name, "message": ..., "seconds": ...}. The connection is in
 autocommit mode, so that every BEGIN and COMMIT is the test's own.
+
+Thousands are started, and json and the package around _sqlite3 would take
+longer to import than most of them live.
 """
 
-import json
-import sqlite3
+import _sqlite3 as sqlite3
+import marshal
 import sys
 import time
 
+BURST = 10
+
 
 def plain(value):
+    """Lists for tuples, and blobs as hex."""
+    if isinstance(value, (list, tuple)):
+        return [plain(part) for part in value]
     return value.hex() if isinstance(value, bytes) else value
 
 
@@ -37,8 +45,7 @@ class Child:
         return self.connection
 
     def sql(self, sql, parameters=()):
-        rows = self.db().execute(sql, parameters).fetchall()
-        return [[plain(value) for value in row] for row in rows]
+        return self.db().execute(sql, parameters).fetchall()
 
     def script(self, sql):
         self.db().executescript(sql)
@@ -50,14 +57,16 @@ class Child:
                 self.db().execute(statement, (tag, i)[:statement.count("?")])
         return count
 
-    def rows_until(self, tag, seconds, sql="INSERT INTO rows VALUES(?, ?)"):
+    def rows_until(self, tag, seconds, sql="INSERT INTO rows VALUES(?, ?)",
+                   rate=None):
         """Insert rows for a while; what was acknowledged, what was not.
 
         An error other than a refused lock may still have committed: its row
-        is listed as unknown."""
+        is listed as unknown. With a `rate`, at most so many rows a second, in
+        bursts: files in memory hold nobody back as a disk would."""
         acknowledged, unknown, refused, longest = [], [], 0, 0.0
         end = time.monotonic() + seconds
-        i = 0
+        i, burst = 0, time.monotonic()
         while time.monotonic() < end:
             started = time.monotonic()
             try:
@@ -70,6 +79,9 @@ class Child:
                     unknown.append([i, error.sqlite_errorname])
             longest = max(longest, time.monotonic() - started)
             i += 1
+            if rate and i % BURST == 0:
+                time.sleep(max(0, burst + BURST / rate - time.monotonic()))
+                burst = time.monotonic()
         return {"acknowledged": acknowledged, "unknown": unknown,
                 "refused": refused, "longest": longest}
 
@@ -109,7 +121,7 @@ class Child:
         started = time.monotonic()
         try:
             do = request.pop("do")
-            return {"value": getattr(self, do)(**request)}
+            return {"value": plain(getattr(self, do)(**request))}
         except sqlite3.Error as error:
             name = getattr(error, "sqlite_errorname", type(error).__name__)
             return {"error": name, "message": str(error),
@@ -118,8 +130,10 @@ class Child:
 
 def main():
     child = Child(*sys.argv[1:4])
-    for line in sys.stdin:
-        print(json.dumps(child.answer(json.loads(line))), flush=True)
+    while sys.stdin.buffer.peek(1):
+        marshal.dump(child.answer(marshal.load(sys.stdin.buffer)),
+                     sys.stdout.buffer)
+        sys.stdout.flush()
 
 
 main()

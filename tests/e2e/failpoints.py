@@ -136,7 +136,8 @@ class FailCase(Case):
         for node in nodes:
             session = cluster.session(node.id, busy_ms=20000)
             session.sql("SELECT 1")
-            session.send("rows_until", tag=f"{tag}@{node.id}", seconds=seconds)
+            session.send("rows_until", tag=f"{tag}@{node.id}", seconds=seconds,
+                         rate=300)
             writers.append((session, f"{tag}@{node.id}"))
         return writers
 

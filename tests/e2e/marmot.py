@@ -8,7 +8,7 @@ waits have a deadline.
 
 import ctypes
 import itertools
-import json
+import marshal
 import os
 import pathlib
 import random
@@ -180,7 +180,7 @@ class Session:
         args = [*VIA, PYTHON, "-S", CHILD, str(path),
                 "default" if busy_ms is None else busy_ms, setup or ""]
         self.process = spawn_cheaply(
-            args, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True,
+            args, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
             env=environment(preload, **(env or {})))
 
     def __enter__(self):
@@ -191,14 +191,15 @@ class Session:
 
     def send(self, do, **arguments):
         """Start a command; its answer is fetched with receive()."""
-        self.process.stdin.write(json.dumps({"do": do, **arguments}) + "\n")
+        marshal.dump({"do": do, **arguments}, self.process.stdin)
         self.process.stdin.flush()
 
     def receive(self):
-        line = self.process.stdout.readline()
-        if not line:
-            raise SqlError("DIED", f"child status {self.process.wait()}", 0)
-        answer = json.loads(line)
+        try:
+            answer = marshal.load(self.process.stdout)
+        except EOFError:
+            raise SqlError("DIED", f"child status {self.process.wait()}",
+                           0) from None
         if "error" in answer:
             raise SqlError(answer["error"], answer["message"],
                            answer["seconds"])

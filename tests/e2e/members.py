@@ -24,7 +24,7 @@ class MemberCase(Case):
         """Somebody who inserts rows meanwhile; see end_writer."""
         session = cluster.session(node.id, busy_ms=20000)
         session.sql("SELECT 1")
-        session.send("rows_until", tag=tag, seconds=seconds)
+        session.send("rows_until", tag=tag, seconds=seconds, rate=500)
         return session, tag
 
     def end_writer(self, writer, longest=10):

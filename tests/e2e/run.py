@@ -25,12 +25,17 @@ sys.path.insert(0, str(pathlib.Path(__file__).parent))
 import marmot  # noqa: E402
 
 
+def processor_seconds():
+    """Of this process, and of all its children that have ended."""
+    return sum(os.times()[:4])
+
+
 class Result(unittest.TestResult):
     """One line a test, when it ends."""
 
     def __init__(self):
         super().__init__()
-        self.passed, self.started = 0, 0.0
+        self.passed, self.started, self.used = 0, 0.0, processor_seconds()
 
     def startTest(self, test):
         super().startTest(test)
@@ -39,8 +44,10 @@ class Result(unittest.TestResult):
 
     def line(self, word, test, text=""):
         took = time.monotonic() - self.started
+        before, self.used = self.used, processor_seconds()
         name = test.id().removeprefix("__main__.")
-        print(f"{word:4} {took:6.1f} s  {name}{text}", flush=True)
+        print(f"{word:4} {took:6.1f} s {self.used - before:5.1f} cpu  {name}{text}",
+              flush=True)
 
     def addSuccess(self, test):
         super().addSuccess(test)
