@@ -48,13 +48,15 @@ class Case(unittest.TestCase):
         digests = {}
 
         def check():
+            before = None
             for node in cluster.nodes:
                 try:
                     pages = marmot.pages(node.path(name))
                 except (sqlite3.OperationalError, MemoryError) as error:
                     digests[node.id] = str(error)
                     return False
-                digest = hashlib.sha256(pages).hexdigest()[:12]
+                if pages != before:
+                    before, digest = pages, hashlib.sha256(pages).hexdigest()[:12]
                 digests[node.id] = f"{digest} ({len(pages)} bytes)"
             return len(set(digests.values())) == 1
 

@@ -106,13 +106,15 @@ def cli(path, *sql, preload=True, timeout_ms=None, timeout=60):
 
 
 def eventually(check, timeout=DEADLINE, every=0.05):
-    """Poll until check() is true; returns its last value in any case."""
+    """Poll until check() is true; returns its last value in any case. A
+    check that reads much leaves the processors to those it waits for."""
     end = time.monotonic() + timeout
     while True:
+        used = time.thread_time()
         value = check()
         if value or time.monotonic() > end:
             return value
-        time.sleep(every)
+        time.sleep(max(every, min(1, 4 * (time.thread_time() - used))))
 
 
 def fast_folder():

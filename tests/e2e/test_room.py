@@ -38,7 +38,7 @@ class Room(Case):
         for i in range(count):
             try:
                 session.sql("BEGIN")
-                session.sql(COUNT)
+                session.sql("SELECT max(rowid) FROM rows")
                 session.sql("INSERT INTO rows VALUES(randomblob(40000), ?)", i)
                 session.sql("COMMIT")
             except marmot.SqlError as error:
