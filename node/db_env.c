@@ -8,6 +8,7 @@
 #include "node/core/host_send.h"
 #include "node/files/applier.h"
 #include "node/files/scrub.h"
+#include "node/sessions/program.h"
 #include "node/sessions/server.h"
 
 static uint64_t env_now(void *data)

@@ -26,6 +26,9 @@
 #include "node/new_groups.h"
 #include "node/turn.h"
 #include "replication/fence.h"
+#include "replication/file_position.h"
+#include "replication/lease.h"
+#include "replication/proposals.h"
 #include "replication/unread.h"
 
 /* Logs that are so many times what they should be. */
@@ -100,8 +103,8 @@ static void on_jumped(void *data, struct machine_db *m)
     struct database *db = m->local;
 
     if (db != NULL) {
-        settle_unread(g->node, db);
-        placing_jumped(db);
+        forgetting_unread(g->node, db);
+        file_position_jumped(db);
         proposal_judge(db);
     }
 }
@@ -125,7 +128,7 @@ static void on_accepted(void *data, struct machine_db *m,
     if (db == NULL) {
         return;
     }
-    placing_accepted(db, a);
+    file_position_accepted(db, a);
     proposal_judge(db);
 }
 
@@ -174,7 +177,7 @@ void events_init_group(struct node *n, unsigned group)
                                         .left = on_left,
                                         .shards = on_shards,
                                         .moving = on_moving};
-    list_init(&g->found);
+    list_init(&g->known_positions);
     list_init(&g->unread);
     machine_init(&g->machine, &g->events);
     g->machine.group = group;
@@ -207,7 +210,7 @@ void events_close(struct node *n)
     for (unsigned i = 0; i < n->options->shards; i++) {
         machine_close(&n->group[i].machine);
         lease_table_clear(&n->group[i].leases);
-        found_forget(&n->group[i]);
+        known_positions_forget(&n->group[i]);
         unread_forget(&n->group[i].unread);
     }
     munmap(n->group, SHARDS_MAX * sizeof *n->group);
@@ -233,7 +236,7 @@ static void on_found(void *data, unsigned group, const void *bytes, size_t len)
 {
     struct node *n = data;
 
-    found_add(&n->group[group], bytes, len);
+    known_positions_add(&n->group[group], bytes, len);
 }
 
 static int on_snapshot(void *data, unsigned group, struct buf *out)
@@ -241,7 +244,7 @@ static int on_snapshot(void *data, unsigned group, struct buf *out)
     struct node *n = data;
     int rv;
 
-    if (!settle_may_take(n, group)) {
+    if (!forgetting_may_take(n, group)) {
         return ERR_BUSY;
     }
     rv = machine_snapshot(&n->group[group].machine, out);
@@ -271,12 +274,12 @@ static int on_restore(void *data, unsigned group, const void *bytes, size_t len)
 
 static void on_settle(void *data, unsigned group, bool received)
 {
-    settle_begin(data, group, received);
+    forgetting_begin(data, group, received);
 }
 
 static bool on_may_restore(void *data, unsigned group)
 {
-    return settle_may_restore(data, group);
+    return forgetting_may_restore(data, group);
 }
 
 static void for_group(struct node *n, unsigned group,
@@ -359,7 +362,7 @@ static void for_waiting(struct node *n)
 
 /* In which group a database goes on, and with it from where its file is placed,
  * is known when all logs have been read. */
-static void place_by_found(struct node *n)
+static void place_files(struct node *n)
 {
     if (!db_group_all_read(n) || !all_scanned(n)) {
         return;
@@ -368,7 +371,7 @@ static void place_by_found(struct node *n)
         db_group_place(n, LIST_ENTRY(l, struct database, link));
     }
     for (unsigned i = 0; i < n->options->shards; i++) {
-        found_forget(&n->group[i]);
+        known_positions_forget(&n->group[i]);
     }
 }
 
@@ -378,7 +381,7 @@ static void on_caught_up(void *data, unsigned group)
 
     log_debug("caught_up", "shard=%u", group);
     n->group[group].caught_up = true;
-    place_by_found(n);
+    place_files(n);
     for_group(n, group, caught_up);
     if (db_group_all_read(n)) {
         for_waiting(n);
@@ -426,7 +429,7 @@ static void on_member_left(void *data, unsigned group, uint64_t id)
 
 static bool on_may_go(void *data, unsigned group, uint64_t id)
 {
-    return parting_may_go(data, group, id);
+    return member_may_leave(data, group, id);
 }
 
 static bool on_join(void *data, const struct member_info *who, struct buf *out,
@@ -461,7 +464,7 @@ static void on_turn(void *data)
 
 static bool on_may_vote(void *data, unsigned group, uint64_t id)
 {
-    return parting_may_vote(data, group, id);
+    return member_may_vote(data, group, id);
 }
 
 /* Who it is, and who the others are. */

@@ -197,7 +197,7 @@ int node_run(const struct options *options)
     n.loop = &loop;
     n.started_us = clock_us();
     list_init(&n.backups);
-    list_init(&n.stills);
+    list_init(&n.consistent_reads);
     list_init(&n.other_names);
     list_init(&n.scans);
     list_init(&n.verifies);

@@ -24,11 +24,11 @@ struct group_state {
     struct machine machine;
     struct machine_events events;
     struct lease_table leases; /* used while this node leads */
-    struct reign reign;
+    struct leader_proof proof;
     uint64_t former;    /* the last leader but this node; 0: none known */
     uint64_t taking_us; /* when it was last asked for its leases */
     bool caught_up;
-    bool settling; /* before_forgetting.c */
+    bool forgetting; /* before_forgetting.c */
     struct {
         uint64_t number, since_us; /* of the move that was seen last */
         uint64_t sent_us, held_us; /* what was said last */
@@ -38,9 +38,9 @@ struct group_state {
     struct {
         uint64_t id, since_us; /* of who was to vote last */
     } voter;                   /* may_leave.c */
-    struct list found;         /* known_positions.c */
-    struct list unread;        /* replication/unread.h */
-    uint64_t leader_changes;   /* new leaders, as seen here */
+    struct list known_positions;
+    struct list unread;      /* replication/unread.h */
+    uint64_t leader_changes; /* new leaders, as seen here */
 };
 
 struct node {
@@ -93,7 +93,7 @@ struct node {
     unsigned n_sessions; /* open connections of applications */
     uint64_t started_us;
     struct pane *pane; /* NULL: it has none */
-    struct list backups, stills, scans, verifies;
+    struct list backups, consistent_reads, scans, verifies;
     struct list listeners; /* to rows that change */
     struct list publishers;
     struct pane_source pane_source;

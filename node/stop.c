@@ -12,6 +12,7 @@
 #include "node/images/images.h"
 #include "node/node.h"
 #include "node/sessions/server.h"
+#include "replication/slot_kept.h"
 
 #define DRAIN_MS 3000u
 
@@ -44,7 +45,7 @@ static void close_sessions(struct node *n)
         server_stop(db);
         image_send_drop(n, db, 0);
     }
-    still_end_all(n);
+    consistent_read_end_all(n);
     backup_drop(n, NULL);
     verify_scan_drop_all(n);
     if (n->groups != NULL) {

@@ -23,6 +23,10 @@
 #include "node/notify.h"
 #include "node/sessions/server.h"
 #include "node/stop.h"
+#include "replication/proposals.h"
+#include "replication/resume.h"
+#include "replication/slot.h"
+#include "replication/slot_kept.h"
 
 #define ROUNDS_MAX 4u /* of woken databases, before the loop polls again */
 
@@ -48,7 +52,7 @@ static void database_step(struct node *n, struct database *db)
         scrub_step(n, db);
     }
     image_send_step(n, db);
-    still_step(n, db);
+    consistent_read_step(n, db);
     if (db->state == DB_OPENING && db->job == NULL) {
         uint64_t now = db->env->now_us(db->env->data);
         if (now >= db->job_not_before_us) {
@@ -57,7 +61,7 @@ static void database_step(struct node *n, struct database *db)
             db->env->wake_after(db->env->data, db, db->job_not_before_us - now);
         }
     }
-    settle_step(n, db);
+    forgetting_step(n, db);
     slot_step(db);
     server_step(db);
 }
@@ -133,5 +137,5 @@ void node_second(struct node *n)
 {
     kept_try_again(n);
     copies_tell(n);
-    settle_tick(n);
+    forgetting_tick(n);
 }

@@ -1,6 +1,8 @@
 /* Who writes next in a chain. The queue is that of slot.c, in its order. */
 #include "base/failpoint.h"
 #include "replication/database.h"
+#include "replication/lease.h"
+#include "replication/slot_kept.h"
 
 /* Who has been answered may keep the slot, and begin again without a word. */
 static bool is_on_its_way(const struct database *db)

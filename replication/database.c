@@ -5,6 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "replication/file_position.h"
+#include "replication/lease.h"
+#include "replication/proposals.h"
+
 const struct db_times db_times_default = {
     .quantum_us = 5000,
     .offer_us = 50000,

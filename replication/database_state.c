@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "replication/database.h"
+#include "replication/file_position.h"
 
 bool database_is_refused(const struct database *db)
 {
@@ -82,8 +83,8 @@ void database_why_closed(struct database *db, char *out, size_t size)
         snprintf(out, size, "the local copy is %s", database_state(db));
     } else if (db->m->frozen) {
         snprintf(out, size, "it is on its way to another shard");
-    } else if (!placing_majority_holds(db)) {
-        placing_holders(db, &have, &all);
+    } else if (!content_majority_holds(db)) {
+        content_holders(db, &have, &all);
         snprintf(out, size,
                  "%u of %u voters hold the content so far: it can be written "
                  "when a majority does",

@@ -6,11 +6,12 @@
  * checksum equals the local file's is where the file stands; equal checksums
  * mean equal pages, so it does not matter if there are several such places: the
  * last one leaves the least to do. */
+#include "replication/file_position.h"
+
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/out_of_memory.h"
-#include "replication/database.h"
 
 void pending_free(struct database *db, struct pending *p)
 {
@@ -82,8 +83,8 @@ void pending_add(struct database *db, const struct machine_accept *a)
     list_push(&db->pending, &p->link);
 }
 
-void placing_applied(struct database *db, const struct position *position,
-                     uint64_t checksum, uint32_t pages)
+void file_position_applied(struct database *db, const struct position *position,
+                           uint64_t checksum, uint32_t pages)
 {
     db->placed = true;
     db->applied = *position;
@@ -106,12 +107,12 @@ static void begin_at(struct database *db)
     db->base.checksum = m->checksum;
     db->base.pages = m->pages;
     if (!db->placed && matches(db, m->checksum, m->pages)) {
-        placing_applied(db, &m->position, m->checksum, m->pages);
+        file_position_applied(db, &m->position, m->checksum, m->pages);
     }
     db->env->wake(db->env->data, db);
 }
 
-void placing_enrolled(struct database *db, struct machine_db *m)
+void file_position_enrolled(struct database *db, struct machine_db *m)
 {
     if (db->m != NULL && db->m != m) {
         db->m->local = NULL; /* another one of the same name */
@@ -122,7 +123,7 @@ void placing_enrolled(struct database *db, struct machine_db *m)
     begin_at(db);
 }
 
-void placing_parted(struct database *db)
+void file_position_parted(struct database *db)
 {
     db->m = NULL;
     pending_drop(db, UINT64_MAX);
@@ -136,7 +137,7 @@ void placing_parted(struct database *db)
     db->env->wake(db->env->data, db);
 }
 
-struct position placing_end(const struct database *db)
+struct position file_position_end(const struct database *db)
 {
     return !list_empty(&db->pending)
                ? LIST_ENTRY(db->pending.prev, struct pending, link)->position
@@ -146,9 +147,9 @@ struct position placing_end(const struct database *db)
 
 /* What was read of the old group's log goes on without a gap in that of the new
  * one; or this node has not read all of it, and lacks something. */
-void placing_switched(struct database *db, struct machine_db *m)
+void file_position_switched(struct database *db, struct machine_db *m)
 {
-    struct position end = placing_end(db);
+    struct position end = file_position_end(db);
     bool ahead = db->placed && db->applied.txid >= m->position.txid;
 
     if (db->m->local == db) {
@@ -163,9 +164,9 @@ void placing_switched(struct database *db, struct machine_db *m)
     db->env->wake(db->env->data, db);
 }
 
-void placing_jumped(struct database *db)
+void file_position_jumped(struct database *db)
 {
-    struct position end = placing_end(db);
+    struct position end = file_position_end(db);
 
     if (!list_empty(&db->pending) && position_equal(&end, &db->m->position)) {
         db->env->wake(db->env->data, db); /* nothing is missing */
@@ -175,7 +176,7 @@ void placing_jumped(struct database *db)
     begin_at(db);
 }
 
-bool placing_behind(const struct database *db)
+bool file_position_behind(const struct database *db)
 {
     const struct list *first = list_first(&db->pending);
 
@@ -188,20 +189,20 @@ bool placing_behind(const struct database *db)
 static bool place_at(struct database *db, const struct db_noted *at)
 {
     if (at->valid && matches(db, at->checksum, at->pages)) {
-        placing_applied(db, &at->position, at->checksum, at->pages);
+        file_position_applied(db, &at->position, at->checksum, at->pages);
         return true;
     }
     return false;
 }
 
-void placing_noted(struct database *db)
+void file_position_noted(struct database *db)
 {
     if (!db->placed && !place_at(db, &db->noted)) {
         place_at(db, &db->coming);
     }
 }
 
-void placing_accepted(struct database *db, const struct machine_accept *a)
+void file_position_accepted(struct database *db, const struct machine_accept *a)
 {
     bool following = db->state == DB_READY || db->state == DB_FETCHING;
 
@@ -213,7 +214,8 @@ void placing_accepted(struct database *db, const struct machine_accept *a)
     }
     if (!following && matches(db, a->txn->checksum, a->txn->db_pages)) {
         pending_drop(db, UINT64_MAX);
-        placing_applied(db, &a->position, a->txn->checksum, a->txn->db_pages);
+        file_position_applied(db, &a->position, a->txn->checksum,
+                              a->txn->db_pages);
     } else if (following || db->placed || !db->scanned) {
         pending_add(db, a);
     }
@@ -232,7 +234,7 @@ static bool has_all_since_base(const struct database *db)
 }
 
 /* The file was scanned: is it where it was, or somewhere in what is pending? */
-void placing_scanned(struct database *db)
+void file_position_scanned(struct database *db)
 {
     db->placed = db->placed && matches(db, db->applied_sum, db->applied_pages);
     if (db->placed || db->m == NULL) {
@@ -241,15 +243,15 @@ void placing_scanned(struct database *db)
     for (struct list *l = db->pending.prev; l != &db->pending; l = l->prev) {
         const struct pending *p = LIST_ENTRY(l, struct pending, link);
         if (matches(db, p->checksum, p->db_pages)) {
-            placing_applied(db, &p->position, p->checksum, p->db_pages);
+            file_position_applied(db, &p->position, p->checksum, p->db_pages);
             pending_drop(db, p->position.txid);
             return;
         }
     }
     if (matches(db, db->base.checksum, db->base.pages) &&
         has_all_since_base(db)) {
-        placing_applied(db, &db->base.position, db->base.checksum,
-                        db->base.pages);
+        file_position_applied(db, &db->base.position, db->base.checksum,
+                              db->base.pages);
     } else {
         pending_drop(db, UINT64_MAX);
     }
@@ -260,44 +262,44 @@ static bool has_content(const struct database *db)
     return db->kind == FILE_WAL || db->kind == FILE_ROLLBACK;
 }
 
-static enum placing_action unknown_name(const struct database *db)
+static enum file_next unknown_name(const struct database *db)
 {
     if (db->env->replica) { /* follows only */
-        return has_content(db) ? PLACING_STRANGER : PLACING_WAIT;
+        return has_content(db) ? NEXT_STRANGER : NEXT_WAIT;
     }
     if (db->kind == FILE_ROLLBACK) {
-        return PLACING_CONVERT;
+        return NEXT_CONVERT;
     }
     if (has_content(db) || !list_empty(&db->waiters)) {
-        return PLACING_ENROLL;
+        return NEXT_ENROLL;
     }
-    return PLACING_WAIT;
+    return NEXT_WAIT;
 }
 
-enum placing_action placing_next(const struct database *db)
+enum file_next file_position_next(const struct database *db)
 {
     if (!db->caught_up || !db->scanned || db->job != NULL) {
-        return PLACING_WAIT;
+        return NEXT_WAIT;
     }
     if (db->m == NULL) {
         return unknown_name(db);
     }
     if (db->placed) {
-        return placing_behind(db) ? PLACING_CATCH_UP : PLACING_READY;
+        return file_position_behind(db) ? NEXT_CATCH_UP : NEXT_READY;
     }
     if (db->m->frozen) {
-        return PLACING_WAIT; /* the log of its new group may tell */
+        return NEXT_WAIT; /* the log of its new group may tell */
     }
     if (!has_content(db)) {
-        return PLACING_FETCH;
+        return NEXT_FETCH;
     }
     if (db->m->page_size == 0) {
-        return PLACING_BRING;
+        return NEXT_BRING;
     }
-    return db->member ? PLACING_FETCH_REPAIR : PLACING_COMPARE;
+    return db->member ? NEXT_FETCH_REPAIR : NEXT_COMPARE;
 }
 
-void placing_holders(const struct database *db, unsigned *have, unsigned *all)
+void content_holders(const struct database *db, unsigned *have, unsigned *all)
 {
     const struct db_env *env = db->env;
     uint64_t now[NODES_MAX];
@@ -314,13 +316,13 @@ void placing_holders(const struct database *db, unsigned *have, unsigned *all)
     }
 }
 
-bool placing_majority_holds(const struct database *db)
+bool content_majority_holds(const struct database *db)
 {
     unsigned have, all;
 
     if (db->m->born_empty) {
         return true;
     }
-    placing_holders(db, &have, &all);
+    content_holders(db, &have, &all);
     return have > all / 2;
 }

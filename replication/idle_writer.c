@@ -5,9 +5,9 @@
  * time, which a program that waits (for its user, or for somebody to remember
  * the COMMIT) does not. So the time of its process is looked at twice a second,
  * and it has been idle for as long as that stood still. */
-#include <string.h>
+#include "replication/idle_writer.h"
 
-#include "replication/database.h"
+#include <string.h>
 
 #define LOOK_US 500000u
 /* More than this between two looks: the node stood still, perhaps all did. */

@@ -3,15 +3,15 @@
 #include <stdbool.h>
 #include <string.h>
 
-void reign_begin(struct reign *r, uint64_t term)
+void leader_proof_begin(struct leader_proof *r, uint64_t term)
 {
     memset(r, 0, sizeof *r);
     r->term = term;
 }
 
 /* A place for `node`: its own, a new one, or that of who was heard longest ago,
- * as when members come and go in a long reign. */
-static unsigned place_of(struct reign *r, uint64_t node)
+ * as when members come and go in a long term. */
+static unsigned place_of(struct leader_proof *r, uint64_t node)
 {
     unsigned oldest = 0;
 
@@ -29,8 +29,8 @@ static unsigned place_of(struct reign *r, uint64_t node)
     return oldest;
 }
 
-void reign_heard(struct reign *r, uint64_t node, uint64_t term,
-                 uint64_t stamp_us, uint64_t now_us)
+void leader_proof_heard(struct leader_proof *r, uint64_t node, uint64_t term,
+                        uint64_t stamp_us, uint64_t now_us)
 {
     unsigned i;
 
@@ -44,7 +44,7 @@ void reign_heard(struct reign *r, uint64_t node, uint64_t term,
     }
 }
 
-uint64_t reign_heard_at(const struct reign *r, uint64_t node)
+uint64_t leader_proof_heard_at(const struct leader_proof *r, uint64_t node)
 {
     for (unsigned i = 0; i < r->n; i++) {
         if (r->heard[i].node == node) {
@@ -55,19 +55,21 @@ uint64_t reign_heard_at(const struct reign *r, uint64_t node)
 }
 
 /* Are more than half in our term since `us`? */
-static bool majority_since(const struct reign *r, const uint64_t *voters,
+static bool majority_since(const struct leader_proof *r, const uint64_t *voters,
                            unsigned n, uint64_t self, uint64_t us)
 {
     unsigned have = 0;
 
     for (unsigned i = 0; i < n; i++) {
-        have += voters[i] == self || (reign_heard_at(r, voters[i]) >= us);
+        have +=
+            voters[i] == self || (leader_proof_heard_at(r, voters[i]) >= us);
     }
     return have > n / 2;
 }
 
-uint64_t reign_since(const struct reign *r, const uint64_t *voters, unsigned n,
-                     uint64_t self, uint64_t now_us)
+uint64_t leader_proof_since(const struct leader_proof *r,
+                            const uint64_t *voters, unsigned n, uint64_t self,
+                            uint64_t now_us)
 {
     uint64_t since = 0;
 

@@ -14,7 +14,7 @@
 
 #include "base/limits.h"
 
-struct reign {
+struct leader_proof {
     uint64_t term;
     uint64_t probed_us; /* when the last questions left */
     struct {
@@ -29,18 +29,19 @@ struct reign {
 };
 
 /* Elected: nothing is proved yet. */
-void reign_begin(struct reign *r, uint64_t term);
+void leader_proof_begin(struct leader_proof *r, uint64_t term);
 
 /* `node` has answered a question that left at `stamp_us`. */
-void reign_heard(struct reign *r, uint64_t node, uint64_t term,
-                 uint64_t stamp_us, uint64_t now_us);
+void leader_proof_heard(struct leader_proof *r, uint64_t node, uint64_t term,
+                        uint64_t stamp_us, uint64_t now_us);
 
 /* When the last question left that `node` has answered; 0: none. */
-uint64_t reign_heard_at(const struct reign *r, uint64_t node);
+uint64_t leader_proof_heard_at(const struct leader_proof *r, uint64_t node);
 
 /* The latest time for which it is proved that `self` led, by the answers of
  * more than half of the `n` voters; 0: none. */
-uint64_t reign_since(const struct reign *r, const uint64_t *voters, unsigned n,
-                     uint64_t self, uint64_t now_us);
+uint64_t leader_proof_since(const struct leader_proof *r,
+                            const uint64_t *voters, unsigned n, uint64_t self,
+                            uint64_t now_us);
 
 #endif

@@ -15,12 +15,16 @@
  *
  * A lease is counted from when it was asked for, so neither a slow network nor
  * a node that stood still makes it last longer than its leader believes. */
+#include "replication/lease.h"
+
 #include <string.h>
 
 #include "base/log.h"
-#include "replication/database.h"
 #include "replication/health.h"
+#include "replication/idle_writer.h"
 #include "replication/lease_table.h"
+#include "replication/proposals.h"
+#include "replication/slot_kept.h"
 
 static uint64_t now(const struct database *db)
 {

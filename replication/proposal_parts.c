@@ -7,6 +7,7 @@
 #include "base/bytes.h"
 #include "base/err.h"
 #include "replication/database.h"
+#include "replication/proposals.h"
 #include "vfs/wal_format.h"
 #include "wire/entry.h"
 #include "wire/page.h"

@@ -7,6 +7,8 @@
  * makes harmless, until the state machine has moved past its base. A session
  * that waited longer than the deadline is told "outcome unknown"; the proposal
  * then goes on without it, and no lock is granted until it is decided. */
+#include "replication/proposals.h"
+
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,7 +16,8 @@
 #include "base/bytes.h"
 #include "base/err.h"
 #include "base/failpoint.h"
-#include "replication/database.h"
+#include "replication/file_position.h"
+#include "replication/lease.h"
 
 static uint64_t now(const struct database *db)
 {
@@ -63,7 +66,7 @@ void proposal_published(struct database *db, const struct wal_state *state)
         }
     }
     checksum_resize(&db->checksum, p->db_pages);
-    placing_applied(db, &p->position, db->checksum.sum, p->db_pages);
+    file_position_applied(db, &p->position, db->checksum.sum, p->db_pages);
     pending_drop(db, p->position.txid);
     if (db->apply != NULL) {
         apply_expect(db->apply, state);

@@ -9,11 +9,14 @@
  *
  * One of a chain (chain.h) may be further ahead. Fences follow each other until
  * it is accepted or the chain is broken. */
+#include "replication/resume.h"
+
 #include <string.h>
 
 #include "base/failpoint.h"
-#include "replication/database.h"
 #include "replication/fence.h"
+#include "replication/lease.h"
+#include "replication/proposals.h"
 
 static void answer(struct session *s, uint8_t kind,
                    const struct position *position)

@@ -8,12 +8,18 @@
  *
  * A parked session sits in its application's busy handler and may never come
  * back, so its turn is only offered, for a short time. */
+#include "replication/slot.h"
+
 #include <stdio.h>
 #include <string.h>
 
 #include "base/failpoint.h"
-#include "replication/database.h"
 #include "replication/empty_file.h"
+#include "replication/file_position.h"
+#include "replication/idle_writer.h"
+#include "replication/lease.h"
+#include "replication/proposals.h"
+#include "replication/slot_kept.h"
 
 #define NEW_US 1000000u
 
@@ -43,7 +49,7 @@ static bool file_is_current(const struct database *db)
            !db->look_again && !db->node_waits && slot_is_free(db) &&
            list_empty(&db->pending) && db->m != NULL && !db->m->frozen &&
            position_equal(&db->applied, &db->m->position) &&
-           placing_majority_holds(db);
+           content_majority_holds(db);
 }
 
 static bool may_grant(struct database *db)
@@ -138,7 +144,7 @@ static void ask_for_patience(struct database *db)
 {
     const struct db_env *env = db->env;
     bool arriving = db->m == NULL || db->state == DB_RESTORING ||
-                    !placing_majority_holds(db);
+                    !content_majority_holds(db);
 
     if (arriving && session_first_waiting(db) != NULL &&
         env->quorum_fresh(env->data, db->group)) {

@@ -4,9 +4,12 @@
  * program that writes alone asks once and then only proposes. The node looks at
  * the word whenever it decides anything about the database, and takes the slot
  * back before it lets anybody else write or touches the file itself. */
+#include "replication/slot_kept.h"
+
 #include <string.h>
 
-#include "replication/database.h"
+#include "replication/lease.h"
+#include "replication/proposals.h"
 
 /* Of a session whose connection is closed while it still writes. */
 #define ORPHAN_US 2000u

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/out_of_memory.h"
+#include "replication/file_position.h"
 #include "replication/state_machine_internal.h"
 
 struct unread {
@@ -88,7 +89,7 @@ static bool lead_on(const struct list *unread, const struct database *db,
 
 bool unread_follow(const struct list *unread, struct database *db)
 {
-    struct position end = placing_end(db);
+    struct position end = file_position_end(db);
     uint32_t pages =
         list_empty(&db->pending)
             ? db->applied_pages
@@ -109,6 +110,6 @@ bool unread_catch_up(const struct list *log, struct database *db)
         return false;
     }
     pending_drop(db, UINT64_MAX);
-    placing_applied(db, &from, db->checksum.sum, pages);
+    file_position_applied(db, &from, db->checksum.sum, pages);
     return lead_on(log, db, from, pages, db);
 }

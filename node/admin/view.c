@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "consensus/view.h"
+#include "node/admin/actions.h"
 #include "node/admin/news.h"
 #include "node/admin/recent.h"
 #include "node/admin/verify.h"
@@ -17,12 +18,13 @@
 #include "node/changes/changes.h"
 #include "node/changes/follow.h"
 #include "node/changes/publish.h"
-#include "node/cluster/lead.h"
 #include "node/cluster/shards.h"
 #include "node/images/backup.h"
 #include "node/images/copies.h"
 #include "node/images/images.h"
 #include "node/node.h"
+#include "replication/lease.h"
+#include "replication/slot_kept.h"
 
 /* ---- the node and its peers ---------------------------------------------- */
 
@@ -316,14 +318,14 @@ int view_start(struct node *n, char *why, size_t size)
                                           .warnings = see_warnings,
                                           .recent = see_recent,
                                           .events = see_events,
-                                          .move = steer_move,
-                                          .remove = steer_remove,
-                                          .attach = steer_attach,
-                                          .detach = steer_detach,
-                                          .drop = steer_drop,
-                                          .rename = steer_rename,
-                                          .shards = steer_shards,
-                                          .shuffle = steer_shuffle,
+                                          .move = action_move,
+                                          .remove = action_remove,
+                                          .attach = action_attach,
+                                          .detach = action_detach,
+                                          .drop = action_drop,
+                                          .rename = action_rename,
+                                          .shards = action_shards,
+                                          .shuffle = action_shuffle,
                                           .verify_open = verify_open,
                                           .verify_look = verify_look,
                                           .verify_close = verify_close,

@@ -16,6 +16,7 @@
 #include "node/changes/changes_internal.h"
 #include "node/changes/follow.h"
 #include "node/core/job.h"
+#include "replication/proposals.h"
 
 #define KEEP_BYTES (1ull << 30) /* where no flag says it */
 #define WAIT_MAX_US 5000000u    /* for an answer, while nothing can be told */

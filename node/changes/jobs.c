@@ -8,6 +8,8 @@
 #include "node/changes/capture.h"
 #include "node/changes/changes_internal.h"
 #include "node/core/job.h"
+#include "replication/file_position.h"
+#include "replication/slot_kept.h"
 
 #define JOB_BYTES (16u << 20)  /* encoded, at once */
 #define JOB_COUNT 4096u        /* transactions */

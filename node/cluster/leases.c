@@ -20,6 +20,7 @@
 #include "node/cluster/leases.h"
 #include "node/core/host_send.h"
 #include "node/sessions/read_index.h"
+#include "replication/lease.h"
 
 #define AGAIN_US 20000u /* between two of the same question, at least */
 
@@ -45,12 +46,12 @@ static bool leads(const struct group_state *g)
 static void probe(struct group_state *g, uint64_t now)
 {
     struct node *n = g->node;
-    struct host_lease l = {.term = g->reign.term, .stamp = now};
+    struct host_lease l = {.term = g->proof.term, .stamp = now};
 
-    if (now - g->reign.probed_us < AGAIN_US) {
+    if (now - g->proof.probed_us < AGAIN_US) {
         return;
     }
-    g->reign.probed_us = now;
+    g->proof.probed_us = now;
     for (unsigned i = 0; i < n->n_members; i++) {
         host_lease_send(n, n->members[i].id, HOST_LEASE_PROBE, g->group, &l);
     }
@@ -65,7 +66,7 @@ static bool all_have_spoken(const struct group_state *g)
 
     for (unsigned i = 0; i < n_voters; i++) {
         if (groups_is_connected(n->groups, voters[i]) &&
-            reign_heard_at(&g->reign, voters[i]) == 0) {
+            leader_proof_heard_at(&g->proof, voters[i]) == 0) {
             return false;
         }
     }
@@ -78,7 +79,7 @@ static uint64_t proved_since(const struct group_state *g, uint64_t now)
     uint64_t voters[NODES_MAX];
     unsigned n_voters = groups_voters(n->groups, g->group, voters);
 
-    return reign_since(&g->reign, voters, n_voters, n->env.node_id, now);
+    return leader_proof_since(&g->proof, voters, n_voters, n->env.node_id, now);
 }
 
 /* Until when this node may promise anything. */
@@ -112,7 +113,7 @@ static void step(struct group_state *g)
 
 static void ask_former(struct group_state *g, uint64_t now)
 {
-    struct host_lease l = {.term = g->reign.term};
+    struct host_lease l = {.term = g->proof.term};
 
     if (g->former != 0 && now - g->taking_us >= AGAIN_US) {
         g->taking_us = now;
@@ -147,7 +148,7 @@ void leases_leader_changed(struct group_state *g, uint64_t leader,
     if (term > 1 && !nobody_had_any(g)) {
         opens += lease_outlived_us(lease_us(g));
     }
-    reign_begin(&g->reign, term);
+    leader_proof_begin(&g->proof, term);
     lease_table_begin(&g->leases, term, opens);
     g->leases.known = opens == now;
     if (opens > now) {
@@ -172,7 +173,7 @@ static void on_read_ask(struct group_state *g, uint64_t peer,
                         const struct host_lease *l)
 {
     uint64_t now = now_of(g);
-    struct host_lease answer = {.stamp = l->stamp, .term = g->reign.term};
+    struct host_lease answer = {.stamp = l->stamp, .term = g->proof.term};
 
     if (leads(g)) {
         answer.index = groups_last_index(g->node->groups, g->group);
@@ -238,8 +239,8 @@ static void on_alive(struct group_state *g, uint64_t peer,
 {
     uint64_t now = now_of(g);
 
-    if (leads(g) && l->term == g->reign.term && l->stamp <= now) {
-        reign_heard(&g->reign, peer, l->term, l->stamp, now);
+    if (leads(g) && l->term == g->proof.term && l->stamp <= now) {
+        leader_proof_heard(&g->proof, peer, l->term, l->stamp, now);
         lease_table_alive(&g->leases, peer, l->stamp);
         step(g);
     }
@@ -329,7 +330,7 @@ static void send_word(void *data, uint64_t to, enum host_kind kind,
 {
     struct group_state *g = data;
 
-    l->term = g->reign.term;
+    l->term = g->proof.term;
     l->index = groups_last_index(g->node->groups, g->group);
     host_lease_send(g->node, to, (uint8_t)kind, g->group, l);
 }

@@ -17,6 +17,7 @@
 #include "node/core/members.h"
 #include "node/images/copies.h"
 #include "node/node.h"
+#include "replication/file_position.h"
 
 /* A node that keeps a database says so within a second. */
 #define SILENCE_US 3000000u
@@ -65,8 +66,9 @@ static bool is_elsewhere(struct node *n, unsigned group, uint64_t id)
     for (const struct list *l = all->next; l != all; l = l->next) {
         const struct machine_db *m = LIST_ENTRY(l, struct machine_db, link);
         const struct database *db = m->local;
-        bool safe = db == NULL ? held_by_another(n, group, m, id)
-                               : db->state == DB_READY && !placing_behind(db);
+        bool safe = db == NULL
+                        ? held_by_another(n, group, m, id)
+                        : db->state == DB_READY && !file_position_behind(db);
         if (has_content(m) && !safe) {
             return false;
         }
@@ -74,7 +76,7 @@ static bool is_elsewhere(struct node *n, unsigned group, uint64_t id)
     return true;
 }
 
-bool parting_may_go(struct node *n, unsigned group, uint64_t id)
+bool member_may_leave(struct node *n, unsigned group, uint64_t id)
 {
     /* In this order: until its content is elsewhere may take long. */
     return is_elsewhere(n, group, id) && leases_take_back(&n->group[group], id);
@@ -92,7 +94,7 @@ static bool is_fetching(struct node *n, unsigned group, uint64_t id,
 
 /* What it keeps it has not said yet when it has just come, and an older release
  * never says it. */
-bool parting_may_vote(struct node *n, unsigned group, uint64_t id)
+bool member_may_vote(struct node *n, unsigned group, uint64_t id)
 {
     struct group_state *g = &n->group[group];
     const struct list *all = &g->machine.dbs;

@@ -4,7 +4,7 @@
 
 #include "node/node.h"
 
-bool parting_may_go(struct node *n, unsigned group, uint64_t id);
-bool parting_may_vote(struct node *n, unsigned group, uint64_t id);
+bool member_may_leave(struct node *n, unsigned group, uint64_t id);
+bool member_may_vote(struct node *n, unsigned group, uint64_t id);
 
 #endif

@@ -69,7 +69,7 @@ static bool has_all(struct node *n, struct database *db)
         position_equal(&db->noted.position, last)) {
         return true;
     }
-    settle_note(n, db);
+    forgetting_note(n, db);
     return false;
 }
 

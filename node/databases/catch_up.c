@@ -1,6 +1,6 @@
 /* First contact and return: what a database that is not READY needs next.
  *
- * The decision is placing_next; here it is carried out. */
+ * The decision is file_position_next; here it is carried out. */
 #include "node/databases/catch_up.h"
 
 #include <assert.h>
@@ -19,6 +19,8 @@
 #include "node/files/recover_order.h"
 #include "node/images/images.h"
 #include "node/node.h"
+#include "replication/file_position.h"
+#include "replication/slot_kept.h"
 #include "replication/unread.h"
 #include "vfs/image.h"
 #include "vfs/managed.h"
@@ -278,25 +280,24 @@ static void keep_entry(void *log, struct piece entry)
 
 /* A database that was attached, or made anew, while its group went on. No other
  * file may have what it lacks, so the own log comes before an image. */
-static enum placing_action next_action(struct node *n, struct database *db)
+static enum file_next next_action(struct node *n, struct database *db)
 {
-    enum placing_action next = placing_next(db);
+    enum file_next next = file_position_next(db);
     struct list log;
 
-    if ((next != PLACING_CATCH_UP && next != PLACING_FETCH) ||
-        n->groups == NULL) {
+    if ((next != NEXT_CATCH_UP && next != NEXT_FETCH) || n->groups == NULL) {
         return next;
     }
     list_init(&log);
     groups_reread(n->groups, db->group, keep_entry, &log);
-    next = unread_catch_up(&log, db) ? PLACING_READY : next;
+    next = unread_catch_up(&log, db) ? NEXT_READY : next;
     unread_forget(&log);
     return next;
 }
 
 static void step_ready(struct database *db)
 {
-    if (!placing_behind(db)) {
+    if (!file_position_behind(db)) {
         say_holds(db);
     } else if (db->job == NULL && slot_claim(db)) {
         database_become(db, DB_PLACING);
@@ -327,41 +328,41 @@ void catch_up_step(struct node *n, struct database *db)
         db->member = member_file_is_member(n, db);
     }
     if (db->caught_up && db->scanned && db->m != NULL) {
-        placing_noted(db);
+        file_position_noted(db);
         db_group_place(n, db);
     }
     switch (next_action(n, db)) {
-    case PLACING_WAIT:
+    case NEXT_WAIT:
         break;
-    case PLACING_STRANGER:
+    case NEXT_STRANGER:
         say_stranger(db);
         break;
-    case PLACING_CONVERT:
+    case NEXT_CONVERT:
         applier_open(n, db, true);
         break;
-    case PLACING_ENROLL:
+    case NEXT_ENROLL:
         if (group_is_full(n, db)) {
             say_group_full(db);
         } else {
             enroll(n, db);
         }
         break;
-    case PLACING_READY:
+    case NEXT_READY:
         become_ready(n, db);
         break;
-    case PLACING_FETCH_REPAIR:
+    case NEXT_FETCH_REPAIR:
         repair(n, db);
         break;
-    case PLACING_CATCH_UP:
+    case NEXT_CATCH_UP:
         catch_up(n, db);
         break;
-    case PLACING_FETCH:
+    case NEXT_FETCH:
         start_fetch(n, db, false);
         break;
-    case PLACING_BRING:
+    case NEXT_BRING:
         bring(n, db);
         break;
-    case PLACING_COMPARE:
+    case NEXT_COMPARE:
         start_fetch(n, db, true);
         break;
     }

@@ -17,6 +17,9 @@
 #include "node/files/before_forgetting.h"
 #include "node/files/known_positions.h"
 #include "node/files/member_file.h"
+#include "replication/file_position.h"
+#include "replication/lease.h"
+#include "replication/proposals.h"
 
 #define SEEK_AGAIN_US 200000u
 
@@ -67,22 +70,22 @@ static void meet(struct group_state *g, struct database *db,
     if (db->state == DB_ENROLLING) {
         database_become(db, DB_PLACING);
     }
-    placing_enrolled(db, m);
+    file_position_enrolled(db, m);
     if (m->position.txid == 0 || db->placed) {
         return;
     }
-    found_place(g, db, NULL); /* a snapshot has brought it */
+    known_positions_place(g, db, NULL); /* a snapshot has brought it */
     if (db->placed) {
-        settle_unread(g->node, db);
-        settle_note(g->node, db);
+        forgetting_unread(g->node, db);
+        forgetting_note(g->node, db);
     }
 }
 
 void db_group_place(struct node *n, struct database *db)
 {
     for (unsigned i = 0; i < n->options->shards && !db->placed; i++) {
-        found_place(&n->group[i], db, NULL);
-        found_place(&n->group[i], db, &db->old_base);
+        known_positions_place(&n->group[i], db, NULL);
+        known_positions_place(&n->group[i], db, &db->old_base);
     }
 }
 
@@ -94,17 +97,18 @@ static void change_group(struct group_state *g, struct database *db,
 
     log_info("moved", "db=%s name=%s from=%u to=%u txid=%" PRIu64, db->name,
              m->name, db->group, g->group, m->position.txid);
-    settle_gone(n, db);
+    forgetting_gone(n, db);
     db->old_base = db->base.position;
     db_group_place(n, db); /* what comes now may be far ahead of the file */
     db->group = g->group;
-    placing_switched(db, m);
+    file_position_switched(db, m);
     end_limbo(db);
     lease_moved(db);
     proposal_judge(db);
     proposal_send_again(db);
     if (db->placed && db->applied.txid < m->position.txid) {
-        settle_note(n, db); /* the log that it was found in may be forgotten */
+        /* The log that it was found in may be forgotten. */
+        forgetting_note(n, db);
     }
 }
 

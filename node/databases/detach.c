@@ -26,6 +26,7 @@
 #include "node/images/backup.h"
 #include "node/images/images.h"
 #include "node/sessions/server.h"
+#include "replication/slot_kept.h"
 #include "vfs/image.h"
 #include "vfs/managed.h"
 #include "vfs/rescue.h"
@@ -48,7 +49,7 @@ bool detach_may_close(const struct node *n, const struct database *db)
         }
     }
     return db->job == NULL && list_empty(&db->image_asks) &&
-           !still_any(n, db) && !verify_scan_reads(n, db);
+           !consistent_read_any(n, db) && !verify_scan_reads(n, db);
 }
 
 /* ---- the files ----------------------------------------------------------- */
@@ -139,7 +140,7 @@ bool detach_step(struct node *n, struct database *db, struct former *left)
     if (!db->detaching) {
         return false;
     }
-    still_step(n, db); /* who waits for it gives up in the end */
+    consistent_read_step(n, db); /* who waits for it gives up in the end */
     if (!detach_may_close(n, db)) {
         return false;
     }
@@ -169,7 +170,7 @@ bool detach_step(struct node *n, struct database *db, struct former *left)
         db->m->local = NULL;
     }
     list_remove(&db->link);
-    settle_gone(n, db);
+    forgetting_gone(n, db);
     remember(db, left);
     changes_close(db);
     database_close(db);

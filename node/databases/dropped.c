@@ -24,6 +24,8 @@
 #include "node/databases/detach.h"
 #include "node/files/before_forgetting.h"
 #include "node/files/member_file.h"
+#include "replication/file_position.h"
+#include "replication/lease.h"
 #include "wire/placement.h"
 
 /* Also when it has just come from another node and is not open yet. */
@@ -43,8 +45,8 @@ void dropped_part(struct node *n, struct database *db)
 {
     struct machine_db *m = db->m;
 
-    settle_gone(n, db);
-    placing_parted(db);
+    forgetting_gone(n, db);
+    file_position_parted(db);
     lease_moved(db); /* what takes its place has none */
     db->group = placement_group(db->name, n->options->shards);
     db_group_meet(n, db); /* not this one, which has a `local` yet */

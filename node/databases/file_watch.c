@@ -21,6 +21,7 @@
 #include "node/files/other_names.h"
 #include "node/sessions/server.h"
 #include "replication/health.h"
+#include "replication/slot_kept.h"
 #include "vfs/base_files.h"
 #include "vfs/slot_word.h"
 

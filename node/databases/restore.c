@@ -20,6 +20,7 @@
 #include "node/images/images.h"
 #include "node/sessions/server.h"
 #include "replication/health.h"
+#include "replication/slot_kept.h"
 
 #define PATIENCE_US 5000000u /* for a program that makes it anew */
 #define AGAIN_US 1000000u

@@ -19,6 +19,9 @@
 #include "node/files/scrub.h"
 #include "node/files/standby.h"
 #include "node/files/writeback.h"
+#include "replication/file_position.h"
+#include "replication/proposals.h"
+#include "replication/slot_kept.h"
 #include "vfs/image.h"
 
 #define BATCH_BYTES (16u << 20) /* encoded, per job */
@@ -124,7 +127,7 @@ static void batch_done(struct job *job)
     }
     while ((l = list_pop(&b->pending)) != NULL) {
         struct pending *p = LIST_ENTRY(l, struct pending, link);
-        placing_applied(db, &p->position, p->checksum, p->db_pages);
+        file_position_applied(db, &p->position, p->checksum, p->db_pages);
         db->applied_count++;
         pending_free(db, p);
     }
@@ -213,7 +216,7 @@ static bool must_append(const struct database *db)
     const struct proposal *p = db->proposal;
     const struct list *last = db->pending.prev;
 
-    if (list_empty(&db->pending) || placing_behind(db)) {
+    if (list_empty(&db->pending) || file_position_behind(db)) {
         return false;
     }
     return p == NULL || !p->accepted ||
@@ -253,7 +256,7 @@ void applier_step(struct node *n, struct database *db)
 {
     uint64_t wait_us;
 
-    db->node_waits = placing_behind(db);
+    db->node_waits = file_position_behind(db);
     if (db->job != NULL) {
         return;
     }

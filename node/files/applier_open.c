@@ -12,6 +12,7 @@
 #include "base/log.h"
 #include "node/core/job.h"
 #include "node/files/socket_path.h"
+#include "replication/file_position.h"
 #include "vfs/image.h"
 
 #define PAUSE_US 10000u        /* for how long one is looked for */
@@ -233,7 +234,7 @@ static void open_done(struct job *job)
         }
         db->scanned = true;
         db->look_again = false;
-        placing_scanned(db);
+        file_position_scanned(db);
         if (db->state == DB_OPENING || db->state == DB_READY) {
             database_become(db, DB_PLACING);
         }

@@ -27,6 +27,7 @@
 #include "node/files/known_positions.h"
 #include "node/files/member_file.h"
 #include "node/files/writeback.h"
+#include "replication/file_position.h"
 #include "replication/unread.h"
 
 #define LOOK_US 50000u
@@ -95,7 +96,8 @@ static bool follows(const struct database *db)
 static bool may_still_move(const struct database *db)
 {
     return db->state == DB_READY && !list_empty(&db->pending) &&
-           !placing_behind(db) && now(db) - db->settle.since_us < DRAIN_US;
+           !file_position_behind(db) &&
+           now(db) - db->forgetting.since_us < DRAIN_US;
 }
 
 /* As far as the next start must find it again. */
@@ -116,14 +118,15 @@ static bool has_content(const struct machine_db *m)
 static bool is_complete(const struct database *db)
 {
     return !has_content(db->m) ||
-           (db->state == DB_READY && db->placed && !placing_behind(db));
+           (db->state == DB_READY && db->placed && !file_position_behind(db));
 }
 
 static bool is_durable(const struct database *db)
 {
-    return db->settle.note
+    return db->forgetting.note
                ? is_noteworthy(db)
-               : is_complete(db) && db->durable.txid >= db->settle.upto.txid;
+               : is_complete(db) &&
+                     db->durable.txid >= db->forgetting.upto.txid;
 }
 
 static void look_at(struct node *n, struct database *db)
@@ -138,7 +141,8 @@ static void look_at(struct node *n, struct database *db)
         if (db->applied_pages == 0) {
             db->durable = db->applied;
         }
-    } else if (db->applied.txid >= db->settle.upto.txid || placing_behind(db)) {
+    } else if (db->applied.txid >= db->forgetting.upto.txid ||
+               file_position_behind(db)) {
         start_sync(n, db);
     }
 }
@@ -152,11 +156,11 @@ static void complain(struct node *n, struct database *db)
     char why[PATH_MAX + 256], what[64] = "free some room on its disk";
 
     if (db->state != DB_READY || list_empty(&db->pending) ||
-        now(db) - db->settle.since_us < PATIENCE_US ||
-        now(db) - db->settle.said_us < PATIENCE_US) {
+        now(db) - db->forgetting.since_us < PATIENCE_US ||
+        now(db) - db->forgetting.said_us < PATIENCE_US) {
         return;
     }
-    db->settle.said_us = now(db);
+    db->forgetting.said_us = now(db);
     if (pid != 0) {
         snprintf(what, sizeof what, "pid %u holds its write lock, stop it",
                  pid);
@@ -179,7 +183,7 @@ static bool any_wanted(const struct node *n, unsigned group)
     for (const struct list *l = n->databases.next; l != &n->databases;
          l = l->next) {
         const struct database *db = LIST_ENTRY(l, struct database, link);
-        if (db->group == group && db->settle.wanted) {
+        if (db->group == group && db->forgetting.wanted) {
             return true;
         }
     }
@@ -214,23 +218,23 @@ static bool waits_for_others(struct node *n, unsigned group)
 
 static void finish_group(struct node *n, unsigned group)
 {
-    if (n->group[group].settling && !any_wanted(n, group) &&
+    if (n->group[group].forgetting && !any_wanted(n, group) &&
         !waits_for_others(n, group)) {
-        n->group[group].settling = false;
+        n->group[group].forgetting = false;
         groups_settled(n->groups, group);
     }
 }
 
-void settle_tick(struct node *n)
+void forgetting_tick(struct node *n)
 {
     for (unsigned i = 0; n->groups != NULL && i < n->options->shards; i++) {
         finish_group(n, i);
     }
 }
 
-void settle_step(struct node *n, struct database *db)
+void forgetting_step(struct node *n, struct database *db)
 {
-    if (!db->settle.wanted) {
+    if (!db->forgetting.wanted) {
         return;
     }
     complain(n, db);
@@ -241,31 +245,31 @@ void settle_step(struct node *n, struct database *db)
         db->env->wake_after(db->env->data, db, LOOK_US);
         return;
     }
-    if (db->settle.note && db->placed) {
+    if (db->forgetting.note && db->placed) {
         member_file_note(n, db);
         if (db->note_failed) { /* no room: the log is kept */
             db->env->wake_after(db->env->data, db, RETRY_US);
             return;
         }
     }
-    db->settle.wanted = false;
+    db->forgetting.wanted = false;
     finish_group(n, db->group);
 }
 
 static void want(struct node *n, struct database *db, bool note)
 {
-    db->settle.wanted = true;
-    db->settle.note = note;
-    db->settle.upto = note ? db->applied : db->m->position;
-    db->settle.since_us = now(db);
+    db->forgetting.wanted = true;
+    db->forgetting.note = note;
+    db->forgetting.upto = note ? db->applied : db->m->position;
+    db->forgetting.since_us = now(db);
     node_wake(n, db);
 }
 
-void settle_begin(struct node *n, unsigned group, bool received)
+void forgetting_begin(struct node *n, unsigned group, bool received)
 {
     struct list *all = &n->group[group].machine.dbs;
 
-    n->group[group].settling = true;
+    n->group[group].forgetting = true;
     for (struct list *l = all->next; l != all; l = l->next) {
         struct machine_db *m = LIST_ENTRY(l, struct machine_db, link);
         m->filed.wanted = received ? 0 : m->position.txid;
@@ -276,30 +280,30 @@ void settle_begin(struct node *n, unsigned group, bool received)
             continue;
         }
         if (received) {
-            placing_noted(db);
-            found_place(&n->group[group], db, &db->base.position);
+            file_position_noted(db);
+            known_positions_place(&n->group[group], db, &db->base.position);
         }
         want(n, db, received);
     }
     finish_group(n, group);
 }
 
-void settle_gone(struct node *n, struct database *db)
+void forgetting_gone(struct node *n, struct database *db)
 {
-    db->settle.wanted = false;
+    db->forgetting.wanted = false;
     if (n->groups != NULL) {
         finish_group(n, db->group);
     }
 }
 
-void settle_note(struct node *n, struct database *db)
+void forgetting_note(struct node *n, struct database *db)
 {
-    if (!db->settle.wanted) {
+    if (!db->forgetting.wanted) {
         want(n, db, true);
     }
 }
 
-void settle_unread(struct node *n, struct database *db)
+void forgetting_unread(struct node *n, struct database *db)
 {
     if (unread_follow(&n->group[db->group].unread, db)) {
         want(n, db, false);
@@ -315,7 +319,7 @@ static bool is_to_follow(const struct node *n, const struct database *db)
            has_content(machine_find(m, db->name));
 }
 
-bool settle_may_take(struct node *n, unsigned group)
+bool forgetting_may_take(struct node *n, unsigned group)
 {
     for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
         const struct database *db = LIST_ENTRY(l, struct database, link);
@@ -326,7 +330,7 @@ bool settle_may_take(struct node *n, unsigned group)
     return n->group[group].caught_up;
 }
 
-bool settle_may_restore(struct node *n, unsigned group)
+bool forgetting_may_restore(struct node *n, unsigned group)
 {
     for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
         const struct database *db = LIST_ENTRY(l, struct database, link);

@@ -4,22 +4,22 @@
 
 #include "node/node.h"
 
-void settle_begin(struct node *n, unsigned group, bool received);
+void forgetting_begin(struct node *n, unsigned group, bool received);
 /* Write down where a file stands, as soon as that is durable. */
-void settle_note(struct node *n, struct database *db);
+void forgetting_note(struct node *n, struct database *db);
 /* A snapshot has brought the database forward. What the file lacks is taken
  * from the own log, if that had it, and has to be on the disk soon: it may be
  * nowhere else now. */
-void settle_unread(struct node *n, struct database *db);
+void forgetting_unread(struct node *n, struct database *db);
 /* Do the local files of the group have all that its log says, or will when
  * what is pending is appended? Not before the log was read to its end. */
-bool settle_may_take(struct node *n, unsigned group);
+bool forgetting_may_take(struct node *n, unsigned group);
 /* Is it known where every local file of the group stands? */
-bool settle_may_restore(struct node *n, unsigned group);
-void settle_step(struct node *n, struct database *db);
+bool forgetting_may_restore(struct node *n, unsigned group);
+void forgetting_step(struct node *n, struct database *db);
 /* Once a second: other nodes may have told how far their files are. */
-void settle_tick(struct node *n);
+void forgetting_tick(struct node *n);
 /* It is no longer kept here. */
-void settle_gone(struct node *n, struct database *db);
+void forgetting_gone(struct node *n, struct database *db);
 
 #endif

@@ -4,35 +4,38 @@
 #include "node/files/consistent_read.h"
 #include "base/err.h"
 #include "node/node.h"
+#include "replication/slot_kept.h"
 
 #define PATIENCE_US 5000000u
 #define AGAIN_US 20000u
 
-void still_wait(struct node *n, struct database *db, struct still *s)
+void consistent_read_wait(struct node *n, struct database *db,
+                          struct consistent_read *s)
 {
     s->db = db;
     s->since_us = n->env.now_us(n);
-    list_push(&n->stills, &s->link);
+    list_push(&n->consistent_reads, &s->link);
     node_wake(n, db);
 }
 
-static void end(struct still *s, int rv, struct page_reader *reader)
+static void end(struct consistent_read *s, int rv, struct page_reader *reader)
 {
     list_remove(&s->link);
     s->opened(s, rv, reader);
 }
 
-bool still_any(const struct node *n, const struct database *db)
+bool consistent_read_any(const struct node *n, const struct database *db)
 {
-    for (struct list *l = n->stills.next; l != &n->stills; l = l->next) {
-        if (LIST_ENTRY(l, struct still, link)->db == db) {
+    for (struct list *l = n->consistent_reads.next; l != &n->consistent_reads;
+         l = l->next) {
+        if (LIST_ENTRY(l, struct consistent_read, link)->db == db) {
             return true;
         }
     }
     return false;
 }
 
-static void try_to_open(struct node *n, struct still *s, bool still)
+static void try_to_open(struct node *n, struct consistent_read *s, bool still)
 {
     struct page_reader *reader;
 
@@ -43,18 +46,19 @@ static void try_to_open(struct node *n, struct still *s, bool still)
     }
 }
 
-void still_step(struct node *n, struct database *db)
+void consistent_read_step(struct node *n, struct database *db)
 {
     bool still;
 
-    if (!still_any(n, db)) {
+    if (!consistent_read_any(n, db)) {
         return;
     }
     still = db->state == DB_READY && db->job == NULL && db->apply != NULL &&
             !db->look_again && db->placed && slot_claim(db) &&
             db->checksum.sum == db->applied_sum;
-    for (struct list *l = n->stills.next, *next; l != &n->stills; l = next) {
-        struct still *s = LIST_ENTRY(l, struct still, link);
+    for (struct list *l = n->consistent_reads.next, *next;
+         l != &n->consistent_reads; l = next) {
+        struct consistent_read *s = LIST_ENTRY(l, struct consistent_read, link);
         next = l->next;
         if (s->db == db) {
             try_to_open(n, s, still);
@@ -63,10 +67,11 @@ void still_step(struct node *n, struct database *db)
     db->env->wake_after(db->env->data, db, AGAIN_US);
 }
 
-void still_end_all(struct node *n)
+void consistent_read_end_all(struct node *n)
 {
-    while (!list_empty(&n->stills)) {
-        end(LIST_ENTRY(list_first(&n->stills), struct still, link), ERR_CLOSED,
-            NULL);
+    while (!list_empty(&n->consistent_reads)) {
+        end(LIST_ENTRY(list_first(&n->consistent_reads), struct consistent_read,
+                       link),
+            ERR_CLOSED, NULL);
     }
 }

@@ -4,19 +4,21 @@
 
 #include "node/node.h"
 
-struct still {
-    struct list link; /* in node->stills; list_remove gives up */
+struct consistent_read {
+    struct list link; /* in node->consistent_reads; list_remove gives up */
     struct database *db;
     uint64_t since_us;
     /* Once, from the loop, not while it is removed: the reader is the
      * receiver's, and db->applied is its position; or an error and NULL. */
-    void (*opened)(struct still *s, int rv, struct page_reader *reader);
+    void (*opened)(struct consistent_read *s, int rv,
+                   struct page_reader *reader);
 };
-void still_wait(struct node *n, struct database *db, struct still *s);
-void still_step(struct node *n, struct database *db);
+void consistent_read_wait(struct node *n, struct database *db,
+                          struct consistent_read *s);
+void consistent_read_step(struct node *n, struct database *db);
 /* Does anybody wait for this database? */
-bool still_any(const struct node *n, const struct database *db);
+bool consistent_read_any(const struct node *n, const struct database *db);
 /* With ERR_CLOSED. */
-void still_end_all(struct node *n);
+void consistent_read_end_all(struct node *n);
 
 #endif

@@ -8,9 +8,10 @@
 
 #include "node/files/known_positions.h"
 #include "node/node.h"
+#include "replication/file_position.h"
 #include "wire/snapshot.h"
 
-struct found {
+struct known_position {
     struct list link;
     struct uuid db;
     bool enrolled; /* the first one: it has no base */
@@ -19,28 +20,28 @@ struct found {
     uint32_t pages;
 };
 
-static void read_adopted(const struct entry_move *e, struct found *f)
+static void read_adopted(const struct entry_move *e, struct known_position *f)
 {
     struct unpack u = e->state;
     struct snapshot_db s;
 
     snapshot_next(&u, &s);
-    *f = (struct found){.db = s.db,
-                        .enrolled = true,
-                        .position = s.position,
-                        .checksum = s.checksum,
-                        .pages = s.pages};
+    *f = (struct known_position){.db = s.db,
+                                 .enrolled = true,
+                                 .position = s.position,
+                                 .checksum = s.checksum,
+                                 .pages = s.pages};
 }
 
-static bool read_entry(const struct entry *e, struct found *f)
+static bool read_entry(const struct entry *e, struct known_position *f)
 {
     const struct entry_txn *t = &e->txn;
 
     if (e->kind == ENTRY_ENROLL) {
-        *f = (struct found){.db = e->enroll.db,
-                            .enrolled = true,
-                            .checksum = e->enroll.checksum,
-                            .pages = e->enroll.pages};
+        *f = (struct known_position){.db = e->enroll.db,
+                                     .enrolled = true,
+                                     .checksum = e->enroll.checksum,
+                                     .pages = e->enroll.pages};
         return true;
     }
     if (e->kind == ENTRY_ADOPT) {
@@ -50,18 +51,19 @@ static bool read_entry(const struct entry *e, struct found *f)
     if (e->kind != ENTRY_TXN) {
         return false;
     }
-    *f = (struct found){.db = t->db,
-                        .base = t->base,
-                        .position = position_next(&t->base, &t->token,
-                                                  t->db_pages, t->checksum),
-                        .checksum = t->checksum,
-                        .pages = t->db_pages};
+    *f = (struct known_position){
+        .db = t->db,
+        .base = t->base,
+        .position =
+            position_next(&t->base, &t->token, t->db_pages, t->checksum),
+        .checksum = t->checksum,
+        .pages = t->db_pages};
     return true;
 }
 
-void found_add(struct group_state *g, const void *bytes, size_t len)
+void known_positions_add(struct group_state *g, const void *bytes, size_t len)
 {
-    struct found found, *f;
+    struct known_position found, *f;
     struct entry e;
 
     if (entry_decode(bytes, len, &e) != 0 || !read_entry(&e, &found)) {
@@ -73,7 +75,7 @@ void found_add(struct group_state *g, const void *bytes, size_t len)
     }
     *f = found;
     list_init(&f->link);
-    list_push(&g->found, &f->link);
+    list_push(&g->known_positions, &f->link);
 }
 
 /* Nobody knows which of the last entries were committed, and some that were
@@ -82,8 +84,8 @@ void found_add(struct group_state *g, const void *bytes, size_t len)
  * the file's: an entry behind it that leaves the pages as they are, a fence for
  * one, may never have been accepted. Where the database came from another
  * group, perhaps not for the first time, its state was certain. */
-void found_place(struct group_state *g, struct database *db,
-                 const struct position *from)
+void known_positions_place(struct group_state *g, struct database *db,
+                           const struct position *from)
 {
     struct position at = {0};
     bool known = from != NULL;
@@ -94,8 +96,10 @@ void found_place(struct group_state *g, struct database *db,
     if (known) {
         at = *from;
     }
-    for (struct list *l = g->found.next; l != &g->found; l = l->next) {
-        const struct found *f = LIST_ENTRY(l, struct found, link);
+    for (struct list *l = g->known_positions.next; l != &g->known_positions;
+         l = l->next) {
+        const struct known_position *f =
+            LIST_ENTRY(l, struct known_position, link);
         if (!uuid_equal(&f->db, &db->m->uuid) ||
             (!f->enrolled && !(known && position_equal(&f->base, &at)))) {
             continue;
@@ -103,17 +107,17 @@ void found_place(struct group_state *g, struct database *db,
         known = true;
         at = f->position;
         if (f->checksum == db->checksum.sum && f->pages == db->checksum.pages) {
-            placing_applied(db, &f->position, f->checksum, f->pages);
+            file_position_applied(db, &f->position, f->checksum, f->pages);
             return;
         }
     }
 }
 
-void found_forget(struct group_state *g)
+void known_positions_forget(struct group_state *g)
 {
     struct list *l;
 
-    while ((l = list_pop(&g->found)) != NULL) {
-        free(LIST_ENTRY(l, struct found, link));
+    while ((l = list_pop(&g->known_positions)) != NULL) {
+        free(LIST_ENTRY(l, struct known_position, link));
     }
 }

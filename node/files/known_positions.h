@@ -4,12 +4,12 @@
 
 #include "node/node.h"
 
-void found_add(struct group_state *g, const void *bytes, size_t len);
+void known_positions_add(struct group_state *g, const void *bytes, size_t len);
 /* Put a scanned file that has no place yet where one of them says. They are
  * followed from this position on; NULL: from the enrolment, if it is among
  * them. */
-void found_place(struct group_state *g, struct database *db,
-                 const struct position *from);
-void found_forget(struct group_state *g);
+void known_positions_place(struct group_state *g, struct database *db,
+                           const struct position *from);
+void known_positions_forget(struct group_state *g);
 
 #endif

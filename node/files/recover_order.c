@@ -25,6 +25,8 @@
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "node/core/job.h"
+#include "replication/file_position.h"
+#include "replication/lease.h"
 #include "vfs/image.h"
 #include "wire/page.h"
 
@@ -89,7 +91,7 @@ static void give_up(struct node *n, struct database *db, const char *why)
     log_error("order_given_up", "db=%s why=\"%s: %s\"", db->name,
               whose(db->order), why);
     end(n, db);
-    placing_scanned(db); /* where it stands counts again */
+    file_position_scanned(db); /* where it stands counts again */
 }
 
 static void done(struct node *n, struct database *db)
@@ -221,7 +223,7 @@ static bool judge_last(struct node *n, struct database *db)
     }
     if (token_of_order(&token, n->env.node_id, o->number)) {
         end(n, db);
-        placing_scanned(db);
+        file_position_scanned(db);
         return false;
     }
     return true;
@@ -273,7 +275,7 @@ static void go_on(struct node *n, struct database *db)
         give_up(n, db, why);
     } else if (o->first && !is_installed(db)) {
         end(n, db); /* it has changed since */
-        placing_scanned(db);
+        file_position_scanned(db);
     } else if (!is_installed(db)) {
         install(n, db);
     } else if (db->m == NULL) {

@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "node/core/job.h"
 #include "node/files/recover_order.h"
+#include "replication/proposals.h"
 #include "wire/entry.h"
 
 struct build_job {

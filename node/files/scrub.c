@@ -19,6 +19,7 @@
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "node/core/job.h"
+#include "replication/slot_kept.h"
 #include "vfs/image_source.h"
 
 #define HOUR_US 3600000000u

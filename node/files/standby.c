@@ -1,4 +1,5 @@
 #include "node/files/standby.h"
+#include "replication/file_position.h"
 
 /* A file is not in use when nobody has read it for so long. */
 #define UNREAD_US 60000000u
@@ -24,7 +25,7 @@ static bool is_used(const struct node *n, struct database *db, uint64_t now)
 
 static void note_arrivals(struct database *db, uint64_t now)
 {
-    uint64_t txid = placing_end(db).txid;
+    uint64_t txid = file_position_end(db).txid;
 
     if (txid == db->standby.txid) {
         return;

@@ -27,7 +27,7 @@ struct scan {
     struct node *node;
     struct database *db;
     uint64_t peer; /* who asked */
-    struct still still;
+    struct consistent_read reading;
     struct page_reader *reader;
     uint64_t *hashes; /* [pages] */
     struct verify_answer answer;
@@ -54,7 +54,7 @@ static void tell(struct node *n, uint64_t peer, unsigned group,
 static void scan_free(struct scan *s)
 {
     list_remove(&s->link);
-    list_remove(&s->still.link);
+    list_remove(&s->reading.link);
     if (s->reader != NULL) {
         page_reader_close(s->reader);
     }
@@ -155,9 +155,10 @@ static void go_on(struct scan *s)
     }
 }
 
-static void on_opened(struct still *still, int rv, struct page_reader *reader)
+static void on_opened(struct consistent_read *reading, int rv,
+                      struct page_reader *reader)
 {
-    struct scan *s = LIST_ENTRY(still, struct scan, still);
+    struct scan *s = LIST_ENTRY(reading, struct scan, reading);
     const struct database *db = s->db;
 
     s->reader = reader;
@@ -212,10 +213,10 @@ static void begin(struct node *n, uint64_t peer, unsigned group,
     s->db = m->local;
     s->peer = peer;
     s->answer = no;
-    s->still.opened = on_opened;
+    s->reading.opened = on_opened;
     s->work.data = s;
     list_push(&n->scans, &s->link);
-    still_wait(n, s->db, &s->still);
+    consistent_read_wait(n, s->db, &s->reading);
 }
 
 void verify_scan_ask(struct node *n, uint64_t peer, unsigned group,

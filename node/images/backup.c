@@ -31,7 +31,7 @@ struct pane_backup {
     struct pane_backup_head head;
     void (*wake)(void *arg);
     void *arg;
-    struct still still;
+    struct consistent_read reading;
     bool closed; /* by the pane; a worker still has it */
     int rv;
     /* the chunk at hand */
@@ -53,7 +53,7 @@ static void drop_reader(struct pane_backup *b)
 /* Its database, which may wait for this to let go, is not used any more. */
 static void let_go(struct pane_backup *b)
 {
-    list_remove(&b->still.link);
+    list_remove(&b->reading.link);
     drop_reader(b);
     node_wake(b->node, b->db);
     b->db = NULL;
@@ -74,9 +74,10 @@ static void fail(struct pane_backup *b, int rv)
     b->wake(b->arg);
 }
 
-static void on_opened(struct still *s, int rv, struct page_reader *reader)
+static void on_opened(struct consistent_read *s, int rv,
+                      struct page_reader *reader)
 {
-    struct pane_backup *b = LIST_ENTRY(s, struct pane_backup, still);
+    struct pane_backup *b = LIST_ENTRY(s, struct pane_backup, reading);
     const struct database *db = b->db;
 
     if (rv != 0) {
@@ -151,9 +152,9 @@ int backup_open(void *data, const char *name, void (*wake)(void *arg),
     b->arg = arg;
     b->work.data = b;
     b->next = 1;
-    b->still.opened = on_opened;
+    b->reading.opened = on_opened;
     list_push(&n->backups, &b->link);
-    still_wait(n, b->db, &b->still);
+    consistent_read_wait(n, b->db, &b->reading);
     *out = b;
     return 0;
 }

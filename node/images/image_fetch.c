@@ -27,6 +27,7 @@
 #include "node/files/member_file.h"
 #include "node/files/scrub.h"
 #include "node/images/images.h"
+#include "replication/slot_kept.h"
 #include "wire/page.h"
 
 #define SILENT_US 3000000u

@@ -15,6 +15,7 @@
 #include "node/files/member_file.h"
 #include "node/images/image_fetch.h"
 #include "node/images/images.h"
+#include "replication/file_position.h"
 
 const struct checksum *image_load_sum(const struct image_fetch *f)
 {
@@ -308,7 +309,7 @@ static void installed(struct node *n, struct database *db, const char *aside)
 {
     struct image_fetch *f = db->fetch;
 
-    placing_applied(db, &f->position, f->checksum, f->pages);
+    file_position_applied(db, &f->position, f->checksum, f->pages);
     pending_drop(db, f->position.txid);
     db->full_said = false;
     db->images_received++;

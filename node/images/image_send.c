@@ -19,6 +19,7 @@
 #include "node/files/scrub.h"
 #include "node/images/images.h"
 #include "node/node.h"
+#include "replication/slot_kept.h"
 #include "vfs/image_source.h"
 
 #define READERS_MAX 8u    /* per database: each holds a read mark */

@@ -5,10 +5,14 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+struct session;
+
 /* The process `peer` has connected and says that it is `said`: the same one; a
  * number of its own container; or one below it that it speaks for (marmot run),
  * whose processor time then tells whether it works. Returns which to look at.
  */
 uint32_t program_behind(pid_t peer, uint32_t said);
+/* db_env.cpu_us */
+uint64_t program_cpu_us(void *data, const struct session *s);
 
 #endif

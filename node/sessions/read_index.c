@@ -13,9 +13,9 @@ void read_index_packet(struct group_state *g, const struct host_lease *l)
     uint64_t age = lease_outlived_us(l->us);
 
     if (l->stamp <= now_of(g) && age < l->stamp &&
-        l->stamp - age > g->reign.read.since_us) {
-        g->reign.read.since_us = l->stamp - age;
-        g->reign.read.index = l->index;
+        l->stamp - age > g->proof.read.since_us) {
+        g->proof.read.since_us = l->stamp - age;
+        g->proof.read.index = l->index;
     }
 }
 
@@ -24,8 +24,8 @@ static void ask(struct group_state *g)
     struct node *n = g->node;
     struct host_lease l = {.stamp = now_of(g)};
 
-    if (l.stamp - g->reign.read.asked_us >= AGAIN_US) {
-        g->reign.read.asked_us = l.stamp;
+    if (l.stamp - g->proof.read.asked_us >= AGAIN_US) {
+        g->proof.read.asked_us = l.stamp;
         host_lease_send(n, groups_leader(n->groups, g->group), HOST_READ_ASK,
                         g->group, &l);
     }
@@ -33,11 +33,11 @@ static void ask(struct group_state *g)
 
 static bool has_read(struct group_state *g, uint64_t moment_us)
 {
-    if (g->reign.read.since_us < moment_us) {
+    if (g->proof.read.since_us < moment_us) {
         ask(g);
         return false;
     }
-    return groups_applied(g->node->groups, g->group) >= g->reign.read.index;
+    return groups_applied(g->node->groups, g->group) >= g->proof.read.index;
 }
 
 void read_index_find(struct database *db, struct session *s)

@@ -9,6 +9,10 @@
 #include "node/files/changed.h"
 #include "node/sessions/program.h"
 #include "node/sessions/server_internal.h"
+#include "replication/proposals.h"
+#include "replication/resume.h"
+#include "replication/slot.h"
+#include "replication/slot_kept.h"
 
 static const char moved_text[] = "the database file at this path was replaced";
 

@@ -18,6 +18,8 @@
 #include "node/sessions/admission.h"
 #include "node/sessions/read_index.h"
 #include "node/sessions/server_internal.h"
+#include "replication/slot.h"
+#include "replication/slot_kept.h"
 
 #define READ_BYTES 65536u
 /* A session asks one thing at a time. */

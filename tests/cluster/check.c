@@ -15,6 +15,7 @@
 #include <xxhash.h>
 
 #include "base/out_of_memory.h"
+#include "replication/slot_kept.h"
 #include "tests/cluster/check.h"
 #include "wire/snapshot.h"
 

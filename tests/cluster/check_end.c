@@ -2,6 +2,7 @@
  * the model has it. */
 #include <string.h>
 
+#include "replication/slot_kept.h"
 #include "tests/cluster/check.h"
 
 /* Nobody has made the database anew yet, or is in the way of it. */

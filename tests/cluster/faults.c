@@ -1,6 +1,7 @@
 /* Chance makes the world: nodes die and come back, disks stall and fail, links
  * break, block one way or both, the network changes its manners, leaders are
  * moved, applications are killed. At the end everything heals. */
+#include "replication/lease.h"
 #include "tests/cluster/sim.h"
 
 #define DOWN_MAX_US (6 * SECOND)

@@ -13,6 +13,8 @@
 #include "node/files/applier.h"
 #include "node/files/member_file.h"
 #include "node/images/images.h"
+#include "replication/file_position.h"
+#include "replication/slot_kept.h"
 #include "tests/cluster/sim.h"
 #include "vfs/rescue.h"
 
@@ -171,7 +173,7 @@ static void opened(struct sim_node *n, unsigned number)
     }
     db->scanned = true;
     db->look_again = false;
-    placing_scanned(db);
+    file_position_scanned(db);
     if (db->state == DB_OPENING || db->state == DB_READY) {
         database_become(db, DB_PLACING);
     }
@@ -220,7 +222,7 @@ static void appended(struct sim_node *n, unsigned number)
     checksum_resize(&db->checksum, next.pages);
     while ((l = list_pop(&db->pending)) != NULL) {
         struct pending *p = LIST_ENTRY(l, struct pending, link);
-        placing_applied(db, &p->position, p->checksum, p->db_pages);
+        file_position_applied(db, &p->position, p->checksum, p->db_pages);
         db->applied_count++;
         pending_free(db, p);
     }
@@ -281,7 +283,8 @@ static void fetched(struct sim_node *n, unsigned number)
     f->damaged = false;
     f->n_before = 0; /* an image is synced before it counts */
     db->repaired_us = n->sim->now_us;
-    placing_applied(db, &its->applied, its->applied_sum, its->applied_pages);
+    file_position_applied(db, &its->applied, its->applied_sum,
+                          its->applied_pages);
     pending_drop(db, db->applied.txid);
     db->kind = FILE_WAL;
     db->scanned = false;
@@ -331,7 +334,7 @@ static bool must_append(const struct database *db)
     const struct proposal *p = db->proposal;
     const struct list *last = db->pending.prev;
 
-    return !list_empty(&db->pending) && !placing_behind(db) &&
+    return !list_empty(&db->pending) && !file_position_behind(db) &&
            (p == NULL || !p->accepted ||
             LIST_ENTRY(last, struct pending, link)->position.txid !=
                 p->position.txid);
@@ -353,7 +356,7 @@ void applier_step(struct node *node, struct database *db)
     struct sim_node *n = owner_of(db, &number);
     uint64_t now = db->env->now_us(db->env->data);
 
-    db->node_waits = placing_behind(db);
+    db->node_waits = file_position_behind(db);
     if (db->job != NULL || (!db->look_again && !must_append(db))) {
         return;
     }

@@ -17,6 +17,7 @@
 #include "node/files/writeback.h"
 #include "node/images/backup.h"
 #include "node/images/images.h"
+#include "node/sessions/program.h"
 #include "node/sessions/server.h"
 #include "tests/cluster/sim.h"
 #include "vfs/image.h"
@@ -67,7 +68,7 @@ void verify_heard(struct node *n, uint64_t peer, const void *payload,
     (void)len;
 }
 
-void still_step(struct node *n, struct database *db)
+void consistent_read_step(struct node *n, struct database *db)
 {
     (void)n;
     (void)db;
@@ -222,7 +223,7 @@ void order_remove(const char *raft_path, const char *name)
     (void)name;
 }
 
-bool still_any(const struct node *n, const struct database *db)
+bool consistent_read_any(const struct node *n, const struct database *db)
 {
     (void)n;
     (void)db;

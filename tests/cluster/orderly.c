@@ -99,7 +99,7 @@ void image_fetch_cancel(struct database *db)
     (void)db;
 }
 
-void still_end_all(struct node *n)
+void consistent_read_end_all(struct node *n)
 {
     (void)n;
 }

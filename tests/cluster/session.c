@@ -6,6 +6,10 @@
 
 #include "base/out_of_memory.h"
 #include "node/sessions/server.h"
+#include "replication/proposals.h"
+#include "replication/resume.h"
+#include "replication/slot.h"
+#include "replication/slot_kept.h"
 #include "tests/cluster/guest.h"
 
 static void conn_drop(struct conn *c)

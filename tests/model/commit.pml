@@ -13,19 +13,19 @@
  * position that its own state machine has read, however old. So two holders
  * are the ordinary case here, and nothing may depend on there being one.
  *
- * | here               | in the code                                         |
- * |--------------------|-----------------------------------------------------|
- * | arrive(), log      | machine.c apply_txn, accept_txn                     |
- * | RING, KNOWS        | machine.c machine_token, TOKEN_RING                 |
- * | node: grant        | slot.c grant, slot_is_free                          |
- * | node: take, send   | proposals.c proposal_part, send_all, proposal_step  |
- * | node: read         | events.c on_accepted; proposals.c proposal_accepted,|
- * |                    | proposal_overtaken                                  |
- * | node: jump         | proposals.c proposal_jumped (a snapshot)             |
- * | node: give up      | proposals.c past_deadline, send_all (log full)      |
- * | node: resume       | resume.c decide, answer_from_log, fence             |
- * | session            | guest_commit.c guest_client_propose, commit_answer, |
- * |                    | resume, ask_again                                   |
+ * | here             | in the code                                           |
+ * |------------------|-------------------------------------------------------|
+ * | arrive(), log    | state_machine.c apply_txn, accept_txn                 |
+ * | RING, KNOWS      | state_machine.c machine_token, TOKEN_RING             |
+ * | node: grant      | slot.c grant, slot_is_free                            |
+ * | node: take, send | proposal_parts.c; proposals.c send_all, proposal_step |
+ * | node: read       | events.c on_accepted; proposals.c proposal_judge,     |
+ * |                  | judge                                                 |
+ * | node: jump       | proposals.c proposal_judge (a snapshot)               |
+ * | node: give up    | proposals.c mind_deadline, send_all (log full)        |
+ * | node: resume     | resume.c decide, answer_from_log, fence               |
+ * | session          | guest_commit.c guest_client_propose, commit_answer,   |
+ * |                  | resume, ask_again                                     |
  *
  * Checked:
  *   C1 a transaction enters the log only upon the position it was built on

@@ -7,14 +7,14 @@
  * the same on all nodes, so there is one of it here. Each node hears its
  * verdicts. A node may die with its proposal.
  *
- * | here            | in the code                                           |
- * |-----------------|-------------------------------------------------------|
- * | send            | proposals.c send_all, proposal_step (a new leader,    |
- * |                 | or a while: send_again)                               |
- * | arrive_part     | machine.c apply_part                                  |
- * | arrive_txn      | machine.c apply_txn, take_parts, accept_txn, drop_parts|
- * | heard           | proposals.c proposal_accepted, proposal_decided,      |
- * |                 | proposal_overtaken                                    |
+ * | here        | in the code                                        |
+ * |-------------|----------------------------------------------------|
+ * | send        | proposals.c send_all, proposal_step (a new leader, |
+ * |             | or a while: send_again)                            |
+ * | arrive_part | state_machine.c apply_part                         |
+ * | arrive_txn  | state_machine.c apply_txn, take_parts, accept_txn  |
+ * | heard       | proposals.c proposal_judge, proposal_decided,      |
+ * |             | judge                                              |
  *
  * Checked:
  *   P1 what is accepted has all its parts, each once, and none of another

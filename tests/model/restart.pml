@@ -8,18 +8,18 @@
  * (store.db on a majority), and is cut up to a position that is known to be
  * durable in the file.
  *
- * | here             | in the code                                          |
- * |------------------|------------------------------------------------------|
- * | append           | apply_write.c apply_page, apply_commit; the same for |
- * |                  | a session's frames (guest_wal.c)                     |
- * | new header       | apply_write.c start_log; guest_wal.c sync_header     |
- * | checkpoint       | checkpoint.c backfill, finish_file                   |
- * | reset            | checkpoint.c publish_reset                           |
- * | half a reset     | a stock program that died in the middle of it while  |
- * |                  | no node ran; apply.c load_alone                      |
- * | durable          | settle.c start_sync, is_durable: the log is cut      |
- * |                  | (groups_settled) when the WAL has been synced        |
- * | start            | wal_index_recover, checksum_scan, placing.c          |
+ * | here         | in the code                                                |
+ * |--------------|------------------------------------------------------------|
+ * | append       | apply_write.c apply_page, apply_commit; the same for       |
+ * |              | a session's frames (guest_wal.c)                           |
+ * | new header   | apply_write.c start_log; guest_wal.c sync_header           |
+ * | checkpoint   | checkpoint.c backfill, finish_file                         |
+ * | reset        | checkpoint.c publish_reset                                 |
+ * | half a reset | a stock program that died in the middle of it while        |
+ * |              | no node ran; apply.c load_alone                            |
+ * | durable      | before_forgetting.c start_sync, is_durable: the log is cut |
+ * |              | (groups_settled) when the WAL has been synced              |
+ * | start        | wal_index_recover, checksum_scan, file_position.c          |
  *
  * A frame belongs to a WAL if its salt is the header's, and it was written
  * behind the frame that is before it (the chain of checksums). file is what a

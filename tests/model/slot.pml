@@ -5,24 +5,24 @@
  * sent stays in flight for ever and is accepted whenever the position is its
  * base (commit.pml looks closer); other nodes commit in between.
  *
- * | here                   | in the code                                     |
- * |------------------------|-------------------------------------------------|
- * | word, rec              | vfs/slot_word.c: the word, slot_record; KEPT    |
- * |                        | stands for OFFERED, too                         |
- * | real[]                 | the WRITE slot of the -shm, held SHARED by a    |
- * |                        | session: guest_lock.c hold_slot                 |
- * | nx, open               | apply.c take_locks: WRITE exclusively, a moment |
- * | look, has_left, retaken,   | keeping.c slot_look, slot_left, has_retaken,    |
- * | claim, gone            | slot_claim; slot.c slot_gone, slot_owner_gone   |
- * | node: lock, unlock     | slot.c slot_lock, grant, slot_unlock            |
- * | node: take, read       | proposals.c, events.c on_accepted               |
- * | node: append, rescan   | applier.c applier_step, batch_apply (apply.c    |
- * |                        | load_expected), run_open, placing.c             |
- * | node: resume           | resume.c                                        |
- * | session: retake, ask   | guest_lock.c retake, ask, lock_write            |
- * | session: publish, leave| guest_wal.c write_frame, guest_lock.c           |
- * |                        | tell_published, guest_client.c                  |
- * |                        | guest_client_unlock                             |
+ * | here                     | in the code                                     |
+ * |--------------------------|-------------------------------------------------|
+ * | word, rec                | vfs/slot_word.c: the word, slot_record; KEPT    |
+ * |                          | stands for OFFERED, too                         |
+ * | real[]                   | the WRITE slot of the -shm, held SHARED by a    |
+ * |                          | session: guest_lock.c hold_slot                 |
+ * | nx, open                 | apply.c take_locks: WRITE exclusively, a moment |
+ * | look, has_left, retaken, | slot_kept.c slot_look, slot_left, slot_taken,   |
+ * | claim, gone              | slot_claim; slot.c slot_gone, slot_owner_gone   |
+ * | node: lock, unlock       | slot.c slot_lock, grant, slot_unlock            |
+ * | node: take, read         | proposals.c, events.c on_accepted               |
+ * | node: append, rescan     | applier.c applier_step, batch_apply (apply.c    |
+ * |                          | load_expected), run_open, file_position.c       |
+ * | node: resume             | resume.c                                        |
+ * | session: retake, ask     | guest_lock.c retake, ask, lock_write            |
+ * | session: publish, leave  | guest_wal.c write_frame, guest_lock.c           |
+ * |                          | tell_published, guest_turn.c                    |
+ * |                          | guest_client_unlock                             |
  *
  * The file: wpos transactions show through the header of the wal-index, wal[]
  * says which; torn: the two copies of the header differ, and torn_token is the

@@ -11,6 +11,7 @@
 #include "node/files/before_forgetting.h"
 #include "node/files/member_file.h"
 #include "node/files/writeback.h"
+#include "replication/file_position.h"
 #include "tests/unit/replication/place.h"
 
 struct settling {
@@ -107,14 +108,14 @@ static int setup(void **state)
     it->p->env.wake_after = wake_after;
     it->node.group = &it->group;
     it->group.caught_up = true;
-    list_init(&it->group.found);
+    list_init(&it->group.known_positions);
     list_init(&it->group.machine.dbs);
     list_init(&it->node.databases);
     list_push(&it->node.databases, &it->p->db.link);
     it->p->db.m = &it->p->m;
     it->p->m.position.txid = 50;
     place_scan(it->p, 150);
-    placing_applied(&it->p->db, &it->p->m.position, 150, PLACE_PAGES);
+    file_position_applied(&it->p->db, &it->p->m.position, 150, PLACE_PAGES);
     it->p->db.state = DB_READY;
     it->p->db.apply = (struct apply *)(void *)it; /* there is a file */
     *state = it->p;
@@ -133,7 +134,7 @@ static int teardown(void **state)
 
 static void step(void)
 {
-    settle_step(&it->node, &it->p->db);
+    forgetting_step(&it->node, &it->p->db);
 }
 
 static void finish_sync(void)
@@ -164,7 +165,7 @@ static void a_file_is_synced_before_the_log_forgets(void **state)
 {
     struct place *p = *state;
 
-    settle_begin(&it->node, 0, false);
+    forgetting_begin(&it->node, 0, false);
     step();
     assert_int_equal(it->settled, 0);
     finish_sync();
@@ -176,7 +177,7 @@ static void a_file_is_synced_before_the_log_forgets(void **state)
 static void a_sync_that_fails_stops_the_node_and_the_log_is_kept(void **state)
 {
     (void)state;
-    settle_begin(&it->node, 0, false);
+    forgetting_begin(&it->node, 0, false);
     step();
     assert_non_null(it->job);
     it->job->rv = ERR_IO;
@@ -194,11 +195,11 @@ static void what_is_pending_is_appended_before(void **state)
     wait_for(&p->db, 51);
     p->m.position = after;
     p->db.durable = p->db.applied; /* all that is there is durable */
-    settle_begin(&it->node, 0, false);
+    forgetting_begin(&it->node, 0, false);
     step();
     assert_int_equal(it->settled, 0);
     assert_null(it->job);
-    placing_applied(&p->db, &after, 151, PLACE_PAGES);
+    file_position_applied(&p->db, &after, 151, PLACE_PAGES);
     pending_drop(&p->db, 51);
     step();
     finish_sync();
@@ -211,7 +212,7 @@ static void a_file_that_is_still_being_placed_holds_the_log(void **state)
 {
     struct place *p = *state;
 
-    settle_begin(&it->node, 0, false);
+    forgetting_begin(&it->node, 0, false);
     wait_for(&p->db, 51);
     p->m.position.txid = 51;
     p->db.state = DB_PLACING;
@@ -226,7 +227,7 @@ static void a_file_that_a_session_made_is_opened_and_synced_first(void **state)
 
     p->db.apply = NULL;
     p->db.look_again = true;
-    settle_begin(&it->node, 0, false);
+    forgetting_begin(&it->node, 0, false);
     step();
     step();
     assert_int_equal(it->settled, 0);
@@ -240,7 +241,7 @@ static void a_file_that_is_being_fetched_holds_the_log(void **state)
 {
     struct place *p = *state;
 
-    settle_begin(&it->node, 0, false);
+    forgetting_begin(&it->node, 0, false);
     p->db.state = DB_FETCHING;
     step();
     assert_int_equal(it->settled, 0);
@@ -250,17 +251,17 @@ static void no_snapshot_is_taken_without_the_files(void **state)
 {
     struct place *p = *state;
 
-    assert_true(settle_may_take(&it->node, 0));
+    assert_true(forgetting_may_take(&it->node, 0));
     p->m.position.txid = 60; /* an install went past the file */
-    assert_false(settle_may_take(&it->node, 0));
+    assert_false(forgetting_may_take(&it->node, 0));
     p->m.position.txid = 50;
     p->db.state = DB_FETCHING;
-    assert_false(settle_may_take(&it->node, 0));
+    assert_false(forgetting_may_take(&it->node, 0));
     p->db.state = DB_PLACING;
-    assert_false(settle_may_take(&it->node, 0));
+    assert_false(forgetting_may_take(&it->node, 0));
     p->db.state = DB_READY;
     it->group.caught_up = false;
-    assert_false(settle_may_take(&it->node, 0));
+    assert_false(forgetting_may_take(&it->node, 0));
 }
 
 /* Its own was dropped. The file of the new one is not there yet. */
@@ -272,13 +273,13 @@ static void nothing_is_forgotten_of_what_has_the_name_next(void **state)
     strcpy(next.name, p->db.name);
     list_init(&it->group.machine.dbs);
     p->db.m = NULL;
-    assert_true(settle_may_take(&it->node, 0));
+    assert_true(forgetting_may_take(&it->node, 0));
     list_push(&it->group.machine.dbs, &next.link);
-    assert_false(settle_may_take(&it->node, 0));
+    assert_false(forgetting_may_take(&it->node, 0));
     p->db.detaching = true; /* for good */
-    assert_true(settle_may_take(&it->node, 0));
+    assert_true(forgetting_may_take(&it->node, 0));
     p->db.again = p->db.name;
-    assert_false(settle_may_take(&it->node, 0));
+    assert_false(forgetting_may_take(&it->node, 0));
     p->db.m = &p->m;
 }
 
@@ -289,8 +290,8 @@ static void of_an_empty_database_there_is_nothing_to_lose(void **state)
     p->m.position.txid = p->m.pages = 0;
     p->db.state = DB_FETCHING;
     p->db.placed = false;
-    assert_true(settle_may_take(&it->node, 0));
-    settle_begin(&it->node, 0, false);
+    assert_true(forgetting_may_take(&it->node, 0));
+    forgetting_begin(&it->node, 0, false);
     step();
     assert_int_equal(it->settled, 1);
 }
@@ -300,7 +301,7 @@ static void of_an_empty_database_there_is_nothing_to_lose(void **state)
 static void a_received_one_waits_for_where_the_file_stands(void **state)
 {
     (void)state;
-    settle_begin(&it->node, 0, true);
+    forgetting_begin(&it->node, 0, true);
     step();
     assert_int_equal(it->settled, 0);
     finish_sync();
@@ -315,7 +316,7 @@ static void a_note_that_fails_is_written_again(void **state)
 {
     (void)state;
     it->note_fails = true;
-    settle_begin(&it->node, 0, true);
+    forgetting_begin(&it->node, 0, true);
     step();
     finish_sync();
     assert_int_equal(it->notes, 1);
@@ -332,9 +333,9 @@ static void what_is_noted_is_durable(void **state)
     struct place *p = *state;
     const struct position after = {.txid = 51};
 
-    settle_begin(&it->node, 0, true);
+    forgetting_begin(&it->node, 0, true);
     step();
-    placing_applied(&p->db, &after, 151, PLACE_PAGES);
+    file_position_applied(&p->db, &after, 151, PLACE_PAGES);
     finish_sync();
     assert_int_equal(it->notes, 0);
     finish_sync();
@@ -348,7 +349,7 @@ static void what_is_pending_is_waited_for_but_not_long(void **state)
 
     wait_for(&p->db, 51);
     p->m.position.txid = 51;
-    settle_begin(&it->node, 0, true);
+    forgetting_begin(&it->node, 0, true);
     step();
     finish_sync();
     assert_int_equal(it->settled, 0);
@@ -364,7 +365,7 @@ static void a_received_one_does_not_wait_for_a_file_that_is_fetched(
     struct place *p = *state;
 
     p->db.state = DB_FETCHING;
-    settle_begin(&it->node, 0, true);
+    forgetting_begin(&it->node, 0, true);
     step();
     assert_int_equal(it->settled, 1);
 }

@@ -30,7 +30,7 @@ static int setup(void **state)
     o->p = place;
     o->p->m.uuid = uuid;
     o->p->db.m = &o->p->m;
-    list_init(&o->group.found);
+    list_init(&o->group.known_positions);
     *state = o;
     return 0;
 }
@@ -40,7 +40,7 @@ static int teardown(void **state)
     struct own_log *o = *state;
     void *place = o->p;
 
-    found_forget(&o->group);
+    known_positions_forget(&o->group);
     free(o);
     return place_teardown(&place);
 }
@@ -48,7 +48,7 @@ static int teardown(void **state)
 static void add(struct own_log *o, int rv, struct buf *bytes)
 {
     assert_int_equal(rv, 0);
-    found_add(&o->group, bytes->data, bytes->len);
+    known_positions_add(&o->group, bytes->data, bytes->len);
     buf_close(bytes);
 }
 
@@ -102,7 +102,7 @@ static void place_from_start(struct own_log *o, uint64_t sum)
 
     place_scan(o->p, sum);
     o->p->db.placed = false;
-    found_place(&o->group, &o->p->db, &start);
+    known_positions_place(&o->group, &o->p->db, &start);
 }
 
 static void a_state_of_the_own_log_is_found(void **state)
@@ -171,7 +171,7 @@ static void from_the_enrolment_on_all_is_known(void **state)
     p = accepted(o, 101);
     place_scan(o->p, 101);
     o->p->db.placed = false;
-    found_place(&o->group, &o->p->db, NULL);
+    known_positions_place(&o->group, &o->p->db, NULL);
     assert_at(o, &p);
 }
 
@@ -210,7 +210,7 @@ static void what_comes_back_from_another_group_is_known_again(void **state)
     accepted(o, 182);
     place_scan(o->p, 181);
     o->p->db.placed = false;
-    found_place(&o->group, &o->p->db, NULL);
+    known_positions_place(&o->group, &o->p->db, NULL);
     assert_at(o, &p);
 }
 
@@ -221,7 +221,7 @@ static void without_a_beginning_nothing_is_known(void **state)
     accepted(o, 101);
     place_scan(o->p, 101);
     o->p->db.placed = false;
-    found_place(&o->group, &o->p->db, NULL);
+    known_positions_place(&o->group, &o->p->db, NULL);
     assert_false(o->p->db.placed);
 }
 

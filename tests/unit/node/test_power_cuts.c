@@ -19,6 +19,7 @@
 
 #include <cmocka.h>
 
+#include "replication/file_position.h"
 #include "tests/seeds.h"
 #include "tests/unit/node/power_world.h"
 
@@ -78,7 +79,7 @@ static void read_log(struct restart *r)
                                    .position = {i, ~i}};
         list_init(&parts);
         r->place->m.position = a.position;
-        placing_accepted(&r->place->db, &a);
+        file_position_accepted(&r->place->db, &a);
     }
 }
 
@@ -90,7 +91,7 @@ static bool scan(struct restart *r)
         return false;
     }
     db->scanned = true;
-    placing_scanned(db);
+    file_position_scanned(db);
     return true;
 }
 

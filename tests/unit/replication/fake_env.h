@@ -22,6 +22,12 @@
 #include "base/bytes.h"
 #include "base/err.h"
 #include "replication/database.h"
+#include "replication/file_position.h"
+#include "replication/lease.h"
+#include "replication/proposals.h"
+#include "replication/resume.h"
+#include "replication/slot.h"
+#include "replication/slot_kept.h"
 #include "tests/unit/replication/fake_entry.h"
 
 #define WORLD_PAGE 512u
@@ -157,7 +163,7 @@ static inline void world_on_enrolled(void *data, struct machine_db *m)
 {
     struct world *w = data;
 
-    placing_enrolled(&w->db, m);
+    file_position_enrolled(&w->db, m);
 }
 
 static inline void world_on_holds(void *data, struct machine_db *m,
@@ -186,7 +192,7 @@ static inline void world_on_accepted(void *data, struct machine_db *m,
     if (w->on_accept != NULL) {
         w->on_accept(w, &a->txn->token);
     }
-    placing_accepted(&w->db, a);
+    file_position_accepted(&w->db, a);
     proposal_judge(&w->db);
 }
 
@@ -210,7 +216,7 @@ static inline void world_scanned(struct world *w)
     w->known_sum = w->file.sum;
     db->scanned = true;
     db->look_again = false;
-    placing_scanned(db);
+    file_position_scanned(db);
     assert_true(db->placed); /* nobody else writes the file here */
     db->state = DB_PLACING;
 }
@@ -243,7 +249,7 @@ static inline void world_appended(struct world *w)
         assert_int_equal(w->file.sum, p->checksum);
         w->known_sum = w->file.sum;
         sum_copy(&w->db.checksum, &w->file);
-        placing_applied(&w->db, &p->position, p->checksum, p->db_pages);
+        file_position_applied(&w->db, &p->position, p->checksum, p->db_pages);
         pending_free(&w->db, p);
     }
 }
@@ -328,7 +334,7 @@ static inline void world_step(struct world *w)
     struct database *db = &w->db;
 
     slot_look(db);
-    if (db->state == DB_PLACING && placing_next(db) == PLACING_READY) {
+    if (db->state == DB_PLACING && file_position_next(db) == NEXT_READY) {
         db->state = DB_READY;
     }
     proposal_step(db);

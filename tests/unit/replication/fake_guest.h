@@ -8,6 +8,11 @@
 
 #include "tests/unit/replication/fake_env.h"
 
+#include "replication/lease.h"
+#include "replication/proposals.h"
+#include "replication/slot.h"
+#include "replication/slot_kept.h"
+
 #define GUEST_PAGES_MAX 4096u /* in one part */
 
 /* ---- the log ------------------------------------------------------------- */

@@ -8,6 +8,9 @@
 
 #include "tests/unit/replication/fake_guest.h"
 
+#include "replication/slot.h"
+#include "replication/slot_kept.h"
+
 #define GUESTS 4
 #define FATES_MAX 512
 

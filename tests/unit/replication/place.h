@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "replication/database.h"
+#include "replication/file_position.h"
 
 #define PLACE_PAGES 7u /* of every state here */
 
@@ -66,12 +67,12 @@ static inline void place_scan(struct place *p, uint64_t sum)
     p->db.scanned = true;
     p->db.checksum.sum = sum;
     p->db.checksum.pages = PLACE_PAGES;
-    placing_scanned(&p->db);
+    file_position_scanned(&p->db);
 }
 
 static inline void place_enroll(struct place *p)
 {
-    placing_enrolled(&p->db, &p->m);
+    file_position_enrolled(&p->db, &p->m);
 }
 
 #endif

@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "replication/file_position.h"
 #include "replication/state_machine_internal.h"
 #include "tests/unit/replication/place.h"
 #include "wire/entry.h"
@@ -34,7 +35,7 @@ static void accept_parts(struct place *p, uint64_t sum, unsigned parts)
     p->m.position.hash = 7000 + p->m.position.txid;
     a.position = p->m.position;
     p->woken = false;
-    placing_accepted(&p->db, &a);
+    file_position_accepted(&p->db, &a);
     machine_drop_parts(&list);
 }
 
@@ -285,7 +286,8 @@ static void what_an_image_has_brought_already_is_not_kept(void **state)
     p->db.scanned = true;
     place_enroll(p);
     p->db.state = DB_READY;
-    placing_applied(&p->db, &(struct position){3, 7003}, 103, PLACE_PAGES);
+    file_position_applied(&p->db, &(struct position){3, 7003}, 103,
+                          PLACE_PAGES);
     accept_up_to(p, 103);
     assert_int_equal(n_pending(p), 0);
     accept_up_to(p, 104);
@@ -301,7 +303,8 @@ static void while_an_image_comes_everything_is_kept(void **state)
     p->db.state = DB_FETCHING;
     accept_up_to(p, 102);
     assert_int_equal(n_pending(p), 2);
-    placing_applied(&p->db, &(struct position){1, 7001}, 101, PLACE_PAGES);
+    file_position_applied(&p->db, &(struct position){1, 7001}, 101,
+                          PLACE_PAGES);
     pending_drop(&p->db, 1);
     assert_int_equal(first_pending(p), 2);
 }
@@ -376,7 +379,7 @@ static void accept_token(struct place *p, uint64_t sum, struct token token)
     p->m.position.txid++;
     p->m.position.hash = 7000 + p->m.position.txid;
     a.position = p->m.position;
-    placing_accepted(&p->db, &a);
+    file_position_accepted(&p->db, &a);
 }
 
 static void a_file_of_an_order_stands_nowhere_though_the_log_knows_it(
@@ -391,7 +394,7 @@ static void a_file_of_an_order_stands_nowhere_though_the_log_knows_it(
     place_scan(p, 102);
     assert_false(p->db.placed);
     p->db.noted = (struct db_noted){true, {1, 7001}, 102, PLACE_PAGES};
-    placing_noted(&p->db);
+    file_position_noted(&p->db);
     assert_false(p->db.placed);
 }
 
@@ -445,7 +448,7 @@ static void of_what_was_another_database_nothing_stays(void **state)
     place_enroll(p);
     accept_up_to(p, 104);
     p->db.noted.valid = p->db.member = true;
-    placing_parted(&p->db);
+    file_position_parted(&p->db);
     assert_null(p->db.m);
     assert_int_equal(n_pending(p), 0);
     assert_false(p->db.member);

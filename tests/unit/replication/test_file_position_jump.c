@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "replication/file_position.h"
 #include "tests/unit/replication/place.h"
 #include "wire/entry.h"
 
@@ -35,7 +36,7 @@ static void accept_up_to(struct place *p, uint64_t txid)
             .txn = &txn, .entry = piece_of("last", 4), .parts = &none};
         move_to(p, p->m.position.txid + 1);
         a.position = p->m.position;
-        placing_accepted(&p->db, &a);
+        file_position_accepted(&p->db, &a);
     }
 }
 
@@ -50,7 +51,7 @@ static void jump_to(struct place *p, uint64_t txid)
 {
     move_to(p, txid);
     p->woken = false;
-    placing_jumped(&p->db);
+    file_position_jumped(&p->db);
     assert_true(p->woken);
 }
 
@@ -82,8 +83,8 @@ static void a_file_as_in_the_snapshot_is_placed_there(void **state)
     accept_up_to(p, 53);
     place_scan(p, 150);
     assert_placed(p, 50);
-    assert_false(placing_behind(&p->db));
-    assert_int_equal(placing_next(&p->db), PLACING_READY);
+    assert_false(file_position_behind(&p->db));
+    assert_int_equal(file_position_next(&p->db), NEXT_READY);
 }
 
 static void it_makes_no_difference_which_of_the_two_comes_first(void **state)
@@ -95,7 +96,7 @@ static void it_makes_no_difference_which_of_the_two_comes_first(void **state)
     assert_placed(p, 50);
     accept_up_to(p, 53);
     assert_placed(p, 50);
-    assert_false(placing_behind(&p->db));
+    assert_false(file_position_behind(&p->db));
 }
 
 static void a_file_from_behind_the_snapshot_is_found_in_the_log(void **state)
@@ -106,7 +107,7 @@ static void a_file_from_behind_the_snapshot_is_found_in_the_log(void **state)
     accept_up_to(p, 55);
     place_scan(p, 152);
     assert_placed(p, 52);
-    assert_false(placing_behind(&p->db));
+    assert_false(file_position_behind(&p->db));
 }
 
 static void a_file_from_before_the_snapshot_is_unknown(void **state)
@@ -117,7 +118,7 @@ static void a_file_from_before_the_snapshot_is_unknown(void **state)
     begin_with(p, 50);
     place_scan(p, 149);
     assert_false(p->db.placed);
-    assert_int_equal(placing_next(&p->db), PLACING_FETCH_REPAIR);
+    assert_int_equal(file_position_next(&p->db), NEXT_FETCH_REPAIR);
 }
 
 static void unless_it_was_noted(void **state)
@@ -128,10 +129,10 @@ static void unless_it_was_noted(void **state)
     begin_with(p, 50);
     place_scan(p, 130);
     p->db.noted = state_at(30);
-    placing_noted(&p->db);
+    file_position_noted(&p->db);
     assert_placed(p, 30);
-    assert_true(placing_behind(&p->db));
-    assert_int_equal(placing_next(&p->db), PLACING_CATCH_UP);
+    assert_true(file_position_behind(&p->db));
+    assert_int_equal(file_position_next(&p->db), NEXT_CATCH_UP);
 }
 
 static void an_image_that_was_expected_is_known_as_well(void **state)
@@ -142,12 +143,12 @@ static void an_image_that_was_expected_is_known_as_well(void **state)
     place_scan(p, 160);
     p->db.noted = state_at(30);
     p->db.coming = state_at(60);
-    placing_noted(&p->db);
+    file_position_noted(&p->db);
     assert_placed(p, 60); /* ahead of what the log says so far */
-    assert_false(placing_behind(&p->db));
+    assert_false(file_position_behind(&p->db));
     accept_up_to(p, 62);
     assert_placed(p, 60);
-    assert_false(placing_behind(&p->db));
+    assert_false(file_position_behind(&p->db));
     assert_int_equal(
         LIST_ENTRY(list_first(&p->db.pending), struct pending, link)
             ->position.txid,
@@ -163,11 +164,11 @@ static void what_was_noted_of_another_state_does_not_count(void **state)
     p->db.noted = state_at(30);
     p->db.coming = state_at(31);
     p->db.coming.pages++;
-    placing_noted(&p->db);
+    file_position_noted(&p->db);
     assert_false(p->db.placed);
     p->db.noted = state_at(31);
     p->db.noted.valid = false;
-    placing_noted(&p->db);
+    file_position_noted(&p->db);
     assert_false(p->db.placed);
 }
 
@@ -179,7 +180,7 @@ static void a_place_that_is_known_is_not_taken_from_the_note(void **state)
     place_scan(p, 150);
     p->db.noted = state_at(50);
     p->db.noted.position = position_at(40); /* the same content, earlier */
-    placing_noted(&p->db);
+    file_position_noted(&p->db);
     assert_placed(p, 50);
 }
 
@@ -197,9 +198,9 @@ static void what_lies_before_a_snapshot_is_dropped(void **state)
     jump_to(p, 90);
     assert_true(list_empty(&p->db.pending));
     assert_placed(p, 0);
-    assert_true(placing_behind(&p->db));
+    assert_true(file_position_behind(&p->db));
     accept_up_to(p, 91); /* there is a gap before this one */
-    assert_true(placing_behind(&p->db));
+    assert_true(file_position_behind(&p->db));
 }
 
 static void a_file_that_is_already_there_goes_on(void **state)
@@ -209,11 +210,12 @@ static void a_file_that_is_already_there_goes_on(void **state)
     place_scan(p, 100);
     begin_with(p, 0);
     p->db.state = DB_READY;
-    placing_applied(&p->db, &(struct position){90, 7090}, 190, PLACE_PAGES);
+    file_position_applied(&p->db, &(struct position){90, 7090}, 190,
+                          PLACE_PAGES);
     jump_to(p, 90); /* an image was faster than the log */
-    assert_false(placing_behind(&p->db));
+    assert_false(file_position_behind(&p->db));
     accept_up_to(p, 92);
-    assert_false(placing_behind(&p->db));
+    assert_false(file_position_behind(&p->db));
     assert_placed(p, 90);
 }
 
@@ -226,20 +228,20 @@ static void a_jump_places_a_file_that_had_no_place(void **state)
     assert_false(p->db.placed);
     jump_to(p, 90);
     assert_placed(p, 90);
-    assert_int_equal(placing_next(&p->db), PLACING_READY);
+    assert_int_equal(file_position_next(&p->db), NEXT_READY);
 }
 
 static void nothing_missing_is_not_behind(void **state)
 {
     struct place *p = *state;
 
-    assert_false(placing_behind(&p->db)); /* it has no place */
+    assert_false(file_position_behind(&p->db)); /* it has no place */
     place_scan(p, 100);
     begin_with(p, 0);
     p->db.state = DB_READY;
-    assert_false(placing_behind(&p->db));
+    assert_false(file_position_behind(&p->db));
     accept_up_to(p, 3);
-    assert_false(placing_behind(&p->db)); /* it is all pending */
+    assert_false(file_position_behind(&p->db)); /* it is all pending */
 }
 
 /* ---- another group ------------------------------------------------------- */
@@ -250,7 +252,7 @@ static void switch_at(struct place *p, struct machine_db *there, uint64_t txid)
     *there = p->m;
     there->position = position_at(txid);
     there->checksum = 100 + txid;
-    placing_switched(&p->db, there);
+    file_position_switched(&p->db, there);
     assert_ptr_equal(p->db.m, there);
     assert_ptr_equal(there->local, &p->db);
     assert_null(p->m.local);
@@ -267,7 +269,7 @@ static void what_was_read_to_its_end_goes_on_in_another_group(void **state)
     accept_up_to(p, 3);
     switch_at(p, &there, 3);
     assert_placed(p, 0);
-    assert_false(placing_behind(&p->db)); /* it is all pending */
+    assert_false(file_position_behind(&p->db)); /* it is all pending */
 }
 
 static void what_was_not_read_of_the_old_group_is_missing(void **state)
@@ -282,7 +284,7 @@ static void what_was_not_read_of_the_old_group_is_missing(void **state)
     switch_at(p, &there, 5);
     assert_placed(p, 0);
     assert_true(list_empty(&p->db.pending));
-    assert_true(placing_behind(&p->db));
+    assert_true(file_position_behind(&p->db));
 }
 
 static void a_file_that_was_not_scanned_yet_is_found_after_it(void **state)
@@ -305,10 +307,10 @@ static void a_file_that_is_ahead_of_it_stays(void **state)
 
     place_scan(p, 100);
     begin_with(p, 0);
-    placing_applied(&p->db, &ahead, 109, PLACE_PAGES); /* an image */
+    file_position_applied(&p->db, &ahead, 109, PLACE_PAGES); /* an image */
     switch_at(p, &there, 3);
     assert_placed(p, 9);
-    assert_false(placing_behind(&p->db));
+    assert_false(file_position_behind(&p->db));
 }
 
 int main(void)

@@ -6,13 +6,14 @@
 
 #include <cmocka.h>
 
+#include "replication/file_position.h"
 #include "tests/unit/replication/place.h"
 
 /* ---- what is next -------------------------------------------------------- */
 
-static void assert_next(const struct place *p, enum placing_action action)
+static void assert_next(const struct place *p, enum file_next action)
 {
-    assert_int_equal(placing_next(&p->db), action);
+    assert_int_equal(file_position_next(&p->db), action);
 }
 
 static void nothing_is_decided_before_log_and_file_have_been_read(void **state)
@@ -21,17 +22,17 @@ static void nothing_is_decided_before_log_and_file_have_been_read(void **state)
 
     place_scan(p, 100);
     place_enroll(p);
-    assert_next(p, PLACING_READY);
+    assert_next(p, NEXT_READY);
     p->db.caught_up = false;
-    assert_next(p, PLACING_WAIT);
+    assert_next(p, NEXT_WAIT);
     p->db.caught_up = true;
     p->db.scanned = false;
-    assert_next(p, PLACING_WAIT);
+    assert_next(p, NEXT_WAIT);
     p->db.scanned = true;
     p->db.job = p;
-    assert_next(p, PLACING_WAIT);
+    assert_next(p, NEXT_WAIT);
     p->db.job = NULL;
-    assert_next(p, PLACING_READY);
+    assert_next(p, NEXT_READY);
 }
 
 static void an_unknown_name_with_content_is_enrolled(void **state)
@@ -39,7 +40,7 @@ static void an_unknown_name_with_content_is_enrolled(void **state)
     struct place *p = *state;
 
     place_scan(p, 100);
-    assert_next(p, PLACING_ENROLL);
+    assert_next(p, NEXT_ENROLL);
 }
 
 static void an_unknown_name_in_rollback_mode_is_converted_first(void **state)
@@ -48,7 +49,7 @@ static void an_unknown_name_in_rollback_mode_is_converted_first(void **state)
 
     place_scan(p, 100);
     p->db.kind = FILE_ROLLBACK;
-    assert_next(p, PLACING_CONVERT);
+    assert_next(p, NEXT_CONVERT);
 }
 
 static void an_unknown_name_without_content_waits_for_a_writer(void **state)
@@ -60,9 +61,9 @@ static void an_unknown_name_without_content_waits_for_a_writer(void **state)
     p->db.scanned = true;
     for (size_t i = 0; i < 2; i++) {
         p->db.kind = empty[i];
-        assert_next(p, PLACING_WAIT);
+        assert_next(p, NEXT_WAIT);
         list_push(&p->db.waiters, &waiting);
-        assert_next(p, PLACING_ENROLL);
+        assert_next(p, NEXT_ENROLL);
         list_remove(&waiting);
     }
 }
@@ -79,7 +80,7 @@ static void a_replica_enrols_and_converts_nothing(void **state)
     list_push(&p->db.waiters, &waiting);
     for (size_t i = 0; i < 4; i++) {
         p->db.kind = kinds[i];
-        assert_next(p, i < 2 ? PLACING_WAIT : PLACING_STRANGER);
+        assert_next(p, i < 2 ? NEXT_WAIT : NEXT_STRANGER);
     }
     list_remove(&waiting);
 }
@@ -94,9 +95,9 @@ static void a_known_name_without_a_file_is_fetched(void **state)
     for (size_t i = 0; i < 2; i++) {
         p->db.kind = empty[i];
         p->db.member = false;
-        assert_next(p, PLACING_FETCH);
+        assert_next(p, NEXT_FETCH);
         p->db.member = true;
-        assert_next(p, PLACING_FETCH);
+        assert_next(p, NEXT_FETCH);
     }
 }
 
@@ -109,7 +110,7 @@ static void a_stranger_under_a_known_name_is_compared(void **state)
     place_scan(p, 555);
     for (size_t i = 0; i < 2; i++) {
         p->db.kind = content[i];
-        assert_next(p, PLACING_COMPARE);
+        assert_next(p, NEXT_COMPARE);
     }
 }
 
@@ -120,11 +121,11 @@ static void a_file_where_nobody_has_written_is_the_first_content(void **state)
     p->m.page_size = 0;
     place_enroll(p);
     place_scan(p, 555);
-    assert_next(p, PLACING_BRING);
+    assert_next(p, NEXT_BRING);
     p->db.member = true; /* what it was a member of had no content */
-    assert_next(p, PLACING_BRING);
+    assert_next(p, NEXT_BRING);
     p->db.kind = FILE_MISSING;
-    assert_next(p, PLACING_FETCH);
+    assert_next(p, NEXT_FETCH);
 }
 
 static void a_member_that_lost_its_place_is_repaired_not_compared(void **state)
@@ -134,7 +135,7 @@ static void a_member_that_lost_its_place_is_repaired_not_compared(void **state)
     place_enroll(p);
     place_scan(p, 555);
     p->db.member = true;
-    assert_next(p, PLACING_FETCH_REPAIR);
+    assert_next(p, NEXT_FETCH_REPAIR);
 }
 
 static void a_replica_fetches_and_follows_as_any_other(void **state)
@@ -144,11 +145,11 @@ static void a_replica_fetches_and_follows_as_any_other(void **state)
     p->env.replica = true;
     place_enroll(p);
     place_scan(p, 555);
-    assert_next(p, PLACING_COMPARE);
+    assert_next(p, NEXT_COMPARE);
     p->db.kind = FILE_MISSING;
-    assert_next(p, PLACING_FETCH);
+    assert_next(p, NEXT_FETCH);
     p->db.placed = true;
-    assert_next(p, PLACING_READY);
+    assert_next(p, NEXT_READY);
 }
 
 /* ---- a majority ---------------------------------------------------------- */
@@ -168,7 +169,7 @@ static void a_majority_of_the_voters_must_hold_the_content(void **state)
         p->env.voters = voters;
         p->m.n_holders = 0;
         for (unsigned have = 0; have <= voters; have++) {
-            assert_int_equal(placing_majority_holds(&p->db),
+            assert_int_equal(content_majority_holds(&p->db),
                              have >= needed[voters]);
             if (have < voters) {
                 hold(p, p->voters[have]);
@@ -186,9 +187,9 @@ static void replicas_that_hold_the_content_do_not_count(void **state)
     for (uint64_t replica = 20; replica < 30; replica++) {
         hold(p, replica);
     }
-    assert_false(placing_majority_holds(&p->db));
+    assert_false(content_majority_holds(&p->db));
     hold(p, 12);
-    assert_true(placing_majority_holds(&p->db));
+    assert_true(content_majority_holds(&p->db));
 }
 
 static void what_was_born_empty_needs_no_holder(void **state)
@@ -196,9 +197,9 @@ static void what_was_born_empty_needs_no_holder(void **state)
     struct place *p = *state;
 
     place_enroll(p);
-    assert_false(placing_majority_holds(&p->db));
+    assert_false(content_majority_holds(&p->db));
     p->m.born_empty = true;
-    assert_true(placing_majority_holds(&p->db));
+    assert_true(content_majority_holds(&p->db));
 }
 
 /* The log of the group that it goes to may know the file. */
@@ -209,13 +210,13 @@ static void between_two_groups_no_file_is_taken_for_a_stranger(void **state)
     place_enroll(p);
     place_scan(p, 555);
     p->db.member = true;
-    assert_next(p, PLACING_FETCH_REPAIR);
+    assert_next(p, NEXT_FETCH_REPAIR);
     p->m.frozen = true;
-    assert_next(p, PLACING_WAIT);
+    assert_next(p, NEXT_WAIT);
     p->m.frozen = false;
     place_scan(p, 100);
     p->m.frozen = true;
-    assert_next(p, PLACING_READY);
+    assert_next(p, NEXT_READY);
 }
 
 int main(void)

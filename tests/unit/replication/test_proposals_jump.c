@@ -7,6 +7,8 @@
 
 #include <cmocka.h>
 
+#include "replication/file_position.h"
+#include "replication/proposals.h"
 #include "tests/unit/replication/fake_guest.h"
 
 /* Another node's state machine, which has read more of the log. */
@@ -46,7 +48,7 @@ static void on_jumped(void *data, struct machine_db *m)
     struct world *w = data;
 
     assert_ptr_equal(m->local, &w->db);
-    placing_jumped(&w->db);
+    file_position_jumped(&w->db);
     proposal_judge(&w->db);
 }
 
@@ -166,7 +168,7 @@ static void its_session_publishes_and_the_file_is_behind_then(void **state)
     guest_unlock(w, w->guests, UNLOCK_PUBLISHED);
     assert_int_equal(w->db.applied.txid, 1);
     assert_null(w->db.proposal);
-    assert_true(placing_behind(&w->db));
+    assert_true(file_position_behind(&w->db));
 }
 
 static void what_was_overtaken_is_a_conflict(void **state)

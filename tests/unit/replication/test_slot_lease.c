@@ -7,6 +7,8 @@
 
 #include <cmocka.h>
 
+#include "replication/lease.h"
+#include "replication/slot.h"
 #include "tests/unit/replication/fake_guest.h"
 
 static int setup(void **state)

@@ -16,6 +16,7 @@
 
 #include <cmocka.h>
 
+#include "replication/slot_kept.h"
 #include "tests/unit/replication/fake_player.h"
 
 #define EVENTS 1500 /* a run */

@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "replication/file_position.h"
 #include "replication/unread.h"
 #include "tests/unit/replication/place.h"
 
@@ -31,7 +32,7 @@ static int setup(void **state)
     o->at = (struct position){5, 55};
     list_init(&o->unread);
     o->p->db.m = &o->p->m;
-    placing_applied(&o->p->db, &o->at, 100, PLACE_PAGES);
+    file_position_applied(&o->p->db, &o->at, 100, PLACE_PAGES);
     *state = o;
     return 0;
 }
@@ -108,9 +109,9 @@ static void what_leads_to_the_snapshot_is_applied(void **state)
     there = o->at;
     write_one(o, 3, 0); /* which was never committed */
     assert_int_equal(follow(o, there), 2);
-    placing_jumped(&o->p->db);
+    file_position_jumped(&o->p->db);
     assert_int_equal(pending(o), 2);
-    assert_false(placing_behind(&o->p->db));
+    assert_false(file_position_behind(&o->p->db));
 }
 
 static void what_leads_elsewhere_is_not(void **state)
@@ -125,8 +126,8 @@ static void what_leads_elsewhere_is_not(void **state)
     assert_int_equal(follow(o, there), 0);
     there = (struct position){there.txid + 1, 99};
     assert_int_equal(follow(o, there), 0);
-    placing_jumped(&o->p->db);
-    assert_true(placing_behind(&o->p->db));
+    file_position_jumped(&o->p->db);
+    assert_true(file_position_behind(&o->p->db));
 }
 
 static void what_came_too_late_is_passed_over(void **state)

@@ -1,7 +1,8 @@
-/* Leadership by hand. Every node is told, since each may come to lead; who
- * leads now hands over (consensus/leadership.c). A packet that is lost costs a
- * group that goes home again, and the command is given once more. */
-#include "node/cluster/lead.h"
+/* When leadership is moved by hand, every node is told, since each may come to
+ * lead; who leads now hands over (consensus/leadership.c). A packet that is
+ * lost costs a group that goes home again, and the command is given once more.
+ */
+#include "node/admin/actions.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -72,8 +73,8 @@ static int check(const struct node *n, uint64_t group, uint64_t to, char *why,
     return 0;
 }
 
-int steer_move(void *data, uint64_t group, uint64_t to, uint64_t *from,
-               char *why, size_t size)
+int action_move(void *data, uint64_t group, uint64_t to, uint64_t *from,
+                char *why, size_t size)
 {
     struct node *n = data;
     struct host_prefer p = {.node = to};
@@ -112,7 +113,7 @@ static void count_for(const struct node *n, uint64_t id, unsigned *given)
 
 /* Each goes to its usual leader; those of nodes that are away are shared out
  * among the others until these are back. */
-unsigned steer_shuffle(void *data)
+unsigned action_shuffle(void *data)
 {
     struct node *n = data;
     unsigned given[NODES_MAX] = {0};
@@ -153,7 +154,7 @@ static bool is_stopping(const struct node *n, char *why, size_t size)
     return false;
 }
 
-int steer_remove(void *data, uint64_t id, char *why, size_t size)
+int action_remove(void *data, uint64_t id, char *why, size_t size)
 {
     struct node *n = data;
 
@@ -161,8 +162,8 @@ int steer_remove(void *data, uint64_t id, char *why, size_t size)
                                      : membership_remove(n, id, why, size);
 }
 
-int steer_attach(void *data, const char *name, const char *path, char *why,
-                 size_t size)
+int action_attach(void *data, const char *name, const char *path, char *why,
+                  size_t size)
 {
     struct node *n = data;
 
@@ -170,7 +171,7 @@ int steer_attach(void *data, const char *name, const char *path, char *why,
                                      : by_hand_attach(n, name, path, why, size);
 }
 
-int steer_detach(void *data, const char *name, char *why, size_t size)
+int action_detach(void *data, const char *name, char *why, size_t size)
 {
     struct node *n = data;
 
@@ -178,7 +179,7 @@ int steer_detach(void *data, const char *name, char *why, size_t size)
                                      : by_hand_detach(n, name, why, size);
 }
 
-int steer_shards(void *data, uint64_t shards, char *why, size_t size)
+int action_shards(void *data, uint64_t shards, char *why, size_t size)
 {
     struct node *n = data;
 
@@ -186,8 +187,8 @@ int steer_shards(void *data, uint64_t shards, char *why, size_t size)
                                      : shards_ask(n, shards, why, size);
 }
 
-int steer_rename(void *data, const char *name, const char *to, char *why,
-                 size_t size)
+int action_rename(void *data, const char *name, const char *to, char *why,
+                  size_t size)
 {
     struct node *n = data;
 
@@ -195,7 +196,7 @@ int steer_rename(void *data, const char *name, const char *to, char *why,
                                      : move_rename(n, name, to, why, size);
 }
 
-int steer_drop(void *data, const char *name, char *why, size_t size)
+int action_drop(void *data, const char *name, char *why, size_t size)
 {
     struct node *n = data;
 

@@ -1,0 +1,54 @@
+/* Where the local file stands in the log, what it still lacks, and what has to
+ * be done when that is not known. What is pending belongs to the database. */
+#ifndef REPLICATION_FILE_POSITION_H
+#define REPLICATION_FILE_POSITION_H
+
+#include "replication/database.h"
+
+void file_position_enrolled(struct database *db, struct machine_db *m);
+void file_position_accepted(struct database *db,
+                            const struct machine_accept *a);
+void file_position_scanned(struct database *db);
+/* The file has nothing to do with `db->m` and what was read of it. */
+void file_position_parted(struct database *db);
+/* The database goes on in another group, from the state of `m`. */
+void file_position_switched(struct database *db, struct machine_db *m);
+/* A snapshot has brought the state machine forward. */
+void file_position_jumped(struct database *db);
+/* The last position that is applied or waits to be. */
+struct position file_position_end(const struct database *db);
+/* Is something missing between the local file and what is pending? */
+bool file_position_behind(const struct database *db);
+/* The file is found to be where the member file says. */
+void file_position_noted(struct database *db);
+
+/* What must be done now for a database that is not READY. */
+enum file_next {
+    NEXT_WAIT,
+    NEXT_ENROLL,   /* propose ENTRY_ENROLL for what is here */
+    NEXT_STRANGER, /* content that a replica cannot bring */
+    NEXT_CONVERT,  /* rollback mode: convert, then enroll */
+    NEXT_READY,
+    NEXT_FETCH,        /* nothing here: fetch an image */
+    NEXT_CATCH_UP,     /* too old: fetch the pages that differ */
+    NEXT_FETCH_REPAIR, /* was part of it: keep aside and fetch */
+    NEXT_BRING,        /* nobody has written: this is the first content */
+    NEXT_COMPARE       /* fetch an image and compare */
+};
+enum file_next file_position_next(const struct database *db);
+
+/* How many voters of the group hold the content, and how many there are. */
+void content_holders(const struct database *db, unsigned *have, unsigned *all);
+/* Does a majority of voters hold the content? */
+bool content_majority_holds(const struct database *db);
+/* The local file has the state after `p`. */
+void file_position_applied(struct database *db, const struct position *position,
+                           uint64_t checksum, uint32_t pages);
+/* One more to apply. */
+void pending_add(struct database *db, const struct machine_accept *a);
+void pending_free(struct database *db, struct pending *p);
+struct pending *pending_copy(struct database *db, const struct pending *p);
+/* Drop what the local file has: all up to and including `txid`. */
+void pending_drop(struct database *db, uint64_t txid);
+
+#endif

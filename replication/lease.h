@@ -1,0 +1,31 @@
+/* This node's side of the lease of a database; the leader's is lease_table.h.
+ *
+ * Nothing here waits or calls back later: messages leave through db->env, and
+ * their answers come in as lease_granted and lease_recalled. */
+#ifndef REPLICATION_LEASE_H
+#define REPLICATION_LEASE_H
+
+#include "replication/database.h"
+
+void lease_granted(struct database *db, const struct host_lease *l);
+void lease_recalled(struct database *db, uint64_t epoch);
+/* What the old leader has granted stays good as long as it is valid. */
+void lease_leader_changed(struct database *db);
+/* Does this node hold the lease now, and has it read the log as far as that
+ * demands? Then what its state machine shows is all that anybody was told. */
+bool lease_is_good(struct database *db);
+/* How long to wait before a session may be told that its transaction, known to
+ * be accepted since `since_us`, has been: 0 = not at all. */
+uint64_t lease_answer_wait(struct database *db, uint64_t since_us);
+/* Ask, renew, release: whatever is due now. */
+void lease_step(struct database *db);
+/* The leader wants to know what this node holds: ask again for what is in use
+ * and should be renewed. */
+void lease_claim(struct database *db);
+/* Another node has waited for its quantum: its turn comes first. */
+bool lease_is_due_back(const struct database *db);
+void lease_yield(struct database *db);
+/* The database is in another group, which has granted nothing yet. */
+void lease_moved(struct database *db);
+
+#endif

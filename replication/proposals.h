@@ -1,0 +1,39 @@
+/* A transaction from a session's pages to its outcome.
+ *
+ * A proposal belongs to its database, and may outlive its session. */
+#ifndef REPLICATION_PROPOSALS_H
+#define REPLICATION_PROPOSALS_H
+
+#include "replication/database.h"
+
+/* ---- proposal_parts.c ---- */
+void proposal_part(struct session *s, const struct session_propose *m);
+/* Its first part is not even looked at. */
+void proposal_refuse(struct session *s, uint8_t reason, const char *text);
+
+/* ---- proposals.c ---- */
+/* The session is told, and `p` is gone. */
+void proposal_fail(struct database *db, struct proposal *p, uint8_t reason,
+                   const char *text);
+/* The state machine has gone on, by an entry or a snapshot. */
+void proposal_judge(struct database *db);
+/* It has not accepted a transaction. */
+void proposal_decided(struct database *db, const struct token *token,
+                      enum machine_verdict verdict);
+/* What was sent may be lost, or the database is in another group. */
+void proposal_send_again(struct database *db);
+/* The session has published its transaction: the local file has it now. */
+void proposal_published(struct database *db, const struct wal_state *state);
+void proposal_leader_changed(struct database *db);
+/* Its session has left the slot and waits for no answer. */
+void proposal_left(struct database *db);
+/* db_env.may_show */
+bool proposal_may_show(struct database *db, uint64_t txid);
+/* It is accepted, and its session has not been told. */
+bool proposal_waits(const struct database *db);
+void proposal_step(struct database *db);
+void proposal_drop(struct database *db, struct proposal *p);
+/* The same of db->proposal, if there is one. */
+void proposal_free(struct database *db);
+
+#endif

@@ -1,0 +1,23 @@
+/* The write slot of a database: which session of this node may write.
+ *
+ * Nothing here waits or calls back later: sessions are answered through
+ * db->env, now or by a later slot_step. */
+#ifndef REPLICATION_SLOT_H
+#define REPLICATION_SLOT_H
+
+#include "replication/database.h"
+
+void slot_lock(struct session *s);
+void slot_lock_or_chain(struct session *s);
+void slot_park(struct session *s);
+/* Both without an answer. */
+void slot_queue(struct session *s, bool may_write);
+/* Can what it is writing still be committed? */
+void slot_confirm(struct session *s);
+void slot_unlock(struct session *s, const struct session_unlock *u);
+/* The session's socket is closed. */
+void slot_gone(struct session *s);
+/* Grant, offer, ask, release: whatever is due now. */
+void slot_step(struct database *db);
+
+#endif
