@@ -25,6 +25,16 @@ static inline bool list_empty(const struct list *head)
     return head->next == head;
 }
 
+static inline unsigned list_length(const struct list *head)
+{
+    unsigned n = 0;
+
+    for (const struct list *l = head->next; l != head; l = l->next) {
+        n++;
+    }
+    return n;
+}
+
 static inline void list_push(struct list *head, struct list *link)
 {
     link->prev = head->prev;

@@ -285,8 +285,7 @@ static bool on_may_restore(void *data, unsigned group)
 static void for_group(struct node *n, unsigned group,
                       void (*f)(struct database *db))
 {
-    for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
-        struct database *db = LIST_ENTRY(l, struct database, link);
+    for_each_database (db, n) {
         if (db->group == group) {
             f(db);
         }
@@ -341,8 +340,8 @@ static void caught_up(struct database *db)
 /* Until then a file may have to be looked for in what the own log named. */
 static bool all_scanned(const struct node *n)
 {
-    for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
-        if (!LIST_ENTRY(l, struct database, link)->scanned) {
+    for_each_database (db, n) {
+        if (!db->scanned) {
             return false;
         }
     }
@@ -352,8 +351,7 @@ static bool all_scanned(const struct node *n)
 /* Who follows what is in none of them must not wait any longer. */
 static void for_waiting(struct node *n)
 {
-    for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
-        struct database *db = LIST_ENTRY(l, struct database, link);
+    for_each_database (db, n) {
         if (db->m == NULL) {
             node_wake(n, db);
         }
@@ -367,8 +365,8 @@ static void place_files(struct node *n)
     if (!db_group_all_read(n) || !all_scanned(n)) {
         return;
     }
-    for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
-        db_group_place(n, LIST_ENTRY(l, struct database, link));
+    for_each_database (db, n) {
+        db_group_place(n, db);
     }
     for (unsigned i = 0; i < n->options->shards; i++) {
         known_positions_forget(&n->group[i]);
@@ -407,8 +405,7 @@ static void on_peer(void *data, uint64_t peer, bool up)
     for (unsigned i = 0; !up && i < n->options->shards; i++) {
         leases_peer_down(&n->group[i], peer);
     }
-    for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
-        struct database *db = LIST_ENTRY(l, struct database, link);
+    for_each_database (db, n) {
         if (!up) {
             image_send_drop(n, db, peer);
             image_fetch_lost(db, peer);

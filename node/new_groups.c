@@ -92,8 +92,7 @@ void new_groups_begin(struct node *n)
     if (shards == n->options->shards) {
         return;
     }
-    for (l = n->databases.next; l != &n->databases; l = l->next) {
-        struct database *db = LIST_ENTRY(l, struct database, link);
+    for_each_database (db, n) {
         if (db->m == NULL) {
             db->group = placement_group(db->name, n->options->shards);
             db->caught_up = n->group[db->group].caught_up;

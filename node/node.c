@@ -208,18 +208,16 @@ int node_run(const struct options *options)
     if (start_all(&n, why, sizeof why) != 0) {
         log_error("fatal", "%s", why);
         n.exit_status = 1;
-        for (struct list *l = n.databases.next; l != &n.databases;
-             l = l->next) {
-            server_stop(LIST_ENTRY(l, struct database, link));
+        for_each_database (db, &n) {
+            server_stop(db);
         }
     } else {
         start_notes(&n);
         log_info("started", "node=%" PRIu64 " bind=%s shards=%u databases=%u",
                  n.options->node_id, options->bind, options->shards,
                  options->n_dbs);
-        for (struct list *l = n.databases.next; l != &n.databases;
-             l = l->next) {
-            node_wake(&n, LIST_ENTRY(l, struct database, link));
+        for_each_database (db, &n) {
+            node_wake(&n, db);
         }
         uv_run(&loop, UV_RUN_DEFAULT);
         log_info("stopped", "node=%" PRIu64 " status=%d", n.options->node_id,

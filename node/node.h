@@ -100,6 +100,21 @@ struct node {
     struct watch watch;
 };
 
+static inline struct database *database_after(const struct node *n,
+                                              const struct list *link)
+{
+    return link->next == &n->databases
+               ? NULL
+               : LIST_ENTRY(link->next, struct database, link);
+}
+
+/* Declares `db`, which must stay in the node's list during its turn.
+ * NOLINTBEGIN(bugprone-macro-parentheses) */
+#define for_each_database(db, n)                                               \
+    for (struct database *db = database_after(n, &(n)->databases); db != NULL; \
+         db = database_after(n, &db->link))
+/* NOLINTEND(bugprone-macro-parentheses) */
+
 /* Runs the node until it is told to stop. Returns the exit status. */
 int node_run(const struct options *options);
 /* Instead of a status: the process is to start once more. */

@@ -18,8 +18,7 @@
 
 static bool any_owner(const struct node *n)
 {
-    for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
-        struct database *db = LIST_ENTRY(l, struct database, link);
+    for_each_database (db, n) {
         slot_look(db);
         if (db->owner != NULL || !chain_is_idle(db)) {
             return true;
@@ -40,8 +39,7 @@ static void on_groups_stopped(void *data)
 static void close_sessions(struct node *n)
 {
     n->sessions_closed = true;
-    for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
-        struct database *db = LIST_ENTRY(l, struct database, link);
+    for_each_database (db, n) {
         server_stop(db);
         image_send_drop(n, db, 0);
     }
@@ -58,8 +56,7 @@ static void close_sessions(struct node *n)
 
 static bool busy(const struct node *n)
 {
-    for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
-        const struct database *db = LIST_ENTRY(l, struct database, link);
+    for_each_database (db, n) {
         if (db->job != NULL || !list_empty(&db->image_asks)) {
             return true;
         }
@@ -69,8 +66,7 @@ static bool busy(const struct node *n)
 
 static void close_files(struct node *n)
 {
-    for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
-        struct database *db = LIST_ENTRY(l, struct database, link);
+    for_each_database (db, n) {
         /* A transaction of an image must not outlive the file. */
         image_fetch_cancel(db);
         restore_at_stop(db);

@@ -71,8 +71,7 @@ static void say_ready(struct node *n)
     if (n->ready_said || n->groups == NULL) {
         return;
     }
-    for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
-        const struct database *db = LIST_ENTRY(l, struct database, link);
+    for_each_database (db, n) {
         bool waits = db->state == DB_PLACING && db->caught_up && db->m == NULL;
         if (db->state != DB_READY && !waits &&
             !(db->optional && db->state == DB_REFUSED)) {

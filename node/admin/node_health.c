@@ -94,8 +94,7 @@ static void look_at_databases(struct node *n, struct finding *out)
     out->db = NULL;
     out->more = 0;
     out->settled = true;
-    for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
-        struct database *db = LIST_ENTRY(l, struct database, link);
+    for_each_database (db, n) {
         health_look(db, &d);
         say(n, db, &d);
         out->settled = out->settled && db->health.settled;

@@ -24,8 +24,7 @@ static uint64_t commits_since(struct node *n)
 {
     uint64_t commits = 0;
 
-    for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
-        struct database *db = LIST_ENTRY(l, struct database, link);
+    for_each_database (db, n) {
         uint64_t now = db->m == NULL ? 0 : db->m->position.txid + 1;
         if (db->next_counted != 0 && now > db->next_counted) {
             commits += now - db->next_counted;
@@ -52,9 +51,8 @@ static uint64_t latency_since(struct node *n)
     struct histogram now = {.sum_us = 0}, *before = &n->watch.recent.before;
     uint64_t count, us;
 
-    for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
-        histogram_merge(&now,
-                        &LIST_ENTRY(l, struct database, link)->commit_times);
+    for_each_database (db, n) {
+        histogram_merge(&now, &db->commit_times);
     }
     count = total(&now) - total(before);
     us = now.sum_us - before->sum_us;
@@ -153,8 +151,8 @@ static void ask_disks(struct node *n)
     look->node = n;
     look->work.data = look;
     add_folder(look, n->options->raft_path, strlen(n->options->raft_path));
-    for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
-        const char *path = LIST_ENTRY(l, struct database, link)->path;
+    for_each_database (db, n) {
+        const char *path = db->path;
         const char *end = strrchr(path, '/');
         add_folder(look, path, end == NULL ? 0 : (size_t)(end - path));
     }

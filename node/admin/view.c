@@ -67,9 +67,8 @@ static void see_counters(void *data, struct pane_counters *out)
     if (n->groups != NULL) {
         histogram_merge(&out->store_syncs, groups_view_syncs(n->groups));
     }
-    for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
-        histogram_merge(&out->commits,
-                        &LIST_ENTRY(l, struct database, link)->commit_times);
+    for_each_database (db, n) {
+        histogram_merge(&out->commits, &db->commit_times);
     }
 }
 
@@ -164,16 +163,6 @@ static uint32_t slot_pid(const struct database *db)
                                 : 0;
 }
 
-static unsigned length(const struct list *head)
-{
-    unsigned n = 0;
-
-    for (const struct list *l = head->next; l != head; l = l->next) {
-        n++;
-    }
-    return n;
-}
-
 /* A job on the pool has the file for itself. */
 static void look_at_wal(struct database *db)
 {
@@ -222,12 +211,12 @@ static void see_database(struct node *n, struct database *db,
         .checksum = db->applied_sum,
         .page_size = page_size_of(db),
         .pages = db->applied_pages,
-        .waiting_txns = length(&db->pending),
+        .waiting_txns = list_length(&db->pending),
         .lease_here = lease_is_good(db),
         .slot = slot_of(db),
         .slot_pid = slot_pid(db),
-        .sessions = length(&db->sessions),
-        .waiters = length(&db->waiters),
+        .sessions = list_length(&db->sessions),
+        .waiters = list_length(&db->waiters),
         .wal_frames = db->wal_frames,
         .wal_written_back = db->wal_written_back,
         .commits = db->commits,
@@ -252,8 +241,7 @@ static void see_databases(void *data,
     struct diagnosis health;
     char why[TEXT_MAX];
 
-    for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
-        struct database *db = LIST_ENTRY(l, struct database, link);
+    for_each_database (db, n) {
         see_database(n, db, &out);
         health_look(db, &health);
         out.health = !health.ill                        ? PANE_OK

@@ -161,8 +161,7 @@ static void look_at_waits(struct node *n, const struct teller *t)
 {
     struct diagnosis d;
 
-    for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
-        struct database *db = LIST_ENTRY(l, struct database, link);
+    for_each_database (db, n) {
         health_look(db, &d);
         if (d.trouble != TROUBLE_NONE && !d.ill) {
             tell(t, "since a moment ago, database %s: %s", db->name, d.why);
@@ -173,8 +172,7 @@ static void look_at_waits(struct node *n, const struct teller *t)
 
 static void look_at_names(const struct node *n, const struct teller *t)
 {
-    for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
-        const struct database *db = LIST_ENTRY(l, struct database, link);
+    for_each_database (db, n) {
         if (db->files.names > 1) {
             tell(t,
                  "%s has another name, too (a hard link): what a program "
@@ -212,8 +210,7 @@ static void look_at_copies(struct node *n, const struct teller *t)
     unsigned more = 0;
     char others[32] = "";
 
-    for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
-        struct database *db = LIST_ENTRY(l, struct database, link);
+    for_each_database (db, n) {
         uint64_t node = only_copy(n, db);
         if (node != 0 && first == NULL) {
             first = db;

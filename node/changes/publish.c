@@ -189,8 +189,7 @@ void publish_tick(struct node *n)
     if (urls->n == 0 || n->stopping || n->groups == NULL) {
         return;
     }
-    for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
-        const struct database *db = LIST_ENTRY(l, struct database, link);
+    for_each_database (db, n) {
         bool told = db->m != NULL && db->capture != NULL && db->capture->open;
         for (unsigned i = 0; told && i < urls->n; i++) {
             meet(n, db, urls->list[i]);

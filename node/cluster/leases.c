@@ -224,8 +224,7 @@ static void on_probe(struct group_state *g, uint64_t peer,
         groups_leader(n->groups, g->group) != peer) {
         return;
     }
-    for (struct list *k = n->databases.next; k != &n->databases; k = k->next) {
-        struct database *db = LIST_ENTRY(k, struct database, link);
+    for_each_database (db, n) {
         if (db->group == g->group) {
             lease_claim(db);
         }

@@ -343,8 +343,8 @@ void membership_changed(struct node *n)
     for (unsigned i = 0; i < r->n; i++) {
         membership_tell(n, r->members[i].info.id);
     }
-    for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
-        node_wake(n, LIST_ENTRY(l, struct database, link));
+    for_each_database (db, n) {
+        node_wake(n, db);
     }
 }
 

@@ -4,8 +4,7 @@
 
 struct database *catalog_find(const struct node *n, const char *name)
 {
-    for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
-        struct database *db = LIST_ENTRY(l, struct database, link);
+    for_each_database (db, n) {
         if (strcmp(db->name, name) == 0) {
             return db;
         }
@@ -16,8 +15,7 @@ struct database *catalog_find(const struct node *n, const char *name)
 struct database *catalog_find_uuid(const struct node *n,
                                    const struct uuid *uuid)
 {
-    for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
-        struct database *db = LIST_ENTRY(l, struct database, link);
+    for_each_database (db, n) {
         if (db->m != NULL && uuid_equal(&db->m->uuid, uuid)) {
             return db;
         }
@@ -33,14 +31,4 @@ struct group_state *catalog_group(const struct node *n, const char *name)
         }
     }
     return NULL;
-}
-
-unsigned catalog_count(const struct node *n)
-{
-    unsigned found = 0;
-
-    for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
-        found++;
-    }
-    return found;
 }

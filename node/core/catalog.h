@@ -11,6 +11,5 @@ struct database *catalog_find_uuid(const struct node *n,
                                    const struct uuid *uuid);
 /* The group that knows this name; NULL: the cluster has no such database. */
 struct group_state *catalog_group(const struct node *n, const char *name);
-unsigned catalog_count(const struct node *n);
 
 #endif

@@ -58,8 +58,7 @@ static void on_timer(uv_timer_t *h)
     uint64_t now = clock_us(), next = 0;
 
     n->timer_at_us = 0;
-    for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
-        struct database *db = LIST_ENTRY(l, struct database, link);
+    for_each_database (db, n) {
         if (db->wake_at_us == 0) {
             continue;
         }
@@ -117,8 +116,8 @@ void stop_begin(struct node *n)
     n->stopping = true;
     n->stop_at_us = n->env.now_us(n) + FINISH_US;
     log_info("stopping", "node=%llu", (unsigned long long)n->env.node_id);
-    for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
-        node_wake(n, LIST_ENTRY(l, struct database, link));
+    for_each_database (db, n) {
+        node_wake(n, db);
     }
     node_wake(n, NULL);
 }

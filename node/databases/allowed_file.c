@@ -72,9 +72,10 @@ int allowed_file(const struct node *n, const char *path, char *why, size_t size)
                  "rename the folder or the file");
         return ERR_MISMATCH;
     }
-    for (struct list *l = n->databases.next; rv == 0 && l != &n->databases;
-         l = l->next) {
-        rv = clashes(LIST_ENTRY(l, struct database, link), path, why, size);
+    for_each_database (db, n) {
+        if (rv == 0) {
+            rv = clashes(db, path, why, size);
+        }
     }
     return rv;
 }

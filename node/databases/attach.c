@@ -30,8 +30,7 @@
 
 static const struct database *at_path(const struct node *n, const char *path)
 {
-    for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
-        const struct database *db = LIST_ENTRY(l, struct database, link);
+    for_each_database (db, n) {
         if (strcmp(db->path, path) == 0) {
             return db;
         }

@@ -28,8 +28,7 @@ static struct database *local_of(struct node *n, const struct uuid *uuid)
 {
     struct database *found = NULL;
 
-    for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
-        struct database *db = LIST_ENTRY(l, struct database, link);
+    for_each_database (db, n) {
         if (db->m != NULL && uuid_equal(&db->m->uuid, uuid)) {
             return db;
         }

@@ -168,8 +168,7 @@ static void look_at(struct node *n, struct database *db)
 
 static void look_at_name(struct node *n, int folder, const char *name)
 {
-    for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
-        struct database *db = LIST_ENTRY(l, struct database, link);
+    for_each_database (db, n) {
         const char *own = strrchr(db->path, '/') + 1;
         size_t len = strlen(own);
         if (db->files.folder == folder && strncmp(name, own, len) == 0 &&
@@ -202,13 +201,14 @@ static void on_timer(uv_timer_t *timer)
 {
     struct node *n = timer->data;
 
-    for (struct list *l = n->databases.next; !n->stopping && l != &n->databases;
-         l = l->next) {
-        look_at(n, LIST_ENTRY(l, struct database, link));
+    for_each_database (db, n) {
+        if (!n->stopping) {
+            look_at(n, db);
+        }
     }
     other_names_forget(n);
     /* A thousand databases are looked at once a second. */
-    uv_timer_start(timer, on_timer, LOOK_MS + catalog_count(n), 0);
+    uv_timer_start(timer, on_timer, LOOK_MS + list_length(&n->databases), 0);
 }
 
 void file_watch_init(struct node *n)

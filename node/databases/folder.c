@@ -118,7 +118,7 @@ static void add(struct node *n, const char *name, const char *path)
     char why[TEXT_MAX];
     struct database *db;
 
-    if (catalog_count(n) >= DATABASES_MAX) {
+    if (list_length(&n->databases) >= DATABASES_MAX) {
         say_full(name);
     } else if (attach_file(n, name, path, &db, why, sizeof why) == 0) {
         db->optional = true;
@@ -136,7 +136,7 @@ static bool add_found(struct node *n, const char *name, uint64_t look_us)
     if (is_kept(n, name, path) || !file_is_whole(path)) {
         return true; /* nothing that is a database, or not yet */
     }
-    if (catalog_count(n) < DATABASES_MAX &&
+    if (list_length(&n->databases) < DATABASES_MAX &&
         file_switch_to_wal(path, look_us) == ERR_BUSY) {
         note_busy(n, name);
         return false;
@@ -191,7 +191,7 @@ static void scan(struct node *n)
         /* Who has not paused for long is not about to. */
         uv_timer_start(&n->folder_timer, on_scan,
                        (n->folder_busy.said ? SCAN_MS : LOOK_AGAIN_MS) +
-                           catalog_count(n) / 10,
+                           list_length(&n->databases) / 10,
                        0);
     }
 }

@@ -142,8 +142,7 @@ int kept_write(struct node *n)
     if (f == NULL) {
         return -errno;
     }
-    for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
-        const struct database *db = LIST_ENTRY(l, struct database, link);
+    for_each_database (db, n) {
         if (db->attached) {
             fprintf(f, "%s %s\n", db->name, db->path);
         }

@@ -180,9 +180,7 @@ static void complain(struct node *n, struct database *db)
 
 static bool any_wanted(const struct node *n, unsigned group)
 {
-    for (const struct list *l = n->databases.next; l != &n->databases;
-         l = l->next) {
-        const struct database *db = LIST_ENTRY(l, struct database, link);
+    for_each_database (db, n) {
         if (db->group == group && db->forgetting.wanted) {
             return true;
         }
@@ -274,8 +272,7 @@ void forgetting_begin(struct node *n, unsigned group, bool received)
         struct machine_db *m = LIST_ENTRY(l, struct machine_db, link);
         m->filed.wanted = received ? 0 : m->position.txid;
     }
-    for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
-        struct database *db = LIST_ENTRY(l, struct database, link);
+    for_each_database (db, n) {
         if (db->group != group || db->m == NULL) {
             continue;
         }
@@ -321,8 +318,7 @@ static bool is_to_follow(const struct node *n, const struct database *db)
 
 bool forgetting_may_take(struct node *n, unsigned group)
 {
-    for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
-        const struct database *db = LIST_ENTRY(l, struct database, link);
+    for_each_database (db, n) {
         if (db->group == group && (!is_complete(db) || is_to_follow(n, db))) {
             return false;
         }
@@ -332,8 +328,7 @@ bool forgetting_may_take(struct node *n, unsigned group)
 
 bool forgetting_may_restore(struct node *n, unsigned group)
 {
-    for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
-        const struct database *db = LIST_ENTRY(l, struct database, link);
+    for_each_database (db, n) {
         if (db->group == group && (db->state == DB_OPENING || !db->scanned)) {
             return false;
         }

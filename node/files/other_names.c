@@ -124,8 +124,7 @@ void other_names_meet(struct node *n, int folder, const char *name)
     char path[PATH_MAX + NAME_MAX] = "";
     struct stat st;
 
-    for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
-        const struct database *db = LIST_ENTRY(l, struct database, link);
+    for_each_database (db, n) {
         if (db->files.folder != folder) {
             continue;
         }
@@ -165,8 +164,7 @@ void other_names_look(struct node *n, struct database *db)
 
 static bool is_kept(const struct node *n, const struct other_name *o)
 {
-    for (struct list *l = n->databases.next; l != &n->databases; l = l->next) {
-        const struct database *db = LIST_ENTRY(l, struct database, link);
+    for_each_database (db, n) {
         if (is_at(db->path, o->device, o->inode)) {
             return true;
         }

@@ -25,6 +25,7 @@ static void a_list_starts_empty(void **state)
 
     (void)state;
     list_init(&head);
+    assert_int_equal(list_length(&head), 0);
     assert_true(list_empty(&head));
     assert_null(list_first(&head));
     assert_null(list_pop(&head));
@@ -43,6 +44,7 @@ static void links_leave_in_the_order_they_came(void **state)
     assert_ptr_equal(list_first(&head), &items[0].link);
     assert_int_equal(pop_number(&head), 1);
     assert_int_equal(pop_number(&head), 2);
+    assert_int_equal(list_length(&head), 1);
     assert_int_equal(pop_number(&head), 3);
     assert_true(list_empty(&head));
 }
