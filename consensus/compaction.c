@@ -78,7 +78,7 @@ int compaction_snapshot(void *data, struct buf *out, unsigned *keep)
 {
     struct group *g = data;
     const struct groups_options *o = &g->all->options;
-    int rv = o->snapshot(o->data, g->number, out);
+    int rv = o->snapshot(o->node, g->number, out);
 
     if (rv != 0 && rv != ERR_BUSY) {
         log_error("snapshot_failed", "shard=%u why=\"%s\"", g->number,
@@ -94,7 +94,7 @@ int compaction_restore(void *data, const void *bytes, size_t len)
     const struct groups_options *o = &g->all->options;
     char why[128];
     int rv = o->restore == NULL ? ERR_VERSION
-                                : o->restore(o->data, g->number, bytes, len);
+                                : o->restore(o->node, g->number, bytes, len);
 
     if (rv != 0) {
         snprintf(why, sizeof why, "the snapshot of shard %u: %s", g->number,
@@ -113,7 +113,7 @@ void compaction_unread(void *data, struct piece entry)
     const struct groups_options *o = &g->all->options;
 
     if (o->unread != NULL) {
-        o->unread(o->data, g->number, entry);
+        o->unread(o->node, g->number, entry);
     }
 }
 
@@ -123,7 +123,7 @@ void compaction_settle(void *data, bool received)
     struct group *g = data;
     const struct groups_options *o = &g->all->options;
 
-    o->settle(o->data, g->number, received);
+    o->settle(o->node, g->number, received);
 }
 
 void groups_settled(struct groups *g, unsigned group)

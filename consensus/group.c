@@ -15,12 +15,20 @@
 
 /* ---- the state machine's side ------------------------------------------- */
 
+static void found(void *data, const void *bytes, size_t len)
+{
+    struct group *g = data;
+    const struct groups_options *o = &g->all->options;
+
+    o->found(o->node, g->number, bytes, len);
+}
+
 static void apply(void *data, uint64_t index, struct piece entry)
 {
     struct group *g = data;
     const struct groups_options *o = &g->all->options;
 
-    o->apply(o->data, g->number, index, entry);
+    o->apply(o->node, g->number, index, entry);
 }
 
 /* ---- what changed ------------------------------------------------------- */
@@ -45,7 +53,7 @@ static void report_leader(struct group *g)
         g->commit_pushed = 0;
         leadership_gained(g);
     }
-    o->leader(o->data, g->number, leader, term);
+    o->leader(o->node, g->number, leader, term);
 }
 
 /* All that was committed before has been applied once an entry of the current
@@ -83,7 +91,7 @@ static void changed(void *data)
     report_leader(g);
     if (!g->caught_up && has_caught_up(g)) {
         g->caught_up = true;
-        o->caught_up(o->data, g->number);
+        o->caught_up(o->node, g->number);
     }
 }
 
@@ -236,7 +244,7 @@ static bool may_restore(const struct group *g)
 {
     const struct groups_options *o = &g->all->options;
 
-    return o->may_restore != NULL && o->may_restore(o->data, g->number);
+    return o->may_restore != NULL && o->may_restore(o->node, g->number);
 }
 
 void group_recv(struct group *g, struct raft_message *m)
@@ -334,7 +342,7 @@ void group_start(struct group *g)
     int rv;
 
     if (o->found != NULL) {
-        core_found(g->core, o->found, o->data);
+        core_found(g->core, found);
     }
     rv = core_start(g->core);
     g->last_at_start = core_last(g->core);

@@ -15,7 +15,7 @@ void groups_fatal(struct groups *g, const char *why)
 {
     if (!g->fatal) {
         g->fatal = true;
-        g->options.fatal(g->options.data, why);
+        g->options.fatal(g->options.node, why);
     }
 }
 

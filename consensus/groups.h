@@ -20,6 +20,7 @@
 #include "wire/placement.h"
 
 struct groups;
+struct node; /* who has the groups; never looked into here */
 
 struct groups_member {
     uint64_t id;
@@ -58,67 +59,70 @@ struct groups_options {
     unsigned log_entries_keep;
     unsigned heartbeat_ms, election_ms; /* 0: 100 and 1000 */
 
-    void *data;
+    struct node *node;
     /* At the start, before anything else of the group: an entry of the own log,
      * committed or not, in order. The bytes are borrowed. May be NULL. */
-    void (*found)(void *data, unsigned group, const void *bytes, size_t len);
+    void (*found)(struct node *n, unsigned group, const void *bytes,
+                  size_t len);
     /* A committed entry, in log order. After every start from index 1, or from
      * behind what `restore` brought. Borrowed for the call; see piece_keep. */
-    void (*apply)(void *data, unsigned group, uint64_t index,
+    void (*apply)(struct node *n, unsigned group, uint64_t index,
                   struct piece entry);
     /* The state after what was applied, appended to `out`. ERR_BUSY: not now.
      * NULL: logs are never shortened, and the next three are not called. */
-    int (*snapshot)(void *data, unsigned group, struct buf *out);
+    int (*snapshot)(struct node *n, unsigned group, struct buf *out);
     /* Take this state, which replaces the log up to it: at the start, or when a
      * peer has no longer what is missing here. Returns < 0: the node must stop.
      */
-    int (*restore)(void *data, unsigned group, const void *bytes, size_t len);
+    int (*restore)(struct node *n, unsigned group, const void *bytes,
+                   size_t len);
     /* An entry that was not applied, since nobody has said yet that it is
      * committed: a snapshot of a peer takes its place. In order, before
      * `settle` and `restore`. Borrowed for the call. May be NULL. */
-    void (*unread)(void *data, unsigned group, struct piece entry);
+    void (*unread)(struct node *n, unsigned group, struct piece entry);
     /* A snapshot (`received` from a peer, or the last that was asked for) is
      * about to take the place of the entries before it. Call groups_settled
      * once they are not needed any more. */
-    void (*settle)(void *data, unsigned group, bool received);
+    void (*settle)(struct node *n, unsigned group, bool received);
     /* All stores are old copies, and the cluster goes on with the best of them,
      * under a new id: this node has to start again. NULL: it never does so. */
-    void (*again)(void *data);
+    void (*again)(struct node *n);
     /* Can a snapshot be received now? */
-    bool (*may_restore)(void *data, unsigned group);
+    bool (*may_restore)(struct node *n, unsigned group);
     /* `leader` is 0 when there is none. Called on every change. */
-    void (*leader)(void *data, unsigned group, uint64_t leader, uint64_t term);
+    void (*leader)(struct node *n, unsigned group, uint64_t leader,
+                   uint64_t term);
     /* Once after start, when everything that was committed before has been
      * applied (an entry of the current leader's own term is). */
-    void (*caught_up)(void *data, unsigned group);
+    void (*caught_up)(struct node *n, unsigned group);
     /* A packet of a kind >= PACKET_HOST. Borrowed. */
-    void (*packet)(void *data, uint64_t peer, uint8_t kind, unsigned group,
+    void (*packet)(struct node *n, uint64_t peer, uint8_t kind, unsigned group,
                    const void *payload, size_t len);
-    void (*peer)(void *data, uint64_t peer, bool up);
+    void (*peer)(struct node *n, uint64_t peer, bool up);
     /* This node leads `group`, which no longer has the leaving member. Said
      * again until the member is gone. May be NULL. */
-    void (*left)(void *data, unsigned group, uint64_t id);
+    void (*left)(struct node *n, unsigned group, uint64_t id);
     /* This node leads `group`, which is to let a member go: may it, as far as
      * what the log has forgotten is concerned? Asked again until it may. May be
      * NULL: always. */
-    bool (*may_go)(void *data, unsigned group, uint64_t id);
+    bool (*may_go)(struct node *n, unsigned group, uint64_t id);
     /* This node leads `group`, and a member has its log and is to vote: may it,
      * as far as its files are concerned? Asked again until it may. May be NULL:
      * always. */
-    bool (*may_vote)(void *data, unsigned group, uint64_t id);
+    bool (*may_vote)(struct node *n, unsigned group, uint64_t id);
     /* Somebody asks to join: see transport_options.join. May be NULL. */
-    bool (*join)(void *data, const struct member_info *who, struct buf *out,
+    bool (*join)(struct node *n, const struct member_info *who, struct buf *out,
                  char *why, size_t size);
     /* The same without a number: see transport_options.meet. May be NULL. */
-    uint8_t (*meet)(void *data, const struct meet *who, struct buf *out,
+    uint8_t (*meet)(struct node *n, const struct meet *who, struct buf *out,
                     char *why, size_t size);
     /* At the end of each turn of the loop, before what was proposed and sent in
      * it leaves; again after writes were completed. May be NULL. */
-    void (*turn)(void *data);
+    void (*turn)(struct node *n);
     /* The store or a group failed: the node must stop. `why` is one line that
      * says what to do. Once; not for a peer that refuses us: such a node can
      * neither vote nor commit, and groups_why_no_quorum has the peer's text. */
-    void (*fatal)(void *data, const char *why);
+    void (*fatal)(struct node *n, const char *why);
 };
 
 /* Opens the store, starts the transport and all groups. The options are

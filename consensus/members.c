@@ -305,7 +305,7 @@ static void become_ready(struct member *m)
         group_peer_is_new(g->groups[i], (unsigned)(m - g->members));
     }
     if (g->options.peer != NULL && g->state <= GROUPS_DRAINING) {
-        g->options.peer(g->options.data, m->id, true);
+        g->options.peer(g->options.node, m->id, true);
     }
 }
 
@@ -374,6 +374,6 @@ void members_down(void *data, uint64_t peer)
     m->up = m->ready = false;
     leadership_peer_down(g, peer);
     if (was_ready && g->options.peer != NULL && g->state <= GROUPS_DRAINING) {
-        g->options.peer(g->options.data, peer, false);
+        g->options.peer(g->options.node, peer, false);
     }
 }

@@ -198,7 +198,7 @@ static bool must_stay(struct group *g, uint64_t id)
     const struct member *m = groups_member(g->all, id);
     uint64_t now = groups_now(g->all);
 
-    if (o->may_go == NULL || o->may_go(o->data, g->number, id)) {
+    if (o->may_go == NULL || o->may_go(o->node, g->number, id)) {
         return false;
     }
     if (g->kept != id || (m != NULL && m->ready)) {
@@ -247,7 +247,7 @@ static bool may_vote(struct group *g, uint64_t id)
 
     return groups_now(g->all) >= g->no_votes_ms &&
            !leadership_lags(g, id, NEAR_ENTRIES) &&
-           (o->may_vote == NULL || o->may_vote(o->data, g->number, id));
+           (o->may_vote == NULL || o->may_vote(o->node, g->number, id));
 }
 
 /* What must be done to make `m` what it should be, if anything. Returns true
@@ -311,7 +311,7 @@ static void say_left(struct group *g)
         const struct member *m = &all->members[i];
         if (m->id != 0 && m->leaving && core_role(g->core, m->id) < 0) {
             g->left_said_ms = now;
-            all->options.left(all->options.data, g->number, m->id);
+            all->options.left(all->options.node, g->number, m->id);
         }
     }
 }

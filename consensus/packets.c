@@ -100,7 +100,7 @@ void packets_take(void *data, uint64_t peer, const struct packet *p)
     } else if (p->kind == PACKET_PROPOSE) {
         take_proposal(g, m, p);
     } else if (p->kind >= PACKET_HOST && g->options.packet != NULL) {
-        g->options.packet(g->options.data, peer, p->kind, p->group, p->payload,
+        g->options.packet(g->options.node, peer, p->kind, p->group, p->payload,
                           p->len);
     }
 }

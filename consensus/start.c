@@ -76,7 +76,7 @@ static bool on_join(void *data, const struct member_info *who, struct buf *out,
         snprintf(why, size, "this node is stopping; ask another one");
         return false;
     }
-    return g->options.join(g->options.data, who, out, why, size);
+    return g->options.join(g->options.node, who, out, why, size);
 }
 
 static uint8_t on_meet(void *data, const struct meet *who, struct buf *out,
@@ -87,7 +87,7 @@ static uint8_t on_meet(void *data, const struct meet *who, struct buf *out,
     if (g->state != GROUPS_RUNNING || !g->booted) {
         return PACKET_JOINED; /* in a moment */
     }
-    return g->options.meet(g->options.data, who, out, why, size);
+    return g->options.meet(g->options.node, who, out, why, size);
 }
 
 static int open_secrets(struct groups *g, char *why, size_t why_size)

@@ -23,7 +23,7 @@ static void turn(struct groups *g)
 
     do {
         if (g->options.turn != NULL) {
-            g->options.turn(g->options.data);
+            g->options.turn(g->options.node);
         }
         for (unsigned i = 0; g->booted && i < g->options.shards; i++) {
             group_flush(g->groups[i]);

@@ -247,7 +247,7 @@ static void begun(struct store_write *write)
     struct groups *g = write->data;
 
     if (!store_failed(g->store) && g->state == GROUPS_RUNNING) {
-        g->options.again(g->options.data);
+        g->options.again(g->options.node);
     }
 }
 

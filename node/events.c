@@ -219,11 +219,9 @@ void events_close(struct node *n)
 
 /* ---- from consensus/ ----------------------------------------------------- */
 
-static void on_apply(void *data, unsigned group, uint64_t index,
+static void on_apply(struct node *n, unsigned group, uint64_t index,
                      struct piece entry)
 {
-    struct node *n = data;
-
     (void)index;
     if (machine_apply(&n->group[group].machine, entry) == ERR_VERSION) {
         node_fatal(n,
@@ -232,16 +230,14 @@ static void on_apply(void *data, unsigned group, uint64_t index,
     }
 }
 
-static void on_found(void *data, unsigned group, const void *bytes, size_t len)
+static void on_found(struct node *n, unsigned group, const void *bytes,
+                     size_t len)
 {
-    struct node *n = data;
-
     known_positions_add(&n->group[group], bytes, len);
 }
 
-static int on_snapshot(void *data, unsigned group, struct buf *out)
+static int on_snapshot(struct node *n, unsigned group, struct buf *out)
 {
-    struct node *n = data;
     int rv;
 
     if (!forgetting_may_take(n, group)) {
@@ -256,30 +252,18 @@ static int on_snapshot(void *data, unsigned group, struct buf *out)
     return rv;
 }
 
-static void on_unread(void *data, unsigned group, struct piece entry)
+static void on_unread(struct node *n, unsigned group, struct piece entry)
 {
-    struct node *n = data;
-
     unread_add(&n->group[group].unread, entry);
 }
 
-static int on_restore(void *data, unsigned group, const void *bytes, size_t len)
+static int on_restore(struct node *n, unsigned group, const void *bytes,
+                      size_t len)
 {
-    struct node *n = data;
     int rv = machine_restore(&n->group[group].machine, bytes, len);
 
     unread_forget(&n->group[group].unread);
     return rv;
-}
-
-static void on_settle(void *data, unsigned group, bool received)
-{
-    forgetting_begin(data, group, received);
-}
-
-static bool on_may_restore(void *data, unsigned group)
-{
-    return forgetting_may_restore(data, group);
 }
 
 static void for_group(struct node *n, unsigned group,
@@ -315,11 +299,9 @@ static void name_cluster(struct node *n)
     (void)propose_entry(&n->env, 0, &out);
 }
 
-static void on_leader(void *data, unsigned group, uint64_t leader,
+static void on_leader(struct node *n, unsigned group, uint64_t leader,
                       uint64_t term)
 {
-    struct node *n = data;
-
     log_info("leader", "shard=%u node=%" PRIu64 " term=%" PRIu64, group, leader,
              term);
     n->group[group].leader_changes += leader != 0;
@@ -373,10 +355,8 @@ static void place_files(struct node *n)
     }
 }
 
-static void on_caught_up(void *data, unsigned group)
+static void on_caught_up(struct node *n, unsigned group)
 {
-    struct node *n = data;
-
     log_debug("caught_up", "shard=%u", group);
     n->group[group].caught_up = true;
     place_files(n);
@@ -392,16 +372,8 @@ static void on_caught_up(void *data, unsigned group)
     }
 }
 
-static void on_packet(void *data, uint64_t peer, uint8_t kind, unsigned group,
-                      const void *payload, size_t len)
+static void on_peer(struct node *n, uint64_t peer, bool up)
 {
-    host_packet(data, peer, kind, group, payload, len);
-}
-
-static void on_peer(void *data, uint64_t peer, bool up)
-{
-    struct node *n = data;
-
     for (unsigned i = 0; !up && i < n->options->shards; i++) {
         leases_peer_down(&n->group[i], peer);
     }
@@ -419,49 +391,10 @@ static void on_peer(void *data, uint64_t peer, bool up)
     }
 }
 
-static void on_member_left(void *data, unsigned group, uint64_t id)
+static void on_again(struct node *n)
 {
-    membership_left(data, group, id);
-}
-
-static bool on_may_go(void *data, unsigned group, uint64_t id)
-{
-    return member_may_leave(data, group, id);
-}
-
-static bool on_join(void *data, const struct member_info *who, struct buf *out,
-                    char *why, size_t size)
-{
-    return membership_join(data, who, out, why, size);
-}
-
-static uint8_t on_meet(void *data, const struct meet *who, struct buf *out,
-                       char *why, size_t size)
-{
-    return welcome(data, who, out, why, size);
-}
-
-static void on_fatal(void *data, const char *why)
-{
-    node_fatal(data, why);
-}
-
-static void on_again(void *data)
-{
-    struct node *n = data;
-
     n->exit_status = NODE_AGAIN;
     stop_begin(n);
-}
-
-static void on_turn(void *data)
-{
-    node_turn(data);
-}
-
-static bool on_may_vote(void *data, unsigned group, uint64_t id)
-{
-    return member_may_vote(data, group, id);
 }
 
 /* Who it is, and who the others are. */
@@ -492,24 +425,24 @@ static void fill_flags(const struct node *n, struct groups_options *g)
 void events_fill(struct node *n, struct groups_options *o)
 {
     fill_flags(n, o);
-    o->data = n;
+    o->node = n;
     o->apply = on_apply;
     o->found = on_found;
     o->unread = on_unread;
     o->snapshot = on_snapshot;
     o->restore = on_restore;
-    o->settle = on_settle;
-    o->may_restore = on_may_restore;
+    o->settle = forgetting_begin;
+    o->may_restore = forgetting_may_restore;
     o->leader = on_leader;
     o->caught_up = on_caught_up;
-    o->packet = on_packet;
+    o->packet = host_packet;
     o->peer = on_peer;
-    o->left = on_member_left;
-    o->may_go = on_may_go;
-    o->may_vote = on_may_vote;
-    o->join = on_join;
-    o->meet = on_meet;
-    o->turn = on_turn;
-    o->fatal = on_fatal;
+    o->left = membership_left;
+    o->may_go = member_may_leave;
+    o->may_vote = member_may_vote;
+    o->join = membership_join;
+    o->meet = welcome;
+    o->turn = node_turn;
+    o->fatal = node_fatal;
     o->again = on_again;
 }

@@ -51,18 +51,18 @@ enum MHD_Result changes_database(struct pane *p, struct MHD_Connection *c,
             return answer_error(c, MHD_HTTP_BAD_REQUEST,
                                 "/attach/NAME?path=PATH: the path is missing");
         }
-        rv = s->attach(s->data, r->name, path, why, sizeof why);
+        rv = s->attach(s->of, r->name, path, why, sizeof why);
     } else if (r->kind == ROUTE_RENAME) {
         if (to == NULL) {
             return answer_error(c, MHD_HTTP_BAD_REQUEST,
                                 "/rename/NAME?to=NAME: the new name is "
                                 "missing");
         }
-        rv = s->rename(s->data, r->name, to, why, sizeof why);
+        rv = s->rename(s->of, r->name, to, why, sizeof why);
     } else {
         rv = r->kind == ROUTE_DETACH
-                 ? s->detach(s->data, r->name, why, sizeof why)
-                 : s->drop(s->data, r->name, why, sizeof why);
+                 ? s->detach(s->of, r->name, why, sizeof why)
+                 : s->drop(s->of, r->name, why, sizeof why);
     }
     if (rv != 0) {
         return changes_refused(c, rv, why);
@@ -92,7 +92,7 @@ enum MHD_Result changes_shards(struct pane *p, struct MHD_Connection *c)
         return answer_error(c, MHD_HTTP_BAD_REQUEST,
                             "/shards?to=N: N is a positive number");
     }
-    rv = s->shards(s->data, count_of(to), why, sizeof why);
+    rv = s->shards(s->of, count_of(to), why, sizeof why);
     return rv != 0 ? changes_refused(c, rv, why)
                    : answer_json(c, MHD_HTTP_ACCEPTED,
                                  json_pack("{s:I}", "shards",

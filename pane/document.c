@@ -74,7 +74,7 @@ static json_t *health_of_node(const struct pane_source *s,
 {
     json_t *health = health_of(n->health, n->why), *warnings = json_array();
 
-    s->warnings(s->data, add_warning, warnings);
+    s->warnings(s->of, add_warning, warnings);
     json_object_set_new(health, "warnings", warnings);
     return health;
 }
@@ -323,10 +323,10 @@ static void add_event(void *arg, const struct pane_event *e)
 static json_t *overview_of(const struct pane_source *s, const json_t *peers,
                            const json_t *groups, const json_t *databases)
 {
-    const struct pane_recent *r = s->recent(s->data);
+    const struct pane_recent *r = s->recent(s->of);
     json_t *events = json_array();
 
-    s->events(s->data, add_event, events);
+    s->events(s->of, add_event, events);
     return json_pack("{s:I, s:b, s:o, s:o, s:o}", "may_lose",
                      may_lose(peers, databases), "majority", can_write(groups),
                      "activity", activity_of(r), "disks", disks_of(r), "events",
@@ -339,11 +339,11 @@ json_t *document_status(const struct pane_source *s)
     json_t *databases = json_array(), *sinks = json_array();
     struct pane_node n = {.id = 0};
 
-    s->node(s->data, &n);
-    s->peers(s->data, add_peer, peers);
-    s->groups(s->data, add_group, groups);
-    s->databases(s->data, add_database, databases);
-    s->sinks(s->data, add_sink, sinks);
+    s->node(s->of, &n);
+    s->peers(s->of, add_peer, peers);
+    s->groups(s->of, add_group, groups);
+    s->databases(s->of, add_database, databases);
+    s->sinks(s->of, add_sink, sinks);
     return json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "node", node_of(&n),
                      "health", health_of_node(s, &n), "overview",
                      overview_of(s, peers, groups, databases), "peers", peers,
@@ -354,7 +354,7 @@ json_t *document_info(const struct pane_source *s)
 {
     struct pane_node n = {.id = 0};
 
-    s->node(s->data, &n);
+    s->node(s->of, &n);
     return node_of(&n);
 }
 
@@ -362,7 +362,7 @@ json_t *document_health(const struct pane_source *s, unsigned *status)
 {
     struct pane_node n = {.id = 0};
 
-    s->node(s->data, &n);
+    s->node(s->of, &n);
     *status = n.health >= PANE_STARTING ? 503 : 200;
     return health_of_node(s, &n);
 }

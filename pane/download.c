@@ -84,7 +84,7 @@ static unsigned open_backup(struct download *d, const char *name, char *why,
                             size_t size)
 {
     const struct pane_source *s = d->waiter.pane->options.source;
-    int rv = s->backup_open(s->data, name, waiter_wake, &d->waiter, &d->backup,
+    int rv = s->backup_open(s->of, name, waiter_wake, &d->waiter, &d->backup,
                             why, size);
 
     if (rv == 0) {

@@ -127,7 +127,7 @@ enum MHD_Result pane_follow(struct pane *p, struct MHD_Connection *c,
     }
     waiter_init(&(*f)->waiter, p, c);
     wanted.arg = &(*f)->waiter;
-    rv = s->lines_open(s->data, &wanted, &(*f)->lines, &head, why, sizeof why);
+    rv = s->lines_open(s->of, &wanted, &(*f)->lines, &head, why, sizeof why);
     if (rv != 0) {
         (*f)->lines = NULL;
         return answer_error(c,

@@ -376,7 +376,7 @@ static void put_sinks(const struct pane_source *s, struct buf *out)
     for (size_t i = 0; i < sizeof sink_columns / sizeof *sink_columns; i++) {
         const struct sink_column *c = &sink_columns[i];
         head(out, c->name, c->type, c->help);
-        s->sinks(s->data, put_sink, &(struct sink_line){c, out});
+        s->sinks(s->of, put_sink, &(struct sink_line){c, out});
     }
 }
 
@@ -447,8 +447,8 @@ void metrics_write(const struct pane_source *s, struct buf *out)
     struct rows *rows = calloc(1, sizeof *rows);
     struct pane_node n = {.id = 0};
 
-    s->node(s->data, &n);
-    s->counters(s->data, &counters);
+    s->node(s->of, &n);
+    s->counters(s->of, &counters);
     put_node(&n, out);
     put_histogram(out, "marmot_commit_seconds",
                   "From an application's proposal to its answer, on this node.",
@@ -459,9 +459,9 @@ void metrics_write(const struct pane_source *s, struct buf *out)
         out->err = -ENOMEM;
         return;
     }
-    s->peers(s->data, keep_peer, rows);
-    s->groups(s->data, keep_group, rows);
-    s->databases(s->data, keep_database, rows);
+    s->peers(s->of, keep_peer, rows);
+    s->groups(s->of, keep_group, rows);
+    s->databases(s->of, keep_database, rows);
     put_peers(rows, out);
     put_groups(rows, out);
     put_databases(rows, out);

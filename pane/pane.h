@@ -18,6 +18,7 @@
 #include "base/histogram.h"
 #include "base/limits.h"
 
+struct node; /* what is shown; never looked into here */
 struct pane;
 
 enum pane_health {
@@ -218,60 +219,60 @@ struct pane_backup_head {
 
 /* What the node is asked for. */
 struct pane_source {
-    void *data;
-    void (*node)(void *data, struct pane_node *out);
-    void (*counters)(void *data, struct pane_counters *out);
-    void (*peers)(void *data,
+    struct node *of;
+    void (*node)(struct node *n, struct pane_node *out);
+    void (*counters)(struct node *n, struct pane_counters *out);
+    void (*peers)(struct node *n,
                   void (*each)(void *arg, const struct pane_peer *peer),
                   void *arg);
-    void (*groups)(void *data,
+    void (*groups)(struct node *n,
                    void (*each)(void *arg, const struct pane_group *group),
                    void *arg);
-    void (*databases)(void *data,
+    void (*databases)(struct node *n,
                       void (*each)(void *arg, const struct pane_database *db),
                       void *arg);
-    void (*sinks)(void *data,
+    void (*sinks)(struct node *n,
                   void (*each)(void *arg, const struct pane_sink *sink),
                   void *arg);
     /* Borrowed until the loop goes on. */
-    const struct pane_recent *(*recent)(void *data);
+    const struct pane_recent *(*recent)(struct node *n);
     /* The newest first. */
-    void (*events)(void *data,
+    void (*events)(struct node *n,
                    void (*each)(void *arg, const struct pane_event *event),
                    void *arg);
     /* What is no illness, and people should know: one line each. */
-    void (*warnings)(void *data, void (*each)(void *arg, const char *text),
+    void (*warnings)(struct node *n, void (*each)(void *arg, const char *text),
                      void *arg);
     /* Hand a group to a node. 0: under way, or done when it leads already;
      * ERR_NOT_FOUND (no such group or node), ERR_READONLY (a replica),
      * ERR_NO_LEADER or ERR_CLOSED (not reachable now), with a line in `why`.
      * `from` is who leads now. */
-    int (*move)(void *data, uint64_t group, uint64_t node, uint64_t *from,
+    int (*move)(struct node *n, uint64_t group, uint64_t node, uint64_t *from,
                 char *why, size_t size);
     /* Spread the leaders evenly over the reachable voters; what was moved by
      * hand is forgotten. How many groups are to change hands. */
-    unsigned (*shuffle)(void *data);
+    unsigned (*shuffle)(struct node *n);
     /* Take a node out of the cluster. 0: that has begun; ERR_NOT_FOUND,
      * ERR_READONLY (it must not go) or ERR_NO_LEADER, with a line in `why`. */
-    int (*remove)(void *data, uint64_t node, char *why, size_t size);
+    int (*remove)(struct node *n, uint64_t node, char *why, size_t size);
     /* Keep a database at `path` here; let one go here; or everywhere. 0: done,
      * or begun; < 0 with a line in `why`. */
-    int (*attach)(void *data, const char *name, const char *path, char *why,
+    int (*attach)(struct node *n, const char *name, const char *path, char *why,
                   size_t size);
-    int (*detach)(void *data, const char *name, char *why, size_t size);
-    int (*drop)(void *data, const char *name, char *why, size_t size);
+    int (*detach)(struct node *n, const char *name, char *why, size_t size);
+    int (*drop)(struct node *n, const char *name, char *why, size_t size);
     /* Add shards until there are so many. 0: begun; -EINVAL, ERR_MISMATCH,
      * ERR_BUSY or ERR_NO_LEADER. */
-    int (*shards)(void *data, uint64_t shards, char *why, size_t size);
+    int (*shards)(struct node *n, uint64_t shards, char *why, size_t size);
     /* Give it another name, everywhere. 0: begun; -EINVAL, ERR_NOT_FOUND,
      * ERR_MISMATCH (the name is taken), ERR_BUSY or ERR_NO_LEADER. */
-    int (*rename)(void *data, const char *name, const char *to, char *why,
+    int (*rename)(struct node *n, const char *name, const char *to, char *why,
                   size_t size);
     /* Let every node read its copy and compare. `wake` as below. ERR_NOT_FOUND
      * or ERR_BUSY with a line in `why`. */
-    int (*verify_open)(void *data, const char *name, void (*wake)(void *arg),
-                       void *arg, struct pane_verify **out, char *why,
-                       size_t size);
+    int (*verify_open)(struct node *n, const char *name,
+                       void (*wake)(void *arg), void *arg,
+                       struct pane_verify **out, char *why, size_t size);
     /* All nodes so far; true when nothing more will come. */
     bool (*verify_look)(struct pane_verify *v,
                         void (*each)(void *arg,
@@ -281,9 +282,9 @@ struct pane_source {
     /* A consistent copy of a live database. `wake` is called from the loop, not
      * from inside a call, when head or read may have more to say. ERR_NOT_FOUND
      * or ERR_BUSY, with a line in `why`, when there is none to be had. */
-    int (*backup_open)(void *data, const char *name, void (*wake)(void *arg),
-                       void *arg, struct pane_backup **out, char *why,
-                       size_t size);
+    int (*backup_open)(struct node *n, const char *name,
+                       void (*wake)(void *arg), void *arg,
+                       struct pane_backup **out, char *why, size_t size);
     /* 0; ERR_BUSY: not yet; or why it failed. */
     int (*backup_head)(struct pane_backup *b, struct pane_backup_head *out);
     /* The next bytes, at most `max`; 0: none yet; < 0: failed. */
@@ -292,7 +293,7 @@ struct pane_source {
     /* The rows of a database that change, as text/event-stream. ERR_NOT_FOUND,
      * ERR_BUSY, or ERR_MISMATCH (they are not kept any more) with a line in
      * `why`. */
-    int (*lines_open)(void *data, const struct pane_lines_wanted *wanted,
+    int (*lines_open)(struct node *n, const struct pane_lines_wanted *wanted,
                       struct pane_lines **out, struct pane_lines_head *head,
                       char *why, size_t size);
     /* The next bytes, at most `max`; 0: none yet; < 0: no more will come. */

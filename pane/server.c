@@ -62,7 +62,7 @@ static enum MHD_Result move(struct pane *p, struct MHD_Connection *c,
     const struct pane_source *s = p->options.source;
     char why[256] = "";
     uint64_t from = 0;
-    int rv = s->move(s->data, r->shard, r->node, &from, why, sizeof why);
+    int rv = s->move(s->of, r->shard, r->node, &from, why, sizeof why);
 
     if (rv != 0) {
         return changes_refused(c, rv, why);
@@ -76,7 +76,7 @@ static enum MHD_Result move(struct pane *p, struct MHD_Connection *c,
 static enum MHD_Result shuffle(struct pane *p, struct MHD_Connection *c)
 {
     const struct pane_source *s = p->options.source;
-    unsigned moved = s->shuffle(s->data);
+    unsigned moved = s->shuffle(s->of);
 
     return answer_json(c, MHD_HTTP_ACCEPTED,
                        json_pack("{s:i}", "moving", (int)moved));
@@ -87,7 +87,7 @@ static enum MHD_Result remove_node(struct pane *p, struct MHD_Connection *c,
 {
     const struct pane_source *s = p->options.source;
     char why[256] = "";
-    int rv = s->remove(s->data, node, why, sizeof why);
+    int rv = s->remove(s->of, node, why, sizeof why);
 
     if (rv != 0) {
         return changes_refused(c, rv, why);

@@ -99,7 +99,7 @@ static enum MHD_Result begin(struct pane *p, struct MHD_Connection *c,
     }
     waiter_init(&v->waiter, p, c);
     *out = v;
-    rv = s->verify_open(s->data, name, waiter_wake, &v->waiter, &v->handle, why,
+    rv = s->verify_open(s->of, name, waiter_wake, &v->waiter, &v->handle, why,
                         sizeof why);
     if (rv != 0) {
         v->handle = NULL;

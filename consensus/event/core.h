@@ -69,11 +69,9 @@ int core_load(struct core *c, char *why, size_t why_size);
 /* Instead: a group that begins now, with this configuration or empty. */
 void core_begin(struct core *c, const struct raft_buffer *conf);
 /* Each command of the log that was read, committed or not; before core_start.
- */
+ * `data` is that of the options. */
 void core_found(const struct core *c,
-                void (*found)(void *data, unsigned group, const void *bytes,
-                              size_t len),
-                void *data);
+                void (*found)(void *data, const void *bytes, size_t len));
 /* Returns 0 or < 0. */
 int core_start(struct core *c);
 void core_close(struct core *c);

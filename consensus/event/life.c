@@ -98,16 +98,14 @@ void core_begin(struct core *c, const struct raft_buffer *conf)
 }
 
 void core_found(const struct core *c,
-                void (*found)(void *data, unsigned group, const void *bytes,
-                              size_t len),
-                void *data)
+                void (*found)(void *data, const void *bytes, size_t len))
 {
     const struct raft_entry *e;
 
     for (raft_index i = c->log.first; (e = entries_at(&c->log, i)) != NULL;
          i++) {
         if (e->type == RAFT_COMMAND) {
-            found(data, c->options.group, e->buf.base, e->buf.len);
+            found(c->options.data, e->buf.base, e->buf.len);
         }
     }
 }

@@ -73,10 +73,9 @@ static int check(const struct node *n, uint64_t group, uint64_t to, char *why,
     return 0;
 }
 
-int action_move(void *data, uint64_t group, uint64_t to, uint64_t *from,
+int action_move(struct node *n, uint64_t group, uint64_t to, uint64_t *from,
                 char *why, size_t size)
 {
-    struct node *n = data;
     struct host_prefer p = {.node = to};
     int rv = check(n, group, to, why, size);
 
@@ -113,9 +112,8 @@ static void count_for(const struct node *n, uint64_t id, unsigned *given)
 
 /* Each goes to its usual leader; those of nodes that are away are shared out
  * among the others until these are back. */
-unsigned action_shuffle(void *data)
+unsigned action_shuffle(struct node *n)
 {
-    struct node *n = data;
     unsigned given[NODES_MAX] = {0};
     unsigned moving = 0;
 
@@ -154,52 +152,40 @@ static bool is_stopping(const struct node *n, char *why, size_t size)
     return false;
 }
 
-int action_remove(void *data, uint64_t id, char *why, size_t size)
+int action_remove(struct node *n, uint64_t id, char *why, size_t size)
 {
-    struct node *n = data;
-
     return is_stopping(n, why, size) ? ERR_CLOSED
                                      : membership_remove(n, id, why, size);
 }
 
-int action_attach(void *data, const char *name, const char *path, char *why,
+int action_attach(struct node *n, const char *name, const char *path, char *why,
                   size_t size)
 {
-    struct node *n = data;
-
     return is_stopping(n, why, size) ? ERR_CLOSED
                                      : by_hand_attach(n, name, path, why, size);
 }
 
-int action_detach(void *data, const char *name, char *why, size_t size)
+int action_detach(struct node *n, const char *name, char *why, size_t size)
 {
-    struct node *n = data;
-
     return is_stopping(n, why, size) ? ERR_CLOSED
                                      : by_hand_detach(n, name, why, size);
 }
 
-int action_shards(void *data, uint64_t shards, char *why, size_t size)
+int action_shards(struct node *n, uint64_t shards, char *why, size_t size)
 {
-    struct node *n = data;
-
     return is_stopping(n, why, size) ? ERR_CLOSED
                                      : shards_ask(n, shards, why, size);
 }
 
-int action_rename(void *data, const char *name, const char *to, char *why,
+int action_rename(struct node *n, const char *name, const char *to, char *why,
                   size_t size)
 {
-    struct node *n = data;
-
     return is_stopping(n, why, size) ? ERR_CLOSED
                                      : move_rename(n, name, to, why, size);
 }
 
-int action_drop(void *data, const char *name, char *why, size_t size)
+int action_drop(struct node *n, const char *name, char *why, size_t size)
 {
-    struct node *n = data;
-
     return is_stopping(n, why, size) ? ERR_CLOSED
                                      : by_hand_drop(n, name, why, size);
 }

@@ -1,20 +1,20 @@
 /* What an operator asks of the cluster, through the pane: the functions of
- * struct pane_source, whose data is the node. They begin it and do not wait. */
+ * struct pane_source. They begin it and do not wait. */
 #ifndef NODE_ADMIN_ACTIONS_H
 #define NODE_ADMIN_ACTIONS_H
 
 #include "node/node.h"
 
-int action_move(void *data, uint64_t group, uint64_t to, uint64_t *from,
+int action_move(struct node *n, uint64_t group, uint64_t to, uint64_t *from,
                 char *why, size_t size);
-unsigned action_shuffle(void *data);
-int action_remove(void *data, uint64_t id, char *why, size_t size);
-int action_attach(void *data, const char *name, const char *path, char *why,
+unsigned action_shuffle(struct node *n);
+int action_remove(struct node *n, uint64_t id, char *why, size_t size);
+int action_attach(struct node *n, const char *name, const char *path, char *why,
                   size_t size);
-int action_detach(void *data, const char *name, char *why, size_t size);
-int action_drop(void *data, const char *name, char *why, size_t size);
-int action_shards(void *data, uint64_t shards, char *why, size_t size);
-int action_rename(void *data, const char *name, const char *to, char *why,
+int action_detach(struct node *n, const char *name, char *why, size_t size);
+int action_drop(struct node *n, const char *name, char *why, size_t size);
+int action_shards(struct node *n, uint64_t shards, char *why, size_t size);
+int action_rename(struct node *n, const char *name, const char *to, char *why,
                   size_t size);
 
 #endif

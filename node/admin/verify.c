@@ -85,10 +85,9 @@ static void ask(struct pane_verify *v, const struct database *db)
     }
 }
 
-int verify_open(void *data, const char *name, void (*wake)(void *arg),
+int verify_open(struct node *n, const char *name, void (*wake)(void *arg),
                 void *arg, struct pane_verify **out, char *why, size_t size)
 {
-    struct node *n = data;
     struct database *db = catalog_find(n, name);
     struct pane_verify *v;
     struct uuid random;

@@ -8,7 +8,7 @@
 /* HOST_VERIFY_ANSWER. */
 void verify_heard(struct node *n, uint64_t peer, const void *payload,
                   size_t len);
-int verify_open(void *data, const char *name, void (*wake)(void *arg),
+int verify_open(struct node *n, const char *name, void (*wake)(void *arg),
                 void *arg, struct pane_verify **out, char *why, size_t size);
 /* How far those of this database are that were asked here. */
 void verify_progress(const struct node *n, const struct database *db,

@@ -35,9 +35,8 @@ static void text_of(struct uuid id, char *out)
     }
 }
 
-static void see_node(void *data, struct pane_node *out)
+static void see_node(struct node *n, struct pane_node *out)
 {
-    struct node *n = data;
     const struct options *o = n->options;
 
     out->id = o->node_id;
@@ -60,10 +59,8 @@ static void see_node(void *data, struct pane_node *out)
     }
 }
 
-static void see_counters(void *data, struct pane_counters *out)
+static void see_counters(struct node *n, struct pane_counters *out)
 {
-    struct node *n = data;
-
     if (n->groups != NULL) {
         histogram_merge(&out->store_syncs, groups_view_syncs(n->groups));
     }
@@ -72,12 +69,10 @@ static void see_counters(void *data, struct pane_counters *out)
     }
 }
 
-static void see_peers(void *data,
+static void see_peers(struct node *n,
                       void (*each)(void *arg, const struct pane_peer *peer),
                       void *arg)
 {
-    struct node *n = data;
-
     for (unsigned i = 0; i < n->n_members; i++) {
         const struct groups_member *m = &n->members[i];
         struct groups_peer_view v = {.refused = "", .secured = ""};
@@ -101,12 +96,10 @@ static void see_peers(void *data,
     }
 }
 
-static void see_groups(void *data,
+static void see_groups(struct node *n,
                        void (*each)(void *arg, const struct pane_group *group),
                        void *arg)
 {
-    struct node *n = data;
-
     for (unsigned i = 0; n->groups != NULL && i < n->options->shards; i++) {
         struct groups_group_view v;
         groups_view_group(n->groups, i, &v);
@@ -230,12 +223,11 @@ static void see_database(struct node *n, struct database *db,
     verify_progress(n, db, &out->verify_read, &out->verify_pages);
 }
 
-static void see_databases(void *data,
+static void see_databases(struct node *n,
                           void (*each)(void *arg,
                                        const struct pane_database *db),
                           void *arg)
 {
-    struct node *n = data;
     struct pane_database out;
     struct pane_copy copies[NODES_MAX];
     struct diagnosis health;
@@ -259,24 +251,17 @@ static void see_databases(void *data,
     }
 }
 
-static const struct pane_recent *see_recent(void *data)
+static const struct pane_recent *see_recent(struct node *n)
 {
-    const struct node *n = data;
-
     return &n->watch.recent.shown;
 }
 
-static void see_events(void *data,
+static void see_events(struct node *n,
                        void (*each)(void *arg, const struct pane_event *event),
                        void *arg)
 {
-    (void)data;
+    (void)n;
     news_list(each, arg);
-}
-
-static void see_warnings(void *data, warning_told each, void *arg)
-{
-    warnings_list(data, each, arg);
 }
 
 /* ---- start --------------------------------------------------------------- */
@@ -296,14 +281,14 @@ int view_start(struct node *n, char *why, size_t size)
     if (o->pane[0] == '\0') {
         return 0;
     }
-    n->pane_source = (struct pane_source){.data = n,
+    n->pane_source = (struct pane_source){.of = n,
                                           .node = see_node,
                                           .counters = see_counters,
                                           .peers = see_peers,
                                           .groups = see_groups,
                                           .databases = see_databases,
                                           .sinks = publish_see,
-                                          .warnings = see_warnings,
+                                          .warnings = warnings_list,
                                           .recent = see_recent,
                                           .events = see_events,
                                           .move = action_move,

@@ -115,11 +115,10 @@ static void close_reader(struct pane_lines *l)
     free(l);
 }
 
-int follow_open(void *data, const struct pane_lines_wanted *wanted,
+int follow_open(struct node *n, const struct pane_lines_wanted *wanted,
                 struct pane_lines **out, struct pane_lines_head *head,
                 char *why, size_t size)
 {
-    struct node *n = data;
     struct pane_lines *l;
     int rv = check(n, wanted->db, why, size);
 

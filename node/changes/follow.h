@@ -5,7 +5,7 @@
 #include "node/node.h"
 
 /* For struct pane_source. */
-int follow_open(void *data, const struct pane_lines_wanted *wanted,
+int follow_open(struct node *n, const struct pane_lines_wanted *wanted,
                 struct pane_lines **out, struct pane_lines_head *head,
                 char *why, size_t size);
 /* From now on as it is in the files, and nothing else. */

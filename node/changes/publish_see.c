@@ -5,11 +5,10 @@
 
 #define TOLD_US 5000000u /* a node that sends says so each second */
 
-void publish_see(void *data,
+void publish_see(struct node *n,
                  void (*each)(void *arg, const struct pane_sink *sink),
                  void *arg)
 {
-    struct node *n = data;
     uint64_t now = n->env.now_us(n);
 
     for (struct list *l = n->publishers.next; l != &n->publishers;

@@ -130,10 +130,9 @@ static int check(struct node *n, const char *name, char *why, size_t size)
     return 0;
 }
 
-int backup_open(void *data, const char *name, void (*wake)(void *arg),
+int backup_open(struct node *n, const char *name, void (*wake)(void *arg),
                 void *arg, struct pane_backup **out, char *why, size_t size)
 {
-    struct node *n = data;
     int rv = check(n, name, why, size);
     struct pane_backup *b;
 

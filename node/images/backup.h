@@ -4,7 +4,7 @@
 
 #include "node/node.h"
 
-int backup_open(void *data, const char *name, void (*wake)(void *arg),
+int backup_open(struct node *n, const char *name, void (*wake)(void *arg),
                 void *arg, struct pane_backup **out, char *why, size_t size);
 int backup_head(struct pane_backup *b, struct pane_backup_head *out);
 long backup_read(struct pane_backup *b, void *out, size_t max);

@@ -191,10 +191,10 @@ static void check_stored(const struct sim_node *n, unsigned group,
     }
 }
 
-static void on_apply(void *data, unsigned group, uint64_t index,
+static void on_apply(struct node *node, unsigned group, uint64_t index,
                      struct piece entry)
 {
-    struct sim_node *n = sim_node_of(data);
+    struct sim_node *n = sim_node_of(node);
 
     if (n->dying) {
         return;
@@ -204,15 +204,15 @@ static void on_apply(void *data, unsigned group, uint64_t index,
         drop_by_name(&n->node, group, entry.bytes, entry.len);
     }
     check_apply(n, group, index, entry.bytes, entry.len);
-    n->hooks.apply(data, group, index, entry);
+    n->hooks.apply(node, group, index, entry);
     check_applied(n, group, index);
     faults_moment(n);
 }
 
-static void on_leader(void *data, unsigned group, uint64_t leader,
+static void on_leader(struct node *node, unsigned group, uint64_t leader,
                       uint64_t term)
 {
-    struct sim_node *n = sim_node_of(data);
+    struct sim_node *n = sim_node_of(node);
 
     if (n->dying) {
         return;
@@ -224,19 +224,20 @@ static void on_leader(void *data, unsigned group, uint64_t leader,
         check_leader(n, group, term);
         faults_moment(n);
     }
-    n->hooks.leader(data, group, leader, term);
+    n->hooks.leader(node, group, leader, term);
 }
 
 /* At the start, or when a peer had no longer what was missing here. */
-static int on_restore(void *data, unsigned group, const void *bytes, size_t len)
+static int on_restore(struct node *node, unsigned group, const void *bytes,
+                      size_t len)
 {
-    struct sim_node *n = sim_node_of(data);
+    struct sim_node *n = sim_node_of(node);
     int rv;
 
     if (n->dying) {
         return 0;
     }
-    rv = n->hooks.restore(data, group, bytes, len);
+    rv = n->hooks.restore(node, group, bytes, len);
     check_restored(n, group, disk_snapshot_index(n, group));
     faults_moment(n);
     return rv;
@@ -254,9 +255,9 @@ static void note_kept(struct sim_node *n, unsigned group)
 }
 
 /* A snapshot is to be stored. */
-static void on_settle(void *data, unsigned group, bool received)
+static void on_settle(struct node *node, unsigned group, bool received)
 {
-    struct sim_node *n = sim_node_of(data);
+    struct sim_node *n = sim_node_of(node);
 
     if (n->dying) {
         return;
@@ -266,37 +267,37 @@ static void on_settle(void *data, unsigned group, bool received)
         return; /* until groups_settled is called for it */
     }
     note_kept(n, group);
-    n->hooks.settle(data, group, received);
+    n->hooks.settle(node, group, received);
     if (n->sim->plan.mutant == MUTANT_NO_SETTLE) {
         groups_settled(n->node.groups, group);
     }
     faults_moment(n);
 }
 
-static void on_caught_up(void *data, unsigned group)
+static void on_caught_up(struct node *node, unsigned group)
 {
-    if (!sim_node_of(data)->dying) {
-        sim_node_of(data)->hooks.caught_up(data, group);
+    if (!sim_node_of(node)->dying) {
+        sim_node_of(node)->hooks.caught_up(node, group);
     }
 }
 
-static void on_turn(void *data)
+static void on_turn(struct node *node)
 {
-    struct sim_node *n = sim_node_of(data);
+    struct sim_node *n = sim_node_of(node);
 
     if (n->dying) {
         return;
     }
-    n->hooks.turn(data);
+    n->hooks.turn(node);
     if (n->sim->plan.mutant == MUTANT_NO_HANDOVER && n->node.groups != NULL) {
         n->node.groups->fatal = n->node.sessions_closed;
     }
 }
 
 /* Its stores are old copies, and all have agreed to go on with them. */
-static void on_again(void *data)
+static void on_again(struct node *node)
 {
-    struct sim_node *n = sim_node_of(data);
+    struct sim_node *n = sim_node_of(node);
 
     if (!n->dying) {
         node_stop(n, draw(n->sim, 100 * MS));

@@ -79,11 +79,9 @@ struct cluster {
 
 /* ---- callbacks ---------------------------------------------------------- */
 
-static void on_apply(void *data, unsigned group, uint64_t index,
+static void on_apply(struct node *node, unsigned group, uint64_t index,
                      struct piece entry)
 {
-    struct node *node = data;
-
     assert_true(entry.len >= sizeof(uint64_t));
     assert_true(index > node->last_index[group]);
     node->last_index[group] = index;
@@ -94,10 +92,8 @@ static void on_apply(void *data, unsigned group, uint64_t index,
         node->sum[group] * 31 + node->values[group][node->n[group]++];
 }
 
-static int on_snapshot(void *data, unsigned group, struct buf *out)
+static int on_snapshot(struct node *node, unsigned group, struct buf *out)
 {
-    struct node *node = data;
-
     if (node->busy) {
         return ERR_BUSY;
     }
@@ -106,9 +102,9 @@ static int on_snapshot(void *data, unsigned group, struct buf *out)
     return buf_append(out, &node->sum[group], sizeof(uint64_t));
 }
 
-static int on_restore(void *data, unsigned group, const void *bytes, size_t len)
+static int on_restore(struct node *node, unsigned group, const void *bytes,
+                      size_t len)
 {
-    struct node *node = data;
     uint64_t count;
 
     assert_int_equal(len, 2 * sizeof(uint64_t));
@@ -120,10 +116,8 @@ static int on_restore(void *data, unsigned group, const void *bytes, size_t len)
     return 0;
 }
 
-static void on_settle(void *data, unsigned group, bool received)
+static void on_settle(struct node *node, unsigned group, bool received)
 {
-    struct node *node = data;
-
     (void)received;
     node->held[group] = node->hold;
     if (!node->hold) {
@@ -132,37 +126,29 @@ static void on_settle(void *data, unsigned group, bool received)
     }
 }
 
-static bool on_may_restore(void *data, unsigned group)
+static bool on_may_restore(struct node *node, unsigned group)
 {
-    struct node *node = data;
-
     (void)group;
     return !node->closed_door;
 }
 
-static void on_leader(void *data, unsigned group, uint64_t leader,
+static void on_leader(struct node *node, unsigned group, uint64_t leader,
                       uint64_t term)
 {
-    struct node *node = data;
-
     (void)leader;
     (void)term;
     node->leader_changes[group]++;
 }
 
-static void on_caught_up(void *data, unsigned group)
+static void on_caught_up(struct node *node, unsigned group)
 {
-    struct node *node = data;
-
     assert_false(node->caught_up[group]); /* once */
     node->caught_up[group] = true;
 }
 
-static void on_packet(void *data, uint64_t peer, uint8_t kind, unsigned group,
-                      const void *payload, size_t len)
+static void on_packet(struct node *node, uint64_t peer, uint8_t kind,
+                      unsigned group, const void *payload, size_t len)
 {
-    struct node *node = data;
-
     assert_int_equal(kind, PACKET_HOST + 3);
     assert_int_equal(group, 1);
     assert_int_equal(len, 5);
@@ -171,18 +157,14 @@ static void on_packet(void *data, uint64_t peer, uint8_t kind, unsigned group,
     node->packets++;
 }
 
-static void on_peer(void *data, uint64_t peer, bool up)
+static void on_peer(struct node *node, uint64_t peer, bool up)
 {
-    struct node *node = data;
-
     (void)peer;
     node->peers_up += up ? 1u : -1u;
 }
 
-static void on_left(void *data, unsigned group, uint64_t id)
+static void on_left(struct node *node, unsigned group, uint64_t id)
 {
-    struct node *node = data;
-
     for (unsigned i = 0; i < node->c->n_members; i++) {
         if (node->c->members[i].id == id) {
             assert_true(node->c->members[i].leaving);
@@ -191,17 +173,13 @@ static void on_left(void *data, unsigned group, uint64_t id)
     }
 }
 
-static void on_fatal(void *data, const char *why)
+static void on_fatal(struct node *node, const char *why)
 {
-    struct node *node = data;
-
     snprintf(node->fatal, sizeof node->fatal, "%s", why);
 }
 
-static void on_again(void *data)
+static void on_again(struct node *node)
 {
-    struct node *node = data;
-
     node->again = true;
 }
 
@@ -291,7 +269,7 @@ static int try_start(struct node *node, char *why, size_t size)
                                .log_bytes_max = c->log_bytes_max,
                                .log_bytes_keep = c->log_bytes_keep,
                                .log_entries_keep = c->log_entries_keep,
-                               .data = node,
+                               .node = node,
                                .apply = on_apply,
                                .leader = on_leader,
                                .caught_up = on_caught_up,
