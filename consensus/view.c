@@ -5,16 +5,15 @@
 
 #include "consensus/groups_internal.h"
 
-void groups_view_peer(struct groups *g, uint64_t id,
-                      struct groups_peer_view *out)
+void groups_view_peer(struct groups *g, uint64_t id, struct peer_status *out)
 {
-    const struct member *m = groups_member(g, id);
+    const struct member *m = g == NULL ? NULL : groups_member(g, id);
 
-    *out = (struct groups_peer_view){.refused = "", .secured = ""};
+    *out = (struct peer_status){.id = id, .refused = "", .secured = ""};
     if (m == NULL || m->self) {
         return;
     }
-    out->ready = m->ready;
+    out->connected = m->ready;
     out->silent_ms = transport_silent_ms(g->transport, id);
     out->heard = out->silent_ms != UINT64_MAX;
     out->refused = m->ready ? "" : m->refused;
@@ -37,20 +36,22 @@ static const char *role_of(const struct group *g)
 }
 
 void groups_view_group(const struct groups *g, unsigned group,
-                       struct groups_group_view *out)
+                       struct group_status *out)
 {
     const struct group *one;
 
     assert(group < g->options.shards);
     one = g->groups[group];
-    *out = (struct groups_group_view){
+    *out = (struct group_status){
+        .number = group,
         .leader = one->leader,
+        .quorum = groups_quorum_fresh(g, group),
         .term = core_term(one->core),
         .commit = core_commit(one->core),
         .applied = core_applied(one->core),
         .last = core_last(one->core),
-        .entries = core_last(one->core) + 1 - core_first(one->core),
-        .bytes = core_bytes(one->core) + one->pending_bytes,
+        .log_entries = core_last(one->core) + 1 - core_first(one->core),
+        .log_bytes = core_bytes(one->core) + one->pending_bytes,
         .preferred = one->preferred,
         .by_hand = one->by_hand,
         .role = role_of(one)};

@@ -5,31 +5,15 @@
 #define CONSENSUS_VIEW_H
 
 #include "base/histogram.h"
+#include "base/status.h"
 #include "consensus/groups.h"
 
-struct groups_peer_view {
-    bool ready; /* connected, and not refused */
-    bool heard; /* ever */
-    uint64_t silent_ms;
-    const char *refused; /* why it refuses us, or "" */
-    const char *secured; /* see transport_secured */
-    uint64_t sent_bytes, received_bytes;
-};
-
-struct groups_group_view {
-    uint64_t leader, term, commit, applied, last;
-    uint64_t entries, bytes; /* of the log in memory */
-    uint64_t preferred;      /* leader */
-    bool by_hand;            /* it is the choice of groups_prefer */
-    const char *role;        /* of this node in it: "voter", ..., "none" */
-};
-
-/* All zero for this node itself and for one that is no member. */
-void groups_view_peer(struct groups *g, uint64_t id,
-                      struct groups_peer_view *out);
+/* The link to a member. There is none to this node itself, to one that is no
+ * member, and while `g` is NULL. */
+void groups_view_peer(struct groups *g, uint64_t id, struct peer_status *out);
 
 void groups_view_group(const struct groups *g, unsigned group,
-                       struct groups_group_view *out);
+                       struct group_status *out);
 
 /* Until when this node's certificate is valid, as time(); 0: it has none. */
 int64_t groups_view_expires(const struct groups *g);

@@ -101,7 +101,7 @@ static json_t *node_of(const struct pane_node *n)
         "databases_to_move", integer(n->to_move));
 }
 
-static void add_peer(void *arg, const struct pane_peer *p)
+static void add_peer(void *arg, const struct peer_status *p)
 {
     json_array_append_new(
         arg,
@@ -117,7 +117,7 @@ static void add_peer(void *arg, const struct pane_peer *p)
             integer(p->received_bytes)));
 }
 
-static void add_group(void *arg, const struct pane_group *g)
+static void add_group(void *arg, const struct group_status *g)
 {
     json_array_append_new(
         arg, json_pack(

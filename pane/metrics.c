@@ -64,7 +64,7 @@ static uint64_t value(const void *row, const struct column *c)
     }
 }
 
-#define PEER(field) offsetof(struct pane_peer, field)
+#define PEER(field) offsetof(struct peer_status, field)
 static const struct column peer_columns[] = {
     {"marmot_peer_connected", "gauge", "Is the link to this node up?",
      PEER(connected), BOOL},
@@ -74,7 +74,7 @@ static const struct column peer_columns[] = {
      "Bytes received from this node.", PEER(received_bytes), U64},
 };
 
-#define GROUP(field) offsetof(struct pane_group, field)
+#define GROUP(field) offsetof(struct group_status, field)
 static const struct column group_columns[] = {
     {"marmot_group_leader", "gauge",
      "Id of the node that leads the group, 0 when none is known.",
@@ -159,15 +159,15 @@ struct database_row {
 };
 
 struct rows {
-    struct pane_peer peers[NODES_MAX];
+    struct peer_status peers[NODES_MAX];
     unsigned n_peers;
-    struct pane_group groups[SHARDS_MAX];
+    struct group_status groups[SHARDS_MAX];
     unsigned n_groups;
     struct database_row *databases;
     unsigned n_databases, cap_databases;
 };
 
-static void keep_peer(void *arg, const struct pane_peer *p)
+static void keep_peer(void *arg, const struct peer_status *p)
 {
     struct rows *r = arg;
 
@@ -176,7 +176,7 @@ static void keep_peer(void *arg, const struct pane_peer *p)
     }
 }
 
-static void keep_group(void *arg, const struct pane_group *g)
+static void keep_group(void *arg, const struct group_status *g)
 {
     struct rows *r = arg;
 

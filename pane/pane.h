@@ -17,6 +17,7 @@
 
 #include "base/histogram.h"
 #include "base/limits.h"
+#include "base/status.h"
 
 struct node; /* what is shown; never looked into here */
 struct pane;
@@ -48,32 +49,6 @@ struct pane_node {
     uint64_t log_bytes, log_bytes_max;
     /* Until when certificates are valid, as time(); 0: there is none. */
     int64_t peers_expire, pane_expires;
-};
-
-/* A member of the cluster, this node included. */
-struct pane_peer {
-    uint64_t id;
-    const char *address;
-    bool self, replica, connected;
-    bool leaving; /* being taken out of the cluster */
-    bool heard;   /* ever */
-    uint64_t silent_ms;
-    const char *refused; /* why it refuses this node */
-    const char *secured; /* "psk", "certificate", "no"; "": not connected */
-    const char *version; /* of its program; "": it has told none */
-    uint64_t sent_bytes, received_bytes;
-};
-
-struct pane_group {
-    unsigned number;
-    uint64_t leader;    /* 0: none known */
-    uint64_t preferred; /* where leadership belongs */
-    bool by_hand;       /* it was moved there */
-    const char *role;   /* of this node in it */
-    bool quorum;        /* it can commit now, as far as is seen from here */
-    uint64_t term, commit, applied, last;
-    uint64_t log_entries, log_bytes;
-    uint64_t leader_changes, lease_handovers;
 };
 
 enum pane_copy_state {
@@ -223,10 +198,10 @@ struct pane_source {
     void (*node)(struct node *n, struct pane_node *out);
     void (*counters)(struct node *n, struct pane_counters *out);
     void (*peers)(struct node *n,
-                  void (*each)(void *arg, const struct pane_peer *peer),
+                  void (*each)(void *arg, const struct peer_status *peer),
                   void *arg);
     void (*groups)(struct node *n,
-                   void (*each)(void *arg, const struct pane_group *group),
+                   void (*each)(void *arg, const struct group_status *group),
                    void *arg);
     void (*databases)(struct node *n,
                       void (*each)(void *arg, const struct pane_database *db),

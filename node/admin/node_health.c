@@ -147,12 +147,10 @@ static void say_way_out(const struct node *n, unsigned shard, char *why,
     size_t used = strlen(why);
 
     for (unsigned i = 0; i < all; i++) {
-        struct groups_peer_view v = {.refused = ""};
-        if (ids[i] != n->env.node_id) {
-            groups_view_peer(n->groups, ids[i], &v);
-        }
+        struct peer_status v;
+        groups_view_peer(n->groups, ids[i], &v);
         here += member_reached(n, ids[i]);
-        refused = refused || (!v.ready && v.refused[0] != '\0');
+        refused = refused || v.refused[0] != '\0';
     }
     if (here <= all / 2) {
         snprintf(why + used, size - used, "%s",

@@ -70,54 +70,34 @@ static void see_counters(struct node *n, struct pane_counters *out)
 }
 
 static void see_peers(struct node *n,
-                      void (*each)(void *arg, const struct pane_peer *peer),
+                      void (*each)(void *arg, const struct peer_status *peer),
                       void *arg)
 {
     for (unsigned i = 0; i < n->n_members; i++) {
         const struct groups_member *m = &n->members[i];
-        struct groups_peer_view v = {.refused = "", .secured = ""};
-        struct pane_peer p = {.id = m->id,
-                              .address = m->address,
-                              .self = m->id == n->env.node_id,
-                              .replica = m->replica,
-                              .leaving = m->leaving};
-        if (n->groups != NULL) {
-            groups_view_peer(n->groups, m->id, &v);
-        }
-        p.connected = p.self || v.ready;
-        p.heard = v.heard;
-        p.silent_ms = v.silent_ms;
-        p.refused = v.refused;
-        p.secured = v.secured;
+        struct peer_status p;
+        groups_view_peer(n->groups, m->id, &p);
+        p.address = m->address;
+        p.self = m->id == n->env.node_id;
+        p.connected = p.connected || p.self;
+        p.replica = m->replica;
+        p.leaving = m->leaving;
         p.version = recent_version(n, m->id);
-        p.sent_bytes = v.sent_bytes;
-        p.received_bytes = v.received_bytes;
         each(arg, &p);
     }
 }
 
 static void see_groups(struct node *n,
-                       void (*each)(void *arg, const struct pane_group *group),
+                       void (*each)(void *arg,
+                                    const struct group_status *group),
                        void *arg)
 {
     for (unsigned i = 0; n->groups != NULL && i < n->options->shards; i++) {
-        struct groups_group_view v;
-        groups_view_group(n->groups, i, &v);
-        each(arg, &(struct pane_group){
-                      .number = i,
-                      .leader = v.leader,
-                      .preferred = v.preferred,
-                      .by_hand = v.by_hand,
-                      .role = v.role,
-                      .quorum = groups_quorum_fresh(n->groups, i),
-                      .term = v.term,
-                      .commit = v.commit,
-                      .applied = v.applied,
-                      .last = v.last,
-                      .log_entries = v.entries,
-                      .log_bytes = v.bytes,
-                      .leader_changes = n->group[i].leader_changes,
-                      .lease_handovers = n->group[i].leases.handovers});
+        struct group_status g;
+        groups_view_group(n->groups, i, &g);
+        g.leader_changes = n->group[i].leader_changes;
+        g.lease_handovers = n->group[i].leases.handovers;
+        each(arg, &g);
     }
 }
 

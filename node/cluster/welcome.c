@@ -42,11 +42,11 @@ static int introduce(const struct node *n, struct buf *out)
 
 static uint64_t silent_ms(const struct node *n, uint64_t id)
 {
-    struct groups_peer_view view;
+    struct peer_status view;
 
     groups_view_peer(n->groups, id, &view);
-    return id == n->env.node_id || view.ready ? 0
-           : view.heard                       ? view.silent_ms
+    return id == n->env.node_id || view.connected ? 0
+           : view.heard                           ? view.silent_ms
                         : (clock_us() - n->started_us) / 1000u;
 }
 

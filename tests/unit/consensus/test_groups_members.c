@@ -54,7 +54,7 @@ static void list(struct node *node, bool replica)
 
 static bool everybody_votes(struct cluster *unused)
 {
-    struct groups_group_view v;
+    struct group_status v;
 
     (void)unused;
     for (unsigned i = 0; i < c->n; i++) {
