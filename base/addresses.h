@@ -1,9 +1,16 @@
-/* What getaddrinfo finds. */
+/* Addresses as text, HOST:PORT, and what getaddrinfo finds for them. */
 #ifndef BASE_ADDRESSES_H
 #define BASE_ADDRESSES_H
 
 #include <netdb.h>
 #include <stdbool.h>
+
+#include "base/limits.h"
+
+/* Returns the PORT within `text`, and writes the HOST, without the brackets of
+ * [v6]; either may be empty. NULL, and "" for the host: there is no colon, or
+ * the host is too long. Whether they make sense is not looked at. */
+const char *address_split(const char *text, char host[ADDRESS_MAX]);
 
 /* Does `list` have the address of its member `one` before it? A name that
  * stands twice in /etc/hosts has its address twice, and only one of them can be

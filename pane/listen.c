@@ -15,18 +15,6 @@
 
 #define BACKLOG 64
 
-void listen_host(const char *bind, char *out)
-{
-    const char *colon = strrchr(bind, ':');
-    size_t len = colon == NULL ? strlen(bind) : (size_t)(colon - bind);
-
-    if (len >= 2 && bind[0] == '[' && bind[len - 1] == ']') {
-        bind++;
-        len -= 2;
-    }
-    snprintf(out, ADDRESS_MAX, "%.*s", (int)len, bind);
-}
-
 static int open_one(const struct addrinfo *a)
 {
     int fd =
@@ -84,15 +72,14 @@ int listen_open(const char *bind, int fds[LISTEN_MAX], char *why, size_t size)
                              .ai_flags = AI_PASSIVE};
     struct addrinfo *list = NULL;
     char host[ADDRESS_MAX];
-    const char *port = strrchr(bind, ':');
+    const char *port = address_split(bind, host);
     int rv;
 
     if (port == NULL) {
         snprintf(why, size, "-bind-pane %s: must be HOST:PORT", bind);
         return -EINVAL;
     }
-    listen_host(bind, host);
-    rv = getaddrinfo(host[0] == '\0' ? NULL : host, port + 1, &hints, &list);
+    rv = getaddrinfo(host[0] == '\0' ? NULL : host, port, &hints, &list);
     if (rv != 0) {
         snprintf(why, size, "-bind-pane %s: %s", bind, gai_strerror(rv));
         return -EINVAL;

@@ -11,7 +11,4 @@
  * `why`. One address that is in use is enough to fail. */
 int listen_open(const char *bind, int fds[LISTEN_MAX], char *why, size_t size);
 
-/* The host of `host:port`, without brackets; `out` holds ADDRESS_MAX. */
-void listen_host(const char *bind, char *out);
-
 #endif

@@ -8,6 +8,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/addresses.h"
 #include "base/err.h"
 #include "pane/answer.h"
 #include "pane/document.h"
@@ -352,7 +353,7 @@ int pane_start(const struct pane_options *options, struct pane **out, char *why,
     p->options = *options;
     p->on_request = on_request;
     p->on_completed = on_completed;
-    listen_host(options->bind, p->bind_host);
+    (void)address_split(options->bind, p->bind_host);
     p->access.auth_key = options->auth_key;
     p->access.bind_host = p->bind_host;
     n = listen_open(options->bind, fds, why, size);

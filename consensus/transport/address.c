@@ -48,31 +48,14 @@ static bool is_name(const char *host)
 
 int address_parse(const char *text, struct address *out)
 {
-    const char *colon = strrchr(text, ':');
     struct address a;
-    bool v6 = text[0] == '[';
-    size_t len;
+    const char *port = address_split(text, a.host);
 
-    if (colon == NULL || colon == text || !is_port(colon + 1)) {
+    if (port == NULL || !is_port(port) ||
+        !(text[0] == '[' ? is_v6(a.host) : is_name(a.host))) {
         return -EINVAL;
     }
-    len = (size_t)(colon - text);
-    if (v6) {
-        if (len < 3 || colon[-1] != ']') {
-            return -EINVAL;
-        }
-        text += 1;
-        len -= 2;
-    }
-    if (len >= sizeof a.host) {
-        return -EINVAL;
-    }
-    memcpy(a.host, text, len);
-    a.host[len] = '\0';
-    snprintf(a.port, sizeof a.port, "%.5s", colon + 1);
-    if (v6 ? !is_v6(a.host) : !is_name(a.host)) {
-        return -EINVAL;
-    }
+    snprintf(a.port, sizeof a.port, "%.5s", port);
     *out = a;
     return 0;
 }

@@ -1,6 +1,7 @@
 #include "consensus/transport/listeners.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -34,8 +35,8 @@ void listeners_close(const int *fds, unsigned count)
     }
 }
 
-int listeners_open(const char *bind, int fds[ADDRESS_FOUND_MAX],
-                   unsigned *count)
+static int open_all(const char *bind, int fds[ADDRESS_FOUND_MAX],
+                    unsigned *count)
 {
     struct sockaddr_storage at[ADDRESS_FOUND_MAX];
     struct address address;
@@ -62,4 +63,22 @@ int listeners_open(const char *bind, int fds[ADDRESS_FOUND_MAX],
     }
     *count = opened;
     return 0;
+}
+
+int listeners_open(const char *bind, int fds[ADDRESS_FOUND_MAX],
+                   unsigned *count)
+{
+    char all[ADDRESS_MAX + sizeof "0.0.0.0"];
+    int rc;
+
+    if (bind[0] != ':') {
+        return open_all(bind, fds, count);
+    }
+    snprintf(all, sizeof all, "[::]%s", bind); /* takes IPv4 as well */
+    rc = open_all(all, fds, count);
+    if (rc == -EADDRNOTAVAIL || rc == -EAFNOSUPPORT) {
+        snprintf(all, sizeof all, "0.0.0.0%s", bind);
+        rc = open_all(all, fds, count);
+    }
+    return rc;
 }

@@ -12,6 +12,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/addresses.h"
 #include "base/err.h"
 #include "base/log.h"
 #include "consensus/transport/listeners.h"
@@ -104,17 +105,19 @@ static void on_packet(struct conn *conn, const struct packet *packet)
 /* Who comes again and again is told of once a minute. */
 static bool may_tell_of(struct transport *t, const char *remote)
 {
-    size_t host = (size_t)(strrchr(remote, ':') - remote);
     uint64_t now = uv_now(t->conns.loop);
-    bool same = strncmp(t->stranger, remote, host + 1) == 0;
+    char host[ADDRESS_MAX];
+    bool same;
 
+    (void)address_split(remote, host);
+    same = strcmp(t->stranger, host) == 0;
     if (t->stranger_ms != 0 &&
         now - t->stranger_ms <
             (same ? SAME_STRANGER_PAUSE_MS : STRANGER_PAUSE_MS)) {
         return false;
     }
     t->stranger_ms = now;
-    snprintf(t->stranger, sizeof t->stranger, "%s", remote);
+    snprintf(t->stranger, sizeof t->stranger, "%s", host);
     return true;
 }
 

@@ -60,7 +60,7 @@ struct transport {
     unsigned handles; /* open ones, without those of connections */
     uint64_t random;  /* for jitter */
     struct quiet strangers, crowds;
-    char stranger[64]; /* who was said to be dropped last, and when */
+    char stranger[ADDRESS_MAX]; /* who was said to be dropped last, and when */
     uint64_t stranger_ms;
     bool stopping;
     void (*stopped)(void *data);

@@ -4,42 +4,40 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/limits.h"
+#include "base/addresses.h"
 #include "consensus/transport/address.h"
 #include "node/options/network.h"
 
-static bool host_is(const char *address, const char *host)
-{
-    size_t len = strlen(host);
-
-    return strncmp(address, host, len) == 0 && address[len] == ':';
-}
-
 /* 127.0.0.0/8, as a number: a name may begin like that. */
-static bool is_loopback_number(const char *address)
+static bool is_loopback_number(const char *host)
 {
-    size_t len = strspn(address, "0123456789.");
-
-    return strncmp(address, "127.", 4) == 0 && address[len] == ':';
+    return strncmp(host, "127.", 4) == 0 &&
+           host[strspn(host, "0123456789.")] == '\0';
 }
 
 bool options_is_loopback(const char *address)
 {
-    return is_loopback_number(address) || host_is(address, "localhost") ||
-           host_is(address, "[::1]");
+    char host[ADDRESS_MAX];
+
+    return address_split(address, host) != NULL &&
+           (is_loopback_number(host) || strcmp(host, "localhost") == 0 ||
+            strcmp(host, "::1") == 0);
 }
 
 bool options_is_wildcard(const char *address)
 {
-    return host_is(address, "0.0.0.0") || host_is(address, "[::]") ||
-           host_is(address, "");
+    char host[ADDRESS_MAX];
+
+    return address_split(address, host) != NULL &&
+           (host[0] == '\0' || strcmp(host, "0.0.0.0") == 0 ||
+            strcmp(host, "::") == 0);
 }
 
 bool options_host_name(const char *bind, char *out)
 {
     const struct addrinfo hints = {.ai_flags = AI_CANONNAME};
     struct addrinfo *found = NULL;
-    char name[ADDRESS_MAX - 8] = "", full[ADDRESS_MAX];
+    char name[ADDRESS_MAX - 8] = "", wildcard[ADDRESS_MAX], full[ADDRESS_MAX];
     struct address parsed;
     bool ok;
 
@@ -52,7 +50,7 @@ bool options_host_name(const char *bind, char *out)
         }
         freeaddrinfo(found);
     }
-    snprintf(full, sizeof full, "%s%s", name, strrchr(bind, ':'));
+    snprintf(full, sizeof full, "%s:%s", name, address_split(bind, wildcard));
     ok = address_parse(full, &parsed) == 0 && !options_is_loopback(full);
     if (ok) {
         memcpy(out, full, sizeof full);

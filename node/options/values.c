@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/addresses.h"
 #include "base/flags.h"
 
 int options_bad(struct parse *p, const char *format, ...)
@@ -44,13 +45,14 @@ int options_parse_bool(struct parse *p, const char *flag, const char *text,
 /* host:port, [v6]:port; the host may be empty (all addresses). */
 int options_check_address(struct parse *p, const char *flag, const char *text)
 {
-    const char *colon = strrchr(text, ':');
-    uint64_t port;
+    char host[ADDRESS_MAX];
+    const char *port = address_split(text, host);
+    uint64_t number;
 
-    if (colon == NULL || strlen(text) >= ADDRESS_MAX) {
+    if (port == NULL || strlen(text) >= ADDRESS_MAX) {
         return options_bad(p, "-%s %s: must be HOST:PORT", flag, text);
     }
-    return options_parse_number(p, flag, colon + 1, 1, 65535, &port);
+    return options_parse_number(p, flag, port, 1, 65535, &number);
 }
 
 int options_copy_address(struct parse *p, const char *flag, const char *text,

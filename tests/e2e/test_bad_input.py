@@ -56,6 +56,15 @@ class BadFlags(Case):
         self.refused(["-node-id", "1", "-bind", "0.0.0.0:8610", "-insecure",
                       "-db-path", self.path()], "-advertise", 2)
 
+    def test_a_bind_without_a_host_is_all_addresses(self):
+        """:PORT, as Go programs spell it."""
+        cluster = self.cluster(2, start=False)
+        for node in cluster.nodes:
+            node.start("-bind", f":{node.port}", "-advertise", node.address(),
+                       "-insecure")
+        for node in cluster.nodes:
+            node.wait_ready()
+
     def test_two_databases_need_names(self):
         """Without NAME= both would be called main."""
         self.refused(["-node-id", "1", "-db-path", self.path("a"),

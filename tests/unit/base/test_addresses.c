@@ -1,4 +1,4 @@
-/* getaddrinfo's lists, as /etc/hosts makes them. */
+/* HOST:PORT, and getaddrinfo's lists as /etc/hosts makes them. */
 #include <arpa/inet.h>
 #include <netinet/in.h>
 #include <setjmp.h>
@@ -8,6 +8,26 @@
 #include <cmocka.h>
 
 #include "base/addresses.h"
+
+static void splits(const char *text, const char *host, const char *port)
+{
+    char found[ADDRESS_MAX];
+    const char *rest = address_split(text, found);
+
+    assert_string_equal(found, host);
+    assert_string_equal(rest == NULL ? "none" : rest, port);
+}
+
+static void the_port_is_behind_the_last_colon(void **state)
+{
+    (void)state;
+    splits("db1:8610", "db1", "8610");
+    splits("[::1]:80", "::1", "80");
+    splits(":80", "", "80");
+    splits("db1:", "db1", "");
+    splits("[]:80", "[]", "80");
+    splits("db1", "", "none");
+}
 
 static void an_address_counts_once(void **state)
 {
@@ -31,6 +51,7 @@ static void an_address_counts_once(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_port_is_behind_the_last_colon),
         cmocka_unit_test(an_address_counts_once),
     };
 
