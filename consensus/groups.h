@@ -95,7 +95,7 @@ struct groups_options {
     /* Once after start, when everything that was committed before has been
      * applied (an entry of the current leader's own term is). */
     void (*caught_up)(struct node *n, unsigned group);
-    /* A packet of a kind >= PACKET_HOST. Borrowed. */
+    /* A packet of a kind >= PACKET_NODE. Borrowed. */
     void (*packet)(struct node *n, uint64_t peer, uint8_t kind, unsigned group,
                    const void *payload, size_t len);
     void (*peer)(struct node *n, uint64_t peer, bool up);

@@ -99,7 +99,7 @@ void packets_take(void *data, uint64_t peer, const struct packet *p)
         take_raft(g, peer, p);
     } else if (p->kind == PACKET_PROPOSE) {
         take_proposal(g, m, p);
-    } else if (p->kind >= PACKET_HOST && g->options.packet != NULL) {
+    } else if (p->kind >= PACKET_NODE && g->options.packet != NULL) {
         g->options.packet(g->options.node, peer, p->kind, p->group, p->payload,
                           p->len);
     }
@@ -141,7 +141,7 @@ int groups_send(struct groups *g, uint64_t peer, uint8_t kind, unsigned group,
     struct member *m = groups_member(g, peer);
     int rv;
 
-    assert(kind >= PACKET_HOST && kind <= PACKET_KIND_MAX);
+    assert(kind >= PACKET_NODE && kind <= PACKET_KIND_MAX);
     if (m == NULL || !m->ready || g->state > GROUPS_DRAINING) {
         return ERR_CLOSED;
     }

@@ -5,7 +5,7 @@
 
 #include "base/clock.h"
 #include "node/changes/changes.h"
-#include "node/core/host_send.h"
+#include "node/core/send.h"
 #include "node/files/applier.h"
 #include "node/files/scrub.h"
 #include "node/sessions/program.h"
@@ -116,13 +116,13 @@ static bool env_disk_full(void *data, char *out, size_t size)
 }
 
 static void env_lease_send(void *data, struct database *db, uint8_t kind,
-                           const struct host_lease *l)
+                           const struct lease_message *l)
 {
     struct node *n = data;
 
     if (n->groups != NULL) {
-        host_lease_send(n, groups_leader(n->groups, db->group), kind, db->group,
-                        l);
+        send_lease_message(n, groups_leader(n->groups, db->group), kind,
+                           db->group, l);
     }
 }
 

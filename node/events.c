@@ -435,7 +435,7 @@ void events_fill(struct node *n, struct groups_options *o)
     o->may_restore = forgetting_may_restore;
     o->leader = on_leader;
     o->caught_up = on_caught_up;
-    o->packet = host_packet;
+    o->packet = messages_receive;
     o->peer = on_peer;
     o->left = membership_left;
     o->may_go = member_may_leave;

@@ -4,9 +4,9 @@
 
 #include "node/node.h"
 
-void host_packet(struct node *n, uint64_t peer, uint8_t kind, unsigned group,
-                 const void *payload, size_t len);
+void messages_receive(struct node *n, uint64_t peer, uint8_t kind,
+                      unsigned group, const void *payload, size_t len);
 /* What this node has sent to itself. */
-void host_deliver_letters(struct node *n);
+void messages_deliver_own(struct node *n);
 
 #endif

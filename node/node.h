@@ -16,7 +16,7 @@
 #include "replication/leader_proof.h"
 #include "replication/lease_table.h"
 #include "replication/state_machine.h"
-#include "wire/host.h"
+#include "wire/node_message.h"
 
 struct group_state {
     struct node *node;
@@ -81,7 +81,7 @@ struct node {
     void (*turn)(struct node *n); /* wake.h */
     struct list awake;            /* databases to look at */
     struct list after_sync;       /* the same, when nobody waits for the log */
-    struct list letters;          /* host packets to ourselves */
+    struct list letters;          /* messages to ourselves */
     uv_idle_t idle;               /* runs while either is not empty */
     uv_timer_t timer;             /* for databases that asked to be woken */
     uint64_t timer_at_us;

@@ -89,7 +89,7 @@ static void step_awake(struct node *n)
     struct list now, *l;
     struct former former;
 
-    host_deliver_letters(n);
+    messages_deliver_own(n);
     list_init(&now);
     while ((l = list_pop(&n->awake)) != NULL) {
         list_push(&now, l);

@@ -34,7 +34,7 @@
 #include "vfs/apply.h"
 #include "vfs/checksum.h"
 #include "vfs/slot_word.h"
-#include "wire/host.h"
+#include "wire/node_message.h"
 #include "wire/session.h"
 
 enum db_state {

@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 #include "base/payload.h"
-#include "wire/host.h"
+#include "wire/node_message.h"
 #include "wire/session.h"
 
 struct database;
@@ -52,9 +52,9 @@ struct db_env {
     void (*why_no_quorum)(void *data, unsigned group, char *out, size_t size);
     /* Is there no room for the log? NULL: there always is. */
     bool (*disk_full)(void *data, char *out, size_t size);
-    /* HOST_LEASE_ASK or HOST_LEASE_RELEASE, to the group's leader. */
+    /* MESSAGE_LEASE_ASK or MESSAGE_LEASE_RELEASE, to the group's leader. */
     void (*lease_send)(void *data, struct database *db, uint8_t kind,
-                       const struct host_lease *l);
+                       const struct lease_message *l);
     /* A message to a session's socket; never fails (a broken one closes). */
     void (*session_send)(void *data, struct session *s,
                          const struct session_message *m);

@@ -80,7 +80,7 @@ static uint64_t stamp_of(const struct database *db, uint64_t us)
     return us + db->env->start;
 }
 
-void lease_granted(struct database *db, const struct host_lease *l)
+void lease_granted(struct database *db, const struct lease_message *l)
 {
     uint64_t asked = l->stamp - db->env->start;
     uint64_t most = db->env->times.lease_us;
@@ -124,7 +124,7 @@ void lease_leader_changed(struct database *db)
 
 static void release(struct database *db)
 {
-    struct host_lease l = {.epoch = db->lease.epoch};
+    struct lease_message l = {.epoch = db->lease.epoch};
     uint64_t used_us = db->lease.used_us;
 
     slot_allow(db->slot, 0);
@@ -135,7 +135,7 @@ static void release(struct database *db)
         return; /* the database was dropped, and its lease with it */
     }
     l.db = db->m->uuid;
-    db->env->lease_send(db->env->data, db, HOST_LEASE_RELEASE, &l);
+    db->env->lease_send(db->env->data, db, MESSAGE_LEASE_RELEASE, &l);
 }
 
 void lease_moved(struct database *db)
@@ -279,7 +279,7 @@ static bool is_due(struct database *db)
 
 static void ask(struct database *db, uint64_t leader)
 {
-    struct host_lease l = {
+    struct lease_message l = {
         .db = db->m->uuid,
         .epoch = db->lease.held ? db->lease.epoch : 0,
         .term = db->env->term(db->env->data, db->group),
@@ -289,7 +289,7 @@ static void ask(struct database *db, uint64_t leader)
     db->lease.asked_us = now(db);
     db->lease.asked_leader = leader;
     l.stamp = stamp_of(db, db->lease.asked_us);
-    db->env->lease_send(db->env->data, db, HOST_LEASE_ASK, &l);
+    db->env->lease_send(db->env->data, db, MESSAGE_LEASE_ASK, &l);
 }
 
 /* How long the same leader is not asked again. */

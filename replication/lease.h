@@ -7,7 +7,7 @@
 
 #include "replication/database.h"
 
-void lease_granted(struct database *db, const struct host_lease *l);
+void lease_granted(struct database *db, const struct lease_message *l);
 void lease_recalled(struct database *db, uint64_t epoch);
 /* What the old leader has granted stays good as long as it is valid. */
 void lease_leader_changed(struct database *db);

@@ -146,15 +146,15 @@ static void unqueue(struct lease *lease, uint64_t node)
 
 static void recall(struct lease_table *t, const struct lease *lease)
 {
-    struct host_lease l = {.db = lease->db, .epoch = lease->epoch};
+    struct lease_message l = {.db = lease->db, .epoch = lease->epoch};
 
-    t->send(t->data, lease->holder, HOST_LEASE_RECALL, &l);
+    t->send(t->data, lease->holder, MESSAGE_LEASE_RECALL, &l);
 }
 
 static void grant(struct lease_table *t, struct lease *lease, uint64_t now_us,
                   uint64_t valid_us)
 {
-    struct host_lease l = {.db = lease->db, .stamp = lease->stamp};
+    struct lease_message l = {.db = lease->db, .stamp = lease->stamp};
 
     if (lease->anew) {
         lease->epoch = ++t->epoch;
@@ -165,7 +165,7 @@ static void grant(struct lease_table *t, struct lease *lease, uint64_t now_us,
     lease->until_us = now_us + lease_outlived_us(valid_us);
     l.epoch = lease->epoch;
     l.us = valid_us;
-    t->send(t->data, lease->holder, HOST_LEASE_GRANT, &l);
+    t->send(t->data, lease->holder, MESSAGE_LEASE_GRANT, &l);
     if (lease->queued > 0) {
         recall(t, lease);
     }
@@ -256,7 +256,7 @@ static void held_by(struct lease *lease, uint64_t node, uint64_t epoch,
 }
 
 int lease_table_ask(struct lease_table *t, uint64_t node,
-                    const struct host_lease *l, uint64_t now_us)
+                    const struct lease_message *l, uint64_t now_us)
 {
     struct lease *lease = find_or_make(t, &l->db);
 
@@ -350,7 +350,7 @@ void lease_table_drop_absent(struct lease_table *t,
 int lease_table_hand_over(struct lease_table *t, uint64_t term, uint64_t now_us,
                           struct buf *out)
 {
-    struct host_lease head = {.term = term};
+    struct lease_message head = {.term = term};
     int rv;
 
     if (term > t->term) {
@@ -360,23 +360,23 @@ int lease_table_hand_over(struct lease_table *t, uint64_t term, uint64_t now_us,
         !t->known) {
         return ERR_NOT_LEADER;
     }
-    rv = host_lease_encode(&head, out);
+    rv = lease_message_encode(&head, out);
     for (struct list *l = t->leases.next; rv == 0 && l != &t->leases;
          l = l->next) {
         const struct lease *lease = LIST_ENTRY(l, struct lease, link);
-        struct host_lease held = {
+        struct lease_message held = {
             .db = lease->db, .epoch = lease->epoch, .node = lease->holder};
         if (is_valid(lease, now_us)) {
             held.us = lease->until_us - now_us;
         }
         if (is_held(lease, now_us)) {
-            rv = host_lease_encode(&held, out);
+            rv = lease_message_encode(&held, out);
         }
     }
     return rv;
 }
 
-static int take_one(struct lease_table *t, const struct host_lease *l,
+static int take_one(struct lease_table *t, const struct lease_message *l,
                     uint64_t now_us)
 {
     struct lease *lease;
@@ -396,18 +396,18 @@ int lease_table_take_over(struct lease_table *t, const void *bytes, size_t len,
                           uint64_t now_us)
 {
     const uint8_t *p = bytes;
-    struct host_lease l;
+    struct lease_message l;
     int rv;
 
-    if (len < HOST_LEASE_BYTES || len % HOST_LEASE_BYTES != 0 ||
-        host_lease_decode(p, HOST_LEASE_BYTES, &l) != 0) {
+    if (len < MESSAGE_LEASE_BYTES || len % MESSAGE_LEASE_BYTES != 0 ||
+        lease_message_decode(p, MESSAGE_LEASE_BYTES, &l) != 0) {
         return ERR_CORRUPT;
     }
     if (t->closed || now_us >= t->opens_us || l.term != t->term) {
         return ERR_NOT_LEADER;
     }
-    for (size_t at = HOST_LEASE_BYTES; at < len; at += HOST_LEASE_BYTES) {
-        rv = host_lease_decode(p + at, HOST_LEASE_BYTES, &l);
+    for (size_t at = MESSAGE_LEASE_BYTES; at < len; at += MESSAGE_LEASE_BYTES) {
+        rv = lease_message_decode(p + at, MESSAGE_LEASE_BYTES, &l);
         if (rv == 0) {
             rv = take_one(t, &l, now_us);
         }

@@ -32,7 +32,7 @@
 #include "base/buf.h"
 #include "base/limits.h"
 #include "base/list.h"
-#include "wire/host.h"
+#include "wire/node_message.h"
 
 /* How long after a promise of `us`, made by another clock, it is over for sure:
  * clocks may differ by an eighth. */
@@ -41,10 +41,10 @@ static inline uint64_t lease_outlived_us(uint64_t us)
     return us + us / 8;
 }
 
-/* `kind` is HOST_LEASE_GRANT or HOST_LEASE_RECALL; of `l`, the database, epoch,
- * stamp and validity are filled in. */
-typedef void (*lease_send)(void *data, uint64_t node, enum host_kind kind,
-                           struct host_lease *l);
+/* `kind` is MESSAGE_LEASE_GRANT or MESSAGE_LEASE_RECALL; of `l`, the database,
+ * epoch, stamp and validity are filled in. */
+typedef void (*lease_send)(void *data, uint64_t node, enum message_kind kind,
+                           struct lease_message *l);
 
 struct lease_table {
     struct list leases;
@@ -80,7 +80,7 @@ bool lease_table_is_open(const struct lease_table *t, uint64_t now_us);
 /* A node wants the lease of l->db, or wants to keep it: l->epoch is that of its
  * lease, if it has one, perhaps from a leader before. Returns 0 or -ENOMEM. */
 int lease_table_ask(struct lease_table *t, uint64_t node,
-                    const struct host_lease *l, uint64_t now_us);
+                    const struct lease_message *l, uint64_t now_us);
 
 /* Ignored unless `node` holds that epoch. */
 void lease_table_release(struct lease_table *t, uint64_t node,
@@ -114,7 +114,7 @@ void lease_table_step(struct lease_table *t, uint64_t now_us,
                       uint64_t valid_us);
 
 /* To the leader of the next term: close, and write what is held to *out, as the
- * payload of a HOST_LEASE_TABLE. Returns 0, or < 0 when there is no room, or
+ * payload of a MESSAGE_LEASE_TABLE. Returns 0, or < 0 when there is no room, or
  * ERR_NOT_LEADER when this table does not know of all leases itself. */
 int lease_table_hand_over(struct lease_table *t, uint64_t term, uint64_t now_us,
                           struct buf *out);

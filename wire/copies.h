@@ -1,5 +1,5 @@
-/* HOST_COPIES: which databases of the packet's group a node keeps, and how far
- * its files are.
+/* MESSAGE_COPIES: which databases of the packet's group a node keeps, and how
+ * far its files are.
  *
  * One after the other, 40 bytes each, little-endian:
  *

@@ -1,5 +1,5 @@
-/* HOST_PUBLISHERS: what a node could publish, and how far that is. Who does it
- * is decided by each node for itself (node/changes/publish.h).
+/* MESSAGE_PUBLISHERS: what a node could publish, and how far that is. Who does
+ * it is decided by each node for itself (node/changes/publish.h).
  *
  * One after the other, 40 bytes each, little-endian:
  *

@@ -17,15 +17,16 @@
 #include "node/databases/by_hand.h"
 #include "node/node.h"
 
-static void prefer(struct node *n, unsigned group, const struct host_prefer *p)
+static void prefer(struct node *n, unsigned group,
+                   const struct prefer_message *p)
 {
     struct buf out;
 
     buf_init(&out, PACKET_BYTES_MAX);
-    if (host_prefer_encode(p, &out) == 0) {
+    if (prefer_message_encode(p, &out) == 0) {
         for (unsigned i = 0; i < n->n_members; i++) {
             if (n->members[i].id != n->env.node_id) {
-                (void)groups_send(n->groups, n->members[i].id, HOST_PREFER,
+                (void)groups_send(n->groups, n->members[i].id, MESSAGE_PREFER,
                                   group, out.data, out.len);
             }
         }
@@ -76,7 +77,7 @@ static int check(const struct node *n, uint64_t group, uint64_t to, char *why,
 int action_move(struct node *n, uint64_t group, uint64_t to, uint64_t *from,
                 char *why, size_t size)
 {
-    struct host_prefer p = {.node = to};
+    struct prefer_message p = {.node = to};
     int rv = check(n, group, to, why, size);
 
     if (rv != 0) {
@@ -128,10 +129,10 @@ unsigned action_shuffle(struct node *n)
     }
     for (unsigned g = 0; g < n->options->shards; g++) {
         uint64_t to = placement_leader(g, n->voter_ids, n->env.voters);
-        struct host_prefer p = {.node = 0};
+        struct prefer_message p = {.node = 0};
         if (!member_reached(n, to)) {
             to = least(n, given);
-            p = (struct host_prefer){.node = to, .stand_in = 1};
+            p = (struct prefer_message){.node = to, .stand_in = 1};
             count_for(n, to, given);
         }
         moving += to != 0 && to != groups_leader(n->groups, g);

@@ -10,8 +10,8 @@
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
-#include "node/core/host_send.h"
 #include "node/core/members.h"
+#include "node/core/send.h"
 #include "node/node.h"
 
 #define SLICE_S 5u
@@ -174,7 +174,7 @@ static void tell_version(struct node *n, bool all)
     for (unsigned i = 0; text.err == 0 && i < n->n_members; i++) {
         uint64_t id = n->members[i].id;
         if (id != n->env.node_id && (all || recent_version(n, id)[0] == '\0')) {
-            host_send(n, id, HOST_VERSION, 0, &text);
+            send_to_node(n, id, MESSAGE_VERSION, 0, &text);
         }
     }
     buf_close(&text);

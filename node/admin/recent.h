@@ -28,7 +28,7 @@ struct recent {
 
 void recent_look(struct node *n);
 
-/* A HOST_VERSION. */
+/* A MESSAGE_VERSION. */
 void recent_heard_version(struct node *n, uint64_t peer, const void *text,
                           size_t len);
 /* "" when that node has told none. */

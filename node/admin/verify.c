@@ -9,8 +9,8 @@
 #include "base/err.h"
 #include "consensus/view.h"
 #include "node/core/catalog.h"
-#include "node/core/host_send.h"
 #include "node/core/members.h"
+#include "node/core/send.h"
 #include "node/node.h"
 #include "wire/verify.h"
 
@@ -79,7 +79,8 @@ static void ask(struct pane_verify *v, const struct database *db)
         v->n++;
         buf_init(&out, PACKET_BYTES_MAX);
         if (verify_ask_encode(&a, &out) == 0) {
-            host_send(n, v->nodes[i].id, HOST_VERIFY_ASK, db->group, &out);
+            send_to_node(n, v->nodes[i].id, MESSAGE_VERIFY_ASK, db->group,
+                         &out);
         }
         buf_close(&out);
     }

@@ -5,7 +5,7 @@
 
 #include "node/node.h"
 
-/* HOST_VERIFY_ANSWER. */
+/* MESSAGE_VERIFY_ANSWER. */
 void verify_heard(struct node *n, uint64_t peer, const void *payload,
                   size_t len);
 int verify_open(struct node *n, const char *name, void (*wake)(void *arg),

@@ -12,7 +12,7 @@
 #include "node/changes/capture.h"
 #include "node/changes/publish_internal.h"
 #include "node/core/catalog.h"
-#include "node/core/host_send.h"
+#include "node/core/send.h"
 #include "sinks/url.h"
 #include "wire/publishers.h"
 
@@ -144,7 +144,7 @@ static void tell(struct node *n)
     }
     for (unsigned i = 0; out.err == 0 && out.len > 0 && i < n->n_members; i++) {
         if (n->members[i].id != n->env.node_id) {
-            host_send(n, n->members[i].id, HOST_PUBLISHERS, 0, &out);
+            send_to_node(n, n->members[i].id, MESSAGE_PUBLISHERS, 0, &out);
         }
     }
     buf_close(&out);

@@ -14,7 +14,7 @@
 
 /* About once a second. */
 void publish_tick(struct node *n);
-/* HOST_PUBLISHERS. */
+/* MESSAGE_PUBLISHERS. */
 void publish_heard(struct node *n, uint64_t peer, const void *payload,
                    size_t len);
 /* The programs are told to end. */

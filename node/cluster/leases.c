@@ -18,7 +18,7 @@
  * and grants nothing to who did not hold it before every voter that is
  * connected has said ALIVE. */
 #include "node/cluster/leases.h"
-#include "node/core/host_send.h"
+#include "node/core/send.h"
 #include "node/sessions/read_index.h"
 #include "replication/lease.h"
 
@@ -46,14 +46,15 @@ static bool leads(const struct group_state *g)
 static void probe(struct group_state *g, uint64_t now)
 {
     struct node *n = g->node;
-    struct host_lease l = {.term = g->proof.term, .stamp = now};
+    struct lease_message l = {.term = g->proof.term, .stamp = now};
 
     if (now - g->proof.probed_us < AGAIN_US) {
         return;
     }
     g->proof.probed_us = now;
     for (unsigned i = 0; i < n->n_members; i++) {
-        host_lease_send(n, n->members[i].id, HOST_LEASE_PROBE, g->group, &l);
+        send_lease_message(n, n->members[i].id, MESSAGE_LEASE_PROBE, g->group,
+                           &l);
     }
 }
 
@@ -113,11 +114,12 @@ static void step(struct group_state *g)
 
 static void ask_former(struct group_state *g, uint64_t now)
 {
-    struct host_lease l = {.term = g->proof.term};
+    struct lease_message l = {.term = g->proof.term};
 
     if (g->former != 0 && now - g->taking_us >= AGAIN_US) {
         g->taking_us = now;
-        host_lease_send(g->node, g->former, HOST_LEASE_TAKE, g->group, &l);
+        send_lease_message(g->node, g->former, MESSAGE_LEASE_TAKE, g->group,
+                           &l);
     }
 }
 
@@ -163,22 +165,23 @@ static void hand_over(struct group_state *g, uint64_t to, uint64_t term)
 
     buf_init(&out, PACKET_BYTES_MAX - 4096u);
     if (lease_table_hand_over(&g->leases, term, now_of(g), &out) == 0) {
-        host_send(g->node, to, HOST_LEASE_TABLE, g->group, &out);
+        send_to_node(g->node, to, MESSAGE_LEASE_TABLE, g->group, &out);
     }
     buf_close(&out);
 }
 
 /* For read_index.c. A proof that is too old is followed by a newer one. */
 static void on_read_ask(struct group_state *g, uint64_t peer,
-                        const struct host_lease *l)
+                        const struct lease_message *l)
 {
     uint64_t now = now_of(g);
-    struct host_lease answer = {.stamp = l->stamp, .term = g->proof.term};
+    struct lease_message answer = {.stamp = l->stamp, .term = g->proof.term};
 
     if (leads(g)) {
         answer.index = groups_last_index(g->node->groups, g->group);
         answer.us = now - proved_since(g, now);
-        host_lease_send(g->node, peer, HOST_READ_INDEX, g->group, &answer);
+        send_lease_message(g->node, peer, MESSAGE_READ_INDEX, g->group,
+                           &answer);
         probe(g, now);
     }
 }
@@ -201,7 +204,7 @@ static void take_over(struct group_state *g, const void *payload, size_t len)
 /* ---- packets ------------------------------------------------------------- */
 
 static void on_ask(struct group_state *g, uint64_t peer,
-                   const struct host_lease *l)
+                   const struct lease_message *l)
 {
     uint64_t now = now_of(g);
 
@@ -216,7 +219,7 @@ static void on_ask(struct group_state *g, uint64_t peer,
 }
 
 static void on_probe(struct group_state *g, uint64_t peer,
-                     const struct host_lease *l)
+                     const struct lease_message *l)
 {
     struct node *n = g->node;
 
@@ -229,12 +232,12 @@ static void on_probe(struct group_state *g, uint64_t peer,
             lease_claim(db);
         }
     }
-    host_lease_send(n, peer, HOST_LEASE_ALIVE, g->group, l);
+    send_lease_message(n, peer, MESSAGE_LEASE_ALIVE, g->group, l);
 }
 
 /* Who does not lead has not listened to what was asked for before. */
 static void on_alive(struct group_state *g, uint64_t peer,
-                     const struct host_lease *l)
+                     const struct lease_message *l)
 {
     uint64_t now = now_of(g);
 
@@ -246,7 +249,7 @@ static void on_alive(struct group_state *g, uint64_t peer,
 }
 
 static void on_grant_or_recall(struct group_state *g, uint64_t peer,
-                               uint8_t kind, const struct host_lease *l)
+                               uint8_t kind, const struct lease_message *l)
 {
     const struct node *n = g->node;
     struct machine_db *m = machine_find_uuid(&g->machine, &l->db);
@@ -255,7 +258,7 @@ static void on_grant_or_recall(struct group_state *g, uint64_t peer,
         peer != groups_leader(n->groups, g->group)) {
         return;
     }
-    if (kind == HOST_LEASE_GRANT) {
+    if (kind == MESSAGE_LEASE_GRANT) {
         lease_granted(m->local, l);
     } else {
         lease_recalled(m->local, l->epoch);
@@ -263,29 +266,29 @@ static void on_grant_or_recall(struct group_state *g, uint64_t peer,
 }
 
 static void on_lease(struct group_state *g, uint64_t peer, uint8_t kind,
-                     const struct host_lease *l)
+                     const struct lease_message *l)
 {
     switch (kind) {
-    case HOST_LEASE_ASK:
+    case MESSAGE_LEASE_ASK:
         on_ask(g, peer, l);
         break;
-    case HOST_LEASE_RELEASE:
+    case MESSAGE_LEASE_RELEASE:
         lease_table_release(&g->leases, peer, &l->db, l->epoch);
         step(g);
         break;
-    case HOST_LEASE_PROBE:
+    case MESSAGE_LEASE_PROBE:
         on_probe(g, peer, l);
         break;
-    case HOST_LEASE_ALIVE:
+    case MESSAGE_LEASE_ALIVE:
         on_alive(g, peer, l);
         break;
-    case HOST_READ_ASK:
+    case MESSAGE_READ_ASK:
         on_read_ask(g, peer, l);
         break;
-    case HOST_READ_INDEX:
+    case MESSAGE_READ_INDEX:
         read_index_packet(g, l);
         break;
-    case HOST_LEASE_TAKE:
+    case MESSAGE_LEASE_TAKE:
         hand_over(g, peer, l->term);
         break;
     default:
@@ -297,13 +300,13 @@ static void on_lease(struct group_state *g, uint64_t peer, uint8_t kind,
 void leases_packet(struct group_state *g, uint64_t peer, uint8_t kind,
                    const void *payload, size_t len)
 {
-    struct host_lease l;
+    struct lease_message l;
 
-    if (kind == HOST_LEASE_TABLE) {
+    if (kind == MESSAGE_LEASE_TABLE) {
         if (peer == g->former && leads(g)) {
             take_over(g, payload, len);
         }
-    } else if (host_lease_decode(payload, len, &l) == 0) {
+    } else if (lease_message_decode(payload, len, &l) == 0) {
         on_lease(g, peer, kind, &l);
     }
 }
@@ -324,14 +327,14 @@ bool leases_take_back(struct group_state *g, uint64_t id)
 }
 
 /* A lease table's `send`. */
-static void send_word(void *data, uint64_t to, enum host_kind kind,
-                      struct host_lease *l)
+static void send_word(void *data, uint64_t to, enum message_kind kind,
+                      struct lease_message *l)
 {
     struct group_state *g = data;
 
     l->term = g->proof.term;
     l->index = groups_last_index(g->node->groups, g->group);
-    host_lease_send(g->node, to, (uint8_t)kind, g->group, l);
+    send_lease_message(g->node, to, (uint8_t)kind, g->group, l);
 }
 
 void leases_init(struct group_state *g)

@@ -393,8 +393,8 @@ void membership_tell(struct node *n, uint64_t peer)
     buf_init(&out, PACKET_BYTES_MAX);
     if (join_answer_encode(&list, &out) == 0) {
         (void)groups_send(n->groups, peer,
-                          now ? HOST_MEMBERS : HOST_MEMBERS_ONCE, 0, out.data,
-                          out.len);
+                          now ? MESSAGE_MEMBERS : MESSAGE_MEMBERS_ONCE, 0,
+                          out.data, out.len);
     }
     buf_close(&out);
 }
@@ -404,7 +404,7 @@ void membership_tell(struct node *n, uint64_t peer)
 void membership_meet(struct node *n, uint64_t peer)
 {
     membership_tell(n, peer);
-    (void)groups_send(n->groups, peer, HOST_MEMBERS, 0, "", 0);
+    (void)groups_send(n->groups, peer, MESSAGE_MEMBERS, 0, "", 0);
 }
 
 static void note_told(struct node *n, const struct member_info *m)

@@ -13,7 +13,7 @@
 #include <string.h>
 
 #include "base/err.h"
-#include "node/core/host_send.h"
+#include "node/core/send.h"
 #include "node/files/consistent_read.h"
 #include "node/files/scrub.h"
 #include "node/node.h"
@@ -46,7 +46,7 @@ static void tell(struct node *n, uint64_t peer, unsigned group,
 
     buf_init(&out, PACKET_BYTES_MAX);
     if (n->groups != NULL && verify_answer_encode(a, &out) == 0) {
-        host_send(n, peer, HOST_VERIFY_ANSWER, group, &out);
+        send_to_node(n, peer, MESSAGE_VERIFY_ANSWER, group, &out);
     }
     buf_close(&out);
 }

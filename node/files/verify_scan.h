@@ -4,7 +4,7 @@
 
 #include "node/node.h"
 
-/* HOST_VERIFY_ASK: `peer` is told how far it is, and the end. */
+/* MESSAGE_VERIFY_ASK: `peer` is told how far it is, and the end. */
 void verify_scan_ask(struct node *n, uint64_t peer, unsigned group,
                      const void *payload, size_t len);
 void verify_scan_drop_all(struct node *n);

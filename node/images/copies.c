@@ -9,8 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "node/core/host_send.h"
 #include "node/core/members.h"
+#include "node/core/send.h"
 #include "node/node.h"
 #include "wire/copies.h"
 
@@ -88,7 +88,7 @@ static void tell(struct node *n, unsigned group, const struct buf *list,
     for (unsigned i = 0; i < n->n_members; i++) {
         uint64_t id = n->members[i].id;
         if (id != n->env.node_id && (all || !was_there(before, id))) {
-            host_send(n, id, HOST_COPIES, group, list);
+            send_to_node(n, id, MESSAGE_COPIES, group, list);
         }
     }
 }

@@ -17,7 +17,7 @@ struct node;
  * there is news. Once a second. */
 void copies_tell(struct node *n);
 
-/* A HOST_COPIES. */
+/* A MESSAGE_COPIES. */
 void copies_heard(struct node *n, uint64_t peer, unsigned group,
                   const void *payload, size_t len);
 

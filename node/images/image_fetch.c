@@ -23,7 +23,7 @@
 #include "base/err.h"
 #include "base/failpoint.h"
 #include "base/log.h"
-#include "node/core/host_send.h"
+#include "node/core/send.h"
 #include "node/files/member_file.h"
 #include "node/files/scrub.h"
 #include "node/images/images.h"
@@ -75,12 +75,12 @@ static void ask_later(struct database *db, uint64_t us)
 }
 
 static void say(struct node *n, struct database *db, uint8_t kind,
-                struct host_image *m)
+                struct image_message *m)
 {
     m->db = db->m->uuid;
     m->id = db->fetch->id;
     db->fetch->spoke_us = now(db);
-    host_image_send(n, db->fetch->peer, kind, db->group, m);
+    send_image_message(n, db->fetch->peer, kind, db->group, m);
 }
 
 /* ---- asking -------------------------------------------------------------- */
@@ -143,7 +143,7 @@ static void read_again(struct database *db)
 static void ask(struct node *n, struct database *db)
 {
     struct image_fetch *f = db->fetch;
-    struct host_image m = {.first = 0};
+    struct image_message m = {.first = 0};
     struct uuid random;
 
     if (gives_up(db)) {
@@ -168,7 +168,7 @@ static void ask(struct node *n, struct database *db)
         return;
     }
     memcpy(&f->id, random.b, sizeof f->id);
-    say(n, db, HOST_IMAGE_ASK, &m);
+    say(n, db, MESSAGE_IMAGE_ASK, &m);
 }
 
 static void start(struct node *n, struct database *db)
@@ -216,7 +216,7 @@ static int append_hashes(const struct image_fetch *f, uint32_t count,
 static void ask_pages(struct node *n, struct database *db)
 {
     struct image_fetch *f = db->fetch;
-    struct host_image m = {.first = f->next};
+    struct image_message m = {.first = f->next};
     uint32_t left = f->pages - f->next + 1;
     uint64_t wait = image_pace_wait(&n->image_pace, now(db));
     struct buf hashes;
@@ -237,17 +237,17 @@ static void ask_pages(struct node *n, struct database *db)
         f->covered = 0;
         f->parts = IMAGE_PARTS_MAX;
         f->heard_us = now(db);
-        say(n, db, HOST_IMAGE_MORE, &m);
+        say(n, db, MESSAGE_IMAGE_MORE, &m);
     }
     buf_close(&hashes);
 }
 
 static void keep_alive(struct node *n, struct database *db)
 {
-    struct host_image m = {.first = 0};
+    struct image_message m = {.first = 0};
 
     if (now(db) - db->fetch->spoke_us >= ALIVE_US) {
-        say(n, db, HOST_IMAGE_MORE, &m);
+        say(n, db, MESSAGE_IMAGE_MORE, &m);
     }
 }
 
@@ -301,7 +301,7 @@ static bool new_enough(const struct database *db, uint64_t txid)
 }
 
 void image_fetch_begin(struct node *n, struct database *db, uint64_t peer,
-                       const struct host_image *m)
+                       const struct image_message *m)
 {
     struct image_fetch *f = db->fetch;
 
@@ -348,7 +348,7 @@ void image_fetch_prepared(struct node *n, struct database *db, int rv)
 }
 
 void image_fetch_no(struct node *n, struct database *db, uint64_t peer,
-                    const struct host_image *m)
+                    const struct image_message *m)
 {
     struct image_fetch *f = db->fetch;
 
@@ -423,7 +423,7 @@ int image_fetch_percent(const struct database *db)
     return db->fetch == NULL ? -1 : (int)db->image.percent;
 }
 
-static int keep_answer(struct image_fetch *f, const struct host_image *m)
+static int keep_answer(struct image_fetch *f, const struct image_message *m)
 {
     struct image_answer *a = malloc(sizeof *a + m->part_len);
 
@@ -455,7 +455,7 @@ static void note_answer(struct image_fetch *f, uint32_t count)
 static void maybe_install(struct node *n, struct database *db)
 {
     struct image_fetch *f = db->fetch;
-    struct host_image m = {.first = 0};
+    struct image_message m = {.first = 0};
 
     if (f->state == FETCH_LOADING && f->next > f->pages &&
         list_empty(&f->held) && db->job == NULL) {
@@ -463,7 +463,7 @@ static void maybe_install(struct node *n, struct database *db)
             ask_later(db, AFTER_FAILURE_US);
             return;
         }
-        say(n, db, HOST_IMAGE_END, &m);
+        say(n, db, MESSAGE_IMAGE_END, &m);
         f->state = FETCH_INSTALLING;
         image_load_install(n, db);
     }
@@ -479,7 +479,7 @@ static void go_on(struct node *n, struct database *db)
 }
 
 void image_fetch_pages(struct node *n, struct database *db, uint64_t peer,
-                       const struct host_image *m)
+                       const struct image_message *m)
 {
     struct image_fetch *f = db->fetch;
 

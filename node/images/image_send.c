@@ -14,7 +14,7 @@
 #include "base/err.h"
 #include "base/failpoint.h"
 #include "base/log.h"
-#include "node/core/host_send.h"
+#include "node/core/send.h"
 #include "node/files/consistent_read.h"
 #include "node/files/scrub.h"
 #include "node/images/images.h"
@@ -86,16 +86,16 @@ static void transfer_end(struct transfer *t)
 static void send_no(struct node *n, struct database *db, uint64_t peer,
                     uint64_t id)
 {
-    struct host_image m = {.id = id};
+    struct image_message m = {.id = id};
 
     if (db->m != NULL) {
         m.db = db->m->uuid;
     }
-    host_image_send(n, peer, HOST_IMAGE_NO, db->group, &m);
+    send_image_message(n, peer, MESSAGE_IMAGE_NO, db->group, &m);
 }
 
 void image_send_ask(struct node *n, struct database *db, uint64_t peer,
-                    const struct host_image *m)
+                    const struct image_message *m)
 {
     struct transfer *t;
 
@@ -124,7 +124,7 @@ void image_send_ask(struct node *n, struct database *db, uint64_t peer,
 static void begin(struct transfer *t)
 {
     struct database *db = t->db;
-    struct host_image m = {.db = db->m->uuid, .id = t->id};
+    struct image_message m = {.db = db->m->uuid, .id = t->id};
 
     if (db->checksum.sum != db->applied_sum ||
         image_source_open(db->apply, &db->checksum, 1, UINT32_MAX,
@@ -138,7 +138,7 @@ static void begin(struct transfer *t)
     m.page_size = t->page_size = apply_page_size(db->apply);
     m.pages = image_source_pages(t->source);
     t->used_us = now(db);
-    host_image_send(t->node, t->peer, HOST_IMAGE_BEGIN, db->group, &m);
+    send_image_message(t->node, t->peer, MESSAGE_IMAGE_BEGIN, db->group, &m);
     log_info("image_sending", "db=%s node=%" PRIu64 " pages=%u", db->name,
              t->peer, m.pages);
 }
@@ -187,18 +187,18 @@ static void advance(struct transfer *t)
 
 static void answer(struct transfer *t)
 {
-    struct host_image m = {.db = t->db->m->uuid,
-                           .id = t->id,
-                           .first = t->first,
-                           .count = t->found.covered,
-                           .part = t->part.data,
-                           .part_len = t->part.len};
+    struct image_message m = {.db = t->db->m->uuid,
+                              .id = t->id,
+                              .first = t->first,
+                              .count = t->found.covered,
+                              .part = t->part.data,
+                              .part_len = t->part.len};
 
     FAILPOINT("image.send");
     advance(t);
     t->used_us = t->spoke_us = now(t->db);
     image_pace_spend(&t->node->image_pace, t->used_us, m.part_len);
-    host_image_send(t->node, t->peer, HOST_IMAGE_PAGES, t->db->group, &m);
+    send_image_message(t->node, t->peer, MESSAGE_IMAGE_PAGES, t->db->group, &m);
 }
 
 static void serve(struct transfer *t);
@@ -234,7 +234,7 @@ static void on_done(uv_work_t *w, int status)
 static void serve(struct transfer *t)
 {
     struct database *db = t->db;
-    struct host_image alive = {.db = db->m->uuid, .id = t->id};
+    struct image_message alive = {.db = db->m->uuid, .id = t->id};
     uint64_t wait = image_pace_wait(&t->node->image_pace, now(db));
 
     if (wait == 0) {
@@ -245,13 +245,14 @@ static void serve(struct transfer *t)
     }
     if (now(db) - t->spoke_us >= ALIVE_US) {
         t->spoke_us = now(db);
-        host_image_send(t->node, t->peer, HOST_IMAGE_PAGES, db->group, &alive);
+        send_image_message(t->node, t->peer, MESSAGE_IMAGE_PAGES, db->group,
+                           &alive);
     }
     db->env->wake_after(db->env->data, db, wait < ALIVE_US ? wait : ALIVE_US);
 }
 
 /* A request's range and hashes; false when there is no memory for them. */
-static bool note_request(struct transfer *t, const struct host_image *m)
+static bool note_request(struct transfer *t, const struct image_message *m)
 {
     free(t->hashes);
     t->hashes = NULL;
@@ -270,7 +271,7 @@ static bool note_request(struct transfer *t, const struct host_image *m)
 }
 
 void image_send_more(struct node *n, struct database *db, uint64_t peer,
-                     const struct host_image *m)
+                     const struct image_message *m)
 {
     struct transfer *t = find(db, peer, m->id);
     uint32_t pages;
@@ -282,7 +283,7 @@ void image_send_more(struct node *n, struct database *db, uint64_t peer,
     pages = image_source_pages(t->source);
     t->used_us = now(db);
     if (t->working || t->count != 0 || m->count == 0 ||
-        !host_image_range_valid(m) || m->first > pages ||
+        !image_message_range_valid(m) || m->first > pages ||
         m->count > pages - m->first + 1) {
         return; /* a sign of life, asked twice, or nonsense */
     }
@@ -294,7 +295,7 @@ void image_send_more(struct node *n, struct database *db, uint64_t peer,
 }
 
 void image_send_end(struct node *n, struct database *db, uint64_t peer,
-                    const struct host_image *m)
+                    const struct image_message *m)
 {
     struct transfer *t = find(db, peer, m->id);
 

@@ -5,11 +5,11 @@
 #include "node/node.h"
 
 void image_send_ask(struct node *n, struct database *db, uint64_t peer,
-                    const struct host_image *m);
+                    const struct image_message *m);
 void image_send_more(struct node *n, struct database *db, uint64_t peer,
-                     const struct host_image *m);
+                     const struct image_message *m);
 void image_send_end(struct node *n, struct database *db, uint64_t peer,
-                    const struct host_image *m);
+                    const struct image_message *m);
 void image_send_step(struct node *n, struct database *db);
 void image_send_drop(struct node *n, struct database *db, uint64_t peer);
 /* In DB_FETCHING, which whoever wants an image has set, and db->in_place where
@@ -17,11 +17,11 @@ void image_send_drop(struct node *n, struct database *db, uint64_t peer);
  * DB_OPENING, DB_READY or DB_REFUSED. */
 void image_fetch_step(struct node *n, struct database *db);
 void image_fetch_begin(struct node *n, struct database *db, uint64_t peer,
-                       const struct host_image *m);
+                       const struct image_message *m);
 void image_fetch_no(struct node *n, struct database *db, uint64_t peer,
-                    const struct host_image *m);
+                    const struct image_message *m);
 void image_fetch_pages(struct node *n, struct database *db, uint64_t peer,
-                       const struct host_image *m);
+                       const struct image_message *m);
 /* The link to that node is down. */
 void image_fetch_lost(struct database *db, uint64_t peer);
 void image_fetch_cancel(struct database *db);

@@ -1,5 +1,5 @@
 #include "node/sessions/read_index.h"
-#include "node/core/host_send.h"
+#include "node/core/send.h"
 
 #define AGAIN_US 2000u
 
@@ -8,7 +8,7 @@ static uint64_t now_of(const struct group_state *g)
     return g->node->env.now_us(g->node);
 }
 
-void read_index_packet(struct group_state *g, const struct host_lease *l)
+void read_index_packet(struct group_state *g, const struct lease_message *l)
 {
     uint64_t age = lease_outlived_us(l->us);
 
@@ -22,12 +22,12 @@ void read_index_packet(struct group_state *g, const struct host_lease *l)
 static void ask(struct group_state *g)
 {
     struct node *n = g->node;
-    struct host_lease l = {.stamp = now_of(g)};
+    struct lease_message l = {.stamp = now_of(g)};
 
     if (l.stamp - g->proof.read.asked_us >= AGAIN_US) {
         g->proof.read.asked_us = l.stamp;
-        host_lease_send(n, groups_leader(n->groups, g->group), HOST_READ_ASK,
-                        g->group, &l);
+        send_lease_message(n, groups_leader(n->groups, g->group),
+                           MESSAGE_READ_ASK, g->group, &l);
     }
 }
 

@@ -12,7 +12,7 @@
  * known. */
 void read_index_find(struct database *db, struct session *s);
 
-/* HOST_READ_INDEX */
-void read_index_packet(struct group_state *g, const struct host_lease *l);
+/* MESSAGE_READ_INDEX */
+void read_index_packet(struct group_state *g, const struct lease_message *l);
 
 #endif

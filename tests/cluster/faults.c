@@ -331,8 +331,8 @@ static void forge_lease(struct sim *s)
     struct sim_node *n = any_node(s);
     unsigned db = (unsigned)draw(s, SIM_DBS);
     struct database *d = node_db(n, db);
-    struct host_lease l = {.stamp = s->now_us + n->node.env.start,
-                           .us = s->times.lease_us};
+    struct lease_message l = {.stamp = s->now_us + n->node.env.start,
+                              .us = s->times.lease_us};
     struct forged *f;
 
     if (d == NULL || d->m == NULL || !s->forges) {

@@ -168,7 +168,8 @@ static void flush_side(struct transport *t, struct side *side)
                        &used) == 0) {
         struct flying *p;
         at += used;
-        if ((packet.kind == HOST_MEMBERS || packet.kind == HOST_MEMBERS_ONCE) &&
+        if ((packet.kind == MESSAGE_MEMBERS ||
+             packet.kind == MESSAGE_MEMBERS_ONCE) &&
             t->node->sim->plan.mutant == MUTANT_NOT_TOLD) {
             continue;
         }

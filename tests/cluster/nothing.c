@@ -23,7 +23,7 @@
 #include "vfs/image.h"
 
 void image_send_ask(struct node *n, struct database *db, uint64_t peer,
-                    const struct host_image *m)
+                    const struct image_message *m)
 {
     (void)n;
     (void)db;
@@ -32,7 +32,7 @@ void image_send_ask(struct node *n, struct database *db, uint64_t peer,
 }
 
 void image_send_more(struct node *n, struct database *db, uint64_t peer,
-                     const struct host_image *m)
+                     const struct image_message *m)
 {
     (void)n;
     (void)db;
@@ -41,7 +41,7 @@ void image_send_more(struct node *n, struct database *db, uint64_t peer,
 }
 
 void image_send_end(struct node *n, struct database *db, uint64_t peer,
-                    const struct host_image *m)
+                    const struct image_message *m)
 {
     (void)n;
     (void)db;
@@ -75,7 +75,7 @@ void consistent_read_step(struct node *n, struct database *db)
 }
 
 void image_fetch_begin(struct node *n, struct database *db, uint64_t peer,
-                       const struct host_image *m)
+                       const struct image_message *m)
 {
     (void)n;
     (void)db;
@@ -84,7 +84,7 @@ void image_fetch_begin(struct node *n, struct database *db, uint64_t peer,
 }
 
 void image_fetch_no(struct node *n, struct database *db, uint64_t peer,
-                    const struct host_image *m)
+                    const struct image_message *m)
 {
     (void)n;
     (void)db;
@@ -93,7 +93,7 @@ void image_fetch_no(struct node *n, struct database *db, uint64_t peer,
 }
 
 void image_fetch_pages(struct node *n, struct database *db, uint64_t peer,
-                       const struct host_image *m)
+                       const struct image_message *m)
 {
     (void)n;
     (void)db;

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "tests/cluster/sim.h"
-#include "wire/host.h"
+#include "wire/node_message.h"
 #include "wire/raft_message.h"
 
 static void tell_raft(const struct raft_message *m)
@@ -52,15 +52,15 @@ void tell_packet(struct sim *s, unsigned from, unsigned to, bool lost,
         raft_message_decode(p->payload, p->len, &m) == 0) {
         tell_raft(&m);
         raft_message_close(&m);
-    } else if (p->len == HOST_LEASE_BYTES) {
+    } else if (p->len == MESSAGE_LEASE_BYTES) {
         static const char *const names[] = {
             "ask",  "grant", "recall",   "release",   "",      "",
             "",     "",      "",         "",          "probe", "alive",
             "take", "table", "read_ask", "read_index"};
-        struct host_lease l;
-        host_lease_decode(p->payload, p->len, &l);
+        struct lease_message l;
+        lease_message_decode(p->payload, p->len, &l);
         printf("lease %s db=%02x%02x epoch=%llx term=%llu index=%llu us=%llu\n",
-               names[p->kind - HOST_LEASE_ASK], l.db.b[0], l.db.b[1],
+               names[p->kind - MESSAGE_LEASE_ASK], l.db.b[0], l.db.b[1],
                (unsigned long long)l.epoch, (unsigned long long)l.term,
                (unsigned long long)l.index, (unsigned long long)l.us);
     } else {

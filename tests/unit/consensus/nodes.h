@@ -149,7 +149,7 @@ static void on_caught_up(struct node *node, unsigned group)
 static void on_packet(struct node *node, uint64_t peer, uint8_t kind,
                       unsigned group, const void *payload, size_t len)
 {
-    assert_int_equal(kind, PACKET_HOST + 3);
+    assert_int_equal(kind, PACKET_NODE + 3);
     assert_int_equal(group, 1);
     assert_int_equal(len, 5);
     assert_memory_equal(payload, "hello", 5);

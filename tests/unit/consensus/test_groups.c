@@ -217,18 +217,18 @@ static bool packets_arrived(struct cluster *c)
     return c->nodes[1].packets == 1 && c->nodes[2].packets == 1;
 }
 
-static void host_packets_and_the_cluster_id_get_through(void **state)
+static void node_messages_and_the_cluster_id_get_through(void **state)
 {
     struct cluster *c = running_cluster(2);
     struct uuid id = {{1, 2, 3}}, other = {{4}}, got;
 
     (void)state;
     assert_int_equal(
-        groups_send(c->nodes[0].g, 2, PACKET_HOST + 3, 1, "hello", 5), 0);
+        groups_send(c->nodes[0].g, 2, PACKET_NODE + 3, 1, "hello", 5), 0);
     assert_int_equal(
-        groups_send(c->nodes[1].g, 3, PACKET_HOST + 3, 1, "hello", 5), 0);
+        groups_send(c->nodes[1].g, 3, PACKET_NODE + 3, 1, "hello", 5), 0);
     assert_int_equal(
-        groups_send(c->nodes[1].g, 9, PACKET_HOST + 3, 1, "hello", 5),
+        groups_send(c->nodes[1].g, 9, PACKET_NODE + 3, 1, "hello", 5),
         ERR_CLOSED);
     must(c, packets_arrived, "both packets");
     assert_int_equal(groups_set_cluster(c->nodes[0].g, &id), 0);
@@ -399,7 +399,7 @@ int main(void)
         TEST(a_node_knows_when_its_group_cannot_commit),
         TEST(a_replica_follows_but_does_not_vote),
         TEST(the_logs_in_memory_are_bounded),
-        TEST(host_packets_and_the_cluster_id_get_through),
+        TEST(node_messages_and_the_cluster_id_get_through),
         TEST(a_start_that_fails_leaves_nothing_behind),
         TEST(stopping_at_once_is_fine),
         TEST(a_failing_store_stops_the_node),

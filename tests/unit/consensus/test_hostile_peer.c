@@ -72,7 +72,7 @@ static size_t packed(uint8_t *out, uint8_t kind, const void *payload,
 static void a_first_packet_that_is_no_hello_ends_the_connection(void **state)
 {
     static const uint8_t kinds[] = {PACKET_PING, PACKET_RAFT, PACKET_REFUSED,
-                                    PACKET_HOST};
+                                    PACKET_NODE};
     struct node a = node_at(*state, 1, "127.0.0.1");
     uint8_t bytes[256];
     size_t len;

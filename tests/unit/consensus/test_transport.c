@@ -115,7 +115,7 @@ static void queued_in_place_arrives_like_sent(void **state)
     assert_null(transport_queue(a.transport, 7));
     queue = transport_queue(a.transport, 2);
     assert_non_null(queue);
-    begin = packet_begin(queue, PACKET_HOST, 5);
+    begin = packet_begin(queue, PACKET_NODE, 5);
     buf_append(queue, "hello there", 11);
     assert_int_equal(packet_end(queue, begin), 0);
     transport_queued(a.transport, 2);
@@ -181,7 +181,7 @@ static void the_largest_packet_arrives_whole(void **state)
 
     start_pair(*state, &a, &b);
     for (int i = 0; i < 3; i++) {
-        assert_int_equal(transport_send(a.transport, 2, PACKET_HOST, 0, bytes,
+        assert_int_equal(transport_send(a.transport, 2, PACKET_NODE, 0, bytes,
                                         PACKET_BYTES_MAX),
                          0);
     }
@@ -200,7 +200,7 @@ static void one_byte_above_the_largest_is_refused_without_harm(void **state)
     struct node a, b;
 
     start_pair(*state, &a, &b);
-    assert_int_equal(transport_send(a.transport, 2, PACKET_HOST, 0, bytes,
+    assert_int_equal(transport_send(a.transport, 2, PACKET_NODE, 0, bytes,
                                     PACKET_BYTES_MAX + 1),
                      ERR_TOO_BIG);
     send_numbers(&a, 2, 0, 1);
@@ -219,7 +219,7 @@ static void a_queue_above_its_limit_drops_the_connection_later(void **state)
 
     start_pair(*state, &a, &b);
     while (rc == 0 && sent < 1000) {
-        rc = transport_send(a.transport, 2, PACKET_HOST, 0, bytes,
+        rc = transport_send(a.transport, 2, PACKET_NODE, 0, bytes,
                             PACKET_BYTES_MAX);
         sent += rc == 0;
     }
@@ -299,7 +299,7 @@ static void what_was_queued_before_the_stop_still_arrives(void **state)
 
     start_pair(*state, &a, &b);
     for (int i = 0; i < 8; i++) {
-        assert_int_equal(transport_send(a.transport, 2, PACKET_HOST, 0, bytes,
+        assert_int_equal(transport_send(a.transport, 2, PACKET_NODE, 0, bytes,
                                         PACKET_BYTES_MAX),
                          0);
         /* Unread input must not take the last bytes away. */
@@ -325,7 +325,7 @@ static void stopping_does_not_wait_for_a_peer_that_does_not_read(void **state)
     raw_join(&r, &a, 1);
     assert_true(run_until(*state, is_up, &a, NULL));
     for (int i = 0; i < 20; i++) {
-        assert_int_equal(transport_send(a.transport, 1, PACKET_HOST, 0, bytes,
+        assert_int_equal(transport_send(a.transport, 1, PACKET_NODE, 0, bytes,
                                         PACKET_BYTES_MAX),
                          0);
     }

@@ -70,18 +70,18 @@ struct world {
     bool woken;
 
     uint64_t leader, term, applied;
-    bool mute;             /* no leader renews a lease by itself, */
-    bool renews;           /* as it would now: `ask` */
-    struct host_lease ask; /* the last question */
-    bool fresh;            /* a quorum was heard lately */
-    int propose_rv;        /* not 0: entries do not leave this node */
-    struct list flight;    /* world_entry: proposed, not yet in the log */
-    struct list seen;      /* world_entry: one of each that was ever proposed */
-    unsigned n_proposed;   /* copies that left */
-    struct checksum file;  /* what the local file holds */
-    uint64_t known_sum;    /* of it when the applier last had it in hand */
-    unsigned n_foreign;    /* times it found something else there */
-    struct checksum log;   /* what the log says the database holds */
+    bool mute;                /* no leader renews a lease by itself, */
+    bool renews;              /* as it would now: `ask` */
+    struct lease_message ask; /* the last question */
+    bool fresh;               /* a quorum was heard lately */
+    int propose_rv;           /* not 0: entries do not leave this node */
+    struct list flight;       /* world_entry: proposed, not yet in the log */
+    struct list seen;     /* world_entry: one of each that was ever proposed */
+    unsigned n_proposed;  /* copies that left */
+    struct checksum file; /* what the local file holds */
+    uint64_t known_sum;   /* of it when the applier last had it in hand */
+    unsigned n_foreign;   /* times it found something else there */
+    struct checksum log;  /* what the log says the database holds */
     unsigned n_accepted;
     bool job_waits; /* jobs on the file end by world_job_done only */
     bool backfill_due, reset_due; /* the WAL is to be written back */
@@ -440,12 +440,12 @@ static inline uint64_t world_epoch(const struct world *w, uint64_t epoch)
 }
 
 static inline void world_lease_send(void *data, struct database *db,
-                                    uint8_t kind, const struct host_lease *l)
+                                    uint8_t kind, const struct lease_message *l)
 {
     struct world *w = data;
 
     assert_non_null(db->m);
-    if (kind == HOST_LEASE_RELEASE) {
+    if (kind == MESSAGE_LEASE_RELEASE) {
         w->n_released++;
         w->released_epoch = l->epoch & UINT32_MAX;
         if (w->on_release != NULL) {
@@ -453,7 +453,7 @@ static inline void world_lease_send(void *data, struct database *db,
         }
         return;
     }
-    assert_int_equal(kind, HOST_LEASE_ASK);
+    assert_int_equal(kind, MESSAGE_LEASE_ASK);
     w->ask = *l;
     w->renews = !w->mute && l->epoch != 0;
     w->n_renewed += w->renews;
@@ -464,12 +464,12 @@ static inline void world_lease_send(void *data, struct database *db,
 /* The leader's grant, for what was asked last. */
 static inline void world_answer(struct world *w, uint64_t epoch, uint64_t index)
 {
-    struct host_lease l = {.db = w->db.m->uuid,
-                           .epoch = epoch,
-                           .index = index,
-                           .term = w->term,
-                           .stamp = w->ask.stamp,
-                           .us = w->env.times.lease_us};
+    struct lease_message l = {.db = w->db.m->uuid,
+                              .epoch = epoch,
+                              .index = index,
+                              .term = w->term,
+                              .stamp = w->ask.stamp,
+                              .us = w->env.times.lease_us};
 
     w->renews = false;
     lease_granted(&w->db, &l);

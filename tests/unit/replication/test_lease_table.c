@@ -17,16 +17,16 @@ enum { TERM = 7, VALID = 8000, OUTLIVED = 9000 };
 
 static const struct uuid db = {{1}}, second = {{2}};
 static char said[256]; /* "G1 R1 G2 ": grants and recalls by node */
-static struct host_lease granted;
+static struct lease_message granted;
 static uint64_t now;
 
-static void on_send(void *data, uint64_t node, enum host_kind kind,
-                    struct host_lease *l)
+static void on_send(void *data, uint64_t node, enum message_kind kind,
+                    struct lease_message *l)
 {
     (void)data;
     snprintf(said + strlen(said), sizeof said - strlen(said), "%c%d ",
-             kind == HOST_LEASE_GRANT ? 'G' : 'R', (int)node);
-    if (kind == HOST_LEASE_GRANT) {
+             kind == MESSAGE_LEASE_GRANT ? 'G' : 'R', (int)node);
+    if (kind == MESSAGE_LEASE_GRANT) {
         granted = *l;
     }
 }
@@ -67,7 +67,7 @@ static void step(struct lease_table *t)
 
 static void ask_as(struct lease_table *t, uint64_t node, uint64_t epoch)
 {
-    struct host_lease l = {.db = db, .epoch = epoch, .stamp = now + node};
+    struct lease_message l = {.db = db, .epoch = epoch, .stamp = now + node};
 
     assert_int_equal(lease_table_ask(t, node, &l, now), 0);
     step(t);
@@ -203,7 +203,7 @@ static void a_holder_that_asks_before_it_says_that_it_lives_keeps_it(
     void **state)
 {
     struct lease_table *t = *state;
-    struct host_lease l = {.db = db};
+    struct lease_message l = {.db = db};
 
     ask(t, 1);
     l.epoch = granted.epoch;
@@ -307,7 +307,7 @@ static void a_node_that_is_back_before_others_wrote_has_it_still(void **state)
 static void without_proof_nothing_is_granted(void **state)
 {
     struct lease_table *t = *state;
-    struct host_lease l = {.db = db};
+    struct lease_message l = {.db = db};
 
     lease_table_ask(t, 1, &l, now);
     assert_true(lease_table_waits(t, now));
@@ -498,7 +498,7 @@ static void who_is_silent_is_handed_over_and_who_gave_it_back_is_not(
     void **state)
 {
     struct lease_table *old = *state, *t = next_leader();
-    struct host_lease l = {.db = second};
+    struct lease_message l = {.db = second};
     struct buf out;
 
     ask(old, 1);
@@ -589,7 +589,7 @@ static void a_table_that_is_not_for_this_leader_is_ignored(void **state)
     buf_init(&out, 1024);
     lease_table_hand_over(old, TERM + 1, now, &out);
     for (size_t n = 0; n < out.len; n++) {
-        if (n != HOST_LEASE_BYTES) {
+        if (n != MESSAGE_LEASE_BYTES) {
             assert_int_equal(lease_table_take_over(t, out.data, n, now),
                              ERR_CORRUPT);
         }
@@ -609,14 +609,14 @@ static void a_table_that_is_not_for_this_leader_is_ignored(void **state)
 static void a_table_with_impossible_times_is_refused(void **state)
 {
     struct lease_table *t = next_leader();
-    struct host_lease head = {.term = TERM + 1},
-                      l = {.db = db, .node = 1, .us = UINT64_MAX};
+    struct lease_message head = {.term = TERM + 1},
+                         l = {.db = db, .node = 1, .us = UINT64_MAX};
     struct buf out;
 
     (void)state;
     buf_init(&out, 1024);
-    host_lease_encode(&head, &out);
-    host_lease_encode(&l, &out);
+    lease_message_encode(&head, &out);
+    lease_message_encode(&l, &out);
     assert_int_equal(lease_table_take_over(t, out.data, out.len, now),
                      ERR_CORRUPT);
     assert_false(lease_table_is_open(t, now));

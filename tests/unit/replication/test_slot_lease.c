@@ -210,10 +210,10 @@ static void a_grant_of_another_term_is_ignored(void **state)
     struct world *w = *state;
     struct guest *g = guest_open(w);
 
-    struct host_lease old = {.epoch = world_epoch(w, 1),
-                             .term = w->term,
-                             .stamp = w->env.start + w->now_us,
-                             .us = w->env.times.lease_us};
+    struct lease_message old = {.epoch = world_epoch(w, 1),
+                                .term = w->term,
+                                .stamp = w->env.start + w->now_us,
+                                .us = w->env.times.lease_us};
 
     guest_lock(w, g);
     world_lead(w, NODE_THERE);

@@ -70,9 +70,9 @@ static void a_packet_made_in_place_equals_a_written_one(void **state)
     struct buf *out = *state;
     size_t begin, half;
 
-    packet_write(out, PACKET_HOST, 3, "payload", 7);
+    packet_write(out, PACKET_NODE, 3, "payload", 7);
     half = out->len;
-    begin = packet_begin(out, PACKET_HOST, 3);
+    begin = packet_begin(out, PACKET_NODE, 3);
     buf_append(out, "pay", 3);
     buf_append(out, "load", 4);
     assert_int_equal(packet_end(out, begin), 0);

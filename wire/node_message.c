@@ -1,4 +1,4 @@
-#include "wire/host.h"
+#include "wire/node_message.h"
 
 #include "base/bytes.h"
 #include "base/err.h"
@@ -8,9 +8,9 @@
 #define IMAGE_BYTES 64
 #define PREFER_BYTES 12
 
-int host_lease_encode(const struct host_lease *l, struct buf *out)
+int lease_message_encode(const struct lease_message *l, struct buf *out)
 {
-    uint8_t *p = buf_room(out, HOST_LEASE_BYTES);
+    uint8_t *p = buf_room(out, MESSAGE_LEASE_BYTES);
 
     if (p == NULL) {
         return out->err;
@@ -22,15 +22,15 @@ int host_lease_encode(const struct host_lease *l, struct buf *out)
     put_le64(p + 40, l->stamp);
     put_le64(p + 48, l->us);
     put_le64(p + 56, l->node);
-    buf_added(out, HOST_LEASE_BYTES);
+    buf_added(out, MESSAGE_LEASE_BYTES);
     return 0;
 }
 
-int host_lease_decode(const void *bytes, size_t len, struct host_lease *l)
+int lease_message_decode(const void *bytes, size_t len, struct lease_message *l)
 {
     const uint8_t *p = bytes;
 
-    if (len != HOST_LEASE_BYTES) {
+    if (len != MESSAGE_LEASE_BYTES) {
         return ERR_CORRUPT;
     }
     memcpy(l->db.b, p, 16);
@@ -43,7 +43,7 @@ int host_lease_decode(const void *bytes, size_t len, struct host_lease *l)
     return 0;
 }
 
-int host_image_encode(const struct host_image *m, struct buf *out)
+int image_message_encode(const struct image_message *m, struct buf *out)
 {
     uint8_t *p = buf_room(out, IMAGE_BYTES);
 
@@ -63,7 +63,7 @@ int host_image_encode(const struct host_image *m, struct buf *out)
     return buf_append(out, m->part, m->part_len);
 }
 
-int host_image_decode(const void *bytes, size_t len, struct host_image *m)
+int image_message_decode(const void *bytes, size_t len, struct image_message *m)
 {
     const uint8_t *p = bytes;
 
@@ -84,7 +84,7 @@ int host_image_decode(const void *bytes, size_t len, struct host_image *m)
     return 0;
 }
 
-bool host_image_range_valid(const struct host_image *m)
+bool image_message_range_valid(const struct image_message *m)
 {
     if (m->count > IMAGE_RANGE_PAGES_MAX ||
         (m->part_len != 0 && m->part_len != 8u * (size_t)m->count)) {
@@ -94,7 +94,7 @@ bool host_image_range_valid(const struct host_image *m)
                              m->count - 1 <= PAGE_NUMBER_MAX - m->first);
 }
 
-int host_prefer_encode(const struct host_prefer *p, struct buf *out)
+int prefer_message_encode(const struct prefer_message *p, struct buf *out)
 {
     uint8_t *to = buf_room(out, PREFER_BYTES);
 
@@ -107,7 +107,8 @@ int host_prefer_encode(const struct host_prefer *p, struct buf *out)
     return 0;
 }
 
-int host_prefer_decode(const void *bytes, size_t len, struct host_prefer *p)
+int prefer_message_decode(const void *bytes, size_t len,
+                          struct prefer_message *p)
 {
     const uint8_t *from = bytes;
 

@@ -3,14 +3,14 @@
 #include "base/bytes.h"
 #include "base/limits.h"
 #include "tests/fuzz/fuzz.h"
-#include "wire/host.h"
+#include "wire/node_message.h"
 #include "wire/page.h"
 
-static void check_range(const struct host_image *m)
+static void check_range(const struct image_message *m)
 {
     uint64_t sum = 0;
 
-    if (!host_image_range_valid(m)) {
+    if (!image_message_range_valid(m)) {
         return;
     }
     CHECK(m->count <= IMAGE_RANGE_PAGES_MAX);
@@ -25,25 +25,25 @@ static void check_range(const struct host_image *m)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct host_lease lease;
-    struct host_image image;
-    struct host_prefer prefer;
+    struct lease_message lease;
+    struct image_message image;
+    struct prefer_message prefer;
     struct buf out;
 
     buf_init(&out, size + 1);
-    if (host_lease_decode(data, size, &lease) == 0) {
-        CHECK(host_lease_encode(&lease, &out) == 0);
+    if (lease_message_decode(data, size, &lease) == 0) {
+        CHECK(lease_message_encode(&lease, &out) == 0);
         check_equal(&out, data, size);
         buf_reset(&out);
     }
-    if (host_image_decode(data, size, &image) == 0) {
-        CHECK(host_image_encode(&image, &out) == 0);
+    if (image_message_decode(data, size, &image) == 0) {
+        CHECK(image_message_encode(&image, &out) == 0);
         check_equal(&out, data, size);
         check_range(&image);
     }
-    if (host_prefer_decode(data, size, &prefer) == 0) {
+    if (prefer_message_decode(data, size, &prefer) == 0) {
         buf_reset(&out);
-        CHECK(host_prefer_encode(&prefer, &out) == 0);
+        CHECK(prefer_message_encode(&prefer, &out) == 0);
         check_equal(&out, data, size);
     }
     buf_close(&out);

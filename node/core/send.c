@@ -1,4 +1,4 @@
-#include "node/core/host_send.h"
+#include "node/core/send.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -19,8 +19,8 @@ static void post(struct node *n, uint8_t kind, unsigned group,
     node_wake(n, NULL);
 }
 
-void host_send(struct node *n, uint64_t to, uint8_t kind, unsigned group,
-               const struct buf *out)
+void send_to_node(struct node *n, uint64_t to, uint8_t kind, unsigned group,
+                  const struct buf *out)
 {
     if (to == n->env.node_id) {
         post(n, kind, group, out);
@@ -30,26 +30,26 @@ void host_send(struct node *n, uint64_t to, uint8_t kind, unsigned group,
     }
 }
 
-void host_lease_send(struct node *n, uint64_t to, uint8_t kind, unsigned group,
-                     const struct host_lease *l)
+void send_lease_message(struct node *n, uint64_t to, uint8_t kind,
+                        unsigned group, const struct lease_message *l)
 {
     struct buf out;
 
     buf_init(&out, PACKET_BYTES_MAX);
-    if (host_lease_encode(l, &out) == 0) {
-        host_send(n, to, kind, group, &out);
+    if (lease_message_encode(l, &out) == 0) {
+        send_to_node(n, to, kind, group, &out);
     }
     buf_close(&out);
 }
 
-void host_image_send(struct node *n, uint64_t to, uint8_t kind, unsigned group,
-                     const struct host_image *m)
+void send_image_message(struct node *n, uint64_t to, uint8_t kind,
+                        unsigned group, const struct image_message *m)
 {
     struct buf out;
 
     buf_init(&out, PACKET_BYTES_MAX);
-    if (host_image_encode(m, &out) == 0) {
-        host_send(n, to, kind, group, &out);
+    if (image_message_encode(m, &out) == 0) {
+        send_to_node(n, to, kind, group, &out);
     }
     buf_close(&out);
 }

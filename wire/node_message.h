@@ -1,0 +1,106 @@
+/* Packets between nodes that are opaque to consensus/: leases and images.
+ *
+ * Little-endian fixed layouts (docs/FORMATS.md). Pure. */
+#ifndef WIRE_NODE_MESSAGE_H
+#define WIRE_NODE_MESSAGE_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/buf.h"
+#include "wire/ids.h"
+#include "wire/packet.h"
+
+enum message_kind {
+    MESSAGE_LEASE_ASK = PACKET_NODE, /* to the leader: I want to write */
+    MESSAGE_LEASE_GRANT,             /* from the leader */
+    MESSAGE_LEASE_RECALL,            /* from the leader: somebody else asks */
+    MESSAGE_LEASE_RELEASE,           /* to the leader */
+    MESSAGE_IMAGE_ASK,               /* give me the database */
+    MESSAGE_IMAGE_BEGIN,             /* what follows on request */
+    MESSAGE_IMAGE_NO,                /* not from me */
+    MESSAGE_IMAGE_MORE,              /* which of these pages are others? */
+    MESSAGE_IMAGE_PAGES,             /* those, as an ENTRY_PART */
+    MESSAGE_IMAGE_END,               /* the reader may be closed */
+    MESSAGE_LEASE_PROBE,             /* from the leader: do I lead? */
+    MESSAGE_LEASE_ALIVE,             /* to the leader: you do, in this term */
+    MESSAGE_LEASE_TAKE,  /* to the leader of before: what is held? */
+    MESSAGE_LEASE_TABLE, /* from it: this, and I grant no more */
+    MESSAGE_READ_ASK,    /* to the leader: how far is your log? */
+    MESSAGE_READ_INDEX,  /* from it: so far, and I lead since then */
+    MESSAGE_PREFER = PACKET_NODE + 24, /* leadership was moved by hand */
+    MESSAGE_VERIFY_ASK,                /* wire/verify.h */
+    MESSAGE_VERIFY_ANSWER,
+    MESSAGE_COPIES,                     /* wire/copies.h */
+    MESSAGE_VERSION,                    /* of the program that the node runs */
+    MESSAGE_PUBLISHERS,                 /* wire/publishers.h */
+    MESSAGE_MEMBERS = PACKET_NODE + 30, /* who belongs to the cluster, */
+    MESSAGE_MEMBERS_ONCE =
+        PACKET_NODE + 31 /* or did when the sender knew last */
+};
+
+/* MESSAGE_VERSION is a text of up to VERSION_MAX printable characters.
+ *
+ * MESSAGE_MEMBERS and MESSAGE_MEMBERS_ONCE are a join_answer of wire/member.h;
+ * without one it is a question.
+ */
+
+/* The lease packets; node/cluster/leases.c says who sends what when. What a
+ * kind has no use for is 0. A TABLE is one of these with the term, then one for
+ * each lease that is held. Times are microseconds of the clock of whoever sends
+ * a request; the answer brings them back. */
+struct lease_message {
+    struct uuid db;
+    uint64_t epoch; /* counts grants, over all leaders; 0 in a first ask */
+    uint64_t index; /* GRANT: the leader's last log index */
+    uint64_t term;  /* of the leader; TAKE: of the new one */
+    uint64_t stamp; /* when it was asked or probed */
+    uint64_t us;    /* GRANT: valid so long after `stamp`; TABLE: from now on */
+    uint64_t node;  /* TABLE: who holds it */
+};
+
+#define MESSAGE_LEASE_BYTES 64u
+
+/* The image packets; `id` is the asker's, random, and names the transfer. */
+struct image_message {
+    struct uuid db;
+    uint64_t id;
+    /* MESSAGE_IMAGE_BEGIN: */
+    struct position position;
+    uint64_t checksum;
+    uint32_t page_size, pages;
+    /* MESSAGE_IMAGE_MORE: the pages asked about; PAGES: those answered. 0 of
+     * them: nothing but a sign of life. */
+    uint32_t first, count;
+    /* Borrowed. MESSAGE_IMAGE_PAGES: an encoded ENTRY_PART, empty when no page
+     * differs. MESSAGE_IMAGE_MORE: the hashes of the pages that the asker has,
+     * u64 each, 0 where it has none; empty: it has none of all. */
+    const uint8_t *part;
+    size_t part_len;
+};
+
+/* MESSAGE_PREFER, of the packet's group: who is to lead it (0: whoever would
+ * without), for good or until that one is back. */
+struct prefer_message {
+    uint64_t node;
+    uint32_t stand_in; /* 0 or 1 */
+};
+
+int prefer_message_encode(const struct prefer_message *p, struct buf *out);
+int prefer_message_decode(const void *bytes, size_t len,
+                          struct prefer_message *p);
+
+int lease_message_encode(const struct lease_message *l, struct buf *out);
+/* Exactly one. */
+int lease_message_decode(const void *bytes, size_t len,
+                         struct lease_message *l);
+int image_message_encode(const struct image_message *m, struct buf *out);
+int image_message_decode(const void *bytes, size_t len,
+                         struct image_message *m);
+
+/* Is a MESSAGE_IMAGE_MORE's range one that can be, and are there as many hashes
+ * as pages, or none? */
+bool image_message_range_valid(const struct image_message *m);
+
+#endif
