@@ -208,7 +208,7 @@ power: all $(POWER)
 	scripts/run-tests power
 
 # Hosts of their own on this machine, with the package of this state; HOSTS has
-# what run.py takes (root, debootstrap, dnsmasq).
+# what run.py takes (root, `scripts/install-deps hosts`).
 hosts: all
 	/usr/bin/python3 tests/hosts/run.py $(HOSTS)
 

@@ -3,13 +3,11 @@ the original Marmot's, to the letter."""
 
 import glob
 import os
-import re
 import shutil
-import subprocess
 
+import manual
 import marmot
 from case import Case
-from marmot import eventually
 
 ONE, TWO = "/tmp/cache-1.db", "/tmp/cache-2.db"
 SCHEMA = "CREATE TABLE cache(key TEXT PRIMARY KEY, value)"
@@ -67,28 +65,21 @@ class QuickStart(Case):
 
     def test_the_first_write_of_the_readme(self):
         """As typed, each node in a terminal of its own."""
-        text = (marmot.ROOT / "README.md").read_text()
-        section = text.split("## A first replicated write")[1].split("\n## ")[0]
-        lines = re.findall(r"^    (.+)$", section, re.MULTILINE)
-        nodes = [line for line in lines if line.startswith("build/marmot ")]
-        rest = [line for line in lines if line not in nodes]
-        self.assertEqual((len(nodes), len(rest)), (2, 4), lines)
+        reader = manual.Reader(cwd=marmot.ROOT, env=marmot.environment(False))
+        self.addCleanup(reader.close)
+        reader.follow("README.md#a-first-replicated-write")
+        read = manual.commands("README.md#a-first-replicated-write")[-1]
+        self.assertTrue(marmot.eventually(  # nobody types so fast
+            lambda: reader.type(read).split("\n") == ["from 1", "from 2", ""]))
 
-        def terminal(line, **options):
-            return marmot.spawn(["bash", "-c", line], cwd=marmot.ROOT,
-                                env=marmot.environment(False), text=True,
-                                stdout=subprocess.PIPE,
-                                stderr=subprocess.STDOUT, **options)
 
-        running = [terminal(f"exec {line}") for line in nodes]
-        try:
-            for path in ONE, TWO:
-                self.assertTrue(eventually(
-                    lambda p=path: os.path.exists(p + "-marmot")))
-            typed = "\nsleep 0.7\n".join(rest)  # nobody is faster
-            said, _ = terminal(typed).communicate(timeout=60)
-            self.assertEqual(said.splitlines(), ["from 1", "from 2"])
-        finally:
-            for process in running:
-                process.terminate()
-                process.communicate(timeout=30)
+class Demo(Case):
+    def test_the_demo_of_the_readme(self):
+        """The command after it is what runs this test."""
+        demo, test = manual.commands("README.md#install-run-test")
+        self.assertRegex(test, r"^scripts/test ")
+        reader = manual.Reader(
+            cwd=marmot.ROOT,
+            env=marmot.environment(False, MARMOT_BUILD=marmot.BUILD))
+        self.addCleanup(reader.close)
+        self.assertIn("All of it held.", reader.type(demo))

@@ -4,8 +4,8 @@
 Packages are installed on hosts that are made for it (hosts.py). -package is the
 one that is tested; without it `make deb` makes it. With -old, an earlier one,
 a running cluster is upgraded. -base is a folder with a Debian, which is made
-when it is missing and kept for the next time. Needs root, debootstrap and
-dnsmasq.
+when it is missing and kept for the next time. Needs root, and what
+`scripts/install-deps hosts` brings.
 """
 
 import argparse
@@ -15,8 +15,9 @@ import subprocess
 import sys
 import unittest
 
+import booted
+
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(ROOT / "tests" / "hosts"))
 INSIDE = "MARMOT_HOSTS_INSIDE"
 
 
@@ -92,6 +93,7 @@ def main():
     if INSIDE not in os.environ:
         package = given.package or make_package()
         make_base(given.base, package)
+        booted.make_base(given.base)
         os.environ[INSIDE] = package
         os.execvp(
             "unshare",
@@ -105,20 +107,23 @@ def main():
                 "--mount-proc",
                 "--propagation",
                 "private",
+                *("sh", "-c", '"$@"; exit', "sh"),  # it buries orphans
                 sys.executable,
                 *sys.argv,
             ],
         )
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     import test_hosts
+    import test_steps
 
     test_hosts.package = os.environ[INSIDE]
     test_hosts.old, test_hosts.base = given.old, given.base
     tests = unittest.defaultTestLoader
     tests.testNamePatterns = [f"*{p}*" for p in given.patterns] or None
     suite = tests.loadTestsFromModule(test_hosts)
+    suite.addTests(tests.loadTestsFromModule(test_steps))
     result = unittest.TextTestRunner(verbosity=2, stream=sys.stdout).run(suite)
-    failed = len(result.failures) + len(result.errors)
+    failed = len({test.id() for test, _ in result.failures + result.errors})
     print(
         f"{result.testsRun - failed - len(result.skipped)} passed, "
         f"{failed} failed, {len(result.skipped)} skipped"

@@ -1,0 +1,90 @@
+"""Hosts on which systemd runs, and sshd: as somebody gets them from a provider."""
+
+import os
+import pathlib
+
+import hosts
+import manual
+from hosts import do, eventually
+
+PATH = "/usr/sbin:/usr/bin:/sbin:/bin"
+
+
+def make_base(plain):
+    """Beside the base of other hosts, and kept like it. All trust one key."""
+    base = f"{plain}-booted"
+    made = pathlib.Path(f"{base}.made")
+    if not made.exists():
+        do("rm", "-rf", base)
+        do("cp", "-a", plain, base)
+        script = """
+        echo 'APT::Get::Assume-Yes "true";' > /etc/apt/apt.conf.d/yes
+        apt-get install -q --no-install-recommends systemd dbus openssh-server adduser
+        ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519
+        cp /root/.ssh/id_ed25519.pub /root/.ssh/authorized_keys
+        echo 'StrictHostKeyChecking accept-new' > /root/.ssh/config"""
+        do("chroot", base, "env", "DEBIAN_FRONTEND=noninteractive", "sh", "-ec", script)
+        made.touch()
+    return base
+
+
+def own_cgroup():
+    """In the tree that systemd keeps its services in."""
+    tree = do("findmnt", "-n", "-o", "TARGET", "-t", "cgroup2").stdout.split()[0]
+    lines = pathlib.Path("/proc/self/cgroup").read_text("ascii")
+    return pathlib.Path(tree + lines.split("0::")[1].split()[0])
+
+
+class Host(hosts.Host):
+    """Has nothing of Marmot yet. `reader` sits at it as root."""
+
+    def __init__(self, lan, number):
+        super().__init__(lan, number)
+        do("umount", "-R", self.root / "dev", self.root / "proc")  # it gets its own
+        self.write("/etc/hostname", f"{self.name}\n")
+        self.cgroup = own_cgroup() / f"{lan.folder.name}-{self.name}"
+        self.cgroup.mkdir()
+        self.machine = self.reader = None
+
+    def boot(self):
+        with open(self.folder / "console", "wb") as console:
+            self.machine = hosts.spawn(
+                ["nsenter", "-t", self.holder.pid, "-n", "sh", "-c"]
+                + ['echo 0 > "$0/cgroup.procs" && exec "$@"', self.cgroup]
+                + ["systemd-nspawn", "-q", "-b", "-D", self.root, "-M", self.name]
+                + ["--register=no", "--keep-unit", "--link-journal=no"]
+                + ["--resolv-conf=off", "--console=read-only"],
+                env={"PATH": PATH, "SYSTEMD_NSPAWN_UNIFIED_HIERARCHY": "1"},
+                stdout=console,
+                stderr=console,
+            )
+        if not eventually(self.init):
+            raise AssertionError((self.folder / "console").read_text("utf-8"))
+        self.reader = manual.Reader(
+            ["nsenter", "-t", self.init(), "-a", "--wdns=/root"],
+            env={"PATH": PATH, "DEBIAN_FRONTEND": "noninteractive"},
+        )
+        self.reader.type("until systemctl -q is-active ssh; do sleep 0.1; done")
+
+    def init(self):
+        """The process id of its systemd, once that runs."""
+        procs = self.cgroup / "payload/init.scope/cgroup.procs"
+        pids = procs.read_text("ascii").split() if procs.exists() else []
+        return min(map(int, pids), default=None)
+
+    def shut_down(self):
+        if self.reader is not None:
+            self.reader.close()
+        if self.machine is not None:
+            self.machine.terminate()
+            self.machine.wait(2 * hosts.DEADLINE)
+        self.machine = self.reader = None
+
+    def close(self):
+        self.shut_down()
+        # Where there is a tree of the older kind, too, it was copied there.
+        twin = pathlib.Path(str(self.cgroup).replace("/unified/", "/systemd/"))
+        for tree in self.cgroup, twin:
+            for folder, _, _ in os.walk(tree, topdown=False):
+                os.rmdir(folder)
+        super().close()
