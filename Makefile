@@ -84,7 +84,7 @@ $(RAFT_DEV)/libraft.a:
 
 $(BUILD)/obj/%.o: %.c | $(filter %.a,$(RAFT_LIBS))
 	@mkdir -p $(@D)
-	$(CC) $(CFLAGS) -c -o $@ $<
+	$(CC) $(CFLAGS) $(PRECOMPILED) -c -o $@ $<
 
 $(BUILD)/ext/%.o: %.c
 	@mkdir -p $(@D)
@@ -161,7 +161,17 @@ layer = $(firstword $(subst /, ,$(1)))
 archives = $(foreach a,$(UP_$(call layer,$(1))),$(BUILD)/$(a).a)
 
 # To optimize a unit test takes longer than to run it.
-$(BUILD)/obj/tests/unit/%.o: override CFLAGS += -Og -DXXH_NO_INLINE_HINTS=1
+$(BUILD)/obj/tests/unit/%.o: private override CFLAGS += -Og -DXXH_NO_INLINE_HINTS=1
+
+$(BUILD)/system.h.gch: tests/system.h
+	@mkdir -p $(@D)
+	cp $< $(@:.gch=)
+	$(CC) $(CFLAGS) -x c-header -o $@ $(@:.gch=)
+
+WITH_HEADERS := $(patsubst %.c,$(BUILD)/obj/%.o,$(wildcard tests/unit/*/*.c \
+                tests/cluster/*.c) $(if $(SANITIZE),$(wildcard */*.c node/*/*.c consensus/*/*.c)))
+$(WITH_HEADERS): $(BUILD)/system.h.gch
+$(WITH_HEADERS): PRECOMPILED = -include $(BUILD)/system.h
 
 # Sanitizers look into what is tested: the tests' own objects are those of TESTS.
 TESTS ?= $(BUILD)
@@ -175,10 +185,13 @@ $(BUILD)/tests/%: $(TESTS)/obj/tests/unit/%.o $$(call archives,$$*)
 
 # The simulation stands in, at the link, for libuv's calls, the store, the
 # transport and the files: its objects come before the archives.
-CLUSTER_WORLD := $(filter-out tests/cluster/test_% tests/cluster/sim.c,$(wildcard tests/cluster/*.c))
+# Its switch_ files hold code of the product.
+CLUSTER_WORLD := $(patsubst %.c,$(TESTS)/obj/%.o,$(filter-out \
+    $(addprefix tests/cluster/,test_% switch_% sim.c),$(wildcard tests/cluster/*.c))) \
+    $(call obj,$(wildcard tests/cluster/switch_*.c))
 CLUSTER_WRAP := -Wl,--wrap=uuid_random,--wrap=core_receive,--wrap=slot_session_lives,--wrap=clock_gettime,--wrap=database_become,--wrap=node_fatal,--wrap=slot_page_close,--wrap=fopen,--wrap=unlink,--wrap=rename,--wrap=access,--wrap=stat,--wrap=realpath,--wrap=opendir,--wrap=readdir,--wrap=closedir
 
-$(BUILD)/tests/cluster/%: $(BUILD)/obj/tests/cluster/%.o $(call obj,$(CLUSTER_WORLD)) $$(call archives,cluster)
+$(BUILD)/tests/cluster/%: $(TESTS)/obj/tests/cluster/%.o $(CLUSTER_WORLD) $$(call archives,cluster)
 	@mkdir -p $(@D)
 	$(CC) $(LDFLAGS) $(CLUSTER_WRAP) -o $@ $^ $(LIBS) -lcmocka
 
@@ -223,8 +236,8 @@ asan: export ASAN_OPTIONS := allocator_may_return_null=1
 asan: asan-build
 	scripts/run-tests asan $(subst $(BUILD)/,build/asan/,$(UNIT) $(CLUSTER))
 
-asan-build: $(UNIT:$(BUILD)/tests/%=$(BUILD)/obj/tests/unit/%.o)
-	$(MAKE) BUILD=build/asan TESTS=$(BUILD) OPT=-O1 SANITIZE="-fsanitize=address,undefined -fno-sanitize-recover=undefined" unit
+asan-build: unit
+	$(MAKE) BUILD=build/asan TESTS=$(BUILD) OPT="-Og -DXXH_NO_INLINE_HINTS=1" SANITIZE="-fsanitize=address,undefined -fno-sanitize-recover=undefined" unit
 
 tsan:
 	$(MAKE) BUILD=build/tsan OPT=-O1 SANITIZE=-fsanitize=thread unit

@@ -293,7 +293,7 @@ static void ask(struct database *db, uint64_t leader)
 }
 
 /* How long the same leader is not asked again. */
-static uint64_t pause(const struct database *db)
+static uint64_t pause_us(const struct database *db)
 {
     uint64_t again = db->env->times.ask_again_us;
 
@@ -313,11 +313,11 @@ static void maybe_ask(struct database *db)
     if (!may_ask(db, leader)) {
         return;
     }
-    if (leader != db->lease.asked_leader || age >= pause(db)) {
+    if (leader != db->lease.asked_leader || age >= pause_us(db)) {
         ask(db, leader);
         age = 0;
     }
-    wake_after(db, pause(db) - age);
+    wake_after(db, pause_us(db) - age);
 }
 
 /* What was asked lately may not have been heard. */

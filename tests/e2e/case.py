@@ -1,7 +1,6 @@
 """What all end-to-end tests share: clusters that end with the test, and
 assertions about replicas."""
 
-import hashlib
 import re
 import sqlite3
 import unittest
@@ -10,6 +9,14 @@ import marmot
 from marmot import DEADLINE, eventually
 
 ROWS = "CREATE TABLE rows(tag, n)"
+
+
+def same_bytes(one, other):
+    with open(one, "rb") as a, open(other, "rb") as b:
+        while (part := a.read(1 << 16)) == b.read(1 << 16):
+            if not part:
+                return True
+    return False
 
 
 class Case(unittest.TestCase):
@@ -45,24 +52,26 @@ class Case(unittest.TestCase):
         """Every node's copy comes to hold the same bytes, WAL included.
 
         Only for a database nobody writes to meanwhile."""
-        digests = {}
+        differs = None
 
         def check():
-            before = None
+            nonlocal differs
+            first = None
             for node in cluster.nodes:
                 try:
                     pages = marmot.pages(node.path(name))
                 except (sqlite3.OperationalError, MemoryError) as error:
-                    digests[node.id] = str(error)
+                    differs = f"node {node.id}: {error}"
                     return False
-                if pages != before:
-                    before, digest = pages, hashlib.sha256(pages).hexdigest()[:12]
-                digests[node.id] = f"{digest} ({len(pages)} bytes)"
-            return len(set(digests.values())) == 1
+                first = pages if first is None else first
+                if pages != first:
+                    differs = (f"node {node.id} has {len(pages)} bytes, "
+                               f"the first one {len(first)}")
+                    return False
+            return True
 
         if not eventually(check, timeout, every=0.1):
-            self.fail(f"copies of {name} differ: {digests}")
-        return next(iter(digests.values()))
+            self.fail(f"copies of {name} differ: {differs}")
 
     def assertIntact(self, node, name="main"):
         self.assertEqual(
@@ -74,13 +83,12 @@ class Case(unittest.TestCase):
         and nothing in a WAL."""
         cluster.close_sessions()
         self.assertEqual(cluster.stop(), [0] * len(cluster.nodes))
-        contents = {}
+        first = cluster.nodes[0].path(name)
         for node in cluster.nodes:
-            with open(node.path(name), "rb") as file:
-                contents[node.id] = hashlib.sha256(file.read()).hexdigest()
+            self.assertTrue(same_bytes(first, node.path(name)),
+                            f"the file of node {node.id} is not as the first")
             for wal in node.folder.glob(f"{name}.db-wal"):
                 self.assertEqual(wal.stat().st_size, 0, str(wal))
-        self.assertEqual(len(set(contents.values())), 1, str(contents))
         self.assertIntact(cluster[1], name)
 
     def assertRefused(self, session, statement, name="SQLITE_BUSY"):

@@ -17,6 +17,7 @@
 #include <cmocka.h>
 
 #include "replication/slot_kept.h"
+#include "tests/seeds.h"
 #include "tests/unit/replication/fake_player.h"
 
 #define EVENTS 1500 /* a run */
@@ -357,7 +358,7 @@ static void whatever_happens_the_promises_are_kept_and_every_wait_ends(
     void **state)
 {
     uint64_t first = number_from("MARMOT_SEED", 1);
-    uint64_t runs = number_from("MARMOT_RUNS", 500);
+    uint64_t runs = number_from("MARMOT_RUNS", seeds(500));
 
     (void)state;
     for (seed = first; seed < first + runs; seed++) {
@@ -379,12 +380,12 @@ static void every_answer_was_given_in_some_run(void **state)
         skip();
     }
     for (size_t i = 0; i < sizeof kinds; i++) {
-        assert_true(totals[kinds[i]] >= 100);
+        assert_true(totals[kinds[i]] >= seeds(100));
     }
-    assert_true(retaken >= 100);
-    assert_true(asked_twice >= 100);
-    assert_true(without_quorum >= 100);
-    assert_true(beside >= 100);
+    assert_true(retaken >= seeds(100));
+    assert_true(asked_twice >= seeds(100));
+    assert_true(without_quorum >= seeds(100));
+    assert_true(beside >= seeds(100));
 }
 
 static int teardown(void **state)

@@ -11,7 +11,7 @@
 #include "vfs/image_source.h"
 
 #define SIZE 1024u
-#define MAX 16u /* pages in one answer */
+#define ANSWER_PAGES 16u /* pages in one answer */
 
 struct side {
     char path[PATH_MAX];
@@ -93,15 +93,15 @@ UNUSED static uint32_t transfer(struct image_source *s,
                                 struct image_patch *patch, uint32_t stop)
 {
     uint32_t pages = image_source_pages(s), first = 1, total = 0;
-    uint32_t numbers[MAX];
-    uint8_t images[MAX * SIZE];
+    uint32_t numbers[ANSWER_PAGES];
+    uint8_t images[ANSWER_PAGES * SIZE];
 
     while (first <= pages && total < stop) {
         uint32_t left = pages - first + 1, count = left < 100 ? left : 100;
         uint8_t *have = request(image_patch_sum(patch), first, count);
         struct image_found found;
-        assert_int_equal(image_source_read(s, first, count, have, MAX, numbers,
-                                           images, &found),
+        assert_int_equal(image_source_read(s, first, count, have, ANSWER_PAGES,
+                                           numbers, images, &found),
                          0);
         for (uint32_t i = 0; i < found.count; i++) {
             assert_int_equal(

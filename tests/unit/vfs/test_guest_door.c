@@ -228,7 +228,7 @@ static void a_refusal_comes_soon_and_keeps_the_place(void **state)
 {
     struct fixture *f = begin(SETUP);
     sqlite3 *db = open_own(f);
-    uint64_t start;
+    uint64_t start = 0;
 
     (void)state;
     guest_door_connection(door, 2);

@@ -130,7 +130,7 @@ static void another_sender_goes_on(const char *then)
 
     pair_open(&p, "", "UPDATE t SET v = randomblob(800) WHERE id % 2");
     begin(&p, &s, &patch);
-    first = transfer(s, patch, 5 * MAX);
+    first = transfer(s, patch, 5 * ANSWER_PAGES);
     image_source_close(s);
     side_close(&p.there);
     db = open_sql(p.there.path);
@@ -142,7 +142,7 @@ static void another_sender_goes_on(const char *then)
     assert_int_equal(image_patch_resize(patch, image_source_pages(s)), 0);
     second = transfer(s, patch, UINT32_MAX);
     /* Those that both have changed come twice: the first and the last few. */
-    assert_true(first >= 5 * MAX);
+    assert_true(first >= 5 * ANSWER_PAGES);
     assert_true(first + second <= differing(&p) + 20);
     commit(&p, patch);
     image_source_close(s);

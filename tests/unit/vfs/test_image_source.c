@@ -23,12 +23,12 @@ static uint32_t ask_range(struct image_source *s, uint32_t first,
                           uint32_t count, const uint8_t *have, int want,
                           struct image_found *found)
 {
-    uint32_t numbers[MAX];
-    uint8_t images[MAX * SIZE];
+    uint32_t numbers[ANSWER_PAGES];
+    uint8_t images[ANSWER_PAGES * SIZE];
 
-    assert_int_equal(
-        image_source_read(s, first, count, have, MAX, numbers, images, found),
-        want);
+    assert_int_equal(image_source_read(s, first, count, have, ANSWER_PAGES,
+                                       numbers, images, found),
+                     want);
     return want == 0 && found->count > 0 ? numbers[0] : 0;
 }
 
@@ -44,10 +44,10 @@ static void an_asker_without_anything_gets_all(void **state)
     assert_int_equal(
         image_source_open(p.there.a, &p.there.sum, 1, UINT32_MAX, &s), 0);
     assert_int_equal(ask_range(s, 5, 40, NULL, 0, &found), 5);
-    assert_int_equal(found.count, MAX);
-    assert_int_equal(found.covered, MAX);
+    assert_int_equal(found.count, ANSWER_PAGES);
+    assert_int_equal(found.covered, ANSWER_PAGES);
     assert_int_equal(ask_range(s, 5, 40, zeros, 0, &found), 5);
-    assert_int_equal(found.count, MAX);
+    assert_int_equal(found.count, ANSWER_PAGES);
     assert_int_equal(ask_range(s, 5, 3, NULL, 0, &found), 5);
     assert_int_equal(found.count, 3);
     image_source_close(s);

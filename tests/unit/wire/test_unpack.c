@@ -25,7 +25,7 @@ static int teardown(void **state)
     return 0;
 }
 
-static void open(struct unpack *u, const struct buf *bytes)
+static void begin(struct unpack *u, const struct buf *bytes)
 {
     unpack_init(u, bytes->data, bytes->len);
 }
@@ -41,7 +41,7 @@ static void integers_of_every_width_come_back(void **state)
     for (size_t i = 0; i < sizeof values / sizeof values[0]; i++) {
         pack_uint(out, values[i]);
     }
-    open(&u, out);
+    begin(&u, out);
     for (size_t i = 0; i < sizeof values / sizeof values[0]; i++) {
         assert_true(unpack_uint(&u, UINT64_MAX) == values[i]);
     }
@@ -54,9 +54,9 @@ static void an_integer_above_its_maximum_is_too_big(void **state)
     struct unpack u;
 
     pack_uint(out, 1000);
-    open(&u, out);
+    begin(&u, out);
     assert_int_equal(unpack_uint(&u, 1000), 1000);
-    open(&u, out);
+    begin(&u, out);
     assert_int_equal(unpack_uint(&u, 999), 0);
     assert_int_equal(u.err, ERR_TOO_BIG);
 }
@@ -68,7 +68,7 @@ static void booleans_come_back(void **state)
 
     pack_bool(out, true);
     pack_bool(out, false);
-    open(&u, out);
+    begin(&u, out);
     assert_true(unpack_bool(&u));
     assert_false(unpack_bool(&u));
     assert_int_equal(unpack_end(&u), 0);
@@ -88,7 +88,7 @@ static void binaries_of_every_length_class_come_back(void **state)
 
         buf_reset(out);
         pack_bin(out, data, lengths[i]);
-        open(&u, out);
+        begin(&u, out);
         back = unpack_bin(&u, lengths[i], &len);
         assert_non_null(back);
         assert_int_equal(len, lengths[i]);
@@ -104,7 +104,7 @@ static void a_binary_above_its_maximum_is_too_big(void **state)
     size_t len = 7;
 
     pack_bin(out, "abcd", 4);
-    open(&u, out);
+    begin(&u, out);
     assert_null(unpack_bin(&u, 3, &len));
     assert_int_equal(len, 0);
     assert_int_equal(u.err, ERR_TOO_BIG);
@@ -117,11 +117,11 @@ static void an_exact_binary_must_have_that_length(void **state)
     struct unpack u;
 
     pack_bin(out, "abcd", 4);
-    open(&u, out);
+    begin(&u, out);
     unpack_bin_exact(&u, back, 4);
     assert_int_equal(unpack_end(&u), 0);
     assert_memory_equal(back, "abcd", 4);
-    open(&u, out);
+    begin(&u, out);
     unpack_bin_exact(&u, back, 5);
     assert_int_equal(u.err, ERR_CORRUPT);
     assert_int_equal(back[0], 0);
@@ -138,7 +138,7 @@ static void strings_come_back_with_a_terminator(void **state)
         text[len] = '\0';
         buf_reset(out);
         pack_str(out, text);
-        open(&u, out);
+        begin(&u, out);
         unpack_str(&u, back, len + 1);
         assert_int_equal(unpack_end(&u), 0);
         assert_string_equal(back, text);
@@ -153,7 +153,7 @@ static void a_string_that_does_not_fit_is_too_big(void **state)
     struct unpack u;
 
     pack_str(out, "four");
-    open(&u, out);
+    begin(&u, out);
     unpack_str(&u, back, sizeof back);
     assert_int_equal(u.err, ERR_TOO_BIG);
     assert_string_equal(back, "");
@@ -183,7 +183,7 @@ static void arrays_may_be_nested_up_to_the_maximum(void **state)
         pack_array(out, 1);
     }
     pack_uint(out, 5);
-    open(&u, out);
+    begin(&u, out);
     for (unsigned i = 0; i < MSGPACK_DEPTH_MAX; i++) {
         assert_int_equal(unpack_array(&u), 1);
         assert_int_equal(u.err, 0);
@@ -200,7 +200,7 @@ static void arrays_that_were_left_do_not_count_as_nesting(void **state)
     for (unsigned i = 0; i < 3 * MSGPACK_DEPTH_MAX; i++) {
         pack_array(out, 0);
     }
-    open(&u, out);
+    begin(&u, out);
     for (unsigned i = 0; i < 3 * MSGPACK_DEPTH_MAX; i++) {
         unpack_array_of(&u, 0);
         unpack_leave(&u);
@@ -220,7 +220,7 @@ static void array_counts_come_back(void **state)
         for (uint32_t k = 0; k < counts[i]; k++) {
             pack_uint(out, 1);
         }
-        open(&u, out);
+        begin(&u, out);
         assert_int_equal(unpack_array(&u), counts[i]);
         assert_int_equal(u.err, 0);
     }
@@ -233,7 +233,7 @@ static void an_array_must_have_the_count_that_is_asked_for(void **state)
 
     pack_array(out, 1);
     pack_uint(out, 1);
-    open(&u, out);
+    begin(&u, out);
     unpack_array_of(&u, 2);
     assert_int_equal(u.err, ERR_CORRUPT);
 }
