@@ -32,7 +32,7 @@ HARDEN  := $(if $(SANITIZE),,-fstack-protector-strong \
 FIND    := -D_GNU_SOURCE -DXXH_INLINE_ALL -I. $(RAFT_FLAGS) \
            $(shell pkg-config --cflags $(PKGS))
 # What a packager gives stands behind ours and so counts more.
-override CFLAGS  := -std=gnu11 $(SYMBOLS) $(OPT) $(WARN) $(HARDEN) -fvisibility=hidden \
+override CFLAGS  := -std=gnu11 -pipe $(SYMBOLS) $(OPT) $(WARN) $(HARDEN) -fvisibility=hidden \
            -fPIC $(FIND) -MMD -MP $(SANITIZE) $(FAILPOINTS) \
            $(CPPFLAGS) $(CFLAGS)
 override LDFLAGS := $(if $(SANITIZE),,-Wl,-z,relro,-z,now) $(SANITIZE) $(LDFLAGS)

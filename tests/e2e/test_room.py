@@ -86,15 +86,18 @@ class Room(Case):
         self.assertSamePages(cluster)
 
     def test_a_large_transaction_does_not_fill_the_memory(self):
-        """Its pages are in the log of each node, and wait for the file."""
+        """Its pages are in the log of each node, and wait for the file: far more
+        than the page cache, one packet or the log's bound."""
         cluster = self.rows_cluster()
-        session = cluster.session(2)
+        session = cluster.session(2, busy_ms=30000)
         self.writes(session, "INSERT INTO rows VALUES(0, 0)")
         session.sql("""INSERT INTO rows
             WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 250)
             SELECT randomblob(1000000), i FROM n""")
+        session.sql("INSERT INTO rows VALUES('after', 0)")
         for node in cluster.nodes:
-            self.assertSees(node, [(251,)], COUNT)
-        self.assertSamePages(cluster)
-        for node in cluster.nodes:
+            self.assertSees(node, [(252, 250 * 1000000 + 6)],
+                            "SELECT count(*), sum(length(tag)) FROM rows",
+                            timeout=60)
             self.assertLess(peak_memory(node), 160 * MB)
+        self.assertSameFiles(cluster)

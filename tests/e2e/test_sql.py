@@ -176,25 +176,6 @@ class PageSizes(SharedCase):
                 self.assertIntact(self.shared[(number + 1) % 3 + 1], name)
 
 
-class Large(Case):
-    def test_a_transaction_of_200_megabytes(self):
-        """Far more than the page cache, one packet or the log's bound."""
-        cluster = self.cluster(3, start=False)
-        marmot.make_database(cluster[1].path(), "CREATE TABLE t(a)")
-        cluster.start()
-        self.assertSees(cluster[2], [(0,)], "SELECT count(*) FROM t")
-        session = cluster.session(2, busy_ms=30000)
-        session.sql("WITH RECURSIVE c(i) AS (SELECT 1 UNION ALL SELECT i + 1 "
-                    "FROM c WHERE i < 200) INSERT INTO t "
-                    "SELECT randomblob(1048576) FROM c")
-        session.sql("INSERT INTO t VALUES('after')")
-        for node in cluster.nodes:
-            self.assertSees(node, [(201, 200 * 1048576 + 5)],
-                            "SELECT count(*), sum(length(a)) FROM t",
-                            timeout=60)
-        self.assertSameFiles(cluster)
-
-
 class WriteBack(Case):
     def test_the_wal_starts_over_under_a_steady_writer(self):
         """On the writer's node and on those that only apply."""
