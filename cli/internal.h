@@ -5,7 +5,7 @@
  *   commands.c all commands, flags.c all flags: the reference
  *   help.c     help, version
  *   http.c     one request to the pane
- *   show.c     status, info, list
+ *   status.c   status, info, list
  *   overview.c what is asked first
  *   copies.c   on which nodes each database is
  *   sinks.c    who gets the rows that change
@@ -87,7 +87,7 @@ struct http_sink {
 /* Returns 0, or 1 after a line on stderr. */
 int http_stream(const struct call *c, const char *path, struct http_sink *sink);
 
-/* ---- show.c ---- */
+/* ---- status.c ---- */
 
 int show_status(const struct call *c);
 int show_info(const struct call *c);

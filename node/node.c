@@ -12,7 +12,7 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "node/admin/news.h"
-#include "node/admin/view.h"
+#include "node/admin/status.h"
 #include "node/admin/warnings.h"
 #include "node/changes/changes.h"
 #include "node/changes/publish.h"
@@ -104,7 +104,7 @@ static int start_all(struct node *n, char *why, size_t size)
         rv = folder_watch(n, why, size);
     }
     if (rv == 0) {
-        rv = view_start(n, why, size);
+        rv = status_start(n, why, size);
     }
     if (rv == 0) {
         rv = start_groups_with_room(n, why, size);

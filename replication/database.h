@@ -247,7 +247,7 @@ struct database {
     void *server;        /* node/sessions/server.c */
     uint64_t commits, chained_commits, conflicts, applied_count;
     uint64_t images_sent, images_received, checkpoints;
-    uint32_t wal_frames, wal_written_back; /* when last looked at (view.c) */
+    uint32_t wal_frames, wal_written_back; /* when last looked at (status.c) */
     struct histogram commit_times;         /* from the proposal to the answer */
 };
 

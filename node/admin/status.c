@@ -1,6 +1,6 @@
 /* What the control pane shows of this node. Read from the loop, at any time:
  * also before the groups are there and after they are gone. */
-#include "node/admin/view.h"
+#include "node/admin/status.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -246,7 +246,7 @@ static void see_events(struct node *n,
 
 /* ---- start --------------------------------------------------------------- */
 
-int view_start(struct node *n, char *why, size_t size)
+int status_start(struct node *n, char *why, size_t size)
 {
     const struct options *o = n->options;
     const char *key = getenv("AUTH_KEY");

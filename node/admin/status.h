@@ -1,11 +1,11 @@
 /* The control pane. */
-#ifndef NODE_ADMIN_VIEW_H
-#define NODE_ADMIN_VIEW_H
+#ifndef NODE_ADMIN_STATUS_H
+#define NODE_ADMIN_STATUS_H
 
 #include "node/node.h"
 
 /* Start it, if it is wanted. A default port that is in use is only said; on
  * failure returns < 0 with a line in `why`. */
-int view_start(struct node *n, char *why, size_t size);
+int status_start(struct node *n, char *why, size_t size);
 
 #endif
