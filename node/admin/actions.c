@@ -35,6 +35,15 @@ static void prefer(struct node *n, unsigned group,
     (void)groups_prefer(n->groups, group, p->node, p->stand_in != 0);
 }
 
+static bool is_stopping(const struct node *n, char *why, size_t size)
+{
+    if (n->groups == NULL || n->stopping) {
+        snprintf(why, size, "this node is stopping");
+        return true;
+    }
+    return false;
+}
+
 /* Can `to` be given the group now? */
 static int check(const struct node *n, uint64_t group, uint64_t to, char *why,
                  size_t size)
@@ -42,8 +51,7 @@ static int check(const struct node *n, uint64_t group, uint64_t to, char *why,
     const struct groups_member *m = member_find(n, to);
     uint64_t leader;
 
-    if (n->groups == NULL || n->stopping) {
-        snprintf(why, size, "this node is stopping");
+    if (is_stopping(n, why, size)) {
         return ERR_CLOSED;
     }
     if (group >= n->options->shards) {
@@ -143,15 +151,6 @@ unsigned action_shuffle(struct node *n)
 }
 
 /* ---- members and databases ----------------------------------------------- */
-
-static bool is_stopping(const struct node *n, char *why, size_t size)
-{
-    if (n->groups == NULL || n->stopping) {
-        snprintf(why, size, "this node is stopping");
-        return true;
-    }
-    return false;
-}
 
 int action_remove(struct node *n, uint64_t id, char *why, size_t size)
 {
