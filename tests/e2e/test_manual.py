@@ -114,8 +114,11 @@ class Typed(unittest.TestCase):
         peers = json.loads(self.type("marmot status -json"))["peers"]
         self.assertEqual([peer["id"] for peer in peers], [1, 3, 4])
 
-        self.follow("OPERATING.md#backups")
-        self.assertComes("/var/backups/shop-*.db", "SELECT a FROM t", ["1"])
+        backup, restore = manual.commands("OPERATING.md#backups")
+        self.type(backup)
+        self.type(f"{SQLITE} /tmp/one.db 'UPDATE t SET a = 2'")
+        self.assertComes("/tmp/four.db", "SELECT a FROM t", ["2"])
+        self.type(restore)
         self.assertComes("/tmp/four.db", "SELECT a FROM t", ["1"])
 
         self.follow("OPERATING.md#watching-and-steering")
