@@ -204,6 +204,10 @@ test: all unit failpoint-build
 	scripts/run-tests e2e
 	scripts/run-tests faults
 
+# The end-to-end tests that take too long for scripts/test.
+long: all failpoint-build
+	scripts/run-tests e2e --long
+
 # Nodes, clients and networks that fail for MINUTES (30).
 soak: all failpoint-build cluster
 	$(BUILD)/tests/cluster/sim 1-1000 --quiet
@@ -341,6 +345,7 @@ clean:
 help:
 	@echo "all        build/marmot, build/libmarmot.so, build/libmarmot-preload.so"
 	@echo "test       unit, cluster and e2e tests, a short run with faults"
+	@echo "long       the end-to-end tests that take too long for scripts/test"
 	@echo "soak       MINUTES=30 of faults under load, and what became of the data"
 	@echo "cluster    build/tests/cluster/sim: whole clusters in one process"
 	@echo "power      CUTS=500 power cuts in one process, 20 on real file systems"
@@ -356,5 +361,5 @@ help:
 	@echo "format lint install uninstall clean"
 
 -include $(shell find $(BUILD) -name '*.d' 2>/dev/null)
-.PHONY: all unit cluster test soak power hosts asan-build asan-faults model failpoint-build failpoints asan tsan fuzz bench bench-full format lint install uninstall deb clean help
+.PHONY: all unit cluster test long soak power hosts asan-build asan-faults model failpoint-build failpoints asan tsan fuzz bench bench-full format lint install uninstall deb clean help
 .SECONDARY:

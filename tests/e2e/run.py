@@ -1,4 +1,6 @@
-"""Run the end-to-end suites: run.py [PATTERN...]
+"""Run the end-to-end suites: run.py [--long] [PATTERN...]
+
+The suites are the files test_*.py, or long_*.py with --long.
 
 A pattern selects tests whose name (test_file.Class.test) contains it. Prints
 what each test took, the logs of the nodes behind a failure, and totals; appends
@@ -162,7 +164,10 @@ def main(patterns):
     # A stopped runner still cleans up.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     loader = unittest.TestLoader()
-    suite = loader.discover(str(pathlib.Path(__file__).parent), "test_*.py")
+    files = "test_*.py"
+    if patterns[:1] == ["--long"]:
+        files, patterns = "long_*.py", patterns[1:]
+    suite = loader.discover(str(pathlib.Path(__file__).parent), files)
     chosen = [test for test in tests_in(suite)
               if not patterns or any(p in test.id() for p in patterns)]
     workers = int(os.environ.get("MARMOT_E2E_WORKERS", 1 if patterns else 6))
