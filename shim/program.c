@@ -80,13 +80,45 @@ bool program_read_text(pid_t tid, uint64_t at, char *to, size_t size)
     return false;
 }
 
+static bool read_link(const char *name, char to[PATH_MAX])
+{
+    ssize_t len = readlink(name, to, PATH_MAX - 1);
+
+    to[len < 0 ? 0 : len] = '\0';
+    return to[0] == '/';
+}
+
+/* The thread's directory `folder` as seen from its root, or NULL. */
+static const char *directory_of(pid_t tid, int folder, char path[PATH_MAX])
+{
+    char name[NAME_BYTES], root[PATH_MAX];
+    size_t len;
+
+    snprintf(name, sizeof name, "/proc/%d/root", tid);
+    if (!read_link(name, root)) {
+        return NULL;
+    }
+    if (folder == AT_FDCWD) {
+        snprintf(name, sizeof name, "/proc/%d/cwd", tid);
+    } else {
+        snprintf(name, sizeof name, "/proc/%d/fd/%d", tid, folder);
+    }
+    len = root[1] == '\0' ? 0 : strlen(root);
+    return read_link(name, path) && strncmp(path, root, len) == 0 &&
+                   (path[len] == '/' || path[len] == '\0')
+               ? path + len
+               : NULL;
+}
+
 bool program_name(pid_t tid, int folder, const char *name, char *to,
                   size_t size)
 {
-    int n = name[0] == '/' ? snprintf(to, size, "%s", name)
-            : folder == AT_FDCWD
-                ? snprintf(to, size, "/proc/%d/cwd/%s", tid, name)
-                : snprintf(to, size, "/proc/%d/fd/%d/%s", tid, folder, name);
+    bool absolute = name[0] == '/';
+    char path[PATH_MAX];
+    const char *directory = absolute ? "" : directory_of(tid, folder, path);
+    int n = directory == NULL
+                ? -1
+                : snprintf(to, size, "%s/%s", directory, name + absolute);
 
     return n > 0 && (size_t)n < size;
 }
@@ -104,12 +136,45 @@ bool program_stat(pid_t tid, int fd, struct stat *st)
     return stat(name, st) == 0;
 }
 
-int program_reopen(pid_t tid, int fd)
+struct description {
+    unsigned flags, mount;
+    uint64_t inode;
+};
+
+/* One read of fdinfo, so that all three fields describe the same file. */
+static bool describe(pid_t tid, int fd, struct description *d)
 {
     char name[NAME_BYTES];
+    FILE *f;
+    int n;
+
+    name_of(tid, "fdinfo", fd, name);
+    f = fopen(name, "re");
+    if (f == NULL) {
+        return false;
+    }
+    n = fscanf(f, "pos: %*d flags: %o mnt_id: %u ino: %" SCNu64, &d->flags,
+               &d->mount, &d->inode);
+    fclose(f);
+    return n == 3;
+}
+
+int program_reopen(pid_t tid, int fd)
+{
+    struct description theirs, ours;
+    char name[NAME_BYTES];
+    int copy;
 
     name_of(tid, "fd", fd, name);
-    return open(name, O_RDWR | O_CLOEXEC);
+    copy = open(name, O_RDWR | O_CLOEXEC);
+    if (copy >= 0 &&
+        !(describe(tid, fd, &theirs) && describe(getpid(), copy, &ours) &&
+          (theirs.flags & O_ACCMODE) == O_RDWR && theirs.mount == ours.mount &&
+          theirs.inode == ours.inode)) {
+        close(copy);
+        return -1;
+    }
+    return copy;
 }
 
 int64_t program_place(pid_t tid, int fd)

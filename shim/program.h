@@ -17,14 +17,16 @@ bool program_read(pid_t tid, uint64_t at, void *to, size_t len);
 /* A C string of at most `size` - 1 characters. */
 bool program_read_text(pid_t tid, uint64_t at, char *to, size_t size);
 
-/* A file name that the thread uses relative to `folder` (AT_FDCWD), as a name
- * that leads us there. False: too long. */
+/* A file name that the thread uses relative to `folder` (AT_FDCWD), as an
+ * absolute path under the thread's root directory. Returns false if the path is
+ * too long or lies outside that root. */
 bool program_name(pid_t tid, int folder, const char *name, char *to,
                   size_t size);
 
 /* What is behind its descriptor; false: nothing. */
 bool program_stat(pid_t tid, int fd, struct stat *st);
-/* Open the same file, for reading and writing, by ourselves. */
+/* Open the same file for reading and writing. Returns -1 unless the program's
+ * own descriptor allows both. */
 int program_reopen(pid_t tid, int fd);
 /* Where the next write() goes, or -1. */
 int64_t program_place(pid_t tid, int fd);

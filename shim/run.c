@@ -16,6 +16,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "shim/caller.h"
 #include "shim/program.h"
 
 enum { CANNOT_RUN = 126, NOT_FOUND = 127 };
@@ -171,6 +172,11 @@ static _Noreturn void begin(char *const argv[], int news,
     pid_t parent = getpid(), program;
 
     prctl(PR_SET_CHILD_SUBREAPER, 1);
+    if (!caller_setup()) {
+        (void)complain(argv[0], "cannot read /proc/self: mount /proc");
+        tell(news, NEWS_ENDED, CANNOT_RUN << 8);
+        _exit(0);
+    }
     if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, sockets) != 0) {
         _exit(complain(argv[0], strerror(errno)));
     }

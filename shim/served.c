@@ -72,7 +72,9 @@ static void close_use(struct use *u)
     const int fds[] = {u->main, u->shm, u->wal, u->pidfd};
     pid_t *place = place_of(u->pid);
 
-    guest_door_free(u->door); /* the node sees the session end */
+    if (u->door != NULL) {
+        guest_door_free(u->door); /* the node sees the session end */
+    }
     for (size_t i = 0; i < sizeof fds / sizeof fds[0]; i++) {
         if (fds[i] >= 0) {
             close(fds[i]);
@@ -84,37 +86,44 @@ static void close_use(struct use *u)
     if (place != NULL) {
         *place = 0;
     }
+    caller_close(&u->caller);
     free(u->old);
     free(u);
 }
 
-static struct use *make(pid_t pid, const char *path)
+static struct guest_door *new_door(const char *path, const struct caller *c)
 {
-    struct use *u = calloc(1, sizeof *u);
-    pid_t *place = place_of(0);
+    struct guest_door *door;
     struct stat st;
 
-    if (u == NULL || place == NULL) {
-        free(u);
+    if (!caller_enter(c)) {
         return NULL;
     }
     if (stat(path, &st) != 0) {
         memset(&st, 0, sizeof st); /* it is about to be made */
     }
-    u->pid = pid;
-    u->pidfd = (int)syscall(SYS_pidfd_open, pid, 0);
-    u->main = u->shm = u->wal = -1;
-    u->door = guest_door_new(path, &st);
-    if (u->pidfd < 0 || u->door == NULL) {
-        if (u->door != NULL) {
-            guest_door_free(u->door);
-        }
-        if (u->pidfd >= 0) {
-            close(u->pidfd);
-        }
+    door = guest_door_new(path, &st);
+    caller_leave(c);
+    return door;
+}
+
+static struct use *make(pid_t pid, const char *path, const struct caller *c)
+{
+    struct use *u = calloc(1, sizeof *u);
+    pid_t *place = place_of(0);
+
+    if (u == NULL || place == NULL || !caller_copy(&u->caller, c)) {
         free(u);
         return NULL;
     }
+    u->pidfd = (int)syscall(SYS_pidfd_open, pid, 0);
+    u->main = u->shm = u->wal = -1;
+    u->door = new_door(path, c);
+    if (u->pidfd < 0 || u->door == NULL) {
+        close_use(u);
+        return NULL;
+    }
+    u->pid = pid;
     guest_door_serve(u->door, pid);
     *place = pid;
     u->next = uses;
@@ -123,7 +132,8 @@ static struct use *make(pid_t pid, const char *path)
     return u;
 }
 
-static struct use *find_or_make(pid_t pid, const char *path)
+static struct use *find_or_make(pid_t pid, const char *path,
+                                const struct caller *c)
 {
     struct use *u = uses;
 
@@ -131,15 +141,16 @@ static struct use *find_or_make(pid_t pid, const char *path)
            (u->pid != pid || !guest_door_is(u->door, path, NULL))) {
         u = u->next;
     }
-    return u != NULL ? u : make(pid, path);
+    return u != NULL ? u : make(pid, path, c);
 }
 
-struct use *served_open(pid_t pid, const char *path)
+struct use *served_open(pid_t pid, const char *path,
+                        const struct caller *caller)
 {
     struct use *u;
 
     pthread_mutex_lock(&mutex);
-    u = find_or_make(pid, path);
+    u = find_or_make(pid, path, caller);
     if (u != NULL) {
         u->busy++;
     }
@@ -158,6 +169,14 @@ struct use *served_find_again(pid_t tid, int fd)
     }
     pthread_mutex_unlock(&mutex);
     return u;
+}
+
+bool served_is_file(int fd, const struct stat *file)
+{
+    struct stat ours;
+
+    return fd >= 0 && fstat(fd, &ours) == 0 && ours.st_dev == file->st_dev &&
+           ours.st_ino == file->st_ino;
 }
 
 void served_replace(struct use *u, int *place, int fd)
@@ -245,7 +264,7 @@ struct use *served_find(pid_t tid, int fd, bool *ours)
     *ours = u != NULL;
     if (u != NULL && u->pid != pid) {
         parent = u;
-        u = find_or_make(pid, guest_door_path(parent->door));
+        u = find_or_make(pid, guest_door_path(parent->door), &parent->caller);
         if (u != NULL) {
             guest_door_identify_as(u->door, parent->door);
         }
@@ -294,11 +313,14 @@ static bool has_ended(const struct use *u)
 /* What a door does meanwhile may take a moment. */
 static int hold(struct use *u)
 {
-    int ms;
+    int ms = -1;
 
     u->busy++;
     pthread_mutex_unlock(&mutex);
-    ms = guest_door_hold(u->door);
+    if (caller_enter(&u->caller)) {
+        ms = guest_door_hold(u->door);
+        caller_leave(&u->caller);
+    }
     pthread_mutex_lock(&mutex);
     u->busy--;
     return ms;

@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <sys/types.h>
 
+#include "shim/caller.h"
 #include "shim/run.h"
 #include "vfs/guest_door.h"
 
@@ -16,6 +17,9 @@ struct use {
     pid_t pid;
     int pidfd;
     struct guest_door *door;
+    /* The identity with which the database was first opened. Like a descriptor,
+     * it survives a later change of user. Calls into `door` run with it. */
+    struct caller caller;
     int main, shm, wal; /* the program's files, held by us as well; -1 */
     int *old;           /* what they were before, with `olds` descriptors */
     unsigned olds;
@@ -27,8 +31,12 @@ struct use {
 void served_begin(struct served *served);
 
 /* The use that process `pid` makes of the database at `path` (without links);
- * it stays until served_done. NULL: no memory, or too many processes. */
-struct use *served_open(pid_t pid, const char *path);
+ * it stays until served_done. `caller` is copied. NULL: no memory, or too many
+ * processes. */
+struct use *served_open(pid_t pid, const char *path,
+                        const struct caller *caller);
+/* Whether our descriptor `fd`, which may be -1, is open on `file`. */
+bool served_is_file(int fd, const struct stat *file);
 /* One of its files is another one now. The one before stays open, since a
  * thread may be writing to it. */
 void served_replace(struct use *u, int *place, int fd);

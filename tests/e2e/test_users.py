@@ -95,6 +95,57 @@ class Users(Case):
         for node in cluster.nodes:
             self.assertSees(node, [(1,)], COUNT)
 
+    def supervised(self, wrapper, path, statement):
+        """Root starts marmot run; the wrapper then changes who the program is."""
+        return marmot.run(
+            [marmot.MARMOT, "run", "--", "env", "-u", "LD_PRELOAD", *wrapper,
+             "sqlite3", "-batch", "-cmd", ".timeout 10000", path, statement])
+
+    def test_marmot_run_uses_the_identity_of_the_program(self):
+        node = self.packaged(1, umask="002")[1]
+        path, insert = node.path(), "INSERT INTO rows VALUES(1)"
+        done = self.supervised(as_user(WEB, "007"), path, "CREATE TABLE rows(n)")
+        self.assertEqual((done.returncode, done.stdout), (0, ""))
+
+        stranger = as_user(OTHER, group=OTHER)
+        powerless_root = ["setpriv", "--bounding-set=-all", "--inh-caps=-all"]
+        read_only = ["unshare", "-m", "sh", "-c",
+                     f'mount --bind -o ro {node.folder} {node.folder} && exec "$@"', "sh"]
+        for wrapper in stranger, powerless_root, read_only:
+            done = self.supervised(wrapper, path, insert)
+            self.assertRegex(done.stdout, "readonly|unable to open", wrapper)
+        self.assertSees(node, [(0,)], COUNT)
+
+        member = ["setpriv", f"--reuid={OTHER}", f"--regid={OTHER}", f"--groups={GROUP}"]
+        done = self.supervised(member, path, insert)
+        self.assertEqual((done.returncode, done.stdout), (0, ""))
+        self.assertSees(node, [(1,)], COUNT)
+
+    def test_marmot_run_uses_the_mounts_of_the_program(self):
+        cluster = self.packaged(1)
+        node, elsewhere = cluster[1], cluster.folder / "elsewhere"
+        elsewhere.mkdir()
+        mounts = ["unshare", "-m", "sh", "-c",
+                  f"mount --bind {node.folder} {elsewhere} && "
+                  f'mount -t tmpfs none {node.folder} && cd {elsewhere} && exec "$@"', "sh"]
+        for path, statement in ((os.path.basename(node.path()), "CREATE TABLE rows(n)"),
+                                (node.path(), "CREATE TABLE private(n)")):
+            done = self.supervised(mounts, path, statement)
+            self.assertEqual((done.returncode, done.stdout), (0, ""))
+        self.assertSees(node, [("rows",)], "SELECT name FROM sqlite_master")
+
+    def test_marmot_run_serves_a_sandbox_without_privileges(self):
+        node = self.packaged(1, umask="002")[1]
+        sandbox = ["unshare", "--map-current-user", "-m"]
+        if marmot.run([*as_user(WEB), *sandbox, "true"]).returncode != 0:
+            self.skipTest("users may not create namespaces here")
+        done = marmot.run(
+            [*as_user(WEB), self.build / "marmot", "run", "--", "env", "-u", "LD_PRELOAD",
+             *sandbox, "sqlite3", "-cmd", ".timeout 10000", node.path(),
+             "CREATE TABLE rows(n); INSERT INTO rows VALUES(1)"])
+        self.assertEqual((done.returncode, done.stdout), (0, ""))
+        self.assertSees(node, [(1,)], COUNT)
+
     def test_nobody_meets_a_wal_before_it_has_its_mode(self):
         """SQLite makes it with the umask first; here that lasts."""
         slow = ["strace", "-f", "-qq", "-o", "/dev/null", "-e", "trace=fchmod",
