@@ -162,6 +162,8 @@ uint64_t groups_term(const struct groups *g, unsigned group);
 unsigned groups_voters(const struct groups *g, unsigned group, uint64_t *ids);
 /* Is there a connection to this member, or is it this node? */
 bool groups_is_connected(const struct groups *g, uint64_t id);
+/* The FEATURE_* bits that a member has announced; 0 if it is not connected. */
+uint32_t groups_features(const struct groups *g, uint64_t id);
 /* May this node believe that the group can commit now? As leader: a majority
  * of voters was heard within two heartbeats (and a grace for a busy machine);
  * as follower: the link to the leader is up and it was heard lately. */

@@ -51,6 +51,7 @@ struct member {
     char refused[256]; /* why it refuses us, or empty */
     uint64_t old_ms;   /* when one of us refused an old copy; 0: never */
     bool compares;     /* it knows PACKET_STANDING */
+    uint32_t features; /* The FEATURE_* bits of its current connection. */
     uint64_t refused_ms;
 };
 

@@ -19,6 +19,7 @@
 #include "consensus/groups_internal.h"
 #include "consensus/store/starts.h"
 #include "consensus/unanimous.h"
+#include "wire/features.h"
 
 #define REFUSED_PAUSE_MS 10000u
 #define OLD_COPY                                                               \
@@ -66,6 +67,17 @@ void members_ping(struct groups *g)
     }
 }
 
+uint32_t groups_features(const struct groups *g, uint64_t id)
+{
+    for (unsigned i = 0; i < g->n_members; i++) {
+        const struct member *m = &g->members[i];
+        if (m->id == id && (m->self || m->ready)) {
+            return m->self ? FEATURES_SUPPORTED : m->features;
+        }
+    }
+    return 0;
+}
+
 /* ---- hello -------------------------------------------------------------- */
 
 void members_hello(void *data, uint64_t peer, struct hello *out)
@@ -82,7 +94,7 @@ void members_hello(void *data, uint64_t peer, struct hello *out)
     out->node_id = g->options.node_id;
     out->shards = g->options.shards;
     out->role = g->members[g->self].replica ? ROLE_REPLICA : ROLE_VOTER;
-    out->features = HELLO_STANDING;
+    out->features = FEATURES_SUPPORTED | HELLO_STANDING;
     if (m != NULL && m->known) {
         out->features |= starts_remembered(&m->store.store, m->store.starts);
     }
@@ -351,6 +363,7 @@ void members_up(void *data, uint64_t peer, const struct hello *hello)
         return;
     }
     m->up = true;
+    m->features = (uint32_t)(hello->features & FEATURES_SUPPORTED);
     m->sent_ms = groups_now(g);
     m->now = (struct store_peer){
         .node_id = peer, .store = hello->store, .starts = hello->starts};

@@ -16,6 +16,7 @@
 #include "node/cluster/move.h"
 #include "node/cluster/welcome.h"
 #include "node/core/catalog.h"
+#include "node/core/features.h"
 #include "node/databases/db_group.h"
 #include "node/databases/dropped.h"
 #include "node/databases/folder.h"
@@ -155,6 +156,7 @@ static void on_members(void *data)
     struct group_state *g = data;
 
     membership_changed(g->node);
+    features_step(g->node);
 }
 
 void events_init_group(struct node *n, unsigned group)
@@ -388,6 +390,7 @@ static void on_peer(struct node *n, uint64_t peer, bool up)
     }
     if (up) {
         membership_meet(n, peer);
+        features_step(n);
     }
 }
 

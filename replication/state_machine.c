@@ -393,6 +393,9 @@ int machine_apply(struct machine *m, struct piece entry)
     case ENTRY_SHARDS:
         machine_shards(m, &e.shards);
         break;
+    case ENTRY_FEATURES:
+        m->features |= e.features;
+        break;
     }
     return 0;
 }

@@ -35,7 +35,8 @@ int machine_snapshot(const struct machine *m, struct buf *out)
     struct snapshot_head h = {.cluster = m->cluster,
                               .shards = m->shards,
                               .registry = m->registry,
-                              .moves = m->moves};
+                              .moves = m->moves,
+                              .features = m->features};
     struct snapshot_db d;
     const struct list *l;
 
@@ -144,6 +145,7 @@ int machine_restore(struct machine *m, const void *bytes, size_t len)
         m->events->members(m->events->data);
     }
     m->moves = h.moves;
+    m->features = h.features;
     mark_old(m);
     for (uint32_t i = 0; i < h.n_dbs; i++) {
         snapshot_next(&u, &s);

@@ -8,6 +8,7 @@
 
 #include "base/bytes.h"
 #include "base/err.h"
+#include "wire/features.h"
 #include "wire/pack.h"
 #include "wire/page.h"
 #include "wire/unpack.h"
@@ -18,7 +19,8 @@ enum {
     ENROLL_FIELDS = 8,
     HOLDS_FIELDS = 4,
     TXN_FIELDS = 12,
-    MEMBERS_FIELDS = 5
+    MEMBERS_FIELDS = 5,
+    FEATURES_FIELDS = 3
 };
 
 /* ---- rules ------------------------------------------------------------- */
@@ -47,6 +49,12 @@ static int valid_enroll(const struct entry_enroll *e)
 static int valid_holds(const struct entry_holds *e)
 {
     return e->node > 0 && !uuid_is_none(&e->db) ? 0 : ERR_CORRUPT;
+}
+
+/* A program must not take part in a cluster that uses a feature it lacks. */
+static int valid_features(uint32_t features)
+{
+    return (features & ~FEATURES_SUPPORTED) == 0 ? 0 : ERR_VERSION;
 }
 
 static int valid_txn(enum entry_kind kind, const struct entry_txn *e)
@@ -138,6 +146,15 @@ int entry_encode_holds(const struct entry_holds *e, struct buf *out)
 int entry_encode_drop(const struct entry_holds *e, struct buf *out)
 {
     return encode_holds(ENTRY_DROP, e, out);
+}
+
+int entry_encode_features(uint32_t features, struct buf *out)
+{
+    if (may_write(out, valid_features(features))) {
+        pack_head(out, FEATURES_FIELDS, ENTRY_FEATURES);
+        pack_uint(out, features);
+    }
+    return out->err;
 }
 
 int entry_encode_members(const struct entry_members *e,
@@ -283,13 +300,13 @@ static int decode_fields(struct unpack *u, uint32_t fields, struct entry *e)
         [ENTRY_CLUSTER] = CLUSTER_FIELDS, [ENTRY_ENROLL] = ENROLL_FIELDS,
         [ENTRY_HOLDS] = HOLDS_FIELDS,     [ENTRY_PART] = TXN_FIELDS,
         [ENTRY_TXN] = TXN_FIELDS,         [ENTRY_MEMBERS] = MEMBERS_FIELDS,
-        [ENTRY_DROP] = HOLDS_FIELDS,
+        [ENTRY_DROP] = HOLDS_FIELDS,      [ENTRY_FEATURES] = FEATURES_FIELDS,
     };
 
     if (e->kind == ENTRY_SHARDS) {
         return entry_decode_shards(u, fields, &e->shards);
     }
-    if (e->kind >= ENTRY_MOVE) {
+    if (e->kind >= ENTRY_MOVE && e->kind <= ENTRY_MOVED) {
         return entry_decode_move(u, e->kind, fields, &e->move);
     }
     if (fields != expected[e->kind]) {
@@ -308,6 +325,9 @@ static int decode_fields(struct unpack *u, uint32_t fields, struct entry *e)
         return decode_txn(u, e->kind, &e->txn);
     case ENTRY_MEMBERS:
         return decode_members(u, &e->members);
+    case ENTRY_FEATURES:
+        e->features = (uint32_t)unpack_uint(u, UINT32_MAX);
+        return u->err ? u->err : valid_features(e->features);
     default:
         return ERR_CORRUPT;
     }
@@ -320,7 +340,7 @@ static int check_kind(uint64_t kind, uint64_t version)
     if (kind == 0 || version == 0) {
         return ERR_CORRUPT;
     }
-    return kind <= ENTRY_SHARDS && version == ENTRY_VERSION ? 0 : ERR_VERSION;
+    return kind <= ENTRY_KIND_MAX && version == ENTRY_VERSION ? 0 : ERR_VERSION;
 }
 
 int entry_decode(const void *bytes, size_t len, struct entry *e)

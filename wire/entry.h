@@ -30,8 +30,11 @@ enum entry_kind {
     ENTRY_HELD,        /* a node's file has what is to go */
     ENTRY_ADOPT,       /* its new group takes it or refuses */
     ENTRY_MOVED,       /* its old group lets it go, or goes on with it */
-    ENTRY_SHARDS       /* there are to be more groups */
+    ENTRY_SHARDS,      /* there are to be more groups */
+    ENTRY_FEATURES     /* all members support these features; group 0 only */
 };
+
+#define ENTRY_KIND_MAX ENTRY_FEATURES
 
 enum members_action {
     MEMBERS_FOUND = 1, /* the first ones, all at once */
@@ -90,6 +93,7 @@ struct entry {
         struct entry_members members;
         struct entry_move move; /* from ENTRY_MOVE to ENTRY_MOVED */
         struct entry_shards shards;
+        uint32_t features; /* FEATURE_* of wire/features.h */
     };
 };
 
@@ -102,6 +106,8 @@ int entry_encode_holds(const struct entry_holds *e, struct buf *out);
  * highest bit that another database of that name follows. */
 #define DROP_MADE_ANEW (1ull << 63)
 int entry_encode_drop(const struct entry_holds *e, struct buf *out);
+
+int entry_encode_features(uint32_t features, struct buf *out);
 
 /* e->n members; e->list is not used. */
 int entry_encode_members(const struct entry_members *e,

@@ -4,25 +4,42 @@
 
 #include "base/err.h"
 #include "wire/entry.h"
+#include "wire/features.h"
 #include "wire/pack.h"
 #include "wire/page.h"
 
-enum { HEAD_FIELDS = 6, DB_FIELDS = 11, RING_FIELDS = 5 };
+enum { DB_FIELDS = 11, RING_FIELDS = 5 };
+
+/* Elements of the outer array, by version. */
+static const uint32_t head_fields[] = {[SNAPSHOT_VERSION] = 6,
+                                       [SNAPSHOT_VERSION_MOVES] = 7,
+                                       [SNAPSHOT_VERSION_CATALOG] = 8};
 
 /* ---- encoding ------------------------------------------------------------ */
 
+static unsigned version_for(const struct snapshot_head *h)
+{
+    if (h->features != 0) {
+        return SNAPSHOT_VERSION_CATALOG;
+    }
+    return moves_any(&h->moves) ? SNAPSHOT_VERSION_MOVES : SNAPSHOT_VERSION;
+}
+
 int snapshot_encode_head(const struct snapshot_head *h, struct buf *out)
 {
-    bool moves = moves_any(&h->moves);
+    unsigned version = version_for(h);
 
-    pack_array(out, moves ? HEAD_FIELDS + 1 : HEAD_FIELDS);
-    pack_uint(out, moves ? SNAPSHOT_VERSION_MOVES : SNAPSHOT_VERSION);
+    pack_array(out, head_fields[version]);
+    pack_uint(out, version);
     pack_bin(out, h->cluster.b,
              uuid_is_none(&h->cluster) ? 0 : sizeof h->cluster.b);
     pack_uint(out, h->shards);
     registry_pack(out, &h->registry);
-    if (moves) {
+    if (version >= SNAPSHOT_VERSION_MOVES) {
         moves_pack(out, &h->moves);
+    }
+    if (version >= SNAPSHOT_VERSION_CATALOG) {
+        pack_uint(out, h->features);
     }
     pack_array(out, h->n_dbs);
     return out->err;
@@ -57,19 +74,25 @@ int snapshot_encode_db(const struct snapshot_db *db, struct buf *out)
 
 /* ---- decoding ------------------------------------------------------------ */
 
-/* Returns whether something is said about moves. */
-static bool read_version(struct unpack *u)
+static uint64_t read_version(struct unpack *u)
 {
     uint32_t fields = unpack_array(u);
     uint64_t version = unpack_uint(u, UINT32_MAX);
-    bool moves = version == SNAPSHOT_VERSION_MOVES;
 
-    if (version != SNAPSHOT_VERSION && !moves) {
+    if (version < SNAPSHOT_VERSION || version > SNAPSHOT_VERSION_CATALOG) {
         unpack_fail(u, ERR_VERSION);
-    } else if (fields != (moves ? HEAD_FIELDS + 1 : HEAD_FIELDS)) {
+    } else if (fields != head_fields[version]) {
         unpack_fail(u, ERR_CORRUPT);
     }
-    return moves;
+    return version;
+}
+
+static void read_catalog(struct unpack *u, struct snapshot_head *h)
+{
+    h->features = (uint32_t)unpack_uint(u, UINT32_MAX);
+    if ((h->features & ~FEATURES_SUPPORTED) != 0) {
+        unpack_fail(u, ERR_VERSION);
+    }
 }
 
 void snapshot_begin(struct unpack *u, const void *bytes, size_t len,
@@ -77,11 +100,11 @@ void snapshot_begin(struct unpack *u, const void *bytes, size_t len,
 {
     const uint8_t *cluster;
     size_t cluster_len = 0;
-    bool moves;
+    uint64_t version;
 
     memset(h, 0, sizeof *h);
     unpack_init(u, bytes, len);
-    moves = read_version(u);
+    version = read_version(u);
     cluster = unpack_bin(u, sizeof h->cluster.b, &cluster_len);
     if (cluster != NULL && cluster_len == sizeof h->cluster.b) {
         memcpy(h->cluster.b, cluster, cluster_len);
@@ -93,8 +116,11 @@ void snapshot_begin(struct unpack *u, const void *bytes, size_t len,
         unpack_fail(u, ERR_CORRUPT);
     }
     registry_unpack(u, &h->registry);
-    if (moves) {
+    if (version >= SNAPSHOT_VERSION_MOVES) {
         moves_unpack(u, &h->moves);
+    }
+    if (version >= SNAPSHOT_VERSION_CATALOG) {
+        read_catalog(u, h);
     }
     h->n_dbs = unpack_array(u);
     if (h->n_dbs > GROUP_DATABASES_MAX) {

@@ -16,16 +16,18 @@
 #include "wire/moves.h"
 #include "wire/unpack.h"
 
-/* The second has what is on its way; where nothing ever was, the first one is
- * written. */
+/* Version 2 adds `moves`, and version 3 adds `features`. The encoder writes the
+ * lowest version that holds the state, so that older nodes can read it. */
 #define SNAPSHOT_VERSION 1
 #define SNAPSHOT_VERSION_MOVES 2
+#define SNAPSHOT_VERSION_CATALOG 3
 
 struct snapshot_head {
     struct uuid cluster; /* none: not named yet, or not group 0 */
     uint32_t shards;     /* with a cluster */
     struct registry registry;
     struct moves moves;
+    uint32_t features;
     uint32_t n_dbs;
 };
 

@@ -379,6 +379,12 @@ static void what_only_the_own_log_has_is_read(void **state)
     detach(t, B);
     detach(t, C);
     write_many(t, A, 3);
+    /* A takes a snapshot now, so that none is due during the next writes. */
+    for (raft_index first = core_first(core(t, A)), i = 0;
+         core_first(core(t, A)) == first; i++) {
+        assert_true(i < 4 * KEEP);
+        put_many(t, A, 100 + i, 1);
+    }
     stage_pass(t, 2 * SECOND); /* a snapshot waits for the file */
     synced = f->now;
     write_many(t, A, 2);

@@ -1,0 +1,15 @@
+/* Optional capabilities of a node, as bits of the hello's `features` field.
+ *
+ * To add a feature, define its bit (1 to 11) and add it to FEATURES_SUPPORTED.
+ * node/core/features.h tells whether a peer or the whole cluster supports it.
+ * docs/FORMATS.md, "Features", lists the bits. */
+#ifndef WIRE_FEATURES_H
+#define WIRE_FEATURES_H
+
+/* The node reads ENTRY_FEATURES, ENTRY_CHANGE and snapshots of version 3. */
+#define FEATURE_CATALOG (1u << 4)
+
+/* All features that this program supports. */
+#define FEATURES_SUPPORTED (FEATURE_CATALOG)
+
+#endif
