@@ -136,7 +136,7 @@ int rename_command(const struct call *c)
         return 1;
     }
     json_decref(answer);
-    switch (uuid[0] == '\0' ? STAGE_NOT_HERE : wait_for(c, uuid, c->argv[1])) {
+    switch (uuid[0] == '\0' ? STAGE_DONE : wait_for(c, uuid, c->argv[1])) {
     case STAGE_DONE:
         return print_renamed(c, c->argv[0], c->argv[1]);
     case STAGE_NOT_HERE:

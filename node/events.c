@@ -16,6 +16,7 @@
 #include "node/cluster/move.h"
 #include "node/cluster/welcome.h"
 #include "node/core/catalog.h"
+#include "node/core/catalog_change.h"
 #include "node/core/features.h"
 #include "node/databases/db_group.h"
 #include "node/databases/dropped.h"
@@ -206,6 +207,7 @@ int events_init(struct node *n)
 
 void events_close(struct node *n)
 {
+    catalog_requests_close(n);
     if (n->group == NULL) {
         return;
     }
@@ -230,6 +232,7 @@ static void on_apply(struct node *n, unsigned group, uint64_t index,
                    "the log holds an entry of a newer version of marmot: "
                    "upgrade this node");
     }
+    catalog_requests_check(n);
 }
 
 static void on_found(struct node *n, unsigned group, const void *bytes,
@@ -265,6 +268,7 @@ static int on_restore(struct node *n, unsigned group, const void *bytes,
     int rv = machine_restore(&n->group[group].machine, bytes, len);
 
     unread_forget(&n->group[group].unread);
+    catalog_requests_check(n);
     return rv;
 }
 

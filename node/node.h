@@ -62,6 +62,7 @@ struct node {
     unsigned n_told;
     bool removed; /* said that this node is out */
     struct list databases;
+    struct catalog_request *catalog_requests; /* core/catalog_change.c */
     unsigned writing_back; /* so many of them (files/writeback.c) */
     uv_fs_event_t folder;  /* -db-dir */
     uv_timer_t folder_timer;

@@ -6,6 +6,7 @@
 
 #include "base/log.h"
 #include "node/changes/changes.h"
+#include "node/core/catalog_change.h"
 #include "node/core/features.h"
 #include "node/databases/catch_up.h"
 #include "node/databases/db_group.h"
@@ -136,6 +137,7 @@ void node_turn(struct node *n)
 void node_second(struct node *n)
 {
     features_step(n);
+    catalog_requests_tick(n);
     kept_try_again(n);
     copies_tell(n);
     forgetting_tick(n);

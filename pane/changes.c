@@ -1,5 +1,6 @@
 /* Requests that change which databases there are, and where. */
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -42,7 +43,7 @@ enum MHD_Result changes_database(struct pane *p, struct MHD_Connection *c,
                                  const struct route *r)
 {
     const struct pane_source *s = p->options.source;
-    const char *path = argument(c, "path"), *to = argument(c, "to");
+    const char *path = argument(c, "path");
     char why[TEXT_MAX] = "";
     int rv;
 
@@ -52,17 +53,8 @@ enum MHD_Result changes_database(struct pane *p, struct MHD_Connection *c,
                                 "/attach/NAME?path=PATH: the path is missing");
         }
         rv = s->attach(s->of, r->name, path, why, sizeof why);
-    } else if (r->kind == ROUTE_RENAME) {
-        if (to == NULL) {
-            return answer_error(c, MHD_HTTP_BAD_REQUEST,
-                                "/rename/NAME?to=NAME: the new name is "
-                                "missing");
-        }
-        rv = s->rename(s->of, r->name, to, why, sizeof why);
     } else {
-        rv = r->kind == ROUTE_DETACH
-                 ? s->detach(s->of, r->name, why, sizeof why)
-                 : s->drop(s->of, r->name, why, sizeof why);
+        rv = s->detach(s->of, r->name, why, sizeof why);
     }
     if (rv != 0) {
         return changes_refused(c, rv, why);
@@ -81,20 +73,75 @@ static uint64_t count_of(const char *text)
                : strtoull(text, NULL, 10);
 }
 
-enum MHD_Result changes_shards(struct pane *p, struct MHD_Connection *c)
+struct changing {
+    struct waiter waiter;
+    struct catalog_request *request;
+};
+
+static int begin(const struct pane_source *s, const struct route *r,
+                 const char *to, struct catalog_request **out,
+                 char why[TEXT_MAX])
+{
+    if (r->kind == ROUTE_DROP) {
+        return s->drop(s->of, r->name, out, why, TEXT_MAX);
+    }
+    if (r->kind == ROUTE_RENAME && to != NULL) {
+        return s->rename(s->of, r->name, to, out, why, TEXT_MAX);
+    }
+    if (r->kind == ROUTE_SHARDS && to != NULL && count_of(to) > 0) {
+        return s->shards(s->of, count_of(to), out, why, TEXT_MAX);
+    }
+    snprintf(why, TEXT_MAX, "%s",
+             r->kind == ROUTE_RENAME
+                 ? "/rename/NAME?to=NAME: the new name is missing"
+                 : "/shards?to=N: N is a positive number");
+    return -EINVAL;
+}
+
+enum MHD_Result changes_catalog(struct pane *p, struct MHD_Connection *c,
+                                const struct route *r, struct changing **state)
 {
     const struct pane_source *s = p->options.source;
     const char *to = argument(c, "to");
     char why[TEXT_MAX] = "";
-    int rv;
+    int rv = 0;
 
-    if (to == NULL || count_of(to) == 0) {
-        return answer_error(c, MHD_HTTP_BAD_REQUEST,
-                            "/shards?to=N: N is a positive number");
+    if (*state == NULL) {
+        *state = calloc(1, sizeof **state);
+        if (*state == NULL) {
+            return MHD_NO;
+        }
+        waiter_init(&(*state)->waiter, p, c);
+        rv = begin(s, r, to, &(*state)->request, why);
     }
-    rv = s->shards(s->of, count_of(to), why, sizeof why);
-    return rv != 0 ? changes_refused(c, rv, why)
-                   : answer_json(c, MHD_HTTP_ACCEPTED,
-                                 json_pack("{s:I}", "shards",
-                                           (json_int_t)count_of(to)));
+    if (rv == 0) {
+        rv = s->request_result((*state)->request, waiter_wake,
+                               &(*state)->waiter, why, sizeof why);
+    }
+    if (rv > 0 && p->stopping) {
+        return answer_error(c, MHD_HTTP_SERVICE_UNAVAILABLE,
+                            "the outcome is unknown, because this node is "
+                            "stopping. Check marmot status on another node");
+    }
+    if (rv > 0) {
+        waiter_sleep(&(*state)->waiter);
+        return MHD_YES;
+    }
+    if (rv < 0) {
+        return changes_refused(c, rv, why);
+    }
+    return answer_json(
+        c, MHD_HTTP_ACCEPTED,
+        r->kind == ROUTE_SHARDS
+            ? json_pack("{s:I}", "shards", (json_int_t)count_of(to))
+            : json_pack("{s:s}", "database", r->name));
+}
+
+void changes_free(struct changing *state)
+{
+    if (state->request != NULL) {
+        state->waiter.pane->options.source->request_close(state->request);
+    }
+    list_remove(&state->waiter.link);
+    free(state);
 }

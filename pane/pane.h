@@ -192,6 +192,8 @@ struct pane_backup_head {
     uint64_t txid, hash, checksum;
 };
 
+struct catalog_request;
+
 /* What the node is asked for. */
 struct pane_source {
     struct node *of;
@@ -235,14 +237,21 @@ struct pane_source {
     int (*attach)(struct node *n, const char *name, const char *path, char *why,
                   size_t size);
     int (*detach)(struct node *n, const char *name, char *why, size_t size);
-    int (*drop)(struct node *n, const char *name, char *why, size_t size);
+    int (*drop)(struct node *n, const char *name, struct catalog_request **out,
+                char *why, size_t size);
     /* Add shards until there are so many. 0: begun; -EINVAL, ERR_MISMATCH,
      * ERR_BUSY or ERR_NO_LEADER. */
-    int (*shards)(struct node *n, uint64_t shards, char *why, size_t size);
+    int (*shards)(struct node *n, uint64_t shards, struct catalog_request **out,
+                  char *why, size_t size);
     /* Give it another name, everywhere. 0: begun; -EINVAL, ERR_NOT_FOUND,
      * ERR_MISMATCH (the name is taken), ERR_BUSY or ERR_NO_LEADER. */
-    int (*rename)(struct node *n, const char *name, const char *to, char *why,
-                  size_t size);
+    int (*rename)(struct node *n, const char *name, const char *to,
+                  struct catalog_request **out, char *why, size_t size);
+    /* The verdict on a drop, rename or change of shards: 0, an error with a
+     * line in `why`, or a positive value until `wake` has been called. */
+    int (*request_result)(struct catalog_request *r, void (*wake)(void *arg),
+                          void *arg, char *why, size_t size);
+    void (*request_close)(struct catalog_request *r);
     /* Let every node read its copy and compare. `wake` as below. ERR_NOT_FOUND
      * or ERR_BUSY with a line in `why`. */
     int (*verify_open)(struct node *n, const char *name,

@@ -31,6 +31,7 @@ struct request {
     struct download *download;
     struct following *following;
     struct verifying *verifying;
+    struct changing *changing;
 };
 
 static const char *header(struct MHD_Connection *c, const char *name)
@@ -126,13 +127,13 @@ static enum MHD_Result serve(struct pane *p, struct MHD_Connection *c,
     case ROUTE_SHUFFLE:
         return shuffle(p, c);
     case ROUTE_SHARDS:
-        return changes_shards(p, c);
+    case ROUTE_DROP:
+    case ROUTE_RENAME:
+        return changes_catalog(p, c, r, &request->changing);
     case ROUTE_REMOVE:
         return remove_node(p, c, r->node);
     case ROUTE_ATTACH:
     case ROUTE_DETACH:
-    case ROUTE_DROP:
-    case ROUTE_RENAME:
         return changes_database(p, c, r);
     default:
         return answer_error(c, MHD_HTTP_NOT_FOUND, "no such path");
@@ -282,6 +283,9 @@ static void on_completed(void *cls, struct MHD_Connection *c, void **state,
     }
     if (request != NULL && request->following != NULL) {
         pane_follow_free(request->following);
+    }
+    if (request != NULL && request->changing != NULL) {
+        changes_free(request->changing);
     }
     if (request != NULL && request->verifying != NULL) {
         verify_free(request->verifying);

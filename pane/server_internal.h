@@ -112,9 +112,14 @@ void stream_stop(struct pane *p);
 /* What a pane_source refused. */
 enum MHD_Result changes_refused(struct MHD_Connection *c, int rv,
                                 const char *why);
-/* Attach, detach, drop, rename. */
+/* Attach, detach. */
 enum MHD_Result changes_database(struct pane *p, struct MHD_Connection *c,
                                  const struct route *r);
-enum MHD_Result changes_shards(struct pane *p, struct MHD_Connection *c);
+/* Drop, rename, shards. The request is suspended until the cluster's verdict,
+ * and then served again with the same *state, which starts as NULL. */
+struct changing;
+enum MHD_Result changes_catalog(struct pane *p, struct MHD_Connection *c,
+                                const struct route *r, struct changing **state);
+void changes_free(struct changing *state);
 
 #endif

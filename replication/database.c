@@ -52,6 +52,8 @@ void database_become(struct database *db, enum db_state next)
 
 void database_close(struct database *db)
 {
+    free(db->catalog.saved);
+    db->catalog.saved = NULL;
     pending_drop(db, UINT64_MAX);
     while (proposal_next(db, NULL) != NULL) {
         proposal_drop(db, proposal_next(db, NULL));

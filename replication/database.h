@@ -143,9 +143,16 @@ struct database {
         uint64_t socket, slot;     /* st_ino */
         int folder;                /* as inotify numbers it */
     } files;                       /* files/changed.h */
-    bool member;         /* the member file says it was part of this uuid */
-    struct uuid follows; /* as a member file said at the start; or none */
-    bool clash_said;     /* another one here has its new name */
+    struct {
+        struct position base; /* The position when the file changed. */
+        char *saved;        /* Owned path of the content saved then, or NULL. */
+        bool name_reused;   /* A former database may have had its name. */
+        bool replaced;      /* The cluster dropped it for a swapped file. */
+        bool name_released; /* Its name was dropped in the replayed log. */
+    } catalog;              /* databases/restore.c and dropped.c */
+    bool member;            /* the member file says it was part of this uuid */
+    struct uuid follows;    /* as a member file said at the start; or none */
+    bool clash_said;        /* another one here has its new name */
     struct machine_db *limbo; /* `m` between two groups, ours (db_group.c) */
     /* As the member file says: where the file stood, and what an image that was
      * about to be installed would make of it. */

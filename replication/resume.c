@@ -66,6 +66,9 @@ static void answer_from_log(struct database *db, struct session *s)
         answer(s, SESSION_UNKNOWN, NULL);
     } else if (token_equal(&token, &s->resume.token)) {
         answer_committed(s, &after);
+    } else if (s->resume.base.txid == 0 && db->catalog.name_reused) {
+        /* The first commit may be in a dropped database of the same name. */
+        answer(s, SESSION_UNKNOWN, NULL);
     } else {
         answer(s, SESSION_CONFLICT, NULL);
     }

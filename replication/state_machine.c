@@ -128,7 +128,7 @@ void machine_add_holder(struct machine_db *db, uint64_t node)
 }
 
 /* Accepted iff the name is unknown: the first node to enrol it wins. */
-static void apply_enroll(struct machine *m, const struct entry_enroll *e)
+void machine_enroll(struct machine *m, const struct entry_enroll *e)
 {
     struct machine_db *db;
 
@@ -344,6 +344,14 @@ static void apply_txn(struct machine *m, const struct entry_txn *e,
     m->events->decided(m->events->data, db, &e->token, verdict);
 }
 
+/* Once a shard has seen an ENTRY_CHANGE, all members can send one, and a late
+ * entry of the unconditional kinds must not bypass its checks. */
+static bool is_superseded(const struct machine *m, const struct entry *e)
+{
+    return m->catalog.active &&
+           (e->kind == ENTRY_ENROLL || e->kind == ENTRY_DROP);
+}
+
 int machine_apply(struct machine *m, struct piece entry)
 {
     struct entry e;
@@ -352,7 +360,7 @@ int machine_apply(struct machine *m, struct piece entry)
     if (rv == ERR_VERSION) {
         return rv;
     }
-    if (rv != 0) {
+    if (rv != 0 || is_superseded(m, &e)) {
         m->ignored++;
         return 0;
     }
@@ -361,7 +369,7 @@ int machine_apply(struct machine *m, struct piece entry)
         machine_apply_cluster(m, &e.cluster);
         break;
     case ENTRY_ENROLL:
-        apply_enroll(m, &e.enroll);
+        machine_enroll(m, &e.enroll);
         break;
     case ENTRY_HOLDS:
         apply_holds(m, &e.holds);
@@ -392,6 +400,9 @@ int machine_apply(struct machine *m, struct piece entry)
         break;
     case ENTRY_SHARDS:
         machine_shards(m, &e.shards);
+        break;
+    case ENTRY_CHANGE:
+        machine_change(m, &e.change);
         break;
     case ENTRY_FEATURES:
         m->features |= e.features;

@@ -51,6 +51,7 @@ struct machine_db {
     bool restored;       /* while a snapshot is taken over */
     bool frozen;         /* it is on its way to another group */
     bool made_anew;      /* dropped, and another one of that name follows */
+    bool replaced;       /* It was dropped because its file was swapped. */
     void *local;         /* for the receiver of the events */
     struct {
         uint64_t seen, since_us;
@@ -118,6 +119,7 @@ struct machine {
     uint32_t features;        /* Group 0 only: the enabled FEATURE_* bits. */
     uint32_t group;           /* its own number */
     struct moves moves;
+    struct catalog_state catalog;
     const struct machine_events *events;
     uint64_t ignored; /* entries that were no-ops: unknown, malformed */
 };
@@ -149,6 +151,10 @@ bool machine_token(const struct machine_db *db, uint64_t txid,
 /* The entry by which another group decides about what is frozen here: takes it,
  * or, not `adopt`, refuses it. Appended to `out`; returns 0 or out->err. */
 int machine_encode_adopt(const struct machine *m, bool adopt, struct buf *out);
+
+/* Returns the verdict that the base of the change would get now. */
+enum change_verdict machine_check_change(struct machine *m,
+                                         const struct entry_change *e);
 
 /* Group 0, while groups are added: has this one nothing more to give away? */
 bool machine_is_done(const struct machine *m, uint32_t group);

@@ -45,6 +45,7 @@ static void tell(struct machine *m)
 static void rename_db(struct machine *m, struct machine_db *db,
                       const char *name)
 {
+    machine_release_name(m, db->name);
     memcpy(db->name, name, sizeof db->name);
     m->events->renamed(m->events->data, db);
 }
@@ -127,10 +128,12 @@ void machine_moved(struct machine *m, const struct entry_move *e)
     db = machine_find_uuid(m, &e->db);
     m->moves.active = false;
     m->moves.n_held = 0;
+    machine_rename_ended(m, e->adopted);
     if (db == NULL) {
         m->ignored++; /* a snapshot that was not made by us */
     } else if (e->adopted) {
         remember(&m->moves);
+        machine_release_name(m, db->name);
         m->events->left(m->events->data, db, m->moves.to);
         machine_forget(m, db);
     } else {

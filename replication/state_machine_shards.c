@@ -32,13 +32,18 @@ bool machine_is_home(const struct machine *m, const char *name)
             placement_group(name, v->rule_to) == m->group);
 }
 
+/* The new groups begin with the members that are in the registry. */
+bool machine_may_grow(const struct machine *m, uint32_t from, uint32_t to)
+{
+    return m->group == 0 && m->registry.n > 0 && m->moves.growing_from == 0 &&
+           from == m->shards && to > from;
+}
+
 static bool begin(struct machine *m, const struct entry_shards *e)
 {
     struct moves *v = &m->moves;
 
-    /* The new groups begin with those who are in the registry. */
-    if (m->group != 0 || m->registry.n == 0 || v->growing_from != 0 ||
-        e->from != m->shards || e->to <= e->from) {
+    if (!machine_may_grow(m, e->from, e->to)) {
         return false;
     }
     m->shards = e->to;

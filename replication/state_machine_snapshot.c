@@ -36,7 +36,8 @@ int machine_snapshot(const struct machine *m, struct buf *out)
                               .shards = m->shards,
                               .registry = m->registry,
                               .moves = m->moves,
-                              .features = m->features};
+                              .features = m->features,
+                              .catalog = m->catalog};
     struct snapshot_db d;
     const struct list *l;
 
@@ -146,6 +147,7 @@ int machine_restore(struct machine *m, const void *bytes, size_t len)
     }
     m->moves = h.moves;
     m->features = h.features;
+    m->catalog = h.catalog;
     mark_old(m);
     for (uint32_t i = 0; i < h.n_dbs; i++) {
         snapshot_next(&u, &s);

@@ -303,6 +303,9 @@ static int decode_fields(struct unpack *u, uint32_t fields, struct entry *e)
         [ENTRY_DROP] = HOLDS_FIELDS,      [ENTRY_FEATURES] = FEATURES_FIELDS,
     };
 
+    if (e->kind == ENTRY_CHANGE) {
+        return entry_decode_change(u, fields, &e->change);
+    }
     if (e->kind == ENTRY_SHARDS) {
         return entry_decode_shards(u, fields, &e->shards);
     }

@@ -11,6 +11,7 @@
 
 #include "base/buf.h"
 #include "base/limits.h"
+#include "wire/catalog.h"
 #include "wire/entry_move.h"
 #include "wire/entry_page.h"
 #include "wire/ids.h"
@@ -31,10 +32,11 @@ enum entry_kind {
     ENTRY_ADOPT,       /* its new group takes it or refuses */
     ENTRY_MOVED,       /* its old group lets it go, or goes on with it */
     ENTRY_SHARDS,      /* there are to be more groups */
-    ENTRY_FEATURES     /* all members support these features; group 0 only */
+    ENTRY_FEATURES,    /* all members support these features; group 0 only */
+    ENTRY_CHANGE       /* a catalog change with its token and base */
 };
 
-#define ENTRY_KIND_MAX ENTRY_FEATURES
+#define ENTRY_KIND_MAX ENTRY_CHANGE
 
 enum members_action {
     MEMBERS_FOUND = 1, /* the first ones, all at once */
@@ -93,6 +95,7 @@ struct entry {
         struct entry_members members;
         struct entry_move move; /* from ENTRY_MOVE to ENTRY_MOVED */
         struct entry_shards shards;
+        struct entry_change change;
         uint32_t features; /* FEATURE_* of wire/features.h */
     };
 };

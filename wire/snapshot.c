@@ -13,13 +13,13 @@ enum { DB_FIELDS = 11, RING_FIELDS = 5 };
 /* Elements of the outer array, by version. */
 static const uint32_t head_fields[] = {[SNAPSHOT_VERSION] = 6,
                                        [SNAPSHOT_VERSION_MOVES] = 7,
-                                       [SNAPSHOT_VERSION_CATALOG] = 8};
+                                       [SNAPSHOT_VERSION_CATALOG] = 9};
 
 /* ---- encoding ------------------------------------------------------------ */
 
 static unsigned version_for(const struct snapshot_head *h)
 {
-    if (h->features != 0) {
+    if (h->features != 0 || h->catalog.active) {
         return SNAPSHOT_VERSION_CATALOG;
     }
     return moves_any(&h->moves) ? SNAPSHOT_VERSION_MOVES : SNAPSHOT_VERSION;
@@ -40,6 +40,7 @@ int snapshot_encode_head(const struct snapshot_head *h, struct buf *out)
     }
     if (version >= SNAPSHOT_VERSION_CATALOG) {
         pack_uint(out, h->features);
+        catalog_state_pack(out, &h->catalog);
     }
     pack_array(out, h->n_dbs);
     return out->err;
@@ -93,6 +94,7 @@ static void read_catalog(struct unpack *u, struct snapshot_head *h)
     if ((h->features & ~FEATURES_SUPPORTED) != 0) {
         unpack_fail(u, ERR_VERSION);
     }
+    catalog_state_unpack(u, &h->catalog);
 }
 
 void snapshot_begin(struct unpack *u, const void *bytes, size_t len,

@@ -11,13 +11,15 @@
 
 #include "base/buf.h"
 #include "base/limits.h"
+#include "wire/catalog.h"
 #include "wire/ids.h"
 #include "wire/member.h"
 #include "wire/moves.h"
 #include "wire/unpack.h"
 
-/* Version 2 adds `moves`, and version 3 adds `features`. The encoder writes the
- * lowest version that holds the state, so that older nodes can read it. */
+/* Version 2 adds `moves`, and version 3 adds `features` and `catalog`. The
+ * encoder writes the lowest version that holds the state, so that older nodes
+ * can read it. */
 #define SNAPSHOT_VERSION 1
 #define SNAPSHOT_VERSION_MOVES 2
 #define SNAPSHOT_VERSION_CATALOG 3
@@ -28,6 +30,7 @@ struct snapshot_head {
     struct registry registry;
     struct moves moves;
     uint32_t features;
+    struct catalog_state catalog;
     uint32_t n_dbs;
 };
 

@@ -171,21 +171,23 @@ int action_detach(struct node *n, const char *name, char *why, size_t size)
                                      : by_hand_detach(n, name, why, size);
 }
 
-int action_shards(struct node *n, uint64_t shards, char *why, size_t size)
+int action_shards(struct node *n, uint64_t shards, struct catalog_request **out,
+                  char *why, size_t size)
 {
     return is_stopping(n, why, size) ? ERR_CLOSED
-                                     : shards_ask(n, shards, why, size);
+                                     : shards_ask(n, shards, out, why, size);
 }
 
-int action_rename(struct node *n, const char *name, const char *to, char *why,
-                  size_t size)
+int action_rename(struct node *n, const char *name, const char *to,
+                  struct catalog_request **out, char *why, size_t size)
 {
     return is_stopping(n, why, size) ? ERR_CLOSED
-                                     : move_rename(n, name, to, why, size);
+                                     : move_rename(n, name, to, out, why, size);
 }
 
-int action_drop(struct node *n, const char *name, char *why, size_t size)
+int action_drop(struct node *n, const char *name, struct catalog_request **out,
+                char *why, size_t size)
 {
     return is_stopping(n, why, size) ? ERR_CLOSED
-                                     : by_hand_drop(n, name, why, size);
+                                     : by_hand_drop(n, name, out, why, size);
 }

@@ -3,6 +3,7 @@
 #ifndef NODE_ADMIN_ACTIONS_H
 #define NODE_ADMIN_ACTIONS_H
 
+#include "node/core/catalog_change.h"
 #include "node/node.h"
 
 int action_move(struct node *n, uint64_t group, uint64_t to, uint64_t *from,
@@ -12,9 +13,11 @@ int action_remove(struct node *n, uint64_t id, char *why, size_t size);
 int action_attach(struct node *n, const char *name, const char *path, char *why,
                   size_t size);
 int action_detach(struct node *n, const char *name, char *why, size_t size);
-int action_drop(struct node *n, const char *name, char *why, size_t size);
-int action_shards(struct node *n, uint64_t shards, char *why, size_t size);
-int action_rename(struct node *n, const char *name, const char *to, char *why,
-                  size_t size);
+int action_drop(struct node *n, const char *name, struct catalog_request **out,
+                char *why, size_t size);
+int action_shards(struct node *n, uint64_t shards, struct catalog_request **out,
+                  char *why, size_t size);
+int action_rename(struct node *n, const char *name, const char *to,
+                  struct catalog_request **out, char *why, size_t size);
 
 #endif

@@ -10,6 +10,7 @@
 
 #include "base/log.h"
 #include "node/core/members.h"
+#include "node/files/replaced.h"
 #include "node/images/copies.h"
 #include "node/node.h"
 
@@ -236,6 +237,7 @@ void warnings_list(struct node *n, warning_told each, void *arg)
 {
     struct teller t = {each, arg};
 
+    replaced_warnings(n, each, arg);
     look_at_bootstrap(n, &t);
     look_at_role(n, &t);
     look_at_address(n, &t);

@@ -74,17 +74,21 @@ static int check_rename(struct node *n, const char *name, const char *to,
                : ERR_NO_LEADER;
 }
 
-int move_rename(struct node *n, const char *name, const char *to, char *why,
-                size_t size)
+int move_rename(struct node *n, const char *name, const char *to,
+                struct catalog_request **out, char *why, size_t size)
 {
     unsigned target = placement_group(to, n->options->shards);
     int rv = check_rename(n, name, to, target, why, size);
     struct group_state *g = catalog_group(n, name);
 
     if (rv == 0) {
+        struct entry_change e =
+            catalog_change_of(CHANGE_RENAME, machine_find(&g->machine, name));
+        snprintf(e.new_name, sizeof e.new_name, "%s", to);
+        e.to = target;
         log_info("rename", "db=%s to=%s shard=%u to_shard=%u", name, to,
                  g->group, target);
-        move_begin(g, machine_find(&g->machine, name), to, target);
+        catalog_request_begin(n, g->group, &e, out);
         FAILPOINT("move.begin");
     }
     return rv;

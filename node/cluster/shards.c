@@ -162,16 +162,17 @@ static int check(struct node *n, uint64_t shards, char *why, size_t size)
     return 0;
 }
 
-int shards_ask(struct node *n, uint64_t shards, char *why, size_t size)
+int shards_ask(struct node *n, uint64_t shards, struct catalog_request **out,
+               char *why, size_t size)
 {
     int rv = check(n, shards, why, size);
-    struct entry_shards e = {.action = SHARDS_BEGIN,
+    struct entry_change e = {.action = CHANGE_SHARDS,
                              .from = n->options->shards,
                              .to = (uint32_t)shards};
 
     if (rv == 0) {
         log_info("shards_asked", "from=%u to=%u", e.from, e.to);
-        propose(n, 0, &e);
+        catalog_request_begin(n, 0, &e, out);
         FAILPOINT("shards.begin");
     }
     return rv;

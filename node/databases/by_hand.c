@@ -92,12 +92,12 @@ static int check_names(const struct node *n, unsigned group, char *why,
     return 0;
 }
 
-int by_hand_drop(struct node *n, const char *name, char *why, size_t size)
+int by_hand_drop(struct node *n, const char *name, struct catalog_request **out,
+                 char *why, size_t size)
 {
     struct group_state *g = catalog_group(n, name);
     const struct machine_db *m;
-    struct entry_holds e = {.node = n->env.node_id};
-    struct buf out;
+    struct entry_change e;
     int rv;
 
     if (g == NULL) {
@@ -114,12 +114,7 @@ int by_hand_drop(struct node *n, const char *name, char *why, size_t size)
                  name);
         return ERR_BUSY;
     }
-    e.db = m->uuid;
-    buf_init(&out, PACKET_BYTES_MAX);
-    (void)entry_encode_drop(&e, &out);
-    rv = propose_entry(&n->env, g->group, &out);
-    if (rv != 0) {
-        snprintf(why, size, "%s", err_str(rv));
-    }
-    return rv;
+    e = catalog_change_of(CHANGE_DROP, m);
+    catalog_request_begin(n, g->group, &e, out);
+    return 0;
 }

@@ -3,6 +3,7 @@
 #ifndef NODE_DATABASES_BY_HAND_H
 #define NODE_DATABASES_BY_HAND_H
 
+#include "node/core/catalog_change.h"
 #include "node/node.h"
 
 int by_hand_attach(struct node *n, const char *name, const char *path,
@@ -10,6 +11,7 @@ int by_hand_attach(struct node *n, const char *name, const char *path,
 /* Let it go here; it stays in the cluster, and the file stays as it is. */
 int by_hand_detach(struct node *n, const char *name, char *why, size_t size);
 /* Let it go everywhere; each node puts its file aside. */
-int by_hand_drop(struct node *n, const char *name, char *why, size_t size);
+int by_hand_drop(struct node *n, const char *name, struct catalog_request **out,
+                 char *why, size_t size);
 
 #endif

@@ -10,6 +10,7 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "node/core/catalog_change.h"
 #include "node/databases/db_group.h"
 #include "node/files/applier.h"
 #include "node/files/bring_file.h"
@@ -47,10 +48,10 @@ static bool due(struct database *db)
     return true;
 }
 
-static void propose(struct database *db, struct buf *out)
+/* Retries soon if the proposal did not leave this node. */
+static void proposed(struct database *db, int rv)
 {
-    /* Not accepted for whatever reason: proposed again when due. */
-    if (propose_entry(db->env, db->group, out) != 0) {
+    if (rv != 0) {
         db->entry_sent_us = 0;
         db->env->wake_after(db->env->data, db, AGAIN_US / 10);
     }
@@ -58,29 +59,20 @@ static void propose(struct database *db, struct buf *out)
 
 static void enroll_at_home(struct node *n, struct database *db)
 {
-    struct entry_enroll e = {.node = db->env->node_id,
+    struct entry_change e = {.action = CHANGE_ENROLL,
                              .page_size = db->page_size,
                              .pages = db->checksum.pages,
                              .checksum = db->checksum.sum};
-    struct buf out;
 
     if (!due(db)) {
-        return;
-    }
-    /* Another id each time: an attempt that comes behind a DROP would give
-     * the same one a second history. */
-    if (uuid_random(&e.db) != 0) {
-        node_fatal(n, "the kernel gives no random numbers");
         return;
     }
     memcpy(e.name, db->name, sizeof e.name);
     database_become(db, DB_ENROLLING);
     db->why[0] = '\0';
-    buf_init(&out, PACKET_BYTES_MAX);
-    (void)entry_encode_enroll(&e, &out);
     log_info("enrolling", "db=%s pages=%u page_size=%u", db->name, e.pages,
              e.page_size);
-    propose(db, &out);
+    proposed(db, catalog_propose(n, db->group, &e));
 }
 
 /* While groups are added, not every name has a home. */
@@ -121,7 +113,7 @@ static void say_holds(struct database *db)
     }
     buf_init(&out, PACKET_BYTES_MAX);
     (void)entry_encode_holds(&e, &out);
-    propose(db, &out);
+    proposed(db, propose_entry(db->env, db->group, &out));
 }
 
 /* ---- what is next -------------------------------------------------------- */

@@ -66,6 +66,8 @@ static void meet(struct group_state *g, struct database *db,
                  struct machine_db *m)
 {
     db->group = g->group;
+    db->catalog.name_reused =
+        g->machine.catalog.releases[catalog_bucket(m->name)] > 0;
     if (db->state == DB_ENROLLING) {
         database_become(db, DB_PLACING);
     }

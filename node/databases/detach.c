@@ -161,7 +161,7 @@ bool detach_step(struct node *n, struct database *db, struct former *left)
     forget_files(db);
     FAILPOINT_IF(db->drop, "drop.closed");
     if (db->drop && ours && !db->stranger) {
-        put_aside(db);
+        put_aside(n, db);
     }
     FAILPOINT_IF(db->drop, "drop.aside");
     forget_member(n, db);

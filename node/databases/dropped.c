@@ -24,6 +24,7 @@
 #include "node/databases/detach.h"
 #include "node/files/before_forgetting.h"
 #include "node/files/member_file.h"
+#include "node/files/replaced.h"
 #include "replication/file_position.h"
 #include "replication/lease.h"
 #include "wire/placement.h"
@@ -45,6 +46,7 @@ void dropped_part(struct node *n, struct database *db)
 {
     struct machine_db *m = db->m;
 
+    db->catalog.name_released = true;
     forgetting_gone(n, db);
     file_position_parted(db);
     lease_moved(db); /* what takes its place has none */
@@ -72,6 +74,10 @@ void dropped_now(struct node *n, struct database *db)
         db->state != DB_FETCHING) {
         dropped_part(n, db);
         return;
+    }
+    db->catalog.replaced = db->m->replaced;
+    if (db->m->replaced && db->catalog.saved != NULL) {
+        replaced_record(n, db->name, db->catalog.saved, true);
     }
     /* A file that was being compared with it stays, and so does its place in a
      * folder that is kept. */

@@ -16,6 +16,7 @@
 #include "base/log.h"
 #include "node/core/catalog.h"
 #include "node/core/job.h"
+#include "node/databases/db_group.h"
 #include "node/databases/detach.h"
 #include "node/files/changed.h"
 #include "node/files/other_names.h"
@@ -74,7 +75,8 @@ static void look_for_content(struct node *n, struct database *db)
         db->files.since_us = now(db);
     } else if (db->m == NULL && db->optional && !db->attached &&
                list_empty(&db->sessions) &&
-               now(db) - db->files.since_us >= FORGET_US) {
+               (now(db) - db->files.since_us >= FORGET_US ||
+                (db->catalog.name_released && db_group_all_read(n)))) {
         log_info("detaching", "db=%s path=%s", db->name, db->path);
         detach_begin(n, db);
     }

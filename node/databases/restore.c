@@ -1,20 +1,23 @@
 /* "There again" is a new file with what is still open here (vfs/rescue.h), or,
  * where that was written over, with what another node has. "That is the
- * database" is two entries in the log: DROP for the old one, which the other
- * nodes put aside, and ENROLL for the new one, as ever. */
+ * database" is two catalog changes: one drops the old database, unless it has
+ * commits from after the file changed, and one enrolls the new file. */
 #include "node/databases/restore.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 
 #include "base/err.h"
 #include "base/log.h"
+#include "node/core/catalog_change.h"
 #include "node/core/job.h"
 #include "node/databases/detach.h"
 #include "node/databases/folder.h"
 #include "node/files/changed.h"
+#include "node/files/replaced.h"
 #include "node/files/scrub.h"
 #include "node/images/backup.h"
 #include "node/images/images.h"
@@ -42,6 +45,14 @@ static void wake_after(struct database *db, uint64_t us)
 static bool is_of_folder(const struct database *db)
 {
     return db->optional && !db->attached;
+}
+
+/* Returns true if the cluster has commits that this node did not know when the
+ * file changed. The state machine then rejects the new file for good. */
+static bool is_outdated(const struct database *db)
+{
+    return db->m != NULL &&
+           !position_equal(&db->m->position, &db->catalog.base);
 }
 
 /* Read it as at a start. */
@@ -103,6 +114,10 @@ static void restore_done(struct job *job)
     struct database *db = job->db;
 
     say_aside(db, r->aside);
+    if (r->aside[0] != '\0' && is_outdated(db)) {
+        replaced_record(job->node, db->name, r->aside, false);
+    }
+    db->files.kept = false; /* A later replacement needs a newer copy. */
     if (job->rv == ERR_MISMATCH) {
         db->files.overwritten = true;
     } else if (job->rv != 0) {
@@ -243,6 +258,8 @@ static void keep_done(struct job *job)
         try_later(db, job->rv);
     } else {
         db->files.kept = true;
+        free(db->catalog.saved);
+        db->catalog.saved = strdup(r->aside);
         log_warn("kept_aside",
                  "db=%s path=%s why=\"what the database held until another one "
                  "was made in its place\"",
@@ -271,19 +288,21 @@ static void start(struct node *n, struct database *db,
 
 /* ---- the new file is the database ---------------------------------------- */
 
-static void drop_old(struct database *db)
+static void drop_old(struct node *n, struct database *db)
 {
-    struct entry_holds e = {.db = db->m->uuid,
-                            .node = db->env->node_id | DROP_MADE_ANEW};
-    struct buf out;
+    bool swapped =
+        db->apply != NULL && db->files.kept && changed_paths(db) == PATHS_OTHER;
+    struct entry_change e =
+        catalog_change_of(swapped ? CHANGE_REPLACE : CHANGE_RECREATE, db->m);
 
     if (db->files.asked_us != 0 && now(db) - db->files.asked_us < AGAIN_US) {
         wake_after(db, AGAIN_US);
         return;
     }
-    buf_init(&out, PACKET_BYTES_MAX);
-    (void)entry_encode_drop(&e, &out);
-    if (propose_entry(db->env, db->group, &out) == 0) {
+    if (n->n_members > 1) {
+        e.position = db->catalog.base;
+    }
+    if (catalog_propose(n, db->group, &e) == 0) {
         db->files.asked_us = now(db);
     }
     wake_after(db, db->files.asked_us == 0 ? SOON_US : AGAIN_US);
@@ -328,6 +347,9 @@ static bool new_one_counts(const struct node *n, const struct database *db,
 {
     bool alone = n->n_members == 1;
 
+    if (!alone && is_outdated(db)) {
+        return false;
+    }
     switch (what) {
     case PATHS_GONE:
         return alone && is_of_folder(db) && folder_is_there(n);
@@ -340,11 +362,13 @@ static bool new_one_counts(const struct node *n, const struct database *db,
     }
 }
 
-/* Whoever deletes a database in a folder wants it to be gone. */
-static void make_anew(struct node *n, struct database *db)
+/* A database that was deleted from the directory is meant to be gone. In every
+ * other case its content is saved first. */
+static void make_anew(struct node *n, struct database *db, enum paths_are what)
 {
-    if (is_of_folder(db) || db->apply == NULL || db->files.kept) {
-        drop_old(db);
+    if ((is_of_folder(db) && what != PATHS_OTHER) || db->apply == NULL ||
+        db->files.kept) {
+        drop_old(n, db);
     } else {
         start(n, db, run_keep, keep_done);
     }
@@ -378,7 +402,7 @@ static void accept_file(struct node *n, struct database *db)
         return;
     }
     if (is_database(db->path)) {
-        drop_old(db);
+        drop_old(n, db);
         return;
     }
     snprintf(db->why, sizeof db->why,
@@ -408,7 +432,7 @@ bool restore_step(struct node *n, struct database *db)
     if (what == PATHS_OTHER && is_on_its_way(db->path)) {
         wake_after(db, SOON_US);
     } else if (new_one_counts(n, db, what)) {
-        make_anew(n, db);
+        make_anew(n, db, what);
     } else if (db->files.suspect) {
         start(n, db, run_compare, compare_done);
     } else if (db->files.overwritten && n->n_members == 1) {

@@ -37,6 +37,9 @@ void changed_begin(struct database *db, const char *why)
     health_fault(db, db->why);
     db->files.since_us = db->env->now_us(db->env->data);
     db->files.asked_us = 0;
+    if (db->m != NULL) {
+        db->catalog.base = db->m->position;
+    }
     db->files.failed_said = false;
     if (db->apply != NULL && (what == PATHS_EMPTY || what == PATHS_OTHER)) {
         rescue_clear(db->apply);

@@ -14,6 +14,7 @@
 #include "base/log.h"
 #include "base/new_file.h"
 #include "node/core/job.h"
+#include "node/files/replaced.h"
 #include "vfs/image.h"
 
 struct copy_job {
@@ -122,7 +123,7 @@ static void clear_beside(const struct database *db, const char *aside)
     unlink(from);
 }
 
-void put_aside(const struct database *db)
+void put_aside(const struct node *n, const struct database *db)
 {
     const char *copy = db->whole_copy;
     bool copied = copy != NULL && copy[0] != '\0';
@@ -141,4 +142,7 @@ void put_aside(const struct database *db)
              "db=%s path=%s why=\"dropped; delete it when it is not needed any "
              "more\"",
              db->name, aside);
+    if (db->catalog.replaced) {
+        replaced_record(n, db->name, aside, true);
+    }
 }

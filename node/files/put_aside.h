@@ -8,6 +8,6 @@
  * is woken after it. */
 bool put_aside_ready(struct node *n, struct database *db);
 /* The database is closed here. */
-void put_aside(const struct database *db);
+void put_aside(const struct node *n, const struct database *db);
 
 #endif

@@ -81,6 +81,12 @@ struct check {
     bool stale[SIM_NODES_MAX][SIM_SHARDS];
     struct log logs[SIM_SHARDS];
     struct model_moves moves[SIM_SHARDS];
+    struct {
+        bool active;
+        uint64_t releases[CATALOG_BUCKETS];
+        struct map decided; /* The tokens of all commands. */
+        uint64_t n_decided;
+    } catalog[SIM_SHARDS];
     struct model_db **dbs; /* as they were enrolled */
     unsigned n_dbs;
     struct file_state *brought; /* by programs */
@@ -99,6 +105,7 @@ struct model_db *model_find(const struct check *c, const struct uuid *uuid);
 struct model_db *model_at(const struct check *c, unsigned place, unsigned next);
 bool model_is_taken(const struct check *c, unsigned group, const char *name);
 void model_drop_parts(struct model_db *m);
+void model_release(struct check *c, unsigned group, const char *name);
 /* ENTRY_MOVE and those that follow it (model_moves.c). */
 void model_move(struct sim *s, unsigned group, const struct entry *e);
 /* Of one database, as a group has it. All of a group are added up. */

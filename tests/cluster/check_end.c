@@ -98,8 +98,7 @@ bool check_never_came(struct sim *s, unsigned db)
         if (f->now.sum == m->now.sum && !s->nodes[k].out) {
             return false;
         }
-        outside =
-            outside || f->now.sum == m->now.sum || f->aside.sum == m->now.sum;
+        outside = outside || f->now.sum == m->now.sum;
     }
     return outside;
 }

@@ -138,10 +138,13 @@ static void enroll(struct sim *s, unsigned group, const struct entry_enroll *e)
     struct check *c = s->check;
     struct model_db *m = model_find(c, &e->db);
 
-    if (m != NULL && s->report.duplicated == 0) {
+    if (m != NULL && c->catalog[group].active && !m->dropped) {
+        return; /* This is a repeated entry. */
+    }
+    if (m != NULL && (c->catalog[group].active || s->report.duplicated == 0)) {
         violation(s, "the id of a database is enrolled twice");
     }
-    /* That of a dropped one counts again, where a packet comes twice. */
+    /* Only an entry without a base can enroll a dropped id again. */
     if (model_is_taken(c, group, e->name) || (m != NULL && !m->dropped)) {
         return;
     }
@@ -164,8 +167,61 @@ static void drop(struct sim *s, unsigned group, const struct entry_holds *e)
     if (m != NULL && m->in[group].here && !m->in[group].frozen) {
         m->in[group].here = false;
         m->dropped = true;
+        model_release(s->check, group, m->in[group].name);
         s->report.drops++;
         trace(s, 0, "dropped", m->place, m->position.txid, 0);
+    }
+}
+
+/* ---- catalog changes ----------------------------------------------------- */
+
+void model_release(struct check *c, unsigned group, const char *name)
+{
+    c->catalog[group].releases[catalog_bucket(name)] +=
+        c->catalog[group].active;
+}
+
+static bool is_new_command(struct check *c, unsigned group,
+                           const struct entry_change *e)
+{
+    bool is_new = false;
+
+    if (c->catalog[group].n_decided <= e->base + CATALOG_VERDICTS) {
+        *map_at(&c->catalog[group].decided,
+                XXH3_64bits(&e->token, sizeof e->token), &is_new) = 1;
+    }
+    c->catalog[group].n_decided += is_new;
+    return is_new;
+}
+
+static void change(struct sim *s, unsigned group, const struct entry_change *e)
+{
+    struct check *c = s->check;
+    const struct model_db *m = model_find(c, &e->db);
+    struct entry_enroll added = {
+        .db = e->token, .pages = e->pages, .checksum = e->checksum};
+    struct entry move = {
+        .kind = ENTRY_MOVE,
+        .move = {
+            .db = e->db, .number = c->moves[group].number + 1, .group = e->to}};
+
+    c->catalog[group].active = true;
+    if (e->action == CHANGE_ENROLL &&
+        e->base == c->catalog[group].releases[catalog_bucket(e->name)]) {
+        memcpy(added.name, e->name, sizeof added.name);
+        enroll(s, group, &added);
+    }
+    if (e->action == CHANGE_ENROLL ||
+        (e->action >= CHANGE_DROP && !is_new_command(c, group, e)) ||
+        m == NULL || strcmp(m->in[group].name, e->name) != 0) {
+        return;
+    }
+    if (e->action == CHANGE_RENAME) {
+        memcpy(move.move.name, e->new_name, sizeof move.move.name);
+        model_move(s, group, &move);
+    } else if (e->action == CHANGE_DROP ||
+               position_equal(&e->position, &m->in[group].position)) {
+        drop(s, group, &(struct entry_holds){.db = e->db});
     }
 }
 
@@ -313,6 +369,11 @@ void model_apply(struct sim *s, unsigned group, const void *bytes, size_t len)
 
     if (entry_decode(bytes, len, &e) != 0) {
         violation(s, "an entry in the log that does not parse");
+    } else if (e.kind == ENTRY_CHANGE) {
+        change(s, group, &e.change);
+    } else if (s->check->catalog[group].active &&
+               (e.kind == ENTRY_ENROLL || e.kind == ENTRY_DROP)) {
+        trace(s, 0, "superseded", group, e.kind, 0);
     } else if (e.kind == ENTRY_ENROLL) {
         enroll(s, group, &e.enroll);
     } else if (e.kind == ENTRY_DROP) {
@@ -330,6 +391,9 @@ void model_free(struct check *c)
         model_drop_parts(c->dbs[i]);
         free(c->dbs[i]->states);
         free(c->dbs[i]);
+    }
+    for (unsigned i = 0; i < SIM_SHARDS; i++) {
+        free(c->catalog[i].decided.slots);
     }
     free(c->dbs);
     free(c->brought);

@@ -30,6 +30,7 @@ static void begin(struct sim *s, unsigned group, const struct entry_move *e)
     v->number = e->number;
     trace(s, 0, "move", m->place, group, e->group);
     if (here) {
+        model_release(s->check, group, m->in[group].name);
         memcpy(m->in[group].name, e->name, sizeof m->in[group].name);
         s->report.renames++;
     } else {
@@ -75,6 +76,9 @@ static void end(struct sim *s, unsigned group, const struct entry_move *e)
     if (!v->active || e->number != v->number ||
         !uuid_equal(&v->db->uuid, &e->db)) {
         return;
+    }
+    if (e->adopted) {
+        model_release(s->check, group, v->db->in[group].name);
     }
     v->active = false;
     v->db->in[group].frozen = false;

@@ -161,10 +161,11 @@ static void drop_by_name(struct node *node, unsigned group, const void *bytes,
     struct database *db;
     struct entry e;
 
-    if (entry_decode(bytes, len, &e) != 0 || e.kind != ENTRY_DROP) {
+    if (entry_decode(bytes, len, &e) != 0 || e.kind != ENTRY_CHANGE ||
+        e.change.action != CHANGE_DROP) {
         return;
     }
-    m = machine_find_uuid(&node->group[group].machine, &e.holds.db);
+    m = machine_find_uuid(&node->group[group].machine, &e.change.db);
     db = m == NULL ? NULL : catalog_find(node, m->name);
     if (db != NULL && !db->detaching && m->local != db) {
         if (db->m != NULL) {

@@ -10,9 +10,11 @@
 
 #include "node/cluster/membership.h"
 #include "node/cluster/move.h"
+#include "node/core/features.h"
 #include "node/databases/by_hand.h"
 #include "replication/registry.h"
 #include "tests/cluster/guest.h"
+#include "wire/features.h"
 #include "wire/placement.h"
 
 #define PAUSE_US (2 * SECOND)
@@ -260,7 +262,7 @@ static void drop(struct sim *s)
     char why[TEXT_MAX];
 
     if (db != NULL && db->m != NULL &&
-        by_hand_drop(&via->node, db->m->name, why, sizeof why) == 0) {
+        by_hand_drop(&via->node, db->m->name, NULL, why, sizeof why) == 0) {
         trace(s, via->number + 1, "drop", place_of(db), 0, 0);
         node_turn_soon(via);
     }
@@ -282,9 +284,90 @@ static void rename_one(struct sim *s)
 
     snprintf(to, sizeof to, "%s-%u", sim_places[place], (unsigned)draw(s, 8));
     if (via != NULL && name != NULL && (s->plan.far_names || stays(name, to)) &&
-        move_rename(&via->node, name, to, why, sizeof why) == 0) {
+        move_rename(&via->node, name, to, NULL, why, sizeof why) == 0) {
         trace(s, via->number + 1, "rename", place, 0, 0);
         node_turn_soon(via);
+    }
+}
+
+struct late_change {
+    unsigned group;
+    struct entry_change change;
+};
+
+/* Gives the late change something to act on: frees the name that it enrolls,
+ * or undoes the rename. */
+static void provoke(struct sim *s, struct sim_node *via,
+                    const struct late_change *late)
+{
+    struct entry_change e = late->change;
+
+    if (e.action == CHANGE_ENROLL) {
+        e.action = CHANGE_DROP;
+    } else if (e.action == CHANGE_RENAME) {
+        memcpy(e.name, late->change.new_name, sizeof e.name);
+        memcpy(e.new_name, late->change.name, sizeof e.new_name);
+    } else {
+        return;
+    }
+    draw_bytes(s, &e.token, sizeof e.token);
+    if (features_enabled(&via->node, FEATURE_CATALOG)) {
+        (void)catalog_propose(&via->node, late->group, &e);
+    }
+}
+
+static void on_late_change(struct sim *s, void *data)
+{
+    const struct late_change *late = data;
+    struct sim_node *via = any_that_listens(s);
+    struct buf out;
+
+    if (via != NULL && s->faulty) {
+        if (chance(s, 1, 3)) {
+            provoke(s, via, late);
+        }
+        buf_init(&out, PACKET_BYTES_MAX);
+        (void)entry_encode_change(&late->change, &out);
+        (void)propose_entry(&via->node.env, late->group, &out);
+        node_turn_soon(via);
+    }
+}
+
+/* A change is based on what one node knows now. Copies of it reach the log
+ * seconds later, as after a partition, and race with other changes. */
+static void race(struct sim *s)
+{
+    static const enum change_action actions[] = {CHANGE_ENROLL, CHANGE_RECREATE,
+                                                 CHANGE_DROP, CHANGE_RENAME,
+                                                 CHANGE_RENAME};
+    struct sim_node *via = any_that_listens(s);
+    unsigned place = (unsigned)draw(s, SIM_DBS);
+    const struct database *db = via == NULL ? NULL : node_db(via, place);
+    const struct catalog_state *c;
+    struct entry_change e;
+
+    if (db == NULL || db->m == NULL ||
+        !features_enabled(&via->node, FEATURE_CATALOG)) {
+        return;
+    }
+    c = &via->node.group[db->group].machine.catalog;
+    e = catalog_change_of(actions[draw(s, sizeof actions / sizeof actions[0])],
+                          db->m);
+    draw_bytes(s, &e.token, sizeof e.token);
+    e.node = via->number + 1;
+    e.base = e.action == CHANGE_ENROLL ? c->releases[catalog_bucket(e.name)]
+                                       : c->decided;
+    e.to = db->group;
+    snprintf(e.new_name, sizeof e.new_name, "%s-%u", sim_places[place],
+             (unsigned)draw(s, 8));
+    if (!c->active || db->limbo != NULL ||
+        (e.action == CHANGE_RENAME && !stays(e.name, e.new_name))) {
+        return;
+    }
+    for (unsigned i = 0; i < 3; i++) {
+        struct late_change *late = sim_after(s, draw(s, (1 + 4 * i) * SECOND),
+                                             on_late_change, sizeof *late);
+        *late = (struct late_change){db->group, e};
     }
 }
 
@@ -375,7 +458,7 @@ static void correct_names(struct sim *s)
     char why[TEXT_MAX];
 
     if (via != NULL) {
-        (void)by_hand_drop(&via->node, other, why, sizeof why);
+        (void)by_hand_drop(&via->node, other, NULL, why, sizeof why);
         trace(s, via->number + 1, "correct", place, 1, 0);
         node_turn_soon(via);
     }
@@ -398,8 +481,8 @@ static void drop_what_never_came(struct sim *s)
     for (unsigned i = 0; s->calm && i < SIM_DBS; i++) {
         struct sim_node *via =
             check_never_came(s, i) ? any_that_listens(s) : NULL;
-        if (via != NULL && by_hand_drop(&via->node, check_name(s, i, 0), why,
-                                        sizeof why) == 0) {
+        if (via != NULL && by_hand_drop(&via->node, check_name(s, i, 0), NULL,
+                                        why, sizeof why) == 0) {
             s->report.never_came++;
             node_turn_soon(via);
         }
@@ -480,6 +563,9 @@ static void on_operate(struct sim *s, void *data)
         attach_missing(s);
         correct_names(s);
         drop_what_never_came(s);
+    }
+    if (s->faulty && s->plan.names && chance(s, 1, 4)) {
+        race(s);
     }
     if (s->faulty && s->plan.names && chance(s, 1, 4)) {
         change_databases(s);

@@ -67,7 +67,11 @@ enum sim_mutant {
     MUTANT_MAJORITY,     /* of old copies, a majority is enough */
     MUTANT_NO_FLOOR,     /* then a majority elects whom it likes */
     MUTANT_OLD_TICKET,   /* a turn in a chain is taken after it was withdrawn */
-    MUTANT_NO_OVERLAY    /* who is chained reads the file alone */
+    MUTANT_NO_OVERLAY,   /* who is chained reads the file alone */
+    MUTANT_CATALOG_NAME, /* a command ignores that the name has changed */
+    MUTANT_CATALOG_POSITION, /* a replacement ignores newer commits */
+    MUTANT_CATALOG_RELEASE,  /* a late enrollment revives a dropped name */
+    MUTANT_CATALOG_ONCE      /* a repeated command is decided again */
 };
 
 struct sim_plan {

@@ -56,8 +56,8 @@ static void what_has_just_been_fetched_is_put_aside(void **state)
     for (uint64_t seed = 1; seed <= TRIES; seed++) {
         struct sim *s = just_fetched(seed);
         char why[512] = "";
-        if (by_hand_drop(&s->nodes[A].node, sim_places[0], why, sizeof why) !=
-            0) {
+        if (by_hand_drop(&s->nodes[A].node, sim_places[0], NULL, why,
+                         sizeof why) != 0) {
             fail_msg("%s", why);
         }
         node_turn_soon(&s->nodes[A]);
@@ -92,8 +92,8 @@ static struct sim *renamed_without_b(uint64_t seed)
     node_kill(&s->nodes[B], false);
     pass(s, 5 * SECOND);
     snprintf(to, sizeof to, "%s-4", sim_places[0]);
-    if (move_rename(&s->nodes[A].node, sim_places[0], to, why, sizeof why) !=
-        0) {
+    if (move_rename(&s->nodes[A].node, sim_places[0], to, NULL, why,
+                    sizeof why) != 0) {
         fail_msg("%s", why);
     }
     node_turn_soon(&s->nodes[A]);
@@ -116,7 +116,7 @@ static void a_name_of_the_past_drops_nothing(void **state)
         for (unsigned i = 0; i < 20000; i++) {
             int rv;
             pass(s, MS / 10);
-            rv = by_hand_drop(&b->node, sim_places[0], why, sizeof why);
+            rv = by_hand_drop(&b->node, sim_places[0], NULL, why, sizeof why);
             assert_int_not_equal(rv, 0);
             refused += rv == ERR_BUSY;
         }

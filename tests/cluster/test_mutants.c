@@ -161,6 +161,15 @@ static void a_drop_that_is_replayed_onto_a_new_database_is_noticed(void **state)
     assert_noticed(MUTANT_OLD_DROP);
 }
 
+static void each_missing_catalog_rule_is_noticed(void **state)
+{
+    (void)state;
+    assert_notice(MUTANT_CATALOG_NAME, 0, 24);
+    assert_notice(MUTANT_CATALOG_POSITION, 0, 6);
+    assert_notice(MUTANT_CATALOG_RELEASE, 0, 6);
+    assert_notice(MUTANT_CATALOG_ONCE, 0, 44);
+}
+
 static void a_turn_in_a_chain_that_was_withdrawn_is_noticed(void **state)
 {
     (void)state;
@@ -214,6 +223,7 @@ int main(void)
         cmocka_unit_test(a_leader_that_waits_for_its_disk_is_noticed),
         cmocka_unit_test(
             a_drop_that_is_replayed_onto_a_new_database_is_noticed),
+        cmocka_unit_test(each_missing_catalog_rule_is_noticed),
         cmocka_unit_test(a_turn_in_a_chain_that_was_withdrawn_is_noticed),
         cmocka_unit_test(a_chained_writer_that_misses_pages_is_noticed),
         cmocka_unit_test(a_place_that_is_not_noted_costs_copies_only),

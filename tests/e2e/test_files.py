@@ -364,6 +364,22 @@ class InFolder(Case):
         for node in cluster.nodes:
             self.holds(node, [("moved",)])
 
+    def test_health_names_the_copy_that_a_replacement_saved(self):
+        cluster = self.begin()
+        os.rename(other_database(cluster.folder, "moved"),
+                  self.path(cluster[1]))
+        for node in cluster.nodes:
+            self.holds(node, [("moved",)])
+            saved, = glob.glob(self.path(node) + ".*-*[0-9]")
+            query = "SELECT DISTINCT tag FROM rows"
+            self.assertEqual(marmot.read_plain(saved, query),
+                             [("first",)])
+            warning = ask(node, "/health").json()["warnings"][0]
+            self.assertIn("DATABASE REPLACED", warning)
+            self.assertIn(saved, warning)
+            os.unlink(saved)
+            self.assertNotIn("REPLACED", str(ask(node, "/health").json()))
+
     def test_what_is_copied_there_counts_when_it_is_complete(self):
         """In either journal mode."""
         cluster = self.begin(2)

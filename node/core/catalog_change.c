@@ -1,0 +1,291 @@
+#include "node/core/catalog_change.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/err.h"
+#include "base/out_of_memory.h"
+#include "node/core/features.h"
+#include "node/node.h"
+#include "wire/features.h"
+
+#define REQUEST_US 20000000u
+
+struct catalog_request {
+    struct catalog_request *next; /* The node lists the pending requests. */
+    struct node *node;
+    unsigned group;
+    struct entry_change change;
+    uint64_t deadline_us;
+    bool sent_legacy; /* A copy without a token may be in the log. */
+    bool watched;     /* A caller holds the request and will close it. */
+    int result;
+    char why[3 * DB_NAME_MAX + 256];
+    void (*wake)(void *arg);
+    void *arg;
+};
+
+/* ---- proposing ----------------------------------------------------------- */
+
+static bool has_tokens(const struct node *n, unsigned group)
+{
+    return n->group[group].machine.catalog.active ||
+           features_enabled(n, FEATURE_CATALOG);
+}
+
+static void encode_legacy(const struct machine *m, const struct entry_change *e,
+                          struct buf *out)
+{
+    struct entry_enroll enroll = {.db = e->token,
+                                  .node = e->node,
+                                  .page_size = e->page_size,
+                                  .pages = e->pages,
+                                  .checksum = e->checksum};
+    struct entry_move move = {
+        .db = e->db, .number = m->moves.number + 1, .group = e->to};
+    struct entry_shards grow = {
+        .action = SHARDS_BEGIN, .from = e->from, .to = e->to};
+    struct entry_holds drop = {.db = e->db, .node = e->node};
+
+    if (e->action == CHANGE_ENROLL) {
+        memcpy(enroll.name, e->name, sizeof enroll.name);
+        (void)entry_encode_enroll(&enroll, out);
+    } else if (e->action == CHANGE_RENAME) {
+        memcpy(move.name, e->new_name, sizeof move.name);
+        (void)entry_encode_move(&move, out);
+    } else if (e->action == CHANGE_SHARDS) {
+        (void)entry_encode_shards(&grow, out);
+    } else {
+        drop.node |= e->action == CHANGE_DROP ? 0 : DROP_MADE_ANEW;
+        (void)entry_encode_drop(&drop, out);
+    }
+}
+
+/* An entry of the older kind is unconditional, so this node must be up to date
+ * and check the change itself. */
+static bool may_send_legacy(struct node *n, unsigned group,
+                            const struct entry_change *e)
+{
+    return e->action == CHANGE_ENROLL ||
+           (n->groups != NULL && groups_quorum_fresh(n->groups, group) &&
+            groups_is_level(n->groups, group) &&
+            machine_check_change(&n->group[group].machine, e) ==
+                CHANGE_ACCEPTED);
+}
+
+struct entry_change catalog_change_of(enum change_action action,
+                                      const struct machine_db *db)
+{
+    struct entry_change e = {
+        .action = action, .db = db->uuid, .position = db->position};
+
+    memcpy(e.name, db->name, sizeof e.name);
+    return e;
+}
+
+int catalog_propose(struct node *n, unsigned group, struct entry_change *e)
+{
+    const struct machine *m = &n->group[group].machine;
+    struct buf out;
+
+    if (uuid_is_none(&e->token) && uuid_random(&e->token) != 0) {
+        node_fatal(n, "the kernel gives no random numbers");
+        return ERR_BUSY;
+    }
+    e->node = n->env.node_id;
+    e->base = e->action == CHANGE_ENROLL
+                  ? m->catalog.releases[catalog_bucket(e->name)]
+                  : m->catalog.decided;
+    if (!has_tokens(n, group) && !may_send_legacy(n, group, e)) {
+        return ERR_BUSY;
+    }
+    buf_init(&out, PACKET_BYTES_MAX);
+    if (has_tokens(n, group)) {
+        (void)entry_encode_change(e, &out);
+    } else {
+        encode_legacy(m, e, &out);
+    }
+    return propose_entry(&n->env, group, &out);
+}
+
+/* ---- verdicts ------------------------------------------------------------ */
+
+static void unlink_request(const struct catalog_request *r)
+{
+    struct catalog_request **at = &r->node->catalog_requests;
+
+    while (*at != r) {
+        at = &(*at)->next;
+    }
+    *at = r->next;
+}
+
+static void finish(struct catalog_request *r, int result, const char *reason)
+{
+    const struct entry_change *e = &r->change;
+
+    if (e->action == CHANGE_SHARDS) {
+        snprintf(r->why, sizeof r->why, "change to %u shards: %s", e->to,
+                 reason);
+    } else {
+        snprintf(r->why, sizeof r->why, "%s %s: %s",
+                 e->action == CHANGE_DROP ? "drop" : "rename", e->name, reason);
+    }
+    r->result = result;
+    unlink_request(r);
+    if (!r->watched) {
+        free(r);
+    } else if (r->wake != NULL) {
+        r->wake(r->arg);
+    }
+}
+
+static void finish_unknown(struct catalog_request *r)
+{
+    finish(r, ERR_NO_LEADER,
+           "the outcome is unknown, because this node received no verdict. "
+           "Check marmot status on a node that has a majority before you "
+           "repeat the command");
+}
+
+static const char *reason_for(const struct entry_change *e,
+                              enum change_verdict verdict)
+{
+    switch (verdict) {
+    case CHANGE_STALE:
+        return e->action == CHANGE_SHARDS
+                   ? "rejected, because another command changed the number of "
+                     "shards first. See marmot shards"
+                   : "rejected, because the database was renamed, moved or "
+                     "dropped first. See marmot list";
+    case CHANGE_NAME_TAKEN:
+        return "rejected, because the new name is not available. Choose "
+               "another name";
+    case CHANGE_BUSY:
+        return "rejected, because the shard is moving a database. Try again";
+    default:
+        return "the database keeps its name, because the new name was taken "
+               "or too few nodes were reachable. See marmot status";
+    }
+}
+
+/* An entry without a token has no verdict, so look for its effect. */
+static bool took_effect(const struct catalog_request *r)
+{
+    const struct entry_change *e = &r->change;
+    struct node *n = r->node;
+    struct machine *m = &n->group[r->group].machine;
+    const struct machine_db *db;
+
+    if (e->action == CHANGE_SHARDS) {
+        return m->shards == e->to;
+    }
+    if (e->action == CHANGE_DROP) {
+        const struct move_left *left = moves_left(&m->moves, &e->db);
+        return machine_find_uuid(m, &e->db) == NULL &&
+               (left == NULL || left->number != m->moves.number);
+    }
+    db = machine_find(&n->group[e->to].machine, e->new_name);
+    return db != NULL && uuid_equal(&db->uuid, &e->db);
+}
+
+static void check(struct catalog_request *r)
+{
+    const struct entry_change *e = &r->change;
+    const struct catalog_state *c = &r->node->group[r->group].machine.catalog;
+    enum change_verdict verdict = catalog_verdict_of(c, &e->token);
+
+    if (verdict == CHANGE_ACCEPTED || (r->sent_legacy && took_effect(r))) {
+        finish(r, 0, "accepted");
+    } else if (verdict == 0 && c->decided - e->base > CATALOG_VERDICTS) {
+        finish_unknown(r); /* A snapshot has skipped the verdict. */
+    } else if (verdict == 0) {
+        r->change.base = c->decided;
+    } else if (verdict != CHANGE_MOVING && !r->sent_legacy) {
+        finish(r, verdict == CHANGE_BUSY ? ERR_BUSY : ERR_MISMATCH,
+               reason_for(e, verdict));
+    }
+}
+
+static void send_request(struct catalog_request *r)
+{
+    if (catalog_propose(r->node, r->group, &r->change) == 0 &&
+        !has_tokens(r->node, r->group)) {
+        r->sent_legacy = true;
+    }
+}
+
+void catalog_request_begin(struct node *n, unsigned group,
+                           const struct entry_change *e,
+                           struct catalog_request **out)
+{
+    struct catalog_request *r = must_alloc(sizeof *r);
+
+    *r = (struct catalog_request){
+        .next = n->catalog_requests,
+        .node = n,
+        .group = group,
+        .change = *e,
+        .deadline_us = n->env.now_us(n->env.data) + REQUEST_US,
+        .watched = out != NULL,
+        .result = CATALOG_PENDING};
+    n->catalog_requests = r;
+    if (out != NULL) {
+        *out = r;
+    }
+    send_request(r);
+}
+
+int catalog_request_result(struct catalog_request *r, void (*wake)(void *arg),
+                           void *arg, char *why, size_t size)
+{
+    r->wake = wake;
+    r->arg = arg;
+    snprintf(why, size, "%s", r->why);
+    return r->result;
+}
+
+void catalog_request_close(struct catalog_request *r)
+{
+    if (r->result == CATALOG_PENDING) {
+        unlink_request(r);
+    }
+    free(r);
+}
+
+void catalog_requests_check(struct node *n)
+{
+    struct catalog_request *next;
+
+    for (struct catalog_request *r = n->catalog_requests; r != NULL; r = next) {
+        next = r->next;
+        check(r);
+    }
+}
+
+void catalog_requests_tick(struct node *n)
+{
+    struct catalog_request *next;
+
+    for (struct catalog_request *r = n->catalog_requests; r != NULL; r = next) {
+        next = r->next;
+        if (n->groups == NULL || n->stopping ||
+            n->env.now_us(n->env.data) >= r->deadline_us) {
+            finish_unknown(r);
+        } else {
+            send_request(r);
+        }
+    }
+}
+
+void catalog_requests_close(struct node *n)
+{
+    struct catalog_request *next;
+
+    for (struct catalog_request *r = n->catalog_requests; r != NULL; r = next) {
+        next = r->next;
+        finish_unknown(r);
+    }
+}

@@ -1,0 +1,23 @@
+/* The record of databases whose file was swapped for another one on some host,
+ * for example by tar or rsync.
+ *
+ * The record is the file `replaced` in the Raft directory, so it survives a
+ * restart. A warning lasts until the saved copy is moved or deleted. */
+#ifndef NODE_FILES_REPLACED_H
+#define NODE_FILES_REPLACED_H
+
+#include <stdbool.h>
+
+struct node;
+
+/* If the cluster `accepted` the new file, `saved` holds the former database.
+ * Otherwise `saved` is the rejected file. */
+void replaced_record(const struct node *n, const char *name, const char *saved,
+                     bool accepted);
+
+/* Calls `each` with a warning for each saved copy that still exists, up to a
+ * limit. Removes the record when no copy is left. */
+void replaced_warnings(const struct node *n,
+                       void (*each)(void *arg, const char *text), void *arg);
+
+#endif

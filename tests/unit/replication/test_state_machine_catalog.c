@@ -1,0 +1,124 @@
+/* Catalog changes that arrive late or twice, and their verdicts. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "tests/unit/replication/machine_world.h"
+
+static void on_database(void *data, struct machine_db *db)
+{
+    (void)data;
+    (void)db;
+}
+
+static void on_moving(void *data)
+{
+    (void)data;
+}
+
+/* The change is about database 1, which is called "a". */
+static struct entry_change change_of(enum change_action action, uint8_t token)
+{
+    return (struct entry_change){.action = action,
+                                 .token = uuid_of(token),
+                                 .node = 1,
+                                 .name = "a",
+                                 .db = uuid_of(1),
+                                 .new_name = "b"};
+}
+
+static enum change_verdict submit(struct world *w, struct entry_change e)
+{
+    struct buf out;
+
+    w->events.dropped = w->events.renamed = on_database;
+    w->events.moving = on_moving;
+    buf_init(&out, PACKET_BYTES_MAX);
+    entry_encode_change(&e, &out);
+    apply(w, &out);
+    return catalog_verdict_of(&w->machine.catalog, &e.token);
+}
+
+static void a_drop_by_a_former_name_is_rejected(void **state)
+{
+    struct world *w = *state;
+
+    submit(w, change_of(CHANGE_ENROLL, 1));
+    assert_int_equal(submit(w, change_of(CHANGE_RENAME, 2)), CHANGE_ACCEPTED);
+    assert_int_equal(submit(w, change_of(CHANGE_DROP, 3)), CHANGE_STALE);
+    assert_non_null(machine_find(&w->machine, "b"));
+}
+
+static void a_replacement_never_discards_a_later_commit(void **state)
+{
+    struct world *w = *state;
+    struct entry_change replace = change_of(CHANGE_REPLACE, 2);
+    const struct machine_db *db;
+
+    submit(w, change_of(CHANGE_ENROLL, 1));
+    db = machine_find(&w->machine, "a");
+    put_sized(w, db, 1, 0, 1);
+    assert_int_equal(w->accepted, 1);
+    submit(w, replace);
+    assert_int_equal(w->machine.n_dbs, 1);
+    replace.position = db->position;
+    submit(w, replace);
+    assert_int_equal(w->machine.n_dbs, 0);
+}
+
+static void a_late_enrollment_does_not_revive_a_name(void **state)
+{
+    struct world *w = *state, other;
+    struct entry_change fresh = change_of(CHANGE_ENROLL, 4);
+    struct entry_change drop = change_of(CHANGE_DROP, 2);
+    struct buf out;
+
+    submit(w, change_of(CHANGE_ENROLL, 1));
+    submit(w, drop);
+    buf_init(&out, SNAPSHOT_BYTES_MAX);
+    assert_int_equal(machine_snapshot(&w->machine, &out), 0);
+    world_init(&other);
+    assert_int_equal(machine_restore(&other.machine, out.data, out.len), 0);
+    buf_close(&out);
+    assert_int_equal(submit(&other, drop), CHANGE_ACCEPTED);
+    submit(&other, change_of(CHANGE_ENROLL, 3));
+    assert_null(enroll(&other, "a", 3));
+    fresh.base = 1;
+    submit(&other, fresh);
+    assert_non_null(machine_find(&other.machine, "a"));
+    machine_close(&other.machine);
+}
+
+static void a_command_is_decided_once_even_after_its_verdict_is_gone(
+    void **state)
+{
+    struct world *w = *state;
+    struct entry_change drop = change_of(CHANGE_DROP, 2);
+
+    assert_int_equal(submit(w, drop), CHANGE_STALE);
+    for (uint8_t i = 0; i < CATALOG_VERDICTS; i++) {
+        struct entry_change other = change_of(CHANGE_DROP, (uint8_t)(10 + i));
+        other.base = w->machine.catalog.decided;
+        submit(w, other);
+    }
+    submit(w, change_of(CHANGE_ENROLL, 1));
+    assert_int_equal(submit(w, drop), 0);
+    assert_int_equal(w->machine.n_dbs, 1);
+}
+
+#define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(a_drop_by_a_former_name_is_rejected),
+        TEST(a_replacement_never_discards_a_later_commit),
+        TEST(a_late_enrollment_does_not_revive_a_name),
+        TEST(a_command_is_decided_once_even_after_its_verdict_is_gone),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,86 @@
+/* Changes to the catalog (which databases and shards exist) as transactions,
+ * and the part of a shard's state that decides them.
+ *
+ * The rules are in replication/state_machine_catalog.c and the layouts in
+ * docs/FORMATS.md. Pure. */
+#ifndef WIRE_CATALOG_H
+#define WIRE_CATALOG_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/buf.h"
+#include "base/limits.h"
+#include "wire/ids.h"
+#include "wire/unpack.h"
+
+/* A shard remembers the verdicts of its last so many commands. */
+#define CATALOG_VERDICTS 64u
+/* A prime, so that the names of one shard spread over all buckets. */
+#define CATALOG_BUCKETS 61u
+
+enum change_action {
+    CHANGE_ENROLL = 1,
+    CHANGE_RECREATE, /* Drops a database that a program deleted on one host. */
+    CHANGE_REPLACE,  /* Drops a database whose file was swapped on one host. */
+    CHANGE_DROP,     /* This action and the following ones are commands. */
+    CHANGE_RENAME,
+    CHANGE_SHARDS
+};
+
+enum change_verdict {
+    CHANGE_ACCEPTED = 1,
+    CHANGE_MOVING,     /* A rename waits for the database's new shard. */
+    CHANGE_STALE,      /* The state that the change was based on is gone. */
+    CHANGE_NAME_TAKEN, /* The new name is in use, or belongs elsewhere. */
+    CHANGE_BUSY,       /* The shard is moving a database. */
+    CHANGE_NOT_ADOPTED /* The new shard refused a renamed database. */
+};
+
+/* Fields that an action does not use are zero or empty. */
+struct entry_change {
+    enum change_action action;
+    struct uuid token; /* For ENROLL, this becomes the database's id. */
+    uint64_t node;
+    /* For a command, this is the `decided` count that the proposer saw. For
+     * ENROLL, it is the `releases` count of the name's bucket. */
+    uint64_t base;
+    char name[DB_NAME_MAX + 1];
+    struct uuid db;
+    struct position position;       /* RECREATE and REPLACE. */
+    char new_name[DB_NAME_MAX + 1]; /* RENAME. */
+    uint32_t from, to;         /* Shard counts; for RENAME `to` is a shard. */
+    uint32_t page_size, pages; /* ENROLL, like the next field. */
+    uint64_t checksum;
+};
+
+struct catalog_verdict {
+    struct uuid token;
+    enum change_verdict verdict;
+};
+
+struct catalog_state {
+    bool active;      /* The shard has applied an ENTRY_CHANGE. */
+    uint64_t decided; /* Command i has its verdict at i % CATALOG_VERDICTS. */
+    struct catalog_verdict verdicts[CATALOG_VERDICTS];
+    /* Counts, by hash bucket, how often a name in use has become free. */
+    uint64_t releases[CATALOG_BUCKETS];
+};
+
+/* Appends the entry to `out`. Returns 0 or the error that is in out->err. */
+int entry_encode_change(const struct entry_change *e, struct buf *out);
+/* Decodes the fields after kind and version. Returns 0 or ERR_*. */
+int entry_decode_change(struct unpack *u, uint32_t fields,
+                        struct entry_change *e);
+
+void catalog_state_pack(struct buf *out, const struct catalog_state *c);
+/* Sets u->err on failure. */
+void catalog_state_unpack(struct unpack *u, struct catalog_state *c);
+
+/* Returns the index of `name` in catalog_state.releases. */
+unsigned catalog_bucket(const char *name);
+/* Returns the verdict of a command, or 0 if the shard does not know it. */
+enum change_verdict catalog_verdict_of(const struct catalog_state *c,
+                                       const struct uuid *token);
+
+#endif
