@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <sqlite3.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -42,7 +43,7 @@ static int put_statement(sqlite3 *db, const struct rows_table *t)
     if (rv == 0) {
         rv =
             prepare(db, "UPDATE sqlite_schema SET name=?1, tbl_name=?1, sql=?2",
-                    t->name, t->sql, &stmt);
+                    t->stored_name, t->sql, &stmt);
     }
     if (rv == 0 && sqlite3_step(stmt) != SQLITE_DONE) {
         rv = ERR_CORRUPT;
@@ -51,8 +52,7 @@ static int put_statement(sqlite3 *db, const struct rows_table *t)
     return rv != 0 ? rv : run(db, "PRAGMA writable_schema=RESET");
 }
 
-static int open_with(const struct rows_table *t, enum text_encoding encoding,
-                     sqlite3 **db)
+static int open_empty(enum text_encoding encoding, sqlite3 **db)
 {
     static const char *const pragma[] = {
         [TEXT_UTF8] = "PRAGMA encoding='UTF-8'",
@@ -63,10 +63,7 @@ static int open_with(const struct rows_table *t, enum text_encoding encoding,
         SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX,
         NULL));
 
-    if (rv == 0) {
-        rv = run(*db, pragma[encoding]);
-    }
-    return rv != 0 ? rv : put_statement(*db, t);
+    return rv != 0 ? rv : run(*db, pragma[encoding]);
 }
 
 /* ---- affinity (datatype3.html, section 3.1) ------------------------------ */
@@ -97,8 +94,10 @@ enum { HIDDEN_VIRTUAL = 2 }; /* generated, and in no record */
 
 struct reading {
     sqlite3 *db;
+    sqlite3 *defaults; /* read_default() opens this database on first use. */
+    enum text_encoding encoding;
     struct rows_table *t;
-    bool strict;
+    bool strict, without_rowid;
     unsigned size;
     int *cid;            /* [column]: its number in the statement */
     unsigned key_column; /* the first of the primary key */
@@ -139,29 +138,51 @@ static int take_value(sqlite3_stmt *row, struct value *v)
     return 0;
 }
 
-/* Rows can be older only than a column whose default is constant: one that
- * cannot be computed here is never missing. */
+/* Adds the column to table `d`. The pragma strips the parentheses from a
+ * default expression, but a bare word must not get any. */
+static int add_column(struct reading *r, const char *kind, const char *text)
+{
+    int rv = ERR_CORRUPT;
+
+    for (int enclose = 0; rv == ERR_CORRUPT && enclose <= 1; enclose++) {
+        char *sql = sqlite3_mprintf("ALTER TABLE d ADD v%u %s DEFAULT %s%s%s",
+                                    r->t->n_columns, kind, enclose ? "(" : "",
+                                    text, enclose ? "\n)" : "");
+        rv = sql == NULL ? -ENOMEM : run(r->defaults, sql);
+        sqlite3_free(sql);
+    }
+    return rv;
+}
+
+/* Asks SQLite what a row that predates the column returns. This differs from
+ * what INSERT stores: TEXT DEFAULT 1.10 reads as '1.10' but inserts '1.1'.
+ * If SQLite refuses to add the column to a row, no row can predate it. */
 static int read_default(struct reading *r, const char *kind, const char *text,
                         struct value *v)
 {
     unsigned n = r->t->n_columns;
-    char *make = sqlite3_mprintf(
-        "CREATE TEMP TABLE d%u(v %s DEFAULT %s); INSERT INTO d%u DEFAULT "
-        "VALUES",
-        n, kind, text, n);
-    char *ask = sqlite3_mprintf("SELECT v, CAST(v AS BLOB) FROM temp.d%u", n);
     sqlite3_stmt *stmt = NULL;
-    int rv = make == NULL || ask == NULL ? -ENOMEM : 0;
+    char ask[64];
+    int rv = 0;
 
-    if (rv == 0 && run(r->db, make) == 0) {
-        rv = prepare(r->db, ask, NULL, NULL, &stmt);
-        if (rv == 0 && sqlite3_step(stmt) == SQLITE_ROW) {
-            rv = take_value(stmt, v);
+    if (r->defaults == NULL) {
+        rv = open_empty(r->encoding, &r->defaults);
+        if (rv == 0) {
+            rv = run(r->defaults, "CREATE TABLE d AS SELECT 1 AS old");
         }
-        sqlite3_finalize(stmt);
     }
-    sqlite3_free(ask);
-    sqlite3_free(make);
+    if (rv == 0) {
+        rv = add_column(r, kind, text);
+    }
+    if (rv != 0) {
+        return rv == ERR_CORRUPT ? 0 : rv;
+    }
+    snprintf(ask, sizeof ask, "SELECT v%u, CAST(v%u AS BLOB) FROM d", n, n);
+    rv = prepare(r->defaults, ask, NULL, NULL, &stmt);
+    if (rv == 0 && sqlite3_step(stmt) == SQLITE_ROW) {
+        rv = take_value(stmt, v);
+    }
+    sqlite3_finalize(stmt);
     return rv;
 }
 
@@ -172,6 +193,20 @@ static const char *text_of(sqlite3_stmt *stmt, int i)
     const char *text = (const char *)sqlite3_column_text(stmt, i);
 
     return text == NULL ? "" : text;
+}
+
+/* Returns a copy that is valid UTF-8, or NULL if memory runs out. */
+static char *valid_name(const char *name)
+{
+    size_t len = strlen(name) + 1;
+    struct buf b;
+    char *valid;
+
+    buf_init(&b, 2 * len);
+    text_to_utf8_lenient((const uint8_t *)name, len, TEXT_UTF8, &b);
+    valid = (char *)buf_take(&b, &len);
+    buf_close(&b);
+    return valid;
 }
 
 static int make_room(struct reading *r)
@@ -209,7 +244,8 @@ static int take_column(struct reading *r, sqlite3_stmt *stmt)
         return rv;
     }
     c.real = strcmp(kind, "REAL") == 0;
-    c.name = strdup(text_of(stmt, 1));
+    c.key = sqlite3_column_int(stmt, 5) != 0;
+    c.name = valid_name(text_of(stmt, 1));
     if (c.name == NULL) {
         return -ENOMEM;
     }
@@ -219,6 +255,7 @@ static int take_column(struct reading *r, sqlite3_stmt *stmt)
     r->cid[r->t->n_columns] = sqlite3_column_int(stmt, 0);
     if (sqlite3_column_int(stmt, 5) == 1) {
         r->key_column = r->t->n_columns;
+        r->t->identity = BY_KEY;
     }
     r->t->columns[r->t->n_columns++] = c;
     return rv;
@@ -242,18 +279,17 @@ static int each_row(struct reading *r, const char *sql, const char *name,
 /* A row of PRAGMA table_list: wr, strict. */
 static int take_kind(struct reading *r, sqlite3_stmt *stmt)
 {
-    r->t->identity = sqlite3_column_int(stmt, 0) ? BY_KEY : BY_CONTENT;
+    r->without_rowid = sqlite3_column_int(stmt, 0);
     r->strict = sqlite3_column_int(stmt, 1);
     return 0;
 }
 
 /* A table without a rowid is the index of its primary key: `seqno` is the field
- * of the record, `key` says whether it belongs to the key. */
+ * of the record. */
 static int take_field(struct reading *r, sqlite3_stmt *stmt)
 {
     int seqno = sqlite3_column_int(stmt, 0), cid = sqlite3_column_int(stmt, 1);
 
-    r->t->key_fields += sqlite3_column_int(stmt, 2) != 0;
     for (unsigned i = 0; i < r->t->n_columns; i++) {
         if (r->cid[i] == cid && r->t->columns[i].field < 0) {
             r->t->columns[i].field = seqno;
@@ -268,9 +304,9 @@ static int read_fields(struct reading *r)
         r->t->columns[i].field = -1;
     }
     return each_row(r,
-                    "SELECT x.seqno, x.cid, x.key FROM pragma_index_list(?1) l,"
+                    "SELECT x.seqno, x.cid FROM pragma_index_list(?1) l,"
                     " pragma_index_xinfo(l.name) x WHERE l.origin = 'pk'",
-                    r->t->name, take_field);
+                    r->t->stored_name, take_field);
 }
 
 /* A primary key of one column without an index: the rowid is that column. */
@@ -288,13 +324,13 @@ static int read_table(struct reading *r)
     int rv = each_row(r,
                       "SELECT wr, strict FROM pragma_table_list(?1) WHERE "
                       "schema = 'main'",
-                      r->t->name, take_kind);
+                      r->t->stored_name, take_kind);
 
     if (rv == 0) {
-        rv = each_row(r, "SELECT * FROM pragma_table_xinfo(?1)", r->t->name,
-                      take_column);
+        rv = each_row(r, "SELECT * FROM pragma_table_xinfo(?1)",
+                      r->t->stored_name, take_column);
     }
-    if (rv == 0 && r->t->identity == BY_KEY) {
+    if (rv == 0 && r->without_rowid) {
         return read_fields(r);
     }
     if (rv == 0) {
@@ -302,17 +338,21 @@ static int read_table(struct reading *r)
                       "SELECT (SELECT count(*) FROM pragma_table_xinfo(?1) "
                       "WHERE pk), (SELECT count(*) FROM pragma_index_list(?1) "
                       "WHERE origin = 'pk')",
-                      r->t->name, take_alias);
+                      r->t->stored_name, take_alias);
     }
     return rv;
 }
 
 int rows_columns(void *data, enum text_encoding encoding, struct rows_table *t)
 {
-    struct reading r = {.t = t};
-    int rv = open_with(t, encoding, &r.db);
+    struct reading r = {.t = t, .encoding = encoding};
+    int rv = open_empty(encoding, &r.db);
 
     (void)data;
+    t->identity = BY_CONTENT;
+    if (rv == 0) {
+        rv = put_statement(r.db, t);
+    }
     if (rv == 0) {
         rv = read_table(&r);
     }
@@ -320,6 +360,7 @@ int rows_columns(void *data, enum text_encoding encoding, struct rows_table *t)
         rv = ERR_CORRUPT;
     }
     free(r.cid);
+    sqlite3_close(r.defaults);
     sqlite3_close(r.db);
     return rv;
 }

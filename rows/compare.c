@@ -1,8 +1,6 @@
 #include "rows/compare.h"
 
 #include <stdlib.h>
-#include <string.h>
-#include <strings.h>
 
 struct value rows_value(const struct rows_table *table, unsigned i,
                         const struct rows_row *row, const struct value *fields,
@@ -22,30 +20,29 @@ struct value rows_value(const struct rows_table *table, unsigned i,
     return v;
 }
 
-/* The column of that name; n_columns: there is none. */
-static unsigned find_column(const struct rows_table *t, const char *name)
+/* Returns the index before the transaction of column `i`, or COLUMN_NEW. */
+static int column_before(const struct rows_table *const table[2], unsigned i)
 {
-    unsigned i = 0;
-
-    while (i < t->n_columns && strcasecmp(t->columns[i].name, name) != 0) {
-        i++;
-    }
-    return i;
+    return table[0] == table[1] ? (int)i : table[1]->columns[i].former;
 }
 
-/* The column before that became column `i`; or the number of columns before.
- * One whose name is new has taken the place of one whose name is gone. */
-static unsigned column_before(const struct rows_table *const table[2],
-                              unsigned i)
+bool rows_same_layout(const struct rows_table *const table[2])
 {
-    const struct rows_table *before = table[0], *after = table[1];
-    unsigned k = find_column(before, after->columns[i].name);
-
-    if (k == before->n_columns && before->n_columns == after->n_columns &&
-        find_column(after, before->columns[i].name) == after->n_columns) {
-        return i;
+    for (unsigned i = 0; table[0] != table[1] && i < table[1]->n_columns; i++) {
+        const struct rows_column *now = &table[1]->columns[i], *then;
+        if (now->former == COLUMN_NEW) {
+            if (now->field < (int)table[0]->n_fields) {
+                return false;
+            }
+            continue;
+        }
+        then = &table[0]->columns[now->former];
+        if (now->field != then->field || now->real != then->real ||
+            !value_equal(&now->missing, &then->missing)) {
+            return false;
+        }
     }
-    return k;
+    return true;
 }
 
 static bool same_values(const struct rows_table *const table[2],
@@ -54,13 +51,13 @@ static bool same_values(const struct rows_table *const table[2],
                         const unsigned n[2])
 {
     for (unsigned i = 0; i < table[1]->n_columns; i++) {
-        unsigned k = column_before(table, i);
+        int k = column_before(table, i);
         struct value after = rows_value(table[1], i, row[1], fields[1], n[1]);
         struct value before =
-            k < table[0]->n_columns
-                ? rows_value(table[0], k, row[0], fields[0], n[0])
+            k != COLUMN_NEW
+                ? rows_value(table[0], (unsigned)k, row[0], fields[0], n[0])
                 : table[1]->columns[i].missing;
-        if (!value_equal(&before, &after)) {
+        if (!table[1]->columns[i].skipped && !value_equal(&before, &after)) {
             return false;
         }
     }
@@ -75,11 +72,6 @@ bool rows_same(const struct rows_table *const table[2],
     unsigned n[2] = {0, 0};
     bool same;
 
-    if (table[0]->n_columns == table[1]->n_columns &&
-        before->rowid == after->rowid && before->len == after->len &&
-        memcmp(before->bytes, after->bytes, before->len) == 0) {
-        return true;
-    }
     for (unsigned s = 0; s < 2; s++) {
         fields[s] = calloc(table[s]->n_fields + 1, sizeof **fields);
     }

@@ -13,6 +13,9 @@
 bool rows_same(const struct rows_table *const table[2],
                const struct rows_row *before, const struct rows_row *after);
 
+/* Returns true if equal records mean equal rows in both versions of a table. */
+bool rows_same_layout(const struct rows_table *const table[2]);
+
 /* The value of column `i`, borrowed. `fields` are the `n` of the record. */
 struct value rows_value(const struct rows_table *table, unsigned i,
                         const struct rows_row *row, const struct value *fields,

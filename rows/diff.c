@@ -5,20 +5,13 @@
 #include <string.h>
 
 #include "base/err.h"
-#include "rows/compare.h"
-#include "rows/cursor.h"
-#include "rows/match.h"
-#include "rows/tree.h"
+#include "rows/pair.h"
+#include "rows/table_diff.h"
 
 struct rows_diff {
     const struct rows_reader *reader;
-    const struct rows_pages *pages;
-    struct tree_map map;
     struct rows_schema *schema[2]; /* [ROWS_AFTER]: NULL when it is the same */
-    enum text_encoding encoding;
-    struct tree_parts parts[2];
-    struct matching matching;
-    uint8_t *image[2]; /* the page of a matched row */
+    struct table_differ tables;
 };
 
 struct rows_diff *rows_diff_new(const struct rows_reader *reader)
@@ -27,6 +20,8 @@ struct rows_diff *rows_diff_new(const struct rows_reader *reader)
 
     if (d != NULL) {
         d->reader = reader;
+        d->tables.matched_max =
+            reader->matched_max != 0 ? reader->matched_max : ROWS_MATCHED_MAX;
     }
     return d;
 }
@@ -36,25 +31,42 @@ void rows_diff_free(struct rows_diff *d)
     if (d == NULL) {
         return;
     }
-    tree_map_close(&d->map);
+    table_differ_close(&d->tables);
     rows_schema_free(d->schema[ROWS_BEFORE]);
     rows_schema_free(d->schema[ROWS_AFTER]);
-    tree_parts_close(&d->parts[ROWS_BEFORE]);
-    tree_parts_close(&d->parts[ROWS_AFTER]);
-    matching_close(&d->matching);
-    free(d->image[ROWS_BEFORE]);
-    free(d->image[ROWS_AFTER]);
     free(d);
+}
+
+/* Reads the schema of one side and relates it to `older`, which may be NULL. */
+static int load_schema(const struct rows_diff *d,
+                       const struct rows_pages *pages, enum rows_side side,
+                       struct rows_schema *older, struct rows_schema **out)
+{
+    struct rows_schema *schema = NULL;
+    int rv = rows_schema_read(pages, side, d->reader, &schema);
+
+    if (rv == 0 && older != NULL) {
+        rows_schema_pair(older, schema);
+    }
+    if (rv == 0 && d->reader->filter != NULL) {
+        rv = d->reader->filter(d->reader->data, schema);
+    }
+    if (rv != 0) {
+        rows_schema_free(schema);
+        return rv;
+    }
+    *out = schema;
+    return 0;
 }
 
 int rows_learn(struct rows_diff *d, const struct rows_pages *pages)
 {
     struct rows_schema *schema;
-    int rv = tree_map_room(&d->map, pages->count[ROWS_BEFORE]);
+    int rv = tree_map_room(&d->tables.map, pages->count[ROWS_BEFORE]);
 
     rows_end(d);
     if (rv == 0) {
-        rv = rows_schema_read(pages, ROWS_BEFORE, d->reader, &schema);
+        rv = load_schema(d, pages, ROWS_BEFORE, NULL, &schema);
     }
     if (rv != 0) {
         return rv;
@@ -62,7 +74,9 @@ int rows_learn(struct rows_diff *d, const struct rows_pages *pages)
     rows_schema_free(d->schema[ROWS_BEFORE]);
     d->schema[ROWS_BEFORE] = schema;
     for (unsigned i = 0; rv == 0 && i < schema->n; i++) {
-        rv = tree_map_learn(&d->map, pages, schema->tables[i].root);
+        if (!schema->tables[i].skipped) {
+            rv = tree_map_learn(&d->tables.map, pages, schema->tables[i].root);
+        }
     }
     return rv;
 }
@@ -70,21 +84,21 @@ int rows_learn(struct rows_diff *d, const struct rows_pages *pages)
 /* Another cookie, another schema. */
 static int read_schema(struct rows_diff *d)
 {
-    const struct rows_pages *pages = d->pages;
+    const struct rows_pages *pages = d->tables.pages;
     uint8_t *image;
     int rv;
 
     if (pages->count[ROWS_AFTER] == 0) {
-        return rows_schema_read(pages, ROWS_AFTER, d->reader,
-                                &d->schema[ROWS_AFTER]);
+        return load_schema(d, pages, ROWS_AFTER, d->schema[ROWS_BEFORE],
+                           &d->schema[ROWS_AFTER]);
     }
     image = malloc(pages->page_size);
     rv = image == NULL ? -ENOMEM : rows_page(pages, ROWS_AFTER, 1, image);
     if (rv == 0 &&
         (d->schema[ROWS_BEFORE]->n == 0 ||
          rows_schema_cookie(image) != d->schema[ROWS_BEFORE]->cookie)) {
-        rv = rows_schema_read(pages, ROWS_AFTER, d->reader,
-                              &d->schema[ROWS_AFTER]);
+        rv = load_schema(d, pages, ROWS_AFTER, d->schema[ROWS_BEFORE],
+                         &d->schema[ROWS_AFTER]);
     }
     free(image);
     return rv;
@@ -96,321 +110,98 @@ int rows_begin(struct rows_diff *d, const struct rows_pages *pages,
     uint32_t most = pages->count[ROWS_BEFORE] > pages->count[ROWS_AFTER]
                         ? pages->count[ROWS_BEFORE]
                         : pages->count[ROWS_AFTER];
-    int rv = tree_map_room(&d->map, most);
+    int rv = tree_map_room(&d->tables.map, most);
 
-    d->pages = pages;
+    d->tables.pages = pages;
     for (uint32_t i = 0; rv == 0 && numbers != NULL && i < n; i++) {
-        rv = tree_map_written(&d->map, numbers[i]);
+        rv = tree_map_written(&d->tables.map, numbers[i]);
     }
     for (uint32_t i = 1; rv == 0 && numbers == NULL && i <= most; i++) {
-        rv = tree_map_written(&d->map, i);
+        rv = tree_map_written(&d->tables.map, i);
     }
-    if (rv == 0 && tree_map_changed(&d->map, 1)) {
+    if (rv == 0 && tree_map_changed(&d->tables.map, 1)) {
         rv = read_schema(d);
     }
     if (rv == 0) {
-        d->encoding = d->schema[d->schema[ROWS_AFTER] != NULL]->encoding;
+        d->tables.encoding = d->schema[d->schema[ROWS_AFTER] != NULL]->encoding;
     }
     return rv;
 }
 
 void rows_end(struct rows_diff *d)
 {
-    tree_map_rest(&d->map);
+    tree_map_rest(&d->tables.map);
     if (d->schema[ROWS_AFTER] != NULL) {
         rows_schema_free(d->schema[ROWS_BEFORE]);
         d->schema[ROWS_BEFORE] = d->schema[ROWS_AFTER];
         d->schema[ROWS_AFTER] = NULL;
     }
-    d->pages = NULL;
-}
-
-/* ---- the rows of one table ----------------------------------------------- */
-
-struct table_diff {
-    struct rows_diff *d;
-    const struct rows_table *table[2]; /* NULL: not on that side */
-    struct row_cursor cursor[2];
-    struct rows_row row[2];
-    bool matches; /* in memory, at the end */
-    rows_change_cb change;
-    void *arg;
-};
-
-static int tell(struct table_diff *t, const struct rows_row *before,
-                const struct rows_row *after)
-{
-    const struct rows_change c = {
-        .table = {t->table[ROWS_BEFORE], t->table[ROWS_AFTER]},
-        .row = {before, after},
-        .encoding = t->d->encoding};
-
-    return t->change(t->arg, &c);
-}
-
-static int tell_pair(struct table_diff *t)
-{
-    const struct rows_row *before = &t->row[ROWS_BEFORE];
-    const struct rows_row *after = &t->row[ROWS_AFTER];
-
-    return rows_same(t->table, before, after) ? 0 : tell(t, before, after);
-}
-
-static int load(struct table_diff *t, enum rows_side side)
-{
-    return rows_row_load(t->d->pages, side, &t->cursor[side].cell,
-                         &t->row[side]);
-}
-
-/* ---- matched in memory --------------------------------------------------- */
-
-static int load_place(struct table_diff *t, enum rows_side side,
-                      const struct row_place *place)
-{
-    struct btree_page page;
-    struct btree_cell cell;
-    int rv = rows_btree_page(t->d->pages, side, place->page, t->d->image[side],
-                             &page);
-
-    if (rv == 0) {
-        rv = btree_cell_read(&page, place->cell, &cell);
-    }
-    return rv != 0 ? rv
-                   : rows_row_load(t->d->pages, side, &cell, &t->row[side]);
-}
-
-static int on_pair(void *arg, const struct row_place *before,
-                   const struct row_place *after)
-{
-    struct table_diff *t = arg;
-    int rv = before == NULL ? 0 : load_place(t, ROWS_BEFORE, before);
-
-    if (rv == 0 && after != NULL) {
-        rv = load_place(t, ROWS_AFTER, after);
-    }
-    if (rv != 0) {
-        return rv;
-    }
-    if (before != NULL && after != NULL) {
-        return tell_pair(t);
-    }
-    return tell(t, before == NULL ? NULL : &t->row[ROWS_BEFORE],
-                after == NULL ? NULL : &t->row[ROWS_AFTER]);
-}
-
-static int resolve(struct table_diff *t)
-{
-    bool same_columns =
-        t->table[ROWS_BEFORE]->n_columns == t->table[ROWS_AFTER]->n_columns;
-
-    return matching_resolve(&t->d->matching, same_columns, on_pair, t);
-}
-
-static int match_later(struct table_diff *t, enum rows_side side)
-{
-    return matching_add(&t->d->matching, side, t->table[side], &t->row[side],
-                        t->cursor[side].place);
-}
-
-/* Rows of the same content may be told in portions: then one that has moved far
- * goes and comes. By its key a row must not. */
-static int bound_matching(struct table_diff *t)
-{
-    if (t->d->matching.n < ROWS_MATCHED_MAX) {
-        return 0;
-    }
-    return t->table[ROWS_AFTER]->identity == BY_KEY ? ERR_TOO_BIG : resolve(t);
-}
-
-/* ---- side by side -------------------------------------------------------- */
-
-/* Bytes that nobody has written need no look, however many they are. */
-static bool is_untouched(const struct table_diff *t)
-{
-    const struct btree_cell *a = &t->cursor[ROWS_BEFORE].cell;
-    const struct btree_cell *b = &t->cursor[ROWS_AFTER].cell;
-
-    return a->len == b->len && a->local == b->local &&
-           a->overflow == b->overflow &&
-           t->table[ROWS_BEFORE]->n_columns ==
-               t->table[ROWS_AFTER]->n_columns &&
-           memcmp(a->bytes, b->bytes, a->local) == 0 &&
-           (a->overflow == 0 || !tree_map_changed(&t->d->map, a->overflow));
-}
-
-/* Which pages are known to be unchanged may differ from node to node: what is
- * told must not depend on it. */
-static bool same_bytes(const struct table_diff *t)
-{
-    const struct rows_row *a = &t->row[ROWS_BEFORE], *b = &t->row[ROWS_AFTER];
-
-    return a->len == b->len &&
-           t->table[ROWS_BEFORE]->n_columns ==
-               t->table[ROWS_AFTER]->n_columns &&
-           memcmp(a->bytes, b->bytes, a->len) == 0;
-}
-
-static int match_both(struct table_diff *t)
-{
-    int rv = match_later(t, ROWS_BEFORE);
-
-    if (rv == 0) {
-        rv = match_later(t, ROWS_AFTER);
-    }
-    return rv != 0 ? rv : bound_matching(t);
-}
-
-static int take_one(struct table_diff *t, enum rows_side side)
-{
-    int rv = load(t, side);
-
-    if (rv == 0 && t->matches) {
-        rv = match_later(t, side);
-        if (rv == 0) {
-            rv = bound_matching(t);
-        }
-    } else if (rv == 0) {
-        rv = tell(t, side == ROWS_BEFORE ? &t->row[side] : NULL,
-                  side == ROWS_AFTER ? &t->row[side] : NULL);
-    }
-    return rv != 0 ? rv : row_cursor_next(&t->cursor[side]);
-}
-
-/* Both cursors are at the same rowid, or somewhere in a table without. */
-static int take_both(struct table_diff *t)
-{
-    int rv = 0;
-
-    if (!is_untouched(t)) {
-        rv = load(t, ROWS_BEFORE);
-        if (rv == 0) {
-            rv = load(t, ROWS_AFTER);
-        }
-        if (rv == 0 && !same_bytes(t)) {
-            rv = t->matches ? match_both(t) : tell_pair(t);
-        }
-    }
-    if (rv == 0) {
-        rv = row_cursor_next(&t->cursor[ROWS_BEFORE]);
-    }
-    return rv != 0 ? rv : row_cursor_next(&t->cursor[ROWS_AFTER]);
-}
-
-static int take_rows(struct table_diff *t)
-{
-    struct row_cursor *a = &t->cursor[ROWS_BEFORE];
-    struct row_cursor *b = &t->cursor[ROWS_AFTER];
-    int rv = row_cursor_next(a);
-
-    if (rv == 0) {
-        rv = row_cursor_next(b);
-    }
-    while (rv == 0 && (a->valid || b->valid)) {
-        if (!b->valid || (a->valid && a->cell.rowid < b->cell.rowid)) {
-            rv = take_one(t, ROWS_BEFORE);
-        } else if (!a->valid || b->cell.rowid < a->cell.rowid) {
-            rv = take_one(t, ROWS_AFTER);
-        } else {
-            rv = take_both(t);
-        }
-    }
-    if (rv == 0 && t->matches) {
-        rv = resolve(t);
-    }
-    return rv;
-}
-
-/* Two tables whose rows have the same kind of identity, or one. */
-static int diff_rows(struct rows_diff *d, const struct rows_table *before,
-                     const struct rows_table *after, rows_change_cb change,
-                     void *arg)
-{
-    const uint32_t root[2] = {before == NULL ? 0 : before->root,
-                              after == NULL ? 0 : after->root};
-    struct table_diff t = {.d = d,
-                           .table = {before, after},
-                           .matches = before != NULL && after != NULL &&
-                                      after->identity != BY_ROWID,
-                           .change = change,
-                           .arg = arg};
-    int rv;
-
-    if (root[0] == root[1] && !tree_map_changed(&d->map, root[0])) {
-        return 0;
-    }
-    d->matching.n = 0;
-    rv = tree_difference(&d->map, d->pages, root, d->parts);
-    for (enum rows_side side = ROWS_BEFORE; side <= ROWS_AFTER; side++) {
-        row_cursor_init(&t.cursor[side], d->pages, side, &d->parts[side]);
-    }
-    if (rv == 0) {
-        rv = take_rows(&t);
-    }
-    for (enum rows_side side = ROWS_BEFORE; side <= ROWS_AFTER; side++) {
-        row_cursor_close(&t.cursor[side]);
-        rows_row_close(&t.row[side]);
-    }
-    return rv;
+    d->tables.pages = NULL;
 }
 
 /* ---- all tables ---------------------------------------------------------- */
 
-static bool same_identity(const struct rows_table *a,
-                          const struct rows_table *b)
+static const struct rows_table *unless_skipped(const struct rows_table *t)
 {
-    return a->identity == b->identity && a->key_fields == b->key_fields;
+    return t != NULL && t->skipped ? NULL : t;
 }
 
-static int tell_table(struct rows_diff *d, const struct rows_table *before,
-                      const struct rows_table *after, rows_change_cb change,
-                      void *arg)
+static int emit_schema(struct table_differ *t, const struct rows_table *before,
+                       const struct rows_table *after)
 {
     const struct rows_change c = {.table = {before, after},
-                                  .encoding = d->encoding};
+                                  .encoding = t->encoding};
 
-    return change(arg, &c);
+    return t->change(t->arg, &c);
 }
 
-static int diff_changed_table(struct rows_diff *d,
+static int diff_changed_table(struct table_differ *t,
                               const struct rows_table *before,
-                              const struct rows_table *after,
-                              rows_change_cb change, void *arg)
+                              const struct rows_table *after)
 {
     int rv = 0;
 
-    if (before != NULL && after != NULL && same_identity(before, after)) {
+    before = unless_skipped(before);
+    after = unless_skipped(after);
+    if (before == NULL && after == NULL) {
+        return 0;
+    }
+    if (before != NULL && after != NULL && rows_same_identity(before, after)) {
         if (strcmp(before->sql, after->sql) != 0) {
-            rv = tell_table(d, before, after, change, arg);
+            rv = emit_schema(t, before, after);
         }
-        return rv == 0 ? diff_rows(d, before, after, change, arg) : rv;
+        return rv == 0 ? table_diff(t, before, after) : rv;
     }
     if (before != NULL) {
-        rv = diff_rows(d, before, NULL, change, arg);
+        rv = table_diff(t, before, NULL);
     }
     if (rv == 0) {
-        rv = tell_table(d, before, after, change, arg);
+        rv = emit_schema(t, before, after);
     }
-    return rv == 0 && after != NULL ? diff_rows(d, NULL, after, change, arg)
-                                    : rv;
+    return rv == 0 && after != NULL ? table_diff(t, NULL, after) : rv;
 }
 
-/* By name: one that was renamed has gone, and another one has come. */
-static int each_of_two_schemas(struct rows_diff *d, rows_change_cb change,
-                               void *arg)
+/* Drops come first, then renames in an order in which each new name is free,
+ * then the other tables. */
+static int each_of_two_schemas(struct rows_diff *d)
 {
     const struct rows_schema *before = d->schema[ROWS_BEFORE];
     const struct rows_schema *after = d->schema[ROWS_AFTER];
     int rv = 0;
 
     for (unsigned i = 0; rv == 0 && i < before->n; i++) {
-        if (rows_schema_find(after, before->tables[i].name) == NULL) {
-            rv = diff_changed_table(d, &before->tables[i], NULL, change, arg);
+        if (!before->tables[i].kept) {
+            rv = diff_changed_table(&d->tables, &before->tables[i], NULL);
         }
     }
-    for (unsigned i = 0; rv == 0 && i < after->n; i++) {
-        const struct rows_table *t = &after->tables[i];
-        rv = diff_changed_table(d, rows_schema_find(before, t->name), t, change,
-                                arg);
+    for (unsigned step = 1; step <= after->renames + 1; step++) {
+        unsigned order = step <= after->renames ? step : 0;
+        for (unsigned i = 0; rv == 0 && i < after->n; i++) {
+            const struct rows_table *t = &after->tables[i];
+            if (t->rename_order == order) {
+                rv = diff_changed_table(&d->tables, t->former, t);
+            }
+        }
     }
     return rv;
 }
@@ -420,18 +211,14 @@ int rows_each(struct rows_diff *d, rows_change_cb change, void *arg)
     const struct rows_schema *schema = d->schema[ROWS_BEFORE];
     int rv = 0;
 
-    for (enum rows_side side = ROWS_BEFORE; side <= ROWS_AFTER; side++) {
-        uint8_t *image = realloc(d->image[side], d->pages->page_size);
-        if (image == NULL) {
-            return -ENOMEM;
-        }
-        d->image[side] = image;
-    }
+    d->tables.change = change;
+    d->tables.arg = arg;
     if (d->schema[ROWS_AFTER] != NULL) {
-        return each_of_two_schemas(d, change, arg);
+        return each_of_two_schemas(d);
     }
     for (unsigned i = 0; rv == 0 && i < schema->n; i++) {
-        rv = diff_rows(d, &schema->tables[i], &schema->tables[i], change, arg);
+        const struct rows_table *t = &schema->tables[i];
+        rv = t->skipped ? 0 : table_diff(&d->tables, t, t);
     }
     return rv;
 }

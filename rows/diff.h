@@ -16,19 +16,21 @@
 #include "rows/pages.h"
 #include "rows/schema.h"
 
-/* Rows of a table without a rowid that one transaction may change: they are
- * matched in memory, with 40 bytes each. */
+/* Rows whose identity is not the rowid are matched in memory, at 56 bytes each.
+ * More than this many take several passes over the table. */
 #define ROWS_MATCHED_MAX (4u << 20)
 
 struct rows_diff;
 
 /* One change, borrowed. [ROWS_BEFORE] and [ROWS_AFTER]: both rows when it was
  * updated. No row at all: the table itself came, changed or went; its rows
- * follow, or went before. */
+ * follow, or went before. If `lost` is set, rows of the table changed, but
+ * cannot be decoded. */
 struct rows_change {
     const struct rows_table *table[2];
     const struct rows_row *row[2];
     enum text_encoding encoding;
+    bool lost;
 };
 /* Not 0 ends the call, which returns it. */
 typedef int (*rows_change_cb)(void *arg, const struct rows_change *change);

@@ -104,6 +104,7 @@ static bool put_value(const struct value *v, enum text_encoding encoding,
 
     switch (v->kind) {
     case VALUE_NULL:
+    case VALUE_OMITTED:
         put(out, "null");
         return false;
     case VALUE_INTEGER:
@@ -129,12 +130,22 @@ static bool put_value(const struct value *v, enum text_encoding encoding,
     return !is_text;
 }
 
-/* A row as an object; the names of what is base64 go to `coded`. */
+/* The columns of a row that an event lists under one key. */
+enum mark { MARK_BASE64, MARK_OMITTED, MARKS };
+
+static void add_mark(struct buf *names, const char *name)
+{
+    put(names, names->len == 0 ? "" : ",");
+    json_text(name, strlen(name), names);
+}
+
+/* Writes a row as an object and collects the names of its marked columns. */
 static int put_row(const struct rows_change *c, enum rows_side side,
-                   struct buf *out, struct buf *coded)
+                   struct buf *out, struct buf marked[MARKS])
 {
     const struct rows_table *t = c->table[side];
     const struct rows_row *row = c->row[side];
+    const char *comma = "";
     struct value *fields;
     unsigned n;
     int rv;
@@ -147,15 +158,23 @@ static int put_row(const struct rows_change *c, enum rows_side side,
     rv = fields == NULL
              ? -ENOMEM
              : record_read(row->bytes, row->len, fields, t->n_fields, &n);
+    put(out, "{");
     for (unsigned i = 0; rv == 0 && i < t->n_columns; i++) {
         const char *name = t->columns[i].name;
         struct value v = rows_value(t, i, row, fields, n);
-        put(out, i == 0 ? "{" : ",");
+        if (t->columns[i].skipped) {
+            continue;
+        }
+        if (v.kind == VALUE_OMITTED) {
+            add_mark(&marked[MARK_OMITTED], name);
+            continue;
+        }
+        put(out, comma);
+        comma = ",";
         json_text(name, strlen(name), out);
         put(out, ":");
         if (put_value(&v, c->encoding, out)) {
-            put(coded, coded->len == 0 ? "[" : ",");
-            json_text(name, strlen(name), coded);
+            add_mark(&marked[MARK_BASE64], name);
         }
     }
     put(out, "}");
@@ -163,24 +182,47 @@ static int put_row(const struct rows_change *c, enum rows_side side,
     return rv;
 }
 
-static void put_coded(const char *key, struct buf *names, struct buf *out)
+static void put_names(const char *key, const char *suffix,
+                      const struct buf *names, struct buf *out)
 {
+    put(out, ",\"");
     put(out, key);
-    if (names->len == 0) {
-        put(out, "[");
-    }
+    put(out, suffix);
+    put(out, "\":[");
     buf_append(out, names->data, names->len);
     put(out, "]");
 }
 
+/* `key` lists the columns of the newest version of the row. KEY_before appears
+ * only if the list for the older version differs. */
+static void put_marks(const struct rows_change *c, const char *key,
+                      const struct buf *before, const struct buf *after,
+                      struct buf *out)
+{
+    if (c->row[ROWS_AFTER] == NULL) {
+        after = before;
+    }
+    if (after->len > 0) {
+        put_names(key, "", after, out);
+    }
+    if (c->row[ROWS_BEFORE] != NULL &&
+        (before->len != after->len ||
+         (after->len > 0 &&
+          memcmp(before->data, after->data, after->len) != 0))) {
+        put_names(key, "_before", before, out);
+    }
+}
+
 static int put_rows(const struct rows_change *c, struct buf *out)
 {
-    struct buf coded[2], *before = &coded[ROWS_BEFORE];
-    struct buf *after = &coded[ROWS_AFTER];
+    static const char *const keys[MARKS] = {"base64", "omitted"};
+    struct buf before[MARKS], after[MARKS];
     int rv;
 
-    buf_init(before, out->max);
-    buf_init(after, out->max);
+    for (unsigned i = 0; i < MARKS; i++) {
+        buf_init(&before[i], out->max);
+        buf_init(&after[i], out->max);
+    }
     put(out, c->row[ROWS_BEFORE] == NULL  ? "{\"op\":\"c\""
              : c->row[ROWS_AFTER] == NULL ? "{\"op\":\"d\""
                                           : "{\"op\":\"u\"");
@@ -190,34 +232,36 @@ static int put_rows(const struct rows_change *c, struct buf *out)
         put(out, ",\"after\":");
         rv = put_row(c, ROWS_AFTER, out, after);
     }
-    if (c->row[ROWS_AFTER] == NULL) {
-        after = before;
+    for (unsigned i = 0; i < MARKS; i++) {
+        put_marks(c, keys[i], &before[i], &after[i], out);
+        buf_close(&before[i]);
+        buf_close(&after[i]);
     }
-    if (after->len > 0) {
-        put_coded(",\"base64\":", after, out);
-    }
-    /* A column may hold a blob before and a text afterwards. */
-    if (c->row[ROWS_BEFORE] != NULL &&
-        (before->len != after->len ||
-         (after->len > 0 &&
-          memcmp(before->data, after->data, after->len) != 0))) {
-        put_coded(",\"base64_before\":", before, out);
-    }
-    buf_close(&coded[ROWS_BEFORE]);
-    buf_close(&coded[ROWS_AFTER]);
     return rv;
 }
 
-static void put_schema(const struct rows_change *c, struct buf *out)
+static int put_schema(const struct rows_change *c, struct buf *out)
 {
     const struct rows_table *after = c->table[ROWS_AFTER];
+    struct buf sql;
+    int rv;
 
     put(out, "{\"op\":\"schema\",\"sql\":");
     if (after == NULL) {
         put(out, "null");
-    } else {
-        json_text(after->sql, strlen(after->sql), out);
+        return 0;
     }
+    buf_init(&sql, out->max);
+    rv = text_to_utf8_lenient((const uint8_t *)after->sql, strlen(after->sql),
+                              TEXT_UTF8, &sql);
+    json_text(sql.len > 0 ? (const char *)sql.data : "", sql.len, out);
+    buf_close(&sql);
+    if (c->table[ROWS_BEFORE] != NULL && after->rename_order != 0) {
+        const char *former = c->table[ROWS_BEFORE]->name;
+        put(out, ROWS_RENAMED_FROM);
+        json_text(former, strlen(former), out);
+    }
+    return rv;
 }
 
 static void put_db(const struct rows_source *s, struct buf *out)
@@ -253,8 +297,13 @@ int rows_json(const struct rows_change *change,
     const char *name = t != NULL ? t->name : change->table[ROWS_BEFORE]->name;
     int rv = 0;
 
-    if (change->row[ROWS_BEFORE] == NULL && change->row[ROWS_AFTER] == NULL) {
-        put_schema(change, out);
+    if (change->lost) {
+        put(out,
+            "{\"op\":\"gap\",\"why\":\"rows of this table changed, but the "
+            "node's SQLite cannot parse its CREATE statement\"");
+    } else if (change->row[ROWS_BEFORE] == NULL &&
+               change->row[ROWS_AFTER] == NULL) {
+        rv = put_schema(change, out);
     } else {
         rv = put_rows(change, out);
     }

@@ -10,6 +10,8 @@
 
 /* Behind it every line ends alike: rows/line.h relies on that. */
 #define ROWS_PLACE ",\"txid\":"
+/* In the event of a renamed table, this key directly precedes "ts_ms". */
+#define ROWS_RENAMED_FROM ",\"renamed_from\":"
 
 /* Whose change it is. All of it but the time is the same on every node. */
 struct rows_source {

@@ -185,12 +185,42 @@ static bool is_named(const char *patterns, const char *name, const char *table)
     return named;
 }
 
+/* `table` is a name as it stands in the line. */
+static bool is_table_named(const char *patterns, const struct rows_origin *o,
+                           const char *table, size_t len)
+{
+    char *name = malloc(o->db_len + len + 2);
+    size_t n;
+    bool named;
+
+    if (name == NULL) {
+        return true;
+    }
+    n = rows_line_text(o->db, o->db_len, name);
+    name[n++] = '.';
+    name[n + rows_line_text(table, len, name + n)] = '\0';
+    named = is_named(patterns, name, name + n);
+    free(name);
+    return named;
+}
+
+/* Finds the former name in the event of a renamed table. */
+static bool take_renamed_from(const char *line, const char *end,
+                              const char **name, size_t *len)
+{
+    while (end > line && isdigit((unsigned char)end[-1])) {
+        end--;
+    }
+    return take_word(line, &end, ",\"ts_ms\":") &&
+           take_text(line, &end, name, len) &&
+           take_word(line, &end, ROWS_RENAMED_FROM);
+}
+
 bool rows_line_wanted(const char *patterns, const char *line, size_t len)
 {
     struct rows_origin o;
-    char *name;
-    size_t n;
-    bool wanted;
+    const char *former;
+    size_t former_len;
 
     if (rows_line_origin(line, len, &o) != 0) {
         return true;
@@ -198,14 +228,7 @@ bool rows_line_wanted(const char *patterns, const char *line, size_t len)
     if (!o.has_table) {
         return strncmp(line, "{\"op\":\"none\"", 12) != 0;
     }
-    name = malloc(o.db_len + o.table_len + 2);
-    if (name == NULL) {
-        return true;
-    }
-    n = rows_line_text(o.db, o.db_len, name);
-    name[n++] = '.';
-    name[n + rows_line_text(o.table, o.table_len, name + n)] = '\0';
-    wanted = is_named(patterns, name, name + n);
-    free(name);
-    return wanted;
+    return is_table_named(patterns, &o, o.table, o.table_len) ||
+           (take_renamed_from(line, o.source, &former, &former_len) &&
+            is_table_named(patterns, &o, former, former_len));
 }

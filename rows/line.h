@@ -38,7 +38,8 @@ size_t rows_line_text(const char *text, size_t len, char *out);
 bool rows_matches(const char *pattern, const char *name);
 
 /* Does one of `patterns`, with commas between them, name its TABLE or DB.TABLE?
- * Lines without a table: a "gap" concerns everybody, "none" nobody. */
+ * Lines without a table: a "gap" concerns everybody, "none" nobody.
+ * The event of a renamed table matches by either name. */
 bool rows_line_wanted(const char *patterns, const char *line, size_t len);
 
 #endif

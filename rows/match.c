@@ -5,37 +5,65 @@
 #include <string.h>
 #include <xxhash.h>
 
-#include "rows/record.h"
+#include "rows/compare.h"
 
 void matching_close(struct matching *m)
 {
     free(m->list);
+    free(m->fields);
     *m = (struct matching){0};
 }
 
-static void hash(const void *bytes, size_t len, uint64_t seed, uint64_t out[2])
+static void hash(const void *bytes, size_t len, uint64_t out[2])
 {
-    XXH128_hash_t h = XXH3_128bits_withSeed(bytes, len, seed);
+    XXH128_hash_t h = XXH3_128bits(bytes, len);
 
     out[0] = h.high64;
     out[1] = h.low64;
 }
 
-static int find_key(const struct rows_table *table, const struct rows_row *row,
-                    uint64_t out[2])
+static void hash_value(const struct value *v, uint64_t out[2])
 {
-    struct record_key key;
+    uint64_t number, state[5] = {out[0], out[1], v->kind};
+
+    if (v->kind == VALUE_INTEGER) {
+        state[3] = (uint64_t)v->integer;
+    } else if (v->kind == VALUE_REAL) {
+        memcpy(&number, &v->real, sizeof number);
+        state[3] = number;
+    } else {
+        hash(v->bytes, v->len, &state[3]);
+    }
+    hash(state, sizeof state, out);
+}
+
+/* A rowid table allows any number of rows with NULL in their primary key, so
+ * the rowid stands in for a NULL. */
+static int hash_key(struct matching *m, const struct rows_table *table,
+                    const struct rows_row *row, uint64_t out[2])
+{
+    unsigned n;
     int rv;
 
-    if (table->identity != BY_KEY) {
-        out[0] = (uint64_t)row->rowid ^ 1ull << 63; /* in their order */
-        out[1] = 0;
-        return 0;
+    if (m->n_fields <= table->n_fields) {
+        struct value *grown =
+            realloc(m->fields, (table->n_fields + 1) * sizeof *grown);
+        if (grown == NULL) {
+            return -ENOMEM;
+        }
+        m->fields = grown;
+        m->n_fields = table->n_fields + 1;
     }
-    rv = record_key(row->bytes, row->len, table->key_fields, &key);
-    if (rv == 0) {
-        hash(key.types, key.types_len, 0, out);
-        hash(key.content, key.content_len, out[0] ^ out[1], out);
+    rv = record_read(row->bytes, row->len, m->fields, table->n_fields, &n);
+    for (unsigned i = 0; rv == 0 && i < table->n_columns; i++) {
+        if (table->columns[i].key) {
+            struct value v = rows_value(table, i, row, m->fields, n);
+            if (v.kind == VALUE_NULL) {
+                v.bytes = (const uint8_t *)&row->rowid;
+                v.len = sizeof row->rowid;
+            }
+            hash_value(&v, out);
+        }
     }
     return rv;
 }
@@ -44,13 +72,21 @@ int matching_add(struct matching *m, enum rows_side side,
                  const struct rows_table *table, const struct rows_row *row,
                  struct row_place place)
 {
-    struct matched_row added = {.place = place, .side = (uint8_t)side};
-    int rv = find_key(table, row, added.key);
+    struct matched_row added = {
+        .rowid = row->rowid, .place = place, .side = (uint8_t)side};
 
-    if (rv != 0) {
-        return rv;
+    if (table->identity == BY_KEY) {
+        int rv = hash_key(m, table, row, added.key);
+        if (rv != 0) {
+            return rv;
+        }
+    } else {
+        added.key[0] = (uint64_t)row->rowid ^ 1ull << 63; /* in their order */
     }
-    hash(row->bytes, row->len, 0, added.content);
+    if (m->slice_bits > 0 && added.key[0] >> (64 - m->slice_bits) != m->slice) {
+        return 0;
+    }
+    hash(row->bytes, row->len, added.content);
     if (m->n == m->size) {
         size_t size = m->size ? 2 * m->size : 64;
         struct matched_row *list = realloc(m->list, size * sizeof *list);
@@ -115,29 +151,60 @@ static void cancel_equal(struct matching *m)
     m->n = kept;
 }
 
-int matching_resolve(struct matching *m, bool same_columns, matching_cb pair,
-                     void *arg)
+/* Merges the two versions of each key into one element. */
+static void join_sides(struct matching *m)
+{
+    size_t kept = 0;
+
+    qsort(m->list, m->n, sizeof *m->list, by_key);
+    for (size_t i = 0; i < m->n; i++) {
+        struct matched_row row = m->list[i];
+        const struct matched_row *next = &m->list[i + 1];
+        if (row.side == ROWS_BEFORE && i + 1 < m->n &&
+            next->side == ROWS_AFTER && compare_two(row.key, next->key) == 0) {
+            struct row_place before = row.place;
+            row = m->list[++i];
+            row.before = before;
+            row.updated = true;
+        }
+        m->list[kept++] = row;
+    }
+    m->n = kept;
+}
+
+static int deletes_first(const void *left, const void *right)
+{
+    const struct matched_row *a = left, *b = right;
+
+    if (a->side != b->side) {
+        return a->side - b->side;
+    }
+    if (a->rowid != b->rowid) {
+        return a->rowid < b->rowid ? -1 : 1;
+    }
+    return compare_two(a->key, b->key);
+}
+
+int matching_resolve(struct matching *m, enum rows_identity identity,
+                     bool same_layout, matching_cb pair, void *arg)
 {
     int rv = 0;
 
     if (m->n == 0) {
         return 0;
     }
-    if (same_columns) {
+    if (same_layout) {
         cancel_equal(m);
     }
-    qsort(m->list, m->n, sizeof *m->list, by_key);
+    join_sides(m);
+    if (identity == BY_KEY) {
+        qsort(m->list, m->n, sizeof *m->list, deletes_first);
+    }
     for (size_t i = 0; rv == 0 && i < m->n; i++) {
-        const struct matched_row *a = &m->list[i], *b = a + 1;
-        if (a->side == ROWS_AFTER) {
-            rv = pair(arg, NULL, &a->place);
-        } else if (i + 1 < m->n && b->side == ROWS_AFTER &&
-                   compare_two(a->key, b->key) == 0) {
-            rv = pair(arg, &a->place, &b->place);
-            i++;
-        } else {
-            rv = pair(arg, &a->place, NULL);
-        }
+        const struct matched_row *row = &m->list[i];
+        rv = row->side == ROWS_BEFORE
+                 ? pair(arg, &row->place, NULL)
+                 : pair(arg, row->updated ? &row->before : NULL, &row->place);
     }
     m->n = 0;
     return rv;

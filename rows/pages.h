@@ -9,9 +9,6 @@
 
 enum rows_side { ROWS_BEFORE, ROWS_AFTER };
 
-/* Rows with more bytes are not decoded: ERR_TOO_BIG. */
-#define ROW_BYTES_MAX (64u << 20)
-
 struct rows_pages {
     void *data;
     /* Page `number` as it is on that side into `image`. Returns 0 or an error,
@@ -35,19 +32,5 @@ int rows_pages_measure(struct rows_pages *pages, enum rows_side side);
 /* And as the page of a b-tree, which borrows `image`. */
 int rows_btree_page(const struct rows_pages *pages, enum rows_side side,
                     uint32_t number, uint8_t *image, struct btree_page *page);
-
-struct rows_row {
-    int64_t rowid;
-    const uint8_t *bytes; /* the record: borrowed from the page, or `own` */
-    size_t len;
-    uint8_t *own; /* kept for the next row */
-    size_t own_size;
-};
-
-/* The row of a cell, with what overflow pages have of it. `row` begins as
- * zeros, may be used again and again, and ends with rows_row_close. */
-int rows_row_load(const struct rows_pages *pages, enum rows_side side,
-                  const struct btree_cell *cell, struct rows_row *row);
-void rows_row_close(struct rows_row *row);
 
 #endif

@@ -1,14 +1,15 @@
 #include "rows/record.h"
 
+#include <math.h>
 #include <string.h>
 
 #include "base/err.h"
 #include "rows/btree.h"
 
-/* Bytes of the content of a field. */
-static uint64_t content_bytes(uint64_t type)
+uint64_t record_content_bytes(uint64_t type)
 {
-    static const uint8_t fixed[] = {0, 1, 2, 3, 4, 6, 8, 8, 0, 0, 0, 0};
+    static const uint8_t fixed[] = {
+        0, 1, 2, 3, 4, 6, 8, 8, 0, 0, RECORD_OMITTED_BYTES, 0};
 
     return type < 12 ? fixed[type] : (type - 12) / 2;
 }
@@ -29,10 +30,12 @@ static struct value field(uint64_t type, const uint8_t *at, size_t len)
 
     if (type >= 12) {
         v.kind = type % 2 ? VALUE_TEXT : VALUE_BLOB;
+    } else if (type == RECORD_TYPE_OMITTED) {
+        v.kind = VALUE_OMITTED;
     } else if (type == 7) {
         uint64_t bits = big_endian(at, 8, 0);
-        v.kind = VALUE_REAL;
         memcpy(&v.real, &bits, 8);
+        v.kind = isnan(v.real) ? VALUE_NULL : VALUE_REAL; /* as SQLite does */
     } else if (type != 0) {
         v.kind = VALUE_INTEGER;
         v.integer = type >= 8 ? (int64_t)type - 8
@@ -64,10 +67,10 @@ static int walk_next(struct walk *w, uint64_t *type, size_t *len)
     uint64_t n;
     const uint8_t *next = varint_read(w->types, w->types_end, type);
 
-    if (next == NULL || *type == 10 || *type == 11) {
+    if (next == NULL || *type == 11) {
         return ERR_CORRUPT;
     }
-    n = content_bytes(*type);
+    n = record_content_bytes(*type);
     if (n > (uint64_t)(w->end - w->content)) {
         return ERR_CORRUPT;
     }
@@ -95,26 +98,6 @@ int record_read(const uint8_t *bytes, size_t len, struct value *values,
     }
     if (rv == 0) {
         *n = count;
-    }
-    return rv;
-}
-
-int record_key(const uint8_t *bytes, size_t len, unsigned fields,
-               struct record_key *key)
-{
-    struct walk w, start;
-    uint64_t type;
-    size_t size;
-    int rv = walk_begin(bytes, len, &w);
-
-    start = w;
-    for (unsigned i = 0; rv == 0 && i < fields; i++) {
-        rv = walk_next(&w, &type, &size);
-    }
-    if (rv == 0) {
-        *key = (struct record_key){start.types, start.content,
-                                   (size_t)(w.types - start.types),
-                                   (size_t)(w.content - start.content)};
     }
     return rv;
 }

@@ -11,8 +11,17 @@ enum value_kind {
     VALUE_INTEGER,
     VALUE_REAL,
     VALUE_TEXT, /* in the encoding of the database */
-    VALUE_BLOB
+    VALUE_BLOB,
+    VALUE_OMITTED /* The value was too large to load; `bytes` is its hash. */
 };
+
+/* SQLite never stores this serial type. rows_row_load() uses it for a value
+ * that it replaced with a hash. */
+#define RECORD_TYPE_OMITTED 10u
+#define RECORD_OMITTED_BYTES 16u
+
+/* Returns the size of the content of a field with this serial type. */
+uint64_t record_content_bytes(uint64_t type);
 
 struct value {
     enum value_kind kind;
@@ -26,15 +35,6 @@ struct value {
  * ERR_CORRUPT. */
 int record_read(const uint8_t *bytes, size_t len, struct value *values,
                 unsigned max, unsigned *n);
-
-/* The bytes that make up the first `fields` fields: their types, which tell 0
- * from 1, and their content. Two such keys are equal when all of it is. */
-struct record_key {
-    const uint8_t *types, *content;
-    size_t types_len, content_len;
-};
-int record_key(const uint8_t *bytes, size_t len, unsigned fields,
-               struct record_key *key);
 
 bool value_equal(const struct value *a, const struct value *b);
 

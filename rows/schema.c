@@ -8,24 +8,17 @@
 #include "base/bytes.h"
 #include "base/err.h"
 #include "rows/cursor.h"
+#include "rows/shadow.h"
 
 #define TABLES_MAX 100000u
-#define SQL_BYTES_MAX (16u << 20)
 
 enum { TYPE, NAME, TABLE_NAME, ROOT, SQL, SCHEMA_FIELDS };
-
-/* One that is not kept: its name tells which others hold its content. */
-struct virtual_table {
-    char *name;
-};
 
 struct reading {
     const struct rows_pages *pages;
     enum rows_side side;
     struct rows_schema *schema;
-    unsigned size;
-    struct virtual_table *virtuals;
-    unsigned n_virtuals;
+    struct rows_schema virtuals; /* These tables have only a name and `sql`. */
 };
 
 uint32_t rows_schema_cookie(const uint8_t *page)
@@ -33,31 +26,43 @@ uint32_t rows_schema_cookie(const uint8_t *page)
     return get_be32(page + 40);
 }
 
-static void table_close(struct rows_table *t)
+static void columns_close(struct rows_table *t)
 {
     for (unsigned i = 0; i < t->n_columns; i++) {
         free(t->columns[i].name);
         free((void *)t->columns[i].missing.bytes);
     }
     free(t->columns);
+    t->columns = NULL;
+    t->n_columns = 0;
+}
+
+static void table_close(struct rows_table *t)
+{
+    columns_close(t);
     free(t->name);
+    free(t->stored_name);
     free(t->sql);
 }
 
-void rows_schema_free(struct rows_schema *schema)
+static void tables_close(struct rows_schema *schema)
 {
-    if (schema == NULL) {
-        return;
-    }
     for (unsigned i = 0; i < schema->n; i++) {
         table_close(&schema->tables[i]);
     }
     free(schema->tables);
-    free(schema);
 }
 
-const struct rows_table *rows_schema_find(const struct rows_schema *schema,
-                                          const char *name)
+void rows_schema_free(struct rows_schema *schema)
+{
+    if (schema != NULL) {
+        tables_close(schema);
+        free(schema);
+    }
+}
+
+struct rows_table *rows_schema_find(const struct rows_schema *schema,
+                                    const char *name)
 {
     for (unsigned i = 0; schema != NULL && i < schema->n; i++) {
         if (strcasecmp(schema->tables[i].name, name) == 0) {
@@ -67,108 +72,100 @@ const struct rows_table *rows_schema_find(const struct rows_schema *schema,
     return NULL;
 }
 
-static char *string_of(const struct rows_schema *schema, const struct value *v)
+/* Returns a string that the caller frees, or NULL if memory runs out. A value
+ * that is not text yields an empty string. */
+static char *string_of(const struct value *v, enum text_encoding encoding)
 {
     struct buf b;
     char *text = NULL;
 
-    buf_init(&b, SQL_BYTES_MAX);
-    if (v->kind == VALUE_TEXT &&
-        text_to_utf8(v->bytes, v->len, schema->encoding, &b) == 0 &&
-        buf_append(&b, "", 1) == 0) {
+    buf_init(&b, 2 * v->len + 1);
+    if (v->kind == VALUE_TEXT) {
+        text_to_utf8_lenient(v->bytes, v->len, encoding, &b);
+    }
+    if (buf_append(&b, "", 1) == 0) {
         text = (char *)buf_take(&b, &(size_t){0});
     }
     buf_close(&b);
     return text;
 }
 
-static int keep_virtual(struct reading *r, char *name)
+/* Like string_of(), but UTF-8 keeps its bytes, which SQLite parses as they
+ * are. */
+static char *stored_string(const struct value *v, enum text_encoding encoding)
 {
-    struct virtual_table *grown =
-        realloc(r->virtuals, (r->n_virtuals + 1) * sizeof *grown);
+    return v->kind == VALUE_TEXT && encoding == TEXT_UTF8
+               ? strndup((const char *)v->bytes, v->len)
+               : string_of(v, encoding);
+}
 
-    if (grown == NULL) {
-        free(name);
-        return -ENOMEM;
+/* Takes the strings of `t` on success. */
+static int add_table(struct rows_schema *s, const struct rows_table *t)
+{
+    if (s->n == TABLES_MAX) {
+        return ERR_TOO_BIG;
     }
-    r->virtuals = grown;
-    r->virtuals[r->n_virtuals++].name = name;
+    if ((s->n & (s->n - 1)) == 0) { /* The capacity is a power of two. */
+        size_t size = s->n == 0 ? 1 : 2 * (size_t)s->n;
+        struct rows_table *grown = realloc(s->tables, size * sizeof *grown);
+        if (grown == NULL) {
+            return -ENOMEM;
+        }
+        s->tables = grown;
+    }
+    s->tables[s->n++] = *t;
     return 0;
 }
 
-static int keep_table(struct reading *r, char *name, char *sql, uint32_t root)
+static int take_table(struct reading *r, const struct value *v, int64_t entry)
 {
-    struct rows_schema *s = r->schema;
+    bool stored = v[ROOT].kind == VALUE_INTEGER && v[ROOT].integer > 0;
+    struct rows_table t = {
+        .name = string_of(&v[NAME], r->schema->encoding),
+        .stored_name = stored_string(&v[NAME], r->schema->encoding),
+        .sql = stored_string(&v[SQL], r->schema->encoding),
+        .root = stored ? (uint32_t)v[ROOT].integer : 0,
+        .entry = entry};
+    int rv =
+        t.name == NULL || t.stored_name == NULL || t.sql == NULL ? -ENOMEM : 0;
 
-    if (s->n == r->size) {
-        unsigned size = r->size ? 2 * r->size : 16;
-        struct rows_table *grown = realloc(s->tables, size * sizeof *grown);
-        if (grown == NULL || size > TABLES_MAX) {
-            s->tables = grown != NULL ? grown : s->tables;
-            free(name);
-            free(sql);
-            return grown == NULL ? -ENOMEM : ERR_TOO_BIG;
+    if (rv == 0 && strncasecmp(t.name, "sqlite_", 7) != 0) {
+        rv = add_table(t.root != 0 ? r->schema : &r->virtuals, &t);
+        if (rv == 0) {
+            return 0;
         }
-        s->tables = grown;
-        r->size = size;
     }
-    s->tables[s->n++] =
-        (struct rows_table){.name = name, .sql = sql, .root = root};
-    return 0;
+    table_close(&t);
+    return rv;
 }
 
 static int take_entry(struct reading *r, const struct rows_row *row)
 {
     struct value v[SCHEMA_FIELDS];
     unsigned n;
-    char *name, *sql;
+    char *type;
     int rv = record_read(row->bytes, row->len, v, SCHEMA_FIELDS, &n);
 
     if (rv != 0 || n < SCHEMA_FIELDS) {
         return ERR_CORRUPT;
     }
-    if (v[TYPE].kind != VALUE_TEXT || v[SQL].kind != VALUE_TEXT) {
-        return 0; /* an index that nobody has written */
+    type = string_of(&v[TYPE], r->schema->encoding);
+    if (type == NULL) {
+        return -ENOMEM;
     }
-    name = string_of(r->schema, &v[NAME]);
-    sql = string_of(r->schema, &v[SQL]);
-    if (name == NULL || sql == NULL) {
-        free(name);
-        free(sql);
-        return ERR_CORRUPT;
+    if (strcasecmp(type, "table") == 0) {
+        rv = take_table(r, v, row->rowid);
     }
-    if (v[ROOT].kind == VALUE_INTEGER && v[ROOT].integer > 0 &&
-        strncasecmp(sql, "CREATE TABLE", 12) == 0 &&
-        strncasecmp(name, "sqlite_", 7) != 0) {
-        return keep_table(r, name, sql, (uint32_t)v[ROOT].integer);
-    }
-    rv = 0;
-    if (strncasecmp(sql, "CREATE VIRTUAL", 14) == 0) {
-        rv = keep_virtual(r, name);
-        name = NULL;
-    }
-    free(name);
-    free(sql);
+    free(type);
     return rv;
 }
 
-/* What the modules of SQLite's own source (fts3 to fts5, rtree) call the tables
- * behind a virtual one. */
 static bool is_shadow(const struct reading *r, const char *name)
 {
-    static const char *const endings[] = {
-        "_content", "_segments", "_segdir", "_docsize", "_stat",  "_data",
-        "_idx",     "_config",   "_node",   "_rowid",   "_parent"};
-
-    for (unsigned i = 0; i < r->n_virtuals; i++) {
-        size_t len = strlen(r->virtuals[i].name);
-        if (strncasecmp(name, r->virtuals[i].name, len) != 0) {
-            continue;
-        }
-        for (unsigned k = 0; k < sizeof endings / sizeof *endings; k++) {
-            if (strcasecmp(name + len, endings[k]) == 0) {
-                return true;
-            }
+    for (unsigned i = 0; i < r->virtuals.n; i++) {
+        const struct rows_table *owner = &r->virtuals.tables[i];
+        if (shadow_is_owned(owner->stored_name, owner->sql, name)) {
+            return true;
         }
     }
     return false;
@@ -214,18 +211,19 @@ static int read_columns(struct reading *r, const struct rows_reader *reader)
     int rv = 0;
 
     for (unsigned i = 0; i < s->n; i++) {
-        if (rv != 0 || is_shadow(r, s->tables[i].name)) {
+        if (rv != 0 || is_shadow(r, s->tables[i].stored_name)) {
             table_close(&s->tables[i]);
             continue;
         }
         rv = reader->columns(reader->data, s->encoding, &s->tables[i]);
-        if (rv == ROWS_LEFT_OUT) {
-            table_close(&s->tables[i]);
+        if (rv == ERR_CORRUPT) {
+            columns_close(&s->tables[i]);
+            s->tables[i].identity = BY_CONTENT;
+            s->tables[i].unreadable = true;
             rv = 0;
-        } else {
-            count_fields(&s->tables[i]);
-            s->tables[kept++] = s->tables[i];
         }
+        count_fields(&s->tables[i]);
+        s->tables[kept++] = s->tables[i];
     }
     s->n = kept;
     return rv;
@@ -266,10 +264,7 @@ int rows_schema_read(const struct rows_pages *pages, enum rows_side side,
     if (rv == 0) {
         rv = read_columns(&r, reader);
     }
-    for (unsigned i = 0; i < r.n_virtuals; i++) {
-        free(r.virtuals[i].name);
-    }
-    free(r.virtuals);
+    tables_close(&r.virtuals);
     if (rv != 0) {
         rows_schema_free(r.schema);
         return rv;

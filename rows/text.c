@@ -109,3 +109,27 @@ int text_to_utf8(const uint8_t *bytes, size_t len, enum text_encoding encoding,
     }
     return is_utf8(bytes, len) ? buf_append(out, bytes, len) : ERR_CORRUPT;
 }
+
+int text_to_utf8_lenient(const uint8_t *bytes, size_t len,
+                         enum text_encoding encoding, struct buf *out)
+{
+    size_t step = encoding == TEXT_UTF8 ? 1 : 2;
+
+    if (text_to_utf8(bytes, len, encoding, out) != ERR_CORRUPT) {
+        return out->err;
+    }
+    for (size_t at = 0; at + step <= len;) {
+        uint8_t utf8[4];
+        size_t n = step; /* Find the length of the next valid character. */
+        while (n <= 4 && at + n <= len &&
+               text_to_utf8(bytes + at, n, encoding, out) == ERR_CORRUPT) {
+            n += step;
+        }
+        if (n > 4 || at + n > len) {
+            buf_append(out, utf8, encode(step == 1 ? bytes[at] : 0xfffd, utf8));
+            n = step;
+        }
+        at += n;
+    }
+    return out->err;
+}

@@ -208,15 +208,19 @@ static int walk_down(struct walk *w, uint32_t number, uint32_t above,
     return rv;
 }
 
+static int learn_tree(struct tree_map *map, const struct rows_pages *pages,
+                      enum rows_side side, uint32_t root)
+{
+    struct walk w = {
+        .map = map, .pages = pages, .side = side, .left = pages->count[side]};
+
+    return walk_down(&w, root, 0, 0);
+}
+
 int tree_map_learn(struct tree_map *map, const struct rows_pages *pages,
                    uint32_t root)
 {
-    struct walk w = {.map = map,
-                     .pages = pages,
-                     .side = ROWS_BEFORE,
-                     .left = pages->count[ROWS_BEFORE]};
-
-    return walk_down(&w, root, 0, 0);
+    return learn_tree(map, pages, ROWS_BEFORE, root);
 }
 
 /* Take out of the list before what the walk afterwards has found again. */
@@ -235,6 +239,22 @@ static void keep_unshared(struct tree_map *map, struct tree_parts *before)
     before->n = kept;
 }
 
+int tree_whole(struct tree_map *map, const struct rows_pages *pages,
+               const uint32_t root[2], struct tree_parts parts[2])
+{
+    int rv = root[ROWS_AFTER] == 0
+                 ? 0
+                 : learn_tree(map, pages, ROWS_AFTER, root[ROWS_AFTER]);
+
+    for (enum rows_side side = ROWS_BEFORE; side <= ROWS_AFTER; side++) {
+        parts[side].n = 0;
+        if (rv == 0 && root[side] != 0) {
+            rv = tree_parts_add(&parts[side], root[side], true);
+        }
+    }
+    return rv;
+}
+
 int tree_difference(struct tree_map *map, const struct rows_pages *pages,
                     const uint32_t root[2], struct tree_parts parts[2])
 {
@@ -247,17 +267,10 @@ int tree_difference(struct tree_map *map, const struct rows_pages *pages,
                          .parts = &parts[side],
                          .left = pages->count[side]};
         parts[side].n = 0;
-        if (rv == 0 && root[side] != 0) {
+        if (rv == 0) {
             rv = walk_down(&w, root[side], 0, 0);
         }
     }
     keep_unshared(map, &parts[ROWS_BEFORE]);
-    /* A whole tree is one part, in an order that every node knows. */
-    for (enum rows_side side = ROWS_BEFORE; side <= ROWS_AFTER; side++) {
-        if (rv == 0 && root[side] != 0 && root[!side] == 0) {
-            parts[side].n = 0;
-            rv = tree_parts_add(&parts[side], root[side], true);
-        }
-    }
     return rv;
 }

@@ -53,9 +53,13 @@ void tree_parts_close(struct tree_parts *parts);
 int tree_parts_add(struct tree_parts *parts, uint32_t page, bool whole);
 
 /* What a table had before and what it has afterwards, without the parts that
- * are in both. A root of 0: there is no such table. The map then knows the new
- * tree. `parts` are emptied first. */
+ * are in both. The map then knows the new tree. `parts` are emptied first. */
 int tree_difference(struct tree_map *map, const struct rows_pages *pages,
                     const uint32_t root[2], struct tree_parts parts[2]);
+
+/* Like tree_difference(), but each tree is one part and the map need not know
+ * the old tree. A root of 0 means that the table is absent on that side. */
+int tree_whole(struct tree_map *map, const struct rows_pages *pages,
+               const uint32_t root[2], struct tree_parts parts[2]);
 
 #endif

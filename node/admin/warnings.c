@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/log.h"
+#include "node/changes/changes.h"
 #include "node/core/members.h"
 #include "node/files/replaced.h"
 #include "node/images/copies.h"
@@ -245,6 +246,7 @@ void warnings_list(struct node *n, warning_told each, void *arg)
         return;
     }
     look_at_names(n, &t);
+    changes_warnings(n, each, arg);
     if (n->n_members == 1) {
         tell(&t,
              "this cluster has one node, so nothing is replicated: others "

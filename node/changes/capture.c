@@ -1,5 +1,6 @@
 #include "node/changes/capture.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,51 +9,33 @@
 #include "base/err.h"
 #include "rows/columns.h"
 
-/* ---- what is left out ---------------------------------------------------- */
-
-/* Without memory nothing is written. */
-static bool is_skipped(const struct capture *c, const char *table,
-                       const char *column)
+/* Applies -changes-skip to a schema and prepares the report about it. */
+static int filter_schema(void *data, struct rows_schema *schema)
 {
-    char *name = NULL;
-    bool skipped = false;
+    struct capture *c = data;
+    struct schema_report *r =
+        calloc(1, sizeof *r + c->skip.patterns->n * sizeof(bool));
+    int rv = r == NULL ? -ENOMEM : skip_apply(&c->skip, schema, r->matched);
 
-    if (c->skip->n == 0) {
-        return false;
+    if (rv != 0) {
+        free(r);
+        return rv;
     }
-    if (asprintf(&name, "%s.%s%s%s", c->name, table, column != NULL ? "." : "",
-                 column != NULL ? column : "") < 0) {
-        return true;
-    }
-    for (unsigned i = 0; !skipped && i < c->skip->n; i++) {
-        skipped = rows_matches(c->skip->list[i], name);
-    }
-    free(name);
-    return skipped;
-}
-
-static int read_columns(void *data, enum text_encoding encoding,
-                        struct rows_table *t)
-{
-    const struct capture *c = data;
-    unsigned kept = 0;
-    int rv;
-
-    if (is_skipped(c, t->name, NULL)) {
-        return ROWS_LEFT_OUT;
-    }
-    rv = rows_columns(NULL, encoding, t);
-    for (unsigned i = 0; rv == 0 && i < t->n_columns; i++) {
-        struct rows_column *column = &t->columns[i];
-        if (is_skipped(c, t->name, column->name)) {
-            free(column->name);
-            free((void *)column->missing.bytes);
-        } else {
-            t->columns[kept++] = *column;
+    for (unsigned i = 0; i < schema->n; i++) {
+        const struct rows_table *t = &schema->tables[i];
+        size_t used = strlen(r->unreadable);
+        if (!t->unreadable || t->skipped) {
+            continue;
+        }
+        r->n_unreadable++;
+        if (used + strlen(t->name) + 3 <= sizeof r->unreadable) {
+            snprintf(r->unreadable + used, sizeof r->unreadable - used, "%s%s",
+                     used > 0 ? ", " : "", t->name);
         }
     }
-    t->n_columns = rv == 0 ? kept : t->n_columns;
-    return rv == 0 && kept == 0 ? ROWS_LEFT_OUT : rv;
+    free(c->new_report);
+    c->new_report = r;
+    return 0;
 }
 
 struct capture *capture_new(const struct capture_skip *skip)
@@ -62,8 +45,9 @@ struct capture *capture_new(const struct capture_skip *skip)
     if (c == NULL) {
         return NULL;
     }
-    c->skip = skip;
-    c->reader = (struct rows_reader){read_columns, c};
+    c->skip.patterns = skip;
+    c->reader = (struct rows_reader){
+        .columns = rows_columns, .filter = filter_schema, .data = c};
     c->rows = rows_diff_new(&c->reader);
     if (c->rows == NULL) {
         free(c);
@@ -81,6 +65,9 @@ void capture_free(struct capture *c)
         lines_close(&c->lines);
     }
     rows_diff_free(c->rows);
+    skip_close(&c->skip);
+    free(c->new_report);
+    free(c->report);
     free(c);
 }
 
@@ -149,6 +136,9 @@ static int tell_rows(struct capture *c, const struct rows_pages *pages,
     t.source.rows = older;
     if (rv == 0) {
         rv = rows_each(c->rows, on_count, &t);
+    }
+    if (rv == 0 && *io == 0) {
+        *io = skip_save(&c->skip);
     }
     if (rv == 0 && *io == 0) {
         *io = lines_begin(&c->lines, source->txid);

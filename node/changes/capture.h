@@ -11,13 +11,23 @@
 
 #include "node/changes/lines.h"
 #include "node/changes/reader.h"
+#include "node/changes/skip.h"
 #include "node/changes/txn_pages.h"
 #include "node/options/options.h"
 #include "rows/diff.h"
 
+/* What an operator should know about the latest schema. */
+struct schema_report {
+    unsigned n_unreadable;
+    char unreadable[512]; /* The names of those tables, as far as they fit. */
+    bool matched[];       /* One element for each -changes-skip pattern. */
+};
+
 struct capture {
     char name[DB_NAME_MAX + 1]; /* of the database */
-    const struct capture_skip *skip;
+    struct skip skip;
+    struct schema_report *new_report; /* A job leaves its report here. */
+    struct schema_report *report;     /* The loop owns this report. */
     struct rows_reader reader;
     struct rows_diff *rows;
     bool learnt; /* `rows` knows the database as it is after this txid: */

@@ -112,6 +112,7 @@ static void follow_name(struct node *n, struct database *db)
         c->open = false;
     }
     c->open_at_us = 0;
+    c->learnt = false; /* Other patterns may match the new name. */
     if (path_of(n, c->name, old) == 0 && path_of(n, db->name, new) == 0 &&
         stat(new, &st) != 0) {
         (void)rename(old, new); /* otherwise the new ones begin with a gap */
@@ -127,6 +128,7 @@ void changes_show(struct node *n, struct database *db)
     const struct lines_shown told = {c->lines.last, c->lines.first,
                                      c->lines.size, c->lines.oldest};
 
+    changes_take_report(n, db);
     c->counted.events = c->events;
     c->counted.lost = c->lost;
     if (!c->open || told.last == c->shown.last) {
@@ -145,6 +147,25 @@ void changes_show(struct node *n, struct database *db)
     }
 }
 
+/* -changes-skip may use any name that the database has had on this node,
+ * including the one in its -db-path flag. */
+static int open_skip(const struct node *n, const struct database *db)
+{
+    const struct options *o = n->options;
+    struct skip *skip = &db->capture->skip;
+    char uuid[UUID_TEXT_BYTES];
+    int rv;
+
+    uuid_text(&db->m->uuid, uuid);
+    rv = skip_open(skip, o->changes, uuid);
+    for (unsigned i = 0; rv == 0 && i < o->n_dbs; i++) {
+        if (strcmp(o->dbs[i].path, db->path) == 0) {
+            rv = skip_add_database(skip, o->dbs[i].name);
+        }
+    }
+    return rv != 0 ? rv : skip_add_database(skip, db->name);
+}
+
 static bool open_lines(struct node *n, struct database *db)
 {
     struct capture *c = db->capture;
@@ -156,6 +177,13 @@ static bool open_lines(struct node *n, struct database *db)
         return c->open;
     }
     c->open_at_us = now + RETRY_FULL_US;
+    rv = open_skip(n, db);
+    if (rv != 0) {
+        snprintf(why, sizeof why, "%s/.skip: %s", n->options->changes,
+                 err_str(rv));
+        changes_say_lost(c, why);
+        return false;
+    }
     history_of(n, db, history);
     rv = path_of(n, db->name, dir);
     if (rv == 0) {

@@ -20,6 +20,9 @@ void changes_tell(struct node *n, struct database *db);
 bool changes_may_show(void *data, struct database *db, uint64_t txid);
 /* What the pane shows of it. */
 void changes_see(const struct database *db, struct pane_database *out);
+/* Calls `each` with one line for each problem that an operator should fix. */
+typedef void (*changes_warning_cb)(void *arg, const char *text);
+void changes_warnings(const struct node *n, changes_warning_cb each, void *arg);
 /* Nothing uses it any more. */
 void changes_close(struct database *db);
 

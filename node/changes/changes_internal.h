@@ -27,4 +27,9 @@ void changes_say_lost(struct capture *c, const char *why);
 /* Who listens may have what is durable and applied. */
 void changes_show(struct node *n, struct database *db);
 
+/* ---- problems.c ---- */
+
+/* Takes over the report of a finished job and logs the new problems. */
+void changes_take_report(const struct node *n, struct database *db);
+
 #endif

@@ -4,14 +4,27 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The first version of the page, or where it would be. */
-static uint32_t find(const struct versions *v, uint32_t number)
+#define CACHE_BYTES_MAX (64u << 20)
+#define CACHED_VERSIONS_MIN 2u
+
+/* A page that several transactions change, after its first `applied` versions.
+ * Without it, each read would replay all versions from the start. */
+struct cached_page {
+    uint32_t applied;
+    uint8_t image[];
+};
+
+/* Returns the index of the page's first version that is not older than `age`,
+ * or where it would be. */
+static uint32_t find(const struct versions *v, uint32_t number, uint32_t age)
 {
     uint32_t low = 0, high = v->count;
 
     while (low < high) {
         uint32_t middle = low + (high - low) / 2;
-        if (v->list[middle].page.number < number) {
+        const struct version *at = &v->list[middle];
+        if (at->page.number < number ||
+            (at->page.number == number && at->age < age)) {
             low = middle + 1;
         } else {
             high = middle;
@@ -32,20 +45,68 @@ static int from_file(void *data, uint32_t number, uint8_t *image)
     return t->file(t->data, number, image);
 }
 
+/* Applies the versions from index `from` up to `to`, exclusive, to `image`. */
+static int advance(const struct versions *v, uint32_t from, uint32_t to,
+                   uint8_t *image)
+{
+    int rv = 0;
+
+    for (uint32_t i = from; rv == 0 && i < to; i++) {
+        rv = entry_page_unpack(&v->list[i].page, v->page_size, image);
+    }
+    return rv;
+}
+
+/* Returns the page after its first `n` versions, or NULL if the cache cannot
+ * provide it. The uncached path then reports any error. */
+static const struct cached_page *get_cached(struct txn_pages *t, uint32_t first,
+                                            uint32_t n)
+{
+    const struct versions *v = &t->versions;
+    struct cached_page *c = t->cache[first];
+    int rv;
+
+    if (c != NULL && c->applied <= n) {
+        rv = advance(v, first + c->applied, first + n, c->image);
+    } else if (c != NULL ||
+               (n >= CACHED_VERSIONS_MIN && t->cache_bytes < CACHE_BYTES_MAX)) {
+        t->cache_bytes += c == NULL ? v->page_size : 0;
+        c = c != NULL ? c : malloc(sizeof *c + v->page_size);
+        rv = c == NULL ? -ENOMEM
+                       : versions_unpack(v, &v->list[first], n, from_file, t,
+                                         c->image);
+    } else {
+        return NULL;
+    }
+    if (rv != 0) {
+        free(c);
+        c = NULL;
+    } else {
+        c->applied = n;
+    }
+    t->cache[first] = c;
+    return c;
+}
+
 static int get_page(void *data, enum rows_side side, uint32_t number,
                     uint8_t *image)
 {
     struct txn_pages *t = data;
     const struct versions *v = &t->versions;
-    uint32_t first = find(v, number), n = 0;
-    uint32_t age = t->ends[t->at + (side == ROWS_AFTER)].age;
+    uint32_t first = find(v, number, 0);
+    uint32_t start = find(v, number, t->ends[t->at].age);
+    uint32_t end =
+        side == ROWS_AFTER ? find(v, number, t->ends[t->at + 1].age) : start;
+    const struct cached_page *c =
+        start == first ? NULL : get_cached(t, first, start - first);
 
-    while (first + n < v->count && v->list[first + n].page.number == number &&
-           v->list[first + n].age < age) {
-        n++;
+    if (c != NULL) {
+        memcpy(image, c->image, v->page_size);
+        return advance(v, start, end, image);
     }
-    return n == 0 ? from_file(t, number, image)
-                  : versions_unpack(v, &v->list[first], n, from_file, t, image);
+    return end == first ? from_file(t, number, image)
+                        : versions_unpack(v, &v->list[first], end - first,
+                                          from_file, t, image);
 }
 
 static int gather(struct txn_pages *t, struct pending *const *list)
@@ -57,7 +118,8 @@ static int gather(struct txn_pages *t, struct pending *const *list)
         t->ends[i + 1] = (struct txn_end){t->versions.count, list[i]->db_pages};
     }
     t->numbers = malloc((t->versions.count + 1) * sizeof *t->numbers);
-    if (rv == 0 && t->numbers == NULL) {
+    t->cache = calloc(t->versions.count + 1, sizeof(struct cached_page *));
+    if (rv == 0 && (t->numbers == NULL || t->cache == NULL)) {
         return -ENOMEM;
     }
     for (uint32_t i = 0; rv == 0 && i < t->versions.count; i++) {
@@ -103,6 +165,10 @@ int txn_pages_open(struct txn_pages *t, struct pending *const *list, unsigned n,
 
 void txn_pages_close(struct txn_pages *t)
 {
+    for (uint32_t i = 0; t->cache != NULL && i < t->versions.count; i++) {
+        free(t->cache[i]);
+    }
+    free(t->cache);
     versions_close(&t->versions);
     free(t->ends);
     free(t->numbers);

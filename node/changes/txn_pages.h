@@ -15,6 +15,9 @@ struct txn_pages {
     unsigned n;
     unsigned at;       /* the one that is looked at */
     uint32_t *numbers; /* of the pages that each brings, one after the other */
+    /* Indexed by the first version of a page; NULL if it is not cached. */
+    struct cached_page **cache;
+    size_t cache_bytes;
     versions_before file;
     void *data;
 };

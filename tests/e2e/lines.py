@@ -99,6 +99,9 @@ class Replay:
     def apply(self, line):
         source = line["source"]
         self.check_place(source)
+        if "renamed_from" in line:
+            old, new = quoted(line["renamed_from"]), quoted(source["table"])
+            self.db.execute(f"ALTER TABLE {old} RENAME TO {new}")
         if line["op"] == "schema":
             self.change_table(source["table"], line["sql"])
         elif line["op"] in "cud":

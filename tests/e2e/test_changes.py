@@ -115,6 +115,27 @@ class Changes(lines.LinesCase):
             {"txid": 4, "lines": 1, "lost": 0},
         )
 
+    def test_skipped_columns_stay_skipped_after_renames_and_a_restart(self):
+        cluster = self.cluster(1, start=False)
+        node = cluster[1]
+        flags = ("-changes-skip", "main.users.pw", "-changes-skip=typo.users")
+        self.start(node, *flags).wait_ready()
+        session = cluster.session(1)
+        session.sql("CREATE TABLE users(id INTEGER PRIMARY KEY, pw)")
+        session.sql("ALTER TABLE users RENAME TO people")
+        session.sql("ALTER TABLE people RENAME pw TO secret")
+        node.wait_log("changes_skip_unmatched .*typo.users")
+        pane = f"localhost:{node.pane}"
+        done = marmot.run([marmot.MARMOT, "rename", "main", "shop", "-pane", pane])
+        self.assertEqual(done.returncode, 0, done.stdout)
+        session.sql("INSERT INTO people VALUES(1, 'hidden')")
+        cluster.close_sessions()
+        node.stop()
+        self.start(node, *flags).wait_ready()
+        cluster.session(1).sql("INSERT INTO people VALUES(2, 'hidden')")
+        rows = [e["after"] for e in lines.read(node, "shop") if e["op"] == "c"]
+        self.assertEqual(rows, [{"id": 1}, {"id": 2}])
+
     def test_a_full_disk_keeps_no_commit_waiting(self):
         cluster = self.cluster(1, start=False)
         node = cluster[1]

@@ -32,13 +32,13 @@ static int columns(void *data, enum text_encoding encoding,
     (void)encoding;
     t->identity = (enum rows_identity)(len % 3);
     t->n_columns = 1 + (unsigned)(len / 3 % 4);
-    t->key_fields = t->identity == BY_KEY;
     t->columns = calloc(t->n_columns, sizeof *t->columns);
     CHECK(t->columns != NULL);
     for (unsigned i = 0; i < t->n_columns; i++) {
         t->columns[i].name = strdup(i == 0 ? "a" : "b");
         t->columns[i].field =
             i == 0 && t->identity == BY_ROWID ? FIELD_ROWID : (int)i;
+        t->columns[i].key = i == 0 && t->identity != BY_CONTENT;
         t->columns[i].real = len % 2;
     }
     return 0;
@@ -57,7 +57,7 @@ static int on_change(void *arg, const struct rows_change *change)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    const struct rows_reader reader = {columns, NULL};
+    const struct rows_reader reader = {.columns = columns, .matched_max = 16};
     struct rows_diff *rows = rows_diff_new(&reader);
     struct input in;
     struct rows_pages pages = {

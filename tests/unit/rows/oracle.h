@@ -54,6 +54,9 @@ UNUSED static void bind_value(sqlite3_stmt *stmt, const struct value *v,
                               enum text_encoding encoding)
 {
     switch (v->kind) {
+    case VALUE_OMITTED:
+        fail();
+        break;
     case VALUE_NULL:
         sqlite3_bind_null(stmt, 1);
         break;
@@ -150,13 +153,10 @@ UNUSED static char *answer_about(struct judge *j, const char *sql,
     "SELECT 1 FROM pragma_table_xinfo(?1, 'b') b WHERE b.name = a.name) " \
     "THEN printf('\"%w\"', name) ELSE ifnull(dflt_value, 'NULL') END), "  \
     "'||') FROM pragma_table_xinfo(?1, 'a') a WHERE hidden <> 2"
-#define KEY_OF(schema)                                                       \
-    "SELECT CASE WHEN (SELECT wr FROM pragma_table_list(?1) WHERE schema = " \
-    "'" schema                                                               \
-    "') OR NOT EXISTS (SELECT 1 FROM pragma_index_list(?1, '" schema         \
-    "') WHERE origin = 'pk') THEN (SELECT "                                  \
-    "group_concat(printf('quote(\"%w\")', name), '||') FROM "                \
-    "pragma_table_xinfo(?1, '" schema "') WHERE pk) END"
+/* The declared primary key, by which a consumer mirrors the table. */
+#define KEY_OF(schema)                                                      \
+    "SELECT group_concat(printf('quote(\"%w\")', name), '||'',''||') FROM " \
+    "pragma_table_xinfo(?1, '" schema "') WHERE pk"
 
 UNUSED static void want_rows(struct judge *j, const char *name, const char *key,
                              const char *row[2], const char *shape[2])

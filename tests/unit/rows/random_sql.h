@@ -84,11 +84,12 @@ UNUSED static void random_value(struct chance *c, char out[200])
 
 /* ---- tables -------------------------------------------------------------- */
 
-#define TABLES 6u
+#define TABLES 7u
 
 /* Keys in every way that SQLite knows, and names that need quotes. */
 static const char *const table_names[TABLES] = {
-    "t", "content", "a\"b c", "two keys", "generated", "key is no rowid"};
+    "t",         "content",         "a\"b c",  "two keys",
+    "generated", "key is no rowid", "text key"};
 
 UNUSED static void create_table(sqlite3 *db, struct chance *c, unsigned i)
 {
@@ -100,7 +101,8 @@ UNUSED static void create_table(sqlite3 *db, struct chance *c, unsigned i)
         "WITHOUT ROWID",
         "(v AS (a), k INTEGER PRIMARY KEY, a @, s AS (a || 'x') STORED, "
         "w AS (b), b @)",
-        "(a @, k INTEGER PRIMARY KEY DESC, b @ UNIQUE)"};
+        "(a @, k INTEGER PRIMARY KEY DESC, b @ UNIQUE)",
+        "(a @, k TEXT PRIMARY KEY, b @)"};
     char columns[300] = "";
 
     for (const char *at = ddl[i]; *at != '\0'; at++) {

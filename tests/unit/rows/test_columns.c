@@ -21,7 +21,11 @@ static const char *described(const struct rows_table *t)
                                                           : "content");
 
     if (t->identity == BY_KEY) {
-        n += (size_t)snprintf(text + n, sizeof text - n, "%u", t->key_fields);
+        unsigned keys = 0;
+        for (unsigned i = 0; i < t->n_columns; i++) {
+            keys += t->columns[i].key;
+        }
+        n += (size_t)snprintf(text + n, sizeof text - n, "%u", keys);
     }
     for (unsigned i = 0; i < t->n_columns; i++) {
         const struct rows_column *c = &t->columns[i];
@@ -46,7 +50,7 @@ static void table_free(struct rows_table *t)
 
 static void says(char *name, char *sql, const char *what)
 {
-    struct rows_table t = {.name = name, .sql = sql};
+    struct rows_table t = {.stored_name = name, .sql = sql};
 
     assert_int_equal(rows_columns(NULL, TEXT_UTF8, &t), 0);
     assert_string_equal(described(&t), what);
@@ -57,8 +61,8 @@ static void keys_of_every_kind_are_found(void **state)
 {
     (void)state;
     says("t", "CREATE TABLE t(a, id INTEGER PRIMARY KEY)", "rowid a@0 id@-1");
-    says("t", "CREATE TABLE t(id INT PRIMARY KEY, a)", "content id@0 a@1");
-    says("t", "CREATE TABLE t(id INTEGER PRIMARY KEY DESC)", "content id@0");
+    says("t", "CREATE TABLE t(id INT PRIMARY KEY, a)", "key1 id@0 a@1");
+    says("t", "CREATE TABLE t(id INTEGER PRIMARY KEY DESC)", "key1 id@0");
     says("t", "CREATE TABLE t(id INTEGER, a, PRIMARY KEY(id))",
          "rowid id@-1 a@1");
     says("a\"b", "CREATE TABLE \"a\"\"b\"(\"c d\")", "content c d@0");
@@ -87,7 +91,7 @@ static void statements_may_name_what_only_their_program_has(void **state)
 
 static void older_rows_have_the_default_of_a_column(void **state)
 {
-    struct rows_table t = {.name = "t",
+    struct rows_table t = {.stored_name = "t",
                            .sql =
                                "CREATE TABLE t(a, b DEFAULT 5, c TEXT "
                                "DEFAULT 5, d DEFAULT x'00', e REAL DEFAULT "
@@ -104,13 +108,25 @@ static void older_rows_have_the_default_of_a_column(void **state)
     table_free(&t);
 }
 
+static void a_default_is_what_select_returns_for_an_older_row(void **state)
+{
+    struct rows_table t = {.stored_name = "t",
+                           .sql = "CREATE TABLE t(a, b TEXT DEFAULT 1.10)"};
+
+    (void)state;
+    assert_int_equal(rows_columns(NULL, TEXT_UTF8, &t), 0);
+    assert_int_equal(t.columns[1].missing.len, 4);
+    assert_memory_equal(t.columns[1].missing.bytes, "1.10", 4);
+    table_free(&t);
+}
+
 static void what_is_no_statement_is_refused(void **state)
 {
     static char *const sql[] = {"CREATE TABLE t(a", "", "SELECT 1"};
 
     (void)state;
     for (unsigned i = 0; i < 3; i++) {
-        struct rows_table t = {.name = "t", .sql = sql[i]};
+        struct rows_table t = {.stored_name = "t", .sql = sql[i]};
         assert_int_equal(rows_columns(NULL, TEXT_UTF8, &t), ERR_CORRUPT);
         table_free(&t);
     }
@@ -123,6 +139,7 @@ int main(void)
         cmocka_unit_test(numbers_of_real_columns_are_real),
         cmocka_unit_test(statements_may_name_what_only_their_program_has),
         cmocka_unit_test(older_rows_have_the_default_of_a_column),
+        cmocka_unit_test(a_default_is_what_select_returns_for_an_older_row),
         cmocka_unit_test(what_is_no_statement_is_refused),
     };
 

@@ -10,7 +10,7 @@
 #include "tests/unit/rows/oracle.h"
 #include "tests/unit/rows/random_sql.h"
 
-static const struct rows_reader reader = {rows_columns, NULL};
+static struct rows_reader reader = {.columns = rows_columns};
 
 struct world {
     char folder[PATH_MAX], path[PATH_MAX];
@@ -217,20 +217,86 @@ static void changes_are_those_that_select_sees(void **state)
     }
 }
 
-static void a_renamed_table_has_gone_with_its_rows(void **state)
+/* Appends the operation, table and former name of an event to a string. */
+static int on_summary(void *arg, const struct rows_change *c)
 {
+    const struct rows_table *t = c->table[c->table[ROWS_AFTER] != NULL];
+    const struct rows_source source = {"db", "h", 7, 0, 1, 0, false, 0};
+    struct buf line;
+
+    buf_init(&line, 1u << 20);
+    assert_int_equal(rows_json(c, &source, &line), 0);
+    buf_append(&line, "", 1);
+    sqlite3_str_appendf(
+        arg, "%c:%s%s%s ", line.data[strlen("{\"op\":\"")], t->name,
+        strstr((char *)line.data, "renamed_from") != NULL ? "<" : "",
+        strstr((char *)line.data, "\"omitted\":[\"v\"]") != NULL ? "-v" : "");
+    buf_close(&line);
+    return 0;
+}
+
+static void expect(const char *setup, const char *sql, const char *events)
+{
+    sqlite3_str *got = sqlite3_str_new(NULL);
     struct world w;
 
-    (void)state;
     start(&w, 1, 4096, 0, "UTF-8");
-    try_sql(w.db, "CREATE TABLE IF NOT EXISTS \"%w\"(k, a)", table_names[0]);
-    try_sql(w.db, "INSERT INTO \"%w\"(k, a) VALUES(1, 2)", table_names[0]);
+    run(w.db, setup);
     photograph(&w, ROWS_BEFORE);
     assert_int_equal(rows_learn(w.rows, &w.pages), 0);
-    try_sql(w.db, "ALTER TABLE \"%w\" RENAME TO moved", table_names[0]);
+    run(w.db, sql);
     photograph(&w, ROWS_AFTER);
-    check(&w);
+    assert_int_equal(rows_begin(w.rows, &w.pages, NULL, 0), 0);
+    assert_int_equal(rows_each(w.rows, on_summary, got), 0);
+    sqlite3_str_appendall(got, ".");
+    assert_string_equal(sqlite3_str_value(got), events);
+    sqlite3_free(sqlite3_str_finish(got));
     end(&w);
+}
+
+#define KEYED                                               \
+    "CREATE TABLE t(k TEXT PRIMARY KEY COLLATE NOCASE, v);" \
+    "INSERT INTO t VALUES('a', 1), ('b', 2);"
+
+static void a_row_is_identified_by_its_primary_key(void **state)
+{
+    (void)state;
+    expect(KEYED, "REPLACE INTO t VALUES('a', 3)", "u:t .");
+    expect(KEYED, "UPDATE t SET k = upper(k)", "d:t d:t c:t c:t .");
+    reader.matched_max = 2; /* This forces several slices. */
+    expect(KEYED, "UPDATE t SET k = upper(k)", "d:t d:t c:t c:t .");
+    expect(KEYED, "DELETE FROM t; INSERT INTO t VALUES('b', 2), ('a', 5)",
+           "u:t .");
+    reader.matched_max = 0;
+}
+
+static void a_rename_is_one_event(void **state)
+{
+    (void)state;
+    expect(KEYED, "ALTER TABLE t RENAME TO n", "s:n< .");
+    expect(KEYED "CREATE TABLE n(a); INSERT INTO n VALUES(1)",
+           "ALTER TABLE n RENAME TO o; ALTER TABLE t RENAME TO n",
+           "s:o< s:n< .");
+    expect(KEYED, "DROP TABLE t; CREATE TABLE n(x)", "d:t d:t s:t s:n .");
+}
+
+static void only_real_shadow_tables_are_left_out(void **state)
+{
+    (void)state;
+    expect(
+        "CREATE VIRTUAL TABLE s USING rtree(id, a, b);"
+        "CREATE TABLE s_config(a); CREATE TABLE p_content(a);"
+        "CREATE VIRTUAL TABLE p USING fts5(a, content='p_content')",
+        "INSERT INTO s VALUES(1, 2, 3); INSERT INTO s_config VALUES(1);"
+        "INSERT INTO p_content VALUES('x'); INSERT INTO p VALUES('x')",
+        "c:s_config c:p_content .");
+}
+
+static void an_oversized_value_is_omitted(void **state)
+{
+    (void)state;
+    expect(KEYED, "INSERT INTO t VALUES('c', zeroblob(67200000)), ('d', 4)",
+           "c:t-v c:t .");
 }
 
 static uint64_t asked_seed;
@@ -246,7 +312,10 @@ int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(changes_are_those_that_select_sees),
-        cmocka_unit_test(a_renamed_table_has_gone_with_its_rows),
+        cmocka_unit_test(a_row_is_identified_by_its_primary_key),
+        cmocka_unit_test(a_rename_is_one_event),
+        cmocka_unit_test(only_real_shadow_tables_are_left_out),
+        cmocka_unit_test(an_oversized_value_is_omitted),
     };
     const struct CMUnitTest one[] = {cmocka_unit_test(the_asked_one)};
 

@@ -1,0 +1,37 @@
+/* Applies -changes-skip to one database.
+ *
+ * A pattern keeps matching after the database, a table or a column is renamed.
+ * The former names are stored in DIR/.skip/UUID, so they survive a restart. */
+#ifndef NODE_CHANGES_SKIP_H
+#define NODE_CHANGES_SKIP_H
+
+#include <jansson.h>
+
+#include "node/options/options.h"
+#include "rows/schema.h"
+
+struct skip {
+    const struct capture_skip *patterns;
+    /* This object has the database's names as the keys of "databases". In
+     * "renamed", each TABLE or TABLE.COLUMN has its former names as keys. */
+    json_t *names;
+    char *path; /* The file of `names`, or NULL before skip_open(). */
+    bool unsaved;
+};
+
+void skip_close(struct skip *s);
+
+/* Loads the former names once. Returns 0, ERR_CORRUPT or -errno. */
+int skip_open(struct skip *s, const char *dir, const char *uuid);
+
+/* Records a name of the database. Returns 0, -ENOMEM or -errno. */
+int skip_add_database(struct skip *s, const char *name);
+
+/* Sets `skipped` in the schema, and matched[i] if pattern i names something.
+ * Returns 0 or -ENOMEM. */
+int skip_apply(struct skip *s, struct rows_schema *schema, bool *matched);
+
+/* Stores the names if they have changed. Returns 0 or -errno. */
+int skip_save(struct skip *s);
+
+#endif
