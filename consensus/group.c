@@ -317,6 +317,7 @@ struct group *group_new(struct groups *all, unsigned number)
 {
     struct group *g = must_alloc(sizeof *g);
     struct core_options options = {.group = number,
+                                   .repair_term = all->identity.repair_term,
                                    .data = g,
                                    .apply = apply,
                                    .snapshot = compaction_snapshot,

@@ -184,6 +184,9 @@ bool groups_disk_full(const struct groups *g, char *why, size_t size);
 /* Does the disk of the log not answer? This node leads nothing until it does,
  * and what is committed does not arrive here. */
 bool groups_disk_hangs(const struct groups *g, char *why, size_t size);
+/* Returns true while the Raft log is corrupt and the peers have not repaired
+ * it. Then `why` says what was found and what to do. */
+bool groups_log_corrupt(const struct groups *g, char *why, size_t size);
 /* Is something in the log that this turn of the loop is going to sync? What
  * nobody waits for comes after it. */
 bool groups_will_sync(const struct groups *g);

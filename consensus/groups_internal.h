@@ -11,6 +11,7 @@
  *   follow_writer.c  leadership goes where a group is written
  *   compaction.c     snapshots: when, and how much of the log stays
  *   unanimous.c      going on when all stores are old copies; standings.c
+ *   repair.c         reporting a corrupt log, and the end of its repair
  *   quorum.c         may a group commit now, and if not, why
  *   member_list.c    who the members are
  *   groups.c         what can be asked */
@@ -217,6 +218,14 @@ void members_down(void *data, uint64_t peer);
 void packets_send_raft(void *data, uint64_t peer, unsigned group,
                        const struct raft_message *message);
 void packets_take(void *data, uint64_t peer, const struct packet *p);
+
+/* ---- repair.c ---- */
+
+/* Log that the store is corrupt, if it is. */
+void repair_report(const struct groups *g);
+void repair_tick(struct groups *g);
+/* Queue the write after which the store no longer counts as corrupt. */
+void repair_record_end(struct groups *g);
 
 /* ---- quorum.c ---- */
 

@@ -36,11 +36,21 @@ static int open_store(struct groups *g, char *why, size_t why_size)
     o.conf_len = conf.len;
     rv = store_open(&o, &g->store, why, why_size);
     raft_free(conf.base);
-    if (rv == 0) {
-        g->identity = *store_identity(g->store);
-        members_load(g);
+    if (rv != 0) {
+        return rv;
     }
-    return rv;
+    g->identity = *store_identity(g->store);
+    if (g->identity.repair_term == STORE_UNREPAIRABLE) {
+        snprintf(why, why_size,
+                 "the Raft log in %s is corrupt (%s), and its peers cannot "
+                 "repair it; " STORE_REPLACE_NODE
+                 ". If no majority is left, run marmot recover",
+                 g->options.path, g->identity.corruption);
+        store_discard(g->store);
+        return ERR_CORRUPT;
+    }
+    members_load(g);
+    return 0;
 }
 
 static int load_groups(struct groups *g, char *why, size_t why_size)

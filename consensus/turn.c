@@ -50,6 +50,7 @@ static void on_check(uv_check_t *handle)
 static void boot(struct groups *g)
 {
     g->booted = true;
+    repair_report(g);
     for (unsigned i = 0; i < g->options.shards && !g->fatal; i++) {
         group_start(g->groups[i]);
     }
@@ -89,6 +90,7 @@ static void on_timer(uv_timer_t *handle)
     membership_tick(g);
     if (g->state == GROUPS_RUNNING) {
         leadership_tick(g);
+        repair_tick(g);
     }
 }
 

@@ -312,6 +312,7 @@ static void begin_anew(struct groups *g)
              text);
     write_down(g, &u->floor_note, STORE_FLOOR, &u->floor, written);
     forget_starts(g);
+    repair_record_end(g); /* The floor protects the best log from now on. */
     u->cluster = (struct store_write){.kind = STORE_CLUSTER,
                                       .cluster = u->floor.cluster,
                                       .done = begun,

@@ -250,7 +250,7 @@ static void remove_store(struct options *o)
     static const char *const files[] = {
         "store.db",      "store.db-wal", "store.db-shm", "store.ring",
         "store.reserve", "members",      "members.new",  "databases",
-        "databases.new", "founding",     "founding.new"};
+        "databases.new", "founding",     "founding.new", "store.mark"};
     char path[PATH_MAX + 32];
 
     (void)each(o->raft_path, MEMBER, forget_member, o);

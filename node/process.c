@@ -115,8 +115,8 @@ int process_again(char **argv)
 int process_check_rights(const char *folder, char *why, size_t size)
 {
     static const char *const files[] = {
-        ".",          "store.db", "store.db-wal", "store.db-shm",
-        "store.ring", "members"};
+        ".",          "store.db",   "store.db-wal", "store.db-shm",
+        "store.ring", "store.mark", "members"};
     char path[PATH_MAX + 16];
 
     for (unsigned i = 0; i < sizeof files / sizeof files[0]; i++) {

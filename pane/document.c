@@ -53,7 +53,8 @@ const char *document_health_word(enum pane_health health)
         [PANE_REPLICA] = "replica",       [PANE_STARTING] = "starting",
         [PANE_LAGGING] = "lagging",       [PANE_LOCKED] = "locked",
         [PANE_NO_QUORUM] = "no-quorum",   [PANE_DISK_FULL] = "disk-full",
-        [PANE_DISK_HANGS] = "disk-hangs", [PANE_STOPPING] = "stopping"};
+        [PANE_DISK_HANGS] = "disk-hangs", [PANE_LOG_CORRUPT] = "log-corrupt",
+        [PANE_STOPPING] = "stopping"};
 
     return words[health];
 }

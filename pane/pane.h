@@ -31,7 +31,8 @@ enum pane_health {
     PANE_LOCKED,   /* a database: it cannot be written */
     PANE_NO_QUORUM,
     PANE_DISK_FULL,
-    PANE_DISK_HANGS, /* that of the log does not answer */
+    PANE_DISK_HANGS,  /* that of the log does not answer */
+    PANE_LOG_CORRUPT, /* The Raft log awaits repair. */
     PANE_STOPPING
 };
 

@@ -99,10 +99,46 @@ static bool matches(const struct database *db, uint64_t checksum,
            db->checksum.pages == pages;
 }
 
+/* Returns true if the log has another transaction under the txid of `p`. */
+static bool contradicts_log(const struct database *db, const struct position *p)
+{
+    struct token token;
+    uint64_t hash;
+
+    if (p->txid == db->m->position.txid) {
+        return p->hash != db->m->position.hash;
+    }
+    return machine_token(db->m, p->txid, &token, &hash) && hash != p->hash;
+}
+
+bool file_position_claim(struct database *db, const struct position *position,
+                         uint64_t checksum, uint32_t pages)
+{
+    if (!matches(db, checksum, pages) ||
+        (db->m != NULL && contradicts_log(db, position))) {
+        return false;
+    }
+    file_position_applied(db, position, checksum, pages);
+    return true;
+}
+
+/* A file that was placed ahead of the log may turn out to have another history.
+ * It is then scanned again, and is reported and saved like any unknown file. */
+static void check_history(struct database *db)
+{
+    if (db->placed && contradicts_log(db, &db->applied)) {
+        db->placed = false;
+        db->noted.valid = db->coming.valid = false;
+        db->look_again = db->state == DB_READY;
+        db->env->wake(db->env->data, db);
+    }
+}
+
 static void begin_at(struct database *db)
 {
     const struct machine_db *m = db->m;
 
+    check_history(db);
     db->base.position = m->position;
     db->base.checksum = m->checksum;
     db->base.pages = m->pages;
@@ -157,7 +193,8 @@ void file_position_switched(struct database *db, struct machine_db *m)
     }
     db->m = m;
     m->local = db;
-    if (!ahead && !position_equal(&end, &m->position)) {
+    check_history(db);
+    if (!(ahead && db->placed) && !position_equal(&end, &m->position)) {
         pending_drop(db, UINT64_MAX);
         begin_at(db);
     }
@@ -188,11 +225,8 @@ bool file_position_behind(const struct database *db)
 
 static bool place_at(struct database *db, const struct db_noted *at)
 {
-    if (at->valid && matches(db, at->checksum, at->pages)) {
-        file_position_applied(db, &at->position, at->checksum, at->pages);
-        return true;
-    }
-    return false;
+    return at->valid &&
+           file_position_claim(db, &at->position, at->checksum, at->pages);
 }
 
 void file_position_noted(struct database *db)
@@ -206,6 +240,7 @@ void file_position_accepted(struct database *db, const struct machine_accept *a)
 {
     bool following = db->state == DB_READY || db->state == DB_FETCHING;
 
+    check_history(db);
     if (db->placed && a->position.txid <= db->applied.txid) {
         return; /* an image has brought more than we have read */
     }

@@ -44,6 +44,10 @@ bool content_majority_holds(const struct database *db);
 /* The local file has the state after `p`. */
 void file_position_applied(struct database *db, const struct position *position,
                            uint64_t checksum, uint32_t pages);
+/* Place the file at a position that it is remembered to have had. Returns false
+ * if its checksum differs or the log has another hash for that txid. */
+bool file_position_claim(struct database *db, const struct position *position,
+                         uint64_t checksum, uint32_t pages);
 /* One more to apply. */
 void pending_add(struct database *db, const struct machine_accept *a);
 void pending_free(struct database *db, struct pending *p);

@@ -153,6 +153,7 @@ int core_step(struct core *c, struct raft_event *event)
 void core_turn(struct core *c)
 {
     if (c->started && !c->closing && !c->failed) {
+        repair_check(c);
         c->options.changed(c->options.data);
     }
 }
@@ -224,7 +225,8 @@ static void receive_entries(struct core *c, struct raft_message *m)
 
 void core_receive(struct core *c, struct raft_message *m)
 {
-    if (!c->started || c->closing || c->failed || rules_drop(c, m)) {
+    if (!c->started || c->closing || c->failed || repair_drops(c, m) ||
+        rules_drop(c, m)) {
         raft_message_close(m);
         return;
     }
@@ -266,7 +268,8 @@ void core_tick(struct core *c)
     }
     clock_tick(c);
     now = clock_now(c);
-    if (now >= raft_timeout(&c->raft) && rules_may_time_out(c, now)) {
+    if (now >= raft_timeout(&c->raft) && repair_may_stand(c) &&
+        rules_may_time_out(c, now)) {
         c->timed_out = now;
         rules_new_term(c);
         core_step(c, &event);

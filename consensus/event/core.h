@@ -37,6 +37,7 @@ struct core_host_options {
 
 struct core_options {
     unsigned group;
+    uint64_t repair_term; /* See struct store_identity. */
     void *data;
     /* See groups_options. */
     void (*apply)(void *data, uint64_t index, struct piece entry);
@@ -125,6 +126,8 @@ struct core_progress {
 
 bool core_leads(const struct core *c);
 bool core_follows(const struct core *c);
+/* Returns true while the log is corrupt: the server neither votes nor leads. */
+bool core_needs_repair(const struct core *c);
 /* 0: none. */
 raft_id core_leader(const struct core *c);
 raft_term core_term(const struct core *c);

@@ -117,6 +117,8 @@ static int start(struct core *c)
     struct raft_entry *entries = must_alloc((n + 1) * sizeof *entries);
     struct raft_snapshot_metadata metadata;
     struct raft_event event = {.type = RAFT_START};
+    raft_id self = c->host->options.node_id;
+    int rv;
 
     if (n > 0) {
         memcpy(entries, entries_at(&c->log, c->log.first), n * sizeof *entries);
@@ -133,7 +135,12 @@ static int start(struct core *c)
         snapshot_metadata(&c->snapshot, &metadata);
         event.start.metadata = &metadata;
     }
-    if (core_step(c, &event) != 0) {
+    /* The library elects an only voter as it starts, unless it does not find
+     * its own id in the configuration. */
+    c->raft.id = repair_may_stand(c) ? self : UINT64_MAX;
+    rv = core_step(c, &event);
+    c->raft.id = self;
+    if (rv != 0) {
         return ERR_CORRUPT;
     }
     free(entries);
@@ -154,7 +161,8 @@ int core_start(struct core *c)
     c->applied = s->index;
     c->members_told = s->conf_index;
     c->started = true;
-    if (rules_lead_alone(c)) {
+    core_keep_vote(c, repair_begin(c), 0);
+    if (repair_may_stand(c) && rules_lead_alone(c)) {
         core_keep_vote(c, c->term + 1, c->host->options.node_id);
     }
     rv = start(c);

@@ -4,6 +4,7 @@
  *   persist.c   the log, the term and the vote to the disk
  *   life.c      start and end
  *   rules.c     what keeps the library's bugs away; rules_when.c
+ *   repair.c    what a server with a corrupt log may do
  *   flow.c      entries on their way to the other servers
  *   send.c      all other messages, and when they may leave
  *   snapshot.c  snapshots, taken and received
@@ -50,6 +51,7 @@ struct core {
     struct core_options options;
     struct raft raft;
     bool started, closing, failed;
+    bool needs_repair; /* repair.c owns this. */
 
     struct entries log;
     struct store_snapshot snapshot; /* the last one stored */
@@ -146,6 +148,16 @@ bool rules_may_leave(const struct core *c, raft_index index,
                      const struct raft_entry *e);
 bool rules_may_hand_over(const struct core *c, raft_id id);
 bool rules_may_time_out(const struct core *c, raft_time now);
+
+/* ---- repair.c ------------------------------------------------------------ */
+
+/* Call this before the library starts. Returns the term to start in. */
+raft_term repair_begin(struct core *c);
+/* Call this after more of the log was stored. */
+void repair_check(struct core *c);
+/* Returns true if the message must be ignored until the log is repaired. */
+bool repair_drops(const struct core *c, const struct raft_message *m);
+bool repair_may_stand(const struct core *c);
 
 /* ---- flow.c -------------------------------------------------------------- */
 

@@ -23,6 +23,13 @@
 
 #define STORE_MEMBERS_MAX 1024
 #define STORE_OPENED_MAX 256u
+#define STORE_CORRUPTION_MAX 256
+/* The repair term of a corrupt store that peers cannot repair. */
+#define STORE_UNREPAIRABLE ((uint64_t)INT64_MAX)
+/* The end of an error message about a store that cannot be used. */
+#define STORE_REPLACE_NODE                                                  \
+    "replace this node: remove it with marmot remove, move its -raft-path " \
+    "away and start it with -join"
 
 struct store;
 
@@ -38,6 +45,11 @@ struct store_identity {
     uint64_t node_id;
     uint32_t shards;
     char members[STORE_MEMBERS_MAX];
+    /* If the log was corrupt and is not repaired yet, this is a term above all
+     * terms that the store had then. Otherwise it is 0. */
+    uint64_t repair_term;
+    /* This says what was corrupt and where the files were saved. */
+    char corruption[STORE_CORRUPTION_MAX];
 };
 
 #define STORE_START_BITS 31
@@ -79,7 +91,8 @@ enum store_write_kind {
     STORE_PEER,
     STORE_CLUSTER,
     STORE_GROUPS,
-    STORE_NOTE
+    STORE_NOTE,
+    STORE_REPAIRED /* Clears store_identity.repair_term. */
 };
 
 /* Keys of notes (unanimous.c). */
@@ -133,6 +146,7 @@ struct store_group {
 };
 
 /* Open or create. The start counter has been raised durably when this returns.
+ * A corrupt store is replaced by what can be read of it and gets a repair term.
  * On failure returns < 0 with one line in `why`; nothing is left behind but
  * perhaps a new folder and an empty file. Blocks: call before the loop runs. */
 int store_open(const struct store_options *options, struct store **out,

@@ -69,6 +69,9 @@ int store_db_shards(const char *path, uint32_t *shards, uint32_t *first)
 
     *shards = *first = 0;
     if (rv == SQLITE_OK) {
+        /* The files stay as they are, because they may be corrupt. */
+        sqlite3_db_config(db, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, NULL);
+        sqlite3_exec(db, "PRAGMA locking_mode = EXCLUSIVE", NULL, NULL, NULL);
         *shards =
             shards_said(db, "SELECT value FROM node WHERE key = 'shards'");
         *first = shards_said(

@@ -1,9 +1,11 @@
 #include "consensus/store/store_db.h"
 
 #include <assert.h>
+#include <stdio.h>
 
 #include "base/err.h"
 #include "base/failpoint.h"
+#include "consensus/store/store_checksum.h"
 
 /* In one go: a commit may have to wait for it. */
 #define SWEEP_ROWS 512
@@ -27,6 +29,18 @@ int store_db_set(struct store_db *s, const char *key, const void *value,
     return finish(s->node);
 }
 
+int store_db_set_format(struct store_db *s, bool ring)
+{
+    int version = ring ? STORE_USER_VERSION_RING : STORE_USER_VERSION;
+    char sql[48];
+
+    if (store_db_get_number(s, "repair_term") > 0) {
+        version += STORE_USER_VERSION_CORRUPT;
+    }
+    snprintf(sql, sizeof sql, "PRAGMA user_version = %d", version);
+    return sqlite3_exec(s->db, sql, NULL, NULL, NULL);
+}
+
 static void roll_back(struct store_db *s)
 {
     if (!sqlite3_get_autocommit(s->db)) {
@@ -42,13 +56,18 @@ static void roll_back(struct store_db *s)
 static int append_row(struct store_db *s, uint32_t group, uint64_t index,
                       const struct raft_entry *e)
 {
+    int rv;
+
     sqlite3_bind_int64(s->append, 1, s->next_row);
     sqlite3_bind_int64(s->append, 2, group);
     sqlite3_bind_int64(s->append, 3, (sqlite3_int64)index);
     sqlite3_bind_int64(s->append, 4, (sqlite3_int64)e->term);
-    sqlite3_bind_int(s->append, 5, e->type);
-    sqlite3_bind_blob64(s->append, 6, e->buf.len == 0 ? "" : e->buf.base,
-                        e->buf.len, SQLITE_STATIC);
+    rv = sqlite3_bind_blob64(s->append, 6, e->buf.len == 0 ? "" : e->buf.base,
+                             e->buf.len, SQLITE_STATIC);
+    if (rv != SQLITE_OK) {
+        return rv;
+    }
+    sqlite3_bind_int64(s->append, 5, checksum_entry_type(group, index, e));
     s->next_row++;
     return finish(s->append);
 }
@@ -73,9 +92,10 @@ static int truncate_log(struct store_db *s, uint32_t group, uint64_t index)
 
 /* The entries that it stands for are not needed from here on, and swept away
  * later. */
-static int set_snapshot(struct store_db *s, const struct store_write *w)
+int store_db_set_snapshot(struct store_db *s, const struct store_write *w)
 {
     const struct store_snapshot *snapshot = w->snapshot;
+    int rv = checksum_set_snapshot(s, w->group, snapshot, w->index);
 
     sqlite3_bind_int64(s->snapshot, 1, w->group);
     sqlite3_bind_int64(s->snapshot, 2, (sqlite3_int64)snapshot->index);
@@ -86,22 +106,21 @@ static int set_snapshot(struct store_db *s, const struct store_write *w)
     sqlite3_bind_int64(s->snapshot, 6, (sqlite3_int64)w->index);
     sqlite3_bind_blob64(s->snapshot, 7, snapshot->data, snapshot->data_len,
                         SQLITE_STATIC);
-    if (w->replaces) {
-        int rv = truncate_log(s, w->group, w->index);
-        if (rv != SQLITE_OK) {
-            return rv;
-        }
+    if (rv == SQLITE_OK && w->replaces) {
+        rv = truncate_log(s, w->group, w->index);
     }
-    return finish(s->snapshot);
+    return rv == SQLITE_OK ? finish(s->snapshot) : rv;
 }
 
 int store_db_set_meta(struct store_db *s, uint32_t group, uint64_t term,
                       uint64_t vote)
 {
+    int rv = checksum_set_meta(s, group, term, vote);
+
     sqlite3_bind_int64(s->meta, 1, group);
     sqlite3_bind_int64(s->meta, 2, (sqlite3_int64)term);
     sqlite3_bind_int64(s->meta, 3, (sqlite3_int64)vote);
-    return finish(s->meta);
+    return rv == SQLITE_OK ? finish(s->meta) : rv;
 }
 
 static int set_peer(struct store_db *s, const struct store_peer *peer)
@@ -113,6 +132,15 @@ static int set_peer(struct store_db *s, const struct store_peer *peer)
     return finish(s->peer);
 }
 
+static int end_repair(struct store_db *s)
+{
+    int rv = sqlite3_exec(
+        s->db, "DELETE FROM node WHERE key IN ('repair_term', 'corruption')",
+        NULL, NULL, NULL);
+
+    return rv == SQLITE_OK ? store_db_set_format(s, s->ring_counts) : rv;
+}
+
 static int write_one(struct store_db *s, const struct store_write *w)
 {
     FAILPOINT("store.row");
@@ -122,7 +150,7 @@ static int write_one(struct store_db *s, const struct store_write *w)
     case STORE_TRUNCATE:
         return truncate_log(s, w->group, w->index);
     case STORE_SNAPSHOT:
-        return set_snapshot(s, w);
+        return store_db_set_snapshot(s, w);
     case STORE_META:
         return store_db_set_meta(s, w->group, w->term, w->vote);
     case STORE_PEER:
@@ -133,6 +161,8 @@ static int write_one(struct store_db *s, const struct store_write *w)
         return store_db_grow(s, w);
     case STORE_NOTE:
         return store_db_set(s, w->key, w->bytes, w->len);
+    case STORE_REPAIRED:
+        return end_repair(s);
     }
     assert(0);
     return SQLITE_MISUSE;
@@ -164,27 +194,35 @@ static int take_one(void *data, const struct store_write *w)
     return w->group < s->shards ? write_one(s, w) : SQLITE_CORRUPT;
 }
 
-static int name_format(struct store_db *s, int version)
+int store_db_replay(struct store_db *s, const struct ring *ring, uint64_t *last)
 {
-    char sql[48];
-
-    snprintf(sql, sizeof sql, "PRAGMA user_version = %d", version);
-    return sqlite3_exec(s->db, sql, NULL, NULL, NULL);
+    *last = ring->kept;
+    return ring->last == ring->kept ? SQLITE_OK
+                                    : ring_replay(ring, take_one, s, last);
 }
 
 /* `last`: the record up to which store.db then has everything. */
-static int take_ring(struct store_db *s, bool over, uint64_t *last)
+static int take_ring(struct store_db *s, uint64_t *last)
 {
-    int rv = SQLITE_OK;
+    int rv = store_db_replay(s, &s->ring, last);
 
-    *last = s->ring.kept;
-    if (s->ring.last != s->ring.kept) {
-        rv = ring_replay(&s->ring, take_one, s, last);
-        if (rv == SQLITE_OK) {
-            rv = store_db_set_number(s, "ring", *last);
-        }
+    return rv == SQLITE_OK && *last != s->ring.kept
+               ? store_db_set_number(s, "ring", *last)
+               : rv;
+}
+
+/* Counts the transaction in store.db and then in store.mark. */
+static int commit_counted(struct store_db *s)
+{
+    int rv = store_db_set_number(s, "commits", s->commits + 1);
+
+    if (rv == SQLITE_OK) {
+        rv = finish(s->commit);
     }
-    return rv == SQLITE_OK && over ? name_format(s, STORE_USER_VERSION) : rv;
+    if (rv == SQLITE_OK) {
+        mark_note(&s->mark, MARK_COMMITS, ++s->commits);
+    }
+    return rv;
 }
 
 int store_db_write(struct store_db *s, const struct list *writes)
@@ -195,14 +233,17 @@ int store_db_write(struct store_db *s, const struct list *writes)
     int rv = finish(s->begin);
 
     if (rv == SQLITE_OK && s->ring_counts) {
-        rv = take_ring(s, over, &last);
+        rv = take_ring(s, &last);
     }
     for (const struct list *l = writes->next; l != writes && rv == SQLITE_OK;
          l = l->next) {
         rv = write_one(s, LIST_ENTRY(l, struct store_write, link));
     }
+    if (rv == SQLITE_OK && s->ring_counts && over) {
+        rv = store_db_set_format(s, false);
+    }
     if (rv == SQLITE_OK) {
-        rv = finish(s->commit);
+        rv = commit_counted(s);
     }
     if (rv != SQLITE_OK) {
         s->next_row = first;
@@ -229,10 +270,10 @@ int store_db_begin_ring(struct store_db *s, const char *folder)
         rv = store_db_set_number(s, "ring", 0);
     }
     if (rv == SQLITE_OK) {
-        rv = name_format(s, STORE_USER_VERSION_RING);
+        rv = store_db_set_format(s, true);
     }
     if (rv == SQLITE_OK) {
-        rv = finish(s->commit);
+        rv = commit_counted(s);
     }
     if (rv != SQLITE_OK) {
         roll_back(s);

@@ -7,11 +7,15 @@
 
 #include <sqlite3.h>
 
+#include "consensus/store/store_mark.h"
 #include "consensus/store/store_ring.h"
 
 #define STORE_APPLICATION_ID 0x4d4c4f47 /* "MLOG" */
 #define STORE_USER_VERSION 2
 #define STORE_USER_VERSION_RING 3 /* as long as store.ring counts, too */
+/* This is added to either version while the log awaits repair, so that releases
+ * that would vote with such a log refuse it. */
+#define STORE_USER_VERSION_CORRUPT 2
 
 struct store_db {
     sqlite3 *db;
@@ -24,6 +28,9 @@ struct store_db {
     unsigned wal_frames;      /* that no checkpoint has copied yet */
     struct ring ring;         /* the writes of the log that come next */
     bool ring_counts;         /* by the file's user_version */
+    struct mark mark;
+    uint64_t commits;   /* This counts the transactions that changed the log. */
+    bool has_checksums; /* The checksums in the table `node` are current. */
     struct store_identity identity;
     struct store_peer *peers; /* also such as are members no longer */
     unsigned n_peers;
@@ -33,6 +40,27 @@ struct store_db {
 int store_db_open(struct store_db *s, const struct store_options *options,
                   char *why, size_t why_size);
 void store_db_close(struct store_db *s);
+/* Begin a transaction, create the tables and prepare the statements. Returns an
+ * SQLite code. */
+int store_db_create_tables(struct store_db *s);
+/* Translate an SQLite code from using `path`, and describe it in `why`. */
+int store_db_error(struct store_db *s, const char *path, int rv, char *why,
+                   size_t why_size);
+
+/* ---- store_verify.c, store_salvage.c ---- */
+/* Check a store that was just opened, and open its ring for replay. Returns 0,
+ * -EAGAIN if the store was corrupt and must be reopened because its files were
+ * replaced, or another error with a line in `why`. */
+int store_db_verify(struct store_db *s, const char *folder, char *why,
+                    size_t why_size);
+/* Replace the files with a store that holds `groups`. On entry `why` says what
+ * is corrupt. Returns 0, or an error with a line in `why`. */
+int store_db_salvage(struct store_db *s, const char *folder,
+                     const struct store_group *groups, char *why,
+                     size_t why_size);
+/* Complete a replacement that a crash interrupted. Returns 0 or -errno. */
+int store_db_finish_salvage(const char *folder);
+
 /* ---- store_begin.c ---- */
 /* The groups of a new store. */
 int store_db_bootstrap(struct store_db *s, const struct store_options *o);
@@ -42,12 +70,20 @@ int store_db_shards(const char *path, uint32_t *shards, uint32_t *first);
 
 /* Single statements. SQLite codes; the first is -1 where there is no row. */
 int64_t store_db_number(sqlite3 *db, const char *sql);
+int64_t store_db_get_number(struct store_db *s, const char *key);
 int store_db_set_number(struct store_db *s, const char *key, uint64_t value);
 int store_db_set(struct store_db *s, const char *key, const void *value,
                  size_t len);
 int store_db_append(struct store_db *s, const struct store_write *write);
 int store_db_set_meta(struct store_db *s, uint32_t group, uint64_t term,
                       uint64_t vote);
+
+int store_db_set_snapshot(struct store_db *s, const struct store_write *w);
+/* Set user_version. `ring` says whether store.ring is part of the log. */
+int store_db_set_format(struct store_db *s, bool ring);
+/* Write the records after `ring->kept`. `last` is set to the last one. */
+int store_db_replay(struct store_db *s, const struct ring *ring,
+                    uint64_t *last);
 
 /* STORE_GROUPS. */
 int store_db_grow(struct store_db *s, const struct store_write *w);
@@ -72,7 +108,8 @@ int store_db_sweep(struct store_db *s);
 int store_db_checkpoint(struct store_db *s);
 
 /* Read the term, vote, snapshot and entries of all groups. `groups` is zeroed
- * before; on failure what is in there is the caller's to free, too. */
+ * before; on failure what is in there is the caller's to free, too.
+ * After ERR_CORRUPT each group holds the valid prefix of its log. */
 int store_db_load(struct store_db *s, struct store_group *groups,
                   uint32_t shards, char *why, size_t why_size);
 

@@ -1,36 +1,72 @@
 /* Reading the log: the snapshots, then one pass over the rows of all groups, in
  * the order in which they were written. Each entry must be the next one of its
- * group, from the first one that its snapshot leaves. */
+ * group, from the first one that its snapshot leaves.
+ *
+ * Reading continues after corruption, so that each group keeps as much of its
+ * log as is valid. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/err.h"
-#include "consensus/store/store_db.h"
+#include "consensus/store/store_checksum.h"
 
-static int load_meta(struct store_db *s, struct store_group *groups,
-                     uint32_t shards)
+struct load {
+    struct store_db *s;
+    struct store_group *groups;
+    uint32_t shards;
+    bool corrupt;
+    char *why; /* This describes the first corruption that was found. */
+    size_t why_size;
+};
+
+/* `group` is negative if the corruption cannot be attributed to a shard. */
+static void note_corrupt(struct load *l, const char *what, sqlite3_int64 group)
+{
+    if (l->corrupt) {
+        return;
+    }
+    l->corrupt = true;
+    if (group < 0) {
+        snprintf(l->why, l->why_size, "store.db has %s", what);
+    } else {
+        snprintf(l->why, l->why_size, "store.db has %s in shard %lld", what,
+                 (long long)group);
+    }
+}
+
+/* Calls `take` for each row of `sql`, whose first column is the group. Returns
+ * an SQLite code for failures other than corruption. */
+static int each_row(struct load *l, const char *sql,
+                    int (*take)(struct load *l, uint32_t group,
+                                sqlite3_stmt *st))
 {
     sqlite3_stmt *st = NULL;
-    uint32_t found = 0;
-    int rv = sqlite3_prepare_v2(s->db, "SELECT grp, term, vote FROM meta", -1,
-                                &st, NULL);
+    int rv = sqlite3_prepare_v2(l->s->db, sql, -1, &st, NULL);
 
     while (rv == SQLITE_OK && (rv = sqlite3_step(st)) == SQLITE_ROW) {
         sqlite3_int64 group = sqlite3_column_int64(st, 0);
-        if (group < 0 || group >= shards) {
-            rv = SQLITE_CORRUPT;
-            break;
+        if (group >= 0 && group < l->shards) {
+            rv = take(l, (uint32_t)group, st);
+        } else {
+            note_corrupt(l, "a row of an unknown shard", -1);
+            rv = SQLITE_OK;
         }
-        groups[group].term = (uint64_t)sqlite3_column_int64(st, 1);
-        groups[group].vote = (uint64_t)sqlite3_column_int64(st, 2);
-        found++;
-        rv = SQLITE_OK;
     }
     sqlite3_finalize(st);
-    return rv != SQLITE_DONE ? rv
-           : found == shards ? SQLITE_OK
-                             : SQLITE_CORRUPT;
+    if ((rv & 0xff) == SQLITE_CORRUPT || rv == SQLITE_IOERR_READ ||
+        rv == SQLITE_IOERR_CORRUPTFS) {
+        note_corrupt(l, "an unreadable page", -1);
+        return SQLITE_OK;
+    }
+    return rv == SQLITE_DONE ? SQLITE_OK : rv;
+}
+
+static int take_meta(struct load *l, uint32_t group, sqlite3_stmt *st)
+{
+    l->groups[group].term = (uint64_t)sqlite3_column_int64(st, 1);
+    l->groups[group].vote = (uint64_t)sqlite3_column_int64(st, 2);
+    return SQLITE_OK;
 }
 
 static int copy_blob(sqlite3_stmt *st, int column, void **out, size_t *len)
@@ -48,50 +84,47 @@ static int copy_blob(sqlite3_stmt *st, int column, void **out, size_t *len)
     return SQLITE_OK;
 }
 
-static int add_snapshot(struct store_group *g, sqlite3_stmt *st)
+static int take_snapshot(struct load *l, uint32_t group, sqlite3_stmt *st)
 {
+    struct store_group *g = &l->groups[group];
     struct store_snapshot *s = &g->snapshot;
     int rv;
 
+    if (s->conf != NULL) {
+        return SQLITE_CORRUPT; /* The key is not unique. */
+    }
+    l->s->sweep_from = 1; /* the last sweep may not have ended */
     s->index = (uint64_t)sqlite3_column_int64(st, 1);
     s->term = (uint64_t)sqlite3_column_int64(st, 2);
     s->conf_index = (uint64_t)sqlite3_column_int64(st, 3);
     g->first = (uint64_t)sqlite3_column_int64(st, 5);
     rv = copy_blob(st, 4, &s->conf, &s->conf_len);
-    if (rv == SQLITE_OK) {
-        rv = copy_blob(st, 6, &s->data, &s->data_len);
-    }
-    if (rv == SQLITE_OK &&
-        (s->index == 0 || g->first == 0 || g->first > s->index + 1)) {
-        rv = SQLITE_CORRUPT;
-    }
-    return rv;
+    return rv == SQLITE_OK ? copy_blob(st, 6, &s->data, &s->data_len) : rv;
 }
 
-static int load_snapshots(struct store_db *s, struct store_group *groups,
-                          uint32_t shards)
+/* Discards a term, vote or snapshot that is invalid. */
+static void check_state(struct load *l, uint32_t group)
 {
-    sqlite3_stmt *st = NULL;
-    int rv =
-        sqlite3_prepare_v2(s->db,
-                           "SELECT grp, idx, term, conf_idx, conf, first, data"
-                           " FROM snapshots",
-                           -1, &st, NULL);
+    struct store_group *g = &l->groups[group];
+    struct store_snapshot *s = &g->snapshot;
 
-    for (uint32_t i = 0; i < shards; i++) {
-        groups[i].first = 1;
+    if (g->term == 0 || !checksum_meta_matches(l->s, group, g)) {
+        note_corrupt(l, "an invalid term or vote", group);
+        g->term = 1;
+        g->vote = 0;
     }
-    while (rv == SQLITE_OK && (rv = sqlite3_step(st)) == SQLITE_ROW) {
-        sqlite3_int64 group = sqlite3_column_int64(st, 0);
-        rv = group < 0 || group >= shards ? SQLITE_CORRUPT
-                                          : add_snapshot(&groups[group], st);
-        s->sweep_from = 1; /* the last sweep may not have ended */
+    if ((s->conf != NULL &&
+         (s->index == 0 || g->first == 0 || g->first > s->index + 1)) ||
+        !checksum_snapshot_matches(l->s, group, g)) {
+        note_corrupt(l, "an invalid snapshot", group);
+        free(s->conf);
+        free(s->data);
+        *s = (struct store_snapshot){0};
     }
-    sqlite3_finalize(st);
-    for (uint32_t i = 0; i < shards; i++) {
-        s->first[i] = groups[i].first;
+    if (s->index == 0) {
+        g->first = 1;
     }
-    return rv == SQLITE_DONE ? SQLITE_OK : rv;
+    l->s->first[group] = g->first;
 }
 
 static int make_room(struct store_group *g)
@@ -111,96 +144,94 @@ static int make_room(struct store_group *g)
     return SQLITE_OK;
 }
 
-static int add(struct store_group *g, uint64_t index, sqlite3_stmt *st)
+static int add(struct store_group *g, const struct raft_entry *from)
 {
-    size_t len = (size_t)sqlite3_column_bytes(st, 4);
-    int type = sqlite3_column_int(st, 3);
     struct raft_entry *e;
 
-    if (index < g->first) {
-        return SQLITE_OK; /* not swept away yet */
-    }
-    if (index != g->first + g->n || type < RAFT_COMMAND || type > RAFT_CHANGE ||
-        (index == 1 && type != RAFT_CHANGE)) {
-        return SQLITE_CORRUPT;
-    }
     if (make_room(g) != SQLITE_OK) {
         return SQLITE_NOMEM;
     }
     e = &g->entries[g->n];
-    e->term = (raft_term)sqlite3_column_int64(st, 2);
-    e->type = (unsigned short)type;
-    e->batch = NULL;
-    e->buf.len = len;
-    e->buf.base = raft_malloc(len == 0 ? 1 : len);
+    *e = *from;
+    e->buf.base = raft_malloc(e->buf.len == 0 ? 1 : e->buf.len);
     if (e->buf.base == NULL) {
         return SQLITE_NOMEM;
     }
-    if (len > 0) {
-        memcpy(e->buf.base, sqlite3_column_blob(st, 4), len);
+    if (e->buf.len > 0) {
+        memcpy(e->buf.base, from->buf.base, e->buf.len);
     }
     g->n++;
     return SQLITE_OK;
 }
 
-static int load_rows(struct store_db *s, struct store_group *groups,
-                     uint32_t shards, sqlite3_int64 *at_group,
-                     uint64_t *at_index)
+static int take_entry(struct load *l, uint32_t group, sqlite3_stmt *st)
 {
-    sqlite3_stmt *st = NULL;
-    int rv = sqlite3_prepare_v2(s->db,
-                                "SELECT grp, idx, term, type, data FROM log"
-                                " ORDER BY id",
-                                -1, &st, NULL);
+    struct store_group *g = &l->groups[group];
+    uint64_t index = (uint64_t)sqlite3_column_int64(st, 1);
+    sqlite3_int64 type = sqlite3_column_int64(st, 3);
+    struct raft_entry e = {.term = (raft_term)sqlite3_column_int64(st, 2),
+                           .type = (unsigned short)(type & 0xff)};
 
-    while (rv == SQLITE_OK && (rv = sqlite3_step(st)) == SQLITE_ROW) {
-        *at_group = sqlite3_column_int64(st, 0);
-        *at_index = (uint64_t)sqlite3_column_int64(st, 1);
-        rv = *at_group < 0 || *at_group >= shards
-                 ? SQLITE_CORRUPT
-                 : add(&groups[*at_group], *at_index, st);
+    e.buf.base = (void *)(uintptr_t)sqlite3_column_blob(st, 4);
+    e.buf.len = (size_t)sqlite3_column_bytes(st, 4);
+    if (e.type < RAFT_COMMAND || e.type > RAFT_CHANGE ||
+        (index == 1 && e.type != RAFT_CHANGE) ||
+        (type != e.type && type != checksum_entry_type(group, index, &e))) {
+        note_corrupt(l, "an invalid entry", group);
+    } else if (index == g->first + g->n) {
+        return add(g, &e);
+    } else if (index >= g->first) { /* Earlier rows await the sweep. */
+        note_corrupt(l, "a gap in the log", group);
     }
-    sqlite3_finalize(st);
-    return rv == SQLITE_DONE ? SQLITE_OK : rv;
+    return SQLITE_OK;
 }
 
 /* The log begins with the configuration, or follows a snapshot; on a node that
  * came later it may not have begun yet. */
-static bool complete(const struct store_db *s, const struct store_group *g)
+static void check_complete(struct load *l, uint32_t group)
 {
-    return g->snapshot.index == 0 ? g->n > 0 || s->identity.joined
-                                  : g->first + g->n > g->snapshot.index;
+    struct store_group *g = &l->groups[group];
+
+    if (g->snapshot.index == 0 ? g->n > 0 || l->s->identity.joined
+                               : g->first + g->n > g->snapshot.index) {
+        return;
+    }
+    note_corrupt(l, "an incomplete log", group);
+    while (g->n > 0) {
+        raft_free(g->entries[--g->n].buf.base);
+    }
+    g->first = g->snapshot.index + 1;
 }
 
 int store_db_load(struct store_db *s, struct store_group *groups,
                   uint32_t shards, char *why, size_t why_size)
 {
-    sqlite3_int64 group = 0;
-    uint64_t index = 0;
-    int rv = load_meta(s, groups, shards);
+    struct load l = {s, groups, shards, false, why, why_size};
+    int rv = each_row(&l, "SELECT grp, term, vote FROM meta", take_meta);
 
     if (rv == SQLITE_OK) {
-        rv = load_snapshots(s, groups, shards);
-    }
-    if (rv == SQLITE_OK) {
-        rv = load_rows(s, groups, shards, &group, &index);
+        rv = each_row(&l,
+                      "SELECT grp, idx, term, conf_idx, conf, first, data"
+                      " FROM snapshots",
+                      take_snapshot);
     }
     for (uint32_t i = 0; i < shards && rv == SQLITE_OK; i++) {
-        if (!complete(s, &groups[i])) {
-            group = i;
-            index = groups[i].first + groups[i].n;
-            rv = SQLITE_CORRUPT;
-        }
+        check_state(&l, i);
     }
     if (rv == SQLITE_OK) {
-        return 0;
+        rv = each_row(&l,
+                      "SELECT grp, idx, term, type, data FROM log ORDER BY id",
+                      take_entry);
+    }
+    for (uint32_t i = 0; i < shards && rv == SQLITE_OK; i++) {
+        check_complete(&l, i);
+    }
+    if (rv == SQLITE_OK) {
+        return l.corrupt ? ERR_CORRUPT : 0;
     }
     snprintf(why, why_size,
-             "store.db is damaged: the log of shard %lld cannot be read at "
-             "entry %llu (%s); move -raft-path away, remove this node from the "
-             "cluster and add it again",
-             (long long)group, (unsigned long long)index, sqlite3_errstr(rv));
-    return rv == SQLITE_NOMEM              ? -ENOMEM
-           : (rv & 0xff) == SQLITE_CORRUPT ? ERR_CORRUPT
-                                           : ERR_IO;
+             "cannot read store.db: %s. Check the disk of -raft-path, then "
+             "start the node again",
+             sqlite3_errstr(rv));
+    return rv == SQLITE_NOMEM ? -ENOMEM : ERR_IO;
 }

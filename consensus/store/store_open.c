@@ -27,27 +27,6 @@ static int run(sqlite3 *db, const char *sql)
     return sqlite3_exec(db, sql, NULL, NULL, NULL);
 }
 
-int64_t store_db_number(sqlite3 *db, const char *sql)
-{
-    sqlite3_stmt *st;
-    int64_t value = -1;
-
-    if (sqlite3_prepare_v2(db, sql, -1, &st, NULL) == SQLITE_OK &&
-        sqlite3_step(st) == SQLITE_ROW) {
-        value = sqlite3_column_int64(st, 0);
-    }
-    sqlite3_finalize(st);
-    return value;
-}
-
-int store_db_set_number(struct store_db *s, const char *key, uint64_t value)
-{
-    sqlite3_bind_text(s->node, 1, key, -1, SQLITE_STATIC);
-    sqlite3_bind_int64(s->node, 2, (sqlite3_int64)value);
-    sqlite3_step(s->node);
-    return sqlite3_reset(s->node);
-}
-
 static int count_frames(void *data, sqlite3 *db, const char *name, int frames)
 {
     struct store_db *s = data;
@@ -69,9 +48,8 @@ static int make_folder(const char *folder, char *why, size_t why_size)
     return rv;
 }
 
-/* The name of SQLite's code as ours, with a line that says what to do. */
-static int cannot(struct store_db *s, const char *path, int rv, char *why,
-                  size_t why_size)
+int store_db_error(struct store_db *s, const char *path, int rv, char *why,
+                   size_t why_size)
 {
     switch (rv & 0xff) {
     case SQLITE_BUSY:
@@ -83,15 +61,15 @@ static int cannot(struct store_db *s, const char *path, int rv, char *why,
         return ERR_BUSY;
     case SQLITE_NOTADB:
         snprintf(why, why_size,
-                 "%s is not a store of marmot; move it away, or give another "
-                 "-raft-path",
+                 "%s is not a store of marmot, or its header is corrupt. "
+                 "Correct -raft-path, or " STORE_REPLACE_NODE,
                  path);
         return ERR_CORRUPT;
     case SQLITE_CORRUPT:
-        snprintf(why, why_size,
-                 "%s is damaged; remove this node from the cluster, move its "
-                 "-raft-path away and add it again",
-                 path);
+        snprintf(
+            why, why_size,
+            "%s is too damaged for its peers to repair it; " STORE_REPLACE_NODE,
+            path);
         return ERR_CORRUPT;
     case SQLITE_FULL:
         snprintf(why, why_size,
@@ -101,7 +79,8 @@ static int cannot(struct store_db *s, const char *path, int rv, char *why,
         return ERR_FULL;
     default:
         snprintf(why, why_size, "cannot use %s: %s", path,
-                 sqlite3_errmsg(s->db));
+                 sqlite3_errcode(s->db) == SQLITE_OK ? sqlite3_errstr(rv)
+                                                     : sqlite3_errmsg(s->db));
         return ERR_IO;
     }
 }
@@ -111,6 +90,8 @@ static int configure(struct store_db *s)
     int rv, on = 1;
 
     sqlite3_extended_result_codes(s->db, 1);
+    /* The files stay as they are until they have been verified. */
+    sqlite3_db_config(s->db, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, NULL);
     rv = run(s->db,
              "PRAGMA page_size = 8192;"
              "PRAGMA locking_mode = EXCLUSIVE;"
@@ -130,28 +111,28 @@ static int configure(struct store_db *s)
 static int check_format(struct store_db *s, const char *path, bool *fresh,
                         char *why, size_t why_size)
 {
+    const int newest = STORE_USER_VERSION_RING + STORE_USER_VERSION_CORRUPT;
     int64_t application = store_db_number(s->db, "PRAGMA application_id");
     int64_t version = store_db_number(s->db, "PRAGMA user_version");
     int64_t things =
         store_db_number(s->db, "SELECT count(*) FROM sqlite_schema");
 
     if (things < 0) {
-        return cannot(s, path, sqlite3_errcode(s->db), why, why_size);
+        return store_db_error(s, path, sqlite3_errcode(s->db), why, why_size);
     }
     *fresh = application == 0 && version == 0 && things == 0;
     if (*fresh) {
         return 0;
     }
     if (application != STORE_APPLICATION_ID) {
-        return cannot(s, path, SQLITE_NOTADB, why, why_size);
+        return store_db_error(s, path, SQLITE_NOTADB, why, why_size);
     }
-    s->ring_counts = version == STORE_USER_VERSION_RING;
-    if (version != STORE_USER_VERSION && !s->ring_counts) {
+    s->ring_counts = version == STORE_USER_VERSION_RING || version == newest;
+    if (version < STORE_USER_VERSION || version > newest) {
         snprintf(why, why_size,
-                 "%s has format %lld, this program knows only %d and %d; run "
+                 "%s has format %lld, this program knows only %d to %d; run "
                  "the version of marmot that wrote it",
-                 path, (long long)version, STORE_USER_VERSION,
-                 STORE_USER_VERSION_RING);
+                 path, (long long)version, STORE_USER_VERSION, newest);
         return ERR_VERSION;
     }
     return 0;
@@ -204,6 +185,16 @@ static int prepare(struct store_db *s)
     return rv;
 }
 
+int store_db_create_tables(struct store_db *s)
+{
+    int rv = run(s->db, "BEGIN IMMEDIATE");
+
+    if (rv == SQLITE_OK) {
+        rv = run(s->db, schema);
+    }
+    return rv == SQLITE_OK ? prepare(s) : rv;
+}
+
 static int create(struct store_db *s, const struct store_options *o)
 {
     struct uuid id = o->new_store;
@@ -212,13 +203,7 @@ static int create(struct store_db *s, const struct store_options *o)
     if (uuid_is_none(&id) && uuid_random(&id) != 0) {
         return SQLITE_IOERR;
     }
-    rv = run(s->db, "BEGIN IMMEDIATE");
-    if (rv == SQLITE_OK) {
-        rv = run(s->db, schema);
-    }
-    if (rv == SQLITE_OK) {
-        rv = prepare(s);
-    }
+    rv = store_db_create_tables(s);
     if (rv == SQLITE_OK) {
         rv = store_db_set(s, "store", id.b, sizeof id.b);
     }
@@ -274,6 +259,10 @@ static int read_node_row(struct store_identity *id, sqlite3_stmt *st)
     } else if (strcmp(key, "members") == 0 && len < sizeof id->members) {
         memcpy(id->members, value, len);
         id->members[len] = '\0';
+    } else if (strcmp(key, "repair_term") == 0) {
+        id->repair_term = n;
+    } else if (strcmp(key, "corruption") == 0 && len < sizeof id->corruption) {
+        memcpy(id->corruption, value, len);
     }
     return SQLITE_OK;
 }
@@ -362,35 +351,63 @@ static int count_start(struct store_db *s)
     }
     memcpy(&mark, random.b, sizeof mark);
     starts_next(id, mark);
-    rv = store_db_set(s, "opened", id->opened,
-                      id->n_opened * sizeof id->opened[0]);
-    return rv == SQLITE_OK ? store_db_set_number(s, "starts", id->starts) : rv;
+    rv = run(s->db, "BEGIN IMMEDIATE");
+    if (rv == SQLITE_OK) {
+        rv = store_db_set(s, "opened", id->opened,
+                          id->n_opened * sizeof id->opened[0]);
+    }
+    if (rv == SQLITE_OK) {
+        rv = store_db_set_number(s, "starts", id->starts);
+    }
+    if (rv == SQLITE_OK) {
+        rv = store_db_set_number(s, "checked", id->starts);
+    }
+    return rv == SQLITE_OK ? run(s->db, "COMMIT") : rv;
 }
 
-/* What a node that did not stop in order has left in store.ring. */
-static int take_ring(struct store_db *s, const char *folder, char *why,
-                     size_t why_size)
+static int verify(struct store_db *s, const char *folder, bool fresh, char *why,
+                  size_t why_size)
 {
-    int64_t kept =
-        store_db_number(s->db, "SELECT value FROM node WHERE key = 'ring'");
-    int rv = kept < 0 ? ERR_CORRUPT
-                      : ring_find(&s->ring, folder, s->identity.starts,
-                                  (uint64_t)kept);
+    int64_t commits = store_db_get_number(s, "commits");
+    int rv = mark_open(&s->mark, folder, &s->identity);
 
-    if (rv == 0) {
-        rv = store_db_end_ring(s);
-        ring_close(&s->ring);
-        if ((rv & 0xff) != SQLITE_CORRUPT) {
-            return rv == SQLITE_OK ? 0 : cannot(s, folder, rv, why, why_size);
-        }
-        rv = ERR_CORRUPT;
+    if (rv != SQLITE_OK) {
+        char path[PATH_MAX + 16];
+        snprintf(path, sizeof path, "%s/store.mark", folder);
+        return store_db_error(s, path, rv, why, why_size);
     }
-    snprintf(why, why_size,
-             "%s/store.ring, which belongs to store.db, cannot be read: %s; "
-             "put it back, or remove this node from the cluster, move its "
-             "-raft-path away and add it again",
-             folder, err_str(rv));
-    return rv;
+    s->commits = commits < 0 ? 0 : (uint64_t)commits;
+    s->has_checksums =
+        store_db_get_number(s, "checked") == (int64_t)s->identity.starts;
+    return fresh ? 0 : store_db_verify(s, folder, why, why_size);
+}
+
+/* Makes a verified store ready for this start. Returns an SQLite code. */
+static int begin_start(struct store_db *s)
+{
+    struct mark_limits limits = {.shards = s->shards};
+    int rv = store_db_end_ring(s);
+    int64_t term;
+
+    ring_close(&s->ring);
+    sqlite3_db_config(s->db, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 0, NULL);
+    if (rv == SQLITE_OK) {
+        rv = store_db_checkpoint(s); /* so that it starts from its beginning */
+    }
+    if (rv == SQLITE_OK) {
+        rv = count_start(s);
+    }
+    term = store_db_number(s->db, "SELECT max(term) FROM meta");
+    if (rv != SQLITE_OK || term < 0) {
+        return rv != SQLITE_OK ? rv : SQLITE_IOERR;
+    }
+    /* Until the repair, the lost terms may be above those in the table. */
+    limits.term = (uint64_t)term + MARK_TERM_HEADROOM;
+    if (limits.term < s->identity.repair_term) {
+        limits.term = s->identity.repair_term;
+    }
+    limits.starts = s->identity.starts;
+    return mark_set_limits(&s->mark, &limits);
 }
 
 static int open_file(struct store_db *s, const struct store_options *o,
@@ -405,7 +422,7 @@ static int open_file(struct store_db *s, const struct store_options *o,
         rv = configure(s);
     }
     if (rv != SQLITE_OK) {
-        return cannot(s, path, rv, why, why_size);
+        return store_db_error(s, path, rv, why, why_size);
     }
     rv = check_format(s, path, &fresh, why, why_size);
     if (rv != 0) {
@@ -427,18 +444,15 @@ static int open_file(struct store_db *s, const struct store_options *o,
     }
     if (rv == SQLITE_OK) {
         rv = check_identity(s, o, path, why, why_size);
-        if (rv == 0 && s->ring_counts) {
-            rv = take_ring(s, o->folder, why, why_size);
+        if (rv == 0) {
+            rv = verify(s, o->folder, fresh, why, why_size);
         }
         if (rv != 0) {
             return rv;
         }
-        rv = store_db_checkpoint(s); /* so that it starts from its beginning */
+        rv = begin_start(s);
     }
-    if (rv == SQLITE_OK) {
-        rv = count_start(s);
-    }
-    return rv == SQLITE_OK ? 0 : cannot(s, path, rv, why, why_size);
+    return rv == SQLITE_OK ? 0 : store_db_error(s, path, rv, why, why_size);
 }
 
 int store_db_open(struct store_db *s, const struct store_options *options,
@@ -457,7 +471,17 @@ int store_db_open(struct store_db *s, const struct store_options *options,
                  options->folder);
         return -ENAMETOOLONG;
     }
+    rv = store_db_finish_salvage(options->folder);
+    if (rv != 0) {
+        snprintf(why, why_size, "cannot replace the corrupt %s: %s", path,
+                 err_str(rv));
+        return rv;
+    }
     rv = open_file(s, options, path, why, why_size);
+    if (rv == -EAGAIN) { /* The store was corrupt and has been rebuilt. */
+        store_db_close(s);
+        rv = open_file(s, options, path, why, why_size);
+    }
     if (rv != 0) {
         store_db_close(s);
     }
@@ -477,6 +501,7 @@ void store_db_close(struct store_db *s)
     sqlite3_finalize(s->peer);
     sqlite3_finalize(s->node);
     ring_close(&s->ring);
+    mark_close(&s->mark);
     sqlite3_close(s->db);
     free(s->first);
     free(s->peers);

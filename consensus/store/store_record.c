@@ -81,13 +81,18 @@ size_t record_encode(const struct record_place *place,
     return (size_t)(to - out);
 }
 
+bool record_begins(const struct record_place *place, const uint8_t *bytes)
+{
+    return get_le64(bytes + 8) == place->starts &&
+           get_le64(bytes + 16) == place->block;
+}
+
 size_t record_length(const struct record_place *place, const uint8_t *bytes,
                      size_t len)
 {
     uint64_t said;
 
-    if (len < RECORD_HEADER_BYTES || get_le64(bytes + 8) != place->starts ||
-        get_le64(bytes + 16) != place->block) {
+    if (len < RECORD_HEADER_BYTES || !record_begins(place, bytes)) {
         return 0;
     }
     said = get_le64(bytes + 24);

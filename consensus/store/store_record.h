@@ -24,6 +24,10 @@ size_t record_bytes(const struct store_write *w);
 size_t record_encode(const struct record_place *place,
                      const struct list *writes, uint8_t *out);
 
+/* Returns true if the RECORD_HEADER_BYTES at `bytes` name this place, whether
+ * or not the rest of the record is valid. */
+bool record_begins(const struct record_place *place, const uint8_t *bytes);
+
 /* The length of the record that `bytes` begins with, or 0: there is none of
  * that place. */
 size_t record_length(const struct record_place *place, const uint8_t *bytes,

@@ -5,6 +5,9 @@
  * behind `kept` there is just what store.db lacks, and at most one record that
  * nobody was told of: whole, or torn and then the end.
  *
+ * An invalid record is that torn end only if nothing shows that it was synced.
+ * The header of any later record shows it, and so does store.mark.
+ *
  * The record at `kept` stays: without it the file is not the store's own. */
 #include "consensus/store/store_ring.h"
 
@@ -181,7 +184,7 @@ int ring_find(struct ring *r, const char *folder, uint64_t starts,
               uint64_t kept)
 {
     *r = (struct ring){
-        .over = true, .starts = starts, .last = UINT64_MAX, .kept = kept};
+        .over = true, .starts = starts, .last = kept, .kept = kept};
     return open_file(r, folder, 0);
 }
 
@@ -224,6 +227,50 @@ static int find(const struct ring *r, struct piece_of_ring *p, uint64_t block,
     return rv;
 }
 
+/* Returns SQLITE_CORRUPT if a record was begun after the block `end`. */
+static int check_nothing_follows(const struct ring *r, struct piece_of_ring *p,
+                                 uint64_t end)
+{
+    for (uint64_t block = end + 1; block < r->kept + RING_BLOCKS; block++) {
+        struct record_place place = {r->starts, block};
+        if (block >= p->first + p->n) {
+            int rv = read_piece(r, p, block);
+            if (rv != SQLITE_OK) {
+                return rv;
+            }
+        }
+        if (record_begins(&place, p->bytes + (block - p->first) * RING_BLOCK)) {
+            return SQLITE_CORRUPT;
+        }
+    }
+    return SQLITE_OK;
+}
+
+int ring_verify(struct ring *r, uint64_t synced, uint64_t *bad_block)
+{
+    struct piece_of_ring p = {.bytes = aligned_alloc(RING_BLOCK, PIECE_BYTES)};
+    uint64_t block = r->kept;
+    const uint8_t *record;
+    size_t len = 0;
+    int rv;
+
+    if (p.bytes == NULL) {
+        out_of_memory(PIECE_BYTES);
+    }
+    while ((rv = find(r, &p, block, &record, &len)) == SQLITE_OK && len > 0) {
+        r->last = block;
+        block = next_after(block, len);
+    }
+    if (rv == SQLITE_OK) {
+        rv = block == r->kept || block <= synced
+                 ? SQLITE_CORRUPT
+                 : check_nothing_follows(r, &p, block);
+    }
+    *bad_block = block;
+    free(p.bytes);
+    return rv;
+}
+
 int ring_replay(const struct ring *r,
                 int (*take)(void *data, const struct store_write *w),
                 void *data, uint64_t *last)
@@ -241,8 +288,7 @@ int ring_replay(const struct ring *r,
         uint64_t next = next_after(block, len);
         rv = find(r, &p, next, &record, &len);
         if (rv == SQLITE_OK && len == 0) {
-            rv = end == UINT64_MAX ? SQLITE_OK : SQLITE_CORRUPT;
-            break;
+            rv = SQLITE_CORRUPT;
         }
         if (rv == SQLITE_OK) {
             rv = record_decode(record, len, take, data);

@@ -30,10 +30,15 @@ struct ring {
  * -errno. */
 int ring_begin(struct ring *r, const char *folder, uint64_t starts);
 
-/* What an opening before left there, behind `kept`, for ring_replay. Returns 0
+/* What an opening before left there, behind `kept`, for ring_verify. Returns 0
  * or -errno. */
 int ring_find(struct ring *r, const char *folder, uint64_t starts,
               uint64_t kept);
+/* After ring_find: find the last record that can be replayed. `synced` is the
+ * block of a record that is known to have been synced, or 0. Returns SQLITE_OK
+ * if at most a torn write follows that record. Otherwise returns SQLITE_CORRUPT
+ * or a read error, and `bad_block` is where the missing record begins. */
+int ring_verify(struct ring *r, uint64_t synced, uint64_t *bad_block);
 void ring_close(struct ring *r);
 
 /* Would a record with so many bytes of writes go into it now? */

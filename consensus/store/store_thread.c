@@ -28,6 +28,23 @@ static bool wait_for_work(struct store *s)
     return have;
 }
 
+static int write_batch(struct store *s)
+{
+    int rv = mark_cover(&s->db.mark, &s->batch);
+
+    if (rv != SQLITE_OK) {
+        return rv;
+    }
+    if (!s->to_ring) {
+        return store_db_write(&s->db, &s->batch);
+    }
+    rv = ring_write(&s->db.ring, &s->batch);
+    if (rv == SQLITE_OK) {
+        mark_note(&s->db.mark, MARK_RING_BLOCK, s->db.ring.last);
+    }
+    return rv;
+}
+
 int store_write_batch(struct store *s)
 {
     int rv;
@@ -35,9 +52,7 @@ int store_write_batch(struct store *s)
     if (FAILPOINT_ERROR("store.begin", true, false)) {
         return SQLITE_IOERR;
     }
-    rv = FAILPOINT_ERROR("store.commit", SQLITE_FULL,
-                         s->to_ring ? ring_write(&s->db.ring, &s->batch)
-                                    : store_db_write(&s->db, &s->batch));
+    rv = FAILPOINT_ERROR("store.commit", SQLITE_FULL, write_batch(s));
     FAILPOINT("store.committed");
     return rv;
 }

@@ -184,6 +184,9 @@ enum pane_health watch_health(struct node *n, char *why, size_t size)
     if (groups_disk_hangs(n->groups, why, size)) {
         return PANE_DISK_HANGS;
     }
+    if (groups_log_corrupt(n->groups, why, size)) {
+        return PANE_LOG_CORRUPT;
+    }
     shard = without_quorum(n, now, HEALTH_PATIENCE_US);
     if (shard < n->options->shards) {
         groups_why_no_quorum(n->groups, shard, why, size);

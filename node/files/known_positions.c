@@ -106,8 +106,11 @@ void known_positions_place(struct group_state *g, struct database *db,
         }
         known = true;
         at = f->position;
-        if (f->checksum == db->checksum.sum && f->pages == db->checksum.pages) {
-            file_position_applied(db, &f->position, f->checksum, f->pages);
+        /* Once the log is read, an entry beyond its end was never committed. */
+        if (db->caught_up && !db->m->frozen && at.txid > db->m->position.txid) {
+            continue;
+        }
+        if (file_position_claim(db, &f->position, f->checksum, f->pages)) {
             return;
         }
     }

@@ -331,6 +331,8 @@ int store_open(const struct store_options *options, struct store **out,
     (void)why_size;
     if (!n->disk.exists) {
         format(n, options);
+    } else {
+        platter_maybe_corrupt(n);
     }
     st->node = n;
     st->options = *options;

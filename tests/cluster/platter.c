@@ -155,9 +155,57 @@ void platter_write(struct sim_node *n, const struct store_write *w)
     case STORE_CLUSTER:
         d->id.cluster = w->cluster;
         break;
+    case STORE_REPAIRED:
+        d->id.repair_term = 0;
+        break;
     case STORE_NOTE:
         keep_note(d, w);
         faults_rare_moment(n);
         break;
     }
+}
+
+/* Repair needs a majority of intact voters. A change of members could take that
+ * majority away, so runs with such changes have no corruption. */
+static bool may_corrupt(const struct sim_node *n)
+{
+    const struct sim *s = n->sim;
+    unsigned intact = 0;
+
+    for (unsigned i = 0; i < s->plan.voters; i++) {
+        intact += i != n->number && s->nodes[i].disk.id.repair_term == 0;
+    }
+    return s->faulty && !s->plan.members && intact > s->plan.voters / 2;
+}
+
+/* The group loses a bad record and all later ones: entries, terms and votes. */
+static void lose_records(struct sim *s, struct disk_group *g)
+{
+    uint64_t kept = g->snapshot.index == 0 ? 1 : g->snapshot.index;
+    uint64_t last = g->first + g->n - 1;
+
+    platter_cut(g, 1 + draw_between(s, kept, last));
+    g->term = g->n == 0 ? g->snapshot.term : g->entries[g->n - 1].term;
+    g->vote = 0;
+}
+
+void platter_maybe_corrupt(struct sim_node *n)
+{
+    struct disk *d = &n->disk;
+    uint64_t limit = d->id.repair_term;
+
+    if (!may_corrupt(n) || !chance(n->sim, 1, 4)) {
+        return;
+    }
+    for (unsigned i = 0; i < SIM_SHARDS; i++) {
+        limit = d->groups[i].term > limit ? d->groups[i].term : limit;
+        lose_records(n->sim, &d->groups[i]);
+    }
+    if (n->sim->plan.mutant != MUTANT_CORRUPT_IS_TORN) {
+        d->id.repair_term = limit + 1 + draw(n->sim, 3);
+    }
+    for (unsigned i = 0; i < SIM_DBS; i++) {
+        n->files[i].excused = true; /* The file may be ahead of the log. */
+    }
+    trace(n->sim, n->number + 1, "corrupt", d->id.repair_term, 0, 0);
 }

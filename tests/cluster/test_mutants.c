@@ -182,6 +182,15 @@ static void a_chained_writer_that_misses_pages_is_noticed(void **state)
     assert_noticed(MUTANT_NO_OVERLAY);
 }
 
+static void mistakes_with_a_corrupt_log_are_noticed(void **state)
+{
+    (void)state;
+    assert_notice(MUTANT_CORRUPT_IS_TORN, 0, 1);
+    assert_notice(MUTANT_CORRUPT_VOTES, 0, 9);
+    assert_notice(MUTANT_CORRUPT_STANDS, 0, 37);
+    assert_notice(MUTANT_CORRUPT_OLD_TERM, 0, 3);
+}
+
 /* Where a file stands is noted so that it need not be kept aside: a matter of
  * room and time, of no transaction. */
 static void a_place_that_is_not_noted_costs_copies_only(void **state)
@@ -226,6 +235,7 @@ int main(void)
         cmocka_unit_test(each_missing_catalog_rule_is_noticed),
         cmocka_unit_test(a_turn_in_a_chain_that_was_withdrawn_is_noticed),
         cmocka_unit_test(a_chained_writer_that_misses_pages_is_noticed),
+        cmocka_unit_test(mistakes_with_a_corrupt_log_are_noticed),
         cmocka_unit_test(a_place_that_is_not_noted_costs_copies_only),
     };
 

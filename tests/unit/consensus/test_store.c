@@ -237,10 +237,10 @@ static void a_newer_format_is_refused(void **s)
 
     open_store(f);
     close_store(f);
-    run_sql(f, "PRAGMA user_version = 4");
+    run_sql(f, "PRAGMA user_version = 6");
     assert_int_equal(store_open(&f->options, &store, why, sizeof why),
                      ERR_VERSION);
-    assert_non_null(strstr(why, "format 4"));
+    assert_non_null(strstr(why, "format 6"));
 }
 
 static void a_foreign_database_is_left_as_it_is(void **s)
@@ -328,8 +328,10 @@ static void a_gap_in_a_log_is_found_at_the_start(void **s)
     sync_all(f);
     close_store(f);
     assert_int_equal(store_open(&f->options, &f->store, why, sizeof why), 0);
-    assert_int_equal(store_load(f->store, 1, &g, why, sizeof why), ERR_CORRUPT);
-    assert_non_null(strstr(why, "shard 1"));
+    assert_non_null(strstr(store_identity(f->store)->corruption, "shard 1"));
+    assert_int_equal(store_load(f->store, 1, &g, why, sizeof why), 0);
+    assert_int_equal(g.n, 2);
+    store_group_free(&g);
     store_discard(f->store);
     f->store = NULL;
 }

@@ -388,6 +388,15 @@ static bool is_a_prefix(const struct life *l, const struct store_group *groups,
     return found;
 }
 
+/* The cut does not include store.mark, so that of an earlier cut must go. */
+static void remove_mark(const char *folder)
+{
+    char path[PATH_MAX + 16];
+
+    snprintf(path, sizeof path, "%s/store.mark", folder);
+    unlink(path);
+}
+
 /* Open what a cut at `at` left in this folder, and compare. */
 static void judge(struct life *l, const char *folder, int at, struct tally *t)
 {
@@ -402,6 +411,7 @@ static void judge(struct life *l, const char *folder, int at, struct tally *t)
 
     memset(groups, 0, sizeof groups);
     o.folder = folder;
+    remove_mark(folder);
     if (store_open(&o, &s, why, sizeof why) != 0) {
         t->corrupt++;
         return;
@@ -409,7 +419,8 @@ static void judge(struct life *l, const char *folder, int at, struct tally *t)
     while (n < SHARDS && store_load(s, n, &groups[n], why, sizeof why) == 0) {
         n++;
     }
-    if (n < SHARDS) {
+    remove_mark(folder);
+    if (n < SHARDS || store_identity(s)->repair_term != 0) {
         t->corrupt++;
     } else {
         t->lost += !is_a_prefix(l, groups, done, pushed) ||
@@ -477,6 +488,7 @@ static void cut_twice(struct life *l, struct tally *t)
     disk_cut(&l->disk, &cut, path);
     begin_disk(&start, path);
     o.folder = l->cut;
+    remove_mark(l->cut);
     if (store_open(&o, &s, why, sizeof why) != 0) {
         fail_msg("%s", why);
     }

@@ -6,6 +6,7 @@
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <glob.h>
 #include <sqlite3.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -171,6 +172,176 @@ static void assert_refused(struct fixture *f)
     assert_non_null(strstr(why, "store.ring, which belongs to store.db"));
 }
 
+static uint64_t repair_term(struct fixture *f)
+{
+    struct store *s;
+    char why[512] = "";
+    uint64_t term;
+
+    if (store_open(&f->options, &s, why, sizeof why) != 0) {
+        fail_msg("%s", why);
+    }
+    term = store_identity(s)->repair_term;
+    store_discard(s);
+    return term;
+}
+
+/* The store awaits repair, also after a restart, in a term above that of
+ * write_some. Shard 1 keeps `entries` entries, and the old files are saved. */
+static void assert_corrupt(struct fixture *f, size_t entries)
+{
+    struct store_group g;
+    char pattern[128];
+    glob_t saved;
+
+    assert_in_range(repair_term(f), 8, STORE_UNREPAIRABLE - 1);
+    assert_in_range(repair_term(f), 8, STORE_UNREPAIRABLE - 1);
+    assert_int_equal(ask(f, "PRAGMA user_version"), 4);
+    g = load(f, 1);
+    assert_int_equal(g.n, entries);
+    store_group_free(&g);
+    path_of(f, "corrupt-*/store.db", pattern);
+    assert_int_equal(glob(pattern, 0, NULL, &saved), 0);
+    assert_int_equal(saved.gl_pathc, 1);
+    globfree(&saved);
+}
+
+static void overwrite(const struct fixture *f, const char *name, off_t at)
+{
+    static const char junk[64] = "not what was written";
+    char path[128];
+    int fd;
+
+    path_of(f, name, path);
+    fd = open(path, O_WRONLY);
+    assert_int_equal(pwrite(fd, junk, sizeof junk, at), sizeof junk);
+    close(fd);
+}
+
+/* A power cut may lose the progress in store.mark, which is never synced. */
+static void lose_ring_progress(const struct fixture *f)
+{
+    overwrite(f, "store.mark", 1024);
+}
+
+static void a_bad_record_before_a_later_one_is_corruption(void **state)
+{
+    write_and_die(*state, write_some);
+    lose_ring_progress(*state);
+    overwrite(*state, "store.ring", 5 * RING_BLOCK);
+    assert_corrupt(*state, 5);
+}
+
+static void a_bad_first_record_is_corruption(void **state)
+{
+    write_and_die(*state, write_some);
+    overwrite(*state, "store.ring", 0);
+    assert_corrupt(*state, 1);
+}
+
+static void a_bad_last_record_that_was_synced_is_corruption(void **state)
+{
+    write_and_die(*state, write_some);
+    overwrite(*state, "store.ring", 11 * RING_BLOCK + 40);
+    assert_corrupt(*state, 11);
+}
+
+static void a_torn_last_record_is_the_end_of_the_log(void **state)
+{
+    write_and_die(*state, write_some);
+    lose_ring_progress(*state);
+    overwrite(*state, "store.ring", 11 * RING_BLOCK + 40);
+    assert_int_equal(repair_term(*state), 0);
+    assert_int_equal(ask(*state, "SELECT count(*) FROM log WHERE grp = 1"), 11);
+}
+
+/* Records have 16 blocks, and the last one begins the second lap. */
+static void write_past_the_wrap(struct fixture *f)
+{
+    for (uint64_t i = 2; f->store->db.ring.last < RING_BLOCKS; i++) {
+        while (f->store->busy) {
+            uv_run(&f->loop, UV_RUN_ONCE);
+        }
+        push_append(f, 1, i, 1, 15 * RING_BLOCK);
+        sync_all(f);
+    }
+}
+
+static void a_bad_record_before_the_wrap_is_corruption(void **state)
+{
+    write_and_die(*state, write_past_the_wrap);
+    lose_ring_progress(*state);
+    overwrite(*state, "store.ring", (1 + 125 * 16) * RING_BLOCK);
+    assert_corrupt(*state, 126);
+}
+
+static void write_large(struct fixture *f)
+{
+    push_append(f, 1, 2, 1, LARGE);
+    sync_all(f);
+    push_append(f, 1, 3, 1, LARGE);
+}
+
+static void a_bad_frame_in_the_wal_of_the_store_is_corruption(void **state)
+{
+    write_and_die(*state, write_large);
+    overwrite(*state, "store.db-wal", LARGE + LARGE / 2);
+    assert_corrupt(*state, 2);
+}
+
+static void change_a_row(struct fixture *f, const char *sql)
+{
+    write_and_die(f, write_some);
+    assert_some(f);
+    (void)ask(f, sql);
+}
+
+static void a_changed_entry_is_corruption(void **state)
+{
+    change_a_row(*state, "UPDATE log SET data = zeroblob(100) WHERE idx = 4");
+    assert_corrupt(*state, 3);
+}
+
+static void a_changed_vote_is_corruption(void **state)
+{
+    change_a_row(*state, "UPDATE meta SET vote = 0");
+    assert_corrupt(*state, 8);
+}
+
+static void write_a_high_term(struct fixture *f)
+{
+    push_meta(f, 2, 50000, 3);
+}
+
+static void the_repair_term_is_above_a_lost_term(void **state)
+{
+    write_and_die(*state, write_a_high_term);
+    overwrite(*state, "store.ring", RING_BLOCK);
+    assert_in_range(repair_term(*state), 50001, STORE_UNREPAIRABLE - 1);
+}
+
+static void without_the_mark_peers_cannot_repair_the_store(void **state)
+{
+    write_and_die(*state, write_some);
+    overwrite(*state, "store.mark", 0);
+    overwrite(*state, "store.ring", 5 * RING_BLOCK);
+    assert_int_equal(repair_term(*state), STORE_UNREPAIRABLE);
+}
+
+static void a_repaired_store_has_the_released_format_again(void **state)
+{
+    struct fixture *f = *state;
+
+    write_and_die(f, write_some);
+    overwrite(f, "store.ring", 5 * RING_BLOCK);
+    open_store(f);
+    store_push(f->store, &new_item(f, STORE_REPAIRED, 0)->write);
+    sync_all(f);
+    close_store(f);
+    assert_int_equal(repair_term(f), 0);
+    assert_int_equal(ask(f, "PRAGMA user_version"), 2);
+}
+
 static void without_its_ring_the_store_is_refused(void **state)
 {
     struct fixture *f = *state;
@@ -185,16 +356,16 @@ static void without_its_ring_the_store_is_refused(void **state)
     assert_some(f);
 }
 
-static void a_store_that_does_not_know_how_far_it_is_is_refused(void **state)
+static void a_store_without_its_ring_position_is_corrupt(void **state)
 {
     struct fixture *f = *state;
 
     write_and_die(f, write_some);
     (void)ask(f, "DELETE FROM node WHERE key = 'ring'");
-    assert_refused(f);
+    assert_corrupt(f, 1);
 }
 
-static void the_ring_of_another_store_is_refused(void **state)
+static void the_ring_of_another_start_is_corrupt(void **state)
 {
     struct fixture *f = *state;
     char path[128], aside[128];
@@ -206,7 +377,7 @@ static void the_ring_of_another_store_is_refused(void **state)
     assert_int_equal(rename(path, aside), 0);
     write_and_die(f, write_some);
     assert_int_equal(rename(aside, path), 0);
-    assert_refused(f);
+    assert_corrupt(f, 1);
 }
 
 static void where_no_ring_can_be_the_file_has_it_all(void **state)
@@ -298,8 +469,19 @@ int main(void)
         TEST(the_format_tells_who_can_have_the_store),
         TEST(a_store_of_the_version_before_opens),
         TEST(without_its_ring_the_store_is_refused),
-        TEST(a_store_that_does_not_know_how_far_it_is_is_refused),
-        TEST(the_ring_of_another_store_is_refused),
+        TEST(a_store_without_its_ring_position_is_corrupt),
+        TEST(the_ring_of_another_start_is_corrupt),
+        TEST(a_bad_record_before_a_later_one_is_corruption),
+        TEST(a_bad_first_record_is_corruption),
+        TEST(a_bad_last_record_that_was_synced_is_corruption),
+        TEST(a_torn_last_record_is_the_end_of_the_log),
+        TEST(a_bad_record_before_the_wrap_is_corruption),
+        TEST(a_bad_frame_in_the_wal_of_the_store_is_corruption),
+        TEST(a_changed_entry_is_corruption),
+        TEST(a_changed_vote_is_corruption),
+        TEST(the_repair_term_is_above_a_lost_term),
+        TEST(without_the_mark_peers_cannot_repair_the_store),
+        TEST(a_repaired_store_has_the_released_format_again),
         TEST(where_no_ring_can_be_the_file_has_it_all),
         TEST(what_waits_in_the_ring_comes_into_the_file),
         TEST(appends_go_on_while_the_thread_has_the_file),

@@ -257,7 +257,9 @@ static void expect_damage(struct fixture *f, const char *sql)
 
     (void)ask(f, sql);
     assert_int_equal(store_open(&f->options, &f->store, why, sizeof why), 0);
-    assert_int_equal(store_load(f->store, 1, &g, why, sizeof why), ERR_CORRUPT);
+    assert_true(store_identity(f->store)->repair_term != 0);
+    assert_int_equal(store_load(f->store, 1, &g, why, sizeof why), 0);
+    store_group_free(&g);
     store_discard(f->store);
     f->store = NULL;
 }
@@ -296,10 +298,7 @@ static void a_snapshot_that_cannot_be_is_damage(void **s)
     sync_all(f);
     close_store(f);
     expect_damage(f, "UPDATE snapshots SET first = 52");
-    (void)ask(f, "UPDATE snapshots SET first = 46");
-    expect_damage(f, "UPDATE snapshots SET idx = 0");
-    (void)ask(f, "UPDATE snapshots SET idx = 50");
-    expect_damage(f, "UPDATE snapshots SET grp = 77");
+    assert_int_equal(ask(f, "SELECT count(*) FROM snapshots"), 0);
 }
 
 static off_t store_size(const struct fixture *f)

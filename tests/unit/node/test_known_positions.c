@@ -30,6 +30,7 @@ static int setup(void **state)
     o->p = place;
     o->p->m.uuid = uuid;
     o->p->db.m = &o->p->m;
+    o->p->db.caught_up = false; /* A snapshot comes before the log is read. */
     list_init(&o->group.known_positions);
     *state = o;
     return 0;
@@ -116,6 +117,9 @@ static void a_state_of_the_own_log_is_found(void **state)
     accepted(o, 103);
     place_from_start(o, 102);
     assert_at(o, &p);
+    o->p->db.caught_up = true; /* The committed log ends before that state. */
+    place_from_start(o, 102);
+    assert_false(o->p->db.placed);
 }
 
 /* A fence upon 102 was in the log behind the transaction that came first: it

@@ -313,6 +313,22 @@ static void a_file_that_is_ahead_of_it_stays(void **state)
     assert_false(file_position_behind(&p->db));
 }
 
+static void a_file_ahead_with_another_history_loses_its_place(void **state)
+{
+    struct place *p = *state;
+    struct position other = {9, 1};
+
+    begin_with(p, 5);
+    file_position_applied(&p->db, &other, 999, PLACE_PAGES);
+    accept_up_to(p, 8);
+    assert_true(p->db.placed);
+    accept_up_to(p, 9);
+    assert_false(p->db.placed);
+    file_position_applied(&p->db, &(struct position){12, 1}, 999, PLACE_PAGES);
+    jump_to(p, 12);
+    assert_false(p->db.placed);
+}
+
 int main(void)
 {
 #define T(name) \
@@ -334,6 +350,7 @@ int main(void)
         T(what_was_not_read_of_the_old_group_is_missing),
         T(a_file_that_was_not_scanned_yet_is_found_after_it),
         T(a_file_that_is_ahead_of_it_stays),
+        T(a_file_ahead_with_another_history_loses_its_place),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

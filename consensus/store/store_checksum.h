@@ -1,0 +1,28 @@
+/* Checksums of the rows in store.db, which SQLite does not check itself
+ * (docs/FORMATS.md). Releases without checksums can still use the store. */
+#ifndef CONSENSUS_STORE_STORE_CHECKSUM_H
+#define CONSENSUS_STORE_STORE_CHECKSUM_H
+
+#include "consensus/store/store_db.h"
+
+/* The value of the column `type` for an entry: the type, with a checksum in the
+ * upper half. An upper half of 0 means that the row has no checksum. */
+sqlite3_int64 checksum_entry_type(uint32_t group, uint64_t index,
+                                  const struct raft_entry *e);
+
+/* Record the checksum of a shard's term and vote, or of its snapshot and first
+ * entry index. Both return an SQLite code. */
+int checksum_set_meta(struct store_db *s, uint32_t group, uint64_t term,
+                      uint64_t vote);
+int checksum_set_snapshot(struct store_db *s, uint32_t group,
+                          const struct store_snapshot *snapshot,
+                          uint64_t first);
+
+/* Compare what was loaded with the recorded checksums. Both return true if the
+ * last program that used the store did not maintain them. */
+bool checksum_meta_matches(struct store_db *s, uint32_t group,
+                           const struct store_group *g);
+bool checksum_snapshot_matches(struct store_db *s, uint32_t group,
+                               const struct store_group *g);
+
+#endif

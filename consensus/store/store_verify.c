@@ -1,0 +1,120 @@
+/* The check for corruption when the store is opened.
+ *
+ * A crash can tear only the last write, which nobody has acknowledged. Anything
+ * else that is missing or wrong is corruption. It shows in one of four ways:
+ *
+ * - store.db has fewer transactions than store.mark recorded. SQLite discards
+ *   its write-ahead log from the first bad frame on and reports no error.
+ * - The structure of store.db is invalid.
+ * - A row is missing or fails its checksum.
+ * - store.ring lacks a record that is known to have been synced.
+ *
+ * The check writes nothing to a corrupt store, so that its files can be kept as
+ * they were found. */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/err.h"
+#include "base/out_of_memory.h"
+#include "consensus/store/store_checksum.h"
+
+static bool has_lost_transactions(const struct store_db *s)
+{
+    return s->mark.limits.starts != 0 &&
+           (s->mark.limits.starts != s->identity.starts ||
+            s->mark.found[MARK_COMMITS] > s->commits);
+}
+
+static bool passes_quick_check(struct store_db *s)
+{
+    return store_db_number(s->db,
+                           "SELECT count(*) FROM pragma_quick_check(1)"
+                           " WHERE quick_check = 'ok'") == 1;
+}
+
+/* Returns 0, ERR_CORRUPT or another error, with a line in `found`. */
+static int verify_db(struct store_db *s, struct store_group *groups,
+                     char *found, size_t size)
+{
+    int rv = store_db_load(s, groups, s->shards, found, size);
+
+    if (rv == 0 && has_lost_transactions(s)) {
+        snprintf(found, size, "store.db has lost its latest transactions");
+        rv = ERR_CORRUPT;
+    } else if (rv == 0 && !passes_quick_check(s)) {
+        snprintf(found, size, "store.db fails SQLite's integrity check");
+        rv = ERR_CORRUPT;
+    }
+    return rv;
+}
+
+/* Opens the ring and limits it to the records that can be replayed. */
+static int verify_ring(struct store_db *s, const char *folder, char *found,
+                       size_t size)
+{
+    int64_t kept = store_db_get_number(s, "ring");
+    uint64_t bad_block;
+    int rv;
+
+    if (kept < 0) {
+        snprintf(found, size, "store.db has lost its position in store.ring");
+        return ERR_CORRUPT;
+    }
+    rv = ring_find(&s->ring, folder, s->identity.starts, (uint64_t)kept);
+    if (rv != 0) {
+        snprintf(found, size,
+                 "%s/store.ring, which belongs to store.db, cannot be opened: "
+                 "%s. Put the file back, or " STORE_REPLACE_NODE,
+                 folder, err_str(rv));
+        return rv;
+    }
+    rv = ring_verify(&s->ring, s->mark.found[MARK_RING_BLOCK], &bad_block);
+    if (rv == SQLITE_OK) {
+        return 0;
+    }
+    snprintf(found, size,
+             "the record at offset %" PRIu64 " of store.ring is %s",
+             bad_block % RING_BLOCKS * RING_BLOCK,
+             rv == SQLITE_CORRUPT ? "invalid" : "unreadable");
+    return ERR_CORRUPT;
+}
+
+/* A release without checksums may have changed any of these rows. */
+static int write_checksums(struct store_db *s, const struct store_group *groups)
+{
+    int rv = sqlite3_exec(s->db, "BEGIN IMMEDIATE", NULL, NULL, NULL);
+
+    for (uint32_t i = 0; i < s->shards && rv == SQLITE_OK; i++) {
+        const struct store_group *g = &groups[i];
+        rv = checksum_set_meta(s, i, g->term, g->vote);
+        if (rv == SQLITE_OK && g->snapshot.index != 0) {
+            rv = checksum_set_snapshot(s, i, &g->snapshot, g->first);
+        }
+    }
+    return rv == SQLITE_OK ? sqlite3_exec(s->db, "COMMIT", NULL, NULL, NULL)
+                           : rv;
+}
+
+int store_db_verify(struct store_db *s, const char *folder, char *why,
+                    size_t why_size)
+{
+    struct store_group *groups = must_alloc(s->shards * sizeof *groups);
+    int rv = verify_db(s, groups, why, why_size);
+
+    if (rv == 0 && s->ring_counts) {
+        rv = verify_ring(s, folder, why, why_size);
+    }
+    if (rv == ERR_CORRUPT) {
+        rv = store_db_salvage(s, folder, groups, why, why_size);
+        rv = rv == 0 ? -EAGAIN : rv;
+    } else if (rv == 0 && !s->has_checksums) {
+        rv = write_checksums(s, groups);
+        rv = rv == SQLITE_OK ? 0 : store_db_error(s, folder, rv, why, why_size);
+    }
+    for (uint32_t i = 0; i < s->shards; i++) {
+        store_group_free(&groups[i]);
+    }
+    free(groups);
+    return rv;
+}
