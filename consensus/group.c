@@ -253,7 +253,7 @@ void group_recv(struct group *g, struct raft_message *m)
         raft_message_close(m);
         return;
     }
-    if (!unanimous_lets_in(g, m)) {
+    if (!unanimous_lets_in(g, m) || members_doubt_store(g->all)) {
         raft_message_close(m);
         return;
     }
@@ -286,7 +286,7 @@ static void hasten(struct group *g)
     if (g->had_leader || core_role(g->core, o->node_id) != RAFT_VOTER) {
         return;
     }
-    if (!quorum_is_connected(g)) {
+    if (!quorum_is_connected(g) || members_doubt_store(g->all)) {
         core_hold_back(g->core);
     } else if (g->preferred == o->node_id && core_follows(g->core)) {
         core_hasten(g->core, o->election_ms / 10, o->election_ms / 5);

@@ -54,6 +54,7 @@ struct member {
     bool compares;     /* it knows PACKET_STANDING */
     uint32_t features; /* The FEATURE_* bits of its current connection. */
     uint64_t refused_ms;
+    bool knows_other_store; /* It has met another store under our node id. */
 };
 
 struct group {
@@ -122,6 +123,7 @@ struct groups {
     struct groups_options options;
     enum groups_state state;
     bool booted, fatal;
+    uint64_t boot_ms; /* This is when the groups were started. */
     struct member members[NODES_MAX]; /* at first sorted by id */
     unsigned n_members, self;
     bool registered;    /* the members were the registry's at the start */
@@ -202,6 +204,11 @@ int members_conf_of(const struct groups_member *list, unsigned n,
 /* After the store was opened. */
 void members_load(struct groups *g);
 void members_ping(struct groups *g);
+/* Returns true while a new store must stay out of Raft, because it may replace
+ * a lost one that only some founders have met. It waits until all other voters
+ * have accepted it, for at most two election timeouts unless one has refused
+ * it. */
+bool members_doubt_store(const struct groups *g);
 /* For the transport; data is a struct groups. */
 void members_hello(void *data, uint64_t peer, struct hello *out);
 bool members_accept(void *data, const struct hello *peer, char *why,

@@ -25,6 +25,7 @@
 #define OLD_COPY                                                               \
     "joined with an old copy of its store; its latest votes are gone: remove " \
     "and add it again"
+#define OTHER_STORE "joined with another store"
 #define OF_ITSELF "says of itself that it "
 
 /* ---- who is there -------------------------------------------------------- */
@@ -190,8 +191,8 @@ static bool same_store(struct groups *g, struct member *m,
     }
     if (!uuid_equal(&m->store.store, &peer->store)) {
         return refuse(why, size,
-                      "node %" PRIu64
-                      " joined with another store; its votes are gone: start "
+                      "node %" PRIu64 " " OTHER_STORE
+                      "; its votes are gone: start "
                       "it with the -raft-path that it had, or remove and add "
                       "it again (marmot remove, then -join)",
                       m->id);
@@ -301,7 +302,27 @@ void members_refused(void *data, uint64_t peer, const char *why)
     if (strstr(why, OLD_COPY) != NULL) {
         unanimous_told_old(g);
     }
+    /* As with OLD_COPY, released peers send the reason only as this phrase. */
+    m->knows_other_store |= strstr(why, OTHER_STORE) != NULL;
     snprintf(m->refused, sizeof m->refused, "%s", why);
+}
+
+bool members_doubt_store(const struct groups *g)
+{
+    bool asking;
+
+    if (!uuid_is_none(&g->identity.cluster)) {
+        return false;
+    }
+    asking = groups_now(g) - g->boot_ms < 2 * (uint64_t)g->options.election_ms;
+    for (unsigned i = 0; i < g->n_members; i++) {
+        const struct member *m = &g->members[i];
+        if (m->id != 0 && !m->self && !m->replica && !m->ready &&
+            (asking || m->knows_other_store)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* ---- connections -------------------------------------------------------- */
@@ -311,6 +332,7 @@ static void become_ready(struct member *m)
     struct groups *g = m->all;
 
     m->ready = true;
+    m->knows_other_store = false;
     m->old_ms = 0;
     m->refused[0] = '\0';
     for (unsigned i = 0; i < g->options.shards; i++) {

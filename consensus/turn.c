@@ -50,6 +50,7 @@ static void on_check(uv_check_t *handle)
 static void boot(struct groups *g)
 {
     g->booted = true;
+    g->boot_ms = groups_now(g);
     repair_report(g);
     for (unsigned i = 0; i < g->options.shards && !g->fatal; i++) {
         group_start(g->groups[i]);

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/out_of_memory.h"
+#include "tests/cluster/check.h"
 #include "tests/cluster/platter.h"
 
 void platter_cut(struct disk_group *g, uint64_t index)
@@ -128,6 +129,17 @@ static void keep_note(struct disk *d, const struct store_write *w)
     note->len = w->len;
 }
 
+static void check_repaired(struct sim_node *n)
+{
+    for (unsigned i = 0; i < SIM_SHARDS; i++) {
+        const struct disk_group *g = &n->disk.groups[i];
+        if (g->first + g->n <= g->owed) {
+            violation(n->sim, "node %u ends its repair without entry %llu",
+                      n->number + 1, (unsigned long long)g->owed);
+        }
+    }
+}
+
 void platter_write(struct sim_node *n, const struct store_write *w)
 {
     struct disk *d = &n->disk;
@@ -156,6 +168,7 @@ void platter_write(struct sim_node *n, const struct store_write *w)
         d->id.cluster = w->cluster;
         break;
     case STORE_REPAIRED:
+        check_repaired(n);
         d->id.repair_term = 0;
         break;
     case STORE_NOTE:
@@ -199,6 +212,7 @@ void platter_maybe_corrupt(struct sim_node *n)
     }
     for (unsigned i = 0; i < SIM_SHARDS; i++) {
         limit = d->groups[i].term > limit ? d->groups[i].term : limit;
+        d->groups[i].owed = n->sim->check->logs[i].last;
         lose_records(n->sim, &d->groups[i]);
     }
     if (n->sim->plan.mutant != MUTANT_CORRUPT_IS_TORN) {

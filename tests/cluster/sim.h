@@ -159,6 +159,7 @@ struct disk_group {
     uint64_t term, vote;
     struct store_snapshot snapshot;
     uint64_t first; /* index of the first entry */
+    uint64_t owed; /* A repair must restore the committed entries up to here. */
     struct disk_entry *entries;
     size_t n, cap;
 };

@@ -44,6 +44,45 @@ static void a_wiped_store_may_not_come_back(void **state)
     cluster_free(c);
 }
 
+static bool second_is_refused(struct cluster *c)
+{
+    char why[1024];
+
+    groups_why_no_quorum(c->nodes[1].g, 0, why, sizeof why);
+    return strstr(why, "another store") != NULL;
+}
+
+static bool first_has_leader(struct cluster *c)
+{
+    return groups_leader(c->nodes[0].g, 0) != 0;
+}
+
+static bool third_has_leader(struct cluster *c)
+{
+    return groups_leader(c->nodes[2].g, 0) != 0;
+}
+
+/* Only node 1 has met the lost store, and only node 1 has the log. */
+static void a_wiped_store_does_not_elect_a_node_that_never_met_it(void **state)
+{
+    struct cluster *c = cluster_new(3, 1);
+
+    (void)state;
+    start(&c->nodes[0]);
+    start(&c->nodes[1]);
+    must(c, first_has_leader, "a leader");
+    stop(&c->nodes[1], 0);
+    run_command("rm -rf", c->nodes[1].folder, "");
+    start(&c->nodes[1]);
+    must(c, second_is_refused, "the refusal");
+    stop(&c->nodes[0], 0);
+    start(&c->nodes[2]);
+    assert_false(run_until(c, third_has_leader, 2500));
+    start(&c->nodes[0]);
+    must(c, third_has_leader, "a leader with the log");
+    cluster_free(c);
+}
+
 static void an_old_copy_of_a_store_may_not_come_back(void **state)
 {
     struct cluster *c = running_cluster(1);
@@ -171,6 +210,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(a_wiped_store_may_not_come_back),
+        TEST(a_wiped_store_does_not_elect_a_node_that_never_met_it),
         TEST(an_old_copy_of_a_store_may_not_come_back),
         TEST(a_copy_was_opened_less_often_or_otherwise),
         TEST(a_copy_does_not_know_what_its_peers_remember),
