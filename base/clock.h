@@ -14,6 +14,17 @@ static inline uint64_t clock_us(void)
     return (uint64_t)t.tv_sec * 1000000u + (uint64_t)t.tv_nsec / 1000u;
 }
 
+/* Like clock_us(), but also counts the time that the host was suspended. Use it
+ * for promises to other hosts, such as leases. The two clocks are not
+ * comparable. */
+static inline uint64_t clock_boot_us(void)
+{
+    struct timespec t;
+
+    clock_gettime(CLOCK_BOOTTIME, &t);
+    return (uint64_t)t.tv_sec * 1000000u + (uint64_t)t.tv_nsec / 1000u;
+}
+
 static inline uint64_t clock_ms(void)
 {
     return clock_us() / 1000u;

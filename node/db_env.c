@@ -8,6 +8,7 @@
 #include "node/core/send.h"
 #include "node/files/applier.h"
 #include "node/files/scrub.h"
+#include "node/sessions/outcome_query.h"
 #include "node/sessions/program.h"
 #include "node/sessions/server.h"
 
@@ -15,6 +16,12 @@ static uint64_t env_now(void *data)
 {
     (void)data;
     return clock_us();
+}
+
+static uint64_t env_lease_now(void *data)
+{
+    (void)data;
+    return clock_boot_us();
 }
 
 static int env_propose(void *data, unsigned group, struct payload *entry)
@@ -150,6 +157,7 @@ int db_env_fill(struct node *n)
                              .voter_ids = n->voter_ids,
                              .times = db_times_default,
                              .now_us = env_now,
+                             .lease_now_us = env_lease_now,
                              .propose = env_propose,
                              .rest = env_rest,
                              .leader = env_leader,
@@ -165,6 +173,7 @@ int db_env_fill(struct node *n)
                              .page_damaged = scrub_suspect,
                              .may_show = changes_may_show,
                              .cpu_us = program_cpu_us,
+                             .find_outcome = outcome_query,
                              .wake = env_wake,
                              .wake_after = env_wake_after};
     n->env.times.idle_us = o->idle_seconds * 1000000u;

@@ -124,9 +124,10 @@ static void on_holds(void *data, struct machine_db *m, uint64_t node)
 static void on_accepted(void *data, struct machine_db *m,
                         const struct machine_accept *a)
 {
+    const struct group_state *g = data;
     struct database *db = m->local;
 
-    (void)data;
+    outcomes_accepted(&g->node->outcomes, m, &g->node->env);
     if (db == NULL) {
         return;
     }
@@ -195,6 +196,7 @@ int events_init(struct node *n)
         mmap(NULL, SHARDS_MAX * sizeof *n->group, PROT_READ | PROT_WRITE,
              MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 
+    outcomes_init(&n->outcomes);
     n->group = room == MAP_FAILED ? NULL : room;
     if (n->group == NULL || db_env_fill(n) != 0) {
         return -ENOMEM;
@@ -217,6 +219,7 @@ void events_close(struct node *n)
         known_positions_forget(&n->group[i]);
         unread_forget(&n->group[i].unread);
     }
+    outcomes_close(&n->outcomes);
     munmap(n->group, SHARDS_MAX * sizeof *n->group);
     n->group = NULL;
 }

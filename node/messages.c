@@ -11,6 +11,7 @@
 #include "node/files/verify_scan.h"
 #include "node/images/copies.h"
 #include "node/images/images.h"
+#include "node/sessions/outcome_query.h"
 
 static void on_image(struct node *n, uint64_t peer, uint8_t kind,
                      unsigned group, const struct image_message *m)
@@ -59,6 +60,8 @@ void messages_receive(struct node *n, uint64_t peer, uint8_t kind,
     if ((kind >= MESSAGE_LEASE_ASK && kind <= MESSAGE_LEASE_RELEASE) ||
         (kind >= MESSAGE_LEASE_PROBE && kind <= MESSAGE_READ_INDEX)) {
         leases_packet(&n->group[group], peer, kind, payload, len);
+    } else if (kind == MESSAGE_OUTCOME) {
+        outcome_query_receive(n, peer, group, payload, len);
     } else if (n->stopping) {
         return;
     } else if (kind >= MESSAGE_IMAGE_ASK && kind <= MESSAGE_IMAGE_END) {

@@ -15,6 +15,7 @@
 #include "replication/database.h"
 #include "replication/leader_proof.h"
 #include "replication/lease_table.h"
+#include "replication/outcomes.h"
 #include "replication/state_machine.h"
 #include "wire/node_message.h"
 
@@ -63,6 +64,7 @@ struct node {
     bool removed; /* said that this node is out */
     struct list databases;
     struct catalog_request *catalog_requests; /* core/catalog_change.c */
+    struct outcomes outcomes;
     unsigned writing_back; /* so many of them (files/writeback.c) */
     uv_fs_event_t folder;  /* -db-dir */
     uv_timer_t folder_timer;

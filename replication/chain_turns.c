@@ -20,7 +20,7 @@ static bool may_offer(struct database *db)
            db->state == DB_READY && db->job == NULL && !db->look_again &&
            db->applied.txid >= c->sure_txid &&
            db->applied.txid < c->position.txid &&
-           chain_leads_to(db, &c->position) && lease_is_good(db) &&
+           chain_leads_to(db, &c->position) && lease_allows_lock(db) &&
            !lease_is_due_back(db) && !slot_rests(db->slot) &&
            !database_disk_full(db, NULL, 0) &&
            env->quorum_fresh(env->data, db->group);
@@ -43,7 +43,7 @@ static void offer(struct database *db, struct session *s)
     m.chain = (struct session_chain){
         .link = {c->db, c->token, c->position.txid, c->sure_txid},
         .ticket = c->ticket,
-        .until_us = db->lease.until_us,
+        .until_us = lease_share(db),
         .page_size = c->pages.page_size,
         .db_pages = c->db_pages,
         .count = c->pages.count,

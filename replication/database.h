@@ -28,6 +28,7 @@
 #include "base/list.h"
 #include "replication/chain.h"
 #include "replication/db_env.h"
+#include "replication/handover.h"
 #include "replication/health.h"
 #include "replication/session.h"
 #include "replication/state_machine.h"
@@ -244,6 +245,7 @@ struct database {
         bool asked;                  /* and not been answered */
         uint64_t asked_us, asked_leader;
     } lease;
+    struct handover handover;
     uint64_t next_session;
 
     uint64_t entry_sent_us; /* our last ENROLL or HOLDS, */

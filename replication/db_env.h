@@ -12,6 +12,7 @@
 #include "wire/session.h"
 
 struct database;
+struct outcome;
 struct session;
 
 /* Times, all in one place. Microseconds. */
@@ -41,6 +42,8 @@ struct db_env {
     unsigned (*group_voters)(void *data, unsigned group, uint64_t *ids);
     struct db_times times;
     uint64_t (*now_us)(void *data);
+    /* The clock of leases, which counts suspended time. NULL means now_us. */
+    uint64_t (*lease_now_us)(void *data);
     /* groups_propose: the entry is taken. */
     int (*propose)(void *data, unsigned group, struct payload *entry);
     /* What may wait for long, and need not do so in memory. NULL: it does. */
@@ -70,6 +73,10 @@ struct db_env {
     /* Processor time that the process of a session has used so far; NULL: it
      * uses none. */
     uint64_t (*cpu_us)(void *data, const struct session *s);
+    /* Finds a transaction that the state machine no longer remembers: see
+     * outcome_query(). NULL means that there is no other source. */
+    bool (*find_outcome)(void *data, struct database *db, uint64_t txid,
+                         uint64_t *asked_us, struct outcome *out);
     /* Look at `db` again, soon and not from inside this call. */
     void (*wake)(void *data, struct database *db);
     /* The same, after so many microseconds at the latest. One time is kept per

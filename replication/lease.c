@@ -13,8 +13,12 @@
  *   other case (the lease ran out or was given away in the middle, the leader
  *   changed) it is told when every grant made before has run out.
  *
- * A lease is counted from when it was asked for, so neither a slow network nor
- * a node that stood still makes it last longer than its leader believes. */
+ * handover.h adds a third rule: a transaction that was begun under an earlier
+ * lease does not commit after this node has granted a lock.
+ *
+ * A lease is counted from when it was asked for, on a clock that includes
+ * suspended time. Neither a slow network nor a paused node or host makes it
+ * last longer than its leader believes. */
 #include "replication/lease.h"
 
 #include <string.h>
@@ -28,7 +32,7 @@
 
 static uint64_t now(const struct database *db)
 {
-    return db->env->now_us(db->env->data);
+    return lease_clock_us(db->env);
 }
 
 static void wake_after(struct database *db, uint64_t us)
@@ -60,10 +64,38 @@ bool lease_is_good(struct database *db)
     return true;
 }
 
+/* The quantum starts after the fence. Otherwise two nodes could pass the lease
+ * back and forth and commit nothing but fences. */
+static void advance_handover(struct database *db)
+{
+    bool fenced = handover_is_fencing(db);
+
+    if (handover_in_doubt(db) && lease_is_good(db) && handover_advance(db) &&
+        fenced) {
+        db->lease.since_us = now(db);
+    }
+}
+
+bool lease_allows_lock(struct database *db)
+{
+    advance_handover(db);
+    return lease_is_good(db) && !handover_blocks_lock(db);
+}
+
+uint64_t lease_share(struct database *db)
+{
+    /* Read first, so that a suspension in between shortens the result. */
+    uint64_t local = db->env->now_us(db->env->data);
+    uint64_t t = now(db);
+
+    slot_set_lease(db->slot, db->lease.until_us);
+    return local + (t < db->lease.until_us ? db->lease.until_us - t : 0);
+}
+
 uint64_t lease_answer_wait(struct database *db, uint64_t since_us)
 {
     uint64_t wait = lease_outlived_us(db->env->times.lease_us);
-    uint64_t age = now(db) - since_us;
+    uint64_t age = db->env->now_us(db->env->data) - since_us;
 
     if (is_current(db) || age >= wait) {
         return 0;
@@ -80,6 +112,20 @@ static uint64_t stamp_of(const struct database *db, uint64_t us)
     return us + db->env->start;
 }
 
+bool lease_is_first(const struct database *db)
+{
+    return !db->lease.held && db->lease.released == 0;
+}
+
+/* Returns true if no other node can have held the lease since this node's
+ * previous grant. */
+static bool is_uninterrupted(const struct database *db,
+                             const struct lease_message *l)
+{
+    return is_valid(db) || (db->lease.held && db->lease.epoch == l->epoch &&
+                            db->lease.term == l->term);
+}
+
 void lease_granted(struct database *db, const struct lease_message *l)
 {
     uint64_t asked = l->stamp - db->env->start;
@@ -92,6 +138,9 @@ void lease_granted(struct database *db, const struct lease_message *l)
         (db->lease.held && l->epoch < db->lease.epoch) ||
         (same && l->term == db->lease.term && until <= db->lease.until_us)) {
         return; /* late, or not to us as we are now */
+    }
+    if (l->in_doubt != 0 && !is_uninterrupted(db, l)) {
+        handover_begin(db);
     }
     if (!same) {
         db->lease.since_us = now(db);
@@ -122,9 +171,11 @@ void lease_leader_changed(struct database *db)
 
 /* ---- giving back --------------------------------------------------------- */
 
-static void release(struct database *db)
+/* `outstanding` is true if a transaction of this node can still commit. */
+static void release(struct database *db, bool outstanding)
 {
-    struct lease_message l = {.epoch = db->lease.epoch};
+    struct lease_message l = {.epoch = db->lease.epoch,
+                              .in_doubt = outstanding || handover_in_doubt(db)};
     uint64_t used_us = db->lease.used_us;
 
     slot_allow(db->slot, 0);
@@ -181,8 +232,8 @@ static bool is_only_publishing(const struct database *db)
 }
 
 /* A program at work keeps the lease however long that takes. One that has been
- * idle in its transaction for long loses it in the middle: its commit will be a
- * conflict, if anybody else has written. */
+ * idle in its transaction for long loses it in the middle: its commit fails if
+ * another node has granted a write lock since. */
 static void release_if_idle(struct database *db)
 {
     uint64_t limit = db->env->times.idle_us, idle = writer_idle_us(db);
@@ -200,7 +251,7 @@ static void release_if_idle(struct database *db)
              "db=%s why=\"%s has been idle in a write transaction for %u s: "
              "another node writes now, and its commit may fail\"",
              db->name, program, (unsigned)(idle / 1000000u));
-    release(db);
+    release(db, true);
 }
 
 /* Somebody else asks: give the lease back at the end of the quantum, between
@@ -214,11 +265,12 @@ static void release_if_free(struct database *db)
         wake_after(db, quantum - held);
         return;
     }
-    if (db->ordered.builds) {
+    if (db->ordered.builds ||
+        (handover_is_fencing(db) && !list_empty(&db->waiters))) {
         return;
     }
     if (slot_claim(db) ? slot_is_free(db) : is_only_publishing(db)) {
-        release(db);
+        release(db, db->ordered.asks);
     }
 }
 
@@ -227,9 +279,10 @@ static void maybe_release(struct database *db)
     if (!db->lease.held) {
         return;
     }
+    advance_handover(db);
     if (!db->lease.recalled) {
         if (!is_valid(db) && !is_used(db)) {
-            release(db); /* or the others had to ask whether we live */
+            release(db, false); /* or the others had to ask whether we live */
         }
     } else if (is_writing(db)) {
         release_if_idle(db);

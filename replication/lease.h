@@ -7,6 +7,16 @@
 
 #include "replication/database.h"
 
+/* The clock of leases and of leadership proofs, in microseconds. It counts the
+ * time that the host was suspended. */
+static inline uint64_t lease_clock_us(const struct db_env *env)
+{
+    return env->lease_now_us != NULL ? env->lease_now_us(env->data)
+                                     : env->now_us(env->data);
+}
+
+/* Returns true if the node has had no lease of `db` from its current shard. */
+bool lease_is_first(const struct database *db);
 void lease_granted(struct database *db, const struct lease_message *l);
 void lease_recalled(struct database *db, uint64_t epoch);
 /* What the old leader has granted stays good as long as it is valid. */
@@ -14,6 +24,12 @@ void lease_leader_changed(struct database *db);
 /* Does this node hold the lease now, and has it read the log as far as that
  * demands? Then what its state machine shows is all that anybody was told. */
 bool lease_is_good(struct database *db);
+/* Like lease_is_good(), and no transaction of an earlier holder can still
+ * commit (handover.h). Every new write lock requires this. */
+bool lease_allows_lock(struct database *db);
+/* Publishes the end of the lease in the slot file, and returns that time on the
+ * clock of db_env.now_us. Call this only while lease_allows_lock(). */
+uint64_t lease_share(struct database *db);
 /* How long to wait before a session may be told that its transaction, known to
  * be accepted since `since_us`, has been: 0 = not at all. */
 uint64_t lease_answer_wait(struct database *db, uint64_t since_us);

@@ -16,9 +16,10 @@ struct lease {
     uint64_t last;   /* that was granted it */
     uint64_t epoch;  /* of the holder's grant */
     uint64_t until_us;
-    bool gone; /* the holder's connection is closed */
-    bool asks; /* the holder wants to be granted again, */
-    bool anew; /* having forgotten that it holds it */
+    bool gone;     /* the holder's connection is closed */
+    bool asks;     /* the holder wants to be granted again, */
+    bool anew;     /* having forgotten that it holds it */
+    bool in_doubt; /* A transaction of an earlier grant can still commit. */
     uint64_t stamp;
     struct {
         uint64_t node, stamp;
@@ -50,6 +51,7 @@ void lease_table_begin(struct lease_table *t, uint64_t term, uint64_t opens_us)
     t->term = term;
     t->opens_us = opens_us;
     t->closed = t->known = false;
+    t->in_doubt = true;
     if (t->epoch < term << 32) {
         t->epoch = term << 32; /* above those of all leaders before */
     }
@@ -91,6 +93,7 @@ static struct lease *find_or_make(struct lease_table *t, const struct uuid *db)
             return NULL;
         }
         lease->db = *db;
+        lease->in_doubt = t->in_doubt;
         list_push(&t->leases, &lease->link);
     }
     return lease;
@@ -165,6 +168,7 @@ static void grant(struct lease_table *t, struct lease *lease, uint64_t now_us,
     lease->until_us = now_us + lease_outlived_us(valid_us);
     l.epoch = lease->epoch;
     l.us = valid_us;
+    l.in_doubt = lease->in_doubt;
     t->send(t->data, lease->holder, MESSAGE_LEASE_GRANT, &l);
     if (lease->queued > 0) {
         recall(t, lease);
@@ -208,6 +212,7 @@ void lease_table_step(struct lease_table *t, uint64_t now_us, uint64_t valid_us)
             continue;
         }
         if (!lease->asks) {
+            lease->in_doubt = lease->in_doubt || lease->holder != 0;
             lease->holder = lease->queue[0].node;
             lease->stamp = lease->queue[0].stamp;
             lease->gone = false;
@@ -245,6 +250,7 @@ static void held_by(struct lease *lease, uint64_t node, uint64_t epoch,
         place = place_of(lease, node);
         lease->asks = place < lease->queued; /* it has found us already */
         if (lease->asks) {
+            lease->in_doubt = true; /* It may have restarted. */
             lease->stamp = lease->queue[place].stamp;
             unqueue(lease, node);
         }
@@ -265,11 +271,13 @@ int lease_table_ask(struct lease_table *t, uint64_t node,
     }
     if (lease->holder != node && is_claim(t, lease, l->epoch, now_us)) {
         held_by(lease, node, l->epoch, 0);
+        lease->in_doubt = true;
     }
     if (lease->holder == node) {
         lease->gone = false;
         lease->asks = true;
         lease->anew = lease->anew || l->epoch != lease->epoch;
+        lease->in_doubt = lease->in_doubt || lease->anew;
         lease->stamp = l->stamp;
         return 0;
     }
@@ -284,12 +292,13 @@ int lease_table_ask(struct lease_table *t, uint64_t node,
 }
 
 void lease_table_release(struct lease_table *t, uint64_t node,
-                         const struct uuid *db, uint64_t epoch)
+                         const struct lease_message *l)
 {
-    struct lease *lease = find(t, db);
+    struct lease *lease = find(t, &l->db);
 
-    if (lease != NULL && lease->holder == node && lease->epoch == epoch) {
+    if (lease != NULL && lease->holder == node && lease->epoch == l->epoch) {
         lease->holder = 0;
+        lease->in_doubt = l->in_doubt != 0;
         lease->asks = lease->anew = false;
     }
 }
@@ -301,6 +310,7 @@ void lease_table_alive(struct lease_table *t, uint64_t node, uint64_t since_us)
         if (lease->holder == node && !lease->asks &&
             !is_valid(lease, since_us)) {
             lease->holder = 0;
+            lease->in_doubt = true;
         }
     }
 }
@@ -347,10 +357,25 @@ void lease_table_drop_absent(struct lease_table *t,
 
 /* ---- from leader to leader ----------------------------------------------- */
 
+/* A record without a holder only passes the doubt on. */
+static struct lease_message describe(const struct lease *lease, uint64_t now_us)
+{
+    struct lease_message l = {.db = lease->db, .index = lease->in_doubt};
+
+    if (is_held(lease, now_us)) {
+        l.epoch = lease->epoch;
+        l.node = lease->holder;
+        l.us = is_valid(lease, now_us) ? lease->until_us - now_us : 0;
+    } else if (lease->holder != 0) {
+        l.index = true;
+    }
+    return l;
+}
+
 int lease_table_hand_over(struct lease_table *t, uint64_t term, uint64_t now_us,
                           struct buf *out)
 {
-    struct lease_message head = {.term = term};
+    struct lease_message head = {.term = term, .index = t->in_doubt};
     int rv;
 
     if (term > t->term) {
@@ -364,13 +389,9 @@ int lease_table_hand_over(struct lease_table *t, uint64_t term, uint64_t now_us,
     for (struct list *l = t->leases.next; rv == 0 && l != &t->leases;
          l = l->next) {
         const struct lease *lease = LIST_ENTRY(l, struct lease, link);
-        struct lease_message held = {
-            .db = lease->db, .epoch = lease->epoch, .node = lease->holder};
-        if (is_valid(lease, now_us)) {
-            held.us = lease->until_us - now_us;
-        }
-        if (is_held(lease, now_us)) {
-            rv = lease_message_encode(&held, out);
+        struct lease_message record = describe(lease, now_us);
+        if (record.node != 0 || (record.index != 0 && !t->in_doubt)) {
+            rv = lease_message_encode(&record, out);
         }
     }
     return rv;
@@ -388,8 +409,21 @@ static int take_one(struct lease_table *t, const struct lease_message *l,
     if (lease == NULL) {
         return -ENOMEM;
     }
-    held_by(lease, l->node, l->epoch, now_us + lease_outlived_us(l->us));
+    lease->in_doubt = l->index != 0;
+    if (l->node != 0) {
+        held_by(lease, l->node, l->epoch, now_us + lease_outlived_us(l->us));
+    }
     return 0;
+}
+
+/* Sets the doubt of every lease that no node has claimed in this term. */
+static void set_doubt(struct lease_table *t, bool in_doubt)
+{
+    t->in_doubt = in_doubt;
+    for (struct list *l = t->leases.next; l != &t->leases; l = l->next) {
+        struct lease *lease = LIST_ENTRY(l, struct lease, link);
+        lease->in_doubt = in_doubt || lease->epoch != 0;
+    }
 }
 
 int lease_table_take_over(struct lease_table *t, const void *bytes, size_t len,
@@ -406,12 +440,14 @@ int lease_table_take_over(struct lease_table *t, const void *bytes, size_t len,
     if (t->closed || now_us >= t->opens_us || l.term != t->term) {
         return ERR_NOT_LEADER;
     }
+    set_doubt(t, l.index != 0);
     for (size_t at = MESSAGE_LEASE_BYTES; at < len; at += MESSAGE_LEASE_BYTES) {
         rv = lease_message_decode(p + at, MESSAGE_LEASE_BYTES, &l);
         if (rv == 0) {
             rv = take_one(t, &l, now_us);
         }
         if (rv != 0) {
+            set_doubt(t, true);
             return rv; /* it opens when all has run out */
         }
     }

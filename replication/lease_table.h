@@ -21,6 +21,9 @@
  *    ^             |                          |
  *    +--release----+----- release, or lost ---+--> next in the queue: HELD
  *
+ * A grant is marked "in doubt" (handover.h) unless the table knows that every
+ * earlier holder released the lease with no transaction outstanding.
+ *
  * Pure: messages leave through `send`, which may not call back in. */
 #ifndef REPLICATION_LEASE_TABLE_H
 #define REPLICATION_LEASE_TABLE_H
@@ -52,6 +55,7 @@ struct lease_table {
     uint64_t opens_us;  /* nothing is granted before */
     bool closed;        /* nothing is granted any more in this term */
     bool known;         /* whatever anybody holds is in here */
+    bool in_doubt;      /* This applies to each database without an entry. */
     uint64_t epoch;     /* of the last grant */
     uint64_t handovers; /* from one node to another */
     uint64_t leaving;   /* is granted nothing new, */
@@ -66,7 +70,8 @@ void lease_table_init(struct lease_table *t, void *data, lease_send send);
 void lease_table_clear(struct lease_table *t);
 
 /* Newly the leader: all before is forgotten, and nothing is granted before
- * `opens_us`; before `known` is set, only what its holder asks for again. */
+ * `opens_us`; before `known` is set, only what its holder asks for again. Every
+ * lease is in doubt until a table is taken over or `in_doubt` is cleared. */
 void lease_table_begin(struct lease_table *t, uint64_t term, uint64_t opens_us);
 
 /* No longer the leader. What is held stays known, to be handed over. */
@@ -82,9 +87,9 @@ bool lease_table_is_open(const struct lease_table *t, uint64_t now_us);
 int lease_table_ask(struct lease_table *t, uint64_t node,
                     const struct lease_message *l, uint64_t now_us);
 
-/* Ignored unless `node` holds that epoch. */
+/* Ignored unless `node` holds l->epoch of l->db. */
 void lease_table_release(struct lease_table *t, uint64_t node,
-                         const struct uuid *db, uint64_t epoch);
+                         const struct lease_message *l);
 
 /* The node says that it lives, to who asked at `since_us`. It has asked before
  * for all that it uses and that had run out by then; what was still valid it

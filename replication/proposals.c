@@ -18,6 +18,7 @@
 #include "base/failpoint.h"
 #include "replication/file_position.h"
 #include "replication/lease.h"
+#include "replication/outcomes.h"
 
 static uint64_t now(const struct database *db)
 {
@@ -365,22 +366,39 @@ static void accepted(struct database *db, struct proposal *p,
     }
 }
 
-/* By who has taken the database past its base; or by what it was built upon. */
-static void judge(struct database *db, struct proposal *p, bool may_follow)
+/* The database has moved past the base, so the log has decided. If only a peer
+ * can still tell how, the session waits for that until its deadline. */
+static void judge_by_log(struct database *db, struct proposal *p)
 {
     struct position after = {.txid = p->base.txid + 1};
-    struct token token;
+    struct outcome winner;
+    enum outcome_search search =
+        outcome_search(db, after.txid, &p->asked_us, &winner);
 
-    if (db->m->position.txid < after.txid) {
-        if (p->chained && !may_follow && !chain_leads_to(db, &p->base)) {
-            give_up(db, p, SESSION_CONFLICT);
-        }
-    } else if (!machine_token(db->m, after.txid, &token, &after.hash)) {
+    if (search == OUTCOME_PENDING && p->session != NULL) {
+        return;
+    }
+    if (search != OUTCOME_FOUND) {
         give_up(db, p, SESSION_UNKNOWN);
-    } else if (token_equal(&token, &p->token)) {
+    } else if (winner.digest == outcome_digest(&p->token)) {
+        after.hash = winner.hash;
         accepted(db, p, &after);
     } else {
         give_up(db, p, SESSION_CONFLICT);
+    }
+}
+
+/* By who has taken the database past its base; or by what it was built upon. */
+static void judge(struct database *db, struct proposal *p, bool may_follow)
+{
+    if (db->m->position.txid <= p->base.txid) {
+        if (p->chained && !may_follow && !chain_leads_to(db, &p->base)) {
+            give_up(db, p, SESSION_CONFLICT);
+        }
+    } else if (p->sent) {
+        judge_by_log(db, p);
+    } else {
+        give_up(db, p, SESSION_CONFLICT); /* It never left this node. */
     }
 }
 
@@ -425,9 +443,11 @@ void proposal_decided(struct database *db, const struct token *token,
         send_again(db, p);
         db->env->wake(db->env->data, db);
         break;
-    case VERDICT_REPEATED:  /* seen as accepted before: cannot be ours */
-    case VERDICT_FORGOTTEN: /* the session was told "unknown" long ago */
+    case VERDICT_REPEATED: /* seen as accepted before: cannot be ours */
         give_up(db, p, SESSION_UNKNOWN);
+        break;
+    case VERDICT_FORGOTTEN:
+        judge_by_log(db, p);
         break;
     case VERDICT_FROZEN: /* proposed again when it is not */
         break;

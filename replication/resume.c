@@ -16,6 +16,7 @@
 #include "base/failpoint.h"
 #include "replication/fence.h"
 #include "replication/lease.h"
+#include "replication/outcomes.h"
 #include "replication/proposals.h"
 
 static void answer(struct session *s, uint8_t kind,
@@ -30,16 +31,32 @@ static void answer(struct session *s, uint8_t kind,
     s->db->env->session_send(s->db->env->data, s, &m);
 }
 
-/* Another database of its name was not: what became of the transaction is not
- * for this one to say. */
-static bool was_at(const struct machine_db *m, const struct position *base)
+/* The answer is not available yet, and may never be. */
+static void wait_until_deadline(struct session *s)
 {
-    struct position known = {.txid = base->txid};
-    struct token ignored;
+    const struct db_env *env = s->db->env;
+    uint64_t age = env->now_us(env->data) - s->resume.since_us;
 
-    return base->txid == 0 ||
-           (machine_token(m, base->txid, &ignored, &known.hash) &&
-            position_equal(&known, base));
+    if (age >= env->times.deadline_us) {
+        answer(s, SESSION_UNKNOWN, NULL);
+    } else {
+        env->wake_after(env->data, s->db, env->times.deadline_us - age);
+    }
+}
+
+/* Looks up `txid`, which the database has reached. If this returns false, the
+ * session has its answer or is looked at again later. */
+static bool look_up(struct session *s, uint64_t txid, struct outcome *out)
+{
+    enum outcome_search search =
+        outcome_search(s->db, txid, &s->resume.asked_us, out);
+
+    if (search == OUTCOME_PENDING) {
+        wait_until_deadline(s);
+    } else if (search == OUTCOME_FORGOTTEN) {
+        answer(s, SESSION_UNKNOWN, NULL);
+    }
+    return search == OUTCOME_FOUND;
 }
 
 static void answer_committed(struct session *s, const struct position *after)
@@ -56,21 +73,24 @@ static void answer_committed(struct session *s, const struct position *after)
 }
 
 /* The database is past the base: who took it there? */
-static void answer_from_log(struct database *db, struct session *s)
+static void answer_from_log(struct session *s)
 {
-    struct position after = {.txid = s->resume.base.txid + 1};
-    struct token token;
+    const struct position *base = &s->resume.base;
+    struct outcome winner, at_base = {.hash = base->hash};
 
-    if (!was_at(db->m, &s->resume.base) ||
-        !machine_token(db->m, after.txid, &token, &after.hash)) {
-        answer(s, SESSION_UNKNOWN, NULL);
-    } else if (token_equal(&token, &s->resume.token)) {
-        answer_committed(s, &after);
-    } else if (s->resume.base.txid == 0 && db->catalog.name_reused) {
+    if (!look_up(s, base->txid + 1, &winner)) {
+        return;
+    }
+    if (winner.digest == outcome_digest(&s->resume.token)) {
+        answer_committed(s, &(struct position){base->txid + 1, winner.hash});
+    } else if (base->txid == 0 && s->db->catalog.name_reused) {
         /* The first commit may be in a dropped database of the same name. */
         answer(s, SESSION_UNKNOWN, NULL);
-    } else {
-        answer(s, SESSION_CONFLICT, NULL);
+    } else if (base->txid == 0 || look_up(s, base->txid, &at_base)) {
+        /* With another hash, this is a new database of the same name. */
+        answer(s,
+               at_base.hash == base->hash ? SESSION_CONFLICT : SESSION_UNKNOWN,
+               NULL);
     }
 }
 
@@ -120,23 +140,32 @@ static void decide_chained(struct database *db, struct session *s)
 {
     const struct session_link *l = &s->resume.link;
     const struct machine_db *m = db->m;
-    struct position after = {.txid = l->txid};
-    struct token token;
+    struct outcome winner;
 
     if (m == NULL || !uuid_equal(&m->uuid, &l->db) || m->page_size == 0 ||
         m->position.txid < l->sure_txid) {
         answer(s, SESSION_UNKNOWN, NULL);
     } else if (m->position.txid < l->txid && !is_broken(m, l)) {
         fence(db, s);
-    } else if (!machine_token(m, l->txid, &token, &after.hash)) {
-        answer(s,
-               m->position.txid < l->txid ? SESSION_CONFLICT : SESSION_UNKNOWN,
-               NULL);
-    } else if (!token_equal(&token, &l->token)) {
+    } else if (m->position.txid < l->txid) {
         answer(s, SESSION_CONFLICT, NULL);
-    } else if (db->placed && db->applied.txid >= l->txid) {
-        answer_committed(s, &after);
+    } else if (look_up(s, l->txid, &winner)) {
+        if (winner.digest != outcome_digest(&l->token)) {
+            answer(s, SESSION_CONFLICT, NULL);
+        } else if (db->placed && db->applied.txid >= l->txid) {
+            answer_committed(s, &(struct position){l->txid, winner.hash});
+        }
     }
+}
+
+/* Returns true if the transaction may be in a shard that is still being read.
+ */
+static bool may_be_elsewhere(const struct database *db, const struct session *s)
+{
+    if (db->m == NULL) {
+        return !uuid_is_none(&db->follows);
+    }
+    return db->m->frozen && db->m->position.txid < s->resume.base.txid;
 }
 
 static void decide(struct database *db, struct session *s)
@@ -148,10 +177,12 @@ static void decide(struct database *db, struct session *s)
         (m != NULL && proposal_find(db, &s->resume.token) != NULL)) {
         return; /* we are woken when that changes */
     }
-    if (s->resume.chained) {
+    if (may_be_elsewhere(db, s)) {
+        wait_until_deadline(s);
+    } else if (s->resume.chained) {
         decide_chained(db, s);
     } else if (m != NULL && m->position.txid > base->txid) {
-        answer_from_log(db, s);
+        answer_from_log(s);
     } else if (m == NULL || m->page_size == 0 ||
                !position_equal(&m->position, base)) {
         /* An empty database has no empty transaction: the first one makes
@@ -166,6 +197,7 @@ void resume_begin(struct session *s, const struct session_resume *r)
 {
     FAILPOINT("node.resume");
     s->resume.leader = s->resume.found_us = 0;
+    s->resume.since_us = s->db->env->now_us(s->db->env->data);
     s->resume.wanted = true;
     s->resume.chained = false;
     s->resume.token = r->token;

@@ -62,6 +62,8 @@ struct session {
         struct position base; /* of one in a chain only the txid */
         bool chained;
         struct session_link link;
+        uint64_t since_us; /* The session asked at this time. */
+        uint64_t asked_us; /* This belongs to outcome_search(). */
         uint64_t found_us; /* it was found to be committed; 0: not yet */
         uint64_t leader, fenced_us, fenced_txid; /* of the last fence */
         uint64_t fences;                         /* their tokens differ */
@@ -93,6 +95,7 @@ struct proposal {
     uint8_t bad_reason;
     bool on_damage; /* a page of it was damaged when the session read it */
     uint64_t since_us, sent_us;
+    uint64_t asked_us;    /* This belongs to outcome_search(). */
     uint32_t n_sent;      /* entries proposed in the current round */
     uint64_t sent_leader; /* to whom */
 };

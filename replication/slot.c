@@ -16,6 +16,7 @@
 #include "base/failpoint.h"
 #include "replication/empty_file.h"
 #include "replication/file_position.h"
+#include "replication/handover.h"
 #include "replication/idle_writer.h"
 #include "replication/lease.h"
 #include "replication/proposals.h"
@@ -63,7 +64,13 @@ static bool may_grant(struct database *db)
         env->wake_after(env->data, db, 50000);
         return false;
     }
-    return lease_is_good(db);
+    if (lease_allows_lock(db)) {
+        return true;
+    }
+    if (lease_is_good(db)) {
+        handover_fence(db);
+    }
+    return false;
 }
 
 static void grant(struct database *db, struct session *s)

@@ -202,7 +202,7 @@ static bool may_keep(struct database *db)
 
     return !database_disk_full(db, NULL, 0) && db->state == DB_READY &&
            !db->look_again && list_empty(&db->pending) &&
-           env->quorum_fresh(env->data, db->group) && lease_is_good(db);
+           env->quorum_fresh(env->data, db->group) && lease_allows_lock(db);
 }
 
 /* A node that is stopped, or hears nobody, must not be the last to know that
@@ -214,8 +214,9 @@ static void allow(struct database *db)
         db->env->now_us(db->env->data) + 2 * db->env->times.keep_us;
 
     if (may_keep(db)) {
-        slot_allow(db->slot,
-                   until < db->lease.until_us ? until : db->lease.until_us);
+        uint64_t lease_end = lease_share(db);
+
+        slot_allow(db->slot, until < lease_end ? until : lease_end);
     }
 }
 

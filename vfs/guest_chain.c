@@ -74,6 +74,7 @@ static int take_ticket(struct guest_db *db)
     struct guest_client *c = &db->client;
 
     if (c->slot == NULL || clock_us() >= offer->until_us ||
+        slot_lease_expired(c->slot, clock_boot_us()) ||
         !slot_take_ticket(c->slot, offer->ticket)) {
         guest_wait_skip();
         return SQLITE_BUSY_SNAPSHOT;

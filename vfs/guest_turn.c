@@ -267,6 +267,7 @@ bool guest_client_retake(struct guest_client *c)
         line = look_at_line(c);
     }
     if (line != LINE_QUIET || c->in.len > c->used ||
+        slot_lease_expired(c->slot, clock_boot_us()) ||
         !slot_retake(c->slot, c->session, clock_us(), &c->base)) {
         return false;
     }

@@ -135,6 +135,14 @@ bool slot_retake(struct slot_page *page, uint32_t s, uint64_t now_us,
     return true;
 }
 
+bool slot_lease_expired(const struct slot_page *page, uint64_t boot_us)
+{
+    uint64_t start = __atomic_load_n(&page->lease_start, __ATOMIC_SEQ_CST);
+
+    return start != 0 && slot_confirms(page, start) &&
+           boot_us >= __atomic_load_n(&page->lease_until_us, __ATOMIC_SEQ_CST);
+}
+
 bool slot_is_kept(const struct slot_page *page, uint32_t s)
 {
     uint64_t word = load(page);
@@ -217,6 +225,14 @@ void slot_offer(struct slot_page *page, uint32_t s, const struct position *base)
 void slot_allow(struct slot_page *page, uint64_t until_us)
 {
     __atomic_store_n(&page->keep_until_us, until_us, __ATOMIC_SEQ_CST);
+}
+
+void slot_set_lease(struct slot_page *page, uint64_t until_boot_us)
+{
+    uint64_t start = __atomic_load_n(&page->start, __ATOMIC_SEQ_CST);
+
+    __atomic_store_n(&page->lease_until_us, until_boot_us, __ATOMIC_SEQ_CST);
+    __atomic_store_n(&page->lease_start, start, __ATOMIC_SEQ_CST);
 }
 
 void slot_rest(struct slot_page *page, uint64_t until_us)

@@ -58,6 +58,11 @@ struct slot_page {
     } record;
     uint64_t chain_start; /* of a node that makes chains */
     uint64_t ticket;      /* or TICKET_NO_CHAIN, TICKET_GONE */
+    /* Equals `start` if the running node maintains `lease_until_us`. */
+    uint64_t lease_start;
+    /* The end of the node's lease on clock_boot_us(). The other times stay on
+     * clock_us(), because released libraries read them. */
+    uint64_t lease_until_us;
 };
 
 enum { TICKET_NO_CHAIN, TICKET_GONE };
@@ -80,6 +85,10 @@ int slot_session_begin(int fd, uint32_t s);
  */
 bool slot_retake(struct slot_page *page, uint32_t s, uint64_t now_us,
                  struct position *base);
+/* Returns true if the node's lease has expired by `boot_us` (clock_boot_us). A
+ * session checks this before it takes a turn without asking, because the other
+ * deadlines do not advance while the host is suspended. */
+bool slot_lease_expired(const struct slot_page *page, uint64_t boot_us);
 bool slot_is_kept(const struct slot_page *page, uint32_t s); /* or offered */
 /* Is another session writing, or about to? */
 bool slot_is_anothers(const struct slot_page *page, uint32_t s);
@@ -108,6 +117,8 @@ void slot_offer(struct slot_page *page, uint32_t s,
 void slot_clear(struct slot_page *page);
 /* The slot may be kept until then. */
 void slot_allow(struct slot_page *page, uint64_t until_us);
+/* Sets the time that slot_lease_expired() compares with. */
+void slot_set_lease(struct slot_page *page, uint64_t until_boot_us);
 /* No session begins a transaction before; 0: they may again. */
 void slot_rest(struct slot_page *page, uint64_t until_us);
 /* For slot_is_new. */

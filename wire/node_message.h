@@ -29,8 +29,9 @@ enum message_kind {
     MESSAGE_LEASE_TABLE, /* from it: this, and I grant no more */
     MESSAGE_READ_ASK,    /* to the leader: how far is your log? */
     MESSAGE_READ_INDEX,  /* from it: so far, and I lead since then */
-    MESSAGE_PREFER = PACKET_NODE + 24, /* leadership was moved by hand */
-    MESSAGE_VERIFY_ASK,                /* wire/verify.h */
+    MESSAGE_OUTCOME = PACKET_NODE + 20, /* wire/outcome.h */
+    MESSAGE_PREFER = PACKET_NODE + 24,  /* leadership was moved by hand */
+    MESSAGE_VERIFY_ASK,                 /* wire/verify.h */
     MESSAGE_VERIFY_ANSWER,
     MESSAGE_COPIES,                     /* wire/copies.h */
     MESSAGE_VERSION,                    /* of the program that the node runs */
@@ -57,7 +58,12 @@ struct lease_message {
     uint64_t term;  /* of the leader; TAKE: of the new one */
     uint64_t stamp; /* when it was asked or probed */
     uint64_t us;    /* GRANT: valid so long after `stamp`; TABLE: from now on */
-    uint64_t node;  /* TABLE: who holds it */
+    union {
+        uint64_t node; /* TABLE: who holds it */
+        /* GRANT, RELEASE: not 0 if an earlier transaction can still commit
+         * (replication/handover.h). A TABLE carries this in `index`. */
+        uint64_t in_doubt;
+    };
 };
 
 #define MESSAGE_LEASE_BYTES 64u

@@ -26,7 +26,7 @@
 
 static uint64_t now_of(const struct group_state *g)
 {
-    return g->node->env.now_us(g->node);
+    return lease_clock_us(&g->node->env);
 }
 
 static uint64_t lease_us(const struct group_state *g)
@@ -153,6 +153,7 @@ void leases_leader_changed(struct group_state *g, uint64_t leader,
     leader_proof_begin(&g->proof, term);
     lease_table_begin(&g->leases, term, opens);
     g->leases.known = opens == now;
+    g->leases.in_doubt = opens > now;
     if (opens > now) {
         g->taking_us = 0;
         ask_former(g, now);
@@ -259,7 +260,14 @@ static void on_grant_or_recall(struct group_state *g, uint64_t peer,
         return;
     }
     if (kind == MESSAGE_LEASE_GRANT) {
-        lease_granted(m->local, l);
+        struct lease_message grant = *l;
+
+        /* The database may have moved here with a transaction outstanding. The
+         * leader of this shard knows nothing about the leases of another. */
+        if (g->machine.moves.n_decided > 0 && lease_is_first(m->local)) {
+            grant.in_doubt = true;
+        }
+        lease_granted(m->local, &grant);
     } else {
         lease_recalled(m->local, l->epoch);
     }
@@ -273,7 +281,7 @@ static void on_lease(struct group_state *g, uint64_t peer, uint8_t kind,
         on_ask(g, peer, l);
         break;
     case MESSAGE_LEASE_RELEASE:
-        lease_table_release(&g->leases, peer, &l->db, l->epoch);
+        lease_table_release(&g->leases, peer, l);
         step(g);
         break;
     case MESSAGE_LEASE_PROBE:

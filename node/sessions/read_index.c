@@ -1,11 +1,12 @@
 #include "node/sessions/read_index.h"
 #include "node/core/send.h"
+#include "replication/lease.h"
 
 #define AGAIN_US 2000u
 
 static uint64_t now_of(const struct group_state *g)
 {
-    return g->node->env.now_us(g->node);
+    return lease_clock_us(&g->node->env);
 }
 
 void read_index_packet(struct group_state *g, const struct lease_message *l)
@@ -40,6 +41,13 @@ static bool has_read(struct group_state *g, uint64_t moment_us)
     return groups_applied(g->node->groups, g->group) >= g->proof.read.index;
 }
 
+/* A frozen database may already take commits in another shard, so its old shard
+ * cannot vouch for it. A file that is not placed has no txid to compare. */
+static bool is_located(const struct database *db)
+{
+    return db->m != NULL && !db->m->frozen && db->placed;
+}
+
 void read_index_find(struct database *db, struct session *s)
 {
     struct node *n = db->env->data;
@@ -48,7 +56,7 @@ void read_index_find(struct database *db, struct session *s)
         n->groups == NULL) {
         return;
     }
-    if (db->m != NULL && has_read(&n->group[db->group], s->wait_from_us)) {
+    if (is_located(db) && has_read(&n->group[db->group], s->wait_from_us)) {
         s->wait_txid = db->m->position.txid;
     } else {
         db->env->wake_after(db->env->data, db, AGAIN_US);

@@ -9,6 +9,7 @@
 #include "node/files/changed.h"
 #include "node/sessions/program.h"
 #include "node/sessions/server_internal.h"
+#include "replication/lease.h"
 #include "replication/proposals.h"
 #include "replication/resume.h"
 #include "replication/slot.h"
@@ -148,7 +149,7 @@ static void on_wait(struct session *s, const struct session_wait *w)
     struct database *db = s->db;
 
     s->wait_txid = w->txid;
-    s->wait_from_us = db->env->now_us(db->env->data);
+    s->wait_from_us = lease_clock_us(db->env);
     s->wait_until_us =
         db->env->now_us(db->env->data) + (uint64_t)w->timeout_ms * 1000 + 1;
     db->env->wake_after(db->env->data, db, (uint64_t)w->timeout_ms * 1000 + 1);

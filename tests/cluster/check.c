@@ -525,6 +525,7 @@ void check_free(struct check *c)
     free(c->accepted.slots);
     free(c->failed.slots);
     free(c->votes.slots);
+    free(c->answers.absent.slots);
     model_free(c);
     free(c);
 }

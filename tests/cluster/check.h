@@ -2,6 +2,7 @@
 #ifndef TESTS_CLUSTER_CHECK_H
 #define TESTS_CLUSTER_CHECK_H
 
+#include "tests/cluster/check_answers.h"
 #include "tests/cluster/guest.h"
 #include "tests/cluster/key_map.h"
 
@@ -76,6 +77,7 @@ struct check {
     struct map accepted; /* of a database's token: txid */
     struct map failed;   /* tokens that were told to have failed */
     struct map votes;    /* of a node, group and term: for whom */
+    struct answers answers;
     struct conf confs[SIM_SHARDS]; /* the last committed */
     /* A group that has a node whose store is lost. */
     bool stale[SIM_NODES_MAX][SIM_SHARDS];

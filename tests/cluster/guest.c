@@ -17,6 +17,7 @@
 #include <string.h>
 
 #include "base/out_of_memory.h"
+#include "tests/cluster/check_answers.h"
 #include "tests/cluster/guest.h"
 
 #define LOCK_WAIT_US (10 * MS)
@@ -115,6 +116,7 @@ static void go_on(struct guest *g)
 {
     struct sim *s = g->node->sim;
 
+    answers_locked(g, g->chained ? g->link.txid : g->base.txid);
     become(g, GUEST_WRITING);
     g->has_asked = g->declined = false;
     if (g->reads) {
@@ -217,6 +219,7 @@ static void begin(struct guest *g)
 
     g->seen = g->node->files[g->db].version;
     g->least = check_acknowledged(s, g->db, &g->least_of);
+    answers_begin(g);
     if ((!s->calm || g->asked > 0) && guest_chain_take(g)) {
         go_on(g);
         return;
@@ -280,6 +283,7 @@ static void propose(struct guest *g)
     }
     g->link.token = g->token;
     g->link.txid++;
+    answers_proposed(g, g->chained ? g->link.txid : g->base.txid + 1);
     await(g);
 }
 
@@ -471,6 +475,7 @@ void guest_told(struct guest *g, const struct letter *l)
     } else if (g->state == GUEST_WAITING && kind == SESSION_COMMITTED) {
         committed(g, &l->position);
     } else if (g->state == GUEST_WAITING && kind == SESSION_UNKNOWN) {
+        answers_unknown(g);
         in_doubt(g);
     } else if (g->state == GUEST_WAITING &&
                (kind == SESSION_CONFLICT || kind == SESSION_FAILED)) {
@@ -535,6 +540,7 @@ void guests_init(struct sim_node *n)
                    (!n->sim->plan.crowded || i == SIM_DBS);
         step_after(g, draw(n->sim, 3 * SECOND));
     }
+    answers_start_reader(n);
 }
 
 void guests_free(struct sim_node *n)

@@ -68,6 +68,12 @@ struct guest {
     struct guest_part offered;
     unsigned offered_content;
     struct session_link link; /* whose outcome it waits for */
+    struct {
+        uint64_t committed; /* The newest txid when it asked for the lock. */
+        bool overtaken;     /* Another session has had the lock since. */
+        uint64_t txid;      /* Its proposal gets this txid; 0 if it has none. */
+        uint64_t proposed_us;
+    } answers; /* check_answers.c owns these fields. */
 };
 
 struct guest_step {

@@ -298,6 +298,7 @@ static void note_accepted(struct sim *s, const struct model_db *m,
             sim_places[m->place], *txid, m->position.txid);
     }
     *txid = m->position.txid;
+    answers_accepted(s, key);
     if (map_get(&s->check->failed, key) != 0) {
         violation(s,
                   "%s: at %" PRIu64

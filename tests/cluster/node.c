@@ -149,6 +149,9 @@ static void change_env(struct sim_node *n)
     if (n->sim->plan.mutant == MUTANT_UNREAD_LOG) {
         n->node.env.applied = all_applied;
     }
+    if (n->sim->plan.mutant == MUTANT_NO_HISTORY) {
+        n->node.env.find_outcome = NULL;
+    }
 }
 
 /* ---- what the groups tell, looked at on the way -------------------------- */

@@ -48,6 +48,9 @@ enum sim_mutant {
     MUTANT_EARLY_ACK,    /* the disk calls writes durable before they are */
     MUTANT_LOST_VOTE,    /* votes are forgotten by a crash */
     MUTANT_NO_FENCE,     /* who asks what became of a commit hears: nothing */
+    MUTANT_NO_DOUBT,     /* A new lease holder never fences the previous one. */
+    MUTANT_NO_HISTORY,   /* Outcomes come from the token ring alone. */
+    MUTANT_READ_FROZEN,  /* A strict read trusts a database that is moving. */
     MUTANT_SAY_FAILED,   /* an unknown outcome is told as a failure */
     MUTANT_UNREAD_LOG,   /* turns are granted before the log has been read */
     MUTANT_NO_SYNC,      /* files are called durable without a sync */

@@ -286,13 +286,14 @@ static void a_commit_is_told_by_a_snapshot(void **state)
     stage_close(t);
 }
 
-static void a_token_that_is_too_old_is_unknown(void **state)
+static void a_commit_older_than_the_snapshot_is_found_by_a_peer(void **state)
 {
     struct stage *t = open_with_guests();
 
     (void)state;
     lose_an_answer(t, TOKEN_RING + 10);
-    assert_int_equal(t->sim->report.unknown, 1);
+    assert_int_equal(guest_commits(t->sim->nodes[C].guests[0]), 3);
+    assert_int_equal(t->sim->report.unknown, 0);
     assert_int_equal(t->sim->report.asides, 0);
     stage_close(t);
 }
@@ -410,7 +411,7 @@ int main(void)
         cmocka_unit_test(a_leader_steps_down_while_its_snapshot_waits),
         cmocka_unit_test(leaders_change_during_an_install),
         cmocka_unit_test(a_commit_is_told_by_a_snapshot),
-        cmocka_unit_test(a_token_that_is_too_old_is_unknown),
+        cmocka_unit_test(a_commit_older_than_the_snapshot_is_found_by_a_peer),
         cmocka_unit_test(nodes_are_away_in_turn),
         cmocka_unit_test(a_node_without_its_file_forgets_nothing),
         cmocka_unit_test(what_only_the_own_log_has_is_read),

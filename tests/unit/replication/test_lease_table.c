@@ -80,7 +80,8 @@ static void ask(struct lease_table *t, uint64_t node)
 
 static void give_back(struct lease_table *t, uint64_t node)
 {
-    lease_table_release(t, node, &db, granted.epoch);
+    lease_table_release(
+        t, node, &(struct lease_message){.db = db, .epoch = granted.epoch});
     step(t);
 }
 
@@ -139,8 +140,9 @@ static void a_release_of_an_older_grant_changes_nothing(void **state)
     old = granted.epoch;
     ask(t, 1); /* the first grant was lost */
     assert_true(granted.epoch > old);
-    lease_table_release(t, 1, &db, old);
-    lease_table_release(t, 2, &db, granted.epoch);
+    lease_table_release(t, 1, &(struct lease_message){.db = db, .epoch = old});
+    lease_table_release(
+        t, 2, &(struct lease_message){.db = db, .epoch = granted.epoch});
     assert_int_equal(holder(t), 1);
 }
 
@@ -533,7 +535,8 @@ static void a_table_counts_more_than_what_a_node_says_it_holds(void **state)
     step(t);
     assert_int_equal(holder(t), 2);
     assert_string_equal(heard(), "");
-    lease_table_release(t, 2, &db, granted.epoch);
+    lease_table_release(
+        t, 2, &(struct lease_message){.db = db, .epoch = granted.epoch});
     step(t);
     assert_string_equal(heard(), "G1 ");
     buf_close(&out);

@@ -1,0 +1,54 @@
+/* Excludes the transactions of earlier lease holders before a lock is granted.
+ *
+ * A node can lose its lease while one of its transactions is open or on its way
+ * to the log: it crashes, is partitioned, or its program is idle for too long.
+ * That transaction is in doubt. Compare-and-swap accepts it for as long as the
+ * database stays at its base, so it could appear after a later write lock has
+ * shown it to be absent.
+ *
+ * The leader therefore marks a grant as "in doubt" unless the previous holder
+ * released the lease with nothing outstanding (lease_table.h). The new holder
+ * then grants no lock until the log has accepted one of its own transactions
+ * after the grant. No earlier holder can have built on that transaction. If the
+ * node has none of its own, it proposes an empty one (fence.h). */
+#ifndef REPLICATION_HANDOVER_H
+#define REPLICATION_HANDOVER_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct database;
+
+/* Only handover.c uses these fields. */
+struct handover {
+    bool in_doubt;
+    /* The log has been read up to the grant, and the database was at `txid`. */
+    bool marked;
+    uint64_t txid;
+    /* The last fence was sent to `leader` at `sent_us`, with base `sent_txid`.
+     * `leader` is 0 if none was sent. */
+    uint64_t leader, sent_us, sent_txid;
+};
+
+/* Records that the node has received a grant that is in doubt. */
+void handover_begin(struct database *db);
+
+/* Ends the doubt if the log allows it. Call this only while lease_is_good().
+ * Returns true if this call ended it. */
+bool handover_advance(struct database *db);
+
+/* Returns true while a transaction of an earlier holder can still commit. */
+bool handover_in_doubt(const struct database *db);
+
+/* Returns true if no lock may be granted before a fence. A database without
+ * content cannot be fenced, so its doubt does not block. */
+bool handover_blocks_lock(const struct database *db);
+
+/* Proposes a fence if one is needed and none is on its way. Call this only
+ * while lease_is_good() and no local transaction is open or undecided. */
+void handover_fence(struct database *db);
+
+/* Returns true if a fence was proposed recently and is still undecided. */
+bool handover_is_fencing(const struct database *db);
+
+#endif
