@@ -9,6 +9,7 @@
 #include "node/files/applier.h"
 #include "node/files/scrub.h"
 #include "node/sessions/outcome_query.h"
+#include "node/sessions/drain.h"
 #include "node/sessions/program.h"
 #include "node/sessions/server.h"
 
@@ -174,6 +175,7 @@ int db_env_fill(struct node *n)
                              .may_show = changes_may_show,
                              .cpu_us = program_cpu_us,
                              .find_outcome = outcome_query,
+                             .admits_writers = drain_admits_writers,
                              .wake = env_wake,
                              .wake_after = env_wake_after};
     n->env.times.idle_us = o->idle_seconds * 1000000u;

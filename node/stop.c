@@ -1,6 +1,6 @@
 /* The orderly stop.
  *
- *   commits under way finish (a second at most) -> sessions are closed ->
+ *   open transactions finish (sessions/drain.h) -> sessions are closed ->
  *   leadership is handed over, groups are closed -> what was accepted is
  *   applied, jobs end -> files are written back and let go -> the loop ends */
 #include "node/stop.h"
@@ -11,21 +11,10 @@
 #include "node/images/backup.h"
 #include "node/images/images.h"
 #include "node/node.h"
+#include "node/sessions/drain.h"
 #include "node/sessions/server.h"
-#include "replication/slot_kept.h"
 
 #define DRAIN_MS 3000u
-
-static bool any_owner(const struct node *n)
-{
-    for_each_database (db, n) {
-        slot_look(db);
-        if (db->owner != NULL || !chain_is_idle(db)) {
-            return true;
-        }
-    }
-    return false;
-}
 
 static void on_groups_stopped(void *data)
 {
@@ -77,7 +66,7 @@ static void close_files(struct node *n)
 void stop_step(struct node *n)
 {
     if (!n->sessions_closed) {
-        if (any_owner(n) && n->env.now_us(n) < n->stop_at_us) {
+        if (!drain_step(n)) {
             return;
         }
         close_sessions(n);

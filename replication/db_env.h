@@ -77,6 +77,9 @@ struct db_env {
      * outcome_query(). NULL means that there is no other source. */
     bool (*find_outcome)(void *data, struct database *db, uint64_t txid,
                          uint64_t *asked_us, struct outcome *out);
+    /* Returns false if no new write transaction may begin in `db`, because the
+     * node is stopping. NULL: one always may. */
+    bool (*admits_writers)(void *data, const struct database *db);
     /* Look at `db` again, soon and not from inside this call. */
     void (*wake)(void *data, struct database *db);
     /* The same, after so many microseconds at the latest. One time is kept per

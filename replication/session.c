@@ -35,6 +35,13 @@ void session_refuse(struct session *s, uint8_t reason, const char *text)
     s->db->env->session_send(s->db->env->data, s, &m);
 }
 
+bool session_may_begin(const struct database *db)
+{
+    const struct db_env *env = db->env;
+
+    return env->admits_writers == NULL || env->admits_writers(env->data, db);
+}
+
 struct session *session_first_waiting(const struct database *db)
 {
     struct list *l = list_first(&db->waiters);

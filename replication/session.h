@@ -103,6 +103,8 @@ struct proposal {
 /* Where a pointer is returned, NULL says that there is none. */
 void session_turn(struct session *s, enum turn next);
 void session_refuse(struct session *s, uint8_t reason, const char *text);
+/* May a waiting session begin a write transaction? */
+bool session_may_begin(const struct database *db);
 struct session *session_first_waiting(const struct database *db);
 /* Who was given a turn last, and has it still. */
 struct session *session_writing(const struct database *db);

@@ -57,7 +57,7 @@ static bool may_grant(struct database *db)
 {
     const struct db_env *env = db->env;
 
-    if (!file_is_current(db)) {
+    if (!file_is_current(db) || !session_may_begin(db)) {
         return false;
     }
     if (!env->quorum_fresh(env->data, db->group)) {

@@ -3,7 +3,6 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#include "base/err.h"
 #include "vfs/guest_fork.h"
 #include "vfs/guest_talk.h"
 
@@ -12,13 +11,13 @@ static atomic_uint writers;
 
 void guest_attached_begin(struct guest_client *c)
 {
-    c->sure = false;
+    c->role = ATTACHED_OPEN;
     atomic_fetch_add(&writers, 1);
 }
 
 void guest_attached_end(struct guest_client *c)
 {
-    (void)c;
+    c->role = ATTACHED_NONE;
     atomic_fetch_sub(&writers, 1);
 }
 
@@ -29,45 +28,8 @@ static bool is_open(const struct guest_client *other, const void *arg)
     const struct guest_client *c = arg;
 
     return other != c && other->user != NULL && c->user != NULL &&
-           *other->user == *c->user && other->granted && !other->sure &&
+           *other->user == *c->user && other->role == ATTACHED_OPEN &&
            (other->mutex == NULL || pthread_mutex_trylock(other->mutex) == 0);
-}
-
-static int answer(struct guest_client *c)
-{
-    struct session_message m = {.kind = SESSION_CONFIRM};
-    int rc = guest_talk_send(c, &m);
-
-    if (rc == 0) {
-        rc = guest_talk_receive(c, guest_talk_in_ms(c->answer_ms), &m);
-    }
-    if (rc != 0) {
-        guest_talk_broken(c, rc);
-        return ERR_CLOSED;
-    }
-    switch (m.kind) {
-    case SESSION_GRANT:
-        return 0;
-    case SESSION_CONFLICT:
-        return guest_talk_fail(c, ERR_CONFLICT,
-                               "another transaction came first");
-    case SESSION_REFUSED:
-        return guest_talk_refused(c, &m.refused);
-    default:
-        guest_talk_broken(c, ERR_CORRUPT);
-        return ERR_CLOSED;
-    }
-}
-
-static int confirm(struct guest_client *c)
-{
-    if (!guest_client_alive(c)) {
-        return ERR_CLOSED;
-    }
-    /* A node of an older version does not know the question. */
-    return c->slot == NULL || !slot_confirms(c->slot, c->token.start)
-               ? 0
-               : answer(c);
 }
 
 int guest_attached_confirm(struct guest_client *c)
@@ -75,13 +37,16 @@ int guest_attached_confirm(struct guest_client *c)
     struct guest_client *other;
     int rc = 0;
 
-    c->sure = true;
+    if (c->role == ATTACHED_FOLLOWS) {
+        return 0;
+    }
+    c->role = ATTACHED_FIRST;
     if (atomic_load(&writers) < 2) {
         return 0;
     }
     while (rc == 0 && (other = guest_fork_find(is_open, c)) != NULL) {
-        other->sure = true;
-        rc = confirm(other);
+        other->role = ATTACHED_FOLLOWS;
+        rc = guest_client_confirm(other);
         if (rc != 0) {
             guest_talk_fail(c, rc, "an attached database cannot be committed");
         }
@@ -90,4 +55,12 @@ int guest_attached_confirm(struct guest_client *c)
         }
     }
     return rc;
+}
+
+int guest_attached_code(const struct guest_client *c, int rc)
+{
+    return c->role != ATTACHED_FOLLOWS || rc == SQLITE_OK ||
+                   rc == MARMOT_IOERR_UNKNOWN
+               ? rc
+               : MARMOT_IOERR_PARTIAL;
 }

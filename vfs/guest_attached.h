@@ -18,4 +18,8 @@ void guest_attached_end(struct guest_client *c);
  * guest_client_propose, and nothing has been proposed. */
 int guest_attached_confirm(struct guest_client *c);
 
+/* Returns the SQLite code for a write of `c` that ended with `rc`. A failure
+ * becomes MARMOT_IOERR_PARTIAL if another database was committed before. */
+int guest_attached_code(const struct guest_client *c, int rc);
+
 #endif

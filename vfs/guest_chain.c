@@ -173,5 +173,5 @@ int guest_chain_read(struct guest_db *db, void *bytes, int len, int64_t offset)
 
 int guest_chain_commit_ends(const struct guest_db *db)
 {
-    return db->chain.shows == CHAIN_LOST ? SQLITE_BUSY_SNAPSHOT : SQLITE_OK;
+    return db->chain.shows == CHAIN_LOST ? SQLITE_ABORT_ROLLBACK : SQLITE_OK;
 }

@@ -37,6 +37,14 @@ static inline void guest_offer_clear(struct guest_offer *o)
     o->memory = NULL;
 }
 
+/* The part of a database in a commit that may span several of them. */
+enum attached_role {
+    ATTACHED_NONE,   /* The session has no write lock. */
+    ATTACHED_OPEN,   /* The commit has not begun. */
+    ATTACHED_FIRST,  /* This database is committed first. */
+    ATTACHED_FOLLOWS /* Another database is committed before this one. */
+};
+
 struct guest_client {
     const char *path;       /* of the socket; borrowed */
     int fd;                 /* -1: not connected */
@@ -57,7 +65,7 @@ struct guest_client {
     uint32_t answer_ms;     /* how long a commit may wait for its answer */
     sqlite3 *const *user;   /* the connection that has the file open, or NULL */
     pthread_mutex_t *mutex; /* held by who uses it; NULL: nobody else can */
-    bool sure; /* its commit will not meet another: guest_attached */
+    enum attached_role role; /* Owned by guest_attached.c. */
 
     bool has_views; /* its connection can take part in a chain */
     bool asked;     /* for the lock, since it last had it */
@@ -128,11 +136,16 @@ bool guest_client_owns(struct guest_client *c);
 bool guest_client_alive(struct guest_client *c);
 
 /* Propose a transaction under the lock and wait for its fate: 0 committed;
- * ERR_CONFLICT lost the race; ERR_CLOSED surely not proposed; ERR_FULL,
+ * ERR_CONFLICT rejected by the node; ERR_CLOSED surely not proposed; ERR_FULL,
  * ERR_BUSY, ERR_READONLY, ERR_IO surely failed; ERR_UNKNOWN_OUTCOME: the
  * connection has been dropped. When the node goes away meanwhile, the next one
  * that starts is asked what became of it. */
 int guest_client_propose(struct guest_client *c, const struct proposal *p);
+
+/* Wait until the node confirms that the open transaction can still commit: its
+ * base is the newest committed state, and the lease is valid. Returns 0 or an
+ * error of guest_client_propose other than ERR_UNKNOWN_OUTCOME. */
+int guest_client_confirm(struct guest_client *c);
 
 /* Give the lock back. With `keep`, and unless the node wants it, nothing is
  * said and it is kept for the next time. `state` belongs to UNLOCK_PUBLISHED.

@@ -31,7 +31,7 @@ int guest_code_commit(int err)
     case ERR_CONFLICT:
     case ERR_BUSY:
     case ERR_CLOSED:
-        return SQLITE_BUSY_SNAPSHOT;
+        return SQLITE_ABORT_ROLLBACK;
     case ERR_READONLY:
         return SQLITE_READONLY;
     case ERR_FOREIGN:

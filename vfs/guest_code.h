@@ -7,8 +7,9 @@
  * busy handler. */
 int guest_code_lock(int err);
 
-/* The commit frame: the transaction is rolled back. Never plain SQLITE_BUSY,
- * which would let SQLite take the retried COMMIT for done. */
+/* The commit frame: SQLite rolls the transaction back. The result is never in
+ * the SQLITE_BUSY or SQLITE_LOCKED family, because those codes tell a program
+ * that the transaction is still open and that it can repeat the COMMIT. */
 int guest_code_commit(int err);
 
 /* Any earlier frame: SQLite survives only I/O errors and FULL there. */

@@ -63,6 +63,15 @@ static int resume(struct guest_client *c,
     return rc;
 }
 
+/* The node has refused a commit. REASON_IO stands for every reason for which
+ * the transaction can be run again (wire/session_failure.h). */
+static int refused(struct guest_client *c, const struct session_refused *r)
+{
+    int err = guest_talk_refused(c, r);
+
+    return err == ERR_IO ? ERR_CONFLICT : err;
+}
+
 /* `question` is for the next node, should this one go away. */
 static int await(struct guest_client *c, const struct session_message *question,
                  uint64_t bytes)
@@ -91,7 +100,7 @@ static int await(struct guest_client *c, const struct session_message *question,
         return guest_talk_fail(c, ERR_CONFLICT,
                                "another transaction came first");
     case SESSION_FAILED:
-        return guest_talk_refused(c, &m.refused);
+        return refused(c, &m.refused);
     case SESSION_UNKNOWN:
         return unknown(c, "the node does not know what became of a commit");
     default:
@@ -132,6 +141,39 @@ int guest_client_outcome(struct guest_client *c,
         c->resumed = false;
     }
     return rc;
+}
+
+int guest_client_confirm(struct guest_client *c)
+{
+    struct session_message m = {.kind = SESSION_CONFIRM};
+    int rc;
+
+    if (!guest_client_alive(c)) {
+        return ERR_CLOSED;
+    }
+    if (c->slot == NULL || !slot_confirms(c->slot, c->token.start)) {
+        return 0; /* A node of release b3ea596 does not know the request. */
+    }
+    rc = guest_talk_send(c, &m);
+    if (rc == 0) {
+        rc = guest_talk_receive(c, guest_talk_in_ms(c->answer_ms), &m);
+    }
+    if (rc != 0) {
+        guest_talk_broken(c, rc);
+        return ERR_CLOSED;
+    }
+    switch (m.kind) {
+    case SESSION_GRANT:
+        return 0;
+    case SESSION_CONFLICT:
+        return guest_talk_fail(c, ERR_CONFLICT,
+                               "another transaction came first");
+    case SESSION_REFUSED:
+        return refused(c, &m.refused);
+    default:
+        guest_talk_broken(c, ERR_CORRUPT);
+        return ERR_CLOSED;
+    }
 }
 
 int guest_client_propose(struct guest_client *c, const struct proposal *p)

@@ -4,6 +4,7 @@
 
 #include "base/err.h"
 #include "base/failpoint.h"
+#include "vfs/guest_attached.h"
 #include "vfs/guest_chain.h"
 #include "vfs/guest_code.h"
 #include "vfs/guest_create.h"
@@ -105,6 +106,7 @@ static int file_write(sqlite3_file *file, const void *bytes, int len,
                       sqlite3_int64 offset)
 {
     struct guest_file *f = of(file);
+    int rc;
 
     if (!is_managed(f) || f->kind == GUEST_JOURNAL) {
         return f->real->pMethods->xWrite(f->real, bytes, len, offset);
@@ -112,9 +114,10 @@ static int file_write(sqlite3_file *file, const void *bytes, int len,
     if (guest_db_forked(f->db)) {
         return SQLITE_IOERR_WRITE;
     }
-    return f->kind == GUEST_WAL
-               ? guest_wal_write(f->db, bytes, (size_t)len, offset)
-               : main_write(f, bytes, len, offset);
+    rc = f->kind == GUEST_WAL
+             ? guest_wal_write(f->db, bytes, (size_t)len, offset)
+             : main_write(f, bytes, len, offset);
+    return guest_attached_code(&f->db->client, rc);
 }
 
 static int file_truncate(sqlite3_file *file, sqlite3_int64 size)
@@ -197,7 +200,9 @@ static int managed_control(struct guest_db *db, int op, void *argument)
     case SQLITE_FCNTL_PRAGMA:
         return guest_pragma(db, argument);
     case SQLITE_FCNTL_SYNC:
-        return db->fresh.active ? guest_create_commit(db) : SQLITE_NOTFOUND;
+        return db->fresh.active
+                   ? guest_attached_code(&db->client, guest_create_commit(db))
+                   : SQLITE_NOTFOUND;
     case SQLITE_FCNTL_COMMIT_PHASETWO:
         return db->view.active ? guest_chain_commit_ends(db) : SQLITE_NOTFOUND;
     case SQLITE_FCNTL_SIZE_HINT:

@@ -13,6 +13,11 @@
  * cluster accepted it, it will appear by itself. Never retry blindly. */
 #define MARMOT_IOERR_UNKNOWN (SQLITE_IOERR | (200 << 8))
 
+/* The transaction wrote to several databases. Its changes to one of them were
+ * rolled back after those to an earlier one may have been committed. Check the
+ * data before you run the transaction again. */
+#define MARMOT_IOERR_PARTIAL (SQLITE_IOERR | (201 << 8))
+
 /* Register the VFS under the name "marmot", once per process; as the default
  * VFS if `as_default`, which may be done later, too. Returns an SQLite code.
  *

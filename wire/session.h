@@ -42,6 +42,9 @@
  *                                          declines
  *   OUTCOME                  ->   COMMITTED | CONFLICT | UNKNOWN
  *                                          (may take long)
+ *
+ * On the socket, the node sends CONFLICT as FAILED or REFUSED
+ * (session_failure.h). Nodes of releases b3ea596 and 7e8d81b send it unchanged.
  */
 #ifndef WIRE_SESSION_H
 #define WIRE_SESSION_H

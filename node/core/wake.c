@@ -1,8 +1,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "node/node.h"
-
-#define FINISH_US 1000000u /* commits under way, at the stop */
+#include "replication/slot_kept.h"
 
 /* While there are groups they have their turn at the end of the loop's. */
 static void on_idle(uv_idle_t *h)
@@ -113,8 +112,11 @@ void stop_begin(struct node *n)
     if (n->stopping) {
         return;
     }
+    for_each_database (db, n) {
+        slot_look(db); /* finds transactions that began without a message */
+    }
     n->stopping = true;
-    n->stop_at_us = n->env.now_us(n) + FINISH_US;
+    n->stop_at_us = n->env.now_us(n) + DRAIN_TRANSACTIONS_US;
     log_info("stopping", "node=%llu", (unsigned long long)n->env.node_id);
     for_each_database (db, n) {
         node_wake(n, db);

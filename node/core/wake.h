@@ -25,6 +25,10 @@ void node_wake_after(struct node *n, struct database *db, uint64_t us);
 bool node_will_sync(const struct node *n);
 void node_wake_after_sync(struct node *n, struct database *db);
 
+/* How long a stopping node waits for open transactions. Together with the rest
+ * of the stop, this stays below the 10 s that container runtimes allow. */
+#define DRAIN_TRANSACTIONS_US 5000000u
+
 /* Begin the orderly stop (stop.c). */
 void stop_begin(struct node *n);
 /* The same with an error line and exit status 1. */

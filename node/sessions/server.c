@@ -20,6 +20,7 @@
 #include "node/sessions/server_internal.h"
 #include "replication/slot.h"
 #include "replication/slot_kept.h"
+#include "wire/session_failure.h"
 
 #define READ_BYTES 65536u
 /* A session asks one thing at a time. */
@@ -111,6 +112,7 @@ static void write_later(struct conn *c, const uint8_t *bytes, size_t len)
 void server_send(void *data, struct session *s, const struct session_message *m)
 {
     struct conn *c = conn_of(s);
+    struct session_message reworded = session_failure_reword(c->request, m);
     struct buf out;
     uv_buf_t b;
     int n;
@@ -120,7 +122,7 @@ void server_send(void *data, struct session *s, const struct session_message *m)
         return;
     }
     buf_init(&out, SESSION_BYTES_MAX);
-    if (session_encode(m, &out) == 0) {
+    if (session_encode(&reworded, &out) == 0) {
         b = uv_buf_init((char *)out.data, (unsigned)out.len);
         n = uv_try_write((uv_stream_t *)&c->pipe, &b, 1);
         n = n < 0 ? 0 : n;
@@ -214,6 +216,7 @@ static int parse(struct conn *c, const uint8_t *bytes, size_t len, size_t *used)
         rv = session_decode(bytes + *used, len - *used, &m, &n);
         if (rv == 0) {
             *used += n;
+            c->request = m.kind;
             rv = request(&c->session, &m);
         }
     }

@@ -39,6 +39,7 @@ struct conn {
     size_t skip;   /* bytes to come of one that nobody is going to hear */
     bool greeted;  /* it was welcomed once */
     bool closing;
+    uint8_t request; /* The kind of the last message received. */
 };
 
 static inline struct conn *conn_of(struct session *s)

@@ -93,7 +93,7 @@ class Case(unittest.TestCase):
 
     def assertRefused(self, session, statement, name="SQLITE_BUSY"):
         """The statement fails with that error; returns the SqlError."""
-        if marmot.VIA and name == "SQLITE_BUSY_SNAPSHOT":
+        if marmot.VIA and name == "SQLITE_ABORT_ROLLBACK":
             name = "SQLITE_IOERR_WRITE"  # all that a write can say
         with self.assertRaises(marmot.SqlError) as caught:
             session.sql(statement)

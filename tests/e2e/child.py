@@ -61,7 +61,7 @@ class Child:
                    rate=None):
         """Insert rows for a while; what was acknowledged, what was not.
 
-        An error other than a refused lock may still have committed: its row
+        An error other than a refused lock or a rollback may still have committed: its row
         is listed as unknown. With a `rate`, at most so many rows a second, in
         bursts: files in memory hold nobody back as a disk would."""
         acknowledged, unknown, refused, longest = [], [], 0, 0.0
@@ -73,7 +73,7 @@ class Child:
                 self.db().execute(sql, (tag, i))
                 acknowledged.append(i)
             except sqlite3.OperationalError as error:
-                if error.sqlite_errorname.startswith("SQLITE_BUSY"):
+                if error.sqlite_errorname.startswith(("SQLITE_BUSY", "SQLITE_ABORT")):
                     refused += 1
                 else:
                     unknown.append([i, error.sqlite_errorname])

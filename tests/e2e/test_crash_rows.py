@@ -260,7 +260,7 @@ class Node(Rows):
                     home.env = {}
                     home.start()
                     home.wait_log(r"\bwaiting db=main\b")
-                self.assertRefused(session, "COMMIT", "SQLITE_BUSY_SNAPSHOT")
+                self.assertRefused(session, "COMMIT", "SQLITE_ABORT_ROLLBACK")
                 self.rolled_back(session)
                 if late:
                     home.kill()
@@ -280,7 +280,7 @@ class Node(Rows):
         with self.assertRaises(marmot.SqlError) as refused:
             session.sql("COMMIT")
         self.assertIn(refused.exception.name,
-                      ("SQLITE_BUSY_SNAPSHOT", "SQLITE_IOERR_WRITE"))
+                      ("SQLITE_ABORT_ROLLBACK", "SQLITE_IOERR_WRITE"))
         self.rolled_back(session)
         self.restarts(session, home, "frames")
         self.finish()
@@ -304,7 +304,7 @@ class Node(Rows):
             session.receive()
             happened = True
         except marmot.SqlError as error:
-            self.assertEqual(error.name, "SQLITE_BUSY_SNAPSHOT", str(error))
+            self.assertEqual(error.name, "SQLITE_ABORT_ROLLBACK", str(error))
             self.rolled_back(session)
             happened = False
         if committed is not None:

@@ -64,7 +64,7 @@ class FullDisk(Case):
             session.sql("INSERT INTO blobs VALUES(2)")
         except marmot.SqlError as failed:
             self.assertIn(failed.name, ("SQLITE_FULL", "SQLITE_BUSY",
-                                        "SQLITE_BUSY_SNAPSHOT"), str(failed))
+                                        "SQLITE_ABORT_ROLLBACK"), str(failed))
             return False
         return True
 

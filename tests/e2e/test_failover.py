@@ -102,7 +102,7 @@ class Failover(Case):
             session.receive()
             expected = 1
         except marmot.SqlError as failed:
-            self.assertEqual(failed.name, "SQLITE_BUSY_SNAPSHOT", str(failed))
+            self.assertEqual(failed.name, "SQLITE_ABORT_ROLLBACK", str(failed))
             expected = 0
         self.writes(session, "INSERT INTO rows VALUES('r', 2)")
         for node in cluster.nodes:

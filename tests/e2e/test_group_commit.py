@@ -229,7 +229,7 @@ class Behind(FailCase):
         self.second.send("sql", sql="COMMIT")
         self.assertTrue(eventually(lambda: len(self.armed_second.acted()) == 2))
         self.lose_first()
-        self.assertRaisesRegex(marmot.SqlError, "BUSY_SNAPSHOT", self.second.receive)
+        self.assertRaisesRegex(marmot.SqlError, "ABORT_ROLLBACK", self.second.receive)
         self.writes(self.second, "INSERT INTO rows SELECT 'n', count(*) FROM rows")
         self.assertWhole(self.nodes, {("other", 1), ("n", 1)})
 
@@ -237,7 +237,7 @@ class Behind(FailCase):
         self.chain()
         self.assertEqual(self.second.sql(ALL), [["first", 1]])
         self.lose_first()
-        self.assertRefused(self.second, "COMMIT", "SQLITE_BUSY_SNAPSHOT")
+        self.assertRefused(self.second, "COMMIT", "SQLITE_ABORT_ROLLBACK")
         self.assertWhole(self.nodes, {("other", 1)})
         self.assertEqual(self.second.sql(ALL), [["other", 1]])
 

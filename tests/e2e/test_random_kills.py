@@ -74,7 +74,7 @@ class Writer(threading.Thread):
                 session.sql(statement, *parameters)
             self.acknowledged.add(row)
         except marmot.SqlError as error:
-            if not error.name.startswith("SQLITE_BUSY"):
+            if not error.name.startswith(("SQLITE_BUSY", "SQLITE_ABORT")):
                 self.unknown.add(row)
             raise_if_dead(error)
             self.roll_back(session)

@@ -5,7 +5,7 @@ import re
 import time
 
 import marmot
-from case import Case
+from case import ROWS, Case
 
 
 class Stop(Case):
@@ -56,13 +56,36 @@ class Stop(Case):
         session.sql("INSERT INTO rows VALUES('open', 1)")
         cluster[1].process.terminate()
         self.assertEqual(cluster[1].wait_exit(15), 0)
-        with self.assertRaises(marmot.SqlError):
-            session.sql("COMMIT")
+        self.assertIn("transaction_aborted db=main", cluster[1].log())
+        self.assertRefused(session, "COMMIT", "SQLITE_ABORT_ROLLBACK")
         session.close()
         cluster[1].start().wait_ready()
         self.writes(cluster.session(1), "INSERT INTO rows VALUES('next', 1)")
         for node in cluster.nodes:
             self.assertSees(node, [("next",)], "SELECT tag FROM rows")
+
+    def test_an_open_transaction_finishes_and_no_new_one_begins(self):
+        """The transaction outlasts a refused writer, and locks an attached
+        database only after the stop has begun."""
+        cluster = self.cluster(1, databases=("main", "other"), start=False)
+        node = cluster[1]
+        for name in cluster.databases:
+            marmot.make_database(node.path(name), ROWS)
+        cluster.start()
+        late = cluster.session(1, "other", busy_ms=1200)
+        self.writes(late, "INSERT INTO rows VALUES('before', 1)")
+        both = cluster.session(1, busy_ms=20000,
+                               setup=f"ATTACH '{node.path('other')}' AS other")
+        both.script("BEGIN; INSERT INTO main.rows VALUES('open', 1)")
+        node.process.terminate()
+        node.wait_log(r"\bstopping node=")
+        self.assertRefused(late, "INSERT INTO rows VALUES('late', 1)")
+        both.sql("INSERT INTO other.rows VALUES('open', 1)")
+        both.sql("COMMIT")
+        self.assertEqual(node.wait_exit(15), 0)
+        self.assertNotIn("transaction_aborted", node.log())
+        self.assertEqual(marmot.read_plain(node.path("other"), "SELECT tag FROM rows"),
+                         [("before",), ("open",)])
 
     def test_writes_go_on_while_one_node_stops(self):
         """An orderly stop of the leader costs the others no error."""

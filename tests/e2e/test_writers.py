@@ -112,8 +112,8 @@ class LongTransactions(Case):
         started = time.monotonic()
         other.receive()
         self.assertGreater(time.monotonic() - started, 1.5)
-        failed = self.assertRefused(holder, "COMMIT", "SQLITE_BUSY_SNAPSHOT")
-        self.assertIn("database is locked", str(failed))
+        failed = self.assertRefused(holder, "COMMIT", "SQLITE_ABORT_ROLLBACK")
+        self.assertNotIn("locked", str(failed))
         self.writes(holder, "INSERT INTO rows VALUES('again', 1)")
         for node in cluster.nodes:
             self.assertSees(node, [("again",), ("other",)],
@@ -141,7 +141,7 @@ class TwoDatabases(Case):
             both.sql("INSERT INTO other.rows VALUES('both', ?)", attempt)
             if attempt == 0:
                 rival.sql("INSERT INTO rows VALUES('rival', 1)")
-                self.assertRefused(both, "COMMIT", "SQLITE_BUSY_SNAPSHOT")
+                self.assertRefused(both, "COMMIT", "SQLITE_ABORT_ROLLBACK")
             else:
                 both.sql("COMMIT")
         for node in cluster.nodes:

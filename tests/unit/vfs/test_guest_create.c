@@ -135,14 +135,14 @@ static void creation_fails(enum fake_answer answer, uint8_t reason,
 static void a_creation_that_fails_leaves_an_empty_file(void **state)
 {
     (void)state;
-    creation_fails(FAKE_CONFLICT, 0, SQLITE_BUSY_SNAPSHOT);
-    creation_fails(FAKE_FAIL, REASON_BUSY, SQLITE_BUSY_SNAPSHOT);
+    creation_fails(FAKE_CONFLICT, 0, SQLITE_ABORT_ROLLBACK);
+    creation_fails(FAKE_FAIL, REASON_BUSY, SQLITE_ABORT_ROLLBACK);
     creation_fails(FAKE_FAIL, REASON_FULL, SQLITE_FULL);
     creation_fails(FAKE_FAIL, REASON_READONLY, SQLITE_READONLY);
-    creation_fails(FAKE_FAIL, REASON_IO, SQLITE_IOERR_WRITE);
+    creation_fails(FAKE_FAIL, REASON_IO, SQLITE_ABORT_ROLLBACK);
     creation_fails(FAKE_UNKNOWN, 0, MARMOT_IOERR_UNKNOWN);
     creation_told(FAKE_HANG_UP, 0, SESSION_UNKNOWN, MARMOT_IOERR_UNKNOWN);
-    creation_told(FAKE_HANG_UP, 0, SESSION_CONFLICT, SQLITE_BUSY_SNAPSHOT);
+    creation_told(FAKE_HANG_UP, 0, SESSION_CONFLICT, SQLITE_ABORT_ROLLBACK);
 }
 
 static void a_creation_whose_answer_was_lost_is_asked_for_again(void **state)

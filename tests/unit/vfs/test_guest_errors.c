@@ -58,10 +58,10 @@ static void commit_answered(enum fake_answer answer, uint8_t reason,
     commit_told(answer, reason, 0, expected);
 }
 
-static void a_lost_race_is_busy_snapshot(void **state)
+static void a_lost_race_is_rolled_back(void **state)
 {
     (void)state;
-    commit_answered(FAKE_CONFLICT, 0, SQLITE_BUSY_SNAPSHOT);
+    commit_answered(FAKE_CONFLICT, 0, SQLITE_ABORT_ROLLBACK);
 }
 
 static void a_commit_without_room_is_full(void **state)
@@ -73,7 +73,7 @@ static void a_commit_without_room_is_full(void **state)
 static void a_commit_that_surely_failed_may_be_repeated(void **state)
 {
     (void)state;
-    commit_answered(FAKE_FAIL, REASON_BUSY, SQLITE_BUSY_SNAPSHOT);
+    commit_answered(FAKE_FAIL, REASON_BUSY, SQLITE_ABORT_ROLLBACK);
 }
 
 static void a_commit_on_a_replica_is_readonly(void **state)
@@ -82,10 +82,10 @@ static void a_commit_on_a_replica_is_readonly(void **state)
     commit_answered(FAKE_FAIL, REASON_READONLY, SQLITE_READONLY);
 }
 
-static void a_commit_that_broke_the_node_is_an_io_error(void **state)
+static void a_commit_that_the_node_rejects_is_rolled_back(void **state)
 {
     (void)state;
-    commit_answered(FAKE_FAIL, REASON_IO, SQLITE_IOERR_WRITE);
+    commit_answered(FAKE_FAIL, REASON_IO, SQLITE_ABORT_ROLLBACK);
 }
 
 static void an_unknown_outcome_has_its_own_code(void **state)
@@ -127,10 +127,10 @@ static void a_commit_whose_answer_was_lost_is_asked_for_again(void **state)
     fixture_free(f);
 }
 
-static void a_commit_that_lost_with_its_node_is_busy_snapshot(void **state)
+static void a_commit_that_lost_with_its_node_is_rolled_back(void **state)
 {
     (void)state;
-    commit_told(FAKE_HANG_UP, 0, SESSION_CONFLICT, SQLITE_BUSY_SNAPSHOT);
+    commit_told(FAKE_HANG_UP, 0, SESSION_CONFLICT, SQLITE_ABORT_ROLLBACK);
 }
 
 /* Readers see it, and the lock is free: others write at once. */
@@ -335,7 +335,7 @@ static void a_commit_whose_node_went_away_before_it_may_be_repeated(
     must(db, "BEGIN IMMEDIATE; INSERT INTO t(v) VALUES (1)");
     stop_serving(f);
     serve(f);
-    assert_int_equal(try_sql(db, "COMMIT"), SQLITE_BUSY_SNAPSHOT);
+    assert_int_equal(try_sql(db, "COMMIT"), SQLITE_ABORT_ROLLBACK);
     assert_unharmed(f, db, 1);
     sqlite3_close(db);
     fixture_free(f);
@@ -401,16 +401,16 @@ static void a_silent_node_does_not_stretch_a_busy_timeout(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_lost_race_is_busy_snapshot),
+        cmocka_unit_test(a_lost_race_is_rolled_back),
         cmocka_unit_test(a_commit_without_room_is_full),
         cmocka_unit_test(a_commit_that_surely_failed_may_be_repeated),
         cmocka_unit_test(a_commit_on_a_replica_is_readonly),
-        cmocka_unit_test(a_commit_that_broke_the_node_is_an_io_error),
+        cmocka_unit_test(a_commit_that_the_node_rejects_is_rolled_back),
         cmocka_unit_test(an_unknown_outcome_has_its_own_code),
         cmocka_unit_test(
             a_node_that_cannot_say_what_became_of_it_is_an_unknown_outcome),
         cmocka_unit_test(a_commit_whose_answer_was_lost_is_asked_for_again),
-        cmocka_unit_test(a_commit_that_lost_with_its_node_is_busy_snapshot),
+        cmocka_unit_test(a_commit_that_lost_with_its_node_is_rolled_back),
         cmocka_unit_test(a_resumed_commit_is_published_as_any_other),
         cmocka_unit_test(a_node_that_starts_again_in_time_is_asked),
         cmocka_unit_test(

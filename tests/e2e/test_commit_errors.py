@@ -1,0 +1,64 @@
+"""The error code of a failed COMMIT tells what became of the transaction."""
+
+import os
+import pathlib
+import signal
+import unittest
+
+import failpoints
+import marmot
+from case import ROWS
+from failpoints import ALL, FailCase
+
+BEFORE = os.environ.get("MARMOT_BEFORE")
+
+# Python has no name for MARMOT_IOERR_PARTIAL, so this program checks the number.
+TWO_DATABASES = """
+import sqlite3, sys
+db = sqlite3.connect(sys.argv[1], timeout=20, isolation_level=None)
+db.execute("ATTACH ? AS other", (sys.argv[2],))
+db.executescript('''BEGIN IMMEDIATE; INSERT INTO main.rows VALUES('main', 1);
+                    INSERT INTO other.rows VALUES('other', 1)''')
+try:
+    db.execute("COMMIT")
+except sqlite3.Error as error:
+    sys.exit(error.sqlite_errorcode != 10 | 201 << 8)
+sys.exit(2)
+"""
+
+
+class CommitErrors(FailCase):
+    @unittest.skipIf(marmot.VIA, "a failed write has one code")
+    def test_half_of_a_transaction_is_not_reported_as_rolled_back(self):
+        """The node dies after the first of two databases has committed."""
+        cluster = self.cluster(1, databases=("main", "other"), start=False)
+        node = cluster[1]
+        for name in cluster.databases:
+            marmot.make_database(node.path(name), ROWS)
+        cluster.start()
+        armed = self.armed(node, "guest.shown:1:pause")
+        armed.on()
+        env = marmot.environment(
+            False, LD_PRELOAD=failpoints.BUILD / "libmarmot-preload.so",
+            **armed.environment())
+        program = marmot.spawn([marmot.PYTHON, "-c", TWO_DATABASES, node.path(),
+                                node.path("other")], env=env)
+        self.addCleanup(program.kill)
+        self.assertTrue(marmot.eventually(lambda: failpoints.is_stopped(program)))
+        node.kill()
+        program.send_signal(signal.SIGCONT)
+        self.assertEqual(program.wait(30), 0)
+        node.start().wait_ready()
+        self.assertSees(node, [("main", 1)], ALL)
+        self.assertSees(node, [], ALL, "other")
+
+    @unittest.skipUnless(BEFORE, "MARMOT_BEFORE names no build of the release before")
+    def test_a_released_library_does_not_report_a_conflict_as_busy(self):
+        cluster = self.rows_cluster(3, flags=["-idle-seconds", "1"])
+        old = cluster.session(1, busy_ms=20000, env={
+            "LD_PRELOAD": pathlib.Path(BEFORE).resolve() / "libmarmot-preload.so"})
+        old.script("BEGIN IMMEDIATE; INSERT INTO rows VALUES('idle', 1)")
+        self.writes(cluster.session(2, busy_ms=20000),
+                    "INSERT INTO rows VALUES('rival', 1)")
+        self.assertRefused(old, "COMMIT", "SQLITE_IOERR_WRITE")
+        self.assertSees(cluster[1], [("rival", 1)], ALL)
