@@ -43,6 +43,8 @@ struct copy {
     void (*free)(void *);
     void (*log)(int, const char *, ...);
     void *(*vfs_find)(const char *);
+    struct copy_calls calls;
+    bool ready; /* All of the above is final. Accessed atomically. */
 };
 
 static struct copy copies[COPIES_MAX] = {
@@ -82,6 +84,7 @@ static bool take_over(struct copy *c, const char *path)
     void *library = dlopen(path, RTLD_NOLOAD | RTLD_NOW);
 
     c->below = c->vfs_find(NULL);
+    c->calls.results = lookup_in(library, GUEST_RESULTS_SYMBOL);
     *(void **)&c->make_default = lookup_in(library, "marmot_register");
     return c->make_default != NULL && c->make_default(1) == SQLITE_OK;
 }
@@ -120,6 +123,10 @@ static void find_functions(struct copy *c)
         {"sqlite3_free", &c->free},
         {"sqlite3_log", &c->log},
         {"sqlite3_vfs_find", &c->vfs_find},
+        {"sqlite3_step", &c->calls.step},
+        {"sqlite3_exec", &c->calls.exec},
+        {"sqlite3_get_table", &c->calls.get_table},
+        {"sqlite3_blob_open", &c->calls.blob_open},
     };
     void *module = lookup_module(c->module);
 
@@ -149,6 +156,55 @@ static void begin(void)
     if (file >= 0) {
         close(file);
     }
+}
+
+/* ---- statements ---------------------------------------------------------- */
+
+/* The start of struct sqlite3_vfs. */
+struct vfs_head {
+    int version, file_size, path_max;
+    const struct vfs_head *next;
+};
+
+static bool has_vfs(const struct copy *c, const void *vfs)
+{
+    const struct vfs_head *v = c->vfs_find == NULL ? NULL : c->vfs_find(NULL);
+
+    while (v != NULL && v != vfs) {
+        v = v->next;
+    }
+    return v != NULL;
+}
+
+/* While a copy is being prepared, its own statements already arrive here. */
+const struct copy_calls *copy_calls_by_vfs(const void *vfs)
+{
+    for (int i = 0; vfs != NULL && i < COPIES_MAX; i++) {
+        const struct copy *c = &copies[i];
+        if ((c == beginning || __atomic_load_n(&c->ready, __ATOMIC_ACQUIRE)) &&
+            has_vfs(c, vfs)) {
+            return &c->calls;
+        }
+    }
+    return NULL;
+}
+
+void copy_calls_by_caller(const void *caller, struct copy_calls *calls)
+{
+    *(void **)&calls->step = lookup_sqlite("sqlite3_step", caller);
+    *(void **)&calls->exec = lookup_sqlite("sqlite3_exec", caller);
+    *(void **)&calls->get_table = lookup_sqlite("sqlite3_get_table", caller);
+    *(void **)&calls->blob_open = lookup_sqlite("sqlite3_blob_open", caller);
+    calls->results = NULL;
+}
+
+struct copy *copy_bypassed(struct copy *c)
+{
+    copy_prepare(c);
+    if (c->calls.results != NULL) {
+        c->calls.results->bypassed();
+    }
+    return c;
 }
 
 /* ---- opening ------------------------------------------------------------- */
@@ -186,6 +242,7 @@ void copy_prepare(struct copy *c)
     }
     beginning = c;
     pthread_once(&c->once, begin);
+    __atomic_store_n(&c->ready, true, __ATOMIC_RELEASE);
     /* SQLite has put its own default back since: sqlite3_shutdown(). Another
      * VFS is the program's choice. */
     if (c->registered && c->vfs_find(NULL) == c->below) {

@@ -78,19 +78,19 @@ struct door {
 
 /* Whoever has a function by its address says nothing of itself when it calls,
  * so each copy has functions of its own. */
-#define DOOR(n)                                                              \
-    static int open_##n(const char *name, struct sqlite3 **db)               \
-    {                                                                        \
-        return copy_open(copy_at(n), name, db);                              \
-    }                                                                        \
-    static int open16_##n(const void *name, struct sqlite3 **db)             \
-    {                                                                        \
-        return copy_open16(copy_at(n), name, db);                            \
-    }                                                                        \
-    static int open_v2_##n(const char *name, struct sqlite3 **db, int flags, \
-                           const char *vfs)                                  \
-    {                                                                        \
-        return copy_open_v2(copy_at(n), name, db, flags, vfs);               \
+#define DOOR(n)                                                               \
+    static int open_##n(const char *name, struct sqlite3 **db)                \
+    {                                                                         \
+        return copy_open(copy_bypassed(copy_at(n)), name, db);                \
+    }                                                                         \
+    static int open16_##n(const void *name, struct sqlite3 **db)              \
+    {                                                                         \
+        return copy_open16(copy_bypassed(copy_at(n)), name, db);              \
+    }                                                                         \
+    static int open_v2_##n(const char *name, struct sqlite3 **db, int flags,  \
+                           const char *vfs)                                   \
+    {                                                                         \
+        return copy_open_v2(copy_bypassed(copy_at(n)), name, db, flags, vfs); \
     }
 #define DOOR_OF(n)                        \
     {                                     \
@@ -180,7 +180,7 @@ EXPORT void *dlopen(const char *name, int flags)
     open = lookup_in(handle, "sqlite3_open");
     copy = open == NULL ? NULL : copy_of(open);
     if (copy != NULL) {
-        copy_prepare(copy);
+        copy_bypassed(copy);
     }
     return handle;
 }

@@ -10,13 +10,14 @@
  *   unlocks, the read mark last         the view ends, the real lock goes
  *
  * What the view shows may never be committed. A transaction that proposes fails
- * with it; whoever else has read it waits to hear what became of it. */
+ * with it; any other result waits for the outcome (guest_results.h). */
 #include "vfs/guest_chain.h"
 
 #include "base/clock.h"
 #include "base/failpoint.h"
 #include "vfs/guest_attached.h"
 #include "vfs/guest_code.h"
+#include "vfs/guest_results.h"
 #include "vfs/guest_wait.h"
 
 enum { WRITE = 0, READ0 = 3 };
@@ -26,7 +27,8 @@ void guest_chain_begin(struct guest_db *db, int slot)
     struct guest_client *c = &db->client;
 
     c->retries = c->retries || guest_wait_was_for(c->fd);
-    if (!c->retries || !guest_client_has_offer(c) ||
+    if (!c->retries || !guest_results_can_hold(db) ||
+        !guest_client_has_offer(c) ||
         !guest_view_snapshot(&db->view, slot - READ0)) {
         return;
     }
@@ -66,6 +68,25 @@ static void make_sure(struct guest_db *db)
     }
     db->chain.shows = err == 0 ? CHAIN_COMMITTED : CHAIN_LOST;
     db->chain.position = db->client.base;
+}
+
+bool guest_chain_confirm(struct guest_db *db)
+{
+    int err;
+
+    if (db->chain.shows != CHAIN_UNSURE || db->view.confirmed) {
+        return db->chain.shows != CHAIN_LOST;
+    }
+    err = guest_client_confirm(&db->client);
+    if (err != 0) {
+        guest_db_refused(db, "what a transaction has read is not committed",
+                         err);
+        db->chain.shows = CHAIN_LOST;
+        return false;
+    }
+    db->view.confirmed = true;
+    db->view.read_uncommitted = false;
+    return true;
 }
 
 static int take_ticket(struct guest_db *db)
@@ -117,6 +138,7 @@ static int lock_write(struct guest_db *db)
     guest_wait_end();
     db->client.granted = db->client.chained = true;
     guest_db_begin_writing(db, db->view.offer.chain.page_size);
+    guest_results_begin(db);
     FAILPOINT("guest.chained");
     return SQLITE_OK;
 }
@@ -124,6 +146,7 @@ static int lock_write(struct guest_db *db)
 static int unlock_write(struct guest_db *db)
 {
     bool failed = db->capture.phase == CAPTURE_LOST;
+    bool reported = failed || db->chain.shows == CHAIN_LOST;
 
     guest_client_leave_chain(&db->client);
     if (capture_unlock(&db->capture)) {
@@ -135,6 +158,8 @@ static int unlock_write(struct guest_db *db)
     db->writer = false;
     guest_attached_end(&db->client);
     make_sure(db);
+    guest_results_end(db, db->chain.shows == CHAIN_LOST && !reported &&
+                              db->view.read_uncommitted);
     return SQLITE_OK;
 }
 
@@ -163,12 +188,16 @@ int guest_chain_lock(struct guest_db *db, int slot, int flags)
  * to read instead. */
 int guest_chain_read(struct guest_db *db, void *bytes, int len, int64_t offset)
 {
+    int rc;
+
     if (!db->writer && offset >= db->view.offer.chain.page_size) {
         make_sure(db);
     }
-    return db->chain.shows == CHAIN_LOST
-               ? SQLITE_ABORT_ROLLBACK
-               : guest_view_read(&db->view, bytes, len, offset);
+    rc = guest_view_read(&db->view, bytes, len, offset);
+    if (db->writer && db->view.read_uncommitted && !guest_results_in_step(db)) {
+        (void)guest_chain_confirm(db); /* There is no later chance to wait. */
+    }
+    return db->chain.shows == CHAIN_LOST ? SQLITE_ABORT_ROLLBACK : rc;
 }
 
 int guest_chain_commit_ends(const struct guest_db *db)

@@ -14,6 +14,10 @@ void guest_chain_begin(struct guest_db *db, int slot);
 int guest_chain_lock(struct guest_db *db, int slot, int flags);
 int guest_chain_read(struct guest_db *db, void *bytes, int len, int64_t offset);
 
+/* While the connection is writing: waits until the transactions before its own
+ * are committed. Returns false if they are not; its own then cannot commit. */
+bool guest_chain_confirm(struct guest_db *db);
+
 /* COMMIT is about to return, also one that has written nothing. */
 int guest_chain_commit_ends(const struct guest_db *db);
 

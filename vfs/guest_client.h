@@ -67,10 +67,11 @@ struct guest_client {
     pthread_mutex_t *mutex; /* held by who uses it; NULL: nobody else can */
     enum attached_role role; /* Owned by guest_attached.c. */
 
-    bool has_views; /* its connection can take part in a chain */
-    bool asked;     /* for the lock, since it last had it */
-    bool declined;  /* and has not used a turn in a chain since */
-    bool retries;   /* SQLite has come from its busy handler */
+    unsigned connections; /* More than 1 if they share a page cache. */
+    bool has_views;       /* its connection can take part in a chain */
+    bool asked;           /* for the lock, since it last had it */
+    bool declined;        /* and has not used a turn in a chain since */
+    bool retries;         /* SQLite has come from its busy handler */
     struct guest_offer offer;
     bool chained;             /* what is `granted` is a turn in a chain, */
     struct session_link link; /* behind this transaction */

@@ -268,7 +268,6 @@ static int file_shm_map(sqlite3_file *file, int region, int size, int extend,
     }
     if (rc == SQLITE_OK && *out != NULL && is_managed(f)) {
         rc = guest_view_map(&f->db->view, (uint32_t)region, out);
-        f->db->client.has_views = guest_view_is_possible(&f->db->view);
     }
     return rc;
 }

@@ -26,6 +26,7 @@
 #include "vfs/guest_create.h"
 #include "vfs/guest_log.h"
 #include "vfs/guest_order.h"
+#include "vfs/guest_results.h"
 #include "vfs/guest_wait.h"
 
 enum { WRITE = 0, CKPT = 1, READ0 = 3, READ1 = 4, RESET_SLOTS = 4 };
@@ -123,6 +124,8 @@ static int lock_write(struct guest_db *db)
                   db->path, sqlite3_libversion());
         return SQLITE_READONLY;
     }
+    db->client.has_views =
+        guest_view_is_possible(&db->view) && guest_results_can_hold(db);
     rc = retake(db) ? SQLITE_OK : ask(db);
     if (rc != SQLITE_OK) {
         return rc;

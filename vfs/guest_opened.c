@@ -116,7 +116,7 @@ static int refuse_version(const char *name, char **message)
 int guest_opened(sqlite3 *db, char **message, const sqlite3_api_routines *api)
 {
     sqlite3_file *file = NULL;
-    const struct guest_db *ours;
+    struct guest_db *ours;
     const char *name;
 
     (void)api;
@@ -132,6 +132,7 @@ int guest_opened(sqlite3 *db, char **message, const sqlite3_api_routines *api)
         name = sqlite3_db_filename(db, "main");
         return is_managed(name) ? past_us(db, name, message) : SQLITE_OK;
     }
+    ours->client.connections++;
     if (ours->managed && !guest_order_known() &&
         sqlite3_db_readonly(db, "main") == 0) {
         return refuse_version(ours->path, message);

@@ -132,6 +132,7 @@ int guest_view_begin(struct guest_view *v, struct guest_offer *offer,
     }
     wal_index_publish(&own, &h);
     v->active = true;
+    v->read_uncommitted = v->confirmed = false;
     v->wal = wal;
     v->offer = *offer;
     offer->memory = NULL;
@@ -163,6 +164,7 @@ int guest_view_read(struct guest_view *v, void *bytes, int len, int64_t offset)
     }
     for (size_t i = 0; i < c->count; i++) {
         if (get_le32(c->numbers + 4 * i) == number) {
+            v->read_uncommitted |= number != 1 && !v->confirmed;
             memcpy(bytes, c->images + i * c->page_size + within, (size_t)len);
             return SQLITE_OK;
         }

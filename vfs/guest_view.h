@@ -34,6 +34,11 @@ struct guest_view {
     uint32_t min_frame, max_frame; /* of the snapshot */
     struct guest_offer offer;
     struct guest_scratch scratch;
+    /* SQLite has read a page of the offer, and the node has not confirmed it.
+     * Page 1 does not count, because a chain never changes the schema. */
+    bool read_uncommitted;
+    bool confirmed; /* The node has confirmed that the offer is committed. */
+    int changes;    /* sqlite3_total_changes after the last step. */
 };
 
 /* Until then all zeros: there are no views. */

@@ -307,7 +307,8 @@ bool slot_recorded(const struct slot_page *page, uint64_t txid,
 bool slot_chains(const struct slot_page *page, uint64_t start)
 {
     return start != 0 &&
-           __atomic_load_n(&page->chain_start, __ATOMIC_SEQ_CST) == start;
+           (__atomic_load_n(&page->chain_start, __ATOMIC_SEQ_CST) == start ||
+            __atomic_load_n(&page->old_chain_start, __ATOMIC_SEQ_CST) == start);
 }
 
 void slot_allow_chains(struct slot_page *page, uint64_t start)

@@ -56,13 +56,16 @@ struct slot_page {
         uint64_t txid; /* written last */
         struct wal_state state;
     } record;
-    uint64_t chain_start; /* of a node that makes chains */
-    uint64_t ticket;      /* or TICKET_NO_CHAIN, TICKET_GONE */
+    uint64_t old_chain_start; /* Only release 7e8d81b writes it. */
+    uint64_t ticket;          /* or TICKET_NO_CHAIN, TICKET_GONE */
     /* Equals `start` if the running node maintains `lease_until_us`. */
     uint64_t lease_start;
     /* The end of the node's lease on clock_boot_us(). The other times stay on
      * clock_us(), because released libraries read them. */
     uint64_t lease_until_us;
+    /* The start of a node that makes chains. The library of release 7e8d81b
+     * cannot hold results back, and does not know this field. */
+    uint64_t chain_start;
 };
 
 enum { TICKET_NO_CHAIN, TICKET_GONE };

@@ -108,7 +108,7 @@ static void unlock(struct guest *g, enum unlock_kind kind)
     } else if (g->resumed) {
         hang_up(g);
     }
-    g->chained = g->resumed = false;
+    g->chained = g->resumed = g->holding = false;
     rest(g);
 }
 
@@ -119,6 +119,11 @@ static void go_on(struct guest *g)
     answers_locked(g, g->chained ? g->link.txid : g->base.txid);
     become(g, GUEST_WRITING);
     g->has_asked = g->declined = false;
+    g->holding = !g->holding && guest_chain_hold(g);
+    if (g->holding) {
+        step_after(g, s->answer_us);
+        return;
+    }
     if (g->reads) {
         step_after(g, draw(s, 200));
         return;
@@ -410,6 +415,11 @@ static void on_step(struct sim *s, void *data)
         rest(g);
         break;
     case GUEST_WRITING:
+        if (g->holding) {
+            hang_up(g); /* CONFIRM was not answered in time. */
+            unlock(g, UNLOCK_NOTHING);
+            break;
+        }
         propose(g);
         break;
     case GUEST_WAITING:
@@ -467,6 +477,13 @@ void guest_told(struct guest *g, const struct letter *l)
 
     if (g->state >= GUEST_LOCKING && g->state <= GUEST_PARKED) {
         while_locking(g, l);
+    } else if (g->holding && kind == SESSION_GRANT) {
+        guest_chain_result(g);
+        go_on(g);
+    } else if (g->holding &&
+               (kind == SESSION_CONFLICT || kind == SESSION_REFUSED)) {
+        post_to_node(g, SESSION_UNLOCK)->unlock = UNLOCK_NOTHING;
+        unlock(g, UNLOCK_NOTHING);
     } else if (g->state == GUEST_WAITING && g->chained &&
                (kind == SESSION_COMMITTED || kind == SESSION_CONFLICT ||
                 kind == SESSION_FAILED)) {
@@ -488,7 +505,9 @@ void guest_told(struct guest *g, const struct letter *l)
 
 void guest_cut_off(struct guest *g)
 {
-    if (g->state == GUEST_WAITING) {
+    if (g->holding) {
+        unlock(g, UNLOCK_NOTHING);
+    } else if (g->state == GUEST_WAITING) {
         g->resumed = true;
         become(g, GUEST_RESUMING);
         step_after(g, 0);
@@ -509,7 +528,7 @@ void guest_kill(struct guest *g)
           0);
     hang_up(g);
     let_go(g);
-    g->lives = g->granted = g->resumed = g->chained = false;
+    g->lives = g->granted = g->resumed = g->chained = g->holding = false;
     become(g, GUEST_IDLE);
     step_after(g, draw_between(g->node->sim, 100 * MS, 2 * SECOND));
 }

@@ -63,6 +63,7 @@ struct guest {
     uint32_t n_changed;
     bool has_asked;             /* for the lock, since it last had it */
     bool declined;              /* a turn in a chain, since then */
+    bool holding;               /* It waits for the answer to CONFIRM. */
     bool chained;               /* its turn is one in a chain, upon `next` */
     struct session_chain offer; /* ticket 0: none */
     struct guest_part offered;
@@ -117,6 +118,13 @@ void guest_cut_off(struct guest *g);
 /* Take the turn that was offered; g->next is what it sees then. False: there is
  * none any more, or it prefers the slot. */
 bool guest_chain_take(struct guest *g);
+/* In some turns, the program is about to get a result that depends on the
+ * earlier transactions. Returns true if the session has sent CONFIRM for it. */
+bool guest_chain_hold(struct guest *g);
+/* The program gets that result: everything that it has read is committed. */
+void guest_chain_result(struct guest *g);
+/* Check the error code that libraries make of the answer to a commit. */
+void guest_check_code(struct guest *g, const struct session_message *m);
 /* Check the answer about g->link. */
 void guest_chain_told(struct guest *g, const struct letter *l);
 

@@ -1,8 +1,12 @@
 /* What a session sees and is told in a chain, as vfs/guest_chain.c has it. */
+#include <sqlite3.h>
 #include <string.h>
 
 #include "base/bytes.h"
-#include "tests/cluster/guest.h"
+#include "base/err.h"
+#include "tests/cluster/check.h"
+#include "vfs/guest_code.h"
+#include "wire/session_failure.h"
 
 static void lay_over(struct guest *g)
 {
@@ -41,6 +45,49 @@ bool guest_chain_take(struct guest *g)
     }
     faults_moment(g->node);
     return true;
+}
+
+void guest_chain_result(struct guest *g)
+{
+    const struct position read = {.txid = g->link.txid};
+
+    check_chained(g->node, g->content, &read, &g->next);
+}
+
+bool guest_chain_hold(struct guest *g)
+{
+    struct sim *s = g->node->sim;
+
+    if (!g->chained || g->conn == NULL || s->calm || !chance(s, 1, 4)) {
+        return false;
+    }
+    if (s->plan.mutant == MUTANT_EARLY_RESULT) {
+        guest_chain_result(g);
+        return false;
+    }
+    post_to_node(g, SESSION_CONFIRM);
+    return true;
+}
+
+/* SQLite rolls back after each of these answers. Released libraries report
+ * CONFLICT and REASON_BUSY as SQLITE_BUSY_SNAPSHOT. */
+void guest_check_code(struct guest *g, const struct session_message *m)
+{
+    struct sim *s = g->node->sim;
+    struct session_message sent = *m;
+
+    if (m->kind != SESSION_CONFLICT && m->kind != SESSION_FAILED) {
+        return;
+    }
+    if (s->plan.mutant != MUTANT_SAY_BUSY) {
+        sent = session_failure_reword(
+            g->holding ? SESSION_CONFIRM : SESSION_PROPOSE, m);
+    }
+    if (sent.kind == SESSION_CONFLICT || sent.refused.reason == REASON_BUSY ||
+        (guest_code_commit(ERR_CONFLICT) & 0xff) == SQLITE_BUSY) {
+        violation(s, "node %u db %u: a rolled-back commit returns SQLITE_BUSY",
+                  g->node->number + 1, g->db);
+    }
 }
 
 void guest_chain_told(struct guest *g, const struct letter *l)

@@ -60,6 +60,9 @@ void server_send(void *data, struct session *session,
     c->references++;
     l->conn = c;
     l->kind = m->kind;
+    if (c->guest != NULL) {
+        guest_check_code(c->guest, m);
+    }
     if (n->sim->plan.mutant == MUTANT_SAY_FAILED &&
         m->kind == SESSION_UNKNOWN) {
         l->kind = SESSION_CONFLICT;
@@ -209,6 +212,8 @@ static void on_node_letter(struct sim *s, void *data)
             slot_park(&c->session);
         } else if (l->kind == SESSION_PROPOSE) {
             take_part(c, l);
+        } else if (l->kind == SESSION_CONFIRM) {
+            slot_confirm(&c->session);
         } else if (l->kind == SESSION_QUEUE) {
             slot_queue(&c->session, true);
         } else if (l->kind == SESSION_RESUME || l->kind == SESSION_OUTCOME) {

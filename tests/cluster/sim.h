@@ -80,6 +80,8 @@ enum sim_mutant {
     MUTANT_CORRUPT_STANDS,  /* A node with a corrupt log stands for election. */
     MUTANT_CORRUPT_OLD_TERM, /* A corrupt log keeps the term that is left. */
     MUTANT_EARLY_REPAIR,      /* Hearing a leader counts as the repair. */
+    MUTANT_SAY_BUSY,     /* Released libraries get CONFLICT. */
+    MUTANT_EARLY_RESULT, /* A chained session does not hold a result. */
 };
 
 struct sim_plan {

@@ -192,6 +192,18 @@ static void mistakes_with_a_corrupt_log_are_noticed(void **state)
     assert_notice(MUTANT_EARLY_REPAIR, 0, 3);
 }
 
+static void a_rollback_that_returns_busy_is_noticed(void **state)
+{
+    (void)state;
+    assert_noticed(MUTANT_SAY_BUSY);
+}
+
+static void a_result_that_is_not_held_back_is_noticed(void **state)
+{
+    (void)state;
+    assert_noticed(MUTANT_EARLY_RESULT);
+}
+
 /* Where a file stands is noted so that it need not be kept aside: a matter of
  * room and time, of no transaction. */
 static void a_place_that_is_not_noted_costs_copies_only(void **state)
@@ -237,6 +249,8 @@ int main(void)
         cmocka_unit_test(a_turn_in_a_chain_that_was_withdrawn_is_noticed),
         cmocka_unit_test(a_chained_writer_that_misses_pages_is_noticed),
         cmocka_unit_test(mistakes_with_a_corrupt_log_are_noticed),
+        cmocka_unit_test(a_rollback_that_returns_busy_is_noticed),
+        cmocka_unit_test(a_result_that_is_not_held_back_is_noticed),
         cmocka_unit_test(a_place_that_is_not_noted_costs_copies_only),
     };
 

@@ -70,6 +70,9 @@ class Crowds(LinesCase):
     def test_the_newest_sqlite(self):
         self.assertGreater(self.draw([1], env={"LD_LIBRARY_PATH": NEWEST}), 0)
 
+    def test_a_connection_with_a_temporary_database_joins_no_chain(self):
+        self.assertEqual(self.draw([1], setup="CREATE TEMP TABLE copy(a)"), 0)
+
     def test_it_can_be_switched_off(self):
         self.assertEqual(self.draw([1], flags=["-group-commit", "off"]), 0)
 
@@ -186,12 +189,12 @@ class Behind(FailCase):
 
     def test_nobody_else_sees_either_before_the_quorum(self):
         self.chain()
-        self.write()
-        self.assertEqual(marmot.read_plain(self.node.path(), ALL), [])
-        self.assertEqual(self.nodes.session(1).sql(ALL), [])
         before, upon = (int(session.value("PRAGMA marmot_position").split(":")[0])
                         for session in (self.nodes.session(1), self.second))
         self.assertEqual(upon, before + 1)
+        self.write()
+        self.assertEqual(marmot.read_plain(self.node.path(), ALL), [])
+        self.assertEqual(self.nodes.session(1).sql(ALL), [])
         self.both_commit()
         self.assertEqual(set(marmot.read_plain(self.node.path(), ALL)), BOTH)
         self.assertWhole(self.nodes, BOTH)
@@ -214,8 +217,10 @@ class Behind(FailCase):
         """As in SQLite: its connection writes on until another one has."""
         self.chain()
         self.write()
+        self.signal_others(signal.SIGCONT)
+        self.first.receive()
         self.assertEqual(self.second.call("first", sql=ALL), ["first", 1])
-        self.both_commit()
+        self.second.sql("COMMIT")
         self.writes(self.second, "INSERT INTO rows VALUES('second', 3)")
         self.first.sql("INSERT INTO rows VALUES('first', 4)")
         self.assertRefused(self.second, "DELETE FROM rows", "SQLITE_BUSY_SNAPSHOT")
@@ -233,9 +238,40 @@ class Behind(FailCase):
         self.writes(self.second, "INSERT INTO rows SELECT 'n', count(*) FROM rows")
         self.assertWhole(self.nodes, {("other", 1), ("n", 1)})
 
-    def test_also_when_it_has_only_read(self):
+    def assertHeldAndLost(self, sql):
+        self.second.send("sql", sql=sql)
+        self.lose_first()
+        self.assertRaisesRegex(marmot.SqlError, "INTERRUPT", self.second.receive)
+        self.assertWhole(self.nodes, {("other", 1)})
+        self.assertEqual(self.second.sql(ALL), [["other", 1]])
+
+    def test_a_query_does_not_return_a_row_that_never_commits(self):
         self.chain()
-        self.assertEqual(self.second.sql(ALL), [["first", 1]])
+        self.assertHeldAndLost(ALL)
+
+    def test_a_constraint_does_not_fail_on_a_row_that_never_commits(self):
+        self.chain()
+        self.assertHeldAndLost("INSERT INTO rows(rowid, tag) VALUES(1, 'second')")
+
+    def test_a_rollback_reports_that_returned_rows_never_commit(self):
+        self.chain()
+        self.assertEqual(self.second.sql("UPDATE rows SET n = 2 RETURNING tag"),
+                         [["first"]])
+        self.assertHeldAndLost("ROLLBACK")
+
+    def test_a_held_error_is_returned_when_the_first_commits(self):
+        self.chain()
+        self.second.send("sql", sql="INSERT INTO rows(rowid) VALUES(1)")
+        self.signal_others(signal.SIGCONT)
+        self.first.receive()
+        self.assertRaisesRegex(marmot.SqlError, "CONSTRAINT", self.second.receive)
+        self.write()
+        self.second.sql("COMMIT")
+        self.assertWhole(self.nodes, BOTH)
+
+    def test_a_commit_that_wrote_nothing_fails_with_the_one_before(self):
+        self.chain()
+        self.assertEqual(self.second.sql("SELECT * FROM wide"), [])
         self.lose_first()
         self.assertRefused(self.second, "COMMIT", "SQLITE_ABORT_ROLLBACK")
         self.assertWhole(self.nodes, {("other", 1)})
