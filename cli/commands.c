@@ -18,7 +18,8 @@ const struct command commands[] = {
      "one that leaves. Refused for the last voter, and when the rest would "
      "have no majority in reach: remove lost nodes before living ones. What "
      "was begun goes on by itself. To come back a node needs an empty "
-     "-raft-path and -join.",
+     "-raft-path and -join. If only that node has some transactions, the "
+     "command names them and needs -yes.",
      members_remove, -1},
     {"attach", "NAME=PATH", "keep one more database on this node",
      "The other nodes need it, too.", databases_attach, -1},

@@ -50,6 +50,8 @@ enum node_flag {
     F_RAFT_PATH,
     F_MAX_LOG_BYTES,
     F_MAX_LOG_ENTRIES,
+    F_ABSENT_LOG_BYTES,
+    F_SINGLE_COPY,
     F_IMAGE_RATE,
     F_SCRUB_HOURS,
     F_IDLE_SECONDS,

@@ -62,6 +62,16 @@ const struct flag node_flags[] = {
     [F_MAX_LOG_ENTRIES] = {"max-log-entries", "N", "16384",
                            "the same for each shard, in entries",
                            "At least 16."},
+    [F_ABSENT_LOG_BYTES] =
+        {"absent-log-bytes", "N", "256 MiB",
+         "extra log kept for a host that is down or behind",
+         "In memory and in the store; from 1048576 to 536870912. Beyond it, "
+         "see -single-copy. Use the same value on all nodes."},
+    [F_SINGLE_COPY] =
+        {"single-copy", "warn|refuse", "warn",
+         "what to do when commits would be on one disk only",
+         "With warn, writes continue and status shows a warning. With refuse, "
+         "writers get SQLITE_BUSY. Use the same value on all nodes."},
     [F_IMAGE_RATE] = {"image-rate", "BYTES_PER_S", "none",
                       "bound for whole databases that are sent and received",
                       "For all transfers together, each way; at least 65536. "

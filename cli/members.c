@@ -72,7 +72,8 @@ int members_remove(const struct call *c)
             "it)");
         return 2;
     }
-    snprintf(path, sizeof path, "/remove/node/%" PRIu64, id);
+    snprintf(path, sizeof path, "/remove/node/%" PRIu64 "%s", id,
+             c->yes ? "?yes=1" : "");
     answer = http_post(c, path);
     if (answer == NULL) {
         return 1;

@@ -218,19 +218,19 @@ static void add_database(void *arg, const struct pane_database *d)
 {
     json_array_append_new(
         arg,
-        json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, "
-                  "s:o, s:o, s:o, s:o, s:o}",
-                  "name", answer_string(d->name), "health",
-                  health_of(d->health, d->health_why), "path",
-                  answer_string(d->path), "shard", integer(d->group), "uuid",
-                  string_or_null(d->uuid), "position",
-                  d->known ? position(d->txid, d->hash) : json_null(), "lag",
-                  integer(lag(d)), "lag_seconds", seconds(d->lag_ms),
-                  "lag_queued", integer(d->waiting_txns), "copy", copy_of(d),
-                  "copies", copies_of(d), "may_lose",
-                  d->known ? integer(d->may_lose) : json_null(), "writing",
-                  writing_of(d), "counts", counts_of(d), "verifying",
-                  verifying_of(d), "changes", changes_of(d)));
+        json_pack(
+            "{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, "
+            "s:o, s:o, s:o, s:o, s:b, s:o}",
+            "name", answer_string(d->name), "health",
+            health_of(d->health, d->health_why), "path", answer_string(d->path),
+            "shard", integer(d->group), "uuid", string_or_null(d->uuid),
+            "position", d->known ? position(d->txid, d->hash) : json_null(),
+            "lag", integer(lag(d)), "lag_seconds", seconds(d->lag_ms),
+            "lag_queued", integer(d->waiting_txns), "copy", copy_of(d),
+            "copies", copies_of(d), "may_lose",
+            d->known ? integer(d->may_lose) : json_null(), "writing",
+            writing_of(d), "counts", counts_of(d), "verifying", verifying_of(d),
+            "single_copy", d->single_copy, "changes", changes_of(d)));
 }
 
 static void add_sink(void *arg, const struct pane_sink *k)
@@ -321,7 +321,8 @@ static void add_event(void *arg, const struct pane_event *e)
                        answer_string(e->text), "more", (int)e->more));
 }
 
-static json_t *overview_of(const struct pane_source *s, const json_t *peers,
+static json_t *overview_of(const struct pane_source *s,
+                           const struct pane_node *n, const json_t *peers,
                            const json_t *groups, const json_t *databases)
 {
     const struct pane_recent *r = s->recent(s->of);
@@ -329,9 +330,9 @@ static json_t *overview_of(const struct pane_source *s, const json_t *peers,
 
     s->events(s->of, add_event, events);
     return json_pack("{s:I, s:b, s:o, s:o, s:o}", "may_lose",
-                     may_lose(peers, databases), "majority", can_write(groups),
-                     "activity", activity_of(r), "disks", disks_of(r), "events",
-                     events);
+                     n->single_copies > 0 ? 0 : may_lose(peers, databases),
+                     "majority", can_write(groups), "activity", activity_of(r),
+                     "disks", disks_of(r), "events", events);
 }
 
 json_t *document_status(const struct pane_source *s)
@@ -347,8 +348,9 @@ json_t *document_status(const struct pane_source *s)
     s->sinks(s->of, add_sink, sinks);
     return json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "node", node_of(&n),
                      "health", health_of_node(s, &n), "overview",
-                     overview_of(s, peers, groups, databases), "peers", peers,
-                     "groups", groups, "databases", databases, "sinks", sinks);
+                     overview_of(s, &n, peers, groups, databases), "peers",
+                     peers, "groups", groups, "databases", databases, "sinks",
+                     sinks);
 }
 
 json_t *document_info(const struct pane_source *s)

@@ -253,6 +253,11 @@ static void put_of_each(const struct rows *r, const char *name,
     }
 }
 
+static uint64_t is_single_copy(const struct pane_database *d)
+{
+    return d->single_copy;
+}
+
 static uint64_t is_healthy(const struct pane_database *d)
 {
     return d->health == PANE_OK;
@@ -279,6 +284,9 @@ static void put_health_of_databases(const struct rows *r, struct buf *out)
     head(out, "marmot_database_healthy", "gauge",
          "Can it be written through this node, and is its file current?");
     put_of_each(r, "marmot_database_healthy", is_healthy, out);
+    head(out, "marmot_database_single_copy", "gauge",
+         "1 if commits that left the log are on one disk only.");
+    put_of_each(r, "marmot_database_single_copy", is_single_copy, out);
     head(out, "marmot_database_unhealthy", "gauge",
          "1 for each that is not healthy, with the reason in words.");
     for (unsigned i = 0; i < r->n_databases; i++) {

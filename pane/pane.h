@@ -45,8 +45,9 @@ struct pane_node {
     uint64_t uptime_us;
     const char *bind, *advertise;
     unsigned shards, sessions;
-    bool growing;     /* shards are being added, */
-    unsigned to_move; /* and so many databases have to go to others */
+    unsigned single_copies; /* So many databases are on one disk. */
+    bool growing;           /* shards are being added, */
+    unsigned to_move;       /* and so many databases have to go to others */
     uint64_t log_bytes, log_bytes_max;
     /* Until when certificates are valid, as time(); 0: there is none. */
     int64_t peers_expire, pane_expires;
@@ -95,6 +96,7 @@ struct pane_database {
     unsigned n_copies;
     unsigned whole;     /* copies that could be used now, this one included */
     unsigned may_lose;  /* so many nodes more, and it can still be written */
+    bool single_copy;   /* Compacted commits are in one voter's file at most. */
     bool tells_changes; /* -changes: up to a txid, since the start */
     uint64_t changes_txid, changes_lines, changes_lost;
     int image_percent; /* of one that arrives; -1: none does */
@@ -231,8 +233,10 @@ struct pane_source {
      * hand is forgotten. How many groups are to change hands. */
     unsigned (*shuffle)(struct node *n);
     /* Take a node out of the cluster. 0: that has begun; ERR_NOT_FOUND,
-     * ERR_READONLY (it must not go) or ERR_NO_LEADER, with a line in `why`. */
-    int (*remove)(struct node *n, uint64_t node, char *why, size_t size);
+     * ERR_READONLY (it must not go) or ERR_NO_LEADER, with a line in `why`.
+     * `accept_loss` allows it even if only that node has some commits. */
+    int (*remove)(struct node *n, uint64_t node, bool accept_loss, char *why,
+                  size_t size);
     /* Keep a database at `path` here; let one go here; or everywhere. 0: done,
      * or begun; < 0 with a line in `why`. */
     int (*attach)(struct node *n, const char *name, const char *path, char *why,

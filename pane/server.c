@@ -88,8 +88,11 @@ static enum MHD_Result remove_node(struct pane *p, struct MHD_Connection *c,
                                    uint64_t node)
 {
     const struct pane_source *s = p->options.source;
-    char why[256] = "";
-    int rv = s->remove(s->of, node, why, sizeof why);
+    const char *yes =
+        MHD_lookup_connection_value(c, MHD_GET_ARGUMENT_KIND, "yes");
+    char why[TEXT_MAX] = "";
+    int rv = s->remove(s->of, node, yes != NULL && strcmp(yes, "1") == 0, why,
+                       sizeof why);
 
     if (rv != 0) {
         return changes_refused(c, rv, why);

@@ -81,6 +81,11 @@ void database_why_closed(struct database *db, char *out, size_t size)
         snprintf(out, size, "%s", db->why); /* nobody has it */
     } else if (db->state != DB_READY || db->m == NULL) {
         snprintf(out, size, "the local copy is %s", database_state(db));
+    } else if (db->health.writes_refused) {
+        snprintf(
+            out, size,
+            "new commits would be on one disk only, which -single-copy refuse "
+            "forbids. Start a second voter that hosts the database");
     } else if (db->m->frozen) {
         snprintf(out, size, "it is on its way to another shard");
     } else if (!content_majority_holds(db)) {

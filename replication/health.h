@@ -32,6 +32,9 @@ struct health {
     uint64_t behind_us;   /* since then; 0: it has all */
     uint64_t job_us;      /* when the job on the file began */
     uint64_t since_us;    /* of the trouble; 0: there is none */
+    uint64_t sync_txid;   /* Members wait for the file to sync this txid. */
+    bool syncing;         /* A job is syncing the file. */
+    bool writes_refused;  /* -single-copy refuse denies the write lock. */
     bool settled;         /* it was well once since the start */
     bool said;            /* that it is not well, in the log */
 };

@@ -50,7 +50,7 @@ static bool file_is_current(const struct database *db)
            !db->look_again && !db->node_waits && slot_is_free(db) &&
            list_empty(&db->pending) && db->m != NULL && !db->m->frozen &&
            position_equal(&db->applied, &db->m->position) &&
-           content_majority_holds(db);
+           content_majority_holds(db) && !db->health.writes_refused;
 }
 
 static bool may_grant(struct database *db)
@@ -218,6 +218,11 @@ static void lock(struct session *s)
     }
     if (!db->env->quorum_fresh(db->env->data, db->group)) {
         db->env->why_no_quorum(db->env->data, db->group, why, sizeof why);
+        session_refuse(s, REASON_BUSY, why);
+        return;
+    }
+    if (db->health.writes_refused) {
+        database_why_closed(db, why, sizeof why);
         session_refuse(s, REASON_BUSY, why);
         return;
     }

@@ -201,7 +201,8 @@ static bool may_keep(struct database *db)
     const struct db_env *env = db->env;
 
     return !database_disk_full(db, NULL, 0) && db->state == DB_READY &&
-           !db->look_again && list_empty(&db->pending) &&
+           !db->health.writes_refused && !db->look_again &&
+           list_empty(&db->pending) &&
            env->quorum_fresh(env->data, db->group) && lease_allows_lock(db);
 }
 

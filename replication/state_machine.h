@@ -57,9 +57,11 @@ struct machine_db {
         uint64_t seen, since_us;
     } watch; /* fence.c */
     struct {
-        uint64_t txid;   /* the newest that some node's file is known to have */
-        uint64_t wanted; /* by the snapshot that waits */
-    } filed;             /* before_forgetting.c */
+        uint64_t txid;   /* The log has nothing up to this transaction. */
+        uint64_t wanted; /* The waiting snapshot reaches this transaction. */
+        uint64_t unconfirmed_us; /* Since then no second copy is known. */
+        bool single_copy;        /* The database is shown as on one disk. */
+    } filed;                     /* node/files/redundancy.c */
 };
 
 /* An accepted transaction. Everything is borrowed for the call. */

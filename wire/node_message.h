@@ -36,6 +36,7 @@ enum message_kind {
     MESSAGE_COPIES,                     /* wire/copies.h */
     MESSAGE_VERSION,                    /* of the program that the node runs */
     MESSAGE_PUBLISHERS,                 /* wire/publishers.h */
+    MESSAGE_DURABLE = 53,               /* wire/durable.h */
     MESSAGE_MEMBERS = PACKET_NODE + 30, /* who belongs to the cluster, */
     MESSAGE_MEMBERS_ONCE =
         PACKET_NODE + 31 /* or did when the sender knew last */

@@ -15,6 +15,7 @@
 #include "node/cluster/shards.h"
 #include "node/core/members.h"
 #include "node/databases/by_hand.h"
+#include "node/files/redundancy.h"
 #include "node/node.h"
 
 static void prefer(struct node *n, unsigned group,
@@ -152,10 +153,17 @@ unsigned action_shuffle(struct node *n)
 
 /* ---- members and databases ----------------------------------------------- */
 
-int action_remove(struct node *n, uint64_t id, char *why, size_t size)
+int action_remove(struct node *n, uint64_t id, bool accept_loss, char *why,
+                  size_t size)
 {
-    return is_stopping(n, why, size) ? ERR_CLOSED
-                                     : membership_remove(n, id, why, size);
+    if (is_stopping(n, why, size)) {
+        return ERR_CLOSED;
+    }
+    if (!accept_loss && id != n->env.node_id && member_find(n, id) != NULL &&
+        n->env.voters > 1 && redundancy_only_on(n, id, why, size)) {
+        return ERR_READONLY;
+    }
+    return membership_remove(n, id, why, size);
 }
 
 int action_attach(struct node *n, const char *name, const char *path, char *why,

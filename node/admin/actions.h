@@ -9,7 +9,8 @@
 int action_move(struct node *n, uint64_t group, uint64_t to, uint64_t *from,
                 char *why, size_t size);
 unsigned action_shuffle(struct node *n);
-int action_remove(struct node *n, uint64_t id, char *why, size_t size);
+int action_remove(struct node *n, uint64_t id, bool accept_loss, char *why,
+                  size_t size);
 int action_attach(struct node *n, const char *name, const char *path, char *why,
                   size_t size);
 int action_detach(struct node *n, const char *name, char *why, size_t size);

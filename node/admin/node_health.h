@@ -12,6 +12,7 @@
 #include "node/admin/recent.h"
 #include "pane/pane.h"
 
+struct durable_report;
 struct heard;
 struct node;
 
@@ -23,7 +24,10 @@ struct watch {
         uint64_t no_quorum_us; /* it cannot commit since then; 0: it can */
         struct buf told;       /* copies.c: what the others were told last */
         uint64_t told_us;
-        struct heard *heard; /* copies_heard.c */
+        struct heard *heard;            /* copies_heard.c */
+        struct durable_report *reports; /* durable_reports.c owns these, */
+        struct buf reported;            /* and this node's last report. */
+        bool report_due; /* A file was synced since that report. */
     } group[SHARDS_MAX];
     struct list missing;       /* kept_list.c: to be kept, and not here */
     uint64_t peers[NODES_MAX]; /* who was in reach, 0: nobody more */

@@ -19,6 +19,7 @@
 #include "node/changes/follow.h"
 #include "node/changes/publish.h"
 #include "node/cluster/shards.h"
+#include "node/files/redundancy.h"
 #include "node/images/backup.h"
 #include "node/images/copies.h"
 #include "node/images/images.h"
@@ -49,6 +50,7 @@ static void see_node(struct node *n, struct pane_node *out)
     out->growing = shards_active(n);
     out->to_move = shards_to_move(n);
     out->sessions = n->n_sessions;
+    out->single_copies = redundancy_single_copies(n, NULL, 0);
     out->log_bytes_max = o->max_log_bytes;
     out->pane_expires = n->watch.pane_files.expires;
     if (n->groups != NULL) {
@@ -159,6 +161,7 @@ static void fill_known(const struct node *n, const struct database *db,
         return;
     }
     out->known = true;
+    out->single_copy = m->filed.single_copy;
     text_of(m->uuid, out->uuid);
     out->txid = m->position.txid;
     out->hash = m->position.hash;

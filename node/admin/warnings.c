@@ -12,6 +12,7 @@
 #include "node/changes/changes.h"
 #include "node/core/members.h"
 #include "node/files/replaced.h"
+#include "node/files/redundancy.h"
 #include "node/images/copies.h"
 #include "node/node.h"
 
@@ -232,6 +233,18 @@ static void look_at_copies(struct node *n, const struct teller *t)
     }
 }
 
+static void look_at_single_copies(const struct node *n, const struct teller *t)
+{
+    char why[512];
+    unsigned count = redundancy_single_copies(n, why, sizeof why);
+
+    if (count == 1 && n->env.voters > 1) {
+        tell(t, "%s", why);
+    } else if (n->env.voters > 1 && count > 1) {
+        tell(t, "%s. %u more databases are on one disk", why, count - 1);
+    }
+}
+
 /* ---- all ----------------------------------------------------------------- */
 
 void warnings_list(struct node *n, warning_told each, void *arg)
@@ -259,6 +272,7 @@ void warnings_list(struct node *n, warning_told each, void *arg)
     }
     look_at_majority(n, &t);
     look_at_copies(n, &t);
+    look_at_single_copies(n, &t);
 }
 
 static void say(void *arg, const char *text)

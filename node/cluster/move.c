@@ -28,6 +28,7 @@
 #include "node/core/members.h"
 #include "node/databases/db_group.h"
 #include "node/files/before_forgetting.h"
+#include "node/files/redundancy.h"
 #include "node/node.h"
 #include "replication/lease_table.h"
 
@@ -100,9 +101,10 @@ static bool stays(const struct node *n, uint64_t id)
 }
 
 /* Can the files of those who have said so stand for the log? */
-static bool is_safe(const struct node *n, const struct moves *v,
+static bool is_safe(const struct group_state *g, const struct moves *v,
                     const struct machine_db *m)
 {
+    const struct node *n = g->node;
     unsigned voters = 0;
 
     for (unsigned i = 0; i < n->env.voters; i++) {
@@ -116,7 +118,9 @@ static bool is_safe(const struct node *n, const struct moves *v,
             return false;
         }
     }
-    return v->n_held > 0;
+    return v->n_held > 0 &&
+           (m->position.txid == 0 ||
+            redundancy_is_enough(n, g->group, m, m->position.txid));
 }
 
 static void decide(struct group_state *g, bool adopt)
@@ -161,7 +165,7 @@ static void drive(struct group_state *g, const struct machine_db *m)
             g->move.pause_us = now(n) + PAUSE_US;
         }
         end(g, d->number == v->number && d->adopted);
-    } else if (!decided && due && is_safe(n, v, m) &&
+    } else if (!decided && due && is_safe(g, v, m) &&
                age >= lease_outlived_us(n->env.times.lease_us)) {
         decide(g, true);
     } else if (!decided && due && age >= GIVE_UP_US) {

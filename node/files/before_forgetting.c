@@ -9,9 +9,8 @@
  * must be able to give others the pages: while an own file is fetched, or its
  * place is not known yet, no snapshot is taken.
  *
- * Of a database that is not kept here, another node must have told that its
- * file is so far: the only one that keeps it may have died before it heard of
- * its own last commit.
+ * The files of enough other voters must have the entries too (redundancy.h).
+ * A node therefore also syncs a file when a peer waits to compact its log.
  *
  * A snapshot that a peer sent is newer than the file: then it is written down
  * where the file stands, or it could not be told from a file that somebody else
@@ -24,8 +23,10 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "node/core/job.h"
+#include "node/files/durable_reports.h"
 #include "node/files/known_positions.h"
 #include "node/files/member_file.h"
+#include "node/files/redundancy.h"
 #include "node/files/writeback.h"
 #include "replication/file_position.h"
 #include "replication/unread.h"
@@ -35,8 +36,6 @@
 #define DRAIN_US 1000000u
 /* A file that cannot be written to for so long is worth a word. */
 #define PATIENCE_US 30000000u
-/* By so much the logs may grow for the files of other nodes. */
-#define PATIENCE_BYTES (64u << 20)
 
 static uint64_t now(const struct database *db)
 {
@@ -60,8 +59,10 @@ static void sync_done(struct job *job)
     struct sync_job *s = LIST_ENTRY(job, struct sync_job, job);
     struct database *db = job->db;
 
+    db->health.syncing = false;
     if (job->rv == 0) {
         db->durable = s->upto;
+        job->node->watch.group[db->group].report_due = true;
     } else {
         log_error("sync_failed", "db=%s path=%s why=\"%s\": the log is kept",
                   db->name, db->path, err_str(job->rv));
@@ -79,6 +80,7 @@ static void start_sync(struct node *n, struct database *db)
         return; /* later */
     }
     s->upto = db->applied;
+    db->health.syncing = true;
     job_start(n, db, &s->job, run_sync, sync_done);
     db->job_beside = true;
 }
@@ -147,6 +149,24 @@ static void look_at(struct node *n, struct database *db)
     }
 }
 
+/* Syncs the file if a member needs it to. Returns true until that is done. */
+static bool sync_for_peers(struct node *n, struct database *db)
+{
+    uint64_t target = db->health.sync_txid;
+
+    if (db->durable.txid > db->applied.txid) {
+        db->durable = (struct position){0}; /* The file was replaced. */
+    }
+    if (db->durable.txid >= target || db->applied.txid < target ||
+        db->state != DB_READY || db->apply == NULL) {
+        return false;
+    }
+    if (db->job == NULL && now(db) >= db->job_not_before_us) {
+        start_sync(n, db);
+    }
+    return true;
+}
+
 /* Entries that the file lacks are never forgotten here: this node may be the
  * last that has them. So the log grows, and the node stops before the memory of
  * its host is used up; the others go on without it. */
@@ -188,27 +208,15 @@ static bool any_wanted(const struct node *n, unsigned group)
     return false;
 }
 
-static bool is_in_a_file(const struct machine_db *m)
-{
-    const struct database *db = m->local;
-
-    return m->filed.txid >= m->filed.wanted ||
-           (db != NULL && db->placed && db->applied.txid >= m->filed.wanted);
-}
-
 static bool waits_for_others(struct node *n, unsigned group)
 {
     struct list *all = &n->group[group].machine.dbs;
 
     for (struct list *l = all->next; l != all; l = l->next) {
         struct machine_db *m = LIST_ENTRY(l, struct machine_db, link);
-        if (!is_in_a_file(m) &&
-            groups_log_bytes(n->groups) <
-                n->options->max_log_bytes + PATIENCE_BYTES) {
-            return true;
-        }
-        if (m->filed.txid < m->filed.wanted) {
-            m->filed.txid = m->filed.wanted; /* not waited for again */
+        if (m->filed.wanted > m->filed.txid &&
+            !redundancy_is_enough(n, group, m, m->filed.wanted)) {
+            return !redundancy_bound_passed(n);
         }
     }
     return false;
@@ -216,22 +224,79 @@ static bool waits_for_others(struct node *n, unsigned group)
 
 static void finish_group(struct node *n, unsigned group)
 {
-    if (n->group[group].forgetting && !any_wanted(n, group) &&
-        !waits_for_others(n, group)) {
-        n->group[group].forgetting = false;
-        groups_settled(n->groups, group);
+    struct list *all = &n->group[group].machine.dbs;
+
+    if (!n->group[group].forgetting || any_wanted(n, group) ||
+        waits_for_others(n, group)) {
+        return;
     }
+    for (struct list *l = all->next; l != all; l = l->next) {
+        redundancy_compacting(n, group, LIST_ENTRY(l, struct machine_db, link));
+    }
+    n->group[group].forgetting = false;
+    groups_settled(n->groups, group);
+}
+
+/* Acts on the reports of the members. */
+static void review(struct node *n, unsigned group)
+{
+    struct list *all = &n->group[group].machine.dbs;
+
+    for (struct list *l = all->next; l != all; l = l->next) {
+        struct machine_db *m = LIST_ENTRY(l, struct machine_db, link);
+        struct database *db = m->local;
+        redundancy_update(n, group, m);
+        if (db == NULL) {
+            continue;
+        }
+        db->health.sync_txid = redundancy_sync_target(n, group, m);
+        if (db->health.sync_txid > db->durable.txid ||
+            db->health.writes_refused) {
+            node_wake(n, db);
+        }
+    }
+    finish_group(n, group);
 }
 
 void forgetting_tick(struct node *n)
 {
     for (unsigned i = 0; n->groups != NULL && i < n->options->shards; i++) {
-        finish_group(n, i);
+        review(n, i);
     }
+}
+
+void forgetting_report(struct node *n, uint64_t peer, unsigned group,
+                       const void *payload, size_t len)
+{
+    durable_receive(n, peer, group, payload, len);
+    if (n->groups != NULL) {
+        review(n, group);
+    }
+}
+
+/* Sends one report after a round of syncs, not one for each file. */
+static void report_syncs(struct node *n, unsigned group)
+{
+    if (!n->watch.group[group].report_due || n->groups == NULL) {
+        return;
+    }
+    n->watch.group[group].report_due = false;
+    for_each_database (db, n) {
+        if (db->group == group && db->health.syncing) {
+            return;
+        }
+    }
+    durable_send(n, group, false);
+    finish_group(n, group);
 }
 
 void forgetting_step(struct node *n, struct database *db)
 {
+    db->health.writes_refused = redundancy_refuses_writes(n, db);
+    if (sync_for_peers(n, db)) {
+        db->env->wake_after(db->env->data, db, LOOK_US);
+    }
+    report_syncs(n, db->group);
     if (!db->forgetting.wanted) {
         return;
     }
@@ -282,6 +347,7 @@ void forgetting_begin(struct node *n, unsigned group, bool received)
         }
         want(n, db, received);
     }
+    durable_send(n, group, false);
     finish_group(n, group);
 }
 

@@ -11,6 +11,7 @@
 
 #include "node/core/members.h"
 #include "node/core/send.h"
+#include "node/files/durable_reports.h"
 #include "node/node.h"
 #include "wire/copies.h"
 
@@ -79,6 +80,17 @@ static bool was_there(const uint64_t *peers, uint64_t id)
     return false;
 }
 
+static bool has_new_peer(const struct node *n)
+{
+    for (unsigned i = 0; i < n->n_members; i++) {
+        uint64_t id = n->members[i].id;
+        if (member_reached(n, id) && !was_there(n->watch.peers, id)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* A list to those who have heard none yet, or to all. */
 static void tell(struct node *n, unsigned group, const struct buf *list,
                  bool all)
@@ -122,8 +134,9 @@ void copies_tell(struct node *n)
         buf_reset(&list);
         list_here(g, &list);
         if (list.err == 0) {
-            tell(n, i, &list,
-                 is_news(&n->watch.group[i], &list, n->env.now_us(n)));
+            bool news = is_news(&n->watch.group[i], &list, n->env.now_us(n));
+            durable_send(n, i, news || g->forgetting || has_new_peer(n));
+            tell(n, i, &list, news);
         }
     }
     buf_close(&list);
@@ -202,7 +215,7 @@ unsigned copies_may_lose(const struct node *n, const struct database *db,
     uint64_t voters[NODES_MAX];
     unsigned all, needed, here = 0, spare;
 
-    if (n->groups == NULL || whole == 0) {
+    if (n->groups == NULL || whole == 0 || db->m->filed.single_copy) {
         return 0;
     }
     all = groups_voters(n->groups, db->group, voters);

@@ -2,6 +2,7 @@
  * group. */
 #include <stdlib.h>
 
+#include "node/files/durable_reports.h"
 #include "node/images/copies.h"
 #include "node/node.h"
 
@@ -32,9 +33,6 @@ static void compare(struct group_state *g, struct copy_told *c)
     if (m != NULL && m->position.txid > there) {
         c->lag = m->position.txid - there;
     }
-    if (m != NULL && c->copy.state == COPY_READY && there > m->filed.txid) {
-        m->filed.txid = there;
-    }
     if (m != NULL && m->local != NULL && c->copy.state == COPY_READY) {
         health_heard(m->local, there);
     }
@@ -51,6 +49,7 @@ void copies_heard(struct node *n, uint64_t peer, unsigned group,
     if (h == NULL) {
         return; /* it is told again */
     }
+    durable_receive_copies(n, peer, group, payload, len);
     h->node = peer;
     h->n = (unsigned)count;
     for (unsigned i = 0; i < h->n; i++) {
@@ -80,6 +79,7 @@ bool copies_told(struct node *n, unsigned group, uint64_t node,
 
 void copies_forget(struct node *n)
 {
+    durable_close(n);
     for (unsigned i = 0; i < SHARDS_MAX; i++) {
         struct heard **first = &n->watch.group[i].heard;
         buf_close(&n->watch.group[i].told);

@@ -19,6 +19,15 @@ int options_take_bound(struct parse *p, enum node_flag flag, const char *arg)
                                   &entries);
         o->max_log_entries = rv == 0 ? (unsigned)entries : o->max_log_entries;
         return rv;
+    case F_ABSENT_LOG_BYTES:
+        return options_parse_number(p, "absent-log-bytes", arg, 1 << 20,
+                                    512 << 20, &o->absent_log_bytes);
+    case F_SINGLE_COPY:
+        o->refuse_single_copy = strcmp(arg, "refuse") == 0;
+        return o->refuse_single_copy || strcmp(arg, "warn") == 0
+                   ? 0
+                   : options_bad(p, "-single-copy %s: must be warn or refuse",
+                                 arg);
     case F_IMAGE_RATE:
         return options_parse_number(p, "image-rate", arg, IMAGE_RATE_MIN,
                                     INT64_MAX, &o->image_rate);

@@ -258,6 +258,8 @@ int options_take(struct parse *p, enum node_flag flag, const char *arg)
         return copy_path(p, "raft-path", arg, o->raft_path);
     case F_MAX_LOG_BYTES:
     case F_MAX_LOG_ENTRIES:
+    case F_ABSENT_LOG_BYTES:
+    case F_SINGLE_COPY:
     case F_IMAGE_RATE:
     case F_SCRUB_HOURS:
     case F_IDLE_SECONDS:
@@ -485,6 +487,7 @@ int options_parse(struct options *o, int argc, char **argv, char *why,
     *o = (struct options){.shards = 16,
                           .max_log_bytes = 16u << 20,
                           .max_log_entries = 16384,
+                          .absent_log_bytes = 256u << 20,
                           .scrub_hours = 24,
                           .idle_seconds = 20,
                           .group_commit = true,

@@ -51,6 +51,8 @@ struct options {
     bool help;
     uint64_t max_log_bytes;
     unsigned max_log_entries;
+    uint64_t absent_log_bytes;
+    bool refuse_single_copy;
     uint64_t image_rate;   /* bytes a second; 0: no bound */
     uint64_t scrub_hours;  /* 0: never */
     uint64_t idle_seconds; /* in a transaction; 0: for ever */

@@ -243,6 +243,7 @@ void check_snapshot(struct sim_node *n, unsigned group,
         hash += model_hash(d.name, &d.db, &d.position, d.checksum, d.pages,
                            h.moves.active && uuid_equal(&h.moves.db, &d.db));
         check_file_kept(n, group, &d, received);
+        check_disks_compacted(n, &d.db, d.position.txid);
     }
     if (hash != applied_at(c, group, last)->dbs) {
         violation(n->sim,
@@ -468,6 +469,7 @@ void check_node(struct sim_node *n)
     for (unsigned i = 0; i < SIM_DBS; i++) {
         check_db(n, i);
     }
+    check_disks_observe(n);
     if (n->sim->plan.members) {
         check_members(n);
     }

@@ -36,6 +36,8 @@ struct model_db {
     struct model_in in[SIM_SHARDS];
     struct position position; /* the newest */
     uint64_t acknowledged;    /* the newest txid that a session was told */
+    uint64_t synced[SIM_NODES_MAX]; /* Each node's file has synced this txid. */
+    uint64_t shown; /* Up to this txid, "on one disk" was shown. */
     struct file_state now;
     struct model_state *states; /* by txid */
     size_t cap;
@@ -118,6 +120,16 @@ uint64_t model_hash_group(const struct check *c, unsigned group);
 /* NULL: that transaction never was. */
 const struct model_state *model_state(const struct model_db *m, uint64_t txid);
 void model_free(struct check *c);
+
+/* ---- check_disks.c ------------------------------------------------------- */
+
+/* Records how far the node's files are synced. */
+void check_disks_observe(struct sim_node *n);
+/* Records whether a node shows the database as on one disk. */
+void check_disks_shown(struct sim *s, const struct machine_db *shown);
+/* A snapshot has replaced the node's log up to `txid` of the database. */
+void check_disks_compacted(struct sim_node *n, const struct uuid *db,
+                           uint64_t txid);
 
 /* ---- check.c ------------------------------------------------------------- */
 

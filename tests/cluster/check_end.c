@@ -20,7 +20,7 @@ static const char *what_is_missing(struct sim_node *n, unsigned i)
     const struct model_db *m = model_at(n->sim->check, i, 0);
     const struct database *db = node_db(n, i);
 
-    if (n->out) {
+    if (n->out || (n->witness && n->alive)) {
         return NULL;
     }
     if (!n->alive || db == NULL || db->detaching) {

@@ -379,6 +379,9 @@ static void fill_options(struct sim_node *n)
     o->replica = n->replica;
     o->max_log_entries = n->sim->plan.log_entries_keep;
     o->max_log_bytes = n->sim->plan.log_bytes_keep;
+    o->absent_log_bytes = n->sim->plan.absent_log_bytes != 0
+                              ? n->sim->plan.absent_log_bytes
+                              : 64u << 20;
     correct_flags(n);
     o->accept_cluster_copy = true; /* what is replaced is kept aside */
     o->dbs = n->flags;

@@ -494,7 +494,7 @@ static void attach_missing(struct sim *s)
     for (unsigned k = 0; k < s->n_nodes; k++) {
         struct sim_node *n = &s->nodes[k];
         for (unsigned i = 0; i < SIM_DBS; i++) {
-            if (can_be_asked(n) && node_db(n, i) == NULL &&
+            if (can_be_asked(n) && !n->witness && node_db(n, i) == NULL &&
                 (!s->faulty || chance(s, 1, 2))) {
                 attach(s, n, i);
             }

@@ -46,6 +46,10 @@ struct sim_plan sim_plan_of(uint64_t seed)
     if (seed % 4 != 1) {
         shorten(&p);
     }
+    p.witness = seed % 4 == 3;
+    if (seed % 8 == 7) { /* The log often passes its bound. */
+        p.log_bytes_keep = p.absent_log_bytes = 16u << 10;
+    }
     return p;
 }
 
@@ -59,7 +63,8 @@ static void node_init(struct sim *s, unsigned number)
     n->replica = n->founds_as_replica = !n->out && number >= s->plan.voters;
     n->disk.low_us = 500;
     n->disk.high_us = 3 * MS;
-    for (unsigned i = 0; i < SIM_DBS; i++) {
+    n->witness = s->plan.witness && number + 1 == s->plan.voters;
+    for (unsigned i = 0; i < SIM_DBS && !n->witness; i++) {
         struct option_db *f = &n->flags[i];
         snprintf(f->name, sizeof f->name, "%s", sim_places[i]);
         path_of(n, i, f->path, sizeof f->path);
@@ -125,7 +130,7 @@ static void bring_content(struct sim *s, struct sim_node *owner)
         if (chance(s, 1, 2)) {
             pages_fill(s, &owner->files[i].now);
             check_brought(s, &owner->files[i].now);
-            s->nodes[draw(s, s->plan.voters)].files[i].now =
+            s->nodes[draw(s, s->plan.voters - s->plan.witness)].files[i].now =
                 owner->files[i].now;
         }
     }
@@ -145,7 +150,7 @@ static bool drained(struct sim *s, uint64_t us)
 
 static bool may_write(const struct sim_node *n)
 {
-    return n->alive && !n->out && !n->node.env.replica;
+    return n->alive && !n->out && !n->witness && !n->node.env.replica;
 }
 
 static void ask_guests(const struct sim_node *n)
@@ -337,10 +342,11 @@ static void choose_flags(struct sim_node *n)
 
 static void go(struct sim *s)
 {
-    struct sim_node *owner = &s->nodes[draw(s, s->plan.voters)];
+    struct sim_node *owner =
+        &s->nodes[draw(s, s->plan.voters - s->plan.witness)];
 
     for (unsigned i = 0; i < s->n_nodes; i++) {
-        if (s->plan.names) {
+        if (s->plan.names && !s->nodes[i].witness) {
             choose_flags(&s->nodes[i]);
         }
         node_start_after(&s->nodes[i], draw(s, START_MAX_US));

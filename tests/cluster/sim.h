@@ -82,6 +82,8 @@ enum sim_mutant {
     MUTANT_EARLY_REPAIR,      /* Hearing a leader counts as the repair. */
     MUTANT_SAY_BUSY,     /* Released libraries get CONFLICT. */
     MUTANT_EARLY_RESULT, /* A chained session does not hold a result. */
+    MUTANT_ONE_FILE,     /* a host compacts once its own file has the entries */
+    MUTANT_SILENT_BOUND,  /* the log passes its bound without a warning */
 };
 
 struct sim_plan {
@@ -101,6 +103,8 @@ struct sim_plan {
     /* What a log is shortened to; 0: never. As in struct groups_options. */
     unsigned log_entries_keep;
     uint64_t log_bytes_keep;
+    uint64_t absent_log_bytes; /* 0 stands for a bound that is never passed. */
+    bool witness;              /* The last voter hosts no database. */
 };
 
 struct sim_report {
@@ -315,6 +319,7 @@ struct sim_node {
     struct sim *sim;
     unsigned number; /* 0, 1, ...; its id is one more */
     bool replica, alive, dying, stopped;
+    bool witness;           /* It votes and hosts no database. */
     bool ended;             /* its loop, in an orderly stop */
     bool founds_as_replica; /* and that is what the founders' flags say */
     bool out;               /* nobody starts it */

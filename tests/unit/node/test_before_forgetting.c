@@ -18,6 +18,7 @@ struct settling {
     bool note_fails;
     struct place *p;
     struct node node;
+    struct options options;
     struct group_state group;
     uint64_t now_us;
     struct job *job;
@@ -47,6 +48,33 @@ void groups_settled(struct groups *g, unsigned group)
 uint64_t groups_log_bytes(const struct groups *g)
 {
     (void)g;
+    return 0;
+}
+
+unsigned groups_voters(const struct groups *g, unsigned group, uint64_t *ids)
+{
+    (void)g;
+    (void)group;
+    ids[0] = it->node.env.node_id;
+    return 1;
+}
+
+bool groups_is_connected(const struct groups *g, uint64_t id)
+{
+    (void)g;
+    (void)id;
+    return true;
+}
+
+int groups_send(struct groups *g, uint64_t peer, uint8_t kind, unsigned group,
+                const void *payload, size_t len)
+{
+    (void)g;
+    (void)peer;
+    (void)kind;
+    (void)group;
+    (void)payload;
+    (void)len;
     return 0;
 }
 
@@ -107,6 +135,7 @@ static int setup(void **state)
     it->p->env.now_us = now_us;
     it->p->env.wake_after = wake_after;
     it->node.group = &it->group;
+    it->node.options = &it->options;
     it->group.caught_up = true;
     list_init(&it->group.known_positions);
     list_init(&it->group.machine.dbs);
@@ -128,6 +157,7 @@ static int teardown(void **state)
     if (it->job != NULL) {
         it->job->done(it->job); /* frees it */
     }
+    buf_close(&it->node.watch.group[0].reported);
     free(it);
     return place_teardown(state);
 }

@@ -1,0 +1,42 @@
+/* Are the transactions that leave the log in enough files?
+ *
+ * The log keeps a transaction until it is synced in the files of a majority of
+ * the voters, or of all voters that host the database if they are fewer. The
+ * wait is bounded by -absent-log-bytes. A database whose compacted transactions
+ * are not known to be in two voters' files is "on one disk". */
+#ifndef NODE_FILES_REDUNDANCY_H
+#define NODE_FILES_REDUNDANCY_H
+
+#include "node/node.h"
+
+/* Do enough files have transaction `txid` for the log to drop it? */
+bool redundancy_is_enough(const struct node *n, unsigned group,
+                          const struct machine_db *m, uint64_t txid);
+
+/* Has the log grown so much that it must be compacted regardless? */
+bool redundancy_bound_passed(const struct node *n);
+
+/* Records that the log drops everything up to m->filed.wanted. If that leaves
+ * the database on one disk, this is reported before the function returns. */
+void redundancy_compacting(struct node *n, unsigned group,
+                           struct machine_db *m);
+
+/* Returns the highest txid that a member needs the local file to sync. */
+uint64_t redundancy_sync_target(const struct node *n, unsigned group,
+                                const struct machine_db *m);
+
+/* Updates m->filed.single_copy and logs a change. Call it once a second. */
+void redundancy_update(struct node *n, unsigned group, struct machine_db *m);
+
+/* Must -single-copy refuse deny the write lock of this database now? */
+bool redundancy_refuses_writes(const struct node *n, const struct database *db);
+
+/* Returns how many databases are on one disk, and describes the first. */
+unsigned redundancy_single_copies(const struct node *n, char *why, size_t size);
+
+/* Might member `id` be the only one that has some transactions? If so, `why`
+ * names them. */
+bool redundancy_only_on(const struct node *n, uint64_t id, char *why,
+                        size_t size);
+
+#endif

@@ -1,0 +1,167 @@
+/* Two voters host the databases, and a third only votes. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <string.h>
+
+#include "base/log.h"
+#include "node/files/redundancy.h"
+#include "tests/cluster/guest.h"
+
+#define LARGE (64u << 20)
+#define SMALL (16u << 10)
+
+enum { A, B, WITNESS };
+
+static void pass(struct sim *s, uint64_t us)
+{
+    if (!sim_pass(s, us)) {
+        fail_msg("%s", s->report.why);
+    }
+}
+
+/* Node A writes for a while with all nodes up, and then without node B. */
+static struct sim *write_without_b(uint64_t absent_log_bytes, bool refuse)
+{
+    struct sim_plan plan = {.seed = 1,
+                            .voters = 3,
+                            .witness = true,
+                            .log_entries_keep = 16,
+                            .log_bytes_keep = 16u << 10,
+                            .absent_log_bytes = absent_log_bytes};
+    struct sim *s = sim_new(&plan);
+
+    log_set_level(LOG_ERROR + 1);
+    for (unsigned i = 0; i < s->n_nodes; i++) {
+        node_start(&s->nodes[i]);
+        s->nodes[i].node.own_options.refuse_single_copy = refuse;
+    }
+    guests_init(&s->nodes[A]);
+    pass(s, 6 * SECOND);
+    node_kill(&s->nodes[B], true);
+    pass(s, 40 * SECOND);
+    return s;
+}
+
+static bool is_shown(struct sim *s, unsigned node)
+{
+    return redundancy_single_copies(&s->nodes[node].node, NULL, 0) > 0;
+}
+
+static void assert_b_has_everything(struct sim *s)
+{
+    pass(s, 10 * SECOND);
+    for (unsigned i = 0; i < SIM_DBS; i++) {
+        assert_true(node_is_ready(&s->nodes[B], i));
+        assert_int_equal(node_db(&s->nodes[B], i)->applied.txid,
+                         check_txid(s, i));
+    }
+}
+
+static void lose_a_after_b_returns(uint64_t us)
+{
+    struct sim *s = write_without_b(LARGE, false);
+    char why[1024];
+
+    s->calm = s->no_images = true;
+    assert_false(is_shown(s, A) || is_shown(s, WITNESS));
+    assert_false(
+        redundancy_only_on(&s->nodes[WITNESS].node, A + 1, why, sizeof why));
+    node_start(&s->nodes[B]);
+    pass(s, us);
+    node_kill(&s->nodes[A], true);
+    assert_b_has_everything(s);
+    sim_free(s);
+}
+
+static void the_log_of_the_third_voter_replaces_a_lost_host(void **state)
+{
+    (void)state;
+    lose_a_after_b_returns(0);
+}
+
+static void a_host_may_be_lost_while_the_other_catches_up(void **state)
+{
+    (void)state;
+    for (uint64_t us = 10 * MS; us < SECOND; us *= 4) {
+        lose_a_after_b_returns(us);
+    }
+}
+
+static void beyond_the_bound_all_nodes_warn_until_b_is_back(void **state)
+{
+    struct sim *s = write_without_b(SMALL, false);
+    char why[1024];
+
+    (void)state;
+    s->calm = true;
+    assert_true(is_shown(s, A) && is_shown(s, WITNESS));
+    assert_true(
+        redundancy_only_on(&s->nodes[WITNESS].node, A + 1, why, sizeof why));
+    assert_non_null(strstr(why, "transactions "));
+    assert_false(
+        redundancy_only_on(&s->nodes[WITNESS].node, B + 1, why, sizeof why));
+    node_start(&s->nodes[B]);
+    assert_b_has_everything(s);
+    assert_false(is_shown(s, A) || is_shown(s, B) || is_shown(s, WITNESS));
+    sim_free(s);
+}
+
+static void refuse_stops_writers_before_anything_is_on_one_disk(void **state)
+{
+    struct sim *s = write_without_b(4 * SMALL, true);
+    uint64_t txid = check_txid(s, 0);
+
+    (void)state;
+    pass(s, 3 * SECOND);
+    assert_int_equal(check_txid(s, 0), txid);
+    assert_false(is_shown(s, A) || is_shown(s, WITNESS));
+    node_start(&s->nodes[B]);
+    pass(s, 8 * SECOND);
+    assert_true(check_txid(s, 0) > txid);
+    sim_free(s);
+}
+
+static void assert_detected(enum sim_mutant mutant)
+{
+    for (uint64_t seed = 7; seed < 400; seed += 8) {
+        struct sim_plan plan = sim_plan_of(seed);
+        struct sim_report r;
+        plan.mutant = mutant;
+        r = sim_run(&plan);
+        if (r.violated) {
+            assert_non_null(strstr(r.why, "on one disk"));
+            return;
+        }
+    }
+    fail_msg("the mutant was not detected");
+}
+
+static void compacting_with_one_file_is_detected(void **state)
+{
+    (void)state;
+    assert_detected(MUTANT_ONE_FILE);
+}
+
+static void passing_the_bound_in_silence_is_detected(void **state)
+{
+    (void)state;
+    assert_detected(MUTANT_SILENT_BOUND);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_log_of_the_third_voter_replaces_a_lost_host),
+        cmocka_unit_test(a_host_may_be_lost_while_the_other_catches_up),
+        cmocka_unit_test(beyond_the_bound_all_nodes_warn_until_b_is_back),
+        cmocka_unit_test(refuse_stops_writers_before_anything_is_on_one_disk),
+        cmocka_unit_test(compacting_with_one_file_is_detected),
+        cmocka_unit_test(passing_the_bound_in_silence_is_detected),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
