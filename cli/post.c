@@ -1,23 +1,36 @@
-/* marmot post URL: lines of -changes from standard input to a web server, and
- * the txid up to which it has taken them to standard output. Nodes run it for
+/* marmot post URL: sends change events from standard input to a web server, and
+ * prints the txid up to which the server has accepted them. Nodes run it for
  * -publish. */
+#include <arpa/inet.h>
 #include <curl/curl.h>
+#include <inttypes.h>
 #include <openssl/hmac.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
+#include "base/version.h"
 #include "cli/internal.h"
+#include "rows/line.h"
 #include "sinks/feed.h"
 #include "sinks/url.h"
 
 #define DELAY_MAX_S 60u
+#define RETRY_AFTER_MAX_S 3600
+#define GAP_BYTES_MAX (1u << 20)
+#define STATUS_TOO_LARGE 413
 
 struct post {
     CURL *curl;
-    const char *url, *key;
-    char shown[300]; /* the URL without secrets */
+    const char *key;  /* signs the bodies; may be NULL */
+    bool strict;      /* gaps go into a header, not into the body */
+    size_t body_max;  /* bytes; shrinks when the server answers 413 */
+    unsigned retry_s; /* Retry-After of the last response, or 0 */
+    char shown[300];  /* the URL without secrets */
 };
+
+enum result { ACCEPTED, TOO_LARGE, FAILED };
 
 /* ---- one request --------------------------------------------------------- */
 
@@ -37,7 +50,7 @@ static struct curl_slist *sign(const struct post *p, const void *body,
         curl_slist_append(NULL, "Content-Type: application/x-ndjson");
     unsigned n = 0;
 
-    if (p->key != NULL && p->key[0] != '\0') {
+    if (p->key != NULL) {
         HMAC(EVP_sha256(), p->key, (int)strlen(p->key), body, len, hash, &n);
         for (unsigned i = 0; i < n; i++) {
             snprintf(line + strlen(line), 3, "%02x", hash[i]);
@@ -47,48 +60,222 @@ static struct curl_slist *sign(const struct post *p, const void *body,
     return headers;
 }
 
-/* Returns 0 for 2xx; otherwise says what it was. */
-static int request(struct post *p, const void *body, size_t len)
+/* `header` is an additional request header, or NULL. */
+static enum result request(struct post *p, const void *body, size_t len,
+                           const char *header)
 {
     struct curl_slist *headers = sign(p, body, len);
-    char why[60];
+    curl_off_t retry_s = 0;
+    char text[60];
+    const char *why = text;
     long status = 0;
     CURLcode rv;
 
+    if (header != NULL) {
+        headers = curl_slist_append(headers, header);
+    }
     curl_easy_setopt(p->curl, CURLOPT_HTTPHEADER, headers);
     curl_easy_setopt(p->curl, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)len);
     curl_easy_setopt(p->curl, CURLOPT_POSTFIELDS, body);
     rv = curl_easy_perform(p->curl);
     curl_easy_getinfo(p->curl, CURLINFO_RESPONSE_CODE, &status);
+    curl_easy_getinfo(p->curl, CURLINFO_RETRY_AFTER, &retry_s);
     curl_slist_free_all(headers);
     if (rv == CURLE_OK && status / 100 == 2) {
-        return 0;
+        return ACCEPTED;
     }
-    snprintf(why, sizeof why, "answers with status %ld", status);
-    feed_why(rv == CURLE_OK ? why : curl_easy_strerror(rv));
-    return cli_fail("%s: %s", p->shown,
-                    rv == CURLE_OK ? why : curl_easy_strerror(rv));
+    retry_s = retry_s < RETRY_AFTER_MAX_S ? retry_s : RETRY_AFTER_MAX_S;
+    p->retry_s = retry_s > 0 ? (unsigned)retry_s : 0;
+    snprintf(text, sizeof text, "answers with status %ld", status);
+    if (rv != CURLE_OK && status != STATUS_TOO_LARGE) {
+        why = curl_easy_strerror(rv);
+    }
+    feed_why(why);
+    cli_fail("%s: %s", p->shown, why);
+    return status == STATUS_TOO_LARGE ? TOO_LARGE : FAILED;
 }
 
-/* Until it is taken. Returns 1 when nobody writes to us any more. */
-static int send_lines(void *data, const char *lines, size_t len, uint64_t txid)
+/* ---- gaps ---------------------------------------------------------------- */
+
+/* A strict receiver learns of a gap from a request with an empty body. `range`
+ * is SINCE-TXID. */
+static enum result request_gap(struct post *p, const char *range)
+{
+    char header[80];
+
+    snprintf(header, sizeof header, "X-Marmot-Gap: %s", range);
+    return request(p, "", 0, header);
+}
+
+/* Reports a gap in place of a single event that is too large for the server,
+ * so that one row cannot stop the stream permanently. */
+static enum result replace_by_gap(struct post *p, const char *line, size_t len)
+{
+    enum result result = FAILED;
+    struct rows_place place;
+    struct buf gap;
+    char text[120];
+
+    if (rows_json_place(line, len - 1, &place) != 0) {
+        return FAILED;
+    }
+    buf_init(&gap, GAP_BYTES_MAX);
+    if (p->strict) {
+        snprintf(text, sizeof text, "%" PRIu64 "-%" PRIu64, place.txid - 1,
+                 place.txid);
+        result = request_gap(p, text);
+    } else {
+        snprintf(text, sizeof text,
+                 "this event has %zu bytes, and the web server refused it "
+                 "with status 413",
+                 len);
+        if (feed_gap_instead(line, len, text, &gap) == 0) {
+            result = request(p, gap.data, gap.len, NULL);
+        }
+    }
+    buf_close(&gap);
+    if (result == ACCEPTED) {
+        cli_fail(
+            "%s: sent a gap in place of an event of %zu bytes in "
+            "transaction %" PRIu64 ". Raise the server's body size limit",
+            p->shown, len, place.txid);
+    }
+    return result;
+}
+
+/* Forwards the gap that the node announced when it started this program, and
+ * acknowledges it. Returns the exit status, or 0 to continue. */
+static int forward_gap(struct post *p, const char *range)
 {
     unsigned delay_s = 0;
 
+    while (request_gap(p, range) != ACCEPTED) {
+        if (feed_pause(&delay_s, p->retry_s, DELAY_MAX_S)) {
+            return 1;
+        }
+    }
+    printf("%.*s\n", (int)strcspn(range, "-"), range);
+    return fflush(stdout) != 0;
+}
+
+/* ---- batches ------------------------------------------------------------- */
+
+static size_t first_line(const char *lines, size_t len)
+{
+    const char *end = memchr(lines, '\n', len);
+
+    return end == NULL ? len : (size_t)(end - lines) + 1;
+}
+
+/* Returns the length of the next body: at least one event, and whole
+ * transactions if any fits. */
+static size_t next_body(const struct post *p, const char *lines, size_t len)
+{
+    size_t at = 0, whole = 0;
+
+    if (len <= p->body_max) {
+        return len;
+    }
+    while (at < len) {
+        size_t n = first_line(lines + at, len - at);
+        struct rows_place place;
+        if (at > 0 && at + n > p->body_max) {
+            break;
+        }
+        if (rows_json_place(lines + at, n - 1, &place) == 0 &&
+            place.row + 1 == place.rows) {
+            whole = at + n;
+        }
+        at += n;
+    }
+    return whole > 0 ? whole : at;
+}
+
+/* Returns 0 once all events are accepted, or 1 if the node has gone. */
+static int send_lines(void *data, const char *lines, size_t len, uint64_t txid)
+{
+    struct post *p = data;
+    unsigned delay_s = 0;
+
     (void)txid;
-    while (request(data, lines, len) != 0) {
-        if (feed_pause(&delay_s, DELAY_MAX_S)) {
+    while (len > 0) {
+        size_t n = next_body(p, lines, len);
+        enum result result = request(p, lines, n, NULL);
+        if (result == TOO_LARGE && n > first_line(lines, n)) {
+            p->body_max = n / 2;
+            continue;
+        }
+        /* With Retry-After, 413 is a temporary condition (RFC 9110). */
+        if (result == TOO_LARGE && p->retry_s == 0) {
+            result = replace_by_gap(p, lines, n);
+        }
+        if (result == ACCEPTED) {
+            lines += n;
+            len -= n;
+            delay_s = 0;
+        } else if (feed_pause(&delay_s, p->retry_s, DELAY_MAX_S)) {
             return 1;
         }
     }
     return 0;
 }
 
+/* ---- setup --------------------------------------------------------------- */
+
+static bool is_loopback_host(const char *host)
+{
+    const char *dot = strrchr(host, '.');
+    struct in_addr address;
+
+    return strcasecmp(dot == NULL ? host : dot + 1, "localhost") == 0 ||
+           strcmp(host, "[::1]") == 0 ||
+           (inet_pton(AF_INET, host, &address) == 1 &&
+            ntohl(address.s_addr) >> 24 == IN_LOOPBACKNET);
+}
+
+static bool is_loopback(const char *url)
+{
+    CURLU *parts = curl_url();
+    char *host = NULL;
+    bool loopback =
+        parts != NULL &&
+        curl_url_set(parts, CURLUPART_URL, url, CURLU_GUESS_SCHEME) ==
+            CURLUE_OK &&
+        curl_url_get(parts, CURLUPART_HOST, &host, 0) == CURLUE_OK &&
+        is_loopback_host(host);
+
+    curl_free(host);
+    curl_url_cleanup(parts);
+    return loopback;
+}
+
+static void configure(CURL *curl, const char *url, unsigned timeout_s)
+{
+    const char *file = feed_setting("SSL_CERT_FILE"),
+               *dir = feed_setting("SSL_CERT_DIR");
+
+    curl_easy_setopt(curl, CURLOPT_URL, url);
+    curl_easy_setopt(curl, CURLOPT_PROTOCOLS_STR, "http,https");
+    curl_easy_setopt(curl, CURLOPT_TIMEOUT, (long)timeout_s);
+    curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, on_answer);
+    curl_easy_setopt(curl, CURLOPT_USERAGENT, "marmot/" MARMOT_VERSION);
+    if (file != NULL) {
+        curl_easy_setopt(curl, CURLOPT_CAINFO, file);
+    }
+    if (dir != NULL) {
+        curl_easy_setopt(curl, CURLOPT_CAPATH, dir);
+    }
+    if (is_loopback(url)) {
+        curl_easy_setopt(curl, CURLOPT_NOPROXY, "*");
+    }
+}
+
 int post_command(const struct call *c)
 {
-    struct post p = {.curl = curl_easy_init(),
-                     .key = getenv("MARMOT_HOOK_KEY")};
+    struct post p = {.key = feed_setting("MARMOT_HOOK_KEY"),
+                     .body_max = SIZE_MAX};
     struct feed feed = {.data = &p, .send = send_lines};
+    const char *url, *gap = feed_setting("MARMOT_GAP");
     char *tables;
     int rv;
 
@@ -96,18 +283,20 @@ int post_command(const struct call *c)
         cli_fail("usage: marmot post URL <LINES");
         return 2;
     }
+    p.curl = curl_easy_init();
     if (p.curl == NULL) {
         return cli_fail("out of memory");
     }
-    p.url = c->argv[0];
-    url_show(p.url, p.shown, sizeof p.shown);
-    tables = url_tables(p.url);
+    url = url_of_program(c->argv[0]);
+    p.strict = url_is_strict(url);
+    url_show(url, p.shown, sizeof p.shown);
+    tables = url_tables(url);
     feed.tables = tables;
-    curl_easy_setopt(p.curl, CURLOPT_URL, p.url);
-    curl_easy_setopt(p.curl, CURLOPT_PROTOCOLS_STR, "http,https");
-    curl_easy_setopt(p.curl, CURLOPT_TIMEOUT, (long)c->timeout_s);
-    curl_easy_setopt(p.curl, CURLOPT_WRITEFUNCTION, on_answer);
-    rv = feed_run(&feed);
+    configure(p.curl, url_target(url), c->timeout_s);
+    rv = p.strict && gap != NULL ? forward_gap(&p, gap) : 0;
+    if (rv == 0) {
+        rv = feed_run(&feed);
+    }
     free(tables);
     curl_easy_cleanup(p.curl);
     return rv;

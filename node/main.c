@@ -10,6 +10,7 @@
 #include "node/cleanup.h"
 #include "node/cluster/recover.h"
 #include "node/node.h"
+#include "node/options/hide.h"
 #include "node/options/options.h"
 #include "node/process.h"
 #include "vfs/cut_file.h"
@@ -60,6 +61,7 @@ int main(int argc, char **argv)
     if (argc > 1 && argv[1][0] != '-') {
         return cli_main(argc, argv);
     }
+    options_hide_secrets(argc, argv);
     process_raise_descriptors();
     if (options_parse(&options, argc, argv, why, sizeof why) != 0) {
         fprintf(stderr, "marmot: %s\n", why);

@@ -17,6 +17,16 @@ struct following {
     struct pane_lines *lines;
 };
 
+static void close_lines(struct waiter *w)
+{
+    struct following *f = LIST_ENTRY(w, struct following, waiter);
+
+    if (f->lines != NULL) {
+        w->pane->options.source->lines_close(f->lines);
+        f->lines = NULL;
+    }
+}
+
 static ssize_t on_more(void *cls, uint64_t position, char *out, size_t max)
 {
     struct following *f = cls;
@@ -24,7 +34,7 @@ static ssize_t on_more(void *cls, uint64_t position, char *out, size_t max)
     long n;
 
     (void)position;
-    if (f->waiter.pane->stopping) {
+    if (f->waiter.pane->stopping || f->lines == NULL) {
         return MHD_CONTENT_READER_END_OF_STREAM;
     }
     n = s->lines_read(f->lines, out, max);
@@ -94,6 +104,7 @@ static enum MHD_Result begin(struct following *f,
         return MHD_NO;
     }
     MHD_add_response_header(r, "Content-Type", "text/event-stream");
+    MHD_add_response_header(r, "X-Accel-Buffering", "no"); /* for nginx */
     add_txid(r, "X-Marmot-After", head->after);
     add_txid(r, "X-Marmot-Last", head->last);
     return answer_response(f->waiter.connection, MHD_HTTP_OK, r);
@@ -125,7 +136,9 @@ enum MHD_Result pane_follow(struct pane *p, struct MHD_Connection *c,
     if (*f == NULL) {
         return MHD_NO;
     }
+    waiter_reap(p);
     waiter_init(&(*f)->waiter, p, c);
+    (*f)->waiter.abandon = close_lines;
     wanted.arg = &(*f)->waiter;
     rv = s->lines_open(s->of, &wanted, &(*f)->lines, &head, why, sizeof why);
     if (rv != 0) {
@@ -141,9 +154,7 @@ enum MHD_Result pane_follow(struct pane *p, struct MHD_Connection *c,
 
 void pane_follow_free(struct following *f)
 {
-    if (f->lines != NULL) {
-        f->waiter.pane->options.source->lines_close(f->lines);
-    }
+    close_lines(&f->waiter);
     list_remove(&f->waiter.link);
     free(f);
 }

@@ -263,16 +263,41 @@ static uint64_t is_healthy(const struct pane_database *d)
     return d->health == PANE_OK;
 }
 
+/* Returns the length of the UTF-8 character at `text`, or 0 if it is invalid.
+ * Prometheus drops a whole scrape for one invalid label. */
+static size_t character_length(const char *text)
+{
+    unsigned char first = (unsigned char)*text;
+    size_t len = first < 0xe0 ? 2 : first < 0xf0 ? 3 : 4;
+    json_t *valid;
+
+    if (first < 0x80) {
+        return 1;
+    }
+    valid = json_stringn(text, strnlen(text, len));
+    len = valid != NULL ? json_string_length(valid) : 0;
+    json_decref(valid);
+    return len;
+}
+
 /* A text as the value of a label. */
 static void escape(const char *text, char *out, size_t size)
 {
     size_t n = 0;
 
-    for (; *text != '\0' && n + 3 < size; text++) {
+    while (*text != '\0' && n + 5 < size) {
+        size_t len = character_length(text);
         if (*text == '"' || *text == '\\') {
             out[n++] = '\\';
         }
-        out[n++] = (unsigned char)*text < ' ' ? ' ' : *text;
+        if (len > 1) {
+            memcpy(out + n, text, len);
+            n += len;
+            text += len;
+        } else {
+            out[n++] = len == 0 ? '?' : *text < ' ' ? ' ' : *text;
+            text++;
+        }
     }
     out[n] = '\0';
 }

@@ -35,6 +35,8 @@ struct waiter {
     struct pane *pane;
     struct MHD_Connection *connection;
     bool suspended;
+    /* Releases what the request holds once its client has gone; may be NULL. */
+    void (*abandon)(struct waiter *w);
 };
 
 struct pane {
@@ -88,6 +90,11 @@ void waiter_sleep(struct waiter *w);
 /* From the loop; takes a struct waiter. */
 void waiter_wake(void *arg);
 void waiter_wake_all(struct pane *p);
+/* The HTTP library does not watch a suspended connection, so it cannot notice
+ * that the client has closed it. */
+bool waiter_client_left(struct MHD_Connection *c);
+/* Calls `abandon` of each waiter whose client has gone, and wakes it. */
+void waiter_reap(struct pane *p);
 
 /* ---- clients.c ---- */
 

@@ -30,6 +30,7 @@ struct stream {
     struct news *sending;
     size_t sent;
     bool suspended;
+    bool left; /* the client has closed the connection */
 };
 
 static void let_go(struct news *n)
@@ -162,7 +163,7 @@ static ssize_t on_more(void *cls, uint64_t position, char *out, size_t max)
     size_t len;
 
     (void)position;
-    if (s->pane->stopping) {
+    if (s->pane->stopping || s->left) {
         return MHD_CONTENT_READER_END_OF_STREAM;
     }
     if (s->sending == NULL) {
@@ -217,12 +218,30 @@ static struct stream *stream_new(struct pane *p, struct MHD_Connection *c)
     return s;
 }
 
+/* Ends the streams whose clients have gone, and counts the others. */
+static unsigned count_listeners(struct pane *p)
+{
+    unsigned n = 0;
+
+    for (struct list *l = p->streams.next; l != &p->streams; l = l->next) {
+        struct stream *s = LIST_ENTRY(l, struct stream, link);
+        s->left = s->left || waiter_client_left(s->connection);
+        n += !s->left;
+        if (s->left && s->suspended) {
+            s->suspended = false;
+            MHD_resume_connection(s->connection);
+            server_run_soon(p);
+        }
+    }
+    return n;
+}
+
 enum MHD_Result stream_open(struct pane *p, struct MHD_Connection *c)
 {
     struct MHD_Response *r;
     struct stream *s;
 
-    if (p->n_streams >= STREAMS_MAX) {
+    if (count_listeners(p) >= STREAMS_MAX) {
         return answer_error(c, MHD_HTTP_SERVICE_UNAVAILABLE,
                             "too many listen to events already");
     }
@@ -237,6 +256,7 @@ enum MHD_Result stream_open(struct pane *p, struct MHD_Connection *c)
         return MHD_NO;
     }
     MHD_add_response_header(r, "Content-Type", "text/event-stream");
+    MHD_add_response_header(r, "X-Accel-Buffering", "no"); /* for nginx */
     return answer_response(c, MHD_HTTP_OK, r);
 }
 

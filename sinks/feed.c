@@ -4,10 +4,11 @@
 #include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "base/buf.h"
+#include "base/err.h"
 #include "rows/line.h"
 
 #define LINES_MAX 1000u         /* at once */
@@ -118,18 +119,42 @@ int feed_run(struct feed *f)
     return rv;
 }
 
+const char *feed_setting(const char *name)
+{
+    const char *value = getenv(name);
+
+    return value != NULL && *value != '\0' ? value : NULL;
+}
+
 void feed_why(const char *why)
 {
     printf("%s\n", why);
     fflush(stdout);
 }
 
-bool feed_pause(unsigned *delay_s, unsigned max_s)
+bool feed_pause(unsigned *delay_s, unsigned min_s, unsigned max_s)
 {
     struct pollfd in = {.fd = STDIN_FILENO};
 
     *delay_s = *delay_s == 0 ? 1 : 2 * *delay_s;
     *delay_s = *delay_s < max_s ? *delay_s : max_s;
-    return poll(&in, 1, (int)*delay_s * 1000) > 0 &&
+    return poll(&in, 1, (int)(*delay_s > min_s ? *delay_s : min_s) * 1000) >
+               0 &&
            (in.revents & (POLLHUP | POLLERR | POLLNVAL)) != 0;
+}
+
+int feed_gap_instead(const char *line, size_t len, const char *why,
+                     struct buf *out)
+{
+    static const char start[] = "{\"op\":\"gap\",\"why\":\"";
+    struct rows_origin origin;
+    size_t body = len > 0 && line[len - 1] == '\n' ? len - 1 : len;
+
+    if (rows_line_origin(line, body, &origin) != 0) {
+        return ERR_CORRUPT;
+    }
+    buf_append(out, start, strlen(start));
+    buf_append(out, why, strlen(why));
+    buf_append(out, "\"", 1);
+    return buf_append(out, origin.source, len - (size_t)(origin.source - line));
 }

@@ -12,6 +12,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/buf.h"
+
 struct feed {
     void *data;
     const char *tables; /* as for rows_line_wanted; NULL: all of them */
@@ -24,11 +26,20 @@ struct feed {
 /* Until the input ends. Returns the exit status. */
 int feed_run(struct feed *f);
 
+/* Returns an environment variable, or NULL if it is unset or empty. */
+const char *feed_setting(const char *name);
+
 /* Why nothing gets on, for the node's status. No secrets. */
 void feed_why(const char *why);
 
-/* Wait before another attempt, each time for longer; *delay_s is 0 at first.
- * Returns true when nobody writes to us any more. */
-bool feed_pause(unsigned *delay_s, unsigned max_s);
+/* Waits before another attempt: twice as long as the last time, up to `max_s`,
+ * but at least `min_s`. *delay_s is 0 at first. Returns true if the node has
+ * closed standard input. */
+bool feed_pause(unsigned *delay_s, unsigned min_s, unsigned max_s);
+
+/* Appends a gap event that takes the place of `line`, which the receiver cannot
+ * accept. `why` is JSON string content. Returns 0, ERR_CORRUPT or out->err. */
+int feed_gap_instead(const char *line, size_t len, const char *why,
+                     struct buf *out);
 
 #endif

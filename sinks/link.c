@@ -1,10 +1,14 @@
 /* A connection to a NATS server. It does not connect again by itself: who has
  * lost it has to ask the stream anew what it has. */
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <xxhash.h>
 
+#include "sinks/feed.h"
 #include "sinks/nats.h"
+#include "sinks/url.h"
 
 #define CONNECT_MS 5000
 
@@ -23,6 +27,17 @@ static int add_server(struct nats_target *t, const char *scheme, size_t len,
                     server) < 0
                ? -1
                : 0;
+}
+
+static void set_filter(struct nats_target *t, const char *url)
+{
+    t->tables = url_tables(url);
+    if (t->tables == NULL) {
+        snprintf(t->filter, sizeof t->filter, "all");
+    } else {
+        snprintf(t->filter, sizeof t->filter, "%016" PRIx64,
+                 (uint64_t)XXH3_64bits(t->tables, strlen(t->tables)));
+    }
 }
 
 int target_parse(struct nats_target *t, const char *url, const char *db)
@@ -59,6 +74,10 @@ int target_parse(struct nats_target *t, const char *url, const char *db)
         rv = add_server(t, url, scheme, one);
     }
     free(copy);
+    for (int i = 0; rv == 0 && i < t->n_servers; i++) {
+        t->tls = t->tls || strncmp(t->servers[i], "tls://", 6) == 0;
+    }
+    set_filter(t, url);
     return rv;
 }
 
@@ -68,6 +87,7 @@ void target_free(struct nats_target *t)
         free(t->servers[i]);
     }
     free(t->stream);
+    free(t->tables);
 }
 
 /* ---- the connection ------------------------------------------------------ */
@@ -97,12 +117,25 @@ int link_fail(struct link *l, const char *what, natsStatus status)
     return -1;
 }
 
+int link_fail_stream(struct link *l, const char *what, natsStatus status,
+                     jsErrCode code)
+{
+    char text[300];
+
+    snprintf(text, sizeof text, "%s stream %s (%d)", what, l->target->stream,
+             (int)code);
+    return link_fail(l, text, status);
+}
+
 /* By the names that NATS' own tools have for them. */
 static natsStatus set_secrets(natsOptions *o)
 {
-    const char *creds = getenv("NATS_CREDS"), *user = getenv("NATS_USER");
-    const char *password = getenv("NATS_PASSWORD"), *ca = getenv("NATS_CA");
-    const char *cert = getenv("NATS_CERT"), *key = getenv("NATS_KEY");
+    const char *creds = feed_setting("NATS_CREDS");
+    const char *user = feed_setting("NATS_USER");
+    const char *password = feed_setting("NATS_PASSWORD");
+    const char *ca = feed_setting("NATS_CA");
+    const char *cert = feed_setting("NATS_CERT");
+    const char *key = feed_setting("NATS_KEY");
     natsStatus s = NATS_OK;
 
     if (creds != NULL) {
@@ -152,6 +185,9 @@ static natsStatus connect_to(struct link *l)
     if (s == NATS_OK) { /* otherwise the library prints it */
         s = natsOptions_SetErrorHandler(o, on_error, NULL);
     }
+    if (s == NATS_OK) { /* the library itself ignores the scheme */
+        s = natsOptions_SetSecure(o, t->tls);
+    }
     if (s == NATS_OK) {
         s = set_secrets(o);
     }
@@ -178,10 +214,8 @@ int link_open(struct link *l, const struct nats_target *t)
 
 void link_close(struct link *l)
 {
-    natsSubscription_Destroy(l->answers);
-    natsInbox_Destroy(l->inbox);
+    jsCtx_Destroy(l->js);
     natsConnection_Destroy(l->nc);
-    l->answers = NULL;
-    l->inbox = NULL;
+    l->js = NULL;
     l->nc = NULL;
 }

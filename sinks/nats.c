@@ -17,6 +17,7 @@
 struct sender {
     struct nats_target target;
     struct link link; /* link.nc is NULL while there is none */
+    struct cursor cursor;
     char said[sizeof((struct link *)0)->why];
     time_t said_at;
 };
@@ -33,8 +34,7 @@ static void say(struct sender *s)
     }
 }
 
-static int attempt(struct sender *s, const char *lines, size_t len,
-                   uint64_t txid)
+static int attempt(struct sender *s, struct batch *batch)
 {
     int rv = 0;
 
@@ -42,10 +42,11 @@ static int attempt(struct sender *s, const char *lines, size_t len,
         link_close(&s->link);
     }
     if (s->link.nc == NULL) {
+        s->cursor.current = false;
         rv = link_open(&s->link, &s->target);
     }
     if (rv == 0) {
-        rv = publish_lines(&s->link, lines, len, txid);
+        rv = publish_lines(&s->link, &s->cursor, batch);
     }
     if (rv != 0) {
         feed_why(s->link.why);
@@ -58,10 +59,11 @@ static int attempt(struct sender *s, const char *lines, size_t len,
 static int send_lines(void *data, const char *lines, size_t len, uint64_t txid)
 {
     struct sender *s = data;
+    struct batch batch = {lines, len, txid};
     unsigned delay_s = 0;
 
-    while (attempt(s, lines, len, txid) != 0) {
-        if (feed_pause(&delay_s, DELAY_MAX_S)) {
+    while (attempt(s, &batch) != 0) {
+        if (feed_pause(&delay_s, 0, DELAY_MAX_S)) {
             return 1;
         }
     }
@@ -73,7 +75,6 @@ int main(int argc, char **argv)
     const char *db = getenv("MARMOT_DB");
     struct sender s = {.said_at = 0};
     struct feed feed = {.data = &s, .send = send_lines};
-    char *tables;
     int rv;
 
     if (argc == 2 && strcmp(argv[1], "-version") == 0) {
@@ -81,7 +82,8 @@ int main(int argc, char **argv)
                nats_GetVersion());
         return 0;
     }
-    if (argc != 2 || target_parse(&s.target, argv[1], db) != 0) {
+    if (argc != 2 ||
+        target_parse(&s.target, url_of_program(argv[1]), db) != 0) {
         fprintf(stderr,
                 "usage: MARMOT_DB=NAME marmot-nats "
                 "nats://HOST:PORT[,...][/STREAM][?tables=...] <LINES\n"
@@ -93,10 +95,11 @@ int main(int argc, char **argv)
         return 2;
     }
     signal(SIGPIPE, SIG_IGN);
-    tables = url_tables(argv[1]);
-    feed.tables = tables;
+    s.target.resumes = feed_setting("MARMOT_RESUMES") != NULL;
+    feed.tables = s.target.tables;
+    cursor_init(&s.cursor);
     rv = feed_run(&feed);
-    free(tables);
+    cursor_close(&s.cursor);
     link_close(&s.link);
     target_free(&s.target);
     nats_Close();

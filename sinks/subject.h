@@ -13,7 +13,7 @@
 
 #define SUBJECT_TOKEN_MAX 240u /* bytes; longer ones end in their hash */
 #define SUBJECT_BYTES (2 * SUBJECT_TOKEN_MAX + 16)
-#define SUBJECT_ID_BYTES 96u
+#define SUBJECT_ID_BYTES 112u
 
 /* "marmot.DB." and room for more. Returns its length. */
 size_t subject_of_db(const char *db, char out[SUBJECT_BYTES]);

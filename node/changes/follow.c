@@ -44,8 +44,6 @@ static struct lines_shown shown_of(const struct node *n, const char *name)
 
 static int check(struct node *n, const char *name, char *why, size_t size)
 {
-    unsigned listeners = 0;
-
     if (catalog_find(n, name) == NULL) {
         snprintf(why, size, "this node has no database %s", name);
         return ERR_NOT_FOUND;
@@ -57,14 +55,18 @@ static int check(struct node *n, const char *name, char *why, size_t size)
             "or ask one that was");
         return ERR_NOT_FOUND;
     }
-    for (struct list *l = n->listeners.next; l != &n->listeners; l = l->next) {
-        listeners += !LIST_ENTRY(l, struct pane_lines, link)->reader.raw;
-    }
-    if (listeners >= LISTENERS_MAX) {
-        snprintf(why, size, "%u listen to changes already", LISTENERS_MAX);
-        return ERR_BUSY;
-    }
     return 0;
+}
+
+static unsigned count_listeners(const struct node *n)
+{
+    unsigned count = 0;
+
+    for (struct list *i = n->listeners.next; i != &n->listeners; i = i->next) {
+        const struct pane_lines *l = LIST_ENTRY(i, struct pane_lines, link);
+        count += !l->reader.raw && !l->closed;
+    }
+    return count;
 }
 
 /* The txids that it knows mean other transactions here. */
@@ -115,9 +117,9 @@ static void close_reader(struct pane_lines *l)
     free(l);
 }
 
-int follow_open(struct node *n, const struct pane_lines_wanted *wanted,
-                struct pane_lines **out, struct pane_lines_head *head,
-                char *why, size_t size)
+int follow_open_raw(struct node *n, const struct pane_lines_wanted *wanted,
+                    struct pane_lines **out, struct pane_lines_head *head,
+                    char *why, size_t size)
 {
     struct pane_lines *l;
     int rv = check(n, wanted->db, why, size);
@@ -148,23 +150,49 @@ int follow_open(struct node *n, const struct pane_lines_wanted *wanted,
     }
     l->reader.tables = l->tables;
     head->after = l->reader.after;
-    /* At once, so that the answer's header leaves. */
-    buf_append(&l->reader.out, QUIET, strlen(QUIET));
+    l->reader.raw = true;
     list_push(&n->listeners, &l->link);
     *out = l;
     return 0;
+}
+
+/* The stream begins with an id, so that a browser that reconnects before its
+ * first event still continues from the right place. */
+static void begin_events(struct pane_lines *l)
+{
+    const struct database *db = catalog_find(l->node, l->name);
+    const char *history = db->capture != NULL && db->capture->open
+                              ? db->capture->lines.history
+                              : l->history;
+    char id[64];
+
+    snprintf(id, sizeof id, "id: %s%s%" PRIu64 "\n\n", history,
+             *history != '\0' ? ":" : "", l->reader.after);
+    l->reader.raw = false;
+    buf_append(&l->reader.out, id, strlen(id));
+}
+
+int follow_open(struct node *n, const struct pane_lines_wanted *wanted,
+                struct pane_lines **out, struct pane_lines_head *head,
+                char *why, size_t size)
+{
+    int rv;
+
+    if (count_listeners(n) >= LISTENERS_MAX) {
+        snprintf(why, size, "%u listen to changes already", LISTENERS_MAX);
+        return ERR_BUSY;
+    }
+    rv = follow_open_raw(n, wanted, out, head, why, size);
+    if (rv == 0) {
+        begin_events(*out);
+    }
+    return rv;
 }
 
 static void follow_free(struct pane_lines *l)
 {
     list_remove(&l->link);
     close_reader(l);
-}
-
-void follow_raw(struct pane_lines *l)
-{
-    l->reader.raw = true;
-    buf_reset(&l->reader.out);
 }
 
 uint64_t follow_after(const struct pane_lines *l)

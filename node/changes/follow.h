@@ -8,8 +8,11 @@
 int follow_open(struct node *n, const struct pane_lines_wanted *wanted,
                 struct pane_lines **out, struct pane_lines_head *head,
                 char *why, size_t size);
-/* From now on as it is in the files, and nothing else. */
-void follow_raw(struct pane_lines *l);
+/* The same for -publish: the events without the framing of server-sent events.
+ * These readers do not count against the limit of listeners. */
+int follow_open_raw(struct node *n, const struct pane_lines_wanted *wanted,
+                    struct pane_lines **out, struct pane_lines_head *head,
+                    char *why, size_t size);
 /* All lines up to that txid have been read, or will be with the next calls. */
 uint64_t follow_after(const struct pane_lines *l);
 long follow_read(struct pane_lines *l, void *out, size_t max);

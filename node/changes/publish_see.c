@@ -2,6 +2,7 @@
 #include "node/changes/publish.h"
 #include "node/changes/publish_internal.h"
 #include "node/core/catalog.h"
+#include "sinks/url.h"
 
 #define TOLD_US 5000000u /* a node that sends says so each second */
 
@@ -17,7 +18,7 @@ void publish_see(struct node *n,
         const struct database *db = catalog_find_uuid(n, &p->db);
         struct pane_sink s = {.db = p->name,
                               .url = p->shown,
-                              .id = p->hash,
+                              .id = url_public_id(p->url),
                               .known = p->begun,
                               .txid = p->safe,
                               .lost = p->lost,

@@ -76,7 +76,11 @@ static void close_process(struct sink *s)
     bool waits = s->ending && !s->killed && kill(-s->group, 0) == 0;
 
     s->over = true;
-    uv_close((uv_handle_t *)&s->process, on_closed);
+    if (s->process.loop != NULL) {
+        uv_close((uv_handle_t *)&s->process, on_closed);
+    } else {
+        s->open--; /* the start failed before it was a handle */
+    }
     if (!waits) {
         uv_close((uv_handle_t *)&s->killing, on_closed);
     }
@@ -282,16 +286,15 @@ static int open_lines(struct sink *s, const struct sink_wanted *wanted,
     struct pane_lines_wanted lines = {
         .db = wanted->db, .after = wanted->after, .wake = pump, .arg = s};
     struct pane_lines_head head;
-    int rv = follow_open(s->node, &lines, &s->lines, &head, why, size);
+    int rv = follow_open_raw(s->node, &lines, &s->lines, &head, why, size);
 
     *lost = 0;
     if (rv == ERR_MISMATCH) {
         lines.after = PANE_LINES_OLDEST;
-        rv = follow_open(s->node, &lines, &s->lines, &head, why, size);
+        rv = follow_open_raw(s->node, &lines, &s->lines, &head, why, size);
         *lost = rv == 0 ? head.after - wanted->after : 0;
     }
     if (rv == 0) {
-        follow_raw(s->lines);
         s->given = s->said = head.after;
     }
     return rv;
@@ -326,9 +329,14 @@ int sink_open(struct node *n, const struct sink_wanted *wanted,
     open_handles(s, n->loop);
     rv = sink_program_start(
         n->loop, &s->process,
-        &(struct sink_program){wanted->db, wanted->url, s->said,
-                               n->options->publish_timeout_s, &s->in, &s->out,
-                               on_ended},
+        &(struct sink_program){.db = wanted->db,
+                               .url = wanted->url,
+                               .after = s->said,
+                               .resumes = wanted->after != PANE_LINES_OLDEST,
+                               .timeout_s = n->options->publish_timeout_s,
+                               .in = &s->in,
+                               .out = &s->out,
+                               .ended = on_ended},
         why, size);
     if (rv != 0) {
         let_go(s);

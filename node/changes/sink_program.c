@@ -1,23 +1,30 @@
 #include "node/changes/sink_program.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
-#include <stdbool.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "base/limits.h"
+#include "sinks/url.h"
 
 #define ARGS_MAX 6
+#define VARIABLES_MAX 5u
 #define FOR_EVER_S 86400u
 
-static bool begins(const char *url, const char *with)
-{
-    return strncmp(url, with, strlen(with)) == 0;
-}
+/* What is executed. */
+struct command {
+    char path[PATH_MAX];
+    const char *args[ARGS_MAX];
+    char timeout[24], shown[300];
+    char **env;       /* our variables, then those of the node */
+    unsigned n_added; /* how many at the front of `env` are allocated */
+    bool no_memory;
+};
 
 /* A program of its own lies beside this one, or where the PATH has it. */
 static void find_beside(const char *name, char path[PATH_MAX])
@@ -35,51 +42,100 @@ static void find_beside(const char *name, char path[PATH_MAX])
     }
 }
 
-/* `timeout` is room for a number. */
-static void choose(const struct sink_program *p, char path[PATH_MAX],
-                   char timeout[24], const char *args[ARGS_MAX])
+/* The arguments are public, so they have the URL without its secrets. */
+static void choose(const struct sink_program *p, struct command *c)
 {
+    const char *target = url_target(p->url);
     unsigned n = 0;
 
-    memset(args, 0, ARGS_MAX * sizeof *args);
-    if (begins(p->url, "exec:")) {
-        snprintf(path, PATH_MAX, "/bin/sh");
-        args[n++] = "sh";
-        args[n++] = "-c";
-        args[n++] = p->url + strlen("exec:");
-    } else if (begins(p->url, "http")) {
-        snprintf(path, PATH_MAX, "/proc/self/exe");
-        snprintf(timeout, 24, "%" PRIu64,
+    url_show(p->url, c->shown, sizeof c->shown);
+    if (url_is_exec(p->url)) {
+        snprintf(c->path, PATH_MAX, "/bin/sh");
+        c->args[n++] = "sh";
+        c->args[n++] = "-c";
+        c->args[n] = target + strlen("exec:");
+    } else if (strncmp(target, "http", 4) == 0) {
+        snprintf(c->path, PATH_MAX, "/proc/self/exe");
+        snprintf(c->timeout, sizeof c->timeout, "%" PRIu64,
                  p->timeout_s == 0 ? FOR_EVER_S : p->timeout_s);
-        args[n++] = "marmot";
-        args[n++] = "post";
-        args[n++] = "-timeout";
-        args[n++] = timeout;
-        args[n++] = p->url;
+        c->args[n++] = "marmot";
+        c->args[n++] = "post";
+        c->args[n++] = "-timeout";
+        c->args[n++] = c->timeout;
+        c->args[n] = c->shown;
     } else {
-        find_beside("marmot-nats", path);
-        args[n++] = "marmot-nats";
-        args[n++] = p->url;
+        find_beside("marmot-nats", c->path);
+        c->args[n++] = "marmot-nats";
+        c->args[n] = c->shown;
     }
 }
 
-/* This node's, behind what is said to the program. It is made anew, since other
- * threads read ours. */
-static char **environment(char *db, char *after)
+__attribute__((format(printf, 2, 3))) static void add_variable(
+    struct command *c, const char *format, ...)
+{
+    va_list args;
+    char *text;
+
+    va_start(args, format);
+    if (vasprintf(&text, format, args) < 0) {
+        c->no_memory = true;
+    } else {
+        c->env[c->n_added++] = text;
+    }
+    va_end(args);
+}
+
+/* Builds a new array, because other threads read the node's environment. */
+static void set_environment(const struct sink_program *p, struct command *c)
 {
     size_t n = 0;
-    char **all;
 
     while (environ[n] != NULL) {
         n++;
     }
-    all = calloc(n + 3, sizeof *all);
-    if (all != NULL) {
-        all[0] = db;
-        all[1] = after;
-        memcpy(all + 2, environ, n * sizeof *all);
+    c->env = calloc(VARIABLES_MAX + n + 1, sizeof *c->env);
+    if (c->env == NULL) {
+        c->no_memory = true;
+        return;
     }
-    return all;
+    add_variable(c, "MARMOT_DB=%s", p->db);
+    add_variable(c, "MARMOT_AFTER=%" PRIu64, p->after);
+    if (p->gap_upto != 0) {
+        add_variable(c, "MARMOT_GAP=%" PRIu64 "-%" PRIu64, p->after,
+                     p->gap_upto);
+    }
+    if (!url_is_exec(p->url)) {
+        add_variable(c, URL_VARIABLE "=%s", p->url);
+        add_variable(c, "MARMOT_RESUMES=%s", p->resumes ? "1" : "");
+    }
+    memcpy(c->env + c->n_added, environ, n * sizeof *c->env);
+}
+
+static void free_environment(struct command *c)
+{
+    for (unsigned i = 0; i < c->n_added; i++) {
+        free(c->env[i]);
+    }
+    free(c->env);
+}
+
+/* Connects `ours` to standard input or output of the program with a real pipe:
+ * the sockets that libuv would create cannot be opened as /dev/stdin. The
+ * caller closes the descriptor in `theirs`. */
+static int use_pipe(uv_pipe_t *ours, int fd, uv_stdio_container_t *theirs)
+{
+    int ends[2], rv;
+
+    if (pipe2(ends, O_CLOEXEC) != 0) {
+        return -errno;
+    }
+    *theirs =
+        (uv_stdio_container_t){.flags = UV_INHERIT_FD, .data.fd = ends[fd]};
+    rv = uv_pipe_open(ours, ends[1 - fd]);
+    if (rv != 0) {
+        close(ends[1 - fd]);
+    }
+    return rv;
 }
 
 static void say_why(int rv, const char *path, char *why, size_t size)
@@ -96,30 +152,40 @@ static void say_why(int rv, const char *path, char *why, size_t size)
 int sink_program_start(uv_loop_t *loop, uv_process_t *process,
                        const struct sink_program *p, char *why, size_t size)
 {
-    char path[PATH_MAX], name[DB_NAME_MAX + 16], after[48], timeout[24];
-    const char *args[ARGS_MAX];
+    struct command c = {0};
     uv_stdio_container_t stdio[3] = {
         {.flags = UV_CREATE_PIPE | UV_READABLE_PIPE,
          .data.stream = (uv_stream_t *)p->in},
         {.flags = UV_CREATE_PIPE | UV_WRITABLE_PIPE,
          .data.stream = (uv_stream_t *)p->out},
         {.flags = UV_INHERIT_FD, .data.fd = STDERR_FILENO}};
-    uv_process_options_t options = {.exit_cb = p->ended,
-                                    .file = path,
-                                    .args = (char **)args,
-                                    .env = environment(name, after),
-                                    .flags = UV_PROCESS_DETACHED,
-                                    .stdio_count = 3,
-                                    .stdio = stdio};
     int rv;
 
-    choose(p, path, timeout, args);
-    snprintf(name, sizeof name, "MARMOT_DB=%s", p->db);
-    snprintf(after, sizeof after, "MARMOT_AFTER=%" PRIu64, p->after);
-    rv = uv_spawn(loop, process, &options); /* without .env: as this node */
-    free(options.env);
+    choose(p, &c);
+    set_environment(p, &c);
+    rv = c.no_memory ? UV_ENOMEM : 0;
+    if (rv == 0 && url_is_exec(p->url)) {
+        rv = use_pipe(p->in, STDIN_FILENO, &stdio[0]);
+        rv = rv != 0 ? rv : use_pipe(p->out, STDOUT_FILENO, &stdio[1]);
+    }
+    if (rv == 0) {
+        rv = uv_spawn(loop, process,
+                      &(uv_process_options_t){.exit_cb = p->ended,
+                                              .file = c.path,
+                                              .args = (char **)c.args,
+                                              .env = c.env,
+                                              .flags = UV_PROCESS_DETACHED,
+                                              .stdio_count = 3,
+                                              .stdio = stdio});
+    }
+    for (unsigned i = 0; i < 2; i++) {
+        if (stdio[i].flags == UV_INHERIT_FD) {
+            close(stdio[i].data.fd);
+        }
+    }
+    free_environment(&c);
     if (rv != 0) {
-        say_why(rv, path, why, size);
+        say_why(rv, c.path, why, size);
     }
     return rv;
 }

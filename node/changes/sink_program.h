@@ -1,21 +1,25 @@
-/* Which program serves a URL of -publish, and its start. */
+/* Chooses and starts the program that serves a value of -publish. */
 #ifndef NODE_SINK_PROGRAM_H
 #define NODE_SINK_PROGRAM_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <uv.h>
 
 struct sink_program {
     const char *db, *url;
-    uint64_t after;     /* lines come from there on */
-    uint64_t timeout_s; /* for each answer of a web server; 0: for ever */
+    uint64_t after;     /* its input begins after this txid */
+    bool resumes;       /* the receiver has acknowledged events before */
+    uint64_t gap_upto;  /* events up to this txid are missing; 0: none are */
+    uint64_t timeout_s; /* for each response of a web server; 0: no limit */
     uv_pipe_t *in, *out;
     uv_exit_cb ended;
 };
 
-/* It has a process group of its own, and this node's standard error. `process`
- * is a handle of the loop afterwards, also on failure, when `why` says it. */
+/* The program gets its own process group and the node's standard error.
+ * `process` must be zeroed. After a failure, `why` has a message, and `process`
+ * has to be closed if its `loop` is set. */
 int sink_program_start(uv_loop_t *loop, uv_process_t *process,
                        const struct sink_program *p, char *why, size_t size);
 

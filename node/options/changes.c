@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "node/options/values.h"
+#include "sinks/url.h"
 
 #define PUBLISH_MAX 16
 #define SECONDS_MAX 86400
@@ -33,29 +34,33 @@ static int add_skip(struct parse *p, const char *pattern)
     return add(p, pattern, &skip->list, &skip->n);
 }
 
+static bool has_scheme(const char *text, const char *scheme)
+{
+    size_t len = strlen(scheme);
+
+    return strncmp(text, scheme, len) == 0 && text[len] != '\0';
+}
+
 static bool is_url(const char *text)
 {
-    static const char *const known[] = {"exec:", "http://", "https://",
-                                        "nats://", "tls://"};
+    const char *target = text;
 
-    for (size_t i = 0; i < sizeof known / sizeof known[0]; i++) {
-        size_t len = strlen(known[i]);
-        if (strncmp(text, known[i], len) == 0) {
-            return text[len] != '\0';
-        }
-    }
-    return false;
+    return has_scheme(target, "exec:") || has_scheme(target, "http://") ||
+           has_scheme(target, "https://") || has_scheme(text, "nats://") ||
+           has_scheme(text, "tls://");
 }
 
 static int add_url(struct parse *p, const char *url)
 {
     struct publish_urls *urls = &p->o->publish;
+    char shown[200];
 
     if (!is_url(url)) {
+        url_show(url, shown, sizeof shown);
         return options_bad(p,
                            "-publish %s: must begin with exec:, http://, "
                            "https://, nats:// or tls://",
-                           url);
+                           shown);
     }
     if (urls->n == PUBLISH_MAX) {
         return options_bad(p, "-publish: at most %d", PUBLISH_MAX);

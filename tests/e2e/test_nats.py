@@ -2,6 +2,7 @@
 
 import json
 import os
+import subprocess
 import threading
 import time
 import unittest
@@ -151,3 +152,46 @@ class Nats(Case):
         gap = json.loads(self.stream()[1][2])
         self.assertEqual((gap["op"], gap["source"]["txid"]), ("gap", 2))
         self.assertIn("max_payload", gap["why"])
+
+    def test_each_filter_has_its_own_cursor(self):
+        node = self.cluster(1, start=False)[1]
+        first, second = (self.server.url(f"/CHANGES?tables={t}") for t in "ab")
+        self.start(node, first).wait_ready()
+        with marmot.Session(node.path()) as session:
+            session.script("CREATE TABLE b(x); CREATE TABLE a(x)")
+        self.assertTrue(marmot.eventually(self.stream))
+        node.stop()
+        self.start(node, second)
+        self.assertTrue(marmot.eventually(lambda: len(self.stream()) == 2))
+
+    def feed(self, url, rows, total):
+        """Runs marmot-nats with the rows of transaction 1."""
+        source = {"db": "main", "table": "t", "txid": 1, "row": 0, "rows": total}
+        events = [
+            {"op": "c", "after": {"a": value}, "ts_ms": total}
+            | {"source": source | {"row": row, "history": "0" * 16}}
+            for row, value in enumerate(rows)
+        ]
+        return subprocess.run(
+            [nats.PROGRAM, url],
+            input="".join(json.dumps(e, separators=",:") + "\n" for e in events),
+            env={"MARMOT_DB": "main", "NATS_CREDS": "", "NATS_CA": ""},
+            text=True,
+            capture_output=True,
+            check=False,
+            timeout=marmot.DEADLINE,
+        )
+
+    def test_a_renumbered_transaction_loses_and_repeats_no_row(self):
+        """The first publisher stops after its first batch of 1000 events."""
+        url = self.server.url("/CHANGES")
+        self.feed(url, range(1000), 1002)
+        self.assertEqual(self.feed(url, range(1001, -1, -1), 1002).stdout, "1\n")
+        got = [json.loads(text)["after"]["a"] for _, _, text in self.stream()]
+        self.assertEqual(sorted(got), list(range(1002)))
+        self.assertNotIn("Nats-Expected-Stream", self.stream()[0][1])
+
+    def test_the_tls_scheme_never_sends_in_clear_text(self):
+        url = self.server.url("/CHANGES").replace("nats:", "tls:")
+        self.assertEqual(self.feed(url, [1], 1).returncode, 1)
+        self.assertEqual(self.stream(), [])

@@ -87,8 +87,14 @@ static void secrets_are_not_shown(void **state)
     static const char *const cases[][2] = {
         {"exec:a ? b@c", "exec:a ? b@c"},
         {"https://me:pass@h:1/hook?key=1&tables=a*&x=2#y",
-         "https://h:1/hook?tables=a*"},
-        {"https://h/a@b?key=1", "https://h/a@b"},
+         "https://h:1/...?tables=a*"},
+        {"https://h/a@b?key=1", "https://h/..."},
+        {"http://[::1]/", "http://[::1]/"},
+        {"debezium+http://me:p@ss@h", "debezium+http://h"},
+        {"http://me:pa/ss@h/hook", "http://.../..."},
+        {"nats://me:pa,ss@h/S", "nats://...,h/S"},
+        {"exec:psql postgres://me:pass@h/db -c a@b",
+         "exec:psql postgres://h/db -c a@b"},
         {"nats://u:p@a,nats://u:p@b,t@c/S", "nats://a,nats://b,c/S"},
     };
     char shown[60];
@@ -102,6 +108,16 @@ static void secrets_are_not_shown(void **state)
     assert_string_equal(shown, "https://a.very.");
 }
 
+static void the_public_id_does_not_depend_on_a_password(void **state)
+{
+    uint64_t id = url_public_id("http://me:one@h:1/hook");
+
+    (void)state;
+    assert_int_equal(id, url_public_id("http://me:two@h:1/hook"));
+    assert_int_not_equal(id, url_public_id("http://you:one@h:1/hook"));
+    assert_int_not_equal(id, url_public_id("http://me:one@h:2/hook"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -109,6 +125,7 @@ int main(void)
         cmocka_unit_test(long_names_end_in_their_hash),
         cmocka_unit_test(tables_are_in_the_query),
         cmocka_unit_test(secrets_are_not_shown),
+        cmocka_unit_test(the_public_id_does_not_depend_on_a_password),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
