@@ -101,7 +101,7 @@ static enum result request(struct post *p, const void *body, size_t len,
  * is SINCE-TXID. */
 static enum result request_gap(struct post *p, const char *range)
 {
-    char header[80];
+    char header[160];
 
     snprintf(header, sizeof header, "X-Marmot-Gap: %s", range);
     return request(p, "", 0, header);

@@ -5,7 +5,9 @@
  * read from there after every start of the node, so the last place where that
  * checksum equals the local file's is where the file stands; equal checksums
  * mean equal pages, so it does not matter if there are several such places: the
- * last one leaves the least to do. */
+ * last one leaves the least to do. The exception is a node with -changes: it
+ * prefers the last place whose events are written, because it would otherwise
+ * skip the transactions that returned the file to the same state. */
 #include "replication/file_position.h"
 
 #include <stdlib.h>
@@ -134,6 +136,12 @@ static void check_history(struct database *db)
     }
 }
 
+static bool has_events(struct database *db, uint64_t txid)
+{
+    return db->env->may_show == NULL ||
+           db->env->may_show(db->env->data, db, txid);
+}
+
 static void begin_at(struct database *db)
 {
     const struct machine_db *m = db->m;
@@ -247,7 +255,9 @@ void file_position_accepted(struct database *db, const struct machine_accept *a)
     if (token_of_order(&a->txn->token, db->env->node_id, db->ordered.number)) {
         db->ordered.wanted = false;
     }
-    if (!following && matches(db, a->txn->checksum, a->txn->db_pages)) {
+    if (!following && matches(db, a->txn->checksum, a->txn->db_pages) &&
+        (!db->placed || has_events(db, a->position.txid) ||
+         !has_events(db, db->applied.txid))) {
         pending_drop(db, UINT64_MAX);
         file_position_applied(db, &a->position, a->txn->checksum,
                               a->txn->db_pages);
@@ -268,26 +278,35 @@ static bool has_all_since_base(const struct database *db)
                      base + 1;
 }
 
+/* Places the file at the last pending transaction, or else at the base, that
+ * has its checksum and, if `with_events` is set, whose events are written. */
+static bool place_in_pending(struct database *db, bool with_events)
+{
+    for (struct list *l = db->pending.prev; l != &db->pending; l = l->prev) {
+        const struct pending *p = LIST_ENTRY(l, struct pending, link);
+        if (matches(db, p->checksum, p->db_pages) &&
+            (!with_events || has_events(db, p->position.txid))) {
+            file_position_applied(db, &p->position, p->checksum, p->db_pages);
+            pending_drop(db, p->position.txid);
+            return true;
+        }
+    }
+    if (!matches(db, db->base.checksum, db->base.pages) ||
+        !has_all_since_base(db) ||
+        (with_events && !has_events(db, db->base.position.txid))) {
+        return false;
+    }
+    file_position_applied(db, &db->base.position, db->base.checksum,
+                          db->base.pages);
+    return true;
+}
+
 /* The file was scanned: is it where it was, or somewhere in what is pending? */
 void file_position_scanned(struct database *db)
 {
     db->placed = db->placed && matches(db, db->applied_sum, db->applied_pages);
-    if (db->placed || db->m == NULL) {
-        return;
-    }
-    for (struct list *l = db->pending.prev; l != &db->pending; l = l->prev) {
-        const struct pending *p = LIST_ENTRY(l, struct pending, link);
-        if (matches(db, p->checksum, p->db_pages)) {
-            file_position_applied(db, &p->position, p->checksum, p->db_pages);
-            pending_drop(db, p->position.txid);
-            return;
-        }
-    }
-    if (matches(db, db->base.checksum, db->base.pages) &&
-        has_all_since_base(db)) {
-        file_position_applied(db, &db->base.position, db->base.checksum,
-                              db->base.pages);
-    } else {
+    if (!db->placed && db->m != NULL && !place_in_pending(db, true) &&
+        !place_in_pending(db, false)) {
         pending_drop(db, UINT64_MAX);
     }
 }

@@ -28,11 +28,6 @@ static bool is_on(const struct node *n)
     return n->options->changes[0] != '\0';
 }
 
-bool changes_may_show(void *data, struct database *db, uint64_t txid)
-{
-    return !is_on(data) || (db->capture != NULL && txid <= db->capture->upto);
-}
-
 int changes_init(struct node *n, char *why, size_t size)
 {
     const char *dir = n->options->changes;
@@ -296,6 +291,21 @@ static bool begin(struct node *n, struct database *db)
         return false;
     }
     return true;
+}
+
+/* The first call may come while the log is read, before any changes_step. */
+bool changes_may_show(void *data, struct database *db, uint64_t txid)
+{
+    struct node *n = data;
+
+    if (!is_on(n)) {
+        return true;
+    }
+    if ((db->capture == NULL || !db->capture->open) && n->groups != NULL &&
+        db->m != NULL && db->job == NULL) {
+        (void)begin(n, db);
+    }
+    return db->capture != NULL && txid <= db->capture->upto;
 }
 
 void changes_step(struct node *n, struct database *db)

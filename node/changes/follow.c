@@ -28,6 +28,7 @@ struct pane_lines {
     struct lines_shown shown; /* when it was filled last */
     size_t sent;              /* of reader.out */
     uint64_t spoke_us;
+    uint64_t pass_upto; /* copied to the reader before each fill */
     uv_work_t work;
     bool working, closed;
     int rv;
@@ -195,6 +196,31 @@ static void follow_free(struct pane_lines *l)
     close_reader(l);
 }
 
+void follow_strict(struct pane_lines *l)
+{
+    l->reader.strict.on = true;
+}
+
+uint64_t follow_skipped(const struct pane_lines *l, uint64_t acknowledged)
+{
+    return !l->working && l->reader.strict.on &&
+                   l->reader.strict.delivered <= acknowledged
+               ? l->reader.after
+               : 0;
+}
+
+void follow_pass(struct pane_lines *l, uint64_t txid)
+{
+    l->pass_upto = txid;
+}
+
+uint64_t follow_hole(const struct pane_lines *l)
+{
+    return l->working || l->reader.out.len > 0 || l->reader.hole <= l->pass_upto
+               ? 0
+               : l->reader.hole;
+}
+
 uint64_t follow_after(const struct pane_lines *l)
 {
     return l->reader.after;
@@ -248,9 +274,11 @@ long follow_read(struct pane_lines *l, void *out, size_t max)
         return ERR_MISMATCH;
     }
     shown = shown_of(l->node, l->name);
-    if (shown.last <= l->reader.after) {
+    if (shown.last <= l->reader.after || follow_hole(l) != 0) {
         return 0;
     }
+    l->reader.pass_upto = l->pass_upto;
+    l->reader.hole = 0;
     l->shown = shown;
     l->working = true;
     if (uv_queue_work(l->node->loop, &l->work, on_work, on_done) != 0) {

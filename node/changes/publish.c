@@ -17,6 +17,8 @@
 #include "wire/publishers.h"
 
 #define SILENT_US 3000000u
+#define HOLE_WAIT_US 10000000u /* for a node that may have the missing events \
+                                */
 
 static void path_of(const struct publisher *p, char path[PATH_MAX])
 {
@@ -74,13 +76,40 @@ void publish_is_safe(struct publisher *p, uint64_t txid)
 
 /* ---- who does it --------------------------------------------------------- */
 
-static void decide(struct publisher *p)
+/* Returns the txid at which the hole ends that comes next, or 0. A running
+ * program must first acknowledge the events before the hole, because the next
+ * publisher may lack those. */
+static uint64_t next_hole(const struct publisher *p, uint64_t oldest)
+{
+    if (p->sink != NULL) {
+        return p->safe >= sink_given(p->sink) || !p->begun ? sink_hole(p->sink)
+                                                           : 0;
+    }
+    if (p->hole > p->safe) {
+        return p->hole;
+    }
+    return p->begun && p->safe + 1 < oldest ? oldest - 1 : 0;
+}
+
+/* A node with a hole stops offering to publish, so another node takes over.
+ * The receiver gets a gap only if no other node offers. */
+static void decide(struct publisher *p, uint64_t oldest)
 {
     uint64_t now = p->node->env.now_us(p->node);
+    bool alone = p->peer_us == 0 || now - p->peer_us > HOLE_WAIT_US;
+    uint64_t hole = next_hole(p, oldest);
 
+    p->hole = alone ? 0 : hole;
+    if (p->hole != 0) {
+        publish_stop(p);
+        return;
+    }
     if (p->sink == NULL && now - p->lower_us > SILENT_US &&
         now >= p->not_before_us) {
         publish_start(p);
+    }
+    if (p->sink != NULL && alone && (hole != 0 || sink_hole(p->sink) != 0)) {
+        publish_pass(p, hole != 0 ? hole : sink_hole(p->sink));
     }
 }
 
@@ -140,7 +169,9 @@ static void tell(struct node *n)
         const struct publisher *p = LIST_ENTRY(l, struct publisher, link);
         const struct publisher_told told = {
             p->db, p->hash, p->begun ? p->safe : 0, p->sink != NULL};
-        (void)publisher_encode(&told, &out);
+        if (p->hole == 0) {
+            (void)publisher_encode(&told, &out);
+        }
     }
     for (unsigned i = 0; out.err == 0 && out.len > 0 && i < n->n_members; i++) {
         if (n->members[i].id != n->env.node_id) {
@@ -163,6 +194,7 @@ void publish_heard(struct node *n, uint64_t peer, const void *payload,
         if (p == NULL) {
             continue;
         }
+        p->peer_us = n->env.now_us(n);
         if (told.txid > 0) {
             publish_is_safe(p, told.txid);
         }
@@ -206,7 +238,7 @@ void publish_tick(struct node *n)
             continue;
         }
         set_mark(p, db);
-        decide(p);
+        decide(p, db->capture == NULL ? 0 : db->capture->shown.oldest);
         publish_watch(p, db->capture == NULL ? 0 : db->capture->shown.oldest);
         write_safe(p);
     }

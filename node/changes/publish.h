@@ -6,7 +6,8 @@
  *
  * Each second a node tells the others what it would publish, what it does, and
  * what was acknowledged; each writes that down, and goes on from there. Two at
- * once, in a partition, send the same lines with the same ids. */
+ * once, in a partition, send the same lines with the same ids. A node that
+ * lacks the next events stays silent while another node offers to publish. */
 #ifndef NODE_PUBLISH_H
 #define NODE_PUBLISH_H
 

@@ -22,6 +22,11 @@ struct publisher {
                           first have been heard */
     uint64_t other, other_us; /* another node that sends, and when it said so */
     struct sink *sink;        /* NULL: WAITS */
+    uint64_t peer_us; /* when another node last offered to publish; 0: never */
+    /* This node lacks the events after `safe` up to this txid, and leaves them
+     * to the other nodes. It is 0 if the node offers to publish. */
+    uint64_t hole;
+    uint64_t gap_upto; /* the last hole that was passed for a strict receiver */
     uint64_t not_before_us, delay_us;
     uint64_t patience_us;   /* with a program that says nothing; 0: as given */
     uint64_t mark, mark_us; /* the last txid some time ago: not sent yet? */
@@ -37,6 +42,8 @@ void publish_is_safe(struct publisher *p, uint64_t txid);
 /* ---- publish_run.c ---- */
 
 void publish_start(struct publisher *p);
+/* Tells the receiver of the hole that ends at `txid`, and continues. */
+void publish_pass(struct publisher *p, uint64_t txid);
 void publish_stop(struct publisher *p);
 /* A program that hangs is ended, and started again. Lines are kept from the
  * txid `oldest` on. */

@@ -6,6 +6,7 @@
 
 #include "base/log.h"
 #include "node/changes/publish_internal.h"
+#include "sinks/url.h"
 
 #define DELAY_MIN_US 1000000u
 #define DELAY_MAX_US 60000000u
@@ -70,6 +71,7 @@ void publish_start(struct publisher *p)
         .url = p->url,
         .history = p->history,
         .after = p->begun ? p->safe : PANE_LINES_OLDEST,
+        .gap_upto = p->gap_upto,
         .events = {p, on_safe, on_said, on_ended}};
     char why[PANE_SINK_TEXT] = "";
     uint64_t lost = 0;
@@ -82,6 +84,21 @@ void publish_start(struct publisher *p)
     log_info("publishing", "db=%s url=%s after=%" PRIu64, p->name, p->shown,
              p->safe);
     say_lost(p, lost);
+}
+
+/* A strict program learns of a gap from its environment, so it is restarted
+ * once it has acknowledged the events before the hole. */
+void publish_pass(struct publisher *p, uint64_t txid)
+{
+    if (!url_is_strict(p->url)) {
+        sink_pass(p->sink, txid);
+    } else if (txid == sink_hole(p->sink) && sink_silent_us(p->sink) == 0) {
+        log_warn("publish_gap", "db=%s url=%s after=%" PRIu64 " upto=%" PRIu64,
+                 p->name, p->shown, p->safe, txid);
+        p->gap_upto = txid;
+        publish_stop(p);
+        publish_start(p);
+    }
 }
 
 void publish_stop(struct publisher *p)
@@ -99,7 +116,7 @@ static void bound_silence(struct publisher *p)
     uint64_t given_us = p->node->options->publish_timeout_s * 1000000u;
     char why[100];
 
-    if (given_us == 0 || strncmp(p->url, "exec:", 5) != 0) {
+    if (given_us == 0 || !url_is_exec(p->url)) {
         return;
     }
     if (p->patience_us == 0) {

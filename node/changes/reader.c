@@ -14,6 +14,7 @@
 
 #include "base/err.h"
 #include "node/changes/lines.h"
+#include "node/changes/reader_strict.h"
 
 #define CHUNK_BYTES ((size_t)96 << 10)
 #define GAP "{\"op\":\"gap\""
@@ -191,12 +192,28 @@ static bool is_useless(const struct lines_reader *r, const char *bytes,
            strncmp(bytes, GAP, strlen(GAP)) != 0;
 }
 
+/* A gap that has rows after it only says that the database is older than its
+ * events. Every node has that gap, so it is not a hole. */
+static bool stops_at(const struct lines_reader *r, const char *bytes,
+                     size_t len, struct rows_place *place)
+{
+    uint64_t since;
+
+    return r->raw && is_step(bytes, len, place, &since) &&
+           place->txid > r->pass_upto &&
+           (place->rows == 1 || strncmp(bytes, GAP, strlen(GAP)) != 0);
+}
+
 static int pass_step(struct lines_reader *r, const char *bytes, uint64_t size)
 {
     struct rows_place place;
     struct buf gap;
     int rv;
 
+    if (stops_at(r, bytes + r->at, size - r->at, &place)) {
+        r->hole = place.txid;
+        return 0;
+    }
     if (!is_useless(r, bytes + r->at, size - r->at, &place)) {
         return 0;
     }
@@ -230,7 +247,7 @@ static int seek(struct lines_reader *r, uint64_t size)
     if (r->first <= r->after) {
         r->at = lines_find(bytes, size, r->after);
     }
-    if (!r->anywhere) {
+    if (!r->anywhere && !r->strict.on) {
         rv = pass_step(r, bytes, size);
     }
     r->anywhere = false;
@@ -253,7 +270,8 @@ int lines_reader_open(struct lines_reader *r, const char *dir, uint64_t after)
     uint64_t with, behind;
     int rv;
 
-    *r = (struct lines_reader){.fd = -1, .after = after};
+    *r = (struct lines_reader){
+        .fd = -1, .after = after, .pass_upto = UINT64_MAX};
     if (snprintf(r->dir, sizeof r->dir, "%s", dir) >= (int)sizeof r->dir) {
         return -ENAMETOOLONG;
     }
@@ -369,7 +387,11 @@ static int pass_steps(struct lines_reader *r, const char *bytes, uint64_t size,
     struct rows_place place;
 
     for (*upto = r->at; *upto < size && *upto - r->at < CHUNK_BYTES;) {
-        if (!inside && is_useless(r, bytes + *upto, size - *upto, &place)) {
+        uint64_t since;
+        /* pass_step has already decided about the event at r->at. */
+        if (r->hole != 0 ||
+            (!inside && (*upto > r->at || r->out.len > 0) &&
+             is_step(bytes + *upto, size - *upto, &place, &since))) {
             break;
         }
         *upto = end_of_some(bytes, *upto, size);
@@ -417,19 +439,33 @@ static int read_some(struct lines_reader *r, uint64_t size)
     return n < 0 ? -errno : r->out.err;
 }
 
+static int read_strict(struct lines_reader *r, uint64_t size)
+{
+    const char *bytes = map_file(r->fd, size);
+    int rv;
+
+    if (bytes == NULL) {
+        return -errno;
+    }
+    rv = reader_strict_some(r, bytes, size);
+    unmap(bytes, size);
+    return rv;
+}
+
 int lines_reader_fill(struct lines_reader *r, const struct lines_shown *shown)
 {
     uint64_t size = 0;
     int rv = 0;
 
-    while (rv == 0 && r->out.len == 0 && shown->last > r->after) {
+    while (rv == 0 && r->out.len == 0 && r->hole == 0 &&
+           shown->last > r->after) {
         if (r->fd >= 0) {
             rv = size_of(r, shown, &size);
         }
         if (rv == 0 && r->fd >= 0 && r->at == UINT64_MAX) {
             rv = seek(r, size);
         } else if (rv == 0 && r->fd >= 0 && r->at < size) {
-            rv = read_some(r, size);
+            rv = r->strict.on ? read_strict(r, size) : read_some(r, size);
         } else if (rv == 0 && (r->fd < 0 || r->first < shown->first)) {
             uint64_t first = r->first;
             rv = next_file(r);

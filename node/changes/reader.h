@@ -15,6 +15,7 @@
 #include <stdint.h>
 
 #include "base/buf.h"
+#include "rows/line.h"
 
 /* How far lines are durable. */
 struct lines_shown {
@@ -23,9 +24,22 @@ struct lines_shown {
     uint64_t oldest;      /* txid from which on they are kept */
 };
 
+/* The state of reader_strict.c. */
+struct strict_state {
+    bool on;
+    uint32_t row, rows;          /* the new numbers in this transaction */
+    struct rows_place place;     /* of the event that is being copied */
+    uint64_t body_end, line_end; /* its offsets in the file */
+    uint64_t delivered;          /* the txid of the last event in the output */
+};
+
 struct lines_reader {
+    struct strict_state strict;
     bool raw; /* lines alone; steps are gaps. May be set after the opening */
     const char *tables; /* likewise; as for rows_line_wanted. NULL: all */
+    /* A raw reader stops before a gap or a step that ends after `pass_upto`,
+     * and sets `hole` to its txid. By default it never stops. */
+    uint64_t pass_upto, hole;
     char dir[PATH_MAX];
     uint64_t after; /* all up to that is sent */
     bool anywhere;  /* the first line may begin where it wants */

@@ -14,6 +14,7 @@
 #include "node/changes/follow.h"
 #include "node/changes/sink_program.h"
 #include "rows/json.h"
+#include "sinks/url.h"
 
 #define BLOCK_BYTES 65536u
 #define KILL_MS 5000u /* after it was asked to end */
@@ -29,6 +30,7 @@ struct sink {
     uv_write_t write;
     bool writing, closed;
     bool ending, killed, over; /* it was told to, by force; and it has */
+    bool gap_pending;          /* the program has not acknowledged MARMOT_GAP */
     pid_t group;
     uint64_t given, said; /* txids: all lines up to it, and the answer */
     uint64_t life_us;     /* when it took lines or said a txid */
@@ -145,7 +147,7 @@ static void on_ended(uv_process_t *process, int64_t status, int signal)
 
 uint64_t sink_silent_us(const struct sink *s)
 {
-    return !s->ending && (s->writing || s->given > s->said)
+    return !s->ending && (s->writing || s->gap_pending || s->given > s->said)
                ? s->node->env.now_us(s->node) - s->life_us
                : 0;
 }
@@ -185,6 +187,17 @@ static void write_block(struct sink *s, size_t len)
         uv_write(&s->write, (uv_stream_t *)&s->in, &buf, 1, on_written) == 0;
 }
 
+/* A strict program cannot acknowledge transactions that have no row events. */
+static void acknowledge_skipped(struct sink *s)
+{
+    uint64_t txid = s->gap_pending ? 0 : follow_skipped(s->lines, s->said);
+
+    if (txid > s->said) {
+        s->given = s->said = txid;
+        s->events.safe(s->events.data, txid);
+    }
+}
+
 /* A full pipe is waited for: no more is read meanwhile. */
 static void pump(void *arg)
 {
@@ -194,6 +207,7 @@ static void pump(void *arg)
     if (s->closed || s->writing || s->lines == NULL) {
         return;
     }
+    acknowledge_skipped(s);
     n = follow_read(s->lines, s->block, sizeof s->block);
     if (n > 0) {
         s->given = follow_after(s->lines);
@@ -203,6 +217,17 @@ static void pump(void *arg)
         end(s, n == ERR_NOT_FOUND ? "what comes next is not kept any more"
                                   : "its lines cannot be read");
     }
+}
+
+uint64_t sink_hole(const struct sink *s)
+{
+    return s->gap_pending ? 0 : follow_hole(s->lines);
+}
+
+void sink_pass(struct sink *s, uint64_t txid)
+{
+    follow_pass(s->lines, txid);
+    pump(s);
 }
 
 /* ---- what it says -------------------------------------------------------- */
@@ -221,7 +246,9 @@ static void take_txid(struct sink *s, uint64_t txid)
     if (txid <= s->given) {
         lives(s);
         s->said = txid;
+        s->gap_pending = false;
         s->events.safe(s->events.data, txid);
+        acknowledge_skipped(s);
     }
 }
 
@@ -309,10 +336,27 @@ static void open_handles(struct sink *s, uv_loop_t *loop)
     uv_timer_init(loop, &s->killing);
 }
 
+/* Returns the txid up to which the program must be told of a gap, or 0. */
+static uint64_t begin_strict(struct sink *s, const struct sink_wanted *wanted,
+                             uint64_t lost)
+{
+    uint64_t upto = wanted->gap_upto > s->said ? wanted->gap_upto
+                    : lost > 0                 ? s->said
+                                               : 0;
+
+    follow_strict(s->lines);
+    follow_pass(s->lines, upto);
+    s->gap_pending = upto != 0;
+    lives(s);
+    return upto;
+}
+
 int sink_open(struct node *n, const struct sink_wanted *wanted,
               struct sink **out, uint64_t *lost, char *why, size_t size)
 {
     struct sink *s = calloc(1, sizeof *s);
+    bool strict = url_is_strict(wanted->url);
+    uint64_t gap_upto;
     int rv;
 
     if (s == NULL) {
@@ -326,12 +370,14 @@ int sink_open(struct node *n, const struct sink_wanted *wanted,
         free(s);
         return rv;
     }
+    gap_upto = strict ? begin_strict(s, wanted, *lost) : 0;
     open_handles(s, n->loop);
     rv = sink_program_start(
         n->loop, &s->process,
         &(struct sink_program){.db = wanted->db,
                                .url = wanted->url,
-                               .after = s->said,
+                               .after = strict ? s->said - *lost : s->said,
+                               .gap_upto = gap_upto,
                                .resumes = wanted->after != PANE_LINES_OLDEST,
                                .timeout_s = n->options->publish_timeout_s,
                                .in = &s->in,
@@ -344,7 +390,7 @@ int sink_open(struct node *n, const struct sink_wanted *wanted,
     }
     uv_read_start((uv_stream_t *)&s->out, on_room, on_answer);
     *out = s;
-    if (*lost > 0) {
+    if (*lost > 0 && !strict) {
         say_gap(s, wanted, s->said);
     } else {
         pump(s);

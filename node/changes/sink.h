@@ -14,8 +14,9 @@ struct sink;
 
 struct sink_wanted {
     const char *db, *history;
-    const char *url; /* one of -publish */
-    uint64_t after;  /* a txid, or PANE_LINES_OLDEST */
+    const char *url;   /* one of -publish */
+    uint64_t after;    /* a txid, or PANE_LINES_OLDEST */
+    uint64_t gap_upto; /* a strict program is told of a gap up to this txid */
     struct sink_events {
         void *data;
         void (*safe)(void *data, uint64_t txid);
@@ -34,6 +35,10 @@ int sink_open(struct node *n, const struct sink_wanted *wanted,
 uint64_t sink_silent_us(const struct sink *s);
 /* It has lines up to that txid, or is about to get them. */
 uint64_t sink_given(const struct sink *s);
+/* Returns the txid at which the hole ends that the sink waits at, or 0. */
+uint64_t sink_hole(const struct sink *s);
+/* Sends the holes up to `txid` as gaps. */
+void sink_pass(struct sink *s, uint64_t txid);
 void sink_end(struct sink *s, const char *why);
 void sink_close(struct sink *s);
 

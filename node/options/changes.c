@@ -43,7 +43,7 @@ static bool has_scheme(const char *text, const char *scheme)
 
 static bool is_url(const char *text)
 {
-    const char *target = text;
+    const char *target = url_target(text);
 
     return has_scheme(target, "exec:") || has_scheme(target, "http://") ||
            has_scheme(target, "https://") || has_scheme(text, "nats://") ||
@@ -59,7 +59,8 @@ static int add_url(struct parse *p, const char *url)
         url_show(url, shown, sizeof shown);
         return options_bad(p,
                            "-publish %s: must begin with exec:, http://, "
-                           "https://, nats:// or tls://",
+                           "https://, nats:// or tls://; the first three may "
+                           "have the prefix debezium+",
                            shown);
     }
     if (urls->n == PUBLISH_MAX) {

@@ -132,13 +132,13 @@ class Typed(unittest.TestCase):
 
     def test_following_changes(self):
         self.make_shop()
-        _, follower = self.follow("CHANGES.md#every-change-as-a-line")
+        _, follower = self.follow("CHANGE-EVENTS.md#change-events")
         self.type(
             "yes 'INSERT INTO log VALUES(1); INSERT INTO orders VALUES(1);' "
             f"| head -n 522 | {SQLITE} /srv/shop.db"
         )
         follower.wait_for('"txid":1044,')
-        kept, later, chosen = self.follow("CHANGES.md#following-them")
+        kept, later, chosen = self.follow("CHANGE-EVENTS.md#reading-events")
         self.assertEqual(txids(kept)[-1044:], list(range(1, 1045)))
         self.assertEqual(txids(chosen)[-522:], list(range(2, 1045, 2)))
         later.wait_for('"txid":1044,.*\n')
@@ -146,10 +146,10 @@ class Typed(unittest.TestCase):
 
     def test_sending_changes(self):
         self.make_shop()
-        audit = manual.blocks("python")["CHANGES.md#programs-to-begin-with"][0]
+        audit = manual.blocks("python")["CHANGE-EVENTS.md#example-programs"][0]
         self.type(f"printf %s {shlex.quote(audit)} > /srv/audit.py")
         hook = self.reader.start(f"python3 -c {shlex.quote(HOOK)}")
-        self.follow("CHANGES.md#sending-them")
+        self.follow("CHANGE-EVENTS.md#publishing-events")
         self.reader.wait_for_nodes()
         self.type(f"{SQLITE} /srv/shop.db 'INSERT INTO orders VALUES(7)'")
         hook.wait_for('"after":{"a":7}')
@@ -166,7 +166,7 @@ class Complete(unittest.TestCase):
             place: manual.commands(place)
             for place in manual.blocks("sh")
             if place.startswith(("TESTING.md", "PERFORMANCE.md"))
-            or place == "CHANGES.md#what-it-costs"
+            or place == "CHANGE-EVENTS.md#cost"
         }
 
     def test_all_other_commands_are_typed_by_a_test(self):

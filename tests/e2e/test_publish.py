@@ -31,6 +31,14 @@ with open(sys.argv[1], "a") as out:
 """
 
 
+# Reports and acknowledges a gap.
+STRICT = """\
+import os, sys
+if "MARMOT_GAP" in os.environ:
+    print("gap", os.environ["MARMOT_GAP"], file=sys.stderr, flush=True)
+    print(os.environ["MARMOT_AFTER"], flush=True)
+"""
+
 # Hangs in its first life, and will not end when it is told to.
 HANGS = """\
 import os, signal, sys, time
@@ -225,3 +233,24 @@ class Publish(Case):
                 lambda: got([dict(line, ts_ms=0) for line in list(hook.lines)])
             )
         )
+
+    def test_a_strict_program_gets_rows_only_and_gaps_in_its_environment(self):
+        cluster = self.cluster(1, start=False)
+        node, program = cluster[1], cluster.folder / "program.py"
+        out = cluster.folder / "out"
+        program.write_text(STRICT + PROGRAM.replace("sys.stdin", "open('/dev/stdin')"))
+        marmot.make_database(node.path(), "CREATE TABLE t(a); INSERT INTO t VALUES(0)")
+        command = f"debezium+exec:{marmot.PYTHON} {program} {out}"
+        node.start("-changes", node.folder / "changes", "-publish", command)
+        node.wait_ready()
+        cluster.session(1).script(
+            "INSERT INTO t VALUES(1); BEGIN; INSERT INTO t VALUES(2);"
+            "CREATE TABLE u(a); COMMIT; CREATE INDEX i ON t(a)"
+        )
+        self.assertTrue(marmot.eventually(lambda: self.sink(node)["txid"] == 3))
+        got = [json.loads(line) for line in out.read_text().splitlines()]
+        self.assertEqual(
+            [(e["op"], e["after"]["a"], e["source"]["rows"]) for e in got],
+            [("c", 1, 1), ("c", 2, 1)],
+        )
+        self.assertIn("gap 0-1", node.log())
