@@ -36,6 +36,8 @@ enum node_flag {
     F_NODE_ID,
     F_DB_PATH,
     F_DB_DIR,
+    F_DB_SUBDIRS,
+    F_CLAIM,
     F_BIND,
     F_ADVERTISE,
     F_SECRET_FILE,

@@ -43,6 +43,8 @@ int doctor_run(char *const argv[], char *out, size_t size);
 /* Fills d->program; false when there is nothing more to look at. */
 bool doctor_find(struct doctor *d, const char *command);
 void doctor_program(struct doctor *d);
+/* Reports which SQLCipher databases are refused. */
+void doctor_cipher(struct doctor *d, enum finding finding, const char *path);
 /* A library or module by itself: what does it say about SQLite? */
 void doctor_module(struct doctor *d, const char *path, const char *what);
 

@@ -30,7 +30,9 @@ static char python_asks[] =
 
 static void python_module(struct doctor *d, const char *name, const char *file)
 {
-    if (strcmp(name, "_sqlite3") != 0) {
+    if (strcmp(name, "sqlcipher3") == 0) {
+        doctor_cipher(d, FINDING_NOTE, file);
+    } else if (strcmp(name, "_sqlite3") != 0) {
         doctor_say(d, FINDING_NOTE, file, NULL,
                    "Python's module %s has an SQLite of its own, as a rule: it "
                    "is reached as well",

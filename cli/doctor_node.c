@@ -51,6 +51,21 @@ static void look_at_database(struct doctor *d, const json_t *database)
     }
 }
 
+/* The warnings name the files that the node does not replicate. */
+static void repeat_warnings(struct doctor *d, const json_t *health)
+{
+    const json_t *one;
+    size_t i;
+
+    json_array_foreach(json_object_get(health, "warnings"), i, one)
+    {
+        if (json_is_string(one)) {
+            doctor_say(d, FINDING_NOTE, d->call->pane, NULL, "%s",
+                       json_string_value(one));
+        }
+    }
+}
+
 void doctor_node(struct doctor *d)
 {
     struct call quiet = *d->call;
@@ -75,5 +90,6 @@ void doctor_node(struct doctor *d)
     {
         look_at_database(d, one);
     }
+    repeat_warnings(d, json_object_get(document, "health"));
     json_decref(document);
 }

@@ -202,6 +202,15 @@ static bool is_sqlite_library(const struct elf_look *e)
     return e->holds && e->exports && e->interp[0] == '\0';
 }
 
+void doctor_cipher(struct doctor *d, enum finding finding, const char *path)
+{
+    doctor_say(d, finding, path,
+               "create encrypted databases with PRAGMA "
+               "cipher_plaintext_header_size=32",
+               "contains SQLCipher: a database with an encrypted header is not "
+               "replicated, and writes to it are refused");
+}
+
 /* True when it says something. */
 static bool look_at(struct doctor *d, const char *path)
 {
@@ -223,6 +232,9 @@ static bool look_at(struct doctor *d, const char *path)
     } else if (e.holds) {
         doctor_say(d, FINDING_WORKS, path, NULL,
                    "SQLite is compiled in, and reached by its calls of libc");
+    }
+    if (e.holds && e.cipher) {
+        doctor_cipher(d, FINDING_UNKNOWN, path);
     }
     return e.holds;
 }

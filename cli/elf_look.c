@@ -114,6 +114,7 @@ static void look(const struct bytes *b, struct elf_look *out)
     out->holds = has(b, "SQLite ", "format 3") &&
                  has(b, "sqlite_seq", "uence(name,seq)");
     out->names = has(b, "libsqlite3", ".so");
+    out->cipher = has(b, "cipher_default_", "kdf_iter");
     out->past_libc =
         has(b, "modernc.org/", "libc") || has(b, "ncruces/go-", "sqlite3");
     if (out->native) {

@@ -17,6 +17,7 @@ struct elf_look {
     bool exports;                /* has sqlite3_* for others */
     bool holds;                  /* SQLite itself is in it */
     bool names;                  /* "libsqlite3.so" is written in it */
+    bool cipher;                 /* the SQLite in it is SQLCipher */
     bool past_libc; /* SQLite in Go: it makes its own system calls */
 };
 

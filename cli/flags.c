@@ -13,6 +13,14 @@ const struct flag node_flags[] = {
                   "all databases in a folder, by file name",
                   "Also those that are made later, and those that other nodes "
                   "bring."},
+    [F_DB_SUBDIRS] = {"db-subdirs", "", "",
+                      "replicate the subdirectories of -db-dir as well",
+                      "Set it on every node. Without it, health warns about "
+                      "databases in subdirectories."},
+    [F_CLAIM] = {"claim", "", "",
+                 "claim the paths of -db-dir and -db-path, and exit",
+                 "Programs then cannot write there until the node runs. Use it "
+                 "before the first start."},
     [F_BIND] = {"bind", "HOST:PORT", "127.0.0.1:8610",
                 "where other nodes reach this one",
                 "An address that other hosts reach needs -secret-file or "

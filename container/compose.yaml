@@ -23,6 +23,11 @@ services:
     working_dir: /etc/marmot/cluster
     command: sh -c '[ -s secret ] || (umask 077 && marmot secret >secret)'
     volumes: [secret:/etc/marmot/cluster]
+  claim:  # keeps the application from writing before its node has started
+    image: marmot
+    build: {context: .., dockerfile: container/Containerfile}
+    command: marmot -claim -db-dir /var/lib/marmot/databases
+    volumes: [db1:/var/lib/marmot]
   db1:
     <<: *node
     hostname: db1
@@ -37,7 +42,9 @@ services:
     volumes: [secret:/etc/marmot/cluster:ro, db3:/var/lib/marmot]
   application:  # any program with SQLite: it shares the files with a node
     image: marmot
-    depends_on: [db1]
+    depends_on:
+      claim: {condition: service_completed_successfully}
+      db1: {condition: service_started}
     pid: service:db1  # so that the node sees whether it is at work
     environment: {LD_PRELOAD: libmarmot-preload.so}
     volumes: [db1:/var/lib/marmot]

@@ -14,6 +14,7 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "node/databases/folder_walk.h"
 #include "node/files/member_file.h"
 #include "node/files/socket_path.h"
 #include "node/node.h"
@@ -167,6 +168,24 @@ static int add_marked(void *arg, const char *path, const char *name)
     return has_marker(database) ? add(arg, database) : 0;
 }
 
+struct below {
+    struct found *found;
+    const char *dir;
+    int rv;
+};
+
+static bool add_below(void *arg, const char *file)
+{
+    struct below *b = arg;
+    char path[2 * PATH_MAX];
+
+    if (ends_with(file, MARKER)) {
+        snprintf(path, sizeof path, "%s/%s", b->dir, file);
+        b->rv = add_marked(b->found, path, file);
+    }
+    return b->rv == 0;
+}
+
 static int find_all(const struct options *o, struct found *f)
 {
     char list[PATH_MAX + 16];
@@ -184,6 +203,11 @@ static int find_all(const struct options *o, struct found *f)
     }
     if (rv == 0 && o->db_dir[0] != '\0') {
         rv = each(o->db_dir, MARKER, add_marked, f);
+    }
+    if (rv == 0 && o->db_subdirs) {
+        struct below b = {f, o->db_dir, 0};
+        folder_walk_below(o, add_below, &b);
+        rv = b.rv;
     }
     if (rv == 0 && f->n == 0 && o->default_path) {
         rv = add_named(f, o, o->dbs[0].path);
@@ -264,13 +288,15 @@ static void remove_store(struct options *o)
     }
 }
 
-/* What a node that was killed has left. */
+/* Removes the claim, and the socket that a killed node has left. */
 static void forget_folder(const struct options *o)
 {
     char path[PATH_MAX + 16];
 
     if (o->db_dir[0] != '\0') {
         snprintf(path, sizeof path, "%s/" FOLDER_SOCKET, o->db_dir);
+        unlink(path);
+        snprintf(path, sizeof path, "%s/" CLAIM_FILE, o->db_dir);
         unlink(path);
     }
 }

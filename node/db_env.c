@@ -8,8 +8,8 @@
 #include "node/core/send.h"
 #include "node/files/applier.h"
 #include "node/files/scrub.h"
-#include "node/sessions/outcome_query.h"
 #include "node/sessions/drain.h"
+#include "node/sessions/outcome_query.h"
 #include "node/sessions/program.h"
 #include "node/sessions/server.h"
 

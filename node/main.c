@@ -9,6 +9,7 @@
 #include "consensus/transport/secrets.h"
 #include "node/cleanup.h"
 #include "node/cluster/recover.h"
+#include "node/databases/folder_claim.h"
 #include "node/node.h"
 #include "node/options/hide.h"
 #include "node/options/options.h"
@@ -31,6 +32,22 @@ static int print_secret(void)
         return 1;
     }
     return puts(secret) < 0 || fflush(stdout) != 0;
+}
+
+/* The claims come first: a node can wait a long time for its peers, and
+ * programs must not write to plain files meanwhile. */
+static int run(const struct options *options)
+{
+    bool claimed;
+
+    if (options->cleanup) {
+        return cleanup_run(options);
+    }
+    claimed = folder_claim_all(options);
+    if (options->claim) {
+        return claimed ? 0 : 1;
+    }
+    return node_run(options);
 }
 
 int main(int argc, char **argv)
@@ -77,7 +94,7 @@ int main(int argc, char **argv)
     mallopt(M_TRIM_THRESHOLD, 2 * LARGE_BLOCK_BYTES);
     log_set_level(options.verbose ? LOG_DEBUG : LOG_INFO);
     log_never_wait();
-    status = options.cleanup ? cleanup_run(&options) : node_run(&options);
+    status = run(&options);
     log_finish(LAST_LINES_MS);
     options_close(&options);
     return status == NODE_AGAIN ? process_again(argv) : status;

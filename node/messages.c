@@ -8,6 +8,7 @@
 #include "node/cluster/membership.h"
 #include "node/core/catalog.h"
 #include "node/core/send.h"
+#include "node/databases/folder.h"
 #include "node/files/before_forgetting.h"
 #include "node/files/verify_scan.h"
 #include "node/images/copies.h"
@@ -77,6 +78,8 @@ void messages_receive(struct node *n, uint64_t peer, uint8_t kind,
         copies_heard(n, peer, group, payload, len);
     } else if (kind == MESSAGE_DURABLE) {
         forgetting_report(n, peer, group, payload, len);
+    } else if (kind == MESSAGE_FILE_NAME) {
+        folder_heard(n, peer, payload, len);
     } else if (kind == MESSAGE_VERSION) {
         recent_heard_version(n, peer, payload, len);
     } else if (kind == MESSAGE_PUBLISHERS) {

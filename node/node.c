@@ -57,11 +57,10 @@ static int start_groups(struct node *n, char *why, size_t size)
 /* The disk of the log is so full that not even the start can be noted, though
  * the reserve was given up. A signal ends the process meanwhile, as nothing is
  * running yet. */
-static void wait_for_room(struct node *n)
+static void wait_for_room(void)
 {
     process_pause_signals();
     usleep(START_AGAIN_US);
-    folder_init(n);
     process_resume_signals();
 }
 
@@ -74,7 +73,7 @@ static int start_groups_with_room(struct node *n, char *why, size_t size)
                   why);
     }
     while (rv == ERR_FULL) {
-        wait_for_room(n);
+        wait_for_room();
         rv = start_groups(n, why, size);
     }
     return rv;
@@ -118,7 +117,6 @@ static int start_all(struct node *n, char *why, size_t size)
 static void init_handles(struct node *n)
 {
     wake_init(n, node_turn);
-    folder_init(n);
     move_init(n);
     watch_start(n, node_second);
     process_on_signals(n->loop, on_told_to_stop, n);

@@ -65,21 +65,12 @@ struct node {
     struct list databases;
     struct catalog_request *catalog_requests; /* core/catalog_change.c */
     struct outcomes outcomes;
-    unsigned writing_back; /* so many of them (files/writeback.c) */
-    uv_fs_event_t folder;  /* -db-dir */
-    uv_timer_t folder_timer;
-    uv_poll_t folder_news;
-    int folder_socket;
-    struct folder_busy {
-        char name[DB_NAME_MAX + 1];
-        uint64_t since_us, last_us; /* that it was seen so */
-        bool said;
-    } folder_busy; /* a file that programs give no moment to take over */
+    unsigned writing_back;  /* so many of them (files/writeback.c) */
+    struct folder *folder;  /* databases/folder.c; NULL without -db-dir */
     uv_timer_t files_timer; /* file_watch.c */
     uv_poll_t files_poll;
-    int files_fd;            /* inotify; -1: none */
-    struct list other_names; /* other_names.h */
-    uint64_t folder_device, folder_inode;
+    int files_fd;                 /* inotify; -1: none */
+    struct list other_names;      /* other_names.h */
     uv_timer_t move_timer;        /* while a database changes its group */
     void (*turn)(struct node *n); /* wake.h */
     struct list awake;            /* databases to look at */

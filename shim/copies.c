@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "shim/lookup.h"
+#include "vfs/guest_settings.h"
 
 #define LIBRARY "libmarmot.so"
 #define ENTRY "sqlite3_marmot_init"
@@ -52,6 +53,11 @@ static struct copy copies[COPIES_MAX] = {
 static _Thread_local struct copy *beginning;
 
 /* ---- the library --------------------------------------------------------- */
+
+const struct guest_settings *marmot_preload_settings(void)
+{
+    return guest_settings_at_load();
+}
 
 /* A file that the loader takes for another library than the one in `path`,
  * whose place it takes. Returns a descriptor to be closed afterwards. */
@@ -254,11 +260,8 @@ void copy_prepare(struct copy *c)
 /* False: the program may not open its database, for want of the VFS. */
 static bool may_open(struct copy *c)
 {
-    const char *require = secure_getenv("MARMOT_REQUIRE");
-
     copy_prepare(c);
-    return c->registered || beginning != NULL || require == NULL ||
-           strcmp(require, "1") != 0;
+    return c->registered || beginning != NULL || !guest_settings_require();
 }
 
 int copy_open(struct copy *c, const char *name, struct sqlite3 **db)

@@ -72,7 +72,8 @@ static bool belongs(const char *name, char base[PATH_MAX], enum region *region)
     snprintf(base, PATH_MAX, "%s", path);
     free(path);
     snprintf(marker, sizeof marker, "%s-marmot", base);
-    return is_socket(marker) || (*region == REGION_MAIN && may_be_kept(base));
+    return is_socket(marker) || managed_claim_applies(base) ||
+           (*region == REGION_MAIN && may_be_kept(base));
 }
 
 /* Each file's first descriptor is kept: others may be using it just now. */

@@ -6,18 +6,14 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/bytes.h"
 #include "base/clock.h"
 #include "base/err.h"
 #include "vfs/apply.h"
 #include "vfs/base_files.h"
+#include "vfs/db_header.h"
 #include "vfs/image_internal.h"
 #include "vfs/locked_files.h"
 #include "vfs/sqlite_code.h"
-
-#define DB_HEADER_BYTES 100
-
-static const char magic[16] = "SQLite format 3";
 
 /* Is there a first byte in `path` + `suffix`, and is it `nonzero`? The latter
  * is how SQLite knows a journal that may be hot: one that is done with is cut
@@ -66,7 +62,7 @@ int file_classify(const char *path, enum file_kind *kind, uint32_t *page_size)
         return 0;
     }
     size = got == DB_HEADER_BYTES ? base_header_page_size(header) : 0;
-    if (size == 0 || memcmp(header, magic, sizeof magic) != 0) {
+    if (size == 0 || !db_header_is_plain(header)) {
         *kind = FILE_NOT_SQLITE;
         return 0;
     }
@@ -124,19 +120,14 @@ static int lock_all(int fd)
     return errno == EAGAIN || errno == EACCES ? ERR_BUSY : -errno;
 }
 
-static void count_up(uint8_t *counter)
-{
-    put_be32(counter, get_be32(counter) + 1);
-}
-
 /* 1: a database in rollback mode, whose header is now in `header`. */
 static int is_rollback(int fd, uint8_t header[DB_HEADER_BYTES])
 {
     int err = image_read(fd, header, DB_HEADER_BYTES, 0);
 
     return err != 0 ? err
-                    : memcmp(header, magic, sizeof magic) == 0 &&
-                          header[18] == 1 && header[19] == 1;
+                    : db_header_is_plain(header) && header[18] == 1 &&
+                          header[19] == 1;
 }
 
 /* By the change counter, and the copy of it that says whether the number of
@@ -150,8 +141,7 @@ static int switch_header(int fd)
         return rv;
     }
     header[18] = header[19] = 2;
-    count_up(header + 24);
-    count_up(header + 92);
+    db_header_count_change(header);
     return image_write(fd, header, sizeof header, 0);
 }
 

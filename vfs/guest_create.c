@@ -26,8 +26,10 @@
 #include "base/clock.h"
 #include "base/err.h"
 #include "base/failpoint.h"
+#include "vfs/db_header.h"
 #include "vfs/guest_attached.h"
 #include "vfs/guest_code.h"
+#include "vfs/guest_folder.h"
 #include "vfs/guest_log.h"
 #include "vfs/guest_wait.h"
 #include "vfs/rights.h"
@@ -75,6 +77,22 @@ int guest_create_read(struct guest_db *db)
     return SQLITE_OK;
 }
 
+/* The file has content and is in rollback mode. The node is about to switch it
+ * to WAL mode, unless the node refuses the file. */
+static int lock_existing(struct guest_db *db)
+{
+    int err = guest_path_managed(db->marker)
+                  ? 0
+                  : guest_folder_tell(db->path, db->client.text,
+                                      sizeof db->client.text);
+
+    if (err == 0) {
+        return SQLITE_BUSY;
+    }
+    guest_db_refused(db, "the write lock was refused", err);
+    return code_of(err);
+}
+
 int guest_create_lock(struct guest_db *db)
 {
     struct position position;
@@ -82,8 +100,7 @@ int guest_create_lock(struct guest_db *db)
     int rc;
 
     if (!guest_db_empty(db)) {
-        /* It exists, so it is (or is being made) WAL: try again and see. */
-        return SQLITE_BUSY;
+        return lock_existing(db);
     }
     err = guest_db_grant(db, &position);
     if (err != 0) {
@@ -146,6 +163,17 @@ static int propose(struct guest_db *db, const struct proposal *p)
     return SQLITE_OK;
 }
 
+bool guest_create_accepts(struct guest_db *db, const uint8_t *header)
+{
+    if (db_header_is_plain(header)) {
+        return true;
+    }
+    snprintf(db->client.text, sizeof db->client.text,
+             "its header is encrypted. " DB_HEADER_ENCRYPTED_ADVICE);
+    guest_db_refused(db, "it cannot be replicated", ERR_READONLY);
+    return false;
+}
+
 int guest_create_commit(struct guest_db *db)
 {
     struct proposal p;
@@ -154,6 +182,10 @@ int guest_create_commit(struct guest_db *db)
 
     if (db->fresh.accepted || db->fresh.size == 0) {
         return SQLITE_OK;
+    }
+    if (db->fresh.images[0] != NULL &&
+        !guest_create_accepts(db, db->fresh.images[0])) {
+        return SQLITE_READONLY;
     }
     err = guest_new_proposal(&db->fresh, &p);
     if (err != 0) {

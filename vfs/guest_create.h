@@ -12,6 +12,10 @@ int guest_create_read(struct guest_db *db);
 /* xLock(RESERVED): ask the node. */
 int guest_create_lock(struct guest_db *db);
 
+/* Returns false, and logs why, if a database that starts with `header` cannot
+ * be replicated. */
+bool guest_create_accepts(struct guest_db *db, const uint8_t *header);
+
 /* SQLITE_FCNTL_SYNC, which SQLite sends when all pages have been written. */
 int guest_create_commit(struct guest_db *db);
 

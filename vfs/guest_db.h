@@ -1,9 +1,10 @@
 /* One open database of the application: what its main, -wal and -journal file
  * handles have in common. Life: from xOpen to xClose of the main file.
  *
- * "Managed" is a database with a node's socket beside it; a handle may become
- * managed while it is open, and stays so. Everything here is used by one thread
- * at a time, as SQLite uses its file handles. */
+ * "Managed" is a database with a node's socket beside it, or one that was
+ * opened for writing in a claimed directory (guest_folder.h). A handle may
+ * become managed while it is open, and stays so. Everything here is used by one
+ * thread at a time, as SQLite uses its file handles. */
 #ifndef VFS_GUEST_DB_H
 #define VFS_GUEST_DB_H
 

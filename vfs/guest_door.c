@@ -31,11 +31,13 @@
 #include "vfs/guest_door_file.h"
 #include "vfs/guest_door_main.h"
 #include "vfs/guest_door_state.h"
+#include "vfs/guest_folder.h"
 #include "vfs/guest_fork.h"
 #include "vfs/guest_inherit.h"
 #include "vfs/guest_lock.h"
 #include "vfs/guest_log.h"
 #include "vfs/guest_resum.h"
+#include "vfs/guest_settings.h"
 #include "vfs/guest_wal.h"
 #include "vfs/managed.h"
 
@@ -381,15 +383,12 @@ int guest_door_lock_shm(struct guest_door *d, int fd, const struct flock *l)
 }
 
 /* As guest_vfs.c refuses it: a database that must not be used by itself. */
-static bool refuses(struct guest_door *d, int fd)
+static bool refuses(struct guest_door *d, bool writes)
 {
-    const char *require = secure_getenv("MARMOT_REQUIRE");
-    bool required = require != NULL && strcmp(require, "1") == 0;
-    int flags = (int)syscall(SYS_fcntl, fd, F_GETFL);
+    bool required = guest_settings_require();
 
     if (guest_door_managed(d, true) ||
-        (!required && ((flags & O_ACCMODE) == O_RDONLY ||
-                       !managed_is_marked(d->db->path)))) {
+        (!required && (!writes || !managed_is_marked(d->db->path)))) {
         return false;
     }
     if (!d->refused) {
@@ -402,15 +401,41 @@ static bool refuses(struct guest_door *d, int fd)
     return true;
 }
 
+/* Decides at SQLite's first lock whether the file is managed. Before that lock,
+ * nothing shows that the file is a database. Returns 0 or -errno. */
+static int admit(struct guest_door *d, int fd)
+{
+    bool writes = (syscall(SYS_fcntl, fd, F_GETFL) & O_ACCMODE) != O_RDONLY;
+
+    if (d->allowed == DOOR_MAY_READ && !writes) {
+        return 0;
+    }
+    if (writes) {
+        if (!enter(d, true)) {
+            return -EAGAIN;
+        }
+        if (!guest_db_look(d->db)) {
+            (void)guest_folder_open(d->db, true);
+        }
+        atomic_store(&d->managed, d->db->managed);
+        pthread_mutex_unlock(&d->mutex);
+    }
+    if (refuses(d, writes)) {
+        return -EPERM;
+    }
+    d->allowed = writes ? DOOR_MAY_WRITE : DOOR_MAY_READ;
+    return 0;
+}
+
 int guest_door_lock_main(struct guest_door *d, int fd, const struct flock *l)
 {
     int answer;
 
     if (!atomic_load_explicit(&d->managed, memory_order_relaxed) &&
-        !d->allowed && guest_door_is_first_lock(l)) {
-        d->allowed = !refuses(d, fd);
-        if (!d->allowed) {
-            return -EPERM;
+        d->allowed != DOOR_MAY_WRITE && guest_door_is_first_lock(l)) {
+        answer = admit(d, fd);
+        if (answer != 0) {
+            return answer;
         }
     }
     if (!d->db->maybe_empty) {

@@ -27,10 +27,10 @@
 
 #include "base/bytes.h"
 #include "base/err.h"
+#include "vfs/db_header.h"
 #include "vfs/guest_create.h"
 #include "vfs/guest_door.h"
 #include "vfs/guest_door_file.h"
-#include "vfs/guest_folder.h"
 #include "vfs/guest_log.h"
 
 /* Where SQLite locks (os.h). */
@@ -40,8 +40,6 @@
 
 /* In page 1 (https://sqlite.org/fileformat2.html#the_database_header). */
 #define PAGE_SIZE_AT 16
-#define CHANGES_AT 24
-#define CHANGES_AGAIN_AT 92
 #define HEADER_BYTES 100
 
 static const uint8_t journal_magic[8] = {0xd9, 0xd5, 0x05, 0xf9,
@@ -84,17 +82,12 @@ static int read_page_size(struct guest_db *db, uint32_t *size)
         SQLITE_OK) {
         return ERR_IO;
     }
+    if (!guest_create_accepts(db, header)) {
+        return ERR_READONLY;
+    }
     *size = get_be16(header + PAGE_SIZE_AT);
     *size = *size == 1 ? WAL_PAGE_SIZE_MAX : *size;
     return wal_page_size_ok(*size) ? 0 : ERR_CORRUPT;
-}
-
-static void count_change(uint8_t *page)
-{
-    uint32_t changes = get_be32(page + CHANGES_AT) + 1;
-
-    put_be32(page + CHANGES_AT, changes);
-    put_be32(page + CHANGES_AGAIN_AT, changes);
 }
 
 /* Take what SQLite has written out of the file. */
@@ -113,7 +106,7 @@ static int take_pages(struct guest_db *db, int64_t bytes)
         err =
             io->xRead(db->main, page, (int)size, at) == SQLITE_OK ? 0 : ERR_IO;
         if (at == 0 && err == 0) {
-            count_change(page);
+            db_header_count_change(page);
         }
         if (err == 0) {
             err = guest_new_write(&db->fresh, page, size, at);
@@ -193,9 +186,6 @@ static int begin_first(struct guest_db *db)
 
 static int begin_to_read(struct guest_db *db)
 {
-    if (db->maybe_empty && guest_db_empty(db) && !guest_db_look(db)) {
-        guest_folder_tell(db->path);
-    }
     return !guest_db_managed_empty(db) || guest_create_read(db) == SQLITE_OK
                ? DOOR_PASS
                : -EAGAIN;

@@ -21,7 +21,8 @@ struct guest_door {
     struct door_shm shm;
     uint64_t shm_inode; /* that shm.index belongs to */
     atomic_bool managed;
-    bool allowed; /* to be used by itself, as it is not managed */
+    /* What the program was allowed to do while the file is not managed. */
+    enum { DOOR_UNCHECKED, DOOR_MAY_READ, DOOR_MAY_WRITE } allowed;
     bool refused; /* why not has been said */
     atomic_int connections;
     uint64_t refused_us;    /* the write lock, last; 0: it was granted */

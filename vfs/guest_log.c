@@ -3,10 +3,10 @@
 #include <fcntl.h>
 #include <stdarg.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "vfs/guest_settings.h"
 #include "vfs/guest_sqlite.h"
 
 /* The file is opened for each line: lines are rare, and a descriptor kept in
@@ -32,7 +32,7 @@ static void log_to_file(const char *path, const char *line, size_t len)
 
 void guest_log(int code, const char *format, ...)
 {
-    const char *path = secure_getenv("MARMOT_LOG");
+    const char *path = guest_settings_log();
     char text[1024];
     char line[1100];
     va_list ap;
@@ -42,7 +42,7 @@ void guest_log(int code, const char *format, ...)
     vsnprintf(text, sizeof text, format, ap);
     va_end(ap);
     sqlite3_log(code, "marmot: %s", text);
-    if (path != NULL && *path != '\0') {
+    if (path != NULL) {
         n = snprintf(line, sizeof line, "marmot[%ld]: %s\n", (long)getpid(),
                      text);
         log_to_file(path, line, (size_t)n);

@@ -4,9 +4,11 @@
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "base/clock.h"
 #include "base/err.h"
+#include "vfs/guest_folder.h"
 #include "vfs/guest_socket.h"
 #include "vfs/rights.h"
 
@@ -204,11 +206,34 @@ static int check_node(struct guest_client *c)
     return ERR_READONLY;
 }
 
+/* Nothing listens at the socket. In a claimed directory, the node may not know
+ * the database yet. A handle of a file that was dropped or replaced must not
+ * bring the name back. Returns as guest_folder_tell. */
+static int tell_directory(struct guest_client *c)
+{
+    int len = (int)(strlen(c->path) - strlen("-marmot"));
+    char path[PATH_MAX];
+    struct stat st;
+
+    snprintf(path, sizeof path, "%.*s", len, c->path);
+    return stat(path, &st) == 0 && st.st_dev == c->hello.dev &&
+                   st.st_ino == c->hello.inode
+               ? guest_folder_tell(path, c->text, sizeof c->text)
+               : 0;
+}
+
 int guest_talk_connect(struct guest_client *c, uint64_t wait_ms,
                        struct session_welcome *welcome)
 {
     int rc = c->greeting ? 0 : guest_socket_connect(c->path, &c->fd);
 
+    if (rc == -ENOENT || rc == -ECONNREFUSED) {
+        rc = tell_directory(c);
+        if (rc != 0) {
+            return rc;
+        }
+        rc = guest_socket_connect(c->path, &c->fd);
+    }
     if (rc == -EMFILE || rc == -ENFILE) {
         return guest_talk_fail(c, rc,
                                "this program has no descriptor left to reach "

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/err.h"
 #include "vfs/guest_file.h"
@@ -14,6 +15,7 @@
 #include "vfs/guest_log.h"
 #include "vfs/guest_opened.h"
 #include "vfs/guest_order.h"
+#include "vfs/guest_settings.h"
 #include "vfs/guest_unopened.h"
 #include "vfs/guest_wait.h"
 #include "vfs/managed.h"
@@ -31,20 +33,24 @@ static sqlite3_vfs by_name, by_default;
 
 /* ---- opening ------------------------------------------------------------- */
 
-static bool is_required(void)
-{
-    const char *require = secure_getenv("MARMOT_REQUIRE");
-
-    return require != NULL && strcmp(require, "1") == 0;
-}
-
-/* Is the database refused, and why? `writes`: it is opened for writing, too.
+/* Is the database refused, and why? `flags` are those of xOpen.
  * `attached`: may it be opened all the same beside the main database of a
  * connection? */
 static bool refuses(const sqlite3_vfs *vfs, struct guest_db *db,
-                    const char *name, bool writes, char *why, bool *attached)
+                    const char *name, int flags, char *why, bool *attached)
 {
+    bool writes = (flags & SQLITE_OPEN_READWRITE) != 0;
+    bool creates = (flags & SQLITE_OPEN_CREATE) != 0;
+
     *attached = false;
+    /* An existing file that the node refuses can still be read. */
+    if (writes && !guest_db_look(db) &&
+        guest_folder_open(db, creates) == ERR_READONLY &&
+        access(db->path, F_OK) != 0) {
+        snprintf(why, UNOPENED_WHY_BYTES, "cannot create %s: %s", db->path,
+                 db->refusal);
+        return true;
+    }
     if (guest_db_look(db)) {
         return guest_opened_blind(name, NAME, why);
     }
@@ -56,7 +62,7 @@ static bool refuses(const sqlite3_vfs *vfs, struct guest_db *db,
                  db->path, db->marker, db->path);
         return true;
     }
-    if (is_required()) {
+    if (guest_settings_require()) {
         snprintf(why, UNOPENED_WHY_BYTES,
                  "%s is not managed and MARMOT_REQUIRE=1: start marmot with "
                  "this database as -db-path, or open a file that is not to be "
@@ -161,11 +167,7 @@ static int open_main(const sqlite3_vfs *vfs, const char *name,
         return SQLITE_NOMEM;
     }
     watch_opens();
-    if ((flags & SQLITE_OPEN_CREATE) != 0 && !guest_db_look(db)) {
-        guest_folder_tell(db->path);
-    }
-    if (refuses(vfs, db, name, (flags & SQLITE_OPEN_READWRITE) != 0, why,
-                &attached)) {
+    if (refuses(vfs, db, name, flags, why, &attached)) {
         guest_db_free(db);
         return leave_unopened(name, file, flags, out_flags, why, attached);
     }

@@ -8,9 +8,11 @@
 #include <sys/stat.h>
 #include <sys/types.h>
 #include <sys/xattr.h>
+#include <unistd.h>
 
 #define MARK "user.marmot"
 #define MARK_BYTES (NAME_MAX + 32)
+#define PAGE_BYTES_MIN 512
 
 static const char *name_of(const char *path)
 {
@@ -53,4 +55,52 @@ bool managed_is_marked(const char *path)
     mark[len] = '\0';
     return strtoull(mark, &end, 10) == st.st_ino ||
            (*end == ' ' && strcmp(end + 1, name_of(path)) == 0);
+}
+
+/* In a directory such as /tmp, one user must not block the databases of all
+ * others. */
+static bool is_trusted(const char *directory, const struct stat *claim)
+{
+    struct stat st;
+
+    return stat(directory, &st) != 0 ||
+           (st.st_mode & (S_ISVTX | S_IWOTH)) != (S_ISVTX | S_IWOTH) ||
+           claim->st_uid == 0 || claim->st_uid == st.st_uid ||
+           claim->st_uid == geteuid();
+}
+
+/* The nearest claim decides. */
+size_t managed_claim_find(const char *path)
+{
+    char name[PATH_MAX + sizeof CLAIM_FILE];
+    size_t own = (size_t)(name_of(path) - path);
+    struct stat st;
+
+    if (own >= PATH_MAX) {
+        return 0;
+    }
+    memcpy(name, path, own);
+    for (size_t len = own; len > 0; len--) {
+        if (path[len - 1] != '/') {
+            continue;
+        }
+        memcpy(name + len, CLAIM_FILE, sizeof CLAIM_FILE);
+        if (lstat(name, &st) != 0 || !S_ISREG(st.st_mode)) {
+            continue;
+        }
+        name[len] = '\0';
+        if (is_trusted(name, &st)) {
+            return len == own || st.st_size > 0 ? len : 0;
+        }
+    }
+    return 0;
+}
+
+bool managed_claim_applies(const char *path)
+{
+    struct stat st;
+
+    return managed_claim_find(path) > 0 &&
+           (stat(path, &st) != 0 ||
+            (S_ISREG(st.st_mode) && st.st_size % PAGE_BYTES_MIN == 0));
 }

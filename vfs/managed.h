@@ -1,4 +1,7 @@
-/* The mark on a managed database file: an extended attribute, `user.marmot`.
+/* How a program recognizes a managed path that has no socket: by the claim on
+ * its directory, or by the mark on the file.
+ *
+ * The mark is an extended attribute, `user.marmot`.
  *
  * Files are moved without what lies beside them. So that a program does not
  * write to one past its node, the file itself says that it has one. The mark
@@ -10,9 +13,22 @@
 #define VFS_MANAGED_H
 
 #include <stdbool.h>
+#include <stddef.h>
 
 void managed_mark(const char *path);
 void managed_unmark(const char *path);
 bool managed_is_marked(const char *path);
+
+/* A directory is claimed while it has this regular file. If the file is not
+ * empty, the claim includes all subdirectories. */
+#define CLAIM_FILE ".marmot-claim"
+
+/* If a claim covers the absolute, resolved `path`, returns the length of the
+ * claimed directory in `path`, including its slash. Otherwise returns 0. */
+size_t managed_claim_find(const char *path);
+
+/* Returns true if a claim covers `path` and the file is missing or has a size
+ * that a database can have. Does not open the file. */
+bool managed_claim_applies(const char *path);
 
 #endif

@@ -29,9 +29,10 @@ enum message_kind {
     MESSAGE_LEASE_TABLE, /* from it: this, and I grant no more */
     MESSAGE_READ_ASK,    /* to the leader: how far is your log? */
     MESSAGE_READ_INDEX,  /* from it: so far, and I lead since then */
-    MESSAGE_OUTCOME = PACKET_NODE + 20, /* wire/outcome.h */
-    MESSAGE_PREFER = PACKET_NODE + 24,  /* leadership was moved by hand */
-    MESSAGE_VERIFY_ASK,                 /* wire/verify.h */
+    MESSAGE_OUTCOME = PACKET_NODE + 20,   /* wire/outcome.h */
+    MESSAGE_FILE_NAME = PACKET_NODE + 23, /* node/databases/folder_peers.h */
+    MESSAGE_PREFER = PACKET_NODE + 24,    /* leadership was moved by hand */
+    MESSAGE_VERIFY_ASK,                   /* wire/verify.h */
     MESSAGE_VERIFY_ANSWER,
     MESSAGE_COPIES,                     /* wire/copies.h */
     MESSAGE_VERSION,                    /* of the program that the node runs */

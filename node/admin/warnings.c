@@ -11,8 +11,9 @@
 #include "base/log.h"
 #include "node/changes/changes.h"
 #include "node/core/members.h"
-#include "node/files/replaced.h"
+#include "node/databases/folder.h"
 #include "node/files/redundancy.h"
+#include "node/files/replaced.h"
 #include "node/images/copies.h"
 #include "node/node.h"
 
@@ -260,6 +261,7 @@ void warnings_list(struct node *n, warning_told each, void *arg)
     }
     look_at_names(n, &t);
     changes_warnings(n, each, arg);
+    folder_warnings(n, each, arg);
     if (n->n_members == 1) {
         tell(&t,
              "this cluster has one node, so nothing is replicated: others "

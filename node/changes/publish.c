@@ -17,8 +17,9 @@
 #include "wire/publishers.h"
 
 #define SILENT_US 3000000u
-#define HOLE_WAIT_US 10000000u /* for a node that may have the missing events \
-                                */
+#define HOLE_WAIT_US                                         \
+    10000000u /* for a node that may have the missing events \
+               */
 
 static void path_of(const struct publisher *p, char path[PATH_MAX])
 {

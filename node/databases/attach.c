@@ -98,7 +98,8 @@ static int look_at_file(const struct node *n, struct database *db,
     }
     if (db->kind == FILE_NOT_SQLITE) {
         snprintf(why, size,
-                 "%s is not an SQLite database (or its header is damaged): "
+                 "%s is not an SQLite database (or its header is damaged or "
+                 "encrypted): "
                  "name another path, or move the file away to fetch the "
                  "cluster's copy",
                  db->path);

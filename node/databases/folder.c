@@ -1,217 +1,283 @@
-/* -db-dir: every database in a folder is kept, by its file name.
+/* A file in -db-dir becomes a database in one of three ways: a program asks for
+ * it (folder_news.h), a scan finds it, or the cluster has its name.
  *
- * A database that another node has brought gets a file here. A program with the
- * library tells of one before it makes the file (folder_news.h); other files
- * are found when they have become databases.
+ * A program without the library may be writing to a file that a scan finds. The
+ * node waits for a moment without a transaction, switches the file to WAL mode,
+ * and only then attaches it.
  *
- * The program that makes such a file works with it at that moment, and knows of
- * no node. So the file is its own, and has no socket, until there is a moment
- * in which nobody has a transaction: then it is switched to WAL mode, in which
- * the node can open it beside programs, and only then it is managed. */
+ * inotify triggers scans of the directory itself. A worker thread scans the
+ * subdirectories every few seconds, because they may hold many files. */
 #include "node/databases/folder.h"
 
-#include <dirent.h>
-#include <errno.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/err.h"
 #include "base/log.h"
 #include "node/core/catalog.h"
-#include "node/databases/attach.h"
-#include "node/databases/folder_news.h"
-#include "node/files/changed.h"
-#include "vfs/image.h"
-#include "vfs/slot_word.h"
+#include "node/databases/folder_attach.h"
+#include "node/databases/folder_claim.h"
+#include "node/databases/folder_walk.h"
 
 #define SCAN_MS 200u
+#define TICK_MS 1000u
+#define WALK_EVERY_US 3000000u
+#define WALK_PAUSE_FACTOR 50u /* times the duration of a long walk */
+#define WALK_BYTES_MAX (16u << 20)
 /* A busy program pauses for moments only. They are looked for by the loop,
  * which has other things to do as well. */
-#define LOOK_US 1000u
 #define LOOK_AGAIN_MS 20u
-#define SAY_US 10000000u
-#define PAUSED_US 1000000u /* not seen busy for so long */
-#define FILE_MAX (PATH_MAX + DB_NAME_MAX + 2)
 
-/* Is it the name of a database, not of what belongs to one? */
-static bool is_candidate(const char *name)
+/* A process runs one node. The handles must outlive folder_close. */
+static struct folder the_folder;
+
+/* ---- scans --------------------------------------------------------------- */
+
+/* Safe in a worker thread. Files of SQLite and of the node are not opened while
+ * their database has a socket, because closing them would drop locks. */
+static bool may_be_database(const struct folder *f, const char *file)
 {
-    static const char *const others[] = {
-        "-wal", "-shm", "-journal", "-marmot", SLOT_SUFFIX, ".marmot-image"};
-    size_t len = strlen(name);
+    enum folder_file kind = folder_names_classify(file);
+    enum folder_content content;
+    char path[FOLDER_PATH_BYTES];
 
-    if (name[0] == '.' || !db_name_valid(name) || len > DB_NAME_MAX ||
-        strstr(name, IMAGE_ASIDE) != NULL ||
-        strstr(name, ".dropped-") != NULL) {
+    folder_path_of(f, file, path);
+    if (kind == FOLDER_FILE_OWN) {
         return false;
     }
-    for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
-        size_t n = strlen(others[i]);
-        if (len > n && strcmp(name + len - n, others[i]) == 0) {
+    if (kind == FOLDER_FILE_SQLITE) {
+        *strrchr(path, '-') = '\0';
+        if (folder_walk_has_socket(path) || access(path, F_OK) == 0) {
             return false;
         }
+        folder_path_of(f, file, path);
+    }
+    content = folder_walk_content(path);
+    return content != FOLDER_CONTENT_NONE && content != FOLDER_CONTENT_OTHER;
+}
+
+static bool scan_file(void *arg, const char *file)
+{
+    struct folder *f = arg;
+    char why[FOLDER_WHY_BYTES] = "";
+
+    if (catalog_find(f->node, file) != NULL && folder_is_hosted(f, file)) {
+        return true; /* the usual case, without a system call */
+    }
+    if (may_be_database(f, file)) {
+        (void)folder_consider(f, file, BY_SCAN, why);
     }
     return true;
-}
-
-static void say_full(const char *name)
-{
-    static bool said;
-
-    if (!said) {
-        said = true;
-        log_error("not_attached",
-                  "db=%s why=\"a node has at most %d databases: this file and "
-                  "all others that come are not replicated; move databases to "
-                  "another node or detach some\"",
-                  name, DATABASES_MAX);
-    }
-}
-
-bool folder_waits(struct node *n, char *why, size_t size)
-{
-    const struct folder_busy *b = &n->folder_busy;
-    uint64_t now = n->env.now_us(n);
-
-    if (b->last_us - b->since_us < SAY_US || now - b->last_us > PAUSED_US) {
-        return false;
-    }
-    snprintf(why, size,
-             "database %s: programs have had transactions in it without a "
-             "pause for %u s, and it is not replicated before there is one",
-             b->name, SAY_US / 1000000u);
-    return true;
-}
-
-/* One file at a time is named, and once. */
-static void note_busy(struct node *n, const char *name)
-{
-    struct folder_busy *b = &n->folder_busy;
-    uint64_t now = n->env.now_us(n);
-    char why[TEXT_MAX];
-
-    if (now - b->last_us > PAUSED_US) {
-        snprintf(b->name, sizeof b->name, "%s", name);
-        b->since_us = now;
-        b->said = false;
-    }
-    if (strcmp(b->name, name) != 0) {
-        return;
-    }
-    b->last_us = now;
-    if (!b->said && folder_waits(n, why, sizeof why)) {
-        b->said = true;
-        log_warn("not_attached", "db=%s why=\"%s\"", name, why);
-    }
-}
-
-/* Is it there under whatever name? One may have been renamed, or be a link. */
-static bool is_kept(struct node *n, const char *name, char path[FILE_MAX])
-{
-    snprintf(path, FILE_MAX, "%s/%s", n->options->db_dir, name);
-    return catalog_find(n, name) != NULL || attach_keeps_file(n, path);
-}
-
-static void add(struct node *n, const char *name, const char *path)
-{
-    char why[TEXT_MAX];
-    struct database *db;
-
-    if (list_length(&n->databases) >= DATABASES_MAX) {
-        say_full(name);
-    } else if (attach_file(n, name, path, &db, why, sizeof why) == 0) {
-        db->optional = true;
-        log_info("attached", "db=%s path=%s", db->name, path);
-    } else {
-        log_warn("not_attached", "db=%s why=\"%s\"", name, why);
-    }
-}
-
-/* Add what a program has made. False: not yet, it is working with it. */
-static bool add_found(struct node *n, const char *name, uint64_t look_us)
-{
-    char path[FILE_MAX];
-
-    if (is_kept(n, name, path) || !file_is_whole(path)) {
-        return true; /* nothing that is a database, or not yet */
-    }
-    if (list_length(&n->databases) < DATABASES_MAX &&
-        file_switch_to_wal(path, look_us) == ERR_BUSY) {
-        note_busy(n, name);
-        return false;
-    }
-    add(n, name, path);
-    return true;
-}
-
-/* The group has a database that is not here. */
-void folder_enrolled(struct node *n, const char *name)
-{
-    char path[FILE_MAX];
-
-    if (n->options->db_dir[0] != '\0' && is_candidate(name) &&
-        !is_kept(n, name, path)) {
-        add(n, name, path);
-    }
-}
-
-void folder_announced(struct node *n, const char *name)
-{
-    char path[FILE_MAX];
-    struct stat st;
-
-    if (is_candidate(name) && !is_kept(n, name, path) &&
-        (stat(path, &st) != 0 || st.st_size == 0)) {
-        add(n, name, path);
-    }
 }
 
 static void on_scan(uv_timer_t *timer);
 
-static void scan(struct node *n)
+static void scan_soon(struct folder *f, uint64_t ms)
 {
-    DIR *dir = opendir(n->options->db_dir);
-    struct dirent *e;
-    unsigned busy = 0;
+    if (!uv_is_active((uv_handle_t *)&f->scan_timer)) {
+        uv_timer_start(&f->scan_timer, on_scan, ms, 0);
+    }
+}
 
-    if (dir == NULL) {
+static void scan(struct folder *f)
+{
+    struct node *n = f->node;
+    int rv;
+
+    f->busy.count = 0;
+    rv = folder_walk_top(n->options, scan_file, f);
+    if (rv != 0) {
         log_warn("db_dir", "path=%s why=\"%s\"", n->options->db_dir,
-                 strerror(errno));
+                 err_str(rv));
         return;
     }
-    while ((e = readdir(dir)) != NULL) {
-        if (is_candidate(e->d_name) &&
-            !add_found(n, e->d_name, LOOK_US / (busy + 1))) {
-            busy++;
-        }
-    }
-    closedir(dir);
-    if (busy > 0) {
-        /* Who has not paused for long is not about to. */
-        uv_timer_start(&n->folder_timer, on_scan,
-                       (n->folder_busy.said ? SCAN_MS : LOOK_AGAIN_MS) +
-                           list_length(&n->databases) / 10,
-                       0);
+    folder_skipped_sweep(&f->skipped, false);
+    if (f->busy.count > 0) {
+        /* A program that has not paused for long is not about to. */
+        scan_soon(f, (f->busy.said ? SCAN_MS : LOOK_AGAIN_MS) +
+                         list_length(&n->databases) / 10);
     }
 }
 
 static void on_scan(uv_timer_t *timer)
 {
-    scan(timer->data);
+    struct folder *f = timer->data;
+
+    if (!f->node->stopping) {
+        scan(f);
+    }
 }
 
-static void on_folder(uv_fs_event_t *h, const char *name, int events,
-                      int status)
+static void on_event(uv_fs_event_t *h, const char *name, int events, int status)
 {
-    struct node *n = h->data;
+    enum folder_file kind =
+        name == NULL ? FOLDER_FILE_DATABASE : folder_names_classify(name);
 
     (void)events;
     (void)status;
     /* Several things happen to a file while it is made. */
-    if ((name == NULL || is_candidate(name)) &&
-        !uv_is_active((uv_handle_t *)&n->folder_timer)) {
-        uv_timer_start(&n->folder_timer, on_scan, SCAN_MS, 0);
+    if (kind != FOLDER_FILE_OWN && kind != FOLDER_FILE_SQLITE) {
+        scan_soon(h->data, SCAN_MS);
+    }
+}
+
+static bool collect_file(void *arg, const char *file)
+{
+    struct folder *f = arg;
+
+    return !atomic_load(&f->walk.cancelled) &&
+           (!may_be_database(f, file) ||
+            buf_append(&f->walk.found, file, strlen(file) + 1) == 0);
+}
+
+static void run_walk(uv_work_t *work)
+{
+    struct folder *f = work->data;
+
+    folder_walk_below(f->node->options, collect_file, f);
+}
+
+static void walk_done(uv_work_t *work, int status)
+{
+    struct folder *f = work->data;
+    const char *files = (const char *)f->walk.found.data;
+    uint64_t now, pause_us;
+
+    (void)status;
+    if (!atomic_load(&f->walk.cancelled) && !f->node->stopping) {
+        for (size_t at = 0; at < f->walk.found.len;
+             at += strlen(files + at) + 1) {
+            (void)scan_file(f, files + at);
+        }
+        folder_skipped_sweep(&f->skipped, true);
+        now = f->node->env.now_us(f->node);
+        pause_us = (now - f->walk.began_us) * WALK_PAUSE_FACTOR;
+        f->walk.next_us =
+            now + (pause_us > WALK_EVERY_US ? pause_us : WALK_EVERY_US);
+    }
+    buf_close(&f->walk.found);
+    f->walk.running = false;
+}
+
+static void walk_if_due(struct folder *f)
+{
+    uint64_t now = f->node->env.now_us(f->node);
+
+    if (!f->walk.running && now >= f->walk.next_us) {
+        f->walk.began_us = now;
+        buf_init(&f->walk.found, WALK_BYTES_MAX);
+        f->walk.running = uv_queue_work(f->node->loop, &f->walk.work, run_walk,
+                                        walk_done) == 0;
+    }
+}
+
+/* ---- requests of programs and of the cluster ----------------------------- */
+
+static void on_request(void *arg, const char *file, char *refusal, size_t size)
+{
+    struct folder *f = arg;
+    char why[FOLDER_WHY_BYTES] = "";
+
+    if (f->node->stopping) {
+        return;
+    }
+    if (folder_consider(f, file, BY_PROGRAM, why) == ERR_MISMATCH) {
+        snprintf(refusal, size, "%s", why);
+    }
+}
+
+static void add_known(struct folder *f, const char *file, const char *name)
+{
+    char why[FOLDER_WHY_BYTES] = "";
+
+    if (catalog_find(f->node, name) == NULL &&
+        folder_name_refusal(f, file) == NULL) {
+        (void)folder_consider(f, file, BY_CLUSTER, why);
+    }
+}
+
+void folder_enrolled(struct node *n, const char *name)
+{
+    char file[FOLDER_FILE_BYTES];
+
+    if (n->folder == NULL) {
+        return;
+    }
+    if (folder_names_decode(name, file)) {
+        add_known(n->folder, file, name);
+    } else if (folder_names_is_hashed(name)) {
+        n->folder->names_missing = true;
+        folder_peers_ask(n, name);
+    }
+}
+
+void folder_heard(struct node *n, uint64_t peer, const void *payload,
+                  size_t len)
+{
+    struct folder *f = &the_folder;
+    char file[FOLDER_FILE_BYTES], name[DB_NAME_MAX + 1];
+
+    if (folder_peers_heard(&f->peers, n, peer, payload, len, file) &&
+        n->folder != NULL && folder_name_refusal(f, file) == NULL) {
+        folder_names_encode(file, name);
+        if (catalog_group(n, name) != NULL) {
+            add_known(f, file, name);
+        }
+    }
+}
+
+static void ask_for_missing_names(struct folder *f)
+{
+    struct node *n = f->node;
+
+    f->names_missing = false;
+    for (unsigned i = 0; i < n->options->shards; i++) {
+        const struct list *dbs = &n->group[i].machine.dbs;
+        for (const struct list *l = dbs->next; l != dbs; l = l->next) {
+            const struct machine_db *m =
+                LIST_ENTRY(l, const struct machine_db, link);
+            if (m->local == NULL && folder_names_is_hashed(m->name)) {
+                folder_enrolled(n, m->name);
+            }
+        }
+    }
+}
+
+static void on_tick(uv_timer_t *timer)
+{
+    struct folder *f = timer->data;
+    struct node *n = f->node;
+    bool supported = folder_peers_support(&f->peers, n);
+
+    if (n->stopping || n->groups == NULL) {
+        return;
+    }
+    uv_timer_start(timer, on_tick, supported ? TICK_MS : SCAN_MS, 0);
+    if (!supported) {
+        folder_peers_ask(n, "");
+    }
+    if (f->names_missing) {
+        ask_for_missing_names(f);
+    }
+    if (folder_is_there(n)) {
+        (void)folder_claim_directory(n->options); /* it may have been deleted */
+        if (f->skipped.count > 0) { /* a reason may no longer hold */
+            scan_soon(f, list_length(&n->databases));
+        }
+        walk_if_due(f);
+    }
+}
+
+/* ---- start and stop ------------------------------------------------------ */
+
+void folder_warnings(const struct node *n,
+                     void (*each)(void *arg, const char *text), void *arg)
+{
+    if (n->folder != NULL) {
+        folder_skipped_list(&n->folder->skipped, n->options->db_dir, each, arg);
     }
 }
 
@@ -219,25 +285,40 @@ bool folder_is_there(const struct node *n)
 {
     struct stat st;
 
-    return stat(n->options->db_dir, &st) == 0 &&
-           st.st_dev == n->folder_device && st.st_ino == n->folder_inode;
+    return n->folder != NULL && stat(n->options->db_dir, &st) == 0 &&
+           st.st_dev == n->folder->device && st.st_ino == n->folder->inode;
 }
 
 int folder_watch(struct node *n, char *why, size_t size)
 {
+    struct folder *f = &the_folder;
     struct stat st;
     int rv;
 
     if (n->options->db_dir[0] == '\0') {
         return 0;
     }
+    n->folder = f;
+    f->node = n;
+    f->events.data = f->scan_timer.data = f->tick_timer.data = f;
+    f->walk.work.data = f;
+    f->news = (struct folder_news){
+        .dir = n->options->db_dir, .request = on_request, .arg = f};
+    folder_skipped_init(&f->skipped);
+    uv_fs_event_init(n->loop, &f->events);
+    uv_timer_init(n->loop, &f->scan_timer);
+    uv_timer_init(n->loop, &f->tick_timer);
     if (stat(n->options->db_dir, &st) == 0) {
-        n->folder_device = st.st_dev;
-        n->folder_inode = st.st_ino;
+        f->device = st.st_dev;
+        f->inode = st.st_ino;
     }
-    scan(n);
-    folder_news_open(n);
-    rv = uv_fs_event_start(&n->folder, on_folder, n->options->db_dir, 0);
+    scan(f);
+    if (n->options->db_subdirs) {
+        folder_walk_below(n->options, scan_file, f);
+    }
+    folder_news_open(&f->news, n->loop);
+    uv_timer_start(&f->tick_timer, on_tick, LOOK_AGAIN_MS, 0);
+    rv = uv_fs_event_start(&f->events, on_event, n->options->db_dir, 0);
     if (rv != 0) {
         snprintf(why, size, "-db-dir %s: %s", n->options->db_dir,
                  uv_strerror(rv));
@@ -245,16 +326,18 @@ int folder_watch(struct node *n, char *why, size_t size)
     return rv;
 }
 
-void folder_init(struct node *n)
-{
-    uv_fs_event_init(n->loop, &n->folder);
-    uv_timer_init(n->loop, &n->folder_timer);
-    n->folder.data = n->folder_timer.data = n;
-}
-
 void folder_close(struct node *n)
 {
-    uv_close((uv_handle_t *)&n->folder, NULL);
-    uv_close((uv_handle_t *)&n->folder_timer, NULL);
-    folder_news_close(n);
+    struct folder *f = n->folder;
+
+    if (f == NULL) {
+        return;
+    }
+    n->folder = NULL;
+    atomic_store(&f->walk.cancelled, true);
+    uv_close((uv_handle_t *)&f->events, NULL);
+    uv_close((uv_handle_t *)&f->scan_timer, NULL);
+    uv_close((uv_handle_t *)&f->tick_timer, NULL);
+    folder_news_close(&f->news);
+    folder_skipped_close(&f->skipped);
 }

@@ -1,22 +1,37 @@
-/* A datagram on DIR/.marmot is the name of a file that does not exist or is
- * empty, with the end of a pipe that is closed when the database has its socket
- * (vfs/guest_folder.c). */
+/* A datagram on DIR/.marmot holds the relative path of a file and the write end
+ * of a pipe. The node writes the reason to the pipe if it refuses the file, and
+ * then closes the pipe (vfs/guest_folder.c). */
 #include "node/databases/folder_news.h"
 
+#include <fcntl.h>
+#include <limits.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/err.h"
 #include "base/log.h"
-#include "node/databases/folder.h"
 #include "node/files/socket_path.h"
 #include "vfs/slot_word.h"
 
 #define AT_ONCE 64
 
-static void close_passed(struct msghdr *m)
+/* The descriptor comes from a program, and must not block the loop. */
+static void answer(int fd, const char *why)
+{
+    struct stat st;
+
+    if (why[0] != '\0' && fstat(fd, &st) == 0 && S_ISFIFO(st.st_mode) &&
+        fcntl(fd, F_SETFL, O_NONBLOCK) == 0) {
+        (void)!write(fd, why, strlen(why));
+    }
+    close(fd);
+}
+
+static void answer_all(struct msghdr *m, const char *why)
 {
     for (struct cmsghdr *c = CMSG_FIRSTHDR(m); c != NULL;
          c = CMSG_NXTHDR(m, c)) {
@@ -24,15 +39,15 @@ static void close_passed(struct msghdr *m)
         for (size_t i = 0; c->cmsg_type == SCM_RIGHTS && i < count; i++) {
             int fd;
             memcpy(&fd, CMSG_DATA(c) + i * sizeof fd, sizeof fd);
-            close(fd);
+            answer(fd, why);
         }
     }
 }
 
 /* False: there is nothing more to read. */
-static bool take_one(struct node *n, int fd)
+static bool take_one(const struct folder_news *news)
 {
-    char name[DB_NAME_MAX + 2];
+    char name[PATH_MAX], why[512] = "";
     union {
         struct cmsghdr head;
         char bytes[CMSG_SPACE(8 * sizeof(int))];
@@ -42,66 +57,65 @@ static bool take_one(struct node *n, int fd)
                        .msg_iovlen = 1,
                        .msg_control = control.bytes,
                        .msg_controllen = sizeof control.bytes};
-    ssize_t len = recvmsg(fd, &m, MSG_DONTWAIT | MSG_CMSG_CLOEXEC);
+    ssize_t len = recvmsg(news->fd, &m, MSG_DONTWAIT | MSG_CMSG_CLOEXEC);
 
     if (len < 0) {
         return false;
     }
     name[len] = '\0';
-    if (!n->stopping && strlen(name) == (size_t)len) {
-        folder_announced(n, name);
+    if (strlen(name) == (size_t)len) {
+        news->request(news->arg, name, why, sizeof why);
     }
-    close_passed(&m);
+    answer_all(&m, why);
     return true;
 }
 
 static void on_news(uv_poll_t *poll, int status, int events)
 {
-    struct node *n = poll->data;
+    const struct folder_news *news = poll->data;
     int left = AT_ONCE;
 
     (void)status;
     (void)events;
-    while (left > 0 && take_one(n, n->folder_socket)) {
+    while (left > 0 && take_one(news)) {
         left--;
     }
 }
 
-static void socket_name(const struct node *n, char out[PATH_MAX])
+static void socket_name(const struct folder_news *news, char out[PATH_MAX])
 {
-    snprintf(out, PATH_MAX, "%.*s/" FOLDER_SOCKET, PATH_MAX - 16,
-             n->options->db_dir);
+    snprintf(out, PATH_MAX, "%.*s/" FOLDER_SOCKET, PATH_MAX - 16, news->dir);
 }
 
-void folder_news_open(struct node *n)
+void folder_news_open(struct folder_news *news, uv_loop_t *loop)
 {
     char path[PATH_MAX];
 
-    socket_name(n, path);
-    n->folder_socket = socket_listen(path, SOCK_DGRAM, "");
-    if (n->folder_socket < 0) {
+    socket_name(news, path);
+    news->fd = socket_listen(path, SOCK_DGRAM, "");
+    if (news->fd < 0) {
         log_warn("db_dir",
-                 "path=%s why=\"%s: the first transactions of a new database "
-                 "are not replicated before they are found\"",
-                 path, err_str(n->folder_socket));
+                 "path=%s why=\"%s: programs cannot create databases in this "
+                 "directory\"",
+                 path, err_str(news->fd));
         return;
     }
-    uv_poll_init(n->loop, &n->folder_news, n->folder_socket);
-    n->folder_news.data = n;
-    uv_poll_start(&n->folder_news, UV_READABLE, on_news);
+    uv_poll_init(loop, &news->poll, news->fd);
+    news->poll.data = news;
+    uv_poll_start(&news->poll, UV_READABLE, on_news);
 }
 
-void folder_news_close(struct node *n)
+void folder_news_close(struct folder_news *news)
 {
     char path[PATH_MAX];
 
-    if (n->folder_socket <= 0) {
+    if (news->fd <= 0) {
         return;
     }
-    socket_name(n, path);
+    socket_name(news, path);
     unlink(path);
-    uv_poll_stop(&n->folder_news);
-    uv_close((uv_handle_t *)&n->folder_news, NULL);
-    close(n->folder_socket);
-    n->folder_socket = -1;
+    uv_poll_stop(&news->poll);
+    uv_close((uv_handle_t *)&news->poll, NULL);
+    close(news->fd);
+    news->fd = -1;
 }

@@ -1,12 +1,25 @@
-/* Programs tell of databases that they are about to make in the folder of
- * -db-dir. */
+/* The socket on which programs ask for a file in -db-dir to be replicated. */
 #ifndef NODE_DATABASES_FOLDER_NEWS_H
 #define NODE_DATABASES_FOLDER_NEWS_H
 
-#include "node/node.h"
+#include <stddef.h>
+#include <uv.h>
 
-/* Without it files are found when they have become databases. */
-void folder_news_open(struct node *n);
-void folder_news_close(struct node *n);
+/* Writes to `why` only if the file is refused. */
+typedef void folder_request(void *arg, const char *file, char *why,
+                            size_t size);
+
+struct folder_news {
+    uv_poll_t poll;
+    int fd; /* 0 or less: not open */
+    const char *dir;
+    folder_request *request;
+    void *arg;
+};
+
+/* Set `dir`, `request` and `arg` first. Logs a failure; the node then finds
+ * databases by scanning only. */
+void folder_news_open(struct folder_news *news, uv_loop_t *loop);
+void folder_news_close(struct folder_news *news);
 
 #endif

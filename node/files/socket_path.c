@@ -39,28 +39,31 @@ static int make_address(int folder, const char *path, struct sockaddr_un *a)
     return n < (int)sizeof a->sun_path ? 0 : -ENAMETOOLONG;
 }
 
-/* Is anybody listening there? Removes a socket that nobody serves. */
-static int remove_stale(const char *path, int type, const struct sockaddr_un *a)
+/* Returns 1 if a socket without a listener is at `path`, 0 if nothing is there,
+ * or -errno. A descriptor of the socket file has a short name in /proc. */
+static int find_stale(const char *path, int type)
 {
+    struct sockaddr_un a = {.sun_family = AF_UNIX};
+    int file = open(path, O_PATH | O_NOFOLLOW | O_CLOEXEC), fd, rv;
     struct stat st;
-    int fd, rv;
 
-    if (lstat(path, &st) != 0) {
+    if (file < 0) {
         return errno == ENOENT ? 0 : -errno;
     }
-    if (!S_ISSOCK(st.st_mode)) {
-        return -EEXIST;
-    }
+    snprintf(a.sun_path, sizeof a.sun_path, "/proc/self/fd/%d", file);
     fd = socket(AF_UNIX, type | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    if (fd < 0) {
-        return -errno;
-    }
-    rv = connect(fd, (const struct sockaddr *)a, sizeof *a);
-    rv = rv == 0 || errno == EAGAIN ? -EADDRINUSE : 0;
-    close(fd);
-    if (rv == 0 && unlink(path) != 0) {
+    if (fd < 0 || fstat(file, &st) != 0) {
         rv = -errno;
+    } else if (!S_ISSOCK(st.st_mode)) {
+        rv = -EEXIST;
+    } else {
+        rv = connect(fd, (const struct sockaddr *)&a, sizeof a);
+        rv = rv == 0 || errno == EAGAIN ? -EADDRINUSE : 1;
     }
+    if (fd >= 0) {
+        close(fd);
+    }
+    close(file);
     return rv;
 }
 
@@ -125,10 +128,11 @@ void socket_share(const char *path)
     }
 }
 
-/* Where a file system cannot refuse to replace, remove_stale has to do. */
-static int put_in_place(int dir, const char *from, const char *to)
+/* A stale socket is replaced in one step, so that the path is managed at every
+ * moment. If the file system cannot refuse to replace, find_stale has to do. */
+static int put_in_place(int dir, const char *from, const char *to, bool stale)
 {
-    int rv = renameat2(dir, from, dir, to, RENAME_NOREPLACE);
+    int rv = renameat2(dir, from, dir, to, stale ? 0 : RENAME_NOREPLACE);
 
     if (rv != 0 && (errno == EINVAL || errno == ENOSYS)) {
         rv = renameat(dir, from, dir, to);
@@ -164,8 +168,11 @@ static int listen_in(int dir, const char *path, int type, const char *like)
     const char *slash = strrchr(path, '/');
     int len = slash == NULL ? 0 : (int)(slash + 1 - path);
     char first[PATH_MAX + 32];
-    int fd, rv;
+    int stale = find_stale(path, type), fd, rv;
 
+    if (stale < 0) {
+        return stale;
+    }
     snprintf(first, sizeof first, "%.*s.new-%d", len, path, (int)getpid());
     (void)unlink(first); /* of a process long ago */
     fd = bind_at(dir, first, type);
@@ -175,7 +182,7 @@ static int listen_in(int dir, const char *path, int type, const char *like)
     socket_like(first, like);
     rv = type == SOCK_STREAM && listen(fd, BACKLOG) != 0
              ? -errno
-             : put_in_place(dir, first + len, path + len);
+             : put_in_place(dir, first + len, path + len, stale == 1);
     if (rv != 0) {
         (void)unlink(first);
         close(fd);
@@ -186,20 +193,13 @@ static int listen_in(int dir, const char *path, int type, const char *like)
 
 int socket_listen(const char *path, int type, const char *like)
 {
-    struct sockaddr_un a;
     char folder[PATH_MAX];
     int dir = folder_of(path, folder), rv;
 
     if (dir < 0) {
         return -errno;
     }
-    rv = make_address(dir, path, &a);
-    if (rv == 0) {
-        rv = remove_stale(path, type, &a);
-    }
-    if (rv == 0) {
-        rv = listen_in(dir, path, type, like);
-    }
+    rv = listen_in(dir, path, type, like);
     close(dir);
     return rv;
 }

@@ -9,6 +9,7 @@
 
 #include "base/flags.h"
 #include "node/options/config_file.h"
+#include "node/options/directory.h"
 #include "node/options/network.h"
 #include "node/options/values.h"
 #include "wire/ids.h"
@@ -77,17 +78,6 @@ static int add_db(struct parse *p, const char *text)
     }
     dbs[o->n_dbs++] = db;
     o->dbs = dbs;
-    return 0;
-}
-
-static int take_folder(struct parse *p, const char *arg)
-{
-    struct options *o = p->o;
-
-    if (*arg == '\0' || strlen(arg) >= sizeof o->db_dir - DB_NAME_MAX - 64) {
-        return options_bad(p, "-db-dir %s: not a usable path", arg);
-    }
-    snprintf(o->db_dir, sizeof o->db_dir, "%s", arg);
     return 0;
 }
 
@@ -238,7 +228,9 @@ int options_take(struct parse *p, enum node_flag flag, const char *arg)
     case F_DB_PATH:
         return add_db(p, arg);
     case F_DB_DIR:
-        return take_folder(p, arg);
+    case F_DB_SUBDIRS:
+    case F_CLAIM:
+        return options_take_directory(p, flag, arg);
     case F_NODE_ID:
         return options_parse_number(p, "node-id", arg, 1, INT64_MAX,
                                     &o->node_id);
@@ -411,6 +403,9 @@ static int finish(struct parse *p)
 {
     struct options *o = p->o;
 
+    if (o->db_subdirs && o->db_dir[0] == '\0') {
+        return options_bad(p, "-db-subdirs needs -db-dir");
+    }
     if (o->n_dbs == 0 && o->db_dir[0] == '\0') {
         o->default_path = true;
         if (add_db(p, "/tmp/marmot.db") != 0) {
@@ -420,7 +415,7 @@ static int finish(struct parse *p)
     if (o->raft_path[0] == '\0' && derive_raft_path(p) != 0) {
         return -1;
     }
-    if (o->cleanup) {
+    if (o->cleanup || o->claim) {
         return 0;
     }
     if (options_check_changes(p) != 0 || options_check_peers(p) != 0) {

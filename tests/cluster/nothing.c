@@ -188,6 +188,15 @@ int store_db_shards(const char *path, uint32_t *shards, uint32_t *first)
     return 0;
 }
 
+void folder_heard(struct node *n, uint64_t peer, const void *payload,
+                  size_t len)
+{
+    (void)n;
+    (void)peer;
+    (void)payload;
+    (void)len;
+}
+
 void folder_enrolled(struct node *n, const char *name)
 {
     (void)n;

@@ -74,16 +74,16 @@ enum sim_mutant {
     MUTANT_CATALOG_NAME, /* a command ignores that the name has changed */
     MUTANT_CATALOG_POSITION, /* a replacement ignores newer commits */
     MUTANT_CATALOG_RELEASE,  /* a late enrollment revives a dropped name */
-    MUTANT_CATALOG_ONCE,      /* a repeated command is decided again */
-    MUTANT_CORRUPT_IS_TORN, /* Corruption is taken for a torn tail. */
-    MUTANT_CORRUPT_VOTES,   /* A node with a corrupt log votes. */
-    MUTANT_CORRUPT_STANDS,  /* A node with a corrupt log stands for election. */
+    MUTANT_CATALOG_ONCE,     /* a repeated command is decided again */
+    MUTANT_CORRUPT_IS_TORN,  /* Corruption is taken for a torn tail. */
+    MUTANT_CORRUPT_VOTES,    /* A node with a corrupt log votes. */
+    MUTANT_CORRUPT_STANDS, /* A node with a corrupt log stands for election. */
     MUTANT_CORRUPT_OLD_TERM, /* A corrupt log keeps the term that is left. */
-    MUTANT_EARLY_REPAIR,      /* Hearing a leader counts as the repair. */
-    MUTANT_SAY_BUSY,     /* Released libraries get CONFLICT. */
-    MUTANT_EARLY_RESULT, /* A chained session does not hold a result. */
+    MUTANT_EARLY_REPAIR,     /* Hearing a leader counts as the repair. */
+    MUTANT_SAY_BUSY,         /* Released libraries get CONFLICT. */
+    MUTANT_EARLY_RESULT,     /* A chained session does not hold a result. */
     MUTANT_ONE_FILE,     /* a host compacts once its own file has the entries */
-    MUTANT_SILENT_BOUND,  /* the log passes its bound without a warning */
+    MUTANT_SILENT_BOUND, /* the log passes its bound without a warning */
 };
 
 struct sim_plan {

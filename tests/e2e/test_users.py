@@ -126,8 +126,8 @@ class Users(Case):
         node, elsewhere = cluster[1], cluster.folder / "elsewhere"
         elsewhere.mkdir()
         mounts = ["unshare", "-m", "sh", "-c",
-                  f"mount --bind {node.folder} {elsewhere} && "
-                  f'mount -t tmpfs none {node.folder} && cd {elsewhere} && exec "$@"', "sh"]
+                  (f"mount --bind {node.folder} {elsewhere} && "
+                   f'mount -t tmpfs none {node.folder} && cd {elsewhere} && exec "$@"'), "sh"]
         for path, statement in ((os.path.basename(node.path()), "CREATE TABLE rows(n)"),
                                 (node.path(), "CREATE TABLE private(n)")):
             done = self.supervised(mounts, path, statement)

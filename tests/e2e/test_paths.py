@@ -1,0 +1,205 @@
+"""Under a managed path, a commit is replicated or refused."""
+
+import importlib.util
+import os
+import sqlite3
+import unittest
+
+import marmot
+from case import ROWS, Case
+from marmot import eventually
+
+from pane import ask
+
+WRITE = f"{ROWS}; INSERT INTO rows VALUES('x', 1)"
+CIPHER = """
+import sqlcipher3, sys
+db = sqlcipher3.connect(sys.argv[1], isolation_level=None)
+db.execute("PRAGMA key = \\"x'" + "ab" * 48 + "'\\"")
+for statement in sys.argv[2].split(";"):
+    rows = db.execute(statement).fetchall()
+print(rows)
+"""
+CLEARS_ENVIRONMENT = """
+import os, sqlite3, sys
+os.environ.clear()
+sqlite3.connect(sys.argv[1]).execute("CREATE TABLE t(a)")
+"""
+
+
+def rows_of(path):
+    try:
+        return marmot.read_plain(path, "SELECT * FROM rows")
+    except sqlite3.Error:
+        return None
+
+
+class PathsCase(Case):
+    def directories(self, n=3):
+        cluster = self.cluster(n, databases=(), start=False,
+                               flags=("-shards", "1"))
+        for node in cluster.nodes:
+            node.dbs = node.folder / "dbs"
+            node.dbs.mkdir()
+        return cluster
+
+    def start(self, nodes, *flags):
+        for node in nodes:
+            node.start("-db-dir", node.dbs, *flags)
+        for node in nodes:
+            node.wait_ready()
+
+    def write(self, path, script=WRITE):
+        done = marmot.cli(path, script, timeout_ms=20000)
+        self.assertEqual(done.returncode, 0, f"{path}: {done.stdout}")
+
+    def assertCannotWrite(self, path, message, script="CREATE TABLE more(a)"):
+        done = marmot.cli(path, script, timeout_ms=50)
+        self.assertNotEqual(done.returncode, 0, path)
+        self.assertIn(message, done.stdout)
+
+    def assertArrives(self, path, rows=(("x", 1),)):
+        self.assertTrue(eventually(lambda: rows_of(path) == list(rows)), path)
+
+    @staticmethod
+    def warnings(node):
+        return "\n".join(ask(node, "/status").json()["health"]["warnings"])
+
+    def assertNamed(self, node, file, reason):
+        text = f"{file} is not replicated: {reason}"
+        self.assertTrue(eventually(lambda: text in self.warnings(node)),
+                        self.warnings(node))
+        node.wait_log(f"W not_attached path=\\S*/{file} ")
+
+
+class Paths(PathsCase):
+    def test_any_file_name_is_replicated(self):
+        names = ["my shop.db", "müller.db", "anna@example.org.db", ".hidden.db",
+                 "time-slot", "a" * 120, "ü" * 100 + ".db", "acme/eu/main.db"]
+        cluster = self.directories()
+        self.start(cluster.nodes, "-db-subdirs")
+        (cluster[1].dbs / "acme/eu").mkdir(parents=True)
+        for name in names:
+            self.write(cluster[1].dbs / name)
+        for name in names:
+            self.assertArrives(cluster[3].dbs / name)
+        cluster[3].stop()
+        self.start([cluster[3]], "-db-subdirs")
+        for name in names:
+            self.write(cluster[3].dbs / name, "UPDATE rows SET n = 2")
+            self.assertArrives(cluster[2].dbs / name, [("x", 2)])
+        self.assertNotIn("is not replicated", self.warnings(cluster[3]))
+
+    def test_a_node_claims_its_paths_while_it_waits_for_peers(self):
+        cluster = self.directories(2)
+        node, file = cluster[1], cluster[1].folder / "single.db"
+        marmot.make_database(str(node.dbs / "old.db"), ROWS, journal="delete")
+        node.via = [cluster[2]]  # which does not run
+        node.start("-db-dir", node.dbs, "-db-path", file)
+        self.assertTrue(eventually(lambda: os.path.exists(f"{file}-marmot")))
+        for path in file, node.dbs / "new.db", node.dbs / "old.db":
+            self.assertCannotWrite(path, "locked")
+
+    def test_a_claim_holds_from_before_the_first_start_until_cleanup(self):
+        cluster = self.directories(1)
+        node = cluster[1]
+        flags = ["-db-dir", node.dbs, "-raft-path", node.raft]
+        done = marmot.run([marmot.MARMOT, "-claim", *flags])
+        self.assertEqual(done.returncode, 0, done.stdout)
+        marmot.make_database(str(node.dbs / "wal.db"), ROWS)
+        alone = {"LD_PRELOAD": marmot.alone(marmot.PRELOAD, node.folder)}
+        supervised = [marmot.MARMOT, "run", "--", "env", "-u", "LD_PRELOAD"]
+        for name in "new.db", "wal.db":
+            self.assertCannotWrite(node.dbs / name, "locked")
+            write = ["sqlite3", node.dbs / name, "CREATE TABLE more(a)"]
+            self.assertIn("locked", marmot.run(write, env=alone).stdout)
+            self.assertIn("locked", marmot.run([*supervised, *write]).stdout)
+        with marmot.Session(node.dbs / "new.db", busy_ms=20000) as early:
+            early.send("script", sql=WRITE)
+            self.start([node])
+            early.receive()
+        node.wait_log(r"\bready db=new\.db\b")
+        node.stop()
+        self.assertCannotWrite(node.dbs / "later.db", "locked")
+        marmot.run([marmot.MARMOT, "-cleanup", *flags])
+        self.write(node.dbs / "later.db")
+
+    def test_files_that_are_not_replicated_are_named(self):
+        cluster = self.directories(1)
+        node = cluster[1]
+        reasons = {"a.db.dropped-17": "it is a saved copy",
+                   "travel-journal": "SQLite reserves",
+                   "b" * 230: "its name is longer",
+                   ".rsync.x1": "it is a hidden file",
+                   "acme/main.db": "it is in a subdirectory"}
+        for name in reasons:
+            marmot.make_database(str(node.dbs / name), WRITE)
+        (node.dbs / "secret.db").write_bytes(os.urandom(4096))
+        (node.dbs / "notes.txt").write_text("text" * 1024)
+        self.start([node])
+        for name, reason in reasons.items():
+            self.assertNamed(node, name, reason)
+        self.assertNamed(node, "secret.db", "it appears to be encrypted")
+        self.assertNotIn("notes.txt", self.warnings(node))
+        saved = node.dbs / "a.db.dropped-17"
+        self.assertCannotWrite(saved, "readonly")
+        self.assertEqual(marmot.cli(saved, "SELECT n FROM rows").stdout, "1\n")
+        self.assertCannotWrite(node.dbs / ("c" * 230), "longer than 220 bytes")
+        (node.dbs / "secret.db").unlink()
+        self.assertTrue(eventually(
+            lambda: "secret.db" not in self.warnings(node)))
+
+    def test_settings_outlive_the_environment(self):
+        folder = self.directories(1)[1].folder
+        done = marmot.run(
+            [marmot.PYTHON, "-c", CLEARS_ENVIRONMENT, folder / "stray.db"], True,
+            env={"MARMOT_REQUIRE": 1, "MARMOT_LOG": folder / "library.log"})
+        self.assertNotEqual(done.returncode, 0)
+        self.assertIn("MARMOT_REQUIRE=1", (folder / "library.log").read_text())
+
+    @unittest.skipUnless(importlib.util.find_spec("sqlcipher3"), "no sqlcipher3")
+    def test_sqlcipher_is_replicated_only_with_a_plain_header(self):
+        def run(path, script, preload=True):
+            return marmot.run([marmot.PYTHON, "-c", CIPHER, path, script],
+                              preload).stdout
+
+        plain = "PRAGMA cipher_plaintext_header_size = 32;"
+        cluster = self.directories()
+        dbs = cluster[1].dbs
+        run(dbs / "closed.db", WRITE, False)
+        run(dbs / "old.db", plain + WRITE, False)
+        before = (dbs / "closed.db").read_bytes()
+        self.start(cluster.nodes)
+        self.assertIn("Error", run(dbs / "closed.db", "DELETE FROM rows"))
+        self.assertEqual((dbs / "closed.db").read_bytes(), before)
+        self.assertNamed(cluster[1], "closed.db", "it appears to be encrypted")
+        self.assertIn("Error", run(dbs / "refused.db", WRITE))
+        self.assertEqual((dbs / "refused.db").stat().st_size, 0)
+        self.assertEqual(run(dbs / "new.db", plain + WRITE), "[]\n")
+        for name in "old.db", "new.db":
+            there = cluster[2].dbs / name
+            cluster[2].wait_log(rf"\bready db={name}\b")
+            self.assertEqual(run(there, plain + "UPDATE rows SET n = 2"), "[]\n")
+            self.assertTrue(eventually(
+                lambda name=name: run(dbs / name, plain + "SELECT n FROM rows")
+                == "[(2,)]\n"))
+            self.assertEqual(run(there, plain + "PRAGMA cipher_integrity_check"),
+                             "[]\n")
+
+    def test_files_that_differ_between_hosts_are_all_kept(self):
+        cluster = self.directories()
+        files = [node.dbs / "müller.db" for node in cluster.nodes]
+        marmot.make_database(str(files[0]), WRITE)
+        self.start(cluster.nodes[:2])
+        self.assertArrives(files[1])
+        marmot.make_database(str(files[2]),
+                             f"{ROWS}; INSERT INTO rows VALUES('y', 3)")
+        cluster[3].start("-db-dir", cluster[3].dbs)
+        cluster[3].wait_log("E refused db=m_C3_BCller.db-marmot .*nothing was")
+        self.assertCannotWrite(files[2], "Error")
+        self.assertEqual(rows_of(files[2]), [("y", 3)])
+        cluster[3].stop()
+        self.start([cluster[3]], "-accept-cluster-copy")
+        self.assertArrives(files[2])
+        saved, = cluster[3].dbs.glob("müller.db.before-marmot-*[0-9]")
+        self.assertEqual(rows_of(saved), [("y", 3)])

@@ -1,0 +1,44 @@
+/* The first 100 bytes of a database file
+ * (https://sqlite.org/fileformat2.html#the_database_header).
+ *
+ * Marmot copies pages without interpreting them, but it reads the page size
+ * and sets the journal mode in the header. An encrypted database can therefore
+ * be replicated only if its first 32 bytes are plain text. Needs only libc. */
+#ifndef VFS_DB_HEADER_H
+#define VFS_DB_HEADER_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <string.h>
+
+#include "base/bytes.h"
+
+#define DB_HEADER_BYTES 100
+
+#define DB_HEADER_ENCRYPTED_ADVICE                                           \
+    "With SQLCipher, create the database with PRAGMA "                       \
+    "cipher_plaintext_header_size=32; otherwise keep it outside of managed " \
+    "paths"
+
+/* Returns true if the magic string and the three constant bytes at offset 21
+ * are readable. */
+static inline bool db_header_is_plain(const uint8_t *header)
+{
+    return memcmp(header, "SQLite format 3", 16) == 0 &&
+           memcmp(header + 21, "\x40\x20\x20", 3) == 0;
+}
+
+/* Increments the change counter, so that other connections read page 1 again.
+ *
+ * If pages have reserved bytes, the copy of the counter at offset 92 may be
+ * ciphertext and is left alone. SQLite then takes the number of pages from the
+ * size of the file. */
+static inline void db_header_count_change(uint8_t *header)
+{
+    put_be32(header + 24, get_be32(header + 24) + 1);
+    if (header[20] == 0) {
+        put_be32(header + 92, get_be32(header + 92) + 1);
+    }
+}
+
+#endif

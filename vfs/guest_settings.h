@@ -1,0 +1,34 @@
+/* The library's environment variables.
+ *
+ * They are copied when the library loads, because servers such as php-fpm clear
+ * the environment of their workers. A variable that was unset at that time is
+ * still honored if the program sets it later, as env[] of a php-fpm pool does.
+ */
+#ifndef VFS_GUEST_SETTINGS_H
+#define VFS_GUEST_SETTINGS_H
+
+#include <limits.h>
+#include <stdbool.h>
+
+/* Shared between libmarmot-preload.so and libmarmot.so: only append fields. */
+struct guest_settings {
+    bool require;       /* MARMOT_REQUIRE=1 */
+    char log[PATH_MAX]; /* MARMOT_LOG, or "" */
+};
+
+/* Returns true if databases that no node manages must be refused. */
+bool guest_settings_require(void);
+
+/* Returns the path of the log file, "stderr", or NULL. */
+const char *guest_settings_log(void);
+
+/* Returns what this copy of the code read when it was loaded. */
+const struct guest_settings *guest_settings_at_load(void);
+
+/* Defined by libmarmot-preload.so, and NULL without it. That library loads
+ * libmarmot.so only when the program first opens a database, and by then the
+ * environment may be gone. */
+extern const struct guest_settings *marmot_preload_settings(void)
+    __attribute__((weak, visibility("default")));
+
+#endif
