@@ -188,7 +188,8 @@ static bool may_corrupt(const struct sim_node *n)
     for (unsigned i = 0; i < s->plan.voters; i++) {
         intact += i != n->number && s->nodes[i].disk.id.repair_term == 0;
     }
-    return s->faulty && !s->plan.members && intact > s->plan.voters / 2;
+    return s->faulty && !s->plan.quiet && !s->plan.members &&
+           intact > s->plan.voters / 2;
 }
 
 /* The group loses a bad record and all later ones: entries, terms and votes. */
