@@ -215,6 +215,12 @@ static int take_others(struct parse *p, enum node_flag flag, const char *arg)
         return options_take_peers(p, arg);
     case F_EXPECT:
         return parse_unsigned(p, "expect", arg, 1, NODES_MAX, &o->expect);
+    case F_SECRET_FILE:
+        return copy_path(p, "secret-file", arg, o->secret_file);
+    case F_TLS_DIR:
+        return copy_path(p, "tls-dir", arg, o->tls_dir);
+    case F_INSECURE:
+        return options_parse_bool(p, "insecure", arg, &o->insecure);
     default: /* F_ROLE */
         return parse_role(p, arg);
     }
@@ -240,6 +246,9 @@ int options_take(struct parse *p, enum node_flag flag, const char *arg)
     case F_JOIN:
     case F_PEERS:
     case F_EXPECT:
+    case F_SECRET_FILE:
+    case F_TLS_DIR:
+    case F_INSECURE:
     case F_ROLE:
         return take_others(p, flag, arg);
     case F_SHARDS:
@@ -266,12 +275,6 @@ int options_take(struct parse *p, enum node_flag flag, const char *arg)
     case F_PUBLISH:
     case F_PUBLISH_TIMEOUT:
         return options_take_changes(p, flag, arg);
-    case F_SECRET_FILE:
-        return copy_path(p, "secret-file", arg, o->secret_file);
-    case F_TLS_DIR:
-        return copy_path(p, "tls-dir", arg, o->tls_dir);
-    case F_INSECURE:
-        return options_parse_bool(p, "insecure", arg, &o->insecure);
     case F_CLEANUP:
         return options_parse_bool(p, "cleanup", arg, &o->cleanup);
     case F_BIND_PANE:
