@@ -37,13 +37,17 @@ def split(block):
             command = ""
 
 
+def anchor_of(heading):
+    return re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-")
+
+
 def blocks(language):
     """{place: [text]}"""
     found = {}
     for page in PAGES:
         for kind, block, heading in PARTS.findall(page.read_text("utf-8")):
             if heading:
-                anchor = re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-")
+                anchor = anchor_of(heading)
             elif kind == language:
                 found.setdefault(f"{page.name}#{anchor}", []).append(block)
     return found

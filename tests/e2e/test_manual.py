@@ -78,7 +78,10 @@ class Typed(unittest.TestCase):
         self.assertEqual(self.type(command).split(), rows, path)
 
     def test_the_ways_in(self):
-        self.follow("APPLICATIONS.md#ways-in")
+        self.follow("APPLICATIONS.md#choose-an-integration-method")
+        self.follow("APPLICATIONS.md#ld_preload")
+        self.follow("APPLICATIONS.md#marmot-run")
+        self.follow("APPLICATIONS.md#the-loadable-extension")
         self.assertComes("app.db", "SELECT a FROM t", ["1", "2", "3", "4", "5"])
         position = self.type(f"{SQLITE} app.db 'PRAGMA marmot_position'")
         self.assertRegex(position, r"^5:")  # none went past the node
@@ -173,7 +176,7 @@ class Complete(unittest.TestCase):
         files = [*marmot.ROOT.glob("tests/e2e/test_*.py")]
         files += marmot.ROOT.glob("tests/hosts/test_*.py")
         tests = "".join(file.read_text("utf-8") for file in files)
-        typed = re.findall(r'(?:follow|commands)\(\s*"(\w+\.md#[\w-]+)"', tests)
+        typed = re.findall(r'(?:follow|commands)\(\s*"([\w-]+\.md#[\w-]+)"', tests)
         self.assertEqual({*manual.blocks("sh")} - {*self.long_ones()}, {*typed})
 
     def test_no_command_stands_outside_their_blocks(self):

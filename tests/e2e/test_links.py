@@ -1,0 +1,26 @@
+"""Every relative link in the manual leads to a file, and to a heading in it."""
+
+import re
+import unittest
+
+import manual
+
+LINK = re.compile(r"\]\((?!\w+://)([^)#]*)#?([^)]*)\)")
+
+
+def anchors(page):
+    parts = manual.PARTS.findall(page.read_text("utf-8"))
+    return {manual.anchor_of(heading) for _, _, heading in parts if heading}
+
+
+class Links(unittest.TestCase):
+    def test_no_link_is_broken(self):
+        checked, broken = 0, []
+        for page in manual.PAGES:
+            for name, anchor in LINK.findall(page.read_text("utf-8")):
+                target = page.parent / name if name else page
+                checked += 1
+                if not target.exists() or anchor and anchor not in anchors(target):
+                    broken.append(f"{page.name}: {name}#{anchor}")
+        self.assertEqual(broken, [])
+        self.assertGreater(checked, len(manual.PAGES))
