@@ -206,7 +206,12 @@ int link_open(struct link *l, const struct nats_target *t)
     s = connect_to(l);
     if (s != NATS_OK) {
         l->nc = NULL;
-        return link_fail(l, "no connection", s);
+        return link_fail(l,
+                         s == NATS_SECURE_CONNECTION_WANTED
+                             ? "tls:// needs a server that requires TLS; give "
+                               "it a tls block and no allow_non_tls"
+                             : "no connection",
+                         s);
     }
     l->bytes_max = (size_t)natsConnection_GetMaxPayload(l->nc);
     return t->stream == NULL ? 0 : stream_open(l);

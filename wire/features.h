@@ -9,7 +9,11 @@
 /* The node reads ENTRY_FEATURES, ENTRY_CHANGE and snapshots of version 3. */
 #define FEATURE_CATALOG (1u << 4)
 
+/* The node identifies rows by primary key, which changes how it numbers the
+ * change events of a transaction. */
+#define FEATURE_KEYED_EVENTS (1u << 7)
+
 /* All features that this program supports. */
-#define FEATURES_SUPPORTED (FEATURE_CATALOG)
+#define FEATURES_SUPPORTED (FEATURE_CATALOG | FEATURE_KEYED_EVENTS)
 
 #endif

@@ -12,11 +12,14 @@
 #include "node/changes/capture.h"
 #include "node/changes/publish_internal.h"
 #include "node/core/catalog.h"
+#include "node/core/features.h"
 #include "node/core/send.h"
 #include "sinks/url.h"
+#include "wire/features.h"
 #include "wire/publishers.h"
 
 #define SILENT_US 3000000u
+#define UPGRADE_WAIT_US 60000000u /* for a publisher that is being upgraded */
 #define HOLE_WAIT_US                                         \
     10000000u /* for a node that may have the missing events \
                */
@@ -77,6 +80,41 @@ void publish_is_safe(struct publisher *p, uint64_t txid)
 
 /* ---- who does it --------------------------------------------------------- */
 
+static void note_version(struct publisher *p, uint64_t peer, bool active)
+{
+    const struct database *db = catalog_find_uuid(p->node, &p->db);
+    struct publish_upgrade *u = &p->upgrade;
+    uint64_t now = p->node->env.now_us(p->node);
+
+    if (!features_of_member(p->node, peer, FEATURE_KEYED_EVENTS)) {
+        u->offered_us = now;
+        u->node = active ? peer : u->node;
+        u->upgraded = u->upgraded && peer != u->node;
+    } else if (peer == u->node && !u->upgraded && db != NULL && db->m != NULL) {
+        u->upgraded = true;
+        u->upto = db->m->position.txid;
+    }
+    if (peer == u->node) {
+        u->heard_us = now;
+    }
+}
+
+static bool waits_for_upgrade(const struct publisher *p)
+{
+    const struct publish_upgrade *u = &p->upgrade;
+    uint64_t now = p->node->env.now_us(p->node);
+
+    if (p->sink != NULL) {
+        return false;
+    }
+    if (u->offered_us != 0 && now - u->offered_us <= SILENT_US) {
+        return true;
+    }
+    return u->node != 0 &&
+           (u->upgraded ? p->safe < u->upto && now - u->heard_us <= SILENT_US
+                        : now - u->heard_us <= UPGRADE_WAIT_US);
+}
+
 /* Returns the txid at which the hole ends that comes next, or 0. A running
  * program must first acknowledge the events before the hole, because the next
  * publisher may lack those. */
@@ -97,16 +135,20 @@ static uint64_t next_hole(const struct publisher *p, uint64_t oldest)
 static void decide(struct publisher *p, uint64_t oldest)
 {
     uint64_t now = p->node->env.now_us(p->node);
-    bool alone = p->peer_us == 0 || now - p->peer_us > HOLE_WAIT_US;
     uint64_t hole = next_hole(p, oldest);
+    bool alone;
 
+    if (hole != 0 && p->peer_us == 0 && p->begun && p->node->n_members > 1) {
+        p->peer_us = now; /* the others may be starting, or waiting for us */
+    }
+    alone = p->peer_us == 0 || now - p->peer_us > HOLE_WAIT_US;
     p->hole = alone ? 0 : hole;
     if (p->hole != 0) {
         publish_stop(p);
         return;
     }
     if (p->sink == NULL && now - p->lower_us > SILENT_US &&
-        now >= p->not_before_us) {
+        now >= p->not_before_us && !waits_for_upgrade(p)) {
         publish_start(p);
     }
     if (p->sink != NULL && alone && (hole != 0 || sink_hole(p->sink) != 0)) {
@@ -170,7 +212,7 @@ static void tell(struct node *n)
         const struct publisher *p = LIST_ENTRY(l, struct publisher, link);
         const struct publisher_told told = {
             p->db, p->hash, p->begun ? p->safe : 0, p->sink != NULL};
-        if (p->hole == 0) {
+        if (p->hole == 0 && !waits_for_upgrade(p)) {
             (void)publisher_encode(&told, &out);
         }
     }
@@ -196,6 +238,7 @@ void publish_heard(struct node *n, uint64_t peer, const void *payload,
             continue;
         }
         p->peer_us = n->env.now_us(n);
+        note_version(p, peer, told.active);
         if (told.txid > 0) {
             publish_is_safe(p, told.txid);
         }

@@ -7,6 +7,18 @@
 #include "node/node.h"
 #include "rows/line.h"
 
+/* Versions without FEATURE_KEYED_EVENTS number events differently. An event
+ * that is sent again must keep its number, so publishing stays with such nodes
+ * until the last one is upgraded and has delivered the events it wrote before.
+ */
+struct publish_upgrade {
+    uint64_t offered_us; /* when such a node last offered to publish */
+    uint64_t node;       /* the last such node that published; 0: none */
+    uint64_t heard_us;   /* when `node` was last heard, in either version */
+    bool upgraded;       /* `node` is back in the new version */
+    uint64_t upto;       /* and has no old events after this txid */
+};
+
 /* One database and one URL. */
 struct publisher {
     struct list link; /* in node->publishers */
@@ -27,6 +39,7 @@ struct publisher {
      * to the other nodes. It is 0 if the node offers to publish. */
     uint64_t hole;
     uint64_t gap_upto; /* the last hole that was passed for a strict receiver */
+    struct publish_upgrade upgrade;
     uint64_t not_before_us, delay_us;
     uint64_t patience_us;   /* with a program that says nothing; 0: as given */
     uint64_t mark, mark_us; /* the last txid some time ago: not sent yet? */

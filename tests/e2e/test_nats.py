@@ -195,3 +195,39 @@ class Nats(Case):
         url = self.server.url("/CHANGES").replace("nats:", "tls:")
         self.assertEqual(self.feed(url, [1], 1).returncode, 1)
         self.assertEqual(self.stream(), [])
+
+    def api(self, subject, body):
+        client = self.server.client()
+        try:
+            answer = client.request(f"$JS.API.STREAM.{subject}", body)
+        finally:
+            client.close()
+        self.assertNotIn("error", answer)
+
+    def test_a_refused_message_is_not_overtaken_and_mirrors_follow(self):
+        url, rows = self.server.url("/CHANGES"), ["a", "b" * 3000, "c", "d"]
+        config = {"name": "CHANGES", "subjects": ["marmot.>"], "discard": "new"}
+        self.api("CREATE.CHANGES", config | {"max_bytes": 2000})
+        self.api("CREATE.MIRROR", {"name": "MIRROR", "mirror": {"name": "CHANGES"}})
+        self.api("CREATE.ALL", {"name": "ALL", "sources": [{"name": "CHANGES"}]})
+        self.assertIn("maximum bytes", self.feed(url, rows, 4).stdout)
+        self.api("UPDATE.CHANGES", config | {"max_bytes": 1 << 20})
+        self.assertEqual(self.feed(url, rows, 4).stdout, "1\n")
+        client = self.server.client()
+        self.addCleanup(client.close)
+        for name in "CHANGES", "MIRROR", "ALL":
+            marmot.eventually(lambda name=name: len(client.stream(name)) == 4)
+            got = [json.loads(text)["after"]["a"] for _, _, text in client.stream(name)]
+            self.assertEqual(got, rows, name)
+
+    def test_the_documented_permissions_suffice(self):
+        api = [f"$JS.API.STREAM.{a}.CHANGES" for a in ("INFO", "MSG.GET", "CREATE")]
+        allowed = {"publish": ["marmot.>", *api], "subscribe": ["_INBOX.>"]}
+        user = {"user": "u", "password": "p", "permissions": allowed}
+        config = self.made.folder / "nats.conf"
+        config.write_text(f"authorization: {json.dumps({'users': [user]})}")
+        self.server.kill()
+        self.server.flags = ("-c", config)
+        self.server.start()
+        url = self.server.url("/CHANGES").replace("//", "//u:p@")
+        self.assertEqual(self.feed(url, [1, 2], 2).stdout, "1\n")
