@@ -246,6 +246,14 @@ struct database {
         uint64_t asked_us, asked_leader;
     } lease;
     struct handover handover;
+    /* A session was told that this transaction committed before the file could
+     * be opened. `hash` is that of the position after it. resume.c owns this.
+     */
+    struct {
+        bool valid;
+        struct session_resume txn;
+        uint64_t hash;
+    } resumed;
     uint64_t next_session;
 
     uint64_t entry_sent_us; /* our last ENROLL or HOLDS, */

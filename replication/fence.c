@@ -24,6 +24,18 @@ int fence_propose(const struct db_env *env, unsigned group,
     return propose_entry(env, group, &out);
 }
 
+int fence_position(const struct db_env *env, unsigned group,
+                   const struct machine_db *m)
+{
+    /* No session has this number. */
+    const struct token token = {.node = env->node_id,
+                                .start = env->start,
+                                .session = UINT64_MAX,
+                                .sequence = FENCE_SEQUENCE + m->position.txid};
+
+    return fence_propose(env, group, m, &token);
+}
+
 /* ---- abandoned parts ------------------------------------------------------
  */
 

@@ -10,6 +10,11 @@
 int fence_propose(const struct db_env *env, unsigned group,
                   const struct machine_db *m, const struct token *token);
 
+/* Like fence_propose(), with a token that depends only on this start of the
+ * node and on the position of `m`. A repeated call proposes the same entry. */
+int fence_position(const struct db_env *env, unsigned group,
+                   const struct machine_db *m);
+
 /* Parts of a transaction wait in the state machine for the rest, and no
  * snapshot can be made of it meanwhile. The rest may never come: its session or
  * its node died. Called again and again while a snapshot is wanted, on every

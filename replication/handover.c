@@ -2,9 +2,6 @@
 
 #include "replication/fence.h"
 
-/* No session has this number, and the txid makes each token unique. */
-#define FENCE_SESSION UINT64_MAX
-
 void handover_begin(struct database *db)
 {
     db->handover = (struct handover){.in_doubt = true};
@@ -64,15 +61,12 @@ void handover_fence(struct database *db)
     const struct db_env *env = db->env;
     struct handover *h = &db->handover;
     uint64_t leader = env->leader(env->data, db->group);
-    struct token token = {
-        .node = env->node_id, .start = env->start, .session = FENCE_SESSION};
 
     if (!handover_blocks_lock(db)) {
         return;
     }
-    token.sequence = FENCE_SEQUENCE + db->m->position.txid;
     if (leader != 0 && !is_on_its_way(db, leader) &&
-        fence_propose(env, db->group, db->m, &token) == 0) {
+        fence_position(env, db->group, db->m) == 0) {
         h->leader = leader;
         h->sent_us = env->now_us(env->data);
         h->sent_txid = db->m->position.txid;

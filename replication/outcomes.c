@@ -123,7 +123,7 @@ enum outcome_search outcome_search(struct database *db, uint64_t txid,
 {
     const struct db_env *env = db->env;
 
-    if (outcome_of_machine(db->m, txid, out)) {
+    if (db->m != NULL && outcome_of_machine(db->m, txid, out)) {
         return OUTCOME_FOUND;
     }
     if (env->find_outcome == NULL || txid == 0) {

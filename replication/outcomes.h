@@ -50,7 +50,7 @@ enum outcome_search {
     OUTCOME_FORGOTTEN
 };
 
-/* Looks for `txid`, which db->m has reached, in all sources. The caller keeps
+/* Looks for transaction `txid` of `db` in all sources. The caller keeps
  * *asked_us between calls; it limits the rate of questions to peers. */
 enum outcome_search outcome_search(struct database *db, uint64_t txid,
                                    uint64_t *asked_us, struct outcome *out);

@@ -19,6 +19,9 @@
 #include "replication/outcomes.h"
 #include "replication/proposals.h"
 
+/* A node normally catches up from the log within this time. */
+#define CATCH_UP_US 1000000u
+
 static void answer(struct session *s, uint8_t kind,
                    const struct position *position)
 {
@@ -31,32 +34,28 @@ static void answer(struct session *s, uint8_t kind,
     s->db->env->session_send(s->db->env->data, s, &m);
 }
 
-/* The answer is not available yet, and may never be. */
-static void wait_until_deadline(struct session *s)
-{
-    const struct db_env *env = s->db->env;
-    uint64_t age = env->now_us(env->data) - s->resume.since_us;
-
-    if (age >= env->times.deadline_us) {
-        answer(s, SESSION_UNKNOWN, NULL);
-    } else {
-        env->wake_after(env->data, s->db, env->times.deadline_us - age);
-    }
-}
-
-/* Looks up `txid`, which the database has reached. If this returns false, the
- * session has its answer or is looked at again later. */
+/* If this returns false, the session has its answer or is looked at again
+ * later. A session that gets no answer gives up at its own deadline. */
 static bool look_up(struct session *s, uint64_t txid, struct outcome *out)
 {
     enum outcome_search search =
         outcome_search(s->db, txid, &s->resume.asked_us, out);
 
-    if (search == OUTCOME_PENDING) {
-        wait_until_deadline(s);
-    } else if (search == OUTCOME_FORGOTTEN) {
+    if (search == OUTCOME_FORGOTTEN) {
         answer(s, SESSION_UNKNOWN, NULL);
     }
     return search == OUTCOME_FOUND;
+}
+
+/* A node that is still behind this long after a peer has answered needs a
+ * snapshot. It never reads the transaction, so its change stream has a gap
+ * whether or not the session waits for the events. */
+static bool skips_transaction(const struct session *s)
+{
+    const struct db_env *env = s->db->env;
+
+    return !s->db->caught_up && env->now_us(env->data) - s->resume.found_us >=
+                                    2 * (uint64_t)CATCH_UP_US;
 }
 
 static void answer_committed(struct session *s, const struct position *after)
@@ -67,7 +66,13 @@ static void answer_committed(struct session *s, const struct position *after)
         s->resume.found_us = db->env->now_us(db->env->data);
     }
     if (lease_answer_wait(db, s->resume.found_us) == 0 &&
-        proposal_may_show(db, after->txid)) {
+        (proposal_may_show(db, after->txid) || skips_transaction(s))) {
+        if (!db->caught_up) {
+            db->resumed.valid = true;
+            db->resumed.txn =
+                (struct session_resume){s->resume.token, s->resume.base};
+            db->resumed.hash = after->hash;
+        }
         answer(s, SESSION_COMMITTED, after);
     }
 }
@@ -168,18 +173,32 @@ static bool may_be_elsewhere(const struct database *db, const struct session *s)
     return db->m->frozen && db->m->position.txid < s->resume.base.txid;
 }
 
+/* A node that needs a snapshot accepts it only after it has opened its files,
+ * and the session holds the write lock of this file until it has its answer.
+ * Only the peers can answer then. */
+static bool blocks_catch_up(const struct database *db, const struct session *s)
+{
+    const struct db_env *env = db->env;
+
+    return !db->caught_up && db->state == DB_OPENING && !s->resume.chained &&
+           env->find_outcome != NULL &&
+           env->now_us(env->data) - s->resume.since_us >= CATCH_UP_US;
+}
+
 static void decide(struct database *db, struct session *s)
 {
     const struct position *base = &s->resume.base;
     const struct machine_db *m = db->m;
 
-    if (!db->caught_up ||
+    if (blocks_catch_up(db, s)) {
+        answer_from_log(s);
+        return;
+    }
+    if (!db->caught_up || may_be_elsewhere(db, s) ||
         (m != NULL && proposal_find(db, &s->resume.token) != NULL)) {
         return; /* we are woken when that changes */
     }
-    if (may_be_elsewhere(db, s)) {
-        wait_until_deadline(s);
-    } else if (s->resume.chained) {
+    if (s->resume.chained) {
         decide_chained(db, s);
     } else if (m != NULL && m->position.txid > base->txid) {
         answer_from_log(s);
@@ -214,10 +233,29 @@ void resume_chained(struct session *s, const struct session_link *link)
     s->resume.link = *link;
 }
 
+/* The session may have written a transaction into the file that this node's log
+ * will never contain. A position is a hash over the checksum, so the scan
+ * proves whether it did. Without this the file would be in an unknown state. */
+static void identify_file(struct database *db)
+{
+    const struct session_resume *txn = &db->resumed.txn;
+    struct position after = position_next(&txn->base, &txn->token,
+                                          db->checksum.pages, db->checksum.sum);
+
+    db->resumed.valid = false;
+    if (after.hash == db->resumed.hash) {
+        db->coming = (struct db_noted){true, after, db->checksum.sum,
+                                       db->checksum.pages};
+    }
+}
+
 void resume_step(struct database *db)
 {
     struct list *next;
 
+    if (db->resumed.valid && db->scanned && db->job == NULL) {
+        identify_file(db);
+    }
     for (struct list *l = db->sessions.next; l != &db->sessions; l = next) {
         struct session *s = LIST_ENTRY(l, struct session, link);
         next = l->next; /* a broken socket takes the session out */

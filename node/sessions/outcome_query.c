@@ -1,7 +1,7 @@
 #include "node/sessions/outcome_query.h"
 
-#include "node/core/catalog.h"
 #include "node/core/send.h"
+#include "replication/fence.h"
 
 #define ASK_AGAIN_US 50000u
 
@@ -21,7 +21,8 @@ bool outcome_query(void *node, struct database *db, uint64_t txid,
                    uint64_t *asked_us, struct outcome *out)
 {
     struct node *n = node;
-    struct outcome_message question = {.db = db->m->uuid, .txid = txid};
+    struct outcome_message question = {
+        .db = db->m != NULL ? db->m->uuid : db->follows, .txid = txid};
     uint64_t now = n->env.now_us(n);
 
     if (outcomes_find(&n->outcomes, &question.db, txid, out)) {
@@ -39,15 +40,33 @@ bool outcome_query(void *node, struct database *db, uint64_t txid,
     return false;
 }
 
-/* This node need not host the database: its state machine has read the log. */
-static bool find(struct node *n, unsigned group, const struct uuid *db,
-                 uint64_t txid, struct outcome *out)
+/* The transaction in question can still commit while the database is at its
+ * base. The leader decides that with a fence, as resume.c does. */
+static void fence_if_undecided(struct node *n, unsigned group,
+                               const struct machine_db *m, uint64_t txid)
 {
-    const struct machine_db *m =
-        machine_find_uuid(&n->group[group].machine, db);
+    if (m->position.txid + 1 == txid && m->page_size != 0 && !n->stopping &&
+        n->env.leader(n, group) == n->env.node_id) {
+        (void)fence_position(&n->env, group, m);
+    }
+}
 
-    return (m != NULL && outcome_of_machine(m, txid, out)) ||
-           outcomes_find(&n->outcomes, db, txid, out);
+/* Completes the answer, or returns false. This node need not host the database,
+ * and the asking node may not know which shard has it now. */
+static bool make_answer(struct node *n, struct outcome_message *q)
+{
+    for (unsigned i = 0; i < n->options->shards; i++) {
+        const struct machine_db *m =
+            machine_find_uuid(&n->group[i].machine, &q->db);
+        if (m == NULL) {
+            continue;
+        }
+        if (outcome_of_machine(m, q->txid, &q->outcome)) {
+            return true;
+        }
+        fence_if_undecided(n, i, m, q->txid);
+    }
+    return outcomes_find(&n->outcomes, &q->db, q->txid, &q->outcome);
 }
 
 void outcome_query_receive(struct node *n, uint64_t peer, unsigned group,
@@ -55,21 +74,18 @@ void outcome_query_receive(struct node *n, uint64_t peer, unsigned group,
 {
     struct outcome_message m;
     struct outcome known;
-    struct database *db;
 
     if (outcome_message_decode(payload, len, &m) != 0) {
         return;
     }
     if (!m.is_answer) {
-        m.is_answer = find(n, group, &m.db, m.txid, &m.outcome);
+        m.is_answer = make_answer(n, &m);
         if (m.is_answer) {
             send_outcome(n, peer, group, &m);
         }
         return;
     }
-    db = catalog_find_uuid(n, &m.db);
-    if (db != NULL && !outcomes_find(&n->outcomes, &m.db, m.txid, &known)) {
+    if (!outcomes_find(&n->outcomes, &m.db, m.txid, &known)) {
         outcomes_add(&n->outcomes, &m, n->env.now_us(n));
-        node_wake(n, db);
     }
 }

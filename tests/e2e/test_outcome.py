@@ -1,0 +1,63 @@
+"""A commit whose node is killed gets a definite answer after a quick restart,
+even if the other nodes have compacted their logs in the meantime."""
+
+import signal
+import time
+
+import marmot
+from case import Case
+
+OTHER_COMMITS = 400
+FLAGS = ("-shards", "1", "-max-log-entries", "100")
+
+
+class Outcome(Case):
+    def assertDefinite(self, stopped, busy_database, changes=False):
+        """Stop some nodes, commit on node 1 and kill it. Then write to
+        `busy_database` until node 1 needs a snapshot."""
+        cluster = self.cluster(3, databases=("main", "other"), flags=FLAGS)
+        flags = ("-changes", cluster[1].folder / "changes") if changes else ()
+        if changes:
+            cluster[1].stop()
+            cluster[1].start(*flags).wait_ready()
+        for name in "main", "other":
+            self.writes(cluster.session(2, name), "CREATE TABLE rows(tag, n)")
+            self.assertSees(cluster[1], [], "SELECT * FROM rows", name)
+        session = cluster.session(1, busy_ms=20000)
+        other = cluster.session(2, busy_database, busy_ms=20000)
+        session.sql("BEGIN IMMEDIATE")
+        session.sql("INSERT INTO rows VALUES('doubt', 1)")
+        for node in stopped:
+            cluster[node].process.send_signal(signal.SIGSTOP)
+        session.send("sql", sql="COMMIT")
+        time.sleep(0.3)  # The answer must be definite however far COMMIT got.
+        cluster[1].kill()
+        for node in set(stopped) - {1}:
+            cluster[node].process.send_signal(signal.SIGCONT)
+        other.script("INSERT INTO rows VALUES('other', 0);" * OTHER_COMMITS)
+        cluster[1].start(*flags)
+        try:
+            session.receive()
+            expected = 1
+        except marmot.SqlError as failed:
+            self.assertEqual(failed.name, "SQLITE_ABORT_ROLLBACK", str(failed))
+            expected = 0
+        self.writes(session, "INSERT INTO rows VALUES('doubt', 2)")
+        for node in cluster.nodes:
+            self.assertSees(node, [(expected + 1,)],
+                            "SELECT count(*) FROM rows WHERE tag = 'doubt'")
+        self.assertSamePages(cluster)
+        self.assertNotIn("unknown_state", cluster[1].log())
+        self.assertIn("behind", cluster[1].log())
+
+    def test_a_commit_that_never_left_its_node(self):
+        self.assertDefinite([1], "main")
+
+    def test_a_commit_that_reached_the_other_nodes(self):
+        self.assertDefinite([2, 3], "main")
+
+    def test_a_commit_that_the_change_stream_cannot_get(self):
+        self.assertDefinite([2, 3], "main", changes=True)
+
+    def test_a_commit_in_a_database_that_nobody_else_writes(self):
+        self.assertDefinite([1], "other")
