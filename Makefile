@@ -265,7 +265,9 @@ $(BUILD)/fuzz/%: tests/fuzz/%.c $(BASE) $(WIRE) $(filter-out rows/columns.c,$(RO
 	@mkdir -p $(@D)
 	clang $(filter-out -MMD -MP,$(CFLAGS)) -Wno-everything -O1 \
 	    -fsanitize=fuzzer,address,undefined -o $@ $^ \
-	    $(RAFT_LIBS) $(shell pkg-config --libs libuv liblz4)
+	    $(RAFT_LIBS) $(shell pkg-config --libs libuv liblz4 libcrypto)
+
+$(BUILD)/fuzz/fuzz_folder_names: node/databases/folder_names.c
 
 fuzz: $(FUZZ)
 	scripts/run-fuzz $(FUZZ_SECONDS) $(FUZZ)

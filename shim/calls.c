@@ -115,7 +115,9 @@ static int lock(const struct seccomp_notif *call, const struct flock *l,
     return what;
 }
 
-static int write_wal(const struct seccomp_notif *call, struct use *u)
+/* A write to the -wal, or to a database that is being created. */
+static int write_pages(const struct seccomp_notif *call, struct use *u,
+                       enum region region)
 {
     static _Thread_local uint8_t *bytes;
     const struct seccomp_data *c = &call->data;
@@ -123,12 +125,13 @@ static int write_wal(const struct seccomp_notif *call, struct use *u)
     int fd = (int)c->args[0];
     int64_t at =
         c->nr == SYS_write ? program_place(tid, fd) : (int64_t)c->args[3];
+    int *ours = region == REGION_MAIN ? &u->main : &u->wal;
     int what;
 
     if (bytes == NULL) {
         bytes = malloc(WRITE_MAX);
     }
-    if (bytes == NULL || !have_file(u, call, &u->wal) || at < 0 ||
+    if (bytes == NULL || !have_file(u, call, ours) || at < 0 ||
         c->args[2] > WRITE_MAX ||
         !program_read(tid, c->args[1], bytes, c->args[2])) {
         return -EIO;
@@ -137,7 +140,9 @@ static int write_wal(const struct seccomp_notif *call, struct use *u)
     if (!reply_is_awaited(call) || !caller_enter(&u->caller)) {
         return -EIO;
     }
-    what = guest_door_write_wal(u->door, u->wal, bytes, c->args[2], at);
+    what = region == REGION_MAIN
+               ? guest_door_write_first(u->door, *ours, bytes, c->args[2], at)
+               : guest_door_write_wal(u->door, *ours, bytes, c->args[2], at);
     caller_leave(&u->caller);
     return what;
 }
@@ -194,8 +199,9 @@ static int decide(const struct seccomp_notif *call, struct use *u,
     switch (call->data.nr) {
     case SYS_write:
     case SYS_pwrite64:
-        return region == REGION_MAIN ? write_or_sync_main(call, u, true)
-                                     : write_wal(call, u);
+        return region == REGION_MAIN && !guest_door_is_creating(u->door)
+                   ? write_or_sync_main(call, u, true)
+                   : write_pages(call, u, region);
     case SYS_ftruncate:
         return region == REGION_WAL ? DOOR_DONE : DOOR_PASS;
     default:

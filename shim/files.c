@@ -375,7 +375,10 @@ int files_write(struct shim_file *f, int fd, const void *bytes, size_t len,
         return -EIO;
     }
     if (f->kind == MAIN) {
-        return guest_door_write_main(f->door->door);
+        return guest_door_is_creating(f->door->door)
+                   ? guest_door_write_first(f->door->door, fd, bytes, len,
+                                            offset)
+                   : guest_door_write_main(f->door->door);
     }
     return offset < 0
                ? -EIO

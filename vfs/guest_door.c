@@ -464,6 +464,21 @@ int guest_door_write_main(struct guest_door *d)
                                         : DOOR_PASS;
 }
 
+bool guest_door_is_creating(const struct guest_door *d)
+{
+    return d->db->fresh.active && !d->db->fresh.accepted;
+}
+
+int guest_door_write_first(struct guest_door *d, int fd, const void *bytes,
+                           size_t len, int64_t offset)
+{
+    if (!enter(d, true)) {
+        return -EIO;
+    }
+    d->main.fd = fd;
+    return leave(d, guest_door_main_write_first(d->db, bytes, len, offset));
+}
+
 int guest_door_sync_main(struct guest_door *d, int fd)
 {
     if (!d->db->fresh.active || !enter(d, true)) {

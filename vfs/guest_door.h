@@ -85,6 +85,12 @@ int guest_door_lock_shm(struct guest_door *d, int fd, const struct flock *l);
 int guest_door_write_main(struct guest_door *d);
 int guest_door_sync_main(struct guest_door *d, int fd);
 
+/* Returns true during the first transaction of an empty managed database. Its
+ * writes go to guest_door_write_first instead of guest_door_write_main. */
+bool guest_door_is_creating(const struct guest_door *d);
+int guest_door_write_first(struct guest_door *d, int fd, const void *bytes,
+                           size_t len, int64_t offset);
+
 /* A write to the -wal; DOOR_DONE: all of it. */
 int guest_door_write_wal(struct guest_door *d, int fd, const void *bytes,
                          size_t len, int64_t offset);

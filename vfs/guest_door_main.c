@@ -10,8 +10,12 @@
  *   sync       all of them are there: they are taken out of the file and
  *              proposed, with page 1 saying WAL mode; when they are accepted,
  *              they are written
- *   SHARED     the lock is given back, and the node told. With synchronous=OFF
- *              this is the first that is seen of a commit, and where it fails
+ *   SHARED     the lock is given back, and the node told
+ *
+ * With synchronous=OFF there is no sync, and with locking_mode=EXCLUSIVE no
+ * unlock either. So unless the journal shows that a sync will follow, the
+ * transaction is proposed at its last write. SQLite writes page 1 only during a
+ * commit, then the other pages in order, and page 1 has the number of pages.
  *
  * SQLite compares a counter in page 1 before it reads again: it is one higher
  * then, so SQLite finds WAL mode. A program that keeps its lock goes on in
@@ -40,6 +44,7 @@
 
 /* In page 1 (https://sqlite.org/fileformat2.html#the_database_header). */
 #define PAGE_SIZE_AT 16
+#define PAGES_AT 28
 #define HEADER_BYTES 100
 
 static const uint8_t journal_magic[8] = {0xd9, 0xd5, 0x05, 0xf9,
@@ -55,11 +60,12 @@ static void journal_name(const struct guest_db *db, char name[PATH_MAX + 16])
     snprintf(name, PATH_MAX + 16, "%s-journal", db->path);
 }
 
-/* Would the next who opens the file roll back what is in it? */
-static bool is_hot(const struct guest_db *db)
+/* Returns true if the journal is hot, so that the next program would roll the
+ * file back. *records is its count of records. */
+static bool read_journal(const struct guest_db *db, uint32_t *records)
 {
     char name[PATH_MAX + 16];
-    uint8_t head[sizeof journal_magic];
+    uint8_t head[sizeof journal_magic + 4] = {0};
     bool hot;
     int fd;
 
@@ -69,9 +75,25 @@ static bool is_hot(const struct guest_db *db)
         return false;
     }
     hot = read(fd, head, sizeof head) == (ssize_t)sizeof head &&
-          memcmp(head, journal_magic, sizeof head) == 0;
+          memcmp(head, journal_magic, sizeof journal_magic) == 0;
     close(fd);
+    *records = get_be32(head + sizeof journal_magic);
     return hot;
+}
+
+static bool is_hot(const struct guest_db *db)
+{
+    uint32_t records;
+
+    return read_journal(db, &records);
+}
+
+/* SQLite writes a count of -1 if it is not going to sync. */
+static bool will_sync(const struct guest_db *db)
+{
+    uint32_t records;
+
+    return read_journal(db, &records) && records != UINT32_MAX;
 }
 
 static int read_page_size(struct guest_db *db, uint32_t *size)
@@ -168,6 +190,70 @@ int guest_door_main_write(const struct guest_db *db)
 {
     return !db->managed || (db->fresh.active && !db->fresh.accepted) ? DOOR_PASS
                                                                      : -EIO;
+}
+
+/* Returns the size that the database has after the commit, from `page` if that
+ * is page 1 and from the file otherwise. Returns 0 before the commit. */
+static int64_t final_size(struct guest_db *db, const uint8_t *page, size_t len,
+                          int64_t offset)
+{
+    uint8_t pages[4];
+
+    if (offset == 0) {
+        memcpy(pages, page + PAGES_AT, sizeof pages);
+    } else if (db->main->pMethods->xRead(db->main, pages, sizeof pages,
+                                         PAGES_AT) != SQLITE_OK) {
+        return 0;
+    }
+    return (int64_t)get_be32(pages) * (int64_t)len;
+}
+
+/* Returns false if the commit that starts with this page 1 must be refused. */
+static bool may_commit(struct guest_db *db, const uint8_t *page, size_t len)
+{
+    if (!guest_create_accepts(db, page)) {
+        return false;
+    }
+    if (db->fresh.written_end < final_size(db, page, len, 0) || will_sync(db)) {
+        return true;
+    }
+    /* The cache has spilled the last page, so no write marks the end. */
+    guest_log(SQLITE_IOERR,
+              "%s: cannot replicate a first transaction that exceeds the page "
+              "cache and is not synced. Commit a small transaction first",
+              db->path);
+    return false;
+}
+
+int guest_door_main_write_first(struct guest_db *db, const void *bytes,
+                                size_t len, int64_t offset)
+{
+    const sqlite3_io_methods *io = db->main->pMethods;
+    int64_t end = offset + (int64_t)len;
+    sqlite3_int64 size = 0;
+
+    if (len > WAL_PAGE_SIZE_MAX || !wal_page_size_ok((uint32_t)len)) {
+        return DOOR_PASS; /* SQLite extends the file */
+    }
+    if (offset < 0 || io->xFileSize(db->main, &size) != SQLITE_OK) {
+        return -EIO;
+    }
+    if (size < db->fresh.written_end) { /* a rollback has truncated it */
+        db->fresh.written_end = size;
+    }
+    if (offset == 0 && !may_commit(db, bytes, len)) {
+        return -EIO;
+    }
+    if (end > db->fresh.written_end) {
+        db->fresh.written_end = end;
+    }
+    if (end != final_size(db, bytes, len, offset) || will_sync(db)) {
+        return DOOR_PASS;
+    }
+    return io->xWrite(db->main, bytes, (int)len, offset) == SQLITE_OK &&
+                   commit_first(db) == SQLITE_OK
+               ? DOOR_DONE
+               : -EIO;
 }
 
 /* SQLite gives back the lock under which it wrote. */

@@ -11,5 +11,7 @@
 int guest_door_main(struct guest_db *db, const struct flock *l);
 int guest_door_main_sync(struct guest_db *db);
 int guest_door_main_write(const struct guest_db *db);
+int guest_door_main_write_first(struct guest_db *db, const void *bytes,
+                                size_t len, int64_t offset);
 
 #endif

@@ -21,6 +21,9 @@ struct guest_new {
     int64_t size;     /* bytes of the file as SQLite sees it */
     uint8_t **images; /* [capacity], NULL: a hole */
     uint32_t capacity;
+    /* The end of the last page that SQLite has written to the file itself
+     * (guest_door_main.c). */
+    int64_t written_end;
 };
 
 void guest_new_init(struct guest_new *n);

@@ -42,6 +42,7 @@ static bool may_be_database(const struct folder *f, const char *file)
 {
     enum folder_file kind = folder_names_classify(file);
     enum folder_content content;
+    struct stat st;
     char path[FOLDER_PATH_BYTES];
 
     folder_path_of(f, file, path);
@@ -55,6 +56,9 @@ static bool may_be_database(const struct folder *f, const char *file)
         }
         folder_path_of(f, file, path);
     }
+    if (folder_walk_has_socket(path)) { /* the usual case: no need to read it */
+        return stat(path, &st) == 0 && st.st_size > 0;
+    }
     content = folder_walk_content(path);
     return content != FOLDER_CONTENT_NONE && content != FOLDER_CONTENT_OTHER;
 }
@@ -64,9 +68,6 @@ static bool scan_file(void *arg, const char *file)
     struct folder *f = arg;
     char why[FOLDER_WHY_BYTES] = "";
 
-    if (catalog_find(f->node, file) != NULL && folder_is_hosted(f, file)) {
-        return true; /* the usual case, without a system call */
-    }
     if (may_be_database(f, file)) {
         (void)folder_consider(f, file, BY_SCAN, why);
     }
@@ -113,6 +114,7 @@ static void on_scan(uv_timer_t *timer)
 
 static void on_event(uv_fs_event_t *h, const char *name, int events, int status)
 {
+    struct folder *f = h->data;
     enum folder_file kind =
         name == NULL ? FOLDER_FILE_DATABASE : folder_names_classify(name);
 
@@ -120,7 +122,7 @@ static void on_event(uv_fs_event_t *h, const char *name, int events, int status)
     (void)status;
     /* Several things happen to a file while it is made. */
     if (kind != FOLDER_FILE_OWN && kind != FOLDER_FILE_SQLITE) {
-        scan_soon(h->data, SCAN_MS);
+        scan_soon(f, SCAN_MS + list_length(&f->node->databases) / 2);
     }
 }
 
@@ -217,11 +219,11 @@ void folder_enrolled(struct node *n, const char *name)
 void folder_heard(struct node *n, uint64_t peer, const void *payload,
                   size_t len)
 {
-    struct folder *f = &the_folder;
+    struct folder *f = n->folder;
     char file[FOLDER_FILE_BYTES], name[DB_NAME_MAX + 1];
 
-    if (folder_peers_heard(&f->peers, n, peer, payload, len, file) &&
-        n->folder != NULL && folder_name_refusal(f, file) == NULL) {
+    if (folder_peers_heard(n, peer, payload, len, file) && f != NULL &&
+        folder_name_refusal(f, file) == NULL) {
         folder_names_encode(file, name);
         if (catalog_group(n, name) != NULL) {
             add_known(f, file, name);
@@ -250,14 +252,9 @@ static void on_tick(uv_timer_t *timer)
 {
     struct folder *f = timer->data;
     struct node *n = f->node;
-    bool supported = folder_peers_support(&f->peers, n);
 
     if (n->stopping || n->groups == NULL) {
         return;
-    }
-    uv_timer_start(timer, on_tick, supported ? TICK_MS : SCAN_MS, 0);
-    if (!supported) {
-        folder_peers_ask(n, "");
     }
     if (f->names_missing) {
         ask_for_missing_names(f);
@@ -317,7 +314,7 @@ int folder_watch(struct node *n, char *why, size_t size)
         folder_walk_below(n->options, scan_file, f);
     }
     folder_news_open(&f->news, n->loop);
-    uv_timer_start(&f->tick_timer, on_tick, LOOK_AGAIN_MS, 0);
+    uv_timer_start(&f->tick_timer, on_tick, SCAN_MS, TICK_MS);
     rv = uv_fs_event_start(&f->events, on_event, n->options->db_dir, 0);
     if (rv != 0) {
         snprintf(why, size, "-db-dir %s: %s", n->options->db_dir,

@@ -131,6 +131,11 @@ static const char *state_refusal(struct folder *f, const char *file,
     if (source == BY_CLUSTER || folder_walk_has_socket(path)) {
         return NULL;
     }
+    if (folder_walk_content(path) == FOLDER_CONTENT_UNREADABLE) {
+        return "the node cannot read it. If it is a database, give the node's "
+               "user access (chmod g+rw), and check the node's limit of open "
+               "files";
+    }
     if (source == BY_SCAN && is_hidden(file)) {
         return "it is a hidden file. It is replicated once a program opens it "
                "for writing through the library";
@@ -143,8 +148,7 @@ static const char *state_refusal(struct folder *f, const char *file,
 static bool must_wait_for_peers(struct folder *f, const char *file,
                                 const char *name, const char *path)
 {
-    return strcmp(file, name) != 0 &&
-           !folder_peers_support(&f->peers, f->node) &&
+    return strcmp(file, name) != 0 && !folder_peers_support(f->node) &&
            !folder_walk_has_socket(path) &&
            catalog_group(f->node, name) == NULL;
 }

@@ -20,7 +20,6 @@ struct folder {
     uv_fs_event_t events;
     uv_timer_t scan_timer, tick_timer;
     struct folder_news news;
-    struct folder_peers peers;
     struct folder_skipped skipped;
     bool names_missing; /* a hashed name may still lack its file name */
     struct {

@@ -59,26 +59,26 @@ int folder_claim_directory(const struct options *o)
  * is no database is left alone: the flag is probably a mistake. */
 static int claim_file(const char *given)
 {
-    char *path = path_resolve(given), name[NAME_BYTES];
+    char *database = path_resolve(given), socket_path[NAME_BYTES];
     int fd = 0;
 
-    if (path == NULL) {
+    if (database == NULL) {
         return -ENOMEM;
     }
-    if (folder_walk_has_socket(path)) {
-        free(path);
+    if (folder_walk_has_socket(database)) {
+        free(database);
         return 0;
     }
-    snprintf(name, sizeof name, "%s-marmot", path);
-    fd = folder_walk_content(path) == FOLDER_CONTENT_OTHER
+    snprintf(socket_path, sizeof socket_path, "%s-marmot", database);
+    fd = folder_walk_content(database) == FOLDER_CONTENT_OTHER
              ? ERR_MISMATCH
-             : socket_listen(name, SOCK_STREAM, path);
-    free(path);
+             : socket_listen(socket_path, SOCK_STREAM, database);
+    free(database);
     if (fd < 0) {
         return fd;
     }
     close(fd);
-    return folder_sync_of(name);
+    return folder_sync_of(socket_path);
 }
 
 static bool check(const char *path, int rv)

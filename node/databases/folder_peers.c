@@ -3,8 +3,10 @@
 #include <string.h>
 
 #include "node/core/catalog.h"
+#include "node/core/features.h"
 #include "node/core/members.h"
 #include "node/core/send.h"
+#include "wire/features.h"
 
 enum { QUESTION = '?', ANSWER = '=' };
 
@@ -30,17 +32,7 @@ void folder_peers_ask(struct node *n, const char *name)
     }
 }
 
-static bool has_answered(const struct folder_peers *p, uint64_t id)
-{
-    for (unsigned i = 0; i < p->count && i < NODES_MAX; i++) {
-        if (p->supporting[i] == id) {
-            return true;
-        }
-    }
-    return false;
-}
-
-bool folder_peers_support(const struct folder_peers *p, const struct node *n)
+bool folder_peers_support(const struct node *n)
 {
     unsigned voters = 0, supporting = 0;
 
@@ -48,7 +40,8 @@ bool folder_peers_support(const struct folder_peers *p, const struct node *n)
         const struct groups_member *m = &n->members[i];
         if (!m->replica) {
             voters++;
-            supporting += m->id == n->env.node_id || has_answered(p, m->id);
+            supporting += m->id == n->env.node_id ||
+                          features_of_member(n, m->id, FEATURE_FILE_NAMES);
         }
     }
     return supporting > voters / 2;
@@ -72,18 +65,14 @@ static const char *file_of(const struct node *n, const char *name)
     return "";
 }
 
-bool folder_peers_heard(struct folder_peers *p, struct node *n, uint64_t peer,
-                        const char *message, size_t len,
-                        char file[FOLDER_FILE_BYTES])
+bool folder_peers_heard(struct node *n, uint64_t peer, const char *message,
+                        size_t len, char file[FOLDER_FILE_BYTES])
 {
     if (len == 0 || len > FOLDER_FILE_BYTES) {
         return false;
     }
     memcpy(file, message + 1, len - 1);
     file[len - 1] = '\0';
-    if (!has_answered(p, peer)) {
-        p->supporting[p->count++ % NODES_MAX] = peer;
-    }
     if (message[0] == QUESTION) {
         send_text(n, peer, ANSWER, file_of(n, file));
     }

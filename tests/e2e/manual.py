@@ -15,7 +15,7 @@ import marmot
 
 PAGES = [marmot.ROOT / "README.md", *sorted((marmot.ROOT / "docs").glob("*.md"))]
 PARTS = re.compile(r"^```(\w*)\n(.*?)^```$|^#+ ([^\n]*)", re.DOTALL | re.MULTILINE)
-NODE = re.compile(r"(^|/|-- )marmot -(?!cleanup)")
+NODE = re.compile(r"(^|/|-- )marmot -(?!cleanup|claim)")
 END = b"\0status "
 
 

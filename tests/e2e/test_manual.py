@@ -72,6 +72,10 @@ class Typed(unittest.TestCase):
         self.addCleanup(machine.kill)  # first: all that runs there ends with it
         self.type, self.follow = self.reader.type, self.reader.follow
 
+    def test_a_directory_is_claimed(self):
+        self.follow("PATHS.md#claim-paths-before-the-first-start")
+        self.type("test -f databases/.marmot-claim")
+
     def assertComes(self, path, statement, rows):
         command = f"sqlite3 -cmd '.timeout 5000' {path} {shlex.quote(statement)} || :"
         eventually(lambda: self.type(command).split() == rows)

@@ -1,7 +1,10 @@
 """Under a managed path, a commit is replicated or refused."""
 
 import importlib.util
+import itertools
 import os
+import pathlib
+import shutil
 import sqlite3
 import unittest
 
@@ -148,6 +151,74 @@ class Paths(PathsCase):
         (node.dbs / "secret.db").unlink()
         self.assertTrue(eventually(
             lambda: "secret.db" not in self.warnings(node)))
+
+    @unittest.skipIf(os.geteuid() != 0, "needs root, to start the node as nobody")
+    def test_a_file_that_the_node_cannot_read_is_only_named(self):
+        cluster = self.directories(1)
+        node = cluster[1]
+        cluster.folder.chmod(0o755)
+        for directory in node.folder, node.dbs:
+            directory.chmod(0o777)
+        marmot.make_database(str(node.dbs / "private.db"), WRITE)
+        (node.dbs / "private.db").chmod(0o600)
+        node.program = shutil.copy(marmot.MARMOT, cluster.folder)
+        node.start_command(["setpriv", "--reuid=65534", "--regid=65534",
+                            "--clear-groups", *node.command("-db-dir", node.dbs)])
+        node.wait_ready()
+        self.assertNamed(node, "private.db", "the node cannot read it")
+        self.assertEqual(ask(node, "/status").json()["databases"], [])
+
+    def test_a_new_database_with_an_unreadable_header_is_refused(self):
+        """A copy of SQLite with another magic string stands in for a cipher."""
+        node = self.directories(1)[1]
+        self.start([node])
+        maps = pathlib.Path("/proc/self/maps").read_text().split()
+        library = pathlib.Path(next(w for w in maps if "/libsqlite3.so" in w))
+        (node.folder / "libsqlite3.so.0").write_bytes(
+            library.read_bytes().replace(b"SQLite format 3", b"Cipher format 3")
+            .replace(b"SQLite f", b"Cipher f"))
+        alone = marmot.alone(marmot.PRELOAD, node.folder)
+        for name, preload in ("vfs.db", marmot.PRELOAD), ("calls.db", alone):
+            done = marmot.run(
+                [marmot.PYTHON, "-c", CLEARS_ENVIRONMENT, node.dbs / name],
+                env={"LD_PRELOAD": preload, "LD_LIBRARY_PATH": node.folder,
+                     "MARMOT_LOG": "stderr"})
+            self.assertNotEqual(done.returncode, 0, name)
+            self.assertIn("its header is encrypted", done.stdout)
+            self.assertEqual((node.dbs / name).stat().st_size, 0)
+
+    def test_a_first_commit_without_sync_or_unlock_is_replicated(self):
+        """Only its writes show such a commit of a compiled-in SQLite."""
+        cluster = self.directories()
+        self.start(cluster.nodes)
+        alone = {"LD_PRELOAD": marmot.alone(marmot.PRELOAD, cluster.folder)}
+        supervised = [marmot.MARMOT, "run", "--", "env", "-u", "LD_PRELOAD"]
+        large = "CREATE TABLE large(a); INSERT INTO large " \
+            "SELECT randomblob(900) FROM generate_series(1, 500);"
+        wait = cluster.folder / "wait.sh"
+        wait.write_text('for i in $(seq 400); do [ -s "$1" ] && exec echo arrived;'
+                        " sleep 0.05; done")
+        runs = itertools.product((([], alone), (supervised, {})),
+                                 ("delete", "memory", "off"), ("", large))
+        for i, ((via, env), journal, more) in enumerate(runs):
+            # The program waits for the other copy while it still holds its lock.
+            done = marmot.run(
+                [*via, "sqlite3", "-bail", "-cmd", ".timeout 20000",
+                 cluster[1].dbs / f"{i}.db",
+                 ("PRAGMA locking_mode=EXCLUSIVE; PRAGMA synchronous=OFF;"
+                 f"PRAGMA cache_size=10; PRAGMA journal_mode={journal};"
+                 f"BEGIN; {WRITE}; {more} COMMIT"),
+                 f".shell sh {wait} {cluster[2].dbs}/{i}.db"], env=env)
+            self.assertIn("arrived", done.stdout)
+            self.assertArrives(cluster[2].dbs / f"{i}.db")
+        spilled = marmot.run(
+            ["sqlite3", "-bail", "-cmd", ".timeout 20000", cluster[1].dbs / "s.db",
+             ("PRAGMA locking_mode=EXCLUSIVE; PRAGMA synchronous=OFF;"
+             f"PRAGMA cache_size=10; BEGIN; {large}"
+             "UPDATE large SET a = randomblob(900) WHERE rowid < 300; COMMIT")],
+            env={**alone, "MARMOT_LOG": "stderr"})
+        self.assertNotEqual(spilled.returncode, 0)
+        self.assertIn("Commit a small transaction first", spilled.stdout)
 
     def test_settings_outlive_the_environment(self):
         folder = self.directories(1)[1].folder

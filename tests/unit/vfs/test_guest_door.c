@@ -75,8 +75,10 @@ static ssize_t seen_pwrite(int fd, const void *bytes, size_t len, off_t offset)
 {
     int answer = kinds[fd] == WAL
                      ? guest_door_write_wal(door, fd, bytes, len, offset)
-                 : kinds[fd] == MAIN ? guest_door_write_main(door)
-                                     : DOOR_PASS;
+                 : kinds[fd] != MAIN ? DOOR_PASS
+                 : guest_door_is_creating(door)
+                     ? guest_door_write_first(door, fd, bytes, len, offset)
+                     : guest_door_write_main(door);
 
     if (answer == DOOR_PASS) {
         return pwrite(fd, bytes, len, offset);

@@ -1,0 +1,29 @@
+"""Managed paths on a node that hosts the maximum number of databases."""
+
+import marmot
+import test_paths
+from case import ROWS
+
+DATABASES_MAX = 4096
+# Opening a file is enough for the node to attach it. An empty database needs
+# few descriptors.
+OPENS = """
+import sqlite3, sys
+for i in range(int(sys.argv[2])):
+    sqlite3.connect(f"{sys.argv[1]}/t{i}.db").close()
+"""
+
+
+class Limit(test_paths.PathsCase):
+    def test_a_database_beyond_the_limit_is_refused_and_named(self):
+        node = self.directories(1)[1]
+        self.start([node])
+        done = marmot.run([marmot.PYTHON, "-c", OPENS, node.dbs, DATABASES_MAX],
+                          preload=True, timeout=300)
+        self.assertEqual(done.returncode, 0, done.stdout)
+        self.assertCannotWrite(node.dbs / "new.db", "maximum number of databases")
+        self.assertFalse((node.dbs / "new.db").exists())
+        marmot.make_database(str(node.dbs / "old.db"), ROWS)
+        self.assertNamed(node, "old.db", "this node hosts the maximum")
+        self.assertCannotWrite(node.dbs / "old.db", "readonly")
+        self.write(node.dbs / "t7.db")
