@@ -21,6 +21,7 @@ struct backup {
     char part[PATH_MAX]; /* what is written to */
     int fd;
     char position[64];
+    bool freshness_unknown;
     uint64_t checksum, found;
     uint32_t page_size;
     uint64_t size, done;
@@ -40,6 +41,8 @@ static void on_header(void *arg, const char *name, const char *value)
         b->checksum = strtoull(value, NULL, 16);
     } else if (strcasecmp(name, "X-Marmot-Page-Size") == 0) {
         b->page_size = (uint32_t)strtoul(value, NULL, 10);
+    } else if (strcasecmp(name, "X-Marmot-Freshness") == 0) {
+        b->freshness_unknown = strcmp(value, "unknown") == 0;
     } else if (strcasecmp(name, "Content-Length") == 0) {
         b->size = strtoull(value, NULL, 10);
     }
@@ -165,13 +168,22 @@ static int print_done(const struct call *c, const struct backup *b,
     char room[32];
     json_t *said;
 
+    if (b->freshness_unknown) {
+        fprintf(stderr,
+                "marmot: warning: the backup of %s may be out of date: the "
+                "node cannot reach a majority of the voters. For a current "
+                "backup, ask another node with -pane\n",
+                b->name);
+    }
     if (!c->json) {
-        printf("%s: %s at position %s, verified, in %s\n", b->name,
-               progress_bytes(b->size, room), b->position, file);
+        printf("%s: %s at position %s, verified, in %s%s\n", b->name,
+               progress_bytes(b->size, room), b->position, file,
+               b->freshness_unknown ? " (freshness unknown)" : "");
         return 0;
     }
-    said = json_pack("{s:s, s:s, s:I, s:s?}", "database", b->name, "position",
-                     b->position, "bytes", (json_int_t)b->size, "file", file);
+    said = json_pack("{s:s, s:s, s:I, s:s?, s:b}", "database", b->name,
+                     "position", b->position, "bytes", (json_int_t)b->size,
+                     "file", file, "freshness_unknown", b->freshness_unknown);
     show_json(said);
     json_decref(said);
     return 0;

@@ -42,7 +42,8 @@ const struct command commands[] = {
      "The copy is verified. FILE must not exist.", backup_command, -1},
     {"restore", "DB FILE", "replace a database's content, on all nodes",
      "FILE takes its place, as one ordinary transaction. To be run on the host "
-     "of the node.",
+     "of the node. The old content is saved as PATH.before-marmot-TIME. On a "
+     "terminal, asks first unless -yes is given.",
      restore_command, -1},
     {"changes", "DB", "the rows that change, a line each",
      "Of a node that runs with -changes. Prints what there is after -after, "

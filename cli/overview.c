@@ -24,7 +24,9 @@ static void print_safety(const json_t *overview, const json_t *peers)
     }
     printf("nodes: %zu of %zu in reach; ", here, json_array_size(peers));
     if (!json_is_true(json_object_get(overview, "majority"))) {
-        printf("no majority: nothing can be written, reads go on\n");
+        printf(
+            "no majority: nothing can be written, reads go on and may be out "
+            "of date\n");
     } else if (n == 0) {
         printf("none may be lost\n");
     } else {

@@ -2,12 +2,15 @@
  * have made. SQLite's backup writes the pages of FILE over the database through
  * the library that applications use, so the node sees one large commit. */
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <sqlite3.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/limits.h"
@@ -19,6 +22,7 @@
 struct restore {
     const char *name, *file;
     char path[PATH_MAX];
+    char saved[PATH_MAX + 64]; /* This has the old content; "" if none. */
     uint64_t node;
     sqlite3 *door, *from, *to;
     struct progress progress;
@@ -199,6 +203,127 @@ static int check_name(const struct call *c, const struct restore *r)
     return rv;
 }
 
+/* ---- saving the old content ---------------------------------------------- */
+
+/* Creates r->saved with the permissions of the database. Returns a descriptor,
+ * or -1 with errno. */
+static int create_saved(struct restore *r, const struct stat *like)
+{
+    time_t now = time(NULL);
+    char stamp[32];
+    struct tm tm;
+    int fd = -1;
+
+    errno = EEXIST;
+    for (time_t t = now; fd < 0 && errno == EEXIST && t < now + 1000; t++) {
+        strftime(stamp, sizeof stamp, "%Y%m%d-%H%M%S", localtime_r(&t, &tm));
+        snprintf(r->saved, sizeof r->saved, "%s.before-marmot-%s", r->path,
+                 stamp);
+        fd = open(r->saved, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    }
+    /* If the owner cannot be set, the copy stays private to the caller. */
+    if (fd >= 0 && fchown(fd, like->st_uid, like->st_gid) == 0) {
+        (void)fchmod(fd, like->st_mode & 0666);
+    }
+    return fd;
+}
+
+/* Returns an SQLite result code. The commit syncs the file and its directory.
+ */
+static int write_saved(const struct restore *r, sqlite3 *old)
+{
+    sqlite3 *out = NULL;
+    sqlite3_backup *b;
+    int rv = sqlite3_open_v2(r->saved, &out, SQLITE_OPEN_READWRITE, "unix");
+
+    if (rv == SQLITE_OK) {
+        b = sqlite3_backup_init(out, "main", old, "main");
+        rv = b == NULL ? sqlite3_errcode(out) : sqlite3_backup_step(b, -1);
+        (void)sqlite3_backup_finish(b);
+    }
+    sqlite3_close(out);
+    return rv == SQLITE_DONE ? SQLITE_OK : rv;
+}
+
+/* The caller holds the write lock, so no commit can fall between this copy and
+ * the restore. */
+static int save_old(struct restore *r)
+{
+    const char *why = NULL;
+    sqlite3 *old = NULL;
+    struct stat st;
+    int fd, rv;
+
+    if (stat(r->path, &st) != 0 || (fd = create_saved(r, &st)) < 0) {
+        why = strerror(errno);
+    } else {
+        close(fd);
+        rv = sqlite3_open_v2(r->path, &old, SQLITE_OPEN_READWRITE, "marmot");
+        if (rv == SQLITE_OK) {
+            sqlite3_busy_timeout(old, BUSY_MS);
+            rv = write_saved(r, old);
+        }
+        sqlite3_close(old);
+        if (rv != SQLITE_OK) {
+            why = sqlite3_errstr(rv);
+            unlink(r->saved);
+        }
+    }
+    return why == NULL ? 0
+                       : cli_fail(
+                             "cannot save the current content of %s beside %s: "
+                             "%s; nothing was changed. Check the disk space "
+                             "and the permissions of that directory",
+                             r->name, r->path, why);
+}
+
+static bool is_empty(const struct restore *r)
+{
+    char wal[PATH_MAX + 8];
+    struct stat st;
+
+    snprintf(wal, sizeof wal, "%s-wal", r->path);
+    return (stat(r->path, &st) != 0 || st.st_size == 0) &&
+           (stat(wal, &st) != 0 || st.st_size == 0);
+}
+
+static int confirm(const struct call *c, const struct restore *r)
+{
+    char line[DB_NAME_MAX + 8] = "";
+
+    if (c->yes || !isatty(STDIN_FILENO) || !isatty(STDERR_FILENO)) {
+        return 0;
+    }
+    fprintf(stderr,
+            "This replaces database %s on all nodes with %s.\nThe current "
+            "content is saved as %s.before-marmot-TIME.\nType the name of the "
+            "database to continue: ",
+            r->name, r->file, r->path);
+    if (fgets(line, sizeof line, stdin) != NULL) {
+        line[strcspn(line, "\n")] = '\0';
+    }
+    return strcmp(line, r->name) == 0
+               ? 0
+               : cli_fail("not confirmed; nothing was changed");
+}
+
+/* The restore has happened, so a node that cannot log it is not an error. */
+static void log_on_node(const struct call *c, const struct restore *r)
+{
+    char path[3 * sizeof r->saved + DB_NAME_MAX + 32];
+    int used = snprintf(path, sizeof path, "/restored/%s?path=", r->name);
+    struct call quiet = *c;
+
+    for (const char *p = r->saved; *p != '\0'; p++) {
+        used += snprintf(path + used, sizeof path - (size_t)used, "%%%02x",
+                         (unsigned char)*p);
+    }
+    quiet.quiet = true;
+    json_decref(http_post(&quiet, path));
+}
+
+/* ---- replacing ----------------------------------------------------------- */
+
 static int copy(const struct call *c, struct restore *r)
 {
     sqlite3_backup *b = sqlite3_backup_init(r->to, "main", r->from, "main");
@@ -209,7 +334,8 @@ static int copy(const struct call *c, struct restore *r)
         return failed(r, sqlite3_errcode(r->to));
     }
     rv = sqlite3_backup_step(b, 0); /* takes the lock */
-    if (rv == SQLITE_OK && check_name(c, r) != 0) {
+    if (rv == SQLITE_OK &&
+        (check_name(c, r) != 0 || (!is_empty(r) && save_old(r) != 0))) {
         (void)sqlite3_backup_finish(b);
         return 1;
     }
@@ -221,6 +347,9 @@ static int copy(const struct call *c, struct restore *r)
     }
     progress_end(&r->progress);
     (void)sqlite3_backup_finish(b);
+    if (rv == SQLITE_READONLY && r->saved[0] != '\0') {
+        unlink(r->saved); /* The restore has certainly not happened. */
+    }
     return rv == SQLITE_DONE ? 0 : failed(r, rv);
 }
 
@@ -236,13 +365,18 @@ static void print_done(const struct call *c, struct restore *r)
         position = (const char *)sqlite3_column_text(s, 0);
     }
     if (c->json) {
-        said = json_pack("{s:s, s:s, s:s}", "database", r->name, "position",
-                         position, "file", r->file);
+        said = json_pack("{s:s, s:s, s:s, s:s?}", "database", r->name,
+                         "position", position, "file", r->file, "saved",
+                         r->saved[0] != '\0' ? r->saved : NULL);
         show_json(said);
         json_decref(said);
     } else {
         printf("%s: has the content of %s, at position %s\n", r->name, r->file,
                position);
+        if (r->saved[0] != '\0') {
+            printf("%s: the previous content is saved as %s\n", r->name,
+                   r->saved);
+        }
     }
     sqlite3_finalize(s);
 }
@@ -286,8 +420,10 @@ int restore_command(const struct call *c)
     rv = rv == 0 ? open_both(&r) : rv;
     rv = rv == 0 ? check_node(&r) : rv;
     rv = rv == 0 ? check_source(&r) : rv;
+    rv = rv == 0 ? confirm(c, &r) : rv;
     rv = rv == 0 ? copy(c, &r) : rv;
     if (rv == 0) {
+        log_on_node(c, &r);
         print_done(c, &r);
     }
     sqlite3_close(r.to);

@@ -229,7 +229,11 @@ static void print_databases(const json_t *databases, const json_t *groups)
         add(&t, d, "name");
         add(&t, d, "shard");
         table_add(&t, state(d, groups, room));
-        add(&t, d, "lag");
+        if (json_is_null(json_object_get(d, "lag"))) {
+            table_add(&t, "unknown");
+        } else {
+            add(&t, d, "lag");
+        }
         add_bytes(&t,
                   show_number(copy, "page_size") * show_number(copy, "pages"));
         add(&t, copy, "wal_frames");

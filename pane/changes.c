@@ -53,6 +53,9 @@ enum MHD_Result changes_database(struct pane *p, struct MHD_Connection *c,
                                 "/attach/NAME?path=PATH: the path is missing");
         }
         rv = s->attach(s->of, r->name, path, why, sizeof why);
+    } else if (r->kind == ROUTE_RESTORED) {
+        rv = s->restored(s->of, r->name, path == NULL ? "" : path, why,
+                         sizeof why);
     } else {
         rv = s->detach(s->of, r->name, why, sizeof why);
     }

@@ -134,13 +134,7 @@ static void add_group(void *arg, const struct group_status *g)
                  "lease_handovers", integer(g->lease_handovers)));
 }
 
-static uint64_t lag(const struct pane_database *d)
-{
-    return d->known && d->txid > d->applied_txid ? d->txid - d->applied_txid
-                                                 : 0;
-}
-
-static json_t *on_node(const struct pane_copy *c)
+static json_t *on_node(const struct pane_copy *c, bool lag_known)
 {
     static const char *const words[] = {[PANE_COPY_READY] = "ready",
                                         [PANE_COPY_COMING] = "coming",
@@ -152,8 +146,8 @@ static json_t *on_node(const struct pane_copy *c)
                      "state", words[c->state], "connected", c->connected,
                      "position",
                      c->told ? position(c->txid, c->hash) : json_null(), "lag",
-                     c->told ? integer(c->lag) : json_null(), "lag_seconds",
-                     c->told ? seconds(c->lag_ms) : json_null());
+                     lag_known ? integer(c->lag) : json_null(), "lag_seconds",
+                     lag_known ? seconds(c->lag_ms) : json_null());
 }
 
 static json_t *copies_of(const struct pane_database *d)
@@ -161,7 +155,9 @@ static json_t *copies_of(const struct pane_database *d)
     json_t *list = json_array();
 
     for (unsigned i = 0; i < d->n_copies; i++) {
-        json_array_append_new(list, on_node(&d->copies[i]));
+        json_array_append_new(
+            list,
+            on_node(&d->copies[i], d->copies[i].told && !d->freshness_unknown));
     }
     return list;
 }
@@ -225,7 +221,9 @@ static void add_database(void *arg, const struct pane_database *d)
             health_of(d->health, d->health_why), "path", answer_string(d->path),
             "shard", integer(d->group), "uuid", string_or_null(d->uuid),
             "position", d->known ? position(d->txid, d->hash) : json_null(),
-            "lag", integer(lag(d)), "lag_seconds", seconds(d->lag_ms),
+            "lag", d->freshness_unknown ? json_null() : integer(d->lag),
+            "lag_seconds",
+            d->freshness_unknown ? json_null() : seconds(d->lag_ms),
             "lag_queued", integer(d->waiting_txns), "copy", copy_of(d),
             "copies", copies_of(d), "may_lose",
             d->known ? integer(d->may_lose) : json_null(), "writing",

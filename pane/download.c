@@ -65,6 +65,8 @@ static enum MHD_Result begin(struct download *d, const char *name,
     add_header(r, "X-Marmot-Position", "%" PRIu64 ":%016" PRIx64, head->txid,
                head->hash);
     add_header(r, "X-Marmot-Checksum", "%016" PRIx64, head->checksum);
+    add_header(r, "X-Marmot-Freshness", "%s",
+               head->freshness_unknown ? "unknown" : "known");
     add_header(r, "X-Marmot-Page-Size", "%u", head->page_size);
     return answer_response(d->waiter.connection, MHD_HTTP_OK, r);
 }

@@ -121,6 +121,8 @@ static const struct column database_columns[] = {
     {"marmot_database_may_lose_nodes", "gauge",
      "How many more nodes may be lost, and it can still be written.",
      DB(may_lose), UNSIGNED},
+    {"marmot_database_single_copy", "gauge",
+     "Are commits that left the log on one disk only?", DB(single_copy), BOOL},
     {"marmot_database_sessions", "gauge", "Connections of applications.",
      DB(sessions), UNSIGNED},
     {"marmot_database_waiting_sessions", "gauge",
@@ -229,12 +231,6 @@ static void put_groups(const struct rows *r, struct buf *out)
     }
 }
 
-static uint64_t lag(const struct pane_database *d)
-{
-    return d->known && d->txid > d->applied_txid ? d->txid - d->applied_txid
-                                                 : 0;
-}
-
 /* Each frame has a header of 24 bytes, the WAL one of 32. */
 static uint64_t wal_bytes(const struct pane_database *d)
 {
@@ -253,9 +249,18 @@ static void put_of_each(const struct rows *r, const char *name,
     }
 }
 
-static uint64_t is_single_copy(const struct pane_database *d)
+/* Without a majority the lag is unknown, which Prometheus writes as NaN. */
+static void put_lag(const struct rows *r, bool seconds, struct buf *out)
 {
-    return d->single_copy;
+    for (unsigned i = 0; i < r->n_databases; i++) {
+        const struct pane_database *d = &r->databases[i].d;
+        char text[32];
+        snprintf(text, sizeof text, "%.*f", seconds ? 3 : 0,
+                 seconds ? (double)d->lag_ms / 1000 : (double)d->lag);
+        put(out, "marmot_database_lag_%s{db=\"%s\"} %s\n",
+            seconds ? "seconds" : "transactions", r->databases[i].name,
+            d->freshness_unknown ? "NaN" : text);
+    }
 }
 
 static uint64_t is_healthy(const struct pane_database *d)
@@ -309,9 +314,6 @@ static void put_health_of_databases(const struct rows *r, struct buf *out)
     head(out, "marmot_database_healthy", "gauge",
          "Can it be written through this node, and is its file current?");
     put_of_each(r, "marmot_database_healthy", is_healthy, out);
-    head(out, "marmot_database_single_copy", "gauge",
-         "1 if commits that left the log are on one disk only.");
-    put_of_each(r, "marmot_database_single_copy", is_single_copy, out);
     head(out, "marmot_database_unhealthy", "gauge",
          "1 for each that is not healthy, with the reason in words.");
     for (unsigned i = 0; i < r->n_databases; i++) {
@@ -325,10 +327,7 @@ static void put_health_of_databases(const struct rows *r, struct buf *out)
     head(out, "marmot_database_lag_seconds", "gauge",
          "How long the oldest accepted transaction that is not in this node's "
          "file has been waiting.");
-    for (unsigned i = 0; i < r->n_databases; i++) {
-        put(out, "marmot_database_lag_seconds{db=\"%s\"} %.3f\n",
-            r->databases[i].name, (double)r->databases[i].d.lag_ms / 1000);
-    }
+    put_lag(r, true, out);
 }
 
 static void put_databases(const struct rows *r, struct buf *out)
@@ -344,7 +343,7 @@ static void put_databases(const struct rows *r, struct buf *out)
     }
     head(out, "marmot_database_lag_transactions", "gauge",
          "Accepted transactions that are not in this node's file yet.");
-    put_of_each(r, "marmot_database_lag_transactions", lag, out);
+    put_lag(r, false, out);
     head(out, "marmot_database_wal_bytes", "gauge",
          "Bytes of the WAL that are in use.");
     put_of_each(r, "marmot_database_wal_bytes", wal_bytes, out);

@@ -82,8 +82,10 @@ struct pane_database {
     uint64_t applied_txid, applied_hash; /* the local file */
     uint64_t checksum;                   /* of the local file */
     uint32_t page_size, pages;
-    uint64_t waiting_txns; /* accepted, not in the file yet, */
-    uint64_t lag_ms;       /* the oldest for so long */
+    uint64_t lag;           /* The file lacks so many accepted transactions. */
+    uint64_t waiting_txns;  /* accepted, not in the file yet, */
+    uint64_t lag_ms;        /* the oldest for so long */
+    bool freshness_unknown; /* Without a majority, the lag cannot be known. */
     bool lease_here;
     uint64_t lease_holder; /* as leader; 0: none, or not known here */
     const char *slot;
@@ -193,6 +195,7 @@ struct pane_backup;
 struct pane_backup_head {
     uint32_t page_size, pages;
     uint64_t txid, hash, checksum;
+    bool freshness_unknown; /* The node had no majority when it was read. */
 };
 
 struct catalog_request;
@@ -244,6 +247,10 @@ struct pane_source {
     int (*detach)(struct node *n, const char *name, char *why, size_t size);
     int (*drop)(struct node *n, const char *name, struct catalog_request **out,
                 char *why, size_t size);
+    /* Logs that `marmot restore` has replaced a database, and saved the old
+     * content as `saved`. Returns 0, or ERR_NOT_FOUND with a line in `why`. */
+    int (*restored)(struct node *n, const char *name, const char *saved,
+                    char *why, size_t size);
     /* Add shards until there are so many. 0: begun; -EINVAL, ERR_MISMATCH,
      * ERR_BUSY or ERR_NO_LEADER. */
     int (*shards)(struct node *n, uint64_t shards, struct catalog_request **out,

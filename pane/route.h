@@ -24,8 +24,9 @@ enum route_kind {
     ROUTE_ATTACH, /* ?path= */
     ROUTE_DETACH,
     ROUTE_DROP,
-    ROUTE_RENAME, /* ?to= */
-    ROUTE_SHARDS  /* ?to= */
+    ROUTE_RESTORED, /* ?path= */
+    ROUTE_RENAME,   /* ?to= */
+    ROUTE_SHARDS    /* ?to= */
 };
 
 struct route {

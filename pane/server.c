@@ -137,6 +137,7 @@ static enum MHD_Result serve(struct pane *p, struct MHD_Connection *c,
         return remove_node(p, c, r->node);
     case ROUTE_ATTACH:
     case ROUTE_DETACH:
+    case ROUTE_RESTORED:
         return changes_database(p, c, r);
     default:
         return answer_error(c, MHD_HTTP_NOT_FOUND, "no such path");

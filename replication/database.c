@@ -87,22 +87,26 @@ void database_status(struct database *db, char *out, size_t size)
 {
     const struct db_env *env = db->env;
     uint64_t known = db->m == NULL ? 0 : db->m->position.txid;
-    char why[TEXT_MAX / 2], image[32] = "";
+    char why[TEXT_MAX / 2], image[32] = "", lag[32] = "unknown";
 
     database_why_locked(db, why, sizeof why);
+    if (env->quorum_fresh(env->data, db->group)) {
+        snprintf(lag, sizeof lag, "%" PRIu64,
+                 known > db->applied.txid ? known - db->applied.txid : 0);
+    }
     if (db->image.pages > 0) {
         snprintf(image, sizeof image, " image=%u%%", db->image.percent);
     }
     snprintf(out, size,
              "node=%" PRIu64 " role=%s db=%s state=%s shard=%u leader=%" PRIu64
-             " lease=%s position=%" PRIu64 ":%016" PRIx64 " lag=%" PRIu64
+             " lease=%s position=%" PRIu64 ":%016" PRIx64
+             " lag=%s"
              " commits=%" PRIu64 " conflicts=%" PRIu64 " chained=%" PRIu64
              "%s%s%s%s",
              env->node_id, env->replica ? "replica" : "voter", db->name,
              database_state(db), db->group, env->leader(env->data, db->group),
              lease_is_good(db) ? "here" : "elsewhere", db->applied.txid,
-             db->applied.hash,
-             known > db->applied.txid ? known - db->applied.txid : 0,
-             db->commits, db->conflicts, db->chained_commits, image,
-             why[0] ? " why=\"" : "", why, why[0] ? "\"" : "");
+             db->applied.hash, lag, db->commits, db->conflicts,
+             db->chained_commits, image, why[0] ? " why=\"" : "", why,
+             why[0] ? "\"" : "");
 }

@@ -129,12 +129,13 @@ static enum trouble cannot_write(struct database *db, char *out, size_t size)
 {
     const struct db_env *env = db->env;
 
-    if (env->replica) {
-        return TROUBLE_NONE;
-    }
     if (!env->quorum_fresh(env->data, db->group)) {
-        snprintf(out, size, "its shard %u has no quorum", db->group);
-    } else {
+        snprintf(out, size,
+                 "its shard %u has no quorum, so this copy may be out of date",
+                 db->group);
+        return env->replica ? TROUBLE_LAGGING : TROUBLE_LOCKED;
+    }
+    if (!env->replica) {
         database_why_closed(db, out, size);
     }
     return out[0] == '\0' ? TROUBLE_NONE : TROUBLE_LOCKED;

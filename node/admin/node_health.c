@@ -122,6 +122,37 @@ static void describe(const struct finding *f, char *why, size_t size)
 
 /* ---- the node ------------------------------------------------------------ */
 
+static bool is_voter(const struct node *n, unsigned shard)
+{
+    uint64_t ids[NODES_MAX];
+    unsigned all = groups_voters(n->groups, shard, ids);
+
+    for (unsigned i = 0; i < all; i++) {
+        if (ids[i] == n->env.node_id) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Until a node has read every log, it does not know which databases it has to
+ * host. Until it votes in every shard, no other voter may be taken away. */
+static bool is_joining(const struct node *n, char *why, size_t size)
+{
+    for (unsigned i = 0; i < n->options->shards; i++) {
+        if (!n->group[i].caught_up) {
+            snprintf(why, size, "the node has not read the log of shard %u yet",
+                     i);
+            return true;
+        }
+        if (!n->env.replica && !is_voter(n, i)) {
+            snprintf(why, size, "the node does not vote in shard %u yet", i);
+            return true;
+        }
+    }
+    return false;
+}
+
 static enum pane_health starting(const struct node *n, const struct finding *f,
                                  unsigned shard, char *why, size_t size)
 {
@@ -129,7 +160,7 @@ static enum pane_health starting(const struct node *n, const struct finding *f,
         groups_why_no_quorum(n->groups, shard, why, size);
     } else if (f->db != NULL) {
         describe(f, why, size);
-    } else {
+    } else if (!is_joining(n, why, size)) {
         snprintf(why, size, "the node has just been started");
     }
     return PANE_STARTING;
@@ -152,13 +183,24 @@ static void say_way_out(const struct node *n, unsigned shard, char *why,
         here += member_reached(n, ids[i]);
         refused = refused || v.refused[0] != '\0';
     }
-    if (here <= all / 2) {
+    used += (size_t)snprintf(why + used, size - used,
+                             ". The databases here may be out of date");
+    if (used >= size) {
+        return;
+    }
+    if (n->env.replica) {
+        snprintf(
+            why + used, size - used,
+            ". This node is a replica: check its connection to the voters");
+    } else if (here <= all / 2) {
         snprintf(why + used, size - used, "%s",
                  refused ? ". If no node at all can write, since all hosts "
                            "were restored from backups: start them all, and "
                            "they go on; if one is lost for ever: marmot "
                            "recover on the one that no other refuses"
-                         : ". If all hosts were restored from backups: start "
+                         : ". Check the network first: the other voters may be "
+                           "working without this node. If all hosts were "
+                           "restored from backups: start "
                            "them all, and they go on. If they are lost for "
                            "ever: stop this node and use marmot recover here");
     }
@@ -201,8 +243,9 @@ enum pane_health watch_health(struct node *n, char *why, size_t size)
         return f.d.trouble == TROUBLE_LOCKED ? PANE_LOCKED : PANE_LAGGING;
     }
     shard = without_quorum(n, now, 0);
-    n->watch.settled = n->watch.settled || (n->ready_said && f.settled &&
-                                            shard == n->options->shards);
+    n->watch.settled = n->watch.settled ||
+                       (n->ready_said && f.settled &&
+                        shard == n->options->shards && !is_joining(n, NULL, 0));
     if (!n->watch.settled) {
         return starting(n, &f, shard, why, size);
     }

@@ -6,8 +6,10 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/clock.h"
+#include "base/err.h"
 #include "base/log.h"
 #include "consensus/view.h"
 #include "node/admin/actions.h"
@@ -19,6 +21,7 @@
 #include "node/changes/follow.h"
 #include "node/changes/publish.h"
 #include "node/cluster/shards.h"
+#include "node/core/catalog.h"
 #include "node/files/redundancy.h"
 #include "node/images/backup.h"
 #include "node/images/copies.h"
@@ -164,6 +167,7 @@ static void fill_known(const struct node *n, const struct database *db,
     out->single_copy = m->filed.single_copy;
     text_of(m->uuid, out->uuid);
     out->txid = m->position.txid;
+    out->lag = out->txid > db->applied.txid ? out->txid - db->applied.txid : 0;
     out->hash = m->position.hash;
     if (n->groups != NULL &&
         groups_leader(n->groups, db->group) == n->env.node_id) {
@@ -188,6 +192,7 @@ static void see_database(struct node *n, struct database *db,
         .page_size = page_size_of(db),
         .pages = db->applied_pages,
         .waiting_txns = list_length(&db->pending),
+        .freshness_unknown = !n->env.quorum_fresh(n, db->group),
         .lease_here = lease_is_good(db),
         .slot = slot_of(db),
         .slot_pid = slot_pid(db),
@@ -247,6 +252,23 @@ static void see_events(struct node *n,
     news_list(each, arg);
 }
 
+static int log_restored(struct node *n, const char *name, const char *saved,
+                        char *why, size_t size)
+{
+    const struct database *db = catalog_find(n, name);
+
+    if (db == NULL) {
+        snprintf(why, size, "this node has no database %s", name);
+        return ERR_NOT_FOUND;
+    }
+    log_warn("database_restored",
+             "db=%s txid=%" PRIu64
+             " saved=%.*s why=\"marmot restore has replaced its content\"",
+             db->name, db->m == NULL ? 0 : db->m->position.txid,
+             (int)strcspn(saved, "\r\n"), saved);
+    return 0;
+}
+
 /* ---- start --------------------------------------------------------------- */
 
 int status_start(struct node *n, char *why, size_t size)
@@ -280,6 +302,7 @@ int status_start(struct node *n, char *why, size_t size)
                              .attach = action_attach,
                              .detach = action_detach,
                              .drop = action_drop,
+                             .restored = log_restored,
                              .request_result = catalog_request_result,
                              .request_close = catalog_request_close,
                              .rename = action_rename,

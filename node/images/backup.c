@@ -167,6 +167,8 @@ int backup_head(struct pane_backup *b, struct pane_backup_head *out)
         return ERR_BUSY;
     }
     *out = b->head;
+    out->freshness_unknown =
+        !b->db->env->quorum_fresh(b->db->env->data, b->db->group);
     return 0;
 }
 

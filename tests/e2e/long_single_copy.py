@@ -1,0 +1,78 @@
+"""Two voters host a database, a third only votes, and one host is down."""
+
+import marmot
+from case import Case
+from marmot import eventually
+
+import pane
+from pane import command
+
+BOUNDS = ("-shards", "1", "-max-log-bytes", "1048576",
+          "-absent-log-bytes", "2097152")
+INSERT = "INSERT INTO t VALUES(randomblob(60000))"
+METRIC = 'marmot_database_single_copy{db="main"} '
+
+
+def metrics(node):
+    return pane.ask(node, "/metrics").body.decode()
+
+
+def warned(node):
+    warnings = pane.status(node)["health"]["warnings"]
+    return any("on one disk" in warning for warning in warnings)
+
+
+class SingleCopy(Case):
+    def without_node_2(self, *flags):
+        cluster = self.cluster(3, flags=BOUNDS + flags)
+        self.writes(cluster.session(1), "CREATE TABLE t(a)")
+        self.assertSees(cluster[2], [(0,)], "SELECT count(*) FROM t")
+        done = command("detach", "main", node=cluster[3])
+        self.assertEqual(done.returncode, 0, done.stdout)
+        cluster[2].stop()
+        return cluster, cluster.session(1, busy_ms=3000)
+
+    def test_beyond_the_bound_it_is_reported_and_removal_needs_yes(self):
+        cluster, session = self.without_node_2()
+        for _ in range(100):
+            self.writes(session, INSERT)
+        self.assertTrue(eventually(
+            lambda: warned(cluster[1]) and warned(cluster[3])))
+        cluster[1].wait_log("single_copy db=main")
+        self.assertIn(METRIC + "1", metrics(cluster[1]))
+        refused = command("remove", "1", node=cluster[3])
+        self.assertEqual(refused.returncode, 1)
+        self.assertRegex(refused.stdout, r"transactions \d+ to 101 of main")
+        cluster[2].start().wait_ready()
+        self.assertTrue(eventually(
+            lambda: METRIC + "0" in metrics(cluster[1])
+            and not warned(cluster[3])))
+
+    def test_removal_with_yes_accepts_the_loss(self):
+        cluster, session = self.without_node_2()
+        for _ in range(100):
+            self.writes(session, INSERT)
+        self.assertTrue(eventually(lambda: warned(cluster[3])))
+        cluster[1].kill()
+        cluster[2].start()
+        self.assertTrue(eventually(
+            lambda: pane.status(cluster[3])["overview"]["majority"]))
+        self.assertEqual(
+            pane.ask(cluster[3], "/remove/node/1", "POST").status, 409)
+        done = command("remove", "1", "-yes", node=cluster[3])
+        self.assertEqual(done.returncode, 0, done.stdout)
+
+    def test_refuse_locks_the_database_and_loses_nothing(self):
+        cluster, session = self.without_node_2("-single-copy", "refuse")
+        self.writes(session, INSERT)
+        written = 1
+        with self.assertRaisesRegex(marmot.SqlError, "locked"):
+            while written < 200:
+                session.sql(INSERT)
+                written += 1
+        self.assertIn("-single-copy refuse",
+                      session.value("PRAGMA marmot_status"))
+        self.assertFalse(warned(cluster[1]) or warned(cluster[3]))
+        cluster[1].kill()
+        cluster[2].start()
+        self.assertSees(cluster[2], [(written,)], "SELECT count(*) FROM t")

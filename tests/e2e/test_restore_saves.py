@@ -1,0 +1,39 @@
+"""marmot restore saves what it replaces, logs it, and asks on a terminal."""
+
+import json
+import os
+import pty
+import subprocess
+
+import marmot
+from case import Case
+
+from pane import command
+
+
+class RestoreSaves(Case):
+    def test_the_old_content_is_saved_and_a_terminal_is_asked(self):
+        cluster = self.cluster(1)
+        node, backup = cluster[1], str(cluster.folder / "backup.db")
+        session = cluster.session(1)
+        self.writes(session, "CREATE TABLE t(a)")
+        made = command("backup", "main", backup, node=node)
+        self.assertEqual(made.returncode, 0, made.stdout)
+        session.sql("INSERT INTO t VALUES(1)")
+
+        keyboard, terminal = pty.openpty()
+        self.addCleanup(os.close, keyboard)
+        self.addCleanup(os.close, terminal)
+        os.write(keyboard, b"no\n")
+        words = [{"backup": "restore"}.get(word, word) for word in made.args]
+        declined = subprocess.run(words, stdin=terminal, stderr=terminal,
+                                  timeout=60, check=False)
+        self.assertEqual(declined.returncode, 1)
+        self.assertEqual(session.value("SELECT count(*) FROM t"), 1)
+
+        done = command("restore", "-json", "main", backup, node=node)
+        self.assertEqual(done.returncode, 0, done.stdout)
+        saved = json.loads(done.stdout)["saved"]
+        self.assertEqual(session.value("SELECT count(*) FROM t"), 0)
+        self.assertEqual(marmot.read_plain(saved, "SELECT a FROM t"), [(1,)])
+        node.wait_log("database_restored db=main")
