@@ -145,7 +145,7 @@ struct database {
         int folder;                /* as inotify numbers it */
     } files;                       /* files/changed.h */
     struct {
-        struct position base; /* The position when the file changed. */
+        struct position base; /* The file's position when it changed. */
         char *saved;        /* Owned path of the content saved then, or NULL. */
         bool name_reused;   /* A former database may have had its name. */
         bool replaced;      /* The cluster dropped it for a swapped file. */

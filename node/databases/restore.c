@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/err.h"
 #include "base/log.h"
@@ -47,8 +48,8 @@ static bool is_of_folder(const struct database *db)
     return db->optional && !db->attached;
 }
 
-/* Returns true if the cluster has commits that this node did not know when the
- * file changed. The state machine then rejects the new file for good. */
+/* Returns true if the cluster has commits that the file lacked when it
+ * changed. The state machine then rejects the new file for good. */
 static bool is_outdated(const struct database *db)
 {
     return db->m != NULL &&
@@ -108,6 +109,18 @@ static void run_restore(struct job *job)
     }
 }
 
+/* The content was saved for a replacement that the cluster has rejected. It is
+ * back at its path now, so the copy is redundant. */
+static void remove_unused_copy(struct database *db)
+{
+    if (db->catalog.saved != NULL && is_outdated(db) &&
+        unlink(db->catalog.saved) == 0) {
+        log_info("copy_removed", "db=%s path=%s", db->name, db->catalog.saved);
+    }
+    free(db->catalog.saved);
+    db->catalog.saved = NULL;
+}
+
 static void restore_done(struct job *job)
 {
     struct restore_job *r = LIST_ENTRY(job, struct restore_job, job);
@@ -123,6 +136,7 @@ static void restore_done(struct job *job)
     } else if (job->rv != 0) {
         try_later(db, job->rv);
     } else {
+        remove_unused_copy(db);
         log_info("restored", "db=%s path=%s txid=%" PRIu64, db->name, db->path,
                  db->applied.txid);
         server_drop_sessions(db); /* they have the files of before */

@@ -37,9 +37,8 @@ void changed_begin(struct database *db, const char *why)
     health_fault(db, db->why);
     db->files.since_us = db->env->now_us(db->env->data);
     db->files.asked_us = 0;
-    if (db->m != NULL) {
-        db->catalog.base = db->m->position;
-    }
+    /* The log may already hold commits from after the file changed. */
+    db->catalog.base = db->applied;
     db->files.failed_said = false;
     if (db->apply != NULL && (what == PATHS_EMPTY || what == PATHS_OTHER)) {
         rescue_clear(db->apply);

@@ -380,6 +380,31 @@ class InFolder(Case):
             os.unlink(saved)
             self.assertNotIn("REPLACED", str(ask(node, "/health").json()))
 
+    def test_a_file_is_rejected_if_commits_followed_the_swap(self):
+        cluster = self.begin()
+        cluster[3].process.send_signal(signal.SIGSTOP)
+        os.rename(other_database(cluster.folder, "moved"),
+                  self.path(cluster[3]))
+        time.sleep(0.1)  # The node checks the file's identity every 50 ms.
+        with marmot.Session(self.path(cluster[1]), busy_ms=20000) as session:
+            self.writes(session, "INSERT INTO rows VALUES('second', 1)")
+        cluster[3].process.send_signal(signal.SIGCONT)
+        cluster[3].wait_log("REPLACEMENT REJECTED")
+        for node in cluster.nodes:
+            self.holds(node, [("first",), ("second",)])
+        saved, = glob.glob(self.path(cluster[3]) + ".before-marmot-*[0-9]")
+        self.assertIn(saved, ask(cluster[3], "/health").json()["warnings"][0])
+
+    def test_a_dropped_database_is_not_listed_after_a_restart(self):
+        cluster = self.begin(1)
+        node = cluster[1]
+        self.assertEqual(ask(node, "/drop/app.db", "POST").status, 202)
+        node.wait_log(r"\bdetached db=app\.db")
+        node.stop()
+        node.start("-db-dir", node.folder / "dbs").wait_ready()
+        self.assertTrue(eventually(
+            lambda: ask(node, "/status").json()["databases"] == [], 10))
+
     def test_what_is_copied_there_counts_when_it_is_complete(self):
         """In either journal mode."""
         cluster = self.begin(2)

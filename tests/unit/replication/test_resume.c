@@ -284,12 +284,24 @@ static void each_of_several_is_answered_once(void **state)
     guest_not_told(b);
 }
 
+static void a_first_commit_under_a_reused_name_is_unknown(void **state)
+{
+    struct world *w = *state;
+    struct position base = w->db.m->position;
+
+    assert_int_equal(base.txid, 0);
+    world_foreign(w);
+    w->db.catalog.name_reused = true;
+    guest_told(asking(w, base), SESSION_UNKNOWN);
+}
+
 int main(void)
 {
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         T(what_was_accepted_is_committed),
         T(what_lost_the_race_is_a_conflict),
+        T(a_first_commit_under_a_reused_name_is_unknown),
         T(what_is_undecided_is_decided_by_a_fence),
         T(a_copy_that_comes_before_the_fence_is_committed),
         T(a_fence_that_is_lost_is_proposed_again),

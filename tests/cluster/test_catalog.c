@@ -1,0 +1,167 @@
+/* Feature negotiation, and the verdicts that catalog commands report. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/err.h"
+#include "base/log.h"
+#include "node/cluster/move.h"
+#include "node/core/features.h"
+#include "node/databases/by_hand.h"
+#include "tests/cluster/check.h"
+#include "wire/features.h"
+#include "wire/packet.h"
+
+enum { A, B, C };
+
+static void pass(struct sim *s, uint64_t us)
+{
+    if (!sim_pass(s, us)) {
+        fail_msg("%s", s->report.why);
+    }
+}
+
+/* Starts the first `running` of three voters. A imports a database. */
+static struct sim *start(unsigned running)
+{
+    struct sim_plan plan = {.seed = 1, .voters = 3, .quiet = true};
+    struct sim *s = sim_new(&plan);
+
+    log_set_level(LOG_ERROR + 1);
+    pages_fill(s, &s->nodes[A].files[0].now);
+    check_brought(s, &s->nodes[A].files[0].now);
+    for (unsigned k = 0; k < running; k++) {
+        node_start(&s->nodes[k]);
+    }
+    pass(s, 10 * SECOND);
+    return s;
+}
+
+static bool drop_proposals_of_c(struct sim *s, unsigned from, unsigned to,
+                                const struct packet *p)
+{
+    (void)s;
+    (void)to;
+    return from != C || p->kind != PACKET_PROPOSE;
+}
+
+static int result_of(struct catalog_request *r)
+{
+    char why[TEXT_MAX];
+
+    return catalog_request_result(r, NULL, NULL, why, sizeof why);
+}
+
+/* Asks C to drop the database while the proposals of C are lost. */
+static struct catalog_request *drop_unheard(struct sim *s)
+{
+    struct catalog_request *r = NULL;
+    char why[TEXT_MAX];
+
+    s->net.orderly = false;
+    s->net.gate = drop_proposals_of_c;
+    assert_int_equal(
+        by_hand_drop(&s->nodes[C].node, sim_places[0], &r, why, sizeof why), 0);
+    node_turn_soon(&s->nodes[C]);
+    pass(s, 3 * SECOND);
+    assert_int_equal(result_of(r), CATALOG_PENDING);
+    return r;
+}
+
+static void finish(struct sim *s, struct catalog_request *r, int result,
+                   unsigned drops)
+{
+    s->net.gate = NULL;
+    pass(s, 3 * SECOND);
+    assert_int_equal(result_of(r), result);
+    assert_int_equal(s->report.drops, drops);
+    catalog_request_close(r);
+    sim_free(s);
+}
+
+static void a_feature_needs_every_member_once(void **state)
+{
+    struct sim *s = start(2);
+
+    (void)state;
+    assert_false(features_enabled(&s->nodes[A].node, FEATURE_CATALOG));
+    node_start(&s->nodes[C]);
+    pass(s, 10 * SECOND);
+    for (unsigned k = A; k <= C; k++) {
+        node_kill(&s->nodes[k], false);
+    }
+    node_start(&s->nodes[A]);
+    node_start(&s->nodes[B]);
+    pass(s, 10 * SECOND);
+    assert_true(features_enabled(&s->nodes[A].node, FEATURE_CATALOG));
+    sim_free(s);
+}
+
+static void a_drop_works_before_the_feature_is_enabled(void **state)
+{
+    struct sim *s = start(2);
+    struct catalog_request *r = NULL;
+    char why[TEXT_MAX];
+
+    (void)state;
+    assert_int_equal(
+        by_hand_drop(&s->nodes[A].node, sim_places[0], &r, why, sizeof why), 0);
+    node_turn_soon(&s->nodes[A]);
+    pass(s, SECOND);
+    assert_false(s->nodes[A].node.group[0].machine.catalog.active);
+    finish(s, r, 0, 1);
+}
+
+static void a_lost_command_is_repeated(void **state)
+{
+    struct sim *s = start(3);
+
+    (void)state;
+    finish(s, drop_unheard(s), 0, 1);
+}
+
+static void a_drop_that_a_rename_overtook_reports_its_rejection(void **state)
+{
+    struct sim *s = start(3);
+    struct catalog_request *r = drop_unheard(s), *rename = NULL;
+    char why[TEXT_MAX], to[DB_NAME_MAX + 1];
+
+    (void)state;
+    snprintf(to, sizeof to, "%s-4", sim_places[0]);
+    assert_int_equal(move_rename(&s->nodes[A].node, sim_places[0], to, &rename,
+                                 why, sizeof why),
+                     0);
+    node_turn_soon(&s->nodes[A]);
+    pass(s, 3 * SECOND);
+    assert_int_equal(result_of(rename), 0);
+    catalog_request_close(rename);
+    finish(s, r, ERR_MISMATCH, 0);
+}
+
+static void a_command_without_a_verdict_ends_and_is_not_repeated(void **state)
+{
+    struct sim *s = start(3);
+    struct catalog_request *r = drop_unheard(s);
+
+    (void)state;
+    pass(s, 20 * SECOND);
+    finish(s, r, ERR_NO_LEADER, 0);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_feature_needs_every_member_once),
+        cmocka_unit_test(a_drop_works_before_the_feature_is_enabled),
+        cmocka_unit_test(a_lost_command_is_repeated),
+        cmocka_unit_test(a_drop_that_a_rename_overtook_reports_its_rejection),
+        cmocka_unit_test(a_command_without_a_verdict_ends_and_is_not_repeated),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
