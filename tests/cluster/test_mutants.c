@@ -164,10 +164,10 @@ static void a_drop_that_is_replayed_onto_a_new_database_is_noticed(void **state)
 static void each_missing_catalog_rule_is_noticed(void **state)
 {
     (void)state;
-    assert_notice(MUTANT_CATALOG_NAME, 0, 24);
+    assert_notice(MUTANT_CATALOG_NAME, 0, 98);
     assert_notice(MUTANT_CATALOG_POSITION, 0, 6);
-    assert_notice(MUTANT_CATALOG_RELEASE, 0, 6);
-    assert_notice(MUTANT_CATALOG_ONCE, 0, 44);
+    assert_notice(MUTANT_CATALOG_RELEASE, 0, 24);
+    assert_notice(MUTANT_CATALOG_ONCE, 0, 162);
 }
 
 static void a_turn_in_a_chain_that_was_withdrawn_is_noticed(void **state)
