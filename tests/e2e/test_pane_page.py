@@ -174,7 +174,7 @@ class Page(Case):
         cluster.session(1).sql("CREATE TABLE t(a)")
         pages = self.both(node)
         self.shots(pages, "sinks", "Rows that change", "files on this node",
-                   "exec:sed", "up to date", "http://127.0.0.1:1/hook",
+                   "exec:sed", "up to date", "http://127.0.0.1:1/...",
                    "tries again", "connect to server")
 
     def ask(self, page, selector):

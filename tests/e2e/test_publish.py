@@ -206,7 +206,9 @@ class Publish(Case):
 
     def assertGets(self, node, out, hook, txids):
         want = lines.by_id(lines.read(node))
-        self.assertEqual(max(key[2] for key in want), txids)
+        # A failover may add empty transactions, which have no row events.
+        changed = {key[2] for key, event in want.items() if event["op"] != "none"}
+        self.assertEqual(len(changed), txids)
 
         def got(all_lines):
             """Each at least once, and always the same."""
