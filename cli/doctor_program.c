@@ -169,6 +169,15 @@ static bool is_trusted_loader(const char *path)
     return strncmp(path, "/lib", 4) == 0 || strncmp(path, "/usr/lib", 8) == 0;
 }
 
+void doctor_cipher(struct doctor *d, enum finding finding, const char *path)
+{
+    doctor_say(d, finding, path,
+               "create encrypted databases with PRAGMA "
+               "cipher_plaintext_header_size=32",
+               "contains SQLCipher: a database with an encrypted header is not "
+               "replicated, and writes to it are refused");
+}
+
 static bool can_be_preloaded(struct doctor *d, const struct elf_look *e)
 {
     if (!e->elf) {
@@ -189,6 +198,9 @@ static bool can_be_preloaded(struct doctor *d, const struct elf_look *e)
                                         : "is made for another C library, musl",
                    e->holds ? ", and SQLite is compiled in"
                             : "; no SQLite is seen in it");
+        if (e->holds && e->cipher) {
+            doctor_cipher(d, FINDING_UNKNOWN, d->program);
+        }
     } else {
         return true;
     }
@@ -200,15 +212,6 @@ static bool can_be_preloaded(struct doctor *d, const struct elf_look *e)
 static bool is_sqlite_library(const struct elf_look *e)
 {
     return e->holds && e->exports && e->interp[0] == '\0';
-}
-
-void doctor_cipher(struct doctor *d, enum finding finding, const char *path)
-{
-    doctor_say(d, finding, path,
-               "create encrypted databases with PRAGMA "
-               "cipher_plaintext_header_size=32",
-               "contains SQLCipher: a database with an encrypted header is not "
-               "replicated, and writes to it are refused");
 }
 
 /* True when it says something. */

@@ -220,6 +220,23 @@ class Paths(PathsCase):
         self.assertNotEqual(spilled.returncode, 0)
         self.assertIn("Commit a small transaction first", spilled.stdout)
 
+    def test_doctor_reports_sqlcipher_and_encrypted_files(self):
+        node = self.directories(1)[1]
+        (node.dbs / "secret.db").write_bytes(os.urandom(4096))
+        self.start([node])
+        source = node.folder / "cipher.c"
+        source.write_text(
+            'const char *texts = "SQLite format 3 sqlite_sequence(name,seq) '
+            'cipher_default_kdf_iter"; int main(void) { return 0; }')
+        for flags in [], ["-static"]:
+            program = node.folder / "cipher"
+            built = marmot.run(["gcc", *flags, "-o", program, source])
+            self.assertEqual(built.returncode, 0, built.stdout)
+            done = marmot.run([marmot.MARMOT, "doctor", "-pane",
+                               f"localhost:{node.pane}", program])
+            self.assertIn("contains SQLCipher", done.stdout)
+            self.assertIn("secret.db is not replicated", done.stdout)
+
     def test_settings_outlive_the_environment(self):
         folder = self.directories(1)[1].folder
         done = marmot.run(
