@@ -13,11 +13,15 @@
  * change events of a transaction. */
 #define FEATURE_KEYED_EVENTS (1u << 7)
 
+/* The node sends MESSAGE_DURABLE. */
+#define FEATURE_DURABLE (1u << 8)
+
 /* With -db-dir, the node hosts databases that have escaped file names. */
 #define FEATURE_FILE_NAMES (1u << 9)
 
 /* All features that this program supports. */
-#define FEATURES_SUPPORTED \
-    (FEATURE_CATALOG | FEATURE_FILE_NAMES | FEATURE_KEYED_EVENTS)
+#define FEATURES_SUPPORTED                                    \
+    (FEATURE_CATALOG | FEATURE_DURABLE | FEATURE_FILE_NAMES | \
+     FEATURE_KEYED_EVENTS)
 
 #endif

@@ -7,17 +7,15 @@
 #include <string.h>
 
 #include "node/core/catalog.h"
+#include "node/core/features.h"
 #include "node/core/send.h"
 #include "wire/copies.h"
-
-/* A MESSAGE_DURABLE precedes every MESSAGE_COPIES. If only the latter arrives
- * for this long, the peer was downgraded. */
-#define DOWNGRADED_US 30000000u
+#include "wire/features.h"
 
 struct durable_report {
     struct durable_report *next;
     uint64_t node;
-    uint64_t received_us; /* This is 0 if it was made from a MESSAGE_COPIES. */
+    bool from_copies; /* It was made from a MESSAGE_COPIES. */
     unsigned n;
     struct durable records[]; /* These are sorted by database. */
 };
@@ -90,7 +88,7 @@ struct durable durable_of(const struct node *n, unsigned group,
         return none;
     }
     d = bsearch(&none, r->records, r->n, sizeof none, by_database);
-    if (d == NULL && r->received_us == 0 && !machine_holds(m, id)) {
+    if (d == NULL && r->from_copies && !machine_holds(m, id)) {
         none.state = DURABLE_NOT_HOSTED;
     }
     return d != NULL ? *d : none;
@@ -160,7 +158,6 @@ void durable_receive(struct node *n, uint64_t peer, unsigned group,
     if (r == NULL) {
         return;
     }
-    r->received_us = n->env.now_us(n->env.data);
     for (unsigned i = 0; i < r->n; i++) {
         durable_decode(payload, i, &r->records[i]);
     }
@@ -170,17 +167,17 @@ void durable_receive(struct node *n, uint64_t peer, unsigned group,
 void durable_receive_copies(struct node *n, uint64_t peer, unsigned group,
                             const void *payload, size_t len)
 {
-    struct durable_report *r = find(n, group, peer);
+    struct durable_report *r;
     struct copy c;
 
-    if (r != NULL && r->received_us != 0 &&
-        n->env.now_us(n->env.data) - r->received_us < DOWNGRADED_US) {
+    if (n->groups == NULL || features_of_member(n, peer, FEATURE_DURABLE)) {
         return;
     }
     r = report_new(peer, copies_count(payload, len));
     if (r == NULL) {
         return;
     }
+    r->from_copies = true;
     for (unsigned i = 0; i < r->n; i++) {
         copy_decode(payload, i, &c);
         r->records[i] = (struct durable){

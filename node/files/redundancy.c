@@ -111,14 +111,15 @@ static void describe(const struct node *n, unsigned group,
     if (c.holder != 0) {
         snprintf(who, sizeof who, "only node %" PRIu64, c.holder);
     }
-    snprintf(why, size,
-             "database %s is on one disk at most: the log no longer has "
-             "transaction %" PRIu64
-             ", and %s is known to have it in a file. %s",
-             m->name, txid, who,
-             c.hosts > 1 ? "Start the other nodes that host the database, and "
-                           "let them catch up"
-                         : "Host it on a second voter with marmot attach");
+    snprintf(
+        why, size,
+        "database %s is on one disk at most: the log alone cannot rebuild it, "
+        "and %s is known to have a file that reaches transaction %" PRIu64
+        ". %s",
+        m->name, who, txid,
+        c.hosts > 1 ? "Start the other nodes that host the database, and "
+                      "let them catch up"
+                    : "Host it on a second voter with marmot attach");
 }
 
 static void set_single_copy(struct node *n, unsigned group,

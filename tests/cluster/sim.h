@@ -82,6 +82,7 @@ enum sim_mutant {
     MUTANT_EARLY_REPAIR,     /* Hearing a leader counts as the repair. */
     MUTANT_SAY_BUSY,         /* Released libraries get CONFLICT. */
     MUTANT_EARLY_RESULT,     /* A chained session does not hold a result. */
+    MUTANT_UNSYNCED_REPORT,  /* a file is reported before it is synced */
     MUTANT_ONE_FILE,     /* a host compacts once its own file has the entries */
     MUTANT_SILENT_BOUND, /* the log passes its bound without a warning */
 };

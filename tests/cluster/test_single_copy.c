@@ -152,6 +152,12 @@ static void passing_the_bound_in_silence_is_detected(void **state)
     assert_detected(MUTANT_SILENT_BOUND);
 }
 
+static void reporting_an_unsynced_file_is_detected(void **state)
+{
+    (void)state;
+    assert_detected(MUTANT_UNSYNCED_REPORT);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -161,6 +167,7 @@ int main(void)
         cmocka_unit_test(refuse_stops_writers_before_anything_is_on_one_disk),
         cmocka_unit_test(compacting_with_one_file_is_detected),
         cmocka_unit_test(passing_the_bound_in_silence_is_detected),
+        cmocka_unit_test(reporting_an_unsynced_file_is_detected),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -367,15 +367,14 @@ static void detach(struct stage *t, unsigned a)
     assert_null(node_db(&t->sim->nodes[a], 0));
 }
 
-/* Only A keeps the database. The file loses its last transactions, and the
- * others forget what their logs had of them. */
-static void what_only_the_own_log_has_is_read(void **state)
+/* Only A hosts the database, and its file loses its last transactions. The
+ * others keep them in their logs, unless those are `beyond_bound`. */
+static void lose_the_end_of_the_only_file(bool beyond_bound)
 {
     struct stage *t = open_with_guests();
     struct file *f = &t->sim->nodes[A].files[0];
     struct file_state synced;
 
-    (void)state;
     write_many(t, A, 2);
     detach(t, B);
     detach(t, C);
@@ -392,15 +391,31 @@ static void what_only_the_own_log_has_is_read(void **state)
     stage_pass(t, SECOND); /* it tells how far its file is */
     node_kill(&t->sim->nodes[A], true);
     f->now = synced;
+    for (unsigned k = B; beyond_bound && k <= C; k++) {
+        struct options *o = &t->sim->nodes[k].node.own_options;
+        o->max_log_bytes = o->absent_log_bytes = 0;
+    }
     stage_forget(t, C);
     assert_true(stage_elect(t, B));
     put_many(t, B, 1, 60);
     node_start(&t->sim->nodes[A]);
     pass_until_ready(t, A);
-    assert_int_equal(t->sim->report.installs, 1);
+    assert_int_equal(t->sim->report.installs, beyond_bound);
     assert_int_equal(check_txid(t->sim, 0), 7);
     write_many(t, A, 1);
     stage_close(t);
+}
+
+static void the_others_keep_what_the_only_file_has_not_synced(void **state)
+{
+    (void)state;
+    lose_the_end_of_the_only_file(false);
+}
+
+static void what_only_the_own_log_has_is_read(void **state)
+{
+    (void)state;
+    lose_the_end_of_the_only_file(true);
 }
 
 int main(void)
@@ -414,6 +429,7 @@ int main(void)
         cmocka_unit_test(a_commit_older_than_the_snapshot_is_found_by_a_peer),
         cmocka_unit_test(nodes_are_away_in_turn),
         cmocka_unit_test(a_node_without_its_file_forgets_nothing),
+        cmocka_unit_test(the_others_keep_what_the_only_file_has_not_synced),
         cmocka_unit_test(what_only_the_own_log_has_is_read),
     };
 

@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "base/err.h"
+#include "node/core/features.h"
 #include "node/core/job.h"
 #include "node/files/before_forgetting.h"
 #include "node/files/member_file.h"
@@ -57,6 +58,14 @@ unsigned groups_voters(const struct groups *g, unsigned group, uint64_t *ids)
     (void)group;
     ids[0] = it->node.env.node_id;
     return 1;
+}
+
+bool features_of_member(const struct node *n, uint64_t id, uint32_t feature)
+{
+    (void)n;
+    (void)id;
+    (void)feature;
+    return true;
 }
 
 bool groups_is_connected(const struct groups *g, uint64_t id)
