@@ -18,7 +18,9 @@ class ChangesCrash(FailCase, lines.LinesCase):
         armed.on()
         session.sql("CREATE TABLE early(a)")
         self.assertTrue(eventually(lambda: not node.running()))
-        self.assertEqual(lines.read(node)[-1]["source"]["txid"], before + 1)
+        # The restart may have added an empty transaction before this one.
+        early = lines.read(node)[-1]["source"]["txid"]
+        self.assertIn(early - before, (1, 2))
         session.call("random", seed=2, count=60)
         node.env = {}
-        self.assertEqual(self.check_image(cluster, session)[0], before)
+        self.assertIn(self.check_image(cluster, session)[0], range(before, early))

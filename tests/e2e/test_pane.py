@@ -530,8 +530,9 @@ class Copies(Case):
         with marmot.Session(cluster[1].path()) as session:
             self.writes(session, "INSERT INTO rows VALUES('away', 1)")
             position = session.value("PRAGMA marmot_position")
+        # If node 3 was the leader, a fence precedes the row.
         self.assertEqual(status(cluster[1])["databases"][0]["copies"][2]["lag"],
-                         1)
+                         int(position.split(":")[0]))
         said = command("status", node=cluster[2]).stdout
         self.assertRegex(said, r"(?m)^main +2 of 3 +0 +1, 2, 3 \(away\)$")
         self.assertRegex(said, "(?m)^warning: out of reach: node 3")
