@@ -74,7 +74,10 @@ static void say_ready(struct node *n)
         return;
     }
     for_each_database (db, n) {
-        bool waits = db->state == DB_PLACING && db->caught_up && db->m == NULL;
+        /* An empty path waits for a program. A file must be imported first. */
+        bool waits = db->state == DB_PLACING && db->caught_up &&
+                     db->m == NULL &&
+                     (db->kind == FILE_MISSING || db->kind == FILE_EMPTY);
         if (db->state != DB_READY && !waits &&
             !(db->optional && db->state == DB_REFUSED)) {
             return;
