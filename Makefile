@@ -11,6 +11,14 @@ RAFT_FLAGS := -isystem $(RAFT_DEV)/usr/include
 RAFT_LIBS  := $(RAFT_DEV)/libraft.a
 endif
 
+# libnats 3.4 (Debian 12) cannot use TLS with a server that also allows plain
+# connections, so Debian 13's is linked statically there as well.
+NATS_LIBS := $(shell pkg-config --silence-errors --libs libnats)
+ifneq ($(and $(RAFT_DEV),$(shell pkg-config --exists 'libnats < 3.10' && echo old)),)
+NATS_DEV  := build/nats
+NATS_LIBS := $(NATS_DEV)/libnats.a -lprotobuf-c -lsodium -lssl -lcrypto -lpthread
+endif
+
 BUILD   ?= build
 CC      ?= gcc
 PREFIX  ?= /usr/local
@@ -79,8 +87,19 @@ all: $(PRODUCTS)
 
 # Beside its shared library, which -lraft would take.
 $(RAFT_DEV)/libraft.a:
-	scripts/get-raft $(RAFT_DEV)
+	scripts/get-library libraft-dev $(RAFT_DEV)
 	cp $(RAFT_DEV)/usr/lib/*/libraft.a $@
+
+ifdef NATS_DEV
+# The C23 names of these two functions need glibc 2.38.
+$(NATS_DEV)/libnats.a:
+	scripts/get-library libnats-dev $(NATS_DEV)
+	objcopy --redefine-sym __isoc23_strtol=strtol --redefine-sym \
+	    __isoc23_sscanf=__isoc99_sscanf $(NATS_DEV)/usr/lib/*/libnats_static.a $@
+
+$(call obj,$(SINKS_NATS)): $(NATS_DEV)/libnats.a
+$(call obj,$(SINKS_NATS)): override CFLAGS += -isystem $(NATS_DEV)/usr/include
+endif
 
 $(BUILD)/obj/%.o: %.c | $(filter %.a,$(RAFT_LIBS))
 	@mkdir -p $(@D)
@@ -127,7 +146,7 @@ $(BUILD)/marmot: $(NODE_OBJECTS)
 	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
 
 $(BUILD)/marmot-nats: $(call obj,$(SINKS_NATS) $(SINKS) rows/line.c base/buf.c)
-	$(CC) $(LDFLAGS) -o $@ $^ $(shell pkg-config --libs libnats)
+	$(CC) $(LDFLAGS) -o $@ $^ $(NATS_LIBS)
 
 $(BUILD)/libmarmot.so: $(call ext,$(GUEST)) vfs/libmarmot.map
 	$(CC) $(LDFLAGS) -shared -Wl,--version-script=vfs/libmarmot.map \

@@ -208,8 +208,8 @@ int link_open(struct link *l, const struct nats_target *t)
         l->nc = NULL;
         return link_fail(l,
                          s == NATS_SECURE_CONNECTION_WANTED
-                             ? "tls:// needs a server that requires TLS; give "
-                               "it a tls block and no allow_non_tls"
+                             ? "tls:// needs a server that offers TLS; add a "
+                               "tls block to its configuration"
                              : "no connection",
                          s);
     }

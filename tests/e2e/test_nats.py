@@ -164,7 +164,7 @@ class Nats(Case):
         self.start(node, second)
         self.assertTrue(marmot.eventually(lambda: len(self.stream()) == 2))
 
-    def feed(self, url, rows, total):
+    def feed(self, url, rows, total, authority=""):
         """Runs marmot-nats with the rows of transaction 1."""
         source = {"db": "main", "table": "t", "txid": 1, "row": 0, "rows": total}
         events = [
@@ -175,7 +175,7 @@ class Nats(Case):
         return subprocess.run(
             [nats.PROGRAM, url],
             input="".join(json.dumps(e, separators=",:") + "\n" for e in events),
-            env={"MARMOT_DB": "main", "NATS_CREDS": "", "NATS_CA": ""},
+            env={"MARMOT_DB": "main", "NATS_CREDS": "", "NATS_CA": authority},
             text=True,
             capture_output=True,
             check=False,
@@ -195,6 +195,26 @@ class Nats(Case):
         url = self.server.url("/CHANGES").replace("nats:", "tls:")
         self.assertEqual(self.feed(url, [1], 1).returncode, 1)
         self.assertEqual(self.stream(), [])
+
+    def test_the_tls_scheme_works_where_tls_is_optional(self):
+        key, certificate, config = (
+            self.made.folder / name for name in ("key.pem", "cert.pem", "nats.conf")
+        )
+        marmot.run(
+            ["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes"]
+            + ["-subj", "/CN=localhost", "-addext", "subjectAltName=DNS:localhost"]
+            + ["-keyout", key, "-out", certificate]
+        )
+        config.write_text(
+            f'tls {{ cert_file: "{certificate}", key_file: "{key}" }}\n'
+            "allow_non_tls: true\n"
+        )
+        self.server.kill()
+        self.server.flags = ("-c", config)
+        self.server.start()
+        url = f"tls://localhost:{self.server.port}/CHANGES"
+        self.assertEqual(self.feed(url, [1], 1).returncode, 1)  # an unknown authority
+        self.assertEqual(self.feed(url, [1], 1, str(certificate)).stdout, "1\n")
 
     def api(self, subject, body):
         client = self.server.client()
