@@ -43,6 +43,7 @@ static const struct point {
     {"node.lock", "LOCK has come"},
     {"node.granted", "the slot is granted, GRANT not sent"},
     {"node.granted_sent", "GRANT was sent"},
+    {"changes.job", "a job on the pool is about to write change events"},
     {"node.proposal", "a proposal has come, no copy has left"},
     {"node.proposed", "a proposal was given to the group"},
     {"node.committed", "the log has accepted, COMMITTED not sent"},

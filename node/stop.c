@@ -4,6 +4,7 @@
  *   leadership is handed over, groups are closed -> what was accepted is
  *   applied, jobs end -> files are written back and let go -> the loop ends */
 #include "node/stop.h"
+#include "node/changes/changes.h"
 #include "node/databases/restore.h"
 #include "node/files/applier.h"
 #include "node/files/consistent_read.h"
@@ -46,7 +47,8 @@ static void close_sessions(struct node *n)
 static bool busy(const struct node *n)
 {
     for_each_database (db, n) {
-        if (db->job != NULL || !list_empty(&db->image_asks)) {
+        if (db->job != NULL || changes_busy(db) ||
+            !list_empty(&db->image_asks)) {
             return true;
         }
     }

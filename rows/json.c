@@ -278,20 +278,20 @@ static void put_db(const struct rows_source *s, struct buf *out)
     }
 }
 
-static int put_place(const struct rows_source *s, struct buf *out)
+int rows_json_end(const struct rows_source *source, struct buf *out)
 {
     char text[PLACE_BYTES_MAX];
 
     snprintf(text, sizeof text,
              ROWS_PLACE "%" PRIu64 ",\"row\":%" PRIu32 ",\"rows\":%" PRIu32
                         ",\"history\":\"%s\"}}\n",
-             s->txid, s->row, s->rows, s->history);
+             source->txid, source->row, source->rows, source->history);
     put(out, text);
     return out->err;
 }
 
-int rows_json(const struct rows_change *change,
-              const struct rows_source *source, struct buf *out)
+int rows_json_begin(const struct rows_change *change,
+                    const struct rows_source *source, struct buf *out)
 {
     const struct rows_table *t = change->table[ROWS_AFTER];
     const char *name = t != NULL ? t->name : change->table[ROWS_BEFORE]->name;
@@ -310,15 +310,22 @@ int rows_json(const struct rows_change *change,
     put_db(source, out);
     put(out, ",\"table\":");
     json_text(name, strlen(name), out);
-    put_place(source, out);
     return rv != 0 ? rv : out->err;
+}
+
+int rows_json(const struct rows_change *change,
+              const struct rows_source *source, struct buf *out)
+{
+    int rv = rows_json_begin(change, source, out);
+
+    return rv != 0 ? rv : rows_json_end(source, out);
 }
 
 int rows_json_none(const struct rows_source *source, struct buf *out)
 {
     put(out, "{\"op\":\"none\"");
     put_db(source, out);
-    return put_place(source, out);
+    return rows_json_end(source, out);
 }
 
 int rows_json_gap(const struct rows_source *source, const char *why,
@@ -330,5 +337,5 @@ int rows_json_gap(const struct rows_source *source, const char *why,
         json_text(why, strlen(why), out);
     }
     put_db(source, out);
-    return put_place(source, out);
+    return rows_json_end(source, out);
 }

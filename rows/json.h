@@ -28,6 +28,12 @@ struct rows_source {
 int rows_json(const struct rows_change *change,
               const struct rows_source *source, struct buf *out);
 
+/* These write the same line in two parts. Only the second part uses `row` and
+ * `rows`, and the first part contains no newline. */
+int rows_json_begin(const struct rows_change *change,
+                    const struct rows_source *source, struct buf *out);
+int rows_json_end(const struct rows_source *source, struct buf *out);
+
 /* A line for a transaction without rows: "none" has changed none; of a "gap"
  * nobody can tell them. `why` may be NULL. */
 int rows_json_none(const struct rows_source *source, struct buf *out);

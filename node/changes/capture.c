@@ -9,6 +9,8 @@
 #include "base/err.h"
 #include "rows/columns.h"
 
+#define HELD_BYTES_MAX (256u << 10)
+
 /* Applies -changes-skip to a schema and prepares the report about it. */
 static int filter_schema(void *data, struct rows_schema *schema)
 {
@@ -46,6 +48,7 @@ struct capture *capture_new(const struct capture_skip *skip)
         return NULL;
     }
     c->skip.patterns = skip;
+    buf_init(&c->held, HELD_BYTES_MAX);
     c->reader = (struct rows_reader){
         .columns = rows_columns, .filter = filter_schema, .data = c};
     c->rows = rows_diff_new(&c->reader);
@@ -65,6 +68,7 @@ void capture_free(struct capture *c)
         lines_close(&c->lines);
     }
     rows_diff_free(c->rows);
+    buf_close(&c->held);
     skip_close(&c->skip);
     free(c->new_report);
     free(c->report);
@@ -92,13 +96,36 @@ static struct rows_source source_of(const struct capture *c, uint64_t txid)
         .time_ms = (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000};
 }
 
+/* Each event ends with the number of events, which is known only after the
+ * walk. The events are held until then; if they do not fit, the rows are walked
+ * a second time. */
 static int on_count(void *arg, const struct rows_change *change)
 {
     struct telling *t = arg;
+    struct buf *held = &t->c->held;
+    int rv = held->err != 0 ? 0 : rows_json_begin(change, &t->source, held);
 
-    (void)change;
+    if (rv == ERR_TOO_BIG) {
+        held->err = rv;
+    }
+    buf_append(held, "\n", 1);
     t->source.rows++;
-    return 0;
+    return held->err != 0 ? 0 : rv;
+}
+
+static int tell_held(struct telling *t)
+{
+    const struct buf *held = &t->c->held;
+    struct buf *out = &t->c->lines.out;
+
+    for (size_t at = 0; at < held->len; t->source.row++) {
+        const uint8_t *end = memchr(held->data + at, '\n', held->len - at);
+        size_t len = (size_t)(end - held->data) - at;
+        buf_append(out, held->data + at, len);
+        (void)rows_json_end(&t->source, out); /* lines_flush() checks `out`. */
+        at += len + 1;
+    }
+    return lines_flush(&t->c->lines);
 }
 
 static int on_change(void *arg, const struct rows_change *change)
@@ -131,9 +158,12 @@ static int tell_rows(struct capture *c, const struct rows_pages *pages,
 {
     struct telling t = {.c = c, .source = *source};
     bool older = source->txid == 1 && pages->count[ROWS_BEFORE] > 1;
-    int rv = rows_begin(c->rows, pages, numbers, n);
+    int rv;
 
+    c->skip.jumped = source->several;
+    rv = rows_begin(c->rows, pages, numbers, n);
     t.source.rows = older;
+    buf_reset(&c->held);
     if (rv == 0) {
         rv = rows_each(c->rows, on_count, &t);
     }
@@ -148,13 +178,15 @@ static int tell_rows(struct capture *c, const struct rows_pages *pages,
     }
     if (rv == 0 && *io == 0 && t.source.rows == 0) {
         *io = rows_json_none(source, &c->lines.out);
+    } else if (rv == 0 && *io == 0 && c->held.err == 0) {
+        *io = tell_held(&t);
     } else if (rv == 0 && *io == 0) {
         rv = rows_each(c->rows, on_change, &t);
         *io = t.io;
         rv = t.io != 0 ? 0 : rv;
     }
     rows_end(c->rows);
-    c->events += *io == 0 ? t.source.row : 0;
+    c->events += rv == 0 && *io == 0 ? t.source.row : 0;
     return rv;
 }
 
@@ -183,8 +215,13 @@ int capture_gap(struct capture *c, uint64_t upto, const char *why)
 int capture_learn(struct capture *c, const struct rows_pages *pages,
                   uint64_t from)
 {
-    int rv = c->learnt && c->learnt_at == from ? 0 : rows_learn(c->rows, pages);
+    int rv = 0;
 
+    if (!c->learnt || c->learnt_at != from) {
+        c->skip.jumped = true;
+        rv = rows_learn(c->rows, pages);
+        (void)skip_save(&c->skip); /* tell_rows() retries before any event. */
+    }
     c->learnt = rv == 0;
     c->learnt_at = from;
     return rv;
@@ -232,14 +269,14 @@ static int finish(struct capture *c, uint64_t last, int rv, int io, char *why,
 }
 
 int capture_txns(struct capture *c, struct txn_pages *t, uint64_t from,
-                 char *why, size_t size)
+                 unsigned done, char *why, size_t size)
 {
     const uint32_t *numbers;
     int io, rv;
 
-    (void)txn_pages_at(t, 0, &numbers); /* where it begins */
-    rv = begin_at(c, &t->pages, from, &io);
-    for (unsigned i = 0; rv == 0 && i < t->n; i++) {
+    (void)txn_pages_at(t, done, &numbers); /* where it begins */
+    rv = begin_at(c, &t->pages, from + done, &io);
+    for (unsigned i = done; rv == 0 && i < t->n; i++) {
         const struct rows_source source = source_of(c, from + 1 + i);
         uint32_t n = txn_pages_at(t, i, &numbers);
         rv = tell_rows(c, &t->pages, numbers, n, &source, &io);

@@ -32,6 +32,7 @@ struct capture {
     struct rows_diff *rows;
     bool learnt; /* `rows` knows the database as it is after this txid: */
     uint64_t learnt_at;
+    struct buf held; /* The unfinished events of one transaction. */
     struct lines lines;
     bool open;       /* `lines` is */
     uint64_t upto;   /* transactions that may be shown: told, or given up */
@@ -43,7 +44,15 @@ struct capture {
     struct lines_shown shown; /* the loop's, while a job uses `lines` */
     struct lines_shown next;  /* waits until that is applied */
     bool failed_said;
-    uint64_t slow_until_us, waits_since_us, open_at_us;
+    uint64_t slow_until_us, open_at_us;
+    struct {
+        uint64_t since_us; /* It is 0 while no writer waits for events. */
+        uint64_t upto;     /* The wait starts again when `upto` advances. */
+    } wait;
+    struct capture_job *job; /* This job is writing events on the pool. */
+    /* The job runs beside other jobs. The flag is cleared only while there is
+     * no db->job, so those jobs may read it. */
+    bool detached;
     uint64_t read_at; /* txid + 1 at which it was read ahead last */
 };
 
@@ -56,11 +65,12 @@ void capture_free(struct capture *c);
 int capture_learn(struct capture *c, const struct rows_pages *pages,
                   uint64_t from);
 
-/* The transactions of `t` follow upon `from`. Returns 0: their lines are
- * durable. ERR_BUSY: a page cannot be read now, and nothing has happened.
- * Anything else: they have no lines, and `why` says it. */
+/* The transactions of `t` follow upon `from`, and an earlier call has handled
+ * the first `done` of them. Returns 0: their lines are durable. ERR_BUSY: a
+ * page cannot be read now, and nothing has happened. Anything else: they have
+ * no lines, and `why` says it. */
 int capture_txns(struct capture *c, struct txn_pages *t, uint64_t from,
-                 char *why, size_t size);
+                 unsigned done, char *why, size_t size);
 
 /* The same for one step from `from` to `to`, which writes these pages. */
 int capture_image(struct capture *c, const struct rows_pages *pages,

@@ -16,10 +16,12 @@
 #include "node/changes/changes_internal.h"
 #include "node/changes/follow.h"
 #include "node/core/job.h"
+#include "node/core/wake.h"
 #include "replication/proposals.h"
 
 #define KEEP_BYTES (1ull << 30) /* where no flag says it */
 #define WAIT_MAX_US 5000000u    /* for an answer, while nothing can be told */
+#define DETACH_US 3000000u      /* A writer waits this long for an event job. */
 #define RETRY_FULL_US 1000000u  /* there was no room for lines */
 #define SEEN_US 2000u /* a program here shows its commit, and says nothing */
 
@@ -55,6 +57,11 @@ void changes_see(const struct database *db, struct pane_database *out)
         out->changes_lines = c->counted.events;
         out->changes_lost = c->counted.lost;
     }
+}
+
+bool changes_busy(const struct database *db)
+{
+    return db->capture != NULL && db->capture->job != NULL;
 }
 
 void changes_close(struct database *db)
@@ -142,25 +149,6 @@ void changes_show(struct node *n, struct database *db)
     }
 }
 
-/* -changes-skip may use any name that the database has had on this node,
- * including the one in its -db-path flag. */
-static int open_skip(const struct node *n, const struct database *db)
-{
-    const struct options *o = n->options;
-    struct skip *skip = &db->capture->skip;
-    char uuid[UUID_TEXT_BYTES];
-    int rv;
-
-    uuid_text(&db->m->uuid, uuid);
-    rv = skip_open(skip, o->changes, uuid);
-    for (unsigned i = 0; rv == 0 && i < o->n_dbs; i++) {
-        if (strcmp(o->dbs[i].path, db->path) == 0) {
-            rv = skip_add_database(skip, o->dbs[i].name);
-        }
-    }
-    return rv != 0 ? rv : skip_add_database(skip, db->name);
-}
-
 static bool open_lines(struct node *n, struct database *db)
 {
     struct capture *c = db->capture;
@@ -172,7 +160,7 @@ static bool open_lines(struct node *n, struct database *db)
         return c->open;
     }
     c->open_at_us = now + RETRY_FULL_US;
-    rv = open_skip(n, db);
+    rv = changes_skip_open(n, db);
     if (rv != 0) {
         snprintf(why, sizeof why, "%s/.skip: %s", n->options->changes,
                  err_str(rv));
@@ -228,21 +216,54 @@ static void say_gap(struct node *n, struct database *db)
     }
 }
 
-/* Who waits for an answer gets it, lines or not. */
-static void bound_waiting(struct database *db)
+static bool is_placed(const struct database *db)
+{
+    return db->state == DB_READY && db->placed && !db->look_again;
+}
+
+static bool commit_waits(const struct database *db)
+{
+    return proposal_waits(db) || who_resumes(db) != NULL;
+}
+
+/* Returns true if a writer has waited `limit_us` for the same events. */
+static bool has_waited(struct database *db, bool waits, uint64_t limit_us)
 {
     struct capture *c = db->capture;
     uint64_t now = db->env->now_us(db->env->data);
 
-    if (!proposal_waits(db) && who_resumes(db) == NULL) {
-        c->waits_since_us = 0;
-    } else if (c->waits_since_us == 0) {
-        c->waits_since_us = now;
-    } else if (now - c->waits_since_us > WAIT_MAX_US) {
-        c->upto = db->m->position.txid;
-        c->waits_since_us = 0;
-    } else {
-        db->env->wake_after(db->env->data, db, RETRY_US);
+    if (!waits || c->upto >= db->m->position.txid) {
+        c->wait.since_us = 0;
+        return false;
+    }
+    if (c->wait.since_us == 0 || c->wait.upto != c->upto) {
+        c->wait.since_us = now;
+        c->wait.upto = c->upto;
+    }
+    if (now - c->wait.since_us >= limit_us) {
+        return true;
+    }
+    db->env->wake_after(db->env->data, db, RETRY_US);
+    return false;
+}
+
+/* A job must not delay commits, or writers that wait for the lock, for long. */
+static void step_during_job(struct node *n, struct database *db)
+{
+    struct capture *c = db->capture;
+
+    if (c->job == NULL && db->job_beside && c->open && is_placed(db) &&
+        db->applied.txid == c->upto &&
+        has_waited(db, commit_waits(db), DETACH_US)) {
+        changes_tell_beside(n, db, db->applied.txid);
+    }
+    if (c->job != NULL) {
+        bool waits = commit_waits(db) || !list_empty(&db->chain.proposals) ||
+                     !list_empty(&db->waiters);
+        changes_admit(db);
+        if (has_waited(db, waits, DETACH_US)) {
+            changes_detach_job(db);
+        }
     }
 }
 
@@ -256,7 +277,7 @@ static void step_ready(struct node *n, struct database *db)
         c->upto = applied;
     }
     if (applied == c->upto && changes_pending(db, applied + 1) != NULL &&
-        (proposal_waits(db) || who_resumes(db) != NULL)) {
+        commit_waits(db)) {
         changes_tell_pending(n, db);
     } else if (c->lines.last < c->upto) {
         say_gap(n, db);
@@ -290,6 +311,10 @@ static bool begin(struct node *n, struct database *db)
         db->env->wake_after(db->env->data, db, RETRY_FULL_US);
         return false;
     }
+    if (changes_skip_update(n, db->capture) != 0) {
+        node_fatal(n, "out of memory");
+        return false;
+    }
     return true;
 }
 
@@ -308,22 +333,32 @@ bool changes_may_show(void *data, struct database *db, uint64_t txid)
     return db->capture != NULL && txid <= db->capture->upto;
 }
 
-void changes_step(struct node *n, struct database *db)
+static void step_without_job(struct node *n, struct database *db)
 {
-    const struct session *s;
+    const struct session *s = who_resumes(db);
 
-    if (!is_on(n) || n->groups == NULL || db->m == NULL || db->job != NULL ||
-        !begin(n, db)) {
-        return;
-    }
-    s = who_resumes(db);
-    if (db->state == DB_READY && db->placed && !db->look_again) {
+    db->capture->detached = false;
+    if (is_placed(db)) {
         step_ready(n, db);
     } else if (db->state == DB_OPENING && s != NULL) {
-        changes_tell_resumed(n, db, s->resume.base.txid);
+        changes_tell_beside(n, db, s->resume.base.txid);
     }
-    if (db->job == NULL) {
-        bound_waiting(db);
+    /* If no job can start, the commit is answered and its events are a gap. */
+    if (db->job == NULL && has_waited(db, commit_waits(db), WAIT_MAX_US)) {
+        db->capture->upto = db->m->position.txid;
+    }
+}
+
+void changes_step(struct node *n, struct database *db)
+{
+    if (!is_on(n) || n->groups == NULL || db->m == NULL) {
+        return;
+    }
+    if (db->job == NULL && !changes_busy(db) && begin(n, db)) {
+        step_without_job(n, db);
+    }
+    if (db->capture != NULL && (db->job != NULL || changes_busy(db))) {
+        step_during_job(n, db);
     }
 }
 
@@ -332,8 +367,9 @@ void changes_tell(struct node *n, struct database *db)
     const struct pending *p =
         LIST_ENTRY(db->pending.next, struct pending, link);
 
-    if (is_on(n) && db->capture != NULL &&
+    if (is_on(n) && db->capture != NULL && !db->capture->detached &&
         p->position.txid > db->capture->upto) {
         changes_tell_pending(n, db);
+        node_wake(n, db); /* changes_step() watches a job on the pool. */
     }
 }

@@ -3,7 +3,9 @@
  *   accepted --told--> a session may publish it, or the applier appends it
  *
  * So whatever dies, the file of a database is never ahead of its lines; what
- * the lines have already is not told again. */
+ * the lines have already is not told again. The exception is a job that keeps
+ * a writer waiting for too long: commits then overtake their events (jobs.c).
+ */
 #ifndef NODE_CHANGES_H
 #define NODE_CHANGES_H
 
@@ -23,6 +25,9 @@ void changes_see(const struct database *db, struct pane_database *out);
 /* Calls `each` with one line for each problem that an operator should fix. */
 typedef void (*changes_warning_cb)(void *arg, const char *text);
 void changes_warnings(const struct node *n, changes_warning_cb each, void *arg);
+/* Returns true while a job writes events. That job need not be db->job, and the
+ * database must not be closed before it ends. */
+bool changes_busy(const struct database *db);
 /* Nothing uses it any more. */
 void changes_close(struct database *db);
 

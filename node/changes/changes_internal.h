@@ -13,9 +13,13 @@ struct pending *changes_pending(const struct database *db, uint64_t txid);
 
 /* What is pending, from the state of the file on. */
 void changes_tell_pending(struct node *n, struct database *db);
-/* The one behind `base`, whose session waits for its answer. The file cannot be
- * opened before the session has published it, so it is only looked at. */
-void changes_tell_resumed(struct node *n, struct database *db, uint64_t base);
+/* Starts a job for the transaction after `base` without using db->apply. Either
+ * a session keeps the file from being opened, or a job_beside is running. */
+void changes_tell_beside(struct node *n, struct database *db, uint64_t base);
+/* Lets commits continue until the current round of capture.job ends. */
+void changes_detach_job(struct database *db);
+/* Gives new transactions to capture.job, if commits continue beside it. */
+void changes_admit(struct database *db);
 /* Read the database, so that the first transaction need not wait for it: once
  * for each state that has come other than by a transaction. */
 void changes_read_ahead(struct node *n, struct database *db);
@@ -27,7 +31,18 @@ void changes_say_lost(struct capture *c, const char *why);
 /* Who listens may have what is durable and applied. */
 void changes_show(struct node *n, struct database *db);
 
+/* ---- skip_names.c ---- */
+
+/* Loads and records the names of the database. Returns 0 or an error. */
+int changes_skip_open(const struct node *n, const struct database *db);
+/* Applies the patterns that may name a database whose rename this node has
+ * missed. No job may be running. Returns 0 or -ENOMEM. */
+int changes_skip_update(const struct node *n, struct capture *c);
+
 /* ---- problems.c ---- */
+
+/* Logs that changes_skip_update() has applied a pattern to this database. */
+void changes_log_assumed(const struct capture *c, const char *pattern);
 
 /* Takes over the report of a finished job and logs the new problems. */
 void changes_take_report(const struct node *n, struct database *db);

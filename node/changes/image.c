@@ -79,7 +79,8 @@ void changes_of_image(struct database *db, uint32_t pages, uint64_t txid)
     struct step s = {.apply = db->apply, .after = pages};
     int rv;
 
-    if (c == NULL || !c->open || !db->placed || txid <= c->lines.last) {
+    if (c == NULL || c->detached || !c->open || !db->placed ||
+        txid <= c->lines.last) {
         return;
     }
     s.before = apply_pages(db->apply);

@@ -1,13 +1,24 @@
-/* What is told, on the pool or, when it is little, on the loop. */
+/* Writes the events of accepted transactions, on the pool or, if they are
+ * small, on the loop.
+ *
+ * A job on the pool starts as db->job, so the file stays as it is. If a writer
+ * has waited too long, the job is detached: it continues on a snapshot, and
+ * keeps copies of the transactions that commit meanwhile. It writes their
+ * events in further rounds, from the same snapshot. New transactions wait for
+ * each round again, so that the job ends even if the writers never pause. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/err.h"
+#include "base/failpoint.h"
+#include "base/log.h"
+#include "node/changes/base_state.h"
 #include "node/changes/capture.h"
 #include "node/changes/changes_internal.h"
 #include "node/core/job.h"
+#include "node/core/wake.h"
 #include "replication/file_position.h"
 #include "replication/slot_kept.h"
 
@@ -16,6 +27,11 @@
 #define HERE_BYTES (64u << 10) /* so few are told by the loop itself */
 #define SLOW_US 20000u         /* but not after one took so long: */
 #define SLOW_FOR_US 1000000u
+/* A small transaction can drop a large table. The loop then abandons the job
+ * after this time, and the pool repeats it. */
+#define HERE_US_MAX 200000u
+/* A detached job keeps this much of later transactions; the rest is a gap. */
+#define BACKLOG_BYTES (256u << 20)
 
 struct pending *changes_pending(const struct database *db, uint64_t txid)
 {
@@ -28,132 +44,69 @@ struct pending *changes_pending(const struct database *db, uint64_t txid)
     return NULL;
 }
 
-/* ---- telling ------------------------------------------------------------- */
+/* ---- the transactions of a job ------------------------------------------- */
 
 struct capture_job {
     struct job job;
-    struct list pending; /* taken from the database for the time */
-    uint64_t from;
-    uint32_t page_size;
-    bool looks; /* at a file that a session keeps from being opened */
-    struct apply *apply;
+    struct base_state base;
+    uint64_t from;      /* The txid of `base`. */
+    struct list copies; /* The loop appends the transactions after `from`. */
+    unsigned n_copies;
+    size_t backlog_bytes; /* The size of the copies made since detaching. */
+    struct pending *
+        *round; /* The pool reads the first `n_round` copies here. */
+    unsigned n_round;
+    unsigned n_done;      /* Earlier rounds have handled this many. */
+    uint64_t deadline_us; /* It is 0 unless the job runs on the loop. */
+    bool admits;          /* Transactions commit without waiting for events. */
 };
 
-/* What is damaged must not be told as if it were a row. */
-static int read_page(void *data, uint32_t number, uint8_t *image)
-{
-    struct capture_job *j = data;
-    const struct checksum *sum = &j->job.db->checksum;
-    int rv = apply_read(j->apply, number, image);
-
-    if (rv == 0 && !j->looks && number <= sum->pages &&
-        page_hash(number, image, j->page_size) != sum->hashes[number - 1]) {
-        return ERR_MISMATCH;
-    }
-    return rv;
-}
-
-static void run_capture(struct job *job)
-{
-    struct capture_job *j = LIST_ENTRY(job, struct capture_job, job);
-    struct pending *list[JOB_COUNT];
-    struct txn_pages pages;
-    unsigned n = 0;
-
-    for (struct list *l = j->pending.next; l != &j->pending; l = l->next) {
-        list[n++] = LIST_ENTRY(l, struct pending, link);
-    }
-    if (j->looks) {
-        job->rv = apply_look(job->db->path, &j->apply);
-        if (job->rv != 0) {
-            return;
-        }
-    }
-    if (j->apply != NULL) {
-        j->page_size = apply_page_size(j->apply);
-    }
-    job->rv = txn_pages_open(&pages, list, n, j->page_size,
-                             j->apply == NULL ? 0 : apply_pages(j->apply),
-                             read_page, j);
-    if (job->rv == 0) {
-        job->rv = capture_txns(job->db->capture, &pages, j->from, job->text,
-                               sizeof job->text);
-    }
-    txn_pages_close(&pages);
-    if (j->looks) {
-        apply_close(j->apply, false);
-    }
-}
-
-/* Back to the front, unless the database has gone elsewhere meanwhile. */
-static void put_back(struct database *db, struct capture_job *j)
-{
-    struct list *next = list_first(&db->pending), *l;
-    uint64_t follows =
-        next != NULL    ? LIST_ENTRY(next, struct pending, link)->position.txid
-        : db->m != NULL ? db->m->position.txid + 1
-                        : 0;
-
-    while ((l = list_first(&j->pending)) != NULL) {
-        struct pending *p;
-        l = j->pending.prev;
-        p = LIST_ENTRY(l, struct pending, link);
-        list_remove(l);
-        if (p->position.txid + 1 == follows) {
-            list_push_front(&db->pending, l);
-            follows--;
-        } else {
-            pending_free(db, p);
-        }
-    }
-}
-
-static void capture_done(struct job *job)
-{
-    struct capture_job *j = LIST_ENTRY(job, struct capture_job, job);
-    struct database *db = job->db;
-    struct capture *c = db->capture;
-    uint64_t last =
-        LIST_ENTRY(j->pending.prev, struct pending, link)->position.txid;
-
-    put_back(db, j);
-    changes_show(job->node, db);
-    if (job->rv == ERR_BUSY) {
-        db->env->wake_after(db->env->data, db, RETRY_US);
-    } else {
-        c->upto = last;
-        if (job->rv != 0) {
-            changes_say_lost(
-                c, job->text[0] != '\0' ? job->text : err_str(job->rv));
-        } else {
-            c->failed_said = false;
-        }
-    }
-    free(j);
-}
-
-/* Takes transactions from the front of what waits to be applied. */
-static size_t take_pending(struct database *db, struct capture_job *j)
+static size_t size_of(const struct pending *p)
 {
     size_t bytes = 0;
-    struct list *l;
 
-    for (unsigned n = 0; n < JOB_COUNT && bytes < JOB_BYTES &&
-                         (l = list_first(&db->pending)) != NULL;
-         n++) {
-        const struct pending *p = LIST_ENTRY(l, struct pending, link);
-        for (unsigned i = 0; i < p->n_entries; i++) {
-            bytes += p->entries[i].len;
-        }
-        j->page_size = j->page_size != 0 ? j->page_size : p->page_size;
-        list_remove(l);
-        list_push(&j->pending, l);
+    for (unsigned i = 0; i < p->n_entries; i++) {
+        bytes += p->entries[i].len;
     }
     return bytes;
 }
 
+/* Copies the pending transactions that follow those of the job, until one of
+ * the limits is reached. Returns their size. */
+static size_t copy_pending(struct capture_job *j, unsigned count_max,
+                           size_t bytes_max)
+{
+    struct database *db = j->job.db;
+    size_t bytes = 0;
+
+    for (struct list *l = db->pending.next;
+         l != &db->pending && j->n_copies < count_max && bytes < bytes_max;
+         l = l->next) {
+        const struct pending *p = LIST_ENTRY(l, struct pending, link);
+        if (p->position.txid == j->from + j->n_copies + 1) {
+            list_push(&j->copies, &pending_copy(db, p)->link);
+            j->n_copies++;
+            bytes += size_of(p);
+        }
+    }
+    return bytes;
+}
+
+static void free_job(struct capture_job *j)
+{
+    struct list *l;
+
+    while ((l = list_pop(&j->copies)) != NULL) {
+        pending_free(j->job.db, LIST_ENTRY(l, struct pending, link));
+    }
+    base_state_close(&j->base);
+    free(j->round);
+    free(j);
+}
+
+/* Returns NULL if the file cannot be read now. */
 static struct capture_job *new_job(struct node *n, struct database *db,
-                                   uint64_t from)
+                                   uint64_t from, bool own_handle)
 {
     struct capture_job *j = calloc(1, sizeof *j);
 
@@ -161,16 +114,184 @@ static struct capture_job *new_job(struct node *n, struct database *db,
         node_fatal(n, "out of memory");
         return NULL;
     }
-    list_init(&j->pending);
+    list_init(&j->copies);
+    j->job.node = n;
+    j->job.db = db;
     j->from = from;
-    j->apply = db->apply;
+    if (base_state_open(&j->base, db, own_handle) != 0) {
+        free_job(j);
+        db->env->wake_after(db->env->data, db, RETRY_US);
+        return NULL;
+    }
     return j;
 }
+
+/* ---- one round ----------------------------------------------------------- */
+
+static int read_page(void *data, uint32_t number, uint8_t *image)
+{
+    struct capture_job *j = data;
+    struct node *n = j->job.node;
+
+    if (j->deadline_us != 0 && n->env.now_us(n) > j->deadline_us) {
+        return ERR_BUSY;
+    }
+    return base_state_read(&j->base, number, image);
+}
+
+static bool begin_round(struct capture_job *j)
+{
+    free(j->round);
+    j->round = calloc(j->n_copies, sizeof(struct pending *));
+    if (j->round == NULL) {
+        node_fatal(j->job.node, "out of memory");
+        return false;
+    }
+    j->n_round = 0;
+    for (struct list *l = j->copies.next; l != &j->copies; l = l->next) {
+        j->round[j->n_round++] = LIST_ENTRY(l, struct pending, link);
+    }
+    j->job.text[0] = '\0';
+    return true;
+}
+
+static void run_round(struct capture_job *j)
+{
+    struct job *job = &j->job;
+    uint32_t page_size = j->base.page_size;
+    struct txn_pages pages;
+
+    for (unsigned i = 0; page_size == 0 && i < j->n_round; i++) {
+        page_size = j->round[i]->page_size;
+    }
+    job->rv = txn_pages_open(&pages, j->round, j->n_round, page_size,
+                             j->base.pages, read_page, j);
+    if (job->rv == 0) {
+        job->rv = capture_txns(job->db->capture, &pages, j->from, j->n_done,
+                               job->text, sizeof job->text);
+    }
+    txn_pages_close(&pages);
+}
+
+static void end_round(struct capture_job *j)
+{
+    struct job *job = &j->job;
+    struct database *db = job->db;
+    struct capture *c = db->capture;
+
+    changes_show(job->node, db);
+    node_wake(job->node, db);
+    if (job->rv == ERR_BUSY) {
+        db->env->wake_after(db->env->data, db, RETRY_US);
+        return;
+    }
+    j->n_done = j->n_round;
+    if (c->upto < j->from + j->n_done) {
+        c->upto = j->from + j->n_done;
+    }
+    if (job->rv != 0) {
+        changes_say_lost(c,
+                         job->text[0] != '\0' ? job->text : err_str(job->rv));
+    } else {
+        c->failed_said = false;
+    }
+}
+
+/* ---- on the pool --------------------------------------------------------- */
+
+static void queue_round(struct capture_job *j);
+
+static void on_work(uv_work_t *work)
+{
+    FAILPOINT("changes.job");
+    run_round(work->data);
+}
+
+static void on_done(uv_work_t *work, int status)
+{
+    struct capture_job *j = work->data;
+    struct database *db = j->job.db;
+
+    (void)status;
+    db->capture->job = NULL;
+    if (db->job == j) {
+        db->job = NULL;
+    }
+    j->admits = false;
+    end_round(j);
+    if (db->capture->detached && j->n_done < j->n_copies) {
+        queue_round(j);
+    } else {
+        free_job(j);
+    }
+}
+
+/* job_start() is not used, because db->job may be another job by the end. */
+static void queue_round(struct capture_job *j)
+{
+    struct node *n = j->job.node;
+    struct database *db = j->job.db;
+
+    j->job.work.data = j;
+    if (!begin_round(j) ||
+        uv_queue_work(n->loop, &j->job.work, on_work, on_done) != 0) {
+        node_fatal(n, "the thread pool takes no more work");
+        free_job(j);
+        return;
+    }
+    db->capture->job = j;
+    if (db->job == NULL && !db->capture->detached) {
+        db->job = j;
+        db->health.job_us = n->env.now_us(n);
+    }
+}
+
+void changes_admit(struct database *db)
+{
+    struct capture *c = db->capture;
+    struct capture_job *j = c->job;
+
+    if (!j->admits || db->m == NULL) {
+        return;
+    }
+    if (j->backlog_bytes < BACKLOG_BYTES) {
+        j->backlog_bytes +=
+            copy_pending(j, UINT_MAX, BACKLOG_BYTES - j->backlog_bytes);
+    }
+    if (c->upto < db->m->position.txid) {
+        c->upto = db->m->position.txid;
+    }
+}
+
+void changes_detach_job(struct database *db)
+{
+    struct capture *c = db->capture;
+    struct capture_job *j = c->job;
+
+    if (!c->detached) {
+        if (!base_state_detach(&j->base)) {
+            db->env->wake_after(db->env->data, db, RETRY_US);
+            return;
+        }
+        log_info("changes_late",
+                 "db=%s after=%" PRIu64
+                 " why=\"the events take long to write, so commits continue "
+                 "and the events follow\"",
+                 db->name, j->from);
+    }
+    c->detached = j->admits = true;
+    if (db->job == j) {
+        db->job = NULL;
+    }
+    changes_admit(db);
+}
+
+/* ---- starting ------------------------------------------------------------ */
 
 /* A few lines take less than a change of threads, unless the disk is slow. */
 void changes_tell_pending(struct node *n, struct database *db)
 {
-    struct capture_job *j = new_job(n, db, db->applied.txid);
+    struct capture_job *j = new_job(n, db, db->applied.txid, false);
     struct capture *c = db->capture;
     uint64_t started = n->env.now_us(n);
     size_t bytes;
@@ -178,16 +299,40 @@ void changes_tell_pending(struct node *n, struct database *db)
     if (j == NULL) {
         return;
     }
-    bytes = take_pending(db, j);
-    if (c->learnt && c->learnt_at == j->from && bytes <= HERE_BYTES &&
-        started >= c->slow_until_us) {
-        job_run_here(n, db, &j->job, run_capture, capture_done);
-        if (n->env.now_us(n) - started > SLOW_US) {
-            c->slow_until_us = started + SLOW_FOR_US;
-        }
-    } else {
-        job_start(n, db, &j->job, run_capture, capture_done);
+    bytes = copy_pending(j, JOB_COUNT, JOB_BYTES);
+    if (j->n_copies > 0 && (!c->learnt || c->learnt_at != j->from ||
+                            bytes > HERE_BYTES || started < c->slow_until_us)) {
+        queue_round(j);
+        return;
     }
+    j->deadline_us = started + HERE_US_MAX;
+    if (j->n_copies > 0 && begin_round(j)) {
+        run_round(j);
+        end_round(j);
+    }
+    free_job(j);
+    if (n->env.now_us(n) - started > SLOW_US) {
+        c->slow_until_us = n->env.now_us(n) + SLOW_FOR_US;
+    }
+}
+
+void changes_tell_beside(struct node *n, struct database *db, uint64_t base)
+{
+    struct capture_job *j;
+
+    if (changes_pending(db, base + 1) == NULL) {
+        db->capture->upto = base + 1; /* the log has forgotten it */
+        return;
+    }
+    j = new_job(n, db, base, true);
+    if (j == NULL) {
+        return;
+    }
+    (void)copy_pending(j, 1, JOB_BYTES);
+    if (db->job != NULL) {
+        db->capture->detached = j->admits = base_state_detach(&j->base);
+    }
+    queue_round(j);
 }
 
 /* ---- reading ahead ------------------------------------------------------- */
@@ -204,8 +349,8 @@ static void run_learn(struct job *job)
     struct capture_job *j = LIST_ENTRY(job, struct capture_job, job);
     struct rows_pages pages = {.data = j,
                                .get = get_page,
-                               .count = {apply_pages(j->apply), 0},
-                               .page_size = j->page_size};
+                               .count = {j->base.pages, 0},
+                               .page_size = j->base.page_size};
 
     job->rv = rows_pages_measure(&pages, ROWS_BEFORE);
     if (job->rv == 0) {
@@ -215,7 +360,7 @@ static void run_learn(struct job *job)
 
 static void learn_done(struct job *job)
 {
-    free(LIST_ENTRY(job, struct capture_job, job));
+    free_job(LIST_ENTRY(job, struct capture_job, job));
 }
 
 /* Once for each state that comes other than by a transaction. */
@@ -230,26 +375,8 @@ void changes_read_ahead(struct node *n, struct database *db)
         return;
     }
     c->read_at = applied + 1;
-    j = new_job(n, db, applied);
+    j = new_job(n, db, applied, false);
     if (j != NULL) {
-        j->page_size = apply_page_size(db->apply);
         job_start(n, db, &j->job, run_learn, learn_done);
     }
-}
-
-/* The job has a copy: by what is pending the file is placed later. */
-void changes_tell_resumed(struct node *n, struct database *db, uint64_t base)
-{
-    const struct pending *p = changes_pending(db, base + 1);
-    struct capture_job *j = p == NULL ? NULL : new_job(n, db, base);
-    struct pending *copy;
-
-    if (j == NULL) {
-        db->capture->upto = base + 1; /* the log has forgotten it */
-        return;
-    }
-    copy = pending_copy(db, p);
-    list_push(&j->pending, &copy->link);
-    j->looks = true;
-    job_start(n, db, &j->job, run_capture, capture_done);
 }

@@ -51,10 +51,27 @@ static void report_unmatched(const struct node *n, changes_warning_cb each,
     }
 }
 
+#define ASSUMED_TEXT                                                          \
+    "-changes-skip names a database that was renamed or dropped before this " \
+    "node hosted it, so the pattern applies to all databases. Use the name "  \
+    "that marmot status shows"
+
+void changes_log_assumed(const struct capture *c, const char *pattern)
+{
+    log_warn("changes_skip_assumed", "db=%s pattern=\"%s\" why=\"%s\"", c->name,
+             pattern, ASSUMED_TEXT);
+}
+
 void changes_warnings(const struct node *n, changes_warning_cb each, void *arg)
 {
+    bool assumed = false;
+
     for_each_database (db, n) {
         report_unreadable(db, each, arg);
+        assumed |= db->capture != NULL && db->capture->skip.assumed != NULL;
+    }
+    if (assumed) {
+        each(arg, ASSUMED_TEXT);
     }
     report_unmatched(n, each, arg);
 }

@@ -12,6 +12,7 @@
 void skip_close(struct skip *s)
 {
     json_decref(s->names);
+    json_decref(s->assumed);
     free(s->path);
 }
 
@@ -89,15 +90,29 @@ int skip_add_database(struct skip *s, const char *name)
     return rv != 0 ? rv : skip_save(s);
 }
 
-/* Tests TABLE or TABLE.COLUMN under each name of the database. If memory runs
- * out, the answer is true, so that nothing is disclosed. */
-static bool matches(const struct skip *s, const char *name, bool *matched)
+int skip_assume(struct skip *s, const char *name)
+{
+    s->assumed = s->assumed != NULL ? s->assumed : json_object();
+    return json_object_set_new_nocheck(s->assumed, name, json_true()) == 0
+               ? 0
+               : -ENOMEM;
+}
+
+bool skip_assumes(const struct skip *s, const char *name)
+{
+    return json_object_get(s->assumed, name) != NULL;
+}
+
+/* Tests TABLE or TABLE.COLUMN under each of these database names. If memory
+ * runs out, the answer is true, so that nothing is disclosed. */
+static bool matches_in(const struct skip *s, json_t *databases,
+                       const char *name, bool *matched)
 {
     const char *db;
     json_t *unused;
     bool found = false;
 
-    json_object_foreach(json_object_get(s->names, "databases"), db, unused)
+    json_object_foreach(databases, db, unused)
     {
         char *full;
         if (asprintf(&full, "%s.%s", db, name) < 0) {
@@ -111,6 +126,14 @@ static bool matches(const struct skip *s, const char *name, bool *matched)
         free(full);
     }
     return found;
+}
+
+static bool matches(const struct skip *s, const char *name, bool *matched)
+{
+    bool found =
+        matches_in(s, json_object_get(s->names, "databases"), name, matched);
+
+    return matches_in(s, s->assumed, name, matched) || found;
 }
 
 static json_t *former_names(const struct skip *s, const char *name)
@@ -176,21 +199,155 @@ static int apply_to_column(struct skip *s, struct rows_table *t, unsigned i,
     return rv;
 }
 
-int skip_apply(struct skip *s, struct rows_schema *schema, bool *matched)
+/* ---- renames that the node has not processed one by one ------------------
+ *
+ * An element of "tables" has the table's rowid in sqlite_schema as "entry",
+ * "skipped" for the whole table, and "columns", which maps each column name to
+ * whether the column is skipped. It is null if the table skips nothing. */
+
+static json_t *describe(const struct rows_table *t, bool skipped)
 {
+    json_t *columns = json_object();
+
+    for (unsigned i = 0; i < t->n_columns; i++) {
+        if (json_object_set_new(columns, t->columns[i].name,
+                                json_boolean(t->columns[i].skipped)) != 0) {
+            json_decref(columns);
+            return NULL;
+        }
+    }
+    return json_pack("{s:I,s:b,s:o}", "entry", (json_int_t)t->entry, "skipped",
+                     skipped, "columns", columns);
+}
+
+static bool has_column(const struct rows_table *t, const char *name)
+{
+    for (unsigned i = 0; i < t->n_columns; i++) {
+        if (strcmp(t->columns[i].name, name) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* VACUUM changes the entry, and a migration changes the columns. */
+static bool resembles(const struct rows_table *t, const json_t *old)
+{
+    const json_t *columns = json_object_get(old, "columns");
+    size_t same = 0;
+
+    for (unsigned i = 0; i < t->n_columns; i++) {
+        same += json_object_get(columns, t->columns[i].name) != NULL;
+    }
+    return same > 0 &&
+           (same == json_object_size(columns) ||
+            json_integer_value(json_object_get(old, "entry")) == t->entry);
+}
+
+static int rename_column(struct skip *s, const char *table, const char *column,
+                         const struct rows_table *t, unsigned i)
+{
+    char *to = column_name(t, i), *from;
+    int rv = -ENOMEM;
+
+    if (to != NULL && asprintf(&from, "%s.%s", table, column) >= 0) {
+        rv = add_rename(s, from, to);
+        free(from);
+    }
+    free(to);
+    return rv;
+}
+
+/* If a skipped column is gone, any new column may be that column. */
+static int inherit(struct skip *s, const char *name, const json_t *old,
+                   const struct rows_table *t)
+{
+    json_t *columns = json_object_get(old, "columns"), *skipped;
+    const char *column;
+    int rv = json_is_true(json_object_get(old, "skipped"))
+                 ? add_rename(s, name, t->name)
+                 : 0;
+
+    json_object_foreach(columns, column, skipped)
+    {
+        bool gone = !has_column(t, column);
+        for (unsigned i = 0;
+             rv == 0 && json_is_true(skipped) && i < t->n_columns; i++) {
+            const char *now = t->columns[i].name;
+            if (gone ? json_object_get(columns, now) == NULL
+                     : strcmp(now, column) == 0) {
+                rv = rename_column(s, name, column, t, i);
+            }
+        }
+    }
+    return rv;
+}
+
+static int infer_renames(struct skip *s, const struct rows_schema *schema)
+{
+    json_t *tables = json_object_get(s->names, "tables"), *old;
+    const char *name;
     int rv = 0;
 
-    for (unsigned i = 0; rv == 0 && s->patterns->n > 0 && i < schema->n; i++) {
-        struct rows_table *t = &schema->tables[i];
-        bool any_left = t->unreadable;
-        if (t->former != NULL && t->former->skipped) {
-            rv = add_rename(s, t->former->name, t->name);
+    json_object_foreach(tables, name, old)
+    {
+        for (unsigned i = 0; rv == 0 && json_is_object(old) && i < schema->n;
+             i++) {
+            const struct rows_table *t = &schema->tables[i];
+            if (strcmp(t->name, name) == 0 ||
+                (json_object_get(tables, t->name) == NULL &&
+                 resembles(t, old))) {
+                rv = inherit(s, name, old, t);
+            }
         }
-        for (unsigned k = 0; rv == 0 && k < t->n_columns; k++) {
-            rv = apply_to_column(s, t, k, matched);
-            any_left = any_left || !t->columns[k].skipped;
-        }
-        t->skipped = is_skipped(s, t->name, matched) || !any_left;
     }
+    return rv;
+}
+
+/* ---- a schema ------------------------------------------------------------ */
+
+/* Also describes the table in `tables`. */
+static int apply_to_table(struct skip *s, struct rows_table *t, bool *matched,
+                          json_t *tables)
+{
+    unsigned n_skipped = 0;
+    bool by_name;
+    int rv = t->former != NULL && t->former->skipped
+                 ? add_rename(s, t->former->name, t->name)
+                 : 0;
+
+    for (unsigned i = 0; rv == 0 && i < t->n_columns; i++) {
+        rv = apply_to_column(s, t, i, matched);
+        n_skipped += t->columns[i].skipped;
+    }
+    by_name = is_skipped(s, t->name, matched);
+    t->skipped = by_name || (!t->unreadable && n_skipped == t->n_columns);
+    if (rv == 0 &&
+        json_object_set_new(tables, t->name,
+                            by_name || n_skipped > 0 ? describe(t, by_name)
+                                                     : json_null()) != 0) {
+        return -ENOMEM;
+    }
+    return rv;
+}
+
+int skip_apply(struct skip *s, struct rows_schema *schema, bool *matched)
+{
+    json_t *tables;
+    int rv;
+
+    if (s->patterns->n == 0) {
+        return 0;
+    }
+    tables = json_object();
+    rv = s->jumped ? infer_renames(s, schema) : 0;
+    for (unsigned i = 0; rv == 0 && i < schema->n; i++) {
+        rv = apply_to_table(s, &schema->tables[i], matched, tables);
+    }
+    if (rv == 0 && !json_equal(tables, json_object_get(s->names, "tables"))) {
+        s->unsaved = true;
+        rv = json_object_set(s->names, "tables", tables) == 0 ? 0 : -ENOMEM;
+    }
+    json_decref(tables);
     return rv;
 }

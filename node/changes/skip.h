@@ -13,8 +13,16 @@
 struct skip {
     const struct capture_skip *patterns;
     /* This object has the database's names as the keys of "databases". In
-     * "renamed", each TABLE or TABLE.COLUMN has its former names as keys. */
+     * "renamed", each TABLE or TABLE.COLUMN has its former names as keys.
+     * "tables" describes the tables of the latest schema. */
     json_t *names;
+    /* The keys are names that the database may have had. They are not stored,
+     * and the object is NULL while there are none. */
+    json_t *assumed;
+    uint64_t renames_seen; /* skip_names.c has examined this state. */
+    /* The next schema does not directly follow the previous one, so renames are
+     * also inferred from "tables". */
+    bool jumped;
     char *path; /* The file of `names`, or NULL before skip_open(). */
     bool unsaved;
 };
@@ -26,6 +34,10 @@ int skip_open(struct skip *s, const char *dir, const char *uuid);
 
 /* Records a name of the database. Returns 0, -ENOMEM or -errno. */
 int skip_add_database(struct skip *s, const char *name);
+
+/* Also matches the patterns under this name. Returns 0 or -ENOMEM. */
+int skip_assume(struct skip *s, const char *name);
+bool skip_assumes(const struct skip *s, const char *name);
 
 /* Sets `skipped` in the schema, and matched[i] if pattern i names something.
  * Returns 0 or -ENOMEM. */

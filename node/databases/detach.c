@@ -48,8 +48,9 @@ bool detach_may_close(const struct node *n, const struct database *db)
             return false;
         }
     }
-    return db->job == NULL && list_empty(&db->image_asks) &&
-           !consistent_read_any(n, db) && !verify_scan_reads(n, db);
+    return db->job == NULL && !changes_busy(db) &&
+           list_empty(&db->image_asks) && !consistent_read_any(n, db) &&
+           !verify_scan_reads(n, db);
 }
 
 /* ---- the files ----------------------------------------------------------- */

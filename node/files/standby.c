@@ -20,7 +20,8 @@ static bool is_used(const struct node *n, struct database *db, uint64_t now)
         db->standby.not_before_us = now + UNREAD_US;
     }
     return now < db->standby.not_before_us || !list_empty(&db->sessions) ||
-           db->capture != NULL || db->look_again || n->stopping;
+           (db->capture != NULL && !list_empty(&n->listeners)) ||
+           db->look_again || n->stopping;
 }
 
 static void note_arrivals(struct database *db, uint64_t now)

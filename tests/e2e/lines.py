@@ -17,6 +17,15 @@ def read(node, name="main"):
     return [json.loads(line) for line in text.splitlines()]
 
 
+def last_is(node, text, name="main"):
+    """Returns True if the last complete line has this text as a value."""
+    file = max((node.folder / "changes" / name).glob("*.jsonl"))
+    with open(file, "rb") as events:
+        events.seek(max(0, file.stat().st_size - 300))
+        tail = events.read()
+    return tail.endswith(b"\n") and f'"{text}"'.encode() in tail.splitlines()[-1]
+
+
 def by_id(lines):
     """{(history, since, txid, row): what happened}, without the node's clock;
     `since` is txid - 1 but for a node that was away. A node that was killed has a

@@ -24,3 +24,23 @@ class ChangesCrash(FailCase, lines.LinesCase):
         session.call("random", seed=2, count=60)
         node.env = {}
         self.assertIn(self.check_image(cluster, session)[0], range(before, early))
+
+    def test_commits_overtake_a_slow_event_job_and_no_event_is_lost(self):
+        cluster = self.cluster(1, start=False)
+        node = cluster[1]
+        armed = self.armed(node, "changes.job:1:delay=7000")
+        node.program, node.env = BUILD / "marmot", armed.environment()
+        self.start(node).wait_ready()
+        session = cluster.session(1)
+        session.sql("CREATE TABLE t(id INTEGER PRIMARY KEY, a)")
+        for _ in range(20):
+            session.sql("INSERT INTO t(a) VALUES(randomblob(10000))")
+        armed.on()
+        session.sql("UPDATE t SET a = randomblob(10000)")
+        self.assertNotIn("u", [line["op"] for line in lines.read(node)])
+        session.sql("DELETE FROM t WHERE id > 10")
+        cluster.session(1).sql("INSERT INTO t(a) VALUES('overtakes')")
+        self.assertTrue(eventually(lambda: lines.last_is(node, "overtakes")))
+        session.sql("INSERT INTO t(a) VALUES('waits')")
+        self.assertNotIn("gap", [line["op"] for line in lines.read(node)])
+        self.check_replay(cluster)
