@@ -104,7 +104,7 @@ class Typed(unittest.TestCase):
         self.assertComes("/srv/data/app.db", "SELECT a FROM t", ["1"])
         self.type("touch -d '31 days ago' /srv/data/app.db.dropped-1")
         self.type("touch /srv/data/app.db.dropped-2")
-        self.follow("OPERATING.md#what-happens-when-something-fails")
+        self.follow("OPERATING.md#saved-copies")
         self.assertEqual(
             self.type("cd /srv/data; ls *.dropped-*"), "app.db.dropped-2\n"
         )
