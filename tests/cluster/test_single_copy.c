@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "node/files/redundancy.h"
 #include "tests/cluster/guest.h"
+#include "wire/node_message.h"
 
 #define LARGE (64u << 20)
 #define SMALL (16u << 10)
@@ -23,8 +24,8 @@ static void pass(struct sim *s, uint64_t us)
     }
 }
 
-/* Node A writes for a while with all nodes up, and then without node B. */
-static struct sim *write_without_b(uint64_t absent_log_bytes, bool refuse)
+/* Starts all nodes, and writers on node A. */
+static struct sim *start(uint64_t absent_log_bytes, bool refuse)
 {
     struct sim_plan plan = {.seed = 1,
                             .voters = 3,
@@ -40,6 +41,14 @@ static struct sim *write_without_b(uint64_t absent_log_bytes, bool refuse)
         s->nodes[i].node.own_options.refuse_single_copy = refuse;
     }
     guests_init(&s->nodes[A]);
+    return s;
+}
+
+/* Node A writes for a while with all nodes up, and then without node B. */
+static struct sim *write_without_b(uint64_t absent_log_bytes, bool refuse)
+{
+    struct sim *s = start(absent_log_bytes, refuse);
+
     pass(s, 6 * SECOND);
     node_kill(&s->nodes[B], true);
     pass(s, 40 * SECOND);
@@ -125,6 +134,31 @@ static void refuse_stops_writers_before_anything_is_on_one_disk(void **state)
     sim_free(s);
 }
 
+static bool drop_reports_of_b(struct sim *s, unsigned from, unsigned to,
+                              const struct packet *p)
+{
+    (void)s;
+    (void)to;
+    return from != B || p->kind != MESSAGE_DURABLE;
+}
+
+/* The positions in B's MESSAGE_COPIES still arrive. They may not be synced, so
+ * node A must keep its log. */
+static void applied_positions_do_not_replace_lost_reports(void **state)
+{
+    struct sim *s = start(LARGE, false);
+
+    (void)state;
+    s->net.gate = drop_reports_of_b;
+    pass(s, 20 * SECOND);
+    assert_true(check_txid(s, 0) > 16);
+    assert_int_equal(node_db(&s->nodes[A], 0)->m->filed.txid, 0);
+    s->net.gate = NULL;
+    pass(s, 10 * SECOND);
+    assert_true(node_db(&s->nodes[A], 0)->m->filed.txid > 0);
+    sim_free(s);
+}
+
 static void assert_detected(enum sim_mutant mutant)
 {
     for (uint64_t seed = 7; seed < 400; seed += 8) {
@@ -165,6 +199,7 @@ int main(void)
         cmocka_unit_test(a_host_may_be_lost_while_the_other_catches_up),
         cmocka_unit_test(beyond_the_bound_all_nodes_warn_until_b_is_back),
         cmocka_unit_test(refuse_stops_writers_before_anything_is_on_one_disk),
+        cmocka_unit_test(applied_positions_do_not_replace_lost_reports),
         cmocka_unit_test(compacting_with_one_file_is_detected),
         cmocka_unit_test(passing_the_bound_in_silence_is_detected),
         cmocka_unit_test(reporting_an_unsynced_file_is_detected),
