@@ -7,15 +7,15 @@
  * 1. The server starts in the repair term. It therefore cannot vote twice in a
  *    term or help a deposed leader to commit. Its answers also end the term of
  *    a leader that still counts on the lost entries.
- * 2. The server neither votes nor stands for election, because its log no
- * longer proves which candidates have all committed entries.
+ * 2. The server neither votes nor stands for election, because its log cannot
+ *    prove which candidates have all committed entries.
  * 3. The server follows a leader as usual. Its acknowledgements count toward a
  *    majority: they describe what is on its disk now, in a term that it knows.
  * 4. The log is repaired once it durably has an entry of the repair term or a
  *    later one. The leader that created this entry was elected by a majority of
  *    intact logs, so it had every entry that was committed with the lost
- *    acknowledgements. By log matching (Raft paper, section 5.3) this server
- * now has them too. */
+ *    acknowledgements. By log matching (Raft paper, section 5.3), this server
+ *    has them too. */
 #include "consensus/event/server.h"
 
 raft_term repair_begin(struct core *c)

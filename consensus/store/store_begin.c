@@ -1,4 +1,8 @@
 /* How many groups a store has, and how they begin. */
+#include <limits.h>
+#include <stdio.h>
+#include <unistd.h>
+
 #include "consensus/store/store_db.h"
 
 /* New groups: each begins with the same entry, the configuration, or empty. */
@@ -64,9 +68,14 @@ static uint32_t shards_said(sqlite3 *db, const char *sql)
 
 int store_db_shards(const char *path, uint32_t *shards, uint32_t *first)
 {
+    char salvaged[PATH_MAX + 32];
     sqlite3 *db;
-    int rv = sqlite3_open_v2(path, &db, SQLITE_OPEN_READWRITE, NULL);
+    int rv;
 
+    /* After a crash during a salvage, store.db may have lost its WAL. */
+    snprintf(salvaged, sizeof salvaged, "%s" STORE_SALVAGED, path);
+    rv = sqlite3_open_v2(access(salvaged, F_OK) == 0 ? salvaged : path, &db,
+                         SQLITE_OPEN_READWRITE, NULL);
     *shards = *first = 0;
     if (rv == SQLITE_OK) {
         /* The files stay as they are, because they may be corrupt. */

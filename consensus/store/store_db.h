@@ -16,6 +16,8 @@
 /* This is added to either version while the log awaits repair, so that releases
  * that would vote with such a log refuse it. */
 #define STORE_USER_VERSION_CORRUPT 2
+/* The suffix of a rebuilt store that has not replaced store.db yet. */
+#define STORE_SALVAGED ".salvaged"
 
 struct store_db {
     sqlite3 *db;
@@ -77,7 +79,6 @@ int store_db_set(struct store_db *s, const char *key, const void *value,
 int store_db_append(struct store_db *s, const struct store_write *write);
 int store_db_set_meta(struct store_db *s, uint32_t group, uint64_t term,
                       uint64_t vote);
-
 int store_db_set_snapshot(struct store_db *s, const struct store_write *w);
 /* Set user_version. `ring` says whether store.ring is part of the log. */
 int store_db_set_format(struct store_db *s, bool ring);

@@ -5,12 +5,14 @@
  * leader has sent it the rest (consensus/event/repair.c).
  *
  *   1. Build store.db.new and sync it.
- *   2. Rename it to store.db.salvaged. This is the commit point.
- *   3. Move the corrupt files into the directory corrupt-TIME.
- *   4. Rename store.db.salvaged to store.db.
+ *   2. Link the corrupt files into the directory corrupt-TIME.
+ *   3. Rename store.db.new to store.db.salvaged. This is the commit point.
+ *   4. Remove store.db-wal and store.ring.
+ *   5. Rename store.db.salvaged to store.db.
  *
- * After a crash before step 2 the next start finds the corruption again. After
- * a later crash it repeats steps 3 and 4. */
+ * After a crash before step 3 the next start finds the corruption again. After
+ * a later crash it repeats steps 4 and 5. A file named store.db exists at all
+ * times, because a node that finds none concludes that it is new. */
 #include <errno.h>
 #include <limits.h>
 #include <stdio.h>
@@ -170,7 +172,7 @@ static void choose_name(const char *folder, char name[NAME_BYTES])
     } while (access(path, F_OK) == 0);
 }
 
-static int exchange(const char *folder, const char *name)
+static int save_files(const char *folder, const char *name)
 {
     static const char *const files[] = {"store.db-wal", "store.ring",
                                         "store.db"};
@@ -182,32 +184,39 @@ static int exchange(const char *folder, const char *name)
     for (size_t i = 0; i < sizeof files / sizeof *files && rv == 0; i++) {
         snprintf(from, sizeof from, "%s/%s", folder, files[i]);
         snprintf(to, sizeof to, "%s/%s/%s", folder, name, files[i]);
-        rv = rename(from, to) == 0 || errno == ENOENT ? 0 : -errno;
+        rv = link(from, to) == 0 || errno == ENOENT ? 0 : -errno;
     }
-    if (rv == 0) {
-        rv = folder_sync_of(to);
-    }
-    snprintf(from, sizeof from, "%s/store.db.salvaged", folder);
-    snprintf(to, sizeof to, "%s/store.db", folder);
-    if (rv == 0) {
-        rv = folder_sync_of(to); /* The old -wal must be gone first. */
-    }
-    if (rv == 0) {
-        rv = rename(from, to) == 0 ? folder_sync_of(to) : -errno;
-    }
-    return rv;
+    return rv == 0 ? folder_sync_of(to) : rv;
+}
+
+static int remove_file(const char *folder, const char *name)
+{
+    char path[PATH_BYTES];
+
+    snprintf(path, sizeof path, "%s/%s", folder, name);
+    return unlink(path) == 0 || errno == ENOENT ? folder_sync_of(path) : -errno;
+}
+
+static int rename_file(const char *from, const char *to)
+{
+    return rename(from, to) == 0 ? folder_sync_of(to) : -errno;
 }
 
 int store_db_finish_salvage(const char *folder)
 {
-    char path[PATH_BYTES], name[NAME_BYTES];
+    char ready[PATH_BYTES], path[PATH_BYTES];
+    int rv;
 
-    snprintf(path, sizeof path, "%s/store.db.salvaged", folder);
-    if (access(path, F_OK) != 0) {
+    snprintf(ready, sizeof ready, "%s/store.db" STORE_SALVAGED, folder);
+    snprintf(path, sizeof path, "%s/store.db", folder);
+    if (access(ready, F_OK) != 0) {
         return 0;
     }
-    choose_name(folder, name);
-    return exchange(folder, name);
+    rv = remove_file(folder, "store.db-wal");
+    if (rv == 0) {
+        rv = remove_file(folder, "store.ring");
+    }
+    return rv == 0 ? rename_file(ready, path) : rv;
 }
 
 int store_db_salvage(struct store_db *s, const char *folder,
@@ -222,14 +231,17 @@ int store_db_salvage(struct store_db *s, const char *folder,
     snprintf(description, sizeof description,
              "%.120s; the files were saved in %s", why, name);
     snprintf(built, sizeof built, "%s/store.db.new", folder);
-    snprintf(ready, sizeof ready, "%s/store.db.salvaged", folder);
+    snprintf(ready, sizeof ready, "%s/store.db" STORE_SALVAGED, folder);
     code = build(built, s, groups, description) & 0xff;
     rv = code == SQLITE_OK ? 0 : code == SQLITE_FULL ? ERR_FULL : ERR_IO;
     if (rv == 0) {
-        rv = rename(built, ready) == 0 ? folder_sync_of(ready) : -errno;
+        rv = save_files(folder, name);
     }
     if (rv == 0) {
-        rv = exchange(folder, name);
+        rv = rename_file(built, ready);
+    }
+    if (rv == 0) {
+        rv = store_db_finish_salvage(folder);
     }
     if (rv != 0) {
         snprintf(why, why_size,

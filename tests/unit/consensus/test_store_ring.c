@@ -342,6 +342,92 @@ static void a_repaired_store_has_the_released_format_again(void **state)
     assert_int_equal(ask(f, "PRAGMA user_version"), 2);
 }
 
+/* The process exits before this many further changes of a directory. */
+static unsigned changes_until_crash;
+
+static void count_change(void)
+{
+    if (changes_until_crash > 0 && --changes_until_crash == 0) {
+        _exit(1);
+    }
+}
+
+int rename(const char *from, const char *to)
+{
+    count_change();
+    return renameat(AT_FDCWD, from, AT_FDCWD, to);
+}
+
+int unlink(const char *name)
+{
+    count_change();
+    return unlinkat(AT_FDCWD, name, 0);
+}
+
+/* Returns false if the store was opened before the crash was due. */
+static bool crash_while_opening(struct fixture *f, unsigned changes)
+{
+    pid_t child = fork();
+    int status;
+
+    if (child == 0) {
+        changes_until_crash = changes;
+        open_store(f);
+        _exit(0);
+    }
+    assert_int_equal(waitpid(child, &status, 0), child);
+    assert_true(WIFEXITED(status));
+    return WEXITSTATUS(status) != 0;
+}
+
+/* The directory that the description names has all the corrupt files. */
+static void assert_saved_together(struct fixture *f)
+{
+    static const char *const files[] = {"store.db", "store.db-wal",
+                                        "store.ring"};
+    const char *directory;
+    char path[256];
+
+    open_store(f);
+    directory = strstr(store_identity(f->store)->corruption, "corrupt-");
+    assert_non_null(directory);
+    for (size_t i = 0; i < sizeof files / sizeof *files; i++) {
+        snprintf(path, sizeof path, "%s/%s/%s", f->folder, directory, files[i]);
+        assert_int_equal(access(path, F_OK), 0);
+    }
+    close_store(f);
+}
+
+/* The node looks for store.db and reads its shards before it opens the store.
+ */
+static void a_crash_during_the_salvage_loses_nothing(void **state)
+{
+    bool crashed = true;
+
+    for (unsigned changes = 1; crashed; changes++) {
+        struct fixture *f = *state;
+        uint32_t shards, first;
+        struct store_group g;
+        char path[128];
+
+        write_and_die(f, write_some);
+        overwrite(f, "store.ring", 5 * RING_BLOCK);
+        crashed = crash_while_opening(f, changes);
+        assert_true(crashed || changes > 4);
+        path_of(f, "store.db", path);
+        assert_int_equal(access(path, F_OK), 0);
+        (void)store_db_shards(path, &shards, &first);
+        assert_int_equal(shards, f->options.shards);
+        assert_in_range(repair_term(f), 8, STORE_UNREPAIRABLE - 1);
+        g = load(f, 1);
+        assert_int_equal(g.n, 5);
+        store_group_free(&g);
+        assert_saved_together(f);
+        teardown(state);
+        setup(state);
+    }
+}
+
 static void without_its_ring_the_store_is_refused(void **state)
 {
     struct fixture *f = *state;
@@ -482,6 +568,7 @@ int main(void)
         TEST(the_repair_term_is_above_a_lost_term),
         TEST(without_the_mark_peers_cannot_repair_the_store),
         TEST(a_repaired_store_has_the_released_format_again),
+        TEST(a_crash_during_the_salvage_loses_nothing),
         TEST(where_no_ring_can_be_the_file_has_it_all),
         TEST(what_waits_in_the_ring_comes_into_the_file),
         TEST(appends_go_on_while_the_thread_has_the_file),
