@@ -100,11 +100,17 @@ int sqlite3_get_table(struct sqlite3 *db, const char *sql, char ***table,
     const struct copy_calls *c = calls_for(db, CALLER, &unknown);
     int rc = c->get_table == NULL ? SQLITE_MISUSE : before_read(c, db, message);
 
-    if (rc != SQLITE_OK) {
-        *table = NULL;
-        return rc;
+    if (rc == SQLITE_OK) {
+        return c->get_table(db, sql, table, rows, columns, message);
     }
-    return c->get_table(db, sql, table, rows, columns, message);
+    *table = NULL;
+    if (rows != NULL) {
+        *rows = 0;
+    }
+    if (columns != NULL) {
+        *columns = 0;
+    }
+    return rc;
 }
 
 int sqlite3_blob_open(struct sqlite3 *db, const char *schema, const char *table,

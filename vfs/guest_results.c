@@ -29,7 +29,8 @@
 /* The outermost sqlite3_step of a connection in this thread. */
 struct call {
     sqlite3 *connection; /* NULL outside of sqlite3_step. */
-    bool lost;           /* Its transaction has ended upon a failed one. */
+    /* The step ended a transaction whose predecessor has failed. */
+    bool lost;
 };
 
 static _Thread_local struct call call;
@@ -220,6 +221,19 @@ static int report(sqlite3 *connection, int rc, char **message)
     return rc;
 }
 
+/* If fail() could not store its error in the statement, only the result of the
+ * step has it. */
+static int run_and_finalize(step_fn *step, sqlite3_stmt *statement)
+{
+    int stepped, rc;
+
+    do {
+        stepped = results_step(step, statement);
+    } while (stepped == SQLITE_ROW);
+    rc = sqlite3_finalize(statement);
+    return rc != SQLITE_OK || stepped == SQLITE_DONE ? rc : stepped;
+}
+
 /* Whether SQLite's own sqlite3_exec calls the interposed sqlite3_step depends
  * on how SQLite was linked, so the statements are run here. */
 static bool results_exec(step_fn *step, sqlite3 *connection, const char *sql,
@@ -236,9 +250,7 @@ static bool results_exec(step_fn *step, sqlite3 *connection, const char *sql,
 
         rc = sqlite3_prepare_v2(connection, sql, -1, &statement, &sql);
         if (statement != NULL) {
-            while (results_step(step, statement) == SQLITE_ROW) {
-            }
-            rc = sqlite3_finalize(statement);
+            rc = run_and_finalize(step, statement);
         }
     }
     *result = report(connection, rc, message);

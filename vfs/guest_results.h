@@ -10,7 +10,7 @@
  * If the earlier transaction fails, the connection's own transaction is rolled
  * back and the call returns SQLITE_INTERRUPT in place of the held result.
  *
- * `step` and `exec` are SQLite's own functions, not the interposed ones. */
+ * `step` is SQLite's own function, not the interposed one. */
 #ifndef VFS_GUEST_RESULTS_H
 #define VFS_GUEST_RESULTS_H
 
@@ -32,8 +32,8 @@ struct guest_results {
                  char **message, int *rc);
     /* Precedes any other call that returns data. Waits until the pages that
      * the connection has cached are committed. If the result is not SQLITE_OK,
-     * the call must not be made; *message is then set unless `message` is NULL.
-     */
+     * the call must not be made, and *message is set unless `message` is
+     * NULL. */
     int (*before_read)(step_fn *step, struct sqlite3 *connection,
                        char **message);
     /* Reports that some code in this process calls SQLite directly. From then

@@ -127,7 +127,7 @@ class Crowds(LinesCase):
 
 
 @needs_vfs
-class Behind(FailCase):
+class ChainCase(FailCase):
     """`second` has begun upon a commit of `first` that no majority has."""
 
     def signal_others(self, number):
@@ -187,6 +187,8 @@ class Behind(FailCase):
         self.node.start()
         self.assertRaises(marmot.SqlError, self.first.receive)
 
+
+class Behind(ChainCase):
     def test_nobody_else_sees_either_before_the_quorum(self):
         self.chain()
         before, upon = (int(session.value("PRAGMA marmot_position").split(":")[0])
