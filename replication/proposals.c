@@ -388,7 +388,7 @@ static void judge_by_log(struct database *db, struct proposal *p)
     }
 }
 
-/* By who has taken the database past its base; or by what it was built upon. */
+/* Decides a proposal whose base was passed, or whose chain is broken. */
 static void judge(struct database *db, struct proposal *p, bool may_follow)
 {
     if (db->m->position.txid <= p->base.txid) {

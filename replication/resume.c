@@ -77,7 +77,7 @@ static void answer_committed(struct session *s, const struct position *after)
     }
 }
 
-/* The database is past the base: who took it there? */
+/* Answers according to the transaction that followed the base. */
 static void answer_from_log(struct session *s)
 {
     const struct position *base = &s->resume.base;
@@ -163,8 +163,7 @@ static void decide_chained(struct database *db, struct session *s)
     }
 }
 
-/* Returns true if the transaction may be in a shard that is still being read.
- */
+/* Returns true if a shard that is still being read may have the commit. */
 static bool may_be_elsewhere(const struct database *db, const struct session *s)
 {
     if (db->m == NULL) {

@@ -20,6 +20,8 @@
 #include "vfs/guest_results.h"
 #include "vfs/guest_wait.h"
 
+#define UNCOMMITTED_READ "what a transaction has read is not committed"
+
 enum { WRITE = 0, READ0 = 3 };
 
 void guest_chain_begin(struct guest_db *db, int slot)
@@ -63,8 +65,7 @@ static void make_sure(struct guest_db *db)
     }
     err = guest_client_outcome(&db->client, &db->view.offer.chain.link);
     if (err != 0) {
-        guest_db_refused(db, "what a transaction has read is not committed",
-                         err);
+        guest_db_refused(db, UNCOMMITTED_READ, err);
     }
     db->chain.shows = err == 0 ? CHAIN_COMMITTED : CHAIN_LOST;
     db->chain.position = db->client.base;
@@ -79,8 +80,7 @@ bool guest_chain_confirm(struct guest_db *db)
     }
     err = guest_client_confirm(&db->client);
     if (err != 0) {
-        guest_db_refused(db, "what a transaction has read is not committed",
-                         err);
+        guest_db_refused(db, UNCOMMITTED_READ, err);
         db->chain.shows = CHAIN_LOST;
         return false;
     }

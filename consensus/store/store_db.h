@@ -70,7 +70,8 @@ int store_db_bootstrap(struct store_db *s, const struct store_options *o);
  * its beginning. An SQLite code. */
 int store_db_shards(const char *path, uint32_t *shards, uint32_t *first);
 
-/* Single statements. SQLite codes; the first is -1 where there is no row. */
+/* Single statements. The first two return a number, or -1 if there is no row.
+ * The others return SQLite codes. */
 int64_t store_db_number(sqlite3 *db, const char *sql);
 int64_t store_db_get_number(struct store_db *s, const char *key);
 int store_db_set_number(struct store_db *s, const char *key, uint64_t value);
