@@ -31,6 +31,9 @@ services:
   db1:
     <<: *node
     hostname: db1
+    depends_on:  # after claim, which writes to the same volume
+      secret: {condition: service_completed_successfully}
+      claim: {condition: service_completed_successfully}
     volumes: [secret:/etc/marmot/cluster:ro, db1:/var/lib/marmot]
   db2:
     <<: *node

@@ -16,6 +16,7 @@ from hosts import SHOP, eventually, notes_of
 package = old = base = None  # run.py sets them
 
 SAME = "peers db1,db2,db3\n"  # the configuration file is the same on all
+CLAIM = f"{hosts.DATABASES}/.marmot-claim"
 READY = r"\bready node=(\d+)"
 
 
@@ -170,6 +171,21 @@ class Afternoon(Case):
         say("the secret changed while all wrote")
 
 
+class Package(Case):
+    def test_it_claims_its_directory_and_finds_its_libraries(self):
+        node = self.lan().add(package, "node-id 1\nadvertise db1:8610\n")
+        self.assertTrue(node.path(CLAIM).exists())
+        write = ["marmot", "run", "--", "sqlite3", SHOP]
+        early = node.run(*write, "CREATE TABLE t(a)", user="app", check=False)
+        self.assertIn("database is locked", early.stdout)
+        self.wait_ready([node.start()])
+        node.run(*write, ".timeout 20000", "CREATE TABLE t(a)", user="app")
+        node.wait_log(r"\bready db=shop\b")
+        node.run("sqlite3", "/tmp/copy.db", "CREATE TABLE restored(a)", user="app")
+        node.run("marmot", "restore", "shop.db", "/tmp/copy.db", user="app")
+        self.assertEqual(node.run(*write, ".tables").stdout.strip(), "restored")
+
+
 class Compose(Case):
     """The commands of container/compose.yaml, each in a host that has the name of
     its service."""
@@ -195,6 +211,9 @@ class Compose(Case):
                 *shlex.split(make["command"]),
                 user="marmot",
             )
+        nodes[0].path(CLAIM).unlink()  # as in a volume from an earlier image
+        nodes[0].run(*shlex.split(services["claim"]["command"]), user="marmot")
+        self.assertTrue(nodes[0].path(CLAIM).exists())
         for node in nodes:
             self.assertEqual(services[node.name]["hostname"], node.name)
             node.start(command=shlex.split(services[node.name]["command"]))
