@@ -127,25 +127,6 @@ static json_t *ask(const struct call *c, const char *path, const char *name)
 
 /* ---- asking -------------------------------------------------------------- */
 
-/* Intact copies may still be old. A lag of null means that the node has no
- * majority in the database's shard. */
-static bool is_freshness_unknown(const struct call *c, const char *name)
-{
-    json_t *document = http_get(c, "/status", false), *d;
-    bool unknown = false;
-    size_t i;
-
-    json_array_foreach(json_object_get(document, "databases"), i, d)
-    {
-        const char *is = json_string_value(json_object_get(d, "name"));
-        if (is != NULL && strcmp(is, name) == 0) {
-            unknown = json_is_null(json_object_get(d, "lag"));
-        }
-    }
-    json_decref(document);
-    return unknown;
-}
-
 static int verify(const struct call *c, const char *name)
 {
     struct call patient = *c;
@@ -165,8 +146,7 @@ static int verify(const struct call *c, const char *name)
         return 1;
     }
     rv = json_is_true(json_object_get(answer, "ok")) ? 0 : 1;
-    if (is_freshness_unknown(c, name)) {
-        json_object_set_new(answer, "freshness_unknown", json_true());
+    if (json_is_true(json_object_get(answer, "freshness_unknown"))) {
         fprintf(stderr,
                 "marmot: warning: the verified copies of %s may be out of "
                 "date: the node cannot reach a majority of the voters\n",

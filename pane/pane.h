@@ -274,6 +274,8 @@ struct pane_source {
                         void (*each)(void *arg,
                                      const struct pane_verified *one),
                         void *arg);
+    /* True if the node has no majority in the database's shard. */
+    bool (*verify_freshness_unknown)(const struct pane_verify *v);
     void (*verify_close)(struct pane_verify *v);
     /* A consistent copy of a live database. `wake` is called from the loop, not
      * from inside a call, when head or read may have more to say. ERR_NOT_FOUND

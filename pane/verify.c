@@ -115,6 +115,7 @@ static enum MHD_Result begin(struct pane *p, struct MHD_Connection *c,
 enum MHD_Result verify_serve(struct pane *p, struct MHD_Connection *c,
                              const char *name, struct verifying **v)
 {
+    const struct pane_source *s = p->options.source;
     struct result r = {.ok = true};
     bool over;
 
@@ -122,7 +123,7 @@ enum MHD_Result verify_serve(struct pane *p, struct MHD_Connection *c,
         return begin(p, c, name, v);
     }
     r.nodes = json_array();
-    over = p->options.source->verify_look((*v)->handle, add, &r);
+    over = s->verify_look((*v)->handle, add, &r);
     if (!over && !p->stopping) {
         json_decref(r.nodes);
         waiter_sleep(&(*v)->waiter);
@@ -131,9 +132,10 @@ enum MHD_Result verify_serve(struct pane *p, struct MHD_Connection *c,
     /* One copy in a cluster of several nodes was compared with none. */
     return answer_json(
         c, MHD_HTTP_OK,
-        json_pack("{s:s, s:b, s:i, s:o}", "database", name, "ok",
+        json_pack("{s:s, s:b, s:i, s:b, s:o}", "database", name, "ok",
                   r.ok && r.any && (r.copies > 1 || r.members == 1), "copies",
-                  (int)r.copies, "nodes", r.nodes));
+                  (int)r.copies, "freshness_unknown",
+                  s->verify_freshness_unknown((*v)->handle), "nodes", r.nodes));
 }
 
 void verify_free(struct verifying *v)

@@ -21,6 +21,7 @@ struct pane_verify {
     struct list link; /* in node->verifies */
     struct node *node;
     struct uuid db;
+    unsigned group;
     uint64_t id;
     void (*wake)(void *arg);
     void *arg;
@@ -109,6 +110,7 @@ int verify_open(struct node *n, const char *name, void (*wake)(void *arg),
     }
     v->node = n;
     v->db = db->m->uuid;
+    v->group = db->group;
     memcpy(&v->id, random.b, sizeof v->id);
     v->wake = wake;
     v->arg = arg;
@@ -195,6 +197,12 @@ bool verify_look(struct pane_verify *v,
         each(arg, &one);
     }
     return is_over(v);
+}
+
+bool verify_freshness_unknown(const struct pane_verify *v)
+{
+    return v->node->groups == NULL ||
+           !v->node->env.quorum_fresh(v->node, v->group);
 }
 
 static void on_closed(uv_handle_t *handle)

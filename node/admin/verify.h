@@ -16,6 +16,7 @@ void verify_progress(const struct node *n, const struct database *db,
 bool verify_look(struct pane_verify *v,
                  void (*each)(void *arg, const struct pane_verified *one),
                  void *arg);
+bool verify_freshness_unknown(const struct pane_verify *v);
 void verify_close(struct pane_verify *v);
 
 #endif
