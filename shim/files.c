@@ -17,6 +17,7 @@
 #include "vfs/guest_fork.h"
 #include "vfs/guest_inherit.h"
 #include "vfs/guest_vfs.h"
+#include "vfs/managed.h"
 #include "vfs/path.h"
 
 /* Descriptors beyond these are not remembered: what they write to is locked. */
@@ -288,7 +289,7 @@ void files_opened(int fd, const char *name, const void *caller)
         files_closed(fd); /* what was closed past us */
     }
     if ((kind == SHM && strcmp(end, "-shm") != 0) || len >= sizeof base ||
-        is_covered(caller)) {
+        is_covered(caller) || managed_is_misnamed(name)) {
         return;
     }
     snprintf(base, sizeof base, "%.*s", (int)(len - 4), name);

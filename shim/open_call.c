@@ -55,11 +55,14 @@ static bool belongs(const char *name, char base[PATH_MAX], enum region *region)
     char marker[PATH_MAX + 16];
     char *path;
     size_t len = strlen(name);
+    bool journal = ends_in(name, "-journal");
 
     *region = ends_in(name, "-wal")   ? REGION_WAL
               : ends_in(name, "-shm") ? REGION_SHM
                                       : REGION_MAIN;
-    if (ends_in(name, "-journal")) {
+    if ((journal || *region != REGION_MAIN) && managed_is_misnamed(name)) {
+        *region = REGION_MAIN;
+    } else if (journal) {
         return false;
     }
     snprintf(marker, sizeof marker, "%.*s",

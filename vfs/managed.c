@@ -10,6 +10,8 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include "vfs/path.h"
+
 #define MARK "user.marmot"
 #define MARK_BYTES (NAME_MAX + 32)
 #define PAGE_BYTES_MIN 512
@@ -103,4 +105,24 @@ bool managed_claim_applies(const char *path)
     return managed_claim_find(path) > 0 &&
            (stat(path, &st) != 0 ||
             (S_ISREG(st.st_mode) && st.st_size % PAGE_BYTES_MIN == 0));
+}
+
+bool managed_is_misnamed(const char *name)
+{
+    char owner[PATH_MAX + 16];
+    int len = (int)(strrchr(name, '-') - name);
+    struct stat st;
+    char *path;
+    bool claimed;
+
+    snprintf(owner, sizeof owner, "%.*s", len, name);
+    if (stat(owner, &st) == 0 && S_ISREG(st.st_mode)) {
+        return false;
+    }
+    /* A database that was moved or deleted still has its socket. */
+    snprintf(owner, sizeof owner, "%.*s-marmot", len, name);
+    path = stat(owner, &st) == 0 ? NULL : path_resolve(name);
+    claimed = path != NULL && managed_claim_applies(path);
+    free(path);
+    return claimed;
 }

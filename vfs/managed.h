@@ -31,4 +31,9 @@ size_t managed_claim_find(const char *path);
  * that a database can have. Does not open the file. */
 bool managed_claim_applies(const char *path);
 
+/* `name` must end in -wal, -shm or -journal. Returns true if a claim covers it
+ * and there is no database that it could belong to. The file is then a database
+ * itself, with a name that the node refuses. */
+bool managed_is_misnamed(const char *name);
+
 #endif

@@ -127,6 +127,21 @@ class Paths(PathsCase):
         marmot.run([marmot.MARMOT, "-cleanup", *flags])
         self.write(node.dbs / "later.db")
 
+    def test_a_database_with_the_name_of_a_journal_is_refused(self):
+        node = self.directories(1)[1]
+        self.start([node])
+        alone = {"LD_PRELOAD": marmot.alone(marmot.PRELOAD, node.folder)}
+        supervised = [marmot.MARMOT, "run", "--", "env", "-u", "LD_PRELOAD"]
+        runs = itertools.product((([], alone), (supervised, {})),
+                                 ("wal", "shm", "journal"), ("delete", "off"))
+        for i, ((via, env), suffix, journal) in enumerate(runs):
+            path = node.dbs / f"{i}-{suffix}"
+            done = marmot.run([*via, "sqlite3", "-bail", path,
+                               f"PRAGMA journal_mode={journal}; {WRITE}"], env=env)
+            with self.subTest(path.name):
+                self.assertIn("locked", done.stdout)
+                self.assertEqual(path.stat().st_size, 0)
+
     def test_files_that_are_not_replicated_are_named(self):
         cluster = self.directories(1)
         node = cluster[1]
