@@ -1,5 +1,6 @@
 #include "vfs/managed.h"
 
+#include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
@@ -10,6 +11,7 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include "vfs/db_header.h"
 #include "vfs/path.h"
 
 #define MARK "user.marmot"
@@ -98,13 +100,29 @@ size_t managed_claim_find(const char *path)
     return 0;
 }
 
+static bool has_header(const char *path)
+{
+    uint8_t head[PAGE_BYTES_MIN];
+    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    bool has;
+
+    if (fd < 0) {
+        return false;
+    }
+    has = read(fd, head, sizeof head) == (ssize_t)sizeof head &&
+          db_header_is_plain(head);
+    close(fd);
+    return has;
+}
+
 bool managed_claim_applies(const char *path)
 {
     struct stat st;
 
     return managed_claim_find(path) > 0 &&
            (stat(path, &st) != 0 ||
-            (S_ISREG(st.st_mode) && st.st_size % PAGE_BYTES_MIN == 0));
+            (S_ISREG(st.st_mode) &&
+             (st.st_size % PAGE_BYTES_MIN == 0 || has_header(path))));
 }
 
 bool managed_is_misnamed(const char *name)

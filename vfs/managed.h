@@ -27,8 +27,8 @@ bool managed_is_marked(const char *path);
  * claimed directory in `path`, including its slash. Otherwise returns 0. */
 size_t managed_claim_find(const char *path);
 
-/* Returns true if a claim covers `path` and the file is missing or has a size
- * that a database can have. Does not open the file. */
+/* Returns true if a claim covers `path` and the file is missing or may be a
+ * database. Opens the file only if its size is not a whole number of pages. */
 bool managed_claim_applies(const char *path);
 
 /* `name` must end in -wal, -shm or -journal. Returns true if a claim covers it

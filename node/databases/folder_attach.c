@@ -99,6 +99,9 @@ static const char *content_refusal(enum folder_content content)
     switch (content) {
     case FOLDER_CONTENT_ENCRYPTED:
         return "it appears to be encrypted. " DB_HEADER_ENCRYPTED_ADVICE;
+    case FOLDER_CONTENT_PADDED:
+        return "it has extra bytes after its last page. Run VACUUM on it "
+               "without the library";
     case FOLDER_CONTENT_OTHER:
         return "it is not an SQLite database";
     default:

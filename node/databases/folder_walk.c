@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 
 #include "base/err.h"
+#include "node/files/changed.h"
 #include "vfs/db_header.h"
 #include "vfs/locked_files.h"
 #include "vfs/managed.h"
@@ -36,8 +37,12 @@ enum folder_content folder_walk_content(const char *path)
     if (stat(path, &st) != 0 || (S_ISREG(st.st_mode) && st.st_size == 0)) {
         return FOLDER_CONTENT_NONE;
     }
-    if (!S_ISREG(st.st_mode) || st.st_size % SAMPLE_BYTES != 0) {
+    if (!S_ISREG(st.st_mode) || st.st_size < SAMPLE_BYTES) {
         return FOLDER_CONTENT_OTHER;
+    }
+    if (st.st_size % SAMPLE_BYTES != 0) {
+        return file_is_whole(path) ? FOLDER_CONTENT_PADDED
+                                   : FOLDER_CONTENT_OTHER;
     }
     got = unlocked_file_read(path, head, sizeof head);
     if (got != SAMPLE_BYTES) { /* ERR_BUSY: this node has it open */

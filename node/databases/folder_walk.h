@@ -10,6 +10,7 @@
 enum folder_content {
     FOLDER_CONTENT_NONE, /* missing or empty */
     FOLDER_CONTENT_SQLITE,
+    FOLDER_CONTENT_PADDED,    /* a database with bytes after its last page */
     FOLDER_CONTENT_ENCRYPTED, /* whole pages of bytes that look random */
     FOLDER_CONTENT_UNREADABLE,
     FOLDER_CONTENT_OTHER

@@ -142,6 +142,20 @@ class Paths(PathsCase):
                 self.assertIn("locked", done.stdout)
                 self.assertEqual(path.stat().st_size, 0)
 
+    def test_a_database_with_bytes_after_its_last_page_is_refused(self):
+        node = self.directories(1)[1]
+        path = node.dbs / "padded.db"
+        marmot.make_database(str(path), WRITE, journal="delete")
+        path.write_bytes(path.read_bytes() + b"padding")
+        self.start([node])
+        done = marmot.run([marmot.MARMOT, "run", "--", "env", "-u", "LD_PRELOAD",
+                           "sqlite3", path, "DELETE FROM rows"])
+        self.assertIn("locked", done.stdout)
+        self.assertNamed(node, path.name, "it has extra bytes")
+        marmot.run(["sqlite3", "-cmd", ".timeout 20000", path, "VACUUM"])
+        node.wait_log(r"\bready db=padded\.db\b")
+        self.write(path, "DELETE FROM rows")
+
     def test_files_that_are_not_replicated_are_named(self):
         cluster = self.directories(1)
         node = cluster[1]
