@@ -109,6 +109,11 @@ struct walk {
     uint32_t left;            /* pages to visit: a damaged tree has no end */
 };
 
+static bool learns(const struct walk *w)
+{
+    return w->parts == NULL || w->side == ROWS_AFTER;
+}
+
 /* The first page of a chain is below the cell's page, each other one below the
  * one before. Behind a page that was not changed nothing was, either. */
 static int learn_chain(struct walk *w, uint32_t number, uint32_t next)
@@ -158,7 +163,6 @@ static int walk_down(struct walk *w, uint32_t number, uint32_t above,
 static int walk_cells(struct walk *w, uint32_t number,
                       const struct btree_page *page, unsigned depth)
 {
-    bool learns = w->parts == NULL || w->side == ROWS_AFTER;
     unsigned n = page->cells + btree_is_interior(page);
     struct btree_cell cell;
     int rv = 0;
@@ -168,7 +172,7 @@ static int walk_cells(struct walk *w, uint32_t number,
         if (rv == 0 && btree_is_interior(page)) {
             rv = walk_down(w, cell.child, number, depth + 1);
         }
-        if (rv == 0 && cell.overflow != 0 && learns) {
+        if (rv == 0 && cell.overflow != 0 && learns(w)) {
             rv = learn_chain(w, number, cell.overflow);
         }
     }
@@ -187,7 +191,7 @@ static int walk_down(struct walk *w, uint32_t number, uint32_t above,
         w->left-- == 0) {
         return ERR_CORRUPT;
     }
-    if (w->parts == NULL || w->side == ROWS_AFTER) {
+    if (learns(w)) {
         w->map->above[number] = above;
     }
     if (w->parts != NULL && !tree_map_changed(w->map, number)) {
@@ -198,7 +202,8 @@ static int walk_down(struct walk *w, uint32_t number, uint32_t above,
         return -ENOMEM;
     }
     rv = rows_btree_page(w->pages, w->side, number, image, &page);
-    if (rv == 0) {
+    /* The cells of a leaf matter here only for learning overflow chains. */
+    if (rv == 0 && (btree_is_interior(&page) || learns(w))) {
         rv = walk_cells(w, number, &page, depth);
     }
     if (rv == 0 && w->parts != NULL && page.kind != BTREE_TABLE_INTERIOR) {

@@ -253,9 +253,11 @@ static void step_during_job(struct node *n, struct database *db)
     struct capture *c = db->capture;
 
     if (c->job == NULL && db->job_beside && c->open && is_placed(db) &&
-        db->applied.txid == c->upto &&
-        has_waited(db, commit_waits(db), DETACH_US)) {
-        changes_tell_beside(n, db, db->applied.txid);
+        db->applied.txid == c->upto && commit_waits(db)) {
+        changes_tell_pending(n, db);
+        if (has_waited(db, true, DETACH_US)) {
+            changes_tell_beside(n, db, db->applied.txid);
+        }
     }
     if (c->job != NULL) {
         bool waits = commit_waits(db) || !list_empty(&db->chain.proposals) ||

@@ -11,7 +11,8 @@ struct pending *changes_pending(const struct database *db, uint64_t txid);
 
 /* ---- jobs.c ---- */
 
-/* What is pending, from the state of the file on. */
+/* What is pending, from the state of the file on. During a job_beside, it does
+ * nothing unless the loop itself can write the events. */
 void changes_tell_pending(struct node *n, struct database *db);
 /* Starts a job for the transaction after `base` without using db->apply. Either
  * a session keeps the file from being opened, or a job_beside is running. */

@@ -289,31 +289,46 @@ void changes_detach_job(struct database *db)
 /* ---- starting ------------------------------------------------------------ */
 
 /* A few lines take less than a change of threads, unless the disk is slow. */
+static bool may_run_here(struct node *n, const struct database *db,
+                         size_t bytes)
+{
+    const struct capture *c = db->capture;
+
+    return c->learnt && c->learnt_at == db->applied.txid &&
+           bytes <= HERE_BYTES && n->env.now_us(n) >= c->slow_until_us;
+}
+
+static void run_here(struct node *n, struct capture_job *j)
+{
+    uint64_t started = n->env.now_us(n);
+
+    j->deadline_us = started + HERE_US_MAX;
+    if (begin_round(j)) {
+        run_round(j);
+        end_round(j);
+    }
+    if (n->env.now_us(n) - started > SLOW_US) {
+        j->job.db->capture->slow_until_us = n->env.now_us(n) + SLOW_FOR_US;
+    }
+}
+
 void changes_tell_pending(struct node *n, struct database *db)
 {
-    struct capture_job *j = new_job(n, db, db->applied.txid, false);
-    struct capture *c = db->capture;
-    uint64_t started = n->env.now_us(n);
+    bool beside = db->job != NULL;
+    struct capture_job *j = new_job(n, db, db->applied.txid, beside);
     size_t bytes;
 
     if (j == NULL) {
         return;
     }
     bytes = copy_pending(j, JOB_COUNT, JOB_BYTES);
-    if (j->n_copies > 0 && (!c->learnt || c->learnt_at != j->from ||
-                            bytes > HERE_BYTES || started < c->slow_until_us)) {
+    if (j->n_copies > 0 && may_run_here(n, db, bytes)) {
+        run_here(n, j);
+    } else if (j->n_copies > 0 && !beside) {
         queue_round(j);
         return;
     }
-    j->deadline_us = started + HERE_US_MAX;
-    if (j->n_copies > 0 && begin_round(j)) {
-        run_round(j);
-        end_round(j);
-    }
     free_job(j);
-    if (n->env.now_us(n) - started > SLOW_US) {
-        c->slow_until_us = n->env.now_us(n) + SLOW_FOR_US;
-    }
 }
 
 void changes_tell_beside(struct node *n, struct database *db, uint64_t base)

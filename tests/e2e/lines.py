@@ -181,6 +181,8 @@ class LinesCase(Case):
         cluster = self.cluster(3, start=False, flags=("-max-log-entries", 16))
         for node in cluster.nodes:
             self.start(node)
+        for node in cluster.nodes:
+            node.wait_ready()
         session = cluster.session(1, busy_ms=20000)
         session.call("random", seed=1, count=3)
         self.assertSamePages(cluster)

@@ -1,9 +1,11 @@
 """A commit succeeds however long its change events take."""
 
 import os
+from concurrent.futures import ThreadPoolExecutor
 
 import lines
 import marmot
+from failpoints import BUILD, FailCase
 
 ROWS = int(os.environ.get("MARMOT_CHANGES_ROWS", "3000000"))
 # Each REAL value takes long to format, and its column name fills the event.
@@ -36,3 +38,39 @@ class LargeTransactions(lines.LinesCase):
                         counts[start] += line.startswith(start)
         # The only gap stands for the rows that were there at the start.
         self.assertEqual(list(counts.values()), [ROWS, 101, 1])
+
+
+class SlowJobs(FailCase, lines.LinesCase):
+    def test_writers_on_all_nodes_continue_and_a_stop_loses_no_event(self):
+        """The jobs last longer than the commit deadline."""
+        cluster = self.cluster(3, start=False)
+        switches = []
+        for node in cluster.nodes:
+            switches.append(self.armed(node, "changes.job:1:delay=16000"))
+            node.program, node.env = BUILD / "marmot", switches[-1].environment()
+            self.start(node)
+        for node in cluster.nodes:
+            node.wait_ready()
+        sessions = [cluster.session(n, busy_ms=20000) for n in (1, 1, 1, 1, 2, 3)]
+        self.writes(sessions[0], "CREATE TABLE t(id INTEGER PRIMARY KEY, a)")
+        self.assertSamePages(cluster)
+        for switch in switches:
+            switch.on()
+
+        def write(session):
+            for n in range(100):
+                size = 100000 if n == 20 else 10
+                session.sql("INSERT INTO t(a) VALUES(randomblob(?))", size)
+
+        with ThreadPoolExecutor(len(sessions)) as pool:
+            list(pool.map(write, sessions))
+        cluster.close_sessions()
+        self.assertEqual(cluster[1].stop(), 0)
+        self.assertIn("changes_late", cluster[1].log())
+        cluster[1].env = {}
+        self.start(cluster[1]).wait_ready()
+        self.writes(cluster.session(1), "INSERT INTO t(a) VALUES('last')")
+        for node in cluster.nodes:
+            self.assertTrue(marmot.eventually(lambda n=node: lines.last_is(n, "last")))
+            self.assertEqual(sum(e["op"] == "c" for e in lines.read(node)), 601)
+        self.check_replay(cluster)

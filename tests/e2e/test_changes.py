@@ -58,6 +58,9 @@ class Changes(lines.LinesCase):
         cluster = self.cluster(3, start=False, flags=("-max-log-entries", 32))
         for node in cluster.nodes:
             self.start(node)
+        # A write before the node has started is imported, and has no events.
+        for node in cluster.nodes:
+            node.wait_ready()
         cluster.session(1, busy_ms=20000).sql("CREATE TABLE first(a)")
         self.assertSamePages(cluster)
         until = time.monotonic() + SECONDS
