@@ -73,6 +73,7 @@ void proposal_published(struct database *db, const struct wal_state *state)
         apply_expect(db->apply, state);
     } else {
         db->look_again = true; /* the session has made the file: open it */
+        db->files.here = true; /* A deletion counts even before it is open. */
     }
     db->commits++;
     proposal_free(db);

@@ -59,6 +59,9 @@ static bool lacks_content(const struct database *db)
 /* A program may bring it without the library; with it, it has the slot. */
 static void look_for_content(struct node *n, struct database *db)
 {
+    if (db->state == DB_RESTORING) {
+        return; /* restore.c owns files.since_us in this state. */
+    }
     if (!lacks_content(db)) {
         db->files.since_us = 0;
         return;

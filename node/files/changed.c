@@ -27,6 +27,16 @@ enum paths_are changed_paths(const struct database *db)
     return st.st_size == 0 ? PATHS_EMPTY : PATHS_OTHER;
 }
 
+/* The log may already hold commits from after the file changed, so its position
+ * does not count. A local commit counts as soon as its session writes it. */
+static struct position position_of_file(const struct database *db)
+{
+    return db->owner != NULL && db->owner->turn == TURN_COMMITTING &&
+                   db->proposal != NULL
+               ? db->proposal->position
+               : db->applied;
+}
+
 void changed_begin(struct database *db, const char *why)
 {
     enum paths_are what = changed_paths(db);
@@ -37,8 +47,7 @@ void changed_begin(struct database *db, const char *why)
     health_fault(db, db->why);
     db->files.since_us = db->env->now_us(db->env->data);
     db->files.asked_us = 0;
-    /* The log may already hold commits from after the file changed. */
-    db->catalog.base = db->applied;
+    db->catalog.base = position_of_file(db);
     db->files.failed_said = false;
     if (db->apply != NULL && (what == PATHS_EMPTY || what == PATHS_OTHER)) {
         rescue_clear(db->apply);
@@ -93,7 +102,9 @@ bool changed_has_file(const struct session *s, bool lately)
         (is_watched(db) && apply_check_identity_lately(db->apply) != 0)) {
         changed_look(db);
     }
-    if (db->apply == NULL) { /* what it makes is the database then */
+    /* The file that the session creates is the database, unless it takes the
+     * place of a file that was deleted. */
+    if (db->apply == NULL && db->state != DB_RESTORING) {
         db->files.device = s->dev;
         db->files.inode = s->inode;
     }

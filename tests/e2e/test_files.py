@@ -325,6 +325,19 @@ class InFolder(Case):
             for node in cluster.nodes:
                 self.holds(node, [(f"round {i}",)])
 
+    def test_a_file_that_is_deleted_right_after_its_first_commit(self):
+        """The node may not have opened the file yet."""
+        cluster = self.begin()
+        path = self.path(cluster[1])
+        for i in range(10):
+            os.unlink(path)
+            with marmot.Session(path, busy_ms=20000) as session:
+                self.assertEqual(session.sql("SELECT name FROM sqlite_schema"),
+                                 [])
+                session.sql(f"CREATE TABLE rows AS SELECT '{i}' AS tag")
+        for node in cluster.nodes:
+            self.holds(node, [("9",)])
+
     def test_a_deleted_one_is_there_again(self):
         """Who deletes a file on one host does not take it from the others."""
         cluster = self.begin()
@@ -370,6 +383,7 @@ class InFolder(Case):
                   self.path(cluster[1]))
         for node in cluster.nodes:
             self.holds(node, [("moved",)])
+            node.wait_log("DATABASE REPLACED")
             saved, = glob.glob(self.path(node) + ".*-*[0-9]")
             query = "SELECT DISTINCT tag FROM rows"
             self.assertEqual(marmot.read_plain(saved, query),
