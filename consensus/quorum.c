@@ -1,6 +1,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/err.h"
 #include "consensus/groups_internal.h"
 
 /* Of a busy machine, beyond two heartbeats. */
@@ -121,6 +122,17 @@ void groups_why_no_quorum(const struct groups *g, unsigned group, char *out,
             used += describe(g, m, out + used, size - used);
         }
     }
+}
+
+int groups_check_quorum(const struct groups *g, unsigned group, char *why,
+                        size_t size)
+{
+    if (groups_quorum_fresh(g, group)) {
+        return 0;
+    }
+    groups_why_no_quorum(g, group, why, size);
+    return voters_heard(g, group) > voters(g, group) / 2 ? ERR_BUSY
+                                                         : ERR_NO_LEADER;
 }
 
 static void say_lost(const struct groups *g, unsigned group, uint64_t id,

@@ -13,15 +13,6 @@
 #include "node/node.h"
 
 /* Is there a leader in reach of what has to agree? */
-static bool can_commit(struct node *n, unsigned group, char *why, size_t size)
-{
-    if (groups_quorum_fresh(n->groups, group)) {
-        return true;
-    }
-    groups_why_no_quorum(n->groups, group, why, size);
-    return false;
-}
-
 static int check_new_name(struct node *n, const char *name, char *why,
                           size_t size)
 {
@@ -68,10 +59,8 @@ static int check_rename(struct node *n, const char *name, const char *to,
                  g->group);
         return ERR_BUSY;
     }
-    return can_commit(n, g->group, why, size) &&
-                   can_commit(n, target, why, size)
-               ? 0
-               : ERR_NO_LEADER;
+    rv = groups_check_quorum(n->groups, g->group, why, size);
+    return rv != 0 ? rv : groups_check_quorum(n->groups, target, why, size);
 }
 
 int move_rename(struct node *n, const char *name, const char *to,

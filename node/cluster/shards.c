@@ -155,11 +155,7 @@ static int check(struct node *n, uint64_t shards, char *why, size_t size)
                  shards_to_move(n));
         return ERR_BUSY;
     }
-    if (!groups_quorum_fresh(n->groups, 0)) {
-        groups_why_no_quorum(n->groups, 0, why, size);
-        return ERR_NO_LEADER;
-    }
-    return 0;
+    return groups_check_quorum(n->groups, 0, why, size);
 }
 
 int shards_ask(struct node *n, uint64_t shards, struct catalog_request **out,

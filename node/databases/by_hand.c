@@ -78,18 +78,16 @@ int by_hand_detach(struct node *n, const char *name, char *why, size_t size)
 static int check_names(const struct node *n, unsigned group, char *why,
                        size_t size)
 {
-    if (!groups_quorum_fresh(n->groups, group)) {
-        groups_why_no_quorum(n->groups, group, why, size);
-        return ERR_NO_LEADER;
-    }
-    if (!groups_is_level(n->groups, group)) {
+    int rv = groups_check_quorum(n->groups, group, why, size);
+
+    if (rv == 0 && !groups_is_level(n->groups, group)) {
         snprintf(
             why, size,
             "this node is behind in shard %u; try again, or ask another one",
             group);
         return ERR_BUSY;
     }
-    return 0;
+    return rv;
 }
 
 int by_hand_drop(struct node *n, const char *name, struct catalog_request **out,
