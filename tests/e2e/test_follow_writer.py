@@ -18,10 +18,11 @@ class FollowWriter(Case):
         writer = cluster[leader % 3 + 1]
         with marmot.Session(writer.path()) as session:
             def moved():
-                session.sql("INSERT INTO rows VALUES('w', 1)")
+                for _ in range(10):  # It takes 20 commits a second, also under load.
+                    session.sql("INSERT INTO rows VALUES('w', 1)")
                 return leaders(cluster[1])[shard] == writer.id
 
-            self.assertTrue(eventually(moved, timeout=25, every=0.01))
+            self.assertTrue(eventually(moved, timeout=25, every=0.05))
             end = time.monotonic() + 3
             while time.monotonic() < end:
                 session.sql("INSERT INTO rows VALUES('w', 2)")
