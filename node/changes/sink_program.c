@@ -169,14 +169,15 @@ int sink_program_start(uv_loop_t *loop, uv_process_t *process,
         rv = rv != 0 ? rv : use_pipe(p->out, STDOUT_FILENO, &stdio[1]);
     }
     if (rv == 0) {
-        rv = uv_spawn(loop, process,
-                      &(uv_process_options_t){.exit_cb = p->ended,
-                                              .file = c.path,
-                                              .args = (char **)c.args,
-                                              .env = c.env,
-                                              .flags = UV_PROCESS_DETACHED,
-                                              .stdio_count = 3,
-                                              .stdio = stdio});
+        uv_process_options_t options = {.exit_cb = p->ended,
+                                        .file = c.path,
+                                        .args = (char **)c.args,
+                                        .env = c.env,
+                                        .flags = UV_PROCESS_DETACHED,
+                                        .stdio_count = 3,
+                                        .stdio = stdio};
+
+        rv = uv_spawn(loop, process, &options);
     }
     for (unsigned i = 0; i < 2; i++) {
         if (stdio[i].flags == UV_INHERIT_FD) {

@@ -194,7 +194,7 @@ unsigned redundancy_single_copies(const struct node *n, char *why, size_t size)
         const struct list *all = &n->group[i].machine.dbs;
         for (struct list *l = all->next; l != all; l = l->next) {
             const struct machine_db *m = LIST_ENTRY(l, struct machine_db, link);
-            if (m->filed.single_copy && found++ == 0) {
+            if (m->filed.single_copy && found++ == 0 && why != NULL) {
                 describe(n, i, m, why, size);
             }
         }
