@@ -345,10 +345,6 @@ static void step_without_job(struct node *n, struct database *db)
     } else if (db->state == DB_OPENING && s != NULL) {
         changes_tell_beside(n, db, s->resume.base.txid);
     }
-    /* If no job can start, the commit is answered and its events are a gap. */
-    if (db->job == NULL && has_waited(db, commit_waits(db), WAIT_MAX_US)) {
-        db->capture->upto = db->m->position.txid;
-    }
 }
 
 void changes_step(struct node *n, struct database *db)
@@ -359,8 +355,14 @@ void changes_step(struct node *n, struct database *db)
     if (db->job == NULL && !changes_busy(db) && begin(n, db)) {
         step_without_job(n, db);
     }
-    if (db->capture != NULL && (db->job != NULL || changes_busy(db))) {
+    if (db->capture == NULL) {
+        return;
+    }
+    if (db->job != NULL || changes_busy(db)) {
         step_during_job(n, db);
+    } else if (has_waited(db, commit_waits(db), WAIT_MAX_US)) {
+        /* No job can start: the commit is answered and its events are a gap. */
+        db->capture->upto = db->m->position.txid;
     }
 }
 
@@ -369,8 +371,8 @@ void changes_tell(struct node *n, struct database *db)
     const struct pending *p =
         LIST_ENTRY(db->pending.next, struct pending, link);
 
-    if (is_on(n) && db->capture != NULL && !db->capture->detached &&
-        p->position.txid > db->capture->upto) {
+    if (is_on(n) && db->capture != NULL && db->capture->open &&
+        !db->capture->detached && p->position.txid > db->capture->upto) {
         changes_tell_pending(n, db);
         node_wake(n, db); /* changes_step() watches a job on the pool. */
     }

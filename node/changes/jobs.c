@@ -336,7 +336,10 @@ void changes_tell_beside(struct node *n, struct database *db, uint64_t base)
     struct capture_job *j;
 
     if (changes_pending(db, base + 1) == NULL) {
-        db->capture->upto = base + 1; /* the log has forgotten it */
+        changes_say_lost(db->capture,
+                         "the log was compacted past a commit that was in "
+                         "progress when the node stopped");
+        db->capture->upto = base + 1;
         return;
     }
     j = new_job(n, db, base, true);

@@ -167,6 +167,10 @@ class LinesCase(Case):
         want, meant, steps = self.tables(cluster[1]), {}, 0
         for node in cluster.nodes:
             told = read(node)
+            if "compacted past a commit" in node.log(whole=True):
+                assert any(line["op"] == "gap" for line in told)
+                print(f"     changes: node {node.id} has a reported gap", flush=True)
+                continue
             for key, what in by_id(told).items():
                 self.assertEqual(meant.setdefault(key, what), what)
                 steps += key[1] + 1 < key[2] and key[3] == 0

@@ -87,6 +87,15 @@ class Changes(lines.LinesCase):
             flush=True,
         )
 
+    def test_a_node_that_starts_late_has_the_first_events(self):
+        """It may read the transaction before it learns the cluster's id."""
+        cluster = self.cluster(3, start=False)
+        for node in cluster.nodes[:2]:
+            self.start(node).wait_log("started")
+        self.writes(cluster.session(1, busy_ms=20000), "CREATE TABLE first(a)")
+        self.start(cluster[3]).wait_ready()
+        self.check_replay(cluster)
+
     def test_commits_go_on_where_no_line_can_be_written(self):
         """The lines say afterwards what is missing; what is skipped never
         shows."""
