@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
+#include <xxhash.h>
 
 #include "base/out_of_memory.h"
 #include "tests/cluster/check.h"
@@ -203,6 +204,21 @@ static void lose_records(struct sim *s, struct disk_group *g)
     g->vote = 0;
 }
 
+/* Returns the last committed entry that is on this disk. Later entries were
+ * committed without this node, so it may lack them like any slow follower. */
+static uint64_t last_committed(const struct disk_group *g, const struct log *l)
+{
+    for (size_t i = g->n; i-- > 0 && g->first + i > g->snapshot.index;) {
+        const struct disk_entry *e = &g->entries[i];
+        if (g->first + i <= l->last && e->type == RAFT_COMMAND &&
+            l->entries[g->first + i].hash ==
+                (XXH3_64bits(e->bytes, e->len) | 1)) {
+            return g->first + i;
+        }
+    }
+    return g->snapshot.index;
+}
+
 void platter_maybe_corrupt(struct sim_node *n)
 {
     struct disk *d = &n->disk;
@@ -212,9 +228,14 @@ void platter_maybe_corrupt(struct sim_node *n)
         return;
     }
     for (unsigned i = 0; i < SIM_SHARDS; i++) {
-        limit = d->groups[i].term > limit ? d->groups[i].term : limit;
-        d->groups[i].owed = n->sim->check->logs[i].last;
-        lose_records(n->sim, &d->groups[i]);
+        struct disk_group *g = &d->groups[i];
+        uint64_t had = last_committed(g, &n->sim->check->logs[i]);
+        limit = g->term > limit ? g->term : limit;
+        /* An unfinished repair still owes what it owed before. */
+        if (d->id.repair_term == 0 || had > g->owed) {
+            g->owed = had;
+        }
+        lose_records(n->sim, g);
     }
     if (n->sim->plan.mutant != MUTANT_CORRUPT_IS_TORN) {
         d->id.repair_term = limit + 1 + draw(n->sim, 3);
