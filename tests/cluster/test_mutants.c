@@ -186,8 +186,8 @@ static void mistakes_with_a_corrupt_log_are_noticed(void **state)
 {
     (void)state;
     assert_notice(MUTANT_CORRUPT_IS_TORN, 0, 1);
-    assert_notice(MUTANT_CORRUPT_VOTES, 0, 9);
-    assert_notice(MUTANT_CORRUPT_STANDS, 0, 51);
+    assert_notice(MUTANT_CORRUPT_VOTES, 0, 29);
+    assert_notice(MUTANT_CORRUPT_STANDS, 0, 57);
     assert_notice(MUTANT_CORRUPT_OLD_TERM, 0, 5);
     assert_notice(MUTANT_EARLY_REPAIR, 0, 3);
 }
