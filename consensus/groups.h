@@ -216,6 +216,11 @@ void groups_set_members(struct groups *g, const struct groups_member *members,
 /* One more, which is only connected to: see groups_member.told. */
 void groups_add_member(struct groups *g, const struct groups_member *member);
 
+/* Dials `member` at an address that a peer reported. The report may be out of
+ * date, so the member's own address is still tried in turn. */
+void groups_try_address(struct groups *g, const struct groups_member *member,
+                        const char *address);
+
 /* Ask that leadership moves to `peer`; best effort. It stays there until the
  * preferred leader of the group has gone and come back.
  * Returns 0, ERR_NOT_LEADER, ERR_NOT_FOUND (no such group or voter) or ERR_BUSY

@@ -154,6 +154,22 @@ void groups_add_member(struct groups *g, const struct groups_member *member)
     }
 }
 
+void groups_try_address(struct groups *g, const struct groups_member *member,
+                        const char *address)
+{
+    struct transport_peer peer = {.id = member->id};
+
+    if (g->state > GROUPS_DRAINING || member->id == g->options.node_id) {
+        return;
+    }
+    snprintf(peer.address, sizeof peer.address, "%s", address);
+    memcpy(peer.other, member->address, sizeof peer.other);
+    if (transport_add(g->transport, &peer) != 0) {
+        log_error("bad_address", "node=%" PRIu64 " address=%s", peer.id,
+                  address);
+    }
+}
+
 /* ---- one group ----------------------------------------------------------- */
 
 static bool is_departed(const struct groups *g, uint64_t id)

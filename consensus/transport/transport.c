@@ -338,6 +338,10 @@ int transport_add(struct transport *t, const struct transport_peer *peer)
     }
     if (p != NULL) {
         peer_move(p, peer->address);
+        if (peer->other[0] != '\0' &&
+            (p->other[0] == '\0' || strcmp(p->other, p->text) == 0)) {
+            memcpy(p->other, peer->other, sizeof p->other);
+        }
         return 0;
     }
     if (t->n_peers == NODES_MAX) {

@@ -85,6 +85,7 @@ int transport_start(const struct transport_options *options,
                     struct transport **out);
 
 /* One more peer, or another address of one that is there; dialled at once.
+ * An existing peer takes `other` only if it has no second address yet.
  * Returns 0, -EINVAL or -ENOMEM, or ERR_FULL when there are NODES_MAX. */
 int transport_add(struct transport *t, const struct transport_peer *peer);
 

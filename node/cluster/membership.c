@@ -424,7 +424,6 @@ static void note_told(struct node *n, const struct member_info *m)
 static void try_address(struct node *n, const struct member_info *told)
 {
     const struct groups_member *known = member_find(n, told->id);
-    struct groups_member moved;
 
     if (known == NULL || n->group[0].caught_up ||
         groups_is_connected(n->groups, told->id) ||
@@ -432,9 +431,7 @@ static void try_address(struct node *n, const struct member_info *told)
         strcmp(known->address, told->address) == 0) {
         return;
     }
-    moved = *known;
-    memcpy(moved.address, told->address, sizeof moved.address);
-    groups_add_member(n->groups, &moved);
+    groups_try_address(n->groups, known, told->address);
 }
 
 void membership_told(struct node *n, const void *bytes, size_t len, bool once)

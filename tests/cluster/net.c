@@ -21,6 +21,7 @@ struct side {
     uint64_t id;
     bool known; /* and dialled, at `address` */
     char address[ADDRESS_MAX];
+    char other[ADDRESS_MAX]; /* This is dialled too. The flags never set it. */
     bool up;
     uint64_t heard_us; /* 0: never */
     struct buf out;
@@ -395,7 +396,9 @@ static bool dials(struct sim_node *n, struct sim_node *peer)
     char address[ADDRESS_MAX];
 
     members_address(peer, address);
-    return side != NULL && side->known && strcmp(side->address, address) == 0;
+    return side != NULL && side->known &&
+           (strcmp(side->address, address) == 0 ||
+            strcmp(side->other, address) == 0);
 }
 
 static void up_later(struct sim_node *n, unsigned peer, uint64_t us)
@@ -540,6 +543,10 @@ int transport_add(struct transport *t, const struct transport_peer *peer)
 {
     struct side *side = &t->sides[peer->id - 1];
 
+    if (side->known && peer->other[0] != '\0' &&
+        (side->other[0] == '\0' || strcmp(side->other, peer->address) == 0)) {
+        memcpy(side->other, peer->other, sizeof side->other);
+    }
     side->known = true;
     memcpy(side->address, peer->address, sizeof side->address);
     return 0;

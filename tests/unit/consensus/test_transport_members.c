@@ -155,6 +155,25 @@ static void a_peer_moves_without_losing_its_connection(void **state)
     stop_pair(&a, &b);
 }
 
+static void a_second_address_of_a_known_peer_is_tried(void **state)
+{
+    struct node a = node_at(*state, 1, "127.0.0.1");
+    struct node b = node_at(*state, 2, "127.0.0.1");
+    struct node gone = node_at(*state, 3, "127.0.0.1");
+    struct transport_peer to_a, to_b;
+
+    node_start_alone(&a);
+    node_start_alone(&b);
+    to_a = peer_at(1, gone.address);
+    to_b = peer_at(2, gone.address);
+    assert_int_equal(transport_add(b.transport, &to_a), 0);
+    add(&a, &b);
+    snprintf(to_b.other, sizeof to_b.other, "%s", b.address);
+    assert_int_equal(transport_add(a.transport, &to_b), 0);
+    assert_true(run_until(*state, both_up, &a, &b));
+    stop_pair(&a, &b);
+}
+
 static void what_is_no_address_is_refused(void **state)
 {
     struct node a = node_at(*state, 1, "127.0.0.1");
@@ -356,6 +375,7 @@ int main(void)
         on_loop(a_peer_that_moved_is_dialled_where_it_is),
         on_loop(peers_that_moved_are_found_at_each_others_other_address),
         on_loop(a_peer_moves_without_losing_its_connection),
+        on_loop(a_second_address_of_a_known_peer_is_tried),
         on_loop(what_is_no_address_is_refused),
         on_loop(there_is_room_for_so_many_peers),
         on_loop(whoever_asks_is_answered),
