@@ -68,6 +68,22 @@ struct pending *pending_copy(struct database *db, const struct pending *p)
     return copy;
 }
 
+struct pending *pending_of_proposal(struct database *db,
+                                    const struct proposal *p)
+{
+    struct pending *own = pending_new(p->n_entries);
+
+    own->position = p->position;
+    own->db_pages = p->db_pages;
+    own->page_size = p->page_size;
+    own->brings_pages = p->n_pages > 0;
+    for (uint32_t i = 0; i < p->n_entries; i++) {
+        struct payload *entry = p->entries[i];
+        keep_entry(db, own, (struct piece){entry, entry->bytes, entry->len});
+    }
+    return own;
+}
+
 void pending_add(struct database *db, const struct machine_accept *a)
 {
     struct pending *p = pending_new(a->txn->parts + 1);

@@ -278,8 +278,8 @@ static void step_ready(struct node *n, struct database *db)
     if (applied > c->upto) {
         c->upto = applied;
     }
-    if (applied == c->upto && changes_pending(db, applied + 1) != NULL &&
-        commit_waits(db)) {
+    if (applied == c->upto && commit_waits(db) &&
+        (changes_pending(db, applied + 1) != NULL || proposal_waits(db))) {
         changes_tell_pending(n, db);
     } else if (c->lines.last < c->upto) {
         say_gap(n, db);

@@ -20,6 +20,7 @@
 #include "node/core/job.h"
 #include "node/core/wake.h"
 #include "replication/file_position.h"
+#include "replication/proposals.h"
 #include "replication/slot_kept.h"
 
 #define JOB_BYTES (16u << 20)  /* encoded, at once */
@@ -90,6 +91,22 @@ static size_t copy_pending(struct capture_job *j, unsigned count_max,
         }
     }
     return bytes;
+}
+
+/* A snapshot may have replaced the log entry of a local commit that still waits
+ * for its answer. The proposal has the same pages. Returns their size. */
+static size_t copy_proposal(struct capture_job *j)
+{
+    struct database *db = j->job.db;
+    struct pending *p;
+
+    if (!proposal_waits(db) || db->proposal->base.txid != j->from) {
+        return 0;
+    }
+    p = pending_of_proposal(db, db->proposal);
+    list_push(&j->copies, &p->link);
+    j->n_copies++;
+    return size_of(p);
 }
 
 static void free_job(struct capture_job *j)
@@ -322,6 +339,9 @@ void changes_tell_pending(struct node *n, struct database *db)
         return;
     }
     bytes = copy_pending(j, JOB_COUNT, JOB_BYTES);
+    if (j->n_copies == 0) {
+        bytes = copy_proposal(j);
+    }
     if (j->n_copies > 0 && may_run_here(n, db, bytes)) {
         run_here(n, j);
     } else if (j->n_copies > 0 && !beside) {
