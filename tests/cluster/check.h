@@ -32,7 +32,8 @@ struct model_in {
 struct model_db {
     struct uuid uuid;
     bool dropped;
-    unsigned place; /* of its file, on every node */
+    bool source_erased; /* The operator erased the import on a removed node. */
+    unsigned place;     /* of its file, on every node */
     struct model_in in[SIM_SHARDS];
     struct position position; /* the newest */
     uint64_t acknowledged;    /* the newest txid that a session was told */

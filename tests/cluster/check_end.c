@@ -88,7 +88,7 @@ void check_explain(struct sim *s)
 bool check_never_came(struct sim *s, unsigned db)
 {
     const struct model_db *m = model_at(s->check, db, 0);
-    bool outside = false;
+    bool outside = m != NULL && m->source_erased;
 
     if (m == NULL || m->position.txid > 0 || m->now.pages == 0) {
         return false;

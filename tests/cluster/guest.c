@@ -53,6 +53,7 @@ static void step_after(struct guest *g, uint64_t us)
 
 static void let_go(struct guest *g)
 {
+    g->orphaned = false;
     struct file *f = &g->node->files[g->db];
 
     if (g->writing) {
@@ -302,7 +303,7 @@ static void show(struct guest *g)
                   g->node->number + 1, g->db);
     }
     file_become(f, &g->next);
-    if (!g->node->alive && !path_is_member(g->node, g->db)) {
+    if (g->orphaned || (!g->node->alive && !path_is_member(g->node, g->db))) {
         file_is_brought(g->node->sim, f); /* its store was emptied */
     }
     check_published(g->node, g->db, g->content, &g->base);

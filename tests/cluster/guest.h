@@ -52,6 +52,7 @@ struct guest {
     bool granted;      /* over this connection */
     bool resumed;      /* over another one */
     bool writing;      /* holds the write lock's slot in the -shm */
+    bool orphaned;     /* The store was emptied during this transaction. */
     bool dies;         /* after publishing */
     unsigned asked;    /* transactions to be made while all is calm */
     uint64_t commits, attempts;

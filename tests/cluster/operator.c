@@ -13,6 +13,7 @@
 #include "node/core/features.h"
 #include "node/databases/by_hand.h"
 #include "replication/registry.h"
+#include "tests/cluster/check.h"
 #include "tests/cluster/guest.h"
 #include "wire/features.h"
 #include "wire/placement.h"
@@ -73,11 +74,18 @@ static void empty(struct sim_node *n, bool files)
         node_kill(n, files);
     }
     disk_wipe(n);
-    for (unsigned i = 0; files && i < SIM_DBS * SIM_GUESTS; i++) {
-        guest_kill(n->guests[i]);
+    for (unsigned i = 0; i < SIM_DBS * SIM_GUESTS; i++) {
+        if (files) {
+            guest_kill(n->guests[i]);
+        } else if (n->guests[i] != NULL) {
+            n->guests[i]->orphaned = n->guests[i]->writing;
+        }
     }
     for (unsigned i = 0; i < SIM_DBS; i++) {
         if (files) {
+            if (n->out && check_never_came(n->sim, i)) {
+                model_at(n->sim->check, i, 0)->source_erased = true;
+            }
             file_remove(&n->files[i]);
         } else { /* nobody knows any more where it comes from */
             file_is_brought(n->sim, &n->files[i]);
@@ -559,11 +567,13 @@ static void on_operate(struct sim *s, void *data)
     if (s->plan.members) {
         tidy(s);
     }
-    if (s->plan.names) {
+    if (s->plan.names || s->report.never_came > 0) {
         attach_missing(s);
-        correct_names(s);
-        drop_what_never_came(s);
     }
+    if (s->plan.names) {
+        correct_names(s);
+    }
+    drop_what_never_came(s);
     if (s->faulty && s->plan.names && chance(s, 1, 4)) {
         race(s);
     }
