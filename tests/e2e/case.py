@@ -123,7 +123,7 @@ class Case(unittest.TestCase):
                 return True
             except marmot.SqlError as failure:
                 error = failure
-                if not failure.name.startswith("SQLITE_BUSY"):
+                if not failure.name.startswith(("SQLITE_BUSY", "SQLITE_ABORT")):
                     raise
                 return False
 

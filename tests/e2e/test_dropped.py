@@ -74,6 +74,8 @@ class NameAgain(Case):
         for node in cluster.nodes:
             self.assertSees(node, [(rows,)], COUNT, "shop")
             self.assertEqual(names(node), ["main", "shop"])
+            # A node that has just joined is healthy only once it votes.
+            eventually(lambda n=node: status(n)["health"]["why"] is None)
             self.assertEqual(status(node)["health"]["why"], None)
 
     def test_who_was_away_has_the_new_one(self):

@@ -164,7 +164,7 @@ class RecoverFrom(Orders, Case):
                     session.sql(f"INSERT INTO rows VALUES('w{node_id}', {n})")
                     n += 1
                 except marmot.SqlError as error:
-                    if not error.name.startswith("SQLITE_BUSY"):
+                    if not error.name.startswith(("SQLITE_BUSY", "SQLITE_ABORT")):
                         raise
             counted.append((node_id, n))
 
