@@ -16,7 +16,7 @@ struct sink_wanted {
     const char *db, *history;
     const char *url;   /* one of -publish */
     uint64_t after;    /* a txid, or PANE_LINES_OLDEST */
-    uint64_t gap_upto; /* a strict program is told of a gap up to this txid */
+    uint64_t gap_upto; /* A strict program receives a gap up to this txid. */
     struct sink_events {
         void *data;
         void (*safe)(void *data, uint64_t txid);
