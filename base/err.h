@@ -1,7 +1,7 @@
 /* Error codes shared by all layers.
  *
  * Every function returns 0, a negative errno, or one of these. SQLite's and
- * Raft's own codes are translated at one place each (vfs/sqlite_code.h,
+ * Raft's own codes are translated at one place each (vfs/shared/sqlite_code.h,
  * consensus/event/raft_code.h). */
 #ifndef BASE_ERR_H
 #define BASE_ERR_H

@@ -11,10 +11,10 @@
 #include <strings.h>
 
 #include "base/version.h"
+#include "cdc/rows/line.h"
+#include "cdc/sinks/feed.h"
+#include "cdc/sinks/url.h"
 #include "cli/internal.h"
-#include "rows/line.h"
-#include "sinks/feed.h"
-#include "sinks/url.h"
 
 #define DELAY_MAX_S 60u
 #define RETRY_AFTER_MAX_S 3600

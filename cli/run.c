@@ -1,4 +1,4 @@
-/* marmot run: the library that is preloaded does the work (shim/run.h). */
+/* marmot run: the library that is preloaded does the work (shim/run/run.h). */
 #include <dlfcn.h>
 #include <limits.h>
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* The members of each group follow the registry (replication/registry.h).
+/* The members of each group follow the registry (replication/fsm/registry.h).
  *
  *   not there --> spare --> standby --near the end of the log--> voter
  *   leaving, or departed --> taken out, and said so

@@ -5,9 +5,9 @@
 
 #include "base/clock.h"
 #include "node/changes/changes.h"
+#include "node/copy/applier.h"
+#include "node/copy/scrub.h"
 #include "node/core/send.h"
-#include "node/files/applier.h"
-#include "node/files/scrub.h"
 #include "node/sessions/drain.h"
 #include "node/sessions/outcome_query.h"
 #include "node/sessions/program.h"

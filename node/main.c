@@ -7,14 +7,14 @@
 #include "base/log.h"
 #include "cli/cli.h"
 #include "consensus/transport/secrets.h"
+#include "node/catalog/folder_claim.h"
 #include "node/cleanup.h"
 #include "node/cluster/recover.h"
-#include "node/databases/folder_claim.h"
 #include "node/node.h"
 #include "node/options/hide.h"
 #include "node/options/options.h"
 #include "node/process.h"
-#include "vfs/cut_file.h"
+#include "vfs/file/cut_file.h"
 
 #define LAST_LINES_MS 1000
 

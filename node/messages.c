@@ -3,17 +3,17 @@
 #include <stdlib.h>
 
 #include "node/admin/verify.h"
+#include "node/catalog/folder.h"
 #include "node/changes/publish.h"
 #include "node/cluster/leases.h"
 #include "node/cluster/membership.h"
+#include "node/copy/before_forgetting.h"
+#include "node/copy/verify_scan.h"
 #include "node/core/catalog.h"
 #include "node/core/send.h"
-#include "node/databases/folder.h"
-#include "node/files/before_forgetting.h"
-#include "node/files/verify_scan.h"
-#include "node/images/copies.h"
-#include "node/images/images.h"
 #include "node/sessions/outcome_query.h"
+#include "node/transfer/copies.h"
+#include "node/transfer/images.h"
 
 static void on_image(struct node *n, uint64_t peer, uint8_t kind,
                      unsigned group, const struct image_message *m)

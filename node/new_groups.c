@@ -7,7 +7,7 @@
 #include "node/cluster/membership.h"
 #include "node/cluster/move.h"
 #include "node/events.h"
-#include "replication/registry.h"
+#include "replication/fsm/registry.h"
 
 static int by_id(const void *a, const void *b)
 {

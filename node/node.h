@@ -9,14 +9,14 @@
 #include "node/admin/node_health.h"
 #include "node/cluster/roster.h"
 #include "node/core/wake.h"
-#include "node/images/image_pace.h"
 #include "node/options/options.h"
+#include "node/transfer/image_pace.h"
 #include "pane/pane.h"
+#include "replication/commit/outcomes.h"
 #include "replication/database.h"
-#include "replication/leader_proof.h"
-#include "replication/lease_table.h"
-#include "replication/outcomes.h"
-#include "replication/state_machine.h"
+#include "replication/fsm/state_machine.h"
+#include "replication/lease/leader_proof.h"
+#include "replication/lease/lease_table.h"
 #include "wire/node_message.h"
 
 struct group_state {
@@ -40,7 +40,7 @@ struct group_state {
         uint64_t id, since_us; /* of who was to vote last */
     } voter;                   /* may_leave.c */
     struct list known_positions;
-    struct list unread;      /* replication/unread.h */
+    struct list unread;      /* replication/copy/unread.h */
     uint64_t leader_changes; /* new leaders, as seen here */
 };
 
@@ -65,8 +65,8 @@ struct node {
     struct list databases;
     struct catalog_request *catalog_requests; /* core/catalog_change.c */
     struct outcomes outcomes;
-    unsigned writing_back;  /* so many of them (files/writeback.c) */
-    struct folder *folder;  /* databases/folder.c; NULL without -db-dir */
+    unsigned writing_back;  /* so many of them (copy/writeback.c) */
+    struct folder *folder;  /* catalog/folder.c; NULL without -db-dir */
     uv_timer_t files_timer; /* file_watch.c */
     uv_poll_t files_poll;
     int files_fd;                 /* inotify; -1: none */

@@ -5,15 +5,15 @@
  *   applied, jobs end -> files are written back and let go -> the loop ends */
 #include "node/stop.h"
 #include "node/changes/changes.h"
-#include "node/databases/restore.h"
-#include "node/files/applier.h"
-#include "node/files/consistent_read.h"
-#include "node/files/verify_scan.h"
-#include "node/images/backup.h"
-#include "node/images/images.h"
+#include "node/copy/applier.h"
+#include "node/copy/consistent_read.h"
+#include "node/copy/control/restore.h"
+#include "node/copy/verify_scan.h"
 #include "node/node.h"
 #include "node/sessions/drain.h"
 #include "node/sessions/server.h"
+#include "node/transfer/backup.h"
+#include "node/transfer/images.h"
 
 #define DRAIN_MS 3000u
 

@@ -5,9 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "replication/file_position.h"
-#include "replication/lease.h"
-#include "replication/proposals.h"
+#include "replication/commit/proposals.h"
+#include "replication/copy/file_position.h"
+#include "replication/lease/lease.h"
 
 const struct db_times db_times_default = {
     .quantum_us = 5000,

@@ -26,15 +26,15 @@
 
 #include "base/histogram.h"
 #include "base/list.h"
-#include "replication/chain.h"
+#include "replication/commit/chain.h"
+#include "replication/commit/session.h"
+#include "replication/copy/health.h"
 #include "replication/db_env.h"
-#include "replication/handover.h"
-#include "replication/health.h"
-#include "replication/session.h"
-#include "replication/state_machine.h"
-#include "vfs/apply.h"
-#include "vfs/checksum.h"
-#include "vfs/slot_word.h"
+#include "replication/fsm/state_machine.h"
+#include "replication/lease/handover.h"
+#include "vfs/file/apply.h"
+#include "vfs/file/checksum.h"
+#include "vfs/shared/slot_word.h"
 #include "wire/node_message.h"
 #include "wire/session.h"
 
@@ -143,14 +143,14 @@ struct database {
         uint64_t names, names_met; /* more than one: hard links */
         uint64_t socket, slot;     /* st_ino */
         int folder;                /* as inotify numbers it */
-    } files;                       /* files/changed.h */
+    } files;                       /* copy/changed.h */
     struct {
         struct position base; /* The file's position when it changed. */
         char *saved;        /* Owned path of the content saved then, or NULL. */
         bool name_reused;   /* A former database may have had its name. */
         bool replaced;      /* The cluster dropped it for a swapped file. */
         bool name_released; /* Its name was dropped in the replayed log. */
-    } catalog;              /* databases/restore.c and dropped.c */
+    } catalog;              /* copy/control/restore.c and dropped.c */
     bool member;            /* the member file says it was part of this uuid */
     struct uuid follows;    /* as a member file said at the start; or none */
     bool clash_said;        /* another one here has its new name */
@@ -183,7 +183,7 @@ struct database {
         uint64_t oldest_us;     /* when the first one came that is pending */
         uint64_t stream_txid;   /* the first one after the last long pause */
         uint64_t not_before_us; /* somebody has read */
-    } standby;                  /* files/standby.h */
+    } standby;                  /* copy/standby.h */
     void *job;                  /* a job on the pool uses the file */
     bool job_beside;            /* and sessions may write meanwhile */
     uint64_t job_not_before_us;

@@ -1,8 +1,8 @@
 /* In which state a database is, and what keeps everybody from writing it. */
 #include <stdio.h>
 
+#include "replication/copy/file_position.h"
 #include "replication/database.h"
-#include "replication/file_position.h"
 
 bool database_is_refused(const struct database *db)
 {

@@ -1,6 +1,6 @@
 #include "shim/no_sqlite.h"
 
-#include "vfs/guest_sqlite.h"
+#include "vfs/client/guest_sqlite.h"
 
 /* What it says to SQLite is for nobody to hear. */
 static void log_nowhere(int code, const char *format, ...)

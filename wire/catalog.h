@@ -1,7 +1,7 @@
 /* Changes to the catalog (which databases and shards exist) as transactions,
  * and the part of a shard's state that decides them.
  *
- * The rules are in replication/state_machine_catalog.c and the layouts in
+ * The rules are in replication/fsm/state_machine_catalog.c and the layouts in
  * docs/FORMATS.md. Pure. */
 #ifndef WIRE_CATALOG_H
 #define WIRE_CATALOG_H

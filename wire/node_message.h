@@ -30,7 +30,7 @@ enum message_kind {
     MESSAGE_READ_ASK,    /* to the leader: how far is your log? */
     MESSAGE_READ_INDEX,  /* from it: so far, and I lead since then */
     MESSAGE_OUTCOME = PACKET_NODE + 20,   /* wire/outcome.h */
-    MESSAGE_FILE_NAME = PACKET_NODE + 23, /* node/databases/folder_peers.h */
+    MESSAGE_FILE_NAME = PACKET_NODE + 23, /* node/catalog/folder_peers.h */
     MESSAGE_PREFER = PACKET_NODE + 24,    /* leadership was moved by hand */
     MESSAGE_VERIFY_ASK,                   /* wire/verify.h */
     MESSAGE_VERIFY_ANSWER,
@@ -63,7 +63,7 @@ struct lease_message {
     union {
         uint64_t node; /* TABLE: who holds it */
         /* GRANT, RELEASE: not 0 if an earlier transaction can still commit
-         * (replication/handover.h). A TABLE carries this in `index`. */
+         * (replication/lease/handover.h). A TABLE carries this in `index`. */
         uint64_t in_doubt;
     };
 };

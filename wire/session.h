@@ -32,7 +32,7 @@
  *   CONFIRM                  ->   GRANT | CONFLICT | REFUSED
  *                                          (may take long)
  *
- * Group commit (replication/chain.h), where the slot file says so:
+ * Group commit (replication/commit/chain.h), where the slot file says so:
  *
  *   QUEUE                         (no answer) as LOCK and PARK; an OFFER also
  *                                          comes where LOCK would be refused

@@ -10,12 +10,12 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "consensus/view.h"
+#include "node/catalog/by_hand.h"
 #include "node/cluster/membership.h"
 #include "node/cluster/move.h"
 #include "node/cluster/shards.h"
+#include "node/copy/redundancy.h"
 #include "node/core/members.h"
-#include "node/databases/by_hand.h"
-#include "node/files/redundancy.h"
 #include "node/node.h"
 
 static void prefer(struct node *n, unsigned group,

@@ -8,13 +8,13 @@
 
 #include "base/log.h"
 #include "consensus/view.h"
+#include "node/catalog/folder.h"
+#include "node/catalog/kept_list.h"
 #include "node/changes/follow.h"
 #include "node/changes/publish.h"
 #include "node/core/members.h"
-#include "node/databases/folder.h"
-#include "node/databases/kept_list.h"
-#include "node/images/copies.h"
 #include "node/node.h"
+#include "node/transfer/copies.h"
 
 #define LOOK_MS 1000u
 

@@ -21,14 +21,14 @@
 #include "node/changes/follow.h"
 #include "node/changes/publish.h"
 #include "node/cluster/shards.h"
+#include "node/copy/redundancy.h"
 #include "node/core/catalog.h"
-#include "node/files/redundancy.h"
-#include "node/images/backup.h"
-#include "node/images/copies.h"
-#include "node/images/images.h"
 #include "node/node.h"
-#include "replication/lease.h"
-#include "replication/slot_kept.h"
+#include "node/transfer/backup.h"
+#include "node/transfer/copies.h"
+#include "node/transfer/images.h"
+#include "replication/commit/slot_kept.h"
+#include "replication/lease/lease.h"
 
 /* ---- the node and its peers ---------------------------------------------- */
 

@@ -1,5 +1,5 @@
 /* Are all copies of a database whole? Asked through the pane (pane/pane.h has
- * the contract); each node looks at its own (files/verify_scan.h). */
+ * the contract); each node looks at its own (copy/verify_scan.h). */
 #ifndef NODE_ADMIN_VERIFY_H
 #define NODE_ADMIN_VERIFY_H
 

@@ -9,13 +9,13 @@
 #include <string.h>
 
 #include "base/log.h"
+#include "node/catalog/folder.h"
 #include "node/changes/changes.h"
+#include "node/copy/redundancy.h"
+#include "node/copy/replaced.h"
 #include "node/core/members.h"
-#include "node/databases/folder.h"
-#include "node/files/redundancy.h"
-#include "node/files/replaced.h"
-#include "node/images/copies.h"
 #include "node/node.h"
+#include "node/transfer/copies.h"
 
 struct teller {
     warning_told each;

@@ -7,7 +7,7 @@
 #include <time.h>
 
 #include "base/err.h"
-#include "rows/columns.h"
+#include "cdc/rows/columns.h"
 
 #define HELD_BYTES_MAX (256u << 10)
 

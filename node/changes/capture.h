@@ -9,12 +9,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "cdc/rows/diff.h"
 #include "node/changes/lines.h"
 #include "node/changes/reader.h"
 #include "node/changes/skip.h"
 #include "node/changes/txn_pages.h"
 #include "node/options/options.h"
-#include "rows/diff.h"
 
 /* What an operator should know about the latest schema. */
 struct schema_report {

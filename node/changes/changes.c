@@ -17,7 +17,7 @@
 #include "node/changes/follow.h"
 #include "node/core/job.h"
 #include "node/core/wake.h"
-#include "replication/proposals.h"
+#include "replication/commit/proposals.h"
 
 #define KEEP_BYTES (1ull << 30) /* where no flag says it */
 #define WAIT_MAX_US 5000000u    /* for an answer, while nothing can be told */

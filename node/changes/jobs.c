@@ -19,9 +19,9 @@
 #include "node/changes/changes_internal.h"
 #include "node/core/job.h"
 #include "node/core/wake.h"
-#include "replication/file_position.h"
-#include "replication/proposals.h"
-#include "replication/slot_kept.h"
+#include "replication/commit/proposals.h"
+#include "replication/commit/slot_kept.h"
+#include "replication/copy/file_position.h"
 
 #define JOB_BYTES (16u << 20)  /* encoded, at once */
 #define JOB_COUNT 4096u        /* transactions */

@@ -11,7 +11,7 @@
 #include <stdint.h>
 
 #include "base/buf.h"
-#include "rows/json.h"
+#include "cdc/rows/json.h"
 
 #define LINES_FILE_BYTES (64u << 20)
 #define LINES_NAME "%020" PRIu64 ".jsonl"

@@ -9,12 +9,12 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "base/new_file.h"
+#include "cdc/sinks/url.h"
 #include "node/changes/capture.h"
 #include "node/changes/publish_internal.h"
 #include "node/core/catalog.h"
 #include "node/core/features.h"
 #include "node/core/send.h"
-#include "sinks/url.h"
 #include "wire/features.h"
 #include "wire/publishers.h"
 

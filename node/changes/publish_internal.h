@@ -3,9 +3,9 @@
 #ifndef NODE_PUBLISH_INTERNAL_H
 #define NODE_PUBLISH_INTERNAL_H
 
+#include "cdc/rows/line.h"
 #include "node/changes/sink.h"
 #include "node/node.h"
-#include "rows/line.h"
 
 /* Versions without FEATURE_KEYED_EVENTS number events differently. An event
  * that is sent again must keep its number, so publishing stays with such nodes

@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "base/log.h"
+#include "cdc/sinks/url.h"
 #include "node/changes/publish_internal.h"
-#include "sinks/url.h"
 
 #define DELAY_MIN_US 1000000u
 #define DELAY_MAX_US 60000000u

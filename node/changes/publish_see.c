@@ -1,8 +1,8 @@
 /* What the pane shows of those who get the lines. */
+#include "cdc/sinks/url.h"
 #include "node/changes/publish.h"
 #include "node/changes/publish_internal.h"
 #include "node/core/catalog.h"
-#include "sinks/url.h"
 
 #define TOLD_US 5000000u /* a node that sends says so each second */
 

@@ -15,7 +15,7 @@
 #include <stdint.h>
 
 #include "base/buf.h"
-#include "rows/line.h"
+#include "cdc/rows/line.h"
 
 /* How far lines are durable. */
 struct lines_shown {

@@ -11,10 +11,10 @@
 
 #include "base/err.h"
 #include "base/flags.h"
+#include "cdc/rows/json.h"
+#include "cdc/sinks/url.h"
 #include "node/changes/follow.h"
 #include "node/changes/sink_program.h"
-#include "rows/json.h"
-#include "sinks/url.h"
 
 #define BLOCK_BYTES 65536u
 #define KILL_MS 5000u /* after it was asked to end */

@@ -10,7 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "sinks/url.h"
+#include "cdc/sinks/url.h"
 
 #define ARGS_MAX 6
 #define VARIABLES_MAX 5u

@@ -7,7 +7,7 @@
 
 #include "base/err.h"
 #include "base/new_file.h"
-#include "rows/line.h"
+#include "cdc/rows/line.h"
 
 void skip_close(struct skip *s)
 {

@@ -7,8 +7,8 @@
 
 #include <jansson.h>
 
+#include "cdc/rows/schema.h"
 #include "node/options/options.h"
-#include "rows/schema.h"
 
 struct skip {
     const struct capture_skip *patterns;

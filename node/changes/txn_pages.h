@@ -3,8 +3,8 @@
 #ifndef NODE_TXN_PAGES_H
 #define NODE_TXN_PAGES_H
 
-#include "replication/versions.h"
-#include "rows/pages.h"
+#include "cdc/rows/pages.h"
+#include "replication/copy/versions.h"
 
 struct txn_pages {
     struct rows_pages pages; /* for the decoder */

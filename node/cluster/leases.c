@@ -20,7 +20,7 @@
 #include "node/cluster/leases.h"
 #include "node/core/send.h"
 #include "node/sessions/read_index.h"
-#include "replication/lease.h"
+#include "replication/lease/lease.h"
 
 #define AGAIN_US 20000u /* between two of the same question, at least */
 

@@ -15,9 +15,9 @@
 #include "node/cluster/may_leave.h"
 #include "node/cluster/leases.h"
 #include "node/core/members.h"
-#include "node/images/copies.h"
 #include "node/node.h"
-#include "replication/file_position.h"
+#include "node/transfer/copies.h"
+#include "replication/copy/file_position.h"
 
 /* A node that keeps a database says so within a second. */
 #define SILENCE_US 3000000u

@@ -15,7 +15,7 @@
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "node/core/members.h"
-#include "replication/registry.h"
+#include "replication/fsm/registry.h"
 
 static const struct registry *registry_of(const struct node *n)
 {

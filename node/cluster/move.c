@@ -6,7 +6,7 @@
  * the log, so that after a crash whoever leads goes on from what the log says.
  *
  * The database on this node follows from one group's state to the other's
- * (databases/db_group.c).
+ * (catalog/db_group.c).
  *
  * Leases. A lease that the old group has granted is valid for 0.3 s at most
  * and, when its index is that of MOVE or behind, only counts for who has read
@@ -24,13 +24,13 @@
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "base/out_of_memory.h"
+#include "node/catalog/db_group.h"
 #include "node/cluster/shards.h"
+#include "node/copy/before_forgetting.h"
+#include "node/copy/redundancy.h"
 #include "node/core/members.h"
-#include "node/databases/db_group.h"
-#include "node/files/before_forgetting.h"
-#include "node/files/redundancy.h"
 #include "node/node.h"
-#include "replication/lease_table.h"
+#include "replication/lease/lease_table.h"
 
 #define LOOK_MS 50u
 #define AGAIN_US 300000u    /* a step that is not seen yet is said again */

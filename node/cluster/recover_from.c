@@ -16,8 +16,8 @@
 #include <unistd.h>
 
 #include "base/err.h"
-#include "node/files/recover_order.h"
-#include "vfs/apply.h"
+#include "node/copy/recover_order.h"
+#include "vfs/file/apply.h"
 #include "wire/page.h"
 
 #define MEMBER_SUFFIX ".member"

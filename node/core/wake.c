@@ -1,7 +1,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "node/node.h"
-#include "replication/slot_kept.h"
+#include "replication/commit/slot_kept.h"
 
 /* While there are groups they have their turn at the end of the loop's. */
 static void on_idle(uv_idle_t *h)

@@ -3,8 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cdc/sinks/url.h"
 #include "node/options/values.h"
-#include "sinks/url.h"
 
 #define PUBLISH_MAX 16
 #define SECONDS_MAX 86400

@@ -2,7 +2,7 @@
 
 #include "base/log.h"
 #include "node/node.h"
-#include "replication/slot_kept.h"
+#include "replication/commit/slot_kept.h"
 
 /* Has this process been inside a write transaction since before the stop? */
 static bool was_writing(const struct node *n, uint32_t pid)

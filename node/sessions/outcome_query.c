@@ -1,7 +1,7 @@
 #include "node/sessions/outcome_query.h"
 
 #include "node/core/send.h"
-#include "replication/fence.h"
+#include "replication/commit/fence.h"
 
 #define ASK_AGAIN_US 50000u
 

@@ -1,5 +1,5 @@
 /* Asks peers about a transaction that this node has skipped with a snapshot,
- * and answers their questions (replication/outcomes.h).
+ * and answers their questions (replication/commit/outcomes.h).
  *
  * A peer that does not know the transaction stays silent, as released nodes do.
  * The caller repeats the question until the deadline of its commit. */

@@ -1,6 +1,6 @@
 #include "node/sessions/read_index.h"
 #include "node/core/send.h"
-#include "replication/lease.h"
+#include "replication/lease/lease.h"
 
 #define AGAIN_US 2000u
 

@@ -6,14 +6,14 @@
 
 #include "base/err.h"
 #include "base/log.h"
-#include "node/files/changed.h"
+#include "node/copy/changed.h"
 #include "node/sessions/program.h"
 #include "node/sessions/server_internal.h"
-#include "replication/lease.h"
-#include "replication/proposals.h"
-#include "replication/resume.h"
-#include "replication/slot.h"
-#include "replication/slot_kept.h"
+#include "replication/commit/proposals.h"
+#include "replication/commit/resume.h"
+#include "replication/commit/slot.h"
+#include "replication/commit/slot_kept.h"
+#include "replication/lease/lease.h"
 
 static const char moved_text[] = "the database file at this path was replaced";
 

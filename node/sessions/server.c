@@ -14,12 +14,12 @@
 #include "base/bytes.h"
 #include "base/err.h"
 #include "base/log.h"
-#include "node/files/socket_path.h"
+#include "node/copy/socket_path.h"
 #include "node/sessions/admission.h"
 #include "node/sessions/read_index.h"
 #include "node/sessions/server_internal.h"
-#include "replication/slot.h"
-#include "replication/slot_kept.h"
+#include "replication/commit/slot.h"
+#include "replication/commit/slot_kept.h"
 #include "wire/session_failure.h"
 
 #define READ_BYTES 65536u

@@ -12,7 +12,7 @@
 #include "base/buf.h"
 #include "node/sessions/server.h"
 #include "node/sessions/visitors.h"
-#include "vfs/rights.h"
+#include "vfs/shared/rights.h"
 
 /* The socket of a database. */
 struct server {

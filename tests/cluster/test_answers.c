@@ -10,8 +10,8 @@
 #include <string.h>
 
 #include "node/cluster/move.h"
-#include "tests/cluster/check_answers.h"
-#include "tests/cluster/stage.h"
+#include "tests/sim/check_answers.h"
+#include "tests/sim/stage.h"
 #include "wire/placement.h"
 
 enum { A, B, C };

@@ -10,10 +10,10 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "node/catalog/by_hand.h"
 #include "node/cluster/move.h"
 #include "node/core/features.h"
-#include "node/databases/by_hand.h"
-#include "tests/cluster/check.h"
+#include "tests/sim/check.h"
 #include "wire/features.h"
 #include "wire/packet.h"
 

@@ -9,9 +9,9 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "node/catalog/by_hand.h"
 #include "node/cluster/move.h"
-#include "node/databases/by_hand.h"
-#include "tests/cluster/check.h"
+#include "tests/sim/check.h"
 
 #define TRIES 20u
 

@@ -9,7 +9,7 @@
 
 #include "base/log.h"
 #include "consensus/event/core.h"
-#include "tests/cluster/stage.h"
+#include "tests/sim/stage.h"
 #include "wire/raft_message.h"
 
 enum { A, B, C };

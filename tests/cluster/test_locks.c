@@ -10,8 +10,8 @@
 #include <stdlib.h>
 
 #include "base/log.h"
-#include "tests/cluster/sim.h"
 #include "tests/seeds.h"
+#include "tests/sim/sim.h"
 
 #define SEEDS seeds(20)
 #define PAUSES 25

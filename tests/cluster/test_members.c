@@ -13,8 +13,8 @@
 #include "consensus/event/core.h"
 #include "consensus/groups_internal.h"
 #include "node/cluster/membership.h"
-#include "replication/registry.h"
-#include "tests/cluster/check.h"
+#include "replication/fsm/registry.h"
+#include "tests/sim/check.h"
 
 #define KEEP 16u
 #define LONG_US (30 * SECOND)

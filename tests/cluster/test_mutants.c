@@ -12,7 +12,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "tests/cluster/sim.h"
+#include "tests/sim/sim.h"
 
 #define MUTANT_SEEDS 300
 /* A stretch of seeds in which files are behind often. */

@@ -9,8 +9,8 @@
 
 #include "base/log.h"
 #include "consensus/event/core.h"
-#include "tests/cluster/guest.h"
-#include "tests/cluster/stage.h"
+#include "tests/sim/guest.h"
+#include "tests/sim/stage.h"
 
 #define KEEP 16u
 

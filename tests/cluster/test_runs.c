@@ -11,8 +11,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "tests/cluster/sim.h"
 #include "tests/seeds.h"
+#include "tests/sim/sim.h"
 
 #define SEEDS seeds(50)
 

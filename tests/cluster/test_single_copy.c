@@ -8,8 +8,8 @@
 #include <string.h>
 
 #include "base/log.h"
-#include "node/files/redundancy.h"
-#include "tests/cluster/guest.h"
+#include "node/copy/redundancy.h"
+#include "tests/sim/guest.h"
 #include "wire/node_message.h"
 
 #define LARGE (64u << 20)

@@ -11,8 +11,8 @@
 
 #include "consensus/event/core.h"
 #include "consensus/groups_internal.h"
-#include "node/databases/by_hand.h"
-#include "tests/cluster/stage.h"
+#include "node/catalog/by_hand.h"
+#include "tests/sim/stage.h"
 #include "wire/raft_message.h"
 
 #define KEEP 16u

@@ -15,8 +15,8 @@
 
 #include "base/log.h"
 #include "consensus/unanimous.h"
-#include "tests/cluster/check.h"
 #include "tests/seeds.h"
+#include "tests/sim/check.h"
 
 #define SEEDS seeds(30)
 #define MUTANT_SEEDS 300

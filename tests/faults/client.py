@@ -19,7 +19,7 @@ import time
 from history import FAIL, INFO, OK, Recorder
 from workloads import WORKLOADS, Rollback
 
-UNKNOWN = 10 | 200 << 8  # MARMOT_IOERR_UNKNOWN of vfs/marmot.h
+UNKNOWN = 10 | 200 << 8  # MARMOT_IOERR_UNKNOWN of vfs/client/marmot.h
 TIMEOUTS = (0, 0.5, 5)  # busy timeouts, seconds
 # Now one client is busy and now another: for some seconds each, the rate is
 # multiplied by one of these.

@@ -1,5 +1,5 @@
 /* Group commit: writers of one node build upon transactions that are on their
- * way (replication/chain.h, vfs/guest_chain.c).
+ * way (replication/commit/chain.h, vfs/chain/guest_chain.c).
  *
  * A session is offered a turn with the transactions that the file lacks, takes
  * a snapshot of the file, and then its ticket. It proposes, or has only read.
@@ -7,7 +7,7 @@
  * later time; it may judge one in vain before its base is there. Other nodes
  * commit in between. The file gets what the node has read of the log and
  * nothing else. The node dies at any step and forgets what it had not sent: who
- * waits is told by the next one, which fences (replication/resume.c).
+ * waits is told by the next one, which fences (replication/commit/resume.c).
  * commit.pml and slot.pml look closer at a single transaction.
  *
  * Checked:

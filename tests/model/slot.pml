@@ -7,7 +7,7 @@
  *
  * | here                     | in the code                                     |
  * |--------------------------|-------------------------------------------------|
- * | word, rec                | vfs/slot_word.c: the word, slot_record; KEPT    |
+ * | word, rec                | vfs/shared/slot_word.c: the word, slot_record; KEPT    |
  * |                          | stands for OFFERED, too                         |
  * | real[]                   | the WRITE slot of the -shm, held SHARED by a    |
  * |                          | session: guest_lock.c hold_slot                 |

@@ -9,7 +9,7 @@ import sys
 import tempfile
 
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path.append(str(HERE.parent / "e2e"))
+sys.path.append(str(HERE.parent / "e2e" / "lib"))
 import marmot
 
 WORK = marmot.ROOT / "build" / "suites"

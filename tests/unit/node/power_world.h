@@ -8,12 +8,12 @@
 #include "tests/unit/vfs/crash_disk.h"
 
 #include "base/err.h"
-#include "node/files/batch.h"
+#include "node/copy/batch.h"
 #include "replication/database.h"
 #include "tests/unit/replication/place.h"
 #include "tests/unit/vfs/fake_node.h"
 #include "tests/unit/vfs/write_back.h"
-#include "vfs/marmot.h"
+#include "vfs/client/marmot.h"
 #include "wire/entry.h"
 
 #define PAGE_BYTES 1024u

@@ -6,7 +6,7 @@
 #include <sys/wait.h>
 
 #include "base/err.h"
-#include "node/files/batch.h"
+#include "node/copy/batch.h"
 #include "replication/database.h"
 #include "wire/entry.h"
 

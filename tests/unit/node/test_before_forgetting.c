@@ -7,12 +7,12 @@
 #include <cmocka.h>
 
 #include "base/err.h"
+#include "node/copy/before_forgetting.h"
+#include "node/copy/member_file.h"
+#include "node/copy/writeback.h"
 #include "node/core/features.h"
 #include "node/core/job.h"
-#include "node/files/before_forgetting.h"
-#include "node/files/member_file.h"
-#include "node/files/writeback.h"
-#include "replication/file_position.h"
+#include "replication/copy/file_position.h"
 #include "tests/unit/replication/place.h"
 
 struct settling {

@@ -8,8 +8,8 @@
 #include <cmocka.h>
 
 #include "node/options/options.h"
-#include "replication/resume.h"
-#include "replication/slot_kept.h"
+#include "replication/commit/resume.h"
+#include "replication/commit/slot_kept.h"
 #include "tests/unit/replication/fake_guest.h"
 
 static int setup(void **state)

@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "base/limits.h"
-#include "node/images/image_pace.h"
+#include "node/transfer/image_pace.h"
 
 #define SECOND 1000000u
 

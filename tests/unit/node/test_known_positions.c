@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "node/files/known_positions.h"
+#include "node/copy/known_positions.h"
 #include "node/node.h"
 #include "tests/unit/replication/place.h"
 #include "wire/snapshot.h"

@@ -19,7 +19,7 @@
 
 #include <cmocka.h>
 
-#include "replication/file_position.h"
+#include "replication/copy/file_position.h"
 #include "tests/seeds.h"
 #include "tests/unit/node/power_world.h"
 

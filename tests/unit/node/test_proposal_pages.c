@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "node/files/applier.h"
+#include "node/copy/applier.h"
 #include "node/node.h"
 #include "tests/unit/replication/fake_guest.h"
 #include "tests/unit/vfs/databases.h"

@@ -14,7 +14,7 @@
 
 #include <cmocka.h>
 
-#include "node/files/socket_path.h"
+#include "node/copy/socket_path.h"
 
 static char folder[] = "/tmp/marmot-socket-XXXXXX";
 static char path[PATH_MAX];

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "base/list.h"
-#include "vfs/checksum.h"
+#include "vfs/file/checksum.h"
 #include "wire/entry.h"
 
 /* An entry on its way into the log, or a copy of one that has been. */

@@ -2,7 +2,7 @@
  * node 1 of three, and a clock that stands still.
  *
  * The state machine is the real one, and the joints between it, the database
- * and the file are those of node/events.c and node/files/applier.c. Nothing
+ * and the file are those of node/events.c and node/copy/applier.c. Nothing
  * happens by itself but what a wake or a wake time brings (world_settle,
  * world_pass), so a wait that nothing would end shows. Always checked: one
  * token never names two different entries, and every accepted transaction
@@ -21,13 +21,13 @@
 
 #include "base/bytes.h"
 #include "base/err.h"
+#include "replication/commit/proposals.h"
+#include "replication/commit/resume.h"
+#include "replication/commit/slot.h"
+#include "replication/commit/slot_kept.h"
+#include "replication/copy/file_position.h"
 #include "replication/database.h"
-#include "replication/file_position.h"
-#include "replication/lease.h"
-#include "replication/proposals.h"
-#include "replication/resume.h"
-#include "replication/slot.h"
-#include "replication/slot_kept.h"
+#include "replication/lease/lease.h"
 #include "tests/unit/replication/fake_entry.h"
 
 #define WORLD_PAGE 512u

@@ -8,10 +8,10 @@
 
 #include "tests/unit/replication/fake_env.h"
 
-#include "replication/lease.h"
-#include "replication/proposals.h"
-#include "replication/slot.h"
-#include "replication/slot_kept.h"
+#include "replication/commit/proposals.h"
+#include "replication/commit/slot.h"
+#include "replication/commit/slot_kept.h"
+#include "replication/lease/lease.h"
 
 #define GUEST_PAGES_MAX 4096u /* in one part */
 

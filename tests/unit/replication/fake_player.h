@@ -8,8 +8,8 @@
 
 #include "tests/unit/replication/fake_guest.h"
 
-#include "replication/slot.h"
-#include "replication/slot_kept.h"
+#include "replication/commit/slot.h"
+#include "replication/commit/slot_kept.h"
 
 #define GUESTS 4
 #define FATES_MAX 512

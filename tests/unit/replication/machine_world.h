@@ -1,11 +1,11 @@
 /* A state machine, what it tells, and entries for it, for the tests of
- * replication/state_machine.c. Header only; include after cmocka.h. */
+ * replication/fsm/state_machine.c. Header only; include after cmocka.h. */
 #ifndef TESTS_UNIT_REPLICATION_MACHINE_WORLD_H
 #define TESTS_UNIT_REPLICATION_MACHINE_WORLD_H
 
 #include <string.h>
 
-#include "replication/state_machine.h"
+#include "replication/fsm/state_machine.h"
 
 #define PAGE 512u
 

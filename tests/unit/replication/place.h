@@ -1,13 +1,13 @@
 /* One database and what the group says about it, written by hand, for the tests
- * of replication/file_position.c. Header only; include after cmocka.h. */
+ * of replication/copy/file_position.c. Header only; include after cmocka.h. */
 #ifndef TESTS_UNIT_REPLICATION_PLACE_H
 #define TESTS_UNIT_REPLICATION_PLACE_H
 
 #include <stdlib.h>
 #include <string.h>
 
+#include "replication/copy/file_position.h"
 #include "replication/database.h"
-#include "replication/file_position.h"
 
 #define PLACE_PAGES 7u /* of every state here */
 

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "replication/slot.h"
+#include "replication/commit/slot.h"
 #include "tests/seeds.h"
 #include "tests/unit/replication/fake_guest.h"
 

@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "replication/empty_file.h"
+#include "replication/commit/empty_file.h"
 #include "tests/unit/replication/place.h"
 
 static bool fresh;

@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "replication/fence.h"
+#include "replication/commit/fence.h"
 #include "tests/unit/replication/machine_world.h"
 
 #define SECOND 1000000u
@@ -155,7 +155,8 @@ static void one_that_is_lost_is_sent_again_and_counts_once(void **state)
     assert_int_equal(f->db->position.txid, 2);
 }
 
-/* A database without content must stay at its beginning (vfs/guest_create.c).
+/* A database without content must stay at its beginning
+ * (vfs/client/guest_create.c).
  */
 static void one_without_content_only_loses_the_parts(void **state)
 {

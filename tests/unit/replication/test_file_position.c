@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
-#include "replication/file_position.h"
-#include "replication/state_machine_internal.h"
+#include "replication/copy/file_position.h"
+#include "replication/fsm/state_machine_internal.h"
 #include "tests/unit/replication/place.h"
 #include "wire/entry.h"
 

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "replication/file_position.h"
+#include "replication/copy/file_position.h"
 #include "tests/unit/replication/place.h"
 #include "wire/entry.h"
 

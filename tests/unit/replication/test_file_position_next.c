@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "replication/file_position.h"
+#include "replication/copy/file_position.h"
 #include "tests/unit/replication/place.h"
 
 /* ---- what is next -------------------------------------------------------- */

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "replication/leader_proof.h"
+#include "replication/lease/leader_proof.h"
 
 enum { TERM = 7, NOW = 1000 };
 

@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "base/err.h"
-#include "replication/lease_table.h"
+#include "replication/lease/lease_table.h"
 
 enum { TERM = 7, VALID = 8000, OUTLIVED = 9000 };
 

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "replication/outcomes.h"
+#include "replication/commit/outcomes.h"
 
 static const struct uuid db = {{1}}, other = {{2}};
 

@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
-#include "replication/proposals.h"
-#include "replication/slot_kept.h"
+#include "replication/commit/proposals.h"
+#include "replication/commit/slot_kept.h"
 #include "tests/unit/replication/fake_guest.h"
 
 static int setup(void **state)

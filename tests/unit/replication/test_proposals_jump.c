@@ -7,8 +7,8 @@
 
 #include <cmocka.h>
 
-#include "replication/file_position.h"
-#include "replication/proposals.h"
+#include "replication/commit/proposals.h"
+#include "replication/copy/file_position.h"
 #include "tests/unit/replication/fake_guest.h"
 
 /* Another node's state machine, which has read more of the log. */

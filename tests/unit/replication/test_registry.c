@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "base/limits.h"
-#include "replication/registry.h"
+#include "replication/fsm/registry.h"
 
 #define SHARDS 3u
 

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "replication/resume.h"
+#include "replication/commit/resume.h"
 #include "tests/unit/replication/fake_guest.h"
 
 /* Of a former life of this node. */

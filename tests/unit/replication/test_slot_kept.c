@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "replication/slot_kept.h"
+#include "replication/commit/slot_kept.h"
 #include "tests/unit/replication/fake_guest.h"
 
 static int setup(void **state)

@@ -7,8 +7,8 @@
 
 #include <cmocka.h>
 
-#include "replication/lease.h"
-#include "replication/slot.h"
+#include "replication/commit/slot.h"
+#include "replication/lease/lease.h"
 #include "tests/unit/replication/fake_guest.h"
 
 static int setup(void **state)

@@ -10,8 +10,8 @@
 #include <string.h>
 
 #include "base/err.h"
-#include "replication/registry.h"
-#include "replication/state_machine.h"
+#include "replication/fsm/registry.h"
+#include "replication/fsm/state_machine.h"
 
 #define SHARDS 4u
 

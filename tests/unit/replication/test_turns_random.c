@@ -16,7 +16,7 @@
 
 #include <cmocka.h>
 
-#include "replication/slot_kept.h"
+#include "replication/commit/slot_kept.h"
 #include "tests/seeds.h"
 #include "tests/unit/replication/fake_player.h"
 

@@ -7,8 +7,8 @@
 
 #include <cmocka.h>
 
-#include "replication/file_position.h"
-#include "replication/unread.h"
+#include "replication/copy/file_position.h"
+#include "replication/copy/unread.h"
 #include "tests/unit/replication/place.h"
 
 static const struct uuid uuid = {{7}};

@@ -23,7 +23,7 @@
 #include <unistd.h>
 
 #include "tests/unit/folder.h"
-#include "vfs/wal_format.h"
+#include "vfs/shared/wal_format.h"
 
 #define UNUSED __attribute__((unused))
 

@@ -14,8 +14,8 @@
 
 #include "tests/unit/folder.h"
 #include "tests/unit/vfs/fake_node.h"
-#include "vfs/guest_file.h"
-#include "vfs/marmot.h"
+#include "vfs/client/guest_file.h"
+#include "vfs/client/marmot.h"
 
 struct fixture {
     char dir[64];

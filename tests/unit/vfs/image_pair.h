@@ -6,9 +6,9 @@
 #include "base/bytes.h"
 #include "base/err.h"
 #include "tests/unit/vfs/databases.h"
-#include "vfs/apply.h"
-#include "vfs/image_patch.h"
-#include "vfs/image_source.h"
+#include "vfs/file/apply.h"
+#include "vfs/file/image/image_patch.h"
+#include "vfs/file/image/image_source.h"
 
 #define SIZE 1024u
 #define ANSWER_PAGES 16u /* pages in one answer */

@@ -1,10 +1,10 @@
 /* A source database and a follower that the applier writes: helpers of the
- * tests of vfs/apply.h. Header only. */
+ * tests of vfs/file/apply.h. Header only. */
 #ifndef TESTS_VFS_PAIR_H
 #define TESTS_VFS_PAIR_H
 
 #include "tests/unit/vfs/databases.h"
-#include "vfs/apply.h"
+#include "vfs/file/apply.h"
 
 struct pair {
     char folder[PATH_MAX];

@@ -8,7 +8,7 @@
 #include <sys/wait.h>
 
 #include "base/err.h"
-#include "vfs/apply_internal.h"
+#include "vfs/file/apply_internal.h"
 
 static void follow_workload(uint32_t page_size, int auto_vacuum)
 {

@@ -4,7 +4,7 @@
 #include "tests/unit/vfs/write_back.h"
 
 #include "base/err.h"
-#include "vfs/apply_internal.h"
+#include "vfs/file/apply_internal.h"
 
 static const uint32_t sizes[] = {512, 4096, 65536};
 

@@ -3,8 +3,8 @@
 #include "tests/unit/vfs/write_back.h"
 
 #include "base/err.h"
-#include "vfs/apply_internal.h"
-#include "vfs/checksum.h"
+#include "vfs/file/apply_internal.h"
+#include "vfs/file/checksum.h"
 #include "wire/entry.h"
 #include "wire/page.h"
 

@@ -5,7 +5,7 @@
 #include <sys/wait.h>
 
 #include "base/err.h"
-#include "vfs/apply.h"
+#include "vfs/file/apply.h"
 
 /* What the program does next, after a byte from the test; it answers each. */
 static const char *const steps[] = {

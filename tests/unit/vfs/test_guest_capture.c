@@ -11,8 +11,8 @@
 #include "base/bytes.h"
 #include "base/err.h"
 #include "base/limits.h"
-#include "vfs/guest_capture.h"
-#include "vfs/guest_new.h"
+#include "vfs/capture/guest_capture.h"
+#include "vfs/client/guest_new.h"
 
 #define PAGE 512
 #define PAGES_MAX 64

@@ -4,8 +4,8 @@
 #include "base/clock.h"
 #include "base/err.h"
 #include "tests/unit/vfs/guest_fixture.h"
-#include "vfs/guest_client.h"
-#include "vfs/guest_wait.h"
+#include "vfs/client/guest_client.h"
+#include "vfs/client/guest_wait.h"
 
 static const struct session_hello hello = {.dev = 7, .inode = 8, .pid = 9};
 static const uint8_t image[1024];

@@ -115,8 +115,8 @@ static void a_wal_of_many_thousand_frames_works(void **state)
 
 #define UPDATE "UPDATE t SET v = randomblob(300) WHERE "
 
-/* SQLite 3.40 forgets checksums here (vfs/guest_resum.c): without help a
- * recovery finds neither this commit nor the next. */
+/* SQLite 3.40 forgets checksums here (vfs/capture/guest_resum.c): without help
+ * a recovery finds neither this commit nor the next. */
 static void recovers_after(const char *transaction)
 {
     struct fixture *f = fixture_new(

@@ -4,7 +4,7 @@
 
 #include "tests/unit/vfs/front_vfs.h"
 
-#include "vfs/marmot.h"
+#include "vfs/client/marmot.h"
 
 struct managed {
     char folder[PATH_MAX];

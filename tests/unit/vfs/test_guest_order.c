@@ -5,8 +5,8 @@
 
 #include "base/err.h"
 #include "tests/unit/vfs/guest_fixture.h"
-#include "vfs/guest_order.h"
-#include "vfs/guest_trial.h"
+#include "vfs/capture/guest_order.h"
+#include "vfs/capture/guest_trial.h"
 
 #define SETUP "CREATE TABLE t(a); INSERT INTO t VALUES (1)"
 #define NEWER 3099000

@@ -6,8 +6,8 @@
 #include <sys/wait.h>
 
 #include "base/err.h"
-#include "vfs/apply.h"
-#include "vfs/image.h"
+#include "vfs/file/apply.h"
+#include "vfs/file/image/image.h"
 #include "wire/entry.h"
 
 struct place {

@@ -2,8 +2,8 @@
 #include "tests/unit/vfs/databases.h"
 
 #include "base/err.h"
-#include "vfs/apply.h"
-#include "vfs/image.h"
+#include "vfs/file/apply.h"
+#include "vfs/file/image/image.h"
 
 /* ---- comparing content --------------------------------------------------- */
 

@@ -5,8 +5,8 @@
 #include <sys/wait.h>
 
 #include "base/err.h"
-#include "vfs/apply.h"
-#include "vfs/locked_files.h"
+#include "vfs/file/apply.h"
+#include "vfs/file/locked_files.h"
 
 struct kept {
     char folder[PATH_MAX], path[PATH_MAX], shm[PATH_MAX], other[PATH_MAX];

@@ -5,7 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "vfs/path.h"
+#include "vfs/shared/path.h"
 
 static char folder[PATH_MAX];
 

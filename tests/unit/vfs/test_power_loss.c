@@ -8,7 +8,7 @@
 #include "tests/unit/vfs/write_back.h"
 
 #include "base/err.h"
-#include "vfs/apply.h"
+#include "vfs/file/apply.h"
 
 enum op_kind { OP_WRITE, OP_TRUNCATE, OP_SYNC, OP_COMMITTED };
 

@@ -16,7 +16,7 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-#include "vfs/rights.h"
+#include "vfs/shared/rights.h"
 
 #define ACCESS_LIST "system.posix_acl_access"
 

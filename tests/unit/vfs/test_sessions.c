@@ -9,7 +9,7 @@
 #include "tests/unit/vfs/write_back.h"
 
 #include "base/err.h"
-#include "vfs/apply.h"
+#include "vfs/file/apply.h"
 
 struct turns {
     char folder[PATH_MAX];

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "vfs/slot_word.h"
+#include "vfs/shared/slot_word.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -3,8 +3,8 @@
 #include "tests/unit/vfs/databases.h"
 
 #include "base/err.h"
-#include "vfs/base_files.h"
-#include "vfs/wal_index.h"
+#include "vfs/file/base_files.h"
+#include "vfs/shared/wal_index.h"
 
 /* More frames than two blocks of the index hold. */
 #define MANY_ROWS "8500"

@@ -4,7 +4,7 @@
 #define TESTS_VFS_WRITE_BACK_H
 
 #include "base/err.h"
-#include "vfs/apply.h"
+#include "vfs/file/apply.h"
 
 static inline int write_back(struct apply *a)
 {

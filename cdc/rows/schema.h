@@ -1,0 +1,89 @@
+/* The tables of a database, as its sqlite_schema has them. */
+#ifndef ROWS_SCHEMA_H
+#define ROWS_SCHEMA_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "cdc/rows/pages.h"
+#include "cdc/rows/record.h"
+#include "cdc/rows/row.h"
+#include "cdc/rows/text.h"
+
+#define FIELD_ROWID (-1) /* the column is the rowid, which no record has */
+#define COLUMN_NEW (-1)
+
+struct rows_column {
+    char *name;
+    bool real;            /* integers in the file are floating-point numbers */
+    int field;            /* in the record, from 0 on; FIELD_ROWID */
+    struct value missing; /* what rows have that are older than the column; its
+                             bytes belong to the column */
+    bool key;             /* The column is part of the primary key. */
+    bool skipped; /* rows_reader.filter excludes the column from events. */
+    int former;   /* Its index in the table's `former`, or COLUMN_NEW. */
+};
+
+/* What makes a row the same one before and after. */
+enum rows_identity {
+    BY_CONTENT, /* The table has no primary key; VACUUM may change rowids. */
+    BY_ROWID,   /* The primary key is the rowid. */
+    BY_KEY      /* The table has any other primary key. */
+};
+
+struct rows_table {
+    char *name; /* This and the names of the columns are valid UTF-8. */
+    char *stored_name, *sql; /* These may contain invalid UTF-8. */
+    uint32_t root;
+    int64_t entry; /* The rowid in sqlite_schema, which a rename preserves. */
+    enum rows_identity identity;
+    struct rows_column *columns; /* those that are stored */
+    unsigned n_columns;
+    unsigned n_fields; /* of a record, as far as they belong to columns */
+    bool unreadable;   /* SQLite cannot parse `sql`, so `columns` is empty. */
+    bool skipped;      /* rows_reader.filter excludes the table from events. */
+
+    /* rows_schema_pair() sets the remaining fields. They are valid until the
+     * older schema is freed. */
+    const struct rows_table *former; /* The same table before, or NULL. */
+    bool kept;             /* A table of the newer schema continues this one. */
+    unsigned rename_order; /* This counts from 1; it is 0 without a rename. */
+};
+
+struct rows_schema {
+    struct rows_table *tables; /* in the order in which they were made */
+    unsigned n;
+    unsigned renames; /* The highest rename_order. */
+    uint32_t cookie;  /* changes with the schema */
+    enum text_encoding encoding;
+};
+
+struct rows_reader {
+    /* Fills in the identity and the columns from t->stored_name and t->sql,
+     * using memory that free() releases. Texts in `missing` are in that
+     * encoding. Returns 0, ERR_CORRUPT if it cannot parse the statement, or
+     * -ENOMEM. */
+    int (*columns)(void *data, enum text_encoding encoding,
+                   struct rows_table *t);
+    /* Sets `skipped` in the tables and columns of each schema that is read,
+     * after they have been paired. May be NULL. Returns 0 or an error. */
+    int (*filter)(void *data, struct rows_schema *schema);
+    void *data;
+    /* The most rows to match in memory at once; 0 means ROWS_MATCHED_MAX. */
+    size_t matched_max;
+};
+
+/* Ordinary tables only: no views, no virtual tables or what those keep their
+ * content in, and none of SQLite's own. */
+int rows_schema_read(const struct rows_pages *pages, enum rows_side side,
+                     const struct rows_reader *reader,
+                     struct rows_schema **schema);
+void rows_schema_free(struct rows_schema *schema);
+
+/* The cookie of a first page. */
+uint32_t rows_schema_cookie(const uint8_t *page);
+
+struct rows_table *rows_schema_find(const struct rows_schema *schema,
+                                    const char *name);
+
+#endif

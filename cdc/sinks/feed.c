@@ -1,0 +1,160 @@
+#include "cdc/sinks/feed.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/err.h"
+#include "cdc/rows/line.h"
+
+#define LINES_MAX 1000u         /* at once */
+#define LINES_BYTES (16u << 20) /* then no more is taken with them */
+#define READ_BYTES (256u << 10)
+#define LINE_BYTES_MAX (1u << 30)
+
+/* ---- what goes together -------------------------------------------------- */
+
+/* The first lines that are here, as many as go together: whole transactions,
+ * where they fit. Returns their bytes; *txid is 0 when they end inside of one.
+ */
+static size_t take_lines(const struct buf *in, uint64_t *txid)
+{
+    const char *bytes = (const char *)in->data, *end;
+    size_t at = 0, whole = 0;
+    struct rows_place place;
+    unsigned n = 0;
+
+    *txid = 0;
+    while (n < LINES_MAX && at < LINES_BYTES && at < in->len &&
+           (end = memchr(bytes + at, '\n', in->len - at)) != NULL) {
+        size_t next = (size_t)(end - bytes) + 1;
+        if (rows_json_place(bytes + at, next - 1 - at, &place) == 0 &&
+            place.row + 1 == place.rows) {
+            whole = next;
+            *txid = place.txid;
+        }
+        at = next;
+        n++;
+    }
+    if (whole > 0) {
+        return whole;
+    }
+    return n == LINES_MAX || at >= LINES_BYTES ? at : 0;
+}
+
+/* Moves what is wanted to the front. Returns its bytes. */
+static size_t keep_wanted(const char *tables, char *bytes, size_t len)
+{
+    size_t kept = 0, at = 0;
+
+    while (at < len) {
+        const char *end = memchr(bytes + at, '\n', len - at);
+        size_t n = end == NULL ? len - at : (size_t)(end - bytes) + 1 - at;
+        if (rows_line_wanted(tables, bytes + at, n - 1)) {
+            memmove(bytes + kept, bytes + at, n);
+            kept += n;
+        }
+        at += n;
+    }
+    return kept;
+}
+
+static int send_all(struct feed *f, struct buf *in)
+{
+    uint64_t txid;
+    size_t len;
+
+    while ((len = take_lines(in, &txid)) > 0) {
+        char *bytes = (char *)in->data;
+        size_t wanted =
+            f->tables == NULL ? len : keep_wanted(f->tables, bytes, len);
+        int rv = wanted == 0 ? 0 : f->send(f->data, bytes, wanted, txid);
+        if (rv != 0) {
+            return rv;
+        }
+        buf_consume(in, len);
+        if (txid != 0) {
+            printf("%" PRIu64 "\n", txid);
+        }
+        if (fflush(stdout) != 0) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
+int feed_run(struct feed *f)
+{
+    struct buf in;
+    uint8_t *room;
+    int rv = 0;
+
+    buf_init(&in, LINE_BYTES_MAX);
+    while (rv == 0 && (room = buf_room(&in, READ_BYTES)) != NULL) {
+        ssize_t n = read(STDIN_FILENO, room, READ_BYTES);
+        if (n < 0 && errno == EINTR) {
+            continue;
+        }
+        if (n < 0) {
+            fprintf(stderr, "marmot: standard input: %s\n", strerror(errno));
+            rv = 1;
+        }
+        if (n <= 0) {
+            break;
+        }
+        buf_added(&in, (size_t)n);
+        if (memchr(room, '\n', (size_t)n) != NULL) { /* one more is complete */
+            rv = send_all(f, &in);
+        }
+    }
+    if (in.err != 0) {
+        fprintf(stderr, "marmot: a line is too long\n");
+        rv = 1;
+    }
+    buf_close(&in);
+    return rv;
+}
+
+const char *feed_setting(const char *name)
+{
+    const char *value = getenv(name);
+
+    return value != NULL && *value != '\0' ? value : NULL;
+}
+
+void feed_why(const char *why)
+{
+    printf("%s\n", why);
+    fflush(stdout);
+}
+
+bool feed_pause(unsigned *delay_s, unsigned min_s, unsigned max_s)
+{
+    struct pollfd in = {.fd = STDIN_FILENO};
+
+    *delay_s = *delay_s == 0 ? 1 : 2 * *delay_s;
+    *delay_s = *delay_s < max_s ? *delay_s : max_s;
+    return poll(&in, 1, (int)(*delay_s > min_s ? *delay_s : min_s) * 1000) >
+               0 &&
+           (in.revents & (POLLHUP | POLLERR | POLLNVAL)) != 0;
+}
+
+int feed_gap_instead(const char *line, size_t len, const char *why,
+                     struct buf *out)
+{
+    static const char start[] = "{\"op\":\"gap\",\"why\":\"";
+    struct rows_origin origin;
+    size_t body = len > 0 && line[len - 1] == '\n' ? len - 1 : len;
+
+    if (rows_line_origin(line, body, &origin) != 0) {
+        return ERR_CORRUPT;
+    }
+    buf_append(out, start, strlen(start));
+    buf_append(out, why, strlen(why));
+    buf_append(out, "\"", 1);
+    return buf_append(out, origin.source, len - (size_t)(origin.source - line));
+}

@@ -1,0 +1,26 @@
+# The layers of the source tree. The Makefile links each unit test with the
+# modules that its own module uses, and scripts/check-layers enforces the rest.
+
+MODULES := base wire cdc vfs shim consensus pane cli replication node
+
+# The modules that each module may use, in link order.
+USES_base        :=
+USES_wire        := base
+USES_cdc         := base
+USES_vfs         := wire base
+USES_shim        := vfs wire base
+USES_consensus   := wire base
+USES_pane        := base
+USES_cli         := cdc wire base
+USES_replication := vfs wire base
+USES_node        := replication pane cli consensus cdc vfs wire base
+
+# The directories of a module, lowest first. A directory may use those before
+# it. Directories joined by "+" may use each other, and "." is the module's own
+# directory. Every directory of node/ may include node/node.h.
+ORDER_cdc         := rows sinks
+ORDER_vfs         := shared file+file/image client+capture+chain
+ORDER_shim        := . syscall preload run
+ORDER_consensus   := store transport event .
+ORDER_replication := fsm .+copy+lease+commit
+ORDER_node        := core options changes copy transfer sessions catalog copy/control cluster admin .

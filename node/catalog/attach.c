@@ -1,0 +1,169 @@
+#include "node/catalog/attach.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <libgen.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/err.h"
+#include "base/failpoint.h"
+#include "base/log.h"
+#include "base/new_file.h"
+#include "node/catalog/allowed_file.h"
+#include "node/catalog/db_group.h"
+#include "node/copy/member_file.h"
+#include "node/copy/recover_order.h"
+#include "node/core/catalog.h"
+#include "node/node.h"
+#include "node/sessions/server.h"
+#include "vfs/file/image/image.h"
+#include "vfs/file/locked_files.h"
+#include "vfs/shared/path.h"
+#include "vfs/shared/slot_word.h"
+
+/* ---- names and paths ----------------------------------------------------- */
+
+static const struct database *at_path(const struct node *n, const char *path)
+{
+    for_each_database (db, n) {
+        if (strcmp(db->path, path) == 0) {
+            return db;
+        }
+    }
+    return NULL;
+}
+
+int attach_path(const char *path, char out[PATH_MAX])
+{
+    char *real = path_resolve(path), folder[PATH_MAX];
+    int rv = 0;
+
+    if (real == NULL) {
+        return -ENOMEM;
+    }
+    if (snprintf(out, PATH_MAX, "%s", real) >= PATH_MAX) {
+        rv = -ENAMETOOLONG;
+    } else {
+        memcpy(folder, out, sizeof folder);
+        rv = access(dirname(folder), F_OK) == 0 ? 0 : -errno;
+    }
+    free(real);
+    return rv;
+}
+
+bool attach_keeps_file(const struct node *n, const char *path)
+{
+    char real[PATH_MAX];
+
+    return attach_path(path, real) == 0 &&
+           (at_path(n, real) != NULL || locked_file_is(real) ||
+            allowed_is_store(n, real));
+}
+
+/* ---- adding -------------------------------------------------------------- */
+
+/* A file that is open here is not looked at: that would cost its locks. */
+static int look_at_file(const struct node *n, struct database *db,
+                        const char *path, char *why, size_t size)
+{
+    int rv = attach_path(path, db->path);
+
+    if (rv == 0 && allowed_file(n, db->path, why, size) != 0) {
+        return ERR_MISMATCH;
+    }
+    if (rv == 0) {
+        rv = allowed_is_store(n, db->path)
+                 ? ERR_BUSY
+                 : file_classify(db->path, &db->kind, &db->page_size);
+    }
+    if (rv == -EACCES) {
+        db->kind = FILE_WAL; /* the applier says so, and waits for the rights */
+        rv = 0;
+    }
+    if (rv == ERR_BUSY) {
+        snprintf(why, size,
+                 "%s is open in this node already, as something else: give "
+                 "each database a file of its own",
+                 db->path);
+        return ERR_MISMATCH;
+    }
+    if (rv != 0) {
+        snprintf(why, size, "%s: %s", path, err_str(rv));
+        return rv;
+    }
+    if (db->kind == FILE_NOT_SQLITE) {
+        snprintf(why, size,
+                 "%s is not an SQLite database (or its header is damaged or "
+                 "encrypted): "
+                 "name another path, or move the file away to fetch the "
+                 "cluster's copy",
+                 db->path);
+        return ERR_MISMATCH;
+    }
+    return 0;
+}
+
+/* At the start the flags themselves are added: `name` is one of them. */
+static const char *flag_of(const struct node *n, const char *path,
+                           const char *name)
+{
+    const struct options *o = n->options;
+    char real[PATH_MAX];
+
+    for (unsigned i = 0; i < o->n_dbs; i++) {
+        if (o->dbs[i].name == name ||
+            (n->groups != NULL && attach_path(o->dbs[i].path, real) == 0 &&
+             strcmp(real, path) == 0)) {
+            return o->dbs[i].name;
+        }
+    }
+    return NULL;
+}
+
+int attach_file(struct node *n, const char *name, const char *path,
+                struct database **out, char *why, size_t size)
+{
+    struct database *db = calloc(1, sizeof *db);
+    int rv;
+
+    if (db == NULL) {
+        snprintf(why, size, "out of memory");
+        return -ENOMEM;
+    }
+    database_init(db, &n->env, name, placement_group(name, n->options->shards));
+    rv = look_at_file(n, db, path, why, size);
+    if (rv == 0) {
+        member_file_look_up(n, db);
+        db->group = placement_group(db->name, n->options->shards);
+        rv = uuid_is_none(&db->follows) ? allowed_new_file(db->path, why, size)
+                                        : 0;
+    }
+    if (rv == 0 && catalog_find(n, db->name) != NULL) {
+        snprintf(why, size, "%s is database %s, which is here already", path,
+                 db->name);
+        rv = ERR_MISMATCH;
+    }
+    if (rv == 0) {
+        rv = server_start(n, db, why, size);
+    }
+    if (rv != 0) {
+        server_stop(db);
+        database_close(db);
+        free(db);
+        return rv;
+    }
+    list_push(&n->databases, &db->link);
+    db->since_start = n->groups == NULL;
+    db->flag = flag_of(n, db->path, name);
+    order_load(n, db);
+    db_group_meet(n, db);
+    if (out != NULL) {
+        *out = db;
+    }
+    return 0;
+}

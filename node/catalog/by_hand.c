@@ -1,0 +1,118 @@
+#include "node/catalog/by_hand.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/err.h"
+#include "base/log.h"
+#include "node/catalog/attach.h"
+#include "node/catalog/detach.h"
+#include "node/catalog/kept_list.h"
+#include "node/core/catalog.h"
+
+int by_hand_attach(struct node *n, const char *name, const char *path,
+                   char *why, size_t size)
+{
+    struct database *db = catalog_find(n, name);
+    char real[PATH_MAX];
+    int rv;
+
+    if (!db_name_valid(name) || strlen(name) > DB_NAME_MAX) {
+        snprintf(why, size,
+                 "a name has 1 to %d of the characters A-Z a-z 0-9 . _ -",
+                 DB_NAME_MAX);
+        return -EINVAL;
+    }
+    if (path[0] != '/' || strchr(path, '\n') != NULL) {
+        snprintf(why, size, "%s: a path from the root is needed", path);
+        return -EINVAL;
+    }
+    if (db != NULL && !db->detaching && attach_path(path, real) == 0 &&
+        strcmp(real, db->path) == 0) {
+        return 0; /* a flag names it, say */
+    }
+    if (db != NULL) {
+        snprintf(why, size, "there is a database %s here, at %s", name,
+                 db->path);
+        return ERR_MISMATCH;
+    }
+    if (list_length(&n->databases) >= DATABASES_MAX) {
+        snprintf(why, size, "a node has at most %d databases", DATABASES_MAX);
+        return ERR_FULL;
+    }
+    rv = attach_file(n, name, path, &db, why, size);
+    if (rv != 0) {
+        return rv;
+    }
+    db->attached = db->optional = true;
+    log_info("attached", "db=%s path=%s", name, db->path);
+    if (kept_write(n) != 0) {
+        log_warn("databases_file",
+                 "why=\"cannot be written: the next start needs -db-path "
+                 "%s=%s\"",
+                 name, db->path);
+    }
+    return 0;
+}
+
+int by_hand_detach(struct node *n, const char *name, char *why, size_t size)
+{
+    struct database *db = catalog_find(n, name);
+
+    if (db == NULL && kept_give_up(n, name)) {
+        return kept_write(n);
+    }
+    if (db == NULL) {
+        snprintf(why, size, "this node has no database %s", name);
+        return ERR_NOT_FOUND;
+    }
+    if (!db->detaching) {
+        log_info("detaching", "db=%s path=%s", name, db->path);
+        detach_begin(n, db);
+    }
+    return 0;
+}
+
+/* To a node that is behind, a name may mean another database than it does. */
+static int check_names(const struct node *n, unsigned group, char *why,
+                       size_t size)
+{
+    int rv = groups_check_quorum(n->groups, group, why, size);
+
+    if (rv == 0 && !groups_is_level(n->groups, group)) {
+        snprintf(
+            why, size,
+            "this node is behind in shard %u; try again, or ask another one",
+            group);
+        return ERR_BUSY;
+    }
+    return rv;
+}
+
+int by_hand_drop(struct node *n, const char *name, struct catalog_request **out,
+                 char *why, size_t size)
+{
+    struct group_state *g = catalog_group(n, name);
+    const struct machine_db *m;
+    struct entry_change e;
+    int rv;
+
+    if (g == NULL) {
+        snprintf(why, size, "the cluster has no database %s", name);
+        return ERR_NOT_FOUND;
+    }
+    rv = check_names(n, g->group, why, size);
+    if (rv != 0) {
+        return rv;
+    }
+    m = machine_find(&g->machine, name);
+    if (m->frozen) {
+        snprintf(why, size, "%s is on its way to another shard; try again",
+                 name);
+        return ERR_BUSY;
+    }
+    e = catalog_change_of(CHANGE_DROP, m);
+    catalog_request_begin(n, g->group, &e, out);
+    return 0;
+}

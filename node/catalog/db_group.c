@@ -1,0 +1,276 @@
+/* The group that a database of this node belongs to, as the groups' logs say.
+ *
+ * A database may change its group (cluster/move.c), and then follows from one
+ * group's state to another's. A node reads its groups one by one, so it may see
+ * that a database has left before it sees it arrive; meanwhile the database has
+ * a copy of its last state (limbo). The group whose state is the newest has it:
+ * a chain of transactions is one, wherever they were accepted. */
+#include "node/catalog/db_group.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/log.h"
+#include "base/out_of_memory.h"
+#include "node/catalog/dropped.h"
+#include "node/copy/before_forgetting.h"
+#include "node/copy/known_positions.h"
+#include "node/copy/member_file.h"
+#include "replication/commit/proposals.h"
+#include "replication/copy/file_position.h"
+#include "replication/lease/lease.h"
+
+#define SEEK_AGAIN_US 200000u
+
+/* Who here is, or was before the start, this database? */
+static struct database *local_of(struct node *n, const struct uuid *uuid)
+{
+    struct database *found = NULL;
+
+    for_each_database (db, n) {
+        if (db->m != NULL && uuid_equal(&db->m->uuid, uuid)) {
+            return db;
+        }
+        if (db->m == NULL && uuid_equal(&db->follows, uuid)) {
+            found = db;
+        }
+    }
+    return found;
+}
+
+/* Is it somebody else here, by what the groups say? */
+static bool is_another(struct node *n, const struct database *db,
+                       const struct uuid *uuid)
+{
+    const struct database *local = local_of(n, uuid);
+
+    return local != NULL && local->m != NULL && local != db;
+}
+
+/* Is `a` a later state of the same database, or the one that goes on? */
+static bool is_later(const struct machine_db *a, const struct machine_db *b)
+{
+    return b == NULL || a->position.txid > b->position.txid ||
+           (a->position.txid == b->position.txid && b->frozen && !a->frozen);
+}
+
+static void end_limbo(struct database *db)
+{
+    free(db->limbo);
+    db->limbo = NULL;
+}
+
+/* It had no group yet. */
+static void meet(struct group_state *g, struct database *db,
+                 struct machine_db *m)
+{
+    db->group = g->group;
+    db->catalog.name_reused =
+        g->machine.catalog.releases[catalog_bucket(m->name)] > 0;
+    if (db->state == DB_ENROLLING) {
+        database_become(db, DB_PLACING);
+    }
+    file_position_enrolled(db, m);
+    if (m->position.txid == 0 || db->placed) {
+        return;
+    }
+    known_positions_place(g, db, NULL); /* a snapshot has brought it */
+    if (db->placed) {
+        forgetting_unread(g->node, db);
+        forgetting_note(g->node, db);
+    }
+}
+
+void db_group_place(struct node *n, struct database *db)
+{
+    for (unsigned i = 0; i < n->options->shards && !db->placed; i++) {
+        known_positions_place(&n->group[i], db, NULL);
+        known_positions_place(&n->group[i], db, &db->old_base);
+    }
+}
+
+/* It goes on in this group. */
+static void change_group(struct group_state *g, struct database *db,
+                         struct machine_db *m)
+{
+    struct node *n = g->node;
+
+    log_info("moved", "db=%s name=%s from=%u to=%u txid=%" PRIu64, db->name,
+             m->name, db->group, g->group, m->position.txid);
+    forgetting_gone(n, db);
+    db->old_base = db->base.position;
+    db_group_place(n, db); /* what comes now may be far ahead of the file */
+    db->group = g->group;
+    file_position_switched(db, m);
+    end_limbo(db);
+    lease_moved(db);
+    proposal_judge(db);
+    proposal_send_again(db);
+    if (db->placed && db->applied.txid < m->position.txid) {
+        /* The log that it was found in may be forgotten. */
+        forgetting_note(n, db);
+    }
+}
+
+void db_group_attach(struct group_state *g, struct database *db,
+                     struct machine_db *m)
+{
+    if (db->detaching || db->m == m || !is_later(m, db->m) ||
+        is_another(g->node, db, &m->uuid)) {
+        return;
+    }
+    if (db->m == NULL) {
+        meet(g, db, m);
+    } else {
+        change_group(g, db, m);
+    }
+    db->caught_up = g->caught_up;
+    node_wake(g->node, db);
+}
+
+bool db_group_follow(struct group_state *g, struct machine_db *m)
+{
+    struct database *db = local_of(g->node, &m->uuid);
+
+    if (db != NULL) {
+        db_group_attach(g, db, m);
+    }
+    return db != NULL;
+}
+
+static void seek(struct node *n, struct database *db, const struct uuid *uuid)
+{
+    const struct uuid wanted = *uuid; /* it may be part of what is freed */
+
+    for (unsigned i = 0; i < n->options->shards; i++) {
+        struct machine_db *m = machine_find_uuid(&n->group[i].machine, &wanted);
+        if (m != NULL) {
+            db_group_attach(&n->group[i], db, m);
+        }
+    }
+}
+
+bool db_group_all_read(const struct node *n)
+{
+    for (unsigned i = 0; i < n->options->shards; i++) {
+        if (!n->group[i].caught_up) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Has it left a group for one that is still to be read? */
+static bool is_awaited(const struct node *n, const struct uuid *uuid)
+{
+    for (unsigned i = 0; i < n->options->shards; i++) {
+        const struct moves *v = &n->group[i].machine.moves;
+        const struct move_left *left = moves_left(v, uuid);
+        const struct move_decided *d;
+        if (left == NULL) {
+            continue;
+        }
+        d = left->to < n->options->shards
+                ? moves_decided(&n->group[left->to].machine.moves, i)
+                : NULL;
+        if (d == NULL || d->number < left->number) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool db_group_waits(struct node *n, struct database *db)
+{
+    if (db->m != NULL || uuid_is_none(&db->follows)) {
+        return false;
+    }
+    seek(n, db, &db->follows);
+    if (db->m != NULL) {
+        return false;
+    }
+    if (!db_group_all_read(n) || is_awaited(n, &db->follows)) {
+        db->env->wake_after(db->env->data, db, SEEK_AGAIN_US);
+        return true;
+    }
+    if (dropped_meanwhile(n, db)) {
+        return true;
+    }
+    if (!db->since_start) { /* or the next start takes it for the dropped one */
+        member_file_forget(n->options, db->name);
+    }
+    memset(&db->follows, 0, sizeof db->follows);
+    db_group_meet(n, db);
+    return false;
+}
+
+/* Its group has let it go: until the other one is read. */
+void db_group_left(struct group_state *g, struct machine_db *m, uint32_t to)
+{
+    struct database *db = m->local;
+    struct machine_db *copy;
+
+    if (db == NULL) {
+        return;
+    }
+    copy = malloc(sizeof *copy);
+    if (copy == NULL) {
+        out_of_memory(sizeof *copy);
+    }
+    m->frozen = true; /* whatever it was: nothing follows it any more */
+    *copy = *m;
+    list_init(&copy->link);
+    list_init(&copy->parts);
+    m->local = NULL;
+    end_limbo(db);
+    db->limbo = db->m = copy;
+    log_debug("left", "db=%s from=%u to=%u", db->name, g->group, to);
+    seek(g->node, db, &copy->uuid);
+    node_wake(g->node, db);
+}
+
+void db_group_step(struct node *n, struct database *db)
+{
+    if (db->limbo == NULL) {
+        return;
+    }
+    seek(n, db, &db->limbo->uuid);
+    if (db->limbo == NULL) {
+        return;
+    }
+    if (db_group_all_read(n) && !is_awaited(n, &db->limbo->uuid)) {
+        dropped_now(n, db); /* where it went */
+        end_limbo(db);
+    } else {
+        db->env->wake_after(db->env->data, db, SEEK_AGAIN_US);
+    }
+}
+
+void db_group_moved(struct node *n, const struct uuid *uuid)
+{
+    struct database *db = local_of(n, uuid);
+
+    if (db != NULL && db->m != NULL) {
+        seek(n, db, uuid);
+        proposal_judge(db);
+        proposal_send_again(db);
+        node_wake(n, db);
+    }
+}
+
+void db_group_meet(struct node *n, struct database *db)
+{
+    db->caught_up = n->group[db->group].caught_up;
+    for (unsigned i = 0; i < n->options->shards && db->m == NULL; i++) {
+        struct group_state *g = &n->group[i];
+        struct machine_db *m =
+            uuid_is_none(&db->follows)
+                ? machine_find(&g->machine, db->name)
+                : machine_find_uuid(&g->machine, &db->follows);
+        if (m != NULL && m->local == NULL) {
+            db_group_attach(g, db, m);
+        }
+    }
+    node_wake(n, db);
+}

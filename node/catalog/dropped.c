@@ -1,0 +1,99 @@
+/* A DROP is about a database and not about its name, which may belong to
+ * another one by now. So it concerns a file only if that has the content of the
+ * dropped one, as the member file says; and what the name stands for today is
+ * known when the log has been read to its end:
+ *
+ *   DROP, the log is being read --> the file follows nothing
+ *                                     | all logs are read, and the member file
+ *                                     | names what is in none of them
+ *                                     v
+ *   DROP, later --------------------> let go, and put aside (detach.c)
+ *                                     | a flag names it, or there is a new one
+ *                                     v
+ *                                   here again, as after a start
+ */
+#include "node/catalog/dropped.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/log.h"
+#include "node/catalog/db_group.h"
+#include "node/catalog/detach.h"
+#include "node/copy/before_forgetting.h"
+#include "node/copy/member_file.h"
+#include "node/copy/replaced.h"
+#include "node/core/catalog.h"
+#include "replication/copy/file_position.h"
+#include "replication/lease/lease.h"
+#include "wire/placement.h"
+
+/* Also when it has just come from another node and is not open yet. */
+static bool has_its_content(const struct database *db)
+{
+    return db->member || db->state == DB_READY ||
+           uuid_equal(&db->follows, &db->m->uuid) ||
+           (db->placed && db->applied_pages > 0);
+}
+
+bool dropped_is_its(const struct database *db)
+{
+    return db->state == DB_FETCHING || has_its_content(db);
+}
+
+void dropped_part(struct node *n, struct database *db)
+{
+    struct machine_db *m = db->m;
+
+    db->catalog.name_released = true;
+    forgetting_gone(n, db);
+    file_position_parted(db);
+    lease_moved(db); /* what takes its place has none */
+    db->group = placement_group(db->name, n->options->shards);
+    db_group_meet(n, db); /* not this one, which has a `local` yet */
+    m->local = NULL;
+}
+
+/* `again`: another one of its name follows. */
+static void let_go(struct node *n, struct database *db, bool again)
+{
+    log_warn("dropped", "db=%s path=%s why=\"by the cluster\"", db->name,
+             db->path);
+    db->drop = true;
+    db->again = again ? db->name : db->flag;
+    detach_begin(n, db);
+    db->m = NULL;
+}
+
+void dropped_now(struct node *n, struct database *db)
+{
+    /* One that has come from another group may be in use before this one's log
+     * has been read: then it is its, for sure. */
+    if (!n->group[db->group].caught_up && db->state != DB_READY &&
+        db->state != DB_FETCHING) {
+        dropped_part(n, db);
+        return;
+    }
+    db->catalog.replaced = db->m->replaced;
+    if (db->m->replaced && db->catalog.saved != NULL) {
+        replaced_record(n, db->name, db->catalog.saved, true);
+    }
+    /* A file that was being compared with it stays, and so does its place in a
+     * folder that is kept. */
+    db->stranger = !has_its_content(db);
+    let_go(n, db,
+           db->m->made_anew || (db->stranger && db->optional && !db->attached));
+}
+
+/* Who attaches a file by hand, or puts it into the folder, knows what became of
+ * its database; and so does who gives an order about it. */
+bool dropped_meanwhile(struct node *n, struct database *db)
+{
+    if (!db->since_start || db->order != NULL ||
+        !member_file_is_of_cluster(n, db)) {
+        return false;
+    }
+    let_go(n, db, catalog_group(n, db->name) != NULL);
+    return true;
+}

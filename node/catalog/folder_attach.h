@@ -1,0 +1,54 @@
+/* Decides whether one file in -db-dir becomes a database. For folder.c only.
+ * File names are relative to the directory. */
+#ifndef NODE_DATABASES_FOLDER_ATTACH_H
+#define NODE_DATABASES_FOLDER_ATTACH_H
+
+#include <stdatomic.h>
+
+#include "node/catalog/folder_news.h"
+#include "node/catalog/folder_peers.h"
+#include "node/catalog/folder_skipped.h"
+
+#define FOLDER_PATH_BYTES (2 * (size_t)PATH_MAX)
+#define FOLDER_WHY_BYTES 512
+
+enum folder_source { BY_SCAN, BY_PROGRAM, BY_CLUSTER };
+
+struct folder {
+    struct node *node;
+    uint64_t device, inode; /* of the directory at the start */
+    uv_fs_event_t events;
+    uv_timer_t scan_timer, tick_timer;
+    struct folder_news news;
+    struct folder_skipped skipped;
+    bool names_missing; /* a hashed name may still lack its file name */
+    struct {
+        char name[DB_NAME_MAX + 1];
+        uint64_t since_us, last_us; /* when it was found locked */
+        bool said;
+        unsigned count; /* of locked files in this scan */
+    } busy;
+    struct {
+        uv_work_t work;
+        struct buf found; /* file names; the worker owns it while it runs */
+        bool running;
+        atomic_bool cancelled;
+        uint64_t began_us, next_us;
+    } walk;
+};
+
+void folder_path_of(const struct folder *f, const char *file,
+                    char path[FOLDER_PATH_BYTES]);
+
+/* Returns why a file of this name cannot be replicated, or NULL. */
+const char *folder_name_refusal(const struct folder *f, const char *file);
+
+bool folder_is_hosted(const struct folder *f, const char *file);
+
+/* Attaches the file, or records why not. `why` must be empty. Returns 0,
+ * ERR_BUSY if a later scan tries again, or ERR_MISMATCH if the file is refused.
+ */
+int folder_consider(struct folder *f, const char *file,
+                    enum folder_source source, char why[FOLDER_WHY_BYTES]);
+
+#endif

@@ -1,0 +1,194 @@
+/* What was attached by hand is kept in a file beside the store, so that a
+ * restart finds it: a line NAME PATH each. */
+#include "node/catalog/kept_list.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/failpoint.h"
+#include "base/log.h"
+#include "base/new_file.h"
+#include "node/catalog/attach.h"
+#include "node/catalog/folder.h"
+#include "node/core/catalog.h"
+
+#define LIST_PATH_BYTES (PATH_MAX + 32)
+
+/* ---- what could not be kept ---------------------------------------------- */
+
+static int add(struct node *n, struct former *f)
+{
+    struct database *db;
+    int rv = attach_file(n, f->name, f->path, &db, f->why, sizeof f->why);
+
+    if (rv == 0) {
+        db->flag = f->flag;
+        db->attached = f->attached;
+        db->optional = f->optional;
+    }
+    return rv;
+}
+
+/* Whatever is to be at that path next. */
+static void follow(struct node *n, const struct former *f)
+{
+    struct former *missing;
+
+    if (n->stopping) {
+        return;
+    }
+    if (!f->again) {
+        /* One of a folder: is there another one of that name already? */
+        if (f->drop && f->optional && !f->attached &&
+            catalog_group(n, f->name) != NULL) {
+            folder_enrolled(n, f->name);
+        }
+        return;
+    }
+    missing = malloc(sizeof *missing);
+    if (missing == NULL) {
+        node_fatal(n, "out of memory");
+        return;
+    }
+    *missing = *f;
+    if (add(n, missing) == 0) {
+        free(missing);
+        return;
+    }
+    log_error("not_attached", "db=%s why=\"%s\"", f->name, missing->why);
+    list_init(&missing->link);
+    list_push(&n->watch.missing, &missing->link);
+}
+
+void kept_try_again(struct node *n)
+{
+    struct list *next;
+
+    for (struct list *l = n->watch.missing.next;
+         !n->stopping && l != &n->watch.missing; l = next) {
+        struct former *f = LIST_ENTRY(l, struct former, link);
+        next = l->next;
+        if (catalog_find(n, f->name) != NULL || add(n, f) == 0) {
+            list_remove(l);
+            free(f);
+        }
+    }
+}
+
+bool kept_give_up(struct node *n, const char *name)
+{
+    for (struct list *l = n->watch.missing.next; l != &n->watch.missing;
+         l = l->next) {
+        struct former *f = LIST_ENTRY(l, struct former, link);
+        if (strcmp(f->name, name) == 0) {
+            list_remove(l);
+            free(f);
+            return true;
+        }
+    }
+    return false;
+}
+
+bool kept_missing(const struct node *n, char *why, size_t size)
+{
+    const struct list *l = n->watch.missing.next;
+    const struct former *f = LIST_ENTRY(l, const struct former, link);
+
+    if (l == &n->watch.missing) {
+        return false;
+    }
+    snprintf(why, size, "database %s is to be kept here and is not: %.1000s",
+             f->name, f->why);
+    return true;
+}
+
+void kept_forget(struct node *n)
+{
+    struct list *l;
+
+    while ((l = list_pop(&n->watch.missing)) != NULL) {
+        free(LIST_ENTRY(l, struct former, link));
+    }
+}
+
+/* ---- the file ------------------------------------------------------------ */
+
+/* Those that were attached by hand. */
+static void write_missing(const struct node *n, FILE *out)
+{
+    for (const struct list *l = n->watch.missing.next; l != &n->watch.missing;
+         l = l->next) {
+        const struct former *f = LIST_ENTRY(l, const struct former, link);
+        if (f->attached) {
+            fprintf(out, "%s %s\n", f->name, f->path);
+        }
+    }
+}
+
+static void list_path(const struct node *n, char *out)
+{
+    snprintf(out, LIST_PATH_BYTES, "%s/databases", n->options->raft_path);
+}
+
+int kept_write(struct node *n)
+{
+    char path[LIST_PATH_BYTES];
+    FILE *f;
+
+    list_path(n, path);
+    f = new_file_begin(path);
+    if (f == NULL) {
+        return -errno;
+    }
+    for_each_database (db, n) {
+        if (db->attached) {
+            fprintf(f, "%s %s\n", db->name, db->path);
+        }
+    }
+    write_missing(n, f);
+    FAILPOINT("file.databases");
+    return new_file_end(f, path);
+}
+
+/* One that cannot be kept any more stops none of the others. */
+static void add_listed(struct node *n, char *line)
+{
+    struct former f = {.attached = true, .optional = true, .again = true};
+    char *path = strchr(line, ' ');
+
+    line[strcspn(line, "\n")] = '\0';
+    if (path == NULL) {
+        return;
+    }
+    *path++ = '\0';
+    if (catalog_find(n, line) == NULL) { /* no flag names it, too */
+        snprintf(f.name, sizeof f.name, "%.*s", DB_NAME_MAX, line);
+        snprintf(f.path, sizeof f.path, "%s", path);
+        follow(n, &f);
+    }
+}
+
+void kept_load(struct node *n)
+{
+    char path[LIST_PATH_BYTES], line[PATH_MAX + DB_NAME_MAX + 8];
+    FILE *f;
+
+    list_path(n, path);
+    f = fopen(path, "re");
+    while (f != NULL && fgets(line, sizeof line, f) != NULL) {
+        add_listed(n, line);
+    }
+    if (f != NULL) {
+        fclose(f);
+    }
+}
+
+void kept_again(struct node *n, const struct former *f)
+{
+    follow(n, f);
+    if (f->attached) {
+        (void)kept_write(n);
+    }
+}

@@ -1,0 +1,79 @@
+#include "node/catalog/rename.h"
+
+#include <string.h>
+
+#include "base/log.h"
+#include "node/catalog/dropped.h"
+#include "node/catalog/kept_list.h"
+#include "node/copy/member_file.h"
+#include "node/core/catalog.h"
+
+#define AGAIN_US 1000000u
+
+/* An order is kept by the old name until it is done. */
+static bool is_called_otherwise(const struct database *db)
+{
+    return db->m != NULL && !db->detaching && db->job == NULL &&
+           db->limbo == NULL && db->order == NULL &&
+           strcmp(db->name, db->m->name) != 0;
+}
+
+/* A log that is still being read tells of names of the past. */
+static bool is_due(const struct database *db)
+{
+    return is_called_otherwise(db) && db->caught_up && dropped_is_its(db);
+}
+
+static bool call(struct node *n, struct database *db, const char *name)
+{
+    log_warn("renamed",
+             "db=%s to=%s path=%s why=\"by the cluster; the file stays, a flag "
+             "that names it should be changed\"",
+             db->name, name, db->path);
+    if (!member_file_rename(n, db, name)) {
+        return false;
+    }
+    if (db->attached && kept_write(n) != 0) {
+        log_warn("databases_file", "why=\"cannot be written\"");
+    }
+    return true;
+}
+
+/* `other` has the name that `db` is to get. They may have changed places, so
+ * it goes by its id for a moment. */
+static bool free_name(struct node *n, struct database *db,
+                      struct database *other)
+{
+    char id[UUID_TEXT_BYTES];
+
+    if (is_due(other)) {
+        uuid_text(&other->m->uuid, id);
+        return call(n, other, id);
+    }
+    if (!db->clash_said &&
+        (other->m == NULL || strcmp(other->name, other->m->name) == 0)) {
+        log_warn("name_taken",
+                 "db=%s path=%s why=\"the cluster calls it %s, as a flag "
+                 "of this node calls %s: detach that one\"",
+                 db->name, db->path, db->m->name, other->path);
+        db->clash_said = true;
+    }
+    return false;
+}
+
+void rename_step(struct node *n, struct database *db)
+{
+    if (is_called_otherwise(db) && !dropped_is_its(db)) {
+        dropped_part(n, db); /* its name is free for what is here */
+        return;
+    }
+    while (db != NULL && is_due(db)) {
+        struct database *other = catalog_find(n, db->m->name);
+        if ((other != NULL && !free_name(n, db, other)) ||
+            !call(n, db, db->m->name)) {
+            db->env->wake_after(db->env->data, db, AGAIN_US);
+            return;
+        }
+        db = other;
+    }
+}

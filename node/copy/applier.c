@@ -1,0 +1,286 @@
+/* Jobs on the local file: append what was accepted, and when to open it
+ * (applier_open.c) or write its WAL back (writeback.c). One at a time per
+ * database, on the pool; never while a session has the slot, but for writing
+ * back. */
+#include "node/copy/applier.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/err.h"
+#include "base/failpoint.h"
+#include "base/log.h"
+#include "node/changes/changes.h"
+#include "node/copy/batch.h"
+#include "node/copy/consistent_read.h"
+#include "node/copy/scrub.h"
+#include "node/copy/standby.h"
+#include "node/copy/writeback.h"
+#include "node/core/job.h"
+#include "replication/commit/proposals.h"
+#include "replication/commit/slot_kept.h"
+#include "replication/copy/file_position.h"
+#include "vfs/file/image/image.h"
+
+#define BATCH_BYTES (16u << 20) /* encoded, per job */
+#define BATCH_COUNT 4096u       /* transactions per job */
+#define HERE_BYTES (64u << 10)  /* so few are written by the loop itself */
+#define SLOW_US 20000u          /* but not after one took so long: */
+#define SLOW_FOR_US 1000000u
+#define RETRY_US 100000u /* a lock was held */
+
+static uint64_t now(const struct database *db)
+{
+    return db->env->now_us(db->env->data);
+}
+
+/* ---- append -------------------------------------------------------------- */
+
+struct batch_job {
+    struct job job;
+    struct list pending;
+    bool created;         /* the file is new and now needs to be opened */
+    uint32_t damaged;     /* a page of the file; 0: none */
+    char aside[PATH_MAX]; /* a copy of what was replaced; "": none */
+};
+
+static bool is_ordered(const struct list *l)
+{
+    return LIST_ENTRY(l, struct pending, link)->ordered;
+}
+
+static void run_batch(struct job *job)
+{
+    struct batch_job *b = LIST_ENTRY(job, struct batch_job, job);
+    struct database *db = job->db;
+
+    if (!batch_has_pages(&b->pending)) {
+        return;
+    }
+    if (db->apply == NULL) {
+        b->created = true;
+        job->rv = batch_create(db->path, &b->pending);
+        return;
+    }
+    job->rv = apply_check_identity_lately(db->apply);
+    if (job->rv == 0 && is_ordered(b->pending.next)) {
+        job->rv = image_keep_aside(db->path, db->apply, b->aside);
+        if (job->rv != 0) {
+            b->aside[0] = '\0'; /* the name may be that of another one */
+        }
+        FAILPOINT("file.aside");
+    }
+    if (job->rv == 0) {
+        job->rv =
+            batch_apply(db->apply, &db->checksum, &b->pending, &b->damaged);
+    }
+}
+
+/* Back to the front of the queue, in order. */
+static void put_back(struct database *db, struct list *pending)
+{
+    while (!list_empty(pending)) {
+        struct list *l = pending->prev;
+        list_remove(l);
+        list_push_front(&db->pending, l);
+    }
+}
+
+static void batch_failed(struct batch_job *b)
+{
+    struct database *db = b->job.db;
+    int rv = b->job.rv;
+
+    put_back(db, &b->pending);
+    if (b->aside[0] != '\0') {
+        unlink(b->aside); /* it is made again */
+    }
+    if (rv == ERR_BUSY) {
+        applier_retry_after(db, RETRY_US);
+    } else if (rv == ERR_FULL || rv == -ENOSPC) {
+        applier_say_full(db, "to apply what the cluster committed");
+    } else if (b->damaged != 0 && b->job.node->n_members > 1) {
+        scrub_repair(b->job.node, db, &b->damaged, 1);
+    } else {
+        log_error("apply_failed",
+                  "db=%s path=%s txid=%" PRIu64
+                  " why=\"%s\": the file is "
+                  "read again and compared with the log",
+                  db->name, db->path, db->applied.txid, err_str(rv));
+        db->look_again = true;
+        applier_retry_after(db, RETRY_US);
+    }
+}
+
+static void batch_done(struct job *job)
+{
+    struct batch_job *b = LIST_ENTRY(job, struct batch_job, job);
+    struct database *db = job->db;
+    struct list *l;
+
+    if (job->rv != 0) {
+        batch_failed(b);
+        free(b);
+        return;
+    }
+    while ((l = list_pop(&b->pending)) != NULL) {
+        struct pending *p = LIST_ENTRY(l, struct pending, link);
+        file_position_applied(db, &p->position, p->checksum, p->db_pages);
+        db->applied_count++;
+        pending_free(db, p);
+    }
+    db->full_said = false;
+    if (b->aside[0] != '\0') {
+        log_info("kept_aside",
+                 "db=%s path=%s why=\"marmot recover -from has put another "
+                 "content in its place\"",
+                 db->name, b->aside);
+    }
+    /* A new file is opened and scanned as any other. */
+    db->look_again = b->created;
+    free(b);
+}
+
+/* Has the first one been told? (changes.h) */
+static bool may_append(struct database *db)
+{
+    const struct list *first = list_first(&db->pending);
+
+    return first != NULL &&
+           proposal_may_show(
+               db, LIST_ENTRY(first, struct pending, link)->position.txid);
+}
+
+/* One that puts another content in place is alone. */
+static bool may_come_along(const struct batch_job *b, struct database *db)
+{
+    const struct list *l = list_first(&db->pending);
+
+    return may_append(db) && (list_empty(&b->pending) ||
+                              (!is_ordered(b->pending.next) && !is_ordered(l)));
+}
+
+static void start_batch(struct node *n, struct database *db)
+{
+    struct batch_job *b = calloc(1, sizeof *b);
+    uint64_t started;
+    size_t bytes = 0;
+    unsigned count = 0;
+
+    if (b == NULL) {
+        node_fatal(n, "out of memory");
+        return;
+    }
+    list_init(&b->pending);
+    while (count < BATCH_COUNT && bytes < BATCH_BYTES &&
+           may_come_along(b, db)) {
+        struct list *l = list_pop(&db->pending);
+        struct pending *p = LIST_ENTRY(l, struct pending, link);
+        for (unsigned i = 0; i < p->n_entries; i++) {
+            bytes += p->entries[i].len;
+        }
+        list_push(&b->pending, l);
+        count++;
+    }
+    /* A few pages in the page cache take less than a change of threads. What
+     * they change may have to come from the disk, though. */
+    started = now(db);
+    if (chain_is_written(db) ||
+        (db->apply != NULL && bytes <= HERE_BYTES &&
+         !is_ordered(b->pending.next) && started >= db->slow_until_us)) {
+        job_run_here(n, db, &b->job, run_batch, batch_done);
+        if (now(db) - started > SLOW_US) {
+            db->slow_until_us = now(db) + SLOW_FOR_US;
+        }
+    } else {
+        job_start(n, db, &b->job, run_batch, batch_done);
+    }
+}
+
+bool applier_page(void *data, struct database *db, uint32_t number,
+                  uint8_t *image)
+{
+    (void)data;
+    return db->apply != NULL && db->job == NULL && !db->look_again &&
+           apply_read(db->apply, number, image) == 0;
+}
+
+/* ---- what is due ----------------------------------------------------------
+ */
+
+/* Is there anything but the one that its session is publishing itself? */
+static bool must_append(const struct database *db)
+{
+    const struct proposal *p = db->proposal;
+    const struct list *last = db->pending.prev;
+
+    if (list_empty(&db->pending) || file_position_behind(db)) {
+        return false;
+    }
+    return p == NULL || !p->accepted ||
+           LIST_ENTRY(last, struct pending, link)->position.txid !=
+               p->position.txid;
+}
+
+/* What needs the slot; it has been claimed. */
+static void start_alone(struct node *n, struct database *db)
+{
+    if (db->look_again) {
+        applier_open(n, db, false);
+    } else if (node_will_sync(n)) {
+        node_wake_after_sync(n, db);
+    } else {
+        changes_tell(n, db);
+        if (db->job == NULL && may_append(db)) {
+            start_batch(n, db);
+        }
+    }
+}
+
+/* Nothing else has to be done. A session that writes is not waited for; a
+ * chain is, since its answers would wait for the job. */
+static void write_back(struct node *n, struct database *db)
+{
+    enum writeback what =
+        chain_is_idle(db) ? writeback_due(db) : WRITEBACK_NOTHING;
+
+    if (what == WRITEBACK_BACKFILL ||
+        (what == WRITEBACK_RESET && slot_claim(db))) {
+        writeback_start(n, db, what);
+    }
+}
+
+void applier_step(struct node *n, struct database *db)
+{
+    uint64_t wait_us;
+
+    db->node_waits = file_position_behind(db);
+    if (db->job != NULL) {
+        return;
+    }
+    if (!db->look_again && !must_append(db)) {
+        write_back(n, db);
+    } else if (now(db) < db->job_not_before_us) {
+        db->env->wake_after(db->env->data, db, db->job_not_before_us - now(db));
+    } else if ((wait_us = standby_wait_us(n, db)) > 0) {
+        db->env->wake_after(db->env->data, db, wait_us);
+    } else if (slot_claim(db)) {
+        start_alone(n, db);
+    } else {
+        db->node_waits = true;
+    }
+}
+
+void applier_close(struct database *db)
+{
+    int rv = db->apply == NULL ? 0 : apply_close(db->apply, true);
+
+    if (rv != 0) {
+        log_warn("checkpoint_left",
+                 "db=%s path=%s why=\"%s\": the -wal stays, nothing is lost",
+                 db->name, db->path, err_str(rv));
+    }
+    db->apply = NULL;
+}

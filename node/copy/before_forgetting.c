@@ -1,0 +1,403 @@
+/* Before the log forgets entries, the files must be able to do without them.
+ *
+ *   a snapshot is to be stored --> every local file of the group: has it all
+ *   that the snapshot stands for, and would it after a power loss? --> the WAL
+ *   is synced --> groups_settled()
+ *
+ * At the next start the file is looked for in the log from the snapshot on
+ * (file_position.c), so it must not be older. And whoever forgets the entries
+ * must be able to give others the pages: while an own file is fetched, or its
+ * place is not known yet, no snapshot is taken.
+ *
+ * The files of enough other voters must have the entries too (redundancy.h).
+ * A node therefore also syncs a file when a peer waits to compact its log.
+ *
+ * A snapshot that a peer sent is newer than the file: then it is written down
+ * where the file stands, or it could not be told from a file that somebody else
+ * wrote to. */
+#include "node/copy/before_forgetting.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "base/err.h"
+#include "base/log.h"
+#include "node/copy/durable_reports.h"
+#include "node/copy/known_positions.h"
+#include "node/copy/member_file.h"
+#include "node/copy/redundancy.h"
+#include "node/copy/writeback.h"
+#include "node/core/job.h"
+#include "replication/copy/file_position.h"
+#include "replication/copy/unread.h"
+
+#define LOOK_US 50000u
+#define RETRY_US 1000000u
+#define DRAIN_US 1000000u
+/* A file that cannot be written to for so long is worth a word. */
+#define PATIENCE_US 30000000u
+
+static uint64_t now(const struct database *db)
+{
+    return db->env->now_us(db->env->data);
+}
+
+/* ---- one file ------------------------------------------------------------ */
+
+struct sync_job {
+    struct job job;
+    struct position upto;
+};
+
+static void run_sync(struct job *job)
+{
+    job->rv = apply_sync(job->db->apply);
+}
+
+static void sync_done(struct job *job)
+{
+    struct sync_job *s = LIST_ENTRY(job, struct sync_job, job);
+    struct database *db = job->db;
+
+    db->health.syncing = false;
+    if (job->rv == 0) {
+        db->durable = s->upto;
+        job->node->watch.group[db->group].report_due = true;
+    } else {
+        log_error("sync_failed", "db=%s path=%s why=\"%s\": the log is kept",
+                  db->name, db->path, err_str(job->rv));
+        db->job_not_before_us = now(db) + RETRY_US;
+        writeback_lost(job->node, db);
+    }
+    free(s);
+}
+
+static void start_sync(struct node *n, struct database *db)
+{
+    struct sync_job *s = calloc(1, sizeof *s);
+
+    if (s == NULL) {
+        return; /* later */
+    }
+    s->upto = db->applied;
+    db->health.syncing = true;
+    job_start(n, db, &s->job, run_sync, sync_done);
+    db->job_beside = true;
+}
+
+/* Is the file one that the next start must find in the log? Others are fetched
+ * then as they would be now. */
+static bool follows(const struct database *db)
+{
+    return db->m != NULL && (db->state == DB_OPENING || db->placed) &&
+           db->state != DB_REFUSED && db->state != DB_FETCHING;
+}
+
+/* What is pending will be appended soon, unless somebody writes: then what was
+ * noted is no longer where the file stands. */
+static bool may_still_move(const struct database *db)
+{
+    return db->state == DB_READY && !list_empty(&db->pending) &&
+           !file_position_behind(db) &&
+           now(db) - db->forgetting.since_us < DRAIN_US;
+}
+
+/* As far as the next start must find it again. */
+static bool is_noteworthy(const struct database *db)
+{
+    return !follows(db) || (db->state != DB_OPENING && !may_still_move(db) &&
+                            db->durable.txid == db->applied.txid);
+}
+
+static bool has_content(const struct machine_db *m)
+{
+    return m != NULL && (m->position.txid > 0 || m->pages > 0);
+}
+
+/* Does the file have all that the log says? Only then may this node be one of
+ * those that others can fetch it from: a majority may be all that ever had the
+ * entries. */
+static bool is_complete(const struct database *db)
+{
+    return !has_content(db->m) ||
+           (db->state == DB_READY && db->placed && !file_position_behind(db));
+}
+
+static bool is_durable(const struct database *db)
+{
+    return db->forgetting.note
+               ? is_noteworthy(db)
+               : is_complete(db) &&
+                     db->durable.txid >= db->forgetting.upto.txid;
+}
+
+static void look_at(struct node *n, struct database *db)
+{
+    if (!follows(db) || db->job != NULL || db->state == DB_OPENING ||
+        now(db) < db->job_not_before_us) {
+        return;
+    }
+    if (db->apply == NULL) {
+        /* Nothing was written yet, or a session has made the file, which will
+         * be opened. */
+        if (db->applied_pages == 0) {
+            db->durable = db->applied;
+        }
+    } else if (db->applied.txid >= db->forgetting.upto.txid ||
+               file_position_behind(db)) {
+        start_sync(n, db);
+    }
+}
+
+/* Syncs the file if a member needs it to. Returns true until that is done. */
+static bool sync_for_peers(struct node *n, struct database *db)
+{
+    uint64_t target = db->health.sync_txid;
+
+    if (db->durable.txid > db->applied.txid) {
+        db->durable = (struct position){0}; /* The file was replaced. */
+    }
+    if (db->durable.txid >= target || db->applied.txid < target ||
+        db->state != DB_READY || db->apply == NULL) {
+        return false;
+    }
+    if (db->job == NULL && now(db) >= db->job_not_before_us) {
+        start_sync(n, db);
+    }
+    return true;
+}
+
+/* Entries that the file lacks are never forgotten here: this node may be the
+ * last that has them. So the log grows, and the node stops before the memory of
+ * its host is used up; the others go on without it. */
+static void complain(struct node *n, struct database *db)
+{
+    uint32_t pid = db->owner != NULL ? db->owner->pid : db->orphan;
+    char why[PATH_MAX + 256], what[64] = "free some room on its disk";
+
+    if (db->state != DB_READY || list_empty(&db->pending) ||
+        now(db) - db->forgetting.since_us < PATIENCE_US ||
+        now(db) - db->forgetting.said_us < PATIENCE_US) {
+        return;
+    }
+    db->forgetting.said_us = now(db);
+    if (pid != 0) {
+        snprintf(what, sizeof what, "pid %u holds its write lock, stop it",
+                 pid);
+    }
+    snprintf(why, sizeof why,
+             "%s cannot be written to: %s; meanwhile the log grows (%llu MiB)",
+             db->path, what,
+             (unsigned long long)(groups_log_bytes(n->groups) >> 20));
+    if (groups_log_bytes(n->groups) >= LOG_BYTES_MAX) {
+        node_fatal(n, why);
+    } else {
+        log_warn("log_grows", "db=%s why=\"%s\"", db->name, why);
+    }
+}
+
+/* ---- the group ----------------------------------------------------------- */
+
+static bool any_wanted(const struct node *n, unsigned group)
+{
+    for_each_database (db, n) {
+        if (db->group == group && db->forgetting.wanted) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool waits_for_others(struct node *n, unsigned group)
+{
+    struct list *all = &n->group[group].machine.dbs;
+
+    for (struct list *l = all->next; l != all; l = l->next) {
+        struct machine_db *m = LIST_ENTRY(l, struct machine_db, link);
+        if (m->filed.wanted > m->filed.txid &&
+            !redundancy_is_enough(n, group, m, m->filed.wanted)) {
+            return !redundancy_bound_passed(n);
+        }
+    }
+    return false;
+}
+
+static void finish_group(struct node *n, unsigned group)
+{
+    struct list *all = &n->group[group].machine.dbs;
+
+    if (!n->group[group].forgetting || any_wanted(n, group) ||
+        waits_for_others(n, group)) {
+        return;
+    }
+    for (struct list *l = all->next; l != all; l = l->next) {
+        redundancy_compacting(n, group, LIST_ENTRY(l, struct machine_db, link));
+    }
+    n->group[group].forgetting = false;
+    groups_settled(n->groups, group);
+}
+
+/* Acts on the reports of the members. */
+static void review(struct node *n, unsigned group)
+{
+    struct list *all = &n->group[group].machine.dbs;
+
+    for (struct list *l = all->next; l != all; l = l->next) {
+        struct machine_db *m = LIST_ENTRY(l, struct machine_db, link);
+        struct database *db = m->local;
+        redundancy_update(n, group, m);
+        if (db == NULL) {
+            continue;
+        }
+        db->health.sync_txid = redundancy_sync_target(n, group, m);
+        if (db->health.sync_txid > db->durable.txid ||
+            db->health.writes_refused) {
+            node_wake(n, db);
+        }
+    }
+    finish_group(n, group);
+}
+
+void forgetting_tick(struct node *n)
+{
+    for (unsigned i = 0; n->groups != NULL && i < n->options->shards; i++) {
+        review(n, i);
+    }
+}
+
+void forgetting_report(struct node *n, uint64_t peer, unsigned group,
+                       const void *payload, size_t len)
+{
+    durable_receive(n, peer, group, payload, len);
+    if (n->groups != NULL) {
+        review(n, group);
+    }
+}
+
+/* Sends one report after a round of syncs, not one for each file. */
+static void report_syncs(struct node *n, unsigned group)
+{
+    if (!n->watch.group[group].report_due || n->groups == NULL) {
+        return;
+    }
+    n->watch.group[group].report_due = false;
+    for_each_database (db, n) {
+        if (db->group == group && db->health.syncing) {
+            return;
+        }
+    }
+    durable_send(n, group, false);
+    finish_group(n, group);
+}
+
+void forgetting_step(struct node *n, struct database *db)
+{
+    db->health.writes_refused = redundancy_refuses_writes(n, db);
+    if (sync_for_peers(n, db)) {
+        db->env->wake_after(db->env->data, db, LOOK_US);
+    }
+    report_syncs(n, db->group);
+    if (!db->forgetting.wanted) {
+        return;
+    }
+    complain(n, db);
+    if (!is_durable(db)) {
+        look_at(n, db);
+    }
+    if (!is_durable(db)) {
+        db->env->wake_after(db->env->data, db, LOOK_US);
+        return;
+    }
+    if (db->forgetting.note && db->placed) {
+        member_file_note(n, db);
+        if (db->note_failed) { /* no room: the log is kept */
+            db->env->wake_after(db->env->data, db, RETRY_US);
+            return;
+        }
+    }
+    db->forgetting.wanted = false;
+    finish_group(n, db->group);
+}
+
+static void want(struct node *n, struct database *db, bool note)
+{
+    db->forgetting.wanted = true;
+    db->forgetting.note = note;
+    db->forgetting.upto = note ? db->applied : db->m->position;
+    db->forgetting.since_us = now(db);
+    node_wake(n, db);
+}
+
+void forgetting_begin(struct node *n, unsigned group, bool received)
+{
+    struct list *all = &n->group[group].machine.dbs;
+
+    n->group[group].forgetting = true;
+    for (struct list *l = all->next; l != all; l = l->next) {
+        struct machine_db *m = LIST_ENTRY(l, struct machine_db, link);
+        m->filed.wanted = received ? 0 : m->position.txid;
+    }
+    for_each_database (db, n) {
+        if (db->group != group || db->m == NULL) {
+            continue;
+        }
+        if (received) {
+            file_position_noted(db);
+            known_positions_place(&n->group[group], db, &db->base.position);
+        }
+        want(n, db, received);
+    }
+    durable_send(n, group, false);
+    finish_group(n, group);
+}
+
+void forgetting_gone(struct node *n, struct database *db)
+{
+    db->forgetting.wanted = false;
+    if (n->groups != NULL) {
+        finish_group(n, db->group);
+    }
+}
+
+void forgetting_note(struct node *n, struct database *db)
+{
+    if (!db->forgetting.wanted) {
+        want(n, db, true);
+    }
+}
+
+void forgetting_unread(struct node *n, struct database *db)
+{
+    if (unread_follow(&n->group[db->group].unread, db)) {
+        want(n, db, false);
+    }
+}
+
+/* Its own was dropped, and there is another one of its name by now. */
+static bool is_to_follow(const struct node *n, const struct database *db)
+{
+    struct machine *m = &n->group[db->group].machine;
+
+    return db->m == NULL && (!db->detaching || db->again != NULL) &&
+           has_content(machine_find(m, db->name));
+}
+
+bool forgetting_may_take(struct node *n, unsigned group)
+{
+    for_each_database (db, n) {
+        if (db->group == group && (!is_complete(db) || is_to_follow(n, db))) {
+            return false;
+        }
+    }
+    return n->group[group].caught_up;
+}
+
+bool forgetting_may_restore(struct node *n, unsigned group)
+{
+    for_each_database (db, n) {
+        if (db->group == group && (db->state == DB_OPENING || !db->scanned)) {
+            return false;
+        }
+    }
+    return true;
+}

@@ -1,0 +1,46 @@
+#include "node/copy/bring_file.h"
+
+#include <stdlib.h>
+
+#include "base/err.h"
+#include "base/log.h"
+#include "node/copy/recover_order.h"
+#include "node/core/job.h"
+
+struct bring_job {
+    struct job job;
+    struct order order;
+};
+
+static void run_copy(struct job *job)
+{
+    struct bring_job *b = LIST_ENTRY(job, struct bring_job, job);
+
+    job->rv = order_make_of(job->node->options->raft_path, job->db->name,
+                            job->db->apply, &b->order);
+}
+
+static void copy_done(struct job *job)
+{
+    struct bring_job *b = LIST_ENTRY(job, struct bring_job, job);
+    struct database *db = job->db;
+
+    if (job->rv != 0) {
+        log_warn("not_brought", "db=%s path=%s why=\"%s\": tried again",
+                 db->name, db->path, err_str(job->rv));
+    } else {
+        order_begin(job->node, db, &b->order);
+    }
+    free(b);
+}
+
+void bring_file(struct node *n, struct database *db)
+{
+    struct bring_job *b = calloc(1, sizeof *b);
+
+    if (b == NULL) {
+        node_fatal(n, "out of memory");
+        return;
+    }
+    job_start(n, db, &b->job, run_copy, copy_done);
+}

@@ -1,0 +1,38 @@
+/* What others do to the files of a database while this node has them open.
+ *
+ * Deleted, replaced or written over, the files at the paths are no longer those
+ * that are open here. From then on the database is RESTORING: nobody writes
+ * here, and health says so, until the files are in order
+ * (copy/control/restore.h).
+ */
+#ifndef NODE_FILES_CHANGED_H
+#define NODE_FILES_CHANGED_H
+
+#include "replication/database.h"
+#include "vfs/file/rescue.h"
+
+/* What is at the path now? */
+enum paths_are changed_paths(const struct database *db);
+
+/* Look at the files of `db` now. */
+void changed_look(struct database *db);
+
+/* They are not what they should be; `why` is for people. */
+void changed_begin(struct database *db, const char *why);
+
+/* Does the session have the file that is at the path of its database? Then it
+ * may wait for the write lock with it. `lately`: the session has been asked
+ * about before. */
+bool changed_has_file(const struct session *s, bool lately);
+
+/* ---- files that programs make ---- */
+
+/* Is there a database, and all of it? One that is being copied to the path
+ * begins with a page that says how large it is going to be. */
+bool file_is_whole(const char *path);
+
+/* Has a program put something at the path of a database that had no file? It is
+ * looked at once it is whole and nobody writes to it. */
+bool file_has_come(const struct database *db);
+
+#endif

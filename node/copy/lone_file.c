@@ -1,0 +1,96 @@
+/* With SQLite alone, what somebody wrote to the file is in the database. So it
+ * is here when no other node has a copy to compare with or to fetch: the file
+ * is made the next change of the log, as by `marmot recover -from`
+ * (recover_order.h). A damaged one is not: a good copy may be somewhere. */
+#include "node/copy/lone_file.h"
+
+#include <sqlite3.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/err.h"
+#include "base/log.h"
+#include "node/copy/recover_order.h"
+#include "node/core/job.h"
+#include "replication/copy/health.h"
+
+#define BUSY_MS 10000
+
+bool lone_file_is(const struct node *n)
+{
+    return n->n_members == 1 && !n->env.replica;
+}
+
+static void run_take(struct job *job)
+{
+    const char *folder = job->node->options->raft_path;
+    const struct database *db = job->db;
+    struct order o = {.number = 0};
+    sqlite3 *file = NULL;
+
+    if (sqlite3_open_v2(db->path, &file, SQLITE_OPEN_READONLY, "unix") !=
+        SQLITE_OK) {
+        job->rv = ERR_IO;
+        snprintf(job->text, sizeof job->text, "%s", sqlite3_errmsg(file));
+    } else {
+        sqlite3_busy_timeout(file, BUSY_MS);
+        job->rv = order_look(file, &o, job->text, sizeof job->text);
+    }
+    if (job->rv == 0) {
+        job->rv =
+            order_make(folder, db->name, file, &o, job->text, sizeof job->text);
+    }
+    sqlite3_close(file);
+}
+
+static void cannot_take(struct node *n, struct database *db, const char *text)
+{
+    char why[TEXT_MAX];
+
+    snprintf(
+        why, sizeof why,
+        "%.2000s was changed while no node ran, no other node has a copy, and "
+        "%.500s. Stop the node, type marmot recover -from FILE -raft-path "
+        "%.200s -node-id %llu with a good copy, and start it",
+        db->path, text, n->options->raft_path,
+        (unsigned long long)n->env.node_id);
+    log_error("not_taken", "db=%s why=\"%s\"", db->name, why);
+    health_fault(db, why);
+}
+
+static void take_done(struct job *job)
+{
+    struct database *db = job->db;
+
+    db->scanned = false;
+    database_become(db, DB_OPENING);
+    if (job->rv == 0) {
+        order_load(job->node, db);
+    } else {
+        cannot_take(job->node, db, job->text);
+    }
+    free(job);
+}
+
+void lone_file_take(struct node *n, struct database *db)
+{
+    struct job *job;
+
+    if (db->health.fault[0] != '\0') {
+        return; /* it was tried */
+    }
+    job = calloc(1, sizeof *job);
+    if (job == NULL) {
+        node_fatal(n, "out of memory");
+        return;
+    }
+    log_warn("changed_alone",
+             "db=%s path=%s why=\"the file was changed while no node ran, and "
+             "no other node has a copy: what it holds is the database\"",
+             db->name, db->path);
+    if (db->apply != NULL) { /* closing any descriptor drops its locks */
+        apply_close(db->apply, false);
+        db->apply = NULL;
+    }
+    job_start(n, db, job, run_take, take_done);
+}

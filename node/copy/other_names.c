@@ -1,0 +1,203 @@
+#include "node/copy/other_names.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/log.h"
+#include "vfs/file/image/image.h"
+#include "vfs/shared/rights.h"
+
+/* The eight locks of a -shm, and behind them the one that says that it is in
+ * use: otherwise the next program would make it new, and try for ten seconds.
+ */
+#define SHM_LOCKS 120
+#define SHM_LOCK_COUNT 8
+#define SHM_BYTES 32768
+
+struct other_name {
+    struct list link;
+    dev_t device;
+    ino_t inode;
+    int shm;
+    char path[];
+};
+
+static bool is_at(const char *path, dev_t device, ino_t inode)
+{
+    struct stat st;
+
+    return lstat(path, &st) == 0 && st.st_dev == device && st.st_ino == inode;
+}
+
+static bool is_held(const struct node *n, const char *path)
+{
+    for (struct list *l = n->other_names.next; l != &n->other_names;
+         l = l->next) {
+        if (strcmp(LIST_ENTRY(l, struct other_name, link)->path, path) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns a descriptor that has the locks, or -errno. */
+static int lock_shm(const char *path)
+{
+    char shm[PATH_MAX + 8];
+    struct flock all = {.l_type = F_WRLCK,
+                        .l_whence = SEEK_SET,
+                        .l_start = SHM_LOCKS,
+                        .l_len = SHM_LOCK_COUNT};
+    struct flock used = {.l_type = F_RDLCK,
+                         .l_whence = SEEK_SET,
+                         .l_start = SHM_LOCKS + SHM_LOCK_COUNT,
+                         .l_len = 1};
+    int fd, rv;
+
+    snprintf(shm, sizeof shm, "%s-shm", path);
+    fd = open(shm, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
+    if (fd < 0) {
+        return -errno;
+    }
+    (void)rights_copy(fd, path, RIGHTS_SAME);
+    if (fcntl(fd, F_OFD_SETLK, &all) != 0 ||
+        fcntl(fd, F_OFD_SETLK, &used) != 0 || ftruncate(fd, SHM_BYTES) != 0) {
+        rv = -errno;
+        close(fd);
+        return rv;
+    }
+    return fd;
+}
+
+static void hold(struct node *n, const struct database *db, const char *path,
+                 const struct stat *st)
+{
+    size_t len = strlen(path) + 1;
+    struct other_name *o = malloc(sizeof *o + len);
+    int fd = o == NULL ? -ENOMEM : lock_shm(path);
+
+    if (fd < 0) {
+        log_warn("hard_link_open",
+                 "db=%s path=%s why=\"another name of the database: what a "
+                 "program writes through it is lost (%s)\"",
+                 db->name, path, strerror(-fd));
+        free(o);
+        return;
+    }
+    *o = (struct other_name){
+        .device = st->st_dev, .inode = st->st_ino, .shm = fd};
+    memcpy(o->path, path, len);
+    list_push(&n->other_names, &o->link);
+    log_info("hard_link_locked",
+             "db=%s path=%s why=\"another name of the database: who opens it "
+             "hears that it is locked\"",
+             db->name, path);
+}
+
+/* Is `name`, in the folder of `db`, one of several that a file has? */
+static bool has_others(const struct database *db, const char *name,
+                       char path[PATH_MAX + NAME_MAX], struct stat *st)
+{
+    snprintf(path, PATH_MAX + NAME_MAX, "%.*s%s",
+             (int)(strrchr(db->path, '/') - db->path) + 1, db->path, name);
+    return strstr(name, IMAGE_ASIDE) == NULL && /* for a moment, the node's */
+           lstat(path, st) == 0 && S_ISREG(st->st_mode) && st->st_nlink > 1;
+}
+
+static void compare(struct node *n, const struct database *db, const char *path,
+                    const struct stat *st)
+{
+    if (strcmp(path, db->path) != 0 &&
+        is_at(db->path, st->st_dev, st->st_ino) && !is_held(n, path)) {
+        hold(n, db, path, st);
+    }
+}
+
+void other_names_meet(struct node *n, int folder, const char *name)
+{
+    char path[PATH_MAX + NAME_MAX] = "";
+    struct stat st;
+
+    for_each_database (db, n) {
+        if (db->files.folder != folder) {
+            continue;
+        }
+        if (path[0] == '\0' && !has_others(db, name, path, &st)) {
+            return; /* as nearly all that come */
+        }
+        compare(n, db, path, &st);
+    }
+}
+
+void other_names_look(struct node *n, struct database *db)
+{
+    char folder[PATH_MAX], path[PATH_MAX + NAME_MAX];
+    struct stat st;
+    DIR *names;
+
+    if (db->files.names == db->files.names_met) {
+        return;
+    }
+    db->files.names_met = db->files.names;
+    if (db->files.names < 2) {
+        return;
+    }
+    snprintf(folder, sizeof folder, "%.*s",
+             (int)(strrchr(db->path, '/') - db->path) + 1, db->path);
+    names = opendir(folder);
+    for (struct dirent *e = names == NULL ? NULL : readdir(names); e != NULL;
+         e = readdir(names)) {
+        if (has_others(db, e->d_name, path, &st)) {
+            compare(n, db, path, &st);
+        }
+    }
+    if (names != NULL) {
+        closedir(names);
+    }
+}
+
+static bool is_kept(const struct node *n, const struct other_name *o)
+{
+    for_each_database (db, n) {
+        if (is_at(db->path, o->device, o->inode)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void let_go(struct other_name *o)
+{
+    char shm[PATH_MAX + 8];
+
+    snprintf(shm, sizeof shm, "%s-shm", o->path);
+    unlink(shm);
+    close(o->shm);
+    list_remove(&o->link);
+    free(o);
+}
+
+void other_names_forget(struct node *n)
+{
+    for (struct list *l = n->other_names.next, *next; l != &n->other_names;
+         l = next) {
+        struct other_name *o = LIST_ENTRY(l, struct other_name, link);
+        next = l->next;
+        if (!is_at(o->path, o->device, o->inode) || !is_kept(n, o)) {
+            let_go(o);
+        }
+    }
+}
+
+void other_names_close(struct node *n)
+{
+    while (!list_empty(&n->other_names)) {
+        let_go(LIST_ENTRY(n->other_names.next, struct other_name, link));
+    }
+}

@@ -1,0 +1,148 @@
+/* It stays as one whole file, PATH.dropped-<time>, which nobody opens by
+ * mistake. Programs that still read keep a part of it in the -wal: then a copy
+ * is made of both together. Where there is no room for one, the -wal goes along
+ * under the new name. */
+#include "node/copy/put_aside.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/err.h"
+#include "base/log.h"
+#include "base/new_file.h"
+#include "node/copy/replaced.h"
+#include "node/core/job.h"
+#include "vfs/file/image/image.h"
+
+struct copy_job {
+    struct job job;
+    char copy[PATH_MAX];
+};
+
+/* ---- a copy -------------------------------------------------------------- */
+
+static bool is_in_two(const struct database *db)
+{
+    uint32_t frames, backfilled;
+
+    apply_frames(db->apply, &frames, &backfilled);
+    return backfilled < frames;
+}
+
+/* As far as readers let it. */
+static int write_back(struct apply *a)
+{
+    uint32_t frames, backfilled, before;
+    int rv;
+
+    apply_frames(a, &frames, &backfilled);
+    do {
+        before = backfilled;
+        rv = apply_checkpoint(a);
+        apply_frames(a, &frames, &backfilled);
+    } while (rv == 0 && backfilled < frames && backfilled > before);
+    return rv;
+}
+
+static void run_copy(struct job *job)
+{
+    struct copy_job *c = LIST_ENTRY(job, struct copy_job, job);
+    struct database *db = job->db;
+
+    job->rv = write_back(db->apply);
+    if (job->rv == 0 && is_in_two(db)) {
+        job->rv = image_keep_aside(db->path, db->apply, c->copy);
+    }
+}
+
+static void copy_done(struct job *job)
+{
+    struct copy_job *c = LIST_ENTRY(job, struct copy_job, job);
+    struct database *db = job->db;
+
+    if (job->rv != 0) {
+        log_warn("put_aside",
+                 "db=%s path=%s why=\"programs still read it, and no copy can "
+                 "be made (%s): its -wal is a part of it\"",
+                 db->name, db->path, err_str(job->rv));
+        c->copy[0] = '\0';
+    }
+    db->whole_copy = strdup(c->copy);
+    if (db->whole_copy == NULL) {
+        node_fatal(job->node, "out of memory");
+    }
+    node_wake(job->node, db);
+    free(c);
+}
+
+bool put_aside_ready(struct node *n, struct database *db)
+{
+    struct copy_job *c;
+
+    if (db->whole_copy != NULL || db->apply == NULL || !is_in_two(db)) {
+        return true;
+    }
+    c = calloc(1, sizeof *c);
+    if (c == NULL) {
+        node_fatal(n, "out of memory");
+        return false;
+    }
+    job_start(n, db, &c->job, run_copy, copy_done);
+    return false;
+}
+
+/* ---- the names ----------------------------------------------------------- */
+
+/* One that is not in use: databases may be made anew many times a second. */
+static void name_aside(const struct database *db, char *out, size_t size)
+{
+    long long t = (long long)time(NULL);
+
+    snprintf(out, size, "%s.dropped-%lld", db->path, t);
+    for (unsigned i = 2; access(out, F_OK) == 0; i++) {
+        snprintf(out, size, "%s.dropped-%lld-%u", db->path, t, i);
+    }
+}
+
+/* What stays would be taken for the next database's. */
+static void clear_beside(const struct database *db, const char *aside)
+{
+    char from[PATH_MAX + 8], to[PATH_MAX + 72];
+
+    snprintf(from, sizeof from, "%s-wal", db->path);
+    if (aside == NULL) {
+        unlink(from);
+    } else {
+        snprintf(to, sizeof to, "%s-wal", aside);
+        (void)rename(from, to);
+    }
+    snprintf(from, sizeof from, "%s-shm", db->path);
+    unlink(from);
+}
+
+void put_aside(const struct node *n, const struct database *db)
+{
+    const char *copy = db->whole_copy;
+    bool copied = copy != NULL && copy[0] != '\0';
+    char aside[PATH_MAX + 64];
+
+    name_aside(db, aside, sizeof aside);
+    if (rename(copied ? copy : db->path, aside) != 0) {
+        return;
+    }
+    if (copied) {
+        unlink(db->path);
+    }
+    clear_beside(db, copied ? NULL : aside);
+    (void)folder_sync_of(db->path);
+    log_warn("put_aside",
+             "db=%s path=%s why=\"dropped; delete it when it is not needed any "
+             "more\"",
+             db->name, aside);
+    if (db->catalog.replaced) {
+        replaced_record(n, db->name, aside, true);
+    }
+}

@@ -1,0 +1,261 @@
+/* A voter counts as a host until it reports that it is none, so a voter that
+ * was down when a database was created is waited for.
+ *
+ * Hosts wait too, although their own files are complete. Otherwise a returning
+ * host would be sent a snapshot, and could no longer use the log of a third
+ * voter if the first host were lost during the transfer. */
+#include "node/copy/redundancy.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/log.h"
+#include "node/copy/durable_reports.h"
+#include "node/core/members.h"
+
+/* The voters' files, compared with one transaction. */
+struct census {
+    unsigned voters;
+    unsigned hosts;   /* These host the database, or may. */
+    unsigned have;    /* These have synced the transaction. */
+    unsigned reached; /* These have it, and are connected. */
+    unsigned unknown; /* These have not reported a position. */
+    uint64_t holder;  /* This is one of those that have it, or 0. */
+};
+
+static uint64_t larger(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+static struct census count(const struct node *n, unsigned group,
+                           const struct machine_db *m, uint64_t txid)
+{
+    uint64_t ids[NODES_MAX];
+    struct census c = {.voters = groups_voters(n->groups, group, ids)};
+
+    for (unsigned i = 0; i < c.voters; i++) {
+        struct durable d = durable_of(n, group, m, ids[i]);
+        c.hosts += d.state != DURABLE_NOT_HOSTED;
+        c.unknown += d.state == DURABLE_UNKNOWN;
+        if (d.state == DURABLE_SYNCED && d.synced >= txid) {
+            c.have++;
+            c.reached += member_reached(n, ids[i]);
+            c.holder = ids[i];
+        }
+    }
+    return c;
+}
+
+/* Returns the highest txid that some voter's log has dropped. */
+static uint64_t horizon(const struct node *n, unsigned group,
+                        const struct machine_db *m)
+{
+    uint64_t ids[NODES_MAX], txid = 0;
+    unsigned voters = groups_voters(n->groups, group, ids);
+
+    for (unsigned i = 0; i < voters; i++) {
+        txid = larger(txid, durable_of(n, group, m, ids[i]).compacted);
+    }
+    return txid;
+}
+
+/* A database that began empty can be rebuilt from a complete log. */
+static bool needs_a_file(const struct machine_db *m, uint64_t compacted)
+{
+    return compacted > 0 || (!m->born_empty && m->position.txid > 0);
+}
+
+bool redundancy_is_enough(const struct node *n, unsigned group,
+                          const struct machine_db *m, uint64_t txid)
+{
+    struct census c = count(n, group, m, txid);
+
+    /* With "refuse", a second copy is required even if no voter offers one. */
+    if (n->options->refuse_single_copy && c.voters > 1 && c.have < 2) {
+        return false;
+    }
+    return c.have > c.voters / 2 || (c.have > 0 && c.have == c.hosts);
+}
+
+/* With "refuse", writers stop just below the bound. The log then has room for
+ * the transactions that were already open, and for other databases. */
+bool redundancy_bound_passed(const struct node *n)
+{
+    const struct options *o = n->options;
+    uint64_t extra = o->absent_log_bytes * (o->refuse_single_copy ? 2 : 1);
+    uint64_t bytes = groups_log_bytes(n->groups);
+
+    return bytes >= o->max_log_bytes + extra || bytes >= TXN_BYTES_MAX;
+}
+
+uint64_t redundancy_sync_target(const struct node *n, unsigned group,
+                                const struct machine_db *m)
+{
+    uint64_t txid = 0;
+
+    for (unsigned i = 0; i < n->n_members; i++) {
+        struct durable d = durable_of(n, group, m, n->members[i].id);
+        txid = larger(txid, larger(d.wanted, d.compacted));
+    }
+    return txid;
+}
+
+static void describe(const struct node *n, unsigned group,
+                     const struct machine_db *m, char *why, size_t size)
+{
+    uint64_t txid = horizon(n, group, m);
+    struct census c = count(n, group, m, txid);
+    char who[48] = "no voter";
+
+    if (c.holder != 0) {
+        snprintf(who, sizeof who, "only node %" PRIu64, c.holder);
+    }
+    snprintf(
+        why, size,
+        "database %s is on one disk at most: the log alone cannot rebuild it, "
+        "and %s is known to have a file that reaches transaction %" PRIu64
+        ". %s",
+        m->name, who, txid,
+        c.hosts > 1 ? "Start the other nodes that host the database, and "
+                      "let them catch up"
+                    : "Host it on a second voter with marmot attach");
+}
+
+static void set_single_copy(struct node *n, unsigned group,
+                            struct machine_db *m, bool single)
+{
+    char why[512];
+
+    if (m->filed.single_copy == single) {
+        return;
+    }
+    m->filed.single_copy = single;
+    if (n->env.voters < 2) {
+        return; /* A cluster of one voter has its own warning. */
+    }
+    if (single) {
+        describe(n, group, m, why, sizeof why);
+        log_warn("single_copy", "db=%s why=\"%s\"", m->name, why);
+    } else {
+        log_info("single_copy_ended", "db=%s", m->name);
+    }
+}
+
+void redundancy_compacting(struct node *n, unsigned group, struct machine_db *m)
+{
+    if (m->filed.wanted > m->filed.txid) {
+        m->filed.txid = m->filed.wanted;
+        if (count(n, group, m, m->filed.txid).have < 2) {
+            set_single_copy(n, group, m, true);
+        }
+    }
+}
+
+/* Reports take a moment to arrive after a start or a received snapshot, so a
+ * missing second copy counts only after HEALTH_PATIENCE_US. */
+void redundancy_update(struct node *n, unsigned group, struct machine_db *m)
+{
+    uint64_t txid = horizon(n, group, m), now = n->env.now_us(n->env.data);
+
+    if (!needs_a_file(m, txid) || count(n, group, m, txid).have >= 2) {
+        m->filed.unconfirmed_us = 0;
+        set_single_copy(n, group, m, false);
+    } else if (m->filed.unconfirmed_us == 0 || !n->group[group].caught_up) {
+        m->filed.unconfirmed_us = now;
+    } else if (now - m->filed.unconfirmed_us >= HEALTH_PATIENCE_US) {
+        set_single_copy(n, group, m, true);
+    }
+}
+
+bool redundancy_refuses_writes(const struct node *n, const struct database *db)
+{
+    const struct options *o = n->options;
+    const struct machine_db *m = db->m;
+
+    if (!o->refuse_single_copy || m == NULL || n->groups == NULL ||
+        n->env.voters < 2) {
+        return false;
+    }
+    if (groups_log_bytes(n->groups) >=
+            o->max_log_bytes + o->absent_log_bytes / 8 * 7 &&
+        count(n, db->group, m, m->filed.wanted).reached < 2) {
+        return true;
+    }
+    return m->filed.single_copy &&
+           count(n, db->group, m, m->filed.txid).unknown == 0;
+}
+
+unsigned redundancy_single_copies(const struct node *n, char *why, size_t size)
+{
+    unsigned found = 0;
+
+    for (unsigned i = 0; n->groups != NULL && i < n->options->shards; i++) {
+        const struct list *all = &n->group[i].machine.dbs;
+        for (struct list *l = all->next; l != all; l = l->next) {
+            const struct machine_db *m = LIST_ENTRY(l, struct machine_db, link);
+            if (m->filed.single_copy && found++ == 0 && why != NULL) {
+                describe(n, i, m, why, size);
+            }
+        }
+    }
+    return found;
+}
+
+/* Returns true if no member but `id` is known to have what the log lacks.
+ * `*first` is then the first transaction that the others lack. */
+static bool is_only_on(const struct node *n, unsigned group,
+                       const struct machine_db *m, uint64_t id, uint64_t *first)
+{
+    uint64_t txid = horizon(n, group, m), best = 0;
+
+    if (!needs_a_file(m, txid) ||
+        durable_of(n, group, m, id).state == DURABLE_NOT_HOSTED) {
+        return false;
+    }
+    for (unsigned i = 0; i < n->n_members; i++) {
+        struct durable d = durable_of(n, group, m, n->members[i].id);
+        if (n->members[i].id == id || n->members[i].leaving ||
+            d.state != DURABLE_SYNCED) {
+            continue;
+        }
+        if (d.synced >= txid) {
+            return false;
+        }
+        best = larger(best, d.synced);
+    }
+    *first = best + 1;
+    return true;
+}
+
+bool redundancy_only_on(const struct node *n, uint64_t id, char *why,
+                        size_t size)
+{
+    char list[640] = "";
+    size_t used = 0;
+    unsigned found = 0;
+    uint64_t first;
+
+    for (unsigned i = 0; i < n->options->shards; i++) {
+        const struct list *all = &n->group[i].machine.dbs;
+        for (struct list *l = all->next; l != all; l = l->next) {
+            const struct machine_db *m = LIST_ENTRY(l, struct machine_db, link);
+            if (is_only_on(n, i, m, id, &first) && found++ < 3 &&
+                used < sizeof list) {
+                used += (size_t)snprintf(
+                    list + used, sizeof list - used,
+                    "%stransactions %" PRIu64 " to %" PRIu64 " of %s",
+                    used > 0 ? ", " : "", first, m->position.txid, m->name);
+            }
+        }
+    }
+    if (found > 0) {
+        snprintf(why, size,
+                 "cannot remove node %" PRIu64
+                 ": no other node is known to have %s%s. Keep the node running "
+                 "until another host has caught up. To accept the loss, run "
+                 "marmot remove %" PRIu64 " -yes",
+                 id, list, found > 3 ? ", and more" : "", id);
+    }
+    return found > 0;
+}

@@ -1,0 +1,205 @@
+/* sun_path holds 108 bytes; a longer path is reached through an O_PATH
+ * descriptor of its folder: /proc/self/fd/N/name. */
+#include "node/copy/socket_path.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <libgen.h>
+#include <limits.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include "vfs/shared/rights.h"
+#include "vfs/shared/slot_word.h"
+
+#define BACKLOG 128
+
+static int folder_of(const char *path, char *out)
+{
+    char copy[PATH_MAX];
+
+    snprintf(copy, sizeof copy, "%s", path);
+    snprintf(out, PATH_MAX, "%s", dirname(copy));
+    return open(out, O_PATH | O_DIRECTORY | O_CLOEXEC);
+}
+
+static int make_address(int folder, const char *path, struct sockaddr_un *a)
+{
+    const char *name = strrchr(path, '/');
+    int n;
+
+    a->sun_family = AF_UNIX;
+    n = snprintf(a->sun_path, sizeof a->sun_path, "/proc/self/fd/%d/%s", folder,
+                 name == NULL ? path : name + 1);
+    return n < (int)sizeof a->sun_path ? 0 : -ENAMETOOLONG;
+}
+
+/* Returns 1 if a socket without a listener is at `path`, 0 if nothing is there,
+ * or -errno. A descriptor of the socket file has a short name in /proc. */
+static int find_stale(const char *path, int type)
+{
+    struct sockaddr_un a = {.sun_family = AF_UNIX};
+    int file = open(path, O_PATH | O_NOFOLLOW | O_CLOEXEC), fd, rv;
+    struct stat st;
+
+    if (file < 0) {
+        return errno == ENOENT ? 0 : -errno;
+    }
+    snprintf(a.sun_path, sizeof a.sun_path, "/proc/self/fd/%d", file);
+    fd = socket(AF_UNIX, type | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    if (fd < 0 || fstat(file, &st) != 0) {
+        rv = -errno;
+    } else if (!S_ISSOCK(st.st_mode)) {
+        rv = -EEXIST;
+    } else {
+        rv = connect(fd, (const struct sockaddr *)&a, sizeof a);
+        rv = rv == 0 || errno == EAGAIN ? -EADDRINUSE : 1;
+    }
+    if (fd >= 0) {
+        close(fd);
+    }
+    close(file);
+    return rv;
+}
+
+/* A name in a folder that others may write may be a link to anything. */
+static int open_own(const char *path, struct stat *st)
+{
+    int fd = open(path, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+
+    if (fd >= 0 && (fstat(fd, st) != 0 || st->st_nlink > 1 ||
+                    (!S_ISSOCK(st->st_mode) && !S_ISREG(st->st_mode)))) {
+        close(fd);
+        return -1;
+    }
+    return fd;
+}
+
+/* Whoever may read the database may connect, and is told there what else it may
+ * do. Before there is one, those who may make it may: in a folder like /tmp
+ * that is everybody, and the slot word has to wait. */
+void socket_like(const char *path, const char *like)
+{
+    char copy[PATH_MAX];
+    const char *folder;
+    struct stat st, in;
+    int fd = open_own(path, &st);
+    bool is_socket;
+
+    if (fd < 0) {
+        return;
+    }
+    is_socket = S_ISSOCK(st.st_mode);
+    if (rights_copy(fd, like,
+                    is_socket ? RIGHTS_OF_READERS : RIGHTS_OF_WRITERS) != 0) {
+        snprintf(copy, sizeof copy, "%s", path);
+        folder = dirname(copy);
+        if (is_socket ||
+            (stat(folder, &in) == 0 && (in.st_mode & S_ISVTX) == 0)) {
+            (void)rights_copy(fd, folder, RIGHTS_OF_WRITERS);
+        }
+    }
+    close(fd);
+}
+
+void socket_share(const char *path)
+{
+    static const char *const copies[] = {"-wal", "-shm"};
+    char name[PATH_MAX + 32];
+    struct stat st;
+
+    snprintf(name, sizeof name, "%s-marmot", path);
+    socket_like(name, path); /* NOLINT(readability-suspicious-call-argument) */
+    snprintf(name, sizeof name, "%s-marmot" SLOT_SUFFIX, path);
+    socket_like(name, path); /* NOLINT(readability-suspicious-call-argument) */
+    for (size_t i = 0; i < sizeof copies / sizeof copies[0]; i++) {
+        int fd;
+        snprintf(name, sizeof name, "%s%s", path, copies[i]);
+        fd = open_own(name, &st);
+        if (fd >= 0) {
+            (void)rights_copy(fd, path, RIGHTS_SAME);
+            close(fd);
+        }
+    }
+}
+
+/* A stale socket is replaced in one step, so that the path is managed at every
+ * moment. If the file system cannot refuse to replace, find_stale has to do. */
+static int put_in_place(int dir, const char *from, const char *to, bool stale)
+{
+    int rv = renameat2(dir, from, dir, to, stale ? 0 : RENAME_NOREPLACE);
+
+    if (rv != 0 && (errno == EINVAL || errno == ENOSYS)) {
+        rv = renameat(dir, from, dir, to);
+    }
+    return rv == 0 ? 0 : errno == EEXIST ? -EADDRINUSE : -errno;
+}
+
+static int bind_at(int dir, const char *path, int type)
+{
+    struct sockaddr_un a;
+    int rv = make_address(dir, path, &a);
+    int fd;
+
+    if (rv != 0) {
+        return rv;
+    }
+    fd = socket(AF_UNIX, type | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    if (fd < 0) {
+        return -errno;
+    }
+    if (bind(fd, (const struct sockaddr *)&a, sizeof a) != 0) {
+        rv = -errno;
+        close(fd);
+        return rv;
+    }
+    return fd;
+}
+
+/* Who finds the name must be able to connect, so it comes last: a program that
+ * was refused would take its node for a dead one. */
+static int listen_in(int dir, const char *path, int type, const char *like)
+{
+    const char *slash = strrchr(path, '/');
+    int len = slash == NULL ? 0 : (int)(slash + 1 - path);
+    char first[PATH_MAX + 32];
+    int stale = find_stale(path, type), fd, rv;
+
+    if (stale < 0) {
+        return stale;
+    }
+    snprintf(first, sizeof first, "%.*s.new-%d", len, path, (int)getpid());
+    (void)unlink(first); /* of a process long ago */
+    fd = bind_at(dir, first, type);
+    if (fd < 0) {
+        return fd;
+    }
+    socket_like(first, like);
+    rv = type == SOCK_STREAM && listen(fd, BACKLOG) != 0
+             ? -errno
+             : put_in_place(dir, first + len, path + len, stale == 1);
+    if (rv != 0) {
+        (void)unlink(first);
+        close(fd);
+        return rv;
+    }
+    return fd;
+}
+
+int socket_listen(const char *path, int type, const char *like)
+{
+    char folder[PATH_MAX];
+    int dir = folder_of(path, folder), rv;
+
+    if (dir < 0) {
+        return -errno;
+    }
+    rv = listen_in(dir, path, type, like);
+    close(dir);
+    return rv;
+}

@@ -1,0 +1,58 @@
+#include "node/copy/standby.h"
+#include "replication/copy/file_position.h"
+
+/* A file is not in use when nobody has read it for so long. */
+#define UNREAD_US 60000000u
+/* A stream has so many transactions at least, each within BATCH_US. */
+#define STREAM_TXNS 64u
+/* A batch ends with a pause, at this age, or while the loop may still write it
+ * itself (applier.c). */
+#define PAUSE_US 10000u
+#define BATCH_US 100000u
+#define BATCH_BYTES (48u << 10)
+
+static bool is_used(const struct node *n, struct database *db, uint64_t now)
+{
+    if (db->apply == NULL) {
+        return true;
+    }
+    if (apply_newest_was_read(db->apply)) {
+        db->standby.not_before_us = now + UNREAD_US;
+    }
+    return now < db->standby.not_before_us || !list_empty(&db->sessions) ||
+           (db->capture != NULL && !list_empty(&n->listeners)) ||
+           db->look_again || n->stopping;
+}
+
+static void note_arrivals(struct database *db, uint64_t now)
+{
+    uint64_t txid = file_position_end(db).txid;
+
+    if (txid == db->standby.txid) {
+        return;
+    }
+    if (now - db->standby.came_us >= BATCH_US) {
+        db->standby.stream_txid = txid;
+    }
+    if (db->standby.txid <= db->applied.txid) {
+        db->standby.oldest_us = now;
+    }
+    db->standby.txid = txid;
+    db->standby.came_us = now;
+}
+
+uint64_t standby_wait_us(const struct node *n, struct database *db)
+{
+    uint64_t now = db->env->now_us(db->env->data), until;
+
+    note_arrivals(db, now);
+    if (is_used(n, db, now) || db->pending_bytes >= BATCH_BYTES ||
+        db->standby.txid - db->standby.stream_txid < STREAM_TXNS) {
+        return 0;
+    }
+    until = db->standby.oldest_us + BATCH_US;
+    if (db->standby.came_us + PAUSE_US < until) {
+        until = db->standby.came_us + PAUSE_US;
+    }
+    return until > now ? until - now : 0;
+}

@@ -1,0 +1,62 @@
+/* Content that no node has: the files were deleted everywhere, or the flags of
+ * all nodes name other paths since the last start. It may yet come with a node
+ * that is away or still reads its file, so it goes on being asked for. */
+#include <stdio.h>
+
+#include "base/log.h"
+#include "node/copy/member_file.h"
+#include "node/transfer/copies.h"
+#include "node/transfer/image_fetch.h"
+
+static bool is_somewhere(struct node *n, struct database *db)
+{
+    struct pane_copy copies[NODES_MAX];
+
+    return copies_whole(copies, copies_list(n, db, copies), true) > 0;
+}
+
+static void say_what_to_do(const struct node *n, struct database *db)
+{
+    const char *who = n->n_members == 1
+                          ? "its file is gone, and there is no other node"
+                          : "no node that is reached has its content ready";
+    char old[PATH_MAX];
+
+    if (member_file_was_at(n->options, db, old)) {
+        snprintf(db->why, sizeof db->why,
+                 "%s; this one had it at %.2000s: stop the node and move that "
+                 "file, with its -wal, to %.2000s, or let the flag name it as "
+                 "before",
+                 who, old, db->path);
+    } else {
+        snprintf(db->why, sizeof db->why,
+                 "%s: %sbring a copy with marmot recover -from", who,
+                 n->n_members == 1 ? ""
+                                   : "wait for those that still read theirs, "
+                                     "start those that are away, or, if none "
+                                     "has it, ");
+    }
+}
+
+void image_look_in_vain(struct node *n, struct database *db)
+{
+    struct image_fetch *f = db->fetch;
+    uint64_t since = db->env->now_us(db->env->data) - f->helped_us;
+
+    if (f->in_vain || db->apply != NULL || since < HEALTH_PATIENCE_US ||
+        is_somewhere(n, db)) {
+        return;
+    }
+    f->in_vain = true;
+    say_what_to_do(n, db);
+    log_error("nobody_has_it", "db=%s path=%s why=\"%s\"", db->name, db->path,
+              db->why);
+}
+
+void image_found(struct database *db)
+{
+    if (db->fetch->in_vain) {
+        db->fetch->in_vain = false;
+        db->why[0] = '\0';
+    }
+}

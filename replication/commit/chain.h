@@ -1,0 +1,78 @@
+/* Group commit: while a transaction waits for the quorum, the next writers of
+ * this node build theirs upon it, and all share one round trip and one sync.
+ *
+ *   has the slot   write, propose ..................... publish
+ *   chained            CHAIN: write, propose .................. answered
+ *   chained                          CHAIN: write, propose .... answered
+ *   the node                                     send [1 2 3]  append 2 and 3
+ *
+ * A chained session has no slot and touches no file. It reads the local file
+ * with the pages of those before it laid over (vfs/chain/guest_view.h), and is
+ * answered when the applier has appended its transaction, as if another node
+ * had made it. So the file never holds what is not committed, and there is
+ * nothing to undo when a chain breaks or anybody dies.
+ *
+ * Each is an entry of its own whose base is the position after the one before.
+ * That position is a hash over its token: compare-and-swap accepts a
+ * transaction only behind the very one that it has read.
+ *
+ * A chain ends at CHAIN_LENGTH_MAX, when another node wants the lease, when the
+ * next in the queue cannot take part, and with a transaction that is large,
+ * makes the database smaller or changes its schema. */
+#ifndef REPLICATION_CHAIN_H
+#define REPLICATION_CHAIN_H
+
+#include "base/list.h"
+#include "replication/commit/overlay.h"
+
+struct database;
+struct proposal;
+struct session;
+
+struct chain {
+    struct list proposals;  /* behind db->proposal, until they are answered */
+    struct session *writer; /* has the turn, or is offered it; or NULL */
+    uint64_t ticket;        /* of that offer */
+    uint32_t offers;
+    unsigned length;
+    bool open; /* one more may be built upon */
+    /* the last transaction, and the database after it: */
+    struct uuid db;
+    struct token token;
+    struct position position;
+    uint32_t db_pages;
+    struct overlay pages; /* upon the file at `sure_txid`, or later */
+    uint64_t sure_txid;
+};
+
+/* ---- chain.c ---- */
+/* Nobody writes in it, and nobody waits for an answer. */
+bool chain_is_idle(const struct database *db);
+/* An idle one begins anew with what the file shows. */
+void chain_begin(struct database *db);
+/* `p` is complete and came whole in `m`: the next writer may build upon it. */
+void chain_extend(struct database *db, const struct proposal *p,
+                  const struct session_propose *m);
+/* Is the group's database at `base`, or may proposals of ours take it there? */
+bool chain_leads_to(const struct database *db, const struct position *base);
+/* Is a transaction being written that the loop needs db->checksum for, at any
+ * moment? No job may change that meanwhile. */
+bool chain_is_written(const struct database *db);
+/* The checksum of the database after `p`, which has all its pages. */
+uint64_t chain_checksum(const struct database *db, const struct proposal *p,
+                        uint32_t db_pages);
+/* Learn whether the turn that was offered has been taken. */
+void chain_look(struct database *db);
+/* Take an offer back: its session is the first in the queue again. False: there
+ * is none, or it has been taken. */
+bool chain_withdraw(struct database *db);
+
+/* ---- chain_turns.c ---- */
+/* Offer the next turn, end an offer that is old, clear away an idle chain. */
+void chain_step(struct database *db);
+/* `s` has left the slot and goes on as the writer of a new chain. */
+void chain_enter(struct session *s);
+/* `s` writes no more, and waits for no answer. */
+void chain_leave(struct session *s);
+
+#endif

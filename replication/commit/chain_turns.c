@@ -1,0 +1,115 @@
+/* Who writes next in a chain. The queue is that of slot.c, in its order. */
+#include "base/failpoint.h"
+#include "replication/commit/slot_kept.h"
+#include "replication/database.h"
+#include "replication/lease/lease.h"
+
+/* Who has been answered may keep the slot, and begin again without a word. */
+static bool is_on_its_way(const struct database *db)
+{
+    return !list_empty(&db->chain.proposals) ||
+           (db->owner != NULL && db->owner->turn == TURN_PROPOSING);
+}
+
+static bool may_offer(struct database *db)
+{
+    const struct db_env *env = db->env;
+    const struct chain *c = &db->chain;
+
+    return c->open && c->writer == NULL && is_on_its_way(db) &&
+           db->state == DB_READY && db->job == NULL && !db->look_again &&
+           db->applied.txid >= c->sure_txid &&
+           db->applied.txid < c->position.txid &&
+           chain_leads_to(db, &c->position) && lease_allows_lock(db) &&
+           !lease_is_due_back(db) && !slot_rests(db->slot) &&
+           !database_disk_full(db, NULL, 0) && session_may_begin(db) &&
+           !db->health.writes_refused &&
+           env->quorum_fresh(env->data, db->group);
+}
+
+static void offer(struct database *db, struct session *s)
+{
+    struct chain *c = &db->chain;
+    struct session_message m = {.kind = SESSION_CHAIN};
+
+    (void)slot_claim(db); /* its owner must not keep it */
+    c->sure_txid = db->applied.txid;
+    overlay_forget(&c->pages, c->sure_txid);
+    c->writer = s;
+    c->ticket = s->id << 32 | ++c->offers;
+    s->base = c->position;
+    list_remove(&s->wait);
+    session_turn(s, TURN_INVITED);
+    slot_set_ticket(db->slot, c->ticket);
+    m.chain = (struct session_chain){
+        .link = {c->db, c->token, c->position.txid, c->sure_txid},
+        .ticket = c->ticket,
+        .until_us = lease_share(db),
+        .page_size = c->pages.page_size,
+        .db_pages = c->db_pages,
+        .count = c->pages.count,
+        .numbers = c->pages.numbers,
+        .images = c->pages.images};
+    db->env->session_send(db->env->data, s, &m);
+    FAILPOINT("node.chain_offered");
+    db->env->wake_after(db->env->data, db, db->env->times.offer_us);
+}
+
+static void end_stale_offer(struct database *db)
+{
+    struct session *s = db->chain.writer;
+    uint64_t age, most = db->env->times.offer_us;
+
+    if (s == NULL || s->turn != TURN_INVITED) {
+        return;
+    }
+    age = db->env->now_us(db->env->data) - s->since_us;
+    if (age < most) {
+        db->env->wake_after(db->env->data, db, most - age);
+    } else if (chain_withdraw(db)) {
+        list_remove(&s->wait);
+        session_turn(s, TURN_NONE);
+    }
+}
+
+void chain_step(struct database *db)
+{
+    struct session *s;
+
+    slot_look(db);
+    end_stale_offer(db);
+    s = session_first_waiting(db);
+    if (s != NULL && s->chains && s->turn != TURN_OFFERED && may_offer(db)) {
+        offer(db, s);
+    }
+    if (chain_is_idle(db) && db->proposal == NULL) {
+        db->chain.open = false;
+        overlay_clear(&db->chain.pages);
+        if (slot_ticket(db->slot) != TICKET_NO_CHAIN) {
+            slot_set_ticket(db->slot, TICKET_NO_CHAIN);
+        }
+    }
+}
+
+void chain_enter(struct session *s)
+{
+    chain_begin(s->db);
+    s->db->chain.writer = s;
+    slot_set_ticket(s->db->slot, TICKET_GONE);
+}
+
+void chain_leave(struct session *s)
+{
+    struct database *db = s->db;
+    struct proposal *p = proposal_of(s);
+
+    if (db->chain.writer == s) {
+        db->chain.writer = NULL;
+        slot_set_ticket(db->slot, TICKET_GONE);
+    }
+    if (p != NULL) {
+        p->session = NULL; /* proposal_step sees to it */
+    }
+    session_turn(s, TURN_NONE);
+    db->env->wake(db->env->data, db);
+}

@@ -1,0 +1,67 @@
+/* The file at the path of a database is empty from its first open until there
+ * is content, and a program that finds no tables makes its own. So an empty
+ * file may be read only where the cluster has nothing either.
+ *
+ * Where a file was deleted while the node runs, a program may be making the
+ * database anew (copy/control/restore.c), and begins with an empty file. */
+#include "replication/commit/empty_file.h"
+
+#include <stdio.h>
+
+#include "replication/database.h"
+
+static bool may_be_made_anew(const struct database *db)
+{
+    return db->state == DB_RESTORING && !db->env->replica;
+}
+
+/* Nobody has made it: as far as the whole log tells, and the logs of all groups
+ * where it followed a database before. */
+static bool is_new_name(const struct database *db)
+{
+    return db->m == NULL && db->caught_up && uuid_is_none(&db->follows);
+}
+
+static void say_unknown(const struct database *db, char *why, size_t size)
+{
+    const struct db_env *env = db->env;
+
+    if (env->quorum_fresh(env->data, db->group)) {
+        snprintf(why, size,
+                 "the log is being read: it says whether the cluster has "
+                 "content for this database");
+    } else {
+        env->why_no_quorum(env->data, db->group, why, size);
+    }
+}
+
+static void say_fetched(const struct database *db, char *why, size_t size)
+{
+    double mib = (double)db->image.pages * db->m->page_size / (1u << 20);
+
+    if (db->why[0] != '\0') {
+        snprintf(why, size, "%s", db->why); /* nobody has it */
+    } else if (db->image.pages == 0) {
+        snprintf(why, size,
+                 "the database is about to be fetched from another node");
+    } else {
+        snprintf(why, size,
+                 "the database is being fetched from another node: %u%% of "
+                 "%.1f MiB are here",
+                 db->image.percent, mib);
+    }
+}
+
+bool empty_file_refuses(const struct database *db, char *why, size_t size)
+{
+    if (may_be_made_anew(db) || is_new_name(db) ||
+        (db->m != NULL && db->m->page_size == 0)) {
+        return false;
+    }
+    if (db->m == NULL) {
+        say_unknown(db, why, size);
+    } else {
+        say_fetched(db, why, size);
+    }
+    return true;
+}

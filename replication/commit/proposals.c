@@ -1,0 +1,506 @@
+/* A transaction on its way into the log, once its parts are here
+ * (proposal_parts.c).
+ *
+ * The outcome is only ever read from the state machine. A copy that left this
+ * node may be appended at any later time, so the same token is proposed again
+ * after every change of leader and now and then, which the compare-and-swap
+ * makes harmless, until the state machine has moved past its base. A session
+ * that waited longer than the deadline is told "outcome unknown"; the proposal
+ * then goes on without it, and no lock is granted until it is decided. */
+#include "replication/commit/proposals.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/bytes.h"
+#include "base/err.h"
+#include "base/failpoint.h"
+#include "replication/commit/outcomes.h"
+#include "replication/copy/file_position.h"
+#include "replication/lease/lease.h"
+
+static uint64_t now(const struct database *db)
+{
+    return db->env->now_us(db->env->data);
+}
+
+void proposal_drop(struct database *db, struct proposal *p)
+{
+    if (p->chained) {
+        list_remove(&p->link);
+    } else {
+        db->proposal = NULL;
+    }
+    for (uint32_t i = 0; i < p->n_entries; i++) {
+        payload_unref(p->entries[i]);
+    }
+    free(p->entries);
+    free(p->numbers);
+    free(p->hashes);
+    free(p);
+    db->env->wake(db->env->data, db);
+}
+
+void proposal_free(struct database *db)
+{
+    if (db->proposal != NULL) {
+        proposal_drop(db, db->proposal);
+    }
+}
+
+void proposal_left(struct database *db)
+{
+    db->proposal->session = NULL;
+    if (!db->proposal->complete || db->proposal->accepted) {
+        proposal_free(db); /* the applier has what was accepted */
+    }
+}
+
+void proposal_published(struct database *db, const struct wal_state *state)
+{
+    struct proposal *p = db->proposal;
+
+    for (uint32_t i = 0; i < p->n_pages; i++) {
+        if (p->numbers[i] <= p->db_pages) {
+            checksum_set(&db->checksum, p->numbers[i], p->hashes[i]);
+        }
+    }
+    checksum_resize(&db->checksum, p->db_pages);
+    file_position_applied(db, &p->position, db->checksum.sum, p->db_pages);
+    pending_drop(db, p->position.txid);
+    if (db->apply != NULL) {
+        apply_expect(db->apply, state);
+    } else {
+        db->look_again = true; /* the session has made the file: open it */
+        db->files.here = true; /* A deletion counts even before it is open. */
+    }
+    db->commits++;
+    proposal_free(db);
+}
+
+/* ---- answers to the session ---------------------------------------------- */
+
+/* Its session, if there is one, has to do with it no more. */
+static struct session *part_with(struct proposal *p)
+{
+    struct session *s = p->session;
+
+    if (s == NULL) {
+        return NULL;
+    }
+    p->session = NULL;
+    /* Who has the slot rolls back, then unlocks. */
+    session_turn(s, p->chained ? TURN_NONE : TURN_OWNED);
+    return s;
+}
+
+/* A socket that breaks ends its session at once: this comes last. */
+static void tell(struct session *s, const struct session_message *m)
+{
+    if (s != NULL) {
+        s->db->env->session_send(s->db->env->data, s, m);
+    }
+}
+
+static void finish(struct database *db, struct proposal *p,
+                   const struct session_message *m)
+{
+    struct session *s = part_with(p);
+
+    proposal_drop(db, p);
+    if (chain_is_idle(db)) { /* so that it does not take itself for another */
+        slot_set_ticket(db->slot, TICKET_NO_CHAIN);
+    }
+    tell(s, m);
+}
+
+void proposal_fail(struct database *db, struct proposal *p, uint8_t reason,
+                   const char *text)
+{
+    struct session_message m = {.kind = SESSION_FAILED};
+
+    m.refused.reason = reason;
+    m.refused.text = text;
+    m.refused.len = strlen(text);
+    finish(db, p, &m);
+}
+
+/* SESSION_CONFLICT: nothing of it was or will be accepted. SESSION_UNKNOWN:
+ * nobody can tell any more. */
+static void give_up(struct database *db, struct proposal *p, uint8_t kind)
+{
+    struct session_message m = {.kind = kind};
+
+    if (!p->complete) {
+        p->bad = true; /* answered at its last part */
+        p->bad_reason = REASON_BUSY;
+        return;
+    }
+    db->conflicts += kind == SESSION_CONFLICT;
+    finish(db, p, &m);
+}
+
+/* ---- sending -------------------------------------------------------------
+ *
+ * The parts of a large transaction are proposed as the log takes them: what is
+ * queued for a peer holds up what is said to it otherwise, and is lost with the
+ * connection. */
+
+#define AHEAD_BYTES ((size_t)8 * PART_BYTES_MAX)
+#define LOOK_AGAIN_US 2000u
+#define GATHER_TURNS 4u /* so many times gather_us in all */
+
+/* How many parts the state machine has, from the first one on: they are in the
+ * log, whoever leads now. */
+static uint32_t count_staged(const struct database *db,
+                             const struct proposal *p)
+{
+    const struct list *parts = &db->m->parts;
+    uint32_t n = 0;
+
+    for (const struct list *l = parts->next; p->n_entries > 1 && l != parts;
+         l = l->next) {
+        const struct machine_part *part =
+            LIST_ENTRY(l, struct machine_part, link);
+        n += part->number == n && token_equal(&part->token, &p->token);
+    }
+    return n;
+}
+
+/* Of entries that the state machine does not have yet. */
+static size_t bytes_ahead(const struct proposal *p, uint32_t staged)
+{
+    size_t bytes = 0;
+
+    for (uint32_t i = staged; i < p->n_sent; i++) {
+        bytes += p->entries[i]->len;
+    }
+    return bytes;
+}
+
+/* Propose what has not been proposed to this leader yet. Surely failed only
+ * while no copy of the ENTRY_TXN has left: parts alone do nothing. False: it
+ * has failed so. */
+static bool send_all(struct database *db, struct proposal *p)
+{
+    uint32_t staged = count_staged(db, p);
+    size_t ahead;
+    int rv = 0;
+
+    FAILPOINT_IF(!p->sent, "node.proposal");
+    if (p->n_sent < staged) {
+        p->n_sent = staged;
+    }
+    ahead = bytes_ahead(p, staged);
+    while (p->n_sent < p->n_entries && ahead < AHEAD_BYTES) {
+        bool last = p->complete && p->n_sent == p->n_entries - 1;
+        rv = db->env->propose(db->env->data, db->group,
+                              payload_ref(p->entries[p->n_sent]));
+        if (rv != 0) {
+            break;
+        }
+        ahead += p->entries[p->n_sent++]->len;
+        p->sent_us = now(db);
+        p->sent = p->sent || last;
+        FAILPOINT_IF(last, "node.proposed");
+    }
+    if (rv == 0 && p->n_sent < p->n_entries) {
+        db->env->wake_after(db->env->data, db, LOOK_AGAIN_US);
+    }
+    if (rv == ERR_FULL && !p->sent) {
+        p->bad = true;
+        p->bad_reason = REASON_FULL;
+        if (p->complete) {
+            proposal_fail(
+                db, p, REASON_FULL,
+                "the log of this node is full: it cannot be shortened yet");
+        }
+        return false;
+    }
+    return true;
+}
+
+/* What is behind it was of no use without it. */
+static void send_again(struct database *db, struct proposal *p)
+{
+    for (; p != NULL; p = proposal_next(db, p)) {
+        p->n_sent = 0;
+    }
+}
+
+void proposal_send_again(struct database *db)
+{
+    send_again(db, proposal_next(db, NULL));
+    proposal_leader_changed(db);
+}
+
+void proposal_leader_changed(struct database *db)
+{
+    if (proposal_next(db, NULL) != NULL) {
+        db->env->wake(db->env->data, db);
+    }
+}
+
+/* Large ones take their time. */
+static uint64_t allowance_us(const struct proposal *p)
+{
+    return p->raw_bytes / COMMIT_BYTES_PER_MS * 1000u;
+}
+
+/* The same for what is on its way at once: proposing it again too early would
+ * only queue the same bytes twice. */
+static uint64_t ahead_us(const struct proposal *p)
+{
+    uint64_t bytes = p->raw_bytes < AHEAD_BYTES ? p->raw_bytes : AHEAD_BYTES;
+
+    return bytes / COMMIT_BYTES_PER_MS * 1000u;
+}
+
+/* While the next of its chain is being written it waits a little: the loop is
+ * not held up by a sync meanwhile, and one sync does for all. */
+static bool gathers(struct database *db, const struct proposal *p)
+{
+    const struct session *next = db->chain.writer;
+    uint64_t turn = db->env->times.gather_us, t = now(db);
+    uint64_t until = p->since_us + GATHER_TURNS * turn;
+
+    if (p->sent || next == NULL || next->turn == TURN_PROPOSING ||
+        next->confirm_us != 0) {
+        return false;
+    }
+    if (next->since_us + turn < until) {
+        until = next->since_us + turn;
+    }
+    if (t < until) {
+        db->env->wake_after(db->env->data, db, until - t);
+    }
+    return t < until;
+}
+
+/* The state machine keeps no parts upon a base that it has not reached. */
+static bool is_too_early(const struct database *db, const struct proposal *p)
+{
+    return (!p->complete || p->n_entries > 1) &&
+           !position_equal(&p->base, &db->m->position);
+}
+
+/* In their order, each when all before it have left. */
+static void send_due(struct database *db)
+{
+    uint64_t leader = db->env->leader(db->env->data, db->group), t = now(db);
+    uint64_t again = db->env->times.propose_again_us;
+    bool leaving = false;
+
+    for (struct proposal *p = proposal_next(db, NULL); p != NULL && leader != 0;
+         p = proposal_next(db, p)) {
+        if (p->accepted) {
+            continue;
+        }
+        if (p->bad || is_too_early(db, p) || (!leaving && gathers(db, p))) {
+            return;
+        }
+        if (leader != p->sent_leader || t >= p->sent_us + again + ahead_us(p)) {
+            p->sent_leader = leader;
+            send_again(db, p);
+        }
+        leaving = leaving || !p->sent;
+        if (!send_all(db, p) || p->n_sent < p->n_entries) {
+            return;
+        }
+    }
+}
+
+/* ---- outcomes ------------------------------------------------------------ */
+
+bool proposal_waits(const struct database *db)
+{
+    const struct proposal *p = db->proposal;
+
+    return p != NULL && p->accepted && p->session != NULL &&
+           p->session->turn == TURN_PROPOSING;
+}
+
+bool proposal_may_show(struct database *db, uint64_t txid)
+{
+    return db->env->may_show == NULL ||
+           db->env->may_show(db->env->data, db, txid);
+}
+
+/* Who has the slot shows its transaction itself; who is chained must find it in
+ * the file. False: not yet. */
+static bool answer_accepted(struct database *db, struct proposal *p)
+{
+    struct session_message m = {.kind = SESSION_COMMITTED,
+                                .position = p->position};
+
+    if ((p->chained ? db->applied.txid < p->position.txid
+                    : !proposal_may_show(db, p->position.txid)) ||
+        lease_answer_wait(db, p->accepted_us) != 0) {
+        return false;
+    }
+    histogram_add(&db->commit_times, now(db) - p->since_us);
+    FAILPOINT("node.committed");
+    if (p->chained) {
+        FAILPOINT("node.chain_committed");
+        db->commits++;
+        db->chained_commits++;
+        finish(db, p, &m);
+    } else {
+        session_turn(p->session, TURN_COMMITTING);
+        tell(p->session, &m);
+    }
+    FAILPOINT("node.answered");
+    return true;
+}
+
+static void accepted(struct database *db, struct proposal *p,
+                     const struct position *position)
+{
+    p->accepted = true;
+    p->position = *position;
+    p->accepted_us = now(db);
+    if (p->session == NULL) {
+        proposal_drop(db, p); /* the applier appends it as any other */
+    } else if (p->chained || !answer_accepted(db, p)) {
+        db->env->wake(db->env->data, db);
+    }
+}
+
+/* The database has moved past the base, so the log has decided. If only a peer
+ * can still tell how, the session waits for that until its deadline. */
+static void judge_by_log(struct database *db, struct proposal *p)
+{
+    struct position after = {.txid = p->base.txid + 1};
+    struct outcome winner;
+    enum outcome_search search =
+        outcome_search(db, after.txid, &p->asked_us, &winner);
+
+    if (search == OUTCOME_PENDING && p->session != NULL) {
+        return;
+    }
+    if (search != OUTCOME_FOUND) {
+        give_up(db, p, SESSION_UNKNOWN);
+    } else if (winner.digest == outcome_digest(&p->token)) {
+        after.hash = winner.hash;
+        accepted(db, p, &after);
+    } else {
+        give_up(db, p, SESSION_CONFLICT);
+    }
+}
+
+/* Decides a proposal whose base was passed, or whose chain is broken. */
+static void judge(struct database *db, struct proposal *p, bool may_follow)
+{
+    if (db->m->position.txid <= p->base.txid) {
+        if (p->chained && !may_follow && !chain_leads_to(db, &p->base)) {
+            give_up(db, p, SESSION_CONFLICT);
+        }
+    } else if (p->sent) {
+        judge_by_log(db, p);
+    } else {
+        give_up(db, p, SESSION_CONFLICT); /* It never left this node. */
+    }
+}
+
+void proposal_judge(struct database *db)
+{
+    bool whole = chain_leads_to(db, &db->chain.position);
+
+    if (!whole) {
+        (void)chain_withdraw(db); /* before the file goes another way */
+    }
+    for (struct proposal *p = proposal_next(db, NULL), *next; p != NULL;
+         p = next) {
+        next = proposal_next(db, p);
+        if (p->accepted && !p->chained) {
+            continue;
+        }
+        if (db->m == NULL ||
+            (p->chained && !uuid_equal(&db->m->uuid, &db->chain.db))) {
+            give_up(db, p, SESSION_UNKNOWN); /* its database was dropped */
+        } else if (!p->accepted) {
+            judge(db, p, whole);
+        }
+    }
+}
+
+void proposal_decided(struct database *db, const struct token *token,
+                      enum machine_verdict verdict)
+{
+    struct proposal *p = proposal_find(db, token);
+
+    if (p == NULL || p->accepted) {
+        return;
+    }
+    switch (verdict) {
+    case VERDICT_CONFLICT:
+        /* One that came before its base is sent again behind that. */
+        if (p->base.txid <= db->m->position.txid || !p->chained) {
+            give_up(db, p, SESSION_CONFLICT);
+        }
+        break;
+    case VERDICT_INCOMPLETE:
+        send_again(db, p);
+        db->env->wake(db->env->data, db);
+        break;
+    case VERDICT_REPEATED: /* seen as accepted before: cannot be ours */
+        give_up(db, p, SESSION_UNKNOWN);
+        break;
+    case VERDICT_FORGOTTEN:
+        judge_by_log(db, p);
+        break;
+    case VERDICT_FROZEN: /* proposed again when it is not */
+        break;
+    }
+}
+
+/* ---- time ---------------------------------------------------------------- */
+
+/* When its session has waited long enough, what never left this node has surely
+ * failed; anything else goes on without the session. */
+static void mind_deadline(struct database *db, struct proposal *p, uint64_t t)
+{
+    struct session_message unknown = {.kind = SESSION_UNKNOWN};
+    uint64_t end = p->since_us + db->env->times.deadline_us + allowance_us(p);
+    uint64_t next = db->env->times.propose_again_us;
+
+    if (p->session != NULL && t < end) {
+        next = end - t < next ? end - t : next;
+    } else if (p->session != NULL && !p->sent) {
+        proposal_fail(db, p, REASON_BUSY, "no quorum before the deadline");
+    } else {
+        tell(part_with(p), &unknown);
+    }
+    db->env->wake_after(db->env->data, db, next);
+}
+
+static void step_one(struct database *db, struct proposal *p, uint64_t t)
+{
+    if (p->accepted && !p->chained) {
+        if (proposal_waits(db)) {
+            (void)answer_accepted(db, p);
+        }
+    } else if (p->session == NULL && (p->accepted || !p->complete)) {
+        proposal_drop(db, p);
+    } else if (p->complete && !(p->accepted && answer_accepted(db, p))) {
+        mind_deadline(db, p, t);
+    }
+}
+
+void proposal_step(struct database *db)
+{
+    uint64_t t;
+
+    if (db->proposal == NULL && chain_is_idle(db)) {
+        return;
+    }
+    proposal_judge(db);
+    send_due(db);
+    t = now(db);
+    for (struct proposal *p = proposal_next(db, NULL), *next; p != NULL;
+         p = next) {
+        next = proposal_next(db, p);
+        step_one(db, p, t);
+    }
+}

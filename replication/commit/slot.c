@@ -1,0 +1,382 @@
+/* Who may write: the node's own queue of sessions. The node's lease is in
+ * lease.c.
+ *
+ * A turn is granted only when the local file shows exactly the position that
+ * the state machine has reached, so that the session builds on what is
+ * committed. While any session has the slot nothing is appended to the file.
+ * How a session takes and leaves it without a message is in slot_kept.c.
+ *
+ * A parked session sits in its application's busy handler and may never come
+ * back, so its turn is only offered, for a short time. */
+#include "replication/commit/slot.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "base/failpoint.h"
+#include "replication/commit/empty_file.h"
+#include "replication/commit/idle_writer.h"
+#include "replication/commit/proposals.h"
+#include "replication/commit/slot_kept.h"
+#include "replication/copy/file_position.h"
+#include "replication/lease/handover.h"
+#include "replication/lease/lease.h"
+
+#define NEW_US 1000000u
+
+static void say(struct session *s, uint8_t kind)
+{
+    struct session_message m = {.kind = kind};
+
+    s->db->env->session_send(s->db->env->data, s, &m);
+}
+
+static uint64_t now(const struct database *db)
+{
+    return db->env->now_us(db->env->data);
+}
+
+static void wake(struct database *db)
+{
+    db->env->wake(db->env->data, db);
+}
+
+/* ---- turns --------------------------------------------------------------- */
+
+/* May the slot change hands now? The lease is checked by the caller. */
+static bool file_is_current(const struct database *db)
+{
+    return db->state == DB_READY && (db->job == NULL || db->job_beside) &&
+           !db->look_again && !db->node_waits && slot_is_free(db) &&
+           list_empty(&db->pending) && db->m != NULL && !db->m->frozen &&
+           position_equal(&db->applied, &db->m->position) &&
+           content_majority_holds(db) && !db->health.writes_refused;
+}
+
+static bool may_grant(struct database *db)
+{
+    const struct db_env *env = db->env;
+
+    if (!file_is_current(db) || !session_may_begin(db)) {
+        return false;
+    }
+    if (!env->quorum_fresh(env->data, db->group)) {
+        env->wake_after(env->data, db, 50000);
+        return false;
+    }
+    if (lease_allows_lock(db)) {
+        return true;
+    }
+    if (lease_is_good(db)) {
+        handover_fence(db);
+    }
+    return false;
+}
+
+static void grant(struct database *db, struct session *s)
+{
+    struct session_message m = {.kind = SESSION_GRANT};
+
+    list_remove(&s->wait);
+    session_turn(s, TURN_OWNED);
+    db->owner = s;
+    slot_grant(db->slot, (uint32_t)s->id);
+    s->base = db->applied;
+    m.position = s->base;
+    FAILPOINT("node.granted");
+    db->env->session_send(db->env->data, s, &m);
+    FAILPOINT("node.granted_sent");
+}
+
+/* It may take the slot without a word; or ask, as libraries of release b3ea596
+ * do. */
+static void offer(struct session *s)
+{
+    session_turn(s, TURN_OFFERED);
+    slot_hand_over(s);
+    say(s, SESSION_OFFER);
+    s->db->env->wake_after(s->db->env->data, s->db, s->db->env->times.offer_us);
+}
+
+/* An offer that nobody took is over: on to the next. */
+static void end_stale_offer(struct database *db)
+{
+    struct session *s = session_first_waiting(db);
+    uint64_t age;
+
+    if (s == NULL || s->turn != TURN_OFFERED) {
+        return;
+    }
+    age = now(db) - s->since_us;
+    if (age >= db->env->times.offer_us && slot_claim(db)) {
+        list_remove(&s->wait);
+        session_turn(s, TURN_NONE);
+    } else if (age < db->env->times.offer_us) {
+        db->env->wake_after(db->env->data, db, db->env->times.offer_us - age);
+    }
+}
+
+/* Is what it builds on still the newest, and will it stay so? */
+static void answer_confirm(struct database *db)
+{
+    struct session *s = session_writing(db);
+    struct session_message m = {.kind = SESSION_GRANT};
+    bool newest;
+    uint64_t age, deadline = db->env->times.deadline_us;
+
+    if (s == NULL || s->confirm_us == 0) {
+        return;
+    }
+    age = now(db) - s->confirm_us;
+    m.position = s->base;
+    newest = db->m != NULL && position_equal(&s->base, &db->m->position);
+    if (s->turn != TURN_OWNED || !(newest || chain_is_written(db))) {
+        say(s, SESSION_CONFLICT);
+    } else if (newest && lease_is_good(db)) {
+        db->env->session_send(db->env->data, s, &m);
+    } else if (age >= deadline) {
+        session_refuse(s, REASON_BUSY, "no quorum before the deadline");
+    } else {
+        db->env->wake_after(db->env->data, db, deadline - age);
+        return;
+    }
+    s->confirm_us = 0;
+}
+
+/* Nobody is granted the lock before the cluster has the content of a database
+ * that was brought, or while another file takes the place of one. A program
+ * that was there before must not be refused because of it: it is asked to wait.
+ */
+static void ask_for_patience(struct database *db)
+{
+    const struct db_env *env = db->env;
+    bool arriving = db->m == NULL || db->state == DB_RESTORING ||
+                    !content_majority_holds(db);
+
+    if (arriving && session_first_waiting(db) != NULL &&
+        env->quorum_fresh(env->data, db->group)) {
+        slot_be_new(db->slot, now(db) + NEW_US);
+        env->wake_after(env->data, db, NEW_US / 2);
+    } else if (!arriving) {
+        slot_be_new(db->slot, 0);
+    }
+}
+
+void slot_step(struct database *db)
+{
+    struct session *s;
+
+    ask_for_patience(db);
+    answer_confirm(db);
+    end_stale_offer(db);
+    lease_yield(db);
+    chain_step(db);
+    s = session_first_waiting(db);
+    if (s != NULL && s->turn != TURN_OFFERED && slot_claim(db) &&
+        may_grant(db)) {
+        if (s->turn == TURN_WAITING) {
+            grant(db, s);
+        } else {
+            offer(s);
+        }
+    }
+    writer_step(db);
+    lease_step(db);
+    slot_keep_step(db);
+}
+
+/* ---- what a session says ------------------------------------------------- */
+
+static void lock(struct session *s)
+{
+    struct database *db = s->db;
+    char why[TEXT_MAX / 2];
+
+    FAILPOINT("node.lock");
+    slot_look(db);
+    if (db->env->replica) {
+        session_refuse(s, REASON_READONLY,
+                       "this node is a replica: write on a voter");
+        return;
+    }
+    if (db->state == DB_REFUSED) {
+        session_refuse(s, REASON_IO, db->why);
+        return;
+    }
+    if (db->state == DB_OPENING && db->why[0] != '\0') {
+        session_refuse(s, REASON_READONLY, db->why); /* another user's file */
+        return;
+    }
+    if (s->turn == TURN_OFFERED && slot_claim(db) && may_grant(db) &&
+        session_first_waiting(db) == s) {
+        grant(db, s);
+        return;
+    }
+    if (database_disk_full(db, why, sizeof why)) {
+        session_refuse(s, REASON_FULL, why);
+        return;
+    }
+    if (!db->env->quorum_fresh(db->env->data, db->group)) {
+        db->env->why_no_quorum(db->env->data, db->group, why, sizeof why);
+        session_refuse(s, REASON_BUSY, why);
+        return;
+    }
+    if (db->health.writes_refused) {
+        database_why_closed(db, why, sizeof why);
+        session_refuse(s, REASON_BUSY, why);
+        return;
+    }
+    if (db->keeper == s) {
+        slot_claim(db);
+    }
+    if (db->owner == s || session_is_chained(s)) {
+        /* A faulty guest: it is writing and asks again. */
+        session_refuse(s, REASON_BUSY, "this session has the lock already");
+        return;
+    }
+    if (s->turn == TURN_NONE) {
+        list_push(&db->waiters, &s->wait);
+    }
+    if (s->turn != TURN_WAITING) {
+        session_turn(s, TURN_WAITING);
+    }
+    wake(db);
+}
+
+void slot_lock(struct session *s)
+{
+    s->chains = false;
+    if (s->db->chain.writer == s) {
+        (void)chain_withdraw(s->db);
+    }
+    lock(s);
+}
+
+void slot_lock_or_chain(struct session *s)
+{
+    s->chains = true;
+    if (s->turn != TURN_INVITED) { /* or its CHAIN is on its way */
+        lock(s);
+    }
+}
+
+void slot_queue(struct session *s, bool may_write)
+{
+    struct database *db = s->db;
+
+    slot_look(db);
+    if (!may_write || s->turn != TURN_NONE || db->env->replica ||
+        db->state != DB_READY) {
+        say(s, SESSION_OFFER); /* it asks, and is told why not */
+        return;
+    }
+    s->chains = true;
+    list_push(&db->waiters, &s->wait);
+    session_turn(s, TURN_WAITING);
+    session_turn(s, TURN_PARKED);
+    wake(db);
+}
+
+void slot_confirm(struct session *s)
+{
+    slot_look(s->db);
+    if (session_writing(s->db) != s) {
+        say(s, SESSION_CONFLICT);
+        return;
+    }
+    s->confirm_us = now(s->db);
+    wake(s->db);
+}
+
+/* It may cross a CHAIN; otherwise, without a LOCK, it asks about an empty file.
+ */
+void slot_park(struct session *s)
+{
+    char why[TEXT_MAX / 2];
+
+    if (s->turn == TURN_OWNED) {
+        return; /* our GRANT is on its way and answers the PARK too */
+    }
+    if (s->turn == TURN_WAITING) {
+        session_turn(s, TURN_PARKED);
+    } else if (!s->chains && empty_file_refuses(s->db, why, sizeof why)) {
+        session_refuse(s, REASON_BUSY, why);
+        return;
+    }
+    say(s, SESSION_PARKED);
+    wake(s->db);
+}
+
+static void unlocked(struct database *db, struct session *s, uint8_t kind)
+{
+    db->owner = NULL;
+    if (slot_state_of(db->slot, (uint32_t)s->id) == SLOT_OWNED) {
+        slot_clear(db->slot); /* a session that does not know of the word */
+    }
+    if (s->turn == TURN_OWNED && kind == UNLOCK_STALE) {
+        session_turn(s, TURN_OFFERED);
+        list_push_front(&db->waiters, &s->wait);
+        if (may_grant(db)) {
+            slot_hand_over(s);
+        }
+    } else if (s->turn == TURN_OWNED && kind == UNLOCK_CHAINED &&
+               db->m != NULL && slot_is_free(db)) {
+        chain_enter(s);
+    } else {
+        session_turn(s, TURN_NONE);
+    }
+}
+
+void slot_unlock(struct session *s, const struct session_unlock *u)
+{
+    struct database *db = s->db;
+
+    FAILPOINT("node.unlock");
+    if (session_is_chained(s)) {
+        chain_leave(s);
+        return;
+    }
+    if (s->turn == TURN_OFFERED && db->owner == NULL) {
+        slot_taken(s); /* and left before we looked */
+    }
+    if (db->owner != s) {
+        return; /* an UNLOCK that crossed something: nothing is held */
+    }
+    if (s->turn == TURN_COMMITTING && u->kind == UNLOCK_PUBLISHED) {
+        proposal_published(db, &u->state);
+    } else if (s->turn == TURN_COMMITTING) {
+        /* told COMMITTED, yet not published: the applier does it */
+        db->look_again = true;
+        proposal_free(db);
+    } else if (s->turn == TURN_PROPOSING) {
+        proposal_left(db);
+    }
+    unlocked(db, s, u->kind);
+    slot_step(db);
+    wake(db);
+}
+
+void slot_gone(struct session *s)
+{
+    struct database *db = s->db;
+
+    slot_look(db);
+    list_remove(&s->wait);
+    if (session_is_chained(s)) {
+        chain_leave(s);
+    }
+    if (db->owner == s && s->turn == TURN_PROPOSING && db->proposal->complete &&
+        !db->proposal->accepted) {
+        db->proposal->session = NULL; /* it goes on without the session */
+    } else if (db->owner == s && s->turn != TURN_OWNED) {
+        /* After COMMITTED it may or may not have published: look at the file
+         * before anything is appended to it. */
+        db->look_again = db->look_again || s->turn == TURN_COMMITTING;
+        proposal_free(db);
+    }
+    if (db->owner == s || db->keeper == s || s->turn == TURN_OFFERED) {
+        slot_owner_gone(db, s);
+    }
+    s->turn = TURN_NONE;
+    wake(db);
+}

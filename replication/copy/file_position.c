@@ -1,0 +1,398 @@
+/* Where does the local file stand in the log? And what if it does not?
+ *
+ * Every accepted transaction carries the checksum of the whole database after
+ * it, and so does the snapshot before which the log was forgotten. The log is
+ * read from there after every start of the node, so the last place where that
+ * checksum equals the local file's is where the file stands; equal checksums
+ * mean equal pages, so it does not matter if there are several such places: the
+ * last one leaves the least to do. The exception is a node with -changes: it
+ * prefers the last place whose events are written, because it would otherwise
+ * skip the transactions that returned the file to the same state. */
+#include "replication/copy/file_position.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/out_of_memory.h"
+
+void pending_free(struct database *db, struct pending *p)
+{
+    for (unsigned i = 0; i < p->n_entries; i++) {
+        db->pending_bytes -= p->entries[i].len;
+        piece_drop(p->entries[i]);
+    }
+    free(p);
+}
+
+void pending_drop(struct database *db, uint64_t txid)
+{
+    struct list *l;
+
+    while ((l = list_first(&db->pending)) != NULL) {
+        struct pending *p = LIST_ENTRY(l, struct pending, link);
+        if (p->position.txid > txid) {
+            return;
+        }
+        list_remove(l);
+        pending_free(db, p);
+    }
+}
+
+static void keep_entry(struct database *db, struct pending *p,
+                       struct piece entry)
+{
+    p->entries[p->n_entries++] = piece_keep(entry);
+    db->pending_bytes += entry.len;
+}
+
+static struct pending *pending_new(unsigned entries)
+{
+    size_t size = sizeof(struct pending) + entries * sizeof(struct piece);
+    struct pending *p = calloc(1, size);
+
+    if (p == NULL) {
+        out_of_memory(size);
+    }
+    return p;
+}
+
+struct pending *pending_copy(struct database *db, const struct pending *p)
+{
+    struct pending *copy = pending_new(p->n_entries);
+
+    *copy = *p;
+    copy->n_entries = 0;
+    for (unsigned i = 0; i < p->n_entries; i++) {
+        keep_entry(db, copy, p->entries[i]);
+    }
+    return copy;
+}
+
+struct pending *pending_of_proposal(struct database *db,
+                                    const struct proposal *p)
+{
+    struct pending *own = pending_new(p->n_entries);
+
+    own->position = p->position;
+    own->db_pages = p->db_pages;
+    own->page_size = p->page_size;
+    own->brings_pages = p->n_pages > 0;
+    for (uint32_t i = 0; i < p->n_entries; i++) {
+        struct payload *entry = p->entries[i];
+        keep_entry(db, own, (struct piece){entry, entry->bytes, entry->len});
+    }
+    return own;
+}
+
+void pending_add(struct database *db, const struct machine_accept *a)
+{
+    struct pending *p = pending_new(a->txn->parts + 1);
+
+    p->position = a->position;
+    p->checksum = a->txn->checksum;
+    p->db_pages = a->txn->db_pages;
+    p->page_size = a->txn->pages.page_size;
+    p->brings_pages = a->txn->pages.count > 0 || a->txn->parts > 0;
+    p->ordered = a->txn->token.sequence >= ORDER_SEQUENCE;
+    for (const struct list *l = a->parts->next; l != a->parts; l = l->next) {
+        keep_entry(db, p, LIST_ENTRY(l, struct machine_part, link)->entry);
+    }
+    keep_entry(db, p, a->entry);
+    list_push(&db->pending, &p->link);
+}
+
+void file_position_applied(struct database *db, const struct position *position,
+                           uint64_t checksum, uint32_t pages)
+{
+    db->placed = true;
+    db->applied = *position;
+    db->applied_sum = checksum;
+    db->applied_pages = pages;
+}
+
+static bool matches(const struct database *db, uint64_t checksum,
+                    uint32_t pages)
+{
+    return db->scanned && !db->ordered.wanted && db->checksum.sum == checksum &&
+           db->checksum.pages == pages;
+}
+
+/* Returns true if the log has another transaction under the txid of `p`. */
+static bool contradicts_log(const struct database *db, const struct position *p)
+{
+    struct token token;
+    uint64_t hash;
+
+    if (p->txid == db->m->position.txid) {
+        return p->hash != db->m->position.hash;
+    }
+    return machine_token(db->m, p->txid, &token, &hash) && hash != p->hash;
+}
+
+bool file_position_claim(struct database *db, const struct position *position,
+                         uint64_t checksum, uint32_t pages)
+{
+    if (!matches(db, checksum, pages) ||
+        (db->m != NULL && contradicts_log(db, position))) {
+        return false;
+    }
+    file_position_applied(db, position, checksum, pages);
+    return true;
+}
+
+/* A file that was placed ahead of the log may turn out to have another history.
+ * It is then scanned again, and is reported and saved like any unknown file. */
+static void check_history(struct database *db)
+{
+    if (db->placed && contradicts_log(db, &db->applied)) {
+        db->placed = false;
+        db->noted.valid = db->coming.valid = false;
+        db->look_again = db->state == DB_READY;
+        db->env->wake(db->env->data, db);
+    }
+}
+
+static bool has_events(struct database *db, uint64_t txid)
+{
+    return db->env->may_show == NULL ||
+           db->env->may_show(db->env->data, db, txid);
+}
+
+static void begin_at(struct database *db)
+{
+    const struct machine_db *m = db->m;
+
+    check_history(db);
+    db->base.position = m->position;
+    db->base.checksum = m->checksum;
+    db->base.pages = m->pages;
+    if (!db->placed && matches(db, m->checksum, m->pages)) {
+        file_position_applied(db, &m->position, m->checksum, m->pages);
+    }
+    db->env->wake(db->env->data, db);
+}
+
+void file_position_enrolled(struct database *db, struct machine_db *m)
+{
+    if (db->m != NULL && db->m != m) {
+        db->m->local = NULL; /* another one of the same name */
+    }
+    db->m = m;
+    m->local = db;
+    db->placed = false;
+    begin_at(db);
+}
+
+void file_position_parted(struct database *db)
+{
+    db->m = NULL;
+    pending_drop(db, UINT64_MAX);
+    db->placed = db->member = false;
+    db->noted.valid = db->coming.valid = false;
+    memset(&db->applied, 0, sizeof db->applied);
+    memset(&db->durable, 0, sizeof db->durable);
+    memset(&db->base, 0, sizeof db->base);
+    db->applied_sum = 0;
+    db->applied_pages = 0;
+    db->env->wake(db->env->data, db);
+}
+
+struct position file_position_end(const struct database *db)
+{
+    return !list_empty(&db->pending)
+               ? LIST_ENTRY(db->pending.prev, struct pending, link)->position
+           : db->placed ? db->applied
+                        : db->base.position;
+}
+
+/* What was read of the old group's log goes on without a gap in that of the new
+ * one; or this node has not read all of it, and lacks something. */
+void file_position_switched(struct database *db, struct machine_db *m)
+{
+    struct position end = file_position_end(db);
+    bool ahead = db->placed && db->applied.txid >= m->position.txid;
+
+    if (db->m->local == db) {
+        db->m->local = NULL;
+    }
+    db->m = m;
+    m->local = db;
+    check_history(db);
+    if (!(ahead && db->placed) && !position_equal(&end, &m->position)) {
+        pending_drop(db, UINT64_MAX);
+        begin_at(db);
+    }
+    db->env->wake(db->env->data, db);
+}
+
+void file_position_jumped(struct database *db)
+{
+    struct position end = file_position_end(db);
+
+    if (!list_empty(&db->pending) && position_equal(&end, &db->m->position)) {
+        db->env->wake(db->env->data, db); /* nothing is missing */
+        return;
+    }
+    pending_drop(db, db->m->position.txid);
+    begin_at(db);
+}
+
+bool file_position_behind(const struct database *db)
+{
+    const struct list *first = list_first(&db->pending);
+
+    return db->placed && db->applied.txid < db->m->position.txid &&
+           (first == NULL ||
+            LIST_ENTRY(first, struct pending, link)->position.txid >
+                db->applied.txid + 1);
+}
+
+static bool place_at(struct database *db, const struct db_noted *at)
+{
+    return at->valid &&
+           file_position_claim(db, &at->position, at->checksum, at->pages);
+}
+
+void file_position_noted(struct database *db)
+{
+    if (!db->placed && !place_at(db, &db->noted)) {
+        place_at(db, &db->coming);
+    }
+}
+
+void file_position_accepted(struct database *db, const struct machine_accept *a)
+{
+    bool following = db->state == DB_READY || db->state == DB_FETCHING;
+
+    check_history(db);
+    if (db->placed && a->position.txid <= db->applied.txid) {
+        return; /* an image has brought more than we have read */
+    }
+    if (token_of_order(&a->txn->token, db->env->node_id, db->ordered.number)) {
+        db->ordered.wanted = false;
+    }
+    if (!following && matches(db, a->txn->checksum, a->txn->db_pages) &&
+        (!db->placed || has_events(db, a->position.txid) ||
+         !has_events(db, db->applied.txid))) {
+        pending_drop(db, UINT64_MAX);
+        file_position_applied(db, &a->position, a->txn->checksum,
+                              a->txn->db_pages);
+    } else if (following || db->placed || !db->scanned) {
+        pending_add(db, a);
+    }
+    db->env->wake(db->env->data, db);
+}
+
+static bool has_all_since_base(const struct database *db)
+{
+    const struct list *first = list_first(&db->pending);
+    uint64_t base = db->base.position.txid;
+
+    return first == NULL
+               ? db->m->position.txid == base
+               : LIST_ENTRY(first, struct pending, link)->position.txid ==
+                     base + 1;
+}
+
+/* Places the file at the last pending transaction, or else at the base, that
+ * has its checksum and, if `with_events` is set, whose events are written. */
+static bool place_in_pending(struct database *db, bool with_events)
+{
+    for (struct list *l = db->pending.prev; l != &db->pending; l = l->prev) {
+        const struct pending *p = LIST_ENTRY(l, struct pending, link);
+        if (matches(db, p->checksum, p->db_pages) &&
+            (!with_events || has_events(db, p->position.txid))) {
+            file_position_applied(db, &p->position, p->checksum, p->db_pages);
+            pending_drop(db, p->position.txid);
+            return true;
+        }
+    }
+    if (!matches(db, db->base.checksum, db->base.pages) ||
+        !has_all_since_base(db) ||
+        (with_events && !has_events(db, db->base.position.txid))) {
+        return false;
+    }
+    file_position_applied(db, &db->base.position, db->base.checksum,
+                          db->base.pages);
+    return true;
+}
+
+/* The file was scanned: is it where it was, or somewhere in what is pending? */
+void file_position_scanned(struct database *db)
+{
+    db->placed = db->placed && matches(db, db->applied_sum, db->applied_pages);
+    if (!db->placed && db->m != NULL && !place_in_pending(db, true) &&
+        !place_in_pending(db, false)) {
+        pending_drop(db, UINT64_MAX);
+    }
+}
+
+static bool has_content(const struct database *db)
+{
+    return db->kind == FILE_WAL || db->kind == FILE_ROLLBACK;
+}
+
+static enum file_next unknown_name(const struct database *db)
+{
+    if (db->env->replica) { /* follows only */
+        return has_content(db) ? NEXT_STRANGER : NEXT_WAIT;
+    }
+    if (db->kind == FILE_ROLLBACK) {
+        return NEXT_CONVERT;
+    }
+    if (has_content(db) || !list_empty(&db->waiters)) {
+        return NEXT_ENROLL;
+    }
+    return NEXT_WAIT;
+}
+
+enum file_next file_position_next(const struct database *db)
+{
+    if (!db->caught_up || !db->scanned || db->job != NULL) {
+        return NEXT_WAIT;
+    }
+    if (db->m == NULL) {
+        return unknown_name(db);
+    }
+    if (db->placed) {
+        return file_position_behind(db) ? NEXT_CATCH_UP : NEXT_READY;
+    }
+    if (db->m->frozen) {
+        return NEXT_WAIT; /* the log of its new group may tell */
+    }
+    if (!has_content(db)) {
+        return NEXT_FETCH;
+    }
+    if (db->m->page_size == 0) {
+        return NEXT_BRING;
+    }
+    return db->member ? NEXT_FETCH_REPAIR : NEXT_COMPARE;
+}
+
+void content_holders(const struct database *db, unsigned *have, unsigned *all)
+{
+    const struct db_env *env = db->env;
+    uint64_t now[NODES_MAX];
+    const uint64_t *ids = env->voter_ids;
+
+    *have = 0;
+    *all = env->voters;
+    if (env->group_voters != NULL) {
+        *all = env->group_voters(env->data, db->group, now);
+        ids = now;
+    }
+    for (unsigned i = 0; i < *all; i++) {
+        *have += machine_holds(db->m, ids[i]);
+    }
+}
+
+bool content_majority_holds(const struct database *db)
+{
+    unsigned have, all;
+
+    if (db->m->born_empty) {
+        return true;
+    }
+    content_holders(db, &have, &all);
+    return have > all / 2;
+}

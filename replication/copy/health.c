@@ -1,0 +1,203 @@
+/* What is wrong with a database, if anything.
+ *
+ * Two things count: can it be written, on a voter, and is what readers see here
+ * the present state? The second is a lag in time, not in transactions: how long
+ * has the oldest one that is committed and not in the file been waiting? A job
+ * that appends a large one is at work, which takes as long as it takes.
+ *
+ * A program that writes locks others out, as with any SQLite file: that is no
+ * trouble of the database, unless it keeps the node from appending. */
+#include "replication/copy/health.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "replication/database.h"
+
+/* A job on a file that takes longer hangs. */
+#define JOB_MAX_US 60000000u
+
+void health_fault(struct database *db, const char *why)
+{
+    snprintf(db->health.fault, sizeof db->health.fault, "%s",
+             why == NULL ? "" : why);
+}
+
+void health_heard(struct database *db, uint64_t txid)
+{
+    struct health *h = &db->health;
+
+    if (!uuid_equal(&h->heard_db, &db->m->uuid)) {
+        h->heard_db = db->m->uuid;
+        h->heard_txid = 0;
+    }
+    h->heard_txid = txid > h->heard_txid ? txid : h->heard_txid;
+}
+
+/* ---- how far behind ------------------------------------------------------ */
+
+/* The newest transaction that is known to be committed. */
+static uint64_t known_txid(const struct database *db)
+{
+    const struct health *h = &db->health;
+    uint64_t txid = db->m == NULL ? 0 : db->m->position.txid;
+
+    return db->m != NULL && uuid_equal(&h->heard_db, &db->m->uuid) &&
+                   h->heard_txid > txid
+               ? h->heard_txid
+               : txid;
+}
+
+/* From look to look: when the file has reached what was known at one of them,
+ * time is counted from the present one. */
+static uint64_t lag_of(struct database *db, uint64_t now)
+{
+    uint64_t known = known_txid(db);
+    struct health *h = &db->health;
+
+    if (known <= db->applied.txid) {
+        h->behind_us = 0;
+        return 0;
+    }
+    if (h->behind_us == 0 || db->applied.txid >= h->behind_txid) {
+        h->settled = h->settled || h->behind_us != 0;
+        h->behind_txid = known;
+        h->behind_us = now;
+    }
+    return now - h->behind_us;
+}
+
+static bool is_late(const struct database *db, uint64_t lag, uint64_t now)
+{
+    uint64_t at_work =
+        db->job == NULL || db->job_beside ? 0 : now - db->health.job_us;
+
+    return lag > HEALTH_PATIENCE_US + (at_work < JOB_MAX_US ? at_work : 0);
+}
+
+void health_program(uint32_t pid, char *out, size_t size)
+{
+    char path[64], name[32];
+    FILE *f;
+
+    snprintf(path, sizeof path, "/proc/%u/comm", pid);
+    snprintf(out, size, "pid %u", pid);
+    f = fopen(path, "re");
+    if (f != NULL) {
+        if (fgets(name, sizeof name, f) != NULL) {
+            name[strcspn(name, "\n")] = '\0';
+            snprintf(out, size, "pid %u (%s)", pid, name);
+        }
+        fclose(f);
+    }
+}
+
+static void say_late(const struct database *db, char *out, size_t size)
+{
+    static const char after[] =
+        "readers on this node do not see what was committed since";
+    char program[64];
+
+    if (db->owner != NULL) {
+        health_program(db->owner->pid, program, sizeof program);
+        snprintf(out, size,
+                 "%s has a write transaction open, and %s: let it commit, roll "
+                 "back or end",
+                 program, after);
+    } else if (db->orphan != 0) {
+        snprintf(out, size,
+                 "a program that lost its connection to the node holds the "
+                 "write lock, and %s",
+                 after);
+    } else if (db->full_said) {
+        snprintf(out, size, "the disk of its file is full, and %s", after);
+    } else if (db->m->position.txid <= db->applied.txid) {
+        snprintf(out, size,
+                 "what other nodes have does not come here in the log, and %s",
+                 after);
+    } else {
+        snprintf(out, size,
+                 "what is committed does not get into the file, and %s: the "
+                 "log of this node says more",
+                 after);
+    }
+}
+
+/* ---- what is the matter -------------------------------------------------- */
+
+static enum trouble cannot_write(struct database *db, char *out, size_t size)
+{
+    const struct db_env *env = db->env;
+
+    if (!env->quorum_fresh(env->data, db->group)) {
+        snprintf(out, size,
+                 "its shard %u has no quorum, so this copy may be out of date",
+                 db->group);
+        return env->replica ? TROUBLE_LAGGING : TROUBLE_LOCKED;
+    }
+    if (!env->replica) {
+        database_why_closed(db, out, size);
+    }
+    return out[0] == '\0' ? TROUBLE_NONE : TROUBLE_LOCKED;
+}
+
+static const char *phase(const struct database *db)
+{
+    switch (db->state) {
+    case DB_OPENING:
+        return "its file is being opened and read";
+    case DB_ENROLLING:
+        return "it is being made known to the cluster";
+    case DB_FETCHING:
+        return db->why[0] != '\0'
+                   ? db->why
+                   : "its content is being fetched from another node";
+    default:
+        return db->env->quorum_fresh(db->env->data, db->group)
+                   ? "its file is being compared with the log"
+                   : "its shard has no quorum, and its file waits for the log";
+    }
+}
+
+static enum trouble find(struct database *db, bool late, char *out, size_t size)
+{
+    out[0] = '\0';
+    if (db->health.fault[0] != '\0') {
+        snprintf(out, size, "%s", db->health.fault);
+        return TROUBLE_LOCKED;
+    }
+    if (database_is_refused(db)) {
+        snprintf(out, size, "%.1000s", db->why);
+        return TROUBLE_LOCKED;
+    }
+    if (db->state != DB_READY && !database_is_empty(db)) {
+        snprintf(out, size, "%.1000s", phase(db));
+        return TROUBLE_LAGGING;
+    }
+    if (late) {
+        say_late(db, out, size);
+        return TROUBLE_LAGGING;
+    }
+    return cannot_write(db, out, size);
+}
+
+void health_look(struct database *db, struct diagnosis *out)
+{
+    uint64_t now = db->env->now_us(db->env->data);
+    struct health *h = &db->health;
+    bool late, at_once = h->fault[0] != '\0' || database_is_refused(db);
+
+    out->lag_us = lag_of(db, now);
+    late = is_late(db, out->lag_us, now);
+    out->trouble = find(db, late, out->why, sizeof out->why);
+    if (out->trouble == TROUBLE_NONE) {
+        h->since_us = 0;
+        h->settled = h->settled || out->lag_us == 0;
+        out->ill = false;
+        return;
+    }
+    if (h->since_us == 0) {
+        h->since_us = now;
+    }
+    out->ill = at_once || late || now - h->since_us >= HEALTH_PATIENCE_US;
+}

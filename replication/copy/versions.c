@@ -1,0 +1,101 @@
+#include "replication/copy/versions.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/err.h"
+#include "wire/entry.h"
+
+static int add_page(struct versions *v, const struct entry_page *page)
+{
+    if (v->count == v->cap) {
+        uint32_t cap = v->cap == 0 ? 64 : 2 * v->cap;
+        struct version *grown = realloc(v->list, cap * sizeof *grown);
+        if (grown == NULL) {
+            return -ENOMEM;
+        }
+        v->list = grown;
+        v->cap = cap;
+    }
+    if (v->count > 0 && v->list[v->count - 1].page.number >= page->number) {
+        v->unsorted = true;
+    }
+    v->list[v->count] = (struct version){.page = *page, .age = v->count};
+    v->count++;
+    return 0;
+}
+
+static int add_entry(struct versions *v, const uint8_t *bytes, size_t len)
+{
+    struct entry_page_cursor c;
+    struct entry_page page;
+    struct entry e;
+    int rv = entry_decode(bytes, len, &e);
+
+    if (rv != 0) {
+        return rv;
+    }
+    /* The state machine looks at the size in an ENTRY_TXN, not in its parts. */
+    if (e.txn.pages.count > 0 && e.txn.pages.page_size != v->page_size) {
+        return ERR_CORRUPT;
+    }
+    entry_pages_begin(&e.txn.pages, &c);
+    while (rv == 0 && (rv = entry_pages_next(&c, &page)) == 0) {
+        rv = add_page(v, &page);
+    }
+    return rv == ERR_NOT_FOUND ? 0 : rv;
+}
+
+static int by_page_then_age(const void *left, const void *right)
+{
+    const struct version *a = left, *b = right;
+
+    if (a->page.number != b->page.number) {
+        return a->page.number < b->page.number ? -1 : 1;
+    }
+    return a->age < b->age ? -1 : 1;
+}
+
+int versions_add(struct versions *v, const struct pending *p)
+{
+    int rv = 0;
+
+    for (unsigned i = 0; rv == 0 && i < p->n_entries; i++) {
+        rv = add_entry(v, p->entries[i].bytes, p->entries[i].len);
+        payload_idle(p->entries[i].in);
+    }
+    return rv;
+}
+
+void versions_sort(struct versions *v)
+{
+    if (v->unsorted) {
+        qsort(v->list, v->count, sizeof *v->list, by_page_then_age);
+        v->unsorted = false;
+    }
+}
+
+void versions_close(struct versions *v)
+{
+    free(v->list);
+    *v = (struct versions){0};
+}
+
+int versions_unpack(const struct versions *v, const struct version *first,
+                    uint32_t count, versions_before before, void *data,
+                    uint8_t *image)
+{
+    uint32_t from = count - 1;
+    int rv = 0;
+
+    while (from > 0 && first[from].page.encoding == PAGE_CHANGE) {
+        from--;
+    }
+    if (first[from].page.encoding == PAGE_CHANGE) {
+        rv = before(data, first->page.number, image);
+    }
+    for (uint32_t i = from; rv == 0 && i < count; i++) {
+        rv = entry_page_unpack(&first[i].page, v->page_size, image);
+    }
+    return rv;
+}

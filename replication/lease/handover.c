@@ -1,0 +1,75 @@
+#include "replication/lease/handover.h"
+
+#include "replication/commit/fence.h"
+
+void handover_begin(struct database *db)
+{
+    db->handover = (struct handover){.in_doubt = true};
+}
+
+static bool newest_is_ours(const struct database *db)
+{
+    struct token token;
+    uint64_t hash;
+
+    return machine_token(db->m, db->m->position.txid, &token, &hash) &&
+           token.node == db->env->node_id && token.start == db->env->start;
+}
+
+bool handover_advance(struct database *db)
+{
+    struct handover *h = &db->handover;
+
+    if (!h->in_doubt || db->m == NULL) {
+        return false;
+    }
+    if (!h->marked) {
+        h->marked = true;
+        h->txid = db->m->position.txid;
+    }
+    h->in_doubt = db->m->position.txid <= h->txid || !newest_is_ours(db);
+    return !h->in_doubt;
+}
+
+bool handover_in_doubt(const struct database *db)
+{
+    return db->handover.in_doubt;
+}
+
+bool handover_blocks_lock(const struct database *db)
+{
+    return db->handover.in_doubt && db->m != NULL && db->m->page_size != 0;
+}
+
+bool handover_is_fencing(const struct database *db)
+{
+    const struct db_env *env = db->env;
+    const struct handover *h = &db->handover;
+
+    return handover_blocks_lock(db) && h->leader != 0 &&
+           env->now_us(env->data) - h->sent_us < env->times.propose_again_us;
+}
+
+static bool is_on_its_way(const struct database *db, uint64_t leader)
+{
+    return handover_is_fencing(db) && db->handover.leader == leader &&
+           db->handover.sent_txid == db->m->position.txid;
+}
+
+void handover_fence(struct database *db)
+{
+    const struct db_env *env = db->env;
+    struct handover *h = &db->handover;
+    uint64_t leader = env->leader(env->data, db->group);
+
+    if (!handover_blocks_lock(db)) {
+        return;
+    }
+    if (leader != 0 && !is_on_its_way(db, leader) &&
+        fence_position(env, db->group, db->m) == 0) {
+        h->leader = leader;
+        h->sent_us = env->now_us(env->data);
+        h->sent_txid = db->m->position.txid;
+    }
+    env->wake_after(env->data, db, env->times.ask_again_us);
+}

@@ -1,0 +1,390 @@
+/* The node's side of a lease: ask, renew, give back.
+ *
+ * A transaction that begins with the write lock must see whatever was
+ * acknowledged anywhere before. Two rules make it so, together with a table
+ * that has one holder at a time (lease_table.h):
+ *
+ * - A turn is granted, or kept, only while a lease is valid, and only when the
+ *   log has been read up to the index that came with it. Whatever was
+ *   acknowledged before the grant is below that index.
+ * - A session is told at once that its transaction is accepted only while its
+ *   node holds a valid lease from the leader of the term that the node is in:
+ *   then nobody else has one, and who gets one later gets a later index. In any
+ *   other case (the lease ran out or was given away in the middle, the leader
+ *   changed) it is told when every grant made before has run out.
+ *
+ * handover.h adds a third rule: a transaction that was begun under an earlier
+ * lease does not commit after this node has granted a lock.
+ *
+ * A lease is counted from when it was asked for, on a clock that includes
+ * suspended time. Neither a slow network nor a paused node or host makes it
+ * last longer than its leader believes. */
+#include "replication/lease/lease.h"
+
+#include <string.h>
+
+#include "base/log.h"
+#include "replication/commit/idle_writer.h"
+#include "replication/commit/proposals.h"
+#include "replication/commit/slot_kept.h"
+#include "replication/copy/health.h"
+#include "replication/lease/lease_table.h"
+
+static uint64_t now(const struct database *db)
+{
+    return lease_clock_us(db->env);
+}
+
+static void wake_after(struct database *db, uint64_t us)
+{
+    db->env->wake_after(db->env->data, db, us);
+}
+
+static bool is_valid(const struct database *db)
+{
+    return db->lease.held && now(db) < db->lease.until_us;
+}
+
+/* Valid, and from the leader through whom commits are learned. */
+static bool is_current(const struct database *db)
+{
+    return is_valid(db) &&
+           db->lease.term == db->env->term(db->env->data, db->group);
+}
+
+bool lease_is_good(struct database *db)
+{
+    if (!is_valid(db) || (db->m != NULL && db->m->frozen)) {
+        return false;
+    }
+    if (db->env->applied(db->env->data, db->group) < db->lease.index) {
+        wake_after(db, 1000);
+        return false;
+    }
+    return true;
+}
+
+/* The quantum starts after the fence. Otherwise two nodes could pass the lease
+ * back and forth and commit nothing but fences. */
+static void advance_handover(struct database *db)
+{
+    bool fenced = handover_is_fencing(db);
+
+    if (handover_in_doubt(db) && lease_is_good(db) && handover_advance(db) &&
+        fenced) {
+        db->lease.since_us = now(db);
+    }
+}
+
+bool lease_allows_lock(struct database *db)
+{
+    advance_handover(db);
+    return lease_is_good(db) && !handover_blocks_lock(db);
+}
+
+uint64_t lease_share(struct database *db)
+{
+    /* Read first, so that a suspension in between shortens the result. */
+    uint64_t local = db->env->now_us(db->env->data);
+    uint64_t t = now(db);
+
+    slot_set_lease(db->slot, db->lease.until_us);
+    return local + (t < db->lease.until_us ? db->lease.until_us - t : 0);
+}
+
+uint64_t lease_answer_wait(struct database *db, uint64_t since_us)
+{
+    uint64_t wait = lease_outlived_us(db->env->times.lease_us);
+    uint64_t age = db->env->now_us(db->env->data) - since_us;
+
+    if (is_current(db) || age >= wait) {
+        return 0;
+    }
+    wake_after(db, wait - age);
+    return wait - age;
+}
+
+/* ---- what the leader says ------------------------------------------------ */
+
+/* Times in questions are ours alone, also after a start. */
+static uint64_t stamp_of(const struct database *db, uint64_t us)
+{
+    return us + db->env->start;
+}
+
+bool lease_is_first(const struct database *db)
+{
+    return !db->lease.held && db->lease.released == 0;
+}
+
+/* Returns true if no other node can have held the lease since this node's
+ * previous grant. */
+static bool is_uninterrupted(const struct database *db,
+                             const struct lease_message *l)
+{
+    return is_valid(db) || (db->lease.held && db->lease.epoch == l->epoch &&
+                            db->lease.term == l->term);
+}
+
+void lease_granted(struct database *db, const struct lease_message *l)
+{
+    uint64_t asked = l->stamp - db->env->start;
+    uint64_t most = db->env->times.lease_us;
+    uint64_t until = asked + (l->us < most ? l->us : most);
+    bool same = db->lease.held && db->lease.epoch == l->epoch;
+
+    if (asked > now(db) || l->epoch <= db->lease.released ||
+        l->term != db->env->term(db->env->data, db->group) ||
+        (db->lease.held && l->epoch < db->lease.epoch) ||
+        (same && l->term == db->lease.term && until <= db->lease.until_us)) {
+        return; /* late, or not to us as we are now */
+    }
+    if (l->in_doubt != 0 && !is_uninterrupted(db, l)) {
+        handover_begin(db);
+    }
+    if (!same) {
+        db->lease.since_us = now(db);
+        db->lease.recalled = false;
+    }
+    db->lease.held = true;
+    db->lease.asked = false;
+    db->lease.epoch = l->epoch;
+    db->lease.index = l->index;
+    db->lease.term = l->term;
+    db->lease.until_us = until;
+    db->env->wake(db->env->data, db);
+}
+
+void lease_recalled(struct database *db, uint64_t epoch)
+{
+    if (db->lease.held && db->lease.epoch == epoch) {
+        db->lease.recalled = true;
+        db->env->wake(db->env->data, db);
+    }
+}
+
+void lease_leader_changed(struct database *db)
+{
+    db->lease.asked = false;
+    db->env->wake(db->env->data, db);
+}
+
+/* ---- giving back --------------------------------------------------------- */
+
+/* `outstanding` is true if a transaction of this node can still commit. */
+static void release(struct database *db, bool outstanding)
+{
+    struct lease_message l = {.epoch = db->lease.epoch,
+                              .in_doubt = outstanding || handover_in_doubt(db)};
+    uint64_t used_us = db->lease.used_us;
+
+    slot_allow(db->slot, 0);
+    memset(&db->lease, 0, sizeof db->lease);
+    db->lease.released = l.epoch;
+    db->lease.used_us = used_us;
+    if (db->m == NULL) {
+        return; /* the database was dropped, and its lease with it */
+    }
+    l.db = db->m->uuid;
+    db->env->lease_send(db->env->data, db, MESSAGE_LEASE_RELEASE, &l);
+}
+
+void lease_moved(struct database *db)
+{
+    uint64_t used_us = db->lease.used_us;
+
+    slot_allow(db->slot, 0);
+    memset(&db->lease, 0, sizeof db->lease);
+    db->lease.used_us = used_us;
+}
+
+/* Is the lease in use, or was it lately? */
+static bool is_used(struct database *db)
+{
+    if (db->owner != NULL || db->keeper != NULL || db->proposal != NULL ||
+        !chain_is_idle(db) || db->ordered.asks || !list_empty(&db->waiters)) {
+        db->lease.used_us = now(db);
+    }
+    return db->lease.used_us != 0 &&
+           now(db) - db->lease.used_us < db->env->times.unused_us;
+}
+
+/* Does the end of its transaction depend on the session alone? */
+static bool is_writing(const struct database *db)
+{
+    const struct session *s = session_writing(db);
+
+    return s != NULL && (s->turn == TURN_OWNED || (s->turn == TURN_PROPOSING &&
+                                                   !proposal_of(s)->complete));
+}
+
+/* Its transaction is in the log, whatever becomes of the session. The slot is
+ * claimed, so that it has to ask for its next one. */
+static bool is_only_publishing(const struct database *db)
+{
+    const struct proposal *p = proposal_next(db, NULL);
+
+    while (p != NULL && p->accepted) {
+        p = proposal_next(db, p);
+    }
+    return p == NULL && db->chain.writer == NULL && db->owner != NULL &&
+           db->owner->turn == TURN_COMMITTING;
+}
+
+/* A program at work keeps the lease however long that takes. One that has been
+ * idle in its transaction for long loses it in the middle: its commit fails if
+ * another node has granted a write lock since. */
+static void release_if_idle(struct database *db)
+{
+    uint64_t limit = db->env->times.idle_us, idle = writer_idle_us(db);
+    char program[64];
+
+    if (limit == 0) {
+        return;
+    }
+    if (idle < limit) {
+        wake_after(db, limit - idle);
+        return;
+    }
+    health_program(session_writing(db)->pid, program, sizeof program);
+    log_warn("gave_way",
+             "db=%s why=\"%s has been idle in a write transaction for %u s: "
+             "another node writes now, and its commit may fail\"",
+             db->name, program, (unsigned)(idle / 1000000u));
+    release(db, true);
+}
+
+/* Somebody else asks: give the lease back at the end of the quantum, between
+ * transactions. */
+static void release_if_free(struct database *db)
+{
+    uint64_t held = now(db) - db->lease.since_us;
+    uint64_t quantum = db->env->times.quantum_us;
+
+    if (held < quantum) {
+        wake_after(db, quantum - held);
+        return;
+    }
+    if (db->ordered.builds ||
+        (handover_is_fencing(db) && !list_empty(&db->waiters))) {
+        return;
+    }
+    if (slot_claim(db) ? slot_is_free(db) : is_only_publishing(db)) {
+        release(db, db->ordered.asks);
+    }
+}
+
+static void maybe_release(struct database *db)
+{
+    if (!db->lease.held) {
+        return;
+    }
+    advance_handover(db);
+    if (!db->lease.recalled) {
+        if (!is_valid(db) && !is_used(db)) {
+            release(db, false); /* or the others had to ask whether we live */
+        }
+    } else if (is_writing(db)) {
+        release_if_idle(db);
+    } else {
+        release_if_free(db);
+    }
+}
+
+bool lease_is_due_back(const struct database *db)
+{
+    return db->lease.recalled &&
+           now(db) - db->lease.since_us >= db->env->times.quantum_us;
+}
+
+void lease_yield(struct database *db)
+{
+    if (lease_is_due_back(db)) {
+        maybe_release(db);
+    }
+}
+
+/* ---- asking -------------------------------------------------------------- */
+
+/* Is it time to ask? A lease that is in use is renewed in good time. */
+static bool is_due(struct database *db)
+{
+    const struct session *writer = session_writing(db);
+    uint64_t half = db->env->times.lease_us / 2;
+    uint64_t left = is_valid(db) ? db->lease.until_us - now(db) : 0;
+
+    if (!db->lease.held) {
+        return !list_empty(&db->waiters) || proposal_waits(db) ||
+               db->ordered.asks || (writer != NULL && writer->confirm_us != 0);
+    }
+    if (!is_used(db)) {
+        if (left > 0) {
+            wake_after(db, left); /* to give it back */
+        }
+        return false;
+    }
+    if (is_current(db) && left > half) {
+        wake_after(db, left - half);
+        return false;
+    }
+    return true;
+}
+
+static void ask(struct database *db, uint64_t leader)
+{
+    struct lease_message l = {
+        .db = db->m->uuid,
+        .epoch = db->lease.held ? db->lease.epoch : 0,
+        .term = db->env->term(db->env->data, db->group),
+    };
+
+    db->lease.asked = true;
+    db->lease.asked_us = now(db);
+    db->lease.asked_leader = leader;
+    l.stamp = stamp_of(db, db->lease.asked_us);
+    db->env->lease_send(db->env->data, db, MESSAGE_LEASE_ASK, &l);
+}
+
+/* How long the same leader is not asked again. */
+static uint64_t pause_us(const struct database *db)
+{
+    uint64_t again = db->env->times.ask_again_us;
+
+    return db->lease.asked ? again : db->lease.held ? again / 2 : 0;
+}
+
+static bool may_ask(struct database *db, uint64_t leader)
+{
+    return db->m != NULL && !db->m->frozen && leader != 0 && is_due(db);
+}
+
+static void maybe_ask(struct database *db)
+{
+    uint64_t leader = db->env->leader(db->env->data, db->group);
+    uint64_t age = now(db) - db->lease.asked_us;
+
+    if (!may_ask(db, leader)) {
+        return;
+    }
+    if (leader != db->lease.asked_leader || age >= pause_us(db)) {
+        ask(db, leader);
+        age = 0;
+    }
+    wake_after(db, pause_us(db) - age);
+}
+
+/* What was asked lately may not have been heard. */
+void lease_claim(struct database *db)
+{
+    uint64_t leader = db->env->leader(db->env->data, db->group);
+
+    if (db->lease.held && may_ask(db, leader)) {
+        ask(db, leader);
+    }
+}
+
+void lease_step(struct database *db)
+{
+    maybe_release(db);
+    maybe_ask(db);
+}

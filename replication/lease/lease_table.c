@@ -1,0 +1,465 @@
+#include "replication/lease/lease_table.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/err.h"
+
+#define LEAVES_US 1000000u
+#define LEASE_US_MAX 60000000u /* whatever a peer says */
+
+struct lease {
+    struct list link;
+    struct uuid db;
+    uint64_t holder; /* 0 = free */
+    uint64_t last;   /* that was granted it */
+    uint64_t epoch;  /* of the holder's grant */
+    uint64_t until_us;
+    bool gone;     /* the holder's connection is closed */
+    bool asks;     /* the holder wants to be granted again, */
+    bool anew;     /* having forgotten that it holds it */
+    bool in_doubt; /* A transaction of an earlier grant can still commit. */
+    uint64_t stamp;
+    struct {
+        uint64_t node, stamp;
+    } queue[NODES_MAX];
+    unsigned queued;
+};
+
+void lease_table_init(struct lease_table *t, void *data, lease_send send)
+{
+    memset(t, 0, sizeof *t);
+    list_init(&t->leases);
+    t->closed = true;
+    t->data = data;
+    t->send = send;
+}
+
+void lease_table_clear(struct lease_table *t)
+{
+    struct list *l;
+
+    while ((l = list_pop(&t->leases)) != NULL) {
+        free(LIST_ENTRY(l, struct lease, link));
+    }
+}
+
+void lease_table_begin(struct lease_table *t, uint64_t term, uint64_t opens_us)
+{
+    lease_table_clear(t);
+    t->term = term;
+    t->opens_us = opens_us;
+    t->closed = t->known = false;
+    t->in_doubt = true;
+    if (t->epoch < term << 32) {
+        t->epoch = term << 32; /* above those of all leaders before */
+    }
+}
+
+void lease_table_close(struct lease_table *t)
+{
+    t->closed = true;
+}
+
+void lease_table_reopen(struct lease_table *t)
+{
+    t->closed = false;
+}
+
+bool lease_table_is_open(const struct lease_table *t, uint64_t now_us)
+{
+    return !t->closed && now_us >= t->opens_us;
+}
+
+static struct lease *find(const struct lease_table *t, const struct uuid *db)
+{
+    for (struct list *l = t->leases.next; l != &t->leases; l = l->next) {
+        struct lease *lease = LIST_ENTRY(l, struct lease, link);
+        if (uuid_equal(&lease->db, db)) {
+            return lease;
+        }
+    }
+    return NULL;
+}
+
+static struct lease *find_or_make(struct lease_table *t, const struct uuid *db)
+{
+    struct lease *lease = find(t, db);
+
+    if (lease == NULL) {
+        lease = calloc(1, sizeof *lease);
+        if (lease == NULL) {
+            return NULL;
+        }
+        lease->db = *db;
+        lease->in_doubt = t->in_doubt;
+        list_push(&t->leases, &lease->link);
+    }
+    return lease;
+}
+
+static bool is_valid(const struct lease *lease, uint64_t now_us)
+{
+    return lease->holder != 0 && now_us < lease->until_us;
+}
+
+static bool is_held(const struct lease *lease, uint64_t now_us)
+{
+    return lease->holder != 0 && (!lease->gone || now_us < lease->until_us);
+}
+
+/* ---- the queue ----------------------------------------------------------- */
+
+static unsigned place_of(const struct lease *lease, uint64_t node)
+{
+    unsigned i = 0;
+
+    while (i < lease->queued && lease->queue[i].node != node) {
+        i++;
+    }
+    return i;
+}
+
+/* Its latest question counts; its place stays. */
+static void enqueue(struct lease *lease, uint64_t node, uint64_t stamp)
+{
+    unsigned i = place_of(lease, node);
+
+    if (i == NODES_MAX) {
+        return;
+    }
+    lease->queue[i].node = node;
+    lease->queue[i].stamp = stamp;
+    lease->queued += i == lease->queued;
+}
+
+static void unqueue(struct lease *lease, uint64_t node)
+{
+    unsigned i = place_of(lease, node);
+
+    if (i < lease->queued) {
+        memmove(lease->queue + i, lease->queue + i + 1,
+                (lease->queued - i - 1) * sizeof lease->queue[0]);
+        lease->queued--;
+    }
+}
+
+/* ---- granting ------------------------------------------------------------ */
+
+static void recall(struct lease_table *t, const struct lease *lease)
+{
+    struct lease_message l = {.db = lease->db, .epoch = lease->epoch};
+
+    t->send(t->data, lease->holder, MESSAGE_LEASE_RECALL, &l);
+}
+
+static void grant(struct lease_table *t, struct lease *lease, uint64_t now_us,
+                  uint64_t valid_us)
+{
+    struct lease_message l = {.db = lease->db, .stamp = lease->stamp};
+
+    if (lease->anew) {
+        lease->epoch = ++t->epoch;
+    }
+    t->handovers += lease->last != 0 && lease->last != lease->holder;
+    lease->last = lease->holder;
+    lease->asks = lease->anew = false;
+    lease->until_us = now_us + lease_outlived_us(valid_us);
+    l.epoch = lease->epoch;
+    l.us = valid_us;
+    l.in_doubt = lease->in_doubt;
+    t->send(t->data, lease->holder, MESSAGE_LEASE_GRANT, &l);
+    if (lease->queued > 0) {
+        recall(t, lease);
+    }
+}
+
+static bool is_leaving(const struct lease_table *t, uint64_t node,
+                       uint64_t now_us)
+{
+    return node == t->leaving && now_us < t->leaving_until_us;
+}
+
+bool lease_table_waits(const struct lease_table *t, uint64_t now_us)
+{
+    for (struct list *l = t->leases.next; l != &t->leases; l = l->next) {
+        const struct lease *lease = LIST_ENTRY(l, struct lease, link);
+        bool wanted = lease->queued > 0 || is_leaving(t, lease->holder, now_us);
+        if (lease->asks || (wanted && !is_valid(lease, now_us))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The holder asks on behalf of what it is in the middle of: it comes first. */
+static bool is_due(const struct lease_table *t, const struct lease *lease,
+                   uint64_t now_us)
+{
+    return lease->asks ||
+           (lease->queued > 0 && t->known && !is_held(lease, now_us));
+}
+
+void lease_table_step(struct lease_table *t, uint64_t now_us, uint64_t valid_us)
+{
+    if (!lease_table_is_open(t, now_us) || valid_us == 0) {
+        return;
+    }
+    for (struct list *l = t->leases.next; l != &t->leases; l = l->next) {
+        struct lease *lease = LIST_ENTRY(l, struct lease, link);
+        if (!is_due(t, lease, now_us)) {
+            continue;
+        }
+        if (!lease->asks) {
+            lease->in_doubt = lease->in_doubt || lease->holder != 0;
+            lease->holder = lease->queue[0].node;
+            lease->stamp = lease->queue[0].stamp;
+            lease->gone = false;
+            lease->anew = true;
+            unqueue(lease, lease->holder);
+        }
+        grant(t, lease, now_us, valid_us);
+    }
+}
+
+/* ---- what nodes say ------------------------------------------------------ */
+
+/* Has `node` held it from a time since when nobody else was granted it? Then it
+ * holds it still: this table is a new one, or had taken the node for dead. */
+static bool is_claim(const struct lease_table *t, const struct lease *lease,
+                     uint64_t epoch, uint64_t now_us)
+{
+    if (epoch == 0 || epoch > t->epoch || is_valid(lease, now_us)) {
+        return false;
+    }
+    return lease->holder == 0 ? epoch >= lease->epoch : epoch > lease->epoch;
+}
+
+/* It is `node` that holds it, as is said from outside. Two may say so when a
+ * leader had taken one for dead: that one now asks as anybody does. */
+static void held_by(struct lease *lease, uint64_t node, uint64_t epoch,
+                    uint64_t until_us)
+{
+    unsigned place;
+
+    if (lease->holder != node) {
+        if (lease->holder != 0 && lease->asks) {
+            enqueue(lease, lease->holder, lease->stamp);
+        }
+        place = place_of(lease, node);
+        lease->asks = place < lease->queued; /* it has found us already */
+        if (lease->asks) {
+            lease->in_doubt = true; /* It may have restarted. */
+            lease->stamp = lease->queue[place].stamp;
+            unqueue(lease, node);
+        }
+    }
+    lease->holder = node;
+    lease->epoch = epoch;
+    lease->until_us = until_us;
+    lease->gone = lease->anew = false;
+}
+
+int lease_table_ask(struct lease_table *t, uint64_t node,
+                    const struct lease_message *l, uint64_t now_us)
+{
+    struct lease *lease = find_or_make(t, &l->db);
+
+    if (lease == NULL) {
+        return -ENOMEM;
+    }
+    if (lease->holder != node && is_claim(t, lease, l->epoch, now_us)) {
+        held_by(lease, node, l->epoch, 0);
+        lease->in_doubt = true;
+    }
+    if (lease->holder == node) {
+        lease->gone = false;
+        lease->asks = true;
+        lease->anew = lease->anew || l->epoch != lease->epoch;
+        lease->in_doubt = lease->in_doubt || lease->anew;
+        lease->stamp = l->stamp;
+        return 0;
+    }
+    if (is_leaving(t, node, now_us)) {
+        return 0;
+    }
+    enqueue(lease, node, l->stamp);
+    if (is_held(lease, now_us) && !t->closed) {
+        recall(t, lease);
+    }
+    return 0;
+}
+
+void lease_table_release(struct lease_table *t, uint64_t node,
+                         const struct lease_message *l)
+{
+    struct lease *lease = find(t, &l->db);
+
+    if (lease != NULL && lease->holder == node && lease->epoch == l->epoch) {
+        lease->holder = 0;
+        lease->in_doubt = l->in_doubt != 0;
+        lease->asks = lease->anew = false;
+    }
+}
+
+void lease_table_alive(struct lease_table *t, uint64_t node, uint64_t since_us)
+{
+    for (struct list *l = t->leases.next; l != &t->leases; l = l->next) {
+        struct lease *lease = LIST_ENTRY(l, struct lease, link);
+        if (lease->holder == node && !lease->asks &&
+            !is_valid(lease, since_us)) {
+            lease->holder = 0;
+            lease->in_doubt = true;
+        }
+    }
+}
+
+bool lease_table_leaves(struct lease_table *t, uint64_t node, uint64_t now_us)
+{
+    bool holds = false;
+
+    t->leaving = node;
+    t->leaving_until_us = now_us + LEAVES_US;
+    for (struct list *l = t->leases.next; l != &t->leases; l = l->next) {
+        struct lease *lease = LIST_ENTRY(l, struct lease, link);
+        unqueue(lease, node);
+        if (lease->holder == node && is_held(lease, now_us)) {
+            recall(t, lease);
+            holds = true;
+        }
+    }
+    return !holds;
+}
+
+void lease_table_drop(struct lease_table *t, uint64_t node)
+{
+    for (struct list *l = t->leases.next; l != &t->leases; l = l->next) {
+        struct lease *lease = LIST_ENTRY(l, struct lease, link);
+        unqueue(lease, node);
+        if (lease->holder == node) {
+            lease->gone = true;
+            lease->asks = lease->anew = false;
+        }
+    }
+}
+
+void lease_table_drop_absent(struct lease_table *t,
+                             bool (*is_there)(void *data, uint64_t node))
+{
+    for (struct list *l = t->leases.next; l != &t->leases; l = l->next) {
+        const struct lease *lease = LIST_ENTRY(l, struct lease, link);
+        if (lease->holder != 0 && !is_there(t->data, lease->holder)) {
+            lease_table_drop(t, lease->holder);
+        }
+    }
+}
+
+/* ---- from leader to leader ----------------------------------------------- */
+
+/* A record without a holder only passes the doubt on. */
+static struct lease_message describe(const struct lease *lease, uint64_t now_us)
+{
+    struct lease_message l = {.db = lease->db, .index = lease->in_doubt};
+
+    if (is_held(lease, now_us)) {
+        l.epoch = lease->epoch;
+        l.node = lease->holder;
+        l.us = is_valid(lease, now_us) ? lease->until_us - now_us : 0;
+    } else if (lease->holder != 0) {
+        l.index = true;
+    }
+    return l;
+}
+
+int lease_table_hand_over(struct lease_table *t, uint64_t term, uint64_t now_us,
+                          struct buf *out)
+{
+    struct lease_message head = {.term = term, .index = t->in_doubt};
+    int rv;
+
+    if (term > t->term) {
+        t->closed = true;
+    }
+    if (t->term == 0 || term != t->term + 1 || now_us < t->opens_us ||
+        !t->known) {
+        return ERR_NOT_LEADER;
+    }
+    rv = lease_message_encode(&head, out);
+    for (struct list *l = t->leases.next; rv == 0 && l != &t->leases;
+         l = l->next) {
+        const struct lease *lease = LIST_ENTRY(l, struct lease, link);
+        struct lease_message record = describe(lease, now_us);
+        if (record.node != 0 || (record.index != 0 && !t->in_doubt)) {
+            rv = lease_message_encode(&record, out);
+        }
+    }
+    return rv;
+}
+
+static int take_one(struct lease_table *t, const struct lease_message *l,
+                    uint64_t now_us)
+{
+    struct lease *lease;
+
+    if (l->us > LEASE_US_MAX) {
+        return ERR_CORRUPT;
+    }
+    lease = find_or_make(t, &l->db);
+    if (lease == NULL) {
+        return -ENOMEM;
+    }
+    lease->in_doubt = l->index != 0;
+    if (l->node != 0) {
+        held_by(lease, l->node, l->epoch, now_us + lease_outlived_us(l->us));
+    }
+    return 0;
+}
+
+/* Sets the doubt of every lease that no node has claimed in this term. */
+static void set_doubt(struct lease_table *t, bool in_doubt)
+{
+    t->in_doubt = in_doubt;
+    for (struct list *l = t->leases.next; l != &t->leases; l = l->next) {
+        struct lease *lease = LIST_ENTRY(l, struct lease, link);
+        lease->in_doubt = in_doubt || lease->epoch != 0;
+    }
+}
+
+int lease_table_take_over(struct lease_table *t, const void *bytes, size_t len,
+                          uint64_t now_us)
+{
+    const uint8_t *p = bytes;
+    struct lease_message l;
+    int rv;
+
+    if (len < MESSAGE_LEASE_BYTES || len % MESSAGE_LEASE_BYTES != 0 ||
+        lease_message_decode(p, MESSAGE_LEASE_BYTES, &l) != 0) {
+        return ERR_CORRUPT;
+    }
+    if (t->closed || now_us >= t->opens_us || l.term != t->term) {
+        return ERR_NOT_LEADER;
+    }
+    set_doubt(t, l.index != 0);
+    for (size_t at = MESSAGE_LEASE_BYTES; at < len; at += MESSAGE_LEASE_BYTES) {
+        rv = lease_message_decode(p + at, MESSAGE_LEASE_BYTES, &l);
+        if (rv == 0) {
+            rv = take_one(t, &l, now_us);
+        }
+        if (rv != 0) {
+            set_doubt(t, true);
+            return rv; /* it opens when all has run out */
+        }
+    }
+    t->opens_us = now_us;
+    t->known = true;
+    return 0;
+}
+
+uint64_t lease_table_holder(const struct lease_table *t, const struct uuid *db,
+                            uint64_t now_us)
+{
+    const struct lease *lease = find(t, db);
+
+    return lease == NULL || !is_held(lease, now_us) ? 0 : lease->holder;
+}

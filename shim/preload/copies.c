@@ -1,0 +1,284 @@
+/* libmarmot.so works with one copy of SQLite, which is all that most programs
+ * have. A further one gets a copy of the library, from memory. */
+#include "shim/preload/copies.h"
+
+#include <dlfcn.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <pthread.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/auxv.h>
+#include <sys/mman.h>
+#include <sys/sendfile.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "shim/lookup.h"
+#include "vfs/client/guest_settings.h"
+
+#define LIBRARY "libmarmot.so"
+#define ENTRY "sqlite3_marmot_init"
+/* No file can be there: opening it gives SQLite's own "unable to open". */
+#define NOWHERE "/dev/null/libmarmot.so could not be loaded"
+
+/* The few codes and types of sqlite3.h that are needed; including it would
+ * declare functions that are looked up instead. */
+enum { SQLITE_OK = 0, SQLITE_WARNING = 28 };
+
+struct copy {
+    const void *module; /* where it is loaded; NULL: a free place */
+    pthread_once_t once;
+    bool registered;
+    int (*make_default)(int);
+    void *below; /* SQLite's own default VFS */
+
+    int (*open)(const char *, struct sqlite3 **);
+    int (*open16)(const void *, struct sqlite3 **);
+    int (*open_v2)(const char *, struct sqlite3 **, int, const char *);
+    int (*enable)(struct sqlite3 *, int);
+    int (*load)(struct sqlite3 *, const char *, const char *, char **);
+    int (*close)(struct sqlite3 *);
+    void (*free)(void *);
+    void (*log)(int, const char *, ...);
+    void *(*vfs_find)(const char *);
+    struct copy_calls calls;
+    bool ready; /* All of the above is final. Accessed atomically. */
+};
+
+static struct copy copies[COPIES_MAX] = {
+    [0 ... COPIES_MAX - 1] = {.once = PTHREAD_ONCE_INIT}};
+static _Thread_local struct copy *beginning;
+
+/* ---- the library --------------------------------------------------------- */
+
+const struct guest_settings *marmot_preload_settings(void)
+{
+    return guest_settings_at_load();
+}
+
+/* A file that the loader takes for another library than the one in `path`,
+ * whose place it takes. Returns a descriptor to be closed afterwards. */
+static int duplicate(char path[PATH_MAX], int number)
+{
+    int from = open(path, O_RDONLY | O_CLOEXEC);
+    int to = memfd_create(LIBRARY, MFD_CLOEXEC);
+    struct stat st;
+    bool good = from >= 0 && to >= 0 && fstat(from, &st) == 0;
+
+    while (good && st.st_size > 0) {
+        ssize_t n = sendfile(to, from, NULL, (size_t)st.st_size);
+        good = n > 0;
+        st.st_size -= n;
+    }
+    close(from);
+    if (!good) {
+        close(to);
+        return -1;
+    }
+    /* The loader also compares names, and the descriptor may be the same. */
+    snprintf(path, PATH_MAX, "/proc/self/fd/%.*s%d", 2 * number,
+             "./././././././", to);
+    return to;
+}
+
+/* The extension has been loaded from `path`: make its VFS the default. */
+static bool take_over(struct copy *c, const char *path)
+{
+    void *library = dlopen(path, RTLD_NOLOAD | RTLD_NOW);
+
+    c->below = c->vfs_find(NULL);
+    c->calls.results = lookup_in(library, GUEST_RESULTS_SYMBOL);
+    *(void **)&c->make_default = lookup_in(library, "marmot_register");
+    return c->make_default != NULL && c->make_default(1) == SQLITE_OK;
+}
+
+static void load_extension(struct copy *c, const char *path)
+{
+    struct sqlite3 *db = NULL;
+    char *message = NULL;
+    int rc = c->open(":memory:", &db);
+
+    if (rc == SQLITE_OK) {
+        c->enable(db, 1);
+        rc = c->load(db, path, ENTRY, &message);
+    }
+    c->registered = rc == SQLITE_OK && take_over(c, path);
+    if (!c->registered) {
+        c->log(SQLITE_WARNING, "marmot: cannot load %s: %s", path,
+               message != NULL ? message : "no reason given");
+    }
+    c->free(message);
+    c->close(db);
+}
+
+static void find_functions(struct copy *c)
+{
+    const struct {
+        const char *name;
+        void *to;
+    } all[] = {
+        {"sqlite3_open", &c->open},
+        {"sqlite3_open16", &c->open16},
+        {"sqlite3_open_v2", &c->open_v2},
+        {"sqlite3_enable_load_extension", &c->enable},
+        {"sqlite3_load_extension", &c->load},
+        {"sqlite3_close", &c->close},
+        {"sqlite3_free", &c->free},
+        {"sqlite3_log", &c->log},
+        {"sqlite3_vfs_find", &c->vfs_find},
+        {"sqlite3_step", &c->calls.step},
+        {"sqlite3_exec", &c->calls.exec},
+        {"sqlite3_get_table", &c->calls.get_table},
+        {"sqlite3_blob_open", &c->calls.blob_open},
+    };
+    void *module = lookup_module(c->module);
+
+    for (size_t i = 0; module != NULL && i < sizeof all / sizeof all[0]; i++) {
+        *(void **)all[i].to = lookup_in(module, all[i].name);
+    }
+}
+
+static void begin(void)
+{
+    struct copy *c = beginning;
+    int number = copy_number(c);
+    char path[PATH_MAX];
+    int file = -1;
+
+    find_functions(c);
+    if (getauxval(AT_SECURE) != 0 || c->open == NULL || c->enable == NULL ||
+        c->load == NULL || c->close == NULL || c->free == NULL ||
+        c->log == NULL || c->vfs_find == NULL ||
+        lookup_beside(LIBRARY, path, sizeof path) != 0) {
+        return;
+    }
+    if (number > 0) {
+        file = duplicate(path, number);
+    }
+    load_extension(c, path);
+    if (file >= 0) {
+        close(file);
+    }
+}
+
+/* ---- statements ---------------------------------------------------------- */
+
+/* The start of struct sqlite3_vfs. */
+struct vfs_head {
+    int version, file_size, path_max;
+    const struct vfs_head *next;
+};
+
+static bool has_vfs(const struct copy *c, const void *vfs)
+{
+    const struct vfs_head *v = c->vfs_find == NULL ? NULL : c->vfs_find(NULL);
+
+    while (v != NULL && v != vfs) {
+        v = v->next;
+    }
+    return v != NULL;
+}
+
+/* While a copy is being prepared, its own statements already arrive here. */
+const struct copy_calls *copy_calls_by_vfs(const void *vfs)
+{
+    for (int i = 0; vfs != NULL && i < COPIES_MAX; i++) {
+        const struct copy *c = &copies[i];
+        if ((c == beginning || __atomic_load_n(&c->ready, __ATOMIC_ACQUIRE)) &&
+            has_vfs(c, vfs)) {
+            return &c->calls;
+        }
+    }
+    return NULL;
+}
+
+void copy_calls_by_caller(const void *caller, struct copy_calls *calls)
+{
+    *(void **)&calls->step = lookup_sqlite("sqlite3_step", caller);
+    *(void **)&calls->exec = lookup_sqlite("sqlite3_exec", caller);
+    *(void **)&calls->get_table = lookup_sqlite("sqlite3_get_table", caller);
+    *(void **)&calls->blob_open = lookup_sqlite("sqlite3_blob_open", caller);
+    calls->results = NULL;
+}
+
+struct copy *copy_bypassed(struct copy *c)
+{
+    copy_prepare(c);
+    if (c->calls.results != NULL) {
+        c->calls.results->bypassed();
+    }
+    return c;
+}
+
+/* ---- opening ------------------------------------------------------------- */
+
+struct copy *copy_of(const void *function)
+{
+    const void *module = lookup_base(function);
+
+    for (int i = 0; module != NULL && i < COPIES_MAX; i++) {
+        const void *there = NULL;
+        if (__atomic_compare_exchange_n(&copies[i].module, &there, module,
+                                        false, __ATOMIC_SEQ_CST,
+                                        __ATOMIC_SEQ_CST) ||
+            there == module) {
+            return &copies[i];
+        }
+    }
+    return NULL;
+}
+
+struct copy *copy_at(int number)
+{
+    return &copies[number];
+}
+
+int copy_number(const struct copy *c)
+{
+    return (int)(c - copies);
+}
+
+void copy_prepare(struct copy *c)
+{
+    if (beginning != NULL) {
+        return; /* what loading the extension opens */
+    }
+    beginning = c;
+    pthread_once(&c->once, begin);
+    __atomic_store_n(&c->ready, true, __ATOMIC_RELEASE);
+    /* SQLite has put its own default back since: sqlite3_shutdown(). Another
+     * VFS is the program's choice. */
+    if (c->registered && c->vfs_find(NULL) == c->below) {
+        c->make_default(1);
+    }
+    beginning = NULL;
+}
+
+/* False: the program may not open its database, for want of the VFS. */
+static bool may_open(struct copy *c)
+{
+    copy_prepare(c);
+    return c->registered || beginning != NULL || !guest_settings_require();
+}
+
+int copy_open(struct copy *c, const char *name, struct sqlite3 **db)
+{
+    name = may_open(c) ? name : NOWHERE;
+    return c->open(name, db);
+}
+
+int copy_open16(struct copy *c, const void *name, struct sqlite3 **db)
+{
+    return may_open(c) ? c->open16(name, db) : c->open(NOWHERE, db);
+}
+
+/* A program that names a VFS gets that one. */
+int copy_open_v2(struct copy *c, const char *name, struct sqlite3 **db,
+                 int flags, const char *vfs)
+{
+    name = may_open(c) || vfs != NULL ? name : NOWHERE;
+    return c->open_v2(name, db, flags, vfs);
+}

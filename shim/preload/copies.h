@@ -1,0 +1,61 @@
+/* The copies of SQLite in this process: each has a list of VFSs of its own.
+ *
+ * The first time that the program opens a database through a copy, libmarmot.so
+ * (from the folder of this library) is loaded into it as an extension, and its
+ * VFS is made the default. Each later time the default is looked at again:
+ * sqlite3_shutdown() takes it away. A copy that was seen stays loaded. */
+#ifndef SHIM_COPIES_H
+#define SHIM_COPIES_H
+
+#include "vfs/chain/guest_results.h"
+
+#define COPIES_MAX 4
+
+struct sqlite3;
+struct sqlite3_blob;
+struct copy;
+
+typedef int row_fn(void *arg, int count, char **values, char **names);
+typedef int exec_fn(struct sqlite3 *db, const char *sql, row_fn *row, void *arg,
+                    char **message);
+typedef int get_table_fn(struct sqlite3 *db, const char *sql, char ***table,
+                         int *rows, int *columns, char **message);
+typedef int blob_open_fn(struct sqlite3 *db, const char *schema,
+                         const char *table, const char *column, long long row,
+                         int writable, struct sqlite3_blob **blob);
+
+/* The functions of one copy that statements.c interposes. */
+struct copy_calls {
+    step_fn *step;
+    exec_fn *exec;
+    get_table_fn *get_table;
+    blob_open_fn *blob_open;
+    const struct guest_results *results; /* NULL without libmarmot.so. */
+};
+
+/* The copy that this function of SQLite belongs to; NULL: one too many. */
+struct copy *copy_of(const void *function);
+
+/* They are numbered from 0 in the order in which they were seen. */
+struct copy *copy_at(int number);
+int copy_number(const struct copy *copy);
+
+/* Have the VFS in it before anything is opened; it initialises SQLite. */
+void copy_prepare(struct copy *copy);
+
+/* Prepares the copy for code that calls it without going through statements.c.
+ * Its connections then do not take part in group commit. Returns `copy`. */
+struct copy *copy_bypassed(struct copy *copy);
+
+/* Returns the functions of the copy in which `vfs` is registered, or NULL. */
+const struct copy_calls *copy_calls_by_vfs(const void *vfs);
+/* Looks up the functions that the code at `caller` is linked to. */
+void copy_calls_by_caller(const void *caller, struct copy_calls *calls);
+
+/* The functions of SQLite that these are named after. */
+int copy_open(struct copy *copy, const char *name, struct sqlite3 **db);
+int copy_open16(struct copy *copy, const void *name, struct sqlite3 **db);
+int copy_open_v2(struct copy *copy, const char *name, struct sqlite3 **db,
+                 int flags, const char *vfs);
+
+#endif

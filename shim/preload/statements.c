@@ -1,0 +1,129 @@
+/* LD_PRELOAD: routes the calls that return query results through libmarmot.so,
+ * which may have to hold a result back (vfs/chain/guest_results.h).
+ *
+ * A process can have several copies of SQLite, and each call must reach the
+ * copy that owns the connection. The caller's address does not identify that
+ * copy, because an extension calls through a table of pointers. Instead, the
+ * first member of a connection points to its VFS, and each copy has its own
+ * list of those. If no copy matches, the call goes where it would have gone
+ * without this library. */
+#include <stddef.h>
+#include <string.h>
+
+#include "shim/lookup.h"
+#include "shim/preload/copies.h"
+
+#define EXPORT __attribute__((visibility("default")))
+#define CALLER __builtin_return_address(0)
+
+enum { SQLITE_OK = 0, SQLITE_MISUSE = 21 };
+
+EXPORT step_fn sqlite3_step;
+EXPORT exec_fn sqlite3_exec;
+EXPORT get_table_fn sqlite3_get_table;
+EXPORT blob_open_fn sqlite3_blob_open;
+
+/* Returns the connection of a statement, or the VFS of a connection. Both have
+ * been the first member since SQLite 3.5. */
+static const void *first_member(const void *object)
+{
+    const void *member = NULL;
+
+    if (object != NULL) {
+        memcpy(&member, object, sizeof member);
+    }
+    return member;
+}
+
+/* Returns the functions for a connection. If it belongs to no known copy, they
+ * are looked up into *unknown. */
+static const struct copy_calls *calls_for(const void *connection,
+                                          const void *caller,
+                                          struct copy_calls *unknown)
+{
+    static _Thread_local struct {
+        const void *vfs;
+        const struct copy_calls *calls;
+    } last __attribute__((tls_model("initial-exec")));
+    const void *vfs = first_member(connection);
+
+    if (vfs != last.vfs || last.calls == NULL) {
+        last.calls = copy_calls_by_vfs(vfs);
+        last.vfs = vfs;
+    }
+    if (last.calls != NULL) {
+        return last.calls;
+    }
+    copy_calls_by_caller(caller, unknown);
+    return unknown;
+}
+
+int sqlite3_step(struct sqlite3_stmt *statement)
+{
+    struct copy_calls unknown;
+    const struct copy_calls *c =
+        calls_for(first_member(statement), CALLER, &unknown);
+
+    if (c->step == NULL) {
+        return SQLITE_MISUSE;
+    }
+    return c->results != NULL ? c->results->step(c->step, statement)
+                              : c->step(statement);
+}
+
+static int before_read(const struct copy_calls *c, struct sqlite3 *db,
+                       char **message)
+{
+    return c->results != NULL ? c->results->before_read(c->step, db, message)
+                              : SQLITE_OK;
+}
+
+int sqlite3_exec(struct sqlite3 *db, const char *sql, row_fn *row, void *arg,
+                 char **message)
+{
+    struct copy_calls unknown;
+    const struct copy_calls *c = calls_for(db, CALLER, &unknown);
+    int rc;
+
+    if (c->results != NULL && row == NULL &&
+        c->results->exec(c->step, db, sql, message, &rc)) {
+        return rc;
+    }
+    rc = c->exec == NULL ? SQLITE_MISUSE : before_read(c, db, message);
+    return rc == SQLITE_OK ? c->exec(db, sql, row, arg, message) : rc;
+}
+
+int sqlite3_get_table(struct sqlite3 *db, const char *sql, char ***table,
+                      int *rows, int *columns, char **message)
+{
+    struct copy_calls unknown;
+    const struct copy_calls *c = calls_for(db, CALLER, &unknown);
+    int rc = c->get_table == NULL ? SQLITE_MISUSE : before_read(c, db, message);
+
+    if (rc == SQLITE_OK) {
+        return c->get_table(db, sql, table, rows, columns, message);
+    }
+    *table = NULL;
+    if (rows != NULL) {
+        *rows = 0;
+    }
+    if (columns != NULL) {
+        *columns = 0;
+    }
+    return rc;
+}
+
+int sqlite3_blob_open(struct sqlite3 *db, const char *schema, const char *table,
+                      const char *column, long long row, int writable,
+                      struct sqlite3_blob **blob)
+{
+    struct copy_calls unknown;
+    const struct copy_calls *c = calls_for(db, CALLER, &unknown);
+    int rc = c->blob_open == NULL ? SQLITE_MISUSE : before_read(c, db, NULL);
+
+    if (rc != SQLITE_OK) {
+        *blob = NULL;
+        return rc;
+    }
+    return c->blob_open(db, schema, table, column, row, writable, blob);
+}

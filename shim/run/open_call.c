@@ -1,0 +1,241 @@
+#include "shim/run/open_call.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "shim/run/caller.h"
+#include "shim/run/program.h"
+#include "shim/run/reply.h"
+#include "shim/run/run.h"
+#include "shim/run/served.h"
+#include "shim/syscall/guest_door.h"
+#include "vfs/shared/managed.h"
+#include "vfs/shared/path.h"
+#include "vfs/shared/slot_word.h"
+
+static pthread_mutex_t opening = PTHREAD_MUTEX_INITIALIZER;
+
+static bool ends_in(const char *name, const char *end)
+{
+    size_t n = strlen(name), e = strlen(end);
+
+    return n > e && strcmp(name + n - e, end) == 0;
+}
+
+static bool is_socket(const char *name)
+{
+    struct stat st;
+
+    return stat(name, &st) == 0 && S_ISSOCK(st.st_mode);
+}
+
+/* May the file at `path` be a new database in a folder that a node keeps? */
+static bool may_be_kept(const char *path)
+{
+    char name[PATH_MAX + 16];
+    const char *slash = strrchr(path, '/');
+    struct stat st;
+
+    snprintf(name, sizeof name, "%.*s/" FOLDER_SOCKET, (int)(slash - path),
+             path);
+    return is_socket(name) && (stat(path, &st) != 0 || st.st_size == 0);
+}
+
+/* Which database does the file belong to that is opened as `name`, and as what?
+ * False: none that is managed. */
+static bool belongs(const char *name, char base[PATH_MAX], enum region *region)
+{
+    char marker[PATH_MAX + 16];
+    char *path;
+    size_t len = strlen(name);
+    bool journal = ends_in(name, "-journal");
+
+    *region = ends_in(name, "-wal")   ? REGION_WAL
+              : ends_in(name, "-shm") ? REGION_SHM
+                                      : REGION_MAIN;
+    if ((journal || *region != REGION_MAIN) && managed_is_misnamed(name)) {
+        *region = REGION_MAIN;
+    } else if (journal) {
+        return false;
+    }
+    snprintf(marker, sizeof marker, "%.*s",
+             (int)(*region == REGION_MAIN ? len : len - 4), name);
+    path = path_resolve(marker);
+    if (path == NULL || path[0] != '/' || strlen(path) >= PATH_MAX) {
+        free(path);
+        return false;
+    }
+    snprintf(base, PATH_MAX, "%s", path);
+    free(path);
+    snprintf(marker, sizeof marker, "%s-marmot", base);
+    return is_socket(marker) || managed_claim_applies(base) ||
+           (*region == REGION_MAIN && may_be_kept(base));
+}
+
+/* Each file's first descriptor is kept: others may be using it just now. */
+static bool keeps(struct use *u, int *place, int fd, const struct stat *file)
+{
+    if (served_is_file(*place, file)) {
+        return false;
+    }
+    served_replace(u, place, fd);
+    return true;
+}
+
+/* An open() or openat() that was stopped. */
+struct open_request {
+    char name[PATH_MAX]; /* An absolute path under the caller's root. */
+    int flags;
+    mode_t mode;
+    struct caller caller;
+    char base[PATH_MAX]; /* The database that the file belongs to. */
+    enum region region;
+};
+
+/* Returns a descriptor or -errno. `opening` also protects the umask. */
+static int open_as_caller(const struct open_request *r)
+{
+    char path[PATH_MAX + 8];
+    int fd;
+
+    /* Not r->name: through /proc/self it could reach one of our descriptors. */
+    snprintf(path, sizeof path, "%s%s", r->base,
+             r->region == REGION_WAL   ? "-wal"
+             : r->region == REGION_SHM ? "-shm"
+                                       : "");
+    if (!caller_enter(&r->caller)) {
+        return -EACCES;
+    }
+    umask(r->caller.umask);
+    fd = open(path, r->flags | O_CLOEXEC | O_NOCTTY, r->mode);
+    fd = fd < 0 ? -errno : fd;
+    caller_leave(&r->caller);
+    return fd;
+}
+
+/* Give the program the descriptor `fd`, which is taken. */
+static int give_file(const struct seccomp_notif *call, struct use *u,
+                     const struct open_request *r, int fd)
+{
+    int *place = r->region == REGION_WAL   ? &u->wal
+                 : r->region == REGION_SHM ? &u->shm
+                                           : &u->main;
+    int number = reply_free_number(call, r->region);
+    struct stat st;
+    bool kept;
+    int rc;
+
+    if (number < 0 || fstat(fd, &st) != 0) {
+        close(fd);
+        return -EMFILE;
+    }
+    if (r->region == REGION_MAIN) {
+        guest_door_identify(u->door, &st);
+    }
+    served_give(u, number, &st);
+    kept = keeps(u, place, fd, &st);
+    rc = reply_lend(call, fd, number, (uint32_t)r->flags & O_CLOEXEC, true);
+    if (!kept) {
+        close(fd);
+    }
+    return rc == 0 ? 0 : -EMFILE;
+}
+
+/* Returns 0 if the call has been answered, or -errno. */
+static int open_managed(const struct seccomp_notif *call,
+                        const struct open_request *r)
+{
+    pid_t pid = program_of((pid_t)call->pid);
+    int fd = reply_is_awaited(call) ? open_as_caller(r) : -ESRCH;
+    struct use *u;
+    int rc;
+
+    if (fd < 0) {
+        return fd;
+    }
+    u = served_open(pid, r->base, &r->caller);
+    if (u == NULL) {
+        close(fd);
+        return -EMFILE;
+    }
+    rc = give_file(call, u, r, fd);
+    served_done(u);
+    return rc;
+}
+
+/* May only be read: it belongs to a node that is not there, or MARMOT_REQUIRE=1
+ * asks for one. SQLite then opens it for reading. */
+static bool is_refused(const char *path)
+{
+    static const char magic[] = "SQLite format 3";
+    const char *require = getenv("MARMOT_REQUIRE");
+    char head[sizeof magic] = "";
+    int fd;
+
+    if (managed_is_marked(path)) {
+        return true;
+    }
+    if (require == NULL || strcmp(require, "1") != 0) {
+        return false;
+    }
+    fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    if (fd >= 0) {
+        (void)!read(fd, head, sizeof head);
+        close(fd);
+    }
+    return memcmp(head, magic, sizeof magic) == 0;
+}
+
+/* Returns DOOR_DONE for a file of a managed database, DOOR_PASS for any other
+ * file, or -errno. If the supervisor cannot act as the caller, the call passes,
+ * and the node's locks keep the program from writing. */
+static int classify(struct open_request *r)
+{
+    int what = DOOR_DONE;
+
+    if (!caller_enter(&r->caller) &&
+        !(r->caller.root >= 0 && caller_share_root(&r->caller, r->name) &&
+          caller_enter(&r->caller))) {
+        return DOOR_PASS;
+    }
+    if (!belongs(r->name, r->base, &r->region)) {
+        what = r->region == REGION_MAIN && is_refused(r->name) ? -EACCES
+                                                               : DOOR_PASS;
+    }
+    caller_leave(&r->caller);
+    return what;
+}
+
+void open_call_answer(const struct seccomp_notif *call, int folder,
+                      uint64_t name_at, int flags, int mode)
+{
+    struct open_request r = {.flags = flags, .mode = (mode_t)mode};
+    pid_t tid = (pid_t)call->pid;
+    char said[PATH_MAX];
+    int what;
+
+    if (!program_read_text(tid, name_at, said, sizeof said) ||
+        !program_name(tid, folder, said, r.name, sizeof r.name) ||
+        !caller_init(&r.caller, tid)) {
+        reply_with(call, DOOR_PASS, 0);
+        return;
+    }
+    what = classify(&r);
+    if (what == DOOR_DONE) {
+        supervisor_may_wait();
+        pthread_mutex_lock(&opening);
+        what = open_managed(call, &r);
+        pthread_mutex_unlock(&opening);
+    }
+    if (what != DOOR_DONE) {
+        reply_with(call, what, 0);
+    }
+    caller_close(&r.caller);
+}

@@ -1,0 +1,329 @@
+#include "shim/run/run.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <sys/signalfd.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "shim/run/caller.h"
+#include "shim/run/program.h"
+
+enum { CANNOT_RUN = 126, NOT_FOUND = 127 };
+
+static int complain(const char *what, const char *why)
+{
+    fprintf(stderr, "marmot: %s: %s\n", what, why);
+    return CANNOT_RUN;
+}
+
+/* ---- descriptors --------------------------------------------------------- */
+
+static void close_between(int after, int before)
+{
+    if (after + 1 < before) {
+        close_range((unsigned)after + 1, (unsigned)before - 1, 0);
+    }
+}
+
+void keep_descriptors(int *one, int *other, int errors)
+{
+    enum { FROM = 3 };
+    int a = fcntl(*one, F_DUPFD_CLOEXEC, FROM);
+    int b = fcntl(*other, F_DUPFD_CLOEXEC, FROM);
+
+    if (a < 0 || b < 0) {
+        return; /* there is none left: then nothing is let go */
+    }
+    *one = a;
+    *other = b;
+    close_between(-1, errors < 0 ? FROM : errors);
+    close_between(FROM - 1, a < b ? a : b);
+    close_between(a < b ? a : b, a < b ? b : a);
+    close_range((unsigned)(a < b ? b : a) + 1, ~0u, 0);
+}
+
+/* ---- a descriptor from one process to another ---------------------------- */
+
+union passed {
+    struct cmsghdr head;
+    char bytes[CMSG_SPACE(sizeof(int))];
+};
+
+static int give(int socket, int fd)
+{
+    union passed control = {.head = {.cmsg_len = CMSG_LEN(sizeof fd),
+                                     .cmsg_level = SOL_SOCKET,
+                                     .cmsg_type = SCM_RIGHTS}};
+    char byte = 0;
+    struct iovec iov = {&byte, 1};
+    struct msghdr m = {.msg_iov = &iov,
+                       .msg_iovlen = 1,
+                       .msg_control = control.bytes,
+                       .msg_controllen = sizeof control.bytes};
+
+    memcpy(CMSG_DATA(&control.head), &fd, sizeof fd);
+    return sendmsg(socket, &m, MSG_NOSIGNAL) == 1 ? 0 : -1;
+}
+
+static int take(int socket)
+{
+    union passed control;
+    char byte;
+    struct iovec iov = {&byte, 1};
+    struct msghdr m = {.msg_iov = &iov,
+                       .msg_iovlen = 1,
+                       .msg_control = control.bytes,
+                       .msg_controllen = sizeof control.bytes};
+    int fd = -1;
+
+    if (recvmsg(socket, &m, MSG_CMSG_CLOEXEC) == 1 &&
+        CMSG_FIRSTHDR(&m) != NULL) {
+        memcpy(&fd, CMSG_DATA(CMSG_FIRSTHDR(&m)), sizeof fd);
+    }
+    return fd;
+}
+
+/* ---- the program --------------------------------------------------------- */
+
+static const char *why_not(int err)
+{
+    switch (err) {
+    case EPERM:
+        return "its system calls or its memory may not be looked at here "
+               "(seccomp, process_vm_readv); started with LD_PRELOAD instead, "
+               "all programs that call libc are reached";
+    case EBUSY:
+        return "it would run under another supervisor of system calls "
+               "(seccomp), and there can be only one; started with LD_PRELOAD "
+               "instead, all programs that call libc are reached";
+    case EINVAL:
+    case ENOSYS:
+        return "this kernel cannot stop its system calls: Linux 5.19 or newer "
+               "is needed; started with LD_PRELOAD instead, all programs that "
+               "call libc are reached";
+    default:
+        return strerror(err);
+    }
+}
+
+/* In the child: never returns. `socket` leads to the supervisor. */
+static _Noreturn void become(char *const argv[], int socket, pid_t parent,
+                             const struct regions *regions,
+                             const sigset_t *signals)
+{
+    char byte;
+    int listener;
+
+    prctl(PR_SET_PDEATHSIG, SIGKILL);
+    if (getppid() != parent) {
+        _exit(CANNOT_RUN);
+    }
+    listener = filter_install(regions);
+    if (listener < 0) {
+        _exit(complain(argv[0], why_not(-listener)));
+    }
+    if (give(socket, listener) != 0 || read(socket, &byte, 1) != 1) {
+        _exit(CANNOT_RUN);
+    }
+    close(listener);
+    close(socket);
+    sigprocmask(SIG_SETMASK, signals, NULL);
+    execvp(argv[0], argv);
+    complain(argv[0], strerror(errno));
+    _exit(errno == ENOENT ? NOT_FOUND : CANNOT_RUN);
+}
+
+/* ---- the supervisor ------------------------------------------------------ */
+
+static void tell(int news, int what, int value)
+{
+    struct news n = {(unsigned)what, value};
+
+    (void)!write(news, &n, sizeof n);
+}
+
+/* A container or the host may forbid it. */
+static bool can_read(pid_t program)
+{
+    static const int mark = 7; /* the same in the child */
+    int seen = 0;
+
+    return program_read(program, (uint64_t)(uintptr_t)&mark, &seen,
+                        sizeof seen) &&
+           seen == mark;
+}
+
+static _Noreturn void begin(char *const argv[], int news,
+                            const struct regions *regions,
+                            const sigset_t *signals, struct served *served)
+{
+    int sockets[2], listener, status;
+    pid_t parent = getpid(), program;
+
+    prctl(PR_SET_CHILD_SUBREAPER, 1);
+    if (!caller_setup()) {
+        (void)complain(argv[0], "cannot read /proc/self: mount /proc");
+        tell(news, NEWS_ENDED, CANNOT_RUN << 8);
+        _exit(0);
+    }
+    if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, sockets) != 0) {
+        _exit(complain(argv[0], strerror(errno)));
+    }
+    program = fork();
+    if (program == 0) {
+        close(sockets[0]);
+        become(argv, sockets[1], parent, regions, signals);
+    }
+    close(sockets[1]);
+    tell(news, NEWS_BEGUN, program);
+    listener = program < 0 ? -1 : take(sockets[0]);
+    if (listener >= 0 && !can_read(program)) {
+        (void)complain(argv[0], why_not(EPERM));
+        close(sockets[0]); /* it waits for a word */
+        listener = -1;
+    }
+    if (listener < 0) {
+        status = CANNOT_RUN << 8;
+        waitpid(program, &status, 0);
+        tell(news, NEWS_ENDED, status);
+        _exit(0);
+    }
+    (void)!write(sockets[0], "", 1);
+    close(sockets[0]);
+    supervise(listener, regions, program, news, served);
+}
+
+/* ---- the front ----------------------------------------------------------- */
+
+/* As the program stopped: whoever waits for us sees the same. */
+static void stop_like(int status)
+{
+    int signal_number = WSTOPSIG(status);
+    sigset_t one;
+
+    if (signal_number == SIGSTOP) {
+        raise(SIGSTOP);
+        return;
+    }
+    sigemptyset(&one);
+    sigaddset(&one, signal_number);
+    signal(signal_number, SIG_DFL);
+    raise(signal_number);
+    sigprocmask(SIG_UNBLOCK, &one, NULL);
+    sigprocmask(SIG_BLOCK, &one, NULL);
+}
+
+static int end_like(int status)
+{
+    const struct rlimit no_core = {0, 0};
+    sigset_t all;
+
+    if (WIFEXITED(status)) {
+        return WEXITSTATUS(status);
+    }
+    setrlimit(RLIMIT_CORE, &no_core);
+    signal(WTERMSIG(status), SIG_DFL);
+    raise(WTERMSIG(status));
+    sigfillset(&all);
+    sigprocmask(SIG_UNBLOCK, &all, NULL);
+    return 128 + WTERMSIG(status);
+}
+
+/* What the terminal sends to the process group has reached the program. */
+static void pass_on(int signals, pid_t program)
+{
+    struct signalfd_siginfo s;
+
+    while (read(signals, &s, sizeof s) == (ssize_t)sizeof s) {
+        if (s.ssi_code <= 0 && s.ssi_signo != SIGCHLD && program > 0) {
+            kill(program, (int)s.ssi_signo);
+        }
+    }
+}
+
+/* The supervisor was killed, and the program with it (PR_SET_PDEATHSIG). */
+static int end_all(const struct served *served)
+{
+    for (int i = 0; i < SERVED_MAX; i++) {
+        if (served->pids[i] > 0) {
+            kill(served->pids[i], SIGKILL);
+        }
+    }
+    return end_like(SIGKILL);
+}
+
+static int follow(int news, int signals, const struct served *served)
+{
+    struct pollfd p[] = {{.fd = news, .events = POLLIN},
+                         {.fd = signals, .events = POLLIN}};
+    pid_t program = 0;
+    struct news n;
+
+    for (;;) {
+        if (poll(p, 2, -1) < 0) {
+            continue;
+        }
+        if (p[1].revents != 0) {
+            pass_on(signals, program);
+        }
+        if (p[0].revents == 0) {
+            continue;
+        }
+        if (read(news, &n, sizeof n) != (ssize_t)sizeof n) {
+            return end_all(served);
+        }
+        if (n.what == NEWS_BEGUN) {
+            program = n.value;
+        } else if (n.what == NEWS_STOPPED) {
+            stop_like(n.value);
+        } else {
+            return end_like(n.value);
+        }
+    }
+}
+
+__attribute__((visibility("default"))) int marmot_preload_run(
+    char *const argv[]);
+
+int marmot_preload_run(char *const argv[])
+{
+    struct served *served = mmap(NULL, sizeof *served, PROT_READ | PROT_WRITE,
+                                 MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    struct regions regions;
+    sigset_t all, before;
+    int news[2], signals;
+    pid_t supervisor;
+
+    if (!filter_regions(&regions)) {
+        return complain(argv[0],
+                        "needs 64 descriptors at the least: ulimit -n");
+    }
+    sigfillset(&all);
+    sigprocmask(SIG_BLOCK, &all, &before);
+    signals = signalfd(-1, &all, SFD_CLOEXEC | SFD_NONBLOCK);
+    if (served == MAP_FAILED || signals < 0 || pipe2(news, O_CLOEXEC) != 0) {
+        return complain(argv[0], strerror(errno));
+    }
+    supervisor = fork();
+    if (supervisor == 0) {
+        close(signals);
+        close(news[0]);
+        begin(argv, news[1], &regions, &before, served);
+    }
+    if (supervisor < 0) {
+        return complain(argv[0], strerror(errno));
+    }
+    keep_descriptors(&news[0], &signals, -1);
+    return follow(news[0], signals, served);
+}

@@ -1,0 +1,359 @@
+#include "shim/run/served.h"
+
+#include <limits.h>
+#include <poll.h>
+#include <pthread.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/eventfd.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include "shim/run/program.h"
+
+static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER; /* for all below */
+static struct use *uses;
+static struct served *all;
+static int news;
+
+/* Which descriptors have been given to programs, and what they were. */
+static struct given {
+    struct use *use;
+    dev_t dev;
+    ino_t inode;
+    struct given *next;
+} * given[NUMBERS_MAX];
+
+/* What this thread has found last. Somebody reads one row after the other. */
+static unsigned age = 1; /* older ones are wrong */
+static _Thread_local struct {
+    unsigned age;
+    pid_t tid;
+    int fd;
+    struct use *use;
+} last;
+
+void served_begin(struct served *served)
+{
+    all = served;
+    news = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+}
+
+int served_news(void)
+{
+    uint64_t seen;
+
+    (void)!read(news, &seen, sizeof seen);
+    return news;
+}
+
+void served_changed(void)
+{
+    uint64_t one = 1;
+
+    (void)!write(news, &one, sizeof one);
+}
+
+/* One place for each use; who has several may be ended several times. */
+static pid_t *place_of(pid_t pid)
+{
+    for (int i = 0; i < SERVED_MAX; i++) {
+        if (all->pids[i] == pid) {
+            return &all->pids[i];
+        }
+    }
+    return NULL;
+}
+
+static void close_use(struct use *u)
+{
+    const int fds[] = {u->main, u->shm, u->wal, u->pidfd};
+    pid_t *place = place_of(u->pid);
+
+    if (u->door != NULL) {
+        guest_door_free(u->door); /* the node sees the session end */
+    }
+    for (size_t i = 0; i < sizeof fds / sizeof fds[0]; i++) {
+        if (fds[i] >= 0) {
+            close(fds[i]);
+        }
+    }
+    for (unsigned i = 0; i < u->olds; i++) {
+        close(u->old[i]);
+    }
+    if (place != NULL) {
+        *place = 0;
+    }
+    caller_close(&u->caller);
+    free(u->old);
+    free(u);
+}
+
+static struct guest_door *new_door(const char *path, const struct caller *c)
+{
+    struct guest_door *door;
+    struct stat st;
+
+    if (!caller_enter(c)) {
+        return NULL;
+    }
+    if (stat(path, &st) != 0) {
+        memset(&st, 0, sizeof st); /* it is about to be made */
+    }
+    door = guest_door_new(path, &st);
+    caller_leave(c);
+    return door;
+}
+
+static struct use *make(pid_t pid, const char *path, const struct caller *c)
+{
+    struct use *u = calloc(1, sizeof *u);
+    pid_t *place = place_of(0);
+
+    if (u == NULL || place == NULL || !caller_copy(&u->caller, c)) {
+        free(u);
+        return NULL;
+    }
+    u->pidfd = (int)syscall(SYS_pidfd_open, pid, 0);
+    u->main = u->shm = u->wal = -1;
+    u->door = new_door(path, c);
+    if (u->pidfd < 0 || u->door == NULL) {
+        close_use(u);
+        return NULL;
+    }
+    u->pid = pid;
+    guest_door_serve(u->door, pid);
+    *place = pid;
+    u->next = uses;
+    uses = u;
+    served_changed();
+    return u;
+}
+
+static struct use *find_or_make(pid_t pid, const char *path,
+                                const struct caller *c)
+{
+    struct use *u = uses;
+
+    while (u != NULL &&
+           (u->pid != pid || !guest_door_is(u->door, path, NULL))) {
+        u = u->next;
+    }
+    return u != NULL ? u : make(pid, path, c);
+}
+
+struct use *served_open(pid_t pid, const char *path,
+                        const struct caller *caller)
+{
+    struct use *u;
+
+    pthread_mutex_lock(&mutex);
+    u = find_or_make(pid, path, caller);
+    if (u != NULL) {
+        u->busy++;
+    }
+    pthread_mutex_unlock(&mutex);
+    return u;
+}
+
+struct use *served_find_again(pid_t tid, int fd)
+{
+    struct use *u = NULL;
+
+    pthread_mutex_lock(&mutex);
+    if (last.age == age && last.tid == tid && last.fd == fd) {
+        u = last.use;
+        u->busy++;
+    }
+    pthread_mutex_unlock(&mutex);
+    return u;
+}
+
+bool served_is_file(int fd, const struct stat *file)
+{
+    struct stat ours;
+
+    return fd >= 0 && fstat(fd, &ours) == 0 && ours.st_dev == file->st_dev &&
+           ours.st_ino == file->st_ino;
+}
+
+void served_replace(struct use *u, int *place, int fd)
+{
+    int *old;
+
+    pthread_mutex_lock(&mutex);
+    old = *place < 0 ? NULL : realloc(u->old, (u->olds + 1) * sizeof *old);
+    if (old != NULL) {
+        u->old = old;
+        u->old[u->olds++] = *place;
+    }
+    *place = fd;
+    pthread_mutex_unlock(&mutex);
+}
+
+/* ---- by descriptor ------------------------------------------------------- */
+
+void served_give(struct use *u, int fd, const struct stat *file)
+{
+    struct given *g;
+
+    pthread_mutex_lock(&mutex);
+    age++;
+    for (g = given[fd]; g != NULL && g->use->pid != u->pid; g = g->next) {
+    }
+    if (g == NULL) {
+        g = calloc(1, sizeof *g);
+        if (g != NULL) {
+            g->next = given[fd];
+            given[fd] = g;
+        }
+    }
+    if (g != NULL) {
+        g->use = u;
+        g->dev = file->st_dev;
+        g->inode = file->st_ino;
+    }
+    pthread_mutex_unlock(&mutex);
+}
+
+static void take_all(const struct use *u)
+{
+    for (int fd = 0; fd < NUMBERS_MAX; fd++) {
+        for (struct given **at = &given[fd], *g; (g = *at) != NULL;) {
+            if (g->use == u) {
+                *at = g->next;
+                free(g);
+            } else {
+                at = &g->next;
+            }
+        }
+    }
+}
+
+/* Under the mutex. A child has its parent's descriptors. */
+static struct use *use_of(pid_t pid, int fd, const struct stat *file)
+{
+    const struct given *found = NULL;
+
+    for (const struct given *g = given[fd]; g != NULL; g = g->next) {
+        if (g->dev != file->st_dev || g->inode != file->st_ino) {
+            continue;
+        }
+        if (g->use->pid == pid) {
+            return g->use;
+        }
+        found = g;
+    }
+    return found == NULL ? NULL : found->use;
+}
+
+struct use *served_find(pid_t tid, int fd, bool *ours)
+{
+    pid_t pid = program_of(tid);
+    struct use *u, *parent;
+    struct stat file;
+
+    *ours = false;
+    if (pid <= 0 || fd >= NUMBERS_MAX || !program_stat(tid, fd, &file)) {
+        return NULL;
+    }
+    pthread_mutex_lock(&mutex);
+    u = use_of(pid, fd, &file);
+    *ours = u != NULL;
+    if (u != NULL && u->pid != pid) {
+        parent = u;
+        u = find_or_make(pid, guest_door_path(parent->door), &parent->caller);
+        if (u != NULL) {
+            guest_door_identify_as(u->door, parent->door);
+        }
+    }
+    if (u != NULL) {
+        u->busy++;
+        last.age = age;
+        last.tid = tid;
+        last.fd = fd;
+        last.use = u;
+    }
+    pthread_mutex_unlock(&mutex);
+    return u;
+}
+
+void served_done(struct use *u)
+{
+    pthread_mutex_lock(&mutex);
+    u->busy--;
+    pthread_mutex_unlock(&mutex);
+}
+
+int served_count(const struct use *u, int from, int to)
+{
+    struct stat st;
+    int n = 0;
+
+    pthread_mutex_lock(&mutex);
+    for (int fd = from; fd < to && n < 2; fd++) {
+        for (const struct given *g = given[fd]; g != NULL; g = g->next) {
+            n += g->use == u && program_stat(u->pid, fd, &st) &&
+                 st.st_dev == g->dev && st.st_ino == g->inode;
+        }
+    }
+    pthread_mutex_unlock(&mutex);
+    return n;
+}
+
+static bool has_ended(const struct use *u)
+{
+    struct pollfd p = {.fd = u->pidfd, .events = POLLIN};
+
+    return poll(&p, 1, 0) == 1;
+}
+
+/* What a door does meanwhile may take a moment. */
+static int hold(struct use *u)
+{
+    int ms = -1;
+
+    u->busy++;
+    pthread_mutex_unlock(&mutex);
+    if (caller_enter(&u->caller)) {
+        ms = guest_door_hold(u->door);
+        caller_leave(&u->caller);
+    }
+    pthread_mutex_lock(&mutex);
+    u->busy--;
+    return ms;
+}
+
+int served_look(struct pollfd *p, int max, int *timeout_ms)
+{
+    struct use **at = &uses, *u;
+    int n = 0, ms;
+
+    pthread_mutex_lock(&mutex);
+    while ((u = *at) != NULL) {
+        if (u->busy == 0 && has_ended(u)) {
+            *at = u->next;
+            age++;
+            take_all(u);
+            close_use(u);
+            continue;
+        }
+        ms = hold(u);
+        if (ms >= 0 && (*timeout_ms < 0 || ms < *timeout_ms)) {
+            *timeout_ms = ms;
+        }
+        if (n + 2 <= max) {
+            p[n++] = (struct pollfd){.fd = u->pidfd, .events = POLLIN};
+            p[n++] = (struct pollfd){.fd = guest_door_turn(u->door),
+                                     .events = POLLIN};
+        }
+        /* Others may have come before it. */
+        for (at = &uses; *at != u; at = &(*at)->next) {
+        }
+        at = &u->next;
+    }
+    pthread_mutex_unlock(&mutex);
+    return n;
+}

@@ -1,0 +1,65 @@
+/* The databases that the programs under `marmot run` have open: one guest_door
+ * for each of them in each process, with files of our own. */
+#ifndef SHIM_SERVED_H
+#define SHIM_SERVED_H
+
+#include <poll.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <sys/stat.h>
+#include <sys/types.h>
+
+#include "shim/run/caller.h"
+#include "shim/run/run.h"
+#include "shim/syscall/guest_door.h"
+
+struct use {
+    pid_t pid;
+    int pidfd;
+    struct guest_door *door;
+    /* The identity with which the database was first opened. Like a descriptor,
+     * it survives a later change of user. Calls into `door` run with it. */
+    struct caller caller;
+    int main, shm, wal; /* the program's files, held by us as well; -1 */
+    int *old;           /* what they were before, with `olds` descriptors */
+    unsigned olds;
+    bool has_vfs;  /* its SQLite has our VFS: all passes */
+    unsigned busy; /* calls that are being answered */
+    struct use *next;
+};
+
+void served_begin(struct served *served);
+
+/* The use that process `pid` makes of the database at `path` (without links);
+ * it stays until served_done. `caller` is copied. NULL: no memory, or too many
+ * processes. */
+struct use *served_open(pid_t pid, const char *path,
+                        const struct caller *caller);
+/* Whether our descriptor `fd`, which may be -1, is open on `file`. */
+bool served_is_file(int fd, const struct stat *file);
+/* One of its files is another one now. The one before stays open, since a
+ * thread may be writing to it. */
+void served_replace(struct use *u, int *place, int fd);
+/* It has got this file as its descriptor `fd`. */
+void served_give(struct use *u, int fd, const struct stat *file);
+/* The same by that descriptor, also in a child. NULL: it is another file, or
+ * with *ours one that cannot be served. */
+struct use *served_find(pid_t tid, int fd, bool *ours);
+/* The same as the last time, if it is remembered; otherwise NULL. */
+struct use *served_find_again(pid_t tid, int fd);
+void served_done(struct use *u);
+/* How many of the descriptors from `from` to `to` it has open, up to 2. */
+int served_count(const struct use *u, int from, int to);
+
+/* Somebody may wait for his turn: look again. */
+void served_changed(void);
+
+/* Becomes readable when it is time to look.
+ *
+ * Forget processes that have ended, and do what is due for the others. `p` gets
+ * what to wait for, at most `max`; returns how many. *timeout_ms is shortened
+ * to when to look again. */
+int served_news(void);
+int served_look(struct pollfd *p, int max, int *timeout_ms);
+
+#endif

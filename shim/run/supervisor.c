@@ -1,0 +1,191 @@
+/* One thread waits for the next call at a time. What can be answered at once it
+ * answers itself; before anything that may take long, such as a commit, it lets
+ * another one wait.
+ *
+ * -wal, -shm and database of a managed database are opened here. The program
+ * gets them with numbers that say what they are (filter.h). They are the same
+ * open files, so what we lock on them stays locked until the program has ended,
+ * even if we end first. */
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <linux/seccomp.h>
+#include <poll.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <sys/signalfd.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "shim/no_sqlite.h"
+#include "shim/run/calls.h"
+#include "shim/run/run.h"
+#include "shim/run/served.h"
+
+#ifndef SECCOMP_IOCTL_NOTIF_SET_FLAGS
+#define SECCOMP_IOCTL_NOTIF_SET_FLAGS SECCOMP_IOW(4, uint64_t)
+#define SECCOMP_USER_NOTIF_FD_SYNC_WAKE_UP 1ull
+#endif
+
+#define THREADS_MAX 256
+#define WAITED_MAX 2048
+
+static int listener;
+static pthread_mutex_t leading = PTHREAD_MUTEX_INITIALIZER;
+static atomic_int waiting, threads;
+static _Thread_local bool leads;
+
+/* ---- the calls ----------------------------------------------------------- */
+
+static void *work(void *arg);
+
+static void one_more(void)
+{
+    pthread_attr_t detached;
+    pthread_t thread;
+
+    pthread_attr_init(&detached);
+    pthread_attr_setdetachstate(&detached, PTHREAD_CREATE_DETACHED);
+    atomic_fetch_add(&threads, 1);
+    if (pthread_create(&thread, &detached, work, NULL) != 0) {
+        atomic_fetch_sub(&threads, 1);
+    }
+    pthread_attr_destroy(&detached);
+}
+
+void supervisor_may_wait(void)
+{
+    if (!leads) {
+        return;
+    }
+    leads = false;
+    pthread_mutex_unlock(&leading);
+    if (atomic_load(&waiting) == 0 && atomic_load(&threads) < THREADS_MAX) {
+        one_more();
+    }
+}
+
+static void *work(void *arg)
+{
+    struct seccomp_notif call;
+
+    (void)arg;
+    for (;;) {
+        if (!leads) {
+            atomic_fetch_add(&waiting, 1);
+            pthread_mutex_lock(&leading);
+            atomic_fetch_sub(&waiting, 1);
+            leads = true;
+        }
+        memset(&call, 0, sizeof call);
+        if (ioctl(listener, SECCOMP_IOCTL_NOTIF_RECV, &call) == 0) {
+            calls_answer(&call);
+        } else if (errno != EINTR && errno != ENOENT) {
+            supervisor_may_wait();
+            return NULL;
+        }
+    }
+}
+
+/* ---- the processes ------------------------------------------------------- */
+
+static void tell(int *news, int what, int value)
+{
+    struct news n = {(unsigned)what, value};
+
+    if (*news >= 0 && write(*news, &n, sizeof n) != (ssize_t)sizeof n) {
+        close(*news);
+        *news = -1;
+    }
+}
+
+/* All that comes from the program and has lost its parent is our child. */
+static void look_at_children(pid_t *program, int *news)
+{
+    int status;
+    pid_t pid;
+
+    while ((pid = waitpid(-1, &status, WNOHANG | WUNTRACED)) > 0) {
+        if (pid != *program) {
+            continue;
+        }
+        if (WIFSTOPPED(status)) {
+            tell(news, NEWS_STOPPED, status);
+            continue;
+        }
+        tell(news, NEWS_ENDED, status);
+        close(*news);
+        *news = -1;
+        *program = 0;
+    }
+}
+
+/* Until nobody is left whose calls are stopped. */
+static void watch(pid_t program, int news)
+{
+    static struct pollfd p[WAITED_MAX];
+    struct signalfd_siginfo s;
+    sigset_t child;
+    int timeout_ms, n;
+
+    sigemptyset(&child);
+    sigaddset(&child, SIGCHLD);
+    p[0] = (struct pollfd){.fd = listener};
+    p[1] =
+        (struct pollfd){.fd = signalfd(-1, &child, SFD_CLOEXEC | SFD_NONBLOCK),
+                        .events = POLLIN};
+    do {
+        while (read(p[1].fd, &s, sizeof s) > 0) {
+        }
+        look_at_children(&program, &news);
+        p[2] = (struct pollfd){.fd = news};
+        timeout_ms = program > 0 ? -1 : 1000;
+        n = served_look(p + 4, WAITED_MAX - 4, &timeout_ms);
+        p[3] = (struct pollfd){.fd = served_news(), .events = POLLIN};
+        poll(p, (nfds_t)n + 4, timeout_ms);
+        if (program > 0 && (p[2].revents & POLLERR) != 0) {
+            kill(program, SIGKILL); /* the one that was started is gone */
+        }
+        if ((p[0].revents & POLLHUP) != 0) {
+            p[0].fd = -1;
+        }
+    } while (p[0].fd >= 0 || program > 0);
+}
+
+/* Our copies would keep others waiting for the end of a pipe or a mount. */
+static void let_go(int *news)
+{
+    const char *log = getenv("MARMOT_LOG");
+    int errors = log != NULL && strcmp(log, "stderr") == 0 ? 2 : -1;
+    int null;
+
+    keep_descriptors(&listener, news, errors);
+    null = open("/dev/null", O_RDWR);
+    while (null >= 0 && null < 3) {
+        null = dup(null);
+    }
+    close(null);
+    (void)!chdir("/");
+}
+
+_Noreturn void supervise(int from, const struct regions *regions, pid_t program,
+                         int news, struct served *served)
+{
+    uint64_t wake_here = SECCOMP_USER_NOTIF_FD_SYNC_WAKE_UP;
+
+    listener = from;
+    let_go(&news);
+    (void)ioctl(listener, SECCOMP_IOCTL_NOTIF_SET_FLAGS, wake_here);
+    no_sqlite();
+    served_begin(served);
+    calls_begin(listener, regions);
+    one_more();
+    watch(program, news);
+    _exit(0);
+}

@@ -1,0 +1,424 @@
+#include "shim/syscall/files.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <link.h>
+#include <pthread.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include "shim/no_sqlite.h"
+#include "shim/syscall/guest_door.h"
+#include "vfs/client/guest_fork.h"
+#include "vfs/client/guest_inherit.h"
+#include "vfs/client/guest_vfs.h"
+#include "vfs/shared/managed.h"
+#include "vfs/shared/path.h"
+
+/* Descriptors beyond these are not remembered: what they write to is locked. */
+#define CHUNK 1024
+#define CHUNKS 1024
+#define COVERED_MAX 8
+
+#define DELETED " (deleted)" /* what /proc says behind a name */
+
+enum kind { MAIN, WAL, SHM };
+
+struct shim_file {
+    enum kind kind;
+    pid_t pid; /* who opened it */
+    dev_t dev;
+    ino_t inode;
+    struct shared_door *door;
+};
+
+/* A guest_door with as many files. */
+struct shared_door {
+    struct guest_door *door;
+    pid_t pid;
+    unsigned files;
+    struct shared_door *next;
+};
+
+static struct shim_file **table[CHUNKS];
+static bool any;
+
+static pthread_once_t once = PTHREAD_ONCE_INIT;
+static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER; /* for all below */
+static struct shared_door *doors;
+
+/* Code that has our VFS. */
+static struct range {
+    uintptr_t first, end;
+} covered[COVERED_MAX];
+static unsigned covered_count;
+
+/* ---- fork ---------------------------------------------------------------- */
+
+static void before_fork(void)
+{
+    pthread_mutex_lock(&mutex);
+}
+
+static void after_fork(void)
+{
+    pthread_mutex_unlock(&mutex);
+}
+
+static void install(void)
+{
+    no_sqlite();
+    /* Its handlers first: then a fork takes the mutexes in our order. */
+    (void)guest_fork_pid();
+    pthread_atfork(before_fork, after_fork, after_fork);
+}
+
+/* ---- who has the VFS ----------------------------------------------------- */
+
+static int find_range(struct dl_phdr_info *info, size_t size, void *arg)
+{
+    struct range *r = arg;
+    uintptr_t first, end;
+
+    (void)size;
+    for (unsigned i = 0; i < info->dlpi_phnum; i++) {
+        first = info->dlpi_addr + info->dlpi_phdr[i].p_vaddr;
+        end = first + info->dlpi_phdr[i].p_memsz;
+        if (info->dlpi_phdr[i].p_type == PT_LOAD && r->first >= first &&
+            r->first < end) {
+            *r = (struct range){first, end};
+            return 1;
+        }
+    }
+    return 0;
+}
+
+void marmot_preload_covers(const void *code)
+{
+    struct range r = {(uintptr_t)code, 0};
+    unsigned n;
+
+    if (dl_iterate_phdr(find_range, &r) != 1) {
+        return;
+    }
+    pthread_mutex_lock(&mutex);
+    n = covered_count;
+    if (n < COVERED_MAX) {
+        covered[n] = r;
+        __atomic_store_n(&covered_count, n + 1, __ATOMIC_RELEASE);
+    }
+    pthread_mutex_unlock(&mutex);
+}
+
+static bool is_covered(const void *caller)
+{
+    unsigned n = __atomic_load_n(&covered_count, __ATOMIC_ACQUIRE);
+
+    for (unsigned i = 0; i < n; i++) {
+        if ((uintptr_t)caller >= covered[i].first &&
+            (uintptr_t)caller < covered[i].end) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ---- the table ----------------------------------------------------------- */
+
+bool files_any(void)
+{
+    return __atomic_load_n(&any, __ATOMIC_RELAXED);
+}
+
+static struct shim_file **place_of(int fd)
+{
+    struct shim_file **chunk;
+
+    if (fd < 0 || fd >= CHUNK * CHUNKS) {
+        return NULL;
+    }
+    chunk = __atomic_load_n(&table[fd / CHUNK], __ATOMIC_ACQUIRE);
+    return chunk == NULL ? NULL : &chunk[fd % CHUNK];
+}
+
+struct shim_file *files_get(int fd)
+{
+    struct shim_file **place = place_of(fd);
+
+    return place == NULL ? NULL : __atomic_load_n(place, __ATOMIC_ACQUIRE);
+}
+
+static void let_go(struct shared_door *d)
+{
+    struct shared_door **at = &doors;
+
+    if (--d->files > 0) {
+        return;
+    }
+    while (*at != d) {
+        at = &(*at)->next;
+    }
+    *at = d->next;
+    guest_door_free(d->door);
+    free(d);
+}
+
+static void forget(struct shim_file **place)
+{
+    struct shim_file *f = *place;
+
+    if (f != NULL) {
+        __atomic_store_n(place, NULL, __ATOMIC_RELEASE);
+        guest_door_connection(f->door->door, f->kind == WAL ? -1 : 0);
+        let_go(f->door);
+        free(f);
+    }
+}
+
+/* getpid() itself: a child of vfork() is another process in our memory. */
+static bool is_ours(const struct shim_file *f)
+{
+    return f->pid == (pid_t)syscall(SYS_getpid);
+}
+
+void files_closed(int fd)
+{
+    struct shim_file *f = files_get(fd);
+
+    if (f != NULL && is_ours(f)) {
+        pthread_mutex_lock(&mutex);
+        forget(place_of(fd));
+        pthread_mutex_unlock(&mutex);
+    }
+}
+
+static bool make_place(int fd)
+{
+    if (fd < 0 || fd >= CHUNK * CHUNKS) {
+        return false;
+    }
+    if (table[fd / CHUNK] == NULL) {
+        __atomic_store_n(&table[fd / CHUNK],
+                         calloc(CHUNK, sizeof(struct shim_file *)),
+                         __ATOMIC_RELEASE);
+    }
+    return table[fd / CHUNK] != NULL;
+}
+
+/* ---- databases ----------------------------------------------------------- */
+
+/* The door of the database at `path`; `st` NULL: of the file that SQLite has
+ * locked there. If that is not known any more, it has been replaced, and the
+ * node will say so. */
+static struct shared_door *door_of(const char *path, const struct stat *st)
+{
+    static const struct stat replaced;
+    const struct shared_door *parents = NULL;
+    struct shared_door *d;
+    pid_t pid = getpid();
+
+    for (d = doors; d != NULL; d = d->next) {
+        if (!guest_door_is(d->door, path, st)) {
+            continue;
+        }
+        if (d->pid == pid) {
+            return d;
+        }
+        parents = d;
+    }
+    d = calloc(1, sizeof *d);
+    if (d == NULL) {
+        return NULL;
+    }
+    d->pid = pid;
+    d->door = guest_door_new(path, st == NULL ? &replaced : st);
+    if (d->door == NULL) {
+        free(d);
+        return NULL;
+    }
+    if (st == NULL && parents != NULL) {
+        guest_door_identify_as(d->door, parents->door);
+    }
+    d->next = doors;
+    doors = d;
+    return d;
+}
+
+static struct shim_file *remember(int fd, enum kind kind, const char *path,
+                                  const struct stat *main)
+{
+    struct shim_file *f = malloc(sizeof *f);
+    struct shared_door *d = NULL;
+    struct stat st;
+
+    pthread_once(&once, install);
+    pthread_mutex_lock(&mutex);
+    if (f != NULL && fstat(fd, &st) == 0 && make_place(fd)) {
+        d = door_of(path, main);
+        if (d != NULL) {
+            d->files++; /* before another one lets go of it */
+        }
+        forget(place_of(fd));
+    }
+    if (d == NULL) {
+        free(f);
+        f = NULL;
+    } else {
+        guest_door_connection(d->door, kind == WAL ? 1 : 0);
+        *f = (struct shim_file){kind, d->pid, st.st_dev, st.st_ino, d};
+        __atomic_store_n(place_of(fd), f, __ATOMIC_RELEASE);
+        __atomic_store_n(&any, true, __ATOMIC_RELAXED);
+    }
+    pthread_mutex_unlock(&mutex);
+    return f;
+}
+
+void files_opened(int fd, const char *name, const void *caller)
+{
+    size_t len = strlen(name);
+    const char *end = len > 4 ? name + len - 4 : "";
+    enum kind kind = strcmp(end, "-wal") == 0 ? WAL : SHM;
+    char base[PATH_MAX], *path;
+
+    if (files_any()) {
+        files_closed(fd); /* what was closed past us */
+    }
+    if ((kind == SHM && strcmp(end, "-shm") != 0) || len >= sizeof base ||
+        is_covered(caller) || managed_is_misnamed(name)) {
+        return;
+    }
+    snprintf(base, sizeof base, "%.*s", (int)(len - 4), name);
+    path = path_resolve(base);
+    if (path != NULL) {
+        remember(fd, kind, path, NULL);
+        free(path);
+    }
+}
+
+struct shim_file *files_locked(int fd, const void *caller)
+{
+    char name[64], path[PATH_MAX];
+    struct stat st;
+    ssize_t len;
+
+    if (is_covered(caller) || fstat(fd, &st) != 0 || !S_ISREG(st.st_mode)) {
+        return NULL;
+    }
+    snprintf(name, sizeof name, "/proc/self/fd/%d", fd);
+    /* NOLINTNEXTLINE(readability-suspicious-call-argument): as meant */
+    len = readlink(name, path, sizeof path - 1);
+    if (len <= 0) {
+        return NULL;
+    }
+    path[len] = '\0';
+    len -= (ssize_t)strlen(DELETED);
+    if (len > 0 && strcmp(path + len, DELETED) == 0) {
+        path[len] = '\0';
+    }
+    return remember(fd, MAIN, path, &st);
+}
+
+/* ---- what is done with them ---------------------------------------------- */
+
+bool files_is_still(const struct shim_file *f, int fd)
+{
+    struct stat st;
+
+    return fstat(fd, &st) == 0 && st.st_dev == f->dev && st.st_ino == f->inode;
+}
+
+/* A child goes on with what its parent has opened, with a session of its own
+ * and the locks that SQLite believes to have. NULL: no memory. */
+static struct shim_file *own(struct shim_file *f, int fd)
+{
+    char *path;
+
+    if (f->pid == guest_fork_pid()) {
+        return f;
+    }
+    path = strdup(guest_door_path(f->door->door));
+    f = path == NULL ? NULL : remember(fd, f->kind, path, NULL);
+    if (f != NULL) {
+        guest_inherit_locks(path);
+    }
+    free(path);
+    return f;
+}
+
+int files_lock(struct shim_file *f, int fd, const struct flock *l)
+{
+    if (l->l_whence != SEEK_SET ||
+        (l->l_type == F_WRLCK && !files_is_still(f, fd))) {
+        return DOOR_PASS;
+    }
+    f = own(f, fd);
+    if (f == NULL) {
+        return -EAGAIN;
+    }
+    return f->kind == MAIN  ? guest_door_lock_main(f->door->door, fd, l)
+           : f->kind == SHM ? guest_door_lock_shm(f->door->door, fd, l)
+                            : DOOR_PASS;
+}
+
+int files_write(struct shim_file *f, int fd, const void *bytes, size_t len,
+                off_t offset)
+{
+    if (f->kind == SHM || !files_is_still(f, fd)) {
+        return DOOR_PASS;
+    }
+    f = own(f, fd);
+    if (f == NULL) {
+        return -EIO;
+    }
+    if (f->kind == MAIN) {
+        return guest_door_is_creating(f->door->door)
+                   ? guest_door_write_first(f->door->door, fd, bytes, len,
+                                            offset)
+                   : guest_door_write_main(f->door->door);
+    }
+    return offset < 0
+               ? -EIO
+               : guest_door_write_wal(f->door->door, fd, bytes, len, offset);
+}
+
+bool files_managed_now(struct shim_file *f)
+{
+    return f->kind == SHM && guest_door_managed(f->door->door, true);
+}
+
+/* The node syncs the WAL, and cuts it off. */
+static bool is_nodes(const struct shim_file *f, int fd)
+{
+    return f->kind == WAL && guest_door_managed(f->door->door, false) &&
+           files_is_still(f, fd);
+}
+
+int files_truncate(int fd)
+{
+    const struct shim_file *f = files_get(fd);
+
+    return f != NULL && is_nodes(f, fd) ? DOOR_DONE : DOOR_PASS;
+}
+
+int files_sync(int fd)
+{
+    const struct shim_file *f = files_get(fd);
+
+    if (f != NULL && f->kind == MAIN && files_is_still(f, fd)) {
+        return guest_door_sync_main(f->door->door, fd);
+    }
+    return f != NULL && is_nodes(f, fd) ? DOOR_DONE : DOOR_PASS;
+}
+
+/* After fork() both processes move the same place. */
+off_t files_place(int fd)
+{
+    const struct shim_file *f = files_get(fd);
+
+    return f != NULL && is_ours(f) ? lseek(fd, 0, SEEK_CUR) : -1;
+}

@@ -1,0 +1,516 @@
+/* SQLite's locks as the kernel sees them (os_unix.c): on the database file
+ * bytes from 0x40000000 on, on the -shm the slots of guest_lock.c from byte 120
+ * on. Connections of one process share them: the kernel hears of the first that
+ * asks for a lock and of the last that gives it back. So what a connection has
+ * read is not known here; SQLite compares it with the wal-index itself, as soon
+ * as it has the write lock.
+ *
+ * The rest is the VFS's: a guest_db whose "base VFS" are system calls on the
+ * program's descriptors.
+ *
+ * SQLite holds a mutex of all connections to a database while it asks for a
+ * lock on the -shm. So where there are several the node is given some
+ * milliseconds to answer. Then the program's busy handler tries again; the
+ * place in the node's queue is kept meanwhile. */
+#include "shim/syscall/guest_door.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "shim/syscall/guest_door_file.h"
+#include "shim/syscall/guest_door_main.h"
+#include "shim/syscall/guest_door_state.h"
+#include "vfs/capture/guest_resum.h"
+#include "vfs/client/guest_db.h"
+#include "vfs/client/guest_folder.h"
+#include "vfs/client/guest_fork.h"
+#include "vfs/client/guest_inherit.h"
+#include "vfs/client/guest_lock.h"
+#include "vfs/client/guest_log.h"
+#include "vfs/client/guest_settings.h"
+#include "vfs/client/guest_wal.h"
+#include "vfs/shared/managed.h"
+
+/* On the -shm. */
+enum {
+    SHM_WRITE = DOOR_SHM_LOCKS,
+    SHM_CKPT,
+    SHM_READ0 = SHM_WRITE + 3,
+    SHM_READ1
+};
+enum { READ1 = 4, RESET_SLOTS = 4 };
+
+/* In the wal-index header: it has been made. */
+#define IS_INIT_AT 12
+#define HEADER_LOOKS 1000
+
+/* How long a reader rests at most when the node asks for it. */
+#define REST_NS 200000
+#define RESTS_MAX 100
+
+/* The busy handler's sleeps. */
+#define SLEEP_MAX_US 100000
+#define SLEEP_SOON_US 20000
+
+/* ---- life ---------------------------------------------------------------- */
+
+static struct guest_db *new_db(struct guest_door *d, const char *path)
+{
+    char *own = strdup(path);
+    char *marker = own == NULL ? NULL : guest_path_marker(own);
+    struct guest_db *db =
+        marker == NULL ? NULL : guest_db_new(own, marker, &d->main.base);
+
+    if (db == NULL) {
+        free(marker);
+        free(own);
+        return NULL;
+    }
+    db->wal = &d->wal.base;
+    db->read_locks = 1; /* who asks for the write lock has read */
+    db->maybe_empty = true;
+    db->client.mutex = &d->mutex;
+    db->capture.order = CAPTURE_ORDER_TOLD;
+    return db;
+}
+
+struct guest_door *guest_door_new(const char *path, const struct stat *file)
+{
+    struct guest_door *d = calloc(1, sizeof *d);
+
+    if (d == NULL) {
+        return NULL;
+    }
+    pthread_mutex_init(&d->mutex, NULL);
+    d->shm.fd = -1;
+    door_file_init(&d->main, &d->shm);
+    door_file_init(&d->wal, &d->shm);
+    d->db = new_db(d, path);
+    if (d->db == NULL) {
+        free(d);
+        return NULL;
+    }
+    d->db->dev = file->st_dev;
+    d->db->inode = file->st_ino;
+    guest_door_managed(d, true);
+    return d;
+}
+
+static void unmap_index(struct guest_door *d)
+{
+    if (d->shm.index != NULL) {
+        munmap(d->shm.index, INDEX_REGION_BYTES);
+    }
+    d->shm.index = NULL;
+    d->db->index = NULL;
+}
+
+void guest_door_free(struct guest_door *d)
+{
+    unmap_index(d);
+    guest_db_free(d->db);
+    pthread_mutex_destroy(&d->mutex);
+    free(d);
+}
+
+bool guest_door_is(const struct guest_door *d, const char *path,
+                   const struct stat *file)
+{
+    return strcmp(d->db->path, path) == 0 &&
+           (file == NULL || (d->db->dev == (uint64_t)file->st_dev &&
+                             d->db->inode == (uint64_t)file->st_ino));
+}
+
+bool guest_door_managed(struct guest_door *d, bool look)
+{
+    if (look && !atomic_load_explicit(&d->managed, memory_order_relaxed) &&
+        guest_path_managed(d->db->marker)) {
+        d->db->managed = true;
+        atomic_store(&d->managed, true);
+    }
+    return atomic_load_explicit(&d->managed, memory_order_relaxed);
+}
+
+void guest_door_connection(struct guest_door *d, int change)
+{
+    atomic_fetch_add(&d->connections, change);
+}
+
+/* A child goes on with what it inherited, if that was not in the middle of
+ * something: with a session of its own, and with the locks that SQLite believes
+ * to have. What another thread of the parent had in hand is left as it was. */
+static bool adopt(struct guest_door *d)
+{
+    struct guest_db *db = d->db;
+
+    if (db->pid == guest_fork_pid()) {
+        return true;
+    }
+    if (db->writer || db->fresh.active) {
+        return false;
+    }
+    db = new_db(d, d->db->path);
+    if (db == NULL) {
+        return false;
+    }
+    db->dev = d->db->dev;
+    db->inode = d->db->inode;
+    db->managed = d->db->managed;
+    d->db = db;
+    d->shm.index = NULL;
+    pthread_mutex_init(&d->mutex, NULL);
+    guest_inherit_locks(db->path);
+    return true;
+}
+
+/* Who asks for a lock does not wait here for somebody's commit. */
+static bool enter(struct guest_door *d, bool owns)
+{
+    if (!adopt(d)) {
+        return false;
+    }
+    return owns || d->shm.remote ? pthread_mutex_lock(&d->mutex) == 0
+                                 : pthread_mutex_trylock(&d->mutex) == 0;
+}
+
+/* One thread locks the databases of one transaction (guest_attached.h). */
+static void note_writer(struct guest_door *d)
+{
+    d->writer = (sqlite3 *)(uintptr_t)guest_door_thread();
+    d->db->client.user = &d->writer;
+}
+
+static int leave(struct guest_door *d, int answer)
+{
+    pthread_mutex_unlock(&d->mutex);
+    return answer;
+}
+
+/* ---- the -shm ------------------------------------------------------------ */
+
+static bool map_index(struct guest_door *d, int fd)
+{
+    struct stat st;
+    void *index;
+
+    d->shm.fd = fd;
+    if (fstat(fd, &st) != 0 || st.st_size < INDEX_REGION_BYTES) {
+        return false;
+    }
+    if (d->shm.index != NULL && d->shm_inode == st.st_ino) {
+        return true;
+    }
+    unmap_index(d);
+    index = mmap(NULL, INDEX_REGION_BYTES, PROT_READ | PROT_WRITE, MAP_SHARED,
+                 fd, 0);
+    if (index == MAP_FAILED) {
+        return false;
+    }
+    d->shm.index = index;
+    d->db->index = index;
+    d->shm_inode = st.st_ino;
+    return true;
+}
+
+/* Without a good header the write lock is asked for to make one: a recovery,
+ * which is SQLite's own business. */
+static bool has_header(const struct guest_door *d)
+{
+    const uint8_t *index = d->shm.index;
+
+    /* Somebody may be writing it just now. */
+    for (int i = 0; i < HEADER_LOOKS; i++) {
+        if (index[IS_INIT_AT] == 1 && memcmp(index, index + INDEX_HEADER_BYTES,
+                                             INDEX_HEADER_BYTES) == 0) {
+            return true;
+        }
+        atomic_thread_fence(memory_order_seq_cst);
+    }
+    return false;
+}
+
+/* ---- waiting ----
+ * In the sleep of the busy handler, as with the VFS (guest_wait.h). It is not
+ * told from other sleeps but by how soon it comes and how short it is. */
+
+static _Thread_local struct {
+    int fd; /* readable when it is our turn; 0: none, -1: it is our turn */
+    uint64_t since_us;
+} refused;
+
+static void note_refusal(struct guest_door *d, int rc)
+{
+    const struct guest_db *db = d->db;
+
+    refused.fd = rc == SQLITE_BUSY_SNAPSHOT ? -1
+                 : rc != SQLITE_OK && db->client.parked && db->client.fd > 0
+                     ? db->client.fd
+                     : 0;
+    refused.since_us = rc == SQLITE_OK ? 0 : clock_us();
+    d->refused_us = refused.since_us;
+}
+
+/* Is this an attempt of a busy handler? */
+static bool tries_again(const struct guest_door *d)
+{
+    return d->refused_us != 0 &&
+           clock_us() - d->refused_us < 2ull * SLEEP_MAX_US;
+}
+
+bool guest_door_sleep(uint64_t microseconds)
+{
+    struct pollfd p = {.fd = refused.fd, .events = POLLIN};
+
+    if (refused.fd == 0) {
+        return false;
+    }
+    refused.fd = 0;
+    if (microseconds > SLEEP_MAX_US ||
+        clock_us() - refused.since_us > SLEEP_SOON_US) {
+        return false;
+    }
+    if (p.fd > 0) {
+        (void)poll(&p, 1, (int)((microseconds + 999) / 1000));
+    }
+    return true;
+}
+
+/* ---- the write lock ------------------------------------------------------ */
+
+static int lock_write(struct guest_door *d, int fd)
+{
+    struct guest_db *db = d->db;
+    int rc;
+
+    if (d->held_until_us != 0) {
+        d->held_until_us = 0;
+        note_writer(d);
+        return DOOR_DONE;
+    }
+    if (!map_index(d, fd) || !has_header(d)) {
+        return DOOR_PASS;
+    }
+    note_writer(d);
+    db->client.hurried = atomic_load(&d->connections) > 1 || tries_again(d);
+    /* What the program has read is not newer than this. */
+    guest_db_index_header(db, db->seen);
+    rc = guest_shm_lock(db, DOOR_WRITE, 1,
+                        SQLITE_SHM_LOCK | SQLITE_SHM_EXCLUSIVE);
+    note_refusal(d, rc);
+    return rc == SQLITE_OK ? DOOR_DONE : -EAGAIN;
+}
+
+int guest_door_unlock_write(struct guest_door *d)
+{
+    if (!d->db->writer) {
+        return DOOR_PASS;
+    }
+    guest_shm_lock(d->db, DOOR_WRITE, 1,
+                   SQLITE_SHM_UNLOCK | SQLITE_SHM_EXCLUSIVE);
+    return DOOR_DONE;
+}
+
+static int start_over(struct guest_door *d)
+{
+    return guest_shm_lock(d->db, READ1, RESET_SLOTS,
+                          SQLITE_SHM_LOCK | SQLITE_SHM_EXCLUSIVE) != SQLITE_OK
+               ? -EAGAIN
+           : d->shm.remote ? DOOR_PASS
+                           : DOOR_DONE;
+}
+
+static bool is(const struct flock *l, short type, off_t start, off_t len)
+{
+    return l->l_type == type && l->l_start == start && l->l_len == len;
+}
+
+/* A transaction that began now would keep the node from starting the WAL over.
+ * The others wait with this one. */
+static void rest(struct guest_door *d)
+{
+    const struct timespec pause = {.tv_nsec = REST_NS};
+    bool rests = true;
+
+    for (int i = 0; i < RESTS_MAX && rests; i++) {
+        if (!enter(d, false)) {
+            return;
+        }
+        rests = d->db->client.slot != NULL && slot_rests(d->db->client.slot);
+        pthread_mutex_unlock(&d->mutex);
+        if (rests) {
+            nanosleep(&pause, NULL);
+        }
+    }
+}
+
+int guest_door_lock_shm(struct guest_door *d, int fd, const struct flock *l)
+{
+    int answer;
+
+    if (!atomic_load_explicit(&d->managed, memory_order_relaxed)) {
+        return DOOR_PASS;
+    }
+    if (l->l_type == F_RDLCK && l->l_start >= SHM_READ0) {
+        rest(d);
+        return DOOR_PASS;
+    }
+    if (is(l, F_WRLCK, SHM_CKPT, 1)) {
+        return -EAGAIN; /* only the node checkpoints */
+    }
+    if (is(l, F_UNLCK, SHM_WRITE, 1)) {
+        return enter(d, true) ? leave(d, guest_door_unlock_write(d))
+                              : DOOR_PASS;
+    }
+    if (!is(l, F_WRLCK, SHM_WRITE, 1) &&
+        !is(l, F_WRLCK, SHM_READ1, RESET_SLOTS)) {
+        return DOOR_PASS;
+    }
+    if (!enter(d, false)) {
+        return -EAGAIN;
+    }
+    answer = l->l_start == SHM_WRITE ? lock_write(d, fd) : start_over(d);
+    return leave(d, answer);
+}
+
+/* As guest_vfs.c refuses it: a database that must not be used by itself. */
+static bool refuses(struct guest_door *d, bool writes)
+{
+    bool required = guest_settings_require();
+
+    if (guest_door_managed(d, true) ||
+        (!required && (!writes || !managed_is_marked(d->db->path)))) {
+        return false;
+    }
+    if (!d->refused) {
+        guest_log(SQLITE_PERM, "%s %s: start marmot with it as -db-path",
+                  d->db->path,
+                  required ? "is not managed and MARMOT_REQUIRE=1"
+                           : "belongs to a node, but its socket is not there");
+    }
+    d->refused = true;
+    return true;
+}
+
+/* Decides at SQLite's first lock whether the file is managed. Before that lock,
+ * nothing shows that the file is a database. Returns 0 or -errno. */
+static int admit(struct guest_door *d, int fd)
+{
+    bool writes = (syscall(SYS_fcntl, fd, F_GETFL) & O_ACCMODE) != O_RDONLY;
+
+    if (d->allowed == DOOR_MAY_READ && !writes) {
+        return 0;
+    }
+    if (writes) {
+        if (!enter(d, true)) {
+            return -EAGAIN;
+        }
+        if (!guest_db_look(d->db)) {
+            (void)guest_folder_open(d->db, true);
+        }
+        atomic_store(&d->managed, d->db->managed);
+        pthread_mutex_unlock(&d->mutex);
+    }
+    if (refuses(d, writes)) {
+        return -EPERM;
+    }
+    d->allowed = writes ? DOOR_MAY_WRITE : DOOR_MAY_READ;
+    return 0;
+}
+
+int guest_door_lock_main(struct guest_door *d, int fd, const struct flock *l)
+{
+    int answer;
+
+    if (!atomic_load_explicit(&d->managed, memory_order_relaxed) &&
+        d->allowed != DOOR_MAY_WRITE && guest_door_is_first_lock(l)) {
+        answer = admit(d, fd);
+        if (answer != 0) {
+            return answer;
+        }
+    }
+    if (!d->db->maybe_empty) {
+        return l->l_type == F_WRLCK && guest_door_managed(d, false) ? -EAGAIN
+                                                                    : DOOR_PASS;
+    }
+    if (!enter(d, true)) {
+        return l->l_type == F_UNLCK ? DOOR_PASS : -EAGAIN;
+    }
+    d->main.fd = fd;
+    note_writer(d);
+    /* Others wait for this lock only if they want the same database, which is
+     * new: the node may take its time, once. */
+    d->db->client.hurried = tries_again(d);
+    answer = guest_door_main(d->db, l);
+    if (answer == -EAGAIN) {
+        d->refused_us = clock_us();
+    }
+    atomic_store(&d->managed, d->db->managed);
+    return leave(d, answer);
+}
+
+int guest_door_write_main(struct guest_door *d)
+{
+    return guest_door_managed(d, false) ? guest_door_main_write(d->db)
+                                        : DOOR_PASS;
+}
+
+bool guest_door_is_creating(const struct guest_door *d)
+{
+    return d->db->fresh.active && !d->db->fresh.accepted;
+}
+
+int guest_door_write_first(struct guest_door *d, int fd, const void *bytes,
+                           size_t len, int64_t offset)
+{
+    if (!enter(d, true)) {
+        return -EIO;
+    }
+    d->main.fd = fd;
+    return leave(d, guest_door_main_write_first(d->db, bytes, len, offset));
+}
+
+int guest_door_sync_main(struct guest_door *d, int fd)
+{
+    if (!d->db->fresh.active || !enter(d, true)) {
+        return DOOR_PASS;
+    }
+    d->main.fd = fd;
+    return leave(d, guest_door_main_sync(d->db));
+}
+
+/* ---- the -wal ------------------------------------------------------------ */
+
+int guest_door_write_wal(struct guest_door *d, int fd, const void *bytes,
+                         size_t len, int64_t offset)
+{
+    struct guest_db *db = d->db;
+    bool accepted;
+    int rc;
+
+    if (!atomic_load(&d->managed)) {
+        return DOOR_PASS;
+    }
+    if (!enter(d, true)) {
+        return -EIO;
+    }
+    d->wal.fd = fd;
+    note_writer(d);
+    accepted = db->capture.phase == CAPTURE_SHOWN;
+    rc = guest_wal_write(db, bytes, len, offset);
+    if (!accepted && db->capture.phase == CAPTURE_SHOWN) {
+        guest_resum_accepted(db);
+    }
+    return leave(d, rc == SQLITE_OK     ? DOOR_DONE
+                    : rc == SQLITE_FULL ? -ENOSPC
+                                        : -EIO);
+}

@@ -1,0 +1,120 @@
+/* A door that stands in for another process (shim/run/supervisor.c). */
+#include <poll.h>
+#include <stddef.h>
+
+#include "base/clock.h"
+#include "shim/syscall/guest_door_state.h"
+#include "vfs/client/guest_lock.h"
+
+/* How long a turn is held for a program that sleeps. */
+#define HOLD_US 150000
+
+static _Thread_local uint64_t speaks_for; /* 0: nobody else */
+
+uint64_t guest_door_thread(void)
+{
+    return speaks_for != 0 ? speaks_for : (uint64_t)pthread_self();
+}
+
+bool guest_door_is_read_lock(const struct flock *l)
+{
+    return l->l_start >= DOOR_SHM_LOCKS + 3 && l->l_start < DOOR_SHM_LOCKS + 8;
+}
+
+bool guest_door_is_vfs(const struct flock *l)
+{
+    return l->l_type == F_RDLCK && l->l_start == DOOR_SHM_LOCKS + DOOR_WRITE;
+}
+
+void guest_door_serve(struct guest_door *d, pid_t program)
+{
+    d->shm.remote = true;
+    d->db->program = program;
+    d->db->client.lends = true;
+}
+
+void guest_door_connections(struct guest_door *d, int count)
+{
+    atomic_store(&d->connections, count);
+}
+
+void guest_door_speak_for(pid_t thread)
+{
+    speaks_for = (uint64_t)thread;
+}
+
+void guest_door_identify(struct guest_door *d, const struct stat *file)
+{
+    if (d->db->dev == (uint64_t)file->st_dev &&
+        d->db->inode == (uint64_t)file->st_ino) {
+        return; /* nobody waits here for a commit */
+    }
+    pthread_mutex_lock(&d->mutex);
+    d->db->dev = file->st_dev;
+    d->db->inode = file->st_ino;
+    pthread_mutex_unlock(&d->mutex);
+}
+
+void guest_door_identify_as(struct guest_door *d, const struct guest_door *as)
+{
+    d->db->dev = as->db->dev;
+    d->db->inode = as->db->inode;
+}
+
+const char *guest_door_path(const struct guest_door *d)
+{
+    return d->db->path;
+}
+
+int guest_door_life(struct guest_door *d)
+{
+    const struct guest_client *c = &d->db->client;
+
+    if (c->life < 0 || d->lent == c->session) {
+        return -1;
+    }
+    d->lent = c->session;
+    return c->life;
+}
+
+int guest_door_turn(struct guest_door *d)
+{
+    const struct guest_client *c = &d->db->client;
+
+    return c->parked && !d->db->writer ? c->fd : -1;
+}
+
+static void take_turn(struct guest_door *d)
+{
+    struct pollfd p = {.fd = guest_door_turn(d), .events = POLLIN};
+    struct guest_db *db = d->db;
+
+    if (p.fd < 0 || poll(&p, 1, 0) != 1 || d->shm.index == NULL) {
+        return;
+    }
+    guest_db_index_header(db, db->seen);
+    if (guest_shm_lock(db, DOOR_WRITE, 1,
+                       SQLITE_SHM_LOCK | SQLITE_SHM_EXCLUSIVE) == SQLITE_OK) {
+        d->held_until_us = clock_us() + HOLD_US;
+    }
+}
+
+int guest_door_hold(struct guest_door *d)
+{
+    int left = -1;
+
+    if (pthread_mutex_trylock(&d->mutex) != 0) {
+        return -1; /* it is at work */
+    }
+    if (d->held_until_us == 0) {
+        take_turn(d);
+    } else if (clock_us() >= d->held_until_us) {
+        d->held_until_us = 0;
+        guest_door_unlock_write(d);
+    }
+    if (d->held_until_us != 0) {
+        left = HOLD_US / 1000;
+    }
+    pthread_mutex_unlock(&d->mutex);
+    return left;
+}

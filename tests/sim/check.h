@@ -1,0 +1,141 @@
+/* What check.c and model.c remember of a run. */
+#ifndef TESTS_CLUSTER_CHECK_H
+#define TESTS_CLUSTER_CHECK_H
+
+#include "tests/sim/check_answers.h"
+#include "tests/sim/guest.h"
+#include "tests/sim/key_map.h"
+
+/* A database after one accepted transaction. */
+struct model_state {
+    struct position position;
+    uint64_t sum;
+    uint32_t pages;
+};
+
+struct model_part {
+    struct model_part *next;
+    struct token token;
+    uint32_t number;
+    size_t len;
+    uint8_t bytes[];
+};
+
+/* A database in one of the groups: while it moves it is in two. */
+struct model_in {
+    bool here, frozen;
+    char name[DB_NAME_MAX + 1];
+    struct position position;
+};
+
+/* What was enrolled once, under whatever name. */
+struct model_db {
+    struct uuid uuid;
+    bool dropped;
+    bool source_erased; /* The operator erased the import on a removed node. */
+    unsigned place;     /* of its file, on every node */
+    struct model_in in[SIM_SHARDS];
+    struct position position; /* the newest */
+    uint64_t acknowledged;    /* the newest txid that a session was told */
+    uint64_t synced[SIM_NODES_MAX]; /* Each node's file has synced this txid. */
+    uint64_t shown; /* Up to this txid, "on one disk" was shown. */
+    struct file_state now;
+    struct model_state *states; /* by txid */
+    size_t cap;
+    struct model_part *parts;
+};
+
+/* What was applied at an index, and what its group's databases were then. */
+struct applied {
+    uint64_t hash; /* 0: nothing */
+    uint64_t dbs;  /* model_hash */
+};
+
+struct log {
+    struct applied *entries; /* by index */
+    size_t cap;
+    uint64_t last;
+};
+
+/* The members of a group: 1 + RAFT_VOTER and the like, by node number; 0: none.
+ */
+struct conf {
+    uint64_t index;
+    uint8_t role[SIM_NODES_MAX];
+};
+
+/* Of a group: what leaves it, and the last move of each other group that it has
+ * decided about. */
+struct model_moves {
+    uint64_t number;
+    bool active;
+    struct model_db *db;
+    char name[DB_NAME_MAX + 1];
+    uint64_t decided[SIM_SHARDS];
+};
+
+struct check {
+    struct map leaders;  /* of a group's term: node id */
+    struct map written;  /* of a group's index and term: hash of the entry */
+    struct map accepted; /* of a database's token: txid */
+    struct map failed;   /* tokens that were told to have failed */
+    struct map votes;    /* of a node, group and term: for whom */
+    struct answers answers;
+    struct conf confs[SIM_SHARDS]; /* the last committed */
+    /* A group that has a node whose store is lost. */
+    bool stale[SIM_NODES_MAX][SIM_SHARDS];
+    struct log logs[SIM_SHARDS];
+    struct model_moves moves[SIM_SHARDS];
+    struct {
+        bool active;
+        uint64_t releases[CATALOG_BUCKETS];
+        struct map decided; /* The tokens of all commands. */
+        uint64_t n_decided;
+    } catalog[SIM_SHARDS];
+    struct model_db **dbs; /* as they were enrolled */
+    unsigned n_dbs;
+    struct file_state *brought; /* by programs */
+    unsigned n_brought;
+};
+
+/* ---- model.c ------------------------------------------------------------- */
+
+/* The next committed entry of a group. */
+void model_apply(struct sim *s, unsigned group, const void *bytes, size_t len);
+uint64_t token_key(const struct model_db *m, const struct token *t);
+/* NULL: there never was one. */
+struct model_db *model_find(const struct check *c, const struct uuid *uuid);
+/* What the cluster has for a place; NULL: nothing, or no more. There is a
+ * `next` one where a node was started with a name of long ago. */
+struct model_db *model_at(const struct check *c, unsigned place, unsigned next);
+bool model_is_taken(const struct check *c, unsigned group, const char *name);
+void model_drop_parts(struct model_db *m);
+void model_release(struct check *c, unsigned group, const char *name);
+/* ENTRY_MOVE and those that follow it (model_moves.c). */
+void model_move(struct sim *s, unsigned group, const struct entry *e);
+/* Of one database, as a group has it. All of a group are added up. */
+uint64_t model_hash(const char *name, const struct uuid *uuid,
+                    const struct position *p, uint64_t sum, uint32_t pages,
+                    bool frozen);
+uint64_t model_hash_group(const struct check *c, unsigned group);
+/* NULL: that transaction never was. */
+const struct model_state *model_state(const struct model_db *m, uint64_t txid);
+void model_free(struct check *c);
+
+/* ---- check_disks.c ------------------------------------------------------- */
+
+/* Records how far the node's files are synced. */
+void check_disks_observe(struct sim_node *n);
+/* Records whether a node shows the database as on one disk. */
+void check_disks_shown(struct sim *s, const struct machine_db *shown);
+/* A snapshot has replaced the node's log up to `txid` of the database. */
+void check_disks_compacted(struct sim_node *n, const struct uuid *db,
+                           uint64_t txid);
+
+/* ---- check.c ------------------------------------------------------------- */
+
+/* All nodes are put back: what was applied up to `upto` holds, by group, and
+ * the rest may never have been. Not while there are databases. */
+void check_put_back(struct sim *s, const uint64_t upto[SIM_SHARDS]);
+
+#endif

@@ -1,0 +1,598 @@
+/* A node: the product's groups, machines, leases, slots and proposals on a
+ * virtual loop, and its lives and deaths.
+ *
+ * All that it does is the product's; what stands below the groups and the files
+ * is the simulation's. */
+#include <assert.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "consensus/groups_internal.h"
+#include "node/catalog/attach.h"
+#include "node/catalog/detach.h"
+#include "node/catalog/kept_list.h"
+#include "node/cluster/membership.h"
+#include "node/cluster/move.h"
+#include "node/copy/known_positions.h"
+#include "node/core/catalog.h"
+#include "node/events.h"
+#include "node/transfer/copies.h"
+#include "node/turn.h"
+#include "replication/copy/unread.h"
+#include "tests/sim/sim.h"
+
+#define CLOSE_TURNS_MAX 1000
+
+struct wakening {
+    struct sim_node *node;
+    uint64_t life;
+    unsigned db;
+};
+
+struct sim_node *sim_node_of(struct node *n)
+{
+    return LIST_ENTRY(n, struct sim_node, node);
+}
+
+struct sim_node *sim_node_id(struct sim *s, uint64_t id)
+{
+    return &s->nodes[id - 1];
+}
+
+unsigned place_of(const struct database *db)
+{
+    unsigned place;
+
+    return file_at(db->path, &place) == NULL ? SIM_DBS : place;
+}
+
+struct database *node_db(const struct sim_node *n, unsigned place)
+{
+    const struct list *all = &n->node.databases;
+
+    for (struct list *l = all->next; n->alive && l != all; l = l->next) {
+        struct database *db = LIST_ENTRY(l, struct database, link);
+        /* /K/PLACE: this is asked at every step */
+        if (db->path[3] == sim_places[place][0]) {
+            return db;
+        }
+    }
+    return NULL;
+}
+
+bool node_is_ready(const struct sim_node *n, unsigned place)
+{
+    const struct database *db = node_db(n, place);
+
+    return db != NULL && db->state == DB_READY;
+}
+
+struct core *sim_core(struct sim_node *n, unsigned group)
+{
+    return n->node.groups == NULL ? NULL : n->node.groups->groups[group]->core;
+}
+
+/* The one random source of the product that is not a function pointer
+ * (linked with --wrap). */
+int random_uuid(struct uuid *u) __asm__("__wrap_uuid_random");
+
+int random_uuid(struct uuid *u)
+{
+    draw_bytes(sim_now, u->b, sizeof u->b);
+    return 0;
+}
+
+/* ---- turns and wakes ----------------------------------------------------- */
+
+static void on_turn_event(struct sim *s, void *data)
+{
+    struct wakening *w = data;
+    struct sim_node *n = w->node;
+
+    (void)s;
+    if (n->life != w->life || n->dying) {
+        return;
+    }
+    n->turn_queued = false;
+    loop_turn(n);
+    if (n->node.groups == NULL) {
+        memset(n->leads, 0, sizeof n->leads);
+    }
+    check_node(n);
+}
+
+void node_turn_soon(struct sim_node *n)
+{
+    struct wakening *w;
+
+    if (n->turn_queued || n->dying || !n->alive || n->ended) {
+        return;
+    }
+    n->turn_queued = true;
+    w = sim_after(n->sim, draw(n->sim, 220), on_turn_event, sizeof *w);
+    *w = (struct wakening){.node = n, .life = n->life};
+}
+
+/* Linked with --wrap. */
+void become_woken(struct database *db,
+                  enum db_state next) __asm__("__real_database_become");
+void become(struct database *db,
+            enum db_state next) __asm__("__wrap_database_become");
+
+void become(struct database *db, enum db_state next)
+{
+    if (next == DB_FETCHING && db->state != next) {
+        file_is_replaced(db);
+    }
+    if (sim_now->plan.mutant == MUTANT_NOT_WOKEN) {
+        db->state = next;
+    } else {
+        become_woken(db, next);
+    }
+}
+
+/* ---- what is otherwise than in the world ----------------------------------
+ */
+
+/* MUTANT_UNREAD_LOG */
+static uint64_t all_applied(void *data, unsigned group)
+{
+    (void)data;
+    (void)group;
+    return UINT64_MAX;
+}
+
+static void change_env(struct sim_node *n)
+{
+    n->node.env.times = n->sim->times;
+    if (n->sim->plan.mutant == MUTANT_UNREAD_LOG) {
+        n->node.env.applied = all_applied;
+    }
+    if (n->sim->plan.mutant == MUTANT_NO_HISTORY) {
+        n->node.env.find_outcome = NULL;
+    }
+}
+
+/* ---- what the groups tell, looked at on the way -------------------------- */
+
+/* MUTANT_OLD_DROP */
+static void drop_by_name(struct node *node, unsigned group, const void *bytes,
+                         size_t len)
+{
+    struct machine_db *m;
+    struct database *db;
+    struct entry e;
+
+    if (entry_decode(bytes, len, &e) != 0 || e.kind != ENTRY_CHANGE ||
+        e.change.action != CHANGE_DROP) {
+        return;
+    }
+    m = machine_find_uuid(&node->group[group].machine, &e.change.db);
+    db = m == NULL ? NULL : catalog_find(node, m->name);
+    if (db != NULL && !db->detaching && m->local != db) {
+        if (db->m != NULL) {
+            db->m->local = NULL;
+        }
+        db->m = NULL;
+        db->drop = true;
+        db->again = db->flag;
+        detach_begin(node, db);
+    }
+}
+
+/* Or a node that is killed has a file that is ahead of its log. */
+static void check_stored(const struct sim_node *n, unsigned group,
+                         uint64_t index)
+{
+    const struct groups *g = n->node.groups;
+
+    if (g != NULL && index > core_stored(g->groups[group]->core)) {
+        violation(n->sim,
+                  "node %u applies entry %" PRIu64
+                  " of group %u, which is not on its disk",
+                  n->number + 1, index, group);
+    }
+}
+
+static void on_apply(struct node *node, unsigned group, uint64_t index,
+                     struct piece entry)
+{
+    struct sim_node *n = sim_node_of(node);
+
+    if (n->dying) {
+        return;
+    }
+    check_stored(n, group, index);
+    if (n->sim->plan.mutant == MUTANT_OLD_DROP) {
+        drop_by_name(&n->node, group, entry.bytes, entry.len);
+    }
+    check_apply(n, group, index, entry.bytes, entry.len);
+    n->hooks.apply(node, group, index, entry);
+    check_applied(n, group, index);
+    faults_moment(n);
+}
+
+static void on_leader(struct node *node, unsigned group, uint64_t leader,
+                      uint64_t term)
+{
+    struct sim_node *n = sim_node_of(node);
+
+    if (n->dying) {
+        return;
+    }
+    n->leads[group] = leader == n->number + 1 ? term : 0;
+    trace(n->sim, n->number + 1, "leader", group, leader, term);
+    if (n->leads[group] != 0) {
+        n->sim->report.elections++;
+        check_leader(n, group, term);
+        faults_moment(n);
+    }
+    n->hooks.leader(node, group, leader, term);
+}
+
+/* At the start, or when a peer had no longer what was missing here. */
+static int on_restore(struct node *node, unsigned group, const void *bytes,
+                      size_t len)
+{
+    struct sim_node *n = sim_node_of(node);
+    int rv;
+
+    if (n->dying) {
+        return 0;
+    }
+    rv = n->hooks.restore(node, group, bytes, len);
+    check_restored(n, group, disk_snapshot_index(n, group));
+    faults_moment(n);
+    return rv;
+}
+
+/* Who attaches a database after that, or has had another one in its place, has
+ * to fetch it. */
+static void note_kept(struct sim_node *n, unsigned group)
+{
+    for (unsigned i = 0; i < SIM_DBS; i++) {
+        const struct database *db = node_db(n, i);
+        n->kept[group][i] =
+            db != NULL && db->m != NULL ? db->m->uuid : (struct uuid){{0}};
+    }
+}
+
+/* A snapshot is to be stored. */
+static void on_settle(struct node *node, unsigned group, bool received)
+{
+    struct sim_node *n = sim_node_of(node);
+
+    if (n->dying) {
+        return;
+    }
+    trace(n->sim, n->number + 1, "settle", group, received, n->applied[group]);
+    if ((n->sim->unsettled >> n->number & 1) != 0) {
+        return; /* until groups_settled is called for it */
+    }
+    note_kept(n, group);
+    n->hooks.settle(node, group, received);
+    if (n->sim->plan.mutant == MUTANT_NO_SETTLE) {
+        groups_settled(n->node.groups, group);
+    }
+    faults_moment(n);
+}
+
+static void on_caught_up(struct node *node, unsigned group)
+{
+    if (!sim_node_of(node)->dying) {
+        sim_node_of(node)->hooks.caught_up(node, group);
+    }
+}
+
+static void on_turn(struct node *node)
+{
+    struct sim_node *n = sim_node_of(node);
+
+    if (n->dying) {
+        return;
+    }
+    n->hooks.turn(node);
+    if (n->sim->plan.mutant == MUTANT_NO_HANDOVER && n->node.groups != NULL) {
+        n->node.groups->fatal = n->node.sessions_closed;
+    }
+}
+
+/* Its stores are old copies, and all have agreed to go on with them. */
+static void on_again(struct node *node)
+{
+    struct sim_node *n = sim_node_of(node);
+
+    if (!n->dying) {
+        node_stop(n, draw(n->sim, 100 * MS));
+    }
+}
+
+static void on_rebirth(struct sim *s, void *data)
+{
+    struct wakening *w = data;
+
+    (void)s;
+    node_start(w->node);
+}
+
+void node_start_after(struct sim_node *n, uint64_t us)
+{
+    struct wakening *w = sim_after(n->sim, us, on_rebirth, sizeof *w);
+
+    w->node = n;
+}
+
+/* Somebody starts it again. */
+static void on_death(struct sim *s, void *data)
+{
+    struct wakening *w = data;
+
+    if (w->node->life == w->life && w->node->alive) {
+        node_kill(w->node, false);
+        node_start_after(w->node, draw_between(s, 10 * MS, 5 * SECOND));
+    }
+}
+
+/* Linked with --wrap. */
+void end_by_itself(struct node *node,
+                   const char *why) __asm__("__wrap_node_fatal");
+
+void end_by_itself(struct node *node, const char *why)
+{
+    struct sim_node *n = sim_node_of(node);
+    struct wakening *w;
+
+    if (n->dying || n->fatal != NULL) {
+        return;
+    }
+    n->fatal = why;
+    trace(n->sim, n->number + 1, "fatal", 0, 0, 0);
+    if (strstr(why, "simulated") == NULL) {
+        violation(n->sim, "node %u stops: %s", n->number + 1, why);
+    }
+    w = sim_after(n->sim, 0, on_death, sizeof *w);
+    *w = (struct wakening){.node = n, .life = n->life};
+}
+
+/* ---- life ---------------------------------------------------------------- */
+
+/* Who starts a node that has forgotten all looks up what its databases are
+ * called today. */
+static void correct_flags(struct sim_node *n)
+{
+    for (unsigned i = 0; i < SIM_DBS && n->flags[i].name[0] != '\0'; i++) {
+        const char *name = check_name(n->sim, i, 0);
+        if (!path_is_member(n, i) && name != NULL && name[0] != '\0') {
+            snprintf(n->flags[i].name, sizeof n->flags[i].name, "%s", name);
+        }
+    }
+}
+
+static void fill_options(struct sim_node *n)
+{
+    struct options *o = &n->node.own_options;
+
+    memset(o, 0, sizeof *o);
+    o->node_id = n->number + 1;
+    o->shards = SIM_SHARDS;
+    o->replica = n->replica;
+    o->max_log_entries = n->sim->plan.log_entries_keep;
+    o->max_log_bytes = n->sim->plan.log_bytes_keep;
+    o->absent_log_bytes = n->sim->plan.absent_log_bytes != 0
+                              ? n->sim->plan.absent_log_bytes
+                              : 64u << 20;
+    correct_flags(n);
+    o->accept_cluster_copy = true; /* what is replaced is kept aside */
+    o->dbs = n->flags;
+    while (o->n_dbs < SIM_DBS && n->flags[o->n_dbs].name[0] != '\0') {
+        o->n_dbs++;
+    }
+    members_fill(n, o);
+}
+
+static void start_groups(struct sim_node *n)
+{
+    struct groups_options g;
+    char why[512];
+    int rv;
+
+    events_fill(&n->node, &g);
+    n->hooks = g;
+    if (n->sim->plan.log_entries_keep == 0) {
+        g.snapshot = NULL;
+    }
+    g.restore = on_restore;
+    g.settle = on_settle;
+    g.apply = on_apply;
+    g.leader = on_leader;
+    g.caught_up = on_caught_up;
+    g.turn = on_turn;
+    g.again = on_again;
+    if (n->sim->plan.mutant == MUTANT_LET_GO) {
+        g.may_go = NULL;
+    }
+    rv = groups_start(&g, &n->node.groups, why, sizeof why);
+    assert(rv == 0);
+}
+
+void node_start(struct sim_node *n)
+{
+    if (n->alive || n->asking || n->out) {
+        return;
+    }
+    n->life++;
+    if (members_must_ask(n)) {
+        members_ask(n);
+    } else {
+        node_boot(n);
+    }
+}
+
+/* The file of members may say that it has no place here. */
+static bool find_members(struct sim_node *n)
+{
+    char why[512];
+
+    memset(&n->node, 0, sizeof n->node);
+    n->node.options = &n->node.own_options;
+    fill_options(n);
+    return membership_find(&n->node, why, sizeof why) == 0;
+}
+
+static void on_watch(struct sim *s, void *data)
+{
+    struct wakening *w = data, *next;
+
+    if (w->node->life == w->life && w->node->alive && !w->node->dying) {
+        node_second(&w->node->node);
+        node_turn_soon(w->node);
+        next = sim_after(s, SECOND, on_watch, sizeof *next);
+        *next = *w;
+    }
+}
+
+/* As start_all in node/node.c. */
+static void start_databases(struct sim_node *n)
+{
+    const struct options *o = n->node.options;
+    char why[TEXT_MAX] = "";
+    int rv = 0;
+
+    for (unsigned i = 0; rv == 0 && i < o->n_dbs; i++) {
+        rv = attach_file(&n->node, o->dbs[i].name, o->dbs[i].path, NULL, why,
+                         sizeof why);
+    }
+    kept_load(&n->node);
+    if (rv != 0) {
+        violation(n->sim, "node %u does not start: %s", n->number + 1, why);
+    }
+}
+
+void node_boot(struct sim_node *n)
+{
+    struct wakening *w;
+    int rv;
+
+    if (!find_members(n)) {
+        n->out = true;
+        return;
+    }
+    n->alive = true;
+    n->stopped = n->ended = false;
+    n->fatal = NULL;
+    trace(n->sim, n->number + 1, "start", n->life, 0, 0);
+    memset(n->timers, 0, sizeof n->timers);
+    memset(n->leads, 0, sizeof n->leads);
+    memset(n->applied, 0, sizeof n->applied);
+    memset(&n->loop, 0, sizeof n->loop);
+    n->loop.data = n;
+    n->idle = NULL;
+    n->node.loop = &n->loop;
+    wake_init(&n->node, node_turn);
+    move_init(&n->node);
+    list_init(&n->node.backups);
+    list_init(&n->node.growths);
+    list_init(&n->node.watch.missing);
+    rv = events_init(&n->node);
+    assert(rv == 0);
+    change_env(n);
+    start_databases(n);
+    start_groups(n);
+    w = sim_after(n->sim, SECOND, on_watch, sizeof *w);
+    *w = (struct wakening){.node = n, .life = n->life};
+    for (struct list *l = n->node.databases.next; l != &n->node.databases;
+         l = l->next) {
+        node_wake(&n->node, LIST_ENTRY(l, struct database, link));
+    }
+}
+
+static void on_stopped(void *data)
+{
+    struct sim_node *n = data;
+
+    n->stopped = true;
+}
+
+/* The product's own way, however far it has come on it already. */
+static void close_groups(struct sim_node *n)
+{
+    struct groups *g = n->node.groups;
+
+    if (g == NULL) {
+        return;
+    }
+    if (g->state == GROUPS_RUNNING) {
+        groups_stop(g, 0, on_stopped, n);
+    } else {
+        g->fatal = true; /* it hands over no longer */
+    }
+    for (unsigned i = 0; !n->stopped && !n->node.groups_stopped; i++) {
+        assert(i < CLOSE_TURNS_MAX);
+        loop_turn(n);
+    }
+    n->node.groups = NULL;
+}
+
+/* Frees what a dead process held; its disk, its network and its sessions no
+ * longer are the world's. */
+static void bury(struct sim_node *n)
+{
+    struct list *l;
+
+    loop_end_work(n);
+    close_groups(n);
+    while ((l = list_pop(&n->node.letters)) != NULL) {
+        free(l); /* the link is its first member */
+    }
+    while ((l = list_pop(&n->node.databases)) != NULL) {
+        struct database *db = LIST_ENTRY(l, struct database, link);
+        database_close(db);
+        free(db);
+    }
+    kept_forget(&n->node);
+    copies_forget(&n->node);
+    events_close(&n->node);
+}
+
+/* What was on its way to it is void. */
+static void leave_world(struct sim_node *n)
+{
+    bury(n);
+    memset(n->leads, 0, sizeof n->leads);
+    n->dying = n->alive = n->turn_queued = n->mute = false;
+    n->life++;
+    n->disk.stopped = false;
+}
+
+void node_end(struct sim_node *n)
+{
+    assert(n->ended && n->node.groups == NULL);
+    trace(n->sim, n->number + 1, "end", 0, 0, 0);
+    n->dying = true;
+    leave_world(n);
+}
+
+bool node_listens(const struct sim_node *n)
+{
+    return n->alive && !n->dying && !n->node.sessions_closed;
+}
+
+void node_kill(struct sim_node *n, bool power)
+{
+    assert(n->alive && !n->turning);
+    trace(n->sim, n->number + 1, power ? "power_cut" : "kill", 0, 0, 0);
+    n->dying = true;
+    guests_eof(n);
+    if (power) {
+        for (unsigned i = 0; i < SIM_DBS * SIM_GUESTS; i++) {
+            guest_kill(n->guests[i]);
+        }
+        for (unsigned i = 0; i < SIM_DBS; i++) {
+            file_power_cut(n->sim, &n->files[i]);
+        }
+    }
+    disk_crash(n);
+    net_crash(n);
+    leave_world(n);
+}

@@ -1,0 +1,167 @@
+# The targets that build and run tests and benchmarks. The Makefile includes this file.
+
+# ---- tests ---------------------------------------------------------------
+UNIT := $(patsubst tests/unit/%.c,$(BUILD)/tests/%,$(wildcard tests/unit/*/test_*.c))
+CLUSTER := $(patsubst tests/%.c,$(BUILD)/tests/%,$(wildcard tests/cluster/test_*.c))
+FUZZ := $(patsubst tests/fuzz/%.c,$(BUILD)/fuzz/%,$(wildcard tests/fuzz/fuzz_*.c))
+GOLD := $(shell command -v ld.gold)
+
+.SECONDEXPANSION:
+
+# Each module is an archive, so that a test links only the modules that it uses.
+# The archives leave out main() and the functions that replace libc's and SQLite's.
+UNLINKED := node/main.c $(SINKS_NATS) $(filter-out shim/syscall/guest_door%,$(SHIM))
+$(MODULES:%=$(BUILD)/%.a): $(BUILD)/%.a: \
+    $$(call obj,$$(filter-out $(UNLINKED),$$(call sources,$$*)))
+$(BUILD)/pane.a: $(BUILD)/obj/pane/page_html.o
+$(MODULES:%=$(BUILD)/%.a) $(BUILD)/bench.a:
+	@mkdir -p $(@D)
+	rm -f $@
+	ar rcs $@ $^
+
+USES_bench := base
+module = $(firstword $(subst /, ,$(1)))
+archives = $(foreach m,$(call module,$(1)) $(USES_$(call module,$(1))),$(BUILD)/$(m).a)
+
+# To optimize a unit test takes longer than to run it.
+$(BUILD)/obj/tests/unit/%.o: private override CFLAGS += -Og -DXXH_NO_INLINE_HINTS=1
+
+$(BUILD)/system.h.gch: tests/system.h
+	@mkdir -p $(@D)
+	cp $< $(@:.gch=)
+	$(CC) $(CFLAGS) -x c-header -o $@ $(@:.gch=)
+
+WITH_HEADERS := $(patsubst %.c,$(BUILD)/obj/%.o,$(wildcard tests/unit/*/*.c \
+                tests/cluster/*.c tests/sim/*.c) $(if $(SANITIZE),$(call sources,$(MODULES))))
+$(WITH_HEADERS): $(BUILD)/system.h.gch
+$(WITH_HEADERS): PRECOMPILED = -include $(BUILD)/system.h
+
+# Sanitizers look into what is tested: the tests' own objects are those of TESTS.
+TESTS ?= $(BUILD)
+
+# Hundreds of programs: gold links them in half the time.
+$(UNIT) $(CLUSTER): override LDFLAGS += $(if $(GOLD),-fuse-ld=gold)
+
+$(BUILD)/tests/%: $(TESTS)/obj/tests/unit/%.o $$(call archives,$$*)
+	@mkdir -p $(@D)
+	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS) -lcmocka
+
+# The simulation stands in, at the link, for libuv's calls, the store, the
+# transport and the files: its objects come before the archives.
+# Its switch_ files hold code of the product.
+CLUSTER_WORLD := $(patsubst %.c,$(TESTS)/obj/%.o,$(filter-out \
+    $(addprefix tests/sim/,switch_% sim.c),$(wildcard tests/sim/*.c))) \
+    $(call obj,$(wildcard tests/sim/switch_*.c))
+CLUSTER_WRAP := -Wl,--wrap=uuid_random,--wrap=core_receive,--wrap=slot_session_lives,--wrap=clock_gettime,--wrap=database_become,--wrap=node_fatal,--wrap=slot_page_close,--wrap=fopen,--wrap=unlink,--wrap=rename,--wrap=access,--wrap=stat,--wrap=realpath,--wrap=opendir,--wrap=readdir,--wrap=closedir
+
+$(CLUSTER) $(BUILD)/tests/sim/sim: $(BUILD)/tests/%: $(TESTS)/obj/tests/%.o $(CLUSTER_WORLD) $(call archives,node)
+	@mkdir -p $(@D)
+	$(CC) $(LDFLAGS) $(CLUSTER_WRAP) -o $@ $^ $(LIBS) -lcmocka
+
+cluster: $(CLUSTER) $(BUILD)/tests/sim/sim
+
+unit: $(UNIT) $(CLUSTER)
+
+test: all unit failpoint-build
+	scripts/run-tests unit $(UNIT) $(CLUSTER)
+	scripts/run-tests e2e
+	scripts/run-tests faults
+
+# The end-to-end tests that take too long for scripts/test.
+long: all failpoint-build
+	scripts/run-tests e2e --long
+
+# Nodes, clients and networks that fail for MINUTES (30).
+soak: all failpoint-build cluster
+	$(BUILD)/tests/sim/sim 1-1000 --quiet
+	MARMOT_KILL_SECONDS=60 scripts/run-tests e2e RandomKills
+	MARMOT_KILL_SECONDS=60 scripts/run-tests e2e whatever_happens
+	MARMOT_AWAY_SECONDS=60 MARMOT_HOOK_CALLS=60 scripts/run-tests e2e test_nats test_publish
+	scripts/soak $(MINUTES)
+
+# Power cuts: under the files of a copy and of the log in one process, CUTS of
+# them each, and 20 under whole nodes (root, nbdkit, nbdfuse).
+CUTS ?= 500
+POWER := $(BUILD)/tests/node/test_power_cuts $(BUILD)/tests/consensus/test_store_power
+power: all $(POWER)
+	for test in $(POWER); do MARMOT_POWER_CUTS=$(CUTS) timeout 600 $$test || exit 1; done
+	scripts/run-tests power
+
+# Hosts of their own on this machine, with the package of this state; HOSTS has
+# what run.py takes (root, `scripts/install-deps hosts`).
+hosts: all
+	/usr/bin/python3 tests/hosts/run.py $(HOSTS)
+
+# Nodes with failpoints and sanitizers, applications as they are.
+asan-faults: failpoint-build
+	$(MAKE) BUILD=build/asan-faults OPT=-O1 FAILPOINTS=-DMARMOT_FAILPOINTS SANITIZE="-fsanitize=address,undefined -fno-sanitize-recover=undefined" build/asan-faults/marmot
+	cp build/failpoints/*.so build/asan-faults/
+	MARMOT_FAILPOINTS=build/asan-faults scripts/run-tests e2e test_crash_rows test_random_kills
+
+# A test asks for more memory than there is, on purpose.
+asan: export ASAN_OPTIONS := allocator_may_return_null=1
+asan: asan-build
+	scripts/run-tests asan $(subst $(BUILD)/,build/asan/,$(UNIT) $(CLUSTER))
+
+asan-build: unit
+	$(MAKE) BUILD=build/asan TESTS=$(BUILD) OPT="-Og -DXXH_NO_INLINE_HINTS=1" SANITIZE="-fsanitize=address,undefined -fno-sanitize-recover=undefined" unit
+
+tsan:
+	$(MAKE) BUILD=build/tsan OPT=-O1 SANITIZE=-fsanitize=thread unit
+	scripts/run-tests tsan $(subst $(BUILD)/,build/tsan/,$(UNIT) $(CLUSTER))
+
+# Products in which a test can make a process die at a chosen point.
+failpoint-build: all
+	$(MAKE) BUILD=$(BUILD)/failpoints SHARED=$(BUILD) FAILPOINTS=-DMARMOT_FAILPOINTS all
+
+# The points, and what each means.
+failpoints:
+	@scripts/failpoints
+
+# The protocol, with each of its rules and without each: needs spin.
+model:
+	scripts/run-tests model
+
+# A libFuzzer program a decoder, over the layers below and with sanitizers.
+FUZZ_SECONDS ?= 60
+$(BUILD)/fuzz/%: tests/fuzz/%.c $(filter-out cdc/rows/columns.c,$(call sources,base wire cdc/rows)) pane/access.c pane/route.c consensus/store/store_record.c
+	@mkdir -p $(@D)
+	clang $(filter-out -MMD -MP,$(CFLAGS)) -Wno-everything -O1 \
+	    -fsanitize=fuzzer,address,undefined -o $@ $^ \
+	    $(RAFT_LIBS) $(shell pkg-config --libs libuv liblz4 libcrypto)
+
+$(BUILD)/fuzz/fuzz_folder_names: node/catalog/folder_names.c
+
+fuzz: $(FUZZ)
+	scripts/run-fuzz $(FUZZ_SECONDS) $(FUZZ)
+
+# ---- bench -----------------------------------------------------------------
+BENCH_PARTS := tests/bench/dqlite_node.c tests/bench/probe.c
+BENCH_MAIN  := $(filter-out $(BENCH_PARTS),$(wildcard tests/bench/*.c))
+# What its unit test looks at.
+BENCH_PURE  := $(addprefix tests/bench/,stats.c results.c goals.c options.c)
+# dqlite is a peer to compare with, where libdqlite-dev is installed.
+BENCH_DQLITE := $(if $(shell pkg-config --exists dqlite && echo y),$(BUILD)/bench/dqlite_node)
+BENCH := $(BUILD)/bench/marmot-bench $(BUILD)/bench/libprobe.so $(BENCH_DQLITE)
+
+$(BUILD)/bench.a: $(call obj,$(BENCH_PURE))
+
+$(BUILD)/bench/marmot-bench: $(call obj,$(BENCH_MAIN)) $(BUILD)/base.a
+	@mkdir -p $(@D)
+	$(CC) $(LDFLAGS) -o $@ $^ $(shell pkg-config --libs sqlite3 libcurl) \
+	    $(shell pkg-config --silence-errors --libs libpq)
+
+$(BUILD)/bench/libprobe.so: $(call obj,tests/bench/probe.c)
+	@mkdir -p $(@D)
+	$(CC) $(LDFLAGS) -shared -o $@ $^ -ldl
+
+$(BUILD)/bench/dqlite_node: $(call obj,tests/bench/dqlite_node.c tests/bench/bytes_io.c)
+	@mkdir -p $(@D)
+	$(CC) $(LDFLAGS) -o $@ $^ $(shell pkg-config --libs dqlite)
+
+# A short version in a few minutes; all of it in BENCH.
+bench: all $(BENCH)
+	scripts/bench
+
+bench-full: all $(BENCH)
+	scripts/bench -full

@@ -1,0 +1,206 @@
+/* SQLite takes its snapshot before it says that it is going to write. Only when
+ * it comes from its busy handler is that known, so a view begins there:
+ *
+ *   SQLite                              here
+ *   locks a read mark                   really; the view begins
+ *   sees another header, unlocks        the real lock stays
+ *   begins anew, locks, reads page 1
+ *   asks for the write lock             the ticket is taken
+ *   writes the commit frame             PROPOSE, and the wait for the answer
+ *   unlocks, the read mark last         the view ends, the real lock goes
+ *
+ * What the view shows may never be committed. A transaction that proposes fails
+ * with it; any other result waits for the outcome (guest_results.h). */
+#include "vfs/chain/guest_chain.h"
+
+#include "base/clock.h"
+#include "base/failpoint.h"
+#include "vfs/chain/guest_results.h"
+#include "vfs/client/guest_attached.h"
+#include "vfs/client/guest_code.h"
+#include "vfs/client/guest_wait.h"
+
+#define UNCOMMITTED_READ "what a transaction has read is not committed"
+
+enum { WRITE = 0, READ0 = 3 };
+
+void guest_chain_begin(struct guest_db *db, int slot)
+{
+    struct guest_client *c = &db->client;
+
+    c->retries = c->retries || guest_wait_was_for(c->fd);
+    if (!c->retries || !guest_results_can_hold(db) ||
+        !guest_client_has_offer(c) ||
+        !guest_view_snapshot(&db->view, slot - READ0)) {
+        return;
+    }
+    c->parked = c->retries = false;
+    c->declined = true; /* unless it gets the lock now */
+    /* The ticket goes before the file gets anything that is not the chain's. */
+    if (slot_ticket(c->slot) != c->offer.chain.ticket ||
+        guest_view_begin(&db->view, &c->offer, db->wal) != SQLITE_OK) {
+        guest_offer_clear(&c->offer);
+        return;
+    }
+    db->wal = &db->view.scratch.base;
+    db->chain = (struct guest_chain){.read_slot = slot};
+}
+
+static int end(struct guest_db *db)
+{
+    (void)guest_view_end(&db->view); /* or before the next lock */
+    db->wal = db->view.wal;
+    db->read_locks = 0;
+    return db->main->pMethods->xShmLock(db->main, db->chain.read_slot, 1,
+                                        SQLITE_SHM_UNLOCK | SQLITE_SHM_SHARED);
+}
+
+/* Wait until what the view shows is committed, or lost. */
+static void make_sure(struct guest_db *db)
+{
+    int err;
+
+    if (db->chain.shows != CHAIN_UNSURE) {
+        return;
+    }
+    err = guest_client_outcome(&db->client, &db->view.offer.chain.link);
+    if (err != 0) {
+        guest_db_refused(db, UNCOMMITTED_READ, err);
+    }
+    db->chain.shows = err == 0 ? CHAIN_COMMITTED : CHAIN_LOST;
+    db->chain.position = db->client.base;
+}
+
+bool guest_chain_confirm(struct guest_db *db)
+{
+    int err;
+
+    if (db->chain.shows != CHAIN_UNSURE || db->view.confirmed) {
+        return db->chain.shows != CHAIN_LOST;
+    }
+    err = guest_client_confirm(&db->client);
+    if (err != 0) {
+        guest_db_refused(db, UNCOMMITTED_READ, err);
+        db->chain.shows = CHAIN_LOST;
+        return false;
+    }
+    db->view.confirmed = true;
+    db->view.read_uncommitted = false;
+    return true;
+}
+
+static int take_ticket(struct guest_db *db)
+{
+    const struct session_chain *offer = &db->view.offer.chain;
+    struct guest_client *c = &db->client;
+
+    if (c->slot == NULL || clock_us() >= offer->until_us ||
+        slot_lease_expired(c->slot, clock_boot_us()) ||
+        !slot_take_ticket(c->slot, offer->ticket)) {
+        guest_wait_skip();
+        return SQLITE_BUSY_SNAPSHOT;
+    }
+    c->link = offer->link;
+    return SQLITE_OK;
+}
+
+/* A cursor has kept the view beyond its transaction. As in SQLite itself, one
+ * more may be written upon it while nobody else has written. */
+static int ask_again(struct guest_db *db)
+{
+    struct guest_client *c = &db->client;
+    struct position position;
+    int err = guest_db_grant(db, &position);
+
+    if (err != 0) {
+        return guest_code_lock(err);
+    }
+    if (position.txid != db->chain.position.txid ||
+        position.hash != db->chain.position.hash || !guest_client_chains(c)) {
+        guest_db_stale(db);
+        return SQLITE_BUSY_SNAPSHOT;
+    }
+    guest_client_unlock(c, UNLOCK_CHAINED, NULL, false);
+    c->link = db->view.offer.chain.link;
+    c->link.txid = c->link.sure_txid = position.txid;
+    return SQLITE_OK;
+}
+
+static int lock_write(struct guest_db *db)
+{
+    int rc = db->chain.shows == CHAIN_UNSURE      ? take_ticket(db)
+             : db->chain.shows == CHAIN_COMMITTED ? ask_again(db)
+                                                  : SQLITE_BUSY_SNAPSHOT;
+
+    if (rc != SQLITE_OK) {
+        return rc;
+    }
+    guest_wait_end();
+    db->client.granted = db->client.chained = true;
+    guest_db_begin_writing(db, db->view.offer.chain.page_size);
+    guest_results_begin(db);
+    FAILPOINT("guest.chained");
+    return SQLITE_OK;
+}
+
+static int unlock_write(struct guest_db *db)
+{
+    bool failed = db->capture.phase == CAPTURE_LOST;
+    bool reported = failed || db->chain.shows == CHAIN_LOST;
+
+    guest_client_leave_chain(&db->client);
+    if (capture_unlock(&db->capture)) {
+        db->chain.shows = CHAIN_COMMITTED;
+        db->chain.position = db->client.base;
+    } else if (failed && db->chain.shows == CHAIN_UNSURE) {
+        db->chain.shows = CHAIN_LOST; /* it has waited long enough */
+    }
+    db->writer = false;
+    guest_attached_end(&db->client);
+    make_sure(db);
+    guest_results_end(db, db->chain.shows == CHAIN_LOST && !reported &&
+                              db->view.read_uncommitted);
+    return SQLITE_OK;
+}
+
+/* Nobody shares this wal-index, so every read mark can be had. */
+int guest_chain_lock(struct guest_db *db, int slot, int flags)
+{
+    bool locks = (flags & SQLITE_SHM_LOCK) != 0;
+
+    if (slot == WRITE && db->chain.reads) {
+        return locks ? lock_write(db) : unlock_write(db);
+    }
+    if (slot < READ0) {
+        return locks ? SQLITE_BUSY : SQLITE_OK;
+    }
+    if ((flags & SQLITE_SHM_SHARED) == 0 || db->writer) {
+        return SQLITE_OK;
+    }
+    if (!locks && db->chain.reads) {
+        return end(db);
+    }
+    db->chain.reads = locks;
+    return SQLITE_OK;
+}
+
+/* A program that calls sqlite3_sleep looks like a busy handler, and may go on
+ * to read instead. */
+int guest_chain_read(struct guest_db *db, void *bytes, int len, int64_t offset)
+{
+    int rc;
+
+    if (!db->writer && offset >= db->view.offer.chain.page_size) {
+        make_sure(db);
+    }
+    rc = guest_view_read(&db->view, bytes, len, offset);
+    if (db->writer && db->view.read_uncommitted && !guest_results_in_step(db)) {
+        (void)guest_chain_confirm(db); /* There is no later chance to wait. */
+    }
+    return db->chain.shows == CHAIN_LOST ? SQLITE_ABORT_ROLLBACK : rc;
+}
+
+int guest_chain_commit_ends(const struct guest_db *db)
+{
+    return db->chain.shows == CHAIN_LOST ? SQLITE_ABORT_ROLLBACK : SQLITE_OK;
+}

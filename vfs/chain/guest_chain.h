@@ -1,0 +1,24 @@
+/* A connection that takes its turn in a chain (replication/commit/chain.h):
+ * SQLite's locks and reads from the beginning of its view (guest_view.h) to the
+ * end. Results are SQLite's codes. */
+#ifndef VFS_GUEST_CHAIN_H
+#define VFS_GUEST_CHAIN_H
+
+#include "vfs/client/guest_db.h"
+
+/* SQLite has got the real read lock `slot`. If it comes from its busy handler
+ * and has been offered a turn, a view begins. */
+void guest_chain_begin(struct guest_db *db, int slot);
+
+/* While db->view.active: xShmLock, and xRead of the main file. */
+int guest_chain_lock(struct guest_db *db, int slot, int flags);
+int guest_chain_read(struct guest_db *db, void *bytes, int len, int64_t offset);
+
+/* While the connection is writing: waits until the transactions before its own
+ * are committed. Returns false if they are not; its own then cannot commit. */
+bool guest_chain_confirm(struct guest_db *db);
+
+/* COMMIT is about to return, also one that has written nothing. */
+int guest_chain_commit_ends(const struct guest_db *db);
+
+#endif

@@ -1,0 +1,286 @@
+/* A result is held if the transaction has read a page of an uncommitted
+ * predecessor, and the program could act on the result without committing:
+ *
+ *   an error, such as a failed constraint          held
+ *   a row of a query, or the end of its rows       held
+ *   a write that changed no row                    held
+ *   the end of the transaction                     held (guest_chain.c)
+ *   a write that changed rows, and its RETURNING   not held
+ *   BEGIN, SAVEPOINT, RELEASE                      not held
+ *
+ * A write that changed rows is provisional anyway, and both COMMIT and ROLLBACK
+ * report a failed predecessor. This exception lets writers share a sync.
+ *
+ * Drivers take a statement's error from sqlite3_errcode, sqlite3_reset or
+ * sqlite3_finalize as often as from sqlite3_step. So the error has to come from
+ * SQLite itself: the statement is run again on an interrupted connection, where
+ * it fails before its first instruction. The interrupt also fails every cursor
+ * that is still open on the uncommitted pages. */
+#include "vfs/chain/guest_results.h"
+
+#include <stdatomic.h>
+
+#include "vfs/chain/guest_chain.h"
+#include "vfs/client/guest_file.h"
+
+/* sqlite3_db_name(). */
+#define SQLITE_VERSION_MIN 3039000
+
+/* The outermost sqlite3_step of a connection in this thread. */
+struct call {
+    sqlite3 *connection; /* NULL outside of sqlite3_step. */
+    /* The step ended a transaction whose predecessor has failed. */
+    bool lost;
+};
+
+static _Thread_local struct call call;
+
+/* The number of connections in this process that are writing in a chain. While
+ * it is 0, a step needs no further check. */
+static atomic_uint chained_writers;
+
+static atomic_bool is_bypassed;
+
+/* ---- the connection ------------------------------------------------------ */
+
+/* Returns NULL if the main database is not replicated. */
+static struct guest_db *main_database(sqlite3 *connection)
+{
+    sqlite3_file *file = NULL;
+    struct guest_db *db;
+
+    if (sqlite3_file_control(connection, NULL, SQLITE_FCNTL_FILE_POINTER,
+                             &file) != SQLITE_OK) {
+        return NULL;
+    }
+    db = guest_file_db(file);
+    return db != NULL && db->managed ? db : NULL;
+}
+
+/* SQLite commits an attached or temporary database without asking the VFS of
+ * the main one, so uncommitted rows could be copied there permanently. */
+static bool has_other_databases(sqlite3 *connection)
+{
+    return sqlite3_db_name(connection, 2) != NULL ||
+           sqlite3_db_filename(connection, "temp") != NULL;
+}
+
+/* Connections that share a page cache would see each other's pages. */
+bool guest_results_can_hold(const struct guest_db *db)
+{
+    return call.connection != NULL && !atomic_load(&is_bypassed) &&
+           db->client.user != NULL && *db->client.user == call.connection &&
+           db->client.connections == 1 &&
+           sqlite3_libversion_number() >= SQLITE_VERSION_MIN &&
+           !has_other_databases(call.connection);
+}
+
+bool guest_results_in_step(const struct guest_db *db)
+{
+    return call.connection == *db->client.user;
+}
+
+void guest_results_begin(struct guest_db *db)
+{
+    db->view.changes = sqlite3_total_changes(*db->client.user);
+    atomic_fetch_add(&chained_writers, 1);
+}
+
+/* SQLite clears the interrupt as soon as no statement is active. */
+void guest_results_end(struct guest_db *db, bool unreported)
+{
+    sqlite3 *connection = *db->client.user;
+
+    atomic_fetch_sub(&chained_writers, 1);
+    if (db->chain.shows == CHAIN_LOST) {
+        sqlite3_interrupt(connection);
+    }
+    if (unreported && call.connection == connection) {
+        call.lost = true;
+    }
+}
+
+/* ---- failing ------------------------------------------------------------- */
+
+static void roll_back(step_fn *step, sqlite3 *connection)
+{
+    sqlite3_stmt *rollback = NULL;
+
+    if (!sqlite3_get_autocommit(connection) &&
+        sqlite3_prepare_v2(connection, "ROLLBACK", -1, &rollback, NULL) ==
+            SQLITE_OK) {
+        step(rollback);
+    }
+    sqlite3_finalize(rollback);
+}
+
+/* Rolls back, and leaves SQLITE_INTERRUPT as the error of the connection and of
+ * `statement`, which may be NULL. An interrupt lasts only while a statement is
+ * active, and `pin` is that statement. If `pin` is interrupted itself, a cursor
+ * of the program has the same effect. */
+static int fail(step_fn *step, sqlite3 *connection, sqlite3_stmt *statement)
+{
+    sqlite3_stmt *pin = NULL;
+    int rc;
+
+    sqlite3_reset(statement);
+    roll_back(step, connection);
+    rc = sqlite3_prepare_v2(connection, "SELECT 1", -1, &pin, NULL);
+    if (rc == SQLITE_OK) {
+        rc = step(pin);
+    }
+    sqlite3_interrupt(connection);
+    if (statement != NULL && (rc == SQLITE_ROW || rc == SQLITE_INTERRUPT)) {
+        step(statement);
+    }
+    if (rc == SQLITE_ROW) {
+        step(pin); /* or finalizing it would clear the connection's error */
+    }
+    sqlite3_finalize(pin);
+    return SQLITE_INTERRUPT;
+}
+
+/* ---- holding ------------------------------------------------------------- */
+
+/* Returns the main database if the connection is writing to it in a chain. */
+static struct guest_db *chained_database(sqlite3 *connection)
+{
+    struct guest_db *db = main_database(connection);
+
+    return db != NULL && db->view.active && db->writer && !guest_db_forked(db)
+               ? db
+               : NULL;
+}
+
+/* See the table at the top. */
+static bool is_final(struct guest_db *db, sqlite3_stmt *statement, int rc)
+{
+    sqlite3 *connection = sqlite3_db_handle(statement);
+    int changes_before = db->view.changes;
+
+    db->view.changes = sqlite3_total_changes(connection);
+    if (!db->view.read_uncommitted) {
+        return false;
+    }
+    if ((rc != SQLITE_ROW && rc != SQLITE_DONE) ||
+        has_other_databases(connection)) {
+        return true;
+    }
+    if (sqlite3_stmt_readonly(statement)) {
+        return sqlite3_column_count(statement) > 0;
+    }
+    return rc == SQLITE_DONE && db->view.changes == changes_before;
+}
+
+static int hold(step_fn *step, sqlite3_stmt *statement, int rc, bool lost)
+{
+    sqlite3 *connection = sqlite3_db_handle(statement);
+    struct guest_db *db;
+
+    sqlite3_mutex_enter(sqlite3_db_mutex(connection));
+    db = chained_database(connection);
+    if (db != NULL && is_final(db, statement, rc)) {
+        lost = !guest_chain_confirm(db);
+    }
+    /* SQLITE_ABORT is the VFS's own report (guest_chain_commit_ends). */
+    if (lost && (rc & 0xff) != SQLITE_ABORT) {
+        rc = fail(step, connection, statement);
+    }
+    sqlite3_mutex_leave(sqlite3_db_mutex(connection));
+    return rc;
+}
+
+/* ---- entry points -------------------------------------------------------- */
+
+static int results_step(step_fn *step, sqlite3_stmt *statement)
+{
+    struct call outer = call;
+    sqlite3 *connection = sqlite3_db_handle(statement);
+    bool lost;
+    int rc;
+
+    if (outer.connection == connection) {
+        return step(statement); /* part of another statement, as in FTS5 */
+    }
+    call = (struct call){.connection = connection};
+    rc = step(statement);
+    lost = call.lost;
+    call = outer;
+    return lost || atomic_load(&chained_writers) > 0
+               ? hold(step, statement, rc, lost)
+               : rc;
+}
+
+static int report(sqlite3 *connection, int rc, char **message)
+{
+    if (message != NULL) {
+        *message = rc == SQLITE_OK
+                       ? NULL
+                       : sqlite3_mprintf("%s", sqlite3_errmsg(connection));
+    }
+    return rc;
+}
+
+/* If fail() could not store its error in the statement, only the result of the
+ * step has it. */
+static int run_and_finalize(step_fn *step, sqlite3_stmt *statement)
+{
+    int stepped, rc;
+
+    do {
+        stepped = results_step(step, statement);
+    } while (stepped == SQLITE_ROW);
+    rc = sqlite3_finalize(statement);
+    return rc != SQLITE_OK || stepped == SQLITE_DONE ? rc : stepped;
+}
+
+/* Whether SQLite's own sqlite3_exec calls the interposed sqlite3_step depends
+ * on how SQLite was linked, so the statements are run here. */
+static bool results_exec(step_fn *step, sqlite3 *connection, const char *sql,
+                         char **message, int *result)
+{
+    int rc = SQLITE_OK;
+
+    if (sql == NULL || *sql == '\0' || main_database(connection) == NULL) {
+        return false;
+    }
+    sqlite3_mutex_enter(sqlite3_db_mutex(connection));
+    while (rc == SQLITE_OK && *sql != '\0') {
+        sqlite3_stmt *statement = NULL;
+
+        rc = sqlite3_prepare_v2(connection, sql, -1, &statement, &sql);
+        if (statement != NULL) {
+            rc = run_and_finalize(step, statement);
+        }
+    }
+    *result = report(connection, rc, message);
+    sqlite3_mutex_leave(sqlite3_db_mutex(connection));
+    return true;
+}
+
+static int results_before_read(step_fn *step, sqlite3 *connection,
+                               char **message)
+{
+    struct guest_db *db;
+    int rc = SQLITE_OK;
+
+    if (call.connection == connection || atomic_load(&chained_writers) == 0) {
+        return SQLITE_OK;
+    }
+    sqlite3_mutex_enter(sqlite3_db_mutex(connection));
+    db = chained_database(connection);
+    if (db != NULL && db->view.read_uncommitted && !guest_chain_confirm(db)) {
+        rc = report(connection, fail(step, connection, NULL), message);
+    }
+    sqlite3_mutex_leave(sqlite3_db_mutex(connection));
+    return rc;
+}
+
+static void results_bypassed(void)
+{
+    atomic_store(&is_bypassed, true);
+}
+
+__attribute__((visibility("default")))
+const struct guest_results marmot_results_v1 = {
+    results_step, results_exec, results_before_read, results_bypassed};

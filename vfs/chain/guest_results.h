@@ -1,0 +1,63 @@
+/* Holds back the results of statements that depend on an uncommitted
+ * transaction.
+ *
+ * A connection in a group-commit chain (replication/commit/chain.h) reads pages
+ * of transactions that may still fail. A VFS cannot delay or change the result
+ * of a statement, so the preloaded library routes the program's calls through
+ * the functions below (shim/preload/statements.c). Only a connection whose
+ * calls arrive here may join a chain.
+ *
+ * If the earlier transaction fails, the connection's own transaction is rolled
+ * back and the call returns SQLITE_INTERRUPT in place of the held result.
+ *
+ * `step` is SQLite's own function, not the interposed one. */
+#ifndef VFS_GUEST_RESULTS_H
+#define VFS_GUEST_RESULTS_H
+
+#include <stdbool.h>
+
+struct guest_db;
+struct sqlite3;
+struct sqlite3_stmt;
+
+typedef int step_fn(struct sqlite3_stmt *statement);
+
+/* The entry points for the preloaded library. */
+struct guest_results {
+    /* Replaces sqlite3_step. */
+    int (*step)(step_fn *step, struct sqlite3_stmt *statement);
+    /* Replaces sqlite3_exec without a callback and stores its result in *rc.
+     * Returns false, and does nothing, if the database is not replicated. */
+    bool (*exec)(step_fn *step, struct sqlite3 *connection, const char *sql,
+                 char **message, int *rc);
+    /* Precedes any other call that returns data. Waits until the pages that
+     * the connection has cached are committed. If the result is not SQLITE_OK,
+     * the call must not be made, and *message is set unless `message` is
+     * NULL. */
+    int (*before_read)(step_fn *step, struct sqlite3 *connection,
+                       char **message);
+    /* Reports that some code in this process calls SQLite directly. From then
+     * on, no connection joins a chain. */
+    void (*bypassed)(void);
+};
+
+/* libmarmot.so exports the table under this name. A change of its layout needs
+ * a new name. */
+#define GUEST_RESULTS_SYMBOL "marmot_results_v1"
+extern const struct guest_results marmot_results_v1;
+
+/* Can every result of this connection be held back? Call it while SQLite asks
+ * for a lock. */
+bool guest_results_can_hold(const struct guest_db *db);
+
+/* Is SQLite working for a call of guest_results.step on this connection? */
+bool guest_results_in_step(const struct guest_db *db);
+
+/* The connection has taken the write lock in a chain. */
+void guest_results_begin(struct guest_db *db);
+/* The connection has released that lock, and db->chain.shows is decided.
+ * `unreported` is true if the transaction has read pages that turned out not to
+ * be committed, and SQLite is not going to report an error for that. */
+void guest_results_end(struct guest_db *db, bool unreported);
+
+#endif

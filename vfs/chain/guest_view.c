@@ -1,0 +1,199 @@
+#include "vfs/chain/guest_view.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include "base/bytes.h"
+#include "vfs/shared/wal_format.h"
+#include "vfs/shared/wal_index_block.h"
+
+void guest_view_init(struct guest_view *v, sqlite3_vfs *vfs, sqlite3_file *main)
+{
+    *v = (struct guest_view){.vfs = vfs};
+    wal_index_init(&v->index, main);
+}
+
+/* ---- the connection's own addresses -------------------------------------- */
+
+bool guest_view_is_possible(const struct guest_view *v)
+{
+    return v->n_blocks > 0 && v->blocks[0].own != NULL;
+}
+
+/* With a size of 0, mremap maps shared memory once more. */
+static bool map_again(struct guest_view *v, uint32_t number, void *shared)
+{
+    void *own;
+
+    if (number >= v->n_blocks) {
+        struct view_block *more =
+            realloc(v->blocks, (number + 1) * sizeof *more);
+        if (more == NULL) {
+            return false;
+        }
+        memset(more + v->n_blocks, 0,
+               (number + 1 - v->n_blocks) * sizeof *more);
+        v->blocks = more;
+        v->n_blocks = number + 1;
+    }
+    if (v->blocks[number].own != NULL) {
+        return true;
+    }
+    own = mremap(shared, 0, BLOCK_BYTES, MREMAP_MAYMOVE);
+    if (own != MAP_FAILED) {
+        v->blocks[number] = (struct view_block){shared, own};
+    }
+    return own != MAP_FAILED;
+}
+
+int guest_view_map(struct guest_view *v, uint32_t number,
+                   volatile void **address)
+{
+    bool possible = guest_view_is_possible(v);
+
+    if (!possible && (number != 0 || getpagesize() > BLOCK_BYTES)) {
+        return SQLITE_OK;
+    }
+    if (map_again(v, number, (void *)*address)) {
+        *address = v->blocks[number].own;
+    } else if (possible) {
+        *address = NULL;
+        return SQLITE_IOERR_SHMMAP;
+    }
+    return SQLITE_OK;
+}
+
+void guest_view_unmap(struct guest_view *v)
+{
+    (void)guest_view_end(v);
+    for (uint32_t i = 0; i < v->n_blocks; i++) {
+        if (v->blocks[i].own != NULL) {
+            munmap(v->blocks[i].own, BLOCK_BYTES);
+        }
+    }
+    free(v->blocks);
+    free((void *)v->index.blocks);
+    guest_view_init(v, v->vfs, v->index.db);
+}
+
+/* The next block becomes zeros that nobody else sees. */
+static int make_private(struct guest_view *v)
+{
+    uint32_t number = v->n_private;
+
+    if (wal_index_map_block(&v->index, number) != 0 ||
+        !map_again(v, number, (void *)v->index.blocks[number])) {
+        return SQLITE_IOERR_SHMMAP;
+    }
+    if (mmap(v->blocks[number].own, BLOCK_BYTES, PROT_READ | PROT_WRITE,
+             MAP_PRIVATE | MAP_ANONYMOUS | MAP_FIXED | MAP_POPULATE, -1,
+             0) == MAP_FAILED) {
+        return SQLITE_IOERR_NOMEM;
+    }
+    v->n_private++;
+    return SQLITE_OK;
+}
+
+/* ---- a view -------------------------------------------------------------- */
+
+/* As SQLite's readers: mark 0 keeps anything from being written back, any other
+ * one what is behind it, and the WAL from starting over. */
+bool guest_view_snapshot(struct guest_view *v, int mark)
+{
+    volatile struct wal_index_info *info;
+    struct wal_index_header h;
+
+    if (wal_index_map(&v->index) != 0 || wal_index_read(&v->index, &h) != 0) {
+        return false;
+    }
+    info = wal_index_info(&v->index);
+    v->min_frame = info->backfilled + 1;
+    v->max_frame = h.frames;
+    return (mark == 0 ? v->min_frame == h.frames + 1
+                      : info->read_mark[mark] <= h.frames) &&
+           wal_index_unchanged(&v->index, &h);
+}
+
+/* A header that SQLite has never seen makes it forget its cache. */
+int guest_view_begin(struct guest_view *v, struct guest_offer *offer,
+                     sqlite3_file *wal)
+{
+    struct wal_index own = {.db = v->index.db, .first = v->blocks[0].own};
+    struct wal_index_header h = {
+        .unused = ++v->views | 1u << 31,
+        .page_size = wal_index_stored_page_size(offer->chain.page_size),
+        .db_pages = offer->chain.db_pages};
+    int rc = make_private(v);
+
+    if (rc != SQLITE_OK) {
+        return rc;
+    }
+    wal_index_publish(&own, &h);
+    v->active = true;
+    v->read_uncommitted = v->confirmed = false;
+    v->wal = wal;
+    v->offer = *offer;
+    offer->memory = NULL;
+    guest_scratch_init(&v->scratch, v->vfs);
+    return SQLITE_OK;
+}
+
+int guest_view_write(struct guest_view *v, int64_t offset)
+{
+    int64_t frame_bytes = WAL_FRAME_HEADER_BYTES + v->offer.chain.page_size;
+    uint32_t frame = (uint32_t)(offset / frame_bytes) + 1;
+    int rc = SQLITE_OK;
+
+    while (rc == SQLITE_OK && v->n_private <= block_of(frame)) {
+        rc = make_private(v);
+    }
+    return rc;
+}
+
+int guest_view_read(struct guest_view *v, void *bytes, int len, int64_t offset)
+{
+    const struct session_chain *c = &v->offer.chain;
+    uint32_t number = (uint32_t)(offset / c->page_size) + 1, frame;
+    size_t within = (size_t)(offset % c->page_size);
+    sqlite3_file *file = v->index.db;
+
+    if (within + (size_t)len > c->page_size) {
+        return SQLITE_IOERR_READ;
+    }
+    for (size_t i = 0; i < c->count; i++) {
+        if (get_le32(c->numbers + 4 * i) == number) {
+            v->read_uncommitted |= number != 1 && !v->confirmed;
+            memcpy(bytes, c->images + i * c->page_size + within, (size_t)len);
+            return SQLITE_OK;
+        }
+    }
+    if (wal_index_find(&v->index, v->min_frame, v->max_frame, number, &frame) !=
+        0) {
+        return SQLITE_IOERR_READ;
+    }
+    if (frame != 0) {
+        file = v->wal;
+        offset = (int64_t)(wal_frame_offset(c->page_size, frame) +
+                           WAL_FRAME_HEADER_BYTES + within);
+    }
+    return file->pMethods->xRead(file, bytes, len, offset);
+}
+
+int guest_view_end(struct guest_view *v)
+{
+    if (v->active) {
+        v->active = false;
+        v->scratch.base.pMethods->xClose(&v->scratch.base);
+        guest_offer_clear(&v->offer);
+    }
+    for (; v->n_private > 0; v->n_private--) {
+        const struct view_block *b = &v->blocks[v->n_private - 1];
+        if (mremap(b->shared, 0, BLOCK_BYTES, MREMAP_MAYMOVE | MREMAP_FIXED,
+                   b->own) == MAP_FAILED) {
+            return SQLITE_IOERR_SHMMAP;
+        }
+    }
+    return SQLITE_OK;
+}

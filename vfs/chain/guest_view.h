@@ -1,0 +1,71 @@
+/* The database as one connection alone sees it while it is in a chain
+ * (replication/commit/chain.h): a snapshot of the local file, with the pages of
+ * the transactions before its own laid over it.
+ *
+ * To SQLite it looks like a database whose WAL is empty. So it asks the main
+ * file for every page, by its number, and writes frames from the first one on,
+ * into a scratch file. For that it must find another wal-index at the address
+ * that it was given once: each connection gets a mapping of its own of the
+ * shared one, and private memory takes its place for the time of a view.
+ *
+ * Results are SQLite's codes. */
+#ifndef VFS_GUEST_VIEW_H
+#define VFS_GUEST_VIEW_H
+
+#include "vfs/chain/guest_scratch.h"
+#include "vfs/client/guest_client.h"
+#include "vfs/shared/wal_index.h"
+
+struct view_block {
+    void *shared; /* as the base VFS has mapped it */
+    void *own;    /* what SQLite is given; NULL: not mapped yet */
+};
+
+struct guest_view {
+    sqlite3_vfs *vfs;
+    struct wal_index index; /* the shared one */
+    struct view_block *blocks;
+    uint32_t n_blocks;
+    uint32_t n_private; /* so many of the first are not the shared ones */
+    uint32_t views;     /* so far: each has another header */
+
+    bool active;
+    sqlite3_file *wal;             /* the real one */
+    uint32_t min_frame, max_frame; /* of the snapshot */
+    struct guest_offer offer;
+    struct guest_scratch scratch;
+    /* SQLite has read a page of the offer, and the node has not confirmed it.
+     * Page 1 does not count, because a chain never changes the schema. */
+    bool read_uncommitted;
+    bool confirmed; /* The node has confirmed that the offer is committed. */
+    int changes;    /* sqlite3_total_changes after the last step. */
+};
+
+/* Until then all zeros: there are no views. */
+void guest_view_init(struct guest_view *v, sqlite3_vfs *vfs,
+                     sqlite3_file *main);
+
+/* The base VFS has mapped block `number` of the wal-index at *address, which
+ * becomes the one for SQLite. Where the system cannot map the first block a
+ * second time, addresses stay as they are, and no view is possible. */
+int guest_view_map(struct guest_view *v, uint32_t number,
+                   volatile void **address);
+bool guest_view_is_possible(const struct guest_view *v);
+/* Before the base VFS unmaps it. */
+void guest_view_unmap(struct guest_view *v);
+
+/* Take a snapshot under read mark `mark`, 0 to 4, whose lock is held and must
+ * be until the view ends. False: the mark does not protect the newest one. */
+bool guest_view_snapshot(struct guest_view *v, int mark);
+/* Lay `offer` over it, which is taken on success. */
+int guest_view_begin(struct guest_view *v, struct guest_offer *offer,
+                     sqlite3_file *wal);
+/* SQLite is about to write the scratch file at `offset`. */
+int guest_view_write(struct guest_view *v, int64_t offset);
+/* Bytes of one page. */
+int guest_view_read(struct guest_view *v, void *bytes, int len, int64_t offset);
+/* After a failure n_private is not 0, and SQLite must not be given a lock
+ * before another call has succeeded. */
+int guest_view_end(struct guest_view *v);
+
+#endif

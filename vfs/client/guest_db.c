@@ -1,0 +1,293 @@
+#include "vfs/client/guest_db.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "base/clock.h"
+#include "base/err.h"
+#include "vfs/capture/guest_order.h"
+#include "vfs/client/guest_attached.h"
+#include "vfs/client/guest_fork.h"
+#include "vfs/client/guest_inherit.h"
+#include "vfs/client/guest_log.h"
+#include "vfs/client/guest_wait.h"
+
+#define MARKER_SUFFIX "-marmot"
+#define REFUSAL_LOG_MS 10000 /* between two lines of one handle */
+
+static int hook_propose(void *arg, const struct proposal *p, uint32_t frame);
+static int hook_read(void *arg, uint32_t frame, uint8_t *image);
+
+/* ---- names --------------------------------------------------------------- */
+
+char *guest_path_marker(const char *path)
+{
+    size_t size = strlen(path) + sizeof MARKER_SUFFIX;
+    char *marker = malloc(size);
+
+    if (marker != NULL) {
+        snprintf(marker, size, "%s" MARKER_SUFFIX, path);
+    }
+    return marker;
+}
+
+bool guest_path_managed(const char *marker)
+{
+    struct stat st;
+
+    return stat(marker, &st) == 0 && S_ISSOCK(st.st_mode);
+}
+
+/* ---- life ---------------------------------------------------------------- */
+
+struct guest_db *guest_db_new(char *path, char *marker, sqlite3_file *main)
+{
+    struct guest_db *db = calloc(1, sizeof *db);
+    struct capture_hooks hooks = {hook_propose, hook_read, db};
+
+    if (db == NULL) {
+        return NULL;
+    }
+    db->main = main;
+    db->path = path;
+    db->marker = marker;
+    db->pid = guest_fork_pid();
+    capture_init(&db->capture, &hooks, guest_order());
+    guest_new_init(&db->fresh);
+    guest_client_init(&db->client, marker);
+    return db;
+}
+
+void guest_db_free(struct guest_db *db)
+{
+    guest_view_unmap(&db->view);
+    guest_client_close(&db->client);
+    guest_new_close(&db->fresh);
+    capture_close(&db->capture);
+    free(db->marker);
+    free(db->path);
+    free(db);
+}
+
+void guest_db_identify(struct guest_db *db)
+{
+    struct stat st;
+
+    if (stat(db->path, &st) == 0) {
+        db->dev = st.st_dev;
+        db->inode = st.st_ino;
+        db->maybe_empty = st.st_size == 0;
+    }
+}
+
+bool guest_db_look(struct guest_db *db)
+{
+    db->managed = db->managed || guest_path_managed(db->marker);
+    return db->managed;
+}
+
+bool guest_db_forked(struct guest_db *db)
+{
+    pid_t pid = guest_fork_pid();
+
+    if (db->pid == pid) {
+        return false;
+    }
+    if (db->writer || db->read_locks != 0 || db->fresh.active ||
+        !db->reads_by_offset) {
+        if (!db->fork_logged) {
+            guest_log(SQLITE_MISUSE,
+                      "%s was opened before fork(), and its connection cannot "
+                      "be used by the child: open it again there",
+                      db->path);
+        }
+        db->fork_logged = true;
+        return true;
+    }
+    guest_client_disown(&db->client);
+    if (db->wal != NULL) {
+        guest_inherit_locks(db->path);
+    }
+    db->pid = pid;
+    return false;
+}
+
+bool guest_db_empty(const struct guest_db *db)
+{
+    sqlite3_int64 size;
+
+    return db->main->pMethods->xFileSize(db->main, &size) == SQLITE_OK &&
+           size == 0;
+}
+
+bool guest_db_managed_empty(struct guest_db *db)
+{
+    db->maybe_empty = db->maybe_empty && guest_db_empty(db);
+    return db->maybe_empty && guest_db_look(db);
+}
+
+/* ---- the node ------------------------------------------------------------ */
+
+static struct session_hello hello_of(struct guest_db *db)
+{
+    db->maybe_empty = db->maybe_empty && guest_db_empty(db);
+    return (struct session_hello){
+        .dev = db->dev,
+        .inode = db->inode,
+        .pid = (uint32_t)(db->program != 0 ? db->program : db->pid),
+        .empty = db->maybe_empty};
+}
+
+void guest_db_refused(struct guest_db *db, const char *what, int err)
+{
+    uint64_t now = clock_ms();
+
+    snprintf(db->refusal, sizeof db->refusal, "%s", db->client.text);
+    if (db->logged_ms == 0 || now - db->logged_ms >= REFUSAL_LOG_MS) {
+        db->logged_ms = now;
+        guest_log(SQLITE_WARNING, "%s: %s: %s (%s)", db->path, what,
+                  db->refusal, err_str(err));
+    }
+}
+
+int guest_db_grant(struct guest_db *db, struct position *position)
+{
+    struct session_hello hello = hello_of(db);
+    int err = guest_client_lock(&db->client, &hello, position);
+
+    guest_wait_for(err == ERR_BUSY && db->client.parked ? db->client.fd : -1);
+    if (err == ERR_BUSY && guest_client_has_news(&db->client)) {
+        guest_wait_skip();
+    }
+    if (err != 0) {
+        guest_db_refused(db, "the write lock was refused", err);
+    }
+    return err;
+}
+
+int guest_db_read_empty(struct guest_db *db)
+{
+    struct session_hello hello = hello_of(db);
+    int err = guest_client_read_empty(&db->client, &hello);
+
+    if (err != 0) {
+        guest_wait_for(-1);
+        guest_db_refused(db, "it cannot be read yet", err);
+    }
+    return err;
+}
+
+void guest_db_begin_writing(struct guest_db *db, uint32_t page_size)
+{
+    capture_lock(&db->capture, page_size);
+    db->writer = true;
+    db->broken = false;
+    db->client.asked = db->client.declined = false;
+    guest_attached_begin(&db->client);
+}
+
+void guest_db_stale(struct guest_db *db)
+{
+    guest_client_unlock(&db->client, UNLOCK_STALE, NULL, false);
+    guest_wait_for(-1);
+    guest_wait_skip();
+}
+
+int guest_db_ask(struct guest_db *db, enum session_kind kind,
+                 const struct session_wait *wait, char *text, bool *ok)
+{
+    struct session_hello hello = hello_of(db);
+
+    return guest_client_ask(&db->client, &hello, kind, wait, text, ok);
+}
+
+/* ---- the wal-index ------------------------------------------------------- */
+
+bool guest_db_index_header(const struct guest_db *db,
+                           uint8_t header[INDEX_HEADER_BYTES])
+{
+    const volatile uint32_t *from = db->index;
+    uint32_t word;
+
+    if (from == NULL) {
+        return false;
+    }
+    for (size_t i = 0; i < INDEX_HEADER_BYTES / 4; i++) {
+        word = from[i];
+        memcpy(header + 4 * i, &word, sizeof word);
+    }
+    return true;
+}
+
+/* Map the wal-index up to `frame`, so that showing the transaction after it was
+ * accepted cannot fail for want of space. */
+static int map_index(struct guest_db *db, uint32_t frame)
+{
+    /* A block covers 4096 frames, the first one 34 fewer. The VFS maps all
+     * blocks up to the one that it is asked for. */
+    int last = (int)(((uint64_t)frame + 33) / 4096);
+    volatile void *region;
+    int rc = db->main->pMethods->xShmMap(db->main, last, INDEX_REGION_BYTES, 1,
+                                         &region);
+
+    if (rc == SQLITE_OK) {
+        return 0;
+    }
+    return rc == SQLITE_FULL ? ERR_FULL : ERR_IO;
+}
+
+/* ---- capture's hooks ----------------------------------------------------- */
+
+/* The commit frame's page goes into the WAL before the proposal leaves, so that
+ * a full disk is met while the transaction can still fail. Without its header
+ * it is nothing. */
+static int reserve_frame(struct guest_db *db, const struct proposal *p,
+                         uint32_t frame)
+{
+    uint64_t offset =
+        wal_frame_offset(p->page_size, frame) + WAL_FRAME_HEADER_BYTES;
+    int rc = SQLITE_OK;
+
+    for (uint32_t i = 0; i < p->count; i++) {
+        if (p->pages[i].frame == frame && p->pages[i].image != NULL) {
+            rc = db->wal->pMethods->xWrite(db->wal, p->pages[i].image,
+                                           (int)p->page_size,
+                                           (sqlite3_int64)offset);
+        }
+    }
+    return rc == SQLITE_OK ? 0 : rc == SQLITE_FULL ? ERR_FULL : ERR_IO;
+}
+
+static int hook_propose(void *arg, const struct proposal *p, uint32_t frame)
+{
+    struct guest_db *db = arg;
+    int rc = map_index(db, frame);
+
+    if (rc == 0) {
+        rc = reserve_frame(db, p, frame);
+    }
+    if (rc == 0) {
+        rc = guest_client_propose(&db->client, p);
+    }
+    if (rc != 0) {
+        guest_db_refused(db, "a commit failed", rc);
+    }
+    db->commit_frame = frame;
+    return rc;
+}
+
+static int hook_read(void *arg, uint32_t frame, uint8_t *image)
+{
+    struct guest_db *db = arg;
+    uint32_t page_size = db->capture.page_size;
+    uint64_t offset = wal_frame_offset(page_size, frame);
+    int rc;
+
+    rc = db->wal->pMethods->xRead(
+        db->wal, image, (int)page_size,
+        (sqlite3_int64)(offset + WAL_FRAME_HEADER_BYTES));
+    return rc == SQLITE_OK ? 0 : ERR_IO;
+}

@@ -1,0 +1,155 @@
+/* The request is one datagram to DIR/.marmot with the file's relative path and
+ * the write end of a pipe. The node writes its reason to the pipe if it refuses
+ * the file, and then closes the pipe (node/catalog/folder_news.c). */
+#include "vfs/client/guest_folder.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <poll.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include "base/err.h"
+#include "vfs/shared/managed.h"
+#include "vfs/shared/slot_word.h"
+
+#define WAIT_MS 2000
+
+/* A descriptor of the socket file itself has a short name in /proc. */
+static int send_to(int file, const char *name, int end)
+{
+    const struct timeval wait = {.tv_sec = WAIT_MS / 1000};
+    struct sockaddr_un to = {.sun_family = AF_UNIX};
+    struct iovec iov = {(void *)name, strlen(name)};
+    union {
+        struct cmsghdr head;
+        char bytes[CMSG_SPACE(sizeof(int))];
+    } control = {.head = {.cmsg_len = CMSG_LEN(sizeof(int)),
+                          .cmsg_level = SOL_SOCKET,
+                          .cmsg_type = SCM_RIGHTS}};
+    struct msghdr m = {.msg_name = &to,
+                       .msg_namelen = sizeof to,
+                       .msg_iov = &iov,
+                       .msg_iovlen = 1,
+                       .msg_control = control.bytes,
+                       .msg_controllen = sizeof control.bytes};
+    int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    int rv;
+
+    if (fd < 0) {
+        return -errno;
+    }
+    /* The node's queue is short, and many programs may start at once. */
+    (void)setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &wait, sizeof wait);
+    snprintf(to.sun_path, sizeof to.sun_path, "/proc/self/fd/%d", file);
+    memcpy(CMSG_DATA(&control.head), &end, sizeof end);
+    rv = sendmsg(fd, &m, MSG_NOSIGNAL) < 0 ? -errno : 0;
+    close(fd);
+    return rv;
+}
+
+static int read_answer(int fd, char *why, size_t size)
+{
+    struct pollfd p = {.fd = fd, .events = POLLIN};
+    ssize_t len;
+
+    if (poll(&p, 1, WAIT_MS) != 1) {
+        return -ETIMEDOUT;
+    }
+    len = read(fd, why, size - 1);
+    if (len <= 0) {
+        return 0;
+    }
+    why[len] = '\0';
+    return ERR_READONLY;
+}
+
+static int ask(int file, const char *name, char *why, size_t size)
+{
+    int ends[2], rv;
+
+    if (pipe2(ends, O_CLOEXEC) != 0) {
+        return -errno;
+    }
+    rv = send_to(file, name, ends[1]);
+    close(ends[1]);
+    if (rv == 0) {
+        rv = read_answer(ends[0], why, size);
+    }
+    close(ends[0]);
+    return rv;
+}
+
+/* The first `dir_len` bytes of `path` are the directory and its slash. */
+static int ask_directory(const char *path, size_t dir_len, char *why,
+                         size_t size)
+{
+    char name[PATH_MAX + sizeof FOLDER_SOCKET];
+    int file, rv;
+
+    snprintf(name, sizeof name, "%.*s" FOLDER_SOCKET, (int)dir_len, path);
+    file = open(name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    if (file < 0) {
+        return -errno;
+    }
+    rv = ask(file, path + dir_len, why, size);
+    close(file);
+    return rv;
+}
+
+/* Nodes of earlier releases do not claim their directory, and accept requests
+ * for new files only. */
+static void tell_unclaimed(const char *path, char *why, size_t size)
+{
+    const char *slash = strrchr(path, '/');
+    struct stat st;
+
+    if (slash != NULL && (stat(path, &st) != 0 || st.st_size == 0)) {
+        (void)ask_directory(path, (size_t)(slash + 1 - path), why, size);
+    }
+}
+
+static int tell_claimed(const char *path, size_t dir_len, char *why,
+                        size_t size)
+{
+    int rv = ask_directory(path, dir_len, why, size);
+
+    if (rv == 0 || rv == ERR_READONLY) {
+        return rv;
+    }
+    snprintf(why, size,
+             "no node answers for %.*s (%s): start marmot with this directory "
+             "as -db-dir, or remove its file " CLAIM_FILE
+             " to stop replicating it",
+             (int)dir_len, path, err_str(rv));
+    return ERR_NOT_FOUND;
+}
+
+int guest_folder_tell(const char *path, char *why, size_t size)
+{
+    size_t dir_len = managed_claim_find(path);
+
+    return dir_len == 0 ? 0 : tell_claimed(path, dir_len, why, size);
+}
+
+int guest_folder_open(struct guest_db *db, bool creates)
+{
+    size_t dir_len = managed_claim_find(db->path);
+
+    if (dir_len == 0) {
+        if (creates) {
+            tell_unclaimed(db->path, db->refusal, sizeof db->refusal);
+        }
+        return 0;
+    }
+    db->managed = true;
+    return creates || access(db->path, F_OK) == 0
+               ? tell_claimed(db->path, dir_len, db->refusal,
+                              sizeof db->refusal)
+               : 0;
+}

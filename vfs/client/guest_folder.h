@@ -1,0 +1,28 @@
+/* Databases in the directory of -db-dir that have no socket yet.
+ *
+ * The library asks the node to replicate such a database before the program
+ * uses it. If the directory is claimed (vfs/shared/managed.h), the database
+ * counts as managed whatever the answer is, so nothing is written without the
+ * node. */
+#ifndef VFS_GUEST_FOLDER_H
+#define VFS_GUEST_FOLDER_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#include "vfs/client/guest_db.h"
+
+/* Asks the node of the directory to replicate `path`, and waits up to 2 s.
+ *
+ * Returns 0 if the path is not claimed, or if the node has no objection; the
+ * socket may still be missing then. Otherwise writes the reason to `why` and
+ * returns ERR_READONLY if the node refuses the file, or ERR_NOT_FOUND if no
+ * node answers. */
+int guest_folder_tell(const char *path, char *why, size_t size);
+
+/* Call when a program opens `db`, which has no socket, for writing; `creates`
+ * is true if it may create the file. Updates db->managed, and returns as
+ * guest_folder_tell, with the reason in db->refusal. */
+int guest_folder_open(struct guest_db *db, bool creates);
+
+#endif

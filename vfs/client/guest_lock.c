@@ -1,0 +1,365 @@
+/* SQLite's lock slots in the -shm: 0 WRITE, 1 CKPT, 2 RECOVER, 3 to 7 READ0 to
+ * READ4 (https://sqlite.org/walformat.html#wal_locks).
+ *
+ * WRITE asked by somebody who holds a READ slot is a writer, and that lock is
+ * virtual: the node grants it to one session at a time. While it is granted the
+ * session holds the real slot SHARED, as the node does all its life, so that no
+ * program without this VFS can write, even if the node dies meanwhile. WRITE
+ * asked without a READ slot is a recovery, which stays SQLite's own business.
+ *
+ * READ1 to READ4 together are asked to start the WAL over. A writer may, since
+ * its transaction follows; so may the node. CKPT alone is asked by checkpoints,
+ * which only the node makes, and SHARED for a moment by sqlite3_snapshot_open.
+ * EXCLUSIVE on the file is asked by the last connection that closes and by
+ * changes of the journal mode: it would delete the WAL. */
+#include "vfs/client/guest_lock.h"
+
+#include <string.h>
+#include <time.h>
+
+#include "base/clock.h"
+#include "base/err.h"
+#include "base/failpoint.h"
+#include "vfs/capture/guest_order.h"
+#include "vfs/chain/guest_chain.h"
+#include "vfs/chain/guest_results.h"
+#include "vfs/client/guest_attached.h"
+#include "vfs/client/guest_code.h"
+#include "vfs/client/guest_create.h"
+#include "vfs/client/guest_log.h"
+#include "vfs/client/guest_wait.h"
+
+enum { WRITE = 0, CKPT = 1, READ0 = 3, READ1 = 4, RESET_SLOTS = 4 };
+
+/* Fields of the wal-index header, in the machine's byte order. */
+enum { AT_PAGE_SIZE = 14, AT_FRAME = 16, AT_CKSUM = 24, AT_SALT = 32 };
+
+/* Behind both copies of it: how many frames are in the database file. */
+enum { AT_BACKFILLED = 2 * INDEX_HEADER_BYTES };
+
+/* How long a session rests at most when the node asks for it, whatever the
+ * clock says. */
+#define REST_NS 200000
+#define RESTS_MAX 500
+
+static int base_shm_lock(struct guest_db *db, int slot, int count, int flags)
+{
+    return db->main->pMethods->xShmLock(db->main, slot, count, flags);
+}
+
+static uint32_t index_page_size(const uint8_t *header)
+{
+    uint16_t size;
+
+    memcpy(&size, header + AT_PAGE_SIZE, sizeof size);
+    return size == 1 ? WAL_PAGE_SIZE_MAX : size;
+}
+
+static void index_state(const uint8_t *header, struct wal_state *state)
+{
+    memcpy(&state->frame, header + AT_FRAME, sizeof state->frame);
+    memcpy(state->cksum, header + AT_CKSUM, sizeof state->cksum);
+    memcpy(state->salt, header + AT_SALT, sizeof state->salt);
+}
+
+static int hold_slot(struct guest_db *db)
+{
+    return base_shm_lock(db, WRITE, 1, SQLITE_SHM_LOCK | SQLITE_SHM_SHARED);
+}
+
+static int let_slot_go(struct guest_db *db)
+{
+    return base_shm_lock(db, WRITE, 1, SQLITE_SHM_UNLOCK | SQLITE_SHM_SHARED);
+}
+
+/* The real slot first: a node that starts after ours died takes it exclusively
+ * for a moment, so either we see that ours is gone, or it sees us. */
+static bool retake(struct guest_db *db)
+{
+    if (!guest_client_kept(&db->client) || hold_slot(db) != SQLITE_OK) {
+        return false;
+    }
+    if (guest_client_retake(&db->client)) {
+        guest_wait_end();
+        FAILPOINT("guest.retaken");
+        return true;
+    }
+    let_slot_go(db);
+    return false;
+}
+
+/* Our node may have died since it granted the lock, and the next one may have
+ * taken the file before the real slot was ours. */
+static int ask(struct guest_db *db)
+{
+    uint64_t began_us = clock_us();
+    struct position position;
+    int err = guest_db_grant(db, &position);
+    int rc;
+
+    if (err != 0) {
+        guest_wait_refused(began_us);
+        return guest_code_lock(err);
+    }
+    guest_wait_end();
+    FAILPOINT("guest.granted");
+    rc = hold_slot(db);
+    if (rc == SQLITE_OK && !guest_client_owns(&db->client)) {
+        let_slot_go(db);
+        rc = SQLITE_BUSY;
+    }
+    if (rc != SQLITE_OK) {
+        guest_client_unlock(&db->client, UNLOCK_NOTHING, NULL, true);
+    }
+    return rc;
+}
+
+static int lock_write(struct guest_db *db)
+{
+    uint8_t now[INDEX_HEADER_BYTES];
+    int rc;
+
+    if (!guest_order_known()) { /* sqlite3_open refuses it, ATTACH cannot */
+        guest_log(SQLITE_READONLY, "%s cannot be written with SQLite %s",
+                  db->path, sqlite3_libversion());
+        return SQLITE_READONLY;
+    }
+    db->client.has_views =
+        guest_view_is_possible(&db->view) && guest_results_can_hold(db);
+    rc = retake(db) ? SQLITE_OK : ask(db);
+    if (rc != SQLITE_OK) {
+        return rc;
+    }
+    if (!guest_db_index_header(db, now) ||
+        memcmp(now, db->seen, sizeof now) != 0) {
+        guest_db_stale(db);
+        let_slot_go(db);
+        return SQLITE_BUSY_SNAPSHOT;
+    }
+    guest_db_begin_writing(db, index_page_size(now));
+    FAILPOINT("guest.locked");
+    return SQLITE_OK;
+}
+
+/* Tell the node what the wal-index shows after an accepted transaction. When
+ * that is not the transaction, the connection is dropped instead: the node then
+ * looks for itself and completes what is missing. */
+static void tell_published(struct guest_db *db)
+{
+    uint8_t header[INDEX_HEADER_BYTES];
+    struct wal_state state;
+
+    FAILPOINT("guest.published");
+    if (guest_db_index_header(db, header)) {
+        index_state(header, &state);
+        if (!db->broken && state.frame == db->commit_frame) {
+            guest_client_unlock(&db->client, UNLOCK_PUBLISHED, &state, true);
+            return;
+        }
+    }
+    guest_log(SQLITE_WARNING, "%s: a commit could not be shown locally",
+              db->path);
+    guest_client_drop(&db->client);
+    guest_client_unlock(&db->client, UNLOCK_NOTHING, NULL, true);
+}
+
+static int unlock_write(struct guest_db *db)
+{
+    if (capture_unlock(&db->capture)) {
+        tell_published(db);
+    } else {
+        guest_client_unlock(&db->client, UNLOCK_NOTHING, NULL, true);
+    }
+    db->writer = false;
+    guest_attached_end(&db->client);
+    FAILPOINT("guest.told");
+    return let_slot_go(db);
+}
+
+static bool is_writer(const struct guest_db *db, int slot, int flags)
+{
+    return slot == WRITE && (flags & SQLITE_SHM_EXCLUSIVE) != 0 &&
+           db->read_locks != 0 && !db->checkpoint_lock;
+}
+
+static bool starts_over(int slot, int count, int flags)
+{
+    return slot == READ1 && count == RESET_SLOTS &&
+           (flags & SQLITE_SHM_EXCLUSIVE) != 0;
+}
+
+/* The node must be one that expects it. */
+static bool may_start_over(const struct guest_db *db)
+{
+    const volatile uint32_t *index = db->index;
+
+    return db->writer && index != NULL &&
+           index[WAL_INDEX_GUARD_AT / 4] == WAL_INDEX_GUARD;
+}
+
+static bool is_nodes_own(const struct guest_db *db, int slot, int count,
+                         int flags)
+{
+    return (slot == CKPT && count == 1 &&
+            (flags & SQLITE_SHM_EXCLUSIVE) != 0) ||
+           (starts_over(slot, count, flags) && !may_start_over(db));
+}
+
+/* SQLite sets this to 0 after the header. Who died in between would leave an
+ * index that takes frames of the new WAL for written back. */
+static void forget_backfilled(struct guest_db *db)
+{
+    uint8_t *index = (uint8_t *)db->index;
+
+    if (index != NULL) {
+        __atomic_store_n((uint32_t *)(void *)(index + AT_BACKFILLED), 0,
+                         __ATOMIC_SEQ_CST);
+    }
+}
+
+static bool begins_to_read(const struct guest_db *db, int slot, int flags)
+{
+    return slot >= READ0 && (flags & SQLITE_SHM_SHARED) != 0 && !db->writer;
+}
+
+/* A transaction that began now would keep the node from starting the WAL over.
+ */
+static void rest(const struct guest_db *db)
+{
+    const struct timespec pause = {.tv_nsec = REST_NS};
+    const struct slot_page *slot = db->client.slot;
+
+    for (int i = 0; i < RESTS_MAX && slot != NULL && slot_rests(slot); i++) {
+        nanosleep(&pause, NULL);
+    }
+}
+
+/* Keep account of a lock that the base VFS has given or taken back. */
+static void note_lock(struct guest_db *db, int slot, int count, int flags)
+{
+    bool held = (flags & SQLITE_SHM_LOCK) != 0;
+    uint8_t bit;
+
+    if (slot == CKPT && count == 1) {
+        db->checkpoint_lock = held;
+    }
+    if (slot < READ0 || (flags & SQLITE_SHM_SHARED) == 0) {
+        return;
+    }
+    bit = (uint8_t)(1u << (slot - READ0));
+    if (!held) {
+        db->read_locks = (uint8_t)(db->read_locks & ~bit);
+        return;
+    }
+    /* SQLite compares the header once more after this; so if it goes on, this
+     * is the header of its snapshot. */
+    db->read_locks = (uint8_t)(db->read_locks | bit);
+    if (!guest_db_index_header(db, db->seen)) {
+        memset(db->seen, 0, sizeof db->seen);
+    }
+}
+
+int guest_shm_lock(struct guest_db *db, int slot, int count, int flags)
+{
+    int rc;
+
+    if (db->managed && guest_db_forked(db)) {
+        return (flags & SQLITE_SHM_UNLOCK) != 0 ? SQLITE_OK : SQLITE_MISUSE;
+    }
+    if (db->view.active) {
+        return guest_chain_lock(db, slot, flags);
+    }
+    if (db->view.n_private > 0 && guest_view_end(&db->view) != SQLITE_OK) {
+        return SQLITE_IOERR_SHMMAP;
+    }
+    if ((flags & SQLITE_SHM_UNLOCK) != 0) {
+        if (slot == WRITE && db->writer) {
+            return unlock_write(db);
+        }
+        note_lock(db, slot, count, flags); /* SQLite does not ask how it went */
+        return base_shm_lock(db, slot, count, flags);
+    }
+    if (db->managed && is_nodes_own(db, slot, count, flags)) {
+        return SQLITE_BUSY;
+    }
+    if (db->managed && begins_to_read(db, slot, flags)) {
+        rest(db);
+    }
+    if (db->managed && is_writer(db, slot, flags)) {
+        return lock_write(db);
+    }
+    rc = base_shm_lock(db, slot, count, flags);
+    if (rc == SQLITE_OK) {
+        note_lock(db, slot, count, flags);
+    }
+    if (rc == SQLITE_OK && db->managed && starts_over(slot, count, flags)) {
+        forget_backfilled(db);
+    }
+    if (rc == SQLITE_OK && db->client.parked &&
+        begins_to_read(db, slot, flags)) {
+        guest_chain_begin(db, slot);
+    }
+    if (rc == SQLITE_BUSY && is_writer(db, slot, flags) && guest_db_look(db)) {
+        return lock_write(db);
+    }
+    return rc;
+}
+
+/* ---- the database file ----------------------------------------------------
+ */
+
+/* SQLite has read nothing yet, and waits here as long as its busy handler does.
+ */
+static int lock_shared(struct guest_db *db)
+{
+    int rc = guest_db_managed_empty(db) ? guest_create_read(db) : SQLITE_OK;
+
+    return rc == SQLITE_OK
+               ? db->main->pMethods->xLock(db->main, SQLITE_LOCK_SHARED)
+               : rc;
+}
+
+/* RESERVED is asked in rollback mode only. */
+static int lock_reserved(struct guest_db *db)
+{
+    int rc;
+
+    if (!guest_db_managed_empty(db) && !db->managed) {
+        rc = db->main->pMethods->xLock(db->main, SQLITE_LOCK_RESERVED);
+        if (rc != SQLITE_BUSY || !guest_db_look(db)) {
+            return rc;
+        }
+    }
+    return guest_create_lock(db);
+}
+
+int guest_lock(struct guest_db *db, int level)
+{
+    if (db->managed && guest_db_forked(db)) {
+        return SQLITE_MISUSE;
+    }
+    if (level == SQLITE_LOCK_SHARED) {
+        return lock_shared(db);
+    }
+    if (level == SQLITE_LOCK_RESERVED) {
+        return lock_reserved(db);
+    }
+    if (db->managed && level > SQLITE_LOCK_RESERVED && !db->fresh.active) {
+        return SQLITE_BUSY;
+    }
+    return db->main->pMethods->xLock(db->main, level);
+}
+
+int guest_unlock(struct guest_db *db, int level)
+{
+    int rc;
+
+    if (db->managed && guest_db_forked(db)) {
+        return SQLITE_OK;
+    }
+    rc = db->main->pMethods->xUnlock(db->main, level);
+    if (db->fresh.active && level <= SQLITE_LOCK_SHARED) {
+        guest_create_unlock(db);
+    }
+    return rc;
+}

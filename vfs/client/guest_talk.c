@@ -1,0 +1,256 @@
+#include "vfs/client/guest_talk.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "base/clock.h"
+#include "base/err.h"
+#include "vfs/client/guest_folder.h"
+#include "vfs/client/guest_socket.h"
+#include "vfs/shared/rights.h"
+
+#define REST_WAIT_MS 10
+
+uint64_t guest_talk_in_ms(uint64_t ms)
+{
+    return clock_us() + ms * 1000u;
+}
+
+int guest_talk_fail(struct guest_client *c, int err, const char *text)
+{
+    snprintf(c->text, sizeof c->text, "%s", text);
+    return err;
+}
+
+int guest_talk_add(struct guest_client *c, const struct session_message *m)
+{
+    return session_encode(m, &c->out);
+}
+
+int guest_talk_send(struct guest_client *c, const struct session_message *m)
+{
+    struct iovec iov;
+    size_t left;
+    int rc = guest_talk_add(c, m);
+
+    if (rc == 0) {
+        iov.iov_base = c->out.data;
+        iov.iov_len = c->out.len;
+        rc = guest_socket_send(c->fd, &iov, 1, guest_talk_in_ms(ANSWER_WAIT_MS),
+                               &left);
+    }
+    buf_reset(&c->out);
+    return rc;
+}
+
+/* Its pages stay where they were received. */
+static int keep_offer(struct guest_client *c, const struct session_chain *chain)
+{
+    size_t used = c->used, len;
+    uint8_t *memory = buf_take(&c->in, &len);
+
+    guest_offer_clear(&c->offer);
+    c->offer = (struct guest_offer){*chain, memory};
+    c->used = 0;
+    return buf_append(&c->in, memory + used, len - used);
+}
+
+/* The rest of a message that has begun is on its way. */
+static int receive_more(struct guest_client *c, uint64_t deadline_us)
+{
+    int rc;
+
+    if (c->in.len < SESSION_HEADER_BYTES) {
+        return guest_socket_receive(c->fd, &c->in, deadline_us);
+    }
+    (void)buf_room(&c->in, session_length(c->in.data));
+    rc = guest_socket_receive(c->fd, &c->in, 0);
+    return rc != -ETIMEDOUT
+               ? rc
+               : guest_socket_receive(c->fd, &c->in,
+                                      deadline_us != 0
+                                          ? deadline_us
+                                          : guest_talk_in_ms(REST_WAIT_MS));
+}
+
+int guest_talk_next(struct guest_client *c, uint64_t deadline_us,
+                    struct session_message *m)
+{
+    int rc = 0;
+
+    if (c->used > 0) {
+        buf_consume(&c->in, c->used);
+        c->used = 0;
+    }
+    while (rc == 0) {
+        rc = c->in.len == 0
+                 ? ERR_SHORT
+                 : session_decode(c->in.data, c->in.len, m, &c->used);
+        if (rc == 0) {
+            return m->kind == SESSION_CHAIN ? keep_offer(c, &m->chain) : 0;
+        }
+        rc = rc == ERR_SHORT ? receive_more(c, deadline_us) : rc;
+    }
+    return rc;
+}
+
+int guest_talk_receive(struct guest_client *c, uint64_t deadline_us,
+                       struct session_message *m)
+{
+    int rc;
+
+    do {
+        rc = guest_talk_next(c, deadline_us, m);
+    } while (rc == 0 && guest_talk_is_offer(m));
+    return rc;
+}
+
+static int error_of_reason(uint8_t reason)
+{
+    switch (reason) {
+    case REASON_BUSY:
+        return ERR_BUSY;
+    case REASON_READONLY:
+        return ERR_READONLY;
+    case REASON_FULL:
+        return ERR_FULL;
+    case REASON_MOVED:
+        return ERR_FOREIGN;
+    case REASON_VERSION:
+        return ERR_VERSION;
+    default:
+        return ERR_IO;
+    }
+}
+
+int guest_talk_refused(struct guest_client *c, const struct session_refused *r)
+{
+    size_t len = r->len < sizeof c->text ? r->len : sizeof c->text - 1;
+
+    memcpy(c->text, r->text, len);
+    c->text[len] = '\0';
+    return error_of_reason(r->reason);
+}
+
+/* The conversation failed: end it. A version that we cannot read is told. */
+int guest_talk_broken(struct guest_client *c, int err)
+{
+    guest_client_drop(c);
+    if (err == ERR_VERSION) {
+        return guest_talk_fail(
+            c, ERR_VERSION,
+            "the node speaks another version of the session protocol");
+    }
+    return guest_talk_fail(c, ERR_NOT_FOUND,
+                           err == -ETIMEDOUT
+                               ? "the node does not answer"
+                               : "the connection to the node broke");
+}
+
+/* Also of a greeting that was sent earlier. */
+static int hear_welcome(struct guest_client *c, uint64_t wait_ms,
+                        struct session_welcome *welcome)
+{
+    struct session_message m;
+    int rc = guest_talk_receive(c, guest_talk_in_ms(wait_ms), &m);
+
+    if (rc == -ETIMEDOUT) {
+        c->greeting = true;
+        return guest_talk_fail(c, ERR_NOT_FOUND, "the node does not answer");
+    }
+    c->greeting = false;
+    if (rc != 0) {
+        return guest_talk_broken(c, rc);
+    }
+    if (m.kind == SESSION_REFUSED) {
+        rc = guest_talk_refused(c, &m.refused);
+        guest_client_drop(c);
+        return rc;
+    }
+    if (m.kind != SESSION_WELCOME) {
+        return guest_talk_broken(c, ERR_CORRUPT);
+    }
+    *welcome = m.welcome;
+    return 0;
+}
+
+static int greet(struct guest_client *c)
+{
+    struct session_message m = {.kind = SESSION_HELLO, .hello = c->hello};
+    int rc = guest_talk_send(c, &m);
+
+    return rc == 0 ? 0 : guest_talk_broken(c, rc);
+}
+
+/* Anybody may make a socket of that name in a folder like /tmp, and would be
+ * sent what this program writes. */
+static int check_node(struct guest_client *c)
+{
+    int len = (int)(strlen(c->path) - strlen("-marmot"));
+    char path[PATH_MAX];
+    struct peer p = {.uid = (uid_t)-1};
+
+    snprintf(path, sizeof path, "%.*s", len, c->path);
+    if (peer_of(c->fd, &p) == 0 && rights_trust(c->fd, &p, path)) {
+        return 0;
+    }
+    guest_client_drop(c);
+    snprintf(c->text, sizeof c->text,
+             "what listens at %s is not taken for a node: it runs as user %u, "
+             "who is neither root nor the owner of the database or its folder, "
+             "and may not write it",
+             c->path, (unsigned)p.uid);
+    return ERR_READONLY;
+}
+
+/* Nothing listens at the socket. In a claimed directory, the node may not know
+ * the database yet. A handle of a file that was dropped or replaced must not
+ * bring the name back. Returns as guest_folder_tell. */
+static int tell_directory(struct guest_client *c)
+{
+    int len = (int)(strlen(c->path) - strlen("-marmot"));
+    char path[PATH_MAX];
+    struct stat st;
+
+    snprintf(path, sizeof path, "%.*s", len, c->path);
+    return stat(path, &st) == 0 && st.st_dev == c->hello.dev &&
+                   st.st_ino == c->hello.inode
+               ? guest_folder_tell(path, c->text, sizeof c->text)
+               : 0;
+}
+
+int guest_talk_connect(struct guest_client *c, uint64_t wait_ms,
+                       struct session_welcome *welcome)
+{
+    int rc = c->greeting ? 0 : guest_socket_connect(c->path, &c->fd);
+
+    if (rc == -ENOENT || rc == -ECONNREFUSED) {
+        rc = tell_directory(c);
+        if (rc != 0) {
+            return rc;
+        }
+        rc = guest_socket_connect(c->path, &c->fd);
+    }
+    if (rc == -EMFILE || rc == -ENFILE) {
+        return guest_talk_fail(c, rc,
+                               "this program has no descriptor left to reach "
+                               "the node (ulimit -n)");
+    }
+    if (rc != 0) {
+        snprintf(c->text, sizeof c->text,
+                 "no node is running for %.*s (%s): start marmot with this "
+                 "database as -db-path",
+                 (int)(strlen(c->path) - strlen("-marmot")), c->path,
+                 err_str(rc));
+        return ERR_NOT_FOUND;
+    }
+    c->inode = guest_socket_inode(c->fd);
+    if (!c->greeting) {
+        rc = check_node(c);
+        rc = rc == 0 ? greet(c) : rc;
+    }
+    return rc == 0 ? hear_welcome(c, wait_ms, welcome) : rc;
+}

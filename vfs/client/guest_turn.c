@@ -1,0 +1,363 @@
+/* Asking for the write lock, waiting for it, and giving it back.
+ *
+ * Contract with the node, beyond wire/session.h: when LOCK has been answered
+ * before PARK arrives, the node does not answer PARK. So a session that has
+ * sent both takes the first answer that is no OFFER. */
+#include <errno.h>
+#include <sys/socket.h>
+#include <time.h>
+
+#include "base/clock.h"
+#include "base/err.h"
+#include "base/failpoint.h"
+#include "vfs/client/guest_socket.h"
+#include "vfs/client/guest_talk.h"
+#include "vfs/client/guest_wait.h"
+
+/* In xShmLock SQLite still holds its read mark: the long wait is elsewhere. */
+#define LOCK_WAIT_MS 10
+/* But a transaction that has read before it writes is not waited with: SQLite
+ * fails it at once. That is right when somebody else writes, and not when only
+ * the node is in the way for a moment: its lease has run out, its group has
+ * another leader, it looks at the file. So the first attempt is a patient one,
+ * and the more so once in the life of a database: while the cluster gets it.
+ */
+#define PATIENCE_MS 400
+#define NEW_PATIENCE_MS 5000
+#define ASK_AGAIN_NS 5000000
+#define ASK_AGAIN_US 100000u /* in the queue */
+
+static int send_kind(struct guest_client *c, enum session_kind kind)
+{
+    struct session_message m = {.kind = (uint8_t)kind};
+
+    return guest_talk_send(c, &m);
+}
+
+static int parked(struct guest_client *c)
+{
+    c->parked = true;
+    return guest_talk_fail(c, ERR_BUSY, "another writer has its turn");
+}
+
+static int lock_answer(struct guest_client *c, const struct session_message *m,
+                       struct position *position)
+{
+    switch (m->kind) {
+    case SESSION_GRANT:
+        c->granted = true;
+        *position = c->base = m->position;
+        return 0;
+    case SESSION_PARKED:
+        return parked(c);
+    case SESSION_REFUSED:
+        return guest_talk_refused(c, &m->refused);
+    default:
+        return guest_talk_broken(c, ERR_CORRUPT);
+    }
+}
+
+bool guest_client_chains(const struct guest_client *c)
+{
+    return c->has_views && c->slot != NULL &&
+           slot_chains(c->slot, c->token.start);
+}
+
+static bool another_writes(const struct guest_client *c)
+{
+    return c->slot != NULL && (slot_is_anothers(c->slot, c->session) ||
+                               (slot_chains(c->slot, c->token.start) &&
+                                slot_ticket(c->slot) != TICKET_NO_CHAIN));
+}
+
+/* For how long the first attempt waits. */
+struct patience {
+    uint64_t until_us;
+    uint64_t new_until_us; /* at most, for a database that is new */
+};
+
+static struct patience have_patience(const struct guest_client *c)
+{
+    struct patience none = {0};
+
+    return c->hurried || guest_wait_goes_on()
+               ? none
+               : (struct patience){guest_talk_in_ms(PATIENCE_MS),
+                                   guest_talk_in_ms(NEW_PATIENCE_MS)};
+}
+
+static bool is_patient(const struct guest_client *c, struct patience *p)
+{
+    uint64_t now = clock_us();
+
+    if (c->slot != NULL && slot_is_new(c->slot) && now < p->new_until_us) {
+        p->until_us = guest_talk_in_ms(PATIENCE_MS);
+    }
+    return now < p->until_us;
+}
+
+/* Ask, and wait for the answer patiently while nobody else writes: what another
+ * one commits makes our snapshot an old one, and SQLite has to begin anew. */
+static int ask_for_lock(struct guest_client *c, struct patience *patience,
+                        struct session_message *m)
+{
+    const struct session_message lock = {
+        .kind = guest_client_chains(c) && !c->declined ? SESSION_LOCK_OR_CHAIN
+                                                       : SESSION_LOCK};
+    bool waits = !another_writes(c);
+    int rc = waits ? guest_talk_send(c, &lock) : guest_talk_add(c, &lock);
+
+    if (rc != 0) {
+        return rc;
+    }
+    for (rc = -ETIMEDOUT; rc == -ETIMEDOUT && waits;
+         waits = is_patient(c, patience) && !another_writes(c)) {
+        rc = guest_talk_next(c, guest_talk_in_ms(LOCK_WAIT_MS), m);
+        rc = rc == 0 && guest_talk_is_offer(m) ? -ETIMEDOUT : rc;
+    }
+    if (rc == -ETIMEDOUT) {
+        rc = send_kind(c, SESSION_PARK);
+        if (rc == 0) {
+            rc = guest_talk_receive(c, guest_talk_in_ms(NODE_WAIT_MS), m);
+        }
+    }
+    return rc;
+}
+
+/* There is no leader; or the connection broke after the question: the node lets
+ * go of a file that was deleted, and takes the new one at its path. */
+static bool may_ask_again(const struct guest_client *c, int err, bool asked)
+{
+    return (err == ERR_BUSY && !c->parked) || (err == ERR_NOT_FOUND && asked);
+}
+
+enum line { LINE_BROKEN, LINE_QUIET, LINE_SAYS };
+
+/* Is the node still there, and has it said something unasked? */
+static enum line look_at_line(struct guest_client *c)
+{
+    uint8_t byte;
+    ssize_t n;
+
+    if (c->fd < 0 || c->greeting) {
+        return LINE_BROKEN;
+    }
+    if (!guest_socket_is(c->fd, c->inode)) {
+        guest_talk_broken(c, ERR_CLOSED);
+        return LINE_BROKEN;
+    }
+    n = recv(c->fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT);
+    if (n > 0) {
+        return LINE_SAYS;
+    }
+    if (n < 0 && (errno == EAGAIN || errno == EINTR)) {
+        return LINE_QUIET;
+    }
+    guest_talk_broken(c, ERR_CLOSED);
+    return LINE_BROKEN;
+}
+
+bool guest_client_has_news(const struct guest_client *c)
+{
+    return c->parked && (c->offer.memory != NULL || c->in.len > c->used);
+}
+
+/* A place in the queue is kept without a word until it is our turn. Now and
+ * then we ask all the same: the node may have another reason by now. */
+static bool still_waits(struct guest_client *c)
+{
+    bool goes_on = c->hurried || (guest_wait_goes_on() &&
+                                  clock_us() - c->asked_us < ASK_AGAIN_US);
+
+    return goes_on && c->parked && !guest_client_has_news(c) &&
+           look_at_line(c) == LINE_QUIET;
+}
+
+bool guest_client_has_offer(struct guest_client *c)
+{
+    struct session_message m;
+
+    if (!guest_client_chains(c)) {
+        return false;
+    }
+    if (c->offer.memory == NULL && slot_ticket(c->slot) >> 32 == c->session &&
+        guest_socket_is(c->fd, c->inode) && guest_talk_next(c, 0, &m) == 0 &&
+        m.kind != SESSION_CHAIN) {
+        c->asked_us = 0; /* whatever it was, it is told again */
+    }
+    return c->offer.memory != NULL;
+}
+
+/* A turn in a chain is taken at SQLite's next attempt (guest_chain.c). With a
+ * busy handler of the program's own none can be told from a new transaction:
+ * then the slot is asked for. */
+static int attempt(struct guest_client *c, bool retries,
+                   struct patience *patience, struct position *position)
+{
+    bool first = !c->asked;
+    struct session_message m;
+    int rc;
+
+    if (retries && c->offer.memory != NULL) {
+        return parked(c);
+    }
+    c->declined = c->declined || c->offer.memory != NULL;
+    guest_offer_clear(&c->offer);
+    c->asked = true;
+    c->asked_us = clock_us();
+    c->parked = c->granted = false;
+    if (first && guest_client_chains(c) && another_writes(c)) {
+        rc = send_kind(c, SESSION_QUEUE);
+        return rc == 0 ? parked(c) : guest_talk_broken(c, rc);
+    }
+    rc = ask_for_lock(c, patience, &m);
+    if (rc == 0 && m.kind != SESSION_PARKED) {
+        guest_offer_clear(&c->offer);
+    }
+    return rc == 0 ? lock_answer(c, &m, position) : guest_talk_broken(c, rc);
+}
+
+int guest_client_lock(struct guest_client *c, const struct session_hello *hello,
+                      struct position *position)
+{
+    const struct timespec pause = {.tv_nsec = ASK_AGAIN_NS};
+    struct patience patience = have_patience(c);
+    bool asked = false, retries = c->retries;
+
+    c->retries = false;
+    if (still_waits(c)) {
+        return parked(c);
+    }
+    for (;;) {
+        int rc = guest_client_ready(c, hello);
+
+        if (rc == 0) {
+            asked = true;
+            rc = attempt(c, retries, &patience, position);
+        }
+        if (!may_ask_again(c, rc, asked) || !is_patient(c, &patience)) {
+            return rc;
+        }
+        nanosleep(&pause, NULL);
+    }
+}
+
+bool guest_client_alive(struct guest_client *c)
+{
+    return c->granted && look_at_line(c) != LINE_BROKEN;
+}
+
+bool guest_client_kept(const struct guest_client *c)
+{
+    return c->fd >= 0 && !c->greeting && c->slot != NULL &&
+           slot_is_kept(c->slot, c->session);
+}
+
+bool guest_client_retake(struct guest_client *c)
+{
+    enum line line = look_at_line(c);
+
+    /* The offer; anything else is read by the way of asking. Who has read it
+     * and does not take the slot has lost its place. */
+    if (line == LINE_SAYS || guest_client_has_news(c)) {
+        c->parked = false;
+        if (guest_client_drain(c) != 0) {
+            guest_client_drop(c);
+        }
+        line = look_at_line(c);
+    }
+    if (line != LINE_QUIET || c->in.len > c->used ||
+        slot_lease_expired(c->slot, clock_boot_us()) ||
+        !slot_retake(c->slot, c->session, clock_us(), &c->base)) {
+        return false;
+    }
+    c->parked = false;
+    c->granted = true;
+    return true;
+}
+
+bool guest_client_owns(struct guest_client *c)
+{
+    return c->slot == NULL ? guest_client_alive(c)
+                           : slot_state_of(c->slot, c->session) == SLOT_OWNED;
+}
+
+void guest_client_unlock(struct guest_client *c, enum unlock_kind kind,
+                         const struct wal_state *state, bool keep)
+{
+    struct session_message m = {.kind = SESSION_UNLOCK};
+    bool granted = c->fd >= 0 && c->granted && !c->resumed;
+    bool tell = c->slot == NULL;
+
+    m.unlock.kind = (uint8_t)kind;
+    if (state != NULL) {
+        m.unlock.state = *state;
+    }
+    if (c->slot != NULL) {
+        if (state != NULL) {
+            slot_record(c->slot, c->base.txid, state);
+        }
+        FAILPOINT_IF(state != NULL, "guest.recorded");
+        tell = slot_leave(c->slot, c->session, keep && granted);
+    }
+    FAILPOINT_IF(state != NULL, "guest.left");
+    if (tell && granted &&
+        (!guest_socket_is(c->fd, c->inode) || guest_talk_send(c, &m) != 0)) {
+        guest_client_drop(c);
+    }
+    if (c->resumed) {
+        guest_client_drop(c); /* the next transaction begins a new session */
+        c->resumed = false;
+    }
+    c->granted = false;
+}
+
+void guest_client_leave_chain(struct guest_client *c)
+{
+    struct session_message m = {.kind = SESSION_UNLOCK,
+                                .unlock.kind = UNLOCK_NOTHING};
+
+    if (c->resumed || (guest_client_alive(c) && guest_talk_send(c, &m) != 0)) {
+        guest_client_drop(c);
+    }
+    c->granted = c->chained = c->resumed = false;
+}
+
+static int ask_to_read(struct guest_client *c,
+                       const struct session_hello *hello)
+{
+    struct session_message m;
+    int rc = guest_client_ready(c, hello);
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = send_kind(c, SESSION_PARK);
+    if (rc == 0) {
+        rc = guest_talk_receive(c, guest_talk_in_ms(NODE_WAIT_MS), &m);
+    }
+    if (rc != 0) {
+        return guest_talk_broken(c, rc);
+    }
+    if (m.kind == SESSION_REFUSED) {
+        rc = guest_talk_refused(c, &m.refused);
+        guest_client_drop(c); /* the next HELLO tells whether it was replaced */
+        return rc;
+    }
+    return m.kind == SESSION_PARKED ? 0 : guest_talk_broken(c, ERR_CORRUPT);
+}
+
+/* There may be a leader in a moment. */
+int guest_client_read_empty(struct guest_client *c,
+                            const struct session_hello *hello)
+{
+    const struct timespec pause = {.tv_nsec = ASK_AGAIN_NS};
+    struct patience patience = have_patience(c);
+    int rc = ask_to_read(c, hello);
+
+    while (rc == ERR_BUSY && is_patient(c, &patience)) {
+        nanosleep(&pause, NULL);
+        rc = ask_to_read(c, hello);
+    }
+    return rc;
+}

@@ -1,0 +1,444 @@
+#include "vfs/client/guest_vfs.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/err.h"
+#include "vfs/capture/guest_order.h"
+#include "vfs/client/guest_file.h"
+#include "vfs/client/guest_folder.h"
+#include "vfs/client/guest_fork.h"
+#include "vfs/client/guest_inherit.h"
+#include "vfs/client/guest_log.h"
+#include "vfs/client/guest_opened.h"
+#include "vfs/client/guest_settings.h"
+#include "vfs/client/guest_unopened.h"
+#include "vfs/client/guest_wait.h"
+#include "vfs/shared/managed.h"
+#include "vfs/shared/path.h"
+
+#define NAME "marmot"
+
+static sqlite3_vfs *base; /* set once, before the VFS is registered */
+static pid_t registrar;   /* the process in which that was */
+
+/* Two doors, which differ in what they do with a database that no node manages:
+ * who names the VFS wants replication, who gets it as the default need not even
+ * know of it. */
+static sqlite3_vfs by_name, by_default;
+
+/* ---- opening ------------------------------------------------------------- */
+
+/* Is the database refused, and why? `flags` are those of xOpen.
+ * `attached`: may it be opened all the same beside the main database of a
+ * connection? */
+static bool refuses(const sqlite3_vfs *vfs, struct guest_db *db,
+                    const char *name, int flags, char *why, bool *attached)
+{
+    bool writes = (flags & SQLITE_OPEN_READWRITE) != 0;
+    bool creates = (flags & SQLITE_OPEN_CREATE) != 0;
+
+    *attached = false;
+    /* An existing file that the node refuses can still be read. */
+    if (writes && !guest_db_look(db) &&
+        guest_folder_open(db, creates) == ERR_READONLY &&
+        access(db->path, F_OK) != 0) {
+        snprintf(why, UNOPENED_WHY_BYTES, "cannot create %s: %s", db->path,
+                 db->refusal);
+        return true;
+    }
+    if (guest_db_look(db)) {
+        return guest_opened_blind(name, NAME, why);
+    }
+    if (writes && managed_is_marked(db->path)) {
+        snprintf(why, UNOPENED_WHY_BYTES,
+                 "%s belongs to a node, but there is no %s: start marmot with "
+                 "this database as -db-path; or make it an ordinary file: "
+                 "marmot -cleanup -db-path %s",
+                 db->path, db->marker, db->path);
+        return true;
+    }
+    if (guest_settings_require()) {
+        snprintf(why, UNOPENED_WHY_BYTES,
+                 "%s is not managed and MARMOT_REQUIRE=1: start marmot with "
+                 "this database as -db-path, or open a file that is not to be "
+                 "replicated with vfs=%s",
+                 db->path, base->zName);
+        return true;
+    }
+    if (vfs == &by_name) {
+        snprintf(why, UNOPENED_WHY_BYTES,
+                 "%s is not managed but was opened with vfs=" NAME
+                 ": start marmot with this database as -db-path",
+                 db->path);
+        *attached = sqlite3_uri_parameter(name, "vfs") == NULL;
+        return true;
+    }
+    return false;
+}
+
+/* Let the base VFS open the file that is inside ours. */
+static int open_real(const char *name, sqlite3_file *file, int flags,
+                     int *out_flags)
+{
+    sqlite3_file *real = guest_file_real(file);
+    int rc;
+
+    memset(real, 0, (size_t)base->szOsFile);
+    errno = 0;
+    rc = base->xOpen(base, name, real, flags, out_flags);
+    if (rc != SQLITE_OK && real->pMethods != NULL) {
+        real->pMethods->xClose(real);
+    }
+    return rc;
+}
+
+/* sqlite3_auto_extension declares its argument without parameters. SQLite
+ * forgets it in sqlite3_shutdown(), so it is said again at each opening. */
+static int watch_opens(void)
+{
+    return sqlite3_auto_extension((void (*)(void))guest_opened);
+}
+
+static bool has_call(const char *name)
+{
+    return base->iVersion >= 3 && base->xGetSystemCall(base, name) != NULL;
+}
+
+static struct guest_db *new_db(const char *name, sqlite3_file *file)
+{
+    char *path = path_resolve(name);
+    char *marker = path == NULL ? NULL : guest_path_marker(path);
+    struct guest_db *db = NULL;
+
+    if (marker != NULL) {
+        db = guest_db_new(path, marker, guest_file_real(file));
+    }
+    if (db == NULL) {
+        free(marker);
+        free(path);
+        return NULL;
+    }
+    guest_view_init(&db->view, base, db->main);
+    db->reads_by_offset = has_call("pread") || has_call("pread64");
+    return db;
+}
+
+static int open_attached(const char *name, sqlite3_file *file, int flags);
+
+/* As the base VFS would say it of a file that is opened only later. */
+static int flags_later(const char *name, int flags)
+{
+    int exists = 0;
+    int writable = 0;
+
+    base->xAccess(base, name, SQLITE_ACCESS_EXISTS, &exists);
+    base->xAccess(base, name, SQLITE_ACCESS_READWRITE, &writable);
+    return !exists || writable
+               ? flags
+               : (flags & ~SQLITE_OPEN_READWRITE & ~SQLITE_OPEN_CREATE) |
+                     SQLITE_OPEN_READONLY;
+}
+
+/* Put words in the place of the file, as a main database or `attached`. */
+static int leave_unopened(const char *name, sqlite3_file *file, int flags,
+                          int *out_flags, const char *why, bool attached)
+{
+    if (out_flags != NULL) {
+        *out_flags = flags_later(name, flags);
+    }
+    return guest_unopened_begin(file, name, flags, why,
+                                attached ? open_attached : NULL);
+}
+
+static int open_main(const sqlite3_vfs *vfs, const char *name,
+                     sqlite3_file *file, int flags, int *out_flags)
+{
+    struct guest_db *db = new_db(name, file);
+    char why[UNOPENED_WHY_BYTES];
+    bool attached, said;
+    int rc;
+
+    if (db == NULL) {
+        return SQLITE_NOMEM;
+    }
+    watch_opens();
+    if (refuses(vfs, db, name, flags, why, &attached)) {
+        guest_db_free(db);
+        return leave_unopened(name, file, flags, out_flags, why, attached);
+    }
+    rc = open_real(name, file, flags, out_flags);
+    if (rc != SQLITE_OK) {
+        snprintf(why, sizeof why, "%s cannot be opened by this program: %s",
+                 db->path, err_str(-errno));
+        said = db->managed && (rc & 0xff) == SQLITE_CANTOPEN;
+        guest_db_free(db);
+        return said ? leave_unopened(name, file, flags, out_flags, why, false)
+                    : rc;
+    }
+    guest_db_identify(db);
+    guest_file_begin(file, GUEST_MAIN, db);
+    return SQLITE_OK;
+}
+
+static int open_attached(const char *name, sqlite3_file *file, int flags)
+{
+    return open_main(&by_default, name, file, flags, NULL);
+}
+
+/* The main file is opened by another VFS, which stands on ours or beside it:
+ * its locks do not reach us, so a managed WAL must not be written. */
+static int open_orphan_wal(const char *name, sqlite3_file *file, int flags,
+                           int *out_flags)
+{
+    size_t len = strlen(name);
+    char *path = strndup(name, len > 4 ? len - 4 : 0); /* without "-wal" */
+    char *marker = path == NULL ? NULL : guest_path_marker(path);
+    bool managed = marker != NULL && guest_path_managed(marker);
+
+    if (managed) {
+        guest_log(SQLITE_CANTOPEN,
+                  "%s is managed: no other VFS may be in "
+                  "front of " NAME,
+                  path);
+    }
+    free(marker);
+    free(path);
+    return managed ? SQLITE_CANTOPEN
+                   : base->xOpen(base, name, file, flags, out_flags);
+}
+
+static int open_wal(const char *name, sqlite3_file *file, int flags,
+                    int *out_flags)
+{
+    struct guest_db *db = guest_file_db(sqlite3_database_file_object(name));
+    int rc;
+
+    if (db == NULL) {
+        return open_orphan_wal(name, file, flags, out_flags);
+    }
+    rc = open_real(name, file, flags, out_flags);
+    if (rc == SQLITE_OK) {
+        guest_file_begin(file, GUEST_WAL, db);
+        db->wal = guest_file_real(file);
+        if (db->managed && guest_fork_pid() != registrar) {
+            guest_inherit_locks(db->path);
+        }
+    }
+    return rc;
+}
+
+static int open_journal(const char *name, sqlite3_file *file, int flags,
+                        int *out_flags)
+{
+    struct guest_db *db = guest_file_db(sqlite3_database_file_object(name));
+    int rc;
+
+    if (db == NULL || !db->managed) {
+        return base->xOpen(base, name, file, flags, out_flags);
+    }
+    rc = open_real(name, file, flags, out_flags);
+    if (rc == SQLITE_OK) {
+        guest_file_begin(file, GUEST_JOURNAL, db);
+        db->journal = guest_file_real(file);
+    }
+    return rc;
+}
+
+static int vfs_open(sqlite3_vfs *vfs, const char *name, sqlite3_file *file,
+                    int flags, int *out_flags)
+{
+    file->pMethods = NULL;
+    if (name != NULL && (flags & SQLITE_OPEN_MAIN_DB) != 0) {
+        return open_main(vfs, name, file, flags, out_flags);
+    }
+    if (name != NULL && (flags & SQLITE_OPEN_WAL) != 0) {
+        return open_wal(name, file, flags, out_flags);
+    }
+    if (name != NULL && (flags & SQLITE_OPEN_MAIN_JOURNAL) != 0) {
+        return open_journal(name, file, flags, out_flags);
+    }
+    return base->xOpen(base, name, file, flags, out_flags);
+}
+
+/* ---- everything else is the base VFS's ------------------------------------
+ */
+
+static int vfs_delete(sqlite3_vfs *vfs, const char *name, int sync)
+{
+    (void)vfs;
+    return base->xDelete(base, name, sync);
+}
+
+static int vfs_access(sqlite3_vfs *vfs, const char *name, int flags, int *out)
+{
+    (void)vfs;
+    return base->xAccess(base, name, flags, out);
+}
+
+static int vfs_full_pathname(sqlite3_vfs *vfs, const char *name, int size,
+                             char *out)
+{
+    (void)vfs;
+    return base->xFullPathname(base, name, size, out);
+}
+
+static void *vfs_dl_open(sqlite3_vfs *vfs, const char *name)
+{
+    (void)vfs;
+    return base->xDlOpen(base, name);
+}
+
+static void vfs_dl_error(sqlite3_vfs *vfs, int size, char *message)
+{
+    (void)vfs;
+    base->xDlError(base, size, message);
+}
+
+static void (*vfs_dl_sym(sqlite3_vfs *vfs, void *handle,
+                         const char *name))(void)
+{
+    (void)vfs;
+    return base->xDlSym(base, handle, name);
+}
+
+static void vfs_dl_close(sqlite3_vfs *vfs, void *handle)
+{
+    (void)vfs;
+    base->xDlClose(base, handle);
+}
+
+static int vfs_randomness(sqlite3_vfs *vfs, int size, char *out)
+{
+    (void)vfs;
+    return base->xRandomness(base, size, out);
+}
+
+static int vfs_sleep(sqlite3_vfs *vfs, int microseconds)
+{
+    (void)vfs;
+    return guest_wait_sleep(base, microseconds);
+}
+
+static int vfs_current_time(sqlite3_vfs *vfs, double *out)
+{
+    (void)vfs;
+    return base->xCurrentTime(base, out);
+}
+
+static int vfs_last_error(sqlite3_vfs *vfs, int size, char *out)
+{
+    (void)vfs;
+    return base->xGetLastError == NULL ? 0
+                                       : base->xGetLastError(base, size, out);
+}
+
+static int vfs_current_time_int64(sqlite3_vfs *vfs, sqlite3_int64 *out)
+{
+    (void)vfs;
+    return base->xCurrentTimeInt64(base, out);
+}
+
+static int vfs_set_call(sqlite3_vfs *vfs, const char *name,
+                        sqlite3_syscall_ptr call)
+{
+    (void)vfs;
+    return base->xSetSystemCall(base, name, call);
+}
+
+static sqlite3_syscall_ptr vfs_get_call(sqlite3_vfs *vfs, const char *name)
+{
+    (void)vfs;
+    return base->xGetSystemCall(base, name);
+}
+
+static const char *vfs_next_call(sqlite3_vfs *vfs, const char *name)
+{
+    (void)vfs;
+    return base->xNextSystemCall(base, name);
+}
+
+static const sqlite3_vfs methods = {
+    .xOpen = vfs_open,
+    .xDelete = vfs_delete,
+    .xAccess = vfs_access,
+    .xFullPathname = vfs_full_pathname,
+    .xDlOpen = vfs_dl_open,
+    .xDlError = vfs_dl_error,
+    .xDlSym = vfs_dl_sym,
+    .xDlClose = vfs_dl_close,
+    .xRandomness = vfs_randomness,
+    .xSleep = vfs_sleep,
+    .xCurrentTime = vfs_current_time,
+    .xGetLastError = vfs_last_error,
+    .xCurrentTimeInt64 = vfs_current_time_int64,
+    .xSetSystemCall = vfs_set_call,
+    .xGetSystemCall = vfs_get_call,
+    .xNextSystemCall = vfs_next_call,
+};
+
+/* ---- registration ---------------------------------------------------------
+ */
+
+sqlite3_vfs *guest_vfs_base(void)
+{
+    return base;
+}
+
+static sqlite3_vfs vfs_named(const char *name)
+{
+    sqlite3_vfs vfs = methods;
+
+    vfs.zName = name;
+    vfs.iVersion = base->iVersion < 3 ? base->iVersion : 3;
+    vfs.szOsFile = (int)sizeof(struct guest_file) + base->szOsFile;
+    vfs.mxPathname = base->mxPathname;
+    return vfs;
+}
+
+static int register_locked(int as_default)
+{
+    int rc;
+
+    if (base == NULL) {
+        base = sqlite3_vfs_find(NULL);
+        if (base == NULL) {
+            return SQLITE_ERROR;
+        }
+        registrar = guest_fork_pid();
+        by_name = vfs_named(NAME);
+        by_default = vfs_named(NAME "-default");
+        if (marmot_preload_covers != NULL) {
+            marmot_preload_covers((const void *)sqlite3_libversion);
+        }
+        guest_order_find();
+    }
+    rc = watch_opens();
+    if (rc == SQLITE_OK) {
+        rc = sqlite3_vfs_register(&by_name, 0);
+    }
+    if (rc == SQLITE_OK && as_default) {
+        rc = sqlite3_vfs_register(&by_default, 1);
+    }
+    return rc;
+}
+
+__attribute__((visibility("default"))) int marmot_register(int as_default)
+{
+    static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
+    int rc;
+
+#ifdef MARMOT_EXTENSION
+    if (sqlite3_api == NULL) {
+        return SQLITE_MISUSE;
+    }
+#endif
+    pthread_mutex_lock(&mutex);
+    rc = register_locked(as_default);
+    pthread_mutex_unlock(&mutex);
+    return rc;
+}

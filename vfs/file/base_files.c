@@ -1,0 +1,244 @@
+#include "vfs/file/base_files.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <libgen.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/bytes.h"
+#include "base/err.h"
+#include "vfs/shared/rights.h"
+#include "vfs/shared/sqlite_code.h"
+#include "vfs/shared/wal_format.h"
+
+#define LOCK_TRIES 20
+#define LOCK_WAIT_US 2000
+
+sqlite3_vfs *base_vfs(void)
+{
+    sqlite3_vfs *vfs = sqlite3_vfs_find("unix");
+
+    return vfs != NULL ? vfs : sqlite3_vfs_find(NULL);
+}
+
+int base_files_name(const char *path, const char **name)
+{
+    sqlite3_vfs *vfs = base_vfs();
+    char full[PATH_MAX], journal[PATH_MAX + 16], wal[PATH_MAX + 16];
+    int rc;
+
+    if ((size_t)vfs->mxPathname + 1 > sizeof full) {
+        return -ENAMETOOLONG;
+    }
+    rc = vfs->xFullPathname(vfs, path, sizeof full, full);
+    if (rc != SQLITE_OK && rc != SQLITE_OK_SYMLINK) {
+        return sqlite_code_err(rc);
+    }
+    sqlite3_snprintf(sizeof journal, journal, "%s-journal", full);
+    sqlite3_snprintf(sizeof wal, wal, "%s-wal", full);
+    *name = sqlite3_create_filename(full, journal, wal, 0, NULL);
+    return *name == NULL ? -ENOMEM : 0;
+}
+
+uint32_t base_header_page_size(const uint8_t *header)
+{
+    uint32_t size = get_be16(header + 16);
+
+    if (size == 1) {
+        size = WAL_PAGE_SIZE_MAX;
+    }
+    return wal_page_size_ok(size) ? size : 0;
+}
+
+static int lock_shared(struct base_files *f)
+{
+    int rc = SQLITE_BUSY;
+
+    for (int i = 0; i < LOCK_TRIES && rc == SQLITE_BUSY; i++) {
+        if (i > 0) {
+            f->vfs->xSleep(f->vfs, LOCK_WAIT_US);
+        }
+        rc = f->db->pMethods->xLock(f->db, SQLITE_LOCK_SHARED);
+    }
+    return sqlite_code_err(rc);
+}
+
+/* Page 1 must be there and in WAL mode: SQLite deletes a -wal beside an empty
+ * database, and would not look at one beside a rollback-mode database. */
+static int check_header(struct base_files *f)
+{
+    uint8_t header[100];
+    sqlite3_int64 size;
+    int rc = f->db->pMethods->xFileSize(f->db, &size);
+
+    if (rc != SQLITE_OK) {
+        return sqlite_code_err(rc);
+    }
+    if (size < (sqlite3_int64)WAL_PAGE_SIZE_MIN) {
+        return ERR_CORRUPT;
+    }
+    rc = f->db->pMethods->xRead(f->db, header, sizeof header, 0);
+    if (rc != SQLITE_OK) {
+        return sqlite_code_err(rc);
+    }
+    f->page_size = base_header_page_size(header);
+    if (f->page_size == 0 || header[18] != 2 || header[19] != 2) {
+        return ERR_CORRUPT;
+    }
+    return 0;
+}
+
+int base_why_readonly(const char *path)
+{
+    return access(path, W_OK) == 0 || errno == ENOENT ? ERR_BUSY : ERR_READONLY;
+}
+
+/* Left by a program whose umask was another one. SQLite says no more than that
+ * it cannot open them. */
+static bool is_forbidden(const char *name)
+{
+    return access(name, R_OK | W_OK) != 0 && errno == EACCES;
+}
+
+static bool beside_is_forbidden(const struct base_files *f)
+{
+    char *shm = sqlite3_mprintf("%s-shm", f->name);
+    bool is = is_forbidden(sqlite3_filename_wal(f->name)) ||
+              (shm != NULL && is_forbidden(shm));
+
+    sqlite3_free(shm);
+    return is;
+}
+
+/* SQLite would make it with the umask and the group of this process, and put
+ * that right afterwards. A program that opens it in between can only read, for
+ * as long as its connection lives. Where this fails, it is left to SQLite. */
+static void make_beside(const char *path, const char *suffix)
+{
+    char name[PATH_MAX + 16], folder[PATH_MAX], made[32];
+    int fd;
+
+    snprintf(name, sizeof name, "%s%s", path, suffix);
+    snprintf(folder, sizeof folder, "%s", path);
+    fd = access(name, F_OK) == 0
+             ? -1
+             : open(dirname(folder), O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
+    if (fd < 0) {
+        return;
+    }
+    snprintf(made, sizeof made, "/proc/self/fd/%d", fd);
+    if (rights_copy(fd, path, RIGHTS_SAME) == 0) {
+        (void)!linkat(AT_FDCWD, made, AT_FDCWD, name, AT_SYMLINK_FOLLOW);
+    }
+    close(fd);
+}
+
+static int open_files(struct base_files *f)
+{
+    int flags, rc, err;
+
+    rc = f->vfs->xOpen(f->vfs, f->name, f->db,
+                       SQLITE_OPEN_READWRITE | SQLITE_OPEN_MAIN_DB, &flags);
+    if (rc != SQLITE_OK) {
+        return sqlite_code_err(rc);
+    }
+    if ((flags & SQLITE_OPEN_READONLY) != 0) {
+        return base_why_readonly(f->name);
+    }
+    err = locked_file_add(&f->locked, f->name);
+    if (err == 0) {
+        err = lock_shared(f);
+    }
+    if (err == 0) {
+        err = check_header(f);
+    }
+    if (err != 0) {
+        return err;
+    }
+    make_beside(f->name, "-wal");
+    make_beside(f->name, "-shm");
+    if (beside_is_forbidden(f)) {
+        return ERR_READONLY;
+    }
+    rc = f->vfs->xOpen(
+        f->vfs, sqlite3_filename_wal(f->name), f->wal,
+        SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_WAL, &flags);
+    if (rc == SQLITE_OK && (flags & SQLITE_OPEN_READONLY) != 0) {
+        return base_why_readonly(sqlite3_filename_wal(f->name));
+    }
+    return sqlite_code_err(rc);
+}
+
+int base_files_open(const char *path, struct base_files *f)
+{
+    int err;
+
+    memset(f, 0, sizeof *f);
+    f->vfs = base_vfs();
+    err = base_files_name(path, &f->name);
+    if (err != 0) {
+        return err;
+    }
+    f->db = calloc(1, (size_t)f->vfs->szOsFile);
+    f->wal = calloc(1, (size_t)f->vfs->szOsFile);
+    err = f->db == NULL || f->wal == NULL ? -ENOMEM : open_files(f);
+    if (err != 0) {
+        base_files_close(f);
+    }
+    return err;
+}
+
+int base_files_keep_shm(struct base_files *f)
+{
+    char *name = sqlite3_mprintf("%s-shm", f->name);
+    int err = name == NULL ? -ENOMEM : locked_file_add(&f->locked_shm, name);
+
+    sqlite3_free(name);
+    return err;
+}
+
+void base_files_close(struct base_files *f)
+{
+    if (f->wal != NULL && f->wal->pMethods != NULL) {
+        f->wal->pMethods->xClose(f->wal);
+    }
+    if (f->db != NULL && f->db->pMethods != NULL) {
+        f->db->pMethods->xUnlock(f->db, SQLITE_LOCK_NONE);
+        f->db->pMethods->xClose(f->db);
+    }
+    locked_file_remove(&f->locked);
+    locked_file_remove(&f->locked_shm);
+    free(f->db);
+    free(f->wal);
+    if (f->name != NULL) {
+        sqlite3_free_filename(f->name);
+    }
+    memset(f, 0, sizeof *f);
+}
+
+int base_shm_exclusive(sqlite3_file *db, int slot, int count)
+{
+    return sqlite_code_err(db->pMethods->xShmLock(
+        db, slot, count, SQLITE_SHM_LOCK | SQLITE_SHM_EXCLUSIVE));
+}
+
+int base_shm_shared(sqlite3_file *db, int slot)
+{
+    return sqlite_code_err(db->pMethods->xShmLock(
+        db, slot, 1, SQLITE_SHM_LOCK | SQLITE_SHM_SHARED));
+}
+
+void base_shm_unlock_exclusive(sqlite3_file *db, int slot, int count)
+{
+    db->pMethods->xShmLock(db, slot, count,
+                           SQLITE_SHM_UNLOCK | SQLITE_SHM_EXCLUSIVE);
+}
+
+void base_shm_unlock_shared(sqlite3_file *db, int slot)
+{
+    db->pMethods->xShmLock(db, slot, 1, SQLITE_SHM_UNLOCK | SQLITE_SHM_SHARED);
+}

@@ -1,0 +1,149 @@
+/* What runs in the handler must be safe there: system calls, and no memory but
+ * the stack. The list of replaced pages may be full: then the next one is not
+ * survived. */
+#include "vfs/file/cut_file.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdint.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include "vfs/shared/slot_word.h"
+
+#define PAGE_BYTES 4096u
+#define LOST_MAX 1024
+
+static atomic_uintptr_t lost[LOST_MAX]; /* 0: free */
+static atomic_bool any;                 /* has there been one? */
+
+/* What others may cut: all else is ours alone. */
+static const char *const names[] = {"-shm", SLOT_SUFFIX};
+enum { NAMES = sizeof names / sizeof names[0] };
+
+/* One line of /proc/self/maps, as it is read: FROM-TO ... PATH */
+struct line {
+    uintptr_t ends[2];
+    unsigned field, matched[NAMES];
+    bool found;
+};
+
+static void look_for_names(struct line *l, char c)
+{
+    for (int i = 0; i < NAMES; i++) {
+        unsigned *n = &l->matched[i];
+        *n = c == names[i][*n] ? *n + 1 : c == names[i][0];
+        if (names[i][*n] == '\0') {
+            l->found = true;
+            *n = 0;
+        }
+    }
+}
+
+static bool take_char(struct line *l, char c, uintptr_t at)
+{
+    unsigned digit = c <= '9' ? (unsigned)(c - '0') : (unsigned)(c - 'a' + 10);
+    bool found;
+
+    if (c == '\n') {
+        found = l->found && at >= l->ends[0] && at < l->ends[1];
+        *l = (struct line){0};
+        return found;
+    }
+    if (l->field < 2 && (c == '-' || c == ' ')) {
+        l->field++;
+    } else if (l->field < 2) {
+        l->ends[l->field] = l->ends[l->field] << 4 | digit;
+    } else {
+        look_for_names(l, c);
+    }
+    return false;
+}
+
+static bool is_shared(uintptr_t at)
+{
+    struct line line = {0};
+    bool found = false;
+    char bytes[1024];
+    ssize_t n = 1;
+    int fd = open("/proc/self/maps", O_RDONLY | O_CLOEXEC);
+
+    while (!found && fd >= 0 && n > 0) {
+        n = read(fd, bytes, sizeof bytes);
+        for (ssize_t i = 0; i < n && !found; i++) {
+            found = take_char(&line, bytes[i], at);
+        }
+    }
+    if (fd >= 0) {
+        close(fd);
+    }
+    return found;
+}
+
+static bool note(uintptr_t page)
+{
+    for (int i = 0; i < LOST_MAX; i++) {
+        uintptr_t none = 0;
+        if (atomic_compare_exchange_strong(&lost[i], &none, page)) {
+            atomic_store(&any, true);
+            return true;
+        }
+    }
+    return false;
+}
+
+static void on_fault(int number, siginfo_t *info, void *context)
+{
+    uintptr_t page = (uintptr_t)info->si_addr & ~(uintptr_t)(PAGE_BYTES - 1);
+    int error = errno;
+
+    (void)context;
+    if (!is_shared(page) || !note(page) ||
+        mmap((void *)page, PAGE_BYTES, PROT_READ | PROT_WRITE,
+             MAP_PRIVATE | MAP_ANONYMOUS | MAP_FIXED, -1, 0) == MAP_FAILED) {
+        signal(number, SIG_DFL); /* and once more */
+    }
+    errno = error;
+}
+
+void cut_file_survive(void)
+{
+    struct sigaction action = {.sa_sigaction = on_fault,
+                               .sa_flags = SA_SIGINFO};
+
+    sigemptyset(&action.sa_mask);
+    sigaction(SIGBUS, &action, NULL);
+}
+
+static bool is_of(uintptr_t page, const struct wal_index *x)
+{
+    for (uint32_t i = 0; i < x->count; i++) {
+        uintptr_t block = (uintptr_t)x->blocks[i];
+        if (block != 0 && page >= block &&
+            page < block + WAL_INDEX_BLOCK_BYTES) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool cut_file_lost(const struct wal_index *x)
+{
+    for (int i = 0; i < LOST_MAX && atomic_load(&any); i++) {
+        if (is_of(atomic_load(&lost[i]), x)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void cut_file_forget(const struct wal_index *x)
+{
+    for (int i = 0; i < LOST_MAX && atomic_load(&any); i++) {
+        if (is_of(atomic_load(&lost[i]), x)) {
+            atomic_store(&lost[i], 0);
+        }
+    }
+}

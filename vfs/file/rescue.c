@@ -1,0 +1,225 @@
+/* Descriptors outlive names: as long as this process has the files open, pages
+ * can be read as ever, whatever became of the paths. They are copied into a new
+ * file, which then takes the path. So no file is put in order beneath programs
+ * that have a part of the old ones open, and a part of what came after. */
+#include "vfs/file/rescue.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/err.h"
+#include "vfs/file/apply_internal.h"
+#include "vfs/file/cut_file.h"
+#include "vfs/file/image/image.h"
+#include "vfs/file/image/image_internal.h"
+#include "vfs/shared/sqlite_code.h"
+
+enum { DATABASE, WAL, SHM };
+static const char *const suffixes[IDENTITIES] = {"", "-wal", "-shm"};
+
+/* ---- what is at the paths ------------------------------------------------ */
+
+static bool look_at(const struct apply *a, int which, struct stat *st)
+{
+    char name[PATH_MAX + 8];
+
+    snprintf(name, sizeof name, "%s%s", a->files.name, suffixes[which]);
+    return stat(name, st) == 0;
+}
+
+static bool is_ours(const struct apply *a, int which, const struct stat *st)
+{
+    return st->st_dev == a->identity[which].device &&
+           st->st_ino == a->identity[which].inode;
+}
+
+enum paths_are rescue_look(const struct apply *a)
+{
+    struct stat st;
+
+    if (!look_at(a, DATABASE, &st)) {
+        return PATHS_GONE;
+    }
+    if (!is_ours(a, DATABASE, &st)) {
+        return st.st_size == 0 ? PATHS_EMPTY : PATHS_OTHER;
+    }
+    for (int i = WAL; i <= SHM; i++) {
+        if (!look_at(a, i, &st) || !is_ours(a, i, &st)) {
+            return PATHS_BESIDE;
+        }
+    }
+    return st.st_size < WAL_INDEX_BLOCK_BYTES || cut_file_lost(&a->index)
+               ? PATHS_BESIDE
+               : PATHS_OURS;
+}
+
+/* ---- keeping aside ------------------------------------------------------- */
+
+/* With the -wal that belongs to it: not with the one that is open here. */
+int rescue_move_aside(const struct apply *a, char *aside)
+{
+    struct image_writer w = {.path = a->files.name};
+    char from[PATH_MAX + 8], to[PATH_MAX + 8];
+    int err = aside_by_link(&w, aside);
+    struct stat st;
+
+    if (err == 0 && look_at(a, WAL, &st) && !is_ours(a, WAL, &st)) {
+        snprintf(from, sizeof from, "%s%s", a->files.name, suffixes[WAL]);
+        snprintf(to, sizeof to, "%s%s", aside, suffixes[WAL]);
+        err = rename(from, to) != 0 ? -errno : 0;
+    }
+    if (err == 0 && unlink(a->files.name) != 0) {
+        err = -errno;
+    }
+    return err != 0 ? err : image_sync_folder(a->files.name);
+}
+
+/* ---- copying ------------------------------------------------------------- */
+
+/* From the WAL wherever it has the page: whoever closed another file at the
+ * path may have written our frames into that, and noted them as written back.
+ */
+static int read_page(struct apply *a, const struct wal_index_header *h,
+                     uint32_t number, uint8_t *image)
+{
+    uint32_t size = a->files.page_size, frame = 0;
+    sqlite3_file *file = a->files.db;
+    sqlite3_int64 at = (sqlite3_int64)(number - 1) * size;
+    int rc, err = 0;
+
+    if (h->frames > 0) {
+        err = wal_index_find(&a->index, 1, h->frames, number, &frame);
+    }
+    if (err != 0) {
+        return err;
+    }
+    if (frame != 0) {
+        file = a->files.wal;
+        at = (sqlite3_int64)(wal_frame_offset(size, frame) +
+                             WAL_FRAME_HEADER_BYTES);
+    }
+    rc = file->pMethods->xRead(file, image, (int)size, at);
+    return rc == SQLITE_IOERR_SHORT_READ ? 0 : sqlite_code_err(rc);
+}
+
+static int copy_pages(struct apply *a, struct image_writer *w)
+{
+    uint8_t *image = malloc(w->page_size);
+    int err = image == NULL ? -ENOMEM : apply_load(a);
+
+    for (uint32_t n = 1; n <= w->pages && err == 0; n++) {
+        err = read_page(a, &a->h, n, image);
+        if (err == 0) {
+            err = image_writer_page(w, n, image);
+        }
+    }
+    free(image);
+    return err;
+}
+
+/* With the owner and the mode that the file had: the path may say nothing. */
+static int copy(struct apply *a, struct image_writer **out)
+{
+    struct image_writer *w;
+    int err = image_writer_open(a->files.name, apply_page_size(a),
+                                apply_pages(a), &w);
+
+    if (err != 0) {
+        return err;
+    }
+    if (fchown(w->fd, a->owner, a->group) != 0 && errno != EPERM) {
+        err = -errno;
+    }
+    if (err == 0 && fchmod(w->fd, a->mode & 0777) != 0) {
+        err = -errno;
+    }
+    if (err == 0) {
+        err = copy_pages(a, w);
+    }
+    if (err != 0) {
+        image_writer_cancel(w);
+        return err;
+    }
+    *out = w;
+    return 0;
+}
+
+int rescue_keep(struct apply *a, char *aside)
+{
+    struct image_writer *w;
+    int err = copy(a, &w);
+
+    if (err != 0) {
+        return err;
+    }
+    err = fsync(w->fd) != 0 ? -errno : aside_take(w, aside);
+    image_writer_cancel(w);
+    return err;
+}
+
+/* ---- taking the path ----------------------------------------------------- */
+
+/* Has anybody written beside our WAL? The file alone is an older state of what
+ * we have. */
+static bool written_beside(const struct apply *a)
+{
+    struct stat st;
+
+    return look_at(a, WAL, &st) && !is_ours(a, WAL, &st) &&
+           st.st_size > (off_t)WAL_HEADER_BYTES;
+}
+
+static int take_path(struct apply *a, struct image_writer *w, uint64_t checksum,
+                     char *aside)
+{
+    enum paths_are what = rescue_look(a);
+    int err = 0;
+
+    if (w->sum.sum != checksum) {
+        return ERR_MISMATCH;
+    }
+    if (what == PATHS_OTHER || (what == PATHS_BESIDE && written_beside(a))) {
+        err = rescue_move_aside(a, aside);
+        what = PATHS_GONE;
+    }
+    if (err != 0) {
+        return err;
+    }
+    return what == PATHS_GONE || what == PATHS_EMPTY
+               ? image_writer_install(w, checksum, 0, NULL)
+               : image_take_path(w, checksum);
+}
+
+int rescue_restore(struct apply *a, uint64_t checksum, char *aside)
+{
+    struct image_writer *w;
+    int err = copy(a, &w);
+
+    aside[0] = '\0';
+    if (err != 0) {
+        return err;
+    }
+    err = take_path(a, w, checksum, aside);
+    if (err != 0) {
+        image_writer_cancel(w);
+    }
+    return err;
+}
+
+void rescue_clear(const struct apply *a)
+{
+    char name[PATH_MAX + 8];
+    struct stat st;
+
+    for (int i = WAL; i <= SHM; i++) {
+        if (look_at(a, i, &st) && is_ours(a, i, &st)) {
+            snprintf(name, sizeof name, "%s%s", a->files.name, suffixes[i]);
+            unlink(name);
+        }
+    }
+}

@@ -1,0 +1,146 @@
+#include "vfs/shared/managed.h"
+
+#include <fcntl.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/types.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#include "vfs/shared/db_header.h"
+#include "vfs/shared/path.h"
+
+#define MARK "user.marmot"
+#define MARK_BYTES (NAME_MAX + 32)
+#define PAGE_BYTES_MIN 512
+
+static const char *name_of(const char *path)
+{
+    const char *slash = strrchr(path, '/');
+
+    return slash == NULL ? path : slash + 1;
+}
+
+void managed_mark(const char *path)
+{
+    char mark[MARK_BYTES];
+    struct stat st;
+    int len;
+
+    if (stat(path, &st) != 0) {
+        return;
+    }
+    len = snprintf(mark, sizeof mark, "%" PRIu64 " %s", (uint64_t)st.st_ino,
+                   name_of(path));
+    if (len > 0 && (size_t)len < sizeof mark) {
+        (void)setxattr(path, MARK, mark, (size_t)len, 0);
+    }
+}
+
+void managed_unmark(const char *path)
+{
+    (void)removexattr(path, MARK);
+}
+
+bool managed_is_marked(const char *path)
+{
+    char mark[MARK_BYTES + 1];
+    ssize_t len = getxattr(path, MARK, mark, MARK_BYTES);
+    struct stat st;
+    char *end;
+
+    if (len <= 0 || stat(path, &st) != 0) {
+        return false;
+    }
+    mark[len] = '\0';
+    return strtoull(mark, &end, 10) == st.st_ino ||
+           (*end == ' ' && strcmp(end + 1, name_of(path)) == 0);
+}
+
+/* In a directory such as /tmp, one user must not block the databases of all
+ * others. */
+static bool is_trusted(const char *directory, const struct stat *claim)
+{
+    struct stat st;
+
+    return stat(directory, &st) != 0 ||
+           (st.st_mode & (S_ISVTX | S_IWOTH)) != (S_ISVTX | S_IWOTH) ||
+           claim->st_uid == 0 || claim->st_uid == st.st_uid ||
+           claim->st_uid == geteuid();
+}
+
+/* The nearest claim decides. */
+size_t managed_claim_find(const char *path)
+{
+    char name[PATH_MAX + sizeof CLAIM_FILE];
+    size_t own = (size_t)(name_of(path) - path);
+    struct stat st;
+
+    if (own >= PATH_MAX) {
+        return 0;
+    }
+    memcpy(name, path, own);
+    for (size_t len = own; len > 0; len--) {
+        if (path[len - 1] != '/') {
+            continue;
+        }
+        memcpy(name + len, CLAIM_FILE, sizeof CLAIM_FILE);
+        if (lstat(name, &st) != 0 || !S_ISREG(st.st_mode)) {
+            continue;
+        }
+        name[len] = '\0';
+        if (is_trusted(name, &st)) {
+            return len == own || st.st_size > 0 ? len : 0;
+        }
+    }
+    return 0;
+}
+
+static bool has_header(const char *path)
+{
+    uint8_t head[PAGE_BYTES_MIN];
+    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    bool has;
+
+    if (fd < 0) {
+        return false;
+    }
+    has = read(fd, head, sizeof head) == (ssize_t)sizeof head &&
+          db_header_is_plain(head);
+    close(fd);
+    return has;
+}
+
+bool managed_claim_applies(const char *path)
+{
+    struct stat st;
+
+    return managed_claim_find(path) > 0 &&
+           (stat(path, &st) != 0 ||
+            (S_ISREG(st.st_mode) &&
+             (st.st_size % PAGE_BYTES_MIN == 0 || has_header(path))));
+}
+
+bool managed_is_misnamed(const char *name)
+{
+    char owner[PATH_MAX + 16];
+    int len = (int)(strrchr(name, '-') - name);
+    struct stat st;
+    char *path;
+    bool claimed;
+
+    snprintf(owner, sizeof owner, "%.*s", len, name);
+    if (stat(owner, &st) == 0 && S_ISREG(st.st_mode)) {
+        return false;
+    }
+    /* A database that was moved or deleted still has its socket. */
+    snprintf(owner, sizeof owner, "%.*s-marmot", len, name);
+    path = stat(owner, &st) == 0 ? NULL : path_resolve(name);
+    claimed = path != NULL && managed_claim_applies(path);
+    free(path);
+    return claimed;
+}

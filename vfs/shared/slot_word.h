@@ -1,0 +1,153 @@
+/* The write slot of a database as its sessions and its node share it: one page
+ * of the file P-marmot-slot, mapped by all of them.
+ *
+ *   FREE --node grants--> OWNED s --s leaves--> KEPT s --s takes it again--.
+ *    | ^                    |  ^                  |                        |
+ *    | +--- s leaves, ------+  +------------------|------------------------'
+ *    | |    wanted             | s takes it       |
+ *    | +---------------------- | ---- node takes it back
+ *    |                         |      |
+ *    '---node offers-------> OFFERED s
+ *
+ * A session that leaves the slot keeps it: its next transaction needs no
+ * question to the node, as long as the node has not taken the slot back, and
+ * lives: what it last knew about its lease counts for a short time only. A node
+ * that wants a slot which is OWNED marks it WANTED, and the session, when it
+ * leaves, frees it and says so (SESSION_UNLOCK). All changes are made by
+ * compare-and-swap, so that there is one winner.
+ *
+ * Who waits in a busy handler is told that its turn has come, and finds the
+ * slot OFFERED: it takes it as if it had kept it. It is WANTED then, since
+ * where one waits others do.
+ *
+ * A WAL starts over when all of it is written back. A program that writes one
+ * transaction after the other never lets that happen, so now and then the node
+ * asks its sessions to rest for some milliseconds before they begin the next.
+ *
+ * A turn in a chain (replication/commit/chain.h) needs no slot, and has a word
+ * of its own: the ticket that came with the offer, whose upper half is the
+ * number of the session. The session takes it or the node withdraws it, whoever
+ * is first.
+ *
+ * What the last transaction left in the WAL is recorded beside the word before
+ * the slot is left. Whether a session lives is told by a lock on a byte of the
+ * file that it holds from WELCOME on. */
+#ifndef VFS_SLOT_WORD_H
+#define VFS_SLOT_WORD_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "wire/session.h"
+
+#define SLOT_SUFFIX "-slot" /* behind the socket's name */
+/* Of a folder whose databases are all kept, in it. */
+#define FOLDER_SOCKET ".marmot"
+
+struct slot_page {
+    uint64_t word;
+    uint64_t keep_until_us;  /* of clock_us(): no longer without asking */
+    uint64_t rest_until_us;  /* the same: begin no transaction before */
+    uint64_t start;          /* of a node that takes SESSION_CONFIRM */
+    uint64_t new_until_us;   /* the same: the cluster is getting the database */
+    struct position offered; /* what the file shows to whom it is OFFERED */
+    uint8_t pad[8];
+    struct {
+        uint64_t txid; /* written last */
+        struct wal_state state;
+    } record;
+    uint64_t old_chain_start; /* Only release 7e8d81b writes it. */
+    uint64_t ticket;          /* or TICKET_NO_CHAIN, TICKET_GONE */
+    /* Equals `start` if the running node maintains `lease_until_us`. */
+    uint64_t lease_start;
+    /* The end of the node's lease on clock_boot_us(). The other times stay on
+     * clock_us(), because released libraries read them. */
+    uint64_t lease_until_us;
+    /* The start of a node that makes chains. The library of release 7e8d81b
+     * cannot hold results back, and does not know this field. */
+    uint64_t chain_start;
+};
+
+enum { TICKET_NO_CHAIN, TICKET_GONE };
+
+enum slot_state { SLOT_FREE, SLOT_OWNED, SLOT_KEPT, SLOT_OFFERED };
+
+/* ---- the file ------------------------------------------------------------ */
+
+/* Map it; `create`: make it when it is missing. Returns the descriptor, which
+ * is needed for the locks below, or -errno. */
+int slot_page_open(const char *path, bool create, struct slot_page **out);
+void slot_page_close(int fd, struct slot_page *page);
+
+/* ---- session ------------------------------------------------------------- */
+
+/* Show that session `s` lives, until the descriptor is closed. 0 or -errno. */
+int slot_session_begin(int fd, uint32_t s);
+/* Take the slot that `s` has kept, or was offered: true when it has it now.
+ * `now_us` as clock_us(). What the file shows goes to *base, if it was offered.
+ */
+bool slot_retake(struct slot_page *page, uint32_t s, uint64_t now_us,
+                 struct position *base);
+/* Returns true if the node's lease has expired by `boot_us` (clock_boot_us). A
+ * session checks this before it takes a turn without asking, because the other
+ * deadlines do not advance while the host is suspended. */
+bool slot_lease_expired(const struct slot_page *page, uint64_t boot_us);
+bool slot_is_kept(const struct slot_page *page, uint32_t s); /* or offered */
+/* Is another session writing, or about to? */
+bool slot_is_anothers(const struct slot_page *page, uint32_t s);
+/* Should no transaction begin now? */
+bool slot_rests(const struct slot_page *page);
+/* Is the node about to bring the database to the cluster? Then it alone is in a
+ * writer's way, and not for long. */
+bool slot_is_new(const struct slot_page *page);
+/* What `s` has published, before it leaves. */
+void slot_record(struct slot_page *page, uint64_t txid,
+                 const struct wal_state *state);
+/* Leave the slot: returns true when it is free now and the node must be told;
+ * false when it is kept, or was not ours. */
+bool slot_leave(struct slot_page *page, uint32_t s, bool keep);
+
+/* Does this start of the node take SESSION_CONFIRM? */
+bool slot_confirms(const struct slot_page *page, uint64_t start);
+
+/* ---- node ---------------------------------------------------------------- */
+
+bool slot_session_lives(int fd, uint32_t s);
+void slot_grant(struct slot_page *page, uint32_t s);
+/* `s` may take it; `base` is what the file shows. */
+void slot_offer(struct slot_page *page, uint32_t s,
+                const struct position *base);
+void slot_clear(struct slot_page *page);
+/* The slot may be kept until then. */
+void slot_allow(struct slot_page *page, uint64_t until_us);
+/* Sets the time that slot_lease_expired() compares with. */
+void slot_set_lease(struct slot_page *page, uint64_t until_boot_us);
+/* No session begins a transaction before; 0: they may again. */
+void slot_rest(struct slot_page *page, uint64_t until_us);
+/* For slot_is_new. */
+void slot_be_new(struct slot_page *page, uint64_t until_us);
+/* Forget also what an earlier start recorded; `start` is this one's. */
+void slot_reset(struct slot_page *page, uint64_t start);
+/* As seen by session `s`: FREE also when another has it. */
+enum slot_state slot_state_of(const struct slot_page *page, uint32_t s);
+enum slot_claim {
+    SLOT_TAKEN, /* it was kept or offered, and is free now */
+    SLOT_LEFT,  /* it was free already: UNLOCK is on its way */
+    SLOT_HELD   /* it is marked wanted: UNLOCK will come */
+};
+enum slot_claim slot_take_back(struct slot_page *page, uint32_t s);
+/* Has a transaction `txid` been recorded as published? */
+bool slot_recorded(const struct slot_page *page, uint64_t txid,
+                   struct wal_state *state);
+
+/* ---- chains -------------------------------------------------------------- */
+
+/* Does this start of the node take SESSION_QUEUE and SESSION_OUTCOME? */
+bool slot_chains(const struct slot_page *page, uint64_t start);
+void slot_allow_chains(struct slot_page *page, uint64_t start);
+uint64_t slot_ticket(const struct slot_page *page);
+void slot_set_ticket(struct slot_page *page, uint64_t ticket);
+/* False: it is gone already. */
+bool slot_take_ticket(struct slot_page *page, uint64_t ticket);
+
+#endif
