@@ -332,7 +332,7 @@ static void caught_up(struct database *db)
 static bool all_scanned(const struct node *n)
 {
     for_each_database (db, n) {
-        if (!db->scanned) {
+        if (!db->copy.scanned) {
             return false;
         }
     }

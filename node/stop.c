@@ -47,7 +47,7 @@ static void close_sessions(struct node *n)
 static bool busy(const struct node *n)
 {
     for_each_database (db, n) {
-        if (db->job != NULL || changes_busy(db) ||
+        if (copy_is_busy(db) || changes_busy(db) ||
             !list_empty(&db->image_asks)) {
             return true;
         }

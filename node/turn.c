@@ -38,7 +38,7 @@ static void database_step(struct node *n, struct database *db)
 {
     slot_look(db);
     db_group_step(n, db);
-    if (db->detaching) {
+    if (copy_is_leaving(db)) {
         return;
     }
     rename_step(n, db);
@@ -49,13 +49,13 @@ static void database_step(struct node *n, struct database *db)
     changes_step(n, db);
     proposal_step(db);
     resume_step(db);
-    if (db->state == DB_READY) {
+    if (db->copy.state == DB_READY) {
         applier_step(n, db);
         scrub_step(n, db);
     }
     image_send_step(n, db);
     consistent_read_step(n, db);
-    if (db->state == DB_OPENING && db->job == NULL) {
+    if (db->copy.state == DB_OPENING && !copy_is_busy(db)) {
         uint64_t now = db->env->now_us(db->env->data);
         if (now >= db->job_not_before_us) {
             applier_open(n, db, false);
@@ -75,11 +75,11 @@ static void say_ready(struct node *n)
     }
     for_each_database (db, n) {
         /* An empty path waits for a program. A file must be imported first. */
-        bool waits = db->state == DB_PLACING && db->caught_up &&
-                     db->m == NULL &&
-                     (db->kind == FILE_MISSING || db->kind == FILE_EMPTY);
-        if (db->state != DB_READY && !waits &&
-            !(db->optional && db->state == DB_REFUSED)) {
+        bool waits =
+            db->copy.state == DB_PLACING && db->caught_up && db->m == NULL &&
+            (db->copy.kind == FILE_MISSING || db->copy.kind == FILE_EMPTY);
+        if (db->copy.state != DB_READY && !waits &&
+            !(db->optional && db->copy.state == DB_REFUSED)) {
             return;
         }
     }
@@ -102,7 +102,7 @@ static void step_awake(struct node *n)
     while ((l = list_pop(&now)) != NULL) {
         struct database *db = LIST_ENTRY(l, struct database, wake_link);
         db->wake_queued = false;
-        if (!n->groups_stopped && !db->detaching) {
+        if (!n->groups_stopped && !copy_is_leaving(db)) {
             database_step(n, db);
         }
         if (detach_step(n, db, &former)) {

@@ -31,7 +31,7 @@ void database_init(struct database *db, const struct db_env *env,
     snprintf(db->name, sizeof db->name, "%s", name);
     checksum_init(&db->checksum);
     list_init(&db->link);
-    list_init(&db->pending);
+    list_init(&db->copy.pending);
     list_init(&db->image_asks);
     list_init(&db->sessions);
     list_init(&db->waiters);
@@ -43,8 +43,8 @@ void database_init(struct database *db, const struct db_env *env,
 
 void database_become(struct database *db, enum db_state next)
 {
-    if (db->state != next) {
-        db->state = next;
+    if (db->copy.state != next) {
+        db->copy.state = next;
         db->full_said = db->full_said && next != DB_READY;
         db->env->wake(db->env->data, db);
     }
@@ -61,7 +61,7 @@ void database_close(struct database *db)
     overlay_clear(&db->chain.pages);
     list_remove(&db->wake_link);
     free(db->order);
-    free(db->whole_copy);
+    free(db->catalog.whole_copy);
     slot_page_close(db->slot_fd, db->slot);
     checksum_close(&db->checksum);
     free(db->limbo);
@@ -92,7 +92,9 @@ void database_status(struct database *db, char *out, size_t size)
     database_why_locked(db, why, sizeof why);
     if (env->quorum_fresh(env->data, db->group)) {
         snprintf(lag, sizeof lag, "%" PRIu64,
-                 known > db->applied.txid ? known - db->applied.txid : 0);
+                 known > db->copy.at.position.txid
+                     ? known - db->copy.at.position.txid
+                     : 0);
     }
     if (db->image.pages > 0) {
         snprintf(image, sizeof image, " image=%u%%", db->image.percent);
@@ -105,8 +107,8 @@ void database_status(struct database *db, char *out, size_t size)
              "%s%s%s%s",
              env->node_id, env->replica ? "replica" : "voter", db->name,
              database_state(db), db->group, env->leader(env->data, db->group),
-             lease_is_good(db) ? "here" : "elsewhere", db->applied.txid,
-             db->applied.hash, lag, db->commits, db->conflicts,
-             db->chained_commits, image, why[0] ? " why=\"" : "", why,
-             why[0] ? "\"" : "");
+             lease_is_good(db) ? "here" : "elsewhere",
+             db->copy.at.position.txid, db->copy.at.position.hash, lag,
+             db->stats.commits, db->stats.conflicts, db->stats.chained_commits,
+             image, why[0] ? " why=\"" : "", why, why[0] ? "\"" : "");
 }

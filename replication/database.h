@@ -28,6 +28,7 @@
 #include "base/list.h"
 #include "replication/commit/chain.h"
 #include "replication/commit/session.h"
+#include "replication/copy/copy.h"
 #include "replication/copy/health.h"
 #include "replication/db_env.h"
 #include "replication/fsm/state_machine.h"
@@ -37,24 +38,6 @@
 #include "vfs/shared/slot_word.h"
 #include "wire/node_message.h"
 #include "wire/session.h"
-
-enum db_state {
-    DB_OPENING,   /* the local file is being opened and scanned */
-    DB_PLACING,   /* waiting for the group to say where it stands */
-    DB_ENROLLING, /* our ENTRY_ENROLL is on its way */
-    DB_FETCHING,  /* an image is on its way */
-    DB_READY,     /* the local file follows the group */
-    DB_RESTORING, /* its files were deleted or replaced (changed.h) */
-    DB_REFUSED    /* must not be used; `why` says it */
-};
-
-/* A state of a database that is written down (member_file.h). */
-struct db_noted {
-    bool valid;
-    struct position position;
-    uint64_t checksum;
-    uint32_t pages;
-};
 
 /* In tokens no guest counts so far: from here on the numbers are the node's. */
 #define FENCE_SEQUENCE (1ull << 63)
@@ -90,133 +73,172 @@ struct image_fetch;
 struct order;
 struct capture;
 
+/* What the node last saw in the file system (node/copy/control/file_watch.c).
+ */
+struct db_files {
+    bool here;         /* since the start the path has had the content */
+    bool suspect;      /* somebody else has written to it; */
+    bool overwritten;  /* it is not the content any more */
+    bool came;         /* from a program, while the node ran */
+    unsigned failures; /* to open it */
+    bool kept, failed_said;
+    uint64_t since_us, asked_us;
+    uint64_t device, inode;    /* of the last session, while none is open */
+    int64_t size, changed_ns;  /* of the file, as we left it */
+    uint64_t names, names_met; /* more than one: hard links */
+    uint64_t socket, slot;     /* st_ino */
+    int folder;                /* as inotify numbers it */
+};
+
+/* The database's dealings with the catalog (node/catalog/). */
+struct db_catalog {
+    struct position base;     /* The file's position when it changed. */
+    struct position old_base; /* copy.base in the shard before a move. */
+    char *saved;            /* Owned path of the content saved then, or NULL. */
+    char *whole_copy;       /* Owned path of a dropped file's copy; "": none. */
+    bool name_reused;       /* A former database may have had its name. */
+    bool replaced;          /* The cluster dropped it for a swapped file. */
+    bool name_released;     /* Its name was dropped in the replayed log. */
+    bool clash_said;        /* A clash of its new name has been logged. */
+    uint64_t entry_sent_us; /* This node last proposed ENROLL or HOLDS then. */
+    uint64_t entry_leader;  /* That entry went to this leader. */
+};
+
+/* Log compaction waits for the file (node/copy/before_forgetting.c). */
+struct db_forgetting {
+    bool wanted;
+    bool note; /* The position is to be written to the member file. */
+    struct position upto; /* The file must be durable up to here. */
+    uint64_t since_us, said_us;
+};
+
+/* The stream of commits into an unused file (node/copy/standby.c). */
+struct db_standby {
+    uint64_t txid, came_us; /* the newest that came */
+    uint64_t oldest_us;     /* when the first one came that is pending */
+    uint64_t stream_txid;   /* the first one after the last long pause */
+    uint64_t not_before_us; /* somebody has read */
+};
+
+/* The progress of a fetch (node/transfer/image_fetch.c). */
+struct db_image {
+    uint32_t pages; /* of the database; 0: no image is on its way */
+    uint32_t done;  /* looked at so far */
+    uint32_t received;
+    unsigned percent;
+    uint64_t bytes_per_s; /* of pages received */
+};
+
+/* The periodic check of all pages (node/copy/scrub.c). */
+struct db_scrub {
+    uint32_t next; /* page; 0: between rounds */
+    uint64_t due_us;
+    unsigned rounds, found;
+};
+
+/* Checkpoints (node/copy/writeback.c). */
+struct db_wal {
+    uint32_t frames;   /* when it was last looked at, */
+    uint64_t grown_us; /* and since when it has so many */
+    bool written_back; /* and now it may start over */
+    bool rested;       /* sessions did, so that it can */
+    uint64_t not_before_us;
+};
+
+/* The activity of the writer (replication/commit/idle_writer.c). */
+struct db_writer {
+    uint64_t session, since_us; /* whose turn, begun when, */
+    uint64_t seen_us, cpu_us;   /* when last looked at, */
+    uint64_t idle_us;           /* and how long it had done nothing */
+};
+
+/* This node's side of the lease (replication/lease/lease.c). */
+struct db_lease {
+    bool held; /* nobody took it from us; it counts while it is valid */
+    bool recalled;
+    uint64_t epoch, index, term;
+    uint64_t since_us, until_us; /* held; valid */
+    uint64_t released;           /* that epoch and all before it */
+    uint64_t used_us;            /* last */
+    bool asked;                  /* and not been answered */
+    uint64_t asked_us, asked_leader;
+};
+
+/* A session was told that this transaction committed before the file could be
+ * opened (replication/commit/resume.c). */
+struct db_resumed {
+    bool valid;
+    struct session_resume txn;
+    uint64_t hash; /* This is the hash of the position after `txn`. */
+};
+
+/* Counters for status and metrics. No decision depends on them. */
+struct db_stats {
+    uint64_t commits, chained_commits, conflicts, applied_count;
+    uint64_t images_sent, images_received, checkpoints;
+    uint32_t wal_frames, wal_written_back; /* when last looked at (status.c) */
+    uint64_t next_counted; /* recent.c: the next transaction; 0: look first */
+    struct histogram commit_times; /* from the proposal to the answer */
+};
+
 struct database {
     struct list link; /* in the node's list */
     const struct db_env *env;
     char name[DB_NAME_MAX + 1];
     char path[PATH_MAX]; /* symbolic links resolved */
     unsigned group;
-    enum db_state state;
+    struct machine_db *m;     /* NULL: the group does not know the name */
+    struct machine_db *limbo; /* `m` between two groups, ours (db_group.c) */
+    bool caught_up;      /* the group's log has been read as far as it goes */
+    struct uuid follows; /* as a member file said at the start; or none */
+    bool attached;       /* by hand */
+    const char *flag;    /* the name that a flag gives it; NULL: none */
+    bool optional;       /* the node lives on when this file cannot be kept */
+    bool since_start;    /* kept since then: what happened before counts */
+    struct db_catalog catalog;
+
+    /* The local file. */
+    struct copy copy;
+    struct apply *apply;      /* NULL: no file yet */
+    struct checksum checksum; /* of the local state */
+    struct db_files files;
+    struct db_forgetting forgetting;
+    struct db_standby standby;
+    struct db_scrub scrub;
+    struct db_wal wal;
+    uint64_t slow_until_us;  /* appending goes to the pool */
+    struct capture *capture; /* changes.h; NULL: nobody wants its rows */
+    struct order *order;     /* marmot recover -from; NULL: there is none */
+    struct image_fetch *fetch;
+    struct db_image image;
+    struct list image_asks;
+    struct health health;
+
+    /* Its life cycle. */
     char why[TEXT_MAX + 512]; /* of DB_REFUSED, or what it waits for */
     bool full_said;           /* that there is no room for it */
     bool waiting_said;        /* that the file is locked */
-    struct machine_db *m;     /* NULL: the group does not know the name */
-    bool caught_up; /* the group's log has been read as far as it goes */
-
-    /* The local file. */
-    enum file_kind kind;
-    struct apply *apply;      /* NULL: no file yet */
-    struct checksum checksum; /* of the local state */
-    bool scanned;             /* `checksum` is that of the file */
-    bool placed;              /* `applied` is where it stands */
-    struct position applied;
-    uint64_t applied_sum; /* checksum and pages at `applied` */
-    uint32_t applied_pages;
-    uint32_t page_size;
-    /* The oldest state of the database that this node's log still knows. */
-    struct {
-        struct position position;
-        uint64_t checksum;
-        uint32_t pages;
-    } base;
-    struct position
-        durable; /* of `applied`, as far as a power loss spares it */
-    struct position old_base; /* of the group before (db_group.c) */
-    bool attached;            /* by hand */
-    const char *flag;         /* the name that a flag gives it; NULL: none */
-    bool optional;        /* the node lives on when this file cannot be kept */
-    bool since_start;     /* kept since then: what happened before counts */
-    bool detaching, drop; /* on its way out; since the cluster dropped it */
-    bool stranger;        /* and the file was none of that one's: it stays */
-    const char *again;    /* the name of what follows here; NULL: nothing */
-    char *whole_copy;     /* put_aside.h: of what is dropped; "": no need */
-    struct {
-        bool here;         /* since the start the path has had the content */
-        bool suspect;      /* somebody else has written to it; */
-        bool overwritten;  /* it is not the content any more */
-        bool came;         /* from a program, while the node ran */
-        unsigned failures; /* to open it */
-        bool kept, failed_said;
-        uint64_t since_us, asked_us;
-        uint64_t device, inode;    /* of the last session, while none is open */
-        int64_t size, changed_ns;  /* of the file, as we left it */
-        uint64_t names, names_met; /* more than one: hard links */
-        uint64_t socket, slot;     /* st_ino */
-        int folder;                /* as inotify numbers it */
-    } files;                       /* copy/changed.h */
-    struct {
-        struct position base; /* The file's position when it changed. */
-        char *saved;        /* Owned path of the content saved then, or NULL. */
-        bool name_reused;   /* A former database may have had its name. */
-        bool replaced;      /* The cluster dropped it for a swapped file. */
-        bool name_released; /* Its name was dropped in the replayed log. */
-    } catalog;              /* copy/control/restore.c and dropped.c */
-    bool member;            /* the member file says it was part of this uuid */
-    struct uuid follows;    /* as a member file said at the start; or none */
-    bool clash_said;        /* another one here has its new name */
-    struct machine_db *limbo; /* `m` between two groups, ours (db_group.c) */
-    /* As the member file says: where the file stood, and what an image that was
-     * about to be installed would make of it. */
-    struct db_noted noted, coming;
-    bool note_failed; /* the member file could not be written */
-    struct {
-        bool wanted;
-        bool note; /* where the file stands is written down */
-        struct position upto;
-        uint64_t since_us, said_us;
-    } forgetting; /* before_forgetting.c: it must be durable up to there */
-    struct capture *capture; /* changes.h; NULL: nobody wants its rows */
-    struct order *order;     /* marmot recover -from; NULL: there is none */
+    bool detaching, drop;     /* on its way out; since the cluster dropped it */
+    bool stranger;     /* and the file was none of that one's: it stays */
+    const char *again; /* the name of what follows here; NULL: nothing */
+    bool note_failed;  /* the member file could not be written */
     struct {
         bool wanted; /* not accepted yet: the file is in no state of the log */
         bool asks, builds; /* for the lease; the transaction */
         uint64_t number;
     } ordered;
-    struct health health;
-    uint64_t next_counted; /* recent.c: the next transaction; 0: look first */
-    bool look_again;       /* the file may hold more than we recorded: rescan */
-    bool compare;          /* first contact: compare the image with the file */
-    struct list pending;
-    uint64_t pending_bytes;
-    struct {
-        uint64_t txid, came_us; /* the newest that came */
-        uint64_t oldest_us;     /* when the first one came that is pending */
-        uint64_t stream_txid;   /* the first one after the last long pause */
-        uint64_t not_before_us; /* somebody has read */
-    } standby;                  /* copy/standby.h */
-    void *job;                  /* a job on the pool uses the file */
-    bool job_beside;            /* and sessions may write meanwhile */
+    bool compare;    /* first contact: compare the image with the file */
+    void *job;       /* a job on the pool uses the file */
+    bool job_beside; /* and sessions may write meanwhile */
     uint64_t job_not_before_us;
-    uint64_t slow_until_us; /* appending goes to the pool */
-    struct image_fetch *fetch;
-    bool in_place; /* the image goes into the file as a transaction: the file
-                      is in a state that `checksum` tells, only too old, or
-                      damaged in known pages */
-    struct {
-        uint32_t pages; /* of the database; 0: no image is on its way */
-        uint32_t done;  /* looked at so far */
-        uint32_t received;
-        unsigned percent;
-        uint64_t bytes_per_s; /* of pages received */
-    } image;
+    bool in_place;    /* the image goes into the file as a transaction: the file
+                         is in a state that `checksum` tells, only too old, or
+                         damaged in known pages */
     uint32_t suspect; /* a page that a session has found to be damaged */
     uint32_t damaged[DAMAGED_MAX]; /* being repaired */
     unsigned n_damaged;
-    struct {
-        uint32_t next; /* page; 0: between rounds */
-        uint64_t due_us;
-        unsigned rounds, found;
-    } scrub;
     uint64_t repaired_us; /* an image was installed; 0: READY since */
-    struct list image_asks;
     unsigned image_readers;
-    struct {
-        uint32_t frames;   /* when it was last looked at, */
-        uint64_t grown_us; /* and since when it has so many */
-        bool written_back; /* and now it may start over */
-        bool rested;       /* sessions did, so that it can */
-    } wal;                 /* writeback.c */
-    uint64_t checkpoint_not_before_us;
     bool node_waits; /* for the slot: it is granted to nobody meanwhile */
 
     /* The write slot of this node. */
@@ -230,43 +252,45 @@ struct database {
     struct slot_page own_slot; /* `slot` where there is no file */
     struct proposal *proposal; /* of who has the slot, or had it */
     struct chain chain;
-    struct {
-        uint64_t session, since_us; /* whose turn, begun when, */
-        uint64_t seen_us, cpu_us;   /* when last looked at, */
-        uint64_t idle_us;           /* and how long it had done nothing */
-    } writer;                       /* idle_writer.c */
-    struct {
-        bool held; /* nobody took it from us; it counts while it is valid */
-        bool recalled;
-        uint64_t epoch, index, term;
-        uint64_t since_us, until_us; /* held; valid */
-        uint64_t released;           /* that epoch and all before it */
-        uint64_t used_us;            /* last */
-        bool asked;                  /* and not been answered */
-        uint64_t asked_us, asked_leader;
-    } lease;
+    struct db_writer writer;
+    struct db_lease lease;
     struct handover handover;
-    /* A session was told that this transaction committed before the file could
-     * be opened. `hash` is that of the position after it. resume.c owns this.
-     */
-    struct {
-        bool valid;
-        struct session_resume txn;
-        uint64_t hash;
-    } resumed;
+    struct db_resumed resumed;
     uint64_t next_session;
 
-    uint64_t entry_sent_us; /* our last ENROLL or HOLDS, */
-    uint64_t entry_leader;  /* and to whom */
     bool wake_queued;
     struct list wake_link;
     uint64_t wake_at_us; /* 0 = not asked for */
     void *server;        /* node/sessions/server.c */
-    uint64_t commits, chained_commits, conflicts, applied_count;
-    uint64_t images_sent, images_received, checkpoints;
-    uint32_t wal_frames, wal_written_back; /* when last looked at (status.c) */
-    struct histogram commit_times;         /* from the proposal to the answer */
+    struct db_stats stats;
 };
+
+static inline uint64_t db_now(const struct database *db)
+{
+    return db->env->now_us(db->env->data);
+}
+
+static inline void db_wake(struct database *db)
+{
+    db->env->wake(db->env->data, db);
+}
+
+static inline void db_wake_after(struct database *db, uint64_t us)
+{
+    db->env->wake_after(db->env->data, db, us);
+}
+
+/* Returns true while a job has the file, and with it `apply` and `checksum`. */
+static inline bool copy_is_busy(const struct database *db)
+{
+    return db->job != NULL;
+}
+
+/* Returns true if the database is being detached or dropped. */
+static inline bool copy_is_leaving(const struct database *db)
+{
+    return db->detaching;
+}
 
 /* ---- database.c ---- */
 void database_init(struct database *db, const struct db_env *env,

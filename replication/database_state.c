@@ -6,13 +6,14 @@
 
 bool database_is_refused(const struct database *db)
 {
-    return db->state == DB_REFUSED ||
-           ((db->m == NULL || db->state == DB_OPENING) && db->why[0] != '\0');
+    return db->copy.state == DB_REFUSED ||
+           ((db->m == NULL || db->copy.state == DB_OPENING) &&
+            db->why[0] != '\0');
 }
 
 bool database_is_empty(const struct database *db)
 {
-    return db->state == DB_PLACING && db->caught_up && db->m == NULL &&
+    return db->copy.state == DB_PLACING && db->caught_up && db->m == NULL &&
            db->why[0] == '\0';
 }
 
@@ -25,18 +26,19 @@ const char *database_state(const struct database *db)
         [DB_REFUSED] = "refused",
     };
 
-    if (db->m == NULL && db->state == DB_PLACING && db->why[0] != '\0') {
+    if (db->m == NULL && db->copy.state == DB_PLACING && db->why[0] != '\0') {
         return "not-enrolled";
     }
-    return database_is_empty(db) ? "empty" : names[db->state];
+    return database_is_empty(db) ? "empty" : names[db->copy.state];
 }
 
 /* The log may be on another disk, and take what the file has no room for. */
 static bool has_no_room(const struct database *db)
 {
     return db->full_said &&
-           (db->state == DB_OPENING || db->state == DB_FETCHING ||
-            (db->m != NULL && db->applied.txid < db->m->position.txid));
+           (db->copy.state == DB_OPENING || db->copy.state == DB_FETCHING ||
+            (db->m != NULL &&
+             db->copy.at.position.txid < db->m->position.txid));
 }
 
 bool database_disk_full(const struct database *db, char *out, size_t size)
@@ -63,7 +65,7 @@ void database_why_closed(struct database *db, char *out, size_t size)
     unsigned have, all;
 
     out[0] = '\0';
-    if (database_is_refused(db) || db->state == DB_RESTORING) {
+    if (database_is_refused(db) || db->copy.state == DB_RESTORING) {
         snprintf(out, size, "%s", db->why);
     } else if (env->replica) {
         snprintf(out, size, "this node is a replica");
@@ -77,9 +79,9 @@ void database_why_closed(struct database *db, char *out, size_t size)
                  "cluster");
     } else if (database_is_empty(db)) {
         return; /* the first who writes creates it */
-    } else if (db->state == DB_FETCHING && db->why[0] != '\0') {
+    } else if (db->copy.state == DB_FETCHING && db->why[0] != '\0') {
         snprintf(out, size, "%s", db->why); /* nobody has it */
-    } else if (db->state != DB_READY || db->m == NULL) {
+    } else if (db->copy.state != DB_READY || db->m == NULL) {
         snprintf(out, size, "the local copy is %s", database_state(db));
     } else if (db->health.writes_refused) {
         snprintf(

@@ -6,7 +6,7 @@
 #include "base/err.h"
 #include "base/limits.h"
 
-int copy_encode(const struct copy *c, struct buf *out)
+int copy_encode(const struct copy_report *c, struct buf *out)
 {
     uint8_t *p = buf_room(out, COPY_BYTES);
 
@@ -37,7 +37,7 @@ int copies_count(const void *bytes, size_t len)
     return (int)(len / COPY_BYTES);
 }
 
-void copy_decode(const void *bytes, unsigned i, struct copy *out)
+void copy_decode(const void *bytes, unsigned i, struct copy_report *out)
 {
     const uint8_t *p = (const uint8_t *)bytes + (size_t)i * COPY_BYTES;
 

@@ -26,7 +26,7 @@ enum copy_state {
     COPY_REFUSED    /* the file must not be used */
 };
 
-struct copy {
+struct copy_report {
     struct uuid db;
     struct position position; /* of the file */
     uint32_t lag_ms; /* the oldest transaction that it lacks waits so long */
@@ -34,13 +34,13 @@ struct copy {
 };
 
 /* One more at the end of the list. Returns 0 or out->err. */
-int copy_encode(const struct copy *c, struct buf *out);
+int copy_encode(const struct copy_report *c, struct buf *out);
 
 /* How many there are; ERR_CORRUPT when it is no such list, or has more than a
  * group can have. */
 int copies_count(const void *bytes, size_t len);
 
 /* Number `i` of a list that was counted. */
-void copy_decode(const void *bytes, unsigned i, struct copy *out);
+void copy_decode(const void *bytes, unsigned i, struct copy_report *out);
 
 #endif

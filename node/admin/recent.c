@@ -26,10 +26,10 @@ static uint64_t commits_since(struct node *n)
 
     for_each_database (db, n) {
         uint64_t now = db->m == NULL ? 0 : db->m->position.txid + 1;
-        if (db->next_counted != 0 && now > db->next_counted) {
-            commits += now - db->next_counted;
+        if (db->stats.next_counted != 0 && now > db->stats.next_counted) {
+            commits += now - db->stats.next_counted;
         }
-        db->next_counted = now;
+        db->stats.next_counted = now;
     }
     return commits;
 }
@@ -52,7 +52,7 @@ static uint64_t latency_since(struct node *n)
     uint64_t count, us;
 
     for_each_database (db, n) {
-        histogram_merge(&now, &db->commit_times);
+        histogram_merge(&now, &db->stats.commit_times);
     }
     count = total(&now) - total(before);
     us = now.sum_us - before->sum_us;

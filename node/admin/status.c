@@ -70,7 +70,7 @@ static void see_counters(struct node *n, struct pane_counters *out)
         histogram_merge(&out->store_syncs, groups_view_syncs(n->groups));
     }
     for_each_database (db, n) {
-        histogram_merge(&out->commits, &db->commit_times);
+        histogram_merge(&out->commits, &db->stats.commit_times);
     }
 }
 
@@ -144,15 +144,16 @@ static uint32_t slot_pid(const struct database *db)
 /* A job on the pool has the file for itself. */
 static void look_at_wal(struct database *db)
 {
-    if (db->job == NULL && db->apply != NULL) {
-        apply_frames(db->apply, &db->wal_frames, &db->wal_written_back);
+    if (!copy_is_busy(db) && db->apply != NULL) {
+        apply_frames(db->apply, &db->stats.wal_frames,
+                     &db->stats.wal_written_back);
     }
 }
 
 static uint32_t page_size_of(const struct database *db)
 {
     return db->m != NULL && db->m->page_size != 0 ? db->m->page_size
-                                                  : db->page_size;
+                                                  : db->copy.page_size;
 }
 
 static void fill_known(const struct node *n, const struct database *db,
@@ -167,7 +168,9 @@ static void fill_known(const struct node *n, const struct database *db,
     out->single_copy = m->filed.single_copy;
     text_of(m->uuid, out->uuid);
     out->txid = m->position.txid;
-    out->lag = out->txid > db->applied.txid ? out->txid - db->applied.txid : 0;
+    out->lag = out->txid > db->copy.at.position.txid
+                   ? out->txid - db->copy.at.position.txid
+                   : 0;
     out->hash = m->position.hash;
     if (n->groups != NULL &&
         groups_leader(n->groups, db->group) == n->env.node_id) {
@@ -186,25 +189,25 @@ static void see_database(struct node *n, struct database *db,
         .path = db->path,
         .state = db->m != NULL && db->m->frozen ? "moving" : database_state(db),
         .group = db->group,
-        .applied_txid = db->applied.txid,
-        .applied_hash = db->applied.hash,
-        .checksum = db->applied_sum,
+        .applied_txid = db->copy.at.position.txid,
+        .applied_hash = db->copy.at.position.hash,
+        .checksum = db->copy.at.checksum,
         .page_size = page_size_of(db),
-        .pages = db->applied_pages,
-        .waiting_txns = list_length(&db->pending),
+        .pages = db->copy.at.pages,
+        .waiting_txns = list_length(&db->copy.pending),
         .freshness_unknown = !n->env.quorum_fresh(n, db->group),
         .lease_here = lease_is_good(db),
         .slot = slot_of(db),
         .slot_pid = slot_pid(db),
         .sessions = list_length(&db->sessions),
         .waiters = list_length(&db->waiters),
-        .wal_frames = db->wal_frames,
-        .wal_written_back = db->wal_written_back,
-        .commits = db->commits,
-        .conflicts = db->conflicts,
-        .images_sent = db->images_sent,
-        .images_received = db->images_received,
-        .checkpoints = db->checkpoints,
+        .wal_frames = db->stats.wal_frames,
+        .wal_written_back = db->stats.wal_written_back,
+        .commits = db->stats.commits,
+        .conflicts = db->stats.conflicts,
+        .images_sent = db->stats.images_sent,
+        .images_received = db->stats.images_received,
+        .checkpoints = db->stats.checkpoints,
         .image_percent = image_fetch_percent(db)};
     fill_known(n, db, out);
     changes_see(db, out);

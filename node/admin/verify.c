@@ -167,7 +167,7 @@ void verify_progress(const struct node *n, const struct database *db,
          l = l->next) {
         const struct pane_verify *v = LIST_ENTRY(l, struct pane_verify, link);
         if (db->m != NULL && uuid_equal(&v->db, &db->m->uuid)) {
-            add_progress(v, db->applied_pages, read, pages);
+            add_progress(v, db->copy.at.pages, read, pages);
         }
     }
 }

@@ -79,10 +79,11 @@ static int look_at_file(const struct node *n, struct database *db,
     if (rv == 0) {
         rv = allowed_is_store(n, db->path)
                  ? ERR_BUSY
-                 : file_classify(db->path, &db->kind, &db->page_size);
+                 : file_classify(db->path, &db->copy.kind, &db->copy.page_size);
     }
     if (rv == -EACCES) {
-        db->kind = FILE_WAL; /* the applier says so, and waits for the rights */
+        db->copy.kind =
+            FILE_WAL; /* the applier says so, and waits for the rights */
         rv = 0;
     }
     if (rv == ERR_BUSY) {
@@ -96,7 +97,7 @@ static int look_at_file(const struct node *n, struct database *db,
         snprintf(why, size, "%s: %s", path, err_str(rv));
         return rv;
     }
-    if (db->kind == FILE_NOT_SQLITE) {
+    if (db->copy.kind == FILE_NOT_SQLITE) {
         snprintf(why, size,
                  "%s is not an SQLite database (or its header is damaged or "
                  "encrypted): "

@@ -28,7 +28,7 @@ int by_hand_attach(struct node *n, const char *name, const char *path,
         snprintf(why, size, "%s: a path from the root is needed", path);
         return -EINVAL;
     }
-    if (db != NULL && !db->detaching && attach_path(path, real) == 0 &&
+    if (db != NULL && !copy_is_leaving(db) && attach_path(path, real) == 0 &&
         strcmp(real, db->path) == 0) {
         return 0; /* a flag names it, say */
     }
@@ -67,7 +67,7 @@ int by_hand_detach(struct node *n, const char *name, char *why, size_t size)
         snprintf(why, size, "this node has no database %s", name);
         return ERR_NOT_FOUND;
     }
-    if (!db->detaching) {
+    if (!copy_is_leaving(db)) {
         log_info("detaching", "db=%s path=%s", name, db->path);
         detach_begin(n, db);
     }

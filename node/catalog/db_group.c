@@ -68,15 +68,15 @@ static void meet(struct group_state *g, struct database *db,
     db->group = g->group;
     db->catalog.name_reused =
         g->machine.catalog.releases[catalog_bucket(m->name)] > 0;
-    if (db->state == DB_ENROLLING) {
+    if (db->copy.state == DB_ENROLLING) {
         database_become(db, DB_PLACING);
     }
     file_position_enrolled(db, m);
-    if (m->position.txid == 0 || db->placed) {
+    if (m->position.txid == 0 || db->copy.located) {
         return;
     }
     known_positions_place(g, db, NULL); /* a snapshot has brought it */
-    if (db->placed) {
+    if (db->copy.located) {
         forgetting_unread(g->node, db);
         forgetting_note(g->node, db);
     }
@@ -84,9 +84,9 @@ static void meet(struct group_state *g, struct database *db,
 
 void db_group_place(struct node *n, struct database *db)
 {
-    for (unsigned i = 0; i < n->options->shards && !db->placed; i++) {
+    for (unsigned i = 0; i < n->options->shards && !db->copy.located; i++) {
         known_positions_place(&n->group[i], db, NULL);
-        known_positions_place(&n->group[i], db, &db->old_base);
+        known_positions_place(&n->group[i], db, &db->catalog.old_base);
     }
 }
 
@@ -99,7 +99,7 @@ static void change_group(struct group_state *g, struct database *db,
     log_info("moved", "db=%s name=%s from=%u to=%u txid=%" PRIu64, db->name,
              m->name, db->group, g->group, m->position.txid);
     forgetting_gone(n, db);
-    db->old_base = db->base.position;
+    db->catalog.old_base = db->copy.base.position;
     db_group_place(n, db); /* what comes now may be far ahead of the file */
     db->group = g->group;
     file_position_switched(db, m);
@@ -107,7 +107,7 @@ static void change_group(struct group_state *g, struct database *db,
     lease_moved(db);
     proposal_judge(db);
     proposal_send_again(db);
-    if (db->placed && db->applied.txid < m->position.txid) {
+    if (db->copy.located && db->copy.at.position.txid < m->position.txid) {
         /* The log that it was found in may be forgotten. */
         forgetting_note(n, db);
     }
@@ -116,7 +116,7 @@ static void change_group(struct group_state *g, struct database *db,
 void db_group_attach(struct group_state *g, struct database *db,
                      struct machine_db *m)
 {
-    if (db->detaching || db->m == m || !is_later(m, db->m) ||
+    if (copy_is_leaving(db) || db->m == m || !is_later(m, db->m) ||
         is_another(g->node, db, &m->uuid)) {
         return;
     }

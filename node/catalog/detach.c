@@ -48,7 +48,7 @@ bool detach_may_close(const struct node *n, const struct database *db)
             return false;
         }
     }
-    return db->job == NULL && !changes_busy(db) &&
+    return !copy_is_busy(db) && !changes_busy(db) &&
            list_empty(&db->image_asks) && !consistent_read_any(n, db) &&
            !verify_scan_reads(n, db);
 }
@@ -62,7 +62,7 @@ static bool is_ours(const struct database *db)
     struct stat st;
 
     if (db->apply == NULL) {
-        return db->state != DB_RESTORING && stat(db->path, &st) == 0;
+        return db->copy.state != DB_RESTORING && stat(db->path, &st) == 0;
     }
     what = rescue_look(db->apply);
     return what == PATHS_OURS || what == PATHS_BESIDE;
@@ -98,7 +98,7 @@ static void forget_member(struct node *n, struct database *db)
 {
     if (db->drop) {
         member_file_forget(n->options, db->name);
-    } else if (db->m != NULL && db->placed) {
+    } else if (db->m != NULL && db->copy.located) {
         member_file_note(n, db); /* should it be attached again */
     }
 }
@@ -109,7 +109,7 @@ static bool looks_again(struct node *n, struct database *db)
 {
     uint64_t now = db->env->now_us(db->env->data);
 
-    if (db->drop || !db->look_again || db->state != DB_READY) {
+    if (db->drop || !db->copy.stale || db->copy.state != DB_READY) {
         return false;
     }
     if (now < db->job_not_before_us) {
@@ -138,7 +138,7 @@ bool detach_step(struct node *n, struct database *db, struct former *left)
 {
     bool ours;
 
-    if (!db->detaching) {
+    if (!copy_is_leaving(db)) {
         return false;
     }
     consistent_read_step(n, db); /* who waits for it gives up in the end */

@@ -32,14 +32,14 @@
 /* Also when it has just come from another node and is not open yet. */
 static bool has_its_content(const struct database *db)
 {
-    return db->member || db->state == DB_READY ||
+    return db->copy.record.member || db->copy.state == DB_READY ||
            uuid_equal(&db->follows, &db->m->uuid) ||
-           (db->placed && db->applied_pages > 0);
+           (db->copy.located && db->copy.at.pages > 0);
 }
 
 bool dropped_is_its(const struct database *db)
 {
-    return db->state == DB_FETCHING || has_its_content(db);
+    return db->copy.state == DB_FETCHING || has_its_content(db);
 }
 
 void dropped_part(struct node *n, struct database *db)
@@ -70,8 +70,8 @@ void dropped_now(struct node *n, struct database *db)
 {
     /* One that has come from another group may be in use before this one's log
      * has been read: then it is its, for sure. */
-    if (!n->group[db->group].caught_up && db->state != DB_READY &&
-        db->state != DB_FETCHING) {
+    if (!n->group[db->group].caught_up && db->copy.state != DB_READY &&
+        db->copy.state != DB_FETCHING) {
         dropped_part(n, db);
         return;
     }

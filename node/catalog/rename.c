@@ -13,7 +13,7 @@
 /* An order is kept by the old name until it is done. */
 static bool is_called_otherwise(const struct database *db)
 {
-    return db->m != NULL && !db->detaching && db->job == NULL &&
+    return db->m != NULL && !copy_is_leaving(db) && !copy_is_busy(db) &&
            db->limbo == NULL && db->order == NULL &&
            strcmp(db->name, db->m->name) != 0;
 }
@@ -50,13 +50,13 @@ static bool free_name(struct node *n, struct database *db,
         uuid_text(&other->m->uuid, id);
         return call(n, other, id);
     }
-    if (!db->clash_said &&
+    if (!db->catalog.clash_said &&
         (other->m == NULL || strcmp(other->name, other->m->name) == 0)) {
         log_warn("name_taken",
                  "db=%s path=%s why=\"the cluster calls it %s, as a flag "
                  "of this node calls %s: detach that one\"",
                  db->name, db->path, db->m->name, other->path);
-        db->clash_said = true;
+        db->catalog.clash_said = true;
     }
     return false;
 }

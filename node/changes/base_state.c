@@ -15,7 +15,7 @@ int base_state_open(struct base_state *b, struct database *db, bool own_handle)
         .path = db->path,
         .lock = PTHREAD_MUTEX_INITIALIZER,
         .live = db->apply,
-        .checksum = db->state == DB_OPENING ? NULL : &db->checksum};
+        .checksum = db->copy.state == DB_OPENING ? NULL : &db->checksum};
     if (own_handle) {
         rv = apply_look(db->path, &b->own);
         b->live = b->own;

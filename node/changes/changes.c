@@ -139,12 +139,12 @@ void changes_show(struct node *n, struct database *db)
     if (c->next.last <= c->shown.last) {
         c->next = told;
     }
-    if (c->next.last <= db->applied.txid) {
+    if (c->next.last <= db->copy.at.position.txid) {
         c->shown = c->next;
         c->next = told;
         follow_wake(n, db);
     }
-    if (c->shown.last != told.last && db->state == DB_READY) {
+    if (c->shown.last != told.last && db->copy.state == DB_READY) {
         db->env->wake_after(db->env->data, db, SEEN_US);
     }
 }
@@ -218,7 +218,7 @@ static void say_gap(struct node *n, struct database *db)
 
 static bool is_placed(const struct database *db)
 {
-    return db->state == DB_READY && db->placed && !db->look_again;
+    return db->copy.state == DB_READY && db->copy.located && !db->copy.stale;
 }
 
 static bool commit_waits(const struct database *db)
@@ -253,10 +253,10 @@ static void step_during_job(struct node *n, struct database *db)
     struct capture *c = db->capture;
 
     if (c->job == NULL && db->job_beside && c->open && is_placed(db) &&
-        db->applied.txid == c->upto && commit_waits(db)) {
+        db->copy.at.position.txid == c->upto && commit_waits(db)) {
         changes_tell_pending(n, db);
         if (has_waited(db, true, DETACH_US)) {
-            changes_tell_beside(n, db, db->applied.txid);
+            changes_tell_beside(n, db, db->copy.at.position.txid);
         }
     }
     if (c->job != NULL) {
@@ -272,7 +272,7 @@ static void step_during_job(struct node *n, struct database *db)
 static void step_ready(struct node *n, struct database *db)
 {
     struct capture *c = db->capture;
-    uint64_t applied = db->applied.txid;
+    uint64_t applied = db->copy.at.position.txid;
 
     changes_show(n, db);
     if (applied > c->upto) {
@@ -283,7 +283,7 @@ static void step_ready(struct node *n, struct database *db)
         changes_tell_pending(n, db);
     } else if (c->lines.last < c->upto) {
         say_gap(n, db);
-    } else if (applied == c->upto && list_empty(&db->pending)) {
+    } else if (applied == c->upto && list_empty(&db->copy.pending)) {
         changes_read_ahead(n, db);
     }
 }
@@ -329,7 +329,7 @@ bool changes_may_show(void *data, struct database *db, uint64_t txid)
         return true;
     }
     if ((db->capture == NULL || !db->capture->open) && n->groups != NULL &&
-        db->m != NULL && db->job == NULL) {
+        db->m != NULL && !copy_is_busy(db)) {
         (void)begin(n, db);
     }
     return db->capture != NULL && txid <= db->capture->upto;
@@ -342,7 +342,7 @@ static void step_without_job(struct node *n, struct database *db)
     db->capture->detached = false;
     if (is_placed(db)) {
         step_ready(n, db);
-    } else if (db->state == DB_OPENING && s != NULL) {
+    } else if (db->copy.state == DB_OPENING && s != NULL) {
         changes_tell_beside(n, db, s->resume.base.txid);
     }
 }
@@ -352,13 +352,13 @@ void changes_step(struct node *n, struct database *db)
     if (!is_on(n) || n->groups == NULL || db->m == NULL) {
         return;
     }
-    if (db->job == NULL && !changes_busy(db) && begin(n, db)) {
+    if (!copy_is_busy(db) && !changes_busy(db) && begin(n, db)) {
         step_without_job(n, db);
     }
     if (db->capture == NULL) {
         return;
     }
-    if (db->job != NULL || changes_busy(db)) {
+    if (copy_is_busy(db) || changes_busy(db)) {
         step_during_job(n, db);
     } else if (has_waited(db, commit_waits(db), WAIT_MAX_US)) {
         /* No job can start: the commit is answered and its events are a gap. */
@@ -369,7 +369,7 @@ void changes_step(struct node *n, struct database *db)
 void changes_tell(struct node *n, struct database *db)
 {
     const struct pending *p =
-        LIST_ENTRY(db->pending.next, struct pending, link);
+        LIST_ENTRY(db->copy.pending.next, struct pending, link);
 
     if (is_on(n) && db->capture != NULL && db->capture->open &&
         !db->capture->detached && p->position.txid > db->capture->upto) {

@@ -68,7 +68,7 @@ static int tell(struct database *db, struct step *s, uint64_t txid)
 
     if (rv == 0) {
         rv = capture_image(db->capture, &pages, s->numbers, s->n,
-                           db->applied.txid, txid, why, sizeof why);
+                           db->copy.at.position.txid, txid, why, sizeof why);
     }
     return rv;
 }
@@ -79,7 +79,7 @@ void changes_of_image(struct database *db, uint32_t pages, uint64_t txid)
     struct step s = {.apply = db->apply, .after = pages};
     int rv;
 
-    if (c == NULL || c->detached || !c->open || !db->placed ||
+    if (c == NULL || c->detached || !c->open || !db->copy.located ||
         txid <= c->lines.last) {
         return;
     }

@@ -36,7 +36,8 @@
 
 struct pending *changes_pending(const struct database *db, uint64_t txid)
 {
-    for (struct list *l = db->pending.next; l != &db->pending; l = l->next) {
+    for (struct list *l = db->copy.pending.next; l != &db->copy.pending;
+         l = l->next) {
         struct pending *p = LIST_ENTRY(l, struct pending, link);
         if (p->position.txid == txid) {
             return p;
@@ -80,8 +81,8 @@ static size_t copy_pending(struct capture_job *j, unsigned count_max,
     struct database *db = j->job.db;
     size_t bytes = 0;
 
-    for (struct list *l = db->pending.next;
-         l != &db->pending && j->n_copies < count_max && bytes < bytes_max;
+    for (struct list *l = db->copy.pending.next;
+         l != &db->copy.pending && j->n_copies < count_max && bytes < bytes_max;
          l = l->next) {
         const struct pending *p = LIST_ENTRY(l, struct pending, link);
         if (p->position.txid == j->from + j->n_copies + 1) {
@@ -257,7 +258,7 @@ static void queue_round(struct capture_job *j)
         return;
     }
     db->capture->job = j;
-    if (db->job == NULL && !db->capture->detached) {
+    if (!copy_is_busy(db) && !db->capture->detached) {
         db->job = j;
         db->health.job_us = n->env.now_us(n);
     }
@@ -311,7 +312,7 @@ static bool may_run_here(struct node *n, const struct database *db,
 {
     const struct capture *c = db->capture;
 
-    return c->learnt && c->learnt_at == db->applied.txid &&
+    return c->learnt && c->learnt_at == db->copy.at.position.txid &&
            bytes <= HERE_BYTES && n->env.now_us(n) >= c->slow_until_us;
 }
 
@@ -331,8 +332,8 @@ static void run_here(struct node *n, struct capture_job *j)
 
 void changes_tell_pending(struct node *n, struct database *db)
 {
-    bool beside = db->job != NULL;
-    struct capture_job *j = new_job(n, db, db->applied.txid, beside);
+    bool beside = copy_is_busy(db);
+    struct capture_job *j = new_job(n, db, db->copy.at.position.txid, beside);
     size_t bytes;
 
     if (j == NULL) {
@@ -367,7 +368,7 @@ void changes_tell_beside(struct node *n, struct database *db, uint64_t base)
         return;
     }
     (void)copy_pending(j, 1, JOB_BYTES);
-    if (db->job != NULL) {
+    if (copy_is_busy(db)) {
         db->capture->detached = j->admits = base_state_detach(&j->base);
     }
     queue_round(j);
@@ -405,7 +406,7 @@ static void learn_done(struct job *job)
 void changes_read_ahead(struct node *n, struct database *db)
 {
     struct capture *c = db->capture;
-    uint64_t applied = db->applied.txid;
+    uint64_t applied = db->copy.at.position.txid;
     struct capture_job *j;
 
     if ((c->learnt && c->learnt_at == applied) || c->read_at == applied + 1 ||

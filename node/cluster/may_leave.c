@@ -66,9 +66,9 @@ static bool is_elsewhere(struct node *n, unsigned group, uint64_t id)
     for (const struct list *l = all->next; l != all; l = l->next) {
         const struct machine_db *m = LIST_ENTRY(l, struct machine_db, link);
         const struct database *db = m->local;
-        bool safe = db == NULL
-                        ? held_by_another(n, group, m, id)
-                        : db->state == DB_READY && !file_position_behind(db);
+        bool safe = db == NULL ? held_by_another(n, group, m, id)
+                               : db->copy.state == DB_READY &&
+                                     !file_position_behind(db);
         if (has_content(m) && !safe) {
             return false;
         }

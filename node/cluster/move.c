@@ -62,12 +62,12 @@ static bool has_all(struct node *n, struct database *db)
 {
     const struct position *last = &db->m->position;
 
-    if (db->state != DB_READY || !db->placed ||
-        !position_equal(&db->applied, last)) {
+    if (db->copy.state != DB_READY || !db->copy.located ||
+        !position_equal(&db->copy.at.position, last)) {
         return false;
     }
-    if (db->noted.valid && !db->note_failed &&
-        position_equal(&db->noted.position, last)) {
+    if (db->copy.record.noted.valid && !db->note_failed &&
+        position_equal(&db->copy.record.noted.position, last)) {
         return true;
     }
     forgetting_note(n, db);

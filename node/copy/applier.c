@@ -84,7 +84,7 @@ static void put_back(struct database *db, struct list *pending)
     while (!list_empty(pending)) {
         struct list *l = pending->prev;
         list_remove(l);
-        list_push_front(&db->pending, l);
+        list_push_front(&db->copy.pending, l);
     }
 }
 
@@ -108,8 +108,8 @@ static void batch_failed(struct batch_job *b)
                   "db=%s path=%s txid=%" PRIu64
                   " why=\"%s\": the file is "
                   "read again and compared with the log",
-                  db->name, db->path, db->applied.txid, err_str(rv));
-        db->look_again = true;
+                  db->name, db->path, db->copy.at.position.txid, err_str(rv));
+        db->copy.stale = true;
         applier_retry_after(db, RETRY_US);
     }
 }
@@ -128,7 +128,7 @@ static void batch_done(struct job *job)
     while ((l = list_pop(&b->pending)) != NULL) {
         struct pending *p = LIST_ENTRY(l, struct pending, link);
         file_position_applied(db, &p->position, p->checksum, p->db_pages);
-        db->applied_count++;
+        db->stats.applied_count++;
         pending_free(db, p);
     }
     db->full_said = false;
@@ -139,14 +139,14 @@ static void batch_done(struct job *job)
                  db->name, b->aside);
     }
     /* A new file is opened and scanned as any other. */
-    db->look_again = b->created;
+    db->copy.stale = b->created;
     free(b);
 }
 
 /* Has the first one been told? (changes.h) */
 static bool may_append(struct database *db)
 {
-    const struct list *first = list_first(&db->pending);
+    const struct list *first = list_first(&db->copy.pending);
 
     return first != NULL &&
            proposal_may_show(
@@ -156,7 +156,7 @@ static bool may_append(struct database *db)
 /* One that puts another content in place is alone. */
 static bool may_come_along(const struct batch_job *b, struct database *db)
 {
-    const struct list *l = list_first(&db->pending);
+    const struct list *l = list_first(&db->copy.pending);
 
     return may_append(db) && (list_empty(&b->pending) ||
                               (!is_ordered(b->pending.next) && !is_ordered(l)));
@@ -176,7 +176,7 @@ static void start_batch(struct node *n, struct database *db)
     list_init(&b->pending);
     while (count < BATCH_COUNT && bytes < BATCH_BYTES &&
            may_come_along(b, db)) {
-        struct list *l = list_pop(&db->pending);
+        struct list *l = list_pop(&db->copy.pending);
         struct pending *p = LIST_ENTRY(l, struct pending, link);
         for (unsigned i = 0; i < p->n_entries; i++) {
             bytes += p->entries[i].len;
@@ -203,7 +203,7 @@ bool applier_page(void *data, struct database *db, uint32_t number,
                   uint8_t *image)
 {
     (void)data;
-    return db->apply != NULL && db->job == NULL && !db->look_again &&
+    return db->apply != NULL && !copy_is_busy(db) && !db->copy.stale &&
            apply_read(db->apply, number, image) == 0;
 }
 
@@ -214,9 +214,9 @@ bool applier_page(void *data, struct database *db, uint32_t number,
 static bool must_append(const struct database *db)
 {
     const struct proposal *p = db->proposal;
-    const struct list *last = db->pending.prev;
+    const struct list *last = db->copy.pending.prev;
 
-    if (list_empty(&db->pending) || file_position_behind(db)) {
+    if (list_empty(&db->copy.pending) || file_position_behind(db)) {
         return false;
     }
     return p == NULL || !p->accepted ||
@@ -227,13 +227,13 @@ static bool must_append(const struct database *db)
 /* What needs the slot; it has been claimed. */
 static void start_alone(struct node *n, struct database *db)
 {
-    if (db->look_again) {
+    if (db->copy.stale) {
         applier_open(n, db, false);
     } else if (node_will_sync(n)) {
         node_wake_after_sync(n, db);
     } else {
         changes_tell(n, db);
-        if (db->job == NULL && may_append(db)) {
+        if (!copy_is_busy(db) && may_append(db)) {
             start_batch(n, db);
         }
     }
@@ -257,10 +257,10 @@ void applier_step(struct node *n, struct database *db)
     uint64_t wait_us;
 
     db->node_waits = file_position_behind(db);
-    if (db->job != NULL) {
+    if (copy_is_busy(db)) {
         return;
     }
-    if (!db->look_again && !must_append(db)) {
+    if (!db->copy.stale && !must_append(db)) {
         write_back(n, db);
     } else if (now(db) < db->job_not_before_us) {
         db->env->wake_after(db->env->data, db, db->job_not_before_us - now(db));

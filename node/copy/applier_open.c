@@ -56,7 +56,7 @@ static void say_forbidden(struct database *db)
     char why[sizeof db->why];
 
     /* Who has just made -wal and -shm gives them their mode a moment later. */
-    if (db->state == DB_READY && db->files.failures++ < FAILURES) {
+    if (db->copy.state == DB_READY && db->files.failures++ < FAILURES) {
         applier_retry_after(db, 3 * (uint64_t)RETRY_US);
         return;
     }
@@ -221,9 +221,9 @@ static void open_done(struct job *job)
     } else {
         FAILPOINT("file.scanned");
         db->files.failures = 0;
-        db->kind = o->kind;
+        db->copy.kind = o->kind;
         db->apply = o->apply;
-        db->page_size =
+        db->copy.page_size =
             o->apply != NULL ? apply_page_size(o->apply) : o->page_size;
         checksum_close(&db->checksum);
         db->checksum = o->checksum;
@@ -232,10 +232,10 @@ static void open_done(struct job *job)
         if (o->kind == FILE_ROLLBACK) {
             db->checksum.sum = ~0ull;
         }
-        db->scanned = true;
-        db->look_again = false;
+        db->copy.scanned = true;
+        db->copy.stale = false;
         file_position_scanned(db);
-        if (db->state == DB_OPENING || db->state == DB_READY) {
+        if (db->copy.state == DB_OPENING || db->copy.state == DB_READY) {
             database_become(db, DB_PLACING);
         }
     }
@@ -251,9 +251,9 @@ void applier_open(struct node *n, struct database *db, bool convert)
         return;
     }
     o->convert = convert;
-    o->brought = !db->member;
+    o->brought = !db->copy.record.member;
     o->apply = db->apply;
-    o->kind = db->kind;
+    o->kind = db->copy.kind;
     checksum_init(&o->checksum);
     job_start(n, db, &o->job, run_open, open_done);
 }

@@ -61,7 +61,7 @@ static void sync_done(struct job *job)
 
     db->health.syncing = false;
     if (job->rv == 0) {
-        db->durable = s->upto;
+        db->copy.durable = s->upto;
         job->node->watch.group[db->group].report_due = true;
     } else {
         log_error("sync_failed", "db=%s path=%s why=\"%s\": the log is kept",
@@ -79,7 +79,7 @@ static void start_sync(struct node *n, struct database *db)
     if (s == NULL) {
         return; /* later */
     }
-    s->upto = db->applied;
+    s->upto = db->copy.at.position;
     db->health.syncing = true;
     job_start(n, db, &s->job, run_sync, sync_done);
     db->job_beside = true;
@@ -89,15 +89,16 @@ static void start_sync(struct node *n, struct database *db)
  * then as they would be now. */
 static bool follows(const struct database *db)
 {
-    return db->m != NULL && (db->state == DB_OPENING || db->placed) &&
-           db->state != DB_REFUSED && db->state != DB_FETCHING;
+    return db->m != NULL &&
+           (db->copy.state == DB_OPENING || db->copy.located) &&
+           db->copy.state != DB_REFUSED && db->copy.state != DB_FETCHING;
 }
 
 /* What is pending will be appended soon, unless somebody writes: then what was
  * noted is no longer where the file stands. */
 static bool may_still_move(const struct database *db)
 {
-    return db->state == DB_READY && !list_empty(&db->pending) &&
+    return db->copy.state == DB_READY && !list_empty(&db->copy.pending) &&
            !file_position_behind(db) &&
            now(db) - db->forgetting.since_us < DRAIN_US;
 }
@@ -105,8 +106,9 @@ static bool may_still_move(const struct database *db)
 /* As far as the next start must find it again. */
 static bool is_noteworthy(const struct database *db)
 {
-    return !follows(db) || (db->state != DB_OPENING && !may_still_move(db) &&
-                            db->durable.txid == db->applied.txid);
+    return !follows(db) ||
+           (db->copy.state != DB_OPENING && !may_still_move(db) &&
+            db->copy.durable.txid == db->copy.at.position.txid);
 }
 
 static bool has_content(const struct machine_db *m)
@@ -120,7 +122,8 @@ static bool has_content(const struct machine_db *m)
 static bool is_complete(const struct database *db)
 {
     return !has_content(db->m) ||
-           (db->state == DB_READY && db->placed && !file_position_behind(db));
+           (db->copy.state == DB_READY && db->copy.located &&
+            !file_position_behind(db));
 }
 
 static bool is_durable(const struct database *db)
@@ -128,22 +131,22 @@ static bool is_durable(const struct database *db)
     return db->forgetting.note
                ? is_noteworthy(db)
                : is_complete(db) &&
-                     db->durable.txid >= db->forgetting.upto.txid;
+                     db->copy.durable.txid >= db->forgetting.upto.txid;
 }
 
 static void look_at(struct node *n, struct database *db)
 {
-    if (!follows(db) || db->job != NULL || db->state == DB_OPENING ||
+    if (!follows(db) || copy_is_busy(db) || db->copy.state == DB_OPENING ||
         now(db) < db->job_not_before_us) {
         return;
     }
     if (db->apply == NULL) {
         /* Nothing was written yet, or a session has made the file, which will
          * be opened. */
-        if (db->applied_pages == 0) {
-            db->durable = db->applied;
+        if (db->copy.at.pages == 0) {
+            db->copy.durable = db->copy.at.position;
         }
-    } else if (db->applied.txid >= db->forgetting.upto.txid ||
+    } else if (db->copy.at.position.txid >= db->forgetting.upto.txid ||
                file_position_behind(db)) {
         start_sync(n, db);
     }
@@ -154,14 +157,14 @@ static bool sync_for_peers(struct node *n, struct database *db)
 {
     uint64_t target = db->health.sync_txid;
 
-    if (db->durable.txid > db->applied.txid) {
-        db->durable = (struct position){0}; /* The file was replaced. */
+    if (db->copy.durable.txid > db->copy.at.position.txid) {
+        db->copy.durable = (struct position){0}; /* The file was replaced. */
     }
-    if (db->durable.txid >= target || db->applied.txid < target ||
-        db->state != DB_READY || db->apply == NULL) {
+    if (db->copy.durable.txid >= target || db->copy.at.position.txid < target ||
+        db->copy.state != DB_READY || db->apply == NULL) {
         return false;
     }
-    if (db->job == NULL && now(db) >= db->job_not_before_us) {
+    if (!copy_is_busy(db) && now(db) >= db->job_not_before_us) {
         start_sync(n, db);
     }
     return true;
@@ -175,7 +178,7 @@ static void complain(struct node *n, struct database *db)
     uint32_t pid = db->owner != NULL ? db->owner->pid : db->orphan;
     char why[PATH_MAX + 256], what[64] = "free some room on its disk";
 
-    if (db->state != DB_READY || list_empty(&db->pending) ||
+    if (db->copy.state != DB_READY || list_empty(&db->copy.pending) ||
         now(db) - db->forgetting.since_us < PATIENCE_US ||
         now(db) - db->forgetting.said_us < PATIENCE_US) {
         return;
@@ -250,7 +253,7 @@ static void review(struct node *n, unsigned group)
             continue;
         }
         db->health.sync_txid = redundancy_sync_target(n, group, m);
-        if (db->health.sync_txid > db->durable.txid ||
+        if (db->health.sync_txid > db->copy.durable.txid ||
             db->health.writes_refused) {
             node_wake(n, db);
         }
@@ -308,7 +311,7 @@ void forgetting_step(struct node *n, struct database *db)
         db->env->wake_after(db->env->data, db, LOOK_US);
         return;
     }
-    if (db->forgetting.note && db->placed) {
+    if (db->forgetting.note && db->copy.located) {
         member_file_note(n, db);
         if (db->note_failed) { /* no room: the log is kept */
             db->env->wake_after(db->env->data, db, RETRY_US);
@@ -323,7 +326,7 @@ static void want(struct node *n, struct database *db, bool note)
 {
     db->forgetting.wanted = true;
     db->forgetting.note = note;
-    db->forgetting.upto = note ? db->applied : db->m->position;
+    db->forgetting.upto = note ? db->copy.at.position : db->m->position;
     db->forgetting.since_us = now(db);
     node_wake(n, db);
 }
@@ -343,7 +346,8 @@ void forgetting_begin(struct node *n, unsigned group, bool received)
         }
         if (received) {
             file_position_noted(db);
-            known_positions_place(&n->group[group], db, &db->base.position);
+            known_positions_place(&n->group[group], db,
+                                  &db->copy.base.position);
         }
         want(n, db, received);
     }
@@ -378,7 +382,7 @@ static bool is_to_follow(const struct node *n, const struct database *db)
 {
     struct machine *m = &n->group[db->group].machine;
 
-    return db->m == NULL && (!db->detaching || db->again != NULL) &&
+    return db->m == NULL && (!copy_is_leaving(db) || db->again != NULL) &&
            has_content(machine_find(m, db->name));
 }
 
@@ -395,7 +399,8 @@ bool forgetting_may_take(struct node *n, unsigned group)
 bool forgetting_may_restore(struct node *n, unsigned group)
 {
     for_each_database (db, n) {
-        if (db->group == group && (db->state == DB_OPENING || !db->scanned)) {
+        if (db->group == group &&
+            (db->copy.state == DB_OPENING || !db->copy.scanned)) {
             return false;
         }
     }

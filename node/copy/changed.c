@@ -34,7 +34,7 @@ static struct position position_of_file(const struct database *db)
     return db->owner != NULL && db->owner->turn == TURN_COMMITTING &&
                    db->proposal != NULL
                ? db->proposal->position
-               : db->applied;
+               : db->copy.at.position;
 }
 
 void changed_begin(struct database *db, const char *why)
@@ -59,11 +59,11 @@ void changed_begin(struct database *db, const char *why)
  * changed before is found by its checksum. */
 static bool is_watched(struct database *db)
 {
-    if (db->state == DB_READY && db->applied_pages > 0) {
+    if (db->copy.state == DB_READY && db->copy.at.pages > 0) {
         db->files.here = true;
     }
-    return db->files.here && !db->detaching && db->m != NULL &&
-           (db->state == DB_READY || db->state == DB_PLACING);
+    return db->files.here && !copy_is_leaving(db) && db->m != NULL &&
+           (db->copy.state == DB_READY || db->copy.state == DB_PLACING);
 }
 
 void changed_look(struct database *db)
@@ -104,7 +104,7 @@ bool changed_has_file(const struct session *s, bool lately)
     }
     /* The file that the session creates is the database, unless it takes the
      * place of a file that was deleted. */
-    if (db->apply == NULL && db->state != DB_RESTORING) {
+    if (db->apply == NULL && db->copy.state != DB_RESTORING) {
         db->files.device = s->dev;
         db->files.inode = s->inode;
     }
@@ -144,6 +144,6 @@ bool file_is_whole(const char *path)
 
 bool file_has_come(const struct database *db)
 {
-    return (db->kind == FILE_MISSING || db->kind == FILE_EMPTY) &&
+    return (db->copy.kind == FILE_MISSING || db->copy.kind == FILE_EMPTY) &&
            size_of(db->path, "") > 0;
 }

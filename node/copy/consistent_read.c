@@ -53,9 +53,9 @@ void consistent_read_step(struct node *n, struct database *db)
     if (!consistent_read_any(n, db)) {
         return;
     }
-    still = db->state == DB_READY && db->job == NULL && db->apply != NULL &&
-            !db->look_again && db->placed && slot_claim(db) &&
-            db->checksum.sum == db->applied_sum;
+    still = db->copy.state == DB_READY && !copy_is_busy(db) &&
+            db->apply != NULL && !db->copy.stale && db->copy.located &&
+            slot_claim(db) && db->checksum.sum == db->copy.at.checksum;
     for (struct list *l = n->consistent_reads.next, *next;
          l != &n->consistent_reads; l = next) {
         struct consistent_read *s = LIST_ENTRY(l, struct consistent_read, link);

@@ -9,7 +9,8 @@ struct consistent_read {
     struct database *db;
     uint64_t since_us;
     /* Once, from the loop, not while it is removed: the reader is the
-     * receiver's, and db->applied is its position; or an error and NULL. */
+     * receiver's, and db->copy.at.position is its position; or an error and
+     * NULL. */
     void (*opened)(struct consistent_read *s, int rv,
                    struct page_reader *reader);
 };

@@ -48,13 +48,14 @@ static enum durable_state local_state(const struct node *n, unsigned group,
                    ? DURABLE_NOT_HOSTED
                    : DURABLE_UNKNOWN;
     }
-    if (db->state == DB_REFUSED || db->state == DB_RESTORING ||
-        (db->state == DB_FETCHING && !db->placed)) {
+    if (db->copy.state == DB_REFUSED || db->copy.state == DB_RESTORING ||
+        (db->copy.state == DB_FETCHING && !db->copy.located)) {
         return DURABLE_NO_FILE;
     }
     /* After a start, the file is synced before its position is reported. */
-    return !db->placed || (db->durable.txid == 0 && db->applied.txid > 0 &&
-                           m->filed.txid > 0)
+    return !db->copy.located ||
+                   (db->copy.durable.txid == 0 &&
+                    db->copy.at.position.txid > 0 && m->filed.txid > 0)
                ? DURABLE_UNKNOWN
                : DURABLE_SYNCED;
 }
@@ -68,8 +69,9 @@ static struct durable local_record(const struct node *n, unsigned group,
                         .wanted = m->filed.wanted,
                         .state = local_state(n, group, m)};
 
-    if (d.state == DURABLE_SYNCED && db->durable.txid <= db->applied.txid) {
-        d.synced = db->durable.txid;
+    if (d.state == DURABLE_SYNCED &&
+        db->copy.durable.txid <= db->copy.at.position.txid) {
+        d.synced = db->copy.durable.txid;
     }
     return d;
 }
@@ -168,7 +170,7 @@ void durable_receive_copies(struct node *n, uint64_t peer, unsigned group,
                             const void *payload, size_t len)
 {
     struct durable_report *r;
-    struct copy c;
+    struct copy_report c;
 
     if (n->groups == NULL || features_of_member(n, peer, FEATURE_DURABLE)) {
         return;

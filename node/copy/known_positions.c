@@ -90,7 +90,8 @@ void known_positions_place(struct group_state *g, struct database *db,
     struct position at = {0};
     bool known = from != NULL;
 
-    if (db->placed || !db->scanned || db->m == NULL || db->ordered.wanted) {
+    if (db->copy.located || !db->copy.scanned || db->m == NULL ||
+        db->ordered.wanted) {
         return;
     }
     if (known) {

@@ -62,7 +62,7 @@ static void take_done(struct job *job)
 {
     struct database *db = job->db;
 
-    db->scanned = false;
+    db->copy.scanned = false;
     database_become(db, DB_OPENING);
     if (job->rv == 0) {
         order_load(job->node, db);

@@ -59,14 +59,15 @@ bool member_file_is_member(struct node *n, struct database *db)
         member = member || names(line, "database ", want);
         expects = expects || names(line, "expects ", want);
         if (strncmp(line, "state ", 6) == 0) {
-            read_state(&db->noted, line + 6);
+            read_state(&db->copy.record.noted, line + 6);
         } else if (strncmp(line, "coming ", 7) == 0) {
-            read_state(&db->coming, line + 7);
+            read_state(&db->copy.record.coming, line + 7);
         }
     }
     fclose(f);
-    db->noted.valid = db->noted.valid && member;
-    db->coming.valid = db->coming.valid && (member || expects);
+    db->copy.record.noted.valid = db->copy.record.noted.valid && member;
+    db->copy.record.coming.valid =
+        db->copy.record.coming.valid && (member || expects);
     return member;
 }
 
@@ -88,11 +89,11 @@ static void print_member(FILE *f, const struct uuid *of,
     uuid_text(&db->m->uuid, uuid);
     fprintf(f, "cluster %s\n%s %s\npath %s\n", cluster,
             member ? "database" : "expects", uuid, db->path);
-    if (db->page_size != 0) {
-        fprintf(f, "page_size %" PRIu32 "\n", db->page_size);
+    if (db->copy.page_size != 0) {
+        fprintf(f, "page_size %" PRIu32 "\n", db->copy.page_size);
     }
-    print_state(f, "state", &db->noted);
-    print_state(f, "coming", &db->coming);
+    print_state(f, "state", &db->copy.record.noted);
+    print_state(f, "coming", &db->copy.record.coming);
 }
 
 static bool save_member(struct node *n, const struct database *db, bool member)
@@ -120,29 +121,29 @@ static bool save_member(struct node *n, const struct database *db, bool member)
 
 void member_file_write(struct node *n, struct database *db)
 {
-    db->member = save_member(n, db, true) || db->member;
+    db->copy.record.member = save_member(n, db, true) || db->copy.record.member;
 }
 
 void member_file_note(struct node *n, struct database *db)
 {
-    db->noted = (struct db_noted){.valid = true,
-                                  .position = db->applied,
-                                  .checksum = db->applied_sum,
-                                  .pages = db->applied_pages};
-    db->coming.valid = false;
+    db->copy.record.noted = (struct db_noted){.valid = true,
+                                              .position = db->copy.at.position,
+                                              .checksum = db->copy.at.checksum,
+                                              .pages = db->copy.at.pages};
+    db->copy.record.coming.valid = false;
     db->note_failed = !save_member(n, db, true);
-    db->member = db->member || !db->note_failed;
+    db->copy.record.member = db->copy.record.member || !db->note_failed;
 }
 
 bool member_file_expect(struct node *n, struct database *db,
                         const struct position *position, uint64_t checksum,
                         uint32_t pages)
 {
-    db->coming = (struct db_noted){.valid = true,
-                                   .position = *position,
-                                   .checksum = checksum,
-                                   .pages = pages};
-    return save_member(n, db, db->member);
+    db->copy.record.coming = (struct db_noted){.valid = true,
+                                               .position = *position,
+                                               .checksum = checksum,
+                                               .pages = pages};
+    return save_member(n, db, db->copy.record.member);
 }
 
 void member_file_forget(const struct options *o, const char *name)
@@ -292,12 +293,13 @@ bool member_file_rename(struct node *n, struct database *db, const char *name)
     struct said said;
     bool known = read_file(n->options, db->name, &said);
 
-    if (!db->member) {
-        db->member = member_file_is_member(n, db); /* it may not be read yet */
+    if (!db->copy.record.member) {
+        db->copy.record.member =
+            member_file_is_member(n, db); /* it may not be read yet */
     }
     memcpy(old, db->name, sizeof old);
     snprintf(db->name, sizeof db->name, "%s", name);
-    if (known && !save_member(n, db, db->member)) {
+    if (known && !save_member(n, db, db->copy.record.member)) {
         memcpy(db->name, old, sizeof old);
         return false;
     }

@@ -70,8 +70,8 @@ static void copy_done(struct job *job)
                  db->name, db->path, err_str(job->rv));
         c->copy[0] = '\0';
     }
-    db->whole_copy = strdup(c->copy);
-    if (db->whole_copy == NULL) {
+    db->catalog.whole_copy = strdup(c->copy);
+    if (db->catalog.whole_copy == NULL) {
         node_fatal(job->node, "out of memory");
     }
     node_wake(job->node, db);
@@ -82,7 +82,7 @@ bool put_aside_ready(struct node *n, struct database *db)
 {
     struct copy_job *c;
 
-    if (db->whole_copy != NULL || db->apply == NULL || !is_in_two(db)) {
+    if (db->catalog.whole_copy != NULL || db->apply == NULL || !is_in_two(db)) {
         return true;
     }
     c = calloc(1, sizeof *c);
@@ -125,7 +125,7 @@ static void clear_beside(const struct database *db, const char *aside)
 
 void put_aside(const struct node *n, const struct database *db)
 {
-    const char *copy = db->whole_copy;
+    const char *copy = db->catalog.whole_copy;
     bool copied = copy != NULL && copy[0] != '\0';
     char aside[PATH_MAX + 64];
 

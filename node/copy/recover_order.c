@@ -189,14 +189,15 @@ static void install(struct node *n, struct database *db)
         apply_close(db->apply, false);
         db->apply = NULL;
     }
-    db->scanned = false;
+    db->copy.scanned = false;
     db->order->installed++;
     job_start(n, db, &i->job, run_install, install_done);
 }
 
 static bool is_installed(const struct database *db)
 {
-    return db->kind == FILE_WAL && db->page_size == db->order->page_size &&
+    return db->copy.kind == FILE_WAL &&
+           db->copy.page_size == db->order->page_size &&
            db->checksum.sum == db->order->checksum &&
            db->checksum.pages == db->order->pages;
 }
@@ -287,17 +288,17 @@ static void go_on(struct node *n, struct database *db)
 
 bool order_step(struct node *n, struct database *db)
 {
-    if (db->order == NULL || db->state == DB_OPENING ||
-        db->state == DB_REFUSED || db->state == DB_FETCHING) {
+    if (db->order == NULL || db->copy.state == DB_OPENING ||
+        db->copy.state == DB_REFUSED || db->copy.state == DB_FETCHING) {
         return false;
     }
     if (!db->ordered.wanted) {
         done(n, db);
         return false;
     }
-    if (db->caught_up && db->scanned && db->job == NULL &&
+    if (db->caught_up && db->copy.scanned && !copy_is_busy(db) &&
         db->proposal == NULL && chain_is_idle(db)) {
         go_on(n, db);
     }
-    return db->order != NULL || db->job != NULL;
+    return db->order != NULL || copy_is_busy(db);
 }

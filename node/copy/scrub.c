@@ -58,7 +58,7 @@ void scrub_repair(struct node *n, struct database *db, const uint32_t *pages,
                   unsigned count)
 {
     FAILPOINT("scrub.found");
-    if (db->state != DB_READY) {
+    if (db->copy.state != DB_READY) {
         return; /* it is being seen to */
     }
     db->scrub.found += count;
@@ -134,15 +134,15 @@ static void step_done(struct job *job)
 /* Does the table tell what the file holds, and nobody writes right now? */
 static bool stands_still(struct database *db)
 {
-    return db->apply != NULL && list_empty(&db->pending) && !db->look_again &&
-           db->placed && slot_claim(db) &&
-           db->checksum.sum == db->applied_sum && db->checksum.pages > 0;
+    return db->apply != NULL && list_empty(&db->copy.pending) &&
+           !db->copy.stale && db->copy.located && slot_claim(db) &&
+           db->checksum.sum == db->copy.at.checksum && db->checksum.pages > 0;
 }
 
 static void start_step(struct node *n, struct database *db)
 {
     struct scrub_job *s = calloc(1, sizeof *s);
-    uint32_t count = STEP_BYTES / db->page_size;
+    uint32_t count = STEP_BYTES / db->copy.page_size;
 
     if (db->scrub.next == 0) {
         db->scrub.next = 1;
@@ -162,7 +162,7 @@ void scrub_step(struct node *n, struct database *db)
     uint64_t t = now(db);
     uint32_t suspect = db->suspect;
 
-    if (suspect != 0 && db->state == DB_READY && db->job == NULL) {
+    if (suspect != 0 && db->copy.state == DB_READY && !copy_is_busy(db)) {
         db->suspect = 0;
         scrub_repair(n, db, &suspect, 1);
         return;
@@ -178,7 +178,7 @@ void scrub_step(struct node *n, struct database *db)
     }
     if (t < db->scrub.due_us) {
         db->env->wake_after(db->env->data, db, db->scrub.due_us - t);
-    } else if (db->job != NULL || db->state != DB_READY) {
+    } else if (copy_is_busy(db) || db->copy.state != DB_READY) {
         db->env->wake_after(db->env->data, db, RETRY_US);
     } else if (!stands_still(db)) {
         db->node_waits = db->owner != NULL || db->keeper != NULL;

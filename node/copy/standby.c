@@ -21,7 +21,7 @@ static bool is_used(const struct node *n, struct database *db, uint64_t now)
     }
     return now < db->standby.not_before_us || !list_empty(&db->sessions) ||
            (db->capture != NULL && !list_empty(&n->listeners)) ||
-           db->look_again || n->stopping;
+           db->copy.stale || n->stopping;
 }
 
 static void note_arrivals(struct database *db, uint64_t now)
@@ -34,7 +34,7 @@ static void note_arrivals(struct database *db, uint64_t now)
     if (now - db->standby.came_us >= BATCH_US) {
         db->standby.stream_txid = txid;
     }
-    if (db->standby.txid <= db->applied.txid) {
+    if (db->standby.txid <= db->copy.at.position.txid) {
         db->standby.oldest_us = now;
     }
     db->standby.txid = txid;
@@ -46,7 +46,7 @@ uint64_t standby_wait_us(const struct node *n, struct database *db)
     uint64_t now = db->env->now_us(db->env->data), until;
 
     note_arrivals(db, now);
-    if (is_used(n, db, now) || db->pending_bytes >= BATCH_BYTES ||
+    if (is_used(n, db, now) || db->copy.pending_bytes >= BATCH_BYTES ||
         db->standby.txid - db->standby.stream_txid < STREAM_TXNS) {
         return 0;
     }

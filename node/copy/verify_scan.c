@@ -70,7 +70,7 @@ static void repair(struct node *n, struct database *db,
 {
     static_assert(VERIFY_LISTED_MAX <= DAMAGED_MAX, "all that are named");
 
-    if (db->job == NULL) {
+    if (!copy_is_busy(db)) {
         scrub_repair(n, db, a->listed, a->n_listed);
     }
     db->scrub.next = 1;
@@ -175,8 +175,8 @@ static void on_opened(struct consistent_read *reading, int rv,
     }
     memcpy(s->hashes, db->checksum.hashes,
            (size_t)s->answer.pages * sizeof *s->hashes);
-    s->answer.position = db->applied;
-    s->answer.expected = db->applied_sum;
+    s->answer.position = db->copy.at.position;
+    s->answer.expected = db->copy.at.checksum;
     go_on(s);
 }
 

@@ -73,7 +73,7 @@ static void note_failure(const struct job *job)
 
 static void retry_after(struct database *db, uint64_t us)
 {
-    db->checkpoint_not_before_us = now(db) + us;
+    db->wal.not_before_us = now(db) + us;
 }
 
 static void end_round(struct database *db, uint64_t pause_us)
@@ -105,7 +105,7 @@ static void backfill_done(struct job *job)
 
     job->node->writing_back--;
     note_failure(job);
-    db->checkpoints += job->rv == 0;
+    db->stats.checkpoints += job->rv == 0;
     apply_frames(db->apply, &frames, &backfilled);
     if (backfilled == frames) {
         db->wal.written_back = true; /* while sessions rest, it starts over */
@@ -188,9 +188,8 @@ enum writeback writeback_due(struct database *db)
     if (!is_worth_it(db, frames)) {
         return WRITEBACK_NOTHING;
     }
-    if (now(db) < db->checkpoint_not_before_us) {
-        db->env->wake_after(db->env->data, db,
-                            db->checkpoint_not_before_us - now(db));
+    if (now(db) < db->wal.not_before_us) {
+        db->env->wake_after(db->env->data, db, db->wal.not_before_us - now(db));
         return WRITEBACK_NOTHING;
     }
     if (backfilled < frames) {
@@ -238,7 +237,7 @@ static void start_over(struct database *db)
     }
     end_round(db, rv == 0 ? 0 : RETRY_US);
     if (rv == ERR_FOREIGN) {
-        db->look_again = true;
+        db->copy.stale = true;
     } else if (rv != 0) {
         log_warn("wal_not_shortened", "db=%s path=%s why=\"%s\"", db->name,
                  db->path, err_str(rv));

@@ -50,7 +50,7 @@ static void on_done(uv_work_t *w, int status)
 void job_start(struct node *n, struct database *db, struct job *job,
                void (*run)(struct job *), void (*done)(struct job *))
 {
-    assert(db->job == NULL);
+    assert(!copy_is_busy(db));
     job->node = n;
     job->db = db;
     job->run = run;
@@ -67,7 +67,7 @@ void job_start(struct node *n, struct database *db, struct job *job,
 void job_run_here(struct node *n, struct database *db, struct job *job,
                   void (*run)(struct job *), void (*done)(struct job *))
 {
-    assert(db->job == NULL);
+    assert(!copy_is_busy(db));
     job->node = n;
     job->db = db;
     run(job);

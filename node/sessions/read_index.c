@@ -45,7 +45,7 @@ static bool has_read(struct group_state *g, uint64_t moment_us)
  * cannot vouch for it. A file that is not placed has no txid to compare. */
 static bool is_located(const struct database *db)
 {
-    return db->m != NULL && !db->m->frozen && db->placed;
+    return db->m != NULL && !db->m->frozen && db->copy.located;
 }
 
 void read_index_find(struct database *db, struct session *s)

@@ -78,7 +78,7 @@ static void on_hello(struct session *s, const struct session_hello *h)
     server_share(db);
     s->welcomed = conn_of(s)->greeted = true;
     m.welcome.node = db->env->node_id;
-    m.welcome.page_size = db->page_size;
+    m.welcome.page_size = db->copy.page_size;
     m.welcome.session = (uint32_t)s->id;
     m.welcome.start = db->env->start;
     m.welcome.offer_ms = (uint32_t)(db->env->times.offer_us / 1000);
@@ -136,7 +136,7 @@ static void on_status(struct session *s)
 static void on_position(struct session *s)
 {
     const struct position *at =
-        session_is_chained(s) ? &s->base : &s->db->applied;
+        session_is_chained(s) ? &s->base : &s->db->copy.at.position;
     char text[64];
 
     slot_look(s->db);

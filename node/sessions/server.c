@@ -164,7 +164,7 @@ void server_step(struct database *db)
             continue;
         }
         read_index_find(db, s);
-        reached = db->applied.txid >= s->wait_txid;
+        reached = db->copy.at.position.txid >= s->wait_txid;
         if (s->wait_until_us != 0 && (reached || t >= s->wait_until_us)) {
             request_waited(s, reached);
         } else if (s->wait_until_us != 0) {

@@ -87,9 +87,9 @@ static void on_opened(struct consistent_read *s, int rv,
     b->reader = reader;
     b->head = (struct pane_backup_head){.page_size = apply_page_size(db->apply),
                                         .pages = page_reader_count(reader),
-                                        .txid = db->applied.txid,
-                                        .hash = db->applied.hash,
-                                        .checksum = db->applied_sum};
+                                        .txid = db->copy.at.position.txid,
+                                        .hash = db->copy.at.position.hash,
+                                        .checksum = db->copy.at.checksum};
     log_info("backup", "db=%s txid=%" PRIu64 " pages=%u", db->name,
              b->head.txid, b->head.pages);
     b->wake(b->arg);
@@ -115,12 +115,12 @@ static int check(struct node *n, const char *name, char *why, size_t size)
         snprintf(why, size, "this node has no database %s", name);
         return ERR_NOT_FOUND;
     }
-    if (n->stopping || db->state != DB_READY ||
-        (db->job == NULL && db->apply == NULL)) {
+    if (n->stopping || db->copy.state != DB_READY ||
+        (!copy_is_busy(db) && db->apply == NULL)) {
         snprintf(why, size, "database %s is %s: try again later", name,
-                 n->stopping             ? "being closed"
-                 : db->state == DB_READY ? "empty"
-                                         : database_state(db));
+                 n->stopping                  ? "being closed"
+                 : db->copy.state == DB_READY ? "empty"
+                                              : database_state(db));
         return ERR_BUSY;
     }
     if (count(n) >= BACKUPS_MAX) {
@@ -192,7 +192,7 @@ static void on_done(uv_work_t *w, int status)
     b->next += b->count;
     b->len = (size_t)b->count * b->head.page_size;
     b->at = 0;
-    if (b->node->sessions_closed || b->db->detaching) {
+    if (b->node->sessions_closed || copy_is_leaving(b->db)) {
         fail(b, ERR_CLOSED);
         return;
     }

@@ -22,14 +22,15 @@
 static enum copy_state state_of(const struct database *db)
 {
     return database_is_refused(db) || db->health.fault[0] != '\0' ? COPY_REFUSED
-           : db->state == DB_READY                                ? COPY_READY
+           : db->copy.state == DB_READY                           ? COPY_READY
                                                                   : COPY_COMING;
 }
 
-static struct copy copy_here(struct database *db)
+static struct copy_report copy_here(struct database *db)
 {
     struct diagnosis d;
-    struct copy c = {.position = db->applied, .state = state_of(db)};
+    struct copy_report c = {.position = db->copy.at.position,
+                            .state = state_of(db)};
 
     health_look(db, &d);
     c.db = db->m->uuid;
@@ -45,8 +46,8 @@ static void list_here(struct group_state *g, struct buf *out)
     for (struct list *l = dbs->next; l != dbs; l = l->next) {
         struct machine_db *m = LIST_ENTRY(l, struct machine_db, link);
         struct database *db = m->local;
-        if (db != NULL && db->m == m && !db->detaching) {
-            struct copy c = copy_here(db);
+        if (db != NULL && db->m == m && !copy_is_leaving(db)) {
+            struct copy_report c = copy_here(db);
             (void)copy_encode(&c, out);
         }
     }
@@ -145,7 +146,8 @@ void copies_tell(struct node *n)
 
 /* ---- showing ------------------------------------------------------------- */
 
-static void fill(struct pane_copy *out, const struct copy *c, uint64_t lag)
+static void fill(struct pane_copy *out, const struct copy_report *c,
+                 uint64_t lag)
 {
     static const enum pane_copy_state states[] = {
         [COPY_READY] = PANE_COPY_READY,
@@ -184,7 +186,7 @@ unsigned copies_list(struct node *n, struct database *db,
                                     .state = PANE_COPY_NONE};
         out[i].connected = member_reached(n, out[i].node);
         if (out[i].node == n->env.node_id) {
-            struct copy c = copy_here(db);
+            struct copy_report c = copy_here(db);
             uint64_t known = db->m->position.txid;
             fill(&out[i], &c,
                  known > c.position.txid ? known - c.position.txid : 0);

@@ -23,7 +23,7 @@ void copies_heard(struct node *n, uint64_t peer, unsigned group,
 
 struct copy_told {
     bool kept; /* by that node; else the rest is nothing */
-    struct copy copy;
+    struct copy_report copy;
     uint64_t lag; /* transactions, when it was told */
 };
 

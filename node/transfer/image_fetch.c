@@ -155,7 +155,7 @@ static void ask(struct node *n, struct database *db)
             ask_later(db, CLAIM_US);
             return;
         }
-        if (db->look_again) {
+        if (db->copy.stale) {
             read_again(db);
             return;
         }
@@ -183,7 +183,7 @@ static void start(struct node *n, struct database *db)
     }
     list_init(&db->fetch->held);
     db->fetch->helped_us = now(db);
-    if (db->job == NULL) {
+    if (!copy_is_busy(db)) {
         ask(n, db);
     } else {
         ask_later(db, RETRY_US);
@@ -256,7 +256,7 @@ void image_fetch_step(struct node *n, struct database *db)
     struct image_fetch *f = db->fetch;
     uint64_t patience;
 
-    if (db->state != DB_FETCHING || n->stopping) {
+    if (db->copy.state != DB_FETCHING || n->stopping) {
         return;
     }
     if (f == NULL) {
@@ -273,7 +273,7 @@ void image_fetch_step(struct node *n, struct database *db)
     if (f->state != FETCH_ASKING) {
         keep_alive(n, db);
     }
-    if (db->job != NULL || (f->state == FETCH_LOADING && f->asked == 0)) {
+    if (copy_is_busy(db) || (f->state == FETCH_LOADING && f->asked == 0)) {
         return;
     }
     patience = f->peer == 0 ? RETRY_US : SILENT_US;
@@ -289,10 +289,10 @@ static bool is_ours(const struct database *db, uint64_t peer, uint64_t id)
     return db->fetch != NULL && db->fetch->peer == peer && db->fetch->id == id;
 }
 
-/* Everything accepted after the image must be in db->pending. */
+/* Everything accepted after the image must be in db->copy.pending. */
 static bool new_enough(const struct database *db, uint64_t txid)
 {
-    const struct list *first = list_first(&db->pending);
+    const struct list *first = list_first(&db->copy.pending);
 
     return first == NULL
                ? txid >= db->m->position.txid
@@ -306,7 +306,7 @@ void image_fetch_begin(struct node *n, struct database *db, uint64_t peer,
     struct image_fetch *f = db->fetch;
 
     if (!is_ours(db, peer, m->id) || f->state != FETCH_ASKING ||
-        db->job != NULL) {
+        copy_is_busy(db)) {
         return;
     }
     if (!new_enough(db, m->position.txid) || !page_number_valid(m->pages) ||
@@ -458,7 +458,7 @@ static void maybe_install(struct node *n, struct database *db)
     struct image_message m = {.first = 0};
 
     if (f->state == FETCH_LOADING && f->next > f->pages &&
-        list_empty(&f->held) && db->job == NULL) {
+        list_empty(&f->held) && !copy_is_busy(db)) {
         if (!member_file_expect(n, db, &f->position, f->checksum, f->pages)) {
             ask_later(db, AFTER_FAILURE_US);
             return;
@@ -471,7 +471,7 @@ static void maybe_install(struct node *n, struct database *db)
 
 static void go_on(struct node *n, struct database *db)
 {
-    if (db->job == NULL && !list_empty(&db->fetch->held)) {
+    if (!copy_is_busy(db) && !list_empty(&db->fetch->held)) {
         image_load_write(n, db);
     }
     ask_pages(n, db);

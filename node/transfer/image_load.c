@@ -241,7 +241,7 @@ static void run_install(struct job *job)
         job->rv = ERR_MISMATCH;
         return;
     }
-    if (db->compare && !db->member) {
+    if (db->compare && !db->copy.record.member) {
         snprintf(i->other, sizeof i->other, "%s.marmot-image", db->path);
         job->rv =
             image_same_content(db->path, i->other, job->text, sizeof job->text);
@@ -291,8 +291,8 @@ static void say_installed(const struct database *db, const char *aside)
              "received=%u seconds=%.1f",
              db->name, f->position.txid, f->pages, aside[0] ? aside : "none",
              f->in_place ? "yes" : "no", db->image.received, (double)us / 1e6);
-    if (aside[0] != '\0' && (db->files.came || db->kind == FILE_MISSING ||
-                             db->kind == FILE_EMPTY)) {
+    if (aside[0] != '\0' && (db->files.came || db->copy.kind == FILE_MISSING ||
+                             db->copy.kind == FILE_EMPTY)) {
         log_warn("kept_aside",
                  "db=%s path=%s why=\"a program has put it at the path of the "
                  "database, which the cluster knew already; marmot restore "
@@ -313,14 +313,14 @@ static void installed(struct node *n, struct database *db, const char *aside)
     file_position_applied(db, &f->position, f->checksum, f->pages);
     pending_drop(db, f->position.txid);
     db->full_said = false;
-    db->images_received++;
+    db->stats.images_received++;
     say_installed(db, aside);
     if (f->in_place) {
         database_become(db, DB_PLACING); /* the table is that of the file */
         member_file_note(n, db);         /* which may be ahead of our log */
     } else {
-        db->kind = FILE_WAL;
-        db->scanned = false;
+        db->copy.kind = FILE_WAL;
+        db->copy.scanned = false;
         db->repaired_us = db->env->now_us(db->env->data);
         database_become(db, DB_OPENING);
     }

@@ -99,7 +99,7 @@ void image_send_ask(struct node *n, struct database *db, uint64_t peer,
 {
     struct transfer *t;
 
-    if (db->state != DB_READY || db->image_readers >= READERS_MAX) {
+    if (db->copy.state != DB_READY || db->image_readers >= READERS_MAX) {
         send_no(n, db, peer, m->id);
         return;
     }
@@ -126,15 +126,15 @@ static void begin(struct transfer *t)
     struct database *db = t->db;
     struct image_message m = {.db = db->m->uuid, .id = t->id};
 
-    if (db->checksum.sum != db->applied_sum ||
+    if (db->checksum.sum != db->copy.at.checksum ||
         image_source_open(db->apply, &db->checksum, 1, UINT32_MAX,
                           &t->source) != 0) {
         t->source = NULL;
         db->env->wake_after(db->env->data, db, 50000);
         return;
     }
-    t->position = m.position = db->applied;
-    m.checksum = db->applied_sum;
+    t->position = m.position = db->copy.at.position;
+    m.checksum = db->copy.at.checksum;
     m.page_size = t->page_size = apply_page_size(db->apply);
     m.pages = image_source_pages(t->source);
     t->used_us = now(db);
@@ -301,7 +301,7 @@ void image_send_end(struct node *n, struct database *db, uint64_t peer,
 
     (void)n;
     if (t != NULL && !t->ended) {
-        db->images_sent++;
+        db->stats.images_sent++;
         transfer_end(t);
     }
 }
@@ -324,8 +324,8 @@ static void transfer_step(struct transfer *t, bool still)
 
 void image_send_step(struct node *n, struct database *db)
 {
-    bool still = db->state == DB_READY && db->apply != NULL &&
-                 db->job == NULL && !db->look_again &&
+    bool still = db->copy.state == DB_READY && db->apply != NULL &&
+                 !copy_is_busy(db) && !db->copy.stale &&
                  (list_empty(&db->image_asks) || slot_claim(db));
     struct list *l, *next;
 

@@ -14,9 +14,9 @@ void chain_begin(struct database *db)
     c->length = 0;
     c->open = false;
     c->db = db->m->uuid;
-    c->position = db->applied;
-    c->db_pages = db->applied_pages;
-    c->sure_txid = db->applied.txid;
+    c->position = db->copy.at.position;
+    c->db_pages = db->copy.at.pages;
+    c->sure_txid = db->copy.at.position.txid;
 }
 
 void chain_extend(struct database *db, const struct proposal *p,
@@ -55,9 +55,9 @@ bool chain_leads_to(const struct database *db, const struct position *base)
 
 bool chain_is_written(const struct database *db)
 {
-    return db->chain.writer != NULL && db->placed && db->scanned &&
-           (db->state == DB_READY || db->state == DB_PLACING) &&
-           db->applied.txid >= db->chain.sure_txid &&
+    return db->chain.writer != NULL && db->copy.located && db->copy.scanned &&
+           (db->copy.state == DB_READY || db->copy.state == DB_PLACING) &&
+           db->copy.at.position.txid >= db->chain.sure_txid &&
            chain_leads_to(db, &db->chain.position);
 }
 

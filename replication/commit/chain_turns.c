@@ -17,9 +17,9 @@ static bool may_offer(struct database *db)
     const struct chain *c = &db->chain;
 
     return c->open && c->writer == NULL && is_on_its_way(db) &&
-           db->state == DB_READY && db->job == NULL && !db->look_again &&
-           db->applied.txid >= c->sure_txid &&
-           db->applied.txid < c->position.txid &&
+           db->copy.state == DB_READY && !copy_is_busy(db) && !db->copy.stale &&
+           db->copy.at.position.txid >= c->sure_txid &&
+           db->copy.at.position.txid < c->position.txid &&
            chain_leads_to(db, &c->position) && lease_allows_lock(db) &&
            !lease_is_due_back(db) && !slot_rests(db->slot) &&
            !database_disk_full(db, NULL, 0) && session_may_begin(db) &&
@@ -33,7 +33,7 @@ static void offer(struct database *db, struct session *s)
     struct session_message m = {.kind = SESSION_CHAIN};
 
     (void)slot_claim(db); /* its owner must not keep it */
-    c->sure_txid = db->applied.txid;
+    c->sure_txid = db->copy.at.position.txid;
     overlay_forget(&c->pages, c->sure_txid);
     c->writer = s;
     c->ticket = s->id << 32 | ++c->offers;

@@ -12,7 +12,7 @@
 
 static bool may_be_made_anew(const struct database *db)
 {
-    return db->state == DB_RESTORING && !db->env->replica;
+    return db->copy.state == DB_RESTORING && !db->env->replica;
 }
 
 /* Nobody has made it: as far as the whole log tells, and the logs of all groups

@@ -88,7 +88,7 @@ static bool page_before(void *data, uint32_t number, uint8_t *image)
         return true;
     }
     if (number > db->checksum.pages ||
-        (!p->chained && !position_equal(&p->base, &db->applied)) ||
+        (!p->chained && !position_equal(&p->base, &db->copy.at.position)) ||
         !env->page_before(env->data, db, number, image)) {
         return false;
     }

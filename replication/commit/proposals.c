@@ -72,10 +72,10 @@ void proposal_published(struct database *db, const struct wal_state *state)
     if (db->apply != NULL) {
         apply_expect(db->apply, state);
     } else {
-        db->look_again = true; /* the session has made the file: open it */
+        db->copy.stale = true; /* the session has made the file: open it */
         db->files.here = true; /* A deletion counts even before it is open. */
     }
-    db->commits++;
+    db->stats.commits++;
     proposal_free(db);
 }
 
@@ -137,7 +137,7 @@ static void give_up(struct database *db, struct proposal *p, uint8_t kind)
         p->bad_reason = REASON_BUSY;
         return;
     }
-    db->conflicts += kind == SESSION_CONFLICT;
+    db->stats.conflicts += kind == SESSION_CONFLICT;
     finish(db, p, &m);
 }
 
@@ -334,17 +334,17 @@ static bool answer_accepted(struct database *db, struct proposal *p)
     struct session_message m = {.kind = SESSION_COMMITTED,
                                 .position = p->position};
 
-    if ((p->chained ? db->applied.txid < p->position.txid
+    if ((p->chained ? db->copy.at.position.txid < p->position.txid
                     : !proposal_may_show(db, p->position.txid)) ||
         lease_answer_wait(db, p->accepted_us) != 0) {
         return false;
     }
-    histogram_add(&db->commit_times, now(db) - p->since_us);
+    histogram_add(&db->stats.commit_times, now(db) - p->since_us);
     FAILPOINT("node.committed");
     if (p->chained) {
         FAILPOINT("node.chain_committed");
-        db->commits++;
-        db->chained_commits++;
+        db->stats.commits++;
+        db->stats.chained_commits++;
         finish(db, p, &m);
     } else {
         session_turn(p->session, TURN_COMMITTING);

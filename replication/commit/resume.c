@@ -157,7 +157,7 @@ static void decide_chained(struct database *db, struct session *s)
     } else if (look_up(s, l->txid, &winner)) {
         if (winner.digest != outcome_digest(&l->token)) {
             answer(s, SESSION_CONFLICT, NULL);
-        } else if (db->placed && db->applied.txid >= l->txid) {
+        } else if (db->copy.located && db->copy.at.position.txid >= l->txid) {
             answer_committed(s, &(struct position){l->txid, winner.hash});
         }
     }
@@ -179,8 +179,8 @@ static bool blocks_catch_up(const struct database *db, const struct session *s)
 {
     const struct db_env *env = db->env;
 
-    return !db->caught_up && db->state == DB_OPENING && !s->resume.chained &&
-           env->find_outcome != NULL &&
+    return !db->caught_up && db->copy.state == DB_OPENING &&
+           !s->resume.chained && env->find_outcome != NULL &&
            env->now_us(env->data) - s->resume.since_us >= CATCH_UP_US;
 }
 
@@ -243,8 +243,8 @@ static void identify_file(struct database *db)
 
     db->resumed.valid = false;
     if (after.hash == db->resumed.hash) {
-        db->coming = (struct db_noted){true, after, db->checksum.sum,
-                                       db->checksum.pages};
+        db->copy.record.coming = (struct db_noted){
+            true, after, db->checksum.sum, db->checksum.pages};
     }
 }
 
@@ -252,7 +252,7 @@ void resume_step(struct database *db)
 {
     struct list *next;
 
-    if (db->resumed.valid && db->scanned && db->job == NULL) {
+    if (db->resumed.valid && db->copy.scanned && !copy_is_busy(db)) {
         identify_file(db);
     }
     for (struct list *l = db->sessions.next; l != &db->sessions; l = next) {

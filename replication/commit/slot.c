@@ -46,10 +46,11 @@ static void wake(struct database *db)
 /* May the slot change hands now? The lease is checked by the caller. */
 static bool file_is_current(const struct database *db)
 {
-    return db->state == DB_READY && (db->job == NULL || db->job_beside) &&
-           !db->look_again && !db->node_waits && slot_is_free(db) &&
-           list_empty(&db->pending) && db->m != NULL && !db->m->frozen &&
-           position_equal(&db->applied, &db->m->position) &&
+    return db->copy.state == DB_READY &&
+           (!copy_is_busy(db) || db->job_beside) && !db->copy.stale &&
+           !db->node_waits && slot_is_free(db) &&
+           list_empty(&db->copy.pending) && db->m != NULL && !db->m->frozen &&
+           position_equal(&db->copy.at.position, &db->m->position) &&
            content_majority_holds(db) && !db->health.writes_refused;
 }
 
@@ -81,7 +82,7 @@ static void grant(struct database *db, struct session *s)
     session_turn(s, TURN_OWNED);
     db->owner = s;
     slot_grant(db->slot, (uint32_t)s->id);
-    s->base = db->applied;
+    s->base = db->copy.at.position;
     m.position = s->base;
     FAILPOINT("node.granted");
     db->env->session_send(db->env->data, s, &m);
@@ -150,7 +151,7 @@ static void answer_confirm(struct database *db)
 static void ask_for_patience(struct database *db)
 {
     const struct db_env *env = db->env;
-    bool arriving = db->m == NULL || db->state == DB_RESTORING ||
+    bool arriving = db->m == NULL || db->copy.state == DB_RESTORING ||
                     !content_majority_holds(db);
 
     if (arriving && session_first_waiting(db) != NULL &&
@@ -199,11 +200,11 @@ static void lock(struct session *s)
                        "this node is a replica: write on a voter");
         return;
     }
-    if (db->state == DB_REFUSED) {
+    if (db->copy.state == DB_REFUSED) {
         session_refuse(s, REASON_IO, db->why);
         return;
     }
-    if (db->state == DB_OPENING && db->why[0] != '\0') {
+    if (db->copy.state == DB_OPENING && db->why[0] != '\0') {
         session_refuse(s, REASON_READONLY, db->why); /* another user's file */
         return;
     }
@@ -266,7 +267,7 @@ void slot_queue(struct session *s, bool may_write)
 
     slot_look(db);
     if (!may_write || s->turn != TURN_NONE || db->env->replica ||
-        db->state != DB_READY) {
+        db->copy.state != DB_READY) {
         say(s, SESSION_OFFER); /* it asks, and is told why not */
         return;
     }
@@ -346,7 +347,7 @@ void slot_unlock(struct session *s, const struct session_unlock *u)
         proposal_published(db, &u->state);
     } else if (s->turn == TURN_COMMITTING) {
         /* told COMMITTED, yet not published: the applier does it */
-        db->look_again = true;
+        db->copy.stale = true;
         proposal_free(db);
     } else if (s->turn == TURN_PROPOSING) {
         proposal_left(db);
@@ -371,7 +372,7 @@ void slot_gone(struct session *s)
     } else if (db->owner == s && s->turn != TURN_OWNED) {
         /* After COMMITTED it may or may not have published: look at the file
          * before anything is appended to it. */
-        db->look_again = db->look_again || s->turn == TURN_COMMITTING;
+        db->copy.stale = db->copy.stale || s->turn == TURN_COMMITTING;
         proposal_free(db);
     }
     if (db->owner == s || db->keeper == s || s->turn == TURN_OFFERED) {

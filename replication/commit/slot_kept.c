@@ -34,7 +34,7 @@ void slot_left(struct database *db, struct session *s)
     if (has_published(db, s, &state)) {
         proposal_published(db, &state);
     } else if (s->turn == TURN_COMMITTING) {
-        db->look_again = true; /* it must be found in the file, or added */
+        db->copy.stale = true; /* it must be found in the file, or added */
         proposal_free(db);
     } else if (s->turn == TURN_PROPOSING) {
         proposal_left(db); /* only a faulty guest leaves before the answer */
@@ -50,7 +50,7 @@ void slot_taken(struct session *s)
 
     list_remove(&s->wait);
     session_turn(s, TURN_OWNED);
-    s->base = db->applied;
+    s->base = db->copy.at.position;
     db->keeper = NULL;
     db->owner = s;
 }
@@ -200,9 +200,9 @@ static bool may_keep(struct database *db)
 {
     const struct db_env *env = db->env;
 
-    return !database_disk_full(db, NULL, 0) && db->state == DB_READY &&
-           !db->health.writes_refused && !db->look_again &&
-           list_empty(&db->pending) &&
+    return !database_disk_full(db, NULL, 0) && db->copy.state == DB_READY &&
+           !db->health.writes_refused && !db->copy.stale &&
+           list_empty(&db->copy.pending) &&
            env->quorum_fresh(env->data, db->group) && lease_allows_lock(db);
 }
 
@@ -224,7 +224,7 @@ static void allow(struct database *db)
 void slot_hand_over(struct session *s)
 {
     allow(s->db);
-    slot_offer(s->db->slot, number_of(s), &s->db->applied);
+    slot_offer(s->db->slot, number_of(s), &s->db->copy.at.position);
 }
 
 void slot_keep_step(struct database *db)

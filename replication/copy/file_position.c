@@ -18,7 +18,7 @@
 void pending_free(struct database *db, struct pending *p)
 {
     for (unsigned i = 0; i < p->n_entries; i++) {
-        db->pending_bytes -= p->entries[i].len;
+        db->copy.pending_bytes -= p->entries[i].len;
         piece_drop(p->entries[i]);
     }
     free(p);
@@ -28,7 +28,7 @@ void pending_drop(struct database *db, uint64_t txid)
 {
     struct list *l;
 
-    while ((l = list_first(&db->pending)) != NULL) {
+    while ((l = list_first(&db->copy.pending)) != NULL) {
         struct pending *p = LIST_ENTRY(l, struct pending, link);
         if (p->position.txid > txid) {
             return;
@@ -42,7 +42,7 @@ static void keep_entry(struct database *db, struct pending *p,
                        struct piece entry)
 {
     p->entries[p->n_entries++] = piece_keep(entry);
-    db->pending_bytes += entry.len;
+    db->copy.pending_bytes += entry.len;
 }
 
 static struct pending *pending_new(unsigned entries)
@@ -98,23 +98,23 @@ void pending_add(struct database *db, const struct machine_accept *a)
         keep_entry(db, p, LIST_ENTRY(l, struct machine_part, link)->entry);
     }
     keep_entry(db, p, a->entry);
-    list_push(&db->pending, &p->link);
+    list_push(&db->copy.pending, &p->link);
 }
 
 void file_position_applied(struct database *db, const struct position *position,
                            uint64_t checksum, uint32_t pages)
 {
-    db->placed = true;
-    db->applied = *position;
-    db->applied_sum = checksum;
-    db->applied_pages = pages;
+    db->copy.located = true;
+    db->copy.at.position = *position;
+    db->copy.at.checksum = checksum;
+    db->copy.at.pages = pages;
 }
 
 static bool matches(const struct database *db, uint64_t checksum,
                     uint32_t pages)
 {
-    return db->scanned && !db->ordered.wanted && db->checksum.sum == checksum &&
-           db->checksum.pages == pages;
+    return db->copy.scanned && !db->ordered.wanted &&
+           db->checksum.sum == checksum && db->checksum.pages == pages;
 }
 
 /* Returns true if the log has another transaction under the txid of `p`. */
@@ -144,10 +144,10 @@ bool file_position_claim(struct database *db, const struct position *position,
  * It is then scanned again, and is reported and saved like any unknown file. */
 static void check_history(struct database *db)
 {
-    if (db->placed && contradicts_log(db, &db->applied)) {
-        db->placed = false;
-        db->noted.valid = db->coming.valid = false;
-        db->look_again = db->state == DB_READY;
+    if (db->copy.located && contradicts_log(db, &db->copy.at.position)) {
+        db->copy.located = false;
+        db->copy.record.noted.valid = db->copy.record.coming.valid = false;
+        db->copy.stale = db->copy.state == DB_READY;
         db->env->wake(db->env->data, db);
     }
 }
@@ -163,10 +163,10 @@ static void begin_at(struct database *db)
     const struct machine_db *m = db->m;
 
     check_history(db);
-    db->base.position = m->position;
-    db->base.checksum = m->checksum;
-    db->base.pages = m->pages;
-    if (!db->placed && matches(db, m->checksum, m->pages)) {
+    db->copy.base.position = m->position;
+    db->copy.base.checksum = m->checksum;
+    db->copy.base.pages = m->pages;
+    if (!db->copy.located && matches(db, m->checksum, m->pages)) {
         file_position_applied(db, &m->position, m->checksum, m->pages);
     }
     db->env->wake(db->env->data, db);
@@ -179,7 +179,7 @@ void file_position_enrolled(struct database *db, struct machine_db *m)
     }
     db->m = m;
     m->local = db;
-    db->placed = false;
+    db->copy.located = false;
     begin_at(db);
 }
 
@@ -187,22 +187,23 @@ void file_position_parted(struct database *db)
 {
     db->m = NULL;
     pending_drop(db, UINT64_MAX);
-    db->placed = db->member = false;
-    db->noted.valid = db->coming.valid = false;
-    memset(&db->applied, 0, sizeof db->applied);
-    memset(&db->durable, 0, sizeof db->durable);
-    memset(&db->base, 0, sizeof db->base);
-    db->applied_sum = 0;
-    db->applied_pages = 0;
+    db->copy.located = db->copy.record.member = false;
+    db->copy.record.noted.valid = db->copy.record.coming.valid = false;
+    memset(&db->copy.at.position, 0, sizeof db->copy.at.position);
+    memset(&db->copy.durable, 0, sizeof db->copy.durable);
+    memset(&db->copy.base, 0, sizeof db->copy.base);
+    db->copy.at.checksum = 0;
+    db->copy.at.pages = 0;
     db->env->wake(db->env->data, db);
 }
 
 struct position file_position_end(const struct database *db)
 {
-    return !list_empty(&db->pending)
-               ? LIST_ENTRY(db->pending.prev, struct pending, link)->position
-           : db->placed ? db->applied
-                        : db->base.position;
+    return !list_empty(&db->copy.pending)
+               ? LIST_ENTRY(db->copy.pending.prev, struct pending, link)
+                     ->position
+           : db->copy.located ? db->copy.at.position
+                              : db->copy.base.position;
 }
 
 /* What was read of the old group's log goes on without a gap in that of the new
@@ -210,7 +211,8 @@ struct position file_position_end(const struct database *db)
 void file_position_switched(struct database *db, struct machine_db *m)
 {
     struct position end = file_position_end(db);
-    bool ahead = db->placed && db->applied.txid >= m->position.txid;
+    bool ahead =
+        db->copy.located && db->copy.at.position.txid >= m->position.txid;
 
     if (db->m->local == db) {
         db->m->local = NULL;
@@ -218,7 +220,7 @@ void file_position_switched(struct database *db, struct machine_db *m)
     db->m = m;
     m->local = db;
     check_history(db);
-    if (!(ahead && db->placed) && !position_equal(&end, &m->position)) {
+    if (!(ahead && db->copy.located) && !position_equal(&end, &m->position)) {
         pending_drop(db, UINT64_MAX);
         begin_at(db);
     }
@@ -229,7 +231,8 @@ void file_position_jumped(struct database *db)
 {
     struct position end = file_position_end(db);
 
-    if (!list_empty(&db->pending) && position_equal(&end, &db->m->position)) {
+    if (!list_empty(&db->copy.pending) &&
+        position_equal(&end, &db->m->position)) {
         db->env->wake(db->env->data, db); /* nothing is missing */
         return;
     }
@@ -239,12 +242,13 @@ void file_position_jumped(struct database *db)
 
 bool file_position_behind(const struct database *db)
 {
-    const struct list *first = list_first(&db->pending);
+    const struct list *first = list_first(&db->copy.pending);
 
-    return db->placed && db->applied.txid < db->m->position.txid &&
+    return db->copy.located &&
+           db->copy.at.position.txid < db->m->position.txid &&
            (first == NULL ||
             LIST_ENTRY(first, struct pending, link)->position.txid >
-                db->applied.txid + 1);
+                db->copy.at.position.txid + 1);
 }
 
 static bool place_at(struct database *db, const struct db_noted *at)
@@ -255,29 +259,30 @@ static bool place_at(struct database *db, const struct db_noted *at)
 
 void file_position_noted(struct database *db)
 {
-    if (!db->placed && !place_at(db, &db->noted)) {
-        place_at(db, &db->coming);
+    if (!db->copy.located && !place_at(db, &db->copy.record.noted)) {
+        place_at(db, &db->copy.record.coming);
     }
 }
 
 void file_position_accepted(struct database *db, const struct machine_accept *a)
 {
-    bool following = db->state == DB_READY || db->state == DB_FETCHING;
+    bool following =
+        db->copy.state == DB_READY || db->copy.state == DB_FETCHING;
 
     check_history(db);
-    if (db->placed && a->position.txid <= db->applied.txid) {
+    if (db->copy.located && a->position.txid <= db->copy.at.position.txid) {
         return; /* an image has brought more than we have read */
     }
     if (token_of_order(&a->txn->token, db->env->node_id, db->ordered.number)) {
         db->ordered.wanted = false;
     }
     if (!following && matches(db, a->txn->checksum, a->txn->db_pages) &&
-        (!db->placed || has_events(db, a->position.txid) ||
-         !has_events(db, db->applied.txid))) {
+        (!db->copy.located || has_events(db, a->position.txid) ||
+         !has_events(db, db->copy.at.position.txid))) {
         pending_drop(db, UINT64_MAX);
         file_position_applied(db, &a->position, a->txn->checksum,
                               a->txn->db_pages);
-    } else if (following || db->placed || !db->scanned) {
+    } else if (following || db->copy.located || !db->copy.scanned) {
         pending_add(db, a);
     }
     db->env->wake(db->env->data, db);
@@ -285,8 +290,8 @@ void file_position_accepted(struct database *db, const struct machine_accept *a)
 
 static bool has_all_since_base(const struct database *db)
 {
-    const struct list *first = list_first(&db->pending);
-    uint64_t base = db->base.position.txid;
+    const struct list *first = list_first(&db->copy.pending);
+    uint64_t base = db->copy.base.position.txid;
 
     return first == NULL
                ? db->m->position.txid == base
@@ -298,7 +303,8 @@ static bool has_all_since_base(const struct database *db)
  * has its checksum and, if `with_events` is set, whose events are written. */
 static bool place_in_pending(struct database *db, bool with_events)
 {
-    for (struct list *l = db->pending.prev; l != &db->pending; l = l->prev) {
+    for (struct list *l = db->copy.pending.prev; l != &db->copy.pending;
+         l = l->prev) {
         const struct pending *p = LIST_ENTRY(l, struct pending, link);
         if (matches(db, p->checksum, p->db_pages) &&
             (!with_events || has_events(db, p->position.txid))) {
@@ -307,21 +313,22 @@ static bool place_in_pending(struct database *db, bool with_events)
             return true;
         }
     }
-    if (!matches(db, db->base.checksum, db->base.pages) ||
+    if (!matches(db, db->copy.base.checksum, db->copy.base.pages) ||
         !has_all_since_base(db) ||
-        (with_events && !has_events(db, db->base.position.txid))) {
+        (with_events && !has_events(db, db->copy.base.position.txid))) {
         return false;
     }
-    file_position_applied(db, &db->base.position, db->base.checksum,
-                          db->base.pages);
+    file_position_applied(db, &db->copy.base.position, db->copy.base.checksum,
+                          db->copy.base.pages);
     return true;
 }
 
 /* The file was scanned: is it where it was, or somewhere in what is pending? */
 void file_position_scanned(struct database *db)
 {
-    db->placed = db->placed && matches(db, db->applied_sum, db->applied_pages);
-    if (!db->placed && db->m != NULL && !place_in_pending(db, true) &&
+    db->copy.located = db->copy.located &&
+                       matches(db, db->copy.at.checksum, db->copy.at.pages);
+    if (!db->copy.located && db->m != NULL && !place_in_pending(db, true) &&
         !place_in_pending(db, false)) {
         pending_drop(db, UINT64_MAX);
     }
@@ -329,7 +336,7 @@ void file_position_scanned(struct database *db)
 
 static bool has_content(const struct database *db)
 {
-    return db->kind == FILE_WAL || db->kind == FILE_ROLLBACK;
+    return db->copy.kind == FILE_WAL || db->copy.kind == FILE_ROLLBACK;
 }
 
 static enum file_next unknown_name(const struct database *db)
@@ -337,7 +344,7 @@ static enum file_next unknown_name(const struct database *db)
     if (db->env->replica) { /* follows only */
         return has_content(db) ? NEXT_STRANGER : NEXT_WAIT;
     }
-    if (db->kind == FILE_ROLLBACK) {
+    if (db->copy.kind == FILE_ROLLBACK) {
         return NEXT_CONVERT;
     }
     if (has_content(db) || !list_empty(&db->waiters)) {
@@ -348,13 +355,13 @@ static enum file_next unknown_name(const struct database *db)
 
 enum file_next file_position_next(const struct database *db)
 {
-    if (!db->caught_up || !db->scanned || db->job != NULL) {
+    if (!db->caught_up || !db->copy.scanned || copy_is_busy(db)) {
         return NEXT_WAIT;
     }
     if (db->m == NULL) {
         return unknown_name(db);
     }
-    if (db->placed) {
+    if (db->copy.located) {
         return file_position_behind(db) ? NEXT_CATCH_UP : NEXT_READY;
     }
     if (db->m->frozen) {
@@ -366,7 +373,7 @@ enum file_next file_position_next(const struct database *db)
     if (db->m->page_size == 0) {
         return NEXT_BRING;
     }
-    return db->member ? NEXT_FETCH_REPAIR : NEXT_COMPARE;
+    return db->copy.record.member ? NEXT_FETCH_REPAIR : NEXT_COMPARE;
 }
 
 void content_holders(const struct database *db, unsigned *have, unsigned *all)

@@ -53,7 +53,7 @@ void pending_add(struct database *db, const struct machine_accept *a);
 void pending_free(struct database *db, struct pending *p);
 struct pending *pending_copy(struct database *db, const struct pending *p);
 /* Returns an accepted proposal of this node as a transaction that is not in
- * db->pending. The caller frees it with pending_free(). */
+ * db->copy.pending. The caller frees it with pending_free(). */
 struct pending *pending_of_proposal(struct database *db,
                                     const struct proposal *p);
 /* Drop what the local file has: all up to and including `txid`. */

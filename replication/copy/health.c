@@ -55,11 +55,11 @@ static uint64_t lag_of(struct database *db, uint64_t now)
     uint64_t known = known_txid(db);
     struct health *h = &db->health;
 
-    if (known <= db->applied.txid) {
+    if (known <= db->copy.at.position.txid) {
         h->behind_us = 0;
         return 0;
     }
-    if (h->behind_us == 0 || db->applied.txid >= h->behind_txid) {
+    if (h->behind_us == 0 || db->copy.at.position.txid >= h->behind_txid) {
         h->settled = h->settled || h->behind_us != 0;
         h->behind_txid = known;
         h->behind_us = now;
@@ -70,7 +70,7 @@ static uint64_t lag_of(struct database *db, uint64_t now)
 static bool is_late(const struct database *db, uint64_t lag, uint64_t now)
 {
     uint64_t at_work =
-        db->job == NULL || db->job_beside ? 0 : now - db->health.job_us;
+        !copy_is_busy(db) || db->job_beside ? 0 : now - db->health.job_us;
 
     return lag > HEALTH_PATIENCE_US + (at_work < JOB_MAX_US ? at_work : 0);
 }
@@ -111,7 +111,7 @@ static void say_late(const struct database *db, char *out, size_t size)
                  after);
     } else if (db->full_said) {
         snprintf(out, size, "the disk of its file is full, and %s", after);
-    } else if (db->m->position.txid <= db->applied.txid) {
+    } else if (db->m->position.txid <= db->copy.at.position.txid) {
         snprintf(out, size,
                  "what other nodes have does not come here in the log, and %s",
                  after);
@@ -143,7 +143,7 @@ static enum trouble cannot_write(struct database *db, char *out, size_t size)
 
 static const char *phase(const struct database *db)
 {
-    switch (db->state) {
+    switch (db->copy.state) {
     case DB_OPENING:
         return "its file is being opened and read";
     case DB_ENROLLING:
@@ -170,7 +170,7 @@ static enum trouble find(struct database *db, bool late, char *out, size_t size)
         snprintf(out, size, "%.1000s", db->why);
         return TROUBLE_LOCKED;
     }
-    if (db->state != DB_READY && !database_is_empty(db)) {
+    if (db->copy.state != DB_READY && !database_is_empty(db)) {
         snprintf(out, size, "%.1000s", phase(db));
         return TROUBLE_LAGGING;
     }

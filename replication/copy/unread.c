@@ -91,21 +91,23 @@ bool unread_follow(const struct list *unread, struct database *db)
 {
     struct position end = file_position_end(db);
     uint32_t pages =
-        list_empty(&db->pending)
-            ? db->applied_pages
-            : LIST_ENTRY(db->pending.prev, struct pending, link)->db_pages;
+        list_empty(&db->copy.pending)
+            ? db->copy.at.pages
+            : LIST_ENTRY(db->copy.pending.prev, struct pending, link)->db_pages;
 
-    return db->placed && db->applied.txid < db->m->position.txid &&
+    return db->copy.located &&
+           db->copy.at.position.txid < db->m->position.txid &&
            lead_on(unread, db, end, pages, NULL) &&
            lead_on(unread, db, end, pages, db);
 }
 
 bool unread_catch_up(const struct list *log, struct database *db)
 {
-    struct position from = db->placed ? db->applied : (struct position){0};
+    struct position from =
+        db->copy.located ? db->copy.at.position : (struct position){0};
     uint32_t pages = db->checksum.pages;
 
-    if ((!db->placed && (pages > 0 || !db->m->born_empty)) ||
+    if ((!db->copy.located && (pages > 0 || !db->m->born_empty)) ||
         !lead_on(log, db, from, pages, NULL)) {
         return false;
     }

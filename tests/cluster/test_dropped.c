@@ -64,7 +64,7 @@ static void what_has_just_been_fetched_is_put_aside(void **state)
         while (node_db(&s->nodes[A], 0)->m != NULL) {
             pass(s, MS / 10);
         }
-        opening += node_db(&s->nodes[B], 0)->state == DB_OPENING;
+        opening += node_db(&s->nodes[B], 0)->copy.state == DB_OPENING;
         pass(s, 10 * SECOND);
         assert_int_equal(s->nodes[A].files[0].now.pages, 0);
         assert_int_equal(s->nodes[B].files[0].now.pages, 0);

@@ -393,7 +393,7 @@ static void nobody_is_let_go_with_what_only_it_has(void **state)
     assert_int_equal(role_of(s, 1, A), -1); /* which has nothing of it */
     s->no_images = false;
     pass(s, LONG_US);
-    assert_int_equal(node_db(&s->nodes[B], 0)->state, DB_READY);
+    assert_int_equal(node_db(&s->nodes[B], 0)->copy.state, DB_READY);
     assert_int_equal(role_of(s, 0, A), -1);
     assert_true(check_followed(s));
     sim_free(s);

@@ -88,7 +88,7 @@ static void its_last_commit_waits_for_it(void **state)
         node_start(&s->nodes[KEEPER]);
         pass(s, 10 * SECOND);
         assert_true(node_is_ready(&s->nodes[KEEPER], 0));
-        assert_int_equal(node_db(&s->nodes[KEEPER], 0)->applied.txid,
+        assert_int_equal(node_db(&s->nodes[KEEPER], 0)->copy.at.position.txid,
                          check_txid(s, 0));
         assert_true(core_last(other) - core_first(other) <= KEEP);
         sim_free(s);

@@ -65,7 +65,7 @@ static void assert_b_has_everything(struct sim *s)
     pass(s, 10 * SECOND);
     for (unsigned i = 0; i < SIM_DBS; i++) {
         assert_true(node_is_ready(&s->nodes[B], i));
-        assert_int_equal(node_db(&s->nodes[B], i)->applied.txid,
+        assert_int_equal(node_db(&s->nodes[B], i)->copy.at.position.txid,
                          check_txid(s, i));
     }
 }

@@ -235,9 +235,9 @@ static void pass_until_ready(struct stage *t, unsigned a)
 {
     for (unsigned i = 0; i < 600; i++) {
         const struct database *db = node_db(&t->sim->nodes[a], 0);
-        if (db != NULL && db->state == DB_READY &&
+        if (db != NULL && db->copy.state == DB_READY &&
             db->m->position.txid == check_txid(t->sim, 0) &&
-            position_equal(&db->applied, &db->m->position)) {
+            position_equal(&db->copy.at.position, &db->m->position)) {
             return;
         }
         stage_pass(t, 100 * MS);

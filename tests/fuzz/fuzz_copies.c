@@ -6,7 +6,7 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     int n = copies_count(data, size);
-    struct copy c;
+    struct copy_report c;
     struct buf out;
 
     buf_init(&out, size + 1);

@@ -437,14 +437,15 @@ static void check_db(struct sim_node *n, unsigned i)
     const struct file *f = &n->files[i];
     const struct model_state *state;
 
-    if (db == NULL || db->detaching || !db->placed || !db->scanned ||
-        db->job != NULL || db->look_again || db->m == NULL ||
-        !slot_is_free(db) || f->writers > 0) {
+    if (db == NULL || copy_is_leaving(db) || !db->copy.located ||
+        !db->copy.scanned || copy_is_busy(db) || db->copy.stale ||
+        db->m == NULL || !slot_is_free(db) || f->writers > 0) {
         return; /* somebody may be writing */
     }
-    state =
-        model_state(model_find(n->sim->check, &db->m->uuid), db->applied.txid);
-    if (state == NULL || !position_equal(&state->position, &db->applied)) {
+    state = model_state(model_find(n->sim->check, &db->m->uuid),
+                        db->copy.at.position.txid);
+    if (state == NULL ||
+        !position_equal(&state->position, &db->copy.at.position)) {
         violation(n->sim,
                   "node %u db %u: its file is at a position that "
                   "never was",
@@ -454,10 +455,10 @@ static void check_db(struct sim_node *n, unsigned i)
                   "node %u db %u: its file at %" PRIu64
                   " differs from the "
                   "others",
-                  n->number + 1, i, db->applied.txid);
+                  n->number + 1, i, db->copy.at.position.txid);
     } else if (db->checksum.sum != state->sum) {
         violation(n->sim, "node %u db %u: a wrong checksum at %" PRIu64,
-                  n->number + 1, i, db->applied.txid);
+                  n->number + 1, i, db->copy.at.position.txid);
     }
 }
 

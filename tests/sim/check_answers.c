@@ -177,20 +177,20 @@ static bool poll_read(struct sim *s, struct reader *r)
     struct database *db = node_db(r->node, r->place);
 
     if (!node_listens(r->node) || r->node->life != r->life || db == NULL ||
-        db->detaching || r->content == 0 ||
+        copy_is_leaving(db) || r->content == 0 ||
         check_content(s, db) != r->content) {
         return true;
     }
     find_txid(s, db, &r->session);
     node_turn_soon(r->node);
-    if (db->applied.txid < r->session.wait_txid) {
+    if (db->copy.at.position.txid < r->session.wait_txid) {
         return s->now_us >= r->session.wait_until_us;
     }
-    if (db->applied.txid < r->committed) {
+    if (db->copy.at.position.txid < r->committed) {
         violation(s,
                   "node %u db %u: a strict read at %" PRIu64
                   " misses transaction %" PRIu64,
-                  r->node->number + 1, r->place, db->applied.txid,
+                  r->node->number + 1, r->place, db->copy.at.position.txid,
                   r->committed);
     }
     return true;

@@ -23,7 +23,7 @@ static const char *what_is_missing(struct sim_node *n, unsigned i)
     if (n->out || (n->witness && n->alive)) {
         return NULL;
     }
-    if (!n->alive || db == NULL || db->detaching) {
+    if (!n->alive || db == NULL || copy_is_leaving(db)) {
         return !n->alive    ? "the node is down"
                : db == NULL ? "it is not kept there"
                             : "it is on its way out";
@@ -34,21 +34,23 @@ static const char *what_is_missing(struct sim_node *n, unsigned i)
     if (db->m != NULL && !uuid_equal(&db->m->uuid, &m->uuid)) {
         return "another one than the cluster has";
     }
-    if (db->state != DB_READY && m->position.txid == 0 && m->now.pages == 0) {
+    if (db->copy.state != DB_READY && m->position.txid == 0 &&
+        m->now.pages == 0) {
         return NULL; /* there is no copy to be fetched, or compared with */
     }
     return db->m == NULL   ? "not known to this node"
            : db->m->frozen ? "on its way to another group"
            : strcmp(db->name, check_name(n->sim, i, 0)) != 0
                ? "called by another name"
-           : db->state != DB_READY     ? "not ready"
-           : db->proposal != NULL      ? "an undecided proposal"
-           : !slot_is_free(db)         ? "a session has the slot"
-           : !list_empty(&db->pending) ? "transactions to apply"
-           : db->look_again            ? "to be read again"
+           : db->copy.state != DB_READY     ? "not ready"
+           : db->proposal != NULL           ? "an undecided proposal"
+           : !slot_is_free(db)              ? "a session has the slot"
+           : !list_empty(&db->copy.pending) ? "transactions to apply"
+           : db->copy.stale                 ? "to be read again"
            : !position_equal(&db->m->position, &m->position)
                ? "the log is not read to its end"
-           : !position_equal(&db->applied, &m->position) ? "the file is behind"
+           : !position_equal(&db->copy.at.position, &m->position)
+               ? "the file is behind"
            : n->files[i].now.sum != model_state(m, m->position.txid)->sum
                ? "the file differs"
                : NULL;

@@ -114,7 +114,7 @@ bool applier_page(void *data, struct database *db, uint32_t number,
     const struct file_state *f = &n->files[which].now;
 
     (void)data;
-    if (db->job != NULL || number > f->pages) {
+    if (copy_is_busy(db) || number > f->pages) {
         return false;
     }
     memcpy(image, f->images[number - 1], SIM_PAGE);
@@ -160,21 +160,21 @@ static void opened(struct sim_node *n, unsigned number)
         return;
     }
     n->sim->report.rereads++;
-    if (!db->member) {
+    if (!db->copy.record.member) {
         f->n_before = 0; /* what is brought is synced first */
     }
-    db->kind = f->now.pages == 0 ? FILE_MISSING : FILE_WAL;
+    db->copy.kind = f->now.pages == 0 ? FILE_MISSING : FILE_WAL;
     db->apply = f->now.pages == 0 ? NULL : (struct apply *)(void *)f;
-    db->page_size = f->now.pages == 0 ? 0 : SIM_PAGE;
+    db->copy.page_size = f->now.pages == 0 ? 0 : SIM_PAGE;
     checksum_resize(&db->checksum, 0);
     for (uint32_t i = 0; i < f->now.pages; i++) {
         checksum_set(&db->checksum, i + 1,
                      page_hash(i + 1, f->now.images[i], SIM_PAGE));
     }
-    db->scanned = true;
-    db->look_again = false;
+    db->copy.scanned = true;
+    db->copy.stale = false;
     file_position_scanned(db);
-    if (db->state == DB_OPENING || db->state == DB_READY) {
+    if (db->copy.state == DB_OPENING || db->copy.state == DB_READY) {
         database_become(db, DB_PLACING);
     }
 }
@@ -183,7 +183,8 @@ static uint32_t pending_apply(struct database *db, struct file_state *next)
 {
     uint32_t count = 0;
 
-    for (struct list *l = db->pending.next; l != &db->pending; l = l->next) {
+    for (struct list *l = db->copy.pending.next; l != &db->copy.pending;
+         l = l->next) {
         const struct pending *p = LIST_ENTRY(l, struct pending, link);
         for (unsigned i = 0; i < p->n_entries; i++) {
             file_put_entry(next, p->entries[i].bytes, p->entries[i].len);
@@ -205,7 +206,7 @@ static void appended(struct sim_node *n, unsigned number)
     if (pending_apply(db, &next) == 0) {
         return;
     }
-    last = LIST_ENTRY(db->pending.prev, struct pending, link);
+    last = LIST_ENTRY(db->copy.pending.prev, struct pending, link);
     if (file_sum(&next) != last->checksum || next.pages != last->db_pages) {
         violation(n->sim,
                   "node %u db %u: its file does not become what transaction "
@@ -220,22 +221,22 @@ static void appended(struct sim_node *n, unsigned number)
                      page_hash(i + 1, next.images[i], SIM_PAGE));
     }
     checksum_resize(&db->checksum, next.pages);
-    while ((l = list_pop(&db->pending)) != NULL) {
+    while ((l = list_pop(&db->copy.pending)) != NULL) {
         struct pending *p = LIST_ENTRY(l, struct pending, link);
         file_position_applied(db, &p->position, p->checksum, p->db_pages);
-        db->applied_count++;
+        db->stats.applied_count++;
         pending_free(db, p);
     }
-    db->look_again = db->apply == NULL;
-    trace(n->sim, n->number + 1, "appended", number, db->applied.txid,
-          db->applied_sum);
+    db->copy.stale = db->apply == NULL;
+    trace(n->sim, n->number + 1, "appended", number, db->copy.at.position.txid,
+          db->copy.at.checksum);
 }
 
 /* ---- images -------------------------------------------------------------- */
 
 static bool new_enough(const struct database *db, uint64_t txid)
 {
-    const struct list *first = list_first(&db->pending);
+    const struct list *first = list_first(&db->copy.pending);
 
     return first == NULL
                ? txid >= db->m->position.txid
@@ -252,10 +253,10 @@ static bool can_send(struct sim_node *to, struct sim_node *from,
            to->transport != NULL &&
            transport_is_up(to->transport, from->number + 1) && db != NULL &&
            db->m != NULL && at->m != NULL &&
-           uuid_equal(&db->m->uuid, &at->m->uuid) && !db->detaching &&
-           db->state == DB_READY && db->apply != NULL && db->job == NULL &&
-           !db->look_again && slot_claim(db) &&
-           new_enough(at, db->applied.txid);
+           uuid_equal(&db->m->uuid, &at->m->uuid) && !copy_is_leaving(db) &&
+           db->copy.state == DB_READY && db->apply != NULL &&
+           !copy_is_busy(db) && !db->copy.stale && slot_claim(db) &&
+           new_enough(at, db->copy.at.position.txid);
 }
 
 /* As image_fetch.c: the content of one that has it, at its position. */
@@ -267,8 +268,8 @@ static void fetched(struct sim_node *n, unsigned number)
     const struct database *its = node_db(from, number);
 
     if (f->writers > 0 || n->sim->no_images || !can_send(n, from, number) ||
-        !member_file_expect(&n->node, db, &its->applied, its->applied_sum,
-                            its->applied_pages)) {
+        !member_file_expect(&n->node, db, &its->copy.at.position,
+                            its->copy.at.checksum, its->copy.at.pages)) {
         db->env->wake_after(db->env->data, db, 200 * MS);
         return;
     }
@@ -276,18 +277,18 @@ static void fetched(struct sim_node *n, unsigned number)
         return; /* it dies before the file is in place */
     }
     n->sim->report.images++;
-    n->sim->report.catchups += db->placed;
+    n->sim->report.catchups += db->copy.located;
     trace(n->sim, n->number + 1, "image", number, from->number + 1,
-          its->applied.txid);
+          its->copy.at.position.txid);
     file_become(f, &from->files[number].now);
     f->damaged = false;
     f->n_before = 0; /* an image is synced before it counts */
     db->repaired_us = n->sim->now_us;
-    file_position_applied(db, &its->applied, its->applied_sum,
-                          its->applied_pages);
-    pending_drop(db, db->applied.txid);
-    db->kind = FILE_WAL;
-    db->scanned = false;
+    file_position_applied(db, &its->copy.at.position, its->copy.at.checksum,
+                          its->copy.at.pages);
+    pending_drop(db, db->copy.at.position.txid);
+    db->copy.kind = FILE_WAL;
+    db->copy.scanned = false;
     db->apply = NULL;
     db->in_place = false;
     database_become(db, DB_OPENING);
@@ -332,9 +333,9 @@ void applier_open(struct node *node, struct database *db, bool convert)
 static bool must_append(const struct database *db)
 {
     const struct proposal *p = db->proposal;
-    const struct list *last = db->pending.prev;
+    const struct list *last = db->copy.pending.prev;
 
-    return !list_empty(&db->pending) && !file_position_behind(db) &&
+    return !list_empty(&db->copy.pending) && !file_position_behind(db) &&
            (p == NULL || !p->accepted ||
             LIST_ENTRY(last, struct pending, link)->position.txid !=
                 p->position.txid);
@@ -357,14 +358,14 @@ void applier_step(struct node *node, struct database *db)
     uint64_t now = db->env->now_us(db->env->data);
 
     db->node_waits = file_position_behind(db);
-    if (db->job != NULL || (!db->look_again && !must_append(db))) {
+    if (copy_is_busy(db) || (!db->copy.stale && !must_append(db))) {
         return;
     }
     if (now < db->job_not_before_us) {
         db->env->wake_after(db->env->data, db, db->job_not_before_us - now);
     } else if (!slot_claim(db)) {
         db->node_waits = true;
-    } else if (db->look_again) {
+    } else if (db->copy.stale) {
         applier_open(node, db, false);
     } else {
         append_now_or_soon(n, number);
@@ -377,7 +378,8 @@ void file_is_replaced(struct database *db)
     unsigned number;
     struct sim_node *n = owner_of(db, &number);
 
-    if (db->member && db->kind != FILE_MISSING && !db->in_place) {
+    if (db->copy.record.member && db->copy.kind != FILE_MISSING &&
+        !db->in_place) {
         check_aside(n, number);
     }
 }
@@ -388,7 +390,7 @@ void image_fetch_step(struct node *node, struct database *db)
     struct sim_node *n = owner_of(db, &number);
 
     (void)node;
-    if (db->state == DB_FETCHING && db->job == NULL) {
+    if (db->copy.state == DB_FETCHING && !copy_is_busy(db)) {
         start_job(n, number, JOB_FETCH, draw_between(n->sim, 10 * MS, SECOND));
     }
 }

@@ -190,7 +190,7 @@ static bool listens(const struct guest *g)
 {
     const struct database *db = node_db(g->node, g->db);
 
-    return node_listens(g->node) && db != NULL && !db->detaching;
+    return node_listens(g->node) && db != NULL && !copy_is_leaving(db);
 }
 
 static void park(struct guest *g)

@@ -65,7 +65,7 @@ bool node_is_ready(const struct sim_node *n, unsigned place)
 {
     const struct database *db = node_db(n, place);
 
-    return db != NULL && db->state == DB_READY;
+    return db != NULL && db->copy.state == DB_READY;
 }
 
 struct core *sim_core(struct sim_node *n, unsigned group)
@@ -122,11 +122,11 @@ void become(struct database *db,
 
 void become(struct database *db, enum db_state next)
 {
-    if (next == DB_FETCHING && db->state != next) {
+    if (next == DB_FETCHING && db->copy.state != next) {
         file_is_replaced(db);
     }
     if (sim_now->plan.mutant == MUTANT_NOT_WOKEN) {
-        db->state = next;
+        db->copy.state = next;
     } else {
         become_woken(db, next);
     }
@@ -170,7 +170,7 @@ static void drop_by_name(struct node *node, unsigned group, const void *bytes,
     }
     m = machine_find_uuid(&node->group[group].machine, &e.change.db);
     db = m == NULL ? NULL : catalog_find(node, m->name);
-    if (db != NULL && !db->detaching && m->local != db) {
+    if (db != NULL && !copy_is_leaving(db) && m->local != db) {
         if (db->m != NULL) {
             db->m->local = NULL;
         }

@@ -81,7 +81,7 @@ void applier_close(struct database *db)
     struct sim_node *n = sim_node_of(db->env->data);
 
     if (db->apply != NULL && !n->mute && apply_sync(db->apply) != 0 &&
-        db->detaching) {
+        copy_is_leaving(db)) {
         /* A power cut may take it behind what is noted, and no log follows it
          * any more. */
         n->files[place_of(db)].left_unsynced = true;

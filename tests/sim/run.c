@@ -193,7 +193,7 @@ static void make_way(struct sim *s)
         struct sim_node *n = &s->nodes[k];
         for (unsigned i = 0; n->alive && i < SIM_DBS; i++) {
             const struct database *db = node_db(n, i);
-            if (db != NULL && db->state == DB_PLACING && db->m != NULL &&
+            if (db != NULL && db->copy.state == DB_PLACING && db->m != NULL &&
                 db->m->page_size == 0 && n->files[i].now.pages > 0) {
                 node_kill(n, false);
                 file_remove(&n->files[i]);

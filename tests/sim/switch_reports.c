@@ -8,7 +8,7 @@ static int encode(struct node *n, struct durable *d, struct buf *out)
 {
     if (sim_now->plan.mutant == MUTANT_UNSYNCED_REPORT &&
         d->state == DURABLE_SYNCED && catalog_find_uuid(n, &d->db) != NULL) {
-        d->synced = catalog_find_uuid(n, &d->db)->applied.txid;
+        d->synced = catalog_find_uuid(n, &d->db)->copy.at.position.txid;
     }
     return durable_encode(d, out);
 }

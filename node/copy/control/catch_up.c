@@ -36,14 +36,15 @@ static bool due(struct database *db)
     uint64_t t = db->env->now_us(db->env->data);
     uint64_t leader = db->env->leader(db->env->data, db->group);
 
-    if (db->entry_sent_us != 0 && leader == db->entry_leader &&
-        t - db->entry_sent_us < AGAIN_US) {
+    if (db->catalog.entry_sent_us != 0 && leader == db->catalog.entry_leader &&
+        t - db->catalog.entry_sent_us < AGAIN_US) {
         db->env->wake_after(db->env->data, db,
-                            AGAIN_US - (t - db->entry_sent_us));
+                            AGAIN_US - (t - db->catalog.entry_sent_us));
         return false;
     }
-    db->entry_sent_us = t;
-    db->entry_leader = leader; /* one that leads no more may have dropped it */
+    db->catalog.entry_sent_us = t;
+    db->catalog.entry_leader =
+        leader; /* one that leads no more may have dropped it */
     db->env->wake_after(db->env->data, db, AGAIN_US);
     return true;
 }
@@ -52,7 +53,7 @@ static bool due(struct database *db)
 static void proposed(struct database *db, int rv)
 {
     if (rv != 0) {
-        db->entry_sent_us = 0;
+        db->catalog.entry_sent_us = 0;
         db->env->wake_after(db->env->data, db, AGAIN_US / 10);
     }
 }
@@ -60,7 +61,7 @@ static void proposed(struct database *db, int rv)
 static void enroll_at_home(struct node *n, struct database *db)
 {
     struct entry_change e = {.action = CHANGE_ENROLL,
-                             .page_size = db->page_size,
+                             .page_size = db->copy.page_size,
                              .pages = db->checksum.pages,
                              .checksum = db->checksum.sum};
 
@@ -122,10 +123,10 @@ static void become_ready(struct node *n, struct database *db)
 {
     database_become(db, DB_READY);
     db->why[0] = '\0';
-    db->entry_sent_us = 0;
+    db->catalog.entry_sent_us = 0;
     if (db->repaired_us != 0) {
         member_file_note(n, db); /* the image may be ahead of our log */
-    } else if (!db->member) {
+    } else if (!db->copy.record.member) {
         member_file_write(n, db);
     }
     if (db->attached && !db->since_start) {
@@ -135,14 +136,14 @@ static void become_ready(struct node *n, struct database *db)
     image_forget(db->path);
     managed_mark(db->path);
     log_info("ready", "db=%s shard=%u txid=%" PRIu64 " pages=%u to_apply=%s",
-             db->name, db->group, db->applied.txid, db->checksum.pages,
-             list_empty(&db->pending) ? "none" : "some");
+             db->name, db->group, db->copy.at.position.txid, db->checksum.pages,
+             list_empty(&db->copy.pending) ? "none" : "some");
 }
 
 /* An image replaces or makes the file: it must not be open here. */
 static void start_fetch(struct node *n, struct database *db, bool compare)
 {
-    if (db->kind == FILE_MISSING && db->member) {
+    if (db->copy.kind == FILE_MISSING && db->copy.record.member) {
         log_warn("missing",
                  "db=%s path=%s: a managed file that is gone; the "
                  "cluster's copy is fetched",
@@ -207,10 +208,10 @@ static void say_stranger(struct database *db)
 {
     uint64_t t = db->env->now_us(db->env->data);
 
-    if (db->entry_sent_us == 0) {
-        db->entry_sent_us = t;
+    if (db->catalog.entry_sent_us == 0) {
+        db->catalog.entry_sent_us = t;
     }
-    if (t - db->entry_sent_us >= REPAIR_AGAIN_US) {
+    if (t - db->catalog.entry_sent_us >= REPAIR_AGAIN_US) {
         cannot_enroll(db,
                       "the cluster does not know this database, and this node "
                       "is a replica, which only follows: bring it on a voter");
@@ -223,7 +224,7 @@ static void say_stranger(struct database *db)
 static bool may_bring(const struct database *db)
 {
     return !db->env->replica &&
-           (uint64_t)db->checksum.pages * db->page_size <= TXN_BYTES_MAX;
+           (uint64_t)db->checksum.pages * db->copy.page_size <= TXN_BYTES_MAX;
 }
 
 /* There is nothing to compare with, and nobody to say what is meant. */
@@ -245,7 +246,7 @@ static void bring(struct node *n, struct database *db)
 {
     if (!may_bring(db)) {
         say_other_is_empty(db);
-    } else if (db->kind == FILE_ROLLBACK) {
+    } else if (db->copy.kind == FILE_ROLLBACK) {
         applier_open(n, db, true);
     } else if (due(db)) {
         bring_file(n, db);
@@ -260,7 +261,8 @@ static void catch_up(struct node *n, struct database *db)
              "db=%s path=%s txid=%" PRIu64 " cluster_txid=%" PRIu64
              " why=\"the log no longer has what is missing here; it is fetched "
              "from another node\"",
-             db->name, db->path, db->applied.txid, db->m->position.txid);
+             db->name, db->path, db->copy.at.position.txid,
+             db->m->position.txid);
     db->in_place = true;
     start_fetch(n, db, false);
 }
@@ -291,7 +293,7 @@ static void step_ready(struct database *db)
 {
     if (!file_position_behind(db)) {
         say_holds(db);
-    } else if (db->job == NULL && slot_claim(db)) {
+    } else if (!copy_is_busy(db) && slot_claim(db)) {
         database_become(db, DB_PLACING);
     } else {
         db->node_waits = true; /* nobody else is granted the slot */
@@ -303,23 +305,23 @@ void catch_up_step(struct node *n, struct database *db)
     if (order_step(n, db)) {
         return;
     }
-    if (db->state == DB_READY) {
+    if (db->copy.state == DB_READY) {
         step_ready(db);
-        if (db->state == DB_READY) {
+        if (db->copy.state == DB_READY) {
             return;
         }
     }
-    if (db->state == DB_FETCHING || db->state == DB_OPENING ||
-        db->state == DB_REFUSED) {
+    if (db->copy.state == DB_FETCHING || db->copy.state == DB_OPENING ||
+        db->copy.state == DB_REFUSED) {
         return;
     }
     if (db_group_waits(n, db)) {
         return; /* it is no stranger */
     }
-    if (db->m != NULL && !db->member) {
-        db->member = member_file_is_member(n, db);
+    if (db->m != NULL && !db->copy.record.member) {
+        db->copy.record.member = member_file_is_member(n, db);
     }
-    if (db->caught_up && db->scanned && db->m != NULL) {
+    if (db->caught_up && db->copy.scanned && db->m != NULL) {
         file_position_noted(db);
         db_group_place(n, db);
     }

@@ -41,7 +41,7 @@ static uint64_t now(const struct database *db)
 static void look_at_refused(struct database *db)
 {
     if (job_file_changed(db) || db->files.size <= 0) {
-        db->scanned = false;
+        db->copy.scanned = false;
         db->why[0] = '\0';
         database_become(db, DB_OPENING);
     }
@@ -50,16 +50,17 @@ static void look_at_refused(struct database *db)
 /* Has nobody brought content for the name, here or anywhere? */
 static bool lacks_content(const struct database *db)
 {
-    return db->scanned && !db->look_again &&
-           (db->kind == FILE_MISSING || db->kind == FILE_EMPTY) &&
-           (db->m == NULL ? db->state == DB_PLACING
-                          : db->state == DB_READY && db->m->page_size == 0);
+    return db->copy.scanned && !db->copy.stale &&
+           (db->copy.kind == FILE_MISSING || db->copy.kind == FILE_EMPTY) &&
+           (db->m == NULL
+                ? db->copy.state == DB_PLACING
+                : db->copy.state == DB_READY && db->m->page_size == 0);
 }
 
 /* A program may bring it without the library; with it, it has the slot. */
 static void look_for_content(struct node *n, struct database *db)
 {
-    if (db->state == DB_RESTORING) {
+    if (db->copy.state == DB_RESTORING) {
         return; /* restore.c owns files.since_us in this state. */
     }
     if (!lacks_content(db)) {
@@ -71,7 +72,7 @@ static void look_for_content(struct node *n, struct database *db)
         if (!job_file_changed(db) && file_is_whole(db->path) &&
             (db->m == NULL || slot_claim(db))) {
             db->files.came = true;
-            db->scanned = false;
+            db->copy.scanned = false;
             database_become(db, DB_OPENING);
         }
     } else if (db->files.since_us == 0) {
@@ -151,12 +152,12 @@ static void look_at(struct node *n, struct database *db)
 {
     listen_for_names(n, db);
     other_names_look(n, db);
-    if (db->detaching || db->job != NULL) {
+    if (copy_is_leaving(db) || copy_is_busy(db)) {
         return;
     }
     look_at_socket(n, db);
     server_share(db);
-    if (db->state == DB_REFUSED) {
+    if (db->copy.state == DB_REFUSED) {
         look_at_refused(db);
         return;
     }
@@ -165,7 +166,7 @@ static void look_at(struct node *n, struct database *db)
         return;
     }
     changed_look(db);
-    if (db->state == DB_READY && !db->look_again && job_file_changed(db)) {
+    if (db->copy.state == DB_READY && !db->copy.stale && job_file_changed(db)) {
         db->files.suspect = true;
         changed_begin(db, "somebody else has written to the file");
     }

@@ -59,7 +59,7 @@ static bool is_outdated(const struct database *db)
 /* Read it as at a start. */
 static void open_again(struct database *db)
 {
-    db->scanned = db->look_again = db->waiting_said = false;
+    db->copy.scanned = db->copy.stale = db->waiting_said = false;
     db->why[0] = '\0';
     health_fault(db, NULL);
     database_become(db, DB_OPENING);
@@ -102,7 +102,7 @@ static void run_restore(struct job *job)
     struct restore_job *r = LIST_ENTRY(job, struct restore_job, job);
     struct database *db = job->db;
 
-    job->rv = rescue_restore(db->apply, db->applied_sum, r->aside);
+    job->rv = rescue_restore(db->apply, db->copy.at.checksum, r->aside);
     if (job->rv == 0) {
         apply_close(db->apply, false);
         db->apply = NULL;
@@ -138,7 +138,7 @@ static void restore_done(struct job *job)
     } else {
         remove_unused_copy(db);
         log_info("restored", "db=%s path=%s txid=%" PRIu64, db->name, db->path,
-                 db->applied.txid);
+                 db->copy.at.position.txid);
         server_drop_sessions(db); /* they have the files of before */
         open_again(db);
     }
@@ -155,7 +155,7 @@ void restore_at_stop(struct database *db)
         (what != PATHS_BESIDE && is_of_folder(db))) {
         return;
     }
-    rv = rescue_restore(db->apply, db->applied_sum, aside);
+    rv = rescue_restore(db->apply, db->copy.at.checksum, aside);
     if (rv != 0) {
         log_error("restore_failed", "db=%s path=%s why=\"%s\"", db->name,
                   db->path, err_str(rv));
@@ -163,7 +163,7 @@ void restore_at_stop(struct database *db)
     }
     say_aside(db, aside);
     log_info("restored", "db=%s path=%s txid=%" PRIu64, db->name, db->path,
-             db->applied.txid);
+             db->copy.at.position.txid);
     apply_close(db->apply, false);
     db->apply = NULL;
 }
@@ -193,7 +193,7 @@ static void run_compare(struct job *job)
     struct checksum sum;
 
     checksum_init(&sum);
-    job->rv = db->checksum.sum == db->applied_sum
+    job->rv = db->checksum.sum == db->copy.at.checksum
                   ? checksum_scan(&sum, db->apply)
                   : ERR_BUSY;
     if (job->rv == 0) {
@@ -431,15 +431,15 @@ bool restore_step(struct node *n, struct database *db)
 {
     enum paths_are what;
 
-    if (db->state == DB_PLACING && db->apply == NULL && db->scanned) {
+    if (db->copy.state == DB_PLACING && db->apply == NULL && db->copy.scanned) {
         changed_look(db);
     }
-    if (db->state != DB_RESTORING) {
+    if (db->copy.state != DB_RESTORING) {
         return false;
     }
     backup_drop(n, db);
     image_send_drop(n, db, 0);
-    if (db->job != NULL) {
+    if (copy_is_busy(db)) {
         return true;
     }
     what = changed_paths(db);

@@ -20,7 +20,7 @@ struct step {
 };
 
 /* A node's copy, and what the log says of it. */
-struct copy {
+struct replica {
     char folder[PATH_MAX], path[PATH_MAX];
     struct apply *apply;
     uint32_t page_size;
@@ -34,12 +34,12 @@ struct copy {
 
 /* ---- the log ------------------------------------------------------------- */
 
-static uint8_t *model_page(const struct copy *c, uint32_t number)
+static uint8_t *model_page(const struct replica *c, uint32_t number)
 {
     return c->model + (size_t)(number - 1) * c->page_size;
 }
 
-static void model_resize(struct copy *c, uint32_t pages)
+static void model_resize(struct replica *c, uint32_t pages)
 {
     size_t old = (size_t)c->log.pages * c->page_size;
     size_t new = (size_t)pages * c->page_size;
@@ -54,7 +54,7 @@ static void model_resize(struct copy *c, uint32_t pages)
 
 static bool model_before(void *data, uint32_t number, uint8_t *image)
 {
-    const struct copy *c = data;
+    const struct replica *c = data;
     const struct step *s = c->steps;
 
     while (s->number != number) {
@@ -67,7 +67,7 @@ static bool model_before(void *data, uint32_t number, uint8_t *image)
 }
 
 /* Noise that is never the same; a change is of a few bytes of it. */
-static void make_image(struct copy *c, const struct step *s, uint8_t *image)
+static void make_image(struct replica *c, const struct step *s, uint8_t *image)
 {
     uint32_t from = s->number == 1 ? 100 : 0, to = c->page_size;
 
@@ -84,7 +84,7 @@ static void make_image(struct copy *c, const struct step *s, uint8_t *image)
 }
 
 /* An entry with these pages, whose encodings are as wanted. */
-static void encode_steps(struct copy *c, struct entry_txn *e,
+static void encode_steps(struct replica *c, struct entry_txn *e,
                          enum entry_kind kind, const struct step *steps,
                          uint32_t count, struct pending *p)
 {
@@ -124,7 +124,7 @@ static void encode_steps(struct copy *c, struct entry_txn *e,
 
 /* A transaction after which there are `db_pages`; what `parts` holds comes as a
  * part before it. */
-static struct pending *commit_parts(struct copy *c, uint32_t db_pages,
+static struct pending *commit_parts(struct replica *c, uint32_t db_pages,
                                     const struct step *parts,
                                     const struct step *steps)
 {
@@ -161,7 +161,7 @@ static struct pending *commit_parts(struct copy *c, uint32_t db_pages,
 #define COMMIT(c, db_pages, ...) \
     commit_parts(c, db_pages, NULL, STEPS(__VA_ARGS__))
 
-static void forget_pending(struct copy *c)
+static void forget_pending(struct replica *c)
 {
     struct list *l;
 
@@ -176,7 +176,7 @@ static void forget_pending(struct copy *c)
 
 /* ---- the copy ------------------------------------------------------------ */
 
-static uint32_t frames_of(const struct copy *c)
+static uint32_t frames_of(const struct replica *c)
 {
     uint32_t frames, backfilled;
 
@@ -184,7 +184,7 @@ static uint32_t frames_of(const struct copy *c)
     return frames;
 }
 
-static void copy_start(struct copy *c, uint32_t page_size)
+static void copy_start(struct replica *c, uint32_t page_size)
 {
     static const struct step grow[] = {{4, WHOLE}, {5, WHOLE}, {6, WHOLE},
                                        {7, WHOLE}, {8, WHOLE}, {0, WHOLE}};
@@ -210,7 +210,7 @@ static void copy_start(struct copy *c, uint32_t page_size)
     assert_int_equal(frames_of(c), 0);
 }
 
-static void copy_end(struct copy *c)
+static void copy_end(struct replica *c)
 {
     forget_pending(c);
     assert_int_equal(apply_close(c->apply, false), 0);
@@ -222,7 +222,7 @@ static void copy_end(struct copy *c)
 
 static int setup(void **state)
 {
-    struct copy *c = malloc(sizeof *c);
+    struct replica *c = malloc(sizeof *c);
 
     assert_non_null(c);
     copy_start(c, 1024);
@@ -238,7 +238,7 @@ static int teardown(void **state)
 }
 
 /* File, WAL and checksum are what the log says. */
-static void assert_as_logged(struct copy *c)
+static void assert_as_logged(struct replica *c)
 {
     uint8_t *image = malloc(c->page_size);
     struct page_reader *r;
@@ -259,7 +259,7 @@ static void assert_as_logged(struct copy *c)
 }
 
 /* All that is pending, which writes so many frames. */
-static void apply_all(struct copy *c, uint32_t frames)
+static void apply_all(struct replica *c, uint32_t frames)
 {
     uint32_t before, backfilled, damaged = 99;
 
@@ -304,7 +304,7 @@ static void a_page_is_written_once_with_all_that_was_done_to_it(void **state)
 
     (void)state;
     for (size_t i = 0; i < sizeof sizes / sizeof *sizes; i++) {
-        struct copy c;
+        struct replica c;
         copy_start(&c, sizes[i]);
         COMMIT(&c, 8, {2, WHOLE}, {3, CHANGE}, {7, CHANGE});
         COMMIT(&c, 8, {2, CHANGE}, {3, CHANGE}, {6, WHOLE});
@@ -319,7 +319,7 @@ static void a_page_is_written_once_with_all_that_was_done_to_it(void **state)
 
 static void pages_may_come_in_any_order(void **state)
 {
-    struct copy *c = *state;
+    struct replica *c = *state;
 
     COMMIT(c, 8, {7, CHANGE}, {5, WHOLE}, {2, CHANGE}, {6, WHOLE});
     apply_all(c, 4);
@@ -332,7 +332,7 @@ static void pages_may_come_in_any_order(void **state)
 /* More than the list of versions has room for at first. */
 static void many_transactions_are_one(void **state)
 {
-    struct copy *c = *state;
+    struct replica *c = *state;
 
     for (int i = 0; i < 300; i++) {
         uint32_t one = (uint32_t)i % 7, other = (uint32_t)(i + 3) % 7;
@@ -346,7 +346,7 @@ static void many_transactions_are_one(void **state)
 
 static void changes_are_upon_what_the_wal_or_the_file_has(void **state)
 {
-    struct copy *c = *state;
+    struct replica *c = *state;
 
     for (int round = 0; round < 3; round++) {
         COMMIT(c, 8, {2, CHANGE}, {3, CHANGE}); /* in the file */
@@ -365,7 +365,7 @@ static void changes_are_upon_what_the_wal_or_the_file_has(void **state)
 
 static void a_shrink_and_a_regrowth_in_one_batch(void **state)
 {
-    struct copy *c = *state;
+    struct replica *c = *state;
 
     COMMIT(c, 8, {5, CHANGE}, {6, CHANGE}, {8, CHANGE});
     COMMIT(c, 3, {2, CHANGE});
@@ -376,7 +376,7 @@ static void a_shrink_and_a_regrowth_in_one_batch(void **state)
 
 static void what_is_beyond_the_end_is_not_looked_at(void **state)
 {
-    struct copy *c = *state;
+    struct replica *c = *state;
 
     COMMIT(c, 10, {9, WHOLE}, {10, WHOLE}, {2, WHOLE});
     COMMIT(c, 10, {8, CHANGE}, {10, CHANGE});
@@ -388,7 +388,7 @@ static void what_is_beyond_the_end_is_not_looked_at(void **state)
 /* ---- damage -------------------------------------------------------------- */
 
 /* What is pending cannot be applied, and nothing has changed. */
-static void assert_refused(struct copy *c, int want, uint32_t want_damaged)
+static void assert_refused(struct replica *c, int want, uint32_t want_damaged)
 {
     uint64_t sum = c->sum.sum, hashes[PAGES];
     uint32_t frames = frames_of(c), damaged = 99;
@@ -416,7 +416,7 @@ static void assert_refused(struct copy *c, int want, uint32_t want_damaged)
 
 static void no_change_is_laid_upon_a_damaged_page(void **state)
 {
-    struct copy *c = *state;
+    struct replica *c = *state;
 
     COMMIT(c, 8, {2, WHOLE}, {3, CHANGE}, {5, CHANGE});
     flip(c->path, "", 4 * 1024 + 700); /* page 5 */
@@ -427,7 +427,7 @@ static void no_change_is_laid_upon_a_damaged_page(void **state)
 
 static void nor_upon_a_damaged_frame(void **state)
 {
-    struct copy *c = *state;
+    struct replica *c = *state;
     size_t image = wal_frame_offset(1024, 2) + WAL_FRAME_HEADER_BYTES;
 
     COMMIT(c, 8, {2, CHANGE}, {3, CHANGE});
@@ -441,7 +441,7 @@ static void nor_upon_a_damaged_frame(void **state)
 
 static void a_whole_page_heals_a_damaged_one(void **state)
 {
-    struct copy *c = *state;
+    struct replica *c = *state;
 
     flip(c->path, "", 4 * 1024 + 700);
     COMMIT(c, 8, {5, CHANGE}); /* is never made */
@@ -452,7 +452,7 @@ static void a_whole_page_heals_a_damaged_one(void **state)
 
 static void a_wrong_checksum_is_no_damaged_page(void **state)
 {
-    struct copy *c = *state;
+    struct replica *c = *state;
     struct pending *p = COMMIT(c, 8, {2, CHANGE}, {3, WHOLE});
 
     p->checksum ^= 1;
@@ -463,7 +463,7 @@ static void a_wrong_checksum_is_no_damaged_page(void **state)
 
 static void a_change_of_a_page_that_is_not_there_is_corrupt(void **state)
 {
-    struct copy *c = *state;
+    struct replica *c = *state;
 
     COMMIT(c, 9, {2, CHANGE}, {9, CHANGE});
     assert_refused(c, ERR_CORRUPT, 0);
@@ -472,7 +472,7 @@ static void a_change_of_a_page_that_is_not_there_is_corrupt(void **state)
 /* Shorter images than the others would be read beyond their end. */
 static void all_parts_have_the_page_size_of_the_database(void **state)
 {
-    struct copy *c = *state;
+    struct replica *c = *state;
     struct entry_txn part = {.db = {{1}},
                              .token = {1, 2, 3, 4},
                              .pages = {.page_size = 512, .count = 1}};
@@ -498,7 +498,7 @@ static void all_parts_have_the_page_size_of_the_database(void **state)
 
 static void a_new_file_has_whole_pages_and_changes_of_these(void **state)
 {
-    struct copy *c = *state;
+    struct replica *c = *state;
     char path[PATH_MAX];
     uint8_t *bytes;
     size_t len;
@@ -516,7 +516,7 @@ static void a_new_file_has_whole_pages_and_changes_of_these(void **state)
 
 static void a_change_of_nothing_makes_no_file(void **state)
 {
-    struct copy *c = *state;
+    struct replica *c = *state;
     char path[PATH_MAX];
 
     join(path, c->folder, "new.db");
@@ -528,7 +528,7 @@ static void a_change_of_nothing_makes_no_file(void **state)
 /* Made by a program that knows nothing of the node. */
 static void a_database_that_came_meanwhile_stays(void **state)
 {
-    struct copy *c = *state;
+    struct replica *c = *state;
     char path[PATH_MAX];
 
     join(path, c->folder, "new.db");

@@ -35,7 +35,7 @@ void member_file_note(struct node *n, struct database *db)
 {
     (void)n;
     it->notes++;
-    it->noted = db->applied;
+    it->noted = db->copy.at.position;
     db->note_failed = it->note_fails;
 }
 
@@ -154,7 +154,7 @@ static int setup(void **state)
     it->p->m.position.txid = 50;
     place_scan(it->p, 150);
     file_position_applied(&it->p->db, &it->p->m.position, 150, PLACE_PAGES);
-    it->p->db.state = DB_READY;
+    it->p->db.copy.state = DB_READY;
     it->p->db.apply = (struct apply *)(void *)it; /* there is a file */
     *state = it->p;
     return 0;
@@ -194,7 +194,7 @@ static struct pending *wait_for(struct database *db, uint64_t txid)
 
     assert_non_null(pending);
     pending->position.txid = txid;
-    list_push(&db->pending, &pending->link);
+    list_push(&db->copy.pending, &pending->link);
     return pending;
 }
 
@@ -209,7 +209,7 @@ static void a_file_is_synced_before_the_log_forgets(void **state)
     assert_int_equal(it->settled, 0);
     finish_sync();
     assert_int_equal(it->settled, 1);
-    assert_int_equal(p->db.durable.txid, 50);
+    assert_int_equal(p->db.copy.durable.txid, 50);
     assert_int_equal(it->notes, 0);
 }
 
@@ -233,7 +233,8 @@ static void what_is_pending_is_appended_before(void **state)
 
     wait_for(&p->db, 51);
     p->m.position = after;
-    p->db.durable = p->db.applied; /* all that is there is durable */
+    p->db.copy.durable =
+        p->db.copy.at.position; /* all that is there is durable */
     forgetting_begin(&it->node, 0, false);
     step();
     assert_int_equal(it->settled, 0);
@@ -254,8 +255,8 @@ static void a_file_that_is_still_being_placed_holds_the_log(void **state)
     forgetting_begin(&it->node, 0, false);
     wait_for(&p->db, 51);
     p->m.position.txid = 51;
-    p->db.state = DB_PLACING;
-    p->db.durable = p->db.applied;
+    p->db.copy.state = DB_PLACING;
+    p->db.copy.durable = p->db.copy.at.position;
     step();
     assert_int_equal(it->settled, 0);
 }
@@ -265,7 +266,7 @@ static void a_file_that_a_session_made_is_opened_and_synced_first(void **state)
     struct place *p = *state;
 
     p->db.apply = NULL;
-    p->db.look_again = true;
+    p->db.copy.stale = true;
     forgetting_begin(&it->node, 0, false);
     step();
     step();
@@ -281,7 +282,7 @@ static void a_file_that_is_being_fetched_holds_the_log(void **state)
     struct place *p = *state;
 
     forgetting_begin(&it->node, 0, false);
-    p->db.state = DB_FETCHING;
+    p->db.copy.state = DB_FETCHING;
     step();
     assert_int_equal(it->settled, 0);
 }
@@ -294,11 +295,11 @@ static void no_snapshot_is_taken_without_the_files(void **state)
     p->m.position.txid = 60; /* an install went past the file */
     assert_false(forgetting_may_take(&it->node, 0));
     p->m.position.txid = 50;
-    p->db.state = DB_FETCHING;
+    p->db.copy.state = DB_FETCHING;
     assert_false(forgetting_may_take(&it->node, 0));
-    p->db.state = DB_PLACING;
+    p->db.copy.state = DB_PLACING;
     assert_false(forgetting_may_take(&it->node, 0));
-    p->db.state = DB_READY;
+    p->db.copy.state = DB_READY;
     it->group.caught_up = false;
     assert_false(forgetting_may_take(&it->node, 0));
 }
@@ -327,8 +328,8 @@ static void of_an_empty_database_there_is_nothing_to_lose(void **state)
     struct place *p = *state;
 
     p->m.position.txid = p->m.pages = 0;
-    p->db.state = DB_FETCHING;
-    p->db.placed = false;
+    p->db.copy.state = DB_FETCHING;
+    p->db.copy.located = false;
     assert_true(forgetting_may_take(&it->node, 0));
     forgetting_begin(&it->node, 0, false);
     step();
@@ -403,7 +404,7 @@ static void a_received_one_does_not_wait_for_a_file_that_is_fetched(
 {
     struct place *p = *state;
 
-    p->db.state = DB_FETCHING;
+    p->db.copy.state = DB_FETCHING;
     forgetting_begin(&it->node, 0, true);
     step();
     assert_int_equal(it->settled, 1);

@@ -59,9 +59,9 @@ static void a_death_does_not_cancel_the_look_at_a_new_file(void **state)
     guest_lock(w, next);
     guest_part(w, maker, 2); /* of its next transaction */
     assert_int_equal(maker->session.turn, TURN_PROPOSING);
-    assert_true(w->db.look_again);
+    assert_true(w->db.copy.stale);
     guest_close(w, maker);
-    assert_true(w->db.look_again);
+    assert_true(w->db.copy.stale);
     w->job_waits = true;
     world_turn(w);
     assert_int_equal(w->job, JOB_SCAN);
@@ -193,11 +193,11 @@ static void nothing_is_granted_before_the_look(void **state)
     guest_unlock(w, owner, UNLOCK_NOTHING);
     guest_told(g, SESSION_OFFER);
     w->lazy = true;
-    w->db.look_again = true; /* as applier.c does after batch_create */
+    w->db.copy.stale = true; /* as applier.c does after batch_create */
     guest_lock(w, g);
     guest_not_told(g);
     world_turn(w);
-    assert_false(w->db.look_again);
+    assert_false(w->db.copy.stale);
     guest_told(g, SESSION_GRANT);
 }
 

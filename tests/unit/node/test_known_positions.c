@@ -92,9 +92,9 @@ static struct position accepted(struct own_log *o, uint64_t sum)
 
 static void assert_at(const struct own_log *o, const struct position *p)
 {
-    assert_true(o->p->db.placed);
-    assert_int_equal(o->p->db.applied.txid, p->txid);
-    assert_true(position_equal(&o->p->db.applied, p));
+    assert_true(o->p->db.copy.located);
+    assert_int_equal(o->p->db.copy.at.position.txid, p->txid);
+    assert_true(position_equal(&o->p->db.copy.at.position, p));
 }
 
 static void place_from_start(struct own_log *o, uint64_t sum)
@@ -102,7 +102,7 @@ static void place_from_start(struct own_log *o, uint64_t sum)
     const struct position start = {0};
 
     place_scan(o->p, sum);
-    o->p->db.placed = false;
+    o->p->db.copy.located = false;
     known_positions_place(&o->group, &o->p->db, &start);
 }
 
@@ -119,7 +119,7 @@ static void a_state_of_the_own_log_is_found(void **state)
     assert_at(o, &p);
     o->p->db.caught_up = true; /* The committed log ends before that state. */
     place_from_start(o, 102);
-    assert_false(o->p->db.placed);
+    assert_false(o->p->db.copy.located);
 }
 
 /* A fence upon 102 was in the log behind the transaction that came first: it
@@ -162,7 +162,7 @@ static void a_state_that_was_never_accepted_is_not_found(void **state)
     accepted(o, 102);
     proposed(o, &p, 99, 777);
     place_from_start(o, 777);
-    assert_false(o->p->db.placed);
+    assert_false(o->p->db.copy.located);
 }
 
 /* A snapshot brings a database that this node knew from its log only. */
@@ -174,7 +174,7 @@ static void from_the_enrolment_on_all_is_known(void **state)
     enrolled(o, 100);
     p = accepted(o, 101);
     place_scan(o->p, 101);
-    o->p->db.placed = false;
+    o->p->db.copy.located = false;
     known_positions_place(&o->group, &o->p->db, NULL);
     assert_at(o, &p);
 }
@@ -213,7 +213,7 @@ static void what_comes_back_from_another_group_is_known_again(void **state)
     p = accepted(o, 181);
     accepted(o, 182);
     place_scan(o->p, 181);
-    o->p->db.placed = false;
+    o->p->db.copy.located = false;
     known_positions_place(&o->group, &o->p->db, NULL);
     assert_at(o, &p);
 }
@@ -224,9 +224,9 @@ static void without_a_beginning_nothing_is_known(void **state)
 
     accepted(o, 101);
     place_scan(o->p, 101);
-    o->p->db.placed = false;
+    o->p->db.copy.located = false;
     known_positions_place(&o->group, &o->p->db, NULL);
-    assert_false(o->p->db.placed);
+    assert_false(o->p->db.copy.located);
 }
 
 #define T(test) cmocka_unit_test_setup_teardown(test, setup, teardown)

@@ -90,7 +90,7 @@ static bool scan(struct restart *r)
     if (checksum_scan(&db->checksum, r->apply) != 0) {
         return false;
     }
-    db->scanned = true;
+    db->copy.scanned = true;
     file_position_scanned(db);
     return true;
 }
@@ -116,7 +116,7 @@ static bool find_place(struct restart *r)
     if (log_first && !scan(r)) {
         return false;
     }
-    return p->db.placed;
+    return p->db.copy.located;
 }
 
 /* Does the copy hold just what the log says of this position? */
@@ -149,13 +149,13 @@ static bool redo(struct restart *r)
     struct database *db = &r->place->db;
     int rv = 0;
 
-    while (rv == 0 && !list_empty(&db->pending)) {
+    while (rv == 0 && !list_empty(&db->copy.pending)) {
         struct list batch;
         uint64_t last = 0;
         uint32_t damaged;
         list_init(&batch);
         for (uint32_t n = 1 + disk_dice(8); n > 0; n--) {
-            struct list *l = list_pop(&db->pending);
+            struct list *l = list_pop(&db->copy.pending);
             if (l != NULL) {
                 last = LIST_ENTRY(l, struct pending, link)->position.txid;
                 list_push(&batch, l);
@@ -190,7 +190,7 @@ static void judge(struct restart *r)
         t->corrupt++;
         return;
     }
-    at = r->place->db.applied.txid;
+    at = r->place->db.copy.at.position.txid;
     disk_note(NOTE_DONE, at);
     t->lost += at < r->safe;
     /* Two positions may have the same pages: the later one is no lie then. */
@@ -354,7 +354,7 @@ static uint64_t place_after(const struct power_world *w, const struct cut *cut,
     disk_cut(&w->disk, cut, r->path);
     assert_true(open_copy(r));
     assert_true(find_place(r));
-    return r->place->db.applied.txid;
+    return r->place->db.copy.at.position.txid;
 }
 
 static void leave(struct restart *r, void **state)

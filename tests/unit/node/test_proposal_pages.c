@@ -250,13 +250,13 @@ static void a_file_that_is_not_at_the_base_is_no_ground(void **state)
     struct guest *g = guest_owner(w);
     uint8_t image[WORLD_PAGE];
 
-    assert_true(position_equal(&g->session.base, &w->db.applied));
+    assert_true(position_equal(&g->session.base, &w->db.copy.at.position));
     changed(w, 2, image);
-    w->db.applied.hash ^= 1;
+    w->db.copy.at.position.hash ^= 1;
     send_changed(w, g, 2, true);
     assert_int_equal(ground->asked, 0);
     assert_went_whole(w, image);
-    w->db.applied.hash ^= 1;
+    w->db.copy.at.position.hash ^= 1;
 }
 
 /* A job may write the WAL back, and start it over; and somebody else's writes
@@ -283,9 +283,9 @@ static void a_file_is_not_looked_into_beside_a_job(void **state)
     assert_false(applier_page(NULL, &db, 2, image));
     db.job = NULL;
     db.job_beside = false;
-    db.look_again = true;
+    db.copy.stale = true;
     assert_false(applier_page(NULL, &db, 2, image));
-    db.look_again = false;
+    db.copy.stale = false;
     assert_true(applier_page(NULL, &db, 2, image));
     assert_int_equal(apply_close(db.apply, false), 0);
     free(bytes);

@@ -214,11 +214,11 @@ static inline void world_scanned(struct world *w)
 
     sum_copy(&db->checksum, &w->file);
     w->known_sum = w->file.sum;
-    db->scanned = true;
-    db->look_again = false;
+    db->copy.scanned = true;
+    db->copy.stale = false;
     file_position_scanned(db);
-    assert_true(db->placed); /* nobody else writes the file here */
-    db->state = DB_PLACING;
+    assert_true(db->copy.located); /* nobody else writes the file here */
+    db->copy.state = DB_PLACING;
 }
 
 /* Back to the queue: somebody has written, so the file must be read again. */
@@ -227,10 +227,10 @@ static inline void world_not_appended(struct world *w)
     while (!list_empty(&w->batch)) {
         struct list *l = w->batch.prev;
         list_remove(l);
-        list_push_front(&w->db.pending, l);
+        list_push_front(&w->db.copy.pending, l);
     }
     w->n_foreign++;
-    w->db.look_again = true;
+    w->db.copy.stale = true;
 }
 
 static inline void world_appended(struct world *w)
@@ -285,7 +285,7 @@ static inline void world_job_start(struct world *w, enum world_job job)
     w->db.job = w;
     w->db.job_beside = job == JOB_BACKFILL;
     w->job = job;
-    while (job == JOB_APPEND && (l = list_pop(&w->db.pending)) != NULL) {
+    while (job == JOB_APPEND && (l = list_pop(&w->db.copy.pending)) != NULL) {
         list_push(&w->batch, l);
     }
     if (!w->job_waits) {
@@ -297,9 +297,9 @@ static inline void world_job_start(struct world *w, enum world_job job)
 static inline bool world_must_append(const struct database *db)
 {
     const struct pending *last =
-        LIST_ENTRY(db->pending.prev, struct pending, link);
+        LIST_ENTRY(db->copy.pending.prev, struct pending, link);
 
-    return !list_empty(&db->pending) &&
+    return !list_empty(&db->copy.pending) &&
            (db->proposal == NULL || !db->proposal->accepted ||
             last->position.txid != db->proposal->position.txid);
 }
@@ -310,19 +310,20 @@ static inline void world_applier(struct world *w)
     struct database *db = &w->db;
 
     db->node_waits = false;
-    if (db->job != NULL) {
+    if (copy_is_busy(db)) {
         return;
     }
-    if (!db->look_again && !world_must_append(db) && !w->reset_due) {
+    if (!db->copy.stale && !world_must_append(db) && !w->reset_due) {
         if (w->backfill_due) {
             world_job_start(w, JOB_BACKFILL);
         }
     } else if (!slot_claim(db)) {
         db->node_waits = true;
-    } else if (db->look_again) {
+    } else if (db->copy.stale) {
         world_job_start(w, JOB_SCAN);
     } else {
-        world_job_start(w, list_empty(&db->pending) ? JOB_RESET : JOB_APPEND);
+        world_job_start(w,
+                        list_empty(&db->copy.pending) ? JOB_RESET : JOB_APPEND);
     }
 }
 
@@ -334,12 +335,12 @@ static inline void world_step(struct world *w)
     struct database *db = &w->db;
 
     slot_look(db);
-    if (db->state == DB_PLACING && file_position_next(db) == NEXT_READY) {
-        db->state = DB_READY;
+    if (db->copy.state == DB_PLACING && file_position_next(db) == NEXT_READY) {
+        db->copy.state = DB_READY;
     }
     proposal_step(db);
     resume_step(db);
-    if (db->state == DB_READY) {
+    if (db->copy.state == DB_READY) {
         world_applier(w);
     }
     slot_step(db);
@@ -599,13 +600,13 @@ static inline struct world *world_open(uint32_t pages)
     w->known_sum = w->file.sum;
     sum_copy(&w->log, &w->file);
     sum_copy(&w->db.checksum, &w->file);
-    w->db.kind = pages == 0 ? FILE_EMPTY : FILE_WAL;
-    w->db.scanned = w->db.caught_up = true;
-    w->db.state = DB_PLACING;
+    w->db.copy.kind = pages == 0 ? FILE_EMPTY : FILE_WAL;
+    w->db.copy.scanned = w->db.caught_up = true;
+    w->db.copy.state = DB_PLACING;
     world_enroll(w, pages);
     world_holds(w, NODE_THERE);
     world_settle(w);
-    assert_int_equal(w->db.state, DB_READY);
+    assert_int_equal(w->db.copy.state, DB_READY);
     return w;
 }
 

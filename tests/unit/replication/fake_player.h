@@ -128,13 +128,13 @@ static inline void player_on_grant(struct world *w, struct guest *g,
 
     assert_ptr_equal(db->owner, &g->session);
     assert_null(db->proposal);
-    assert_true(db->job == NULL || db->job_beside);
-    assert_false(db->look_again);
-    assert_int_equal(db->state, DB_READY);
+    assert_true(!copy_is_busy(db) || db->job_beside);
+    assert_false(db->copy.stale);
+    assert_int_equal(db->copy.state, DB_READY);
     assert_true(db->lease.held && w->fresh);
     assert_true(w->now_us < db->lease.until_us);
     assert_true(w->applied >= db->lease.index);
-    assert_true(list_empty(&db->pending));
+    assert_true(list_empty(&db->copy.pending));
     assert_true(position_equal(&m->position, &db->m->position));
     assert_int_equal(w->file.sum, w->log.sum);
     assert_int_equal(db->checksum.sum, w->log.sum);

@@ -238,7 +238,7 @@ static void sessions_that_say_anything_at_any_time_do_no_harm(void **state)
     world_deliver_all(w);
     world_assert_free(w);
     assert_int_equal(w->file.sum, w->log.sum);
-    assert_true(w->db.chained_commits > 0);
+    assert_true(w->db.stats.chained_commits > 0);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)

@@ -56,8 +56,8 @@ static unsigned n_pending(const struct place *p)
 {
     unsigned n = 0;
 
-    for (const struct list *l = p->db.pending.next; l != &p->db.pending;
-         l = l->next) {
+    for (const struct list *l = p->db.copy.pending.next;
+         l != &p->db.copy.pending; l = l->next) {
         n++;
     }
     return n;
@@ -65,17 +65,17 @@ static unsigned n_pending(const struct place *p)
 
 static void assert_placed(const struct place *p, uint64_t txid)
 {
-    assert_true(p->db.placed);
-    assert_int_equal(p->db.applied.txid, txid);
-    assert_int_equal(p->db.applied.hash, txid == 0 ? 0 : 7000 + txid);
-    assert_int_equal(p->db.applied_sum, 100 + txid);
-    assert_int_equal(p->db.applied_pages, PLACE_PAGES);
+    assert_true(p->db.copy.located);
+    assert_int_equal(p->db.copy.at.position.txid, txid);
+    assert_int_equal(p->db.copy.at.position.hash, txid == 0 ? 0 : 7000 + txid);
+    assert_int_equal(p->db.copy.at.checksum, 100 + txid);
+    assert_int_equal(p->db.copy.at.pages, PLACE_PAGES);
 }
 
 /* From which transaction on the applier has work; 0: none. */
 static uint64_t first_pending(const struct place *p)
 {
-    const struct list *l = list_first(&p->db.pending);
+    const struct list *l = list_first(&p->db.copy.pending);
 
     return l == NULL ? 0 : LIST_ENTRY(l, struct pending, link)->position.txid;
 }
@@ -98,7 +98,7 @@ static void it_also_does_when_it_is_scanned_afterwards(void **state)
     struct place *p = *state;
 
     place_enroll(p);
-    assert_false(p->db.placed);
+    assert_false(p->db.copy.located);
     place_scan(p, 100);
     assert_placed(p, 0);
 }
@@ -109,9 +109,9 @@ static void a_file_stands_where_its_checksum_is(void **state)
 
     place_scan(p, 102);
     place_enroll(p);
-    assert_false(p->db.placed);
+    assert_false(p->db.copy.located);
     accept_up_to(p, 101);
-    assert_false(p->db.placed);
+    assert_false(p->db.copy.located);
     accept_up_to(p, 102);
     assert_placed(p, 2);
     assert_int_equal(n_pending(p), 0);
@@ -155,8 +155,8 @@ static void of_several_places_the_last_one_counts(void **state)
     accept_one(p, 101);
     accept_one(p, 102);
     accept_one(p, 101); /* a page was changed back */
-    assert_true(p->db.placed);
-    assert_int_equal(p->db.applied.txid, 3);
+    assert_true(p->db.copy.located);
+    assert_int_equal(p->db.copy.at.position.txid, 3);
     assert_int_equal(n_pending(p), 0);
 }
 
@@ -170,7 +170,7 @@ static void of_several_kept_places_the_last_one_counts(void **state)
     accept_one(p, 101);
     accept_one(p, 103);
     place_scan(p, 101);
-    assert_int_equal(p->db.applied.txid, 3);
+    assert_int_equal(p->db.copy.at.position.txid, 3);
     assert_int_equal(n_pending(p), 1);
 }
 
@@ -178,12 +178,12 @@ static void equal_checksums_of_another_size_are_no_place(void **state)
 {
     struct place *p = *state;
 
-    p->db.scanned = true;
+    p->db.copy.scanned = true;
     p->db.checksum.sum = 101;
     p->db.checksum.pages = PLACE_PAGES + 1;
     place_enroll(p);
     accept_one(p, 101);
-    assert_false(p->db.placed);
+    assert_false(p->db.copy.located);
 }
 
 static void a_file_that_is_nowhere_has_no_place_and_keeps_nothing(void **state)
@@ -193,9 +193,9 @@ static void a_file_that_is_nowhere_has_no_place_and_keeps_nothing(void **state)
     place_enroll(p);
     accept_up_to(p, 103);
     place_scan(p, 555);
-    assert_false(p->db.placed);
+    assert_false(p->db.copy.located);
     assert_int_equal(n_pending(p), 0);
-    assert_int_equal(p->db.pending_bytes, 0);
+    assert_int_equal(p->db.copy.pending_bytes, 0);
     accept_up_to(p, 105); /* an image will bring them */
     assert_int_equal(n_pending(p), 0);
 }
@@ -208,11 +208,11 @@ static void the_start_is_no_place_when_the_way_from_it_is_lost(void **state)
     place_scan(p, 555);
     place_enroll(p);
     accept_up_to(p, 102);
-    p->db.state = DB_FETCHING;
+    p->db.copy.state = DB_FETCHING;
     accept_up_to(p, 104);
     assert_int_equal(first_pending(p), 3);
     place_scan(p, 100);
-    assert_false(p->db.placed);
+    assert_false(p->db.copy.located);
 }
 
 static void nor_when_nothing_at_all_was_kept(void **state)
@@ -224,7 +224,7 @@ static void nor_when_nothing_at_all_was_kept(void **state)
     accept_up_to(p, 102);
     assert_int_equal(n_pending(p), 0);
     place_scan(p, 100);
-    assert_false(p->db.placed);
+    assert_false(p->db.copy.located);
 }
 
 /* Its checksum is not known yet: that it looks empty says nothing. */
@@ -235,11 +235,11 @@ static void what_has_not_been_scanned_is_nowhere(void **state)
     p->m.checksum = 0;
     p->m.pages = 0;
     place_enroll(p);
-    assert_false(p->db.placed);
+    assert_false(p->db.copy.located);
     p->db.checksum.sum = 101;
     p->db.checksum.pages = PLACE_PAGES;
     accept_one(p, 101);
-    assert_false(p->db.placed);
+    assert_false(p->db.copy.located);
     assert_int_equal(n_pending(p), 1);
 }
 
@@ -252,10 +252,10 @@ static void what_is_accepted_is_kept_with_all_its_parts(void **state)
 
     place_scan(p, 100);
     place_enroll(p);
-    p->db.state = DB_READY;
+    p->db.copy.state = DB_READY;
     accept_parts(p, 101, 3);
     assert_true(p->woken);
-    one = LIST_ENTRY(list_first(&p->db.pending), struct pending, link);
+    one = LIST_ENTRY(list_first(&p->db.copy.pending), struct pending, link);
     assert_int_equal(one->n_entries, 4);
     assert_memory_equal(one->entries[0].bytes, "a", 1);
     assert_memory_equal(one->entries[2].bytes, "c", 1);
@@ -264,7 +264,7 @@ static void what_is_accepted_is_kept_with_all_its_parts(void **state)
     assert_int_equal(one->db_pages, PLACE_PAGES);
     assert_int_equal(one->page_size, 512);
     assert_int_equal(one->position.txid, 1);
-    assert_int_equal(p->db.pending_bytes, 3 + 4);
+    assert_int_equal(p->db.copy.pending_bytes, 3 + 4);
 }
 
 static void a_file_that_follows_is_not_moved_by_an_equal_checksum(void **state)
@@ -273,9 +273,9 @@ static void a_file_that_follows_is_not_moved_by_an_equal_checksum(void **state)
 
     place_scan(p, 100);
     place_enroll(p);
-    p->db.state = DB_READY;
+    p->db.copy.state = DB_READY;
     accept_one(p, 100); /* changed nothing in the end */
-    assert_int_equal(p->db.applied.txid, 0);
+    assert_int_equal(p->db.copy.at.position.txid, 0);
     assert_int_equal(n_pending(p), 1);
 }
 
@@ -283,9 +283,9 @@ static void what_an_image_has_brought_already_is_not_kept(void **state)
 {
     struct place *p = *state;
 
-    p->db.scanned = true;
+    p->db.copy.scanned = true;
     place_enroll(p);
-    p->db.state = DB_READY;
+    p->db.copy.state = DB_READY;
     file_position_applied(&p->db, &(struct position){3, 7003}, 103,
                           PLACE_PAGES);
     accept_up_to(p, 103);
@@ -300,7 +300,7 @@ static void while_an_image_comes_everything_is_kept(void **state)
 
     place_scan(p, 555);
     place_enroll(p);
-    p->db.state = DB_FETCHING;
+    p->db.copy.state = DB_FETCHING;
     accept_up_to(p, 102);
     assert_int_equal(n_pending(p), 2);
     file_position_applied(&p->db, &(struct position){1, 7001}, 101,
@@ -315,7 +315,7 @@ static void a_second_scan_that_finds_the_same_keeps_the_place(void **state)
 
     place_scan(p, 100);
     place_enroll(p);
-    p->db.state = DB_READY;
+    p->db.copy.state = DB_READY;
     accept_up_to(p, 102);
     place_scan(p, 100);
     assert_placed(p, 0);
@@ -328,7 +328,7 @@ static void a_second_scan_may_find_the_file_further_on(void **state)
 
     place_scan(p, 100);
     place_enroll(p);
-    p->db.state = DB_READY;
+    p->db.copy.state = DB_READY;
     accept_up_to(p, 103);
     place_scan(p, 102);
     assert_placed(p, 2);
@@ -342,10 +342,10 @@ static void a_second_scan_that_finds_something_else_loses_the_place(
 
     place_scan(p, 100);
     place_enroll(p);
-    p->db.state = DB_READY;
+    p->db.copy.state = DB_READY;
     accept_up_to(p, 103);
     place_scan(p, 555);
-    assert_false(p->db.placed);
+    assert_false(p->db.copy.located);
     assert_int_equal(n_pending(p), 0);
 }
 
@@ -354,7 +354,7 @@ static void a_scan_of_an_unknown_name_decides_nothing(void **state)
     struct place *p = *state;
 
     place_scan(p, 100);
-    assert_false(p->db.placed);
+    assert_false(p->db.copy.located);
 }
 
 #define ORDER 77u /* the number of an order (marmot recover -from) */
@@ -392,10 +392,11 @@ static void a_file_of_an_order_stands_nowhere_though_the_log_knows_it(
     place_scan(p, 100);
     accept_up_to(p, 103);
     place_scan(p, 102);
-    assert_false(p->db.placed);
-    p->db.noted = (struct db_noted){true, {1, 7001}, 102, PLACE_PAGES};
+    assert_false(p->db.copy.located);
+    p->db.copy.record.noted =
+        (struct db_noted){true, {1, 7001}, 102, PLACE_PAGES};
     file_position_noted(&p->db);
-    assert_false(p->db.placed);
+    assert_false(p->db.copy.located);
 }
 
 static void it_stands_where_an_attempt_of_its_order_was_accepted(void **state)
@@ -423,7 +424,7 @@ static void what_others_write_is_no_attempt_of_the_order(void **state)
     accept_token(p, 101, (struct token){10, ORDER + 1, 0, ORDER_SEQUENCE + 1});
     accept_token(p, 101, (struct token){10, ORDER, 0, FENCE_SEQUENCE + 1});
     assert_true(p->db.ordered.wanted);
-    assert_false(p->db.placed);
+    assert_false(p->db.copy.located);
 }
 
 static void what_an_order_replaces_is_kept_aside_everywhere(void **state)
@@ -435,7 +436,7 @@ static void what_an_order_replaces_is_kept_aside_everywhere(void **state)
     place_scan(p, 100);
     accept_token(p, 555, (struct token){11, 5, 0, ORDER_SEQUENCE + 1});
     accept_token(p, 556, (struct token){11, 5, 0, FENCE_SEQUENCE + 1});
-    l = list_first(&p->db.pending);
+    l = list_first(&p->db.copy.pending);
     assert_true(LIST_ENTRY(l, struct pending, link)->ordered);
     assert_false(LIST_ENTRY(l->next, struct pending, link)->ordered);
 }
@@ -447,18 +448,18 @@ static void of_what_was_another_database_nothing_stays(void **state)
 
     place_enroll(p);
     accept_up_to(p, 104);
-    p->db.noted.valid = p->db.member = true;
+    p->db.copy.record.noted.valid = p->db.copy.record.member = true;
     file_position_parted(&p->db);
     assert_null(p->db.m);
     assert_int_equal(n_pending(p), 0);
-    assert_false(p->db.member);
+    assert_false(p->db.copy.record.member);
     place_scan(p, 104);
-    assert_false(p->db.placed);
+    assert_false(p->db.copy.located);
     p->m.position = (struct position){0};
     p->m.checksum = 104;
     place_enroll(p);
-    assert_true(p->db.placed);
-    assert_int_equal(p->db.applied.txid, 0);
+    assert_true(p->db.copy.located);
+    assert_int_equal(p->db.copy.at.position.txid, 0);
 }
 
 static void what_is_dropped_ends_with_the_given_transaction(void **state)
@@ -469,12 +470,12 @@ static void what_is_dropped_ends_with_the_given_transaction(void **state)
     accept_up_to(p, 104);
     pending_drop(&p->db, 2);
     assert_int_equal(first_pending(p), 3);
-    assert_int_equal(p->db.pending_bytes, 2 * 4);
+    assert_int_equal(p->db.copy.pending_bytes, 2 * 4);
     pending_drop(&p->db, 2);
     assert_int_equal(n_pending(p), 2);
     pending_drop(&p->db, UINT64_MAX);
     assert_int_equal(n_pending(p), 0);
-    assert_int_equal(p->db.pending_bytes, 0);
+    assert_int_equal(p->db.copy.pending_bytes, 0);
 }
 
 int main(void)

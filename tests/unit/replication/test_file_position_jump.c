@@ -67,9 +67,9 @@ static void assert_placed(const struct place *p, uint64_t txid)
 {
     struct position at = position_at(txid);
 
-    assert_true(p->db.placed);
-    assert_true(position_equal(&p->db.applied, &at));
-    assert_int_equal(p->db.applied_sum, 100 + txid);
+    assert_true(p->db.copy.located);
+    assert_true(position_equal(&p->db.copy.at.position, &at));
+    assert_int_equal(p->db.copy.at.checksum, 100 + txid);
 }
 
 /* ---- the log begins with a snapshot ---------------------------------------
@@ -114,10 +114,10 @@ static void a_file_from_before_the_snapshot_is_unknown(void **state)
 {
     struct place *p = *state;
 
-    p->db.member = true;
+    p->db.copy.record.member = true;
     begin_with(p, 50);
     place_scan(p, 149);
-    assert_false(p->db.placed);
+    assert_false(p->db.copy.located);
     assert_int_equal(file_position_next(&p->db), NEXT_FETCH_REPAIR);
 }
 
@@ -125,10 +125,10 @@ static void unless_it_was_noted(void **state)
 {
     struct place *p = *state;
 
-    p->db.member = true;
+    p->db.copy.record.member = true;
     begin_with(p, 50);
     place_scan(p, 130);
-    p->db.noted = state_at(30);
+    p->db.copy.record.noted = state_at(30);
     file_position_noted(&p->db);
     assert_placed(p, 30);
     assert_true(file_position_behind(&p->db));
@@ -141,8 +141,8 @@ static void an_image_that_was_expected_is_known_as_well(void **state)
 
     begin_with(p, 50);
     place_scan(p, 160);
-    p->db.noted = state_at(30);
-    p->db.coming = state_at(60);
+    p->db.copy.record.noted = state_at(30);
+    p->db.copy.record.coming = state_at(60);
     file_position_noted(&p->db);
     assert_placed(p, 60); /* ahead of what the log says so far */
     assert_false(file_position_behind(&p->db));
@@ -161,15 +161,15 @@ static void what_was_noted_of_another_state_does_not_count(void **state)
 
     begin_with(p, 50);
     place_scan(p, 131);
-    p->db.noted = state_at(30);
-    p->db.coming = state_at(31);
-    p->db.coming.pages++;
+    p->db.copy.record.noted = state_at(30);
+    p->db.copy.record.coming = state_at(31);
+    p->db.copy.record.coming.pages++;
     file_position_noted(&p->db);
-    assert_false(p->db.placed);
-    p->db.noted = state_at(31);
-    p->db.noted.valid = false;
+    assert_false(p->db.copy.located);
+    p->db.copy.record.noted = state_at(31);
+    p->db.copy.record.noted.valid = false;
     file_position_noted(&p->db);
-    assert_false(p->db.placed);
+    assert_false(p->db.copy.located);
 }
 
 static void a_place_that_is_known_is_not_taken_from_the_note(void **state)
@@ -178,8 +178,9 @@ static void a_place_that_is_known_is_not_taken_from_the_note(void **state)
 
     begin_with(p, 50);
     place_scan(p, 150);
-    p->db.noted = state_at(50);
-    p->db.noted.position = position_at(40); /* the same content, earlier */
+    p->db.copy.record.noted = state_at(50);
+    p->db.copy.record.noted.position =
+        position_at(40); /* the same content, earlier */
     file_position_noted(&p->db);
     assert_placed(p, 50);
 }
@@ -193,10 +194,10 @@ static void what_lies_before_a_snapshot_is_dropped(void **state)
 
     place_scan(p, 100);
     begin_with(p, 0);
-    p->db.state = DB_READY;
+    p->db.copy.state = DB_READY;
     accept_up_to(p, 5);
     jump_to(p, 90);
-    assert_true(list_empty(&p->db.pending));
+    assert_true(list_empty(&p->db.copy.pending));
     assert_placed(p, 0);
     assert_true(file_position_behind(&p->db));
     accept_up_to(p, 91); /* there is a gap before this one */
@@ -209,7 +210,7 @@ static void a_file_that_is_already_there_goes_on(void **state)
 
     place_scan(p, 100);
     begin_with(p, 0);
-    p->db.state = DB_READY;
+    p->db.copy.state = DB_READY;
     file_position_applied(&p->db, &(struct position){90, 7090}, 190,
                           PLACE_PAGES);
     jump_to(p, 90); /* an image was faster than the log */
@@ -225,7 +226,7 @@ static void a_jump_places_a_file_that_had_no_place(void **state)
 
     place_scan(p, 190);
     begin_with(p, 10);
-    assert_false(p->db.placed);
+    assert_false(p->db.copy.located);
     jump_to(p, 90);
     assert_placed(p, 90);
     assert_int_equal(file_position_next(&p->db), NEXT_READY);
@@ -238,7 +239,7 @@ static void nothing_missing_is_not_behind(void **state)
     assert_false(file_position_behind(&p->db)); /* it has no place */
     place_scan(p, 100);
     begin_with(p, 0);
-    p->db.state = DB_READY;
+    p->db.copy.state = DB_READY;
     assert_false(file_position_behind(&p->db));
     accept_up_to(p, 3);
     assert_false(file_position_behind(&p->db)); /* it is all pending */
@@ -265,7 +266,7 @@ static void what_was_read_to_its_end_goes_on_in_another_group(void **state)
 
     place_scan(p, 100);
     begin_with(p, 0);
-    p->db.state = DB_READY;
+    p->db.copy.state = DB_READY;
     accept_up_to(p, 3);
     switch_at(p, &there, 3);
     assert_placed(p, 0);
@@ -279,11 +280,11 @@ static void what_was_not_read_of_the_old_group_is_missing(void **state)
 
     place_scan(p, 100);
     begin_with(p, 0);
-    p->db.state = DB_READY;
+    p->db.copy.state = DB_READY;
     accept_up_to(p, 3);
     switch_at(p, &there, 5);
     assert_placed(p, 0);
-    assert_true(list_empty(&p->db.pending));
+    assert_true(list_empty(&p->db.copy.pending));
     assert_true(file_position_behind(&p->db));
 }
 
@@ -321,12 +322,12 @@ static void a_file_ahead_with_another_history_loses_its_place(void **state)
     begin_with(p, 5);
     file_position_applied(&p->db, &other, 999, PLACE_PAGES);
     accept_up_to(p, 8);
-    assert_true(p->db.placed);
+    assert_true(p->db.copy.located);
     accept_up_to(p, 9);
-    assert_false(p->db.placed);
+    assert_false(p->db.copy.located);
     file_position_applied(&p->db, &(struct position){12, 1}, 999, PLACE_PAGES);
     jump_to(p, 12);
-    assert_false(p->db.placed);
+    assert_false(p->db.copy.located);
 }
 
 int main(void)

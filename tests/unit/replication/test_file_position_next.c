@@ -26,9 +26,9 @@ static void nothing_is_decided_before_log_and_file_have_been_read(void **state)
     p->db.caught_up = false;
     assert_next(p, NEXT_WAIT);
     p->db.caught_up = true;
-    p->db.scanned = false;
+    p->db.copy.scanned = false;
     assert_next(p, NEXT_WAIT);
-    p->db.scanned = true;
+    p->db.copy.scanned = true;
     p->db.job = p;
     assert_next(p, NEXT_WAIT);
     p->db.job = NULL;
@@ -48,7 +48,7 @@ static void an_unknown_name_in_rollback_mode_is_converted_first(void **state)
     struct place *p = *state;
 
     place_scan(p, 100);
-    p->db.kind = FILE_ROLLBACK;
+    p->db.copy.kind = FILE_ROLLBACK;
     assert_next(p, NEXT_CONVERT);
 }
 
@@ -58,9 +58,9 @@ static void an_unknown_name_without_content_waits_for_a_writer(void **state)
     struct place *p = *state;
     static struct list waiting;
 
-    p->db.scanned = true;
+    p->db.copy.scanned = true;
     for (size_t i = 0; i < 2; i++) {
-        p->db.kind = empty[i];
+        p->db.copy.kind = empty[i];
         assert_next(p, NEXT_WAIT);
         list_push(&p->db.waiters, &waiting);
         assert_next(p, NEXT_ENROLL);
@@ -76,10 +76,10 @@ static void a_replica_enrols_and_converts_nothing(void **state)
     static struct list waiting;
 
     p->env.replica = true;
-    p->db.scanned = true;
+    p->db.copy.scanned = true;
     list_push(&p->db.waiters, &waiting);
     for (size_t i = 0; i < 4; i++) {
-        p->db.kind = kinds[i];
+        p->db.copy.kind = kinds[i];
         assert_next(p, i < 2 ? NEXT_WAIT : NEXT_STRANGER);
     }
     list_remove(&waiting);
@@ -91,12 +91,12 @@ static void a_known_name_without_a_file_is_fetched(void **state)
     struct place *p = *state;
 
     place_enroll(p);
-    p->db.scanned = true;
+    p->db.copy.scanned = true;
     for (size_t i = 0; i < 2; i++) {
-        p->db.kind = empty[i];
-        p->db.member = false;
+        p->db.copy.kind = empty[i];
+        p->db.copy.record.member = false;
         assert_next(p, NEXT_FETCH);
-        p->db.member = true;
+        p->db.copy.record.member = true;
         assert_next(p, NEXT_FETCH);
     }
 }
@@ -109,7 +109,7 @@ static void a_stranger_under_a_known_name_is_compared(void **state)
     place_enroll(p);
     place_scan(p, 555);
     for (size_t i = 0; i < 2; i++) {
-        p->db.kind = content[i];
+        p->db.copy.kind = content[i];
         assert_next(p, NEXT_COMPARE);
     }
 }
@@ -122,9 +122,10 @@ static void a_file_where_nobody_has_written_is_the_first_content(void **state)
     place_enroll(p);
     place_scan(p, 555);
     assert_next(p, NEXT_BRING);
-    p->db.member = true; /* what it was a member of had no content */
+    p->db.copy.record.member =
+        true; /* what it was a member of had no content */
     assert_next(p, NEXT_BRING);
-    p->db.kind = FILE_MISSING;
+    p->db.copy.kind = FILE_MISSING;
     assert_next(p, NEXT_FETCH);
 }
 
@@ -134,7 +135,7 @@ static void a_member_that_lost_its_place_is_repaired_not_compared(void **state)
 
     place_enroll(p);
     place_scan(p, 555);
-    p->db.member = true;
+    p->db.copy.record.member = true;
     assert_next(p, NEXT_FETCH_REPAIR);
 }
 
@@ -146,9 +147,9 @@ static void a_replica_fetches_and_follows_as_any_other(void **state)
     place_enroll(p);
     place_scan(p, 555);
     assert_next(p, NEXT_COMPARE);
-    p->db.kind = FILE_MISSING;
+    p->db.copy.kind = FILE_MISSING;
     assert_next(p, NEXT_FETCH);
-    p->db.placed = true;
+    p->db.copy.located = true;
     assert_next(p, NEXT_READY);
 }
 
@@ -209,7 +210,7 @@ static void between_two_groups_no_file_is_taken_for_a_stranger(void **state)
 
     place_enroll(p);
     place_scan(p, 555);
-    p->db.member = true;
+    p->db.copy.record.member = true;
     assert_next(p, NEXT_FETCH_REPAIR);
     p->m.frozen = true;
     assert_next(p, NEXT_WAIT);

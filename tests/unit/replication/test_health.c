@@ -98,7 +98,7 @@ static void a_file_that_follows_at_a_distance_is_well(void **state)
     for (int i = 0; i < 300; i++) {
         world_foreign(w);  /* goes into the next job */
         world_job_done(w); /* the one before is there now */
-        assert_true(w->db.applied.txid < w->db.m->position.txid);
+        assert_true(w->db.copy.at.position.txid < w->db.m->position.txid);
         assert_well(look(w));
         world_pass(w, SECOND / 10);
     }
@@ -122,7 +122,7 @@ static void what_only_others_know_counts_as_well(void **state)
     struct world *w = *state;
 
     assert_well(look(w));
-    health_heard(&w->db, w->db.applied.txid + 1);
+    health_heard(&w->db, w->db.copy.at.position.txid + 1);
     assert_false(look_for(w, 5).ill);
     assert_ill(look_for(w, 1), TROUBLE_LAGGING, "does not come here");
     world_foreign(w);
@@ -169,7 +169,7 @@ static void a_refused_database_says_why_at_once(void **state)
 {
     struct world *w = *state;
 
-    w->db.state = DB_REFUSED;
+    w->db.copy.state = DB_REFUSED;
     strcpy(w->db.why, "it differs");
     assert_ill(look(w), TROUBLE_LOCKED, "it differs");
 }
@@ -178,7 +178,7 @@ static void a_copy_that_is_not_here_yet_lags(void **state)
 {
     struct world *w = *state;
 
-    w->db.state = DB_FETCHING;
+    w->db.copy.state = DB_FETCHING;
     assert_false(look_for(w, 4).ill);
     assert_ill(look_for(w, 1), TROUBLE_LAGGING, "fetched from");
 }
@@ -189,7 +189,7 @@ static void a_name_without_content_is_well(void **state)
     struct machine_db *m = w->db.m;
 
     w->db.m = NULL;
-    w->db.state = DB_PLACING;
+    w->db.copy.state = DB_PLACING;
     assert_well(look_for(w, 60));
     assert_string_equal(database_state(&w->db), "empty");
     w->db.m = m;

@@ -62,11 +62,11 @@ static void what_is_accepted_is_committed_at_the_new_position(void **state)
     w->lazy = true; /* all this is so at once, before the applier runs */
     guest_unlock(w, g, UNLOCK_PUBLISHED);
     assert_true(slot_is_free(&w->db));
-    assert_int_equal(w->db.commits, 1);
-    assert_true(position_equal(&w->db.applied, &w->db.m->position));
-    assert_int_equal(w->db.applied_sum, w->log.sum);
+    assert_int_equal(w->db.stats.commits, 1);
+    assert_true(position_equal(&w->db.copy.at.position, &w->db.m->position));
+    assert_int_equal(w->db.copy.at.checksum, w->log.sum);
     assert_int_equal(w->db.checksum.sum, w->log.sum);
-    assert_true(list_empty(&w->db.pending));
+    assert_true(list_empty(&w->db.copy.pending));
 }
 
 static void parts_leave_as_they_come_and_the_last_counts_them(void **state)
@@ -114,8 +114,8 @@ static void a_transaction_that_shrinks_the_database_counts_what_is_left(
     guest_unlock(w, g, UNLOCK_PUBLISHED);
     assert_int_equal(w->db.checksum.pages, 2);
     assert_int_equal(w->db.checksum.sum, w->log.sum);
-    assert_int_equal(w->db.applied_sum, w->log.sum);
-    assert_int_equal(w->db.applied_pages, 2);
+    assert_int_equal(w->db.copy.at.checksum, w->log.sum);
+    assert_int_equal(w->db.copy.at.pages, 2);
 }
 
 static void the_first_transaction_of_an_empty_database_brings_its_page_size(
@@ -179,13 +179,13 @@ static void what_loses_the_race_is_a_conflict_and_a_late_copy_does_nothing(
     world_foreign(w);
     guest_told(g, SESSION_CONFLICT);
     assert_int_equal(g->session.turn, TURN_OWNED);
-    assert_int_equal(w->db.conflicts, 1);
+    assert_int_equal(w->db.stats.conflicts, 1);
     world_deliver_all(w);
     assert_int_equal(w->n_accepted, 1);
     guest_not_told(g);
     guest_unlock(w, g, UNLOCK_NOTHING);
     assert_int_equal(w->file.sum, w->log.sum);
-    assert_int_equal(w->db.commits, 0);
+    assert_int_equal(w->db.stats.commits, 0);
 }
 
 static void a_verdict_of_conflict_is_told(void **state)

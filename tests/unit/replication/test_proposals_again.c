@@ -359,9 +359,9 @@ static void accepted_at_last_while_the_session_still_rolls_back(void **state)
     world_deliver_all(w);
     guest_not_told(g); /* nobody waits any more */
     assert_ptr_equal(w->db.owner, &g->session);
-    assert_int_equal(w->db.applied.txid, 0); /* not beside a session */
+    assert_int_equal(w->db.copy.at.position.txid, 0); /* not beside a session */
     guest_unlock(w, g, UNLOCK_NOTHING);
-    assert_int_equal(w->db.applied.txid, 1);
+    assert_int_equal(w->db.copy.at.position.txid, 1);
     assert_int_equal(w->file.sum, w->log.sum);
 }
 

@@ -166,7 +166,7 @@ static void its_session_publishes_and_the_file_is_behind_then(void **state)
 
     ours_was_accepted(w, 5);
     guest_unlock(w, w->guests, UNLOCK_PUBLISHED);
-    assert_int_equal(w->db.applied.txid, 1);
+    assert_int_equal(w->db.copy.at.position.txid, 1);
     assert_null(w->db.proposal);
     assert_true(file_position_behind(&w->db));
 }

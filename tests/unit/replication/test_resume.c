@@ -109,7 +109,7 @@ static void what_is_undecided_is_decided_by_a_fence(void **state)
     assert_int_equal(w->n_accepted, 1);
     assert_int_equal(w->log.pages, 3); /* the fence changed no page */
     assert_int_equal(w->file.sum, w->log.sum);
-    assert_true(position_equal(&w->db.applied, &w->db.m->position));
+    assert_true(position_equal(&w->db.copy.at.position, &w->db.m->position));
 }
 
 static void a_copy_that_comes_before_the_fence_is_committed(void **state)

@@ -152,7 +152,7 @@ static void a_refused_database_says_why(void **state)
     struct world *w = *state;
     struct guest *g = guest_open(w);
 
-    w->db.state = DB_REFUSED;
+    w->db.copy.state = DB_REFUSED;
     strcpy(w->db.why, "it is another one");
     guest_lock(w, g);
     assert_string_equal(guest_failed(g, SESSION_REFUSED, REASON_IO).text,
@@ -183,12 +183,12 @@ static void nothing_is_granted_before_the_local_copy_is_ready(void **state)
 
     guest_lock(w, g);
     for (size_t i = 0; i < sizeof not_yet / sizeof not_yet[0]; i++) {
-        w->db.state = not_yet[i];
+        w->db.copy.state = not_yet[i];
         world_grant(w, 1);
         world_pass(w, 1000000);
         guest_not_told(g);
     }
-    w->db.state = DB_PLACING;
+    w->db.copy.state = DB_PLACING;
     w->woken = true;
     world_settle(w);
     guest_told(g, SESSION_GRANT);
@@ -276,7 +276,7 @@ static void nothing_is_granted_while_the_file_lacks_a_transaction(void **state)
     w->job_waits = true;
     guest_unlock(w, owner, UNLOCK_NOTHING);
     guest_not_told(g);
-    assert_int_equal(w->db.applied.txid, 0);
+    assert_int_equal(w->db.copy.at.position.txid, 0);
     w->job_waits = false;
     world_job_done(w);
     world_settle(w);
@@ -289,12 +289,12 @@ static void nothing_is_granted_on_another_position_than_the_group_s(
     struct world *w = *state;
     struct guest *g = guest_open(w);
 
-    w->db.applied.hash ^= 1;
+    w->db.copy.at.position.hash ^= 1;
     guest_lock(w, g);
     world_grant(w, 1);
     world_pass(w, 1000000);
     guest_not_told(g);
-    w->db.applied.hash ^= 1;
+    w->db.copy.at.position.hash ^= 1;
     w->woken = true;
     world_settle(w);
     guest_told(g, SESSION_GRANT);

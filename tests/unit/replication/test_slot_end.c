@@ -75,8 +75,8 @@ static void published_without_a_commit_frees_the_slot_and_no_more(void **state)
 
     guest_unlock(w, g, UNLOCK_PUBLISHED);
     world_assert_free(w);
-    assert_int_equal(w->db.applied.txid, 0);
-    assert_int_equal(w->db.commits, 0);
+    assert_int_equal(w->db.copy.at.position.txid, 0);
+    assert_int_equal(w->db.stats.commits, 0);
 }
 
 static void what_was_accepted_but_not_published_comes_by_the_applier(
@@ -123,7 +123,7 @@ static void a_file_that_a_session_made_is_looked_at(void **state)
     w->lazy = true;
     guest_unlock(w, g, UNLOCK_PUBLISHED);
     assert_null(w->db.apply);
-    assert_true(w->db.look_again);
+    assert_true(w->db.copy.stale);
 }
 
 /* ---- sessions that end --------------------------------------------------- */
@@ -194,7 +194,7 @@ static void its_end_does_not_cancel_the_look_at_a_new_file(void **state)
     guest_unlock(w, maker, UNLOCK_PUBLISHED);
     guest_not_told(next);
     guest_close(w, next);
-    assert_true(w->db.look_again);
+    assert_true(w->db.copy.stale);
     w->job_waits = true;
     world_turn(w);
     assert_int_equal(w->job, JOB_SCAN);
@@ -215,13 +215,13 @@ static void nor_does_the_end_of_the_session_that_made_it(void **state)
         assert_true(guest_keep(w, maker));
         assert_true(guest_retake(w, maker));
         slot_look(&w->db);
-        assert_true(w->db.look_again);
+        assert_true(w->db.copy.stale);
         if (writes) {
             guest_part(w, maker, 2);
             assert_int_equal(maker->session.turn, TURN_PROPOSING);
         }
         guest_close(w, maker);
-        assert_true(w->db.look_again);
+        assert_true(w->db.copy.stale);
         world_close(w);
     }
     (void)state;

@@ -84,10 +84,10 @@ static void what_a_keeper_proposes_builds_on_what_it_published(void **state)
         assert_true(guest_keep(w, g));
     }
     slot_look(&w->db);
-    assert_int_equal(w->db.applied.txid, 5);
-    assert_int_equal(w->db.commits, 5);
+    assert_int_equal(w->db.copy.at.position.txid, 5);
+    assert_int_equal(w->db.stats.commits, 5);
     assert_int_equal(w->db.checksum.sum, w->log.sum);
-    assert_true(list_empty(&w->db.pending));
+    assert_true(list_empty(&w->db.copy.pending));
 }
 
 static void what_was_published_without_a_word_is_noted(void **state)
@@ -97,12 +97,12 @@ static void what_was_published_without_a_word_is_noted(void **state)
 
     assert_true(guest_retake(w, g));
     commit(w, g);
-    assert_int_equal(w->db.applied.txid, 1);
+    assert_int_equal(w->db.copy.at.position.txid, 1);
     w->lazy = true;
     assert_true(guest_keep(w, g));
     slot_look(&w->db);
-    assert_int_equal(w->db.applied.txid, 2);
-    assert_int_equal(w->db.commits, 2);
+    assert_int_equal(w->db.copy.at.position.txid, 2);
+    assert_int_equal(w->db.stats.commits, 2);
     assert_int_equal(g->session.turn, TURN_KEEPING);
     assert_null(w->db.proposal);
 }
@@ -119,7 +119,7 @@ static void left_and_taken_again_before_the_node_looked(void **state)
     assert_true(guest_retake(w, g));
     slot_look(&w->db);
     assert_int_equal(g->session.turn, TURN_OWNED);
-    assert_int_equal(w->db.applied.txid, 2);
+    assert_int_equal(w->db.copy.at.position.txid, 2);
     assert_true(position_equal(&g->session.base, &w->db.m->position));
 }
 
@@ -205,7 +205,7 @@ static void a_commit_of_a_silent_session_is_noted_in_time(void **state)
     commit(w, g);
     assert_true(guest_keep(w, g));
     world_pass(w, 3 * w->env.times.keep_us);
-    assert_int_equal(w->db.applied.txid, 2);
+    assert_int_equal(w->db.copy.at.position.txid, 2);
     assert_true(slot_is_free(&w->db));
     assert_int_equal(w->n_foreign, 0);
 }
@@ -218,11 +218,11 @@ static void nothing_is_appended_while_a_keeper_has_taken_the_slot(void **state)
     assert_true(guest_retake(w, g));
     world_foreign(w);
     world_pass(w, 1000000);
-    assert_int_equal(w->db.applied.txid, 1);
+    assert_int_equal(w->db.copy.at.position.txid, 1);
     guest_last(w, g, 2);
     guest_told(g, SESSION_CONFLICT);
     assert_false(guest_keep(w, g));
-    assert_int_equal(w->db.applied.txid, 2);
+    assert_int_equal(w->db.copy.at.position.txid, 2);
     assert_int_equal(w->file.sum, w->log.sum);
 }
 
@@ -238,7 +238,7 @@ static void what_is_accepted_elsewhere_takes_a_kept_slot_back_first(
     assert_false(guest_retake(w, g));
     world_job_done(w);
     world_settle(w);
-    assert_int_equal(w->db.applied.txid, 2);
+    assert_int_equal(w->db.copy.at.position.txid, 2);
 }
 
 static void a_slot_is_not_kept_without_lease_or_quorum(void **state)
@@ -318,7 +318,7 @@ static void a_recalled_lease_waits_for_a_keeper_that_writes(void **state)
     guest_keep(w, g);
     world_pass(w, 2 * w->env.times.keep_us);
     assert_int_equal(w->n_released, 1);
-    assert_int_equal(w->db.applied.txid, 2);
+    assert_int_equal(w->db.copy.at.position.txid, 2);
 }
 
 static void a_keeper_that_asks_is_granted_as_any_other(void **state)
@@ -376,7 +376,7 @@ static void left_without_a_record_the_node_looks_at_the_file(void **state)
         }
         assert_true(guest_leave(w, g, UNLOCK_NOTHING, true));
         look(w);
-        assert_int_equal(w->db.applied.txid, 2);
+        assert_int_equal(w->db.copy.at.position.txid, 2);
         assert_null(w->db.proposal);
         assert_int_equal(w->n_foreign, 0);
         assert_int_equal(w->file.sum, w->log.sum);
@@ -410,8 +410,8 @@ static void a_keeper_that_ends_after_publishing_has_published(void **state)
     w->lazy = true;
     assert_true(guest_keep(w, g));
     guest_close(w, g);
-    assert_int_equal(w->db.applied.txid, 2);
-    assert_int_equal(w->db.commits, 2);
+    assert_int_equal(w->db.copy.at.position.txid, 2);
+    assert_int_equal(w->db.stats.commits, 2);
     assert_true(slot_is_free(&w->db));
 }
 

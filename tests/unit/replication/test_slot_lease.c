@@ -83,12 +83,12 @@ static void nobody_is_asked_for_a_database_that_the_group_does_not_know(
     struct machine_db *m = w->db.m;
 
     w->db.m = NULL;
-    w->db.state = DB_ENROLLING;
+    w->db.copy.state = DB_ENROLLING;
     guest_lock(w, g);
     world_pass(w, 10000000);
     assert_int_equal(w->n_asked, 0);
     w->db.m = m;
-    w->db.state = DB_READY;
+    w->db.copy.state = DB_READY;
     w->woken = true;
     world_settle(w);
     assert_int_equal(w->n_asked, 1);

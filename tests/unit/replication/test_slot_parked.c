@@ -111,7 +111,7 @@ static void an_offered_slot_is_taken_back_for_what_others_committed(
     struct guest *g = guest_offered(w);
 
     world_foreign(w);
-    assert_int_equal(w->db.applied.txid, 1);
+    assert_int_equal(w->db.copy.at.position.txid, 1);
     assert_false(guest_retake(w, g));
     guest_lock(w, g); /* it asks then */
     assert_int_equal(guest_told(g, SESSION_GRANT).position.txid, 1);

@@ -239,7 +239,7 @@ static void check(const struct play *p)
         assert_ptr_equal(db->proposal->session, db->owner);
         assert_true(db->owner->turn >= TURN_PROPOSING);
     }
-    assert_true(db->applied.txid <= db->m->position.txid);
+    assert_true(db->copy.at.position.txid <= db->m->position.txid);
     check_writers(p);
 }
 
@@ -286,10 +286,10 @@ static bool all_is_over(const struct play *p)
             return false;
         }
     }
-    return slot_is_free(db) && list_empty(&db->pending) && db->job == NULL &&
-           !p->w->backfill_due && !p->w->reset_due && !db->node_waits &&
-           !db->look_again && list_empty(&db->waiters) &&
-           position_equal(&db->applied, &db->m->position);
+    return slot_is_free(db) && list_empty(&db->copy.pending) &&
+           !copy_is_busy(db) && !p->w->backfill_due && !p->w->reset_due &&
+           !db->node_waits && !db->copy.stale && list_empty(&db->waiters) &&
+           position_equal(&db->copy.at.position, &db->m->position);
 }
 
 static void drain(struct play *p)

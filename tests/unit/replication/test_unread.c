@@ -82,7 +82,7 @@ static void write_one(struct own_log *o, uint64_t sequence, uint32_t parts)
 
 static unsigned pending(const struct own_log *o)
 {
-    const struct list *all = &o->p->db.pending;
+    const struct list *all = &o->p->db.copy.pending;
     unsigned n = 0;
 
     for (const struct list *l = all->next; l != all; l = l->next) {

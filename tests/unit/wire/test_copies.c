@@ -29,9 +29,10 @@ static int teardown(void **state)
 
 static void a_list_comes_back(void **state)
 {
-    struct copy sent[2] = {{.db.b = {1, 2}, .position = {3, 4}, .lag_ms = 5},
-                           {.db.b = {6}, .state = COPY_REFUSED}};
-    struct copy got;
+    struct copy_report sent[2] = {
+        {.db.b = {1, 2}, .position = {3, 4}, .lag_ms = 5},
+        {.db.b = {6}, .state = COPY_REFUSED}};
+    struct copy_report got;
     struct buf *out = *state;
 
     assert_int_equal(copies_count(out->data, 0), 0);
@@ -47,10 +48,10 @@ static void a_list_comes_back(void **state)
 
 static void a_copy_has_the_documented_layout(void **state)
 {
-    struct copy c = {.db.b = {[15] = 9},
-                     .position = {1, 2},
-                     .lag_ms = 1000,
-                     .state = COPY_COMING};
+    struct copy_report c = {.db.b = {[15] = 9},
+                            .position = {1, 2},
+                            .lag_ms = 1000,
+                            .state = COPY_COMING};
     struct buf *out = *state;
 
     assert_int_equal(copy_encode(&c, out), 0);
@@ -64,7 +65,7 @@ static void a_copy_has_the_documented_layout(void **state)
 
 static void what_is_no_list_is_corrupt(void **state)
 {
-    struct copy c = {.state = COPY_READY};
+    struct copy_report c = {.state = COPY_READY};
     struct buf *out = *state;
 
     for (unsigned i = 0; i <= GROUP_DATABASES_MAX; i++) {
