@@ -116,10 +116,20 @@ $(BUILD)/obj/pane/page_html.c: pane/page.html scripts/embed
 $(BUILD)/obj/pane/page_html.o: $(BUILD)/obj/pane/page_html.c
 	$(CC) $(CFLAGS) -c -o $@ $<
 
-$(BUILD)/marmot: $(call obj,$(NODE)) $(BUILD)/obj/pane/page_html.o
+# The file is rewritten only when the version changes.
+$(BUILD)/version: FORCE
+	@mkdir -p $(@D)
+	@v=$$(scripts/version) && { [ "$$v" = "$$(cat $@ 2>/dev/null)" ] || echo "$$v" >$@; }
+
+$(BUILD)/version.o: base/version.c base/version.h $(BUILD)/version
+	$(CC) $(CFLAGS) -DMARMOT_VERSION=\"$$(cat $(BUILD)/version)\" -c -o $@ $<
+
+$(BUILD)/marmot: $(call obj,$(filter-out base/version.c,$(NODE))) $(BUILD)/version.o \
+                 $(BUILD)/obj/pane/page_html.o
 	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
 
-$(BUILD)/marmot-nats: $(call obj,$(SINKS_NATS) $(SINKS) cdc/rows/line.c base/buf.c)
+$(BUILD)/marmot-nats: $(call obj,$(SINKS_NATS) $(SINKS) cdc/rows/line.c base/buf.c) \
+                      $(BUILD)/version.o
 	$(CC) $(LDFLAGS) -o $@ $^ $(NATS_LIBS)
 
 $(BUILD)/libmarmot.so: $(call ext,$(GUEST)) vfs/client/libmarmot.map
@@ -168,6 +178,7 @@ uninstall:
 
 # Puts ../marmot_VERSION_ARCH.deb beside this folder.
 deb:
+	@scripts/install-deps deb
 	dpkg-buildpackage -b -us -uc
 
 clean:
@@ -192,5 +203,5 @@ help:
 	@echo "format lint install uninstall clean"
 
 -include $(shell find $(BUILD) -name '*.d' 2>/dev/null)
-.PHONY: all unit cluster test long soak power hosts asan-build asan-faults model failpoint-build failpoints asan tsan fuzz bench bench-full format lint install uninstall deb clean help
+.PHONY: FORCE all unit cluster test long soak power hosts asan-build asan-faults model failpoint-build failpoints asan tsan fuzz bench bench-full format lint install uninstall deb clean help
 .SECONDARY:

@@ -1,6 +1,34 @@
 #include "base/addresses.h"
 
+#include <arpa/inet.h>
+#include <stdio.h>
 #include <string.h>
+
+static bool is_v6(const char *text)
+{
+    struct in6_addr ignored;
+
+    return inet_pton(AF_INET6, text, &ignored) == 1;
+}
+
+bool address_with_port(const char *text, const char *port,
+                       char out[ADDRESS_MAX])
+{
+    char host[ADDRESS_MAX];
+    bool has_colon = address_split(text, host) != NULL;
+    size_t len = strlen(text);
+    int n;
+
+    if (is_v6(text) && !is_v6(host)) {
+        n = snprintf(out, ADDRESS_MAX, "[%s]:%s", text, port);
+    } else if (text[strspn(text, "0123456789")] != '\0' &&
+               (!has_colon || text[len - 1] == ']')) {
+        n = snprintf(out, ADDRESS_MAX, "%s:%s", text, port);
+    } else { /* A bare number is more likely a port than a host. */
+        n = snprintf(out, ADDRESS_MAX, "%s", text);
+    }
+    return n < ADDRESS_MAX;
+}
 
 const char *address_split(const char *text, char host[ADDRESS_MAX])
 {

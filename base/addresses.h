@@ -7,6 +7,14 @@
 
 #include "base/limits.h"
 
+#define PEER_PORT "8610"
+#define PANE_PORT "6010"
+
+/* Copies `text` to `out`, adding `port` if it is a host without one. Returns
+ * false if the result is too long. */
+bool address_with_port(const char *text, const char *port,
+                       char out[ADDRESS_MAX]);
+
 /* Returns the PORT within `text`, and writes the HOST, without the brackets of
  * [v6]; either may be empty. NULL, and "" for the host: there is no colon, or
  * the host is too long. Whether they make sense is not looked at. */

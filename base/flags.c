@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 /* Returns `FLAG_WRONG`. */
 static int wrong(char *why, size_t size, const char *before, const char *word,
@@ -93,4 +94,151 @@ bool flags_number(const char *text, uint64_t min, uint64_t max, uint64_t *out)
     }
     *out = n;
     return true;
+}
+
+/* ---- quantities ---------------------------------------------------------- */
+
+#define DIGITS "0123456789"
+#define LETTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
+#define DECIMALS_MAX 6
+
+struct unit {
+    const char *names; /* Each name is followed by a space. */
+    uint64_t factor;
+};
+
+/* Returns the factor of the unit that has this name, or 0. */
+static uint64_t factor_of(const struct unit *unit, const char *name, size_t len)
+{
+    for (; unit->names != NULL; unit++) {
+        for (const char *at = unit->names; *at != '\0';
+             at = strchr(at, ' ') + 1) {
+            if (strncasecmp(at, name, len) == 0 && at[len] == ' ') {
+                return unit->factor;
+            }
+        }
+    }
+    return 0;
+}
+
+/* Adds one term such as "1.5 GiB" to *sum, rounding down. Returns the text that
+ * follows the term, or NULL if the term is invalid or the sum overflows. */
+static const char *add_term(const char *text, const struct unit *units,
+                            uint64_t *sum)
+{
+    uint64_t whole, fraction = 0, scale = 1, factor;
+    size_t len = strspn(text, DIGITS);
+
+    errno = 0;
+    whole = strtoull(text, NULL, 10);
+    if (len == 0 || errno != 0) {
+        return NULL;
+    }
+    text += len;
+    if (*text == '.') {
+        len = strspn(++text, DIGITS);
+        if (len == 0 || len > DECIMALS_MAX) {
+            return NULL;
+        }
+        for (; len > 0; len--, scale *= 10) {
+            fraction = fraction * 10 + (uint64_t)(*text++ - '0');
+        }
+    }
+    text += *text == ' ';
+    len = strspn(text, LETTERS);
+    factor = factor_of(units, text, len);
+    if (factor == 0 || __builtin_mul_overflow(whole, factor, &whole) ||
+        __builtin_add_overflow(*sum, whole, sum) ||
+        __builtin_add_overflow(*sum, fraction * factor / scale, sum)) {
+        return NULL;
+    }
+    return text + len;
+}
+
+bool flags_size(const char *text, uint64_t min, uint64_t max, uint64_t *out)
+{
+    static const struct unit units[] = {{"B ", 1},
+                                        {"K Ki KiB ", UINT64_C(1) << 10},
+                                        {"M Mi MiB ", UINT64_C(1) << 20},
+                                        {"G Gi GiB ", UINT64_C(1) << 30},
+                                        {"T Ti TiB ", UINT64_C(1) << 40},
+                                        {"kB ", UINT64_C(1000)},
+                                        {"MB ", UINT64_C(1000000)},
+                                        {"GB ", UINT64_C(1000000000)},
+                                        {"TB ", UINT64_C(1000000000000)},
+                                        {NULL, 0}};
+    uint64_t bytes = 0;
+    const char *rest = add_term(text, units, &bytes);
+
+    if (rest == NULL) {
+        return flags_number(text, min, max, out);
+    }
+    if ((*rest != '\0' && strcmp(rest, "/s") != 0) || bytes < min ||
+        bytes > max) {
+        return false;
+    }
+    *out = bytes;
+    return true;
+}
+
+bool flags_duration(const char *text, uint64_t unit_ms, uint64_t min,
+                    uint64_t max, uint64_t *out)
+{
+    static const struct unit units[] = {{"ms ", 1},
+                                        {"s sec second seconds ", 1000},
+                                        {"m min minute minutes ", 60000},
+                                        {"h hour hours ", 3600000},
+                                        {"d day days ", 86400000},
+                                        {"w week weeks ", 604800000},
+                                        {NULL, 0}};
+    const char *rest = text;
+    uint64_t ms = 0;
+
+    do {
+        rest = add_term(rest + (rest != text && *rest == ' '), units, &ms);
+    } while (rest != NULL && *rest != '\0');
+    if (rest == NULL) {
+        return flags_number(text, min, max, out);
+    }
+    if (ms % unit_ms != 0 || ms / unit_ms < min || ms / unit_ms > max) {
+        return false;
+    }
+    *out = ms / unit_ms;
+    return true;
+}
+
+/* ---- lists --------------------------------------------------------------- */
+
+char *flags_list(int argc, char **argv)
+{
+    char *list = strdup(optarg), *longer;
+
+    while (list != NULL && *list != '\0' && list[strlen(list) - 1] == ',' &&
+           optind < argc && argv[optind][0] != '-') {
+        if (asprintf(&longer, "%s%s", list, argv[optind++]) < 0) {
+            longer = NULL;
+        }
+        free(list);
+        list = longer;
+    }
+    if (list != NULL) {
+        flags_trim_list(list);
+    }
+    return list;
+}
+
+void flags_trim_list(char *list)
+{
+    char *to = list;
+
+    for (const char *from = list; *from != '\0';) {
+        size_t blanks = strspn(from, " \t");
+        if (blanks > 0 && (to == list || to[-1] == ',' || from[blanks] == ',' ||
+                           from[blanks] == '\0')) {
+            from += blanks;
+        } else {
+            *to++ = *from++;
+        }
+    }
+    *to = '\0';
 }

@@ -27,4 +27,23 @@ int flags_next(struct flags *f, int argc, char **argv, char *why, size_t size);
 /* Decimal digits alone, from `min` to `max`. */
 bool flags_number(const char *text, uint64_t min, uint64_t max, uint64_t *out);
 
+/* A number of bytes: "4096", "16MiB", "1.5G", "10 MB". K, M, G and T, alone or
+ * followed by iB, are powers of 1024. Followed by B they are powers of 1000.
+ * Case is ignored, and so is a final "/s". */
+bool flags_size(const char *text, uint64_t min, uint64_t max, uint64_t *out);
+
+/* A duration: "20s", "500ms", "1.5h", "1h30m", "7d". A number without a unit,
+ * the bounds and the result count units of `unit_ms` milliseconds. The duration
+ * must be a whole number of these units. */
+bool flags_duration(const char *text, uint64_t unit_ms, uint64_t min,
+                    uint64_t max, uint64_t *out);
+
+/* Returns the value of the list flag that flags_next() has just found. The
+ * shell splits `-peers a, b` into words, so a value that ends with a comma
+ * continues in the next word. The caller frees it. NULL means out of memory. */
+char *flags_list(int argc, char **argv);
+
+/* Removes the blanks around the commas of a list. */
+void flags_trim_list(char *list);
+
 #endif

@@ -1,9 +1,13 @@
 #include "base/text.h"
 
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/err.h"
 
+#define FILE_BYTES_MAX (1u << 20)
 #define BLANKS " \t\v\f"
 
 int text_open(struct text *t, char *bytes, size_t len)
@@ -21,6 +25,36 @@ int text_open(struct text *t, char *bytes, size_t len)
     t->at = bytes + (strncmp(bytes, "\xef\xbb\xbf", 3) == 0 ? 3 : 0);
     t->number = 0;
     return 0;
+}
+
+int text_read(struct text *t, const char *path, char **bytes)
+{
+    FILE *file;
+    size_t len;
+    int rv;
+
+    *bytes = malloc(FILE_BYTES_MAX + 1);
+    file = *bytes == NULL ? NULL : fopen(path, "re");
+    if (file == NULL) {
+        return -errno;
+    }
+    errno = EIO;
+    len = fread(*bytes, 1, FILE_BYTES_MAX, file);
+    rv = ferror(file) != 0 ? -errno : len == FILE_BYTES_MAX ? -EFBIG : 0;
+    fclose(file);
+    (*bytes)[len] = '\0';
+    return rv != 0 ? rv : text_open(t, *bytes, len);
+}
+
+char *text_setting(char *line, char **value)
+{
+    char *name = line + strspn(line, "-");
+    char *end = name + strcspn(name, BLANKS "=");
+
+    *value = end + strspn(end, BLANKS);
+    *value += **value == '=' ? 1 + strspn(*value + 1, BLANKS) : 0;
+    *end = '\0';
+    return name;
 }
 
 /* Without its comment, and without the blanks around. */

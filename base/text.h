@@ -17,6 +17,14 @@ struct text {
  * Returns 0, or ERR_MISMATCH: it is no plain text, from line t->number on. */
 int text_open(struct text *t, char *bytes, size_t len);
 
+/* Reads a file of at most 1 MiB and opens it. The caller frees *bytes in any
+ * case. Returns 0, -errno, or ERR_MISMATCH as text_open() does. */
+int text_read(struct text *t, const char *path, char **bytes);
+
+/* Splits a line such as "db-path /a.db" or "-db-path=/a.db" in place. Returns
+ * the name. The value may be empty. */
+char *text_setting(char *line, char **value);
+
 /* The next line that says something. NULL: there is none. */
 char *text_next(struct text *t);
 

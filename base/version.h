@@ -1,12 +1,10 @@
-/* The version that the node and the command line tell. */
+/* The version of this build. */
 #ifndef BASE_VERSION_H
 #define BASE_VERSION_H
 
-/* A package gives its own, which is longer. */
-#ifndef MARMOT_VERSION
-#define MARMOT_VERSION "0.1.0"
-#endif
-
 #define VERSION_MAX 48
+
+/* "0.1.0+412.1215477": the release, the number of commits, and the commit. */
+extern const char version_text[];
 
 #endif

@@ -4,18 +4,28 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/addresses.h"
 #include "base/flags.h"
 #include "cli/commands.h"
+#include "cli/config.h"
 #include "cli/internal.h"
 
 #define TIMEOUT_MAX_S 86400u
+
+/* The texts that a call borrows. */
+struct storage {
+    const char *config_path; /* NULL without -config */
+    struct config config;
+    char pane[ADDRESS_MAX];
+    char *tables;
+};
 
 static int parse_timeout(const char *text, unsigned *out)
 {
     uint64_t seconds;
 
-    if (!flags_number(text, 1, TIMEOUT_MAX_S, &seconds)) {
-        cli_fail("-timeout %s: must be a number of seconds", text);
+    if (!flags_duration(text, 1000, 1, TIMEOUT_MAX_S, &seconds)) {
+        cli_fail("-timeout %s: must be a duration from 1s to 1d", text);
         return 2;
     }
     *out = (unsigned)seconds;
@@ -24,7 +34,7 @@ static int parse_timeout(const char *text, unsigned *out)
 
 /* Returns 0, -1 when help was shown, or the exit status. */
 static int parse(const struct command *command, int argc, char **argv,
-                 struct call *c)
+                 struct call *c, struct storage *s)
 {
     struct option known[COMMAND_FLAGS + 2];
     struct flags flags = {.known = known, .in_order = command->count == -2};
@@ -40,6 +50,9 @@ static int parse(const struct command *command, int argc, char **argv,
         switch ((enum command_flag)(flag - FLAG_FIRST)) {
         case C_PANE:
             c->pane = optarg;
+            break;
+        case C_CONFIG:
+            s->config_path = optarg;
             break;
         case C_CA:
             c->ca = optarg;
@@ -62,7 +75,7 @@ static int parse(const struct command *command, int argc, char **argv,
             c->follow = true;
             break;
         case C_TABLES:
-            c->tables = optarg;
+            c->tables = s->tables = flags_list(argc, argv);
             break;
         case C_HELP:
             help_print_command(command);
@@ -76,13 +89,50 @@ static int parse(const struct command *command, int argc, char **argv,
     return 0;
 }
 
-static int run(const struct command *command, int argc, char **argv)
+/* Flags take precedence over the environment, and the environment over the
+ * package's files. The service's key goes only to the service's own pane. */
+static int find_pane(struct call *c, struct storage *s)
 {
-    const char *pane = getenv("MARMOT_PANE");
-    struct call c = {
-        .pane = pane != NULL && pane[0] != '\0' ? pane : "localhost:6010",
-        .timeout_s = 30};
-    int rv = parse(command, argc, argv, &c);
+    const struct config *config = &s->config;
+    const char *variable = getenv("MARMOT_PANE");
+
+    if (c->pane == NULL && s->config_path == NULL && variable != NULL &&
+        variable[0] != '\0') {
+        c->pane = variable;
+    }
+    c->key = getenv("AUTH_KEY");
+    if (c->pane == NULL && strcmp(config->pane, "none") == 0) {
+        if (s->config_path != NULL) {
+            return cli_fail(
+                "%s has \"bind-pane none\", so commands cannot reach this "
+                "node. Ask another node with -pane HOST",
+                s->config_path);
+        }
+        c->pane = "localhost"; /* Another node may run on this host. */
+    } else if (c->pane == NULL && config->pane[0] != '\0') {
+        c->pane = config->pane;
+        c->key = c->key != NULL && c->key[0] != '\0' ? c->key : config->key;
+        c->pinned = c->ca == NULL && config->certificate[0] != '\0';
+        c->ca = c->pinned ? config->certificate : c->ca;
+    } else if (c->pane == NULL) {
+        c->pane = "localhost";
+    }
+    if (strlen(c->pane) > 512) {
+        cli_fail("-pane: too long");
+        return 2;
+    }
+    if (strchr(c->pane, '/') == NULL &&
+        address_with_port(c->pane, PANE_PORT, s->pane)) {
+        c->pane = s->pane;
+    }
+    return 0;
+}
+
+static int run(const struct command *command, int argc, char **argv,
+               struct storage *s)
+{
+    struct call c = {.config = &s->config, .timeout_s = 30};
+    int rv = parse(command, argc, argv, &c, s);
 
     if (rv != 0) {
         return rv < 0 ? 0 : rv;
@@ -93,20 +143,54 @@ static int run(const struct command *command, int argc, char **argv)
                  command->name);
         return 2;
     }
-    if (strlen(c.pane) > 512) {
-        cli_fail("-pane: too long");
-        return 2;
+    rv = config_read(&s->config, s->config_path);
+    if (rv == 0) {
+        rv = find_pane(&c, s);
     }
-    return command->run(&c);
+    return rv != 0 ? rv : command->run(&c);
 }
 
 int cli_main(int argc, char **argv)
 {
     const struct command *command = command_find(argv[1]);
+    struct storage storage = {.config_path = NULL};
+    int status;
 
     if (command == NULL) {
         cli_fail("%s: no such command; see marmot -help", argv[1]);
         return 2;
     }
-    return run(command, argc - 1, argv + 1);
+    status = run(command, argc - 1, argv + 1, &storage);
+    free(storage.tables);
+    return status;
+}
+
+/* Returns the number of words that a flag of commands takes up, or 0 if `word`
+ * is no such flag. */
+static int flag_words(const char *word)
+{
+    const char *name = word + strspn(word, "-");
+    size_t len = strcspn(name, "=");
+
+    for (const struct flag *f = command_flags; f->name != NULL; f++) {
+        if (name != word && strlen(f->name) == len &&
+            strncmp(f->name, name, len) == 0) {
+            return f->value[0] != '\0' && name[len] == '\0' ? 2 : 1;
+        }
+    }
+    return 0;
+}
+
+void cli_move_command_first(int argc, char **argv)
+{
+    int at = 1, words;
+
+    while (at < argc && (words = flag_words(argv[at])) > 0) {
+        at += words;
+    }
+    if (at < argc && argv[at][0] != '-') {
+        char *command = argv[at];
+        memmove(&argv[2], &argv[1], (size_t)(at - 1) * sizeof *argv);
+        argv[1] = command;
+    }
 }

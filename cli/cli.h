@@ -5,6 +5,9 @@
 #ifndef CLI_CLI_H
 #define CLI_CLI_H
 
+/* Turns `marmot -pane HOST status` into `marmot status -pane HOST`. */
+void cli_move_command_first(int argc, char **argv);
+
 /* argv[1] is the command. Returns the exit status. */
 int cli_main(int argc, char **argv);
 

@@ -77,6 +77,7 @@ enum node_flag {
 /* Places in command_flags. */
 enum command_flag {
     C_PANE,
+    C_CONFIG,
     C_CA,
     C_JSON,
     C_TIMEOUT,

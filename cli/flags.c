@@ -63,17 +63,17 @@ const struct flag node_flags[] = {
                      "the log and state of this node",
                      "What an earlier start has put beside another one of the "
                      "databases is found there."},
-    [F_MAX_LOG_BYTES] = {"max-log-bytes", "N", "16 MiB",
+    [F_MAX_LOG_BYTES] = {"max-log-bytes", "SIZE", "16 MiB",
                          "what the logs of all shards together are shortened "
                          "to",
-                         "In memory and in the store; at least 1048576."},
+                         "In memory and in the store; at least 1 MiB."},
     [F_MAX_LOG_ENTRIES] = {"max-log-entries", "N", "16384",
                            "the same for each shard, in entries",
                            "At least 16."},
     [F_ABSENT_LOG_BYTES] =
-        {"absent-log-bytes", "N", "256 MiB",
+        {"absent-log-bytes", "SIZE", "256 MiB",
          "extra log kept for a host that is down or behind",
-         "In memory and in the store; from 1048576 to 536870912. Beyond it, "
+         "In memory and in the store; from 1 MiB to 512 MiB. Beyond it, "
          "see -single-copy. Use the same value on all nodes."},
     [F_SINGLE_COPY] =
         {"single-copy", "warn|refuse", "warn",
@@ -82,7 +82,7 @@ const struct flag node_flags[] = {
          "writers get SQLITE_BUSY. Use the same value on all nodes."},
     [F_IMAGE_RATE] = {"image-rate", "BYTES_PER_S", "none",
                       "bound for whole databases that are sent and received",
-                      "For all transfers together, each way; at least 65536. "
+                      "For all transfers together, each way; at least 64 KiB. "
                       "What applications write is not counted and not slowed "
                       "down."},
     [F_SCRUB_HOURS] = {"scrub-hours", "N", "24",
@@ -104,9 +104,9 @@ const struct flag node_flags[] = {
                    "write every row that changes to files in DIR",
                    "Lines of JSON, one file after the other for each database, "
                    "on disk before the row can be seen on this node."},
-    [F_CHANGES_KEEP] = {"changes-keep", "BYTES", "1 GiB",
+    [F_CHANGES_KEEP] = {"changes-keep", "SIZE", "1 GiB",
                         "how much of them is kept for each database",
-                        "The oldest files go first; at least 1048576."},
+                        "The oldest files go first; at least 1 MiB."},
     [F_CHANGES_SKIP] = {"changes-skip", "DB.TABLE[.COLUMN]", "",
                         "what must never be written there; repeatable",
                         "* stands for any text. Give the same on all nodes, "
@@ -147,9 +147,15 @@ const struct flag node_flags[] = {
 };
 
 const struct flag command_flags[] = {
-    [C_PANE] = {"pane", "HOST:PORT", "$MARMOT_PANE, then localhost:6010",
-                "the control pane of the node that is asked",
-                "A key is taken from $AUTH_KEY."},
+    [C_PANE] = {"pane", "HOST:PORT",
+                "$MARMOT_PANE, the configuration, then localhost:6010",
+                "the control pane of the node to ask",
+                "The key comes from $AUTH_KEY. For the pane that the "
+                "configuration names, it also comes from /etc/default/marmot."},
+    [C_CONFIG] = {"config", "FILE", "/etc/marmot/marmot.conf",
+                  "the configuration of the node to ask",
+                  "Its bind-pane and tls-dir lines tell the command how to "
+                  "reach the node."},
     [C_CA] = {"ca", "FILE", "the system's",
               "who vouches for the pane's certificate, with -pane https://...",
               ""},

@@ -163,6 +163,6 @@ int help_command(const struct call *c)
 int version_command(const struct call *c)
 {
     (void)c;
-    puts("marmot " MARMOT_VERSION);
+    printf("marmot %s\n", version_text);
     return 0;
 }

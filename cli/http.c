@@ -36,9 +36,8 @@ static void set_url(CURL *curl, const struct call *c, const char *path)
     curl_easy_setopt(curl, CURLOPT_URL, url);
 }
 
-static struct curl_slist *set_key(CURL *curl)
+static struct curl_slist *set_key(CURL *curl, const char *key)
 {
-    const char *key = getenv("AUTH_KEY");
     struct curl_slist *headers = NULL;
     char line[2048];
 
@@ -66,9 +65,13 @@ static CURL *prepare(const struct call *c, const char *path,
         return NULL;
     }
     set_url(curl, c, path);
-    *headers = set_key(curl);
+    *headers = set_key(curl, c->key);
     if (c->ca != NULL) {
         curl_easy_setopt(curl, CURLOPT_CAINFO, c->ca);
+    }
+    if (c->pinned) {
+        curl_easy_setopt(curl, CURLOPT_SSL_VERIFYHOST, 0L);
+        curl_easy_setopt(curl, CURLOPT_CAPATH, NULL);
     }
     curl_easy_setopt(curl, CURLOPT_PROTOCOLS_STR, "http,https");
     /* A proxy that is meant for the web does not lead to a node. */
@@ -133,7 +136,7 @@ static void complain(const struct call *c, const json_t *document, long status)
 {
     const char *why = json_string_value(json_object_get(document, "error"));
     const char *hint =
-        status == 401 ? " (give it in the environment of this command)" : "";
+        status == 401 ? " (set it in the environment of this command)" : "";
 
     if (c->quiet) {
         return;

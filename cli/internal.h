@@ -1,6 +1,7 @@
 /* The parts of the command line, for its own files.
  *
  *   cli.c      what is typed
+ *   config.c   the node's configuration file
  *   print.c    what all commands say things with
  *   commands.c all commands, flags.c all flags: the reference
  *   help.c     help, version
@@ -33,15 +34,19 @@
 #include <stdint.h>
 
 struct command;
+struct config;
 
 /* What was given besides the command. */
 struct call {
-    const char *pane;           /* host:port or URL */
-    const char *ca;             /* file; NULL: the system's */
-    bool json;                  /* answers for programs */
-    bool yes;                   /* nothing is asked back */
-    bool quiet;                 /* nothing is said when it fails */
-    const char *after, *tables; /* -after, -tables; NULL */
+    const char *pane;            /* host:port or URL */
+    const char *ca;              /* file; NULL: the system's */
+    bool pinned;                 /* `ca` is the pane's own certificate. */
+    const char *key;             /* The AUTH_KEY may be NULL. */
+    const struct config *config; /* It describes this host's node. */
+    bool json;                   /* answers for programs */
+    bool yes;                    /* nothing is asked back */
+    bool quiet;                  /* nothing is said when it fails */
+    const char *after, *tables;  /* -after, -tables; NULL */
     bool follow;
     unsigned timeout_s;
     int argc; /* of the command, without flags */

@@ -253,12 +253,14 @@ static void configure(CURL *curl, const char *url, unsigned timeout_s)
 {
     const char *file = feed_setting("SSL_CERT_FILE"),
                *dir = feed_setting("SSL_CERT_DIR");
+    char agent[VERSION_MAX + 8];
 
     curl_easy_setopt(curl, CURLOPT_URL, url);
     curl_easy_setopt(curl, CURLOPT_PROTOCOLS_STR, "http,https");
     curl_easy_setopt(curl, CURLOPT_TIMEOUT, (long)timeout_s);
     curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, on_answer);
-    curl_easy_setopt(curl, CURLOPT_USERAGENT, "marmot/" MARMOT_VERSION);
+    snprintf(agent, sizeof agent, "marmot/%s", version_text);
+    curl_easy_setopt(curl, CURLOPT_USERAGENT, agent);
     if (file != NULL) {
         curl_easy_setopt(curl, CURLOPT_CAINFO, file);
     }

@@ -56,6 +56,7 @@ int main(int argc, char **argv)
     char why[1024];
     int status;
 
+    cli_move_command_first(argc, argv);
     if (argc > 1 && strcmp(argv[1], "run") == 0) {
         return cli_main(argc,
                         argv); /* leaves all as the program is to have it */

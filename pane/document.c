@@ -92,7 +92,7 @@ static json_t *node_of(const struct pane_node *n)
         "s:o, s:b, s:o}",
         "tls", "peers_expire", time_or_null(n->peers_expire), "pane_expires",
         time_or_null(n->pane_expires), "id", integer(n->id), "role",
-        n->replica ? "replica" : "voter", "version", MARMOT_VERSION, "cluster",
+        n->replica ? "replica" : "voter", "version", version_text, "cluster",
         string_or_null(n->cluster), "store", string_or_null(n->store),
         "uptime_seconds", seconds(n->uptime_us / 1000), "bind",
         answer_string(n->bind), "advertise", answer_string(n->advertise),

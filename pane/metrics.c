@@ -438,7 +438,7 @@ static void put_node(const struct pane_node *n, struct buf *out)
     put(out,
         "marmot_info{node=\"%" PRIu64
         "\",role=\"%s\",version=\"%s\",cluster=\"%s\"} 1\n",
-        n->id, n->replica ? "replica" : "voter", MARMOT_VERSION, n->cluster);
+        n->id, n->replica ? "replica" : "voter", version_text, n->cluster);
     head(out, "marmot_uptime_seconds", "gauge", "Since the node was started.");
     put(out, "marmot_uptime_seconds %.3f\n", (double)n->uptime_us / 1e6);
     head(out, "marmot_sessions", "gauge", "Connections of applications.");

@@ -78,8 +78,7 @@ int main(int argc, char **argv)
     int rv;
 
     if (argc == 2 && strcmp(argv[1], "-version") == 0) {
-        printf("marmot-nats %s, libnats %s\n", MARMOT_VERSION,
-               nats_GetVersion());
+        printf("marmot-nats %s, libnats %s\n", version_text, nats_GetVersion());
         return 0;
     }
     if (argc != 2 ||

@@ -170,7 +170,7 @@ static void tell_version(struct node *n, bool all)
     struct buf text;
 
     buf_init(&text, VERSION_MAX);
-    (void)buf_append(&text, MARMOT_VERSION, strlen(MARMOT_VERSION));
+    (void)buf_append(&text, version_text, strlen(version_text));
     for (unsigned i = 0; text.err == 0 && i < n->n_members; i++) {
         uint64_t id = n->members[i].id;
         if (id != n->env.node_id && (all || recent_version(n, id)[0] == '\0')) {
@@ -211,7 +211,7 @@ void recent_heard_version(struct node *n, uint64_t peer, const void *text,
 const char *recent_version(const struct node *n, uint64_t id)
 {
     if (id == n->env.node_id) {
-        return MARMOT_VERSION;
+        return version_text;
     }
     for (unsigned i = 0; i < NODES_MAX; i++) {
         if (n->watch.recent.versions[i].node == id) {

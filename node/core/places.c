@@ -8,9 +8,9 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/addresses.h"
 #include "consensus/transport/address.h"
 
-#define PORT ":8610"
 #define ANSWER_BYTES 65536
 #define LIST_BYTES 1024
 
@@ -23,14 +23,10 @@ static bool is_service(const char *element)
 
 static bool parse(const char *element, struct address *out)
 {
-    char with_port[ADDRESS_MAX + sizeof PORT];
+    char with_port[ADDRESS_MAX];
 
-    if (strlen(element) >= ADDRESS_MAX) {
-        return false;
-    }
-    snprintf(with_port, sizeof with_port, "%s%s", element,
-             is_service(element) ? ":1" : PORT);
-    return (!is_service(element) && address_parse(element, out) == 0) ||
+    return !(is_service(element) && strchr(element, ':') != NULL) &&
+           address_with_port(element, PEER_PORT, with_port) &&
            address_parse(with_port, out) == 0;
 }
 

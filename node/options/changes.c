@@ -75,15 +75,15 @@ int options_take_changes(struct parse *p, enum node_flag flag, const char *arg)
 
     switch (flag) {
     case F_CHANGES_KEEP:
-        return options_parse_number(p, "changes-keep", arg, KEEP_MIN, INT64_MAX,
-                                    &o->changes_keep);
+        return options_parse_size(p, "changes-keep", arg, KEEP_MIN, INT64_MAX,
+                                  &o->changes_keep);
     case F_CHANGES_SKIP:
         return add_skip(p, arg);
     case F_PUBLISH:
         return add_url(p, arg);
     case F_PUBLISH_TIMEOUT:
-        return options_parse_number(p, "publish-timeout", arg, 0, SECONDS_MAX,
-                                    &o->publish_timeout_s);
+        return options_parse_duration(p, "publish-timeout", arg, 1000, 0,
+                                      SECONDS_MAX, &o->publish_timeout_s);
     default: /* F_CHANGES */
         if (*arg == '\0' || strlen(arg) >= PATH_MAX - DB_NAME_MAX - 64) {
             return options_bad(p, "-changes %s: not a usable path", arg);

@@ -1,14 +1,12 @@
 #include "node/options/config_file.h"
 
-#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/err.h"
+#include "base/flags.h"
 #include "base/text.h"
-
-#define BYTES_MAX (1u << 20)
-#define BLANKS " \t"
 
 #define BIT(flag) (UINT64_C(1) << (flag))
 /* What is done once cannot stand where every start reads it. */
@@ -17,12 +15,11 @@
     (BIT(F_DB_PATH) | BIT(F_BOOTSTRAP) | BIT(F_CHANGES_SKIP) | BIT(F_PUBLISH))
 
 /* NODE_FLAGS: there is none. */
-static enum node_flag find_flag(const char *name, size_t len)
+static enum node_flag find_flag(const char *name)
 {
     int i = 0;
 
-    while (i < NODE_FLAGS && (strlen(node_flags[i].name) != len ||
-                              strncmp(node_flags[i].name, name, len) != 0)) {
+    while (i < NODE_FLAGS && strcmp(node_flags[i].name, name) != 0) {
         i++;
     }
     return (enum node_flag)i;
@@ -31,17 +28,16 @@ static enum node_flag find_flag(const char *name, size_t len)
 /* "db-path /srv/a.db", "-db-path=/srv/a.db" */
 static int take_line(struct parse *p, char *line, uint64_t *seen)
 {
-    char *name = line + strspn(line, "-");
-    size_t len = strcspn(name, BLANKS "=");
-    enum node_flag flag = find_flag(name, len);
-    char *value = name + len + strspn(name + len, BLANKS);
     const char *fault = text_fault(line);
+    char *value;
+    const char *name = text_setting(line, &value);
+    enum node_flag flag = find_flag(name);
 
     if (fault != NULL) {
         return options_bad(p, "holds %s: type the line again", fault);
     }
     if (flag == NODE_FLAGS || (BIT(flag) & ONCE) != 0) {
-        return options_bad(p, "%.*s: %s", (int)len, name,
+        return options_bad(p, "%s: %s", name,
                            flag == NODE_FLAGS ? "unknown flag; see marmot -help"
                                               : "only on the command line");
     }
@@ -49,7 +45,9 @@ static int take_line(struct parse *p, char *line, uint64_t *seen)
         return options_bad(p, "%s is there twice", node_flags[flag].name);
     }
     *seen |= BIT(flag);
-    value += *value == '=' ? 1 + strspn(value + 1, BLANKS) : 0;
+    if (options_is_list(flag)) {
+        flags_trim_list(value);
+    }
     if (*value == '"' || *value == '\'') {
         return options_bad(p, "no quotes: a value ends with its line");
     }
@@ -85,36 +83,17 @@ static int take_lines(struct parse *p, struct text *text)
     return rv;
 }
 
-/* Returns the number of bytes, or < 0. */
-static long read_bytes(const char *path, char *bytes)
-{
-    FILE *file = fopen(path, "re");
-    size_t len;
-    int rv;
-
-    if (file == NULL) {
-        return -errno;
-    }
-    errno = 0;
-    len = fread(bytes, 1, BYTES_MAX, file);
-    rv = ferror(file) != 0 ? -errno : len == BYTES_MAX ? -EFBIG : 0;
-    fclose(file);
-    bytes[len] = '\0';
-    return rv != 0 ? rv : (long)len;
-}
-
 int config_file_read(struct parse *p)
 {
-    char *bytes = malloc(BYTES_MAX + 1);
-    long len = bytes == NULL ? -ENOMEM : read_bytes(p->config, bytes);
     struct text text;
-    int rv;
+    char *bytes;
+    int rv = text_read(&text, p->config, &bytes);
 
-    if (len < 0) {
-        rv = options_bad(p, "-config %s: %s", p->config, strerror((int)-len));
-    } else if (text_open(&text, bytes, (size_t)len) != 0) {
+    if (rv == ERR_MISMATCH) {
         rv = options_bad(p, "%s:%u: no text in UTF-8: save the file as that",
                          p->config, text.number);
+    } else if (rv != 0) {
+        rv = options_bad(p, "-config %s: %s", p->config, strerror(-rv));
     } else {
         rv = take_lines(p, &text);
     }

@@ -81,82 +81,6 @@ static int add_db(struct parse *p, const char *text)
     return 0;
 }
 
-static int add_member(struct parse *p, uint64_t id, const char *address,
-                      bool replica)
-{
-    struct options *o = p->o;
-    unsigned at = o->n_members;
-
-    if (o->n_members == NODES_MAX) {
-        return options_bad(p, "-bootstrap: at most %d nodes", NODES_MAX);
-    }
-    while (at > 0 && o->members[at - 1].id > id) {
-        o->members[at] = o->members[at - 1];
-        at--;
-    }
-    if (at > 0 && o->members[at - 1].id == id) {
-        return options_bad(p, "-bootstrap: node id %llu is used twice",
-                           (unsigned long long)id);
-    }
-    for (unsigned i = 0; i < o->n_members; i++) {
-        if (strcmp(o->members[i].address, address) == 0) {
-            return options_bad(p, "-bootstrap: %s is the address of two nodes",
-                               address);
-        }
-    }
-    o->members[at].id = id;
-    o->members[at].replica = replica;
-    snprintf(o->members[at].address, ADDRESS_MAX, "%s", address);
-    o->n_members++;
-    return 0;
-}
-
-/* "2@host:port" or "2@host:port/replica" */
-static int parse_member(struct parse *p, char *text)
-{
-    char *at = strchr(text, '@');
-    char *slash;
-    uint64_t id = 0;
-    bool replica = false;
-
-    if (at == NULL) {
-        return options_bad(p, "-bootstrap %s: must be ID@HOST:PORT[/replica]",
-                           text);
-    }
-    *at = '\0';
-    if (options_parse_number(p, "bootstrap", text, 1, INT64_MAX, &id) != 0) {
-        return -1;
-    }
-    slash = strchr(at + 1, '/');
-    if (slash != NULL) {
-        *slash = '\0';
-        if (strcmp(slash + 1, "replica") != 0) {
-            return options_bad(p, "-bootstrap %s@%s/%s: only /replica is known",
-                               text, at + 1, slash + 1);
-        }
-        replica = true;
-    }
-    if (options_check_address(p, "bootstrap", at + 1) != 0) {
-        return -1;
-    }
-    return add_member(p, id, at + 1, replica);
-}
-
-static int parse_bootstrap(struct parse *p, const char *text)
-{
-    char *copy = strdup(text);
-    char *rest = copy, *one;
-    int rv = copy == NULL ? options_bad(p, "out of memory") : 0;
-
-    while (rv == 0 && (one = strsep(&rest, ",")) != NULL) {
-        if (*one != '\0') {
-            rv = parse_member(p, one);
-        }
-    }
-    free(copy);
-    return rv;
-}
-
 static int parse_role(struct parse *p, const char *text)
 {
     p->o->role_given = true;
@@ -174,7 +98,7 @@ static int parse_pane(struct parse *p, const char *text)
         p->o->pane[0] = '\0';
         return 0;
     }
-    return options_copy_address(p, "bind-pane", text, p->o->pane);
+    return options_copy_address(p, "bind-pane", text, PANE_PORT, p->o->pane);
 }
 
 static int parse_unsigned(struct parse *p, const char *flag, const char *text,
@@ -204,11 +128,13 @@ static int take_others(struct parse *p, enum node_flag flag, const char *arg)
 
     switch (flag) {
     case F_BIND:
-        return options_copy_address(p, "bind", arg, o->bind);
+        return options_copy_address(p, "bind", arg, PEER_PORT, o->bind);
     case F_ADVERTISE:
-        return options_copy_address(p, "advertise", arg, o->advertise);
+        snprintf(p->advertise, sizeof p->advertise, "%s", arg);
+        return options_copy_address(p, "advertise", arg, PEER_PORT,
+                                    o->advertise);
     case F_BOOTSTRAP:
-        return parse_bootstrap(p, arg);
+        return options_take_bootstrap(p, arg);
     case F_JOIN:
         return options_take_join(p, arg);
     case F_PEERS:
@@ -310,7 +236,13 @@ static bool is_for_peers(const char *tls_dir)
 static int check_network(struct parse *p)
 {
     struct options *o = p->o;
+    char host[ADDRESS_MAX];
 
+    if (p->advertise[0] != '\0' &&
+        options_copy_address(p, "advertise", p->advertise,
+                             address_split(o->bind, host), o->advertise) != 0) {
+        return -1;
+    }
     if (!options_is_loopback(o->bind) && !o->insecure &&
         o->secret_file[0] == '\0' && !is_for_peers(o->tls_dir)) {
         return options_bad(
@@ -348,7 +280,7 @@ static int check_members(struct parse *p)
                 (unsigned long long)o->node_id);
         }
     }
-    if (add_member(p, o->node_id, o->advertise, o->replica) != 0) {
+    if (options_add_member(p, o->node_id, o->advertise, o->replica) != 0) {
         return -1;
     }
     for (unsigned i = 0; i < o->n_members; i++) {
@@ -467,8 +399,16 @@ static int read_words(struct parse *p, int argc, char **argv,
 
     flags_known(node_flags, optional_argument, known);
     while ((flag = flags_next(&flags, argc, argv, p->why, p->why_size)) != -1) {
-        if (flag == FLAG_WRONG ||
-            take(p, (enum node_flag)(flag - FLAG_FIRST), optarg) != 0) {
+        enum node_flag which = (enum node_flag)(flag - FLAG_FIRST);
+        char *list;
+        int rv;
+        if (flag == FLAG_WRONG) {
+            return -1;
+        }
+        list = options_is_list(which) ? flags_list(argc, argv) : NULL;
+        rv = take(p, which, list != NULL ? list : optarg);
+        free(list);
+        if (rv != 0) {
             return -1;
         }
     }
@@ -490,8 +430,8 @@ int options_parse(struct options *o, int argc, char **argv, char *why,
                           .idle_seconds = 20,
                           .group_commit = true,
                           .publish_timeout_s = 60};
-    snprintf(o->bind, sizeof o->bind, "127.0.0.1:8610");
-    snprintf(o->pane, sizeof o->pane, "localhost:6010");
+    snprintf(o->bind, sizeof o->bind, "127.0.0.1:" PEER_PORT);
+    snprintf(o->pane, sizeof o->pane, "localhost:" PANE_PORT);
     if (read_words(&p, argc, argv, note) != 0 ||
         (p.config != NULL && (p.given & (UINT64_C(1) << F_HELP)) == 0 &&
          config_file_read(&p) != 0) ||

@@ -11,19 +11,23 @@
 int options_take_join(struct parse *p, const char *text)
 {
     struct options *o = p->o;
-    char copy[sizeof o->join];
+    char copy[sizeof o->join], address[ADDRESS_MAX];
     char *rest = copy, *one;
+    size_t len = 0;
+    bool fits = snprintf(copy, sizeof copy, "%s", text) < (int)sizeof copy;
 
-    if (snprintf(o->join, sizeof o->join, "%s", text) >= (int)sizeof o->join) {
-        return options_bad(p, "-join: too many addresses");
-    }
-    snprintf(copy, sizeof copy, "%s", text);
-    while ((one = strsep(&rest, ",")) != NULL) {
-        if (*one != '\0' && options_check_address(p, "join", one) != 0) {
+    while (fits && (one = strsep(&rest, ",")) != NULL) {
+        if (*one == '\0') {
+            continue;
+        }
+        if (options_copy_address(p, "join", one, PEER_PORT, address) != 0) {
             return -1;
         }
+        len += (size_t)snprintf(o->join + len, sizeof o->join - len, "%s%s",
+                                len > 0 ? "," : "", address);
+        fits = len < sizeof o->join;
     }
-    return 0;
+    return fits ? 0 : options_bad(p, "-join: too many addresses");
 }
 
 int options_take_peers(struct parse *p, const char *text)

@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/addresses.h"
 #include "base/flags.h"
 
 int options_bad(struct parse *p, const char *format, ...)
@@ -42,25 +41,85 @@ int options_parse_bool(struct parse *p, const char *flag, const char *text,
     return 0;
 }
 
-/* host:port, [v6]:port; the host may be empty (all addresses). */
-int options_check_address(struct parse *p, const char *flag, const char *text)
+static void print_size(uint64_t bytes, char out[32])
+{
+    static const char *const units[] = {"", "KiB", "MiB", "GiB", "TiB"};
+    unsigned i = 0;
+
+    for (; i < 4 && bytes > 0 && bytes % 1024 == 0; i++) {
+        bytes /= 1024;
+    }
+    snprintf(out, 32, "%llu%s", (unsigned long long)bytes, units[i]);
+}
+
+int options_parse_size(struct parse *p, const char *flag, const char *text,
+                       uint64_t min, uint64_t max, uint64_t *out)
+{
+    char least[32], most[32];
+
+    if (flags_size(text, min, max, out)) {
+        return 0;
+    }
+    print_size(min, least);
+    print_size(max, most);
+    if (max >= INT64_MAX) {
+        return options_bad(p, "-%s %s: must be a size of at least %s", flag,
+                           text, least);
+    }
+    return options_bad(p, "-%s %s: must be a size from %s to %s", flag, text,
+                       least, most);
+}
+
+static void print_duration(uint64_t ms, char out[32])
+{
+    static const struct {
+        const char *name;
+        uint64_t ms;
+    } units[] = {
+        {"d", 86400000}, {"h", 3600000}, {"m", 60000}, {"s", 1000}, {"ms", 1}};
+    unsigned i = 0;
+
+    while (ms % units[i].ms != 0) {
+        i++;
+    }
+    snprintf(out, 32, "%llu%s", (unsigned long long)(ms / units[i].ms),
+             ms == 0 ? "" : units[i].name);
+}
+
+/* NOLINTNEXTLINE(readability-function-size): options_parse_number and a unit */
+int options_parse_duration(struct parse *p, const char *flag, const char *text,
+                           uint64_t unit_ms, uint64_t min, uint64_t max,
+                           uint64_t *out)
+{
+    char least[32], most[32], step[32];
+
+    if (flags_duration(text, unit_ms, min, max, out)) {
+        return 0;
+    }
+    print_duration(min * unit_ms, least);
+    print_duration(max * unit_ms, most);
+    print_duration(unit_ms, step);
+    return options_bad(
+        p, "-%s %s: must be a duration from %s to %s, in steps of %s", flag,
+        text, least, most, step);
+}
+
+/* The host may be empty, which stands for all addresses. */
+int options_copy_address(struct parse *p, const char *flag, const char *text,
+                         const char *port, char *out)
 {
     char host[ADDRESS_MAX];
-    const char *port = address_split(text, host);
     uint64_t number;
 
-    if (port == NULL || strlen(text) >= ADDRESS_MAX) {
-        return options_bad(p, "-%s %s: must be HOST:PORT", flag, text);
+    port = address_with_port(text, port, out) ? address_split(out, host) : NULL;
+    if (port == NULL) {
+        return options_bad(p, "-%s %s: must be HOST or HOST:PORT", flag, text);
     }
     return options_parse_number(p, flag, port, 1, 65535, &number);
 }
 
-int options_copy_address(struct parse *p, const char *flag, const char *text,
-                         char *out)
+bool options_is_list(enum node_flag flag)
 {
-    if (options_check_address(p, flag, text) != 0) {
-        return -1;
-    }
-    snprintf(out, ADDRESS_MAX, "%s", text);
-    return 0;
+    return flag == F_BOOTSTRAP || flag == F_JOIN || flag == F_PEERS ||
+           flag == F_REPLICATE;
 }

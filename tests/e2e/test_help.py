@@ -39,7 +39,7 @@ class Help(Case):
 
     def test_the_version_in_every_way_to_ask(self):
         version = printed("version")
-        self.assertRegex(version, r"^marmot \d+\.\d+\.\d+\n$")
+        self.assertRegex(version, r"^marmot \d+\.\d+\.\d+\+\d+\.\w+(\.modified)?\n$")
         self.assertEqual(version, printed("--version"))
         self.assertEqual(version, printed("-version"))
 

@@ -41,7 +41,7 @@ class Service(Case):
         ):
             self.assertTrue((root / "usr" / name).exists(), name)
         done = marmot.run([root / "usr/bin/marmot", "version"])
-        self.assertRegex(done.stdout, r"^marmot \d")
+        self.assertRegex(done.stdout, r"^marmot [\d.]+\+\d+\.([0-9a-f]{7}|unknown)")
         marmot.run(["make", "-C", marmot.ROOT, "uninstall", *places])
         left = [path for path in root.rglob("*") if path.is_file()]
         self.assertEqual(left, [])

@@ -145,12 +145,77 @@ static void a_number_has_digits_alone(void **state)
     assert_int_equal(n, 5);
 }
 
+static uint64_t size(const char *text)
+{
+    uint64_t n = 7;
+
+    return flags_size(text, 0, UINT64_MAX, &n) ? n : UINT64_MAX;
+}
+
+static void sizes_take_binary_and_decimal_units(void **state)
+{
+    static const char *const wrong[] = {
+        "",     "M",   "1.5",  "1.M",       ".5M",        "-1M",
+        "1MiX", "1M2", "1M1K", "16777216T", "1.1234567G", "1Mbit"};
+    uint64_t n;
+
+    (void)state;
+    assert_int_equal(size("4096"), 4096);
+    assert_int_equal(size("16MiB"), 16 << 20);
+    assert_int_equal(size("16 mib"), 16 << 20);
+    assert_int_equal(size("1G"), 1 << 30);
+    assert_int_equal(size("1.5Gi"), 3 << 29);
+    assert_int_equal(size("10MB/s"), 10000000);
+    for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++) {
+        assert_int_equal(size(wrong[i]), UINT64_MAX);
+    }
+    assert_false(flags_size("1K", 1025, 4096, &n));
+    assert_false(flags_size("5K", 1025, 4096, &n));
+}
+
+static uint64_t seconds(const char *text)
+{
+    uint64_t n = 7;
+
+    return flags_duration(text, 1000, 1, 86400, &n) ? n : 0;
+}
+
+static void durations_are_whole_multiples_of_the_flag_s_unit(void **state)
+{
+    static const char *const wrong[] = {"",    "s",  "1500ms", "0s",  "2d",
+                                        "1h5", "1x", " 1s",    "1s ", "1.5"};
+
+    (void)state;
+    assert_int_equal(seconds("20"), 20);
+    assert_int_equal(seconds("20s"), 20);
+    assert_int_equal(seconds("2000ms"), 2);
+    assert_int_equal(seconds("1.5 min"), 90);
+    assert_int_equal(seconds("1h30m"), 5400);
+    assert_int_equal(seconds("1h 30m"), 5400);
+    assert_int_equal(seconds("1d"), 86400);
+    for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++) {
+        assert_int_equal(seconds(wrong[i]), 0);
+    }
+}
+
+static void a_list_loses_only_the_blanks_around_its_commas(void **state)
+{
+    char list[] = " a ,\tb c,, d ";
+
+    (void)state;
+    flags_trim_list(list);
+    assert_string_equal(list, "a,b c,,d");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(flags_come_in_four_forms),
         cmocka_unit_test(a_name_is_whole),
         cmocka_unit_test(a_flag_is_given_once_unless_it_repeats),
+        cmocka_unit_test(sizes_take_binary_and_decimal_units),
+        cmocka_unit_test(durations_are_whole_multiples_of_the_flag_s_unit),
+        cmocka_unit_test(a_list_loses_only_the_blanks_around_its_commas),
         cmocka_unit_test(other_words_are_left),
         cmocka_unit_test(a_number_has_digits_alone),
     };

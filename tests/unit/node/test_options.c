@@ -335,7 +335,9 @@ static void numbers_have_bounds(void **state)
     assert_int_equal(l->o.shards, SHARDS_MAX);
     good(l, "-node-id 1 -shards 1");
     bad(l, "-node-id 1 -max-log-bytes 1048575", "-max-log-bytes 1048575");
-    bad(l, "-node-id 1 -max-log-bytes 1GiB", "-max-log-bytes 1GiB");
+    bad(l, "-node-id 1 -max-log-bytes 1KiB",
+        "1KiB: must be a size of at least 1MiB");
+    bad(l, "-node-id 1 -scrub-hours 90m", "from 0 to 365d, in steps of 1h");
     good(l, "-node-id 1 -max-log-bytes 1048576");
     assert_int_equal(l->o.max_log_bytes, 1048576);
     bad(l, "-node-id 1 -image-rate 65535", "-image-rate 65535");
@@ -347,7 +349,35 @@ static void numbers_have_bounds(void **state)
     assert_int_equal(l->o.scrub_hours, 0);
 }
 
-static void addresses_need_a_port(void **state)
+static void values_are_accepted_as_people_type_them(void **state)
+{
+    struct line *l = *state;
+
+    good(l,
+         "-node-id 1 -max-log-bytes 32MiB -absent-log-bytes 0.5G -image-rate "
+         "10M/s "
+         "-idle-seconds 2m -scrub-hours 7d -bind ::1 -bind-pane 0.0.0.0 -join "
+         "a, b:7, [::2] -verbose");
+    assert_int_equal(l->o.max_log_bytes, 32 << 20);
+    assert_int_equal(l->o.absent_log_bytes, 512 << 20);
+    assert_int_equal(l->o.image_rate, 10 << 20);
+    assert_int_equal(l->o.idle_seconds, 120);
+    assert_int_equal(l->o.scrub_hours, 168);
+    assert_string_equal(l->o.bind, "[::1]:8610");
+    assert_string_equal(l->o.pane, "0.0.0.0:6010");
+    assert_string_equal(l->o.join, "a:8610,b:7,[::2]:8610");
+    assert_true(l->o.verbose);
+    good(l,
+         "-node-id 1 -advertise h -bind localhost:7 -bootstrap 2@i, "
+         "3@j/replica");
+    assert_string_equal(l->o.advertise, "h:7");
+    assert_string_equal(l->o.members[2].address, "j:8610");
+    good(l, "-peers a, b, c");
+    assert_string_equal(l->o.peers, "a,b,c");
+    bad(l, "-peers a b", "b: not a flag");
+}
+
+static void a_port_is_a_number_after_a_host(void **state)
 {
     static const char *const flags[] = {"bind", "advertise", "bind-pane"};
     struct line *l = *state;
@@ -355,9 +385,9 @@ static void addresses_need_a_port(void **state)
 
     for (size_t i = 0; i < 3; i++) {
         snprintf(flag, sizeof flag, "-%s ", flags[i]);
-        snprintf(words, sizeof words, "-node-id 1 -%s localhost", flags[i]);
+        snprintf(words, sizeof words, "-node-id 1 -%s 8610", flags[i]);
         bad(l, words, flag);
-        bad(l, words, "must be HOST:PORT");
+        bad(l, words, "must be HOST or HOST:PORT");
         snprintf(words, sizeof words, "-node-id 1 -%s localhost:", flags[i]);
         bad(l, words, flag);
         snprintf(words, sizeof words, "-node-id 1 -%s localhost:0", flags[i]);
@@ -392,7 +422,7 @@ static void an_address_has_a_length(void **state)
 
     good(l, fits);
     assert_int_equal(strlen(l->o.advertise), ADDRESS_MAX - 1);
-    bad(l, over, "must be HOST:PORT");
+    bad(l, over, "must be HOST or HOST:PORT");
     free(fits);
     free(over);
 }
@@ -447,7 +477,7 @@ static void a_member_is_an_id_an_address_and_perhaps_replica(void **state)
     bad(l, "-node-id 1 -bootstrap two@h:2", "two: must be a number");
     bad(l, "-node-id 1 -bootstrap 0@h:2", "0: must be a number");
     bad(l, "-node-id 1 -bootstrap @h:2", "must be a number");
-    bad(l, "-node-id 1 -bootstrap 2@h", "must be HOST:PORT");
+    bad(l, "-node-id 1 -bootstrap 2@", "must be HOST or HOST:PORT");
     bad(l, "-node-id 1 -bootstrap 2@h:0", "must be a number");
     bad(l, "-node-id 1 -bootstrap 2@h:2/voter", "only /replica is known");
     bad(l, "-node-id 1 -bootstrap 2@h:2/", "only /replica is known");
@@ -637,7 +667,8 @@ int main(void)
         T(cleanup_asks_for_no_cluster),
         T(a_node_id_is_required_and_positive),
         T(numbers_have_bounds),
-        T(addresses_need_a_port),
+        T(values_are_accepted_as_people_type_them),
+        T(a_port_is_a_number_after_a_host),
         T(the_pane_may_be_left_out),
         T(an_address_has_a_length),
         T(a_bind_that_others_reach_must_be_wanted),

@@ -158,10 +158,10 @@ static void numeric_ones_are_told_apart(void **state)
 
 static void what_is_no_place_is_named(void **state)
 {
-    static const char *const good[] = {"a", "a:1", "a,b:2,", "[::1]",
-                                       "_marmot._tcp.a.b"};
-    static const char *const bad[] = {"",    ",",    "a:0", "a:99999",
-                                      "a b", "_a:1", "::1", "1@a:1"};
+    static const char *const good[] = {"a",     "a:1", "a,b:2,",
+                                       "[::1]", "::1", "_marmot._tcp.a.b"};
+    static const char *const bad[] = {"",    ",",    "a:0",  "a:99999",
+                                      "a b", "_a:1", "8610", "1@a:1"};
     char list[64], wrong[64];
 
     (void)state;

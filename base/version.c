@@ -1,0 +1,12 @@
+/* This is the only object that changes with every commit. */
+#include "base/version.h"
+
+/* The Makefile defines it for the programs, but not for unit tests, so that a
+ * commit does not relink all of them. */
+#ifndef MARMOT_VERSION
+#define MARMOT_VERSION "0"
+#endif
+
+_Static_assert(sizeof MARMOT_VERSION <= VERSION_MAX, "peers would ignore it");
+
+const char version_text[] = MARMOT_VERSION;

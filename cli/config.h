@@ -1,0 +1,26 @@
+/* What commands take from the node's configuration on this host. */
+#ifndef CLI_CONFIG_H
+#define CLI_CONFIG_H
+
+#include <limits.h>
+
+#include "base/limits.h"
+
+/* The files of the Debian package. */
+#define CONFIG_PATH "/etc/marmot/marmot.conf"
+#define CONFIG_KEY_PATH "/etc/default/marmot"
+
+/* A text is empty if the configuration does not set it. */
+struct config {
+    char pane[ADDRESS_MAX + 16]; /* HOST:PORT, https://HOST:PORT or "none" */
+    char certificate[PATH_MAX];  /* The pane presents this certificate. */
+    char key[1024];              /* The service has this AUTH_KEY. */
+    char db_dir[PATH_MAX], raft_path[PATH_MAX];
+};
+
+/* Reads `path`, or the package's file if `path` is NULL and the user can read
+ * that file. Unknown lines are ignored, so a command works while the file is
+ * being edited. Returns 0, or the exit status after printing an error. */
+int config_read(struct config *config, const char *path);
+
+#endif
