@@ -53,6 +53,16 @@ void doctor_module(struct doctor *d, const char *path, const char *what);
 /* Returns false where the program is no interpreter that is known. */
 bool doctor_modules(struct doctor *d);
 
+/* ---- doctor_settings.c ---- */
+
+void doctor_settings_shared(struct doctor *d, const char *path);
+void doctor_settings_compiled_in(struct doctor *d, const char *path,
+                                 const struct elf_look *e);
+/* Calls one of the two functions above for a module of an interpreter. */
+void doctor_settings_module(struct doctor *d, const char *path);
+/* `name` is the base name of d->program. */
+void doctor_settings_interpreter(struct doctor *d, const char *name);
+
 /* ---- doctor_node.c ---- */
 void doctor_node(struct doctor *d);
 

@@ -37,6 +37,7 @@ static void python_module(struct doctor *d, const char *name, const char *file)
                    "Python's module %s has an SQLite of its own, as a rule: it "
                    "is reached as well",
                    name);
+        doctor_settings_module(d, file);
     } else if (file[0] != '\0') {
         doctor_module(d, file, "Python's module sqlite3");
     }
@@ -99,6 +100,7 @@ static void node(struct doctor *d)
     if (d->count[FINDING_NOT] + d->count[FINDING_WORKS] == before) {
         doctor_say(d, FINDING_WORKS, d->program, NULL,
                    "packages for Node are reached, whichever SQLite they have");
+        doctor_settings_interpreter(d, "node");
     }
 }
 
@@ -137,6 +139,7 @@ bool doctor_modules(struct doctor *d)
         doctor_say(d, FINDING_WORKS, d->program, NULL,
                    "modules that it loads are reached, whichever SQLite they "
                    "have");
+        doctor_settings_interpreter(d, name);
         return true;
     }
     for (size_t i = 0; i < sizeof shells / sizeof shells[0]; i++) {

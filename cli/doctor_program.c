@@ -198,6 +198,9 @@ static bool can_be_preloaded(struct doctor *d, const struct elf_look *e)
                                         : "is made for another C library, musl",
                    e->holds ? ", and SQLite is compiled in"
                             : "; no SQLite is seen in it");
+        if (e->holds) {
+            doctor_settings_compiled_in(d, d->program, e);
+        }
         if (e->holds && e->cipher) {
             doctor_cipher(d, FINDING_UNKNOWN, d->program);
         }
@@ -212,6 +215,14 @@ static bool can_be_preloaded(struct doctor *d, const struct elf_look *e)
 static bool is_sqlite_library(const struct elf_look *e)
 {
     return e->holds && e->exports && e->interp[0] == '\0';
+}
+
+/* A module that exports the SQLite in it may still call it directly. */
+static bool is_shared_sqlite(const char *path)
+{
+    const char *slash = strrchr(path, '/');
+
+    return strncmp(slash == NULL ? path : slash + 1, "lib", 3) == 0;
 }
 
 /* True when it says something. */
@@ -235,6 +246,11 @@ static bool look_at(struct doctor *d, const char *path)
     } else if (e.holds) {
         doctor_say(d, FINDING_WORKS, path, NULL,
                    "SQLite is compiled in, and reached by its calls of libc");
+    }
+    if (is_sqlite_library(&e) && is_shared_sqlite(path)) {
+        doctor_settings_shared(d, path);
+    } else if (e.holds) {
+        doctor_settings_compiled_in(d, path, &e);
     }
     if (e.holds && e.cipher) {
         doctor_cipher(d, FINDING_UNKNOWN, path);
@@ -328,6 +344,7 @@ void doctor_program(struct doctor *d)
     if (e.names) {
         doctor_say(d, FINDING_WORKS, d->program, NULL,
                    "loads a shared SQLite while it runs");
+        doctor_settings_shared(d, d->program);
     } else {
         doctor_say(d, FINDING_UNKNOWN, d->program, NULL,
                    "no SQLite is seen in it or its libraries; it may load a "

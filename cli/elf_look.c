@@ -99,6 +99,16 @@ static void read_symbols(const struct bytes *b, const Elf64_Ehdr *h,
     }
 }
 
+static bool has_driver_with_timeout(const struct bytes *b)
+{
+    return has(b, "better_", "sqlite3") || has(b, "node_", "sqlite3") ||
+           has(b, "mattn/go-", "sqlite3") || has(b, "ncruces/go-", "sqlite3") ||
+           has(b, "pocketbase/", "pocketbase") || has(b, "rus", "qlite") ||
+           has(b, "sqlx-", "sqlite") ||
+           has(b, "org_sqlite_", "core_NativeDB") ||
+           has(b, "PyInit__", "sqlite3");
+}
+
 static void look(const struct bytes *b, struct elf_look *out)
 {
     const Elf64_Ehdr *h = (const void *)b->data;
@@ -123,6 +133,7 @@ static void look(const struct bytes *b, struct elf_look *out)
     }
     /* SQLite's own shell has these texts, too, and calls a shared library. */
     out->holds = out->holds && !out->imports;
+    out->sets_timeout = out->holds && has_driver_with_timeout(b);
 }
 
 int elf_look(const char *path, struct elf_look *out)

@@ -19,6 +19,8 @@ struct elf_look {
     bool names;                  /* "libsqlite3.so" is written in it */
     bool cipher;                 /* the SQLite in it is SQLCipher */
     bool past_libc; /* SQLite in Go: it makes its own system calls */
+    bool
+        sets_timeout; /* It has a driver that sets a busy timeout by default. */
 };
 
 /* Returns 0, also for what is no ELF file, or -errno. A file that contradicts

@@ -11,25 +11,38 @@
 
 typedef int run_fn(char *const argv[]);
 
-/* In front of what is preloaded already. */
+/* The library needs glibc, and a musl program that loads it does not start.
+ * glibc's loader expands $LIB to a directory such as lib/x86_64-linux-gnu, so
+ * this prefix leads to the root directory. musl's loader does not expand it,
+ * and silently skips a library that it cannot find. */
+#define GLIBC_ONLY "/$LIB/../../../.."
+
+/* Puts the library in front of those that are preloaded already. */
 static int preload(const char *library)
 {
     const char *before = getenv("LD_PRELOAD");
-    size_t size = strlen(library) + 2 + (before != NULL ? strlen(before) : 0);
+    const char *own = before == NULL ? NULL : strstr(before, LIBRARY);
     char *all;
     int rv;
 
-    if (before == NULL || before[0] == '\0') {
-        return setenv("LD_PRELOAD", library, 1);
+    if (own != NULL) { /* keep the chosen copy, at its position */
+        while (own > before && strchr(": ", own[-1]) == NULL) {
+            own--;
+        }
+        if (own[0] != '/' ||
+            strncmp(own, GLIBC_ONLY, strlen(GLIBC_ONLY)) == 0) {
+            return 0;
+        }
+        rv = asprintf(&all, "%.*s" GLIBC_ONLY "%s", (int)(own - before), before,
+                      own);
+    } else if (before != NULL && before[0] != '\0') {
+        rv = asprintf(&all, GLIBC_ONLY "%s:%s", library, before);
+    } else {
+        rv = asprintf(&all, GLIBC_ONLY "%s", library);
     }
-    if (strstr(before, LIBRARY) != NULL) {
-        return 0;
-    }
-    all = malloc(size);
-    if (all == NULL) {
+    if (rv < 0) {
         return -1;
     }
-    snprintf(all, size, "%s:%s", library, before);
     rv = setenv("LD_PRELOAD", all, 1);
     free(all);
     return rv;

@@ -7,6 +7,7 @@
 #include <limits.h>
 #include <pthread.h>
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -114,6 +115,34 @@ static void load_extension(struct copy *c, const char *path)
     c->close(db);
 }
 
+static const struct {
+    const char *name;
+    size_t offset;
+} call_names[] = {
+    {"sqlite3_step", offsetof(struct copy_calls, step)},
+    {"sqlite3_exec", offsetof(struct copy_calls, exec)},
+    {"sqlite3_get_table", offsetof(struct copy_calls, get_table)},
+    {"sqlite3_blob_open", offsetof(struct copy_calls, blob_open)},
+    {"sqlite3_prepare", offsetof(struct copy_calls, prepare)},
+    {"sqlite3_prepare_v2", offsetof(struct copy_calls, prepare_v2)},
+    {"sqlite3_prepare_v3", offsetof(struct copy_calls, prepare_v3)},
+    {"sqlite3_prepare16", offsetof(struct copy_calls, prepare16)},
+    {"sqlite3_prepare16_v2", offsetof(struct copy_calls, prepare16_v2)},
+    {"sqlite3_prepare16_v3", offsetof(struct copy_calls, prepare16_v3)},
+    {"sqlite3_sql", offsetof(struct copy_calls, begin.sql)},
+    {"sqlite3_column_int", offsetof(struct copy_calls, begin.column_int)},
+    {"sqlite3_finalize", offsetof(struct copy_calls, begin.finalize)},
+    {"sqlite3_db_name", offsetof(struct copy_calls, begin.db_name)},
+    {"sqlite3_db_filename", offsetof(struct copy_calls, begin.db_filename)},
+    {"sqlite3_db_readonly", offsetof(struct copy_calls, begin.db_readonly)},
+};
+#define CALL_NAMES (sizeof call_names / sizeof call_names[0])
+
+static void set_call(struct copy_calls *calls, size_t i, void *function)
+{
+    memcpy((char *)calls + call_names[i].offset, &function, sizeof function);
+}
+
 static void find_functions(struct copy *c)
 {
     const struct {
@@ -129,15 +158,17 @@ static void find_functions(struct copy *c)
         {"sqlite3_free", &c->free},
         {"sqlite3_log", &c->log},
         {"sqlite3_vfs_find", &c->vfs_find},
-        {"sqlite3_step", &c->calls.step},
-        {"sqlite3_exec", &c->calls.exec},
-        {"sqlite3_get_table", &c->calls.get_table},
-        {"sqlite3_blob_open", &c->calls.blob_open},
     };
     void *module = lookup_module(c->module);
 
     for (size_t i = 0; module != NULL && i < sizeof all / sizeof all[0]; i++) {
         *(void **)all[i].to = lookup_in(module, all[i].name);
+    }
+    for (size_t i = 0; i < CALL_NAMES; i++) {
+        void *function = lookup_in(module, call_names[i].name);
+
+        /* A program that lacks the function would lead back to this library. */
+        set_call(&c->calls, i, lookup_base(function) != NULL ? function : NULL);
     }
 }
 
@@ -195,13 +226,15 @@ const struct copy_calls *copy_calls_by_vfs(const void *vfs)
     return NULL;
 }
 
-void copy_calls_by_caller(const void *caller, struct copy_calls *calls)
+void copy_calls_by_caller(const void *caller, const char *name,
+                          struct copy_calls *calls)
 {
-    *(void **)&calls->step = lookup_sqlite("sqlite3_step", caller);
-    *(void **)&calls->exec = lookup_sqlite("sqlite3_exec", caller);
-    *(void **)&calls->get_table = lookup_sqlite("sqlite3_get_table", caller);
-    *(void **)&calls->blob_open = lookup_sqlite("sqlite3_blob_open", caller);
-    calls->results = NULL;
+    *calls = (struct copy_calls){0};
+    for (size_t i = 0; i < CALL_NAMES; i++) {
+        if (strcmp(call_names[i].name, name) == 0) {
+            set_call(calls, i, lookup_sqlite(name, caller));
+        }
+    }
 }
 
 struct copy *copy_bypassed(struct copy *c)

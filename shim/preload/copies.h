@@ -24,12 +24,31 @@ typedef int blob_open_fn(struct sqlite3 *db, const char *schema,
                          const char *table, const char *column, long long row,
                          int writable, struct sqlite3_blob **blob);
 
+typedef int prepare_fn(struct sqlite3 *db, const void *sql, int bytes,
+                       struct sqlite3_stmt **statement, const void **tail);
+typedef int prepare_v3_fn(struct sqlite3 *db, const void *sql, int bytes,
+                          unsigned flags, struct sqlite3_stmt **statement,
+                          const void **tail);
+
+/* The other functions of one copy that begin.c calls. */
+struct copy_begin {
+    const char *(*sql)(struct sqlite3_stmt *statement);
+    int (*column_int)(struct sqlite3_stmt *statement, int column);
+    int (*finalize)(struct sqlite3_stmt *statement);
+    const char *(*db_name)(struct sqlite3 *db, int number);
+    const char *(*db_filename)(struct sqlite3 *db, const char *schema);
+    int (*db_readonly)(struct sqlite3 *db, const char *schema);
+};
+
 /* The functions of one copy that statements.c interposes. */
 struct copy_calls {
     step_fn *step;
     exec_fn *exec;
     get_table_fn *get_table;
     blob_open_fn *blob_open;
+    prepare_fn *prepare, *prepare_v2, *prepare16, *prepare16_v2;
+    prepare_v3_fn *prepare_v3, *prepare16_v3;
+    struct copy_begin begin;
     const struct guest_results *results; /* NULL without libmarmot.so. */
 };
 
@@ -49,8 +68,10 @@ struct copy *copy_bypassed(struct copy *copy);
 
 /* Returns the functions of the copy in which `vfs` is registered, or NULL. */
 const struct copy_calls *copy_calls_by_vfs(const void *vfs);
-/* Looks up the functions that the code at `caller` is linked to. */
-void copy_calls_by_caller(const void *caller, struct copy_calls *calls);
+/* Looks up the function `name` that the code at `caller` is linked to. All
+ * other members of *calls become NULL. */
+void copy_calls_by_caller(const void *caller, const char *name,
+                          struct copy_calls *calls);
 
 /* The functions of SQLite that these are named after. */
 int copy_open(struct copy *copy, const char *name, struct sqlite3 **db);

@@ -9,7 +9,8 @@
  * library (ctypes, JNA, .NET) gets a function of ours. Modules that are loaded
  * with RTLD_DEEPBIND (PHP's) look for it in their own dependencies first; for
  * these the VFS is registered as soon as they are loaded, which is what dlopen
- * is watched for.
+ * is watched for. With MARMOT_BEGIN, both kinds also get our functions that
+ * compile SQL.
  *
  * Without effect in set-user-id programs. When libmarmot.so cannot be loaded,
  * databases open as ever, or with MARMOT_REQUIRE=1 not at all. */
@@ -20,7 +21,9 @@
 #include <string.h>
 
 #include "shim/lookup.h"
+#include "shim/preload/begin.h"
 #include "shim/preload/copies.h"
+#include "shim/preload/imports.h"
 
 #define EXPORT __attribute__((visibility("default")))
 
@@ -36,6 +39,7 @@ static struct copy *reached_by(const void *caller)
 {
     const void *function = lookup_sqlite("sqlite3_open", caller);
 
+    (void)begin_read_setting();
     return function == NULL ? NULL : copy_of(function);
 }
 
@@ -126,16 +130,26 @@ static void *door_to(void *function, const char *name)
                                                 : function;
 }
 
-/* By hand: see lookup_dlsym. */
-static bool is_open(const char *name)
+/* Calls no function of libc: see lookup_dlsym. */
+static bool starts_with(const char *name, const char *prefix)
 {
-    static const char open[] = "sqlite3_open";
     size_t i = 0;
 
-    while (open[i] != '\0' && name[i] == open[i]) {
+    while (prefix[i] != '\0' && name[i] == prefix[i]) {
         i++;
     }
-    return open[i] == '\0';
+    return prefix[i] == '\0';
+}
+
+static void *replace(void *function, const char *name)
+{
+    void *own;
+
+    if (starts_with(name, "sqlite3_open")) {
+        return door_to(function, name);
+    }
+    own = function == NULL ? NULL : begin_replacement(name);
+    return own != NULL && copy_of(function) != NULL ? own : function;
 }
 
 /* libc's dlsym looks at its return address to know what RTLD_NEXT means, so it
@@ -145,10 +159,11 @@ EXPORT void *dlsym(void *restrict handle, const char *restrict name)
 {
     lookup_fn *next = lookup_dlsym();
 
-    if (!is_open(name) || handle == RTLD_NEXT || handle == RTLD_DEFAULT) {
+    if (!starts_with(name, "sqlite3_") || handle == RTLD_NEXT ||
+        handle == RTLD_DEFAULT) {
         return next(handle, name);
     }
-    return door_to(next(handle, name), name);
+    return replace(next(handle, name), name);
 }
 
 /* ---- dlopen -------------------------------------------------------------- */
@@ -181,6 +196,9 @@ EXPORT void *dlopen(const char *name, int flags)
     copy = open == NULL ? NULL : copy_of(open);
     if (copy != NULL) {
         copy_bypassed(copy);
+    }
+    if (copy != NULL && begin_read_setting()) {
+        imports_redirect(handle, begin_replacement);
     }
     return handle;
 }

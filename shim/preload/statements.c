@@ -1,5 +1,6 @@
 /* LD_PRELOAD: routes the calls that return query results through libmarmot.so,
  * which may have to hold a result back (vfs/chain/guest_results.h).
+ * The calls that compile SQL go through begin.h.
  *
  * A process can have several copies of SQLite, and each call must reach the
  * copy that owns the connection. The caller's address does not identify that
@@ -8,9 +9,11 @@
  * list of those. If no copy matches, the call goes where it would have gone
  * without this library. */
 #include <stddef.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "shim/lookup.h"
+#include "shim/preload/begin.h"
 #include "shim/preload/copies.h"
 
 #define EXPORT __attribute__((visibility("default")))
@@ -22,6 +25,9 @@ EXPORT step_fn sqlite3_step;
 EXPORT exec_fn sqlite3_exec;
 EXPORT get_table_fn sqlite3_get_table;
 EXPORT blob_open_fn sqlite3_blob_open;
+EXPORT prepare_fn sqlite3_prepare, sqlite3_prepare_v2;
+EXPORT prepare_fn sqlite3_prepare16, sqlite3_prepare16_v2;
+EXPORT prepare_v3_fn sqlite3_prepare_v3, sqlite3_prepare16_v3;
 
 /* Returns the connection of a statement, or the VFS of a connection. Both have
  * been the first member since SQLite 3.5. */
@@ -35,10 +41,10 @@ static const void *first_member(const void *object)
     return member;
 }
 
-/* Returns the functions for a connection. If it belongs to no known copy, they
- * are looked up into *unknown. */
+/* Returns the functions for a connection. If it belongs to no known copy, only
+ * the function `name` is looked up into *unknown. */
 static const struct copy_calls *calls_for(const void *connection,
-                                          const void *caller,
+                                          const void *caller, const char *name,
                                           struct copy_calls *unknown)
 {
     static _Thread_local struct {
@@ -54,7 +60,7 @@ static const struct copy_calls *calls_for(const void *connection,
     if (last.calls != NULL) {
         return last.calls;
     }
-    copy_calls_by_caller(caller, unknown);
+    copy_calls_by_caller(caller, name, unknown);
     return unknown;
 }
 
@@ -62,7 +68,7 @@ int sqlite3_step(struct sqlite3_stmt *statement)
 {
     struct copy_calls unknown;
     const struct copy_calls *c =
-        calls_for(first_member(statement), CALLER, &unknown);
+        calls_for(first_member(statement), CALLER, __func__, &unknown);
 
     if (c->step == NULL) {
         return SQLITE_MISUSE;
@@ -78,11 +84,9 @@ static int before_read(const struct copy_calls *c, struct sqlite3 *db,
                               : SQLITE_OK;
 }
 
-int sqlite3_exec(struct sqlite3 *db, const char *sql, row_fn *row, void *arg,
-                 char **message)
+static int exec(const struct copy_calls *c, struct sqlite3 *db, const char *sql,
+                row_fn *row, void *arg, char **message)
 {
-    struct copy_calls unknown;
-    const struct copy_calls *c = calls_for(db, CALLER, &unknown);
     int rc;
 
     if (c->results != NULL && row == NULL &&
@@ -93,15 +97,33 @@ int sqlite3_exec(struct sqlite3 *db, const char *sql, row_fn *row, void *arg,
     return rc == SQLITE_OK ? c->exec(db, sql, row, arg, message) : rc;
 }
 
+int sqlite3_exec(struct sqlite3 *db, const char *sql, row_fn *row, void *arg,
+                 char **message)
+{
+    struct copy_calls unknown;
+    const struct copy_calls *c = calls_for(db, CALLER, __func__, &unknown);
+    char *rewritten = begin_rewrite(c, db, sql);
+    int rc =
+        exec(c, db, rewritten != NULL ? rewritten : sql, row, arg, message);
+
+    free(rewritten);
+    return rc;
+}
+
 int sqlite3_get_table(struct sqlite3 *db, const char *sql, char ***table,
                       int *rows, int *columns, char **message)
 {
     struct copy_calls unknown;
-    const struct copy_calls *c = calls_for(db, CALLER, &unknown);
+    const struct copy_calls *c = calls_for(db, CALLER, __func__, &unknown);
     int rc = c->get_table == NULL ? SQLITE_MISUSE : before_read(c, db, message);
 
     if (rc == SQLITE_OK) {
-        return c->get_table(db, sql, table, rows, columns, message);
+        char *rewritten = begin_rewrite(c, db, sql);
+
+        rc = c->get_table(db, rewritten != NULL ? rewritten : sql, table, rows,
+                          columns, message);
+        free(rewritten);
+        return rc;
     }
     *table = NULL;
     if (rows != NULL) {
@@ -118,7 +140,7 @@ int sqlite3_blob_open(struct sqlite3 *db, const char *schema, const char *table,
                       struct sqlite3_blob **blob)
 {
     struct copy_calls unknown;
-    const struct copy_calls *c = calls_for(db, CALLER, &unknown);
+    const struct copy_calls *c = calls_for(db, CALLER, __func__, &unknown);
     int rc = c->blob_open == NULL ? SQLITE_MISUSE : before_read(c, db, NULL);
 
     if (rc != SQLITE_OK) {
@@ -126,4 +148,85 @@ int sqlite3_blob_open(struct sqlite3 *db, const char *schema, const char *table,
         return rc;
     }
     return c->blob_open(db, schema, table, column, row, writable, blob);
+}
+
+static int prepared(const struct copy_calls *c, struct sqlite3 *db,
+                    struct sqlite3_stmt **statement, int rc)
+{
+    return rc == SQLITE_OK ? begin_prepared(c, db, statement) : rc;
+}
+
+int sqlite3_prepare(struct sqlite3 *db, const void *sql, int bytes,
+                    struct sqlite3_stmt **statement, const void **tail)
+{
+    struct copy_calls unknown;
+    const struct copy_calls *c = calls_for(db, CALLER, __func__, &unknown);
+
+    return c->prepare == NULL
+               ? SQLITE_MISUSE
+               : prepared(c, db, statement,
+                          c->prepare(db, sql, bytes, statement, tail));
+}
+
+int sqlite3_prepare_v2(struct sqlite3 *db, const void *sql, int bytes,
+                       struct sqlite3_stmt **statement, const void **tail)
+{
+    struct copy_calls unknown;
+    const struct copy_calls *c = calls_for(db, CALLER, __func__, &unknown);
+
+    return c->prepare_v2 == NULL
+               ? SQLITE_MISUSE
+               : prepared(c, db, statement,
+                          c->prepare_v2(db, sql, bytes, statement, tail));
+}
+
+int sqlite3_prepare_v3(struct sqlite3 *db, const void *sql, int bytes,
+                       unsigned flags, struct sqlite3_stmt **statement,
+                       const void **tail)
+{
+    struct copy_calls unknown;
+    const struct copy_calls *c = calls_for(db, CALLER, __func__, &unknown);
+
+    return c->prepare_v3 == NULL ? SQLITE_MISUSE
+                                 : prepared(c, db, statement,
+                                            c->prepare_v3(db, sql, bytes, flags,
+                                                          statement, tail));
+}
+
+int sqlite3_prepare16(struct sqlite3 *db, const void *sql, int bytes,
+                      struct sqlite3_stmt **statement, const void **tail)
+{
+    struct copy_calls unknown;
+    const struct copy_calls *c = calls_for(db, CALLER, __func__, &unknown);
+
+    return c->prepare16 == NULL
+               ? SQLITE_MISUSE
+               : prepared(c, db, statement,
+                          c->prepare16(db, sql, bytes, statement, tail));
+}
+
+int sqlite3_prepare16_v2(struct sqlite3 *db, const void *sql, int bytes,
+                         struct sqlite3_stmt **statement, const void **tail)
+{
+    struct copy_calls unknown;
+    const struct copy_calls *c = calls_for(db, CALLER, __func__, &unknown);
+
+    return c->prepare16_v2 == NULL
+               ? SQLITE_MISUSE
+               : prepared(c, db, statement,
+                          c->prepare16_v2(db, sql, bytes, statement, tail));
+}
+
+int sqlite3_prepare16_v3(struct sqlite3 *db, const void *sql, int bytes,
+                         unsigned flags, struct sqlite3_stmt **statement,
+                         const void **tail)
+{
+    struct copy_calls unknown;
+    const struct copy_calls *c = calls_for(db, CALLER, __func__, &unknown);
+
+    return c->prepare16_v3 == NULL
+               ? SQLITE_MISUSE
+               : prepared(
+                     c, db, statement,
+                     c->prepare16_v3(db, sql, bytes, flags, statement, tail));
 }

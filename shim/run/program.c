@@ -12,6 +12,7 @@
 #define NAME_BYTES 64
 /* Threads whose process is remembered. */
 #define KNOWN 64
+#define ANCESTORS_MAX 256
 
 /* The number after `key` in a file of /proc; -1: it is not there. */
 static int64_t number_in(const char *file, const char *key)
@@ -51,6 +52,20 @@ pid_t program_of(pid_t tid)
     known[i].tid = tid;
     known[i].pid = pid > 0 ? (pid_t)pid : 0;
     return known[i].pid;
+}
+
+bool program_descends_from(pid_t pid, pid_t ancestor)
+{
+    char name[NAME_BYTES];
+
+    for (int i = 0; i < ANCESTORS_MAX && pid > 1; i++) {
+        snprintf(name, sizeof name, "/proc/%d/status", pid);
+        pid = (pid_t)number_in(name, "PPid:");
+        if (pid == ancestor) {
+            return true;
+        }
+    }
+    return false;
 }
 
 bool program_read(pid_t tid, uint64_t at, void *to, size_t len)

@@ -12,6 +12,9 @@
 /* The process that the thread `tid` belongs to; 0: it has gone. */
 pid_t program_of(pid_t tid);
 
+/* Returns true if `pid` is a child, or a later descendant, of `ancestor`. */
+bool program_descends_from(pid_t pid, pid_t ancestor);
+
 /* Copy from its memory; false when not all of it is there. */
 bool program_read(pid_t tid, uint64_t at, void *to, size_t len);
 /* A C string of at most `size` - 1 characters. */

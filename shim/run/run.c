@@ -18,8 +18,15 @@
 
 #include "shim/run/caller.h"
 #include "shim/run/program.h"
+#include "shim/run/service.h"
 
 enum { CANNOT_RUN = 126, NOT_FOUND = 127 };
+
+/* What the program inherits from the process that was started. */
+struct inherited {
+    sigset_t signals; /* The signal mask. */
+    struct service service;
+};
 
 static int complain(const char *what, const char *why)
 {
@@ -36,21 +43,30 @@ static void close_between(int after, int before)
     }
 }
 
-void keep_descriptors(int *one, int *other, int errors)
+void keep_descriptors(int *const keep[], int count, int errors)
 {
-    enum { FROM = 3 };
-    int a = fcntl(*one, F_DUPFD_CLOEXEC, FROM);
-    int b = fcntl(*other, F_DUPFD_CLOEXEC, FROM);
+    int last = STDERR_FILENO;
 
-    if (a < 0 || b < 0) {
-        return; /* there is none left: then nothing is let go */
+    /* The copies have ascending numbers. */
+    for (int i = 0; i < count; i++) {
+        if (*keep[i] < 0) {
+            continue;
+        }
+        last = fcntl(*keep[i], F_DUPFD_CLOEXEC, last + 1);
+        if (last < 0) {
+            return; /* no number is free, so all descriptors stay open */
+        }
+        *keep[i] = last;
     }
-    *one = a;
-    *other = b;
-    close_between(-1, errors < 0 ? FROM : errors);
-    close_between(FROM - 1, a < b ? a : b);
-    close_between(a < b ? a : b, a < b ? b : a);
-    close_range((unsigned)(a < b ? b : a) + 1, ~0u, 0);
+    close_between(-1, errors < 0 ? STDERR_FILENO + 1 : errors);
+    last = STDERR_FILENO;
+    for (int i = 0; i < count; i++) {
+        if (*keep[i] >= 0) {
+            close_between(last, *keep[i]);
+            last = *keep[i];
+        }
+    }
+    close_range((unsigned)last + 1, ~0u, 0);
 }
 
 /* ---- a descriptor from one process to another ---------------------------- */
@@ -120,7 +136,7 @@ static const char *why_not(int err)
 /* In the child: never returns. `socket` leads to the supervisor. */
 static _Noreturn void become(char *const argv[], int socket, pid_t parent,
                              const struct regions *regions,
-                             const sigset_t *signals)
+                             const struct inherited *inherited)
 {
     char byte;
     int listener;
@@ -138,7 +154,8 @@ static _Noreturn void become(char *const argv[], int socket, pid_t parent,
     }
     close(listener);
     close(socket);
-    sigprocmask(SIG_SETMASK, signals, NULL);
+    service_adopt(&inherited->service);
+    sigprocmask(SIG_SETMASK, &inherited->signals, NULL);
     execvp(argv[0], argv);
     complain(argv[0], strerror(errno));
     _exit(errno == ENOENT ? NOT_FOUND : CANNOT_RUN);
@@ -166,7 +183,8 @@ static bool can_read(pid_t program)
 
 static _Noreturn void begin(char *const argv[], int news,
                             const struct regions *regions,
-                            const sigset_t *signals, struct served *served)
+                            const struct inherited *inherited,
+                            struct served *served)
 {
     int sockets[2], listener, status;
     pid_t parent = getpid(), program;
@@ -183,7 +201,7 @@ static _Noreturn void begin(char *const argv[], int news,
     program = fork();
     if (program == 0) {
         close(sockets[0]);
-        become(argv, sockets[1], parent, regions, signals);
+        become(argv, sockets[1], parent, regions, inherited);
     }
     close(sockets[1]);
     tell(news, NEWS_BEGUN, program);
@@ -224,7 +242,7 @@ static void stop_like(int status)
     sigprocmask(SIG_BLOCK, &one, NULL);
 }
 
-static int end_like(int status)
+int exit_like(int status)
 {
     const struct rlimit no_core = {0, 0};
     sigset_t all;
@@ -260,19 +278,26 @@ static int end_all(const struct served *served)
             kill(served->pids[i], SIGKILL);
         }
     }
-    return end_like(SIGKILL);
+    return SIGKILL;
 }
 
-static int follow(int news, int signals, const struct served *served)
+/* Returns the program's status, as waitpid() gives it. */
+static int follow(int news, int signals, const struct served *served,
+                  const struct service *service)
 {
     struct pollfd p[] = {{.fd = news, .events = POLLIN},
-                         {.fd = signals, .events = POLLIN}};
+                         {.fd = signals, .events = POLLIN},
+                         {.fd = service->relay, .events = POLLIN}};
     pid_t program = 0;
     struct news n;
 
     for (;;) {
-        if (poll(p, 2, -1) < 0) {
+        /* The sender of a notification is compared with the program's pid. */
+        if (poll(p, program > 0 ? 3 : 2, -1) < 0) {
             continue;
+        }
+        if (program > 0) {
+            service_forward(service, program);
         }
         if (p[1].revents != 0) {
             pass_on(signals, program);
@@ -288,29 +313,31 @@ static int follow(int news, int signals, const struct served *served)
         } else if (n.what == NEWS_STOPPED) {
             stop_like(n.value);
         } else {
-            return end_like(n.value);
+            return n.value;
         }
     }
 }
-
-__attribute__((visibility("default"))) int marmot_preload_run(
-    char *const argv[]);
 
 int marmot_preload_run(char *const argv[])
 {
     struct served *served = mmap(NULL, sizeof *served, PROT_READ | PROT_WRITE,
                                  MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     struct regions regions;
-    sigset_t all, before;
-    int news[2], signals;
+    struct inherited inherited;
+    sigset_t all;
+    int news[2], signals, rv;
     pid_t supervisor;
 
     if (!filter_regions(&regions)) {
         return complain(argv[0],
                         "needs 64 descriptors at the least: ulimit -n");
     }
+    rv = service_open(&inherited.service);
+    if (rv != 0) {
+        return complain("cannot relay NOTIFY_SOCKET", strerror(-rv));
+    }
     sigfillset(&all);
-    sigprocmask(SIG_BLOCK, &all, &before);
+    sigprocmask(SIG_BLOCK, &all, &inherited.signals);
     signals = signalfd(-1, &all, SFD_CLOEXEC | SFD_NONBLOCK);
     if (served == MAP_FAILED || signals < 0 || pipe2(news, O_CLOEXEC) != 0) {
         return complain(argv[0], strerror(errno));
@@ -319,11 +346,14 @@ int marmot_preload_run(char *const argv[])
     if (supervisor == 0) {
         close(signals);
         close(news[0]);
-        begin(argv, news[1], &regions, &before, served);
+        begin(argv, news[1], &regions, &inherited, served);
     }
     if (supervisor < 0) {
         return complain(argv[0], strerror(errno));
     }
-    keep_descriptors(&news[0], &signals, -1);
-    return follow(news[0], signals, served);
+    keep_descriptors(
+        (int *const[]){&news[0], &signals, &inherited.service.relay}, 3, -1);
+    rv = follow(news[0], signals, served, &inherited.service);
+    service_close(&inherited.service);
+    return exit_like(rv);
 }

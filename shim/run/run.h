@@ -1,10 +1,11 @@
 /* `marmot run`: the processes, and what they tell each other.
  *
- *   front        the one that was started: passes on signals, stops and ends as
- *                the program does (run.c)
- *    supervisor  answers the system calls that are stopped (supervisor.c); it
- * is an ancestor of the program, and may read its memory program    in the
- * process group of the first, with its terminal, its descriptors and signals
+ *   front         The process that was started. It forwards signals and
+ *                 notifications, and stops and exits as the program does.
+ *     supervisor  Answers the intercepted system calls (supervisor.c). As an
+ *                 ancestor of the program, it may read the program's memory.
+ *       program   Runs in the front's process group, with its terminal,
+ *                 descriptors and signal mask.
  *
  * The program may leave children that go on; the supervisor then stays for
  * them. Nobody outlives the supervisor: what it had under way would hold the
@@ -35,11 +36,21 @@ struct news {
 _Noreturn void supervise(int listener, const struct regions *regions,
                          pid_t program, int news, struct served *served);
 
+/* Runs the program and returns its exit status. This is the entry point of
+ * `marmot run` (cli/run.c). */
+__attribute__((visibility("default"))) int marmot_preload_run(
+    char *const argv[]);
+
+/* Returns the exit code in the wait status `status`. If the status is that of
+ * a signal, the process dies of the same signal instead. */
+int exit_like(int status);
+
 /* Before anything in an answer that may take long. */
 void supervisor_may_wait(void);
 
-/* Close all but these two, which get other numbers, and `errors` (2 or -1):
- * where the program has closed its output, nobody else is to hold it. */
-void keep_descriptors(int *one, int *other, int errors);
+/* Closes all descriptors except `errors` (2 or -1) and the `count` in `keep`,
+ * which get new numbers; -1 in `keep` is skipped. If the program closes its
+ * output, no other process must hold it open. */
+void keep_descriptors(int *const keep[], int count, int errors);
 
 #endif

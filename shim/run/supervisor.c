@@ -165,7 +165,7 @@ static void let_go(int *news)
     int errors = log != NULL && strcmp(log, "stderr") == 0 ? 2 : -1;
     int null;
 
-    keep_descriptors(&listener, news, errors);
+    keep_descriptors((int *const[]){&listener, news}, 2, errors);
     null = open("/dev/null", O_RDWR);
     while (null >= 0 && null < 3) {
         null = dup(null);

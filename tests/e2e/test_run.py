@@ -5,7 +5,10 @@ it prints."""
 
 import os
 import pathlib
+import shutil
 import signal
+import socket
+import struct
 import subprocess
 import tempfile
 import time
@@ -53,6 +56,19 @@ int main(int argc, char **argv)
 }
 """
 COUNT = "SELECT tag, count(*) FROM rows GROUP BY tag ORDER BY tag"
+SERVICE = """
+import os, socket
+def notify(text, *fds):
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as s:
+        s.connect(os.environ["NOTIFY_SOCKET"].replace("@", "\\0"))
+        socket.send_fds(s, [text.encode()], fds)
+names = "LISTEN_PID", "WATCHDOG_PID"
+print([os.environ[name] == str(os.getpid()) for name in names], flush=True)
+notify(f"MAINPID={os.getpid()}\\nREADY=1", 1)
+if os.fork() == 0:
+    notify("STATUS=worker")
+os.read(0, 1)
+"""
 
 
 def children(pid):
@@ -247,6 +263,43 @@ class Run(Case):
         below = self.start("sh", "-c", look, env=env).stdout.read()
         self.assertEqual(below, direct)
         self.assertLess(time.monotonic() - started, 8)
+
+    def test_it_is_the_main_process_of_a_service(self):
+        name = f"marmot-notify-{os.getpid()}"
+        manager = self.enterContext(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
+        manager.bind("\0" + name)
+        manager.setsockopt(socket.SOL_SOCKET, socket.SO_PASSCRED, 1)
+        manager.settimeout(marmot.DEADLINE)
+
+        def receive():
+            text, control, _, _ = manager.recvmsg(100, 200)
+            sender = struct.unpack("iii", control[0][2])[0]
+            for _, _, fd in control[1:]:
+                os.close(struct.unpack("i", fd)[0])
+            return text.decode(), sender == process.pid, len(control) - 1
+
+        with marmot.spawn(
+            ["sh", "-c", 'LISTEN_PID=$$ WATCHDOG_PID=$$ exec "$@"', "sh"]
+            + [marmot.MARMOT, "run", "--", marmot.PYTHON, "-S", "-c", SERVICE],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            env=marmot.environment(False, NOTIFY_SOCKET="@" + name),
+        ) as process:
+            self.assertEqual(process.stdout.readline(), b"[True, True]\n")
+            self.assertEqual(receive(), (f"MAINPID={process.pid}\nREADY=1", True, 1))
+            self.assertEqual(receive(), ("STATUS=worker", False, 0))
+
+    @unittest.skipUnless(shutil.which("musl-gcc"), "needs musl-tools")
+    def test_a_dynamic_musl_program_starts(self):
+        """Also as the child of a program that does load the library."""
+        source = self.writer.with_name("hello.c")
+        source.write_text('#include <stdio.h>\nint main() { puts("hello"); }')
+        hello = source.with_suffix("")
+        subprocess.run(["musl-gcc", "-o", hello, source], check=True)
+        script = f"grep -q libmarmot-preload /proc/$$/maps && {hello}"
+        for command, preload in ([hello], False), (["sh", "-c", script], True):
+            done = marmot.run([marmot.MARMOT, "run", "--", *command], preload)
+            self.assertEqual((done.returncode, done.stdout), (0, "hello\n"))
 
     def container(self, *flags):
         """What runs a program under Docker's rules for system calls."""

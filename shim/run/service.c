@@ -1,0 +1,254 @@
+#include "shim/run/service.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/random.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "shim/run/program.h"
+
+/* The limits of systemd and of the kernel for one notification. */
+#define NOTIFICATION_BYTES 4096
+#define DESCRIPTORS_MAX 253
+
+#define NAME_AT offsetof(struct sockaddr_un, sun_path)
+
+struct notification {
+    pid_t sender;
+    char text[NOTIFICATION_BYTES + 32];
+    int fds[DESCRIPTORS_MAX];
+    size_t n_fds;
+};
+
+union control {
+    struct cmsghdr head;
+    char bytes[CMSG_SPACE(sizeof(struct ucred)) +
+               CMSG_SPACE(DESCRIPTORS_MAX * sizeof(int))];
+};
+
+static bool bind_name(struct service *s, int fd, const char *prefix)
+{
+    struct sockaddr_un own = {.sun_family = AF_UNIX};
+    uint64_t random;
+    size_t len;
+
+    if (getrandom(&random, sizeof random, 0) != sizeof random) {
+        return false;
+    }
+    len = (size_t)snprintf(s->relay_name, sizeof s->relay_name,
+                           "%smarmot-notify-%016" PRIx64, prefix, random);
+    memcpy(own.sun_path, s->relay_name, len);
+    if (prefix[0] == '@') {
+        own.sun_path[0] = '\0';
+    }
+    return bind(fd, (struct sockaddr *)&own, (socklen_t)(NAME_AT + len)) == 0;
+}
+
+/* Some programs do not understand abstract names, so a file is preferred. The
+ * program may change its user; service_forward() checks the sender. */
+static bool bind_relay(struct service *s, int fd)
+{
+    mode_t mask = umask(0);
+    bool bound = (s->manager.sun_path[0] == '/' && bind_name(s, fd, "/tmp/")) ||
+                 bind_name(s, fd, "@");
+
+    umask(mask);
+    return bound;
+}
+
+static int open_relay(struct service *s)
+{
+    const struct timeval send_timeout = {.tv_sec = 1};
+    int on = 1, fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0), rv;
+
+    if (fd < 0) {
+        return -errno;
+    }
+    if (setsockopt(fd, SOL_SOCKET, SO_PASSCRED, &on, sizeof on) != 0 ||
+        setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &send_timeout,
+                   sizeof send_timeout) != 0 ||
+        !bind_relay(s, fd)) {
+        rv = -errno;
+        close(fd);
+        return rv;
+    }
+    s->relay = fd;
+    return 0;
+}
+
+int service_open(struct service *s)
+{
+    const char *name = getenv("NOTIFY_SOCKET");
+    size_t len = name == NULL ? 0 : strlen(name);
+
+    *s = (struct service){
+        .pid = getpid(), .relay = -1, .manager.sun_family = AF_UNIX};
+    if (len == 0 || len >= sizeof s->manager.sun_path ||
+        (name[0] != '/' && name[0] != '@')) {
+        return 0;
+    }
+    memcpy(s->manager.sun_path, name, len);
+    if (name[0] == '@') {
+        s->manager.sun_path[0] = '\0';
+    }
+    s->manager_len = (socklen_t)(NAME_AT + len);
+    return open_relay(s);
+}
+
+void service_close(const struct service *s)
+{
+    if (s->relay >= 0) {
+        close(s->relay);
+    }
+    if (s->relay >= 0 && s->relay_name[0] == '/') {
+        unlink(s->relay_name);
+    }
+}
+
+void service_adopt(const struct service *s)
+{
+    static const char *const names[] = {"LISTEN_PID", "WATCHDOG_PID",
+                                        "SYSTEMD_EXEC_PID"};
+    char started[16], own[16];
+
+    snprintf(started, sizeof started, "%d", (int)s->pid);
+    snprintf(own, sizeof own, "%d", (int)getpid());
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        const char *value = getenv(names[i]);
+        if (value != NULL && strcmp(value, started) == 0) {
+            setenv(names[i], own, 1);
+        }
+    }
+    unsetenv("LISTEN_PIDFDID"); /* optional, and identifies the parent */
+    if (s->relay >= 0) {
+        setenv("NOTIFY_SOCKET", s->relay_name, 1);
+    }
+}
+
+static void send_to_manager(const struct service *s, const char *text,
+                            const int *fds, size_t n_fds)
+{
+    union control control = {.head = {.cmsg_len = CMSG_LEN(n_fds * sizeof *fds),
+                                      .cmsg_level = SOL_SOCKET,
+                                      .cmsg_type = SCM_RIGHTS}};
+    struct iovec iov = {(void *)text, strlen(text)};
+    struct msghdr m = {.msg_name = (void *)&s->manager,
+                       .msg_namelen = s->manager_len,
+                       .msg_iov = &iov,
+                       .msg_iovlen = 1};
+
+    if (n_fds > 0) {
+        memcpy(CMSG_DATA(&control.head), fds, n_fds * sizeof *fds);
+        m.msg_control = control.bytes;
+        m.msg_controllen = CMSG_SPACE(n_fds * sizeof *fds);
+    }
+    (void)sendmsg(s->relay, &m, MSG_NOSIGNAL);
+}
+
+void service_notify(const struct service *s, const char *text)
+{
+    if (s->relay >= 0) {
+        send_to_manager(s, text, NULL, 0);
+    }
+}
+
+static void read_control(struct msghdr *m, struct notification *n)
+{
+    for (struct cmsghdr *c = CMSG_FIRSTHDR(m); c != NULL;
+         c = CMSG_NXTHDR(m, c)) {
+        size_t len = c->cmsg_len - CMSG_LEN(0);
+        struct ucred sender;
+
+        if (c->cmsg_type == SCM_CREDENTIALS) {
+            memcpy(&sender, CMSG_DATA(c), sizeof sender);
+            n->sender = sender.pid;
+        } else if (c->cmsg_type == SCM_RIGHTS && len <= sizeof n->fds) {
+            memcpy(n->fds, CMSG_DATA(c), len);
+            n->n_fds = len / sizeof(int);
+        }
+    }
+}
+
+static bool receive(const struct service *s, struct notification *n)
+{
+    union control control;
+    struct iovec iov = {n->text, NOTIFICATION_BYTES};
+    struct msghdr m = {.msg_iov = &iov,
+                       .msg_iovlen = 1,
+                       .msg_control = control.bytes,
+                       .msg_controllen = sizeof control.bytes};
+
+    memset(n, 0, sizeof *n);
+    if (recvmsg(s->relay, &m, MSG_DONTWAIT | MSG_CMSG_CLOEXEC) < 0) {
+        return false;
+    }
+    read_control(&m, n);
+    return true;
+}
+
+/* Many daemons announce their own pid. The manager must keep watching this
+ * process, because only its own child gives it an exit status. */
+static void keep_main_pid(char *text, pid_t child)
+{
+    char line[32], own[32];
+    size_t len = (size_t)snprintf(line, sizeof line, "MAINPID=%d", (int)child);
+    size_t own_len =
+        (size_t)snprintf(own, sizeof own, "MAINPID=%d", (int)getpid());
+    char *at = strstr(text, line);
+
+    if (at != NULL && (at == text || at[-1] == '\n') &&
+        (at[len] == '\n' || at[len] == '\0')) {
+        memmove(at + own_len, at + len, strlen(at + len) + 1);
+        memcpy(at, own, own_len);
+    }
+}
+
+static void close_descriptors(const struct notification *n)
+{
+    for (size_t i = 0; i < n->n_fds; i++) {
+        close(n->fds[i]);
+    }
+}
+
+/* NotifyAccess= must still decide about other processes, so their notifications
+ * come from a process that is not the main one. It stays for a second, because
+ * the manager looks up the sender's service in /proc. */
+static void forward_from_other(const struct service *s,
+                               const struct notification *n)
+{
+    pid_t middle = fork();
+
+    if (middle == 0) {
+        if (fork() == 0) {
+            send_to_manager(s, n->text, n->fds, n->n_fds);
+            close_range(0, ~0u, 0);
+            sleep(1);
+        }
+        _exit(0);
+    }
+    if (middle > 0) {
+        waitpid(middle, NULL, 0);
+    }
+}
+
+void service_forward(const struct service *s, pid_t child)
+{
+    struct notification n;
+
+    while (s->relay >= 0 && receive(s, &n)) {
+        if (n.sender == child && child > 0) {
+            keep_main_pid(n.text, child);
+            send_to_manager(s, n.text, n.fds, n.n_fds);
+        } else if (program_descends_from(n.sender, getpid())) {
+            forward_from_other(s, &n);
+        }
+        close_descriptors(&n);
+    }
+}
