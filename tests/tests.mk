@@ -47,12 +47,15 @@ $(BUILD)/tests/%: $(TESTS)/obj/tests/unit/%.o $$(call archives,$$*)
 	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS) -lcmocka
 
 # The simulation stands in, at the link, for libuv's calls, the store, the
-# transport and the files: its objects come before the archives.
+# transport and the system calls: its objects come before the archives.
 # Its switch_ files hold code of the product.
 CLUSTER_WORLD := $(patsubst %.c,$(TESTS)/obj/%.o,$(filter-out \
     $(addprefix tests/sim/,switch_% sim.c),$(wildcard tests/sim/*.c))) \
     $(call obj,$(wildcard tests/sim/switch_*.c))
-CLUSTER_WRAP := -Wl,--wrap=uuid_random,--wrap=core_receive,--wrap=slot_session_lives,--wrap=clock_gettime,--wrap=database_become,--wrap=node_fatal,--wrap=slot_page_close,--wrap=fopen,--wrap=unlink,--wrap=rename,--wrap=access,--wrap=stat,--wrap=realpath,--wrap=opendir,--wrap=readdir,--wrap=closedir
+# A function is wrapped if a source has WRAP(type, name, ...) or "__wrap_name".
+WRAPPED := s/^WRAP([^,]*, *\([a-z0-9_]*\).*/\1/p; s/.*"__wrap_\([a-z0-9_]\+\)".*/\1/p
+CLUSTER_WRAP = $(addprefix -Wl$(COMMA)--wrap=,$(shell sed -n '$(WRAPPED)' tests/sim/*.c))
+COMMA := ,
 
 $(CLUSTER) $(BUILD)/tests/sim/sim: $(BUILD)/tests/%: $(TESTS)/obj/tests/%.o $(CLUSTER_WORLD) $(call archives,node)
 	@mkdir -p $(@D)

@@ -341,7 +341,8 @@ void image_fetch_prepared(struct node *n, struct database *db, int rv)
 
     if (rv != 0) {
         image_fetch_failed(n, db, rv, "");
-    } else if (f->state == FETCH_PREPARING && !n->stopping) {
+    } else if (f->state == FETCH_PREPARING && !n->stopping &&
+               !copy_is_leaving(db)) {
         f->state = FETCH_LOADING;
         ask_pages(n, db);
     }
@@ -510,7 +511,7 @@ void image_fetch_written(struct node *n, struct database *db, int rv,
         image_fetch_failed(n, db, rv, "");
         return;
     }
-    if (f->state != FETCH_LOADING || n->stopping) {
+    if (f->state != FETCH_LOADING || n->stopping || copy_is_leaving(db)) {
         return;
     }
     go_on(n, db);

@@ -315,7 +315,9 @@ static void installed(struct node *n, struct database *db, const char *aside)
     db->full_said = false;
     db->stats.images_received++;
     say_installed(db, aside);
-    if (f->in_place) {
+    if (db->drop) {
+        db->stranger = false; /* The file now holds the dropped database. */
+    } else if (f->in_place) {
         database_become(db, DB_PLACING); /* the table is that of the file */
         member_file_note(n, db);         /* which may be ahead of our log */
     } else {

@@ -31,6 +31,7 @@ struct transfer {
     struct list link; /* in db->image_asks */
     struct node *node;
     struct database *db;
+    struct uuid uuid; /* The worker uses this: a drop clears db->m. */
     uint64_t peer, id;
     struct image_source *source; /* NULL: waits for its turn */
     struct position position;
@@ -133,6 +134,7 @@ static void begin(struct transfer *t)
         db->env->wake_after(db->env->data, db, 50000);
         return;
     }
+    t->uuid = m.db;
     t->position = m.position = db->copy.at.position;
     m.checksum = db->copy.at.checksum;
     m.page_size = t->page_size = apply_page_size(db->apply);
@@ -147,7 +149,7 @@ static void begin(struct transfer *t)
 
 static int read_pages(struct transfer *t, uint32_t *numbers, uint8_t *images)
 {
-    struct entry_txn e = {.db = t->db->m->uuid,
+    struct entry_txn e = {.db = t->uuid,
                           .base = t->position,
                           .pages = {.page_size = t->page_size}};
     int rv = image_source_read(t->source, t->first, t->count, t->have,

@@ -33,8 +33,7 @@ static struct sim *start(unsigned running)
     struct sim *s = sim_new(&plan);
 
     log_set_level(LOG_ERROR + 1);
-    pages_fill(s, &s->nodes[A].files[0].now);
-    check_brought(s, &s->nodes[A].files[0].now);
+    file_bring_new(&s->nodes[A].files[0]);
     for (unsigned k = 0; k < running; k++) {
         node_start(&s->nodes[k]);
     }

@@ -33,17 +33,16 @@ static struct sim *just_fetched(uint64_t seed)
                             .log_entries_keep = 1000,
                             .log_bytes_keep = 1u << 30};
     struct sim *s = sim_new(&plan);
-    const struct file *f = &s->nodes[B].files[0];
+    struct file *f = &s->nodes[B].files[0];
     unsigned i;
 
-    pages_fill(s, &s->nodes[A].files[0].now);
-    check_brought(s, &s->nodes[A].files[0].now);
+    file_bring_new(&s->nodes[A].files[0]);
     node_start(&s->nodes[A]);
     node_start(&s->nodes[B]);
-    for (i = 0; i < 60000 && f->now.pages == 0; i++) {
+    for (i = 0; i < 60000 && file_now(f)->pages == 0; i++) {
         pass(s, MS);
     }
-    assert_int_not_equal(f->now.pages, 0);
+    assert_int_not_equal(file_now(f)->pages, 0);
     return s;
 }
 
@@ -66,8 +65,8 @@ static void what_has_just_been_fetched_is_put_aside(void **state)
         }
         opening += node_db(&s->nodes[B], 0)->copy.state == DB_OPENING;
         pass(s, 10 * SECOND);
-        assert_int_equal(s->nodes[A].files[0].now.pages, 0);
-        assert_int_equal(s->nodes[B].files[0].now.pages, 0);
+        assert_int_equal(file_now(&s->nodes[A].files[0])->pages, 0);
+        assert_int_equal(file_now(&s->nodes[B].files[0])->pages, 0);
         sim_free(s);
     }
     assert_true(opening > 0); /* or it is about something else */
@@ -83,8 +82,7 @@ static struct sim *renamed_without_b(uint64_t seed)
     struct sim *s = sim_new(&plan);
     char why[512] = "", to[DB_NAME_MAX + 1];
 
-    pages_fill(s, &s->nodes[A].files[0].now);
-    check_brought(s, &s->nodes[A].files[0].now);
+    file_bring_new(&s->nodes[A].files[0]);
     for (unsigned k = 0; k < plan.voters; k++) {
         node_start(&s->nodes[k]);
     }

@@ -246,6 +246,44 @@ static void who_was_away_hears_of_whom_the_others_knew(void **state)
     sim_free(s);
 }
 
+static void cut_link(struct sim *s, unsigned a, unsigned b, bool blocked)
+{
+    net_block(s, a, b, blocked);
+    net_block(s, b, a, blocked);
+    net_break(s, a, b);
+}
+
+static void restart_elsewhere(struct sim_node *n)
+{
+    node_kill(n, false);
+    n->moves++;
+    node_start(n);
+}
+
+/* Both voters move. A replica that missed the first move reports the old
+ * address to the restarted voter, which must keep dialling the new one. */
+static void an_outdated_address_does_not_replace_a_known_one(void **state)
+{
+    struct sim *s = begin(2, MUTANT_NONE);
+
+    (void)state;
+    start_all(s);
+    s->nodes[C].replica = true;
+    join(s, C);
+    cut_link(s, A, C, true);
+    cut_link(s, B, C, true);
+    restart_elsewhere(&s->nodes[A]);
+    pass(s, LONG_US);
+    cut_link(s, A, B, true);
+    restart_elsewhere(&s->nodes[B]);
+    cut_link(s, B, C, false);
+    pass(s, 5 * SECOND);
+    cut_link(s, A, B, false);
+    pass(s, LONG_US);
+    assert_non_null(leader_of(s, 0));
+    sim_free(s);
+}
+
 /* C is a founder whose first start comes late. */
 static void a_founder_that_comes_last_is_told_too(void **state)
 {
@@ -369,11 +407,7 @@ static void who_leaves_is_in_no_group_any_more(void **state)
 static struct sim *alone_with_content(enum sim_mutant mutant)
 {
     struct sim *s = begin(2, mutant);
-    struct file_state f;
-
-    pages_fill(s, &f);
-    s->nodes[A].files[0].now = f;
-    check_brought(s, &f);
+    file_bring_new(&s->nodes[A].files[0]);
     s->no_images = true;
     start_all(s);
     ask_removal(s, B, A);
@@ -457,6 +491,7 @@ int main(void)
         cmocka_unit_test(
             who_was_away_is_told_of_a_leader_that_it_does_not_know),
         cmocka_unit_test(who_was_away_hears_of_whom_the_others_knew),
+        cmocka_unit_test(an_outdated_address_does_not_replace_a_known_one),
         cmocka_unit_test(a_founder_that_comes_last_is_told_too),
         cmocka_unit_test(who_was_answered_asks_nobody_again),
         cmocka_unit_test(who_joins_knows_those_who_leave),

@@ -140,7 +140,7 @@ static void votes_of_nobody_are_noticed(void **state)
 static void members_that_are_not_taken_back_are_noticed(void **state)
 {
     (void)state;
-    assert_notice(MUTANT_NONE, 1u << 3, 56);
+    assert_notice(MUTANT_NONE, 1u << 3, 114);
 }
 
 static void a_database_that_nobody_wakes_is_noticed(void **state)

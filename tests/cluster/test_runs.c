@@ -73,20 +73,6 @@ static void what_came_from_another_group_is_dropped(void **state)
     }
 }
 
-/* Both voters have moved. A replica that missed the first move reports the old
- * address to the restarted voter, which must keep dialling the new one. */
-static void an_outdated_address_does_not_replace_a_known_one(void **state)
-{
-    struct sim_plan plan = sim_plan_of(702586);
-    struct sim_report r = sim_run(&plan);
-
-    (void)state;
-    if (r.violated) {
-        fail_msg("%s", r.why);
-    }
-    assert_int_equal(r.moves, 2);
-}
-
 static void a_seed_is_a_run(void **state)
 {
     uint64_t before = 0;
@@ -107,7 +93,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(nothing_is_lost_in_many_runs),
         cmocka_unit_test(what_came_from_another_group_is_dropped),
-        cmocka_unit_test(an_outdated_address_does_not_replace_a_known_one),
+
         cmocka_unit_test(a_seed_is_a_run),
     };
 

@@ -386,11 +386,11 @@ static void lose_the_end_of_the_only_file(bool beyond_bound)
         put_many(t, A, 100 + i, 1);
     }
     stage_pass(t, 2 * SECOND); /* a snapshot waits for the file */
-    synced = f->now;
+    synced = *file_now(f);
     write_many(t, A, 2);
     stage_pass(t, SECOND); /* it tells how far its file is */
     node_kill(&t->sim->nodes[A], true);
-    f->now = synced;
+    file_put(f, &synced);
     for (unsigned k = B; beyond_bound && k <= C; k++) {
         struct options *o = &t->sim->nodes[k].node.own_options;
         o->max_log_bytes = o->absent_log_bytes = 0;

@@ -17,6 +17,7 @@
 #include "base/out_of_memory.h"
 #include "replication/commit/slot_kept.h"
 #include "tests/sim/check.h"
+#include "tests/sim/guest.h"
 #include "wire/snapshot.h"
 
 #define FNV(a, b) ((a)*0x100000001b3ull ^ (b))
@@ -199,7 +200,7 @@ static void check_file_kept(struct sim_node *n, unsigned group,
     const struct database *db = node_db(n, m->place);
     struct file *f = &n->files[m->place];
     uint64_t txid = d->position.txid;
-    bool kept = is_since(m, &f->now, txid);
+    bool kept = is_since(m, file_synced(f), txid);
 
     /* What has left the group is where it went, in the files of a majority. */
     f->excused = received || !m->in[group].here || m->in[group].frozen;
@@ -208,9 +209,7 @@ static void check_file_kept(struct sim_node *n, unsigned group,
         !uuid_equal(&db->m->uuid, &d->db)) {
         return; /* it does not keep it, or not yet */
     }
-    for (unsigned k = 0; kept && k < f->n_before; k++) {
-        kept = is_since(m, file_before(f, k), txid);
-    }
+
     if (!kept && !received && (txid > 0 || m->states[0].pages > 0)) {
         violation(n->sim,
                   "node %u db %u: its log forgets up to %" PRIu64
@@ -270,23 +269,24 @@ void check_aside(struct sim_node *n, unsigned db)
 
 /* Only what was dropped goes, whatever the name of its database had been. In a
  * wild network as in check_aside: what was not read yet seems to be dropped. */
-void check_put_aside(struct sim_node *n, unsigned db)
+void check_put_aside(struct sim_node *n, unsigned db,
+                     const struct file_state *content)
 {
     const struct check *c = n->sim->check;
     const struct file *f = &n->files[db];
     bool dropped = f->damaged, kept = false;
 
-    trace(n->sim, n->number + 1, "put_aside", db, f->now.sum, 0);
+    trace(n->sim, n->number + 1, "put_aside", db, content->sum, 0);
     for (unsigned i = 0; i < c->n_dbs; i++) {
         const struct model_db *m = c->dbs[i];
-        if (m->place == db && is_since(m, &f->now, 0)) {
+        if (m->place == db && is_since(m, content, 0)) {
             dropped = dropped || m->dropped;
             kept = kept || !m->dropped;
         }
     }
     n->sim->report.put_aside++;
-    n->files[db].aside = f->now;
-    if (!dropped && f->now.pages > 0) {
+    n->files[db].aside = *content;
+    if (!dropped && content->pages > 0) {
         violation(n->sim, "node %u db %u: a file is put aside that %s dropped",
                   n->number + 1, db,
                   kept ? "is that of a database not" : "was never");
@@ -335,17 +335,26 @@ uint64_t check_acknowledged(struct sim *s, unsigned db, unsigned *content)
     return m == NULL ? 0 : m->acknowledged;
 }
 
-void check_granted(struct sim_node *n, unsigned db, unsigned content,
-                   const struct position *p, uint64_t least)
+/* Returns true if the session sees that state. */
+static bool sees(const struct guest *g, const struct model_state *state)
 {
-    const struct model_db *m = content_of(n->sim, content);
-    const struct file *f = &n->files[db];
-    const struct model_state *state = model_state(m, p->txid);
+    const struct file_state *seen = program_sees(&g->program);
+
+    return seen->pages == state->pages && seen->sum == state->sum;
+}
+
+void check_granted(const struct guest *g, uint64_t least)
+{
+    struct sim_node *n = g->node;
+    const struct position *p = &g->base;
+    const struct model_state *state =
+        model_state(content_of(n->sim, g->content), p->txid);
+    unsigned db = g->db;
 
     if (state == NULL || !position_equal(&state->position, p)) {
         violation(n->sim, "node %u db %u: a turn at an unknown position",
                   n->number + 1, db);
-    } else if (f->now.pages != state->pages || f->now.sum != state->sum) {
+    } else if (!sees(g, state)) {
         violation(n->sim,
                   "node %u db %u: a turn at %" PRIu64
                   ", but the file does not hold that state",
@@ -358,19 +367,16 @@ void check_granted(struct sim_node *n, unsigned db, unsigned content,
     }
 }
 
-void check_published(struct sim_node *n, unsigned db, unsigned content,
-                     const struct position *p)
+void check_published(const struct guest *g)
 {
-    const struct file *f = &n->files[db];
+    struct sim *s = g->node->sim;
     const struct model_state *state =
-        model_state(content_of(n->sim, content), p->txid);
+        model_state(content_of(s, g->content), g->base.txid);
 
-    if (state == NULL || f->now.sum != state->sum ||
-        f->now.pages != state->pages) {
-        violation(n->sim,
-                  "node %u db %u: readers see what was not committed at "
-                  "%" PRIu64,
-                  n->number + 1, db, p->txid);
+    if (state == NULL || !sees(g, state)) {
+        violation(
+            s, "node %u db %u: readers see what was not committed at %" PRIu64,
+            g->node->number + 1, g->db, g->base.txid);
     }
 }
 
@@ -434,7 +440,7 @@ void check_failed(struct sim_node *n, unsigned content, const struct token *t)
 static void check_db(struct sim_node *n, unsigned i)
 {
     const struct database *db = node_db(n, i);
-    const struct file *f = &n->files[i];
+    struct file *f = &n->files[i];
     const struct model_state *state;
 
     if (db == NULL || copy_is_leaving(db) || !db->copy.located ||
@@ -450,7 +456,8 @@ static void check_db(struct sim_node *n, unsigned i)
                   "node %u db %u: its file is at a position that "
                   "never was",
                   n->number + 1, i);
-    } else if (f->now.sum != state->sum || f->now.pages != state->pages) {
+    } else if (file_now(f)->sum != state->sum ||
+               file_now(f)->pages != state->pages) {
         violation(n->sim,
                   "node %u db %u: its file at %" PRIu64
                   " differs from the "
@@ -470,7 +477,7 @@ void check_node(struct sim_node *n)
     for (unsigned i = 0; i < SIM_DBS; i++) {
         check_db(n, i);
     }
-    check_disks_observe(n);
+
     if (n->sim->plan.members) {
         check_members(n);
     }

@@ -124,8 +124,6 @@ void model_free(struct check *c);
 
 /* ---- check_disks.c ------------------------------------------------------- */
 
-/* Records how far the node's files are synced. */
-void check_disks_observe(struct sim_node *n);
 /* Records whether a node shows the database as on one disk. */
 void check_disks_shown(struct sim *s, const struct machine_db *shown);
 /* A snapshot has replaced the node's log up to `txid` of the database. */

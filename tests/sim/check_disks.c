@@ -9,11 +9,9 @@
 
 #include "tests/sim/check.h"
 
-static void note_synced(const struct sim_node *n, struct model_db *m)
+static void note_synced(struct sim_node *n, struct model_db *m)
 {
-    const struct file *f = &n->files[m->place];
-    const struct file_state *oldest =
-        f->n_before > 0 ? file_before(f, f->n_before - 1) : &f->now;
+    const struct file_state *oldest = file_synced(&n->files[m->place]);
 
     for (uint64_t txid = m->position.txid; txid > m->synced[n->number];
          txid--) {
@@ -29,7 +27,8 @@ void check_disks_observe(struct sim_node *n)
     const struct check *c = n->sim->check;
 
     for (unsigned i = 0; i < c->n_dbs; i++) {
-        if (!c->dbs[i]->dropped && n->files[c->dbs[i]->place].now.pages > 0) {
+        if (!c->dbs[i]->dropped &&
+            file_synced(&n->files[c->dbs[i]->place])->pages > 0) {
             note_synced(n, c->dbs[i]);
         }
     }

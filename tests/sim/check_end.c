@@ -6,10 +6,10 @@
 #include "tests/sim/check.h"
 
 /* Nobody has made the database anew yet, or is in the way of it. */
-static const char *what_is_left(const struct sim_node *n, unsigned i)
+static const char *what_is_left(struct sim_node *n, unsigned i)
 {
     return node_db(n, i)->m != NULL ? "another one than the cluster has"
-           : n->files[i].now.pages > 0 && !n->node.env.replica
+           : file_now(&n->files[i])->pages > 0 && !n->node.env.replica
                ? "a file that the cluster does not know"
                : NULL;
 }
@@ -51,7 +51,8 @@ static const char *what_is_missing(struct sim_node *n, unsigned i)
                ? "the log is not read to its end"
            : !position_equal(&db->copy.at.position, &m->position)
                ? "the file is behind"
-           : n->files[i].now.sum != model_state(m, m->position.txid)->sum
+           : file_now(&n->files[i])->sum !=
+                   model_state(m, m->position.txid)->sum
                ? "the file differs"
                : NULL;
 }
@@ -96,11 +97,11 @@ bool check_never_came(struct sim *s, unsigned db)
         return false;
     }
     for (unsigned k = 0; k < s->n_nodes; k++) {
-        const struct file *f = &s->nodes[k].files[db];
-        if (f->now.sum == m->now.sum && !s->nodes[k].out) {
+        const struct file_state *f = file_now(&s->nodes[k].files[db]);
+        if (f->sum == m->now.sum && !s->nodes[k].out) {
             return false;
         }
-        outside = outside || f->now.sum == m->now.sum;
+        outside = outside || f->sum == m->now.sum;
     }
     return outside;
 }

@@ -12,6 +12,7 @@
 #include "base/err.h"
 #include "base/out_of_memory.h"
 #include "consensus/store/starts.h"
+#include "consensus/store/store_db.h"
 #include "tests/sim/platter.h"
 
 struct store {
@@ -518,10 +519,7 @@ struct disk disk_copy(const struct disk *d)
     for (unsigned i = 0; i < SIM_SHARDS; i++) {
         copy_group(&copy.groups[i], &d->groups[i]);
     }
-    for (unsigned i = 0; i < SIM_SMALL_FILES; i++) {
-        const char *text = d->small[i].text;
-        copy.small[i].text = text == NULL ? NULL : strdup(text);
-    }
+    copy.files = directory_copy(&d->files);
     return copy;
 }
 
@@ -532,7 +530,13 @@ void disk_free(struct disk *d)
         free(d->groups[i].entries);
         platter_free_snapshot(&d->groups[i].snapshot);
     }
-    for (unsigned i = 0; i < SIM_SMALL_FILES; i++) {
-        free(d->small[i].text);
-    }
+    directory_clear(&d->files);
+}
+
+/* The list of members gives the number of shards. */
+int store_db_shards(const char *path, uint32_t *shards, uint32_t *first)
+{
+    (void)path;
+    *shards = *first = 0;
+    return 0;
 }

@@ -2,6 +2,7 @@
  * break, block one way or both, the network changes its manners, leaders are
  * moved, applications are killed. At the end everything heals. */
 #include "replication/lease/lease.h"
+#include "tests/sim/program.h"
 #include "tests/sim/sim.h"
 
 #define DOWN_MAX_US (6 * SECOND)
@@ -289,17 +290,22 @@ static void damage_file(struct sim *s)
     struct sim_node *n = any_node(s);
     unsigned db = (unsigned)draw(s, SIM_DBS);
     struct file *f = &n->files[db];
+    struct program p = {0};
+    struct file_state next;
+    struct wal_state state;
 
-    if (n->alive || f->writers > 0 || f->now.pages == 0 ||
-        !path_is_member(n, db) || !others_have_it(s, n, db)) {
+    if (n->alive || f->writers > 0 || file_now(f)->pages == 0 ||
+        !path_is_member(n, db) || !others_have_it(s, n, db) ||
+        !program_open(&p, f, false)) {
         return;
     }
     trace(s, n->number + 1, "damage", db, 0, 0);
-    f->now.images[f->now.pages - 1][SIM_PAGE - 1] ^= 1;
-    f->now.sum = file_sum(&f->now);
-    f->n_before = 0;
+    next = *program_sees(&p);
+    next.images[next.pages - 1][SIM_PAGE - 1] ^= 1;
+    program_commit(&p, &next, &next.pages, 1, &state);
+    program_close(&p);
+    file_sync(f);
     f->damaged = f->excused = true;
-    f->version++;
 }
 
 /* For what is written a lease is never evidence: in some runs a leader may

@@ -1,24 +1,46 @@
-/* The local copy of a database: its pages, its recent states, and what the node
- * does with it (in place of vfs/apply, vfs/image and node/copy/applier.c).
+/* Reads the databases in the simulated file system, independently of the node.
  *
- * Jobs take time, and a crash in the middle of one leaves the file as it was or
- * as it was to be. A power cut may bring back any state since the last sync. */
+ * While a process has the -shm mapped, its header says which frames count.
+ * Otherwise the WAL's checksums do, as in a recovery. The checks ask after
+ * every turn of a node, so the result is cached with the database's inode. */
+#include "tests/sim/file.h"
+#include "tests/sim/guest.h"
+
 #include <assert.h>
-#include <stdlib.h>
+#include <fcntl.h>
+#include <stdio.h>
 #include <string.h>
 
-#include "base/err.h"
+#include "base/bytes.h"
+#include "base/new_file.h"
 #include "base/out_of_memory.h"
-#include "consensus/transport/transport.h"
-#include "node/copy/applier.h"
-#include "node/copy/member_file.h"
-#include "node/transfer/images.h"
-#include "replication/commit/slot_kept.h"
-#include "replication/copy/file_position.h"
 #include "tests/sim/sim.h"
-#include "vfs/file/rescue.h"
+#include "vfs/shared/wal_format.h"
+#include "vfs/shared/wal_index.h"
+#include "wire/entry.h"
 
-#define BUSY_US (100 * MS) /* until a held lock is tried again */
+const char *const sim_places[SIM_DBS] = {"shops", "users", "carts"};
+
+static const char *const suffixes[FILE_PARTS] = {"", "-wal", "-shm"};
+
+/* The committed frames of a WAL. */
+struct frames {
+    uint64_t wal; /* This is the number of its inode. */
+    uint8_t salt[8];
+    uint32_t count, db_pages;
+    uint32_t newest[SIM_PAGES_MAX]; /* It is 0 for a page without a frame. */
+};
+
+struct view {
+    struct view_key {
+        uint64_t db, wal; /* These are the versions of the inodes. */
+        uint64_t frames, backfilled, db_pages, is_indexed;
+    } key;
+    struct frames frames;
+    struct file_state state;
+};
+
+/* ---- states -------------------------------------------------------------- */
 
 uint64_t file_sum(const struct file_state *f)
 {
@@ -28,54 +50,6 @@ uint64_t file_sum(const struct file_state *f)
         sum ^= page_hash(i + 1, f->images[i], SIM_PAGE);
     }
     return sum;
-}
-
-/* Its pages alone: most files are much smaller than they may be. */
-static void copy_state(struct file_state *to, const struct file_state *from)
-{
-    memcpy(to, from,
-           offsetof(struct file_state, images) + from->pages * SIM_PAGE);
-}
-
-const struct file_state *file_before(const struct file *f, uint64_t k)
-{
-    return &f->before[(f->newest + k) % SIM_HISTORY];
-}
-
-void file_become(struct file *f, const struct file_state *next)
-{
-    f->n_before += f->n_before < SIM_HISTORY;
-    f->newest = (f->newest + SIM_HISTORY - 1) % SIM_HISTORY;
-    copy_state(&f->before[f->newest], &f->now);
-    f->now = *next;
-    f->now.sum = file_sum(&f->now);
-    f->version++;
-}
-
-void file_remove(struct file *f)
-{
-    memset(&f->now, 0, sizeof f->now);
-    f->n_before = f->writers = 0;
-    f->damaged = f->excused = f->left_unsynced = false;
-    f->version++;
-    f->inode++;
-}
-
-void file_is_brought(struct sim *s, struct file *f)
-{
-    f->n_before = 0;
-    check_brought(s, &f->now);
-}
-
-void file_power_cut(struct sim *s, struct file *f)
-{
-    uint64_t back = draw(s, f->n_before + 1);
-
-    if (back > 0 && file_before(f, back - 1)->pages > 0) {
-        f->now = *file_before(f, back - 1);
-        f->version++;
-    }
-    f->n_before = 0;
 }
 
 void file_put_entry(struct file_state *f, const void *bytes, size_t len)
@@ -98,349 +72,340 @@ void file_put_entry(struct file_state *f, const void *bytes, size_t len)
     }
 }
 
-static struct sim_node *owner_of(struct database *db, unsigned *number)
+/* ---- the WAL ------------------------------------------------------------- */
+
+/* Returns the number of frames up to the last valid commit. */
+static uint32_t recover(const struct inode *wal)
 {
-    struct sim_node *n = sim_node_of(db->env->data);
+    struct wal_cursor c;
+    struct wal_frame frame;
+    uint32_t committed = 0;
 
-    *number = place_of(db);
-    return n;
-}
-
-bool applier_page(void *data, struct database *db, uint32_t number,
-                  uint8_t *image)
-{
-    unsigned which;
-    struct sim_node *n = owner_of(db, &which);
-    const struct file_state *f = &n->files[which].now;
-
-    (void)data;
-    if (copy_is_busy(db) || number > f->pages) {
-        return false;
+    if (wal->size < WAL_HEADER_BYTES || wal_cursor_begin(&c, wal->bytes) != 0) {
+        return 0;
     }
-    memcpy(image, f->images[number - 1], SIM_PAGE);
-    return true;
+    for (size_t at = WAL_HEADER_BYTES;
+         wal_cursor_next(&c, wal->bytes + at, wal->size - at, &frame) == 0;
+         at = wal_frame_offset(SIM_PAGE, c.frame + 1)) {
+        committed = frame.db_pages != 0 ? frame.number : committed;
+    }
+    return committed;
 }
 
-/* ---- jobs ---------------------------------------------------------------- */
-
-enum job_kind { JOB_OPEN, JOB_BATCH, JOB_FETCH };
-
-struct file_job {
-    struct sim_node *node;
-    uint64_t life;
-    enum job_kind kind;
-    unsigned db;
-};
-
-static void on_job(struct sim *s, void *data);
-
-static void start_job(struct sim_node *n, unsigned db, enum job_kind kind,
-                      uint64_t us)
+static void scan(struct frames *f, const struct inode *wal, uint32_t count)
 {
-    struct file_job *j = sim_after(n->sim, us, on_job, sizeof *j);
-
-    *j = (struct file_job){.node = n, .life = n->life, .kind = kind, .db = db};
-    node_db(n, db)->job = n; /* anything but NULL */
-}
-
-static void retry_after(struct database *db, uint64_t us)
-{
-    db->job_not_before_us = db->env->now_us(db->env->data) + us;
-    db->env->wake_after(db->env->data, db, us);
-}
-
-/* As open_done in node/copy/applier.c. */
-static void opened(struct sim_node *n, unsigned number)
-{
-    struct database *db = node_db(n, number);
-    struct file *f = &n->files[number];
-
-    if (f->writers > 0) {
-        retry_after(db, BUSY_US); /* a session of an earlier life writes */
+    if (count == 0 || wal_frame_offset(SIM_PAGE, count + 1) > wal->size) {
+        memset(f, 0, sizeof *f);
         return;
     }
-    n->sim->report.rereads++;
-    if (!db->copy.record.member) {
-        f->n_before = 0; /* what is brought is synced first */
+    if (f->wal != wal->number || count < f->count ||
+        memcmp(f->salt, wal->bytes + WAL_HEADER_SALT, sizeof f->salt) != 0) {
+        memset(f, 0, sizeof *f);
+        f->wal = wal->number;
+        memcpy(f->salt, wal->bytes + WAL_HEADER_SALT, sizeof f->salt);
     }
-    db->copy.kind = f->now.pages == 0 ? FILE_MISSING : FILE_WAL;
-    db->apply = f->now.pages == 0 ? NULL : (struct apply *)(void *)f;
-    db->copy.page_size = f->now.pages == 0 ? 0 : SIM_PAGE;
-    checksum_resize(&db->checksum, 0);
-    for (uint32_t i = 0; i < f->now.pages; i++) {
-        checksum_set(&db->checksum, i + 1,
-                     page_hash(i + 1, f->now.images[i], SIM_PAGE));
-    }
-    db->copy.scanned = true;
-    db->copy.stale = false;
-    file_position_scanned(db);
-    if (db->copy.state == DB_OPENING || db->copy.state == DB_READY) {
-        database_become(db, DB_PLACING);
+    while (f->count < count) {
+        const uint8_t *header =
+            wal->bytes + wal_frame_offset(SIM_PAGE, ++f->count);
+        uint32_t page = get_be32(header);
+
+        assert(page >= 1 && page <= SIM_PAGES_MAX);
+        f->newest[page - 1] = f->count;
+        f->db_pages = get_be32(header + 4);
     }
 }
 
-static uint32_t pending_apply(struct database *db, struct file_state *next)
+/* `out` holds the `size` bytes of the database file. This adds the frames after
+ * `backfilled`. */
+static void overlay(struct file_state *out, size_t size, const struct frames *f,
+                    const struct inode *wal, uint32_t backfilled)
 {
-    uint32_t count = 0;
-
-    for (struct list *l = db->copy.pending.next; l != &db->copy.pending;
-         l = l->next) {
-        const struct pending *p = LIST_ENTRY(l, struct pending, link);
-        for (unsigned i = 0; i < p->n_entries; i++) {
-            file_put_entry(next, p->entries[i].bytes, p->entries[i].len);
+    size = size < sizeof out->images ? size : sizeof out->images;
+    out->pages =
+        f->count > 0 && size > 0 ? f->db_pages : (uint32_t)(size / SIM_PAGE);
+    if ((size_t)out->pages * SIM_PAGE > size) {
+        memset((uint8_t *)out->images + size, 0,
+               (size_t)out->pages * SIM_PAGE - size);
+    }
+    for (uint32_t i = 0; i < out->pages; i++) {
+        if (f->newest[i] > backfilled) {
+            inode_read(wal, out->images[i], SIM_PAGE,
+                       wal_frame_offset(SIM_PAGE, f->newest[i]) +
+                           WAL_FRAME_HEADER_BYTES);
         }
-        count++;
     }
-    return count;
+    if (out->pages > 0 && out->images[0][0] == 0) {
+        out->pages = 0; /* An install writes page 1 last. */
+    }
+    out->sum = file_sum(out);
 }
 
-/* All that is pending becomes one transaction of the local file. */
-static void appended(struct sim_node *n, unsigned number)
+static struct view_key key_of(const struct inode *db, const struct inode *wal,
+                              const struct inode *shm)
 {
-    struct database *db = node_db(n, number);
-    struct file *f = &n->files[number];
-    struct file_state next = f->now;
-    const struct pending *last;
-    struct list *l;
+    const struct wal_index_header *h = shm == NULL ? NULL : shm->blocks[0];
+    struct view_key key = {.db = db->version};
 
-    if (pending_apply(db, &next) == 0) {
-        return;
+    if (wal != NULL) {
+        key.wal = wal->version;
     }
-    last = LIST_ENTRY(db->copy.pending.prev, struct pending, link);
-    if (file_sum(&next) != last->checksum || next.pages != last->db_pages) {
-        violation(n->sim,
-                  "node %u db %u: its file does not become what transaction "
-                  "%llu says",
-                  n->number + 1, number,
-                  (unsigned long long)last->position.txid);
-        return;
+    if (wal != NULL && h != NULL && h->is_init) {
+        key.is_indexed = true;
+        key.frames = h->frames;
+        key.db_pages = h->db_pages;
+        key.backfilled =
+            ((const struct wal_index_info *)(const void *)(h + 2))->backfilled;
     }
-    file_become(f, &next);
-    for (uint32_t i = 0; i < next.pages; i++) {
-        checksum_set(&db->checksum, i + 1,
-                     page_hash(i + 1, next.images[i], SIM_PAGE));
-    }
-    checksum_resize(&db->checksum, next.pages);
-    while ((l = list_pop(&db->copy.pending)) != NULL) {
-        struct pending *p = LIST_ENTRY(l, struct pending, link);
-        file_position_applied(db, &p->position, p->checksum, p->db_pages);
-        db->stats.applied_count++;
-        pending_free(db, p);
-    }
-    db->copy.stale = db->apply == NULL;
-    trace(n->sim, n->number + 1, "appended", number, db->copy.at.position.txid,
-          db->copy.at.checksum);
+    return key;
 }
 
-/* ---- images -------------------------------------------------------------- */
-
-static bool new_enough(const struct database *db, uint64_t txid)
+const struct file_state *file_view(struct inode *db, const struct inode *wal,
+                                   const struct inode *shm)
 {
-    const struct list *first = list_first(&db->copy.pending);
+    static const struct file_state none;
+    struct view_key key;
+    struct view *v;
 
-    return first == NULL
-               ? txid >= db->m->position.txid
-               : txid + 1 >=
-                     LIST_ENTRY(first, struct pending, link)->position.txid;
-}
-
-static bool can_send(struct sim_node *to, struct sim_node *from,
-                     unsigned number)
-{
-    struct database *db = node_db(from, number), *at = node_db(to, number);
-
-    return from != to && from->alive && !from->dying && !from->node.stopping &&
-           to->transport != NULL &&
-           transport_is_up(to->transport, from->number + 1) && db != NULL &&
-           db->m != NULL && at->m != NULL &&
-           uuid_equal(&db->m->uuid, &at->m->uuid) && !copy_is_leaving(db) &&
-           db->copy.state == DB_READY && db->apply != NULL &&
-           !copy_is_busy(db) && !db->copy.stale && slot_claim(db) &&
-           new_enough(at, db->copy.at.position.txid);
-}
-
-/* As image_fetch.c: the content of one that has it, at its position. */
-static void fetched(struct sim_node *n, unsigned number)
-{
-    struct database *db = node_db(n, number);
-    struct file *f = &n->files[number];
-    struct sim_node *from = &n->sim->nodes[draw(n->sim, n->sim->n_nodes)];
-    const struct database *its = node_db(from, number);
-
-    if (f->writers > 0 || n->sim->no_images || !can_send(n, from, number) ||
-        !member_file_expect(&n->node, db, &its->copy.at.position,
-                            its->copy.at.checksum, its->copy.at.pages)) {
-        db->env->wake_after(db->env->data, db, 200 * MS);
-        return;
+    if (db == NULL) {
+        return &none;
     }
-    if (n->mute) {
-        return; /* it dies before the file is in place */
+    if (db->view == NULL) {
+        db->view = must_alloc(sizeof *db->view);
     }
-    n->sim->report.images++;
-    n->sim->report.catchups += db->copy.located;
-    trace(n->sim, n->number + 1, "image", number, from->number + 1,
-          its->copy.at.position.txid);
-    file_become(f, &from->files[number].now);
-    f->damaged = false;
-    f->n_before = 0; /* an image is synced before it counts */
-    db->repaired_us = n->sim->now_us;
-    file_position_applied(db, &its->copy.at.position, its->copy.at.checksum,
-                          its->copy.at.pages);
-    pending_drop(db, db->copy.at.position.txid);
-    db->copy.kind = FILE_WAL;
-    db->copy.scanned = false;
-    db->apply = NULL;
-    db->in_place = false;
-    database_become(db, DB_OPENING);
-    faults_moment(n);
-}
-
-static void on_job(struct sim *s, void *data)
-{
-    struct file_job *j = data;
-    struct database *db;
-
-    (void)s;
-    if (j->node->life != j->life || j->node->dying) {
-        return;
+    v = db->view;
+    key = key_of(db, wal, shm);
+    if (memcmp(&key, &v->key, sizeof key) != 0) {
+        v->key = key;
+        if (!key.is_indexed) {
+            v->frames.wal = 0; /* A power cut may have changed any frame. */
+        }
+        scan(&v->frames, wal,
+             wal == NULL      ? 0
+             : key.is_indexed ? (uint32_t)key.frames
+                              : recover(wal));
+        inode_read(db, v->state.images, sizeof v->state.images, 0);
+        overlay(&v->state, db->size, &v->frames, wal, (uint32_t)key.backfilled);
     }
-    db = node_db(j->node, j->db);
-    db->job = NULL;
-    if (j->kind == JOB_OPEN) {
-        opened(j->node, j->db);
-    } else if (j->kind == JOB_BATCH) {
-        appended(j->node, j->db);
-    } else {
-        fetched(j->node, j->db);
+    return &v->state;
+}
+
+/* ---- paths --------------------------------------------------------------- */
+
+void path_of(const struct sim_node *n, unsigned place, char *out, size_t size)
+{
+    snprintf(out, size, "/%u/%s", n->number, sim_places[place]);
+}
+
+struct location file_location(struct file *f, const char *suffix,
+                              char path[SIM_PATH_BYTES])
+{
+    struct location at;
+
+    snprintf(path, SIM_PATH_BYTES, "/%u/%s%s", f->node->number,
+             sim_places[f->place], suffix);
+    if (!fs_locate(path, &at)) {
+        abort();
     }
-    node_wake(&j->node->node, db);
+    return at;
 }
 
-/* ---- in place of node/copy/applier.c and node/image_*.c
- * ----------------------- */
-
-void applier_open(struct node *node, struct database *db, bool convert)
+struct inode *file_inode(struct file *f, enum file_part part)
 {
-    unsigned number;
-    struct sim_node *n = owner_of(db, &number);
+    char path[SIM_PATH_BYTES];
 
-    (void)node;
-    (void)convert;
-    start_job(n, number, JOB_OPEN, draw(n->sim, 20 * MS));
+    if (f->names_version != f->node->data.version) {
+        f->names_version = f->node->data.version;
+        for (unsigned i = 0; i < FILE_PARTS; i++) {
+            f->parts[i] = fs_find(&f->node->data,
+                                  file_location(f, suffixes[i], path).name);
+        }
+    }
+    return f->parts[part];
 }
 
-/* Is there anything but the one that its session is publishing itself? */
-static bool must_append(const struct database *db)
+const struct file_state *file_now(struct file *f)
 {
-    const struct proposal *p = db->proposal;
-    const struct list *last = db->copy.pending.prev;
-
-    return !list_empty(&db->copy.pending) && !file_position_behind(db) &&
-           (p == NULL || !p->accepted ||
-            LIST_ENTRY(last, struct pending, link)->position.txid !=
-                p->position.txid);
+    return file_view(file_inode(f, FILE_PART_DB), file_inode(f, FILE_PART_WAL),
+                     file_inode(f, FILE_PART_SHM));
 }
 
-static void append_now_or_soon(struct sim_node *n, unsigned number)
+static bool contains(const struct inode *i, const char *text)
 {
-    if (chance(n->sim, 1, 2) || chain_is_written(node_db(n, number))) {
-        appended(n, number); /* small ones are written at once */
-        node_wake(&n->node, node_db(n, number));
-    } else {
-        start_job(n, number, JOB_BATCH, draw(n->sim, 5 * MS));
+    return i->size > 0 && memmem(i->bytes, i->size, text, strlen(text)) != NULL;
+}
+
+bool path_is_member(const struct sim_node *n, unsigned place)
+{
+    const struct directory *d = &n->disk.files;
+    char path[SIM_PATH_BYTES], line[SIM_PATH_BYTES + 8];
+
+    path_of(n, place, path, sizeof path);
+    snprintf(line, sizeof line, "\npath %s\n", path);
+    for (unsigned i = 0; i < d->n_names; i++) {
+        const char *suffix = strrchr(d->names[i].text, '.');
+
+        if (suffix != NULL && strcmp(suffix, ".member") == 0 &&
+            contains(d->names[i].inode, "\ndatabase ") &&
+            contains(d->names[i].inode, line)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void path_list_attached(struct sim_node *n, unsigned from)
+{
+    char path[SIM_PATH_BYTES], line[SIM_PATH_BYTES];
+    FILE *f;
+
+    snprintf(path, sizeof path, "%u/databases", n->number);
+    f = new_file_begin(path);
+    for (unsigned i = from; i < SIM_DBS; i++) {
+        path_of(n, i, line, sizeof line);
+        fprintf(f, "%s %s\n", sim_places[i], line);
+    }
+    (void)new_file_end(f, path);
+}
+
+/* ---- what is durable ----------------------------------------------------- */
+
+/* While the WAL has unsynced writes, the state of its last sync stays. */
+static void note_synced(struct file *f)
+{
+    struct inode *db = file_inode(f, FILE_PART_DB);
+    const struct inode *wal = file_inode(f, FILE_PART_WAL);
+
+    if (db == NULL || db->number != f->synced_inode) {
+        f->synced.pages = 0;
+        f->synced.sum = 0;
+        f->synced_inode = db == NULL ? 0 : db->number;
+    }
+    if (db != NULL && (wal == NULL || wal->undo == NULL)) {
+        (void)file_now(f);
+        overlay(&f->synced,
+                inode_read_synced(db, (uint8_t *)f->synced.images,
+                                  sizeof f->synced.images),
+                &db->view->frames, wal, 0);
     }
 }
 
-void applier_step(struct node *node, struct database *db)
+void files_note_synced(struct sim_node *n)
 {
-    unsigned number;
-    struct sim_node *n = owner_of(db, &number);
-    uint64_t now = db->env->now_us(db->env->data);
-
-    db->node_waits = file_position_behind(db);
-    if (copy_is_busy(db) || (!db->copy.stale && !must_append(db))) {
-        return;
+    for (unsigned i = 0; i < SIM_DBS; i++) {
+        note_synced(&n->files[i]);
     }
-    if (now < db->job_not_before_us) {
-        db->env->wake_after(db->env->data, db, db->job_not_before_us - now);
-    } else if (!slot_claim(db)) {
-        db->node_waits = true;
-    } else if (db->copy.stale) {
-        applier_open(node, db, false);
-    } else {
-        append_now_or_soon(n, number);
-    }
+    check_disks_observe(n);
 }
 
-/* What an image replaces, and was part of the cluster, is kept aside. */
-void file_is_replaced(struct database *db)
+const struct file_state *file_synced(struct file *f)
 {
-    unsigned number;
-    struct sim_node *n = owner_of(db, &number);
+    return &f->synced;
+}
 
-    if (db->copy.record.member && db->copy.kind != FILE_MISSING &&
-        !db->in_place) {
-        check_aside(n, number);
+void files_note_failed_sync(struct sim_node *n, const struct inode *i)
+{
+    trace(n->sim, n->number + 1, "sync_fails", 0, 0, 0);
+    n->may_exit = true;
+    for (unsigned k = 0; k < SIM_DBS; k++) {
+        struct file *f = &n->files[k];
+
+        f->left_unsynced = f->left_unsynced ||
+                           i == file_inode(f, FILE_PART_DB) ||
+                           i == file_inode(f, FILE_PART_WAL);
     }
 }
 
-void image_fetch_step(struct node *node, struct database *db)
+/* MUTANT_NO_NOTE: the member file does not say where the file stands. */
+static void forget_state(struct inode *i)
 {
-    unsigned number;
-    struct sim_node *n = owner_of(db, &number);
+    uint8_t *line = memmem(i->bytes, i->size, "\nstate ", 7);
 
-    (void)node;
-    if (db->copy.state == DB_FETCHING && !copy_is_busy(db)) {
-        start_job(n, number, JOB_FETCH, draw_between(n->sim, 10 * MS, SECOND));
+    if (line != NULL) {
+        line[1] = '#';
     }
 }
 
-/* By before_forgetting.c, from the pool. */
-int apply_sync(struct apply *a)
+void files_note_rename(struct sim_node *n, struct inode *i, const char *to)
 {
-    struct file *f = (struct file *)(void *)a;
-
-    sim_now->report.syncs++;
-    if (chance(sim_now, 1, 50) && sim_now->faulty) {
-        return ERR_IO;
+    if (n->sim->plan.mutant == MUTANT_NO_NOTE &&
+        strstr(to, ".member") != NULL) {
+        forget_state(i);
     }
-    if (sim_now->plan.mutant != MUTANT_NO_SYNC) {
-        f->n_before = 0;
+    for (unsigned k = 0; k < SIM_DBS; k++) {
+        struct file *f = &n->files[k];
+        size_t len = strlen(sim_places[k]);
+
+        if (strncmp(to, sim_places[k], len) == 0 &&
+            strncmp(to + len, ".dropped-", 9) == 0 &&
+            strstr(to, "-wal") == NULL) {
+            check_put_aside(n, k,
+                            i == file_inode(f, FILE_PART_DB)
+                                ? file_now(f)
+                                : file_view(i, NULL, NULL));
+            f->damaged = f->excused = f->left_unsynced = false;
+        }
     }
-    f->left_unsynced = false;
-    return 0;
 }
 
-/* ---- in place of vfs/ ---------------------------------------------------- */
+/* ---- what the operator does ---------------------------------------------- */
 
-int file_classify(const char *path, enum file_kind *kind, uint32_t *page_size)
+void file_remove(struct file *f)
 {
-    unsigned place;
-    const struct file *f = file_at(path, &place);
+    char path[SIM_PATH_BYTES];
 
-    *kind = f->now.pages == 0 ? FILE_MISSING : FILE_WAL;
-    *page_size = f->now.pages == 0 ? 0 : SIM_PAGE;
-    return 0;
+    fs_as_program = true;
+    for (unsigned i = 0; i < FILE_PARTS; i++) {
+        struct location at = file_location(f, suffixes[i], path);
+
+        (void)fs_unlink(&at);
+    }
+    fs_as_program = false;
+    f->damaged = f->excused = f->left_unsynced = false;
 }
 
-int apply_close(struct apply *a, bool checkpoint)
+void file_put(struct file *f, const struct file_state *content)
 {
-    return checkpoint ? apply_sync(a) : 0;
+    struct file_state copy = *content; /* It may be a view of this file. */
+    char path[SIM_PATH_BYTES];
+    struct location at = file_location(f, "", path);
+    struct inode *i;
+
+    file_remove(f);
+    fs_as_program = true;
+    if (fs_open(&at, O_RDWR | O_CREAT, 0664, &i) != 0) {
+        abort();
+    }
+    (void)fs_write(&at, i, copy.images, (size_t)copy.pages * SIM_PAGE, 0);
+    (void)fs_sync(&at, i);
+    inode_close(i);
+    fs_as_program = false;
 }
 
-enum paths_are rescue_look(const struct apply *a)
+void file_bring_new(struct file *f)
 {
-    (void)a;
-    return PATHS_OURS;
+    struct file_state content;
+
+    pages_fill(f->node->sim, &content);
+    check_brought(f->node->sim, &content);
+    file_put(f, &content);
 }
 
-void rescue_clear(const struct apply *a)
+void file_sync(struct file *f)
 {
-    (void)a;
+    char path[SIM_PATH_BYTES];
+    struct location at = file_location(f, "", path);
+
+    fs_as_program = true;
+    for (enum file_part i = FILE_PART_DB; i <= FILE_PART_WAL; i++) {
+        if (file_inode(f, i) != NULL) {
+            (void)fs_sync(&at, file_inode(f, i));
+        }
+    }
+    fs_as_program = false;
 }
 
-void apply_expect(struct apply *a, const struct wal_state *state)
+void file_is_brought(struct file *f)
 {
-    (void)a;
-    (void)state;
+    file_sync(f);
+    check_brought(f->node->sim, file_now(f));
 }

@@ -55,11 +55,10 @@ static void step_after(struct guest *g, uint64_t us)
 static void let_go(struct guest *g)
 {
     g->orphaned = false;
-    struct file *f = &g->node->files[g->db];
-
     if (g->writing) {
         g->writing = false;
-        f->writers -= f->inode == g->inode;
+        g->node->files[g->db].writers--;
+        program_end(&g->program);
     }
 }
 
@@ -86,15 +85,16 @@ static struct slot_page *slot_of(const struct guest *g)
 static void leave(struct guest *g, enum unlock_kind kind, bool keep)
 {
     bool granted = g->conn != NULL && g->granted && !g->resumed;
-    struct wal_state state = {.frame = 1};
+
     bool tell;
 
     if (kind == UNLOCK_PUBLISHED) {
-        slot_record(slot_of(g), g->base.txid, &state);
+        slot_record(slot_of(g), g->base.txid, &g->published);
     }
     tell = slot_leave(slot_of(g), g->session, keep && granted);
     if (tell && granted) {
-        post_to_node(g, SESSION_UNLOCK)->unlock = (uint8_t)kind;
+        post_to_node(g, SESSION_UNLOCK)->unlock =
+            (struct session_unlock){(uint8_t)kind, g->published};
     }
     if (g->resumed) {
         hang_up(g);
@@ -106,7 +106,7 @@ static void leave(struct guest *g, enum unlock_kind kind, bool keep)
 static void unlock(struct guest *g, enum unlock_kind kind)
 {
     if (!g->chained) {
-        leave(g, kind, true);
+        leave(g, kind, g->program.apply != NULL);
     } else if (g->resumed) {
         hang_up(g);
     }
@@ -143,22 +143,21 @@ static void got_slot(struct guest *g)
     struct sim *s = g->node->sim;
 
     g->granted = true;
-    if (g->node->files[g->db].version != g->seen) {
+    if (program_sees(&g->program)->sum != g->seen) {
         leave(g, UNLOCK_STALE, false);
         let_go(g);
         become(g, GUEST_IDLE);
         step_after(g, draw(s, 2 * MS));
         return;
     }
-    check_granted(g->node, g->db, g->content, &g->base,
-                  g->least_of == g->content ? g->least : 0);
+    check_granted(g, g->least_of == g->content ? g->least : 0);
     go_on(g);
 }
 
 static void hold(struct guest *g)
 {
     g->node->files[g->db].writers++;
-    g->inode = g->node->files[g->db].inode;
+    program_begin_write(&g->program);
     g->writing = true;
 }
 
@@ -220,27 +219,57 @@ static void ask(struct guest *g)
     step_after(g, queues ? BUSY_WAIT_US : LOCK_WAIT_US);
 }
 
+static void close_file(struct guest *g)
+{
+    hang_up(g);
+    program_close(&g->program);
+    g->moved = false;
+    g->offer.ticket = 0;
+}
+
+/* A program keeps its file open until the node refuses it, and now and then it
+ * closes the file by itself. */
+static bool open_file(struct guest *g)
+{
+    if (g->moved || (g->node->sim->faulty && chance(g->node->sim, 1, 200))) {
+        close_file(g);
+    }
+    if (program_inode(&g->program) == NULL && !listens(g)) {
+        return false;
+    }
+    if (!program_open(&g->program, &g->node->files[g->db], true)) {
+        close_file(g);
+        return false;
+    }
+    return true;
+}
+
 static void begin(struct guest *g)
 {
     struct sim *s = g->node->sim;
+    bool connected;
 
-    g->seen = g->node->files[g->db].version;
-    g->least = check_acknowledged(s, g->db, &g->least_of);
-    answers_begin(g);
-    if ((!s->calm || g->asked > 0) && guest_chain_take(g)) {
-        go_on(g);
-        return;
-    }
-    if ((!s->calm || g->asked > 0) && retake(g)) {
-        got_slot(g);
-        return;
-    }
-    if (!listens(g) || (s->calm && g->asked == 0)) {
+    if ((s->calm && g->asked == 0) || !open_file(g)) {
         step_after(g, draw_between(s, 50 * MS, 500 * MS));
         return;
     }
-    if (g->conn == NULL) {
-        dial(g);
+    g->seen = program_sees(&g->program)->sum;
+    g->least = check_acknowledged(s, g->db, &g->least_of);
+    answers_begin(g);
+    if (guest_chain_take(g)) {
+        go_on(g);
+        return;
+    }
+    if (retake(g)) {
+        got_slot(g);
+        return;
+    }
+    connected = g->conn != NULL;
+    if (!listens(g) || (!connected && !dial(g))) {
+        step_after(g, draw_between(s, 50 * MS, 500 * MS));
+        return;
+    }
+    if (!connected) {
         attach(g);
     }
     ask(g);
@@ -267,7 +296,7 @@ static void roll_back(struct guest *g)
         guest_cut_off(g);
         return;
     }
-    post_to_node(g, SESSION_UNLOCK)->unlock = UNLOCK_NOTHING;
+    post_to_node(g, SESSION_UNLOCK)->unlock.kind = UNLOCK_NOTHING;
     post_to_node(g, SESSION_OUTCOME)->chain.link = g->link;
 }
 
@@ -298,16 +327,18 @@ static void show(struct guest *g)
 {
     struct file *f = &g->node->files[g->db];
 
-    if (f->version != g->seen) {
+    if (program_sees(&g->program)->sum != g->seen) {
         violation(g->node->sim,
                   "node %u db %u: the file changed while a session had it",
                   g->node->number + 1, g->db);
     }
-    file_become(f, &g->next);
-    if (g->orphaned || (!g->node->alive && !path_is_member(g->node, g->db))) {
-        file_is_brought(g->node->sim, f); /* its store was emptied */
+    program_commit(&g->program, &g->next, g->changed, g->n_changed,
+                   &g->published);
+    if (program_is_at_path(&g->program) &&
+        (g->orphaned || (!g->node->alive && !path_is_member(g->node, g->db)))) {
+        file_is_brought(f); /* its store was emptied */
     }
-    check_published(g->node, g->db, g->content, &g->base);
+    check_published(g);
 }
 
 /* The commit frame is written: readers of this node see the transaction. */
@@ -320,9 +351,7 @@ static void publish(struct guest *g)
         unlock(g, UNLOCK_NOTHING);
         return;
     }
-    if (g->node->files[g->db].inode == g->inode) {
-        show(g);
-    } /* or it was put aside meanwhile, and is written to there */
+    show(g);
     faults_moment(g->node);
     if (g->dies) {
         g->dies = false;
@@ -383,7 +412,10 @@ static void resume(struct guest *g)
         step_after(g, RESUME_PAUSE_US);
         return;
     }
-    dial(g);
+    if (!dial(g)) {
+        in_doubt(g);
+        return;
+    }
     l = post_to_node(g, g->chained ? SESSION_OUTCOME : SESSION_RESUME);
     l->chain.link = g->link;
     l->token = g->token;
@@ -484,7 +516,7 @@ void guest_told(struct guest *g, const struct letter *l)
         go_on(g);
     } else if (g->holding &&
                (kind == SESSION_CONFLICT || kind == SESSION_REFUSED)) {
-        post_to_node(g, SESSION_UNLOCK)->unlock = UNLOCK_NOTHING;
+        post_to_node(g, SESSION_UNLOCK)->unlock.kind = UNLOCK_NOTHING;
         unlock(g, UNLOCK_NOTHING);
     } else if (g->state == GUEST_WAITING && g->chained &&
                (kind == SESSION_COMMITTED || kind == SESSION_CONFLICT ||
@@ -528,8 +560,8 @@ void guest_kill(struct guest *g)
     g->node->sim->report.guests_killed++;
     trace(g->node->sim, g->node->number + 1, "guest_kill", g->number, g->state,
           0);
-    hang_up(g);
     let_go(g);
+    close_file(g);
     g->lives = g->granted = g->resumed = g->chained = g->holding = false;
     become(g, GUEST_IDLE);
     step_after(g, draw_between(g->node->sim, 100 * MS, 2 * SECOND));
@@ -569,6 +601,7 @@ void guests_free(struct sim_node *n)
     for (unsigned i = 0; i < SIM_DBS * SIM_GUESTS; i++) {
         if (n->guests[i] != NULL) {
             guest_disconnect(n->guests[i]);
+            program_close(&n->guests[i]->program);
         }
         free(n->guests[i]);
     }

@@ -2,6 +2,7 @@
 #ifndef TESTS_CLUSTER_GUEST_H
 #define TESTS_CLUSTER_GUEST_H
 
+#include "tests/sim/program.h"
 #include "tests/sim/sim.h"
 
 enum guest_state {
@@ -40,9 +41,11 @@ struct guest {
     struct conn *conn;
     unsigned number, db;
     enum guest_state state;
-    uint64_t step;     /* counts states: what waits in an older one is void */
-    uint64_t seen;     /* version of the file in its snapshot */
-    uint64_t inode;    /* of the file that it writes to */
+    uint64_t step; /* counts states: what waits in an older one is void */
+    struct program program;
+    struct wal_state published; /* This is the WAL after its last commit. */
+    uint64_t seen;              /* This is the checksum of its snapshot. */
+    bool moved;        /* The node has said that the path names another file. */
     uint64_t least;    /* acknowledged when its transaction began, */
     unsigned least_of; /* of this content */
     unsigned content;  /* what it was granted (check_content) */
@@ -91,7 +94,7 @@ struct letter {
     struct position position;
     unsigned content;
     uint64_t counter; /* of the file, when it left the node */
-    uint8_t unlock;
+    struct session_unlock unlock;
     struct token token;         /* to be resumed, from `position` */
     struct session_chain chain; /* of an OUTCOME only the link */
     struct guest_part *part;
@@ -103,8 +106,9 @@ struct letter {
 struct letter *post_to_node(struct guest *g, uint8_t kind);
 /* Close the socket. */
 void hang_up(struct guest *g);
-/* Open one; the node must be alive. */
-void dial(struct guest *g);
+/* Opens one; the node must be alive. Returns false if the node refuses the file
+ * that the program has open. */
+bool dial(struct guest *g);
 /* At the end of a run. */
 void guest_disconnect(struct guest *g);
 
@@ -140,6 +144,8 @@ struct guest_part *guest_part(const struct guest *g, unsigned part,
 
 /* A database that was there before its first contact. */
 void pages_fill(struct sim *s, struct file_state *f);
+/* Returns true if two databases differ at most in their headers. */
+bool pages_are_same(const struct file_state *a, const struct file_state *b);
 uint64_t pages_counter(const struct file_state *f);
 /* The sum of the two accounts. */
 uint64_t pages_total(const struct file_state *f);

@@ -14,7 +14,7 @@ static void lay_over(struct guest *g)
     const struct guest_part *p = &g->offered;
     bool blind = g->node->sim->plan.mutant == MUTANT_NO_OVERLAY;
 
-    g->next = g->node->files[g->db].now;
+    g->next = *program_sees(&g->program);
     g->next.pages = g->offer.db_pages;
     for (size_t i = 0; i < p->count && !blind; i++) {
         memcpy(g->next.images[get_le32(p->numbers + 4 * i) - 1],

@@ -1,4 +1,4 @@
-/* The few calls of libuv that consensus/ makes, on the virtual clock. They take
+/* The calls of libuv that the node makes, on the virtual clock. They take
  * the place of the library's at the link.
  *
  * Timers are events; the prepare and check handles run in loop_turn, which
@@ -10,6 +10,7 @@
 
 #include "base/out_of_memory.h"
 #include "tests/sim/sim.h"
+#include "tests/sim/wrap.h"
 
 #define WORK_MAX_US (30 * MS)
 
@@ -55,10 +56,30 @@ int virtual_gettime(clockid_t clock,
 
 int virtual_gettime(clockid_t clock, struct timespec *out)
 {
+    uint64_t us = sim_now->now_us + sim_now->spin_us;
+
     (void)clock;
-    out->tv_sec = (time_t)(sim_now->now_us / SECOND);
-    out->tv_nsec = (long)(sim_now->now_us % SECOND * 1000);
+    out->tv_sec = (time_t)(us / SECOND);
+    out->tv_nsec = (long)(us % SECOND * 1000);
     return 0;
+}
+
+WRAP(time_t, time, (time_t * out));
+
+time_t sim_time(time_t *out)
+{
+    time_t now =
+        sim_now == NULL ? real_time(NULL) : (time_t)(sim_now->now_us / SECOND);
+
+    if (out != NULL) {
+        *out = now;
+    }
+    return now;
+}
+
+void uv_stop(uv_loop_t *loop)
+{
+    loop_node(loop)->ended = true;
 }
 
 void uv_update_time(uv_loop_t *loop)
@@ -220,7 +241,10 @@ void loop_end_work(struct sim_node *n)
 
     while ((w = n->work) != NULL) {
         n->work = w->next;
-        w->after(w->req, UV_ECANCELED);
+        if (!w->worked) {
+            w->work(w->req);
+        }
+        w->after(w->req, 0);
         free(w);
     }
 }
@@ -289,14 +313,21 @@ void uv_close(uv_handle_t *handle, uv_close_cb cb)
         n->prepare = NULL;
     } else if (handle->type == UV_CHECK) {
         n->check = NULL;
+    } else if (handle->type == UV_POLL) {
+        uv_poll_stop((uv_poll_t *)handle);
+    } else if (handle->type == UV_FS_EVENT) {
+        n->fs_event = NULL;
     } else {
         unsigned slot;
         struct sim_timer *timer = timer_of((uv_timer_t *)handle, &slot);
         timer->active = false;
         timer->handle = NULL;
     }
-    n->closing[n->n_closing] = handle;
-    n->closing_cb[n->n_closing++] = cb;
+    if (cb != NULL) {
+        assert(n->n_closing < SIM_CLOSING_MAX);
+        n->closing[n->n_closing] = handle;
+        n->closing_cb[n->n_closing++] = cb;
+    }
 }
 
 static void finish_closing(struct sim_node *n)

@@ -285,6 +285,18 @@ static void check_accounts(struct sim *s, const struct model_db *m,
     }
 }
 
+/* SQLite changes the header when it copies a database. */
+static void check_imported(struct sim *s, const struct model_db *m)
+{
+    for (unsigned i = 0; i < s->check->n_brought; i++) {
+        if (pages_are_same(&s->check->brought[i], &m->now)) {
+            return;
+        }
+    }
+    violation(s, "%s: transaction %" PRIu64 " imports what nobody has brought",
+              sim_places[m->place], m->position.txid);
+}
+
 static void note_accepted(struct sim *s, const struct model_db *m,
                           const struct token *t)
 {
@@ -336,7 +348,9 @@ static void take(struct sim *s, struct model_db *m, unsigned group,
                   sim_places[m->place], m->position.txid);
     }
     note_accepted(s, m, &e->token);
-    if (e->pages.count > 0) {
+    if (e->token.sequence >= ORDER_SEQUENCE) {
+        check_imported(s, m);
+    } else if (e->pages.count > 0) {
         check_accounts(s, m, &old);
     }
 }

@@ -85,6 +85,7 @@ static bool finds_somebody(struct sim *s, const struct flying *p)
     struct packet packet = {p->kind, p->group, p->bytes, p->len};
 
     if (side == NULL || !side->up || p->to->transport->stopping ||
+        (s->no_images && p->kind == MESSAGE_IMAGE_ASK) ||
         (s->net.gate != NULL &&
          !s->net.gate(s, p->from->number, p->to->number, &packet))) {
         return false;

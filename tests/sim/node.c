@@ -1,8 +1,8 @@
 /* A node: the product's groups, machines, leases, slots and proposals on a
  * virtual loop, and its lives and deaths.
  *
- * All that it does is the product's; what stands below the groups and the files
- * is the simulation's. */
+ * All that it does is the product's; the simulation supplies what is beneath
+ * the groups and the file layer. */
 #include <assert.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -14,9 +14,11 @@
 #include "node/catalog/kept_list.h"
 #include "node/cluster/membership.h"
 #include "node/cluster/move.h"
+#include "node/copy/control/file_watch.h"
 #include "node/copy/known_positions.h"
 #include "node/core/catalog.h"
 #include "node/events.h"
+#include "node/stop.h"
 #include "node/transfer/copies.h"
 #include "node/turn.h"
 #include "replication/copy/unread.h"
@@ -42,9 +44,13 @@ struct sim_node *sim_node_id(struct sim *s, uint64_t id)
 
 unsigned place_of(const struct database *db)
 {
-    unsigned place;
+    unsigned place = 0;
 
-    return file_at(db->path, &place) == NULL ? SIM_DBS : place;
+    /* The path is /K/PLACE, and the places have different initials. */
+    while (db->path[3] != sim_places[place][0]) {
+        place++;
+    }
+    return place;
 }
 
 struct database *node_db(const struct sim_node *n, unsigned place)
@@ -114,6 +120,26 @@ void node_turn_soon(struct sim_node *n)
     *w = (struct wakening){.node = n, .life = n->life};
 }
 
+static void note_transition(const struct database *db, enum db_state next)
+{
+    struct sim_node *n = sim_node_of(db->env->data);
+    struct file *f = &n->files[place_of(db)];
+
+    if (n->dying || n->mute || db->copy.state == next) {
+        return;
+    }
+    trace(n->sim, n->number + 1, "state", f->place, db->copy.state, next);
+    if (next == DB_FETCHING && db->copy.record.member && !db->in_place &&
+        db->copy.kind != FILE_MISSING && db->copy.kind != FILE_EMPTY) {
+        check_aside(n, f->place);
+    }
+    if (db->copy.state == DB_FETCHING && next != DB_READY) {
+        n->sim->report.images++;
+        n->sim->report.catchups += db->in_place;
+        f->damaged = false;
+    }
+}
+
 /* Linked with --wrap. */
 void become_woken(struct database *db,
                   enum db_state next) __asm__("__real_database_become");
@@ -122,9 +148,7 @@ void become(struct database *db,
 
 void become(struct database *db, enum db_state next)
 {
-    if (next == DB_FETCHING && db->copy.state != next) {
-        file_is_replaced(db);
-    }
+    note_transition(db, next);
     if (sim_now->plan.mutant == MUTANT_NOT_WOKEN) {
         db->copy.state = next;
     } else {
@@ -343,12 +367,12 @@ void end_by_itself(struct node *node, const char *why)
     struct sim_node *n = sim_node_of(node);
     struct wakening *w;
 
-    if (n->dying || n->fatal != NULL) {
+    if (n->dying || n->mute || n->exits) {
         return;
     }
-    n->fatal = why;
+    n->exits = true;
     trace(n->sim, n->number + 1, "fatal", 0, 0, 0);
-    if (strstr(why, "simulated") == NULL) {
+    if (strstr(why, "simulated") == NULL && !n->may_exit) {
         violation(n->sim, "node %u stops: %s", n->number + 1, why);
     }
     w = sim_after(n->sim, 0, on_death, sizeof *w);
@@ -464,7 +488,8 @@ static void start_databases(struct sim_node *n)
                          sizeof why);
     }
     kept_load(&n->node);
-    if (rv != 0) {
+    file_watch_init(&n->node);
+    if (rv != 0 && !n->mute) {
         violation(n->sim, "node %u does not start: %s", n->number + 1, why);
     }
 }
@@ -480,7 +505,7 @@ void node_boot(struct sim_node *n)
     }
     n->alive = true;
     n->stopped = n->ended = false;
-    n->fatal = NULL;
+    n->exits = n->may_exit = false;
     trace(n->sim, n->number + 1, "start", n->life, 0, 0);
     memset(n->timers, 0, sizeof n->timers);
     memset(n->leads, 0, sizeof n->leads);
@@ -492,6 +517,12 @@ void node_boot(struct sim_node *n)
     wake_init(&n->node, node_turn);
     move_init(&n->node);
     list_init(&n->node.backups);
+    list_init(&n->node.consistent_reads);
+    list_init(&n->node.other_names);
+    list_init(&n->node.scans);
+    list_init(&n->node.verifies);
+    list_init(&n->node.listeners);
+    list_init(&n->node.publishers);
     list_init(&n->node.growths);
     list_init(&n->node.watch.missing);
     rv = events_init(&n->node);
@@ -534,14 +565,30 @@ static void close_groups(struct sim_node *n)
     n->node.groups = NULL;
 }
 
+/* The rest of the orderly stop closes what a dead node has open. All its writes
+ * fail, so this changes no file. */
+static void close_files(struct sim_node *n)
+{
+    n->node.stopping = true;
+    n->node.stop_at_us = 0;
+    loop_end_work(n);
+    close_groups(n);
+    for (unsigned i = 0; !n->ended; i++) {
+        assert(i < CLOSE_TURNS_MAX);
+        stop_step(&n->node);
+        loop_end_work(n);
+    }
+    file_watch_close(&n->node);
+    loop_turn(n);
+}
+
 /* Frees what a dead process held; its disk, its network and its sessions no
  * longer are the world's. */
 static void bury(struct sim_node *n)
 {
     struct list *l;
 
-    loop_end_work(n);
-    close_groups(n);
+    close_files(n);
     while ((l = list_pop(&n->node.letters)) != NULL) {
         free(l); /* the link is its first member */
     }
@@ -553,6 +600,9 @@ static void bury(struct sim_node *n)
     kept_forget(&n->node);
     copies_forget(&n->node);
     events_close(&n->node);
+    if (descriptors_open(n) > 0) {
+        violation(n->sim, "node %u leaks a descriptor", n->number + 1);
+    }
 }
 
 /* What was on its way to it is void. */
@@ -588,11 +638,13 @@ void node_kill(struct sim_node *n, bool power)
         for (unsigned i = 0; i < SIM_DBS * SIM_GUESTS; i++) {
             guest_kill(n->guests[i]);
         }
-        for (unsigned i = 0; i < SIM_DBS; i++) {
-            file_power_cut(n->sim, &n->files[i]);
-        }
     }
     disk_crash(n);
     net_crash(n);
     leave_world(n);
+    if (power) {
+        directory_power_cut(&n->data, false);
+        directory_power_cut(&n->disk.files, false);
+        files_note_synced(n);
+    }
 }

@@ -88,7 +88,7 @@ static void empty(struct sim_node *n, bool files)
             }
             file_remove(&n->files[i]);
         } else { /* nobody knows any more where it comes from */
-            file_is_brought(n->sim, &n->files[i]);
+            file_is_brought(&n->files[i]);
         }
     }
     trace(n->sim, n->number + 1, "empty", files, 0, 0);
@@ -409,11 +409,11 @@ static void detach(struct sim *s)
 static void bring(struct sim *s, struct file *f)
 {
     if (f->aside.pages > 0 && chance(s, 1, 2)) {
-        file_become(f, &f->aside);
+        file_put(f, &f->aside);
     } else {
         struct file_state made;
         pages_fill(s, &made);
-        file_become(f, &made);
+        file_put(f, &made);
     }
 }
 
@@ -427,14 +427,14 @@ static void attach(struct sim *s, struct sim_node *n, unsigned place)
     if (name != NULL && name[0] == '\0') {
         return; /* until it has arrived */
     }
-    if (name == NULL && n->files[place].now.pages == 0 &&
+    if (name == NULL && file_now(&n->files[place])->pages == 0 &&
         !n->node.env.replica && s->faulty && chance(s, 1, 3)) {
         bring(s, &n->files[place]);
     }
     if (name == NULL) {
-        n->files[place].n_before = 0; /* it has been there for long */
+        file_is_brought(&n->files[place]);
     }
-    check_brought(s, &n->files[place].now);
+    check_brought(s, file_now(&n->files[place]));
     path_of(n, place, path, sizeof path);
     if (by_hand_attach(&n->node, name == NULL ? sim_places[place] : name, path,
                        why, sizeof why) == 0) {
@@ -442,7 +442,8 @@ static void attach(struct sim *s, struct sim_node *n, unsigned place)
             n->kept[i][place] = (struct uuid){{0}}; /* it was away */
         }
         s->report.attached++;
-        trace(s, n->number + 1, "attach", place, n->files[place].now.pages, 0);
+        trace(s, n->number + 1, "attach", place,
+              file_now(&n->files[place])->pages, 0);
         node_turn_soon(n);
     }
 }

@@ -1,14 +1,4 @@
-/* Orderly stops: node/stop.c itself, on the virtual loop. What it closes beside
- * the groups is closed here: sockets, files. */
-#include <string.h>
-
-#include "base/err.h"
-#include "node/copy/applier.h"
-#include "node/copy/consistent_read.h"
-#include "node/copy/control/restore.h"
-#include "node/copy/verify_scan.h"
-#include "node/transfer/backup.h"
-#include "node/transfer/images.h"
+/* Orderly stops: node/stop.c itself, on the virtual loop. */
 #include "tests/sim/sim.h"
 
 #define LOOK_US (50 * MS)
@@ -66,63 +56,4 @@ void node_stop(struct sim_node *n, uint64_t again_us)
                            .life = n->life,
                            .since_us = n->sim->now_us,
                            .again_us = again_us};
-}
-
-/* ---- what node/stop.c calls ---------------------------------------------- */
-
-void uv_stop(uv_loop_t *loop)
-{
-    loop_node(loop)->ended = true;
-}
-
-/* All of it is written back, or the -wal stays. */
-void applier_close(struct database *db)
-{
-    struct sim_node *n = sim_node_of(db->env->data);
-
-    if (db->apply != NULL && !n->mute && apply_sync(db->apply) != 0 &&
-        copy_is_leaving(db)) {
-        /* A power cut may take it behind what is noted, and no log follows it
-         * any more. */
-        n->files[place_of(db)].left_unsynced = true;
-    }
-    db->apply = NULL;
-}
-
-void restore_at_stop(struct database *db)
-{
-    (void)db;
-}
-
-void image_fetch_cancel(struct database *db)
-{
-    (void)db;
-}
-
-void consistent_read_end_all(struct node *n)
-{
-    (void)n;
-}
-
-void backup_drop(struct node *n, const struct database *db)
-{
-    (void)n;
-    (void)db;
-}
-
-bool backup_any_working(const struct node *n)
-{
-    (void)n;
-    return false;
-}
-
-void verify_scan_drop_all(struct node *n)
-{
-    (void)n;
-}
-
-bool verify_scan_any(const struct node *n)
-{
-    (void)n;
-    return false;
 }

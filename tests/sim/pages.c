@@ -1,12 +1,20 @@
-/* What the simulated databases hold: a counter on page 1, two accounts on
- * pages 2 and 3 whose sum never changes, and pages that come and go. */
+/* The content of the simulated databases. They are valid for SQLite, which
+ * compares, checks and copies them in an import or at first contact.
+ *
+ *   page 1   has the schema, and a counter in its unused space.
+ *   page 2   has the only row: the first account and the writer's stamp.
+ *   page 3   is the trunk of the free list, and has the second account.
+ *   others   are free pages with random bytes, which come and go.
+ *
+ * The sum of the two accounts never changes. */
 #include <string.h>
 
 #include "base/bytes.h"
 #include "base/out_of_memory.h"
 #include "tests/sim/guest.h"
+#include "vfs/shared/db_header.h"
 
-enum { AT_VALUE = 100, AT_WRITER = 108 };
+enum { AT_COUNTER = 200, AT_ROW = 484, AT_VALUE = 488, AT_STAMP = 496 };
 
 static void put_value(uint8_t *image, uint64_t value)
 {
@@ -15,7 +23,7 @@ static void put_value(uint8_t *image, uint64_t value)
 
 uint64_t pages_counter(const struct file_state *f)
 {
-    return f->pages == 0 ? 0 : get_le64(f->images[0] + AT_VALUE);
+    return f->pages == 0 ? 0 : get_le64(f->images[0] + AT_COUNTER);
 }
 
 uint64_t pages_total(const struct file_state *f)
@@ -25,18 +33,61 @@ uint64_t pages_total(const struct file_state *f)
                               get_le64(f->images[2] + AT_VALUE);
 }
 
+bool pages_are_same(const struct file_state *a, const struct file_state *b)
+{
+    return a->pages == b->pages && a->pages > 0 &&
+           memcmp((const uint8_t *)a->images + DB_HEADER_BYTES,
+                  (const uint8_t *)b->images + DB_HEADER_BYTES,
+                  (size_t)a->pages * SIM_PAGE - DB_HEADER_BYTES) == 0;
+}
+
+/* Writes the header of a table's leaf page with one cell. */
+static void put_leaf(uint8_t *header, uint16_t cell)
+{
+    header[0] = 13;
+    header[4] = 1;
+    header[5] = header[8] = (uint8_t)(cell >> 8);
+    header[6] = header[9] = (uint8_t)cell;
+}
+
+static void set_size(struct file_state *f, uint32_t pages)
+{
+    f->pages = pages;
+    put_be32(f->images[0] + 28, pages);
+    put_be32(f->images[0] + 36, pages - 2);
+    put_be32(f->images[2] + 4, pages - 3);
+}
+
 static void clear(struct file_state *f)
 {
+    static const char header[] = "SQLite format 3\0\2\0\2\2\0\x40\x20\x20";
+    static const char schema[] =
+        "\37\1\6\27\17\17\1\57tablett\2CREATE TABLE t(v)";
+    static const uint8_t row[] = {26, 1, 2, 60}; /* It is a blob of 24 bytes. */
+    uint16_t cell = SIM_PAGE - (sizeof schema - 1);
+    uint8_t *first = f->images[0];
+
     memset(f, 0, sizeof *f);
-    f->pages = 3;
-    f->images[0][18] = f->images[0][19] = 2; /* WAL */
+    memcpy(first, header, sizeof header);
+    put_be32(first + 32, 3); /* This is the trunk of the free list. */
+    put_be32(first + 44, 4); /* This is the schema format. */
+    put_be32(first + 56, 1); /* The text is UTF-8. */
+    put_leaf(first + DB_HEADER_BYTES, cell);
+    memcpy(first + cell, schema, sizeof schema - 1);
+    put_leaf(f->images[1], AT_ROW);
+    memcpy(f->images[1] + AT_ROW, row, sizeof row);
     put_value(f->images[1], ACCOUNTS_TOTAL);
+    for (uint32_t page = 4; page <= SIM_PAGES_MAX; page++) {
+        put_be32(f->images[2] + 4 * (size_t)(page - 2), page);
+    }
+    set_size(f, 3);
 }
 
 void pages_fill(struct sim *s, struct file_state *f)
 {
     clear(f);
-    f->pages = (uint32_t)draw_between(s, 3, 8);
+    set_size(f, (uint32_t)draw_between(s, 3, 8));
+    draw_bytes(s, f->images[1] + AT_STAMP, 8);
     for (uint32_t i = 3; i < f->pages; i++) {
         draw_bytes(s, f->images[i], SIM_PAGE);
     }
@@ -84,7 +135,7 @@ static void change_others(struct guest *g)
     uint32_t old = f->pages;
 
     if (chance(s, 1, 3)) {
-        f->pages = (uint32_t)draw_between(s, 3, SIM_PAGES_MAX);
+        set_size(f, (uint32_t)draw_between(s, 3, SIM_PAGES_MAX));
     }
     for (uint32_t i = old; i < f->pages; i++) {
         draw_bytes(s, f->images[i], 64);
@@ -102,7 +153,7 @@ void guest_write(struct guest *g)
     struct file_state *f = &g->next;
 
     if (!g->chained) {
-        *f = g->node->files[g->db].now;
+        *f = *program_sees(&g->program);
     }
     g->n_changed = 0;
     change(g, 1);
@@ -111,9 +162,9 @@ void guest_write(struct guest *g)
         change(g, 2);
         change(g, 3);
     }
-    put_value(f->images[0], pages_counter(f) + 1);
-    put_le64(f->images[0] + AT_WRITER, (uint64_t)(g->node->number + 1) << 32 |
-                                           g->number << 24 | ++g->attempts);
+    put_le64(f->images[0] + AT_COUNTER, pages_counter(f) + 1);
+    put_le64(f->images[1] + AT_STAMP, (uint64_t)(g->node->number + 1) << 32 |
+                                          g->number << 24 | ++g->attempts);
     transfer(g);
     change_others(g);
 }

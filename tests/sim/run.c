@@ -61,6 +61,10 @@ static void node_init(struct sim *s, unsigned number)
     n->number = number;
     n->out = n->joins = number >= s->plan.voters + s->plan.replicas;
     n->replica = n->founds_as_replica = !n->out && number >= s->plan.voters;
+    for (unsigned i = 0; i < SIM_DBS; i++) {
+        n->files[i].node = n;
+        n->files[i].place = i;
+    }
     n->disk.low_us = 500;
     n->disk.high_us = 3 * MS;
     n->witness = s->plan.witness && number + 1 == s->plan.voters;
@@ -76,6 +80,7 @@ struct sim *sim_new(const struct sim_plan *plan)
     struct sim *s = must_alloc(sizeof *s);
 
     sim_now = s;
+    sqlite_vfs_register();
     s->plan = *plan;
     s->random = plan->seed * 0x9e3779b97f4a7c15u + 1;
     s->now_us = 1 * SECOND;
@@ -106,6 +111,7 @@ void sim_free(struct sim *s)
     for (unsigned i = 0; i < s->n_nodes; i++) {
         guests_free(&s->nodes[i]);
         disk_free(&s->nodes[i].disk);
+        directory_clear(&s->nodes[i].data);
     }
     sim_events_free(s);
     check_free(s->check);
@@ -126,12 +132,16 @@ bool sim_pass(struct sim *s, uint64_t us)
  * the same on another one. */
 static void bring_content(struct sim *s, struct sim_node *owner)
 {
+    struct file_state content;
+
     for (unsigned i = 0; i < SIM_DBS; i++) {
         if (chance(s, 1, 2)) {
-            pages_fill(s, &owner->files[i].now);
-            check_brought(s, &owner->files[i].now);
-            s->nodes[draw(s, s->plan.voters - s->plan.witness)].files[i].now =
-                owner->files[i].now;
+            pages_fill(s, &content);
+            check_brought(s, &content);
+            file_put(&owner->files[i], &content);
+            file_put(
+                &s->nodes[draw(s, s->plan.voters - s->plan.witness)].files[i],
+                &content);
         }
     }
 }
@@ -194,7 +204,7 @@ static void make_way(struct sim *s)
         for (unsigned i = 0; n->alive && i < SIM_DBS; i++) {
             const struct database *db = node_db(n, i);
             if (db != NULL && db->copy.state == DB_PLACING && db->m != NULL &&
-                db->m->page_size == 0 && n->files[i].now.pages > 0) {
+                db->m->page_size == 0 && file_now(&n->files[i])->pages > 0) {
                 node_kill(n, false);
                 file_remove(&n->files[i]);
                 node_start(n);

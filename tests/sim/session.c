@@ -1,16 +1,23 @@
 /* The socket between a session and its node, and the node's end of it (in place
  * of node/sessions/server.c). Messages arrive in order, a little later; an end
  * that is closed is read behind all that was sent. */
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
 
 #include "base/out_of_memory.h"
+#include "node/copy/changed.h"
+#include "node/copy/socket_path.h"
+#include "node/sessions/program.h"
 #include "node/sessions/server.h"
 #include "replication/commit/proposals.h"
 #include "replication/commit/resume.h"
 #include "replication/commit/slot.h"
 #include "replication/commit/slot_kept.h"
 #include "tests/sim/guest.h"
+#include "tests/sim/syscalls.h"
 
 static void conn_drop(struct conn *c)
 {
@@ -62,6 +69,10 @@ void server_send(void *data, struct session *session,
     l->kind = m->kind;
     if (c->guest != NULL) {
         guest_check_code(c->guest, m);
+        c->guest->moved |=
+            (m->kind == SESSION_REFUSED || m->kind == SESSION_FAILED) &&
+            m->refused.reason == REASON_MOVED;
+        l->counter = pages_counter(program_sees(&c->guest->program));
     }
     if (n->sim->plan.mutant == MUTANT_SAY_FAILED &&
         m->kind == SESSION_UNKNOWN) {
@@ -71,7 +82,6 @@ void server_send(void *data, struct session *session,
     if (m->kind == SESSION_GRANT || m->kind == SESSION_COMMITTED) {
         l->position = m->position;
         l->content = check_content(n->sim, session->db);
-        l->counter = pages_counter(&n->files[place_of(session->db)].now);
     }
     if (m->kind == SESSION_CHAIN) {
         l->chain = m->chain;
@@ -127,11 +137,16 @@ void hang_up(struct guest *g)
     l->life = g->node->life;
 }
 
-void dial(struct guest *g)
+bool dial(struct guest *g)
 {
     struct database *db = node_db(g->node, g->db);
     struct conn *c = must_alloc(sizeof *c);
+    struct location at = {g->node, &g->node->data, ""};
+    struct stat st;
 
+    syscall_stat(&at, program_inode(&g->program), &st);
+    c->session.dev = st.st_dev;
+    c->session.inode = st.st_ino;
     c->references = 2; /* the guest's and the node's */
     c->node = g->node;
     c->guest = g;
@@ -143,6 +158,11 @@ void dial(struct guest *g)
     c->session.welcomed = true;
     list_push(&db->sessions, &c->session.link);
     g->conn = c;
+    if (!changed_has_file(&c->session, false)) {
+        g->moved = true;
+        hang_up(g);
+    }
+    return g->conn != NULL;
 }
 
 /* In place of the lock on a byte of the slot's file (linked with --wrap). */
@@ -165,7 +185,7 @@ bool session_lives(int fd, uint32_t session)
 
 /* ---- on the node's side -------------------------------------------------- */
 
-/* As on_propose in node/sessions/server.c. */
+/* As on_propose in node/sessions/requests.c. */
 static void take_part(struct conn *c, const struct letter *l)
 {
     const struct guest_part *p = l->part;
@@ -179,7 +199,20 @@ static void take_part(struct conn *c, const struct letter *l)
                                 .images = p->images};
 
     slot_look(c->session.db);
+    if (c->session.turn == TURN_OWNED && !changed_has_file(&c->session, true)) {
+        proposal_refuse(&c->session, REASON_MOVED, "moved");
+        return;
+    }
     proposal_part(&c->session, &m);
+}
+
+static void take_lock(struct session *s, void (*lock)(struct session *s))
+{
+    if (changed_has_file(s, true)) {
+        lock(s);
+    } else {
+        session_refuse(s, REASON_MOVED, "moved");
+    }
 }
 
 static void take_resume(struct conn *c, const struct letter *l)
@@ -200,14 +233,13 @@ static void on_node_letter(struct sim *s, void *data)
 {
     struct letter *l = data;
     struct conn *c = l->conn;
-    struct session_unlock u = {.kind = l->unlock};
 
     (void)s;
     if (c->node_side && c->node->life == l->life && !c->node->dying) {
         if (l->kind == SESSION_LOCK) {
-            slot_lock(&c->session);
+            take_lock(&c->session, slot_lock);
         } else if (l->kind == SESSION_LOCK_OR_CHAIN) {
-            slot_lock_or_chain(&c->session);
+            take_lock(&c->session, slot_lock_or_chain);
         } else if (l->kind == SESSION_PARK) {
             slot_park(&c->session);
         } else if (l->kind == SESSION_PROPOSE) {
@@ -215,11 +247,11 @@ static void on_node_letter(struct sim *s, void *data)
         } else if (l->kind == SESSION_CONFIRM) {
             slot_confirm(&c->session);
         } else if (l->kind == SESSION_QUEUE) {
-            slot_queue(&c->session, true);
+            slot_queue(&c->session, changed_has_file(&c->session, true));
         } else if (l->kind == SESSION_RESUME || l->kind == SESSION_OUTCOME) {
             take_resume(c, l);
         } else {
-            slot_unlock(&c->session, &u);
+            slot_unlock(&c->session, &l->unlock);
         }
         node_turn_soon(c->node);
     }
@@ -279,15 +311,43 @@ static void tell_eof(struct sim_node *n, unsigned db)
     }
 }
 
-/* The file of the slot is one for the whole run. */
+/* The socket of a database. */
+struct sim_server {
+    int fd;
+    mode_t shared; /* The files beside the database have got this mode. */
+};
+
+static int create_slot_file(const struct database *db)
+{
+    char path[PATH_MAX + 32];
+    int fd;
+
+    snprintf(path, sizeof path, "%s-marmot" SLOT_SUFFIX, db->path);
+    fs_as_program = true; /* A sparse file needs no disk space. */
+    fd = open(path, O_RDWR | O_CREAT, 0660);
+    (void)!ftruncate(fd, sizeof *db->slot);
+    fs_as_program = false;
+    return close(fd);
+}
+
+/* The slot's memory is the same for the whole run, whatever its file is. */
 int server_start(struct node *node, struct database *db, char *why, size_t size)
 {
     struct sim_node *n = sim_node_of(node);
     unsigned place = place_of(db);
+    struct sim_server *server;
+    char path[PATH_MAX + 16];
+    int fd;
 
-    (void)why;
-    (void)size;
-    db->server = n; /* anything but NULL */
+    snprintf(path, sizeof path, "%s-marmot", db->path);
+    fd = socket_listen(path, SOCK_STREAM, db->path);
+    if (fd < 0) {
+        snprintf(why, size, "cannot listen at %s: %s", path, strerror(-fd));
+        return fd;
+    }
+    (void)create_slot_file(db);
+    db->server = server = must_alloc(sizeof *server);
+    server->fd = fd;
     db->slot = &n->slots[place];
     db->slot_fd = (int)(n->number * SIM_DBS + place);
     db->next_session = draw(n->sim, 0x3fffffff);
@@ -308,21 +368,54 @@ void close_slot(int fd, struct slot_page *page)
     (void)page;
 }
 
-/* As node/sessions/server.c, in a stop. */
-void server_stop(struct database *db)
+void server_share(struct database *db)
 {
-    struct sim_node *n = sim_node_of(db->env->data);
+    struct sim_server *server = db->server;
+    const struct inode *i = file_inode(
+        &sim_node_of(db->env->data)->files[place_of(db)], FILE_PART_DB);
+
+    if (server != NULL && i != NULL && i->mode != server->shared) {
+        server->shared = i->mode;
+        socket_share(db->path);
+    }
+}
+
+/* check_answers.c polls its strict reads itself. */
+void server_step(struct database *db)
+{
+    (void)db;
+}
+
+/* A simulated program never uses processor time. */
+uint64_t program_cpu_us(void *data, const struct session *s)
+{
+    (void)data;
+    (void)s;
+    return 0;
+}
+
+void server_drop_sessions(struct database *db)
+{
     struct list *l;
 
-    if (db->server == NULL) {
-        return; /* another one is at its place */
-    }
-    db->server = NULL;
-    tell_eof(n, place_of(db));
+    tell_eof(sim_node_of(db->env->data), place_of(db));
     while ((l = list_first(&db->sessions)) != NULL) {
         struct conn *c = LIST_ENTRY(l, struct conn, session.link);
+
         slot_gone(&c->session);
         node_side_close(c);
+    }
+}
+
+void server_stop(struct database *db)
+{
+    struct sim_server *server = db->server;
+
+    if (server != NULL) {
+        db->server = NULL;
+        server_drop_sessions(db);
+        close(server->fd);
+        free(server);
     }
 }
 

@@ -5,6 +5,7 @@
  * --mutant=N and --off=N make the mistakes of enum sim_mutant and take out the
  * rules of tests/unit/consensus/rules_off.h. */
 #include <inttypes.h>
+#include <malloc.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,6 +13,9 @@
 #include <unistd.h>
 
 #include "tests/sim/sim.h"
+
+/* A run reuses this much memory of the one before, without page faults. */
+#define KEPT_BYTES (128 << 20)
 
 /* What is said when a run dies; written down before it begins. */
 static char last_words[64];
@@ -78,6 +82,11 @@ int main(int argc, char **argv)
             extra.off = (unsigned)atoi(argv[i] + 6);
         }
     }
+    if (extra.print) {
+        setvbuf(stdout, NULL, _IOLBF, 0); /* The nodes log to stderr. */
+    }
+    mallopt(M_MMAP_THRESHOLD, KEPT_BYTES / 8);
+    mallopt(M_TRIM_THRESHOLD, KEPT_BYTES);
     signal(SIGABRT, on_abort);
     signal(SIGSEGV, on_abort);
     for (uint64_t seed = from; seed <= to; seed++) {

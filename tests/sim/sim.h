@@ -1,11 +1,11 @@
 /* A whole cluster in one process, under a virtual clock, network and disk.
  *
- * The nodes are the product's own: all of consensus/ above its store and its
- * transport (groups, C-Raft and its rules), and the deciding parts of node/.
- * What they stand on is replaced at the link: libuv's few calls (loop.c), the
- * store (disk.c), the transport (net.c), the local files (file.c), the sessions
- * (guest.c). Everything that happens is an event at a virtual time, drawn from
- * one seed, so that a seed is a run: the same events in the same order.
+ * The nodes run the product's code: consensus/ above its store and transport,
+ * replication/, node/ and vfs/file/. The link replaces what is beneath them:
+ * libuv (loop.c), the Raft store (disk.c), the transport (net.c), the file
+ * system (fs.h) and the sockets of sessions (session.c). Everything that
+ * happens is an event at a virtual time, drawn from one seed, so a seed always
+ * gives the same events in the same order.
  *
  * check.c looks at every step and stops a run at the first violation. */
 #ifndef TESTS_CLUSTER_SIM_H
@@ -21,16 +21,13 @@
 #include "consensus/store/store.h"
 #include "node/cluster/roster.h"
 #include "node/node.h"
+#include "tests/sim/file.h"
 
 #define SIM_NODES_MAX 8
 #define SIM_SHARDS 2
-#define SIM_DBS 3    /* the last one shares a group with the first */
 #define SIM_GUESTS 2 /* per database and node */
-#define SIM_PAGE 512u
-#define SIM_PAGES_MAX 24u
-#define SIM_HISTORY 8 /* states of a file that a power cut may bring back */
-#define SIM_TIMERS 7
-#define SIM_SMALL_FILES 24
+#define SIM_TIMERS 24
+#define SIM_CLOSING_MAX 32
 
 #define MS 1000ull
 #define SECOND 1000000ull
@@ -174,12 +171,6 @@ struct disk_group {
     size_t n, cap;
 };
 
-/* Beside the store (paths.c). */
-struct small_file {
-    char name[DB_NAME_MAX + 16];
-    char *text; /* NULL: there is none */
-};
-
 struct disk_note {
     uint8_t bytes[256];
     size_t len;
@@ -195,7 +186,7 @@ struct disk {
     bool has_roster;
     struct roster roster; /* the file members */
     struct disk_group groups[SIM_SHARDS];
-    struct small_file small[SIM_SMALL_FILES];
+    struct directory files; /* The other files of the Raft directory. */
     /* of the node's disk as it behaves now */
     uint64_t low_us, high_us;
     uint64_t stalled_until_us, full_until_us;
@@ -253,59 +244,6 @@ void net_free(struct sim *s);
 void tell_packet(struct sim *s, unsigned from, unsigned to, bool lost,
                  const struct packet *p);
 
-/* ---- file.c -------------------------------------------------------------- */
-
-struct file_state {
-    uint32_t pages; /* 0: no file */
-    uint64_t sum;
-    uint8_t images[SIM_PAGES_MAX][SIM_PAGE];
-};
-
-/* The local copy of one database on one node. It survives the node. */
-struct file {
-    struct file_state now;
-    struct file_state before[SIM_HISTORY]; /* a ring: file_before */
-    unsigned newest, n_before;
-    uint64_t version;        /* of `now`: a reader compares */
-    uint64_t inode;          /* changes when another file takes its place */
-    unsigned writers;        /* living sessions that hold the write slot */
-    struct file_state aside; /* what was put aside last */
-    bool damaged;
-    bool left_unsynced; /* the sync failed when it was detached */
-    bool excused; /* its state may be one that its node's log does not know */
-};
-
-uint64_t file_sum(const struct file_state *f);
-/* The k-th newest state before the present one. */
-const struct file_state *file_before(const struct file *f, uint64_t k);
-/* The old state goes into the history. */
-void file_become(struct file *f, const struct file_state *next);
-/* It has another name now, and whoever writes to it writes there. */
-void file_remove(struct file *f);
-/* Its content comes from no database; it has been there for long. */
-void file_is_brought(struct sim *s, struct file *f);
-/* An image is about to come. */
-void file_is_replaced(struct database *db);
-/* The newest states may be lost: those that no sync has made durable. */
-void file_power_cut(struct sim *s, struct file *f);
-/* Put the pages of encoded entries into a state. */
-void file_put_entry(struct file_state *f, const void *bytes, size_t len);
-
-/* ---- paths.c ------------------------------------------------------------- */
-
-/* A program opens its database at one of these, whatever the cluster calls it.
- */
-extern const char *const sim_places[SIM_DBS];
-
-void path_of(const struct sim_node *n, unsigned place, char *out, size_t size);
-/* NULL: no database can be there. */
-struct file *file_at(const char *path, unsigned *place);
-/* Does a member file say that the cluster's database is there? */
-bool path_is_member(const struct sim_node *n, unsigned place);
-
-/* As if those places from `from` on had been attached by hand. */
-void path_list_attached(struct sim_node *n, unsigned from);
-
 /* ---- node.c -------------------------------------------------------------- */
 
 struct sim_timer {
@@ -330,6 +268,8 @@ struct sim_node {
     bool mute;     /* dead already: nothing leaves it any more */
     uint64_t life; /* counts starts: events of an earlier life are void */
     struct disk disk;
+    struct directory data;       /* The directory of its databases. */
+    uint64_t data_full_until_us; /* No file can grow there until then. */
     struct file files[SIM_DBS];
     struct slot_page slots[SIM_DBS]; /* mapped by node and sessions */
     struct option_db flags[SIM_DBS]; /* that it is started with */
@@ -348,11 +288,13 @@ struct sim_node {
     uv_idle_t *idle; /* NULL: it does not run */
     uv_prepare_t *prepare;
     uv_check_t *check;
-    uv_handle_t *closing[8];
-    uv_close_cb closing_cb[8];
+    uv_fs_event_t *fs_event; /* It watches the directory, or is NULL. */
+    uv_handle_t *closing[SIM_CLOSING_MAX];
+    uv_close_cb closing_cb[SIM_CLOSING_MAX];
     unsigned n_closing;
     bool turn_queued, turning;
-    const char *fatal;
+    bool exits;    /* It has reported a fatal error. */
+    bool may_exit; /* A fault of this life justifies that. */
 };
 
 /* What a node keeps at a place; NULL: nothing. */
@@ -399,7 +341,7 @@ void node_stop(struct sim_node *n, uint64_t again_us);
 struct sim_node *loop_node(const uv_loop_t *loop);
 /* One turn of a node's loop. */
 void loop_turn(struct sim_node *n);
-/* A dead node's work: called back, so that its owners free it. */
+/* Finishes the jobs of a dead node, whose writes all fail. */
 void loop_end_work(struct sim_node *n);
 
 /* ---- guest.c ------------------------------------------------------------- */
@@ -434,7 +376,8 @@ void check_snapshot(struct sim_node *n, unsigned group,
 /* A file is kept aside, since nobody knows what it holds. */
 void check_aside(struct sim_node *n, unsigned db);
 /* A file is put aside, since its database was dropped. */
-void check_put_aside(struct sim_node *n, unsigned db);
+void check_put_aside(struct sim_node *n, unsigned db,
+                     const struct file_state *content);
 /* A program brings a database that the cluster has not seen. */
 void check_brought(struct sim *s, const struct file_state *f);
 /* What the cluster calls the database of a place now; "": it is on its way to
@@ -446,18 +389,16 @@ void check_leader(struct sim_node *n, unsigned group, uint64_t term);
 /* An entry is written to a node's log, behind one of term `before`. */
 void check_written(struct sim_node *n, unsigned group, uint64_t index,
                    uint64_t before, const struct raft_entry *e);
-/* A session was granted the slot, or took it again: its file shows the database
- * at `p`, and with it every transaction up to `least`. */
-void check_granted(struct sim_node *n, unsigned db, unsigned content,
-                   const struct position *p, uint64_t least);
+/* A session was granted the slot, or took it again. Its file must show the
+ * database at its base, and with it every transaction up to `least`. */
+void check_granted(const struct guest *g, uint64_t least);
 /* The newest transaction that any session was told to have committed, of what
  * is at a place, which `content` gets. */
 uint64_t check_acknowledged(struct sim *s, unsigned db, unsigned *content);
 void check_committed(struct sim_node *n, unsigned content,
                      const struct token *t, const struct position *p);
-/* What a session has just made visible is the database at `p`. */
-void check_published(struct sim_node *n, unsigned db, unsigned content,
-                     const struct position *p);
+/* What a session has just made visible must be the database at its base. */
+void check_published(const struct guest *g);
 /* A chained session was told that `p` is committed, which it had as `seen`. */
 void check_chained(struct sim_node *n, unsigned content,
                    const struct position *p, const struct file_state *seen);
@@ -474,6 +415,11 @@ void check_explain(struct sim *s);
 bool check_never_came(struct sim *s, unsigned db);
 uint64_t check_txid(struct sim *s, unsigned db);
 uint64_t check_entries(struct sim *s);
+
+/* ---- check_disks.c ------------------------------------------------------- */
+
+/* Records how far the node's files are synced. */
+void check_disks_observe(struct sim_node *n);
 
 /* ---- check_members.c ----------------------------------------------------- */
 
@@ -514,6 +460,8 @@ void faults_rare_moment(struct sim_node *n);
 struct sim {
     struct sim_plan plan;
     uint64_t now_us, end_us;
+    uint64_t spin_us;       /* A loop that waits for a lock has taken this. */
+    uint64_t file_versions; /* fs.c numbers inodes and changes with it. */
     uint64_t random;
     struct sim_event *events; /* a heap */
     size_t n_events, cap_events;

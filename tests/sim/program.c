@@ -1,0 +1,200 @@
+/* A program's connection to a database file (program.h). The product's own WAL
+ * writer stands in for SQLite's. */
+#include "tests/sim/program.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/err.h"
+#include "base/out_of_memory.h"
+#include "tests/sim/sim.h"
+#include "vfs/file/apply_internal.h"
+
+static bool open_database(struct program *p)
+{
+    struct apply *a = must_alloc(sizeof *a);
+    int rv = base_files_open(p->path, &a->files);
+
+    if (rv == 0) {
+        locked_file_remove(&a->files.locked); /* That list is the node's. */
+        wal_index_init(&a->index, a->files.db);
+        rv = wal_index_map(&a->index);
+    }
+    rv = rv == 0 ? apply_load(a) : rv;
+    if (rv != 0) {
+        apply_close(a, false);
+        return false;
+    }
+    a->txn.capacity_max = SIM_PAGES_MAX;
+    p->apply = a;
+    return true;
+}
+
+/* SQLite deletes a -wal that it finds beside an empty database. */
+static void open_empty(struct program *p)
+{
+    sqlite3_vfs *vfs = base_vfs();
+    char path[SIM_PATH_BYTES];
+    struct location wal = file_location(p->file, "-wal", path);
+
+    p->empty = must_alloc((size_t)vfs->szOsFile);
+    if (vfs->xOpen(vfs, p->path, p->empty,
+                   SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE,
+                   NULL) != SQLITE_OK) {
+        abort();
+    }
+    (void)fs_unlink(&wal);
+}
+
+bool program_open(struct program *p, struct file *f, bool create)
+{
+    const struct inode *i = file_inode(f, FILE_PART_DB);
+    bool opened = true;
+
+    if (p->apply != NULL || (p->empty != NULL && program_inode(p)->size == 0)) {
+        return true;
+    }
+    opened = p->empty == NULL || program_is_at_path(p);
+    program_close(p);
+    if (!opened || (i == NULL && !create)) {
+        return false;
+    }
+    p->file = f;
+    path_of(f->node, f->place, p->path, sizeof p->path);
+    fs_as_program = true;
+    if (i == NULL || i->size == 0) {
+        open_empty(p);
+    } else {
+        opened = open_database(p);
+    }
+    fs_as_program = false;
+    return opened;
+}
+
+void program_close(struct program *p)
+{
+    if (p->apply != NULL) {
+        apply_close(p->apply, false);
+    }
+    if (p->empty != NULL) {
+        p->empty->pMethods->xClose(p->empty);
+        free(p->empty);
+    }
+    memset(p, 0, sizeof *p);
+}
+
+struct inode *program_inode(const struct program *p)
+{
+    return p->apply != NULL   ? sqlite_vfs_inode(p->apply->files.db)
+           : p->empty != NULL ? sqlite_vfs_inode(p->empty)
+                              : NULL;
+}
+
+bool program_is_at_path(const struct program *p)
+{
+    return program_inode(p) != NULL &&
+           program_inode(p) == file_inode(p->file, FILE_PART_DB);
+}
+
+const struct file_state *program_sees(const struct program *p)
+{
+    return p->apply == NULL ? file_view(program_inode(p), NULL, NULL)
+                            : file_view(program_inode(p),
+                                        sqlite_vfs_inode(p->apply->files.wal),
+                                        sqlite_vfs_shm(p->apply->files.db));
+}
+
+/* ---- transactions -------------------------------------------------------- */
+
+/* Returns the read mark that a reader of `frames` frames shares. */
+static int choose_mark(struct apply *a, uint32_t frames)
+{
+    volatile struct wal_index_info *info = wal_index_info(&a->index);
+    int best = 1;
+
+    if (info->backfilled == frames) {
+        return 0;
+    }
+    for (int i = 1; i < READ_SLOTS; i++) {
+        if (info->read_mark[i] == frames) {
+            return i;
+        }
+    }
+    for (int i = 1; i < READ_SLOTS; i++) {
+        if (base_shm_exclusive(a->files.db, SLOT_READ0 + i, 1) == 0) {
+            info->read_mark[i] = frames;
+            base_shm_unlock_exclusive(a->files.db, SLOT_READ0 + i, 1);
+            return i;
+        }
+        best = info->read_mark[i] > info->read_mark[best] ? i : best;
+    }
+    return best;
+}
+
+void program_begin_read(struct program *p)
+{
+    uint32_t frames, backfilled;
+
+    if (p->apply == NULL) {
+        (void)p->empty->pMethods->xLock(p->empty, SQLITE_LOCK_SHARED);
+        return;
+    }
+    apply_frames(p->apply, &frames, &backfilled);
+    p->read_lock = SLOT_READ0 + choose_mark(p->apply, frames);
+    (void)base_shm_shared(p->apply->files.db, p->read_lock);
+}
+
+void program_begin_write(struct program *p)
+{
+    program_begin_read(p);
+    if (p->apply != NULL) {
+        (void)base_shm_shared(p->apply->files.db, SLOT_WRITE);
+    }
+}
+
+void program_end(struct program *p)
+{
+    if (p->empty != NULL) {
+        p->empty->pMethods->xUnlock(p->empty, SQLITE_LOCK_NONE);
+    } else if (p->apply != NULL && p->read_lock != 0) {
+        base_shm_unlock_shared(p->apply->files.db, SLOT_WRITE);
+        base_shm_unlock_shared(p->apply->files.db, p->read_lock);
+        p->read_lock = 0;
+    }
+}
+
+static int append(struct apply *a, const struct file_state *next,
+                  const uint32_t *changed, uint32_t n_changed,
+                  struct wal_state *state)
+{
+    int rv = apply_state(a, state);
+
+    apply_expect(a, state);
+    rv = rv == 0 ? apply_begin(a, next->pages) : rv;
+    for (uint32_t i = 0; rv == 0 && i < n_changed; i++) {
+        rv = apply_page(a, changed[i], next->images[changed[i] - 1]);
+    }
+    return rv == 0 ? apply_commit(a, state) : rv;
+}
+
+void program_commit(struct program *p, const struct file_state *next,
+                    const uint32_t *changed, uint32_t n_changed,
+                    struct wal_state *state)
+{
+    int rv = 0;
+
+    memset(state, 0, sizeof *state);
+    fs_as_program = true;
+    if (p->apply != NULL) {
+        rv = append(p->apply, next, changed, n_changed, state);
+    } else {
+        p->empty->pMethods->xWrite(p->empty, next->images,
+                                   (int)(next->pages * SIM_PAGE), 0);
+        p->empty->pMethods->xSync(p->empty, SQLITE_SYNC_NORMAL);
+    }
+    fs_as_program = false;
+    if (rv != 0) {
+        violation(sim_now, "node %u db %u: a program cannot write its WAL: %s",
+                  p->file->node->number + 1, p->file->place, err_str(rv));
+    }
+}

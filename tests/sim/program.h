@@ -1,0 +1,39 @@
+/* A program's connection to a database file: the part that SQLite plays.
+ *
+ * It holds SQLite's locks and appends frames to the real WAL, so the node meets
+ * the files, locks and descriptors that applications leave. */
+#ifndef TESTS_SIM_PROGRAM_H
+#define TESTS_SIM_PROGRAM_H
+
+#include "tests/sim/file.h"
+#include "vfs/file/apply.h"
+
+/* A zeroed struct is closed. At most one of `apply` and `empty` is set. */
+struct program {
+    struct file *file;
+    char path[SIM_PATH_BYTES];
+    struct apply *apply; /* The file is a database in WAL mode. */
+    sqlite3_file *empty; /* The file had no content yet. */
+    int read_lock;       /* This is the lock in the -shm that it holds, or 0. */
+};
+
+/* Opens the file, or notices that an empty one has got content. Returns false
+ * if the program cannot use the file now; it is closed then. */
+bool program_open(struct program *p, struct file *f, bool create);
+void program_close(struct program *p);
+/* Returns NULL if it is closed. */
+struct inode *program_inode(const struct program *p);
+/* Returns true if the path names the file that it has open. */
+bool program_is_at_path(const struct program *p);
+const struct file_state *program_sees(const struct program *p);
+
+void program_begin_read(struct program *p);
+/* Takes the locks of a session that has been granted the write lock. */
+void program_begin_write(struct program *p);
+void program_end(struct program *p);
+/* Commits the pages `changed` of `next`, and fills the new state of the WAL. */
+void program_commit(struct program *p, const struct file_state *next,
+                    const uint32_t *changed, uint32_t n_changed,
+                    struct wal_state *state);
+
+#endif
