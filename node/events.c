@@ -210,6 +210,7 @@ int events_init(struct node *n)
 void events_close(struct node *n)
 {
     catalog_requests_close(n);
+    catalog_close(n);
     if (n->group == NULL) {
         return;
     }
@@ -278,10 +279,8 @@ static int on_restore(struct node *n, unsigned group, const void *bytes,
 static void for_group(struct node *n, unsigned group,
                       void (*f)(struct database *db))
 {
-    for_each_database (db, n) {
-        if (db->group == group) {
-            f(db);
-        }
+    for_each_in_shard (db, n, group) {
+        f(db);
     }
 }
 
@@ -386,7 +385,7 @@ static void on_peer(struct node *n, uint64_t peer, bool up)
     for (unsigned i = 0; !up && i < n->options->shards; i++) {
         leases_peer_down(&n->group[i], peer);
     }
-    for_each_database (db, n) {
+    for_each_active (db, n) {
         if (!up) {
             image_send_drop(n, db, peer);
             image_fetch_lost(db, peer);

@@ -6,6 +6,7 @@
 #include "base/log.h"
 #include "node/cluster/membership.h"
 #include "node/cluster/move.h"
+#include "node/core/catalog.h"
 #include "node/events.h"
 #include "replication/fsm/registry.h"
 
@@ -96,6 +97,7 @@ void new_groups_begin(struct node *n)
         if (db->m == NULL) {
             db->group = placement_group(db->name, n->options->shards);
             db->caught_up = n->group[db->group].caught_up;
+            catalog_reindex(n, db);
         }
         node_wake(n, db);
     }

@@ -23,6 +23,7 @@
 #include "node/cluster/move.h"
 #include "node/copy/control/file_watch.h"
 #include "node/copy/known_positions.h"
+#include "node/core/catalog.h"
 #include "node/events.h"
 #include "node/notify.h"
 #include "node/process.h"
@@ -139,8 +140,9 @@ static void free_all(struct node *n)
     struct list *l;
 
     n->groups_stopped = true;
-    while ((l = list_pop(&n->databases)) != NULL) {
+    while ((l = list_first(&n->databases)) != NULL) {
         struct database *db = LIST_ENTRY(l, struct database, link);
+        catalog_remove(n, db);
         image_fetch_cancel(db);
         changes_close(db);
         database_close(db);

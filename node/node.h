@@ -8,6 +8,7 @@
 #include "consensus/groups.h"
 #include "node/admin/node_health.h"
 #include "node/cluster/roster.h"
+#include "node/core/catalog_index.h"
 #include "node/core/wake.h"
 #include "node/options/options.h"
 #include "node/transfer/image_pace.h"
@@ -63,6 +64,7 @@ struct node {
     unsigned n_told;
     bool removed; /* said that this node is out */
     struct list databases;
+    struct catalog_index catalog;             /* core/catalog.c */
     struct catalog_request *catalog_requests; /* core/catalog_change.c */
     struct outcomes outcomes;
     unsigned writing_back;  /* so many of them (copy/writeback.c) */
@@ -79,6 +81,7 @@ struct node {
     uv_idle_t idle;               /* runs while either is not empty */
     uv_timer_t timer;             /* for databases that asked to be woken */
     uint64_t timer_at_us;
+    struct deadlines wake_times;  /* of those databases */
     struct image_pace image_pace; /* of all images, both ways */
     bool stopping, ready_said;
     bool sessions_closed, groups_stopped;
@@ -102,7 +105,8 @@ static inline struct database *database_after(const struct node *n,
                : LIST_ENTRY(link->next, struct database, link);
 }
 
-/* Declares `db`, which must stay in the node's list during its turn.
+/* Declares `db`, which must stay in the node's list during its turn. This is
+ * for the start, the stop and listings; core/catalog.h has the alternatives.
  * NOLINTBEGIN(bugprone-macro-parentheses) */
 #define for_each_database(db, n)                                               \
     for (struct database *db = database_after(n, &(n)->databases); db != NULL; \

@@ -9,6 +9,7 @@
 #include "node/copy/consistent_read.h"
 #include "node/copy/control/restore.h"
 #include "node/copy/verify_scan.h"
+#include "node/core/catalog.h"
 #include "node/node.h"
 #include "node/sessions/drain.h"
 #include "node/sessions/server.h"
@@ -46,7 +47,7 @@ static void close_sessions(struct node *n)
 
 static bool busy(const struct node *n)
 {
-    for_each_database (db, n) {
+    for_each_active (db, n) {
         if (copy_is_busy(db) || changes_busy(db) ||
             !list_empty(&db->image_asks)) {
             return true;

@@ -16,6 +16,8 @@
 #include "node/copy/control/catch_up.h"
 #include "node/copy/control/restore.h"
 #include "node/copy/scrub.h"
+#include "node/core/activity.h"
+#include "node/core/catalog.h"
 #include "node/core/catalog_change.h"
 #include "node/core/features.h"
 #include "node/messages.h"
@@ -73,7 +75,9 @@ static void say_ready(struct node *n)
     if (n->ready_said || n->groups == NULL) {
         return;
     }
-    for_each_database (db, n) {
+    /* The cursor rests on the database that was not ready the last time. */
+    for (unsigned i = 0; i < catalog_count(n); i++) {
+        const struct database *db = catalog_peek(n, CURSOR_READY);
         /* An empty path waits for a program. A file must be imported first. */
         bool waits =
             db->copy.state == DB_PLACING && db->caught_up && db->m == NULL &&
@@ -82,6 +86,7 @@ static void say_ready(struct node *n)
             !(db->optional && db->copy.state == DB_REFUSED)) {
             return;
         }
+        (void)catalog_next(n, CURSOR_READY);
     }
     n->ready_said = true;
     log_info("ready", "node=%" PRIu64, n->env.node_id);
@@ -139,6 +144,7 @@ void node_turn(struct node *n)
 
 void node_second(struct node *n)
 {
+    activity_tick(n);
     features_step(n);
     catalog_requests_tick(n);
     kept_try_again(n);

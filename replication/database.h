@@ -26,6 +26,7 @@
 
 #include "base/histogram.h"
 #include "base/list.h"
+#include "replication/catalog_entry.h"
 #include "replication/commit/chain.h"
 #include "replication/commit/session.h"
 #include "replication/copy/copy.h"
@@ -177,8 +178,7 @@ struct db_stats {
     uint64_t commits, chained_commits, conflicts, applied_count;
     uint64_t images_sent, images_received, checkpoints;
     uint32_t wal_frames, wal_written_back; /* when last looked at (status.c) */
-    uint64_t next_counted; /* recent.c: the next transaction; 0: look first */
-    struct histogram commit_times; /* from the proposal to the answer */
+    struct histogram commit_times;         /* from the proposal to the answer */
 };
 
 struct database {
@@ -260,8 +260,8 @@ struct database {
 
     bool wake_queued;
     struct list wake_link;
-    uint64_t wake_at_us; /* 0 = not asked for */
-    void *server;        /* node/sessions/server.c */
+    struct catalog_entry entry;
+    void *server; /* node/sessions/server.c */
     struct db_stats stats;
 };
 

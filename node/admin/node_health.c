@@ -12,6 +12,8 @@
 #include "node/catalog/kept_list.h"
 #include "node/changes/follow.h"
 #include "node/changes/publish.h"
+#include "node/core/activity.h"
+#include "node/core/catalog.h"
 #include "node/core/members.h"
 #include "node/node.h"
 #include "node/transfer/copies.h"
@@ -28,6 +30,7 @@ static void look_at_groups(struct node *n, uint64_t now)
             *since = 0;
         } else if (*since == 0) {
             *since = now;
+            activity_of_shard(n, i);
         }
     }
 }
@@ -94,7 +97,7 @@ static void look_at_databases(struct node *n, struct finding *out)
     out->db = NULL;
     out->more = 0;
     out->settled = true;
-    for_each_database (db, n) {
+    for_each_active (db, n) {
         health_look(db, &d);
         say(n, db, &d);
         out->settled = out->settled && db->health.settled;

@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
+#include "node/core/catalog.h"
 #include "node/core/members.h"
 #include "node/core/send.h"
 #include "node/node.h"
@@ -19,20 +20,6 @@
 #define TELL_US 10000000u
 
 /* ---- commits ------------------------------------------------------------- */
-
-static uint64_t commits_since(struct node *n)
-{
-    uint64_t commits = 0;
-
-    for_each_database (db, n) {
-        uint64_t now = db->m == NULL ? 0 : db->m->position.txid + 1;
-        if (db->stats.next_counted != 0 && now > db->stats.next_counted) {
-            commits += now - db->stats.next_counted;
-        }
-        db->stats.next_counted = now;
-    }
-    return commits;
-}
 
 static uint64_t total(const struct histogram *h)
 {
@@ -44,31 +31,34 @@ static uint64_t total(const struct histogram *h)
     return sum;
 }
 
-/* Of the commits since the last time. Histograms of databases that are gone are
- * gone with them: then there is no answer once. */
-static uint64_t latency_since(struct node *n)
+/* Adds what has happened since the last call to the present slice. */
+static void count_commits(struct node *n)
 {
-    struct histogram now = {.sum_us = 0}, *before = &n->watch.recent.before;
-    uint64_t count, us;
+    struct recent_sums *sums = &n->watch.recent.sums;
 
-    for_each_database (db, n) {
-        histogram_merge(&now, &db->stats.commit_times);
+    for_each_active (db, n) {
+        uint64_t next = db->m == NULL ? 0 : db->m->position.txid + 1;
+        uint64_t counted = db->entry.counted.next_txid;
+        uint64_t local = total(&db->stats.commit_times);
+        sums->commits += counted != 0 && next > counted ? next - counted : 0;
+        sums->local += local - db->entry.counted.commits;
+        sums->local_us +=
+            db->stats.commit_times.sum_us - db->entry.counted.sum_us;
+        db->entry.counted.next_txid = next;
+        db->entry.counted.commits = local;
+        db->entry.counted.sum_us = db->stats.commit_times.sum_us;
     }
-    count = total(&now) - total(before);
-    us = now.sum_us - before->sum_us;
-    if (total(&now) <= total(before) || now.sum_us < before->sum_us) {
-        count = us = 0;
-    }
-    *before = now;
-    return count == 0 ? 0 : us / count;
 }
 
 static void end_slice(struct node *n)
 {
     struct pane_recent *r = &n->watch.recent.shown;
-    struct pane_slice slice = {.commits = commits_since(n),
-                               .latency_us = latency_since(n)};
+    struct recent_sums *sums = &n->watch.recent.sums;
+    struct pane_slice slice = {
+        .commits = sums->commits,
+        .latency_us = sums->local == 0 ? 0 : sums->local_us / sums->local};
 
+    *sums = (struct recent_sums){0};
     if (r->n_slices == PANE_SLICES_MAX) {
         memmove(&r->slices[0], &r->slices[1],
                 (PANE_SLICES_MAX - 1) * sizeof slice);
@@ -151,7 +141,8 @@ static void ask_disks(struct node *n)
     look->node = n;
     look->work.data = look;
     add_folder(look, n->options->raft_path, strlen(n->options->raft_path));
-    for_each_database (db, n) {
+    add_folder(look, n->options->db_dir, strlen(n->options->db_dir));
+    for_each_active (db, n) {
         const char *path = db->path;
         const char *end = strrchr(path, '/');
         add_folder(look, path, end == NULL ? 0 : (size_t)(end - path));
@@ -231,9 +222,9 @@ void recent_look(struct node *n)
     if (n->groups == NULL || n->stopping) {
         return;
     }
+    count_commits(n);
     if (r->slice_us == 0) {
-        (void)commits_since(n);
-        (void)latency_since(n);
+        r->sums = (struct recent_sums){0};
         r->slice_us = now;
     } else if (now - r->slice_us >= SLICE_S * 1000000ull) {
         end_slice(n);

@@ -16,9 +16,12 @@ struct node;
 /* Part of struct watch. */
 struct recent {
     struct pane_recent shown;
-    struct histogram before; /* at the end of the last slice */
-    uint64_t slice_us;       /* when it ended; 0: there was none */
-    bool asking;             /* a job looks at the disks */
+    struct recent_sums {
+        uint64_t commits;         /* These were made on any node. */
+        uint64_t local, local_us; /* These were made here, in so much time. */
+    } sums;                       /* of the present slice */
+    uint64_t slice_us;            /* when it began; 0: there was none */
+    bool asking;                  /* a job looks at the disks */
     uint64_t disks_us, told_us;
     struct {
         uint64_t node;

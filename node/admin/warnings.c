@@ -13,6 +13,7 @@
 #include "node/changes/changes.h"
 #include "node/copy/redundancy.h"
 #include "node/copy/replaced.h"
+#include "node/core/catalog.h"
 #include "node/core/members.h"
 #include "node/node.h"
 #include "node/transfer/copies.h"
@@ -165,7 +166,7 @@ static void look_at_waits(struct node *n, const struct teller *t)
 {
     struct diagnosis d;
 
-    for_each_database (db, n) {
+    for_each_active (db, n) {
         health_look(db, &d);
         if (d.trouble != TROUBLE_NONE && !d.ill) {
             tell(t, "since a moment ago, database %s: %s", db->name, d.why);
@@ -176,7 +177,7 @@ static void look_at_waits(struct node *n, const struct teller *t)
 
 static void look_at_names(const struct node *n, const struct teller *t)
 {
-    for_each_database (db, n) {
+    for_each_active (db, n) {
         if (db->files.names > 1) {
             tell(t,
                  "%s has another name, too (a hard link): what a program "

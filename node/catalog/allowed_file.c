@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include "base/err.h"
+#include "node/core/catalog.h"
 #include "vfs/shared/slot_word.h"
 
 /* Behind a database's name: files of SQLite and of ours. */
@@ -31,40 +32,30 @@ static bool is_printable(const char *path)
     return true;
 }
 
-static bool is_beside(const char *path, const char *database)
+/* Returns a database that has `path` as one of its side files, or whose path is
+ * a side file of `path`. */
+static const struct database *neighbour(const struct node *n, const char *path)
 {
-    size_t len = strlen(database);
+    const struct database *db = NULL;
+    size_t len = strlen(path);
+    char other[PATH_MAX + 16];
 
-    if (strncmp(path, database, len) != 0) {
-        return false;
-    }
-    for (size_t i = 0; i < sizeof beside / sizeof beside[0]; i++) {
-        if (strcmp(path + len, beside[i]) == 0) {
-            return true;
+    for (size_t i = 0; db == NULL && i < sizeof beside / sizeof *beside; i++) {
+        size_t suffix = strlen(beside[i]);
+        snprintf(other, sizeof other, "%s%s", path, beside[i]);
+        db = catalog_find_path(n, other);
+        if (db == NULL && len > suffix &&
+            strcmp(path + len - suffix, beside[i]) == 0) {
+            other[len - suffix] = '\0';
+            db = catalog_find_path(n, other);
         }
     }
-    return false;
-}
-
-static int clashes(const struct database *other, const char *path, char *why,
-                   size_t size)
-{
-    if (strcmp(other->path, path) == 0) {
-        snprintf(why, size, "%s is database %s already", path, other->name);
-    } else if (is_beside(path, other->path) || is_beside(other->path, path)) {
-        snprintf(why, size,
-                 "%s and %s of database %s cannot both be databases: SQLite "
-                 "keeps a file of the one under the other's name",
-                 path, other->path, other->name);
-    } else {
-        return 0;
-    }
-    return ERR_MISMATCH;
+    return db;
 }
 
 int allowed_file(const struct node *n, const char *path, char *why, size_t size)
 {
-    int rv = 0;
+    const struct database *other = catalog_find_path(n, path);
 
     if (!is_printable(path)) {
         snprintf(why, size,
@@ -72,12 +63,19 @@ int allowed_file(const struct node *n, const char *path, char *why, size_t size)
                  "rename the folder or the file");
         return ERR_MISMATCH;
     }
-    for_each_database (db, n) {
-        if (rv == 0) {
-            rv = clashes(db, path, why, size);
-        }
+    if (other != NULL) {
+        snprintf(why, size, "%s is database %s already", path, other->name);
+        return ERR_MISMATCH;
     }
-    return rv;
+    other = neighbour(n, path);
+    if (other != NULL) {
+        snprintf(why, size,
+                 "%s and %s of database %s cannot both be databases: SQLite "
+                 "keeps a file of the one under the other's name",
+                 path, other->path, other->name);
+        return ERR_MISMATCH;
+    }
+    return 0;
 }
 
 /* SQLite looks for the -wal beside the name by which it was opened: through

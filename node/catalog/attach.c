@@ -28,16 +28,6 @@
 
 /* ---- names and paths ----------------------------------------------------- */
 
-static const struct database *at_path(const struct node *n, const char *path)
-{
-    for_each_database (db, n) {
-        if (strcmp(db->path, path) == 0) {
-            return db;
-        }
-    }
-    return NULL;
-}
-
 int attach_path(const char *path, char out[PATH_MAX])
 {
     char *real = path_resolve(path), folder[PATH_MAX];
@@ -61,7 +51,7 @@ bool attach_keeps_file(const struct node *n, const char *path)
     char real[PATH_MAX];
 
     return attach_path(path, real) == 0 &&
-           (at_path(n, real) != NULL || locked_file_is(real) ||
+           (catalog_find_path(n, real) != NULL || locked_file_is(real) ||
             allowed_is_store(n, real));
 }
 
@@ -158,7 +148,7 @@ int attach_file(struct node *n, const char *name, const char *path,
         free(db);
         return rv;
     }
-    list_push(&n->databases, &db->link);
+    catalog_add(n, db);
     db->since_start = n->groups == NULL;
     db->flag = flag_of(n, db->path, name);
     order_load(n, db);

@@ -37,7 +37,7 @@ int by_hand_attach(struct node *n, const char *name, const char *path,
                  db->path);
         return ERR_MISMATCH;
     }
-    if (list_length(&n->databases) >= DATABASES_MAX) {
+    if (catalog_count(n) >= DATABASES_MAX) {
         snprintf(why, size, "a node has at most %d databases", DATABASES_MAX);
         return ERR_FULL;
     }

@@ -17,6 +17,7 @@
 #include "node/copy/before_forgetting.h"
 #include "node/copy/known_positions.h"
 #include "node/copy/member_file.h"
+#include "node/core/catalog.h"
 #include "replication/commit/proposals.h"
 #include "replication/copy/file_position.h"
 #include "replication/lease/lease.h"
@@ -26,17 +27,9 @@
 /* Who here is, or was before the start, this database? */
 static struct database *local_of(struct node *n, const struct uuid *uuid)
 {
-    struct database *found = NULL;
+    struct database *db = catalog_find_uuid(n, uuid);
 
-    for_each_database (db, n) {
-        if (db->m != NULL && uuid_equal(&db->m->uuid, uuid)) {
-            return db;
-        }
-        if (db->m == NULL && uuid_equal(&db->follows, uuid)) {
-            found = db;
-        }
-    }
-    return found;
+    return db != NULL ? db : catalog_find_follower(n, uuid);
 }
 
 /* Is it somebody else here, by what the groups say? */
@@ -72,6 +65,7 @@ static void meet(struct group_state *g, struct database *db,
         database_become(db, DB_PLACING);
     }
     file_position_enrolled(db, m);
+    catalog_reindex(g->node, db);
     if (m->position.txid == 0 || db->copy.located) {
         return;
     }
@@ -103,6 +97,7 @@ static void change_group(struct group_state *g, struct database *db,
     db_group_place(n, db); /* what comes now may be far ahead of the file */
     db->group = g->group;
     file_position_switched(db, m);
+    catalog_reindex(n, db);
     end_limbo(db);
     lease_moved(db);
     proposal_judge(db);

@@ -23,6 +23,7 @@
 #include "node/copy/member_file.h"
 #include "node/copy/put_aside.h"
 #include "node/copy/verify_scan.h"
+#include "node/core/catalog.h"
 #include "node/sessions/server.h"
 #include "node/transfer/backup.h"
 #include "node/transfer/images.h"
@@ -170,7 +171,7 @@ bool detach_step(struct node *n, struct database *db, struct former *left)
     if (db->m != NULL) {
         db->m->local = NULL;
     }
-    list_remove(&db->link);
+    catalog_remove(n, db);
     forgetting_gone(n, db);
     remember(db, left);
     changes_close(db);

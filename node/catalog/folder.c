@@ -99,7 +99,7 @@ static void scan(struct folder *f)
     if (f->busy.count > 0) {
         /* A program that has not paused for long is not about to. */
         scan_soon(f, (f->busy.said ? SCAN_MS : LOOK_AGAIN_MS) +
-                         list_length(&n->databases) / 10);
+                         catalog_count(n) / 10);
     }
 }
 
@@ -122,7 +122,7 @@ static void on_event(uv_fs_event_t *h, const char *name, int events, int status)
     (void)status;
     /* Several things happen to a file while it is made. */
     if (kind != FOLDER_FILE_OWN && kind != FOLDER_FILE_SQLITE) {
-        scan_soon(f, SCAN_MS + list_length(&f->node->databases) / 2);
+        scan_soon(f, SCAN_MS + catalog_count(f->node) / 2);
     }
 }
 
@@ -262,7 +262,7 @@ static void on_tick(uv_timer_t *timer)
     if (folder_is_there(n)) {
         (void)folder_claim_directory(n->options); /* it may have been deleted */
         if (f->skipped.count > 0) { /* a reason may no longer hold */
-            scan_soon(f, list_length(&n->databases));
+            scan_soon(f, catalog_count(n));
         }
         walk_if_due(f);
     }

@@ -126,7 +126,7 @@ static const char *state_refusal(struct folder *f, const char *file,
         return "another file on this node has its database name. Rename the "
                "file, or detach the other database";
     }
-    if (list_length(&n->databases) >= DATABASES_MAX) {
+    if (catalog_count(n) >= DATABASES_MAX) {
         return "this node hosts the maximum number of databases. Drop or "
                "detach some";
     }

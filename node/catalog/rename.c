@@ -33,6 +33,7 @@ static bool call(struct node *n, struct database *db, const char *name)
     if (!member_file_rename(n, db, name)) {
         return false;
     }
+    catalog_reindex(n, db);
     if (db->attached && kept_write(n) != 0) {
         log_warn("databases_file", "why=\"cannot be written\"");
     }

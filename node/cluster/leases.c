@@ -18,6 +18,7 @@
  * and grants nothing to who did not hold it before every voter that is
  * connected has said ALIVE. */
 #include "node/cluster/leases.h"
+#include "node/core/catalog.h"
 #include "node/core/send.h"
 #include "node/sessions/read_index.h"
 #include "replication/lease/lease.h"
@@ -228,10 +229,8 @@ static void on_probe(struct group_state *g, uint64_t peer,
         groups_leader(n->groups, g->group) != peer) {
         return;
     }
-    for_each_database (db, n) {
-        if (db->group == g->group) {
-            lease_claim(db);
-        }
+    for_each_in_shard (db, n, g->group) {
+        lease_claim(db);
     }
     send_lease_message(n, peer, MESSAGE_LEASE_ALIVE, g->group, l);
 }

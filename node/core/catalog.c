@@ -1,11 +1,104 @@
+/* The uuid index has one key for each database: the uuid that its shard knows,
+ * or else the one in its member file. A database may lose either without being
+ * reindexed, because every lookup compares the present value. */
 #include "node/core/catalog.h"
 
 #include <string.h>
 
+static uint32_t hash_uuid(const struct uuid *uuid)
+{
+    return hash_bytes(uuid->b, sizeof uuid->b);
+}
+
+void catalog_init(struct node *n)
+{
+    struct catalog_index *c = &n->catalog;
+
+    memset(c, 0, sizeof *c);
+    list_init(&n->databases);
+    list_init(&c->active);
+    for (unsigned i = 0; i < SHARDS_MAX; i++) {
+        list_init(&c->shards[i]);
+    }
+    for (unsigned i = 0; i < CURSORS; i++) {
+        c->cursors[i] = &n->databases;
+    }
+}
+
+void catalog_close(struct node *n)
+{
+    hash_table_close(&n->catalog.by_name);
+    hash_table_close(&n->catalog.by_path);
+    hash_table_close(&n->catalog.by_uuid);
+    deadlines_close(&n->wake_times);
+}
+
+void catalog_reindex(struct node *n, struct database *db)
+{
+    struct catalog_index *c = &n->catalog;
+    const struct uuid *uuid = db->m != NULL ? &db->m->uuid : &db->follows;
+
+    hash_table_put(&c->by_name, &db->entry.by_name, hash_text(db->name));
+    if (uuid_is_none(uuid)) {
+        hash_table_remove(&c->by_uuid, &db->entry.by_uuid);
+    } else {
+        hash_table_put(&c->by_uuid, &db->entry.by_uuid, hash_uuid(uuid));
+    }
+    list_remove(&db->entry.in_shard);
+    list_push(&c->shards[db->group], &db->entry.in_shard);
+}
+
+void catalog_add(struct node *n, struct database *db)
+{
+    list_init(&db->entry.in_shard);
+    list_init(&db->entry.active);
+    list_push(&n->databases, &db->link);
+    db->entry.listed = true;
+    n->catalog.count++;
+    hash_table_put(&n->catalog.by_path, &db->entry.by_path,
+                   hash_text(db->path));
+    catalog_reindex(n, db);
+    catalog_activate(n, db);
+}
+
+void catalog_remove(struct node *n, struct database *db)
+{
+    struct catalog_index *c = &n->catalog;
+
+    for (unsigned i = 0; i < CURSORS; i++) {
+        if (c->cursors[i] == &db->link) {
+            c->cursors[i] = db->link.next;
+        }
+    }
+    list_remove(&db->link);
+    list_remove(&db->entry.in_shard);
+    list_remove(&db->entry.active);
+    hash_table_remove(&c->by_name, &db->entry.by_name);
+    hash_table_remove(&c->by_path, &db->entry.by_path);
+    hash_table_remove(&c->by_uuid, &db->entry.by_uuid);
+    deadlines_cancel(&n->wake_times, &db->entry.timer);
+    db->entry.listed = false;
+    c->count--;
+}
+
+/* ---- lookups ------------------------------------------------------------- */
+
 struct database *catalog_find(const struct node *n, const char *name)
 {
-    for_each_database (db, n) {
+    for_each_hashed (l, &n->catalog.by_name, hash_text(name)) {
+        struct database *db = LIST_ENTRY(l, struct database, entry.by_name);
         if (strcmp(db->name, name) == 0) {
+            return db;
+        }
+    }
+    return NULL;
+}
+
+struct database *catalog_find_path(const struct node *n, const char *path)
+{
+    for_each_hashed (l, &n->catalog.by_path, hash_text(path)) {
+        struct database *db = LIST_ENTRY(l, struct database, entry.by_path);
+        if (strcmp(db->path, path) == 0) {
             return db;
         }
     }
@@ -15,8 +108,21 @@ struct database *catalog_find(const struct node *n, const char *name)
 struct database *catalog_find_uuid(const struct node *n,
                                    const struct uuid *uuid)
 {
-    for_each_database (db, n) {
+    for_each_hashed (l, &n->catalog.by_uuid, hash_uuid(uuid)) {
+        struct database *db = LIST_ENTRY(l, struct database, entry.by_uuid);
         if (db->m != NULL && uuid_equal(&db->m->uuid, uuid)) {
+            return db;
+        }
+    }
+    return NULL;
+}
+
+struct database *catalog_find_follower(const struct node *n,
+                                       const struct uuid *uuid)
+{
+    for_each_hashed (l, &n->catalog.by_uuid, hash_uuid(uuid)) {
+        struct database *db = LIST_ENTRY(l, struct database, entry.by_uuid);
+        if (db->m == NULL && uuid_equal(&db->follows, uuid)) {
             return db;
         }
     }
@@ -31,4 +137,26 @@ struct group_state *catalog_group(const struct node *n, const char *name)
         }
     }
     return NULL;
+}
+
+/* ---- cursors ------------------------------------------------------------- */
+
+struct database *catalog_peek(struct node *n, enum catalog_cursor cursor)
+{
+    struct list **at = &n->catalog.cursors[cursor];
+
+    if (*at == &n->databases) {
+        *at = n->databases.next;
+    }
+    return *at == &n->databases ? NULL : LIST_ENTRY(*at, struct database, link);
+}
+
+struct database *catalog_next(struct node *n, enum catalog_cursor cursor)
+{
+    struct database *db = catalog_peek(n, cursor);
+
+    if (db != NULL) {
+        n->catalog.cursors[cursor] = db->link.next;
+    }
+    return db;
 }

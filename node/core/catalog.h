@@ -1,15 +1,68 @@
-/* The databases that this node keeps. */
+/* The databases that this node hosts, and the indexes over them.
+ *
+ * A node may host DATABASES_MAX databases, so an event, a tick or a request
+ * must not use for_each_database. Use a lookup, the list of one shard, the list
+ * of active databases (activity.h) or a cursor. */
 #ifndef NODE_CORE_CATALOG_H
 #define NODE_CORE_CATALOG_H
 
 #include "node/node.h"
 
-/* NULL: none has that name here. */
+void catalog_init(struct node *n);
+/* Frees the indexes, but not the databases. */
+void catalog_close(struct node *n);
+
+/* The path of `db` must not change until it is removed. */
+void catalog_add(struct node *n, struct database *db);
+/* Also cancels the timer of `db`. */
+void catalog_remove(struct node *n, struct database *db);
+/* Call this after the name, the shard or the uuid of `db` has changed. */
+void catalog_reindex(struct node *n, struct database *db);
+
+static inline unsigned catalog_count(const struct node *n)
+{
+    return n->catalog.count;
+}
+
+/* The lookups return NULL if this node hosts no such database. */
 struct database *catalog_find(const struct node *n, const char *name);
-/* In whichever group this node believes it to be. */
+/* `path` must be resolved, as the path of a database is. */
+struct database *catalog_find_path(const struct node *n, const char *path);
+/* Finds only a database that a shard knows, whichever shard that is. */
 struct database *catalog_find_uuid(const struct node *n,
                                    const struct uuid *uuid);
-/* The group that knows this name; NULL: the cluster has no such database. */
+/* Finds a database that no shard knows yet, by the uuid in its member file. */
+struct database *catalog_find_follower(const struct node *n,
+                                       const struct uuid *uuid);
+/* Returns the shard that knows this name, or NULL. */
 struct group_state *catalog_group(const struct node *n, const char *name);
+
+/* Cursors go round all databases. catalog_peek returns the database that
+ * catalog_next will return and pass. Both return NULL if there is none. */
+struct database *catalog_peek(struct node *n, enum catalog_cursor cursor);
+struct database *catalog_next(struct node *n, enum catalog_cursor cursor);
+
+/* Puts `db` on the list of active databases without waking it. */
+static inline void catalog_activate(struct node *n, struct database *db)
+{
+    if (list_empty(&db->entry.active)) {
+        list_push(&n->catalog.active, &db->entry.active);
+    }
+}
+
+/* Both loops declare `db`, which must stay in the list during its iteration.
+ * NOLINTBEGIN(bugprone-macro-parentheses) */
+#define CATALOG_AFTER(head, link, member) \
+    ((link)->next == (head)               \
+         ? NULL                           \
+         : LIST_ENTRY((link)->next, struct database, entry.member))
+#define CATALOG_LOOP(db, head, member)                                        \
+    for (struct database *db = CATALOG_AFTER(head, head, member); db != NULL; \
+         db = CATALOG_AFTER(head, &db->entry.member, member))
+
+#define for_each_in_shard(db, n, shard) \
+    CATALOG_LOOP(db, &(n)->catalog.shards[shard], in_shard)
+#define for_each_active(db, n) CATALOG_LOOP(db, &(n)->catalog.active, active)
+/* NOLINTEND(bugprone-macro-parentheses) */
 
 #endif

@@ -1,5 +1,6 @@
 #include "base/clock.h"
 #include "base/log.h"
+#include "node/core/catalog.h"
 #include "node/node.h"
 #include "replication/commit/slot_kept.h"
 
@@ -13,11 +14,19 @@ static void on_idle(uv_idle_t *h)
     }
 }
 
+static void enqueue(struct node *n, struct database *db, struct list *queue)
+{
+    if (!db->wake_queued && db->entry.listed) {
+        db->wake_queued = db->entry.woken = true;
+        list_push(queue, &db->wake_link);
+        catalog_activate(n, db);
+    }
+}
+
 void node_wake(struct node *n, struct database *db)
 {
-    if (db != NULL && !db->wake_queued) {
-        db->wake_queued = true;
-        list_push(&n->awake, &db->wake_link);
+    if (db != NULL) {
+        enqueue(n, db, &n->awake);
     }
     uv_idle_start(&n->idle, on_idle);
 }
@@ -29,10 +38,7 @@ bool node_will_sync(const struct node *n)
 
 void node_wake_after_sync(struct node *n, struct database *db)
 {
-    if (!db->wake_queued) {
-        db->wake_queued = true;
-        list_push(&n->after_sync, &db->wake_link);
-    }
+    enqueue(n, db, &n->after_sync);
     uv_idle_start(&n->idle, on_idle);
 }
 
@@ -54,20 +60,16 @@ static void start_timer(struct node *n, uint64_t at_us, uint64_t now_us)
 static void on_timer(uv_timer_t *h)
 {
     struct node *n = h->data;
-    uint64_t now = clock_us(), next = 0;
+    uint64_t now = clock_us(), next;
+    struct deadline *first;
 
     n->timer_at_us = 0;
-    for_each_database (db, n) {
-        if (db->wake_at_us == 0) {
-            continue;
-        }
-        if (db->wake_at_us <= now) {
-            db->wake_at_us = 0;
-            node_wake(n, db);
-        } else if (next == 0 || db->wake_at_us < next) {
-            next = db->wake_at_us;
-        }
+    while ((first = deadlines_first(&n->wake_times)) != NULL &&
+           first->at_us <= now) {
+        deadlines_cancel(&n->wake_times, first);
+        node_wake(n, LIST_ENTRY(first, struct database, entry.timer));
     }
+    next = first == NULL ? 0 : first->at_us;
     if (n->stopping) {
         node_wake(n, NULL);
         next = next == 0 || next > now + 50000 ? now + 50000 : next;
@@ -79,18 +81,19 @@ static void on_timer(uv_timer_t *h)
 
 void node_wake_after(struct node *n, struct database *db, uint64_t us)
 {
+    struct deadline *timer = &db->entry.timer;
     uint64_t now = clock_us();
 
-    if (db->wake_at_us == 0 || now + us < db->wake_at_us) {
-        db->wake_at_us = now + us;
-        start_timer(n, db->wake_at_us, now);
+    if (db->entry.listed && (timer->place == 0 || now + us < timer->at_us)) {
+        deadlines_set(&n->wake_times, timer, now + us);
+        start_timer(n, timer->at_us, now);
     }
 }
 
 void wake_init(struct node *n, void (*turn)(struct node *n))
 {
     n->turn = turn;
-    list_init(&n->databases);
+    catalog_init(n);
     list_init(&n->awake);
     list_init(&n->after_sync);
     list_init(&n->letters);
@@ -112,13 +115,13 @@ void stop_begin(struct node *n)
     if (n->stopping) {
         return;
     }
-    for_each_database (db, n) {
+    for_each_active (db, n) {
         slot_look(db); /* finds transactions that began without a message */
     }
     n->stopping = true;
     n->stop_at_us = n->env.now_us(n) + DRAIN_TRANSACTIONS_US;
     log_info("stopping", "node=%llu", (unsigned long long)n->env.node_id);
-    for_each_database (db, n) {
+    for_each_active (db, n) {
         node_wake(n, db);
     }
     node_wake(n, NULL);

@@ -1,13 +1,14 @@
 #include "node/sessions/drain.h"
 
 #include "base/log.h"
+#include "node/core/catalog.h"
 #include "node/node.h"
 #include "replication/commit/slot_kept.h"
 
 /* Has this process been inside a write transaction since before the stop? */
 static bool was_writing(const struct node *n, uint32_t pid)
 {
-    for_each_database (db, n) {
+    for_each_active (db, n) {
         const struct session *s = session_writing(db);
         if (s != NULL && s->pid == pid && s->turn == TURN_OWNED &&
             s->since_us + DRAIN_TRANSACTIONS_US <= n->stop_at_us) {
@@ -36,7 +37,7 @@ bool drain_admits_writers(void *data, const struct database *db)
 
 static void log_open_transactions(const struct node *n)
 {
-    for_each_database (db, n) {
+    for_each_active (db, n) {
         const struct session *s = session_writing(db);
         if (s != NULL && s->turn == TURN_OWNED) {
             log_warn("transaction_aborted",
@@ -52,7 +53,7 @@ bool drain_step(struct node *n)
 {
     bool open = false;
 
-    for_each_database (db, n) {
+    for_each_active (db, n) {
         slot_look(db);
         if (!drain_admits_writers(n, db)) {
             (void)slot_claim(db);

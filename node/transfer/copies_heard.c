@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "node/copy/durable_reports.h"
+#include "node/core/catalog.h"
 #include "node/node.h"
 #include "node/transfer/copies.h"
 
@@ -35,6 +36,9 @@ static void compare(struct group_state *g, struct copy_told *c)
     }
     if (m != NULL && m->local != NULL && c->copy.state == COPY_READY) {
         health_heard(m->local, there);
+        if (there > m->position.txid) {
+            catalog_activate(g->node, m->local);
+        }
     }
 }
 

@@ -72,8 +72,7 @@ static bool lead_on(const struct list *unread, const struct database *db,
     bool there;
 
     machine_init(&log, &events);
-    m = machine_new_db(&log);
-    m->uuid = db->m->uuid;
+    m = machine_new_db(&log, &db->m->uuid);
     m->position = from;
     m->pages = pages;
     m->page_size = m->pages == 0 ? 0 : db->m->page_size;

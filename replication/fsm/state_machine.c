@@ -40,14 +40,16 @@ void machine_close(struct machine *m)
         machine_drop_parts(&db->parts);
         free(db);
     }
+    hash_table_close(&m->by_name);
+    hash_table_close(&m->by_uuid);
 }
 
 /* The newest: while a snapshot is taken over, one that it does not have may
  * still be there beside the one that has its name now. */
 struct machine_db *machine_find(struct machine *m, const char *name)
 {
-    for (struct list *l = m->dbs.prev; l != &m->dbs; l = l->prev) {
-        struct machine_db *db = LIST_ENTRY(l, struct machine_db, link);
+    for_each_hashed (l, &m->by_name, hash_text(name)) {
+        struct machine_db *db = LIST_ENTRY(l, struct machine_db, by_name);
         if (strcmp(db->name, name) == 0) {
             return db;
         }
@@ -57,8 +59,8 @@ struct machine_db *machine_find(struct machine *m, const char *name)
 
 struct machine_db *machine_find_uuid(struct machine *m, const struct uuid *u)
 {
-    for (struct list *l = m->dbs.next; l != &m->dbs; l = l->next) {
-        struct machine_db *db = LIST_ENTRY(l, struct machine_db, link);
+    for_each_hashed (l, &m->by_uuid, hash_bytes(u->b, sizeof u->b)) {
+        struct machine_db *db = LIST_ENTRY(l, struct machine_db, by_uuid);
         if (uuid_equal(&db->uuid, u)) {
             return db;
         }
@@ -107,7 +109,14 @@ static void apply_members(struct machine *m, const struct entry_members *e)
     }
 }
 
-struct machine_db *machine_new_db(struct machine *m)
+void machine_set_name(struct machine *m, struct machine_db *db,
+                      const char *name)
+{
+    memcpy(db->name, name, strnlen(name, DB_NAME_MAX) + 1);
+    hash_table_put(&m->by_name, &db->by_name, hash_text(db->name));
+}
+
+struct machine_db *machine_new_db(struct machine *m, const struct uuid *uuid)
 {
     struct machine_db *db = calloc(1, sizeof *db);
 
@@ -117,6 +126,9 @@ struct machine_db *machine_new_db(struct machine *m)
     list_init(&db->parts);
     list_push(&m->dbs, &db->link);
     m->n_dbs++;
+    db->uuid = *uuid;
+    hash_table_put(&m->by_uuid, &db->by_uuid,
+                   hash_bytes(uuid->b, sizeof uuid->b));
     return db;
 }
 
@@ -138,9 +150,8 @@ void machine_enroll(struct machine *m, const struct entry_enroll *e)
         m->ignored++;
         return;
     }
-    db = machine_new_db(m);
-    memcpy(db->name, e->name, sizeof db->name);
-    db->uuid = e->db;
+    db = machine_new_db(m, &e->db);
+    machine_set_name(m, db, e->name);
     db->page_size = e->page_size;
     db->pages = e->pages;
     db->checksum = e->checksum;
@@ -167,6 +178,8 @@ void machine_forget(struct machine *m, struct machine_db *db)
     machine_drop_parts(&db->parts);
     list_remove(&db->link);
     m->n_dbs--;
+    hash_table_remove(&m->by_name, &db->by_name);
+    hash_table_remove(&m->by_uuid, &db->by_uuid);
     free(db);
 }
 

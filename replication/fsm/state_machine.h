@@ -14,6 +14,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/hash_table.h"
 #include "base/limits.h"
 #include "base/list.h"
 #include "base/payload.h"
@@ -32,6 +33,7 @@ struct machine_part {
 
 struct machine_db {
     struct list link;
+    struct hash_link by_name, by_uuid;
     char name[DB_NAME_MAX + 1];
     struct uuid uuid;
     struct position position;
@@ -115,6 +117,7 @@ struct machine_events {
 struct machine {
     struct list dbs;
     unsigned n_dbs;
+    struct hash_table by_name, by_uuid;
     struct uuid cluster; /* none: not named here */
     uint32_t shards;
     struct registry registry; /* group 0 only */

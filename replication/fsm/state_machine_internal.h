@@ -5,7 +5,9 @@
 #include "replication/fsm/state_machine.h"
 #include "wire/snapshot.h"
 
-struct machine_db *machine_new_db(struct machine *m);
+struct machine_db *machine_new_db(struct machine *m, const struct uuid *uuid);
+void machine_set_name(struct machine *m, struct machine_db *db,
+                      const char *name);
 void machine_drop_parts(struct list *parts);
 void machine_add_holder(struct machine_db *db, uint64_t node);
 void machine_apply_cluster(struct machine *m, const struct entry_cluster *e);
@@ -23,7 +25,8 @@ void machine_rename_ended(struct machine *m, bool adopted);
 
 /* ---- state_machine_snapshot.c ---- */
 void machine_describe(const struct machine_db *db, struct snapshot_db *out);
-void machine_become(struct machine_db *db, const struct snapshot_db *s);
+void machine_become(struct machine *m, struct machine_db *db,
+                    const struct snapshot_db *s);
 
 /* ---- state_machine_move.c ---- */
 void machine_move(struct machine *m, const struct entry_move *e);

@@ -46,7 +46,7 @@ static void rename_db(struct machine *m, struct machine_db *db,
                       const char *name)
 {
     machine_release_name(m, db->name);
-    memcpy(db->name, name, sizeof db->name);
+    machine_set_name(m, db, name);
     m->events->renamed(m->events->data, db);
 }
 
@@ -208,8 +208,8 @@ void machine_adopt(struct machine *m, const struct entry_move *e)
         machine_find_uuid(m, &state.db) == NULL &&
         m->n_dbs < GROUP_DATABASES_MAX) {
         d->adopted = true;
-        db = machine_new_db(m);
-        machine_become(db, &state);
+        db = machine_new_db(m, &state.db);
+        machine_become(m, db, &state);
         m->events->adopted(m->events->data, db);
     }
     tell(m);

@@ -55,13 +55,13 @@ int machine_snapshot(const struct machine *m, struct buf *out)
     return out->err;
 }
 
-void machine_become(struct machine_db *db, const struct snapshot_db *s)
+void machine_become(struct machine *m, struct machine_db *db,
+                    const struct snapshot_db *s)
 {
     uint64_t first = s->position.txid - s->n_ring + 1;
 
     machine_drop_parts(&db->parts);
-    memcpy(db->name, s->name, sizeof db->name);
-    db->uuid = s->db;
+    machine_set_name(m, db, s->name);
     db->position = s->position;
     db->filed.txid = s->position.txid; /* or no log can help */
     db->page_size = s->page_size;
@@ -87,9 +87,9 @@ static void restore_db(struct machine *m, const struct snapshot_db *s)
     bool renamed = known && strcmp(db->name, s->name) != 0;
 
     if (!known) {
-        db = machine_new_db(m);
+        db = machine_new_db(m, &s->db);
     }
-    machine_become(db, s);
+    machine_become(m, db, s);
     db->restored = true;
     db->frozen = m->moves.active && uuid_equal(&m->moves.db, &db->uuid);
     if (renamed) {

@@ -592,8 +592,9 @@ static void bury(struct sim_node *n)
     while ((l = list_pop(&n->node.letters)) != NULL) {
         free(l); /* the link is its first member */
     }
-    while ((l = list_pop(&n->node.databases)) != NULL) {
+    while ((l = list_first(&n->node.databases)) != NULL) {
         struct database *db = LIST_ENTRY(l, struct database, link);
+        catalog_remove(&n->node, db);
         database_close(db);
         free(db);
     }

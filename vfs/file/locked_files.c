@@ -8,9 +8,15 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/list.h"
 
 static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
-static struct list locked = {&locked, &locked};
+static struct hash_table locked;
+
+static uint32_t hash_inode(ino_t inode)
+{
+    return hash_bytes(&inode, sizeof inode);
+}
 
 int locked_file_add(struct locked_file *f, const char *path)
 {
@@ -22,7 +28,7 @@ int locked_file_add(struct locked_file *f, const char *path)
     f->device = st.st_dev;
     f->inode = st.st_ino;
     pthread_mutex_lock(&mutex);
-    list_push(&locked, &f->link);
+    hash_table_put(&locked, &f->link, hash_inode(f->inode));
     pthread_mutex_unlock(&mutex);
     return 0;
 }
@@ -30,15 +36,13 @@ int locked_file_add(struct locked_file *f, const char *path)
 void locked_file_remove(struct locked_file *f)
 {
     pthread_mutex_lock(&mutex);
-    if (f->link.next != NULL) {
-        list_remove(&f->link);
-    }
+    hash_table_remove(&locked, &f->link);
     pthread_mutex_unlock(&mutex);
 }
 
 static bool is_locked(const struct stat *st)
 {
-    for (const struct list *l = locked.next; l != &locked; l = l->next) {
+    for_each_hashed (l, &locked, hash_inode(st->st_ino)) {
         const struct locked_file *f = LIST_ENTRY(l, struct locked_file, link);
         if (f->device == st->st_dev && f->inode == st->st_ino) {
             return true;

@@ -11,10 +11,10 @@
 #include <stddef.h>
 #include <sys/types.h>
 
-#include "base/list.h"
+#include "base/hash_table.h"
 
 struct locked_file {
-    struct list link;
+    struct hash_link link;
     dev_t device;
     ino_t inode;
 };

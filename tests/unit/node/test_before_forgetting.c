@@ -10,9 +10,11 @@
 #include "node/copy/before_forgetting.h"
 #include "node/copy/member_file.h"
 #include "node/copy/writeback.h"
+#include "node/core/catalog.h"
 #include "node/core/features.h"
 #include "node/core/job.h"
 #include "replication/copy/file_position.h"
+#include "replication/fsm/state_machine_internal.h"
 #include "tests/unit/replication/place.h"
 
 struct settling {
@@ -148,8 +150,8 @@ static int setup(void **state)
     it->group.caught_up = true;
     list_init(&it->group.known_positions);
     list_init(&it->group.machine.dbs);
-    list_init(&it->node.databases);
-    list_push(&it->node.databases, &it->p->db.link);
+    catalog_init(&it->node);
+    catalog_add(&it->node, &it->p->db);
     it->p->db.m = &it->p->m;
     it->p->m.position.txid = 50;
     place_scan(it->p, 150);
@@ -162,7 +164,9 @@ static int setup(void **state)
 
 static int teardown(void **state)
 {
-    list_remove(&it->p->db.link);
+    catalog_remove(&it->node, &it->p->db);
+    catalog_close(&it->node);
+    machine_close(&it->group.machine);
     if (it->job != NULL) {
         it->job->done(it->job); /* frees it */
     }
@@ -308,13 +312,13 @@ static void no_snapshot_is_taken_without_the_files(void **state)
 static void nothing_is_forgotten_of_what_has_the_name_next(void **state)
 {
     struct place *p = *state;
-    struct machine_db next = {.position = {.txid = 3}};
+    struct machine_db *next;
 
-    strcpy(next.name, p->db.name);
-    list_init(&it->group.machine.dbs);
     p->db.m = NULL;
     assert_true(forgetting_may_take(&it->node, 0));
-    list_push(&it->group.machine.dbs, &next.link);
+    next = machine_new_db(&it->group.machine, &p->m.uuid);
+    machine_set_name(&it->group.machine, next, p->db.name);
+    next->position.txid = 3;
     assert_false(forgetting_may_take(&it->node, 0));
     p->db.detaching = true; /* for good */
     assert_true(forgetting_may_take(&it->node, 0));
