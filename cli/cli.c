@@ -77,6 +77,9 @@ static int parse(const struct command *command, int argc, char **argv,
         case C_TABLES:
             c->tables = s->tables = flags_list(argc, argv);
             break;
+        case C_ALL:
+            c->all = true;
+            break;
         case C_HELP:
             help_print_command(command);
             return -1;

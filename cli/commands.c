@@ -5,10 +5,12 @@
 #include "cli/internal.h"
 
 const struct command commands[] = {
-    {"status", "", "the node, its peers, groups and databases", "", show_status,
-     0},
-    {"info", "", "who the node is", "", show_info, 0},
-    {"list", "", "its databases", "", show_list, 0},
+    {"status", "[TEXT]", "show the state of the cluster and its databases",
+     "The first line is the verdict: healthy, degraded or unhealthy. The tables list up to 20 databases, those with a problem first, or all of them with -all. TEXT selects the databases whose names contain it.",
+     show_status, -1},
+    {"info", "", "show this node's id, role and addresses", "", show_info, 0},
+    {"list", "[TEXT]", "list the databases on this node",
+     "TEXT selects the databases whose names contain it.", show_list, -1},
     {"move", "SHARD NODE", "hand the leadership of a group to a node",
      "Lasts until that node dies or the next shuffle.", lead_move, -1},
     {"shuffle", "", "spread leaders evenly",

@@ -67,6 +67,8 @@ enum node_flag {
     F_CLEANUP,
     F_BIND_PANE,
     F_PANE_COMPAT,
+    F_BIND_MONITOR,
+    F_DATABASE_METRICS,
     F_REPLICATE,
     F_CONFIG,
     F_VERBOSE,
@@ -85,6 +87,7 @@ enum command_flag {
     C_AFTER,
     C_FOLLOW,
     C_TABLES,
+    C_ALL,
     C_HELP,
     COMMAND_FLAGS
 };

@@ -24,7 +24,7 @@ static void remark(const json_t *copy, char *out, size_t size)
 
     out[0] = '\0';
     if (!json_is_true(json_object_get(copy, "connected"))) {
-        snprintf(out, size, " (away)");
+        snprintf(out, size, " (down)");
     } else if (!is_whole(copy)) {
         snprintf(out, size, " (%s)", show_text(copy, "state", room));
     } else if (lag >= LAG_SHOWN_S) {

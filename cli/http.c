@@ -316,3 +316,13 @@ int http_stream(const struct call *c, const char *path, struct http_sink *sink)
     buf_close(&s.complaint);
     return rv == CURLE_OK && status == 200 ? 0 : 1;
 }
+
+json_t *http_status_of(const struct call *c, const char *name)
+{
+    char path[DB_NAME_MAX + 32];
+
+    snprintf(path, sizeof path, "/status?%s%s",
+             database_name_valid(name) ? "name=" : "limit=0",
+             database_name_valid(name) ? name : "");
+    return http_get(c, path, false);
+}

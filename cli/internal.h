@@ -47,7 +47,7 @@ struct call {
     bool yes;                    /* nothing is asked back */
     bool quiet;                  /* nothing is said when it fails */
     const char *after, *tables;  /* -after, -tables; NULL */
-    bool follow;
+    bool follow, all;
     unsigned timeout_s;
     int argc; /* of the command, without flags */
     char **argv;
@@ -63,6 +63,10 @@ int show_json(const json_t *document);
 /* Never NULL: "-" where there is nothing. `room` holds numbers. */
 const char *show_text(const json_t *object, const char *key, char room[32]);
 uint64_t show_number(const json_t *object, const char *key);
+
+bool database_name_valid(const char *name);
+/* Returns the database `name` in a status document, or NULL. */
+const json_t *status_database(const json_t *document, const char *name);
 
 /* ---- help.c ---- */
 
@@ -92,6 +96,10 @@ struct http_sink {
 /* Returns 0, or 1 after a line on stderr. */
 int http_stream(const struct call *c, const char *path, struct http_sink *sink);
 
+/* Returns the status document, which lists at least the database `name` if
+ * the node has it. Otherwise as http_get. */
+json_t *http_status_of(const struct call *c, const char *name);
+
 /* ---- status.c ---- */
 
 int show_status(const struct call *c);
@@ -110,6 +118,7 @@ void sinks_print(const json_t *document);
 
 /* ---- overview.c ---- */
 
+void overview_verdict(const json_t *document);
 void overview_print(const json_t *document);
 /* The last ones, as a table. */
 void overview_events(const json_t *document);

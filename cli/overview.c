@@ -22,15 +22,28 @@ static void print_safety(const json_t *overview, const json_t *peers)
     {
         here += json_is_true(json_object_get(p, "connected"));
     }
-    printf("nodes: %zu of %zu in reach; ", here, json_array_size(peers));
+    printf("nodes: %zu of %zu connected; ", here, json_array_size(peers));
     if (!json_is_true(json_object_get(overview, "majority"))) {
         printf(
-            "no majority: nothing can be written, reads go on and may be out "
-            "of date\n");
+            "no majority: writes fail, and reads may be out of date\n");
     } else if (n == 0) {
         printf("none may be lost\n");
     } else {
         printf("%" JSON_INTEGER_FORMAT " more may be lost\n", n);
+    }
+}
+
+static void print_totals(const json_t *totals)
+{
+    char size[32];
+
+    if (totals != NULL) {
+        printf("databases: %" PRIu64 " (%s); %" PRIu64 " unhealthy, %" PRIu64
+               " degraded\n",
+               show_number(totals, "total"),
+               progress_bytes(show_number(totals, "bytes"), size),
+               show_number(totals, "unhealthy"),
+               show_number(totals, "degraded"));
     }
 }
 
@@ -92,10 +105,10 @@ static void print_activity(const json_t *activity)
     if (json_array_size(commits) == 0 || slice == 0) {
         return;
     }
-    printf("commits: %.1f a second", last_number(commits) / slice);
+    printf("commits: %.1f per second", last_number(commits) / slice);
     print_bars(commits);
     if (last_number(latency) >= 0) {
-        printf("; one made here takes %.2f ms", last_number(latency) * 1000);
+        printf("; latency on this node %.2f ms", last_number(latency) * 1000);
         print_bars(latency);
     }
     putchar('\n');
@@ -125,11 +138,15 @@ static const char *version_of(const json_t *peer)
 {
     const char *text = json_string_value(json_object_get(peer, "version"));
 
-    return text == NULL ? "not told" : text;
+    return text == NULL ? "" : text;
 }
 
+/* A member that has not reported a version is not compared. */
 static bool is_first(const json_t *peers, size_t at)
 {
+    if (version_of(json_array_get(peers, at))[0] == '\0') {
+        return false;
+    }
     for (size_t i = 0; i < at; i++) {
         if (strcmp(version_of(json_array_get(peers, i)),
                    version_of(json_array_get(peers, at))) == 0) {
@@ -142,7 +159,7 @@ static bool is_first(const json_t *peers, size_t at)
 /* "versions: 0.1.0 on 1 2, 0.2.0 on 3"; nothing when all have the same. */
 static void print_versions(const json_t *peers)
 {
-    size_t n = json_array_size(peers), kinds = 0;
+    size_t n = json_array_size(peers), kinds = 0, shown = 0;
 
     for (size_t i = 0; i < n; i++) {
         kinds += is_first(peers, i);
@@ -152,7 +169,7 @@ static void print_versions(const json_t *peers)
         if (!is_first(peers, i)) {
             continue;
         }
-        printf("%s%s on", i == 0 ? "versions: " : ", ", version);
+        printf("%s%s on", shown++ == 0 ? "versions: " : ", ", version);
         for (size_t k = i; k < n; k++) {
             const json_t *p = json_array_get(peers, k);
             if (strcmp(version_of(p), version) == 0) {
@@ -167,6 +184,18 @@ static void print_versions(const json_t *peers)
 
 /* ---- all ----------------------------------------------------------------- */
 
+void overview_verdict(const json_t *document)
+{
+    const json_t *verdict =
+        json_object_get(json_object_get(document, "overview"), "verdict");
+    char state[32], text[32];
+
+    if (verdict != NULL) {
+        printf("%s: %s\n", show_text(verdict, "state", state),
+               show_text(verdict, "text", text));
+    }
+}
+
 void overview_print(const json_t *document)
 {
     const json_t *overview = json_object_get(document, "overview");
@@ -176,6 +205,7 @@ void overview_print(const json_t *document)
         return;
     }
     print_safety(overview, peers);
+    print_totals(json_object_get(overview, "databases"));
     print_activity(json_object_get(overview, "activity"));
     print_disks(json_object_get(overview, "disks"));
     print_versions(peers);
@@ -194,7 +224,7 @@ void overview_events(const json_t *document)
     if (json_array_size(events) == 0) {
         return;
     }
-    table_init(&t, "TIME EVENT ABOUT");
+    table_init(&t, "TIME EVENT DETAILS");
     json_array_foreach(events, i, e)
     {
         time_t at = (time_t)show_number(e, "time");

@@ -2,7 +2,9 @@
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 
+#include "base/limits.h"
 #include "cli/internal.h"
 
 int cli_fail(const char *format, ...)
@@ -46,4 +48,28 @@ int show_json(const json_t *document)
     json_dumpf(document, stdout, JSON_INDENT(2) | JSON_REAL_PRECISION(12));
     putchar('\n');
     return 0;
+}
+
+bool database_name_valid(const char *name)
+{
+    static const char allowed[] =
+        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-";
+
+    return name[0] != '\0' && strlen(name) <= DB_NAME_MAX &&
+           strspn(name, allowed) == strlen(name);
+}
+
+const json_t *status_database(const json_t *document, const char *name)
+{
+    json_t *d;
+    size_t i;
+
+    json_array_foreach(json_object_get(document, "databases"), i, d)
+    {
+        const char *is = json_string_value(json_object_get(d, "name"));
+        if (is != NULL && strcmp(is, name) == 0) {
+            return d;
+        }
+    }
+    return NULL;
 }

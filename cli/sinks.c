@@ -18,7 +18,7 @@ static void add_files(struct table *t, const json_t *database)
     char room[32];
 
     table_add(t, show_text(database, "name", room));
-    table_add(t, "files here");
+    table_add(t, "local files");
     table_add(t, "-");
     add_number(t, changes, "txid");
     table_add(t, "-");
@@ -48,7 +48,7 @@ void sinks_print(const json_t *document)
     json_t *one;
     size_t i;
 
-    table_init(&t, "ROWS-OF GO-TO BY-NODE UP-TO BEHIND LOST WHY");
+    table_init(&t, "EVENTS-OF RECEIVER SENDER TXID BEHIND LOST WHY");
     json_array_foreach(json_object_get(document, "databases"), i, one)
     {
         if (json_is_object(json_object_get(one, "changes"))) {

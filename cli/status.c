@@ -3,8 +3,11 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/limits.h"
 #include "cli/internal.h"
 #include "cli/table.h"
+
+#define DATABASES_SHOWN 20u
 
 static void add(struct table *t, const json_t *object, const char *key)
 {
@@ -55,11 +58,12 @@ static void print_node(const json_t *document)
     const json_t *why = json_object_get(health, "why");
     char room[32];
 
+    overview_verdict(document);
     printf("node %s, %s, ", show_text(node, "id", room),
            json_string_value(json_object_get(node, "role")));
     printf("version %s, up ", show_text(node, "version", room));
     print_time(json_number_value(json_object_get(node, "uptime_seconds")));
-    printf("\ncluster %s\n", show_text(node, "cluster", room));
+    printf(", cluster %s\n", show_text(node, "cluster", room));
     printf("health: %s%s%s\n", show_text(health, "status", room),
            json_is_string(why) ? ": " : "",
            json_is_string(why) ? json_string_value(why) : "");
@@ -78,6 +82,16 @@ static bool is_plain(const json_t *peer)
            strncmp(at, "[::1]", 5) != 0;
 }
 
+static void add_lag(struct table *t, const json_t *peer)
+{
+    double seconds = json_number_value(json_object_get(peer, "lag_seconds"));
+    char text[64], room[32];
+    const char *txns = show_text(peer, "lag", room);
+
+    snprintf(text, sizeof text, "%s (%.0f s)", txns, seconds);
+    table_add(t, seconds >= 1 ? text : txns);
+}
+
 static void print_peers(const json_t *peers)
 {
     struct table t;
@@ -85,7 +99,7 @@ static void print_peers(const json_t *peers)
     size_t i;
     char room[32], heard[64];
 
-    table_init(&t, "NODE ADDRESS ROLE LINK VERSION HEARD");
+    table_init(&t, "NODE ADDRESS ROLE LINK LAG VERSION HEARD");
     json_array_foreach(peers, i, p)
     {
         const json_t *silent = json_object_get(p, "silent_seconds");
@@ -100,6 +114,7 @@ static void print_peers(const json_t *peers)
                             : is_plain(p) ? "connected, plain"
                                           : "connected"
                           : "down");
+        add_lag(&t, p);
         add(&t, p, "version");
         if (json_is_string(refused)) {
             table_add(&t, json_string_value(refused));
@@ -122,6 +137,10 @@ static bool is_idle(const json_t *group, const json_t *databases)
     json_t *d;
     size_t i;
 
+    if (show_number(group, "databases") > 0) {
+        return false;
+    }
+    /* Older nodes do not count them, but list all. */
     json_array_foreach(databases, i, d)
     {
         if (json_integer_value(json_object_get(d, "shard")) == shard) {
@@ -155,7 +174,7 @@ static void print_groups(const json_t *groups, const json_t *databases)
         add(&t, g, "log_entries");
         add_bytes(&t, show_number(g, "log_bytes"));
         table_add(&t,
-                  json_is_true(json_object_get(g, "by_hand")) ? "by hand" : "");
+                  json_is_true(json_object_get(g, "by_hand")) ? "manually" : "");
     }
     table_print(&t, stdout);
     if (idle > 0) {
@@ -245,10 +264,48 @@ static void print_databases(const json_t *databases, const json_t *groups)
     table_print(&t, stdout);
 }
 
+static void print_omitted(const json_t *document)
+{
+    const json_t *totals =
+        json_object_get(json_object_get(document, "overview"), "databases");
+    size_t shown = json_array_size(json_object_get(document, "databases"));
+
+    if (show_number(totals, "matching") > shown) {
+        printf("%zu of %" PRIu64
+               " databases shown, problems first. Search with `marmot status "
+               "TEXT`, or add -all.\n",
+               shown, show_number(totals, "matching"));
+    }
+}
+
+static bool has_usage_error(const struct call *c, const char *command)
+{
+    if (c->argc > 1 || (c->argc == 1 && !database_name_valid(c->argv[0]))) {
+        cli_fail("usage: marmot %s [TEXT], where TEXT is part of a database name",
+                 command);
+        return true;
+    }
+    return false;
+}
+
+/* Asks for the databases that the command's argument selects. */
+static json_t *get_selected(const struct call *c, uint32_t limit)
+{
+    char path[DB_NAME_MAX + 64];
+
+    snprintf(path, sizeof path, "/status?match=%s&limit=%" PRIu32,
+             c->argc == 1 ? c->argv[0] : "", limit);
+    return http_get(c, path, false);
+}
+
 int show_status(const struct call *c)
 {
-    json_t *document = http_get(c, "/status", false);
+    json_t *document;
 
+    if (has_usage_error(c, "status")) {
+        return 2;
+    }
+    document = get_selected(c, c->all || c->json ? UINT32_MAX : DATABASES_SHOWN);
     if (document == NULL) {
         return 1;
     }
@@ -266,6 +323,7 @@ int show_status(const struct call *c)
         putchar('\n');
         print_databases(json_object_get(document, "databases"),
                         json_object_get(document, "groups"));
+        print_omitted(document);
         sinks_print(document);
     }
     json_decref(document);
@@ -339,9 +397,14 @@ static void print_list(const json_t *databases)
 
 int show_list(const struct call *c)
 {
-    json_t *document = http_get(c, "/status", false);
-    const json_t *databases = json_object_get(document, "databases");
+    const json_t *databases;
+    json_t *document;
 
+    if (has_usage_error(c, "list")) {
+        return 2;
+    }
+    document = get_selected(c, UINT32_MAX);
+    databases = json_object_get(document, "databases");
     if (document == NULL) {
         return 1;
     }

@@ -227,6 +227,9 @@ int node_run(const struct options *options)
     if (n.pane != NULL) {
         pane_stop(n.pane);
     }
+    if (n.monitor != NULL) {
+        pane_stop(n.monitor);
+    }
     close_handles(&n);
     free_all(&n);
     uv_loop_close(&loop);

@@ -228,6 +228,9 @@ const char *access_text(enum access_verdict verdict)
         return "only root and the user that this node runs as may do this: to "
                "let in whoever has a key, start it with AUTH_KEY=USER:PASSWORD "
                "in its environment";
+    case ACCESS_MONITOR_ONLY:
+        return "this address serves only /health and /metrics: use the "
+               "address of -bind-pane for anything else";
     case ACCESS_BY_GET:
         return "a change by GET needs AUTH_KEY in the header X-Marmot-Key, "
                "since a page of another site could ask for it: or use POST";

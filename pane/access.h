@@ -35,6 +35,7 @@ enum access_verdict {
     ACCESS_BAD_HOST,     /* 403 */
     ACCESS_BAD_ORIGIN,   /* 403 */
     ACCESS_OTHER_USER,   /* 403 */
+    ACCESS_MONITOR_ONLY, /* 403 */
     ACCESS_BY_GET        /* 403 */
 };
 

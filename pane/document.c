@@ -4,8 +4,16 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/addresses.h"
 #include "base/version.h"
 #include "pane/answer.h"
+
+/* The parts of the status document, while the node reports them. */
+struct status {
+    struct summary summary;
+    struct listing databases, sinks;
+    json_t *peers, *groups;
+};
 
 static json_t *integer(uint64_t n)
 {
@@ -102,10 +110,25 @@ static json_t *node_of(const struct pane_node *n)
         "databases_to_move", integer(n->to_move));
 }
 
+/* A member that is not connected cannot report for how long it has lagged. */
+static void add_lag(json_t *peer, const struct summary *s,
+                    const struct peer_status *p)
+{
+    const struct member_lag *lag =
+        s->lag_unknown ? NULL : summary_lag(s, p->id);
+
+    json_object_set_new(peer, "lag",
+                        lag != NULL ? integer(lag->txns) : json_null());
+    json_object_set_new(
+        peer, "lag_seconds",
+        lag != NULL && p->connected ? seconds(lag->ms) : json_null());
+}
+
 static void add_peer(void *arg, const struct peer_status *p)
 {
-    json_array_append_new(
-        arg,
+    struct status *status = arg;
+    char host[ADDRESS_MAX];
+    json_t *peer =
         json_pack(
             "{s:o, s:o, s:o, s:s, s:b, s:b, s:b, s:o, s:o, s:o, s:o, s:o}",
             "id", integer(p->id), "version", string_or_null(p->version),
@@ -115,16 +138,25 @@ static void add_peer(void *arg, const struct peer_status *p)
             p->heard ? seconds(p->silent_ms) : json_null(), "refused",
             string_or_null(p->refused), "secured", string_or_null(p->secured),
             "sent_bytes", integer(p->sent_bytes), "received_bytes",
-            integer(p->received_bytes)));
+            integer(p->received_bytes));
+
+    (void)address_split(p->address, host);
+    json_object_set_new(peer, "host", answer_string(host));
+    add_lag(peer, &status->summary, p);
+    summary_add_peer(&status->summary, p);
+    json_array_append_new(status->peers, peer);
 }
 
 static void add_group(void *arg, const struct group_status *g)
 {
+    struct status *status = arg;
+
+    summary_add_shard(&status->summary, g);
     json_array_append_new(
-        arg, json_pack(
-                 "{s:o, s:o, s:s, s:o, s:b, s:b, s:o, s:o, s:o, s:o, s:o, "
+        status->groups, json_pack(
+                 "{s:o, s:o, s:o, s:s, s:o, s:b, s:b, s:o, s:o, s:o, s:o, s:o, "
                  "s:o, s:o, s:o}",
-                 "shard", integer(g->number), "leader", node_or_null(g->leader),
+                 "shard", integer(g->number), "databases", integer(status->summary.by_shard[g->number]), "leader", node_or_null(g->leader),
                  "role", g->role, "preferred", integer(g->preferred), "by_hand",
                  g->by_hand, "quorum", g->quorum, "term", integer(g->term),
                  "commit", integer(g->commit), "applied", integer(g->applied),
@@ -212,8 +244,16 @@ static json_t *verifying_of(const struct pane_database *d)
 
 static void add_database(void *arg, const struct pane_database *d)
 {
+    struct status *status = arg;
+    json_t *rows =
+        listing_admit(&status->databases, d->name, database_condition(d));
+
+    summary_add_database(&status->summary, d);
+    if (rows == NULL) {
+        return;
+    }
     json_array_append_new(
-        arg,
+        rows,
         json_pack(
             "{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, "
             "s:o, s:o, s:o, s:o, s:b, s:o}",
@@ -233,8 +273,16 @@ static void add_database(void *arg, const struct pane_database *d)
 
 static void add_sink(void *arg, const struct pane_sink *k)
 {
+    struct status *status = arg;
+    json_t *rows = listing_admit(
+        &status->sinks, k->db,
+        sink_has_problem(k) ? CONDITION_UNHEALTHY : CONDITION_HEALTHY);
+
+    if (rows == NULL) {
+        return;
+    }
     json_array_append_new(
-        arg,
+        rows,
         json_pack("{s:s, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "database",
                   k->db, "id", hex(k->id), "url", answer_string(k->url), "node",
                   node_or_null(k->node), "txid",
@@ -245,42 +293,24 @@ static void add_sink(void *arg, const struct pane_sink *k)
 
 /* ---- what is asked first ------------------------------------------------- */
 
-/* Of all voters a majority has to be left, and each database has to live. */
-static json_int_t may_lose(const json_t *peers, const json_t *databases)
+static json_t *verdict_of(const struct summary *s, const struct pane_node *n)
 {
-    json_int_t voters = 0, here = 0, least;
-    json_t *one;
-    size_t i;
+    char text[1024];
+    enum condition c = summary_verdict(s, n, text, sizeof text);
 
-    json_array_foreach(peers, i, one)
-    {
-        const char *role = json_string_value(json_object_get(one, "role"));
-        bool votes = role != NULL && strcmp(role, "voter") == 0;
-        voters += votes;
-        here += votes && json_is_true(json_object_get(one, "connected"));
-    }
-    least = here > voters / 2 + 1 ? here - voters / 2 - 1 : 0;
-    json_array_foreach(databases, i, one)
-    {
-        const json_t *n = json_object_get(one, "may_lose");
-        if (json_is_integer(n) && json_integer_value(n) < least) {
-            least = json_integer_value(n);
-        }
-    }
-    return least;
+    return json_pack("{s:s, s:o}", "state", condition_name(c), "text",
+                     answer_string(text));
 }
 
-static bool can_write(const json_t *groups)
+static json_t *totals_of(const struct status *status)
 {
-    bool all = json_array_size(groups) > 0;
-    json_t *one;
-    size_t i;
+    const struct summary *s = &status->summary;
 
-    json_array_foreach(groups, i, one)
-    {
-        all = all && json_is_true(json_object_get(one, "quorum"));
-    }
-    return all;
+    return json_pack("{s:o, s:o, s:o, s:o, s:o}", "total", integer(s->total),
+                     "unhealthy", integer(s->by_condition[CONDITION_UNHEALTHY]),
+                     "degraded", integer(s->by_condition[CONDITION_DEGRADED]),
+                     "matching", integer(status->databases.matching), "bytes",
+                     integer(s->bytes));
 }
 
 static json_t *activity_of(const struct pane_recent *r)
@@ -320,35 +350,51 @@ static void add_event(void *arg, const struct pane_event *e)
 }
 
 static json_t *overview_of(const struct pane_source *s,
-                           const struct pane_node *n, const json_t *peers,
-                           const json_t *groups, const json_t *databases)
+                           const struct pane_node *n,
+                           const struct status *status)
 {
+    const struct summary *sum = &status->summary;
     const struct pane_recent *r = s->recent(s->of);
     json_t *events = json_array();
 
     s->events(s->of, add_event, events);
-    return json_pack("{s:I, s:b, s:o, s:o, s:o}", "may_lose",
-                     n->single_copies > 0 ? 0 : may_lose(peers, databases),
-                     "majority", can_write(groups), "activity", activity_of(r),
-                     "disks", disks_of(r), "events", events);
+    return json_pack("{s:o, s:o, s:o, s:b, s:o, s:o, s:o}", "verdict",
+                     verdict_of(sum, n), "databases", totals_of(status),
+                     "may_lose", integer(summary_may_lose(sum, n)), "majority",
+                     sum->shards > 0 && !sum->without_quorum, "activity",
+                     activity_of(r), "disks", disks_of(r), "events", events);
 }
 
-json_t *document_status(const struct pane_source *s)
+json_t *document_status(const struct pane_source *s,
+                        const struct selection *selection)
 {
-    json_t *peers = json_array(), *groups = json_array();
-    json_t *databases = json_array(), *sinks = json_array();
+    struct status status = {.peers = json_array(), .groups = json_array()};
     struct pane_node n = {.id = 0};
 
+    listing_init(&status.databases, selection);
+    listing_init(&status.sinks, selection);
     s->node(s->of, &n);
-    s->peers(s->of, add_peer, peers);
-    s->groups(s->of, add_group, groups);
-    s->databases(s->of, add_database, databases);
-    s->sinks(s->of, add_sink, sinks);
+    /* Peers and shards show totals over the databases, so these come first. */
+    s->databases(s->of, selection->name, add_database, &status);
+    s->peers(s->of, add_peer, &status);
+    s->groups(s->of, add_group, &status);
+    s->sinks(s->of, add_sink, &status);
     return json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "node", node_of(&n),
                      "health", health_of_node(s, &n), "overview",
-                     overview_of(s, &n, peers, groups, databases), "peers",
-                     peers, "groups", groups, "databases", databases, "sinks",
-                     sinks);
+                     overview_of(s, &n, &status), "peers", status.peers,
+                     "groups", status.groups, "databases",
+                     listing_take(&status.databases), "sinks",
+                     listing_take(&status.sinks));
+}
+
+json_t *document_reads(const struct pane_source *s, unsigned *status)
+{
+    char why[TEXT_MAX] = "";
+    bool work = s->reads_work(s->of, why, sizeof why);
+
+    *status = work ? 200 : 503;
+    return json_pack("{s:s, s:o}", "status", work ? "readable" : "unreadable",
+                     "why", string_or_null(why));
 }
 
 json_t *document_info(const struct pane_source *s)

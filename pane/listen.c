@@ -66,7 +66,7 @@ static int open_all(const struct addrinfo *list, int fds[LISTEN_MAX])
     return n > 0 ? n : rv;
 }
 
-int listen_open(const char *bind, int fds[LISTEN_MAX], char *why, size_t size)
+int listen_open(const char *flag, const char *bind, int fds[LISTEN_MAX], char *why, size_t size)
 {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM,
                              .ai_flags = AI_PASSIVE};
@@ -76,21 +76,21 @@ int listen_open(const char *bind, int fds[LISTEN_MAX], char *why, size_t size)
     int rv;
 
     if (port == NULL) {
-        snprintf(why, size, "-bind-pane %s: must be HOST:PORT", bind);
+        snprintf(why, size, "-%s %s: must be HOST:PORT", flag, bind);
         return -EINVAL;
     }
     rv = getaddrinfo(host[0] == '\0' ? NULL : host, port, &hints, &list);
     if (rv != 0) {
-        snprintf(why, size, "-bind-pane %s: %s", bind, gai_strerror(rv));
+        snprintf(why, size, "-%s %s: %s", flag, bind, gai_strerror(rv));
         return -EINVAL;
     }
     rv = open_all(list, fds);
     freeaddrinfo(list);
     if (rv < 0) {
-        snprintf(why, size, "-bind-pane %s: %s", bind,
+        snprintf(why, size, "-%s %s: %s", flag, bind,
                  rv == -EADDRINUSE
                      ? "the port is in use, perhaps by another node: give "
-                       "this one another -bind-pane"
+                       "this one another port"
                      : err_str(rv));
     }
     return rv;

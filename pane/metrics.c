@@ -10,11 +10,12 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/buf.h"
 #include "base/version.h"
 #include "pane/answer.h"
 #include "pane/document.h"
 
-#define TEXT_BYTES_MAX (64u << 20)
+#define TEXT_BYTES_MAX (256u << 20)
 #define METRIC_LINE_MAX 2048
 
 static void put(struct buf *out, const char *format, ...)
@@ -167,6 +168,8 @@ struct rows {
     unsigned n_groups;
     struct database_row *databases;
     unsigned n_databases, cap_databases;
+    unsigned quota[CONDITIONS]; /* So many more of each condition are listed. */
+    struct summary summary;
 };
 
 static void keep_peer(void *arg, const struct peer_status *p)
@@ -187,11 +190,34 @@ static void keep_group(void *arg, const struct group_status *g)
     }
 }
 
+static void count_database(void *arg, const struct pane_database *d)
+{
+    summary_add_database(arg, d);
+}
+
+static void set_quotas(struct rows *r, uint32_t room)
+{
+    for (unsigned i = 0; i < CONDITIONS; i++) {
+        unsigned count = r->summary.by_condition[i];
+        r->quota[i] = count < room ? count : room;
+        room -= r->quota[i];
+    }
+    /* A condition may change before the second pass. */
+    for (unsigned i = 0; i < CONDITIONS; i++) {
+        r->quota[i] += room;
+    }
+}
+
 static void keep_database(void *arg, const struct pane_database *d)
 {
     struct rows *r = arg;
+    unsigned *quota = &r->quota[database_condition(d)];
     struct database_row *row;
 
+    if (*quota == 0) {
+        return;
+    }
+    --*quota;
     if (r->n_databases == r->cap_databases) {
         unsigned cap = r->cap_databases == 0 ? 16 : 2 * r->cap_databases;
         row = realloc(r->databases, cap * sizeof *row);
@@ -330,6 +356,28 @@ static void put_health_of_databases(const struct rows *r, struct buf *out)
     put_lag(r, true, out);
 }
 
+/* These series exist even if no database has series of its own. */
+static void put_totals(const struct summary *s, unsigned single_copies,
+                       struct buf *out)
+{
+    char lag[32];
+
+    head(out, "marmot_databases", "gauge",
+         "Databases on this node, by their condition.");
+    for (enum condition c = 0; c < CONDITIONS; c++) {
+        put(out, "marmot_databases{state=\"%s\"} %u\n", condition_name(c),
+            s->by_condition[c]);
+    }
+    head(out, "marmot_databases_single_copy", "gauge",
+         "Databases with commits that are on one disk only.");
+    put(out, "marmot_databases_single_copy %u\n", single_copies);
+    head(out, "marmot_databases_max_lag_seconds", "gauge",
+         "The longest lag of any database on this node.");
+    snprintf(lag, sizeof lag, "%.3f", (double)s->lag_ms / 1000);
+    put(out, "marmot_databases_max_lag_seconds %s\n",
+        s->lag_unknown ? "NaN" : lag);
+}
+
 static void put_databases(const struct rows *r, struct buf *out)
 {
     for (size_t i = 0; i < sizeof database_columns / sizeof *database_columns;
@@ -391,24 +439,33 @@ static const struct sink_column sink_columns[] = {
 struct sink_line {
     const struct sink_column *column;
     struct buf *out;
+    bool problems; /* This pass lists receivers with a problem, or the rest. */
+    uint64_t room;
 };
 
 static void put_sink(void *arg, const struct pane_sink *k)
 {
-    const struct sink_line *l = arg;
+    struct sink_line *l = arg;
     char url[2 * PANE_SINK_TEXT];
 
+    if (l->room == 0 || sink_has_problem(k) != l->problems) {
+        return;
+    }
+    l->room--;
     escape(k->url, url, sizeof url);
     put(l->out, "%s{db=\"%s\",id=\"%016" PRIx64 "\",url=\"%s\"} %.15g\n",
         l->column->name, k->db, k->id, url, l->column->of(k));
 }
 
-static void put_sinks(const struct pane_source *s, struct buf *out)
+static void put_sinks(const struct pane_source *s, uint64_t room, struct buf *out)
 {
     for (size_t i = 0; i < sizeof sink_columns / sizeof *sink_columns; i++) {
         const struct sink_column *c = &sink_columns[i];
+        struct sink_line line = {c, out, true, room};
         head(out, c->name, c->type, c->help);
-        s->sinks(s->of, put_sink, &(struct sink_line){c, out});
+        s->sinks(s->of, put_sink, &line);
+        line.problems = false;
+        s->sinks(s->of, put_sink, &line);
     }
 }
 
@@ -473,7 +530,7 @@ static void put_histogram(struct buf *out, const char *name, const char *help,
         (double)h->sum_us / 1e6, name, count);
 }
 
-void metrics_write(const struct pane_source *s, struct buf *out)
+static void metrics_write(const struct pane_source *s, uint32_t databases_max, struct buf *out)
 {
     struct pane_counters counters = {.commits.sum_us = 0};
     struct rows *rows = calloc(1, sizeof *rows);
@@ -493,22 +550,27 @@ void metrics_write(const struct pane_source *s, struct buf *out)
     }
     s->peers(s->of, keep_peer, rows);
     s->groups(s->of, keep_group, rows);
-    s->databases(s->of, keep_database, rows);
+    s->databases(s->of, "", count_database, &rows->summary);
+    set_quotas(rows, databases_max);
+    if (databases_max > 0) {
+        s->databases(s->of, "", keep_database, rows);
+    }
     put_peers(rows, out);
     put_groups(rows, out);
+    put_totals(&rows->summary, n.single_copies, out);
     put_databases(rows, out);
-    put_sinks(s, out);
+    put_sinks(s, rows->summary.total <= databases_max ? UINT64_MAX : databases_max, out);
     free(rows->databases);
     free(rows);
 }
 
 enum MHD_Result metrics_answer(const struct pane_source *s,
-                               struct MHD_Connection *c)
+uint32_t databases_max, struct MHD_Connection *c)
 {
     struct buf out;
 
     buf_init(&out, TEXT_BYTES_MAX);
-    metrics_write(s, &out);
+    metrics_write(s, databases_max, &out);
     return answer_text(c, MHD_HTTP_OK,
                        "text/plain; version=0.0.4; charset=utf-8", &out);
 }

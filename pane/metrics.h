@@ -4,13 +4,12 @@
 
 #include <microhttpd.h>
 
-#include "base/buf.h"
 #include "pane/pane.h"
 
+/* At most `databases_max` databases get series of their own, those with a
+ * problem first. */
 enum MHD_Result metrics_answer(const struct pane_source *s,
+                               uint32_t databases_max,
                                struct MHD_Connection *c);
-
-/* The text alone; an error stays in `out`. */
-void metrics_write(const struct pane_source *s, struct buf *out);
 
 #endif

@@ -204,6 +204,9 @@ struct catalog_request;
 struct pane_source {
     struct node *of;
     void (*node)(struct node *n, struct pane_node *out);
+    /* Returns false, with a line in `why`, if programs on this host cannot
+     * read some database or would miss commits that other nodes have. */
+    bool (*reads_work)(struct node *n, char *why, size_t size);
     void (*counters)(struct node *n, struct pane_counters *out);
     void (*peers)(struct node *n,
                   void (*each)(void *arg, const struct peer_status *peer),
@@ -211,7 +214,8 @@ struct pane_source {
     void (*groups)(struct node *n,
                    void (*each)(void *arg, const struct group_status *group),
                    void *arg);
-    void (*databases)(struct node *n,
+    /* Calls `each` for database `name`, or for all if `name` is "". */
+    void (*databases)(struct node *n, const char *name,
                       void (*each)(void *arg, const struct pane_database *db),
                       void *arg);
     void (*sinks)(struct node *n,
@@ -304,6 +308,8 @@ struct pane_options {
     const char *bind;     /* host:port */
     const char *auth_key; /* NULL or "": only loopback is served */
     bool compat;          /* changes by GET as well */
+    bool monitor; /* It serves anyone, but only /health and /metrics. */
+    uint32_t database_metrics; /* /metrics lists at most this many databases. */
     /* For HTTPS, as PEM; copied. NULL: plain HTTP. */
     const char *certificate, *key;
     const struct pane_source *source; /* kept */

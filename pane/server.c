@@ -52,10 +52,32 @@ static enum MHD_Result page(struct MHD_Connection *c)
 
 static enum MHD_Result health(struct pane *p, struct MHD_Connection *c)
 {
+    const char *check =
+        MHD_lookup_connection_value(c, MHD_GET_ARGUMENT_KIND, "check");
     unsigned status;
-    json_t *json = document_health(p->options.source, &status);
+    json_t *json;
 
+    if (check != NULL && strcmp(check, "reads") != 0) {
+        return answer_error(c, MHD_HTTP_BAD_REQUEST,
+                            "unknown check: use /health?check=reads");
+    }
+    json = check != NULL ? document_reads(p->options.source, &status)
+                         : document_health(p->options.source, &status);
     return answer_json(c, status, json);
+}
+
+static enum MHD_Result serve_status(struct pane *p, struct MHD_Connection *c,
+                                    bool stream)
+{
+    struct selection selection;
+    const char *why = selection_parse(c, &selection);
+
+    if (why != NULL) {
+        return answer_error(c, MHD_HTTP_BAD_REQUEST, why);
+    }
+    return stream ? stream_open(p, c, &selection)
+                  : answer_json(c, MHD_HTTP_OK,
+                                document_status(p->options.source, &selection));
 }
 
 static enum MHD_Result move(struct pane *p, struct MHD_Connection *c,
@@ -114,11 +136,10 @@ static enum MHD_Result serve(struct pane *p, struct MHD_Connection *c,
     case ROUTE_INFO:
         return answer_json(c, MHD_HTTP_OK, document_info(s));
     case ROUTE_STATUS:
-        return answer_json(c, MHD_HTTP_OK, document_status(s));
-    case ROUTE_METRICS:
-        return metrics_answer(s, c);
     case ROUTE_EVENTS:
-        return stream_open(p, c);
+        return serve_status(p, c, r->kind == ROUTE_EVENTS);
+    case ROUTE_METRICS:
+        return metrics_answer(s, p->options.database_metrics, c);
     case ROUTE_BACKUP:
         return download_serve(p, c, r->name, &request->download);
     case ROUTE_LINES:
@@ -187,6 +208,15 @@ static enum access_verdict verdict(struct pane *p, struct MHD_Connection *c,
     return v;
 }
 
+/* `route` is NULL for a path that does not exist. */
+static enum access_verdict monitor_verdict(const struct route *route)
+{
+    return route != NULL &&
+                   (route->kind == ROUTE_HEALTH || route->kind == ROUTE_METRICS)
+               ? ACCESS_SERVED
+               : ACCESS_MONITOR_ONLY;
+}
+
 static const char *allowed(const struct pane *p, const struct route *r)
 {
     return !r->changes ? "GET, HEAD" : p->options.compat ? "POST, GET" : "POST";
@@ -212,7 +242,9 @@ static enum MHD_Result decide(struct pane *p, struct MHD_Connection *c,
     struct route r = {.changes = false};
     char why[512] = "";
     int rv = route_parse(path, &r, why, sizeof why);
-    enum access_verdict v = verdict(p, c, &r, method);
+    enum access_verdict v = p->options.monitor
+                                ? monitor_verdict(rv == 0 ? &r : NULL)
+                                : verdict(p, c, &r, method);
 
     clients_answered(p, c, true);
     if (v == ACCESS_NO_KEY) {
@@ -364,7 +396,7 @@ int pane_start(const struct pane_options *options, struct pane **out, char *why,
     (void)address_split(options->bind, p->bind_host);
     p->access.auth_key = options->auth_key;
     p->access.bind_host = p->bind_host;
-    n = listen_open(options->bind, fds, why, size);
+    n = listen_open(options->monitor ? "bind-monitor" : "bind-pane", options->bind, fds, why, size);
     if (n < 0) {
         free(p);
         return n;

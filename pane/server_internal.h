@@ -8,6 +8,8 @@
  *   route.c      paths (pure)
  *   access.c     who is served (pure)
  *   document.c   JSON documents
+ *   selection.c  which databases a document lists
+ *   summary.c    totals and the verdict (pure)
  *   metrics.c    the text for Prometheus
  *   stream.c     server-sent events
  *   download.c   backups
@@ -24,6 +26,7 @@
 #include "pane/listen.h"
 #include "pane/pane.h"
 #include "pane/route.h"
+#include "pane/selection.h"
 
 #define CLIENTS_MAX 128u
 #define IDLE_SECONDS 15u
@@ -62,8 +65,6 @@ struct pane {
     struct list streams;
     unsigned n_streams;
     uv_timer_t tick;   /* runs while there are streams */
-    struct news *news; /* as last looked at */
-    unsigned quiet_ticks;
 };
 
 /* ---- daemons.c ---- */
@@ -110,7 +111,7 @@ void clients_make_room(struct pane *p);
 
 void stream_init(struct pane *p);
 /* A stream of the status document, again whenever it changes. */
-enum MHD_Result stream_open(struct pane *p, struct MHD_Connection *c);
+enum MHD_Result stream_open(struct pane *p, struct MHD_Connection *c, const struct selection *selection);
 /* Ends all streams; their connections may then be closed. */
 void stream_stop(struct pane *p);
 

@@ -1,17 +1,20 @@
-/* Server-sent events: the status document when somebody begins to listen, and
- * again whenever it has changed, looked at twice a second. It is made once for
- * all listeners. One that has all of it is suspended, so that it costs
- * nothing. */
+/* Server-sent events: the status document when a client connects, and again
+ * whenever it has changed. Clients with the same selection share one document.
+ * A client that has received everything is suspended, so it costs nothing. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "pane/answer.h"
 #include "pane/document.h"
 #include "pane/server_internal.h"
 
 #define STREAMS_MAX 32u
 #define TICK_MS 500u
+/* With many databases, ticks are further apart than TICK_MS, so that they take
+ * at most this fraction of the loop's time. */
+#define TIME_SHARE 20u
 #define QUIET_TICKS 20u /* then a comment: is the listener still there? */
 #define BLOCK_BYTES 4096u
 
@@ -27,6 +30,10 @@ struct stream {
     struct list link; /* in pane->streams */
     struct pane *pane;
     struct MHD_Connection *connection;
+    struct selection selection;
+    struct news *latest; /* This is the last document that was queued. */
+    struct news *current; /* This is the document of the present tick. */
+    unsigned quiet_ticks;
     struct news *sending;
     size_t sent;
     bool suspended;
@@ -53,6 +60,7 @@ static char *comparable(json_t *document)
     json_array_foreach(json_object_get(document, "peers"), i, peer)
     {
         json_object_del(peer, "silent_seconds");
+        json_object_del(peer, "lag_seconds");
         json_object_del(peer, "sent_bytes");
         json_object_del(peer, "received_bytes");
     }
@@ -84,9 +92,9 @@ static struct news *news_of(const char *before, const char *text,
     return n;
 }
 
-static struct news *look(const struct pane *p)
+static struct news *look(const struct stream *s)
 {
-    json_t *document = document_status(p->options.source);
+    json_t *document = document_status(s->pane->options.source, &s->selection);
     char *text =
         document == NULL
             ? NULL
@@ -114,9 +122,7 @@ static bool differ(const struct news *a, const struct news *b)
 
 static void send_to(struct stream *s, struct news *n)
 {
-    if (s->sending != NULL) {
-        return; /* slow: it gets the next one when it has this one */
-    }
+    s->quiet_ticks = 0;
     n->users++;
     s->sending = n;
     s->sent = 0;
@@ -126,33 +132,60 @@ static void send_to(struct stream *s, struct news *n)
     }
 }
 
-static void send_to_all(struct pane *p, struct news *n)
+/* Returns this tick's document for `s`, which an earlier stream may have. */
+static struct news *current_news(const struct stream *s)
 {
-    for (struct list *l = p->streams.next; l != &p->streams; l = l->next) {
-        send_to(LIST_ENTRY(l, struct stream, link), n);
+    for (struct list *l = s->pane->streams.next; l != &s->link; l = l->next) {
+        struct stream *other = LIST_ENTRY(l, struct stream, link);
+        if (other->current != NULL &&
+            selection_equal(&other->selection, &s->selection)) {
+            other->current->users++;
+            return other->current;
+        }
     }
+    return look(s);
+}
+
+/* A slow client is skipped until it has received the previous event. */
+static void update(struct stream *s)
+{
+    struct news *comment;
+
+    if (s->sending != NULL) {
+        return;
+    }
+    s->current = current_news(s);
+    if (s->current != NULL && differ(s->current, s->latest)) {
+        let_go(s->latest);
+        s->latest = s->current;
+        s->latest->users++;
+        send_to(s, s->latest);
+    } else if (++s->quiet_ticks >= QUIET_TICKS &&
+               (comment = news_of(":", " ", "\n\n")) != NULL) {
+        send_to(s, comment);
+        let_go(comment);
+    }
+}
+
+static void end_tick(struct stream *s)
+{
+    let_go(s->current);
+    s->current = NULL;
 }
 
 static void on_tick(uv_timer_t *timer)
 {
     struct pane *p = timer->data;
-    struct news *n = look(p);
-    struct news *comment;
+    uint64_t start_us = clock_us(), pause_ms;
 
-    if (n != NULL && differ(n, p->news)) {
-        let_go(p->news);
-        p->news = n;
-        p->quiet_ticks = 0;
-        send_to_all(p, n);
-    } else {
-        let_go(n);
-        if (++p->quiet_ticks >= QUIET_TICKS &&
-            (comment = news_of(":", " ", "\n\n")) != NULL) {
-            p->quiet_ticks = 0;
-            send_to_all(p, comment);
-            let_go(comment);
-        }
+    for (struct list *l = p->streams.next; l != &p->streams; l = l->next) {
+        update(LIST_ENTRY(l, struct stream, link));
     }
+    for (struct list *l = p->streams.next; l != &p->streams; l = l->next) {
+        end_tick(LIST_ENTRY(l, struct stream, link));
+    }
+    pause_ms = (clock_us() - start_us) * TIME_SHARE / 1000;
+    uv_timer_start(timer, on_tick, pause_ms > TICK_MS ? pause_ms : TICK_MS, 0);
     server_run(p);
 }
 
@@ -189,15 +222,14 @@ static void on_end(void *cls)
 
     list_remove(&s->link);
     let_go(s->sending);
+    let_go(s->latest);
     free(s);
     if (--p->n_streams == 0) {
         uv_timer_stop(&p->tick);
-        let_go(p->news);
-        p->news = NULL;
     }
 }
 
-static struct stream *stream_new(struct pane *p, struct MHD_Connection *c)
+static struct stream *stream_new(struct pane *p, struct MHD_Connection *c, const struct selection *selection)
 {
     struct stream *s = calloc(1, sizeof *s);
 
@@ -206,15 +238,13 @@ static struct stream *stream_new(struct pane *p, struct MHD_Connection *c)
     }
     s->pane = p;
     s->connection = c;
+    s->selection = *selection;
     list_push(&p->streams, &s->link);
     if (p->n_streams++ == 0) {
-        p->quiet_ticks = 0;
-        p->news = look(p);
-        uv_timer_start(&p->tick, on_tick, TICK_MS, TICK_MS);
+        uv_timer_start(&p->tick, on_tick, TICK_MS, 0);
     }
-    if (p->news != NULL) {
-        send_to(s, p->news);
-    }
+    update(s);
+    end_tick(s);
     return s;
 }
 
@@ -236,7 +266,7 @@ static unsigned count_listeners(struct pane *p)
     return n;
 }
 
-enum MHD_Result stream_open(struct pane *p, struct MHD_Connection *c)
+enum MHD_Result stream_open(struct pane *p, struct MHD_Connection *c, const struct selection *selection)
 {
     struct MHD_Response *r;
     struct stream *s;
@@ -245,7 +275,7 @@ enum MHD_Result stream_open(struct pane *p, struct MHD_Connection *c)
         return answer_error(c, MHD_HTTP_SERVICE_UNAVAILABLE,
                             "too many listen to events already");
     }
-    s = stream_new(p, c);
+    s = stream_new(p, c, selection);
     if (s == NULL) {
         return MHD_NO;
     }

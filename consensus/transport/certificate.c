@@ -19,21 +19,42 @@ static int bad(const char *path, char *why, size_t size)
     return ERR_MISMATCH;
 }
 
-static int check_dates(const X509 *own, const char *path, int64_t *expires,
+static int64_t expiry_time(const X509 *certificate)
+{
+    struct tm tm;
+
+    return ASN1_TIME_to_tm(X509_get0_notAfter(certificate), &tm) == 1
+               ? timegm(&tm)
+               : 1;
+}
+
+int64_t certificate_chain_expires(const X509 *own, STACK_OF(X509) *chain)
+{
+    int64_t first = expiry_time(own);
+
+    for (int i = 0; i < sk_X509_num(chain); i++) {
+        int64_t expires = expiry_time(sk_X509_value(chain, i));
+        first = expires < first ? expires : first;
+    }
+    return first;
+}
+
+static int check_dates(SSL_CTX *ctx, const char *path, int64_t *expires,
                        char *why, size_t size)
 {
-    int days = 0, seconds = 0;
+    const X509 *own = SSL_CTX_get0_certificate(ctx);
+    STACK_OF(X509) *chain = NULL;
 
     if (X509_cmp_current_time(X509_get0_notBefore(own)) > 0) {
         snprintf(why, size, "%s is not valid yet", path);
         return ERR_MISMATCH;
     }
-    if (X509_cmp_current_time(X509_get0_notAfter(own)) < 0 ||
-        ASN1_TIME_diff(&days, &seconds, NULL, X509_get0_notAfter(own)) != 1) {
+    if (expiry_time(own) < time(NULL)) {
         snprintf(why, size, "%s has expired", path);
         return ERR_MISMATCH;
     }
-    *expires = time(NULL) + (int64_t)days * 86400 + seconds;
+    SSL_CTX_get0_chain_certs(ctx, &chain);
+    *expires = certificate_chain_expires(own, chain);
     return 0;
 }
 
@@ -60,7 +81,7 @@ int certificate_check(const char *certificate, const char *key,
                SSL_CTX_check_private_key(ctx) != 1) {
         rv = bad(key, why, size);
     } else {
-        rv = check_dates(SSL_CTX_get0_certificate(ctx), certificate, expires,
+        rv = check_dates(ctx, certificate, expires,
                          why, size);
     }
     SSL_CTX_free(ctx);

@@ -20,6 +20,7 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "consensus/transport/certificate.h"
 #include "consensus/transport/secret_file.h"
 
 #define SAY_AGAIN_S 3600
@@ -196,20 +197,19 @@ static int check_chain(SSL_CTX *ctx, const char *dir, int64_t *expires,
     X509 *own = SSL_CTX_get0_certificate(ctx);
     X509_STORE_CTX *check = X509_STORE_CTX_new();
     STACK_OF(X509) *chain = NULL;
-    int days = 0, seconds = 0, rv = ERR_MISMATCH;
+    int rv = ERR_MISMATCH;
 
     SSL_CTX_get0_chain_certs(ctx, &chain);
     if (check == NULL ||
         X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(ctx), own, chain) !=
-            1 ||
-        ASN1_TIME_diff(&days, &seconds, NULL, X509_get0_notAfter(own)) != 1) {
+            1) {
         snprintf(why, size, "%s: %s", dir, last_error());
     } else if (X509_verify_cert(check) != 1) {
         snprintf(
             why, size, "%s/node.crt is not what ca.crt vouches for: %s", dir,
             X509_verify_cert_error_string(X509_STORE_CTX_get_error(check)));
     } else {
-        *expires = time(NULL) + (int64_t)days * 86400 + seconds;
+        *expires = certificate_chain_expires(own, X509_STORE_CTX_get0_chain(check));
         rv = 0;
     }
     X509_STORE_CTX_free(check);
@@ -240,6 +240,9 @@ static SSL_CTX *context_with_certificate(const char *dir, bool dials, char *why,
         /* A node is both sides: what a certificate is for is not looked at,
          * nor the name in it, since the hello says which node it is. */
         SSL_CTX_set_purpose(ctx, X509_PURPOSE_ANY);
+        /* ca.crt may be an intermediate CA. Its issuer is not trusted then. */
+        X509_STORE_set_flags(SSL_CTX_get_cert_store(ctx),
+                             X509_V_FLAG_PARTIAL_CHAIN);
         SSL_CTX_set_verify(
             ctx, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
         return ctx;
@@ -362,8 +365,7 @@ static void warn_of_the_end(struct secrets *s, time_t now)
         s->warned = now;
         log_warn("certificate_ends",
                  "file=%s/node.crt days=%" PRId64
-                 " why=\"after that no new connection is taken; a new file is "
-                 "read by itself\"",
+                 " why=\"this certificate or one of its CAs expires, and then no peer can connect. Replace node.crt or ca.crt; the node reloads them\"",
                  s->path, left / 86400);
     }
 }

@@ -88,6 +88,7 @@ struct finding {
     struct diagnosis d;
     unsigned more; /* that are ill as well */
     bool settled;  /* all have been well since the start */
+    struct database *unreadable; /* This is one whose reads fail, or NULL. */
 };
 
 static void look_at_databases(struct node *n, struct finding *out)
@@ -95,6 +96,7 @@ static void look_at_databases(struct node *n, struct finding *out)
     struct diagnosis d;
 
     out->db = NULL;
+    out->unreadable = NULL;
     out->more = 0;
     out->settled = true;
     for_each_active (db, n) {
@@ -104,6 +106,7 @@ static void look_at_databases(struct node *n, struct finding *out)
         if (d.trouble == TROUBLE_NONE) {
             continue;
         }
+        out->unreadable = d.reads_fail ? db : out->unreadable;
         if (out->db == NULL || (d.ill && !out->d.ill)) {
             out->db = db;
             out->d = d;
@@ -253,6 +256,25 @@ enum pane_health watch_health(struct node *n, char *why, size_t size)
         return starting(n, &f, shard, why, size);
     }
     return n->env.replica ? PANE_REPLICA : leads_any(n) ? PANE_LEADER : PANE_OK;
+}
+
+bool watch_reads_work(struct node *n, char *why, size_t size)
+{
+    struct finding f;
+
+    if (n->stopping || n->groups == NULL) {
+        (void)watch_health(n, why, size);
+        return false;
+    }
+    look_at_databases(n, &f);
+    if (f.unreadable != NULL) {
+        health_look(f.unreadable, &f.d);
+        snprintf(why, size, "database %s: %s", f.unreadable->name, f.d.why);
+        return false;
+    }
+    /* Until a new node has read the log, it does not know its databases. */
+    return n->watch.settled || !list_empty(&n->databases) ||
+           !is_joining(n, why, size);
 }
 
 static void on_time(uv_timer_t *timer)

@@ -43,4 +43,7 @@ void watch_close(struct node *n);
 /* Is this node to be used now? `why` is one line, or "". */
 enum pane_health watch_health(struct node *n, char *why, size_t size);
 
+/* Returns false, with a line in `why`, if some database cannot be read here. */
+bool watch_reads_work(struct node *n, char *why, size_t size);
+
 #endif

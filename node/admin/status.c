@@ -214,31 +214,43 @@ static void see_database(struct node *n, struct database *db,
     verify_progress(n, db, &out->verify_read, &out->verify_pages);
 }
 
-static void see_databases(struct node *n,
-                          void (*each)(void *arg,
-                                       const struct pane_database *db),
-                          void *arg)
+static void report_database(struct node *n, struct database *db,
+                            void (*each)(void *arg,
+                                         const struct pane_database *db),
+                            void *arg)
 {
     struct pane_database out;
     struct pane_copy copies[NODES_MAX];
     struct diagnosis health;
     char why[TEXT_MAX];
 
-    for_each_database (db, n) {
-        see_database(n, db, &out);
-        health_look(db, &health);
-        out.health = !health.ill                        ? PANE_OK
-                     : health.trouble == TROUBLE_LOCKED ? PANE_LOCKED
-                                                        : PANE_LAGGING;
-        out.health_why = health.ill ? health.why : "";
-        out.lag_ms = health.lag_us / 1000;
-        out.copies = copies;
-        out.n_copies = copies_list(n, db, copies);
-        out.whole = copies_whole(copies, out.n_copies, true);
-        out.may_lose = copies_may_lose(n, db, out.whole);
-        database_why_locked(db, why, sizeof why);
-        out.why = why;
-        each(arg, &out);
+    see_database(n, db, &out);
+    health_look(db, &health);
+    out.health = !health.ill                        ? PANE_OK
+                 : health.trouble == TROUBLE_LOCKED ? PANE_LOCKED
+                                                    : PANE_LAGGING;
+    out.health_why = health.ill ? health.why : "";
+    out.lag_ms = health.lag_us / 1000;
+    out.copies = copies;
+    out.n_copies = copies_list(n, db, copies);
+    out.whole = copies_whole(copies, out.n_copies, true);
+    out.may_lose = copies_may_lose(n, db, out.whole);
+    database_why_locked(db, why, sizeof why);
+    out.why = why;
+    each(arg, &out);
+}
+
+static void see_databases(struct node *n, const char *name,
+                          void (*each)(void *arg,
+                                       const struct pane_database *db),
+                          void *arg)
+{
+    if (name[0] == '\0') {
+        for_each_database (db, n) {
+            report_database(n, db, each, arg);
+        }
+    } else if (catalog_find(n, name) != NULL) {
+        report_database(n, catalog_find(n, name), each, arg);
     }
 }
 
@@ -274,24 +286,12 @@ static int log_restored(struct node *n, const char *name, const char *saved,
 
 /* ---- start --------------------------------------------------------------- */
 
-int status_start(struct node *n, char *why, size_t size)
+static void fill_source(struct node *n)
 {
-    const struct options *o = n->options;
-    const char *key = getenv("AUTH_KEY");
-    struct pane_options p = {.loop = n->loop,
-                             .bind = o->pane,
-                             .auth_key = key,
-                             .compat = o->pane_compat,
-                             .source = &n->pane_source};
-    char *certificate, *pane_key;
-    int rv;
-
-    if (o->pane[0] == '\0') {
-        return 0;
-    }
     n->pane_source = (struct pane_source){
         .of = n,
         .node = see_node,
+        .reads_work = watch_reads_work,
         .counters = see_counters,
         .peers = see_peers,
         .groups = see_groups,
@@ -322,6 +322,21 @@ int status_start(struct node *n, char *why, size_t size)
         .lines_open = follow_open,
         .lines_read = follow_read,
         .lines_close = follow_close};
+}
+
+static int start_pane(struct node *n, char *why, size_t size)
+{
+    const struct options *o = n->options;
+    const char *key = getenv("AUTH_KEY");
+    struct pane_options p = {.loop = n->loop,
+                             .bind = o->pane,
+                             .auth_key = key,
+                             .compat = o->pane_compat,
+                             .database_metrics = o->database_metrics,
+                             .source = &n->pane_source};
+    char *certificate, *pane_key;
+    int rv;
+
     rv = pane_files_read(n, &certificate, &pane_key, why, size);
     if (rv != 0) {
         return rv;
@@ -344,4 +359,30 @@ int status_start(struct node *n, char *why, size_t size)
                                                : "this-host-only");
     }
     return rv;
+}
+
+static int start_monitor(struct node *n, char *why, size_t size)
+{
+    const struct options *o = n->options;
+    struct pane_options p = {.loop = n->loop,
+                             .bind = o->monitor,
+                             .monitor = true,
+                             .database_metrics = o->database_metrics,
+                             .source = &n->pane_source};
+    int rv = pane_start(&p, &n->monitor, why, size);
+
+    if (rv == 0) {
+        log_info("monitor", "url=http://%s/health", o->monitor);
+    }
+    return rv;
+}
+
+int status_start(struct node *n, char *why, size_t size)
+{
+    const struct options *o = n->options;
+    int rv;
+
+    fill_source(n);
+    rv = o->pane[0] != '\0' ? start_pane(n, why, size) : 0;
+    return rv == 0 && o->monitor[0] != '\0' ? start_monitor(n, why, size) : rv;
 }

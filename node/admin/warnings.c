@@ -146,13 +146,11 @@ static void look_at_majority(const struct node *n, const struct teller *t)
         }
         if (v.here < v.all) {
             tell(t,
-                 "out of reach: node%s. If one more is lost, nothing can be "
-                 "written",
+                 "not connected: node%s. If one more voter fails, writes stop",
                  v.away);
         } else {
             tell(t,
-                 "this cluster has %u voter%s, and the loss of one stops all "
-                 "writes: with three it does not",
+                 "this cluster has %u voter%s, so one failure stops all writes. Three voters tolerate one failure",
                  v.all, v.all == 1 ? "" : "s");
         }
         return;
@@ -169,7 +167,7 @@ static void look_at_waits(struct node *n, const struct teller *t)
     for_each_active (db, n) {
         health_look(db, &d);
         if (d.trouble != TROUBLE_NONE && !d.ill) {
-            tell(t, "since a moment ago, database %s: %s", db->name, d.why);
+            tell(t, "database %s has had a problem for less than 5 s: %s", db->name, d.why);
             return;
         }
     }
@@ -230,7 +228,7 @@ static void look_at_copies(struct node *n, const struct teller *t)
     if (first != NULL) {
         tell(t,
              "database %s%s has one copy only, on node %" PRIu64
-             ": let other nodes keep it, too (marmot attach)",
+             ". Run marmot attach for it on the other nodes",
              first->name, others, on);
     }
 }

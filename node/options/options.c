@@ -101,6 +101,28 @@ static int parse_pane(struct parse *p, const char *text)
     return options_copy_address(p, "bind-pane", text, PANE_PORT, p->o->pane);
 }
 
+static int parse_monitor(struct parse *p, const char *text)
+{
+    if (strcmp(text, "none") == 0) {
+        p->o->monitor[0] = '\0';
+        return 0;
+    }
+    return options_copy_address(p, "bind-monitor", text, "6011", p->o->monitor);
+}
+
+static int parse_database_metrics(struct parse *p, const char *text)
+{
+    uint64_t n = strcmp(text, "all") == 0 ? UINT32_MAX : 0;
+
+    if (n == 0 && strcmp(text, "none") != 0 &&
+        !flags_number(text, 0, UINT32_MAX, &n)) {
+        return options_bad(
+            p, "-database-metrics %s: must be all, none or a number", text);
+    }
+    p->o->database_metrics = (uint32_t)n;
+    return 0;
+}
+
 static int parse_unsigned(struct parse *p, const char *flag, const char *text,
                           uint64_t min, uint64_t max, unsigned *out)
 {
@@ -205,6 +227,10 @@ int options_take(struct parse *p, enum node_flag flag, const char *arg)
         return options_parse_bool(p, "cleanup", arg, &o->cleanup);
     case F_BIND_PANE:
         return parse_pane(p, arg);
+    case F_BIND_MONITOR:
+        return parse_monitor(p, arg);
+    case F_DATABASE_METRICS:
+        return parse_database_metrics(p, arg);
     case F_PANE_COMPAT:
         return options_parse_bool(p, "pane-compat", arg, &o->pane_compat);
     case F_REPLICATE:
@@ -429,7 +455,7 @@ int options_parse(struct options *o, int argc, char **argv, char *why,
                           .scrub_hours = 24,
                           .idle_seconds = 20,
                           .group_commit = true,
-                          .publish_timeout_s = 60};
+                          .publish_timeout_s = 60, .database_metrics = 4096};
     snprintf(o->bind, sizeof o->bind, "127.0.0.1:" PEER_PORT);
     snprintf(o->pane, sizeof o->pane, "localhost:" PANE_PORT);
     if (read_words(&p, argc, argv, note) != 0 ||

@@ -68,6 +68,8 @@ struct options {
     } publish;
     uint64_t publish_timeout_s; /* 0: never */
     char pane[ADDRESS_MAX];
+    char monitor[ADDRESS_MAX]; /* This is empty without -bind-monitor. */
+    uint32_t database_metrics;
     bool raft_path_given, role_given, pane_given, pane_compat, replicate_given,
         default_path;
     bool role_twice; /* the last one counts, where any does */

@@ -193,11 +193,15 @@ void health_look(struct database *db, struct diagnosis *out)
     if (out->trouble == TROUBLE_NONE) {
         h->since_us = 0;
         h->settled = h->settled || out->lag_us == 0;
-        out->ill = false;
+        out->ill = out->reads_fail = false;
         return;
     }
     if (h->since_us == 0) {
         h->since_us = now;
     }
     out->ill = at_once || late || now - h->since_us >= HEALTH_PATIENCE_US;
+    /* Without a majority, no other node is known to have newer data. */
+    out->reads_fail = at_once || late ||
+        (out->trouble == TROUBLE_LAGGING && (db->checksum.pages == 0 ||
+          (out->ill && db->env->quorum_fresh(db->env->data, db->group))));
 }

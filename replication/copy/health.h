@@ -42,6 +42,7 @@ struct health {
 struct diagnosis {
     enum trouble trouble;
     bool ill;        /* it is more than a wait */
+    bool reads_fail; /* Readers get no data, or older data than elsewhere. */
     uint64_t lag_us; /* how long the oldest transaction that the file lacks has
                         been waiting */
     char why[1024];  /* one line, without times; "" when there is no trouble */

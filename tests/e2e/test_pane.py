@@ -534,8 +534,8 @@ class Copies(Case):
         self.assertEqual(status(cluster[1])["databases"][0]["copies"][2]["lag"],
                          int(position.split(":")[0]))
         said = command("status", node=cluster[2]).stdout
-        self.assertRegex(said, r"(?m)^main +2 of 3 +0 +1, 2, 3 \(away\)$")
-        self.assertRegex(said, "(?m)^warning: out of reach: node 3")
+        self.assertRegex(said, r"(?m)^main +2 of 3 +0 +1, 2, 3 \(down\)$")
+        self.assertRegex(said, "(?m)^warning: not connected: node 3")
         cluster[3].start().wait_ready()
         self.assertSeen(cluster[2], "ready ready ready", 1)
         self.assertTrue(eventually(lambda: {

@@ -91,7 +91,7 @@ class Page(Case):
         single copy, a node that is gone."""
         cluster = self.rows_cluster(3)
         page = self.open(cluster[1])
-        self.assertShows(page, "health", "well")
+        self.assertShows(page, "health", "healthy: 3 nodes, 1 database")
         self.assertShows(page, "databases", "3 of 3")
         self.assertEqual(page.value(
             "document.getElementById('findings').innerText"), "")
@@ -104,8 +104,8 @@ class Page(Case):
                          "database brought: 1 of 3 voters hold the content")
         self.assertShows(page, "databases", "locked")
         cluster[3].kill()
-        self.assertShows(page, "findings", "out of reach: node 3")
-        self.assertShows(page, "databases", "3: away")
+        self.assertShows(page, "findings", "not connected: node 3")
+        self.assertShows(page, "databases", "3: down")
         self.screenshot(page, "troubled")
         self.assertEqual(page.events, [])
 
@@ -147,7 +147,7 @@ class Page(Case):
         for n in range(300):
             session.sql("INSERT INTO t VALUES(?)", n)
         pages = self.both(cluster[1])
-        self.shots(pages, "well", "1 more", "Commits a second",
+        self.shots(pages, "healthy", "1 node", "Commits per second",
                    "Free disk", "on all nodes")
         small.fill()
         for _ in range(4):
@@ -156,9 +156,11 @@ class Page(Case):
             (c["lag_seconds"] or 0) >= 3 for d in pane.status(cluster[1])
             ["databases"] if d["name"] == "shop" for c in d["copies"])))
         self.shots(pages, "lagging", "3: ", "behind")
-        self.shots(self.both(cluster[3]), "lagging-itself", "lagging")
+        self.shots(self.both(cluster[3]), "lagging-itself", "see old data")
         cluster[3].kill()
-        self.shots(pages, "dead", "none", "3: away", "not connected")
+        self.shots(pages, "degraded", "degraded: node 3 (127.0.0.1) is not",
+                   "3: down", "not connected")
+        self.assertNotIn("differ", pages[0][1].value("document.body.innerText"))
         cluster[2].kill()
         self.shots(pages, "no-majority", "No majority",
                    "read only: no majority", "marmot recover")
@@ -173,9 +175,19 @@ class Page(Case):
                    "-publish", "http://127.0.0.1:1/hook").wait_ready()
         cluster.session(1).sql("CREATE TABLE t(a)")
         pages = self.both(node)
-        self.shots(pages, "sinks", "Rows that change", "files on this node",
+        self.shots(pages, "sinks", "Change events", "files on this node",
                    "exec:sed", "up to date", "http://127.0.0.1:1/...",
-                   "tries again", "connect to server")
+                   "retrying", "connect to server")
+
+    def test_many_databases_are_summarized_and_can_be_searched(self):
+        names = [f"tenant{n}" for n in range(52)]
+        page = self.open(self.cluster(1, databases=names)[1])
+        self.assertShows(page, "totals", "Showing 50 of 52, problems first")
+        page.click("#search")
+        page.call("Input.insertText", text="NT51")
+        self.assertShows(page, "totals", "Showing 1 of 1 that match")
+        self.assertShows(page, "databases", "tenant51")
+        self.assertEqual(page.events, [])
 
     def ask(self, page, selector):
         """Click what opens the dialog: the page may move below the mouse."""
@@ -225,7 +237,7 @@ class Page(Case):
         page = self.open(cluster[1])
         page.click("#shuffle")
         self.assertTrue(page.wait("document.getElementById('said').innerText"
-                                  ".includes('spread')"))
+                                  ".includes('Balancing')"))
         page.value("change('/move/cluster/99/node/1', 'x')")
         self.assertIn("no shard 99", page.value(
             "document.getElementById('said').innerText"))

@@ -214,6 +214,35 @@ class Certificate(SecureCase):
         stranger.wait_log(r"joining .*certificate")
         self.assertNotIn("ready", stranger.log())
 
+    def intermediate(self, root, folder, days):
+        folder.mkdir()
+        self.openssl(
+            *"req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes".split(),
+            *("-days", days, "-subj", f"/CN={folder.name}"),
+            *("-CA", root / "ca.crt", "-CAkey", root / "ca.key"),
+            *("-addext", "basicConstraints=critical,CA:TRUE"),
+            *("-keyout", folder / "ca.key", "-out", folder / "ca.crt"),
+        )
+        return folder
+
+    def test_an_intermediate_ca_is_accepted_and_its_expiry_counts(self):
+        """Its sibling under the same root is not trusted."""
+        cluster = self.prepare(2)
+        root = self.authority(cluster.folder / "root")
+        ca = self.intermediate(root, cluster.folder / "ours", days=2)
+        for node in cluster.nodes:
+            node.start("-tls-dir", self.certify(ca, node.folder / "tls"))
+        for node in cluster.nodes:
+            node.wait_ready()
+        self.assertSecured(cluster, "certificate")
+        cluster[1].wait_log(r"certificate_ends .*days=[12] ")
+
+        sibling = self.intermediate(root, cluster.folder / "theirs", days=90)
+        stranger = cluster.add(4, [cluster[1]])
+        stranger.start("-tls-dir", self.certify(sibling, stranger.folder / "t"))
+        stranger.wait_log(r"joining .*certificate")
+        self.assertNotIn("ready", stranger.log())
+
 
 if __name__ == "__main__":
     unittest.main()

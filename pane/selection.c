@@ -1,0 +1,73 @@
+#include "pane/selection.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "base/flags.h"
+
+static const char *query(struct MHD_Connection *c, const char *key)
+{
+    const char *value =
+        MHD_lookup_connection_value(c, MHD_GET_ARGUMENT_KIND, key);
+
+    return value == NULL ? "" : value;
+}
+
+const char *selection_parse(struct MHD_Connection *c, struct selection *out)
+{
+    const char *name = query(c, "name"), *match = query(c, "match");
+    const char *limit = query(c, "limit");
+    uint64_t n = SELECTION_ALL;
+
+    if (strlen(name) > DB_NAME_MAX || strlen(match) > DB_NAME_MAX) {
+        return "name and match must not be longer than a database name";
+    }
+    if (limit[0] != '\0' && !flags_number(limit, 0, SELECTION_ALL, &n)) {
+        return "limit must be a number of databases";
+    }
+    snprintf(out->name, sizeof out->name, "%s", name);
+    snprintf(out->match, sizeof out->match, "%s", match);
+    out->limit = (uint32_t)n;
+    return NULL;
+}
+
+bool selection_equal(const struct selection *a, const struct selection *b)
+{
+    return a->limit == b->limit && strcmp(a->name, b->name) == 0 &&
+           strcmp(a->match, b->match) == 0;
+}
+
+void listing_init(struct listing *l, const struct selection *selection)
+{
+    *l = (struct listing){.selection = selection};
+    for (unsigned i = 0; i < CONDITIONS; i++) {
+        l->rows[i] = json_array();
+    }
+}
+
+json_t *listing_admit(struct listing *l, const char *name, enum condition c)
+{
+    const struct selection *s = l->selection;
+    json_t *rows = l->rows[s->limit == SELECTION_ALL ? 0 : c];
+
+    if (strcasestr(name, s->match) == NULL ||
+        (s->name[0] != '\0' && strcmp(name, s->name) != 0)) {
+        return NULL;
+    }
+    l->matching++;
+    return json_array_size(rows) < s->limit ? rows : NULL;
+}
+
+json_t *listing_take(struct listing *l)
+{
+    json_t *all = l->rows[0];
+
+    for (unsigned i = 1; i < CONDITIONS; i++) {
+        json_array_extend(all, l->rows[i]);
+        json_decref(l->rows[i]);
+    }
+    while (json_array_size(all) > l->selection->limit) {
+        json_array_remove(all, json_array_size(all) - 1);
+    }
+    return all;
+}

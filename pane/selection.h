@@ -1,0 +1,37 @@
+/* The databases that a request for the status asks for: ?name=, ?match= and
+ * ?limit=. */
+#ifndef PANE_SELECTION_H
+#define PANE_SELECTION_H
+
+#include <jansson.h>
+#include <microhttpd.h>
+
+#include "pane/summary.h"
+
+#define SELECTION_ALL UINT32_MAX
+
+struct selection {
+    char name[DB_NAME_MAX + 1];  /* If set, no other database is looked at. */
+    char match[DB_NAME_MAX + 1]; /* Names contain this text, in either case. */
+    uint32_t limit;              /* Problems come first unless SELECTION_ALL. */
+};
+
+/* Reads the query. Returns NULL, or what is wrong with it. */
+const char *selection_parse(struct MHD_Connection *c, struct selection *out);
+bool selection_equal(const struct selection *a, const struct selection *b);
+
+/* The selected rows of one list, while it is being built. */
+struct listing {
+    const struct selection *selection;
+    json_t *rows[CONDITIONS];
+    unsigned matching; /* This also counts the rows beyond the limit. */
+};
+
+void listing_init(struct listing *l, const struct selection *selection);
+/* Returns the array to append a row about database `name` to, or NULL if the
+ * row is left out. */
+json_t *listing_admit(struct listing *l, const char *name, enum condition c);
+/* Returns the rows as a new array, and frees the rest. */
+json_t *listing_take(struct listing *l);
+
+#endif

@@ -1,0 +1,92 @@
+"""What load balancers, Prometheus and `marmot status` get to see."""
+
+import re
+import types
+
+import marmot
+from case import Case
+from marmot import eventually
+from pane import ask, command, status
+
+
+def monitored(node, *flags):
+    """Starts the node, and returns its -bind-monitor address for ask()."""
+    monitor = types.SimpleNamespace(pane=marmot.free_port())
+    node.start("-bind-monitor", f"127.0.0.1:{monitor.pane}", *flags)
+    return monitor
+
+
+class Monitoring(Case):
+    def test_the_monitor_needs_no_key_and_serves_nothing_else(self):
+        node = self.cluster(1, start=False)[1]
+        node.env = {"AUTH_KEY": "admin:secret"}
+        monitor = monitored(node)
+        node.wait_ready()
+        self.assertTrue(eventually(lambda: ask(monitor, "/health").status == 200))
+        self.assertIn(b"marmot_health{", ask(monitor, "/metrics").body)
+        self.assertEqual(ask(node, "/health").status, 401)
+        key = {"X-Marmot-Key": "admin:secret"}
+        for path in "/", "/status", "/events", "/backup/main", "/nothing":
+            self.assertEqual(ask(monitor, path, headers=key).status, 403, path)
+        self.assertEqual(ask(monitor, "/drop/main", "POST", key).status, 403)
+        self.assertEqual(ask(monitor, "/health", "POST").status, 405)
+        self.assertEqual(ask(monitor, "/health?check=writes").status, 400)
+
+    def test_the_verdict_and_the_reads_check_as_nodes_fail(self):
+        cluster = self.rows_cluster(3)
+        node = cluster[1]
+
+        def verdict_is(pattern):
+            def first_line():
+                return command("status", node=node).stdout.splitlines()[0]
+
+            eventually(lambda: re.fullmatch(pattern, first_line()))
+            self.assertRegex(first_line(), pattern)
+
+        verdict_is("healthy: 3 nodes, 1 database")
+        cluster[3].kill()
+        verdict_is(r"degraded: node 3 \(127.0.0.1\) is not connected")
+        self.writes(cluster.session(1), "INSERT INTO rows VALUES('a', 1)")
+        peers = status(node)["peers"]
+        self.assertEqual(peers[0]["lag"], 0)
+        self.assertGreater(peers[2]["lag"], 0)
+        cluster[2].kill()
+        verdict_is("unhealthy: no majority.*")
+        self.assertTrue(eventually(lambda: ask(node, "/health").status == 503))
+        self.assertEqual(ask(node, "/health?check=reads").status, 200)
+
+        node.stop()
+        node.start().wait_log(r"\bpane http")
+        self.assertTrue(
+            eventually(lambda: ask(node, "/health?check=reads").status == 200)
+        )
+        self.assertNotIn("versions:", command("status", node=node).stdout)
+
+    def test_many_databases_are_summarized_with_problems_first(self):
+        names = [f"t{n:02}" for n in range(25)]
+        cluster = self.cluster(1, databases=names, start=False)
+        node = cluster[1]
+        marmot.make_database(node.path("t24"), "CREATE TABLE t(a)")
+        node.start("-database-metrics", 2).wait_log(r"\bready db=t24\b")
+        self.assertTrue(eventually(lambda: ask(node, "/health").status == 200))
+        said = command("status", node=node).stdout
+        self.assertIn("20 of 25 databases shown", said)
+        self.assertNotIn("t24 ", said.split("SHARD STATE")[1])
+        self.assertIn("t24 ", command("status", "-all", node=node).stdout)
+        listed = command("list", "T2", node=node).stdout
+        self.assertEqual(re.findall(r"(?m)^t\d\d", listed), names[20:])
+        self.assertEqual(len(status(node)["databases"]), 25)
+        self.assertEqual(ask(node, "/status?limit=many").status, 400)
+
+        (node.folder / "t24.db").unlink()
+        self.assertTrue(eventually(lambda: ask(node, "/health").status == 503))
+        first = ask(node, "/status?limit=1").json()["databases"]
+        metrics = ask(node, "/metrics").body.decode()
+        reads = ask(node, "/health?check=reads")
+        self.assertEqual([d["name"] for d in first], ["t24"])
+        self.assertEqual(
+            re.findall(r'marmot_database_healthy\{db="(\w+)"', metrics), ["t00", "t24"]
+        )
+        self.assertIn('marmot_databases{state="healthy"} 24\n', metrics)
+        self.assertEqual(reads.status, 503)
+        self.assertIn("t24", reads.json()["why"])
