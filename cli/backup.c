@@ -10,8 +10,10 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
+#include "cli/check_file.h"
 #include "cli/internal.h"
 #include "wire/entry.h"
 #include "wire/page.h"
@@ -109,40 +111,32 @@ static char *immutable_uri(const char *path)
     return sqlite3_str_finish(uri);
 }
 
-static int check_file(const char *path)
+static int check_part(const struct backup *b)
 {
+    char *uri = immutable_uri(b->part), why[512];
     sqlite3 *db = NULL;
-    sqlite3_stmt *s = NULL;
-    char *uri = immutable_uri(path);
-    int failed = 1;
+    int failed = 0;
 
     if (sqlite3_open_v2(uri, &db, SQLITE_OPEN_READONLY | SQLITE_OPEN_URI,
-                        NULL) != SQLITE_OK ||
-        sqlite3_prepare_v2(db, "PRAGMA integrity_check(1)", -1, &s, NULL) !=
-            SQLITE_OK ||
-        sqlite3_step(s) != SQLITE_ROW) {
-        cli_fail("%s: %s", path, sqlite3_errmsg(db));
-    } else if (strcmp((const char *)sqlite3_column_text(s, 0), "ok") != 0) {
-        cli_fail("%s is damaged: %s", path, sqlite3_column_text(s, 0));
-    } else {
-        failed = 0;
+                        NULL) != SQLITE_OK) {
+        failed = cli_fail("%s: %s", b->part, sqlite3_errmsg(db));
+    } else if (check_file(db, why, sizeof why) != 0) {
+        failed = cli_fail("the backup of %s is corrupt: %s", b->name, why);
     }
-    sqlite3_finalize(s);
     sqlite3_close(db);
     sqlite3_free(uri);
     return failed;
 }
 
-static int verify(const struct backup *b)
+static int check_checksum(const struct backup *b)
 {
     if (b->held != 0 || b->done != b->size || b->found != b->checksum) {
         return cli_fail(
-            "%s: what arrived is not what the node keeps: checksum "
-            "%016" PRIx64 ", not %016" PRIx64
-            "; nothing was written to the file that you named",
+            "the backup of %s is incomplete or corrupt: its checksum is "
+            "%016" PRIx64 ", not %016" PRIx64 ". Repeat the command",
             b->name, b->found, b->checksum);
     }
-    return check_file(b->part);
+    return 0;
 }
 
 /* ---- the command --------------------------------------------------------- */
@@ -156,15 +150,13 @@ static int take(const struct call *c, struct backup *b)
     snprintf(path, sizeof path, "/backup/%s", b->name);
     rv = http_stream(c, path, &sink);
     progress_end(&b->progress);
-    if (rv == 0 && fsync(b->fd) != 0) {
-        rv = cli_fail("%s: %s", b->part, strerror(errno));
-    }
-    return rv == 0 ? verify(b) : rv;
+    return rv == 0 ? check_checksum(b) : rv;
 }
 
 static int print_done(const struct call *c, const struct backup *b,
                       const char *file)
 {
+    FILE *out = b->fd == STDOUT_FILENO ? stderr : stdout;
     char room[32];
     json_t *said;
 
@@ -176,62 +168,115 @@ static int print_done(const struct call *c, const struct backup *b,
                 b->name);
     }
     if (!c->json) {
-        printf("%s: %s at position %s, verified, in %s%s\n", b->name,
-               progress_bytes(b->size, room), b->position, file,
-               b->freshness_unknown ? " (freshness unknown)" : "");
+        fprintf(out, "%s: %s at position %s, verified, in %s%s\n", b->name,
+                progress_bytes(b->size, room), b->position, file,
+                b->freshness_unknown ? " (freshness unknown)" : "");
         return 0;
     }
     said = json_pack("{s:s, s:s, s:I, s:s?, s:b}", "database", b->name,
                      "position", b->position, "bytes", (json_int_t)b->size,
                      "file", file, "freshness_unknown", b->freshness_unknown);
-    show_json(said);
+    json_dumpf(said, out, c->all ? 0 : JSON_INDENT(2));
+    fputc('\n', out);
     json_decref(said);
     return 0;
 }
 
-static bool name_is_good(const char *name)
+static int to_standard_output(const struct call *c, struct backup *b)
 {
-    static const char allowed[] =
-        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-";
-
-    return name[0] != '\0' && strlen(name) <= DB_NAME_MAX &&
-           strspn(name, allowed) == strlen(name);
+    if (isatty(STDOUT_FILENO)) {
+        return cli_fail(
+            "the standard output is a terminal: redirect it, or name a file");
+    }
+    b->fd = STDOUT_FILENO;
+    snprintf(b->part, sizeof b->part, "the standard output");
+    return take(c, b) != 0 ? 1 : print_done(c, b, b->part);
 }
 
-int backup_command(const struct call *c)
+static int to_file(const struct call *c, struct backup *b, const char *file)
 {
-    struct backup *b;
-    const char *file;
     int rv;
 
-    if (c->argc != 2 || !name_is_good(c->argv[0])) {
-        cli_fail("usage: marmot backup DB FILE (marmot list shows the names)");
-        return 2;
-    }
-    file = c->argv[1];
     if (access(file, F_OK) == 0) {
         return cli_fail("%s exists: name another file, or remove it", file);
     }
-    b = calloc(1, sizeof *b);
-    if (b == NULL) {
-        return cli_fail("out of memory");
-    }
-    b->name = c->argv[0];
-    b->progress = (struct progress){.what = "backup", .name = b->name};
     snprintf(b->part, sizeof b->part, "%s.part", file);
     b->fd = open(b->part, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (b->fd < 0) {
-        rv = cli_fail("%s: %s", b->part, strerror(errno));
-        free(b);
-        return rv;
+        return cli_fail("%s: %s", b->part, strerror(errno));
     }
     rv = take(c, b);
+    if (rv == 0 && fsync(b->fd) != 0) {
+        rv = cli_fail("%s: %s", b->part, strerror(errno));
+    }
     close(b->fd);
+    rv = rv == 0 ? check_part(b) : rv;
     if (rv == 0 && link(b->part, file) != 0) {
         rv = cli_fail("%s: %s", file, strerror(errno));
     }
     unlink(b->part);
-    rv = rv == 0 ? print_done(c, b, file) : rv;
+    return rv == 0 ? print_done(c, b, file) : rv;
+}
+
+static int back_up(const struct call *c, const char *name, const char *file)
+{
+    struct backup *b = calloc(1, sizeof *b);
+    int rv;
+
+    if (b == NULL) {
+        return cli_fail("out of memory");
+    }
+    b->name = name;
+    b->progress = (struct progress){.what = "backup", .name = name};
+    rv =
+        strcmp(file, "-") == 0 ? to_standard_output(c, b) : to_file(c, b, file);
     free(b);
     return rv;
+}
+
+/* One failure does not keep the other databases from being backed up. */
+static int back_up_all(const struct call *c, const char *directory)
+{
+    json_t *status = http_get(c, "/status", false), *d;
+    char file[PATH_MAX], room[32];
+    unsigned failed = 0;
+    size_t i;
+
+    if (status == NULL) {
+        return 1;
+    }
+    if (mkdir(directory, 0700) != 0 && errno != EEXIST) {
+        json_decref(status);
+        return cli_fail("cannot create %s: %s", directory, strerror(errno));
+    }
+    json_array_foreach(json_object_get(status, "databases"), i, d)
+    {
+        const char *name = show_text(d, "name", room);
+        const json_t *copy = json_object_get(d, "copy");
+        if (strcmp(show_text(copy, "state", room), "empty") == 0) {
+            fprintf(stderr, "%s: empty, so there is nothing to back up\n",
+                    name);
+            continue;
+        }
+        snprintf(file, sizeof file, "%s/%s", directory, name);
+        failed += !database_name_valid(name) || back_up(c, name, file) != 0;
+    }
+    json_decref(status);
+    return failed == 0
+               ? 0
+               : cli_fail("%u of %zu databases were not backed up", failed, i);
+}
+
+int backup_command(const struct call *c)
+{
+    if (c->all && c->argc == 1 && strcmp(c->argv[0], "-") != 0) {
+        return back_up_all(c, c->argv[0]);
+    }
+    if (c->all || c->argc != 2 || !database_name_valid(c->argv[0])) {
+        cli_fail(
+            "usage: marmot backup DB FILE, or marmot backup -all DIR (marmot "
+            "list shows the names)");
+        return 2;
+    }
+    return back_up(c, c->argv[0], c->argv[1]);
 }

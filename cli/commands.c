@@ -6,7 +6,9 @@
 
 const struct command commands[] = {
     {"status", "[TEXT]", "show the state of the cluster and its databases",
-     "The first line is the verdict: healthy, degraded or unhealthy. The tables list up to 20 databases, those with a problem first, or all of them with -all. TEXT selects the databases whose names contain it.",
+     "The first line is the verdict: healthy, degraded or unhealthy. The "
+     "tables list up to 20 databases, those with a problem first, or all of "
+     "them with -all. TEXT selects the databases whose names contain it.",
      show_status, -1},
     {"info", "", "show this node's id, role and addresses", "", show_info, 0},
     {"list", "[TEXT]", "list the databases on this node",
@@ -40,12 +42,21 @@ const struct command commands[] = {
      "At most 1024. Databases are moved one by one while programs use them. "
      "Waits for the end; when it is interrupted the cluster goes on by itself.",
      shards_command, -1},
-    {"backup", "DB FILE", "a consistent copy of a live database",
-     "The copy is verified. FILE must not exist.", backup_command, -1},
+    {"import", "FILE [NAME]", "copy an existing database into the cluster",
+     "Run it on the host of any node. NAME defaults to the name of FILE. With "
+     "-db-dir the command creates the database, with the node's owner and the "
+     "directory's group. It refuses to replace a database that has tables. "
+     "FILE is not changed.",
+     import_command, -1},
+    {"backup", "DB FILE | -all DIR",
+     "write a consistent copy of a live database",
+     "The copy is verified. FILE must not exist; - is the standard output. "
+     "With -all, every database of the node is written to DIR/NAME.",
+     backup_command, -1},
     {"restore", "DB FILE", "replace a database's content, on all nodes",
-     "FILE takes its place, as one ordinary transaction. To be run on the host "
-     "of the node. The old content is saved as PATH.before-marmot-TIME. On a "
-     "terminal, asks first unless -yes is given.",
+     "Run it on the host of any node. Readers see the old content or the new, "
+     "and writers wait. The old content is saved as PATH.before-marmot-TIME. "
+     "On a terminal, the command asks first unless you pass -yes.",
      restore_command, -1},
     {"changes", "DB", "the rows that change, a line each",
      "Of a node that runs with -changes. Prints what there is after -after, "

@@ -136,12 +136,15 @@ const struct flag node_flags[] = {
                      "It serves loopback only unless AUTH_KEY is set."},
     [F_PANE_COMPAT] = {"pane-compat", "", "",
                        "the pane takes changes by GET as well", ""},
-    [F_BIND_MONITOR] = {"bind-monitor", "HOST:PORT", "none",
-        "serve only /health and /metrics here, without a key",
-        "Use it for load balancers and Prometheus on other hosts. It speaks plain HTTP, and shows the names and paths of databases."},
-    [F_DATABASE_METRICS] = {"database-metrics", "all|none|N", "4096",
-        "how many databases get their own series in /metrics",
-        "Databases with a problem come first. The totals are always there."},
+    [F_BIND_MONITOR] =
+        {"bind-monitor", "HOST:PORT", "none",
+         "serve only /health and /metrics here, without a key",
+         "Use it for load balancers and Prometheus on other hosts. It speaks "
+         "plain HTTP, and shows the names and paths of databases."},
+    [F_DATABASE_METRICS] =
+        {"database-metrics", "all|none|N", "4096",
+         "how many databases get their own series in /metrics",
+         "Databases with a problem come first. The totals are always there."},
     [F_REPLICATE] = {"replicate", "TABLES", "",
                      "accepted with a warning: all tables are replicated", ""},
     [F_CONFIG] = {"config", "FILE", "", "more flags, one a line",
@@ -174,7 +177,8 @@ const struct flag command_flags[] = {
     [C_FOLLOW] = {"follow", "", "", "marmot changes: wait for more", ""},
     [C_TABLES] = {"tables", "NAME,...", "all", "marmot changes: of these alone",
                   "* stands for any text."},
-    [C_ALL] = {"all", "", "", "marmot status, marmot backup: include every database", ""},
+    [C_ALL] = {"all", "", "",
+               "marmot status, marmot backup: include every database", ""},
     [C_HELP] = {"help", "", "", "what the command does", ""},
     [COMMAND_FLAGS] = {NULL, NULL, NULL, NULL, NULL},
 };

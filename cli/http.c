@@ -326,3 +326,14 @@ json_t *http_status_of(const struct call *c, const char *name)
              database_name_valid(name) ? name : "");
     return http_get(c, path, false);
 }
+
+void http_path_query(char *out, size_t size, const char *route,
+                     const char *name, const char *path)
+{
+    size_t used = (size_t)snprintf(out, size, "/%s/%s?path=", route, name);
+
+    for (; *path != '\0' && used + 4 <= size; path++) {
+        used += (size_t)snprintf(out + used, size - used, "%%%02x",
+                                 (unsigned char)*path);
+    }
+}

@@ -96,6 +96,10 @@ struct http_sink {
 /* Returns 0, or 1 after a line on stderr. */
 int http_stream(const struct call *c, const char *path, struct http_sink *sink);
 
+/* Writes "/ROUTE/NAME?path=PATH", which takes 3 bytes for each of `path`. */
+void http_path_query(char *out, size_t size, const char *route,
+                     const char *name, const char *path);
+
 /* Returns the status document, which lists at least the database `name` if
  * the node has it. Otherwise as http_get. */
 json_t *http_status_of(const struct call *c, const char *name);
@@ -144,6 +148,12 @@ int shards_command(const struct call *c);
 
 int backup_command(const struct call *c);
 int restore_command(const struct call *c);
+/* Replaces the content of database `name` with `file`, which messages call
+ * `label`. The keys of `more`, if any, are added to a JSON answer. Returns the
+ * exit status. */
+int restore_file(const struct call *c, const char *name, const char *file,
+                 const char *label, const json_t *more);
+int import_command(const struct call *c);
 int verify_command(const struct call *c);
 int follow_command(const struct call *c);
 int post_command(const struct call *c);
@@ -173,6 +183,8 @@ void progress_show(struct progress *p, uint64_t done, uint64_t all);
 /* The same in pages. */
 void progress_pages(struct progress *p, uint64_t done, uint64_t all,
                     uint64_t page_size);
+/* Announces a step whose progress is not known. */
+void progress_note(const char *what, const char *name);
 /* Clear the line. */
 void progress_end(struct progress *p);
 

@@ -24,8 +24,7 @@ static void print_safety(const json_t *overview, const json_t *peers)
     }
     printf("nodes: %zu of %zu connected; ", here, json_array_size(peers));
     if (!json_is_true(json_object_get(overview, "majority"))) {
-        printf(
-            "no majority: writes fail, and reads may be out of date\n");
+        printf("no majority: writes fail, and reads may be out of date\n");
     } else if (n == 0) {
         printf("none may be lost\n");
     } else {

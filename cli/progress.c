@@ -82,3 +82,10 @@ void progress_end(struct progress *p)
         fputs("\r\033[K", stderr);
     }
 }
+
+void progress_note(const char *what, const char *name)
+{
+    if (progress_wanted()) {
+        fprintf(stderr, "%s %s\n", what, name);
+    }
+}

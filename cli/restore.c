@@ -1,6 +1,8 @@
-/* marmot restore DB FILE: an ordinary transaction, which any application could
- * have made. SQLite's backup writes the pages of FILE over the database through
- * the library that applications use, so the node sees one large commit. */
+/* marmot restore DB FILE. A small file is restored as an ordinary transaction:
+ * SQLite's backup writes its pages over the database through the library that
+ * applications use, so the node sees one commit. */
+#include "cli/restore.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -13,43 +15,27 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/limits.h"
-#include "cli/internal.h"
+#include "cli/check_file.h"
 
 #define STEP_PAGES 256
 #define BUSY_MS 30000
-
-struct restore {
-    const char *name, *file;
-    char path[PATH_MAX];
-    char saved[PATH_MAX + 64]; /* This has the old content; "" if none. */
-    uint64_t node;
-    sqlite3 *door, *from, *to;
-    struct progress progress;
-};
+/* Larger files are staged, which sends only the pages that differ. */
+#define ONE_TRANSACTION_BYTES_MAX (32u << 20)
 
 /* ---- where the database is ----------------------------------------------- */
 
-static const json_t *find(const json_t *databases, const char *name)
+void restore_note_node(const json_t *status, struct restore *r)
 {
-    json_t *d;
-    size_t i;
+    const json_t *node = json_object_get(status, "node");
 
-    json_array_foreach(databases, i, d)
-    {
-        const char *is = json_string_value(json_object_get(d, "name"));
-        if (is != NULL && strcmp(is, name) == 0) {
-            return d;
-        }
-    }
-    return NULL;
+    r->node = show_number(node, "id");
+    r->node_stages = json_is_true(json_object_get(node, "staged_restore"));
 }
 
-/* The path on this host, which must be that of the node. */
-static int locate(const struct call *c, struct restore *r)
+int restore_locate(const struct call *c, struct restore *r)
 {
-    json_t *document = http_get(c, "/status", false);
-    const json_t *d = find(json_object_get(document, "databases"), r->name);
+    json_t *document = http_status_of(c, r->name);
+    const json_t *d = status_database(document, r->name);
     const char *path = json_string_value(json_object_get(d, "path"));
     char marker[PATH_MAX + 16];
     int rv = 0;
@@ -60,13 +46,12 @@ static int locate(const struct call *c, struct restore *r)
     if (path == NULL || strlen(path) >= sizeof r->path) {
         rv = cli_fail("the node at %s has no database %s", c->pane, r->name);
     } else {
-        r->node = show_number(json_object_get(document, "node"), "id");
+        restore_note_node(document, r);
         snprintf(r->path, sizeof r->path, "%s", path);
         snprintf(marker, sizeof marker, "%s-marmot", path);
         if (access(marker, F_OK) != 0) {
             rv = cli_fail(
-                "%s: %s; restore runs on the host of the node whose "
-                "pane is asked",
+                "%s: %s. Run the command on the host of the node that it asks",
                 marker, strerror(errno));
         }
     }
@@ -91,7 +76,7 @@ static int find_library(char *out, size_t size)
                      "MARMOT_LIBRARY");
 }
 
-static int open_door(struct restore *r)
+static int load_library(struct restore *r)
 {
     char library[PATH_MAX + 64];
     char *why = NULL;
@@ -99,12 +84,12 @@ static int open_door(struct restore *r)
     if (find_library(library, sizeof library) != 0) {
         return 1;
     }
-    if (sqlite3_open(":memory:", &r->door) != SQLITE_OK ||
-        sqlite3_db_config(r->door, SQLITE_DBCONFIG_ENABLE_LOAD_EXTENSION, 1,
+    if (sqlite3_open(":memory:", &r->loader) != SQLITE_OK ||
+        sqlite3_db_config(r->loader, SQLITE_DBCONFIG_ENABLE_LOAD_EXTENSION, 1,
                           NULL) != SQLITE_OK ||
-        sqlite3_load_extension(r->door, library, NULL, &why) != SQLITE_OK) {
+        sqlite3_load_extension(r->loader, library, NULL, &why) != SQLITE_OK) {
         cli_fail("%s: %s", library,
-                 why != NULL ? why : sqlite3_errmsg(r->door));
+                 why != NULL ? why : sqlite3_errmsg(r->loader));
         sqlite3_free(why);
         return 1;
     }
@@ -113,35 +98,22 @@ static int open_door(struct restore *r)
 
 /* ---- copying ------------------------------------------------------------- */
 
-static int64_t pragma(sqlite3 *db, const char *sql)
+static int open_target(struct restore *r)
 {
-    sqlite3_stmt *s = NULL;
-    int64_t v = 0;
+    struct stat from, to;
 
-    if (sqlite3_prepare_v2(db, sql, -1, &s, NULL) == SQLITE_OK &&
-        sqlite3_step(s) == SQLITE_ROW) {
-        v = sqlite3_column_int64(s, 0);
+    if (stat(r->file, &from) == 0 && stat(r->path, &to) == 0 &&
+        from.st_dev == to.st_dev && from.st_ino == to.st_ino) {
+        return cli_fail("%s is the replicated file itself; nothing was changed",
+                        r->file);
     }
-    sqlite3_finalize(s);
-    return v;
-}
-
-static int open_both(struct restore *r)
-{
-    int rv = 0;
-
-    if (sqlite3_open_v2(r->file, &r->from, SQLITE_OPEN_READONLY, NULL) !=
-        SQLITE_OK) {
-        rv = cli_fail("%s: %s", r->file, sqlite3_errmsg(r->from));
-    } else if (sqlite3_open_v2(r->path, &r->to,
-                               SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE,
-                               "marmot") != SQLITE_OK) {
-        rv = cli_fail("%s: %s", r->path, sqlite3_errmsg(r->to));
-    } else {
-        sqlite3_busy_timeout(r->from, BUSY_MS);
-        sqlite3_busy_timeout(r->to, BUSY_MS);
+    if (sqlite3_open_v2(r->path, &r->to,
+                        SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE,
+                        "marmot") != SQLITE_OK) {
+        return cli_fail("%s: %s", r->path, sqlite3_errmsg(r->to));
     }
-    return rv;
+    sqlite3_busy_timeout(r->to, BUSY_MS);
+    return 0;
 }
 
 /* The path may mean another node's database here than where the pane is. */
@@ -153,12 +125,17 @@ static int check_node(struct restore *r)
     int rv = 0;
 
     snprintf(start, sizeof start, "node=%" PRIu64 " ", r->node);
-    snprintf(name, sizeof name, " db=%s ", r->name);
     if (sqlite3_prepare_v2(r->to, "PRAGMA marmot_status", -1, &s, NULL) ==
             SQLITE_OK &&
         sqlite3_step(s) == SQLITE_ROW) {
         said = (const char *)sqlite3_column_text(s, 0);
     }
+    if (said != NULL && r->name[0] == '\0' && strstr(said, " db=") != NULL) {
+        const char *given = strstr(said, " db=") + 4;
+        snprintf(r->name, sizeof r->name, "%.*s", (int)strcspn(given, " "),
+                 given);
+    }
+    snprintf(name, sizeof name, " db=%s ", r->name);
     if (said == NULL || strncmp(said, start, strlen(start)) != 0 ||
         strstr(said, name) == NULL) {
         rv = cli_fail(
@@ -172,8 +149,8 @@ static int check_node(struct restore *r)
 
 static int failed(struct restore *r, int rv)
 {
-    int64_t here = pragma(r->to, "PRAGMA page_size");
-    int64_t there = pragma(r->from, "PRAGMA page_size");
+    int64_t here = query_number(r->to, "PRAGMA page_size");
+    int64_t there = query_number(r->from, "PRAGMA page_size");
 
     if (rv == SQLITE_READONLY && here != there) {
         return cli_fail("%s has pages of %" PRId64
@@ -182,7 +159,7 @@ static int failed(struct restore *r, int rv)
                         ": rewrite it first, by `PRAGMA "
                         "journal_mode=DELETE; PRAGMA page_size=%" PRId64
                         "; VACUUM` in a copy; nothing was changed",
-                        r->file, there, here, here);
+                        r->label, there, here, here);
     }
     return cli_fail("%s: %s; nothing was changed", r->name, sqlite3_errstr(rv));
 }
@@ -191,9 +168,11 @@ static int failed(struct restore *r, int rv)
  * lock it is not behind any more. */
 static int check_name(const struct call *c, const struct restore *r)
 {
-    struct restore now = {.name = r->name};
-    int rv = locate(c, &now);
+    struct restore now = {.node = 0};
+    int rv;
 
+    memcpy(now.name, r->name, sizeof now.name);
+    rv = restore_locate(c, &now);
     if (rv == 0 && strcmp(now.path, r->path) != 0) {
         rv = cli_fail(
             "%s has just become the name of %s; nothing was changed, "
@@ -232,25 +211,24 @@ static int create_saved(struct restore *r, const struct stat *like)
  */
 static int write_saved(const struct restore *r, sqlite3 *old)
 {
+    struct progress progress = {.what = "save", .name = r->name};
+    uint64_t page_size = (uint64_t)query_number(old, "PRAGMA page_size");
     sqlite3 *out = NULL;
     sqlite3_backup *b;
     int rv = sqlite3_open_v2(r->saved, &out, SQLITE_OPEN_READWRITE, "unix");
 
     if (rv == SQLITE_OK) {
         b = sqlite3_backup_init(out, "main", old, "main");
-        rv = b == NULL ? sqlite3_errcode(out) : sqlite3_backup_step(b, -1);
-        (void)sqlite3_backup_finish(b);
+        rv = b == NULL ? sqlite3_errcode(out)
+                       : restore_copy_pages(b, page_size, &progress);
     }
     sqlite3_close(out);
     return rv == SQLITE_DONE ? SQLITE_OK : rv;
 }
 
-/* The caller holds the write lock, so no commit can fall between this copy and
- * the restore. */
-static int save_old(struct restore *r)
+static int save_old(struct restore *r, sqlite3 *old)
 {
     const char *why = NULL;
-    sqlite3 *old = NULL;
     struct stat st;
     int fd, rv;
 
@@ -258,12 +236,7 @@ static int save_old(struct restore *r)
         why = strerror(errno);
     } else {
         close(fd);
-        rv = sqlite3_open_v2(r->path, &old, SQLITE_OPEN_READWRITE, "marmot");
-        if (rv == SQLITE_OK) {
-            sqlite3_busy_timeout(old, BUSY_MS);
-            rv = write_saved(r, old);
-        }
-        sqlite3_close(old);
+        rv = write_saved(r, old);
         if (rv != SQLITE_OK) {
             why = sqlite3_errstr(rv);
             unlink(r->saved);
@@ -287,18 +260,49 @@ static bool is_empty(const struct restore *r)
            (stat(wal, &st) != 0 || st.st_size == 0);
 }
 
+static int refuse_import(const struct restore *r)
+{
+    return cli_fail(
+        "database %s already has tables; nothing was changed. To replace it "
+        "on all nodes, run `marmot restore %s %s`. To keep both, run `marmot "
+        "import %s OTHER-NAME`",
+        r->name, r->name, r->file, r->file);
+}
+
+/* The caller holds the write lock, so no commit can fall between this copy and
+ * the restore. */
+static int protect_old(struct restore *r)
+{
+    sqlite3 *old = NULL;
+    int rv;
+
+    if (is_empty(r)) {
+        return 0;
+    }
+    (void)sqlite3_open_v2(r->path, &old, SQLITE_OPEN_READWRITE, "marmot");
+    sqlite3_busy_timeout(old, BUSY_MS);
+    if (query_number(old, "SELECT count(*) = 0 FROM sqlite_master") == 1) {
+        rv = 0;
+    } else {
+        rv = r->importing ? refuse_import(r) : save_old(r, old);
+    }
+    sqlite3_close(old);
+    return rv;
+}
+
 static int confirm(const struct call *c, const struct restore *r)
 {
     char line[DB_NAME_MAX + 8] = "";
 
-    if (c->yes || !isatty(STDIN_FILENO) || !isatty(STDERR_FILENO)) {
+    if (c->yes || r->importing || !isatty(STDIN_FILENO) ||
+        !isatty(STDERR_FILENO)) {
         return 0;
     }
     fprintf(stderr,
             "This replaces database %s on all nodes with %s.\nThe current "
             "content is saved as %s.before-marmot-TIME.\nType the name of the "
             "database to continue: ",
-            r->name, r->file, r->path);
+            r->name, r->label, r->path);
     if (fgets(line, sizeof line, stdin) != NULL) {
         line[strcspn(line, "\n")] = '\0';
     }
@@ -311,42 +315,59 @@ static int confirm(const struct call *c, const struct restore *r)
 static void log_on_node(const struct call *c, const struct restore *r)
 {
     char path[3 * sizeof r->saved + DB_NAME_MAX + 32];
-    int used = snprintf(path, sizeof path, "/restored/%s?path=", r->name);
     struct call quiet = *c;
 
-    for (const char *p = r->saved; *p != '\0'; p++) {
-        used += snprintf(path + used, sizeof path - (size_t)used, "%%%02x",
-                         (unsigned char)*p);
-    }
+    http_path_query(path, sizeof path, "restored", r->name, r->saved);
     quiet.quiet = true;
     json_decref(http_post(&quiet, path));
 }
 
 /* ---- replacing ----------------------------------------------------------- */
 
-static int copy(const struct call *c, struct restore *r)
+int restore_copy_pages(sqlite3_backup *b, uint64_t page_size,
+                       struct progress *progress)
 {
-    sqlite3_backup *b = sqlite3_backup_init(r->to, "main", r->from, "main");
-    uint64_t page = (uint64_t)pragma(r->from, "PRAGMA page_size");
+    int rv;
+
+    while ((rv = sqlite3_backup_step(b, STEP_PAGES)) == SQLITE_OK) {
+        uint64_t all = (uint64_t)sqlite3_backup_pagecount(b);
+        uint64_t left = (uint64_t)sqlite3_backup_remaining(b);
+        progress_show(progress, (all - left) * page_size, all * page_size);
+    }
+    progress_end(progress);
+    (void)sqlite3_backup_finish(b);
+    return rv;
+}
+
+int restore_lock(const struct call *c, struct restore *r, sqlite3 *from,
+                 sqlite3_backup **out)
+{
+    sqlite3_backup *b = sqlite3_backup_init(r->to, "main", from, "main");
     int rv;
 
     if (b == NULL) {
         return failed(r, sqlite3_errcode(r->to));
     }
-    rv = sqlite3_backup_step(b, 0); /* takes the lock */
-    if (rv == SQLITE_OK &&
-        (check_name(c, r) != 0 || (!is_empty(r) && save_old(r) != 0))) {
-        (void)sqlite3_backup_finish(b);
+    rv = sqlite3_backup_step(b, 0);
+    if (rv == SQLITE_OK && check_name(c, r) == 0 && protect_old(r) == 0) {
+        *out = b;
+        return 0;
+    }
+    (void)sqlite3_backup_finish(b);
+    return rv == SQLITE_OK ? 1 : failed(r, rv);
+}
+
+int restore_in_one_transaction(const struct call *c, struct restore *r,
+                               sqlite3 *from)
+{
+    uint64_t page_size = (uint64_t)query_number(from, "PRAGMA page_size");
+    sqlite3_backup *b = NULL;
+    int rv;
+
+    if (restore_lock(c, r, from, &b) != 0) {
         return 1;
     }
-    while (rv == SQLITE_OK) {
-        uint64_t all = (uint64_t)sqlite3_backup_pagecount(b);
-        uint64_t left = (uint64_t)sqlite3_backup_remaining(b);
-        progress_show(&r->progress, (all - left) * page, all * page);
-        rv = sqlite3_backup_step(b, STEP_PAGES);
-    }
-    progress_end(&r->progress);
-    (void)sqlite3_backup_finish(b);
+    rv = restore_copy_pages(b, page_size, &r->progress);
     if (rv == SQLITE_READONLY && r->saved[0] != '\0') {
         unlink(r->saved); /* The restore has certainly not happened. */
     }
@@ -366,13 +387,17 @@ static void print_done(const struct call *c, struct restore *r)
     }
     if (c->json) {
         said = json_pack("{s:s, s:s, s:s, s:s?}", "database", r->name,
-                         "position", position, "file", r->file, "saved",
+                         "position", position, "file", r->label, "saved",
                          r->saved[0] != '\0' ? r->saved : NULL);
+        json_object_update(said, (json_t *)r->more);
         show_json(said);
         json_decref(said);
     } else {
-        printf("%s: has the content of %s, at position %s\n", r->name, r->file,
+        printf("%s: has the content of %s, at position %s\n", r->name, r->label,
                position);
+        if (r->importing) {
+            printf("%s: programs open it as %s\n", r->name, r->path);
+        }
         if (r->saved[0] != '\0') {
             printf("%s: the previous content is saved as %s\n", r->name,
                    r->saved);
@@ -381,53 +406,92 @@ static void print_done(const struct call *c, struct restore *r)
     sqlite3_finalize(s);
 }
 
-/* The file may be in use, with a WAL: SQLite looks at it, not only we. */
-static int check_source(struct restore *r)
+/* Opens a read transaction, so that a file in use is restored as it is now. */
+int restore_open_source(struct restore *r)
 {
-    sqlite3_stmt *s = NULL;
-    int rv = 1;
+    char why[512];
 
-    if (sqlite3_prepare_v2(r->from, "PRAGMA integrity_check(1)", -1, &s,
-                           NULL) != SQLITE_OK ||
-        sqlite3_step(s) != SQLITE_ROW) {
-        cli_fail("%s: %s", r->file, sqlite3_errmsg(r->from));
-    } else if (strcmp((const char *)sqlite3_column_text(s, 0), "ok") != 0) {
-        cli_fail("%s is damaged: %s; nothing was changed", r->file,
-                 sqlite3_column_text(s, 0));
-    } else if (pragma(r->from, "PRAGMA page_count") == 0) {
-        cli_fail("%s is empty; nothing was changed", r->file);
-    } else {
-        rv = 0;
+    if (sqlite3_open_v2(r->file, &r->from, SQLITE_OPEN_READONLY, NULL) !=
+        SQLITE_OK) {
+        return cli_fail("%s: %s", r->file, sqlite3_errmsg(r->from));
     }
-    sqlite3_finalize(s);
+    sqlite3_busy_timeout(r->from, BUSY_MS);
+    (void)sqlite3_exec(r->from, "BEGIN", NULL, NULL, NULL);
+    progress_note("checking", r->label);
+    if (check_file(r->from, why, sizeof why) != 0) {
+        return cli_fail("%s is corrupt: %s; nothing was changed", r->label,
+                        why);
+    }
+    return query_number(r->from, "PRAGMA page_count") > 0
+               ? 0
+               : cli_fail("%s is empty; nothing was changed", r->label);
+}
+
+static int replace(const struct call *c, struct restore *r)
+{
+    uint64_t bytes = (uint64_t)query_number(r->from, "PRAGMA page_count") *
+                     (uint64_t)query_number(r->from, "PRAGMA page_size");
+
+    if (bytes > ONE_TRANSACTION_BYTES_MAX && r->node_stages) {
+        return restore_staged(c, r);
+    }
+    if (bytes > TXN_BYTES_MAX) {
+        return cli_fail(
+            "%s is larger than 1 GiB, which earlier releases cannot restore; "
+            "nothing was changed. Upgrade all nodes first",
+            r->label);
+    }
+    return restore_in_one_transaction(c, r, r->from);
+}
+
+int restore_run(const struct call *c, struct restore *r)
+{
+    int rv = load_library(r);
+
+    r->progress = (struct progress){.what = r->importing ? "import" : "restore",
+                                    .name = r->name};
+    rv = rv == 0 ? open_target(r) : rv;
+    rv = rv == 0 ? check_node(r) : rv;
+    rv = rv == 0 ? confirm(c, r) : rv;
+    rv = rv == 0 ? replace(c, r) : rv;
+    if (rv == 0 && !r->importing) {
+        log_on_node(c, r);
+    }
+    if (rv == 0) {
+        print_done(c, r);
+    }
+    return rv;
+}
+
+void restore_close(struct restore *r)
+{
+    sqlite3_close(r->to);
+    sqlite3_close(r->from);
+    sqlite3_close(r->loader);
+}
+
+int restore_file(const struct call *c, const char *name, const char *file,
+                 const char *label, const json_t *more)
+{
+    struct restore r = {.file = file, .label = label, .more = more};
+    int rv;
+
+    if (!database_name_valid(name)) {
+        return cli_fail("the node at %s has no database %s", c->pane, name);
+    }
+    snprintf(r.name, sizeof r.name, "%s", name);
+    rv = restore_locate(c, &r);
+    rv = rv == 0 ? restore_open_source(&r) : rv;
+    rv = rv == 0 ? restore_run(c, &r) : rv;
+    restore_close(&r);
     return rv;
 }
 
 int restore_command(const struct call *c)
 {
-    struct restore r = {.name = NULL};
-    int rv;
-
     if (c->argc != 2) {
         cli_fail("usage: marmot restore DB FILE (marmot list shows the names)");
         return 2;
     }
-    r.name = c->argv[0];
-    r.file = c->argv[1];
-    r.progress = (struct progress){.what = "restore", .name = r.name};
-    rv = locate(c, &r);
-    rv = rv == 0 ? open_door(&r) : rv;
-    rv = rv == 0 ? open_both(&r) : rv;
-    rv = rv == 0 ? check_node(&r) : rv;
-    rv = rv == 0 ? check_source(&r) : rv;
-    rv = rv == 0 ? confirm(c, &r) : rv;
-    rv = rv == 0 ? copy(c, &r) : rv;
-    if (rv == 0) {
-        log_on_node(c, &r);
-        print_done(c, &r);
-    }
-    sqlite3_close(r.to);
-    sqlite3_close(r.from);
-    sqlite3_close(r.door);
-    return rv;
+    return restore_file(c, c->argv[0], c->argv[1], c->argv[1], NULL);
 }

@@ -173,8 +173,8 @@ static void print_groups(const json_t *groups, const json_t *databases)
         add(&t, g, "applied");
         add(&t, g, "log_entries");
         add_bytes(&t, show_number(g, "log_bytes"));
-        table_add(&t,
-                  json_is_true(json_object_get(g, "by_hand")) ? "manually" : "");
+        table_add(
+            &t, json_is_true(json_object_get(g, "by_hand")) ? "manually" : "");
     }
     table_print(&t, stdout);
     if (idle > 0) {
@@ -281,8 +281,9 @@ static void print_omitted(const json_t *document)
 static bool has_usage_error(const struct call *c, const char *command)
 {
     if (c->argc > 1 || (c->argc == 1 && !database_name_valid(c->argv[0]))) {
-        cli_fail("usage: marmot %s [TEXT], where TEXT is part of a database name",
-                 command);
+        cli_fail(
+            "usage: marmot %s [TEXT], where TEXT is part of a database name",
+            command);
         return true;
     }
     return false;
@@ -305,7 +306,8 @@ int show_status(const struct call *c)
     if (has_usage_error(c, "status")) {
         return 2;
     }
-    document = get_selected(c, c->all || c->json ? UINT32_MAX : DATABASES_SHOWN);
+    document =
+        get_selected(c, c->all || c->json ? UINT32_MAX : DATABASES_SHOWN);
     if (document == NULL) {
         return 1;
     }

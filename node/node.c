@@ -23,6 +23,7 @@
 #include "node/cluster/move.h"
 #include "node/copy/control/file_watch.h"
 #include "node/copy/known_positions.h"
+#include "node/copy/staging.h"
 #include "node/core/catalog.h"
 #include "node/events.h"
 #include "node/notify.h"
@@ -145,6 +146,7 @@ static void free_all(struct node *n)
         catalog_remove(n, db);
         image_fetch_cancel(db);
         changes_close(db);
+        staging_close(db);
         database_close(db);
         free(db);
     }

@@ -89,7 +89,7 @@ struct node {
     int exit_status;
     unsigned n_sessions; /* open connections of applications */
     uint64_t started_us;
-    struct pane *pane; /* NULL: it has none */
+    struct pane *pane;    /* NULL: it has none */
     struct pane *monitor; /* This serves -bind-monitor, or is NULL. */
     struct list backups, consistent_reads, scans, verifies;
     struct list listeners; /* to rows that change */

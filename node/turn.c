@@ -16,6 +16,7 @@
 #include "node/copy/control/catch_up.h"
 #include "node/copy/control/restore.h"
 #include "node/copy/scrub.h"
+#include "node/copy/staging.h"
 #include "node/core/activity.h"
 #include "node/core/catalog.h"
 #include "node/core/catalog_change.h"
@@ -55,6 +56,7 @@ static void database_step(struct node *n, struct database *db)
         applier_step(n, db);
         scrub_step(n, db);
     }
+    staging_step(n, db);
     image_send_step(n, db);
     consistent_read_step(n, db);
     if (db->copy.state == DB_OPENING && !copy_is_busy(db)) {

@@ -45,6 +45,7 @@ enum MHD_Result changes_database(struct pane *p, struct MHD_Connection *c,
     const struct pane_source *s = p->options.source;
     const char *path = argument(c, "path");
     char why[TEXT_MAX] = "";
+    uint64_t restore = 0;
     int rv;
 
     if (r->kind == ROUTE_ATTACH) {
@@ -53,6 +54,9 @@ enum MHD_Result changes_database(struct pane *p, struct MHD_Connection *c,
                                 "/attach/NAME?path=PATH: the path is missing");
         }
         rv = s->attach(s->of, r->name, path, why, sizeof why);
+    } else if (r->kind == ROUTE_RESTORE) {
+        rv = s->restore(s->of, r->name, path == NULL ? "" : path, &restore, why,
+                        sizeof why);
     } else if (r->kind == ROUTE_RESTORED) {
         rv = s->restored(s->of, r->name, path == NULL ? "" : path, why,
                          sizeof why);
@@ -63,7 +67,10 @@ enum MHD_Result changes_database(struct pane *p, struct MHD_Connection *c,
         return changes_refused(c, rv, why);
     }
     return answer_json(c, MHD_HTTP_ACCEPTED,
-                       json_pack("{s:s}", "database", r->name));
+                       restore == 0
+                           ? json_pack("{s:s}", "database", r->name)
+                           : json_pack("{s:s, s:I}", "database", r->name,
+                                       "restore", (json_int_t)restore));
 }
 
 /* Decimal digits alone; 0: something else, or none. */

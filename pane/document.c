@@ -97,7 +97,7 @@ static json_t *node_of(const struct pane_node *n)
 {
     return json_pack(
         "{s:{s:o, s:o}, s:o, s:s, s:s, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, "
-        "s:o, s:b, s:o}",
+        "s:o, s:b, s:o, s:o, s:b}",
         "tls", "peers_expire", time_or_null(n->peers_expire), "pane_expires",
         time_or_null(n->pane_expires), "id", integer(n->id), "role",
         n->replica ? "replica" : "voter", "version", version_text, "cluster",
@@ -107,7 +107,8 @@ static json_t *node_of(const struct pane_node *n)
         "shards", integer(n->shards), "sessions", integer(n->sessions),
         "log_bytes", integer(n->log_bytes), "log_bytes_max",
         integer(n->log_bytes_max), "adding_shards", n->growing,
-        "databases_to_move", integer(n->to_move));
+        "databases_to_move", integer(n->to_move), "db_dir",
+        string_or_null(n->db_dir), "staged_restore", n->staged_restore);
 }
 
 /* A member that is not connected cannot report for how long it has lagged. */
@@ -128,17 +129,15 @@ static void add_peer(void *arg, const struct peer_status *p)
 {
     struct status *status = arg;
     char host[ADDRESS_MAX];
-    json_t *peer =
-        json_pack(
-            "{s:o, s:o, s:o, s:s, s:b, s:b, s:b, s:o, s:o, s:o, s:o, s:o}",
-            "id", integer(p->id), "version", string_or_null(p->version),
-            "address", answer_string(p->address), "role",
-            p->replica ? "replica" : "voter", "self", p->self, "leaving",
-            p->leaving, "connected", p->connected, "silent_seconds",
-            p->heard ? seconds(p->silent_ms) : json_null(), "refused",
-            string_or_null(p->refused), "secured", string_or_null(p->secured),
-            "sent_bytes", integer(p->sent_bytes), "received_bytes",
-            integer(p->received_bytes));
+    json_t *peer = json_pack(
+        "{s:o, s:o, s:o, s:s, s:b, s:b, s:b, s:o, s:o, s:o, s:o, s:o}", "id",
+        integer(p->id), "version", string_or_null(p->version), "address",
+        answer_string(p->address), "role", p->replica ? "replica" : "voter",
+        "self", p->self, "leaving", p->leaving, "connected", p->connected,
+        "silent_seconds", p->heard ? seconds(p->silent_ms) : json_null(),
+        "refused", string_or_null(p->refused), "secured",
+        string_or_null(p->secured), "sent_bytes", integer(p->sent_bytes),
+        "received_bytes", integer(p->received_bytes));
 
     (void)address_split(p->address, host);
     json_object_set_new(peer, "host", answer_string(host));
@@ -153,17 +152,19 @@ static void add_group(void *arg, const struct group_status *g)
 
     summary_add_shard(&status->summary, g);
     json_array_append_new(
-        status->groups, json_pack(
-                 "{s:o, s:o, s:o, s:s, s:o, s:b, s:b, s:o, s:o, s:o, s:o, s:o, "
-                 "s:o, s:o, s:o}",
-                 "shard", integer(g->number), "databases", integer(status->summary.by_shard[g->number]), "leader", node_or_null(g->leader),
-                 "role", g->role, "preferred", integer(g->preferred), "by_hand",
-                 g->by_hand, "quorum", g->quorum, "term", integer(g->term),
-                 "commit", integer(g->commit), "applied", integer(g->applied),
-                 "last", integer(g->last), "log_entries",
-                 integer(g->log_entries), "log_bytes", integer(g->log_bytes),
-                 "leader_changes", integer(g->leader_changes),
-                 "lease_handovers", integer(g->lease_handovers)));
+        status->groups,
+        json_pack(
+            "{s:o, s:o, s:o, s:s, s:o, s:b, s:b, s:o, s:o, s:o, s:o, s:o, "
+            "s:o, s:o, s:o}",
+            "shard", integer(g->number), "databases",
+            integer(status->summary.by_shard[g->number]), "leader",
+            node_or_null(g->leader), "role", g->role, "preferred",
+            integer(g->preferred), "by_hand", g->by_hand, "quorum", g->quorum,
+            "term", integer(g->term), "commit", integer(g->commit), "applied",
+            integer(g->applied), "last", integer(g->last), "log_entries",
+            integer(g->log_entries), "log_bytes", integer(g->log_bytes),
+            "leader_changes", integer(g->leader_changes), "lease_handovers",
+            integer(g->lease_handovers)));
 }
 
 static json_t *on_node(const struct pane_copy *c, bool lag_known)
@@ -242,6 +243,17 @@ static json_t *verifying_of(const struct pane_database *d)
                            "read", integer(d->verify_read));
 }
 
+static json_t *restore_of(const struct pane_database *d)
+{
+    return d->restore.id == 0
+               ? json_null()
+               : json_pack("{s:o, s:s, s:o, s:o, s:o}", "id",
+                           integer(d->restore.id), "state", d->restore.state,
+                           "why", string_or_null(d->restore.why), "pages",
+                           integer(d->restore.pages), "done",
+                           integer(d->restore.done));
+}
+
 static void add_database(void *arg, const struct pane_database *d)
 {
     struct status *status = arg;
@@ -254,21 +266,22 @@ static void add_database(void *arg, const struct pane_database *d)
     }
     json_array_append_new(
         rows,
-        json_pack(
-            "{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, "
-            "s:o, s:o, s:o, s:o, s:b, s:o}",
-            "name", answer_string(d->name), "health",
-            health_of(d->health, d->health_why), "path", answer_string(d->path),
-            "shard", integer(d->group), "uuid", string_or_null(d->uuid),
-            "position", d->known ? position(d->txid, d->hash) : json_null(),
-            "lag", d->freshness_unknown ? json_null() : integer(d->lag),
-            "lag_seconds",
-            d->freshness_unknown ? json_null() : seconds(d->lag_ms),
-            "lag_queued", integer(d->waiting_txns), "copy", copy_of(d),
-            "copies", copies_of(d), "may_lose",
-            d->known ? integer(d->may_lose) : json_null(), "writing",
-            writing_of(d), "counts", counts_of(d), "verifying", verifying_of(d),
-            "single_copy", d->single_copy, "changes", changes_of(d)));
+        json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, "
+                  "s:o, s:o, s:o, s:o, s:b, s:o, s:o}",
+                  "name", answer_string(d->name), "health",
+                  health_of(d->health, d->health_why), "path",
+                  answer_string(d->path), "shard", integer(d->group), "uuid",
+                  string_or_null(d->uuid), "position",
+                  d->known ? position(d->txid, d->hash) : json_null(), "lag",
+                  d->freshness_unknown ? json_null() : integer(d->lag),
+                  "lag_seconds",
+                  d->freshness_unknown ? json_null() : seconds(d->lag_ms),
+                  "lag_queued", integer(d->waiting_txns), "copy", copy_of(d),
+                  "copies", copies_of(d), "may_lose",
+                  d->known ? integer(d->may_lose) : json_null(), "writing",
+                  writing_of(d), "counts", counts_of(d), "verifying",
+                  verifying_of(d), "single_copy", d->single_copy, "changes",
+                  changes_of(d), "restore", restore_of(d)));
 }
 
 static void add_sink(void *arg, const struct pane_sink *k)
@@ -379,12 +392,11 @@ json_t *document_status(const struct pane_source *s,
     s->peers(s->of, add_peer, &status);
     s->groups(s->of, add_group, &status);
     s->sinks(s->of, add_sink, &status);
-    return json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "node", node_of(&n),
-                     "health", health_of_node(s, &n), "overview",
-                     overview_of(s, &n, &status), "peers", status.peers,
-                     "groups", status.groups, "databases",
-                     listing_take(&status.databases), "sinks",
-                     listing_take(&status.sinks));
+    return json_pack(
+        "{s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "node", node_of(&n), "health",
+        health_of_node(s, &n), "overview", overview_of(s, &n, &status), "peers",
+        status.peers, "groups", status.groups, "databases",
+        listing_take(&status.databases), "sinks", listing_take(&status.sinks));
 }
 
 json_t *document_reads(const struct pane_source *s, unsigned *status)

@@ -8,7 +8,8 @@
 #include "pane/pane.h"
 #include "pane/selection.h"
 
-json_t *document_status(const struct pane_source *s, const struct selection *selection);
+json_t *document_status(const struct pane_source *s,
+                        const struct selection *selection);
 json_t *document_info(const struct pane_source *s);
 
 /* *status: 200, or 503 when the node should not be used now. */

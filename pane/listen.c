@@ -66,7 +66,8 @@ static int open_all(const struct addrinfo *list, int fds[LISTEN_MAX])
     return n > 0 ? n : rv;
 }
 
-int listen_open(const char *flag, const char *bind, int fds[LISTEN_MAX], char *why, size_t size)
+int listen_open(const char *flag, const char *bind, int fds[LISTEN_MAX],
+                char *why, size_t size)
 {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM,
                              .ai_flags = AI_PASSIVE};

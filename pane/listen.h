@@ -9,6 +9,7 @@
 /* Listen on every address of `host:port`; an empty host is all of them.
  * Returns how many, at least 1, or -EINVAL, -EADDRINUSE, ... with a line in
  * `why`. One address that is in use is enough to fail. */
-int listen_open(const char *flag, const char *bind, int fds[LISTEN_MAX], char *why, size_t size);
+int listen_open(const char *flag, const char *bind, int fds[LISTEN_MAX],
+                char *why, size_t size);
 
 #endif

@@ -457,7 +457,8 @@ static void put_sink(void *arg, const struct pane_sink *k)
         l->column->name, k->db, k->id, url, l->column->of(k));
 }
 
-static void put_sinks(const struct pane_source *s, uint64_t room, struct buf *out)
+static void put_sinks(const struct pane_source *s, uint64_t room,
+                      struct buf *out)
 {
     for (size_t i = 0; i < sizeof sink_columns / sizeof *sink_columns; i++) {
         const struct sink_column *c = &sink_columns[i];
@@ -530,7 +531,8 @@ static void put_histogram(struct buf *out, const char *name, const char *help,
         (double)h->sum_us / 1e6, name, count);
 }
 
-static void metrics_write(const struct pane_source *s, uint32_t databases_max, struct buf *out)
+static void metrics_write(const struct pane_source *s, uint32_t databases_max,
+                          struct buf *out)
 {
     struct pane_counters counters = {.commits.sum_us = 0};
     struct rows *rows = calloc(1, sizeof *rows);
@@ -559,13 +561,15 @@ static void metrics_write(const struct pane_source *s, uint32_t databases_max, s
     put_groups(rows, out);
     put_totals(&rows->summary, n.single_copies, out);
     put_databases(rows, out);
-    put_sinks(s, rows->summary.total <= databases_max ? UINT64_MAX : databases_max, out);
+    put_sinks(s,
+              rows->summary.total <= databases_max ? UINT64_MAX : databases_max,
+              out);
     free(rows->databases);
     free(rows);
 }
 
 enum MHD_Result metrics_answer(const struct pane_source *s,
-uint32_t databases_max, struct MHD_Connection *c)
+                               uint32_t databases_max, struct MHD_Connection *c)
 {
     struct buf out;
 

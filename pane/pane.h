@@ -44,6 +44,8 @@ struct pane_node {
     char cluster[64], store[64]; /* cluster: "" until it is known */
     uint64_t uptime_us;
     const char *bind, *advertise;
+    char db_dir[PATH_MAX]; /* This is the absolute path of -db-dir, or "". */
+    bool staged_restore;   /* All members support staged restores. */
     unsigned shards, sessions;
     unsigned single_copies; /* So many databases are on one disk. */
     bool growing;           /* shards are being added, */
@@ -105,6 +107,11 @@ struct pane_database {
     const char *why;   /* why it cannot be written now, or "" */
     /* Of a verification that was asked here, on all nodes; 0: none goes on. */
     uint64_t verify_pages, verify_read;
+    struct {
+        uint64_t id; /* It is 0 if this node has carried out none. */
+        const char *state, *why;
+        uint32_t pages, done;
+    } restore; /* This is the latest staged restore. */
 };
 
 #define PANE_SINK_TEXT 300u /* bytes of a text about one */
@@ -251,6 +258,10 @@ struct pane_source {
     int (*detach)(struct node *n, const char *name, char *why, size_t size);
     int (*drop)(struct node *n, const char *name, struct catalog_request **out,
                 char *why, size_t size);
+    /* Begins a staged restore from the file at `path`, and sets its id. Returns
+     * 0, or < 0 with a line in `why`. */
+    int (*restore)(struct node *n, const char *name, const char *path,
+                   uint64_t *id, char *why, size_t size);
     /* Logs that `marmot restore` has replaced a database, and saved the old
      * content as `saved`. Returns 0, or ERR_NOT_FOUND with a line in `why`. */
     int (*restored)(struct node *n, const char *name, const char *saved,
@@ -308,7 +319,7 @@ struct pane_options {
     const char *bind;     /* host:port */
     const char *auth_key; /* NULL or "": only loopback is served */
     bool compat;          /* changes by GET as well */
-    bool monitor; /* It serves anyone, but only /health and /metrics. */
+    bool monitor;         /* It serves anyone, but only /health and /metrics. */
     uint32_t database_metrics; /* /metrics lists at most this many databases. */
     /* For HTTPS, as PEM; copied. NULL: plain HTTP. */
     const char *certificate, *key;

@@ -23,11 +23,11 @@ static const struct {
     enum route_kind kind;
     bool changes;
 } named[] = {
-    {"/backup/", ROUTE_BACKUP, false},    {"/changes/", ROUTE_LINES, false},
+    {"/backup/", ROUTE_BACKUP, false},  {"/changes/", ROUTE_LINES, false},
     {"/verify/", ROUTE_VERIFY, true}, /* it makes all nodes work */
-    {"/attach/", ROUTE_ATTACH, true},     {"/detach/", ROUTE_DETACH, true},
-    {"/drop/", ROUTE_DROP, true},         {"/rename/", ROUTE_RENAME, true},
-    {"/restored/", ROUTE_RESTORED, true},
+    {"/attach/", ROUTE_ATTACH, true},   {"/detach/", ROUTE_DETACH, true},
+    {"/drop/", ROUTE_DROP, true},       {"/rename/", ROUTE_RENAME, true},
+    {"/restore/", ROUTE_RESTORE, true}, {"/restored/", ROUTE_RESTORED, true},
 };
 
 /* Goes past `prefix`, or returns NULL. */

@@ -24,6 +24,7 @@ enum route_kind {
     ROUTE_ATTACH, /* ?path= */
     ROUTE_DETACH,
     ROUTE_DROP,
+    ROUTE_RESTORE,  /* ?path= */
     ROUTE_RESTORED, /* ?path= */
     ROUTE_RENAME,   /* ?to= */
     ROUTE_SHARDS    /* ?to= */

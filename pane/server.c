@@ -158,6 +158,7 @@ static enum MHD_Result serve(struct pane *p, struct MHD_Connection *c,
         return remove_node(p, c, r->node);
     case ROUTE_ATTACH:
     case ROUTE_DETACH:
+    case ROUTE_RESTORE:
     case ROUTE_RESTORED:
         return changes_database(p, c, r);
     default:
@@ -396,7 +397,8 @@ int pane_start(const struct pane_options *options, struct pane **out, char *why,
     (void)address_split(options->bind, p->bind_host);
     p->access.auth_key = options->auth_key;
     p->access.bind_host = p->bind_host;
-    n = listen_open(options->monitor ? "bind-monitor" : "bind-pane", options->bind, fds, why, size);
+    n = listen_open(options->monitor ? "bind-monitor" : "bind-pane",
+                    options->bind, fds, why, size);
     if (n < 0) {
         free(p);
         return n;

@@ -64,7 +64,7 @@ struct pane {
     /* stream.c */
     struct list streams;
     unsigned n_streams;
-    uv_timer_t tick;   /* runs while there are streams */
+    uv_timer_t tick; /* runs while there are streams */
 };
 
 /* ---- daemons.c ---- */
@@ -111,7 +111,8 @@ void clients_make_room(struct pane *p);
 
 void stream_init(struct pane *p);
 /* A stream of the status document, again whenever it changes. */
-enum MHD_Result stream_open(struct pane *p, struct MHD_Connection *c, const struct selection *selection);
+enum MHD_Result stream_open(struct pane *p, struct MHD_Connection *c,
+                            const struct selection *selection);
 /* Ends all streams; their connections may then be closed. */
 void stream_stop(struct pane *p);
 

@@ -31,7 +31,7 @@ struct stream {
     struct pane *pane;
     struct MHD_Connection *connection;
     struct selection selection;
-    struct news *latest; /* This is the last document that was queued. */
+    struct news *latest;  /* This is the last document that was queued. */
     struct news *current; /* This is the document of the present tick. */
     unsigned quiet_ticks;
     struct news *sending;
@@ -229,7 +229,8 @@ static void on_end(void *cls)
     }
 }
 
-static struct stream *stream_new(struct pane *p, struct MHD_Connection *c, const struct selection *selection)
+static struct stream *stream_new(struct pane *p, struct MHD_Connection *c,
+                                 const struct selection *selection)
 {
     struct stream *s = calloc(1, sizeof *s);
 
@@ -266,7 +267,8 @@ static unsigned count_listeners(struct pane *p)
     return n;
 }
 
-enum MHD_Result stream_open(struct pane *p, struct MHD_Connection *c, const struct selection *selection)
+enum MHD_Result stream_open(struct pane *p, struct MHD_Connection *c,
+                            const struct selection *selection)
 {
     struct MHD_Response *r;
     struct stream *s;

@@ -57,9 +57,9 @@ static void add_copy(struct summary *s, const struct pane_copy *c)
 
     if (c->told && i < NODES_MAX) {
         s->n_lags += i == s->n_lags;
-        s->lags[i] = (struct member_lag){c->node,
-                                         larger(s->lags[i].txns, c->lag),
-                                         larger(s->lags[i].ms, c->lag_ms)};
+        s->lags[i] =
+            (struct member_lag){c->node, larger(s->lags[i].txns, c->lag),
+                                larger(s->lags[i].ms, c->lag_ms)};
     }
 }
 

@@ -23,10 +23,10 @@ struct summary {
     unsigned total, by_condition[CONDITIONS];
     unsigned by_shard[SHARDS_MAX];
     uint64_t bytes;
-    uint64_t lag_ms;     /* This is the worst lag of a local copy. */
-    bool lag_unknown;    /* Some database has no majority. */
-    bool limits_losses;  /* `may_lose` is set. */
-    unsigned may_lose;   /* This is the lowest of any database. */
+    uint64_t lag_ms;    /* This is the worst lag of a local copy. */
+    bool lag_unknown;   /* Some database has no majority. */
+    bool limits_losses; /* `may_lose` is set. */
+    unsigned may_lose;  /* This is the lowest of any database. */
     struct member_lag lags[NODES_MAX];
     unsigned n_lags;
     unsigned members, connected, voters, connected_voters;

@@ -29,6 +29,7 @@
 #include "replication/catalog_entry.h"
 #include "replication/commit/chain.h"
 #include "replication/commit/session.h"
+#include "replication/commit/staged_restore.h"
 #include "replication/copy/copy.h"
 #include "replication/copy/health.h"
 #include "replication/db_env.h"
@@ -255,6 +256,7 @@ struct database {
     struct db_writer writer;
     struct db_lease lease;
     struct handover handover;
+    struct staged_restore *restore; /* This is the latest one, or NULL. */
     struct db_resumed resumed;
     uint64_t next_session;
 

@@ -96,7 +96,8 @@ void database_why_closed(struct database *db, char *out, size_t size)
                  "%u of %u voters hold the content so far: it can be written "
                  "when a majority does",
                  have, all);
-    } else if (first != NULL && first->session == NULL) {
+    } else if (first != NULL && first->session == NULL &&
+               !restore_is_running(db->restore)) {
         snprintf(out, size, "the outcome of a commit is in doubt");
     }
 }

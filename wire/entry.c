@@ -194,7 +194,8 @@ int entry_encode_txn(enum entry_kind kind, const struct entry_txn *e,
 {
     int valid = valid_txn(kind, e);
 
-    if (valid == 0 && !entry_pages_distinct(numbers, e->pages.count)) {
+    if (valid == 0 && e->pages.runs == NULL &&
+        !entry_pages_distinct(numbers, e->pages.count)) {
         valid = ERR_CORRUPT;
     }
     if (!may_write(out, valid)) {

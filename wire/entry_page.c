@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "base/bytes.h"
 #include "base/err.h"
 #include "wire/compress.h"
 #include "wire/number_set.h"
@@ -12,6 +13,7 @@
 #define PAGE_FIELDS 3
 
 #define BIN16_HEADER_BYTES 3
+#define RUN_BYTES 8 /* The blob of a run has its source and count. */
 
 _Static_assert(NUMBER_SET_MAX >= PART_BYTES_MAX / PAGE_SIZE_MIN,
                "the set must hold the pages of the largest part");
@@ -95,6 +97,17 @@ static void pack_page(const struct entry_pages *pages, uint32_t number,
     }
 }
 
+static void pack_run(const struct page_run *run, struct buf *out)
+{
+    uint8_t blob[RUN_BYTES];
+
+    put_le32(blob, run->source);
+    put_le32(blob + 4, run->count);
+    pack_uint(out, run->number);
+    pack_uint(out, PAGE_COPY);
+    pack_bin(out, blob, sizeof blob);
+}
+
 bool entry_pages_distinct(const uint32_t *numbers, uint32_t count)
 {
     struct number_set seen;
@@ -113,25 +126,51 @@ void entry_pages_pack(const struct entry_pages *pages, const uint32_t *numbers,
 {
     pack_array(out, pages->count * PAGE_FIELDS);
     for (uint32_t i = 0; i < pages->count && out->err == 0; i++) {
-        pack_page(pages, numbers[i], images + (size_t)i * pages->page_size,
-                  out);
+        if (pages->runs != NULL) {
+            pack_run(&pages->runs[i], out);
+        } else {
+            pack_page(pages, numbers[i], images + (size_t)i * pages->page_size,
+                      out);
+        }
     }
 }
 
 /* ---- unpacking ----------------------------------------------------------- */
 
+static struct page_run run_of(const struct entry_page *p)
+{
+    return (struct page_run){p->number, get_le32(p->blob),
+                             get_le32(p->blob + 4)};
+}
+
+/* The source lies behind the run, and both lie within the largest database. */
+static bool run_valid(const struct entry_page *p)
+{
+    struct page_run run;
+
+    if (p->len != RUN_BYTES) {
+        return false;
+    }
+    run = run_of(p);
+    return run.count > 0 && (uint64_t)run.number + run.count <= run.source &&
+           (uint64_t)run.source + run.count - 1 <= PAGE_NUMBER_MAX;
+}
+
 /* One page's elements; the blob is borrowed. */
 static void unpack_page(struct unpack *u, uint32_t page_size,
                         struct entry_page *p)
 {
-    size_t most;
+    size_t most, len = 0;
 
     p->number = (uint32_t)unpack_uint(u, PAGE_NUMBER_MAX);
-    p->encoding = (enum page_encoding)unpack_uint(u, PAGE_CHANGE);
+    p->encoding = (enum page_encoding)unpack_uint(u, PAGE_COPY);
     most = p->encoding == PAGE_RAW ? page_size : compress_max(page_size);
-    p->blob = unpack_bin(u, most, &p->len);
-    if (u->err == 0 &&
-        (p->encoding == PAGE_RAW ? p->len != page_size : p->len == 0)) {
+    p->blob = unpack_bin(u, most, &len);
+    p->len = (uint32_t)len;
+    p->source = 0;
+    if (u->err == 0 && (p->encoding == PAGE_RAW    ? len != page_size
+                        : p->encoding == PAGE_COPY ? !run_valid(p)
+                                                   : len == 0)) {
         u->err = ERR_CORRUPT;
     }
 }
@@ -179,12 +218,25 @@ void entry_pages_begin(const struct entry_pages *pages,
     c->end = u.end;
     c->left = pages->count;
     c->page_size = pages->page_size;
+    c->run.count = 0;
+}
+
+static int next_of_run(struct page_run *run, struct entry_page *page)
+{
+    *page = (struct entry_page){.number = run->number++,
+                                .encoding = PAGE_COPY,
+                                .source = run->source++};
+    run->count--;
+    return 0;
 }
 
 int entry_pages_next(struct entry_page_cursor *c, struct entry_page *page)
 {
     struct unpack u;
 
+    if (c->run.count > 0) {
+        return next_of_run(&c->run, page);
+    }
     if (c->left == 0) {
         return ERR_NOT_FOUND;
     }
@@ -195,6 +247,10 @@ int entry_pages_next(struct entry_page_cursor *c, struct entry_page *page)
     }
     c->at = u.at;
     c->left--;
+    if (page->encoding == PAGE_COPY) {
+        c->run = run_of(page);
+        return next_of_run(&c->run, page);
+    }
     return 0;
 }
 
@@ -216,6 +272,8 @@ int entry_page_unpack(const struct entry_page *page, uint32_t page_size,
             xor_into(image, change, page_size);
         }
         return rc;
+    case PAGE_COPY:
+        break;
     }
     return ERR_CORRUPT;
 }

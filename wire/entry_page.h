@@ -2,7 +2,10 @@
  *
  * A page is its image, raw or as an lz4 block, or a change: an lz4 block of the
  * image XOR the one that the page had at the transaction's base. Who unpacks a
- * change has that image, since the base is where its copy stands. */
+ * change has that image, since the base is where its copy stands.
+ *
+ * With FEATURE_PAGE_COPY, a page may also be a copy of another page at the
+ * base. An entry stores a run of such pages as one element. */
 #ifndef WIRE_ENTRY_PAGE_H
 #define WIRE_ENTRY_PAGE_H
 
@@ -14,7 +17,12 @@
 #include "wire/page.h"
 #include "wire/unpack.h"
 
-enum page_encoding { PAGE_RAW, PAGE_LZ4, PAGE_CHANGE };
+enum page_encoding { PAGE_RAW, PAGE_LZ4, PAGE_CHANGE, PAGE_COPY };
+
+/* `count` pages from `number` on get the images of those from `source` on. */
+struct page_run {
+    uint32_t number, source, count;
+};
 
 /* What the encoder may take as known to everybody who has the base. */
 struct entry_before {
@@ -29,6 +37,8 @@ struct entry_pages {
     uint32_t page_size; /* bytes, 512..65536, a power of two */
     uint32_t count;
     const struct entry_before *before; /* encoder; NULL: all pages whole */
+    const struct page_run
+        *runs; /* encoder; if set, `count` of these replace the images */
     const uint8_t *packed; /* decoder: the msgpack array of pages, borrowed */
     size_t packed_len;
 };
@@ -53,13 +63,15 @@ int entry_pages_valid(const struct entry_pages *pages);
 struct entry_page_cursor {
     const uint8_t *at, *end;
     uint32_t left, page_size;
+    struct page_run run; /* These pages of the current run are left. */
 };
 
 struct entry_page {
     uint32_t number;
     enum page_encoding encoding;
     const uint8_t *blob; /* borrowed from the entry */
-    size_t len;
+    uint32_t len;
+    uint32_t source; /* This is set for PAGE_COPY. */
 };
 
 void entry_pages_begin(const struct entry_pages *pages,
@@ -70,7 +82,8 @@ int entry_pages_next(struct entry_page_cursor *c, struct entry_page *page);
 
 /* The page into `image` (page_size bytes), which for a PAGE_CHANGE holds the
  * image before it. Returns 0, or ERR_CORRUPT when the lz4 block does not give
- * page_size bytes (`image` may then hold anything). */
+ * page_size bytes (`image` may then hold anything). A PAGE_COPY is ERR_CORRUPT:
+ * the caller reads its source. */
 int entry_page_unpack(const struct entry_page *page, uint32_t page_size,
                       uint8_t *image);
 

@@ -19,9 +19,12 @@
 /* With -db-dir, the node hosts databases that have escaped file names. */
 #define FEATURE_FILE_NAMES (1u << 9)
 
+/* The node applies pages with the encoding PAGE_COPY. */
+#define FEATURE_PAGE_COPY (1u << 10)
+
 /* All features that this program supports. */
 #define FEATURES_SUPPORTED                                    \
     (FEATURE_CATALOG | FEATURE_DURABLE | FEATURE_FILE_NAMES | \
-     FEATURE_KEYED_EVENTS)
+     FEATURE_KEYED_EVENTS | FEATURE_PAGE_COPY)
 
 #endif

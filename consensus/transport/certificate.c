@@ -28,7 +28,7 @@ static int64_t expiry_time(const X509 *certificate)
                : 1;
 }
 
-int64_t certificate_chain_expires(const X509 *own, STACK_OF(X509) *chain)
+int64_t certificate_chain_expires(const X509 *own, STACK_OF(X509) * chain)
 {
     int64_t first = expiry_time(own);
 
@@ -81,8 +81,7 @@ int certificate_check(const char *certificate, const char *key,
                SSL_CTX_check_private_key(ctx) != 1) {
         rv = bad(key, why, size);
     } else {
-        rv = check_dates(ctx, certificate, expires,
-                         why, size);
+        rv = check_dates(ctx, certificate, expires, why, size);
     }
     SSL_CTX_free(ctx);
     return rv;

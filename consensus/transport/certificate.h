@@ -8,7 +8,7 @@
 
 /* Returns when the first of these certificates expires, as time(). `chain`
  * may be NULL. */
-int64_t certificate_chain_expires(const X509 *own, STACK_OF(X509) *chain);
+int64_t certificate_chain_expires(const X509 *own, STACK_OF(X509) * chain);
 
 /* Returns 0 and until when it is valid (as time()), or < 0 with a line in
  * `why`: a file that cannot be used, a key that others can read, a date. */

@@ -200,16 +200,16 @@ static int check_chain(SSL_CTX *ctx, const char *dir, int64_t *expires,
     int rv = ERR_MISMATCH;
 
     SSL_CTX_get0_chain_certs(ctx, &chain);
-    if (check == NULL ||
-        X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(ctx), own, chain) !=
-            1) {
+    if (check == NULL || X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(ctx),
+                                             own, chain) != 1) {
         snprintf(why, size, "%s: %s", dir, last_error());
     } else if (X509_verify_cert(check) != 1) {
         snprintf(
             why, size, "%s/node.crt is not what ca.crt vouches for: %s", dir,
             X509_verify_cert_error_string(X509_STORE_CTX_get_error(check)));
     } else {
-        *expires = certificate_chain_expires(own, X509_STORE_CTX_get0_chain(check));
+        *expires =
+            certificate_chain_expires(own, X509_STORE_CTX_get0_chain(check));
         rv = 0;
     }
     X509_STORE_CTX_free(check);
@@ -365,7 +365,9 @@ static void warn_of_the_end(struct secrets *s, time_t now)
         s->warned = now;
         log_warn("certificate_ends",
                  "file=%s/node.crt days=%" PRId64
-                 " why=\"this certificate or one of its CAs expires, and then no peer can connect. Replace node.crt or ca.crt; the node reloads them\"",
+                 " why=\"this certificate or one of its CAs expires, and then "
+                 "no peer can connect. Replace node.crt or ca.crt; the node "
+                 "reloads them\"",
                  s->path, left / 86400);
     }
 }

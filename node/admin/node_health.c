@@ -86,8 +86,8 @@ static void say(const struct node *n, struct database *db,
 struct finding {
     const struct database *db; /* NULL: all is well */
     struct diagnosis d;
-    unsigned more; /* that are ill as well */
-    bool settled;  /* all have been well since the start */
+    unsigned more;               /* that are ill as well */
+    bool settled;                /* all have been well since the start */
     struct database *unreadable; /* This is one whose reads fail, or NULL. */
 };
 

@@ -22,13 +22,16 @@
 #include "node/changes/publish.h"
 #include "node/cluster/shards.h"
 #include "node/copy/redundancy.h"
+#include "node/copy/staging.h"
 #include "node/core/catalog.h"
+#include "node/core/features.h"
 #include "node/node.h"
 #include "node/transfer/backup.h"
 #include "node/transfer/copies.h"
 #include "node/transfer/images.h"
 #include "replication/commit/slot_kept.h"
 #include "replication/lease/lease.h"
+#include "wire/features.h"
 
 /* ---- the node and its peers ---------------------------------------------- */
 
@@ -49,6 +52,10 @@ static void see_node(struct node *n, struct pane_node *out)
     out->uptime_us = clock_us() - n->started_us;
     out->bind = o->bind;
     out->advertise = o->advertise;
+    if (o->db_dir[0] != '\0' && realpath(o->db_dir, out->db_dir) == NULL) {
+        out->db_dir[0] = '\0';
+    }
+    out->staged_restore = features_enabled(n, FEATURE_PAGE_COPY);
     out->shards = o->shards;
     out->growing = shards_active(n);
     out->to_move = shards_to_move(n);
@@ -179,6 +186,23 @@ static void fill_known(const struct node *n, const struct database *db,
     }
 }
 
+static void fill_restore(const struct staged_restore *r,
+                         struct pane_database *out)
+{
+    static const char *const states[] = {[RESTORE_RUNNING] = "running",
+                                         [RESTORE_DONE] = "done",
+                                         [RESTORE_FAILED] = "failed",
+                                         [RESTORE_UNKNOWN] = "unknown"};
+
+    if (r != NULL) {
+        out->restore.id = r->id;
+        out->restore.state = states[r->state];
+        out->restore.why = r->why;
+        out->restore.pages = r->pages;
+        out->restore.done = r->accepted.read;
+    }
+}
+
 static void see_database(struct node *n, struct database *db,
                          struct pane_database *out)
 {
@@ -210,6 +234,7 @@ static void see_database(struct node *n, struct database *db,
         .checkpoints = db->stats.checkpoints,
         .image_percent = image_fetch_percent(db)};
     fill_known(n, db, out);
+    fill_restore(db->restore, out);
     changes_see(db, out);
     verify_progress(n, db, &out->verify_read, &out->verify_pages);
 }
@@ -267,6 +292,21 @@ static void see_events(struct node *n,
     news_list(each, arg);
 }
 
+static int begin_restore(struct node *n, const char *name, const char *path,
+                         uint64_t *id, char *why, size_t size)
+{
+    struct database *db = catalog_find(n, name);
+    int rv;
+
+    if (db == NULL) {
+        snprintf(why, size, "this node has no database %s", name);
+        return ERR_NOT_FOUND;
+    }
+    rv = staging_begin(n, db, path, why, size);
+    *id = rv == 0 ? db->restore->id : 0;
+    return rv;
+}
+
 static int log_restored(struct node *n, const char *name, const char *saved,
                         char *why, size_t size)
 {
@@ -305,6 +345,7 @@ static void fill_source(struct node *n)
         .attach = action_attach,
         .detach = action_detach,
         .drop = action_drop,
+        .restore = begin_restore,
         .restored = log_restored,
         .request_result = catalog_request_result,
         .request_close = catalog_request_close,

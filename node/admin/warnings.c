@@ -150,7 +150,8 @@ static void look_at_majority(const struct node *n, const struct teller *t)
                  v.away);
         } else {
             tell(t,
-                 "this cluster has %u voter%s, so one failure stops all writes. Three voters tolerate one failure",
+                 "this cluster has %u voter%s, so one failure stops all "
+                 "writes. Three voters tolerate one failure",
                  v.all, v.all == 1 ? "" : "s");
         }
         return;
@@ -167,7 +168,8 @@ static void look_at_waits(struct node *n, const struct teller *t)
     for_each_active (db, n) {
         health_look(db, &d);
         if (d.trouble != TROUBLE_NONE && !d.ill) {
-            tell(t, "database %s has had a problem for less than 5 s: %s", db->name, d.why);
+            tell(t, "database %s has had a problem for less than 5 s: %s",
+                 db->name, d.why);
             return;
         }
     }

@@ -22,6 +22,7 @@
 #include "node/copy/consistent_read.h"
 #include "node/copy/member_file.h"
 #include "node/copy/put_aside.h"
+#include "node/copy/staging.h"
 #include "node/copy/verify_scan.h"
 #include "node/core/catalog.h"
 #include "node/sessions/server.h"
@@ -175,6 +176,7 @@ bool detach_step(struct node *n, struct database *db, struct former *left)
     forgetting_gone(n, db);
     remember(db, left);
     changes_close(db);
+    staging_close(db);
     database_close(db);
     free(db);
     return true;

@@ -14,25 +14,6 @@ struct cached_page {
     uint8_t image[];
 };
 
-/* Returns the index of the page's first version that is not older than `age`,
- * or where it would be. */
-static uint32_t find(const struct versions *v, uint32_t number, uint32_t age)
-{
-    uint32_t low = 0, high = v->count;
-
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        const struct version *at = &v->list[middle];
-        if (at->page.number < number ||
-            (at->page.number == number && at->age < age)) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    return low;
-}
-
 /* As the file has it. It may have grown by pages that nobody has written. */
 static int from_file(void *data, uint32_t number, uint8_t *image)
 {
@@ -46,13 +27,16 @@ static int from_file(void *data, uint32_t number, uint8_t *image)
 }
 
 /* Applies the versions from index `from` up to `to`, exclusive, to `image`. */
-static int advance(const struct versions *v, uint32_t from, uint32_t to,
+static int advance(struct txn_pages *t, uint32_t from, uint32_t to,
                    uint8_t *image)
 {
+    const struct versions *v = &t->versions;
     int rv = 0;
 
     for (uint32_t i = from; rv == 0 && i < to; i++) {
-        rv = entry_page_unpack(&v->list[i].page, v->page_size, image);
+        rv = v->list[i].page.encoding == PAGE_COPY
+                 ? versions_unpack(v, &v->list[i], 1, from_file, t, image)
+                 : entry_page_unpack(&v->list[i].page, v->page_size, image);
     }
     return rv;
 }
@@ -67,7 +51,7 @@ static const struct cached_page *get_cached(struct txn_pages *t, uint32_t first,
     int rv;
 
     if (c != NULL && c->applied <= n) {
-        rv = advance(v, first + c->applied, first + n, c->image);
+        rv = advance(t, first + c->applied, first + n, c->image);
     } else if (c != NULL ||
                (n >= CACHED_VERSIONS_MIN && t->cache_bytes < CACHE_BYTES_MAX)) {
         t->cache_bytes += c == NULL ? v->page_size : 0;
@@ -93,16 +77,17 @@ static int get_page(void *data, enum rows_side side, uint32_t number,
 {
     struct txn_pages *t = data;
     const struct versions *v = &t->versions;
-    uint32_t first = find(v, number, 0);
-    uint32_t start = find(v, number, t->ends[t->at].age);
-    uint32_t end =
-        side == ROWS_AFTER ? find(v, number, t->ends[t->at + 1].age) : start;
+    uint32_t first = versions_find(v, number, 0);
+    uint32_t start = versions_find(v, number, t->ends[t->at].age);
+    uint32_t end = side == ROWS_AFTER
+                       ? versions_find(v, number, t->ends[t->at + 1].age)
+                       : start;
     const struct cached_page *c =
         start == first ? NULL : get_cached(t, first, start - first);
 
     if (c != NULL) {
         memcpy(image, c->image, v->page_size);
-        return advance(v, start, end, image);
+        return advance(t, start, end, image);
     }
     return end == first ? from_file(t, number, image)
                         : versions_unpack(v, &v->list[first], end - first,

@@ -455,7 +455,8 @@ int options_parse(struct options *o, int argc, char **argv, char *why,
                           .scrub_hours = 24,
                           .idle_seconds = 20,
                           .group_commit = true,
-                          .publish_timeout_s = 60, .database_metrics = 4096};
+                          .publish_timeout_s = 60,
+                          .database_metrics = 4096};
     snprintf(o->bind, sizeof o->bind, "127.0.0.1:" PEER_PORT);
     snprintf(o->pane, sizeof o->pane, "localhost:" PANE_PORT);
     if (read_words(&p, argc, argv, note) != 0 ||

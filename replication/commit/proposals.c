@@ -25,13 +25,8 @@ static uint64_t now(const struct database *db)
     return db->env->now_us(db->env->data);
 }
 
-void proposal_drop(struct database *db, struct proposal *p)
+void proposal_destroy(struct proposal *p)
 {
-    if (p->chained) {
-        list_remove(&p->link);
-    } else {
-        db->proposal = NULL;
-    }
     for (uint32_t i = 0; i < p->n_entries; i++) {
         payload_unref(p->entries[i]);
     }
@@ -39,6 +34,16 @@ void proposal_drop(struct database *db, struct proposal *p)
     free(p->numbers);
     free(p->hashes);
     free(p);
+}
+
+void proposal_drop(struct database *db, struct proposal *p)
+{
+    if (p->chained) {
+        list_remove(&p->link);
+    } else {
+        db->proposal = NULL;
+    }
+    proposal_destroy(p);
     db->env->wake(db->env->data, db);
 }
 

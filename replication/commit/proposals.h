@@ -32,6 +32,8 @@ bool proposal_may_show(struct database *db, uint64_t txid);
 /* It is accepted, and its session has not been told. */
 bool proposal_waits(const struct database *db);
 void proposal_step(struct database *db);
+/* Frees a proposal that no database refers to. */
+void proposal_destroy(struct proposal *p);
 void proposal_drop(struct database *db, struct proposal *p);
 /* The same of db->proposal, if there is one. */
 void proposal_free(struct database *db);

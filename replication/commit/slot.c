@@ -51,7 +51,8 @@ static bool file_is_current(const struct database *db)
            !db->node_waits && slot_is_free(db) &&
            list_empty(&db->copy.pending) && db->m != NULL && !db->m->frozen &&
            position_equal(&db->copy.at.position, &db->m->position) &&
-           content_majority_holds(db) && !db->health.writes_refused;
+           content_majority_holds(db) && !db->health.writes_refused &&
+           !restore_is_running(db->restore);
 }
 
 static bool may_grant(struct database *db)

@@ -201,7 +201,9 @@ void health_look(struct database *db, struct diagnosis *out)
     }
     out->ill = at_once || late || now - h->since_us >= HEALTH_PATIENCE_US;
     /* Without a majority, no other node is known to have newer data. */
-    out->reads_fail = at_once || late ||
-        (out->trouble == TROUBLE_LAGGING && (db->checksum.pages == 0 ||
+    out->reads_fail =
+        at_once || late ||
+        (out->trouble == TROUBLE_LAGGING &&
+         (db->checksum.pages == 0 ||
           (out->ill && db->env->quorum_fresh(db->env->data, db->group))));
 }

@@ -25,7 +25,8 @@ static int add_page(struct versions *v, const struct entry_page *page)
     return 0;
 }
 
-static int add_entry(struct versions *v, const uint8_t *bytes, size_t len)
+static int add_entry(struct versions *v, const uint8_t *bytes, size_t len,
+                     uint32_t db_pages)
 {
     struct entry_page_cursor c;
     struct entry_page page;
@@ -41,7 +42,10 @@ static int add_entry(struct versions *v, const uint8_t *bytes, size_t len)
     }
     entry_pages_begin(&e.txn.pages, &c);
     while (rv == 0 && (rv = entry_pages_next(&c, &page)) == 0) {
-        rv = add_page(v, &page);
+        /* The size bounds what one short run can allocate. */
+        rv = page.encoding == PAGE_COPY && page.number > db_pages
+                 ? ERR_CORRUPT
+                 : add_page(v, &page);
     }
     return rv == ERR_NOT_FOUND ? 0 : rv;
 }
@@ -61,7 +65,7 @@ int versions_add(struct versions *v, const struct pending *p)
     int rv = 0;
 
     for (unsigned i = 0; rv == 0 && i < p->n_entries; i++) {
-        rv = add_entry(v, p->entries[i].bytes, p->entries[i].len);
+        rv = add_entry(v, p->entries[i].bytes, p->entries[i].len, p->db_pages);
         payload_idle(p->entries[i].in);
     }
     return rv;
@@ -81,21 +85,47 @@ void versions_close(struct versions *v)
     *v = (struct versions){0};
 }
 
+uint32_t versions_find(const struct versions *v, uint32_t number, uint32_t age)
+{
+    uint32_t low = 0, high = v->count;
+
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+        const struct version *at = &v->list[middle];
+        if (at->page.number < number ||
+            (at->page.number == number && at->age < age)) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
+}
+
+/* The source of a copy has a higher number than the copy, and the versions that
+ * count are older, so the recursion ends. NOLINTNEXTLINE(misc-no-recursion) */
 int versions_unpack(const struct versions *v, const struct version *first,
                     uint32_t count, versions_before before, void *data,
                     uint8_t *image)
 {
-    uint32_t from = count - 1;
+    const struct version *at = first + count - 1;
     int rv = 0;
 
-    while (from > 0 && first[from].page.encoding == PAGE_CHANGE) {
-        from--;
+    while (at > first && at->page.encoding == PAGE_CHANGE) {
+        at--;
     }
-    if (first[from].page.encoding == PAGE_CHANGE) {
-        rv = before(data, first->page.number, image);
+    if (at->page.encoding == PAGE_CHANGE) {
+        rv = before(data, at->page.number, image);
+    } else if (at->page.encoding == PAGE_COPY) {
+        uint32_t from = versions_find(v, at->page.source, 0);
+        uint32_t to = versions_find(v, at->page.source, at->age);
+        rv = from == to ? before(data, at->page.source, image)
+                        : versions_unpack(v, &v->list[from], to - from, before,
+                                          data, image);
+        at++;
     }
-    for (uint32_t i = from; rv == 0 && i < count; i++) {
-        rv = entry_page_unpack(&first[i].page, v->page_size, image);
+    for (; rv == 0 && at < first + count; at++) {
+        rv = entry_page_unpack(&at->page, v->page_size, image);
     }
     return rv;
 }

@@ -202,7 +202,8 @@ void lease_moved(struct database *db)
 static bool is_used(struct database *db)
 {
     if (db->owner != NULL || db->keeper != NULL || db->proposal != NULL ||
-        !chain_is_idle(db) || db->ordered.asks || !list_empty(&db->waiters)) {
+        !chain_is_idle(db) || db->ordered.asks ||
+        restore_is_running(db->restore) || !list_empty(&db->waiters)) {
         db->lease.used_us = now(db);
     }
     return db->lease.used_us != 0 &&
@@ -265,7 +266,7 @@ static void release_if_free(struct database *db)
         wake_after(db, quantum - held);
         return;
     }
-    if (db->ordered.builds ||
+    if (db->ordered.builds || restore_is_running(db->restore) ||
         (handover_is_fencing(db) && !list_empty(&db->waiters))) {
         return;
     }
@@ -315,7 +316,8 @@ static bool is_due(struct database *db)
 
     if (!db->lease.held) {
         return !list_empty(&db->waiters) || proposal_waits(db) ||
-               db->ordered.asks || (writer != NULL && writer->confirm_us != 0);
+               db->ordered.asks || restore_is_running(db->restore) ||
+               (writer != NULL && writer->confirm_us != 0);
     }
     if (!is_used(db)) {
         if (left > 0) {

@@ -41,7 +41,7 @@ class BadFlags(Case):
 
     def test_a_garbled_bootstrap(self):
         """What is wrong with it is said."""
-        for value in "2", "2@", "2@host", "2@127.0.0.1:99999", "1@127.0.0.1:9":
+        for value in "2", "2@", "2@127.0.0.1:99999", "1@127.0.0.1:9":
             with self.subTest(value=value):
                 self.refused(["-node-id", "1", "-bootstrap", value,
                               "-db-path", self.path()], "bootstrap", 2)

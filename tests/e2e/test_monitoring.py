@@ -44,6 +44,7 @@ class Monitoring(Case):
             self.assertRegex(first_line(), pattern)
 
         verdict_is("healthy: 3 nodes, 1 database")
+        self.assertTrue(eventually(lambda: status(node)["peers"][2]["lag"] == 0))
         cluster[3].kill()
         verdict_is(r"degraded: node 3 \(127.0.0.1\) is not connected")
         self.writes(cluster.session(1), "INSERT INTO rows VALUES('a', 1)")
@@ -71,7 +72,7 @@ class Monitoring(Case):
         self.assertTrue(eventually(lambda: ask(node, "/health").status == 200))
         said = command("status", node=node).stdout
         self.assertIn("20 of 25 databases shown", said)
-        self.assertNotIn("t24 ", said.split("SHARD STATE")[1])
+        self.assertNotIn("t24 ", said.split("POSITION")[1])
         self.assertIn("t24 ", command("status", "-all", node=node).stdout)
         listed = command("list", "T2", node=node).stdout
         self.assertEqual(re.findall(r"(?m)^t\d\d", listed), names[20:])

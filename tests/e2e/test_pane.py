@@ -360,7 +360,7 @@ class Telling(SharedCase):
                 (["nothing"], 2, "no such command"),
                 (["status", "-nothing"], 2, "-nothing"),
                 (["status", "-pane"], 2, "needs a value"),
-                (["status", "main"], 2, "usage"),
+                (["status", "main", "more"], 2, "usage"),
                 (["status", "-timeout", "x"], 2, "-timeout x"),
                 (["move"], 2, "usage"),
                 (["move", "1", "b"], 2, "usage"),

@@ -295,6 +295,11 @@ static bool is_unsummed(const uint8_t *header)
     return memcmp(header + 8, zeros, sizeof zeros) == 0;
 }
 
+bool capture_is_too_large(const struct capture *c)
+{
+    return (uint64_t)c->count * c->page_size > TXN_BYTES_MAX;
+}
+
 /* Both parts of a frame have come. */
 static void end_frame(struct capture *c, struct capture_answer *answer)
 {
@@ -308,6 +313,8 @@ static void end_frame(struct capture *c, struct capture_answer *answer)
     if (answer->commit) {
         rc = propose(c);
         c->phase = rc == 0 ? CAPTURE_SHOWN : CAPTURE_LOST;
+    } else if (capture_is_too_large(c)) {
+        rc = ERR_FULL; /* The commit would fail, after much more work. */
     }
     if (rc != 0) {
         fail(answer, rc);

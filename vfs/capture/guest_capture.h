@@ -97,4 +97,7 @@ uint32_t capture_page(const struct capture *c, uint32_t frame,
 /* SQLite gave the write lock back; true when a transaction was accepted. */
 bool capture_unlock(struct capture *c);
 
+/* Returns true if the transaction has written more than TXN_BYTES_MAX. */
+bool capture_is_too_large(const struct capture *c);
+
 #endif

@@ -1,0 +1,283 @@
+/* Each transaction is a proposal without a session. The next one is built when
+ * the local file has the previous one, so at most one is in memory. */
+#include "node/copy/staging.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/bytes.h"
+#include "base/err.h"
+#include "base/log.h"
+#include "node/core/features.h"
+#include "node/core/job.h"
+#include "replication/commit/proposals.h"
+#include "replication/commit/slot_kept.h"
+#include "replication/lease/lease.h"
+#include "wire/features.h"
+#include "wire/restore.h"
+
+#define POLL_US 50000u
+#define RETRY_US 1000000u
+/* A restore blocks all writers, so it gives up if it makes no progress. */
+#define STALL_US 60000000u
+#define HEADER_BYTES 100
+
+/* ---- start and end ------------------------------------------------------- */
+
+/* Sets the sizes. Returns NULL, or what is wrong with the file. */
+static const char *inspect(struct staged_restore *r)
+{
+    uint8_t header[HEADER_BYTES];
+    struct stat st;
+
+    if (fstat(r->fd, &st) != 0 ||
+        pread(r->fd, header, sizeof header, 0) != sizeof header ||
+        memcmp(header, "SQLite format 3", 16) != 0) {
+        return "it is not an SQLite database";
+    }
+    r->page_size = (uint32_t)header[16] << 8 | (uint32_t)header[17] << 16;
+    r->pages = get_be32(header + 28);
+    if (!page_size_valid(r->page_size) || r->pages == 0 ||
+        (uint64_t)st.st_size != (uint64_t)r->pages * r->page_size) {
+        return "its size does not match its header";
+    }
+    return NULL;
+}
+
+static int open_content(struct staged_restore *r, const char *path,
+                        uint32_t page_size, char *why, size_t size)
+{
+    const char *name = strrchr(path, '/'), *problem;
+    struct stat st;
+
+    if (name == NULL ||
+        strncmp(name + 1, RESTORE_FILE_PREFIX, strlen(RESTORE_FILE_PREFIX)) !=
+            0 ||
+        lstat(path, &st) != 0 || !S_ISREG(st.st_mode) || st.st_nlink != 1) {
+        problem = "it is not a copy that marmot restore has prepared";
+    } else if ((r->fd = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC)) < 0) {
+        problem = strerror(errno);
+    } else {
+        problem = inspect(r);
+    }
+    if (problem != NULL) {
+        snprintf(why, size, "cannot restore from %s: %s", path, problem);
+        return -EINVAL;
+    }
+    if (r->page_size != page_size) {
+        snprintf(why, size,
+                 "the file has pages of %u bytes, and the database of %u. Run "
+                 "`PRAGMA journal_mode=DELETE; PRAGMA page_size=%u; VACUUM` "
+                 "on a copy of the file first",
+                 r->page_size, page_size, page_size);
+        return ERR_MISMATCH;
+    }
+    return 0;
+}
+
+static void release(struct staged_restore *r)
+{
+    if (r->fd >= 0) {
+        close(r->fd);
+    }
+    free(r->runs);
+    r->fd = -1;
+    r->runs = NULL;
+}
+
+void staging_close(struct database *db)
+{
+    if (db->restore != NULL) {
+        release(db->restore);
+        free(db->restore);
+        db->restore = NULL;
+    }
+}
+
+int staging_begin(struct node *n, struct database *db, const char *path,
+                  char *why, size_t size)
+{
+    struct staged_restore r = {.fd = -1, .advanced_us = db_now(db)};
+    struct uuid random;
+    int rv;
+
+    if (restore_is_running(db->restore)) {
+        snprintf(why, size, "another restore of %s is running", db->name);
+        return ERR_MISMATCH;
+    }
+    if (!features_enabled(n, FEATURE_PAGE_COPY) || db->m == NULL ||
+        db->m->page_size == 0 || db->owner == NULL) {
+        snprintf(
+            why, size,
+            "this node cannot restore %s now: the caller must hold the write "
+            "lock, and all nodes must be upgraded. Use marmot restore",
+            db->name);
+        return ERR_MISMATCH;
+    }
+    rv = open_content(&r, path, db->m->page_size, why, size);
+    staging_close(db);
+    if (rv == 0 && (uuid_random(&random) != 0 ||
+                    (db->restore = malloc(sizeof r)) == NULL)) {
+        snprintf(why, size, "the node is out of memory");
+        rv = -ENOMEM;
+    }
+    if (rv != 0) {
+        release(&r);
+        return rv;
+    }
+    r.id = (get_le64(random.b) >> 12) + 1; /* JSON keeps 53 bits. */
+    r.db = db->m->uuid;
+    r.accepted.checksum = db->m->checksum;
+    r.token = (struct token){
+        .node = n->env.node_id, .start = r.id, .sequence = FENCE_SEQUENCE};
+    *db->restore = r;
+    log_info("restore_staging", "db=%s pages=%u", db->name, r.pages);
+    db_wake(db);
+    return 0;
+}
+
+static void end(struct database *db, enum restore_state state, const char *why)
+{
+    struct staged_restore *r = db->restore;
+
+    r->state = state;
+    snprintf(r->why, sizeof r->why, "%s", why);
+    release(r);
+    if (state == RESTORE_DONE) {
+        log_info("restore_published", "db=%s txid=%" PRIu64, db->name,
+                 r->base.txid + 1);
+    } else {
+        log_error("restore_failed", "db=%s why=\"%s\"", db->name, why);
+    }
+    db_wake(db);
+}
+
+/* ---- one transaction ----------------------------------------------------- */
+
+struct build_job {
+    struct job job;
+    struct proposal *proposal;
+};
+
+static void run_build(struct job *job)
+{
+    job->rv = staging_build(job->db,
+                            LIST_ENTRY(job, struct build_job, job)->proposal);
+}
+
+static void build_done(struct job *job)
+{
+    struct build_job *b = LIST_ENTRY(job, struct build_job, job);
+    struct database *db = job->db;
+    struct staged_restore *r = db->restore;
+    struct proposal *p = b->proposal;
+
+    r->advanced_us = db_now(db);
+    if (job->rv == 0 && p->n_entries > 0 && db->proposal == NULL) {
+        p->complete = true;
+        p->since_us = db_now(db);
+        db->proposal = p;
+        r->outstanding = true;
+    } else {
+        if (job->rv != 0) {
+            end(db, RESTORE_FAILED, err_str(job->rv));
+        } else if (p->n_entries == 0) {
+            r->accepted = r->proposed;
+        }
+        proposal_destroy(p);
+    }
+    free(b);
+}
+
+static void start_build(struct node *n, struct database *db)
+{
+    struct staged_restore *r = db->restore;
+    struct build_job *b = calloc(1, sizeof *b);
+    struct proposal *p = calloc(1, sizeof *p);
+
+    if (b == NULL || p == NULL) {
+        free(b);
+        free(p);
+        end(db, RESTORE_FAILED, "the node is out of memory");
+        return;
+    }
+    r->token.sequence++;
+    p->token = r->token;
+    p->base = r->base = db->m->position;
+    b->proposal = p;
+    job_start(n, db, &b->job, run_build, build_done);
+}
+
+/* The proposal is gone. If it was not accepted, it is built again. */
+static void take_verdict(struct database *db)
+{
+    struct staged_restore *r = db->restore;
+    struct token winner;
+    uint64_t hash;
+
+    r->outstanding = false;
+    if (db->m->position.txid <= r->base.txid) {
+        r->retry_us = db_now(db) + RETRY_US;
+    } else if (!machine_token(db->m, r->base.txid + 1, &winner, &hash)) {
+        end(db, r->proposed.published ? RESTORE_UNKNOWN : RESTORE_FAILED,
+            "this node has fallen behind the others");
+    } else if (token_equal(&winner, &r->token)) {
+        r->accepted = r->proposed;
+        r->advanced_us = db_now(db);
+    }
+}
+
+static bool is_current(const struct database *db)
+{
+    return db->copy.state == DB_READY &&
+           position_equal(&db->copy.at.position, &db->m->position);
+}
+
+static void advance(struct node *n, struct database *db)
+{
+    struct staged_restore *r = db->restore;
+    bool stalled = db_now(db) - r->advanced_us > STALL_US;
+
+    if (r->accepted.published) {
+        if (stalled || db->copy.at.position.txid > r->base.txid) {
+            end(db, RESTORE_DONE, "");
+        }
+    } else if (stalled) {
+        end(db,
+            r->outstanding && r->proposed.published ? RESTORE_UNKNOWN
+                                                    : RESTORE_FAILED,
+            "it has made no progress for a minute. Check marmot status");
+    } else if (db->proposal != NULL || !chain_is_idle(db)) {
+        return;
+    } else if (db->m->checksum != r->accepted.checksum) {
+        end(db, RESTORE_FAILED,
+            "another transaction has committed meanwhile. Repeat the command");
+    } else if (!n->stopping && db_now(db) >= r->retry_us && is_current(db) &&
+               lease_is_good(db) && slot_claim(db) && slot_is_free(db)) {
+        start_build(n, db);
+    }
+}
+
+void staging_step(struct node *n, struct database *db)
+{
+    struct staged_restore *r = db->restore;
+
+    if (!restore_is_running(r) || copy_is_busy(db)) {
+        return;
+    }
+    if (db->m == NULL || !uuid_equal(&db->m->uuid, &r->db)) {
+        end(db, RESTORE_FAILED, "the database was dropped");
+    } else if (r->outstanding && db->proposal == NULL) {
+        take_verdict(db);
+    }
+    if (restore_is_running(r)) {
+        advance(n, db);
+        db_wake_after(db, POLL_US);
+    }
+}

@@ -1,0 +1,92 @@
+"""Restores above the limit of one transaction, and restores that are cut short.
+
+MARMOT_RESTORE_MB (1200) sets the size of the large one."""
+
+import os
+import re
+import subprocess
+import time
+import unittest.mock
+
+import marmot
+from marmot import eventually
+from pane import status
+from test_import import COUNT, RestoreCase, make_large
+
+MEGABYTES = int(os.environ.get("MARMOT_RESTORE_MB", "1200"))
+
+
+def peak_megabytes(node):
+    with open(f"/proc/{node.process.pid}/status") as file:
+        return int(re.search(r"VmHWM:\s+(\d+)", file.read())[1]) >> 10
+
+
+class LongRestore(RestoreCase):
+    def setUp(self):
+        on_disk = unittest.mock.patch.object(marmot, "FAST_FOLDER", None)
+        on_disk.start()
+        self.addCleanup(on_disk.stop)
+
+    def with_rows(self, nodes, rows):
+        cluster = self.cluster(nodes)
+        self.wait_staged_restores(cluster[1])
+        first = make_large(cluster.folder / "first.db", "t", rows)
+        self.succeeds("import", first, node=cluster[1], timeout=900)
+        first.unlink()
+        return cluster
+
+    def test_every_page_of_a_large_database_is_replaced_in_bounded_memory(self):
+        cluster = self.with_rows(2, MEGABYTES)
+        second = make_large(cluster.folder / "second.db", "u", MEGABYTES - 10)
+        started = time.monotonic()
+        self.succeeds("restore", "main", second, node=cluster[1], timeout=900)
+        rows = "SELECT count(*) FROM u"
+        self.assertSees(cluster[2], [(MEGABYTES - 10,)], rows, timeout=300)
+        peaks = [peak_megabytes(node) for node in cluster.nodes]
+        print(f"restored in {time.monotonic() - started:.0f} s; nodes: {peaks} MB")
+        self.assertLess(max(peaks), 400)
+        self.assertIntact(cluster[2])
+        self.succeeds("verify", "main", node=cluster[1], timeout=300)
+
+    def test_a_restore_whose_node_dies_changes_no_row(self):
+        cluster = self.with_rows(3, 40)
+        second = make_large(cluster.folder / "second.db", "u", 200)
+        restore = marmot.spawn(
+            [marmot.MARMOT, "restore", "main", second],
+            env=marmot.environment(False, MARMOT_PANE=f"127.0.0.1:{cluster[1].pane}"),
+            stderr=subprocess.PIPE,
+            text=True,
+        )
+
+        def is_staging():
+            now = status(cluster[1])["databases"][0]["restore"]
+            return now["state"] == "running" and now["done"] > 0
+
+        self.assertTrue(eventually(is_staging, 120, every=0.01))
+        self.assertRefused(cluster.session(2, busy_ms=50), "DELETE FROM t")
+        cluster[1].kill()
+        self.assertIn("completely or not at all", restore.communicate()[1])
+        session = cluster.session(2, busy_ms=20000)
+        session.sql("INSERT INTO t VALUES(randomblob(100000))")
+        cluster[1].start().wait_ready()
+        for node in cluster.nodes:
+            self.assertSees(node, [(41,)], COUNT)
+            self.assertIntact(node)
+
+        self.succeeds("restore", "main", second, node=cluster[2], timeout=300)
+        self.assertSees(cluster[1], [(200,)], "SELECT count(*) FROM u")
+        self.assertSameFiles(cluster)
+        self.assertEqual(os.path.getsize(cluster[1].path()), second.stat().st_size)
+
+    def test_a_transaction_fails_as_soon_as_it_exceeds_the_limit(self):
+        cluster = self.rows_cluster(1)
+        log = cluster.folder / "library.log"
+        session = cluster.session(1, env={"MARMOT_LOG": log})
+        session.sql("BEGIN")
+        with self.assertRaisesRegex(marmot.SqlError, "SQLITE_FULL"):
+            for _ in range(120):
+                session.sql("INSERT INTO rows VALUES('a', zeroblob(10000000))")
+        self.assertIn("more than 1 GiB", log.read_text())
+        session.close()
+        self.writes(cluster.session(1), "INSERT INTO rows VALUES('a', 1)")
+        self.assertSees(cluster[1], [(1,)], "SELECT count(*) FROM rows")

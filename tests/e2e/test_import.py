@@ -1,0 +1,146 @@
+"""marmot import, and backups and restores of unusual or large databases."""
+
+import os
+import sqlite3
+import subprocess
+
+import marmot
+from case import Case
+from marmot import eventually
+from pane import ask, command, status
+
+COUNT = "SELECT count(*) FROM t"
+
+
+def make_large(path, table, rows):
+    """Each row has 1 MB."""
+    marmot.make_database(
+        path,
+        f"CREATE TABLE {table}(b);"
+        + f"INSERT INTO {table} VALUES(randomblob(1000000));" * rows,
+        journal="delete",
+    )
+    return path
+
+
+class RestoreCase(Case):
+    def succeeds(self, *words, node, **options):
+        done = command(*words, node=node, **options)
+        self.assertEqual(done.returncode, 0, done.stdout)
+        return done.stdout
+
+    def wait_staged_restores(self, node):
+        self.assertTrue(eventually(lambda: status(node)["node"]["staged_restore"]))
+
+
+class Import(RestoreCase):
+    def test_into_a_directory_and_never_over_tables(self):
+        cluster = self.cluster(3, databases=(), start=False)
+        for node in cluster.nodes:
+            (node.folder / "dbs").mkdir()
+            (node.folder / "dbs").chmod(0o2770)
+            node.start("-db-dir", node.folder / "dbs")
+        for node in cluster.nodes:
+            node.wait_ready()
+        source = cluster.folder / "shop.db"
+        marmot.make_database(
+            source,
+            "PRAGMA page_size=8192; CREATE TABLE t(a); INSERT INTO t VALUES(1)",
+            journal="delete",
+        )
+        source.chmod(0o600)
+        before = source.read_bytes()
+        self.succeeds("import", source, node=cluster[1])
+        self.succeeds("import", source, "my shop.db", node=cluster[2])
+        for name in "dbs/shop", "dbs/my shop":
+            self.assertSees(cluster[3], [(1,)], COUNT, name)
+        self.assertEqual(source.read_bytes(), before)
+        self.assertEqual(os.stat(cluster[1].path("dbs/shop")).st_mode & 0o777, 0o660)
+
+        again = command("import", source, node=cluster[3])
+        self.assertEqual(again.returncode, 1)
+        self.assertRegex(again.stdout, "already has tables.*marmot restore shop.db")
+        source.write_text("no database")
+        bad = command("import", source, "bad.db", node=cluster[1])
+        self.assertEqual(bad.returncode, 1)
+        self.assertFalse(os.path.exists(cluster[1].path("dbs/bad")))
+
+        target = cluster.folder / "backups"
+        self.succeeds("backup", "-all", target, node=cluster[3])
+        self.assertEqual(
+            [marmot.read_plain(file, COUNT) for file in [*target.iterdir()]],
+            [[(1,)], [(1,)]],
+        )
+
+    def test_a_large_file_and_a_restore_under_a_reader(self):
+        cluster = self.cluster(3, start=False)
+        cluster[2].start("-changes", cluster[2].folder / "changes")
+        for node in cluster[1], cluster[3]:
+            node.start()
+        self.wait_staged_restores(cluster[1].wait_ready())
+        first = make_large(cluster.folder / "first.db", "t", 35)
+        self.succeeds("import", first, node=cluster[1])
+        self.assertSees(cluster[2], [(35,)], COUNT)
+
+        second = make_large(cluster.folder / "second.db", "u", 38)
+        reader, seen = cluster.session(2), set()
+        restore = marmot.spawn(
+            [marmot.MARMOT, "restore", "main", second],
+            env=marmot.environment(False, MARMOT_PANE=f"127.0.0.1:{cluster[3].pane}"),
+            stdout=subprocess.DEVNULL,
+        )
+
+        def read():
+            reader.sql("BEGIN")
+            table = reader.value("SELECT group_concat(name) FROM sqlite_master")
+            seen.add((table, reader.value(f"SELECT count(*) FROM {table}")))
+            reader.sql("COMMIT")
+            return restore.poll() is not None and table == "u"
+
+        self.assertTrue(eventually(read, 120, every=0.02))
+        self.assertEqual(restore.returncode, 0)
+        self.assertEqual(seen, {("t", 35), ("u", 38)})
+        self.assertIn("restore_published db=main", cluster[3].log())
+        (saved,) = cluster[3].folder.glob("main.db.before-marmot-*")
+        self.assertEqual(marmot.read_plain(saved, COUNT), [(35,)])
+        self.assertEqual(list(cluster[3].folder.glob(".marmot-restore*")), [])
+        self.writes(reader, "INSERT INTO u VALUES(1)")
+        self.assertSamePages(cluster)
+        self.assertIntact(cluster[1])
+        self.assertNotIn("changes_lost", cluster[2].log())
+
+        reader.sql("BEGIN IMMEDIATE")
+        refused = ask(cluster[2], f"/restore/main?path={cluster[2].path()}", "POST")
+        self.assertEqual(refused.status, 400)
+
+
+class Unusual(RestoreCase):
+    def test_own_collations_and_functions_and_the_standard_output(self):
+        cluster = self.cluster(1, start=False)
+        node = cluster[1]
+        db = sqlite3.connect(node.path())
+        db.create_collation("reverse", lambda a, b: (a < b) - (a > b))
+        db.create_function("twice", 1, lambda a: a * 2, deterministic=True)
+        db.executescript(
+            """CREATE TABLE t(a COLLATE reverse PRIMARY KEY, b CHECK(twice(b) > 0))
+                   WITHOUT ROWID;
+               CREATE INDEX i ON t(twice(b));
+               INSERT INTO t VALUES('a', 1), ('b', 2), ('c', 3)"""
+        )
+        db.close()
+        cluster.start()
+        copy = cluster.folder / "copy.db"
+        self.assertNotIn("warning", self.succeeds("backup", "main", copy, node=node))
+        piped = subprocess.run(
+            [marmot.MARMOT, "backup", "main", "-", "-pane", f"127.0.0.1:{node.pane}"],
+            capture_output=True,
+            check=True,
+        )
+        self.assertEqual(piped.stdout, copy.read_bytes())
+        self.succeeds("restore", "main", copy, node=node)
+
+        corrupt = cluster.folder / "corrupt.db"
+        corrupt.write_bytes(piped.stdout[:4096] + b"\xff" * 8 + piped.stdout[4104:])
+        refused = command("restore", "main", corrupt, node=node)
+        self.assertEqual(refused.returncode, 1)
+        self.assertIn("is corrupt", refused.stdout)
