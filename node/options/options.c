@@ -91,38 +91,6 @@ static int parse_role(struct parse *p, const char *text)
     return 0;
 }
 
-static int parse_pane(struct parse *p, const char *text)
-{
-    p->o->pane_given = true;
-    if (strcmp(text, "none") == 0) {
-        p->o->pane[0] = '\0';
-        return 0;
-    }
-    return options_copy_address(p, "bind-pane", text, PANE_PORT, p->o->pane);
-}
-
-static int parse_monitor(struct parse *p, const char *text)
-{
-    if (strcmp(text, "none") == 0) {
-        p->o->monitor[0] = '\0';
-        return 0;
-    }
-    return options_copy_address(p, "bind-monitor", text, "6011", p->o->monitor);
-}
-
-static int parse_database_metrics(struct parse *p, const char *text)
-{
-    uint64_t n = strcmp(text, "all") == 0 ? UINT32_MAX : 0;
-
-    if (n == 0 && strcmp(text, "none") != 0 &&
-        !flags_number(text, 0, UINT32_MAX, &n)) {
-        return options_bad(
-            p, "-database-metrics %s: must be all, none or a number", text);
-    }
-    p->o->database_metrics = (uint32_t)n;
-    return 0;
-}
-
 static int parse_unsigned(struct parse *p, const char *flag, const char *text,
                           uint64_t min, uint64_t max, unsigned *out)
 {
@@ -226,13 +194,10 @@ int options_take(struct parse *p, enum node_flag flag, const char *arg)
     case F_CLEANUP:
         return options_parse_bool(p, "cleanup", arg, &o->cleanup);
     case F_BIND_PANE:
-        return parse_pane(p, arg);
     case F_BIND_MONITOR:
-        return parse_monitor(p, arg);
     case F_DATABASE_METRICS:
-        return parse_database_metrics(p, arg);
     case F_PANE_COMPAT:
-        return options_parse_bool(p, "pane-compat", arg, &o->pane_compat);
+        return options_take_pane(p, flag, arg);
     case F_REPLICATE:
         o->replicate_given = true;
         return 0;

@@ -47,6 +47,8 @@ int options_add_member(struct parse *p, uint64_t id, const char *address,
 int options_take_join(struct parse *p, const char *text);
 int options_take_peers(struct parse *p, const char *text);
 int options_check_peers(struct parse *p);
+/* pane.c */
+int options_take_pane(struct parse *p, enum node_flag flag, const char *arg);
 /* bounds.c */
 int options_take_bound(struct parse *p, enum node_flag flag, const char *arg);
 /* -changes, -changes-keep, -changes-skip (changes.c). */

@@ -10,8 +10,9 @@ import unittest.mock
 
 import marmot
 from marmot import eventually
-from pane import status
 from test_import import COUNT, RestoreCase, make_large
+
+from pane import status
 
 MEGABYTES = int(os.environ.get("MARMOT_RESTORE_MB", "1200"))
 

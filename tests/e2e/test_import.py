@@ -7,6 +7,7 @@ import subprocess
 import marmot
 from case import Case
 from marmot import eventually
+
 from pane import ask, command, status
 
 COUNT = "SELECT count(*) FROM t"

@@ -6,6 +6,7 @@ import types
 import marmot
 from case import Case
 from marmot import eventually
+
 from pane import ask, command, status
 
 

@@ -217,7 +217,8 @@ class Certificate(SecureCase):
     def intermediate(self, root, folder, days):
         folder.mkdir()
         self.openssl(
-            *"req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes".split(),
+            *("req", "-x509", "-newkey", "ec", "-nodes"),
+            *("-pkeyopt", "ec_paramgen_curve:P-256"),
             *("-days", days, "-subj", f"/CN={folder.name}"),
             *("-CA", root / "ca.crt", "-CAkey", root / "ca.key"),
             *("-addext", "basicConstraints=critical,CA:TRUE"),

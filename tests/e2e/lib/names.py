@@ -11,6 +11,7 @@ import json
 import re
 
 import marmot
+
 import pane
 
 # What a running node does not show is taken from the string literals of the

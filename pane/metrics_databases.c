@@ -1,0 +1,348 @@
+/* The metrics of databases and of the receivers of their change events. */
+#include <inttypes.h>
+#include <jansson.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "pane/metrics_text.h"
+#include "pane/summary.h"
+
+#define DB(field) offsetof(struct pane_database, field)
+static const struct column database_columns[] = {
+    {"marmot_database_position", "gauge",
+     "Transactions accepted by the group (the txid of its position).", DB(txid),
+     U64},
+    {"marmot_database_applied_position", "gauge",
+     "Transactions in this node's file.", DB(applied_txid), U64},
+    {"marmot_database_pages", "gauge", "Pages of this node's file.", DB(pages),
+     U32},
+    {"marmot_database_page_size_bytes", "gauge", "Bytes of a page.",
+     DB(page_size), U32},
+    {"marmot_database_wal_frames", "gauge", "Frames in the WAL.",
+     DB(wal_frames), U32},
+    {"marmot_database_wal_written_back_frames", "gauge",
+     "Frames of the WAL that are in the database file as well.",
+     DB(wal_written_back), U32},
+    {"marmot_database_copies", "gauge",
+     "Nodes in reach that have the database, this one included.", DB(whole),
+     UNSIGNED},
+    {"marmot_database_may_lose_nodes", "gauge",
+     "How many more nodes may be lost, and it can still be written.",
+     DB(may_lose), UNSIGNED},
+    {"marmot_database_single_copy", "gauge",
+     "Are commits that left the log on one disk only?", DB(single_copy), BOOL},
+    {"marmot_database_sessions", "gauge", "Connections of applications.",
+     DB(sessions), UNSIGNED},
+    {"marmot_database_waiting_sessions", "gauge",
+     "Applications that wait for the write lock on this node.", DB(waiters),
+     UNSIGNED},
+    {"marmot_database_lease_held", "gauge",
+     "Does this node hold the write lease?", DB(lease_here), BOOL},
+    {"marmot_database_commits_total", "counter",
+     "Transactions that applications of this node committed.", DB(commits),
+     U64},
+    {"marmot_database_conflicts_total", "counter",
+     "Transactions of this node that lost against another one.", DB(conflicts),
+     U64},
+    {"marmot_database_images_sent_total", "counter",
+     "Whole copies sent to other nodes.", DB(images_sent), U64},
+    {"marmot_database_images_received_total", "counter",
+     "Whole copies taken from other nodes.", DB(images_received), U64},
+    {"marmot_database_checkpoints_total", "counter",
+     "Times that the WAL was written back.", DB(checkpoints), U64},
+    {"marmot_database_changes_txid", "gauge",
+     "The last transaction whose rows are written down (-changes).",
+     DB(changes_txid), U64},
+    {"marmot_database_changes_lines_total", "counter",
+     "Changed rows that were written down.", DB(changes_lines), U64},
+    {"marmot_database_changes_lost_total", "counter",
+     "Transactions whose rows could not be written down.", DB(changes_lost),
+     U64},
+};
+
+struct database_row {
+    struct pane_database d;
+    char name[DB_NAME_MAX + 1]; /* d.name is gone by now, */
+    char why[512];              /* and so is d.health_why */
+};
+
+struct rows {
+    struct database_row *databases;
+    unsigned n_databases, cap_databases;
+    unsigned quota[CONDITIONS]; /* So many more of each condition are listed. */
+    struct summary summary;
+};
+
+static void count_database(void *arg, const struct pane_database *d)
+{
+    summary_add_database(arg, d);
+}
+
+static void set_quotas(struct rows *r, uint32_t room)
+{
+    for (unsigned i = 0; i < CONDITIONS; i++) {
+        unsigned count = r->summary.by_condition[i];
+        r->quota[i] = count < room ? count : room;
+        room -= r->quota[i];
+    }
+    /* A condition may change before the second pass. */
+    for (unsigned i = 0; i < CONDITIONS; i++) {
+        r->quota[i] += room;
+    }
+}
+
+static void keep_database(void *arg, const struct pane_database *d)
+{
+    struct rows *r = arg;
+    unsigned *quota = &r->quota[database_condition(d)];
+    struct database_row *row;
+
+    if (*quota == 0) {
+        return;
+    }
+    --*quota;
+    if (r->n_databases == r->cap_databases) {
+        unsigned cap = r->cap_databases == 0 ? 16 : 2 * r->cap_databases;
+        row = realloc(r->databases, cap * sizeof *row);
+        if (row == NULL) {
+            return;
+        }
+        r->databases = row;
+        r->cap_databases = cap;
+    }
+    row = &r->databases[r->n_databases++];
+    row->d = *d;
+    snprintf(row->name, sizeof row->name, "%s", d->name);
+    snprintf(row->why, sizeof row->why, "%s", d->health_why);
+}
+
+/* Each frame has a header of 24 bytes, the WAL one of 32. */
+static uint64_t wal_bytes(const struct pane_database *d)
+{
+    return d->wal_frames == 0
+               ? 0
+               : 32 + (uint64_t)d->wal_frames * (d->page_size + 24);
+}
+
+static void put_of_each(const struct rows *r, const char *name,
+                        uint64_t (*of)(const struct pane_database *d),
+                        struct buf *out)
+{
+    for (unsigned i = 0; i < r->n_databases; i++) {
+        put(out, "%s{db=\"%s\"} %" PRIu64 "\n", name, r->databases[i].name,
+            of(&r->databases[i].d));
+    }
+}
+
+/* Without a majority the lag is unknown, which Prometheus writes as NaN. */
+static void put_lag(const struct rows *r, bool seconds, struct buf *out)
+{
+    for (unsigned i = 0; i < r->n_databases; i++) {
+        const struct pane_database *d = &r->databases[i].d;
+        char text[32];
+        snprintf(text, sizeof text, "%.*f", seconds ? 3 : 0,
+                 seconds ? (double)d->lag_ms / 1000 : (double)d->lag);
+        put(out, "marmot_database_lag_%s{db=\"%s\"} %s\n",
+            seconds ? "seconds" : "transactions", r->databases[i].name,
+            d->freshness_unknown ? "NaN" : text);
+    }
+}
+
+static uint64_t is_healthy(const struct pane_database *d)
+{
+    return d->health == PANE_OK;
+}
+
+/* Returns the length of the UTF-8 character at `text`, or 0 if it is invalid.
+ * Prometheus drops a whole scrape for one invalid label. */
+static size_t character_length(const char *text)
+{
+    unsigned char first = (unsigned char)*text;
+    size_t len = first < 0xe0 ? 2 : first < 0xf0 ? 3 : 4;
+    json_t *valid;
+
+    if (first < 0x80) {
+        return 1;
+    }
+    valid = json_stringn(text, strnlen(text, len));
+    len = valid != NULL ? json_string_length(valid) : 0;
+    json_decref(valid);
+    return len;
+}
+
+/* A text as the value of a label. */
+static void escape(const char *text, char *out, size_t size)
+{
+    size_t n = 0;
+
+    while (*text != '\0' && n + 5 < size) {
+        size_t len = character_length(text);
+        if (*text == '"' || *text == '\\') {
+            out[n++] = '\\';
+        }
+        if (len > 1) {
+            memcpy(out + n, text, len);
+            n += len;
+            text += len;
+        } else {
+            out[n++] = len == 0 ? '?' : *text < ' ' ? ' ' : *text;
+            text++;
+        }
+    }
+    out[n] = '\0';
+}
+
+static void put_health_of_databases(const struct rows *r, struct buf *out)
+{
+    char why[2 * sizeof r->databases->why];
+
+    head(out, "marmot_database_healthy", "gauge",
+         "Can it be written through this node, and is its file current?");
+    put_of_each(r, "marmot_database_healthy", is_healthy, out);
+    head(out, "marmot_database_unhealthy", "gauge",
+         "1 for each that is not healthy, with the reason in words.");
+    for (unsigned i = 0; i < r->n_databases; i++) {
+        if (is_healthy(&r->databases[i].d)) {
+            continue;
+        }
+        escape(r->databases[i].why, why, sizeof why);
+        put(out, "marmot_database_unhealthy{db=\"%s\",why=\"%s\"} 1\n",
+            r->databases[i].name, why);
+    }
+    head(out, "marmot_database_lag_seconds", "gauge",
+         "How long the oldest accepted transaction that is not in this node's "
+         "file has been waiting.");
+    put_lag(r, true, out);
+}
+
+/* These series exist even if no database has series of its own. */
+static void put_totals(const struct summary *s, unsigned single_copies,
+                       struct buf *out)
+{
+    char lag[32];
+
+    head(out, "marmot_databases", "gauge",
+         "Databases on this node, by their condition.");
+    for (enum condition c = 0; c < CONDITIONS; c++) {
+        put(out, "marmot_databases{state=\"%s\"} %u\n", condition_name(c),
+            s->by_condition[c]);
+    }
+    head(out, "marmot_databases_single_copy", "gauge",
+         "Databases with commits that are on one disk only.");
+    put(out, "marmot_databases_single_copy %u\n", single_copies);
+    head(out, "marmot_databases_max_lag_seconds", "gauge",
+         "The longest lag of any database on this node.");
+    snprintf(lag, sizeof lag, "%.3f", (double)s->lag_ms / 1000);
+    put(out, "marmot_databases_max_lag_seconds %s\n",
+        s->lag_unknown ? "NaN" : lag);
+}
+
+static void put_databases(const struct rows *r, struct buf *out)
+{
+    for (size_t i = 0; i < sizeof database_columns / sizeof *database_columns;
+         i++) {
+        const struct column *c = &database_columns[i];
+        head(out, c->name, c->type, c->help);
+        for (unsigned k = 0; k < r->n_databases; k++) {
+            put(out, "%s{db=\"%s\"} %" PRIu64 "\n", c->name,
+                r->databases[k].name, value(&r->databases[k].d, c));
+        }
+    }
+    head(out, "marmot_database_lag_transactions", "gauge",
+         "Accepted transactions that are not in this node's file yet.");
+    put_lag(r, false, out);
+    head(out, "marmot_database_wal_bytes", "gauge",
+         "Bytes of the WAL that are in use.");
+    put_of_each(r, "marmot_database_wal_bytes", wal_bytes, out);
+    put_health_of_databases(r, out);
+}
+
+/* ---- who gets the rows that change --------------------------------------- */
+
+struct sink_column {
+    const char *name, *type, *help;
+    double (*of)(const struct pane_sink *sink);
+};
+
+static double sink_txid(const struct pane_sink *k)
+{
+    return (double)k->txid;
+}
+
+static double sink_behind(const struct pane_sink *k)
+{
+    return (double)k->behind;
+}
+
+static double sink_seconds(const struct pane_sink *k)
+{
+    return (double)k->behind_ms / 1000;
+}
+
+static double sink_lost(const struct pane_sink *k)
+{
+    return (double)k->lost;
+}
+
+static const struct sink_column sink_columns[] = {
+    {"marmot_sink_txid", "gauge",
+     "The last transaction that a receiver of -publish has taken.", sink_txid},
+    {"marmot_sink_behind_transactions", "gauge",
+     "Transactions that it has not taken yet.", sink_behind},
+    {"marmot_sink_behind_seconds", "gauge",
+     "How long they have been waiting for it.", sink_seconds},
+    {"marmot_sink_lost_total", "counter",
+     "Transactions that were not kept until it took them.", sink_lost},
+};
+
+struct sink_line {
+    const struct sink_column *column;
+    struct buf *out;
+    bool problems; /* This pass lists receivers with a problem, or the rest. */
+    uint64_t room;
+};
+
+static void put_sink(void *arg, const struct pane_sink *k)
+{
+    struct sink_line *l = arg;
+    char url[2 * PANE_SINK_TEXT];
+
+    if (l->room == 0 || sink_has_problem(k) != l->problems) {
+        return;
+    }
+    l->room--;
+    escape(k->url, url, sizeof url);
+    put(l->out, "%s{db=\"%s\",id=\"%016" PRIx64 "\",url=\"%s\"} %.15g\n",
+        l->column->name, k->db, k->id, url, l->column->of(k));
+}
+
+static void put_sinks(const struct pane_source *s, uint64_t room,
+                      struct buf *out)
+{
+    for (size_t i = 0; i < sizeof sink_columns / sizeof *sink_columns; i++) {
+        const struct sink_column *c = &sink_columns[i];
+        struct sink_line line = {c, out, true, room};
+        head(out, c->name, c->type, c->help);
+        s->sinks(s->of, put_sink, &line);
+        line.problems = false;
+        s->sinks(s->of, put_sink, &line);
+    }
+}
+
+void metrics_put_databases(const struct pane_source *s, uint32_t databases_max,
+                           unsigned single_copies, struct buf *out)
+{
+    struct rows rows = {.databases = NULL};
+
+    s->databases(s->of, "", count_database, &rows.summary);
+    set_quotas(&rows, databases_max);
+    if (databases_max > 0) {
+        s->databases(s->of, "", keep_database, &rows);
+    }
+    put_totals(&rows.summary, single_copies, out);
+    put_databases(&rows, out);
+    put_sinks(s,
+              rows.summary.total <= databases_max ? UINT64_MAX : databases_max,
+              out);
+    free(rows.databases);
+}
