@@ -133,6 +133,7 @@ $(BUILD)/fuzz/%: tests/fuzz/%.c $(filter-out cdc/rows/columns.c,$(call sources,b
 	    -fsanitize=fuzzer,address,undefined -o $@ $^ \
 	    $(RAFT_LIBS) $(shell pkg-config --libs libuv liblz4 libcrypto)
 
+$(BUILD)/fuzz/fuzz_s3_xml: archive/s3_xml.c
 $(BUILD)/fuzz/fuzz_folder_names: node/catalog/folder_names.c
 
 fuzz: $(FUZZ)

@@ -1,0 +1,202 @@
+#include "archive/chain.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/err.h"
+#include "wire/ltx.h"
+
+#define ALL_LEVELS ((1u << (LEVEL_FULL + 1)) - 1)
+
+void ltx_chain_init(struct ltx_chain *c, struct storage *s,
+                    const char *directory)
+{
+    *c =
+        (struct ltx_chain){.storage = s, .bucket_layout = storage_is_bucket(s)};
+    snprintf(c->directory, sizeof c->directory, "%s", directory);
+}
+
+void ltx_chain_close(struct ltx_chain *c)
+{
+    free(c->files);
+    c->files = NULL;
+    c->count = c->capacity = 0;
+}
+
+void ltx_chain_level_key(const struct ltx_chain *c, unsigned level,
+                         char key[STORAGE_KEY_BYTES])
+{
+    snprintf(key, STORAGE_KEY_BYTES, "%s%s%u/", c->directory,
+             c->bucket_layout ? "000" : "ltx/", level);
+}
+
+void ltx_chain_key(const struct ltx_chain *c, const struct ltx_file *f,
+                   char key[STORAGE_KEY_BYTES])
+{
+    ltx_chain_level_key(c, f->level, key);
+    ltx_name(f->first, f->last, key + strlen(key));
+}
+
+/* ---- listing ------------------------------------------------------------- */
+
+struct listing {
+    struct ltx_chain *chain;
+    unsigned level;
+    unsigned levels; /* A bit is set for each level that may exist. */
+    bool has_generations;
+};
+
+static int add_file(void *arg, const struct storage_entry *entry)
+{
+    const struct listing *l = arg;
+    struct ltx_chain *c = l->chain;
+    struct ltx_file f = {
+        .bytes = entry->bytes, .time_ms = -1, .level = (uint8_t)l->level};
+    const char *rest = ltx_name_parse(entry->name, &f.first, &f.last);
+
+    if (entry->is_directory || rest == NULL || *rest != '\0') {
+        return 0;
+    }
+    if (c->count == c->capacity) {
+        size_t capacity = c->capacity == 0 ? 64 : 2 * c->capacity;
+        struct ltx_file *files = capacity > LTX_CHAIN_FILES_MAX
+                                     ? NULL
+                                     : realloc(c->files, capacity * sizeof f);
+        if (files == NULL) {
+            return storage_fail(c->storage, ERR_TOO_BIG,
+                                "%s/%s has too many files", c->storage->url,
+                                c->directory);
+        }
+        c->files = files;
+        c->capacity = capacity;
+    }
+    c->files[c->count++] = f;
+    return 0;
+}
+
+int ltx_chain_load_level(struct ltx_chain *c, unsigned level)
+{
+    struct listing l = {.chain = c, .level = level};
+    char key[STORAGE_KEY_BYTES];
+    int rv;
+
+    ltx_chain_level_key(c, level, key);
+    rv = storage_list(c->storage, key, add_file, &l);
+    plan_sort(c->files, c->count);
+    return rv;
+}
+
+static int note_entry(void *arg, const struct storage_entry *entry)
+{
+    struct listing *l = arg;
+    const char *name = entry->name;
+
+    if (!entry->is_directory) {
+        l->chain->is_ours |= strcmp(name, "about.json") == 0;
+    } else if (strcmp(name, "generations") == 0) {
+        l->has_generations = true;
+    } else if (strcmp(name, "ltx") == 0 && l->levels == 0) {
+        l->chain->bucket_layout = false;
+        l->levels = ALL_LEVELS;
+    } else if (strlen(name) == 4 && strncmp(name, "000", 3) == 0 &&
+               name[3] >= '0' && name[3] <= '9') {
+        l->chain->bucket_layout = true;
+        l->levels |= 1u << (name[3] - '0');
+    }
+    return 0;
+}
+
+/* Full files are listed first. Whatever follows one is then listed too, even
+ * while new files arrive. */
+int ltx_chain_load(struct ltx_chain *c)
+{
+    struct listing l = {.chain = c};
+    int rv = storage_list(c->storage, c->directory, note_entry, &l);
+
+    for (unsigned level = LEVEL_FULL + 1; rv == 0 && level-- > 0;) {
+        rv = l.levels & 1u << level ? ltx_chain_load_level(c, level) : 0;
+    }
+    if (rv == 0 && c->count == 0 && l.has_generations) {
+        return storage_fail(c->storage, ERR_VERSION,
+                            "%s was written by Litestream 0.3, whose format "
+                            "Marmot does not read. Use `litestream restore`",
+                            c->storage->url);
+    }
+    return rv;
+}
+
+/* ---- times --------------------------------------------------------------- */
+
+struct head {
+    uint8_t bytes[LTX_HEADER_BYTES];
+    size_t len;
+};
+
+static int collect(void *arg, const uint8_t *bytes, size_t len)
+{
+    struct head *h = arg;
+
+    memcpy(h->bytes + h->len, bytes, len);
+    h->len += len;
+    return 0;
+}
+
+int ltx_chain_read_header(struct ltx_chain *c, struct ltx_file *f,
+                          struct ltx_header *out)
+{
+    char key[STORAGE_KEY_BYTES];
+    struct head head = {.len = 0};
+    struct ltx_header header;
+    int rv;
+
+    ltx_chain_key(c, f, key);
+    rv = storage_get(c->storage, key, sizeof head.bytes, collect, &head);
+    if (rv != 0 && rv != ERR_NOT_FOUND) {
+        return rv;
+    }
+    if (head.len == sizeof head.bytes &&
+        ltx_header_decode(head.bytes, &header) == 0 &&
+        header.first == f->first && header.last == f->last) {
+        f->time_ms = header.time_ms;
+        *out = header;
+    } else {
+        f->bad = true;
+    }
+    return 0;
+}
+
+int ltx_chain_read_time(struct ltx_chain *c, struct ltx_file *f)
+{
+    struct ltx_header header;
+
+    return f->bad || f->time_ms >= 0 ? 0 : ltx_chain_read_header(c, f, &header);
+}
+
+int ltx_chain_find_time(struct ltx_chain *c, int64_t time_ms,
+                        struct ltx_file **found)
+{
+    size_t low = 0, high = c->count;
+
+    *found = NULL;
+    while (low < high) {
+        size_t middle = low + (high - low) / 2, i = middle;
+        for (; i < high; i++) {
+            int rv = ltx_chain_read_time(c, &c->files[i]);
+            if (rv != 0) {
+                return rv;
+            }
+            if (c->files[i].time_ms >= 0) {
+                break;
+            }
+        }
+        if (i < high && c->files[i].time_ms <= time_ms) {
+            *found = &c->files[i];
+            low = i + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return 0;
+}

@@ -1,0 +1,64 @@
+/* The LTX files of one database: one history of ours, or a Litestream replica.
+ * Errors leave an explanation in the storage's `why`. */
+#ifndef ARCHIVE_CHAIN_H
+#define ARCHIVE_CHAIN_H
+
+#include "archive/plan.h"
+#include "archive/storage.h"
+#include "wire/ltx.h"
+
+#define LEVEL_INTERVAL 0u
+#define LEVEL_MERGED 1u
+#define LEVEL_FULL 9u
+
+#define LTX_CHAIN_DIRECTORY_BYTES 256
+#define LTX_CHAIN_FILES_MAX (4u << 20)
+
+struct ltx_chain {
+    struct storage *storage;
+    char directory[LTX_CHAIN_DIRECTORY_BYTES]; /* "", or ends with a slash */
+    /* Levels are named 0009/ as in a bucket, and not ltx/9/. */
+    bool bucket_layout;
+    /* Marmot wrote the files: their numbers are txid + 1, and their headers
+     * hold the database's checksum. */
+    bool is_ours;
+    struct ltx_file *files; /* in the order of plan_sort() */
+    size_t count, capacity;
+};
+
+/* Prepares an empty chain, with the layout that is native to the storage. */
+void ltx_chain_init(struct ltx_chain *c, struct storage *s,
+                    const char *directory);
+void ltx_chain_close(struct ltx_chain *c);
+
+/* Lists all levels. It accepts both layouts, since archives get copied. Returns
+ * ERR_VERSION for a replica of Litestream 0.3. */
+int ltx_chain_load(struct ltx_chain *c);
+/* Adds the files of one level. */
+int ltx_chain_load_level(struct ltx_chain *c, unsigned level);
+
+void ltx_chain_level_key(const struct ltx_chain *c, unsigned level,
+                         char key[STORAGE_KEY_BYTES]);
+void ltx_chain_key(const struct ltx_chain *c, const struct ltx_file *f,
+                   char key[STORAGE_KEY_BYTES]);
+
+/* Reads the file's header and sets f->time_ms. Marks the file as bad, and
+ * returns 0, if the header is corrupt or the file has disappeared. */
+int ltx_chain_read_header(struct ltx_chain *c, struct ltx_file *f,
+                          struct ltx_header *out);
+/* Does the same, unless the time is known. */
+int ltx_chain_read_time(struct ltx_chain *c, struct ltx_file *f);
+
+/* Sets *found to the newest file that is not later than `time_ms`, or to NULL.
+ */
+int ltx_chain_find_time(struct ltx_chain *c, int64_t time_ms,
+                        struct ltx_file **found);
+
+/* Converts a number in a file's name to the txid that users see. */
+static inline uint64_t ltx_chain_txid(const struct ltx_chain *c,
+                                      uint64_t number)
+{
+    return c->is_ours ? number - 1 : number;
+}
+
+#endif

@@ -1,0 +1,249 @@
+/* An object is written as KEY.tmp-RANDOM, synced and renamed. Several hosts may
+ * share the directory. Subdirectories appear and disappear with their objects,
+ * but the top directory is never created here: it may be an unmounted disk. */
+#include "archive/directory.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/random.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/err.h"
+#include "base/new_file.h"
+
+#define CHUNK_BYTES (256u << 10)
+#define PATH_BYTES (STORAGE_URL_BYTES + STORAGE_KEY_BYTES + 32)
+
+static void path_of(const struct storage *s, const char *key,
+                    char path[PATH_BYTES])
+{
+    snprintf(path, PATH_BYTES, "%s/%s", s->url, key);
+}
+
+static int fail(struct storage *s, const char *verb, const char *path, int rv)
+{
+    struct stat st;
+
+    if (rv != -ENOENT && rv != -ENOTDIR) {
+        return storage_fail(s, rv, "cannot %s %s: %s", verb, path, err_str(rv));
+    }
+    if (stat(s->url, &st) != 0 || !S_ISDIR(st.st_mode)) {
+        return storage_fail(s, ERR_IO,
+                            "the directory %s does not exist. Check the path, "
+                            "or mount or create the directory",
+                            s->url);
+    }
+    return storage_fail(s, ERR_NOT_FOUND, "%s does not exist", path);
+}
+
+static int make_parents(const struct storage *s, char *path)
+{
+    int rv = 0;
+
+    for (char *slash = strchr(path + strlen(s->url) + 1, '/');
+         rv == 0 && slash != NULL; slash = strchr(slash + 1, '/')) {
+        *slash = '\0';
+        if (mkdir(path, 0770) == 0) {
+            rv = folder_sync_of(path);
+        } else if (errno != EEXIST) {
+            rv = -errno;
+        }
+        *slash = '/';
+    }
+    return rv;
+}
+
+/* Passes `limit` bytes of `fd` to `cb`, or fewer if the file ends. Returns the
+ * result of `cb`, and a read error in *error. */
+static int stream(struct storage *s, int fd, uint64_t limit,
+                  storage_bytes_cb cb, void *arg, int *error)
+{
+    uint8_t *chunk = malloc(CHUNK_BYTES);
+    int rv = 0;
+
+    *error = chunk == NULL ? -ENOMEM : 0;
+    for (uint64_t at = 0; rv == 0 && *error == 0 && at < limit;) {
+        ssize_t n = pread(fd, chunk,
+                          limit - at < CHUNK_BYTES ? limit - at : CHUNK_BYTES,
+                          (off_t)at);
+        if (n <= 0) {
+            *error = n < 0 ? -errno : 0;
+            break;
+        }
+        at += (uint64_t)n;
+        rv = storage_sleep(s, 0);
+        rv = rv == 0 ? cb(arg, chunk, (size_t)n) : rv;
+    }
+    free(chunk);
+    return rv;
+}
+
+struct target {
+    int fd;
+    uint64_t bytes;
+};
+
+static int write_chunk(void *arg, const uint8_t *bytes, size_t len)
+{
+    struct target *t = arg;
+
+    t->bytes += len;
+    return storage_write_at(t->fd, bytes, len, t->bytes - len);
+}
+
+static int write_file(struct storage *s, const char *path,
+                      const struct storage_source *source)
+{
+    struct timespec when = {source->time_ms / 1000,
+                            source->time_ms % 1000 * 1000000};
+    const struct timespec times[2] = {when, when};
+    struct target t = {
+        .fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0660)};
+    int rv, error;
+
+    if (t.fd < 0) {
+        return -errno;
+    }
+    rv = stream(s, source->fd, source->bytes, write_chunk, &t, &error);
+    rv = rv == 0 ? error : rv;
+    if (rv == 0 && t.bytes != source->bytes) {
+        rv = ERR_SHORT;
+    }
+    if (rv == 0) {
+        (void)futimens(t.fd, times); /* Only Litestream reads this time. */
+        rv = fsync(t.fd) == 0 ? 0 : -errno;
+    }
+    return close(t.fd) != 0 && rv == 0 ? -errno : rv;
+}
+
+static int directory_put(struct storage *s, const char *key,
+                         const struct storage_source *source)
+{
+    char path[PATH_BYTES], temporary[PATH_BYTES + 32];
+    uint64_t unique = 0;
+    int rv = storage_pace(s);
+
+    if (rv != 0) {
+        return rv;
+    }
+    path_of(s, key, path);
+    (void)!getrandom(&unique, sizeof unique, 0);
+    snprintf(temporary, sizeof temporary, "%s.tmp-%016" PRIx64, path, unique);
+    rv = make_parents(s, path);
+    rv = rv == 0 ? write_file(s, temporary, source) : rv;
+    if (rv == 0) {
+        rv = rename(temporary, path) == 0 ? folder_sync_of(path) : -errno;
+    }
+    if (rv != 0) {
+        unlink(temporary);
+        return fail(s, "write", path, rv);
+    }
+    return 0;
+}
+
+static int directory_get(struct storage *s, const char *key, uint64_t limit,
+                         storage_bytes_cb cb, void *arg)
+{
+    char path[PATH_BYTES];
+    int fd, rv, error;
+
+    path_of(s, key, path);
+    fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    if (fd < 0) {
+        return fail(s, "read", path, -errno);
+    }
+    rv = stream(s, fd, limit == 0 ? UINT64_MAX : limit, cb, arg, &error);
+    close(fd);
+    return error != 0 ? fail(s, "read", path, error) : rv;
+}
+
+static int by_name(const struct dirent **a, const struct dirent **b)
+{
+    return strcmp((*a)->d_name, (*b)->d_name);
+}
+
+static int list_entry(struct storage *s, const char *directory,
+                      const char *name, storage_entry_cb cb, void *arg)
+{
+    char path[PATH_BYTES + NAME_MAX + 1];
+    struct stat st;
+
+    if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0) {
+        return 0;
+    }
+    snprintf(path, sizeof path, "%s%s", directory, name);
+    if (stat(path, &st) != 0) {
+        return errno == ENOENT ? 0 : fail(s, "list", path, -errno);
+    }
+    return cb(arg, &(struct storage_entry){.name = name,
+                                           .is_directory = S_ISDIR(st.st_mode),
+                                           .bytes = (uint64_t)st.st_size});
+}
+
+static int directory_list(struct storage *s, const char *directory,
+                          storage_entry_cb cb, void *arg)
+{
+    char path[PATH_BYTES];
+    struct dirent **entries;
+    int count, rv = 0;
+
+    path_of(s, directory, path);
+    count = scandir(path, &entries, NULL, by_name);
+    if (count < 0) {
+        rv = fail(s, "list", path, -errno);
+        return rv == ERR_NOT_FOUND ? 0 : rv;
+    }
+    for (int i = 0; i < count; i++) {
+        rv = rv == 0 ? list_entry(s, path, entries[i]->d_name, cb, arg) : rv;
+        free(entries[i]);
+    }
+    free((void *)entries);
+    return rv;
+}
+
+static int directory_remove(struct storage *s, const char *key)
+{
+    char path[PATH_BYTES], *slash;
+    int rv = storage_sleep(s, 0);
+
+    path_of(s, key, path);
+    if (rv == 0 && unlink(path) != 0 && errno != ENOENT) {
+        return fail(s, "delete", path, -errno);
+    }
+    while ((slash = strrchr(path + strlen(s->url) + 1, '/')) != NULL) {
+        *slash = '\0';
+        if (rmdir(path) != 0) {
+            break;
+        }
+    }
+    return rv;
+}
+
+static void directory_close(struct storage *s)
+{
+    free(s);
+}
+
+int directory_open(struct storage **out, char *why, size_t size)
+{
+    static const struct storage_ops ops = {.put = directory_put,
+                                           .get = directory_get,
+                                           .list = directory_list,
+                                           .remove = directory_remove,
+                                           .close = directory_close};
+    struct storage *s = calloc(1, sizeof *s);
+
+    if (s == NULL) {
+        snprintf(why, size, "out of memory");
+        return -ENOMEM;
+    }
+    s->ops = &ops;
+    *out = s;
+    return 0;
+}

@@ -1,0 +1,192 @@
+/* An empty object @ended/CLUSTER/HISTORY.NAME marks each ended history, so the
+ * sweep needs one listing however many databases exist. No database can have
+ * the name @ended. */
+#include "archive/retention.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/err.h"
+#include "wire/ltx.h"
+
+#define NAMES_BYTES_MAX (256u << 20)
+#define LISTED_ENOUGH 1
+
+struct doomed {
+    uint64_t before; /* Files that end before this point are deleted. */
+    struct buf names;
+};
+
+/* This also matches what an interrupted upload left in a directory. */
+static int note_file(void *arg, const struct storage_entry *entry)
+{
+    struct doomed *d = arg;
+    uint64_t first, last;
+
+    if (entry->is_directory ||
+        ltx_name_parse(entry->name, &first, &last) == NULL) {
+        return 0;
+    }
+    if (first >= d->before ||
+        (last < d->before &&
+         buf_append(&d->names, entry->name, strlen(entry->name) + 1) != 0)) {
+        return LISTED_ENOUGH;
+    }
+    return 0;
+}
+
+static int delete_level(const struct ltx_chain *c, unsigned level,
+                        uint64_t before, uint64_t *deleted)
+{
+    struct doomed d = {.before = before};
+    char key[STORAGE_KEY_BYTES];
+    size_t len;
+    int rv;
+
+    ltx_chain_level_key(c, level, key);
+    len = strlen(key);
+    buf_init(&d.names, NAMES_BYTES_MAX);
+    rv = storage_list(c->storage, key, note_file, &d);
+    rv = rv == LISTED_ENOUGH ? 0 : rv;
+    for (size_t at = 0; rv == 0 && at < d.names.len;) {
+        const char *name = (const char *)d.names.data + at;
+        snprintf(key + len, sizeof key - len, "%s", name);
+        rv = storage_delete(c->storage, key);
+        *deleted += rv == 0;
+        at += strlen(name) + 1;
+    }
+    buf_close(&d.names);
+    return rv;
+}
+
+/* Full files go last, so that an interrupted run is repeated. */
+static int delete_before(const struct ltx_chain *c, uint64_t before,
+                         uint64_t *deleted)
+{
+    int rv = delete_level(c, LEVEL_INTERVAL, before, deleted);
+
+    rv = rv == 0 ? delete_level(c, LEVEL_MERGED, before, deleted) : rv;
+    return rv == 0 ? delete_level(c, LEVEL_FULL, before, deleted) : rv;
+}
+
+int retention_prune(struct storage *s, const struct history *h,
+                    int64_t before_ms, uint64_t *deleted)
+{
+    char directory[LTX_CHAIN_DIRECTORY_BYTES];
+    struct ltx_file *oldest_kept = NULL;
+    struct ltx_chain c;
+    int rv;
+
+    history_directory(h, directory);
+    ltx_chain_init(&c, s, directory);
+    rv = ltx_chain_load_level(&c, LEVEL_FULL);
+    rv = rv == 0 ? ltx_chain_find_time(&c, before_ms, &oldest_kept) : rv;
+    if (rv == 0 && oldest_kept != NULL && oldest_kept != c.files) {
+        rv = delete_before(&c, oldest_kept->last, deleted);
+    }
+    ltx_chain_close(&c);
+    return rv;
+}
+
+int retention_end(struct storage *s, const struct history *h)
+{
+    char directory[LTX_CHAIN_DIRECTORY_BYTES], marker[STORAGE_KEY_BYTES];
+    struct history stored = {.ended_ms = 0}, ended = *h;
+    int rv;
+
+    history_directory(h, directory);
+    rv = history_read(s, directory, &stored);
+    if (rv != 0 && rv != ERR_NOT_FOUND && rv != ERR_CORRUPT) {
+        return rv;
+    }
+    if (stored.ended_ms == 0) {
+        ended.began_ms = rv == 0 ? stored.began_ms : h->began_ms;
+        rv = history_write(s, &ended);
+    }
+    snprintf(marker, sizeof marker, "@ended/%s/%s.%s", h->cluster, h->id,
+             h->name);
+    return rv == 0 ? storage_put_text(s, marker, "") : rv;
+}
+
+/* While the name has an older history that never ended, about.json stays.
+ * -archive-restore would otherwise bring a dropped database back. */
+static int delete_history(struct storage *s, const struct history *h,
+                          uint64_t *deleted)
+{
+    char directory[LTX_CHAIN_DIRECTORY_BYTES], key[STORAGE_KEY_BYTES];
+    struct histories all = {0};
+    struct ltx_chain c;
+    bool hides_another = false;
+    int rv;
+
+    history_directory(h, directory);
+    ltx_chain_init(&c, s, directory);
+    rv = delete_before(&c, UINT64_MAX, deleted);
+    snprintf(key, sizeof key, "%s/", h->name);
+    rv = rv == 0 ? histories_load(s, key, &all) : rv;
+    for (size_t i = 0; i < all.count; i++) {
+        hides_another |=
+            all.list[i].ended_ms == 0 && all.list[i].began_ms <= h->began_ms;
+    }
+    free(all.list);
+    snprintf(key, sizeof key, "%sabout.json", directory);
+    return rv == 0 && !hides_another ? storage_delete(s, key) : rv;
+}
+
+static int sweep_one(struct storage *s, const char *cluster, const char *marker,
+                     int64_t before_ms, uint64_t *deleted)
+{
+    char directory[LTX_CHAIN_DIRECTORY_BYTES], key[STORAGE_KEY_BYTES];
+    char own[LTX_CHAIN_DIRECTORY_BYTES];
+    struct history h;
+    int rv;
+
+    snprintf(directory, sizeof directory, "%s/%.16s/",
+             marker + HISTORY_ID_BYTES, marker);
+    rv = history_read(s, directory, &h);
+    if (rv == 0 && h.ended_ms >= before_ms) {
+        return 0;
+    }
+    if (rv == 0) {
+        history_directory(&h, own);
+        if (h.ended_ms != 0 && strcmp(h.cluster, cluster) == 0 &&
+            strcmp(own, directory) == 0) {
+            rv = delete_history(s, &h, deleted);
+        }
+    }
+    snprintf(key, sizeof key, "@ended/%s/%s", cluster, marker);
+    return rv == 0 || rv == ERR_NOT_FOUND || rv == ERR_CORRUPT
+               ? storage_delete(s, key)
+               : rv;
+}
+
+static int note_marker(void *arg, const struct storage_entry *entry)
+{
+    size_t len = strlen(entry->name);
+
+    if (!entry->is_directory && len > HISTORY_ID_BYTES &&
+        db_name_valid(entry->name + HISTORY_ID_BYTES)) {
+        (void)buf_append(arg, entry->name, len + 1);
+    }
+    return 0;
+}
+
+int retention_sweep(struct storage *s, const char *cluster, int64_t before_ms,
+                    uint64_t *deleted)
+{
+    char directory[STORAGE_KEY_BYTES];
+    struct buf markers;
+    int rv;
+
+    snprintf(directory, sizeof directory, "@ended/%s/", cluster);
+    buf_init(&markers, NAMES_BYTES_MAX);
+    rv = storage_list(s, directory, note_marker, &markers);
+    for (size_t at = 0; rv == 0 && at < markers.len;) {
+        const char *marker = (const char *)markers.data + at;
+        rv = sweep_one(s, cluster, marker, before_ms, deleted);
+        at += strlen(marker) + 1;
+    }
+    buf_close(&markers);
+    return rv;
+}

@@ -1,0 +1,21 @@
+/* Ends histories, and deletes what has expired. These functions never change a
+ * history of another cluster. Errors leave an explanation in `why`. */
+#ifndef ARCHIVE_RETENTION_H
+#define ARCHIVE_RETENTION_H
+
+#include "archive/history.h"
+
+/* Finds the newest full file that is older than `before_ms`, and deletes the
+ * files that end before it. Adds their number to *deleted. */
+int retention_prune(struct storage *s, const struct history *h,
+                    int64_t before_ms, uint64_t *deleted);
+
+/* Records h->ended_ms and h->why in about.json, unless the history has ended
+ * already, and schedules the history for retention_sweep(). */
+int retention_end(struct storage *s, const struct history *h);
+
+/* Deletes the histories of `cluster` that ended before `before_ms`. */
+int retention_sweep(struct storage *s, const char *cluster, int64_t before_ms,
+                    uint64_t *deleted);
+
+#endif

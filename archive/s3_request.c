@@ -1,0 +1,398 @@
+/* libcurl signs the requests. Version 7.88 imposes three rules: the caller sets
+ * x-amz-content-sha256, the caller sorts and encodes the query, and no header
+ * is suppressed with an empty value, because it would be signed but not sent.
+ *
+ * Every body also has a Content-MD5, since some servers ignore the SHA-256.
+ * Redirects are not followed, so requests go only to the configured endpoint.
+ */
+#include "archive/s3_request.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <openssl/evp.h>
+#include <stdio.h>
+#include <string.h>
+#include <strings.h>
+#include <unistd.h>
+
+#include "archive/s3_xml.h"
+#include "archive/timestamp.h"
+#include "base/err.h"
+
+#define CONNECT_SECONDS 10L
+#define STALL_SECONDS 30L
+#define FIRST_PAUSE_US 100000u
+#define RECEIVE_BYTES (256L << 10)
+#define URL_BYTES 16384
+
+struct transfer {
+    struct s3 *s3;
+    const struct s3_request *request;
+    char sha256[65], md5[32];
+    uint64_t sent;
+    uint64_t delivered; /* The callback has these bytes, from all attempts. */
+    uint64_t position;  /* The answer continues at this offset of the object. */
+    int stopped;        /* The callback returned this. */
+    bool retry;         /* The last failure may be temporary. */
+};
+
+void s3_append_encoded(char *out, const char *text, bool keep_slashes)
+{
+    out += strlen(out);
+    for (const unsigned char *p = (const void *)text; *p != '\0'; p++) {
+        if ((*p < 128 && isalnum(*p)) || strchr("-._~", *p) != NULL ||
+            (*p == '/' && keep_slashes)) {
+            *out++ = (char)*p;
+        } else {
+            out += snprintf(out, 4, "%%%02X", *p);
+        }
+    }
+    *out = '\0';
+}
+
+/* ---- the body ------------------------------------------------------------ */
+
+static uint64_t body_bytes(const struct s3_request *r)
+{
+    return r->text != NULL ? strlen(r->text) : r->bytes;
+}
+
+static ssize_t read_body(const struct s3_request *r, uint64_t at, void *out,
+                         size_t size)
+{
+    uint64_t left = body_bytes(r) - at;
+
+    size = left < size ? (size_t)left : size;
+    if (r->text != NULL) {
+        memcpy(out, r->text + at, size);
+        return (ssize_t)size;
+    }
+    return size == 0 ? 0 : pread(r->fd, out, size, (off_t)(r->offset + at));
+}
+
+static int digest_body(struct transfer *t)
+{
+    EVP_MD_CTX *sha = EVP_MD_CTX_new(), *md5 = EVP_MD_CTX_new();
+    uint64_t bytes = body_bytes(t->request);
+    uint8_t chunk[32768];
+    bool ok = sha != NULL && md5 != NULL &&
+              EVP_DigestInit_ex(sha, EVP_sha256(), NULL) == 1;
+    /* OpenSSL has no MD5 in FIPS mode. */
+    bool has_md5 = ok && EVP_DigestInit_ex(md5, EVP_md5(), NULL) == 1;
+
+    for (uint64_t at = 0; ok && at < bytes;) {
+        ssize_t n = read_body(t->request, at, chunk, sizeof chunk);
+        ok = n > 0 && EVP_DigestUpdate(sha, chunk, (size_t)n) == 1 &&
+             (!has_md5 || EVP_DigestUpdate(md5, chunk, (size_t)n) == 1);
+        at += ok ? (uint64_t)n : 0;
+    }
+    ok = ok && EVP_DigestFinal_ex(sha, chunk, NULL) == 1;
+    for (size_t i = 0; ok && i < 32; i++) {
+        snprintf(t->sha256 + 2 * i, 3, "%02x", chunk[i]);
+    }
+    if (ok && has_md5 && bytes > 0 &&
+        EVP_DigestFinal_ex(md5, chunk, NULL) == 1) {
+        EVP_EncodeBlock((unsigned char *)t->md5, chunk, 16);
+    }
+    EVP_MD_CTX_free(sha);
+    EVP_MD_CTX_free(md5);
+    return ok ? 0
+              : storage_fail(&t->s3->storage, ERR_IO,
+                             "cannot read the local data for %s",
+                             t->request->key);
+}
+
+/* ---- libcurl's callbacks ------------------------------------------------- */
+
+static size_t on_read(char *out, size_t size, size_t count, void *arg)
+{
+    struct transfer *t = arg;
+    ssize_t n = read_body(t->request, t->sent, out, size * count);
+
+    t->sent += n > 0 ? (uint64_t)n : 0;
+    return n < 0 ? CURL_READFUNC_ABORT : (size_t)n;
+}
+
+/* libcurl rewinds the body if a reused connection turns out to be closed. */
+static int on_seek(void *arg, curl_off_t offset, int origin)
+{
+    struct transfer *t = arg;
+
+    t->sent = (uint64_t)offset;
+    return origin == SEEK_SET ? CURL_SEEKFUNC_OK : CURL_SEEKFUNC_CANTSEEK;
+}
+
+static long status_of(const struct s3 *s)
+{
+    long status = 0;
+
+    curl_easy_getinfo(s->curl, CURLINFO_RESPONSE_CODE, &status);
+    return status;
+}
+
+/* A server may ignore Range, so this trims the answer at both ends. */
+static size_t on_write(const char *bytes, size_t size, size_t count, void *arg)
+{
+    struct transfer *t = arg;
+    const struct s3_request *r = t->request;
+    long status = status_of(t->s3);
+    size_t len = size * count;
+    uint64_t begin, end;
+
+    if (r->cb == NULL || status / 100 != 2) {
+        return buf_append(&t->s3->answer, bytes, len) == 0 ? len : 0;
+    }
+    begin = status == 206 ? t->delivered : t->position;
+    t->position = begin + len;
+    end = r->limit != 0 && r->limit < t->position ? r->limit : t->position;
+    if (end > t->delivered) {
+        t->stopped =
+            r->cb(r->arg, (const uint8_t *)bytes + (t->delivered - begin),
+                  (size_t)(end - t->delivered));
+        t->delivered = end;
+    }
+    return t->stopped == 0 && end == t->position ? len : 0;
+}
+
+static size_t on_header(const char *line, size_t size, size_t count, void *arg)
+{
+    struct s3 *s = arg;
+    size_t len = size * count, begin = 5, end = len;
+
+    if (len > begin && strncasecmp(line, "etag:", begin) == 0) {
+        while (begin < end && isspace((unsigned char)line[begin])) {
+            begin++;
+        }
+        while (end > begin && isspace((unsigned char)line[end - 1])) {
+            end--;
+        }
+        snprintf(s->etag, sizeof s->etag, "%.*s", (int)(end - begin),
+                 line + begin);
+    }
+    return len;
+}
+
+static int on_progress(void *arg, curl_off_t a, curl_off_t b, curl_off_t c,
+                       curl_off_t d)
+{
+    (void)a, (void)b, (void)c, (void)d;
+    return storage_sleep(arg, 0) != 0;
+}
+
+/* ---- one attempt --------------------------------------------------------- */
+
+static bool add_header(struct curl_slist **list, const char *name,
+                       const char *value)
+{
+    char line[sizeof(struct s3_settings)];
+    struct curl_slist *longer;
+
+    if (value[0] == '\0') {
+        return true;
+    }
+    snprintf(line, sizeof line, "%s: %s", name, value);
+    longer = curl_slist_append(*list, line);
+    *list = longer != NULL ? longer : *list;
+    return longer != NULL;
+}
+
+static bool add_headers(const struct transfer *t, struct curl_slist **list)
+{
+    const struct s3_request *r = t->request;
+    char when[TIMESTAMP_BYTES] = "", range[64] = "";
+
+    if (r->time_ms != 0) {
+        timestamp_utc(r->time_ms, when);
+    }
+    if (r->limit != 0) {
+        snprintf(range, sizeof range, "bytes=%" PRIu64 "-%" PRIu64,
+                 t->delivered, r->limit - 1);
+    } else if (t->delivered != 0) {
+        snprintf(range, sizeof range, "bytes=%" PRIu64 "-", t->delivered);
+    }
+    return add_header(list, "x-amz-content-sha256", t->sha256) &&
+           add_header(list, "Content-MD5", t->md5) &&
+           add_header(list, "x-amz-security-token", t->s3->settings.token) &&
+           add_header(list, "x-amz-meta-litestream-timestamp", when) &&
+           add_header(list, "Range", range);
+}
+
+static void set_target(const struct s3 *s, const struct s3_request *r)
+{
+    char url[URL_BYTES], provider[128];
+    size_t len;
+
+    s3_settings_address(&s->settings, s->bucket, url);
+    if (!r->on_bucket) {
+        s3_append_encoded(url, "/", true);
+        s3_append_encoded(url, s->prefix, true);
+        s3_append_encoded(url, r->key, true);
+    }
+    len = strlen(url);
+    if (r->query != NULL) {
+        snprintf(url + len, sizeof url - len, "?%s", r->query);
+    }
+    snprintf(provider, sizeof provider, "aws:amz:%s:s3", s->settings.region);
+    curl_easy_setopt(s->curl, CURLOPT_URL, url);
+    curl_easy_setopt(s->curl, CURLOPT_PROTOCOLS_STR, "http,https");
+    curl_easy_setopt(s->curl, CURLOPT_AWS_SIGV4, provider);
+    curl_easy_setopt(s->curl, CURLOPT_USERNAME, s->settings.key_id);
+    curl_easy_setopt(s->curl, CURLOPT_PASSWORD, s->settings.secret);
+    if (s->settings.ca_bundle[0] != '\0') {
+        curl_easy_setopt(s->curl, CURLOPT_CAINFO, s->settings.ca_bundle);
+    }
+}
+
+static void set_transfer(struct transfer *t)
+{
+    const struct s3_request *r = t->request;
+    CURL *curl = t->s3->curl;
+
+    curl_easy_setopt(curl, CURLOPT_CUSTOMREQUEST, r->method);
+    if (r->method[0] == 'P') { /* PUT or POST */
+        curl_easy_setopt(curl, CURLOPT_UPLOAD, 1L);
+        curl_easy_setopt(curl, CURLOPT_INFILESIZE_LARGE,
+                         (curl_off_t)body_bytes(r));
+        curl_easy_setopt(curl, CURLOPT_READFUNCTION, on_read);
+        curl_easy_setopt(curl, CURLOPT_READDATA, t);
+        curl_easy_setopt(curl, CURLOPT_SEEKFUNCTION, on_seek);
+        curl_easy_setopt(curl, CURLOPT_SEEKDATA, t);
+    }
+    curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, on_write);
+    curl_easy_setopt(curl, CURLOPT_WRITEDATA, t);
+    curl_easy_setopt(curl, CURLOPT_HEADERFUNCTION, on_header);
+    curl_easy_setopt(curl, CURLOPT_HEADERDATA, t->s3);
+    curl_easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, on_progress);
+    curl_easy_setopt(curl, CURLOPT_XFERINFODATA, &t->s3->storage);
+    curl_easy_setopt(curl, CURLOPT_NOPROGRESS, 0L);
+    curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
+    curl_easy_setopt(curl, CURLOPT_BUFFERSIZE, RECEIVE_BYTES);
+    curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT, CONNECT_SECONDS);
+    curl_easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, 1L);
+    curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME, STALL_SECONDS);
+}
+
+static const char *advice_for(long status, const char *code)
+{
+    if (strcmp(code, "NoSuchBucket") == 0) {
+        return ". Create the bucket, or correct its name";
+    }
+    if (strcmp(code, "RequestTimeTooSkewed") == 0) {
+        return ". Correct the clock of this host";
+    }
+    if (status / 100 == 3 ||
+        strcmp(code, "AuthorizationHeaderMalformed") == 0) {
+        return ". Check AWS_REGION and AWS_ENDPOINT_URL";
+    }
+    if (status == 401 || status == 403) {
+        return ". Check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and the "
+               "permissions of that key";
+    }
+    return "";
+}
+
+/* Only the error's code is quoted, because its message may repeat the key. The
+ * answer that completes a multipart upload can be an error with status 200. */
+static int judge_answer(struct transfer *t)
+{
+    struct s3 *s = t->s3;
+    const struct s3_request *r = t->request;
+    const char *answer = (const char *)s->answer.data;
+    long status = status_of(s);
+    char code[64];
+
+    if (status / 100 == 2 && strstr(answer, "<Error>") == NULL) {
+        return 0;
+    }
+    if (status == 416 && r->cb != NULL) {
+        return 0; /* The object ends before the range. */
+    }
+    (void)s3_xml_text(answer, "Code", code, sizeof code);
+    for (char *p = code; *p != '\0'; p++) {
+        *p = isalnum((unsigned char)*p) ? *p : '?';
+    }
+    t->retry = status >= 500 || status / 100 == 2 || status == 408 ||
+               status == 429 || strcmp(code, "RequestTimeout") == 0 ||
+               strcmp(code, "BadDigest") == 0;
+    return storage_fail(
+        &s->storage,
+        strcmp(code, "NoSuchKey") == 0 && !r->on_bucket ? ERR_NOT_FOUND
+                                                        : ERR_IO,
+        "cannot %s %s/%s: the server answered %ld%s%s%s", r->verb,
+        s->storage.url, r->key, status, code[0] != '\0' ? " " : "", code,
+        advice_for(status, code));
+}
+
+static int judge(struct transfer *t, CURLcode code)
+{
+    struct s3 *s = t->s3;
+    const struct s3_request *r = t->request;
+    bool untrusted = code == CURLE_PEER_FAILED_VERIFICATION ||
+                     code == CURLE_SSL_CACERT_BADFILE;
+    char address[S3_ADDRESS_BYTES];
+
+    if (t->stopped != 0 || (r->limit != 0 && t->delivered == r->limit)) {
+        return t->stopped;
+    }
+    if (code == CURLE_ABORTED_BY_CALLBACK &&
+        storage_sleep(&s->storage, 0) != 0) {
+        return ERR_CLOSED;
+    }
+    if (code == CURLE_OK && buf_append(&s->answer, "", 1) == 0) {
+        return judge_answer(t);
+    }
+    t->retry = !untrusted;
+    s3_settings_address(&s->settings, s->bucket, address);
+    return storage_fail(
+        &s->storage, ERR_IO, "cannot %s %s/%s at %s: %s. %s", r->verb,
+        s->storage.url, r->key, address,
+        code == CURLE_OK ? err_str(s->answer.err) : curl_easy_strerror(code),
+        untrusted ? "For a private certificate authority, set AWS_CA_BUNDLE"
+                  : "Check the network and AWS_ENDPOINT_URL");
+}
+
+static int attempt(struct transfer *t)
+{
+    struct s3 *s = t->s3;
+    struct curl_slist *headers = NULL;
+    CURLcode code = CURLE_OUT_OF_MEMORY;
+
+    t->sent = t->position = 0;
+    s->etag[0] = '\0';
+    buf_reset(&s->answer);
+    curl_easy_reset(s->curl);
+    set_target(s, t->request);
+    set_transfer(t);
+    if (add_headers(t, &headers)) {
+        curl_easy_setopt(s->curl, CURLOPT_HTTPHEADER, headers);
+        code = curl_easy_perform(s->curl);
+    }
+    curl_slist_free_all(headers);
+    return judge(t, code);
+}
+
+int s3_send(struct s3 *s, const struct s3_request *request)
+{
+    struct storage *storage = &s->storage;
+    struct transfer t = {.s3 = s, .request = request};
+    int rv = digest_body(&t);
+
+    /* The file is small, so it is simply read again for each request. */
+    if (rv == 0 && s->keys_file != NULL) {
+        rv = s3_settings_load(s->keys_file, &s->settings, storage->why,
+                              sizeof storage->why);
+    }
+    for (unsigned failures = 0; rv == 0;) {
+        uint64_t before = t.delivered;
+        t.retry = false;
+        rv = request->paced ? storage_pace(storage) : 0;
+        rv = rv == 0 ? attempt(&t) : rv;
+        failures = t.delivered > before ? 0 : failures + 1;
+        if (rv == 0 || !t.retry || failures >= storage->attempts) {
+            break;
+        }
+        rv = storage_sleep(storage, (uint64_t)FIRST_PAUSE_US << failures);
+    }
+    return rv;
+}

@@ -1,0 +1,108 @@
+/* Where an archive's objects live: a directory or an S3 bucket.
+ *
+ * Every call blocks. One thread at a time may use a struct storage. Keys are
+ * relative to the URL and use slashes. An object is visible whole or not at
+ * all.
+ *
+ * ERR_NOT_FOUND means that the storage answered and lacks the object. A missing
+ * bucket or top directory is ERR_IO, so that it never reads as an empty
+ * archive. After any error, `why` explains it and contains no credentials. */
+#ifndef ARCHIVE_STORAGE_H
+#define ARCHIVE_STORAGE_H
+
+#include <limits.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#define STORAGE_URL_BYTES 768
+#define STORAGE_KEY_BYTES 512
+#define STORAGE_WHY_BYTES 2048
+
+struct storage_entry {
+    const char *name; /* relative to the listed directory */
+    bool is_directory;
+    uint64_t bytes;
+};
+
+/* A callback returns 0 to continue. Any other value ends the call, which then
+ * returns that value. It must not call the storage. */
+typedef int (*storage_entry_cb)(void *arg, const struct storage_entry *entry);
+typedef int (*storage_bytes_cb)(void *arg, const uint8_t *bytes, size_t len);
+
+/* The content of an object that is to be stored. */
+struct storage_source {
+    int fd;
+    uint64_t bytes;
+    int64_t
+        time_ms; /* Litestream takes the time of a file from its metadata. */
+};
+
+struct storage {
+    const struct storage_ops *ops;
+    char url[STORAGE_URL_BYTES]; /* without a trailing slash */
+    char why[STORAGE_WHY_BYTES];
+    /* The caller may change the remaining fields between calls. */
+    unsigned attempts; /* A request is tried this often. */
+    /* If it becomes true, the running call fails soon with ERR_CLOSED. */
+    const atomic_bool *cancelled;
+    /* Returns how many microseconds the next upload or listing must wait. */
+    uint64_t (*pace)(void *arg);
+    void *pace_arg;
+};
+
+/* Returns true if `text` has a scheme or names a directory. */
+bool storage_is_url(const char *text);
+
+/* `url` is s3://BUCKET[/PREFIX], file://PATH or a path. `keys_file` may be
+ * NULL. Checks the settings but contacts nothing. Returns 0, or < 0 with `why`.
+ */
+int storage_open(const char *url, const char *keys_file, struct storage **out,
+                 char *why, size_t size);
+void storage_close(struct storage *s);
+bool storage_is_bucket(const struct storage *s);
+
+int storage_put(struct storage *s, const char *key,
+                const struct storage_source *source);
+int storage_put_text(struct storage *s, const char *key, const char *text);
+
+/* Passes the first `limit` bytes of an object to `cb`, or all if `limit` is 0.
+ */
+int storage_get(struct storage *s, const char *key, uint64_t limit,
+                storage_bytes_cb cb, void *arg);
+
+/* Lists one directory, with its objects in ascending order. `directory` is ""
+ * or ends with a slash. One that does not exist is empty. */
+int storage_list(struct storage *s, const char *directory, storage_entry_cb cb,
+                 void *arg);
+
+/* Succeeds also if the object does not exist. */
+int storage_delete(struct storage *s, const char *key);
+
+/* Sets `why` and returns `rv`. No argument may point into `why`. */
+int storage_fail(struct storage *s, int rv, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+
+/* Writes all the bytes. Returns 0 or -errno. */
+int storage_write_at(int fd, const void *bytes, size_t len, uint64_t offset);
+
+/* ---- for directory.c and s3.c ---- */
+
+struct storage_ops {
+    bool is_bucket;
+    int (*put)(struct storage *s, const char *key,
+               const struct storage_source *source);
+    int (*get)(struct storage *s, const char *key, uint64_t limit,
+               storage_bytes_cb cb, void *arg);
+    int (*list)(struct storage *s, const char *directory, storage_entry_cb cb,
+                void *arg);
+    int (*remove)(struct storage *s, const char *key);
+    void (*close)(struct storage *s);
+};
+
+/* The next two return 0, or ERR_CLOSED if the call is cancelled. */
+int storage_sleep(struct storage *s, uint64_t us);
+int storage_pace(struct storage *s);
+
+#endif
