@@ -374,6 +374,48 @@ static void a_shrink_and_a_regrowth_in_one_batch(void **state)
     apply_all(c, 6); /* 2 to 7 */
 }
 
+static void commit_copy(struct replica *c, uint32_t db_pages,
+                        struct page_run run)
+{
+    struct pending *p = calloc(1, sizeof *p + sizeof p->entries[0]);
+    struct entry_txn e = {
+        .db = {{1}},
+        .token = {1, 2, 3, 4},
+        .db_pages = db_pages,
+        .pages = {.page_size = c->page_size, .count = 1, .runs = &run}};
+    struct buf out;
+
+    assert_non_null(p);
+    for (uint32_t i = 0; i < run.count; i++) {
+        uint8_t *image = model_page(c, run.number + i);
+        memcpy(image, model_page(c, run.source + i), c->page_size);
+        checksum_set(&c->log, run.number + i,
+                     page_hash(run.number + i, image, c->page_size));
+    }
+    model_resize(c, db_pages);
+    buf_init(&out, PACKET_BYTES_MAX);
+    assert_int_equal(entry_encode_txn(ENTRY_TXN, &e, NULL, NULL, &out), 0);
+    p->entries[p->n_entries++] = piece_keep(piece_of(out.data, out.len));
+    buf_close(&out);
+    p->checksum = c->log.sum;
+    p->db_pages = db_pages;
+    p->page_size = c->page_size;
+    p->brings_pages = true;
+    list_push(&c->pending, &p->link);
+}
+
+/* Page 7 comes from the file, and 8 and 9 from the batch. Later versions of the
+ * sources do not count. */
+static void a_copy_has_its_source_as_it_was_at_the_base(void **state)
+{
+    struct replica *c = *state;
+
+    COMMIT(c, 9, {2, CHANGE}, {8, CHANGE}, {9, WHOLE});
+    commit_copy(c, 6, (struct page_run){2, 7, 3});
+    COMMIT(c, 8, {3, CHANGE}, {7, WHOLE}, {8, WHOLE});
+    apply_all(c, 5); /* 2, 3, 4, 7 and 8 */
+}
+
 static void what_is_beyond_the_end_is_not_looked_at(void **state)
 {
     struct replica *c = *state;
@@ -549,6 +591,7 @@ int main(void)
         TEST(many_transactions_are_one),
         TEST(changes_are_upon_what_the_wal_or_the_file_has),
         TEST(a_shrink_and_a_regrowth_in_one_batch),
+        TEST(a_copy_has_its_source_as_it_was_at_the_base),
         TEST(what_is_beyond_the_end_is_not_looked_at),
         TEST(no_change_is_laid_upon_a_damaged_page),
         TEST(nor_upon_a_damaged_frame),

@@ -329,7 +329,7 @@ static void a_block_that_is_too_short_or_too_long_is_corrupt(void **state)
     page.blob = packed;
     for (size_t len = 4095; len <= 4097; len += 2) {
         static const uint8_t zeros[4097];
-        page.len = compress_block(zeros, len, packed);
+        page.len = (uint32_t)compress_block(zeros, len, packed);
         assert_true(page.len > 0);
         for (int e = PAGE_LZ4; e <= PAGE_CHANGE; e++) {
             page.encoding = (enum page_encoding)e;
@@ -432,9 +432,9 @@ static void one_page_must_be_whole(void **state)
     }
 }
 
-static void there_are_three_encodings(void **state)
+static void there_are_four_encodings(void **state)
 {
-    static const unsigned bad[] = {PAGE_CHANGE + 1, 127, 128, 65536};
+    static const unsigned bad[] = {PAGE_COPY + 1, 127, 128, 65536};
     struct buf *out = *state;
 
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
@@ -447,6 +447,41 @@ static void there_are_three_encodings(void **state)
         pack_page(out, 1, bad[i], 480);
         assert_int_equal(decode(out->data, out->len), ERR_TOO_BIG);
         assert_int_equal(entry_page_unpack(&page, 512, image), ERR_CORRUPT);
+    }
+}
+
+static int decode_run(struct buf *out, struct page_run run,
+                      struct entry_pages *pages)
+{
+    struct unpack u;
+
+    *pages = (struct entry_pages){.page_size = 512, .count = 1, .runs = &run};
+    buf_reset(out);
+    entry_pages_pack(pages, NULL, NULL, out);
+    pages->runs = NULL;
+    unpack_init(&u, out->data, out->len);
+    return entry_pages_decode(&u, pages);
+}
+
+static void a_run_of_copies_is_read_page_by_page(void **state)
+{
+    static const struct page_run bad[] = {
+        {5, 100, 0}, {5, 7, 3}, {5, 2, 1}, {5, PAGE_NUMBER_MAX, 2}};
+    struct entry_page_cursor cursor;
+    struct entry_pages pages;
+    struct entry_page page;
+
+    assert_int_equal(decode_run(*state, (struct page_run){5, 8, 3}, &pages), 0);
+    entry_pages_begin(&pages, &cursor);
+    for (uint32_t i = 0; i < 3; i++) {
+        assert_int_equal(entry_pages_next(&cursor, &page), 0);
+        assert_int_equal(page.encoding, PAGE_COPY);
+        assert_int_equal(page.number, 5 + i);
+        assert_int_equal(page.source, 8 + i);
+    }
+    assert_int_equal(entry_pages_next(&cursor, &page), ERR_NOT_FOUND);
+    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
+        assert_int_equal(decode_run(*state, bad[i], &pages), ERR_CORRUPT);
     }
 }
 
@@ -522,7 +557,8 @@ int main(void)
         TEST(a_block_that_is_too_short_or_too_long_is_corrupt),
         TEST(damaged_changes_are_survived),
         TEST(one_page_must_be_whole),
-        TEST(there_are_three_encodings),
+        TEST(there_are_four_encodings),
+        TEST(a_run_of_copies_is_read_page_by_page),
         TEST(a_page_comes_only_once),
         TEST(pages_are_whole_triples),
         TEST(the_decoder_knows_the_largest_part),
