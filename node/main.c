@@ -2,8 +2,10 @@
 #include <malloc.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
+#include "base/invariant.h"
 #include "base/log.h"
 #include "cli/cli.h"
 #include "consensus/transport/secrets.h"
@@ -95,6 +97,7 @@ int main(int argc, char **argv)
     mallopt(M_TRIM_THRESHOLD, 2 * LARGE_BLOCK_BYTES);
     log_set_level(options.verbose ? LOG_DEBUG : LOG_INFO);
     log_never_wait();
+    invariant_set_fatal(getenv("MARMOT_ABORT_ON_BUG") != NULL);
     status = run(&options);
     log_finish(LAST_LINES_MS);
     options_close(&options);

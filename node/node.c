@@ -198,10 +198,9 @@ int node_run(const struct options *options)
     uv_loop_init(&loop);
     n.loop = &loop;
     n.started_us = clock_us();
-    list_init(&n.backups);
-    list_init(&n.consistent_reads);
+
     list_init(&n.other_names);
-    list_init(&n.scans);
+
     list_init(&n.verifies);
     list_init(&n.listeners);
     list_init(&n.publishers);

@@ -89,9 +89,10 @@ struct node {
     int exit_status;
     unsigned n_sessions; /* open connections of applications */
     uint64_t started_us;
-    struct pane *pane;    /* NULL: it has none */
-    struct pane *monitor; /* This serves -bind-monitor, or is NULL. */
-    struct list backups, consistent_reads, scans, verifies;
+    struct pane *pane;           /* NULL: it has none */
+    struct pane *monitor;        /* This serves -bind-monitor, or is NULL. */
+    unsigned n_backups, n_scans; /* So many are under way. */
+    struct list verifies;
     struct list listeners; /* to rows that change */
     struct list publishers;
     struct pane_source pane_source;

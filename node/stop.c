@@ -4,16 +4,12 @@
  *   leadership is handed over, groups are closed -> what was accepted is
  *   applied, jobs end -> files are written back and let go -> the loop ends */
 #include "node/stop.h"
-#include "node/changes/changes.h"
 #include "node/copy/applier.h"
-#include "node/copy/consistent_read.h"
 #include "node/copy/control/restore.h"
-#include "node/copy/verify_scan.h"
 #include "node/core/catalog.h"
 #include "node/node.h"
 #include "node/sessions/drain.h"
 #include "node/sessions/server.h"
-#include "node/transfer/backup.h"
 #include "node/transfer/images.h"
 
 #define DRAIN_MS 3000u
@@ -32,11 +28,9 @@ static void close_sessions(struct node *n)
     n->sessions_closed = true;
     for_each_database (db, n) {
         server_stop(db);
-        image_send_drop(n, db, 0);
+        copy_revoke(db);
     }
-    consistent_read_end_all(n);
-    backup_drop(n, NULL);
-    verify_scan_drop_all(n);
+
     if (n->groups != NULL) {
         n->last_cluster = groups_cluster(n->groups);
         groups_stop(n->groups, DRAIN_MS, on_groups_stopped, n);
@@ -45,15 +39,16 @@ static void close_sessions(struct node *n)
     }
 }
 
+/* Peers can ask for a reader until the groups have stopped. */
 static bool busy(const struct node *n)
 {
+    bool any = false;
+
     for_each_active (db, n) {
-        if (copy_is_busy(db) || changes_busy(db) ||
-            !list_empty(&db->image_asks)) {
-            return true;
-        }
+        copy_revoke(db);
+        any = any || !gate_is_idle(&db->copy.gate);
     }
-    return backup_any_working(n) || verify_scan_any(n);
+    return any;
 }
 
 static void close_files(struct node *n)

@@ -12,9 +12,7 @@
 #include "node/changes/changes.h"
 #include "node/copy/applier.h"
 #include "node/copy/before_forgetting.h"
-#include "node/copy/consistent_read.h"
-#include "node/copy/control/catch_up.h"
-#include "node/copy/control/restore.h"
+#include "node/copy/control/step.h"
 #include "node/copy/scrub.h"
 #include "node/copy/staging.h"
 #include "node/core/activity.h"
@@ -45,10 +43,10 @@ static void database_step(struct node *n, struct database *db)
         return;
     }
     rename_step(n, db);
-    if (!restore_step(n, db)) {
-        catch_up_step(n, db);
+    (void)copy_step(n, db);
+    if (copy_is_leaving(db)) {
+        return;
     }
-    image_fetch_step(n, db);
     changes_step(n, db);
     proposal_step(db);
     resume_step(db);
@@ -57,19 +55,12 @@ static void database_step(struct node *n, struct database *db)
         scrub_step(n, db);
     }
     staging_step(n, db);
-    image_send_step(n, db);
-    consistent_read_step(n, db);
-    if (db->copy.state == DB_OPENING && !copy_is_busy(db)) {
-        uint64_t now = db->env->now_us(db->env->data);
-        if (now >= db->job_not_before_us) {
-            applier_open(n, db, false);
-        } else {
-            db->env->wake_after(db->env->data, db, db->job_not_before_us - now);
-        }
-    }
+    gate_step(db);
+    image_send_step(db);
     forgetting_step(n, db);
     slot_step(db);
     server_step(db);
+    copy_check(db);
 }
 
 static void say_ready(struct node *n)
@@ -112,7 +103,8 @@ static void step_awake(struct node *n)
         if (!n->groups_stopped && !copy_is_leaving(db)) {
             database_step(n, db);
         }
-        if (detach_step(n, db, &former)) {
+        if (copy_is_leaving(db) && copy_step(n, db)) {
+            detach_finish(n, db, &former);
             kept_again(n, &former);
         }
     }

@@ -6,7 +6,6 @@
 #include <string.h>
 
 #include "replication/commit/proposals.h"
-#include "replication/copy/file_position.h"
 #include "replication/lease/lease.h"
 
 const struct db_times db_times_default = {
@@ -31,7 +30,7 @@ void database_init(struct database *db, const struct db_env *env,
     snprintf(db->name, sizeof db->name, "%s", name);
     checksum_init(&db->checksum);
     list_init(&db->link);
-    list_init(&db->copy.pending);
+    copy_init(db);
     list_init(&db->image_asks);
     list_init(&db->sessions);
     list_init(&db->waiters);
@@ -41,20 +40,12 @@ void database_init(struct database *db, const struct db_env *env,
     db->slot_fd = -1;
 }
 
-void database_become(struct database *db, enum db_state next)
-{
-    if (db->copy.state != next) {
-        db->copy.state = next;
-        db->full_said = db->full_said && next != DB_READY;
-        db->env->wake(db->env->data, db);
-    }
-}
-
 void database_close(struct database *db)
 {
     free(db->catalog.saved);
     db->catalog.saved = NULL;
-    pending_drop(db, UINT64_MAX);
+    copy_close(db);
+    health_fault(db, NULL);
     while (proposal_next(db, NULL) != NULL) {
         proposal_drop(db, proposal_next(db, NULL));
     }

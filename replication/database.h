@@ -1,21 +1,13 @@
 /* One managed database on this node: what is known about the local file, who
  * holds the write slot, what waits to be applied.
  *
- * The deciding parts (slot.c, proposals.c, file_position.c) see the world only
- * through struct db_env, so that they run under a simulated clock and network.
- * Everything here is on the loop's thread; jobs on the pool own `apply` and
- * `checksum` while `job` is set, nobody else touches them then.
+ * The deciding parts (commit/, lease/, copy/) see the world only through struct
+ * db_env, so that they run under a simulated clock and network. Everything here
+ * is on the loop's thread, except that a job which has passed the gate
+ * (copy/gate.h) owns `apply` and `checksum` until it ends.
  *
- * The life of the local copy:
- *
- *   OPENING --scanned--> PLACING --checksum found in the log--> READY
- *      |                  |   |                                 ^  |
- *      |                  |   +--name unknown: ENROLLING -------+  |
- *      |                  |                                     |  |
- *      |                  +--not found--> FETCHING --installed--+  |
- *      |                                     ^                     |
- *      +--> REFUSED (the node stops)         +-- a difference -----+
- */
+ * Each module keeps its state in one struct. scripts/check-state limits the
+ * number of fields of struct database itself. */
 #ifndef REPLICATION_DATABASE_H
 #define REPLICATION_DATABASE_H
 
@@ -55,10 +47,6 @@ static inline bool token_of_order(const struct token *t, uint64_t node,
            t->sequence >= ORDER_SEQUENCE;
 }
 
-/* Damaged pages that are repaired at once; more have to wait for the next
- * round. */
-#define DAMAGED_MAX 64
-
 /* An accepted transaction that the local file does not have yet. */
 struct pending {
     struct list link;
@@ -78,13 +66,8 @@ struct capture;
 /* What the node last saw in the file system (node/copy/control/file_watch.c).
  */
 struct db_files {
-    bool here;         /* since the start the path has had the content */
-    bool suspect;      /* somebody else has written to it; */
-    bool overwritten;  /* it is not the content any more */
-    bool came;         /* from a program, while the node ran */
-    unsigned failures; /* to open it */
-    bool kept, failed_said;
-    uint64_t since_us, asked_us;
+    uint64_t absent_us; /* No file has been at the path since then; or 0. */
+    bool failure_said;  /* A failure to restore the files has been logged. */
     uint64_t device, inode;    /* of the last session, while none is open */
     int64_t size, changed_ns;  /* of the file, as we left it */
     uint64_t names, names_met; /* more than one: hard links */
@@ -94,9 +77,8 @@ struct db_files {
 
 /* The database's dealings with the catalog (node/catalog/). */
 struct db_catalog {
-    struct position base;     /* The file's position when it changed. */
     struct position old_base; /* copy.base in the shard before a move. */
-    char *saved;            /* Owned path of the content saved then, or NULL. */
+    char *saved;            /* Owned path of the content saved before a swap. */
     char *whole_copy;       /* Owned path of a dropped file's copy; "": none. */
     bool name_reused;       /* A former database may have had its name. */
     bool replaced;          /* The cluster dropped it for a swapped file. */
@@ -104,6 +86,8 @@ struct db_catalog {
     bool clash_said;        /* A clash of its new name has been logged. */
     uint64_t entry_sent_us; /* This node last proposed ENROLL or HOLDS then. */
     uint64_t entry_leader;  /* That entry went to this leader. */
+    uint64_t drop_sent_us;  /* It last proposed RECREATE or REPLACE then. */
+    uint64_t unknown_us;    /* A replica has waited since then for ENROLL. */
 };
 
 /* Log compaction waits for the file (node/copy/before_forgetting.c). */
@@ -112,6 +96,7 @@ struct db_forgetting {
     bool note; /* The position is to be written to the member file. */
     struct position upto; /* The file must be durable up to here. */
     uint64_t since_us, said_us;
+    uint64_t retry_us; /* A sync has failed; the next one waits until then. */
 };
 
 /* The stream of commits into an unused file (node/copy/standby.c). */
@@ -135,7 +120,8 @@ struct db_image {
 struct db_scrub {
     uint32_t next; /* page; 0: between rounds */
     uint64_t due_us;
-    unsigned rounds, found;
+    unsigned found; /* The round has found this many corrupt pages. */
+    bool reading;   /* A step is under way. */
 };
 
 /* Checkpoints (node/copy/writeback.c). */
@@ -199,7 +185,10 @@ struct database {
     struct db_catalog catalog;
 
     /* The local file. */
-    struct copy copy;
+    union {
+        const struct copy copy;
+        struct copy copy_rw; /* Only replication/copy/ uses this name. */
+    };
     struct apply *apply;      /* NULL: no file yet */
     struct checksum checksum; /* of the local state */
     struct db_files files;
@@ -214,33 +203,6 @@ struct database {
     struct db_image image;
     struct list image_asks;
     struct health health;
-
-    /* Its life cycle. */
-    char why[TEXT_MAX + 512]; /* of DB_REFUSED, or what it waits for */
-    bool full_said;           /* that there is no room for it */
-    bool waiting_said;        /* that the file is locked */
-    bool detaching, drop;     /* on its way out; since the cluster dropped it */
-    bool stranger;     /* and the file was none of that one's: it stays */
-    const char *again; /* the name of what follows here; NULL: nothing */
-    bool note_failed;  /* the member file could not be written */
-    struct {
-        bool wanted; /* not accepted yet: the file is in no state of the log */
-        bool asks, builds; /* for the lease; the transaction */
-        uint64_t number;
-    } ordered;
-    bool compare;    /* first contact: compare the image with the file */
-    void *job;       /* a job on the pool uses the file */
-    bool job_beside; /* and sessions may write meanwhile */
-    uint64_t job_not_before_us;
-    bool in_place;    /* the image goes into the file as a transaction: the file
-                         is in a state that `checksum` tells, only too old, or
-                         damaged in known pages */
-    uint32_t suspect; /* a page that a session has found to be damaged */
-    uint32_t damaged[DAMAGED_MAX]; /* being repaired */
-    unsigned n_damaged;
-    uint64_t repaired_us; /* an image was installed; 0: READY since */
-    unsigned image_readers;
-    bool node_waits; /* for the slot: it is granted to nobody meanwhile */
 
     /* The write slot of this node. */
     struct list sessions, waiters;
@@ -285,21 +247,24 @@ static inline void db_wake_after(struct database *db, uint64_t us)
 /* Returns true while a job has the file, and with it `apply` and `checksum`. */
 static inline bool copy_is_busy(const struct database *db)
 {
-    return db->job != NULL;
+    return db->copy.gate.job != NULL;
 }
 
 /* Returns true if the database is being detached or dropped. */
 static inline bool copy_is_leaving(const struct database *db)
 {
-    return db->detaching;
+    return db->copy.removal != REMOVAL_NONE;
+}
+
+/* Returns true if the database is hosted because it lies in -db-dir. */
+static inline bool database_is_of_directory(const struct database *db)
+{
+    return db->optional && !db->attached;
 }
 
 /* ---- database.c ---- */
 void database_init(struct database *db, const struct db_env *env,
                    const char *name, unsigned group);
-/* The only place where the state changes. What the new one has to do follows by
- * itself: nothing else needs to happen for it. */
-void database_become(struct database *db, enum db_state next);
 /* Everything must be idle: no job, no session. */
 void database_close(struct database *db);
 /* Why a LOCK would not be granted now: database_why_closed, or who is writing.
@@ -311,10 +276,13 @@ void database_status(struct database *db, char *out, size_t size);
 /* ---- database_state.c ---- */
 /* The name of its state: "ready", ... */
 const char *database_state(const struct database *db);
-/* Must it not be used at all? db->why says it. */
+/* Must it not be used at all? copy_blocked_text() says why. */
 bool database_is_refused(const struct database *db);
 /* Has nobody brought or written any content yet? */
 bool database_is_empty(const struct database *db);
+/* Returns NULL if the gate can grant a snapshot soon, and otherwise the state
+ * that prevents it, such as "empty". */
+const char *database_why_no_snapshot(const struct database *db);
 /* Is the disk of the log full? `out` then says what to do. */
 bool database_disk_full(const struct database *db, char *out, size_t size);
 /* Why nobody can write it through this node; "" when somebody can, if only one

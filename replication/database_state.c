@@ -7,14 +7,14 @@
 bool database_is_refused(const struct database *db)
 {
     return db->copy.state == DB_REFUSED ||
-           ((db->m == NULL || db->copy.state == DB_OPENING) &&
-            db->why[0] != '\0');
+           db->copy.blocked == BLOCKED_PERMISSION ||
+           db->copy.blocked == BLOCKED_NOT_ENROLLED;
 }
 
 bool database_is_empty(const struct database *db)
 {
     return db->copy.state == DB_PLACING && db->caught_up && db->m == NULL &&
-           db->why[0] == '\0';
+           db->copy.blocked != BLOCKED_NOT_ENROLLED;
 }
 
 const char *database_state(const struct database *db)
@@ -26,16 +26,32 @@ const char *database_state(const struct database *db)
         [DB_REFUSED] = "refused",
     };
 
-    if (db->m == NULL && db->copy.state == DB_PLACING && db->why[0] != '\0') {
+    if (db->copy.blocked == BLOCKED_NOT_ENROLLED) {
         return "not-enrolled";
     }
     return database_is_empty(db) ? "empty" : names[db->copy.state];
 }
 
+/* The log decides whether a database is empty. The node opens a new file only
+ * after its first commit, and the copy then passes through DB_PLACING. */
+const char *database_why_no_snapshot(const struct database *db)
+{
+    const struct copy *c = &db->copy;
+
+    if (copy_is_leaving(db)) {
+        return "being closed";
+    }
+    if (c->state != DB_READY &&
+        !(c->state == DB_PLACING && c->located && db->caught_up)) {
+        return database_state(db);
+    }
+    return db->m->page_size == 0 ? "empty" : NULL;
+}
+
 /* The log may be on another disk, and take what the file has no room for. */
 static bool has_no_room(const struct database *db)
 {
-    return db->full_said &&
+    return db->copy.blocked == BLOCKED_DISK_FULL &&
            (db->copy.state == DB_OPENING || db->copy.state == DB_FETCHING ||
             (db->m != NULL &&
              db->copy.at.position.txid < db->m->position.txid));
@@ -66,21 +82,21 @@ void database_why_closed(struct database *db, char *out, size_t size)
 
     out[0] = '\0';
     if (database_is_refused(db) || db->copy.state == DB_RESTORING) {
-        snprintf(out, size, "%s", db->why);
+        snprintf(out, size, "%s", copy_blocked_text(&db->copy));
     } else if (env->replica) {
         snprintf(out, size, "this node is a replica");
     } else if (database_disk_full(db, out, size)) {
         return;
     } else if (!env->quorum_fresh(env->data, db->group)) {
         env->why_no_quorum(env->data, db->group, out, size);
-    } else if (db->ordered.wanted) {
+    } else if (copy_is_importing(&db->copy)) {
         snprintf(out, size,
                  "a file that was brought is on its way into the "
                  "cluster");
     } else if (database_is_empty(db)) {
         return; /* the first who writes creates it */
-    } else if (db->copy.state == DB_FETCHING && db->why[0] != '\0') {
-        snprintf(out, size, "%s", db->why); /* nobody has it */
+    } else if (db->copy.blocked == BLOCKED_NO_SOURCE) {
+        snprintf(out, size, "%s", copy_blocked_text(&db->copy));
     } else if (db->copy.state != DB_READY || db->m == NULL) {
         snprintf(out, size, "the local copy is %s", database_state(db));
     } else if (db->health.writes_refused) {

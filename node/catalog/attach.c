@@ -61,6 +61,8 @@ bool attach_keeps_file(const struct node *n, const char *path)
 static int look_at_file(const struct node *n, struct database *db,
                         const char *path, char *why, size_t size)
 {
+    enum file_kind kind = FILE_MISSING;
+    uint32_t page_size = 0;
     int rv = attach_path(path, db->path);
 
     if (rv == 0 && allowed_file(n, db->path, why, size) != 0) {
@@ -69,11 +71,10 @@ static int look_at_file(const struct node *n, struct database *db,
     if (rv == 0) {
         rv = allowed_is_store(n, db->path)
                  ? ERR_BUSY
-                 : file_classify(db->path, &db->copy.kind, &db->copy.page_size);
+                 : file_classify(db->path, &kind, &page_size);
     }
     if (rv == -EACCES) {
-        db->copy.kind =
-            FILE_WAL; /* the applier says so, and waits for the rights */
+        kind = FILE_WAL; /* the applier says so, and waits for the rights */
         rv = 0;
     }
     if (rv == ERR_BUSY) {
@@ -87,7 +88,7 @@ static int look_at_file(const struct node *n, struct database *db,
         snprintf(why, size, "%s: %s", path, err_str(rv));
         return rv;
     }
-    if (db->copy.kind == FILE_NOT_SQLITE) {
+    if (kind == FILE_NOT_SQLITE) {
         snprintf(why, size,
                  "%s is not an SQLite database (or its header is damaged or "
                  "encrypted): "
@@ -96,6 +97,7 @@ static int look_at_file(const struct node *n, struct database *db,
                  db->path);
         return ERR_MISMATCH;
     }
+    copy_classified(db, kind, page_size);
     return 0;
 }
 

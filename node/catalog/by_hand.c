@@ -69,7 +69,7 @@ int by_hand_detach(struct node *n, const char *name, char *why, size_t size)
     }
     if (!copy_is_leaving(db)) {
         log_info("detaching", "db=%s path=%s", name, db->path);
-        detach_begin(n, db);
+        detach_begin(db, REMOVAL_DETACH, NULL);
     }
     return 0;
 }

@@ -61,9 +61,6 @@ static void meet(struct group_state *g, struct database *db,
     db->group = g->group;
     db->catalog.name_reused =
         g->machine.catalog.releases[catalog_bucket(m->name)] > 0;
-    if (db->copy.state == DB_ENROLLING) {
-        database_become(db, DB_PLACING);
-    }
     file_position_enrolled(db, m);
     catalog_reindex(g->node, db);
     if (m->position.txid == 0 || db->copy.located) {

@@ -14,11 +14,12 @@ struct former {
     char why[TEXT_MAX]; /* it cannot be here again; "": it was not tried */
 };
 
-/* Its sessions end now; the rest follows in its turns. */
-void detach_begin(struct node *n, struct database *db);
-/* Does nothing read its files or write to them? */
-bool detach_may_close(const struct node *n, const struct database *db);
-/* Returns true when the database is gone, and freed; *left says what it was. */
-bool detach_step(struct node *n, struct database *db, struct former *left);
+/* Ends its sessions and begins the removal (copy_remove). */
+void detach_begin(struct database *db, enum removal removal,
+                  const char *successor);
+/* Returns true if the file at the path is still the database's. */
+bool detach_has_file(const struct database *db);
+/* Carries out ACTION_CLOSE and frees the database; *left says what it was. */
+void detach_finish(struct node *n, struct database *db, struct former *left);
 
 #endif

@@ -56,18 +56,18 @@ void dropped_part(struct node *n, struct database *db)
 }
 
 /* `again`: another one of its name follows. */
-static void let_go(struct node *n, struct database *db, bool again)
+static void let_go(struct database *db, enum removal removal, bool again)
 {
     log_warn("dropped", "db=%s path=%s why=\"by the cluster\"", db->name,
              db->path);
-    db->drop = true;
-    db->again = again ? db->name : db->flag;
-    detach_begin(n, db);
+    detach_begin(db, removal, again ? db->name : db->flag);
     db->m = NULL;
 }
 
 void dropped_now(struct node *n, struct database *db)
 {
+    bool foreign = !has_its_content(db);
+
     /* One that has come from another group may be in use before this one's log
      * has been read: then it is its, for sure. */
     if (!n->group[db->group].caught_up && db->copy.state != DB_READY &&
@@ -81,9 +81,8 @@ void dropped_now(struct node *n, struct database *db)
     }
     /* A file that was being compared with it stays, and so does its place in a
      * folder that is kept. */
-    db->stranger = !has_its_content(db);
-    let_go(n, db,
-           db->m->made_anew || (db->stranger && db->optional && !db->attached));
+    let_go(db, foreign ? REMOVAL_DROP_FOREIGN : REMOVAL_DROP,
+           db->m->made_anew || (foreign && database_is_of_directory(db)));
 }
 
 /* Who attaches a file by hand, or puts it into the folder, knows what became of
@@ -94,6 +93,6 @@ bool dropped_meanwhile(struct node *n, struct database *db)
         !member_file_is_of_cluster(n, db)) {
         return false;
     }
-    let_go(n, db, catalog_group(n, db->name) != NULL);
+    let_go(db, REMOVAL_DROP, catalog_group(n, db->name) != NULL);
     return true;
 }

@@ -51,7 +51,7 @@ struct capture {
     } wait;
     struct capture_job *job; /* This job is writing events on the pool. */
     /* The job runs beside other jobs. The flag is cleared only while there is
-     * no db->job, so those jobs may read it. */
+     * no job on the file, so those jobs may read it. */
     bool detached;
     uint64_t read_at; /* txid + 1 at which it was read ahead last */
 };

@@ -59,7 +59,7 @@ void changes_see(const struct database *db, struct pane_database *out)
     }
 }
 
-bool changes_busy(const struct database *db)
+static bool changes_busy(const struct database *db)
 {
     return db->capture != NULL && db->capture->job != NULL;
 }
@@ -252,7 +252,8 @@ static void step_during_job(struct node *n, struct database *db)
 {
     struct capture *c = db->capture;
 
-    if (c->job == NULL && db->job_beside && c->open && is_placed(db) &&
+    if (c->job == NULL && copy_is_busy(db) &&
+        !gate_is_exclusive(&db->copy.gate) && c->open && is_placed(db) &&
         db->copy.at.position.txid == c->upto && commit_waits(db)) {
         changes_tell_pending(n, db);
         if (has_waited(db, true, DETACH_US)) {

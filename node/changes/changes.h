@@ -25,9 +25,7 @@ void changes_see(const struct database *db, struct pane_database *out);
 /* Calls `each` with one line for each problem that an operator should fix. */
 typedef void (*changes_warning_cb)(void *arg, const char *text);
 void changes_warnings(const struct node *n, changes_warning_cb each, void *arg);
-/* Returns true while a job writes events. That job need not be db->job, and the
- * database must not be closed before it ends. */
-bool changes_busy(const struct database *db);
+
 /* Nothing uses it any more. */
 void changes_close(struct database *db);
 

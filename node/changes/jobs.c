@@ -1,11 +1,12 @@
 /* Writes the events of accepted transactions, on the pool or, if they are
  * small, on the loop.
  *
- * A job on the pool starts as db->job, so the file stays as it is. If a writer
- * has waited too long, the job is detached: it continues on a snapshot, and
- * keeps copies of the transactions that commit meanwhile. It writes their
- * events in further rounds, from the same snapshot. New transactions wait for
- * each round again, so that the job ends even if the writers never pause. */
+ * A job on the pool starts with exclusive access, so the file stays as it is.
+ * If a writer has waited too long, the job is detached: it continues on a
+ * snapshot, and keeps copies of the transactions that commit meanwhile. It
+ * writes their events in further rounds, from the same snapshot. New
+ * transactions wait for each round again, so that the job ends even if the
+ * writers never pause. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -232,9 +233,7 @@ static void on_done(uv_work_t *work, int status)
 
     (void)status;
     db->capture->job = NULL;
-    if (db->job == j) {
-        db->job = NULL;
-    }
+    copy_release(&j->job.request);
     j->admits = false;
     end_round(j);
     if (db->capture->detached && j->n_done < j->n_copies) {
@@ -244,7 +243,7 @@ static void on_done(uv_work_t *work, int status)
     }
 }
 
-/* job_start() is not used, because db->job may be another job by the end. */
+/* job_start() is not used, because the job can become a reader on the way. */
 static void queue_round(struct capture_job *j)
 {
     struct node *n = j->job.node;
@@ -258,10 +257,10 @@ static void queue_round(struct capture_job *j)
         return;
     }
     db->capture->job = j;
-    if (!copy_is_busy(db) && !db->capture->detached) {
-        db->job = j;
-        db->health.job_us = n->env.now_us(n);
-    }
+    copy_hold(db,
+              copy_is_busy(db) || db->capture->detached ? ACCESS_SNAPSHOT
+                                                        : ACCESS_EXCLUSIVE,
+              &j->job.request);
 }
 
 void changes_admit(struct database *db)
@@ -298,8 +297,9 @@ void changes_detach_job(struct database *db)
                  db->name, j->from);
     }
     c->detached = j->admits = true;
-    if (db->job == j) {
-        db->job = NULL;
+    if (j->job.request.access != ACCESS_SNAPSHOT) {
+        copy_release(&j->job.request);
+        copy_hold(db, ACCESS_SNAPSHOT, &j->job.request);
     }
     changes_admit(db);
 }

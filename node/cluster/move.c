@@ -66,8 +66,8 @@ static bool has_all(struct node *n, struct database *db)
         !position_equal(&db->copy.at.position, last)) {
         return false;
     }
-    if (db->copy.record.noted.valid && !db->note_failed &&
-        position_equal(&db->copy.record.noted.position, last)) {
+    if (db->copy.record.noted.valid &&
+        position_equal(&db->copy.record.noted.version.position, last)) {
         return true;
     }
     forgetting_note(n, db);

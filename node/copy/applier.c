@@ -1,7 +1,5 @@
-/* Jobs on the local file: append what was accepted, and when to open it
- * (applier_open.c) or write its WAL back (writeback.c). One at a time per
- * database, on the pool; never while a session has the slot, but for writing
- * back. */
+/* Keeps a ready copy current: appends the accepted transactions, and otherwise
+ * lets writeback.c checkpoint the WAL. */
 #include "node/copy/applier.h"
 
 #include <errno.h>
@@ -12,10 +10,9 @@
 #include "base/err.h"
 #include "base/failpoint.h"
 #include "base/log.h"
+#include "base/out_of_memory.h"
 #include "node/changes/changes.h"
 #include "node/copy/batch.h"
-#include "node/copy/consistent_read.h"
-#include "node/copy/scrub.h"
 #include "node/copy/standby.h"
 #include "node/copy/writeback.h"
 #include "node/core/job.h"
@@ -30,11 +27,6 @@
 #define SLOW_US 20000u          /* but not after one took so long: */
 #define SLOW_FOR_US 1000000u
 #define RETRY_US 100000u /* a lock was held */
-
-static uint64_t now(const struct database *db)
-{
-    return db->env->now_us(db->env->data);
-}
 
 /* ---- append -------------------------------------------------------------- */
 
@@ -78,39 +70,29 @@ static void run_batch(struct job *job)
     }
 }
 
-/* Back to the front of the queue, in order. */
-static void put_back(struct database *db, struct list *pending)
-{
-    while (!list_empty(pending)) {
-        struct list *l = pending->prev;
-        list_remove(l);
-        list_push_front(&db->copy.pending, l);
-    }
-}
-
 static void batch_failed(struct batch_job *b)
 {
     struct database *db = b->job.db;
     int rv = b->job.rv;
 
-    put_back(db, &b->pending);
+    copy_not_appended(db, &b->pending);
     if (b->aside[0] != '\0') {
         unlink(b->aside); /* it is made again */
     }
     if (rv == ERR_BUSY) {
-        applier_retry_after(db, RETRY_US);
+        copy_job_failed(db, RETRY_US);
     } else if (rv == ERR_FULL || rv == -ENOSPC) {
-        applier_say_full(db, "to apply what the cluster committed");
+        applier_disk_full(db, "to apply what the cluster committed");
     } else if (b->damaged != 0 && b->job.node->n_members > 1) {
-        scrub_repair(b->job.node, db, &b->damaged, 1);
+        copy_pages_corrupt(db, &b->damaged, 1);
     } else {
         log_error("apply_failed",
                   "db=%s path=%s txid=%" PRIu64
                   " why=\"%s\": the file is "
                   "read again and compared with the log",
                   db->name, db->path, db->copy.at.position.txid, err_str(rv));
-        db->copy.stale = true;
-        applier_retry_after(db, RETRY_US);
+        copy_mark_stale(db);
+        copy_job_failed(db, RETRY_US);
     }
 }
 
@@ -118,28 +100,22 @@ static void batch_done(struct job *job)
 {
     struct batch_job *b = LIST_ENTRY(job, struct batch_job, job);
     struct database *db = job->db;
-    struct list *l;
 
     if (job->rv != 0) {
         batch_failed(b);
         free(b);
         return;
     }
-    while ((l = list_pop(&b->pending)) != NULL) {
-        struct pending *p = LIST_ENTRY(l, struct pending, link);
-        file_position_applied(db, &p->position, p->checksum, p->db_pages);
-        db->stats.applied_count++;
-        pending_free(db, p);
-    }
-    db->full_said = false;
+    copy_appended(db, &b->pending);
     if (b->aside[0] != '\0') {
         log_info("kept_aside",
                  "db=%s path=%s why=\"marmot recover -from has put another "
                  "content in its place\"",
                  db->name, b->aside);
     }
-    /* A new file is opened and scanned as any other. */
-    db->copy.stale = b->created;
+    if (b->created) {
+        copy_mark_stale(db); /* A new file is opened like any other. */
+    }
     free(b);
 }
 
@@ -164,35 +140,31 @@ static bool may_come_along(const struct batch_job *b, struct database *db)
 
 static void start_batch(struct node *n, struct database *db)
 {
-    struct batch_job *b = calloc(1, sizeof *b);
+    struct batch_job *b = must_alloc(sizeof *b);
     uint64_t started;
     size_t bytes = 0;
     unsigned count = 0;
 
-    if (b == NULL) {
-        node_fatal(n, "out of memory");
-        return;
-    }
     list_init(&b->pending);
     while (count < BATCH_COUNT && bytes < BATCH_BYTES &&
            may_come_along(b, db)) {
-        struct list *l = list_pop(&db->copy.pending);
-        struct pending *p = LIST_ENTRY(l, struct pending, link);
+        const struct pending *p =
+            LIST_ENTRY(db->copy.pending.next, struct pending, link);
         for (unsigned i = 0; i < p->n_entries; i++) {
             bytes += p->entries[i].len;
         }
-        list_push(&b->pending, l);
+        copy_take_pending(db, &b->pending);
         count++;
     }
     /* A few pages in the page cache take less than a change of threads. What
      * they change may have to come from the disk, though. */
-    started = now(db);
+    started = db_now(db);
     if (chain_is_written(db) ||
         (db->apply != NULL && bytes <= HERE_BYTES &&
          !is_ordered(b->pending.next) && started >= db->slow_until_us)) {
         job_run_here(n, db, &b->job, run_batch, batch_done);
-        if (now(db) - started > SLOW_US) {
-            db->slow_until_us = now(db) + SLOW_FOR_US;
+        if (db_now(db) - started > SLOW_US) {
+            db->slow_until_us = db_now(db) + SLOW_FOR_US;
         }
     } else {
         job_start(n, db, &b->job, run_batch, batch_done);
@@ -227,9 +199,7 @@ static bool must_append(const struct database *db)
 /* What needs the slot; it has been claimed. */
 static void start_alone(struct node *n, struct database *db)
 {
-    if (db->copy.stale) {
-        applier_open(n, db, false);
-    } else if (node_will_sync(n)) {
+    if (node_will_sync(n)) {
         node_wake_after_sync(n, db);
     } else {
         changes_tell(n, db);
@@ -256,20 +226,18 @@ void applier_step(struct node *n, struct database *db)
 {
     uint64_t wait_us;
 
-    db->node_waits = file_position_behind(db);
-    if (copy_is_busy(db)) {
+    if (copy_is_busy(db) || db->copy.stale) {
         return;
     }
-    if (!db->copy.stale && !must_append(db)) {
+    if (!must_append(db)) {
         write_back(n, db);
-    } else if (now(db) < db->job_not_before_us) {
-        db->env->wake_after(db->env->data, db, db->job_not_before_us - now(db));
+    } else if (db_now(db) < db->copy.retry_us) {
+        db_wake_after(db, db->copy.retry_us - db_now(db));
     } else if ((wait_us = standby_wait_us(n, db)) > 0) {
-        db->env->wake_after(db->env->data, db, wait_us);
-    } else if (slot_claim(db)) {
+        db_wake_after(db, wait_us);
+    } else if (copy_claim(db, ACCESS_EXCLUSIVE) && !db->copy.stale &&
+               must_append(db)) {
         start_alone(n, db);
-    } else {
-        db->node_waits = true;
     }
 }
 

@@ -11,13 +11,13 @@ void applier_step(struct node *n, struct database *db);
 /* For db_env.page_before. */
 bool applier_page(void *data, struct database *db, uint32_t number,
                   uint8_t *image);
-/* db->why says why the file cannot be kept. Where somebody asked for it while
- * the node ran, or it was found, that is no reason to stop. */
-void applier_refuse(struct node *n, struct database *db);
-/* No job begins before then. */
-void applier_retry_after(struct database *db, uint64_t us);
-/* Its disk is full: said once until something works again, and tried later. */
-void applier_say_full(struct database *db, const char *for_what);
+/* The copy has been refused. The node stops, unless the database was attached
+ * or found while the node ran. */
+void applier_refused(struct node *n, const struct database *db);
+/* The file's disk has no space `for_what`. The work is tried again later. */
+void applier_disk_full(struct database *db, const char *for_what);
+/* Closes the file without a checkpoint, if it is open. */
+void applier_abandon(struct database *db);
 /* At the end: write everything back and let the file go. */
 void applier_close(struct database *db);
 

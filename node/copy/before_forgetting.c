@@ -61,12 +61,12 @@ static void sync_done(struct job *job)
 
     db->health.syncing = false;
     if (job->rv == 0) {
-        db->copy.durable = s->upto;
+        copy_synced(db, &s->upto);
         job->node->watch.group[db->group].report_due = true;
     } else {
         log_error("sync_failed", "db=%s path=%s why=\"%s\": the log is kept",
                   db->name, db->path, err_str(job->rv));
-        db->job_not_before_us = now(db) + RETRY_US;
+        db->forgetting.retry_us = now(db) + RETRY_US;
         writeback_lost(job->node, db);
     }
     free(s);
@@ -81,8 +81,7 @@ static void start_sync(struct node *n, struct database *db)
     }
     s->upto = db->copy.at.position;
     db->health.syncing = true;
-    job_start(n, db, &s->job, run_sync, sync_done);
-    db->job_beside = true;
+    job_start_background(n, db, &s->job, run_sync, sync_done);
 }
 
 /* Is the file one that the next start must find in the log? Others are fetched
@@ -137,14 +136,14 @@ static bool is_durable(const struct database *db)
 static void look_at(struct node *n, struct database *db)
 {
     if (!follows(db) || copy_is_busy(db) || db->copy.state == DB_OPENING ||
-        now(db) < db->job_not_before_us) {
+        now(db) < db->forgetting.retry_us) {
         return;
     }
     if (db->apply == NULL) {
         /* Nothing was written yet, or a session has made the file, which will
          * be opened. */
         if (db->copy.at.pages == 0) {
-            db->copy.durable = db->copy.at.position;
+            copy_synced(db, &db->copy.at.position);
         }
     } else if (db->copy.at.position.txid >= db->forgetting.upto.txid ||
                file_position_behind(db)) {
@@ -157,14 +156,11 @@ static bool sync_for_peers(struct node *n, struct database *db)
 {
     uint64_t target = db->health.sync_txid;
 
-    if (db->copy.durable.txid > db->copy.at.position.txid) {
-        db->copy.durable = (struct position){0}; /* The file was replaced. */
-    }
     if (db->copy.durable.txid >= target || db->copy.at.position.txid < target ||
         db->copy.state != DB_READY || db->apply == NULL) {
         return false;
     }
-    if (!copy_is_busy(db) && now(db) >= db->job_not_before_us) {
+    if (!copy_is_busy(db) && now(db) >= db->forgetting.retry_us) {
         start_sync(n, db);
     }
     return true;
@@ -312,8 +308,7 @@ void forgetting_step(struct node *n, struct database *db)
         return;
     }
     if (db->forgetting.note && db->copy.located) {
-        member_file_note(n, db);
-        if (db->note_failed) { /* no room: the log is kept */
+        if (!member_file_note(n, db)) { /* no room: the log is kept */
             db->env->wake_after(db->env->data, db, RETRY_US);
             return;
         }
@@ -382,7 +377,8 @@ static bool is_to_follow(const struct node *n, const struct database *db)
 {
     struct machine *m = &n->group[db->group].machine;
 
-    return db->m == NULL && (!copy_is_leaving(db) || db->again != NULL) &&
+    return db->m == NULL &&
+           (!copy_is_leaving(db) || db->copy.successor != NULL) &&
            has_content(machine_find(m, db->name));
 }
 

@@ -4,6 +4,7 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "base/out_of_memory.h"
 #include "node/copy/recover_order.h"
 #include "node/core/job.h"
 
@@ -29,18 +30,14 @@ static void copy_done(struct job *job)
         log_warn("not_brought", "db=%s path=%s why=\"%s\": tried again",
                  db->name, db->path, err_str(job->rv));
     } else {
-        order_begin(job->node, db, &b->order);
+        order_begin(db, &b->order);
     }
     free(b);
 }
 
 void bring_file(struct node *n, struct database *db)
 {
-    struct bring_job *b = calloc(1, sizeof *b);
+    struct bring_job *b = must_alloc(sizeof *b);
 
-    if (b == NULL) {
-        node_fatal(n, "out of memory");
-        return;
-    }
     job_start(n, db, &b->job, run_copy, copy_done);
 }

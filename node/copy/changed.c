@@ -6,7 +6,6 @@
 
 #include "base/bytes.h"
 #include "base/log.h"
-#include "replication/copy/health.h"
 #include "vfs/file/base_files.h"
 
 enum paths_are changed_paths(const struct database *db)
@@ -27,65 +26,33 @@ enum paths_are changed_paths(const struct database *db)
     return st.st_size == 0 ? PATHS_EMPTY : PATHS_OTHER;
 }
 
-/* The log may already hold commits from after the file changed, so its position
- * does not count. A local commit counts as soon as its session writes it. */
-static struct position position_of_file(const struct database *db)
+void changed_report(struct database *db, enum path_change change)
 {
-    return db->owner != NULL && db->owner->turn == TURN_COMMITTING &&
-                   db->proposal != NULL
-               ? db->proposal->position
-               : db->copy.at.position;
-}
-
-void changed_begin(struct database *db, const char *why)
-{
-    enum paths_are what = changed_paths(db);
-
-    snprintf(db->why, sizeof db->why, "%s while the node runs", why);
+    if (!copy_file_changed(db, change)) {
+        return;
+    }
     log_warn("files_changed", "db=%s path=%s why=\"%s\"", db->name, db->path,
-             db->why);
-    health_fault(db, db->why);
-    db->files.since_us = db->env->now_us(db->env->data);
-    db->files.asked_us = 0;
-    db->catalog.base = position_of_file(db);
-    db->files.failed_said = false;
-    if (db->apply != NULL && (what == PATHS_EMPTY || what == PATHS_OTHER)) {
+             copy_blocked_text(&db->copy));
+    db->catalog.drop_sent_us = 0;
+    db->files.failure_said = false;
+    if (db->apply != NULL &&
+        (change == PATH_EMPTIED || change == PATH_REPLACED)) {
         rescue_clear(db->apply);
     }
-    database_become(db, DB_RESTORING);
-}
-
-/* Is it known that the path has had the content since the start? What was
- * changed before is found by its checksum. */
-static bool is_watched(struct database *db)
-{
-    if (db->copy.state == DB_READY && db->copy.at.pages > 0) {
-        db->files.here = true;
-    }
-    return db->files.here && !copy_is_leaving(db) && db->m != NULL &&
-           (db->copy.state == DB_READY || db->copy.state == DB_PLACING);
 }
 
 void changed_look(struct database *db)
 {
-    if (!is_watched(db)) {
-        return;
-    }
-    switch (changed_paths(db)) {
-    case PATHS_OURS:
-        break;
-    case PATHS_GONE:
-        changed_begin(db, "the file was deleted or renamed");
-        break;
-    case PATHS_EMPTY:
-        changed_begin(db, "a new, empty file is in its place");
-        break;
-    case PATHS_OTHER:
-        changed_begin(db, "another file was put in its place");
-        break;
-    case PATHS_BESIDE:
-        changed_begin(db, "the -wal or the -shm was deleted, cut or replaced");
-        break;
+    static const enum path_change changes[] = {
+        [PATHS_GONE] = PATH_DELETED,
+        [PATHS_EMPTY] = PATH_EMPTIED,
+        [PATHS_OTHER] = PATH_REPLACED,
+        [PATHS_BESIDE] = PATH_SIDECAR_LOST,
+    };
+    enum paths_are what = copy_is_watched(db) ? changed_paths(db) : PATHS_OURS;
+
+    if (what != PATHS_OURS) {
+        changed_report(db, changes[what]);
     }
 }
 
@@ -99,7 +66,7 @@ bool changed_has_file(const struct session *s, bool lately)
         return false;
     }
     if (!lately || db->apply == NULL ||
-        (is_watched(db) && apply_check_identity_lately(db->apply) != 0)) {
+        (copy_is_watched(db) && apply_check_identity_lately(db->apply) != 0)) {
         changed_look(db);
     }
     /* The file that the session creates is the database, unless it takes the

@@ -17,8 +17,8 @@ enum paths_are changed_paths(const struct database *db);
 /* Look at the files of `db` now. */
 void changed_look(struct database *db);
 
-/* They are not what they should be; `why` is for people. */
-void changed_begin(struct database *db, const char *why);
+/* Reports a change to the copy, and logs it if it interrupts the service. */
+void changed_report(struct database *db, enum path_change change);
 
 /* Does the session have the file that is at the path of its database? Then it
  * may wait for the write lock with it. `lately`: the session has been asked

@@ -1,77 +1,107 @@
-/* A consistent read of a database may begin when its state stands still for a
- * moment: no job has the file, no session the slot, and the checksum is the one
- * of its position. Who wants one waits here, 5 s at most. */
 #include "node/copy/consistent_read.h"
-#include "base/err.h"
-#include "node/node.h"
-#include "replication/commit/slot_kept.h"
 
-#define PATIENCE_US 5000000u
-#define AGAIN_US 20000u
+#include "base/invariant.h"
 
-void consistent_read_wait(struct node *n, struct database *db,
-                          struct consistent_read *s)
+static struct consistent_read *read_of(struct copy_request *request)
 {
-    s->db = db;
-    s->since_us = n->env.now_us(n);
-    list_push(&n->consistent_reads, &s->link);
-    node_wake(n, db);
+    return LIST_ENTRY(request, struct consistent_read, request);
 }
 
-static void end(struct consistent_read *s, int rv, struct page_reader *reader)
+static void close_read(struct consistent_read *r)
 {
-    list_remove(&s->link);
-    s->opened(s, rv, reader);
-}
-
-bool consistent_read_any(const struct node *n, const struct database *db)
-{
-    for (struct list *l = n->consistent_reads.next; l != &n->consistent_reads;
-         l = l->next) {
-        if (LIST_ENTRY(l, struct consistent_read, link)->db == db) {
-            return true;
-        }
+    if (r->reader != NULL) {
+        page_reader_close(r->reader);
+        r->reader = NULL;
     }
-    return false;
-}
-
-static void try_to_open(struct node *n, struct consistent_read *s, bool still)
-{
-    struct page_reader *reader;
-
-    if (still && page_reader_open(s->db->apply, &reader) == 0) {
-        end(s, 0, reader);
-    } else if (n->env.now_us(n) - s->since_us > PATIENCE_US) {
-        end(s, ERR_FULL, NULL);
+    if (r->source != NULL) {
+        image_source_close(r->source);
+        r->source = NULL;
     }
+    copy_release(&r->request);
+    r->closed(r, r->end_rv);
 }
 
-void consistent_read_step(struct node *n, struct database *db)
+static void end_with(struct consistent_read *r, int rv)
 {
-    bool still;
-
-    if (!consistent_read_any(n, db)) {
+    if (r->ending) {
         return;
     }
-    still = db->copy.state == DB_READY && !copy_is_busy(db) &&
-            db->apply != NULL && !db->copy.stale && db->copy.located &&
-            slot_claim(db) && db->checksum.sum == db->copy.at.checksum;
-    for (struct list *l = n->consistent_reads.next, *next;
-         l != &n->consistent_reads; l = next) {
-        struct consistent_read *s = LIST_ENTRY(l, struct consistent_read, link);
-        next = l->next;
-        if (s->db == db) {
-            try_to_open(n, s, still);
-        }
+    r->ending = true;
+    r->end_rv = rv;
+    if (!r->working) {
+        close_read(r);
     }
-    db->env->wake_after(db->env->data, db, AGAIN_US);
 }
 
-void consistent_read_end_all(struct node *n)
+static void on_revoked(struct copy_request *request, int rv)
 {
-    while (!list_empty(&n->consistent_reads)) {
-        end(LIST_ENTRY(list_first(&n->consistent_reads), struct consistent_read,
-                       link),
-            ERR_CLOSED, NULL);
+    end_with(read_of(request), rv);
+}
+
+static bool on_granted(struct copy_request *request)
+{
+    struct consistent_read *r = read_of(request);
+    struct database *db = r->db;
+    int rv = r->check_count == 0
+                 ? page_reader_open(db->apply, &r->reader)
+                 : image_source_open(db->apply, &db->checksum, r->check_first,
+                                     r->check_count, &r->source);
+
+    if (rv != 0) {
+        return false;
     }
+    r->version = db->copy.at;
+    r->page_size = apply_page_size(db->apply);
+    r->opened(r);
+    return true;
+}
+
+void consistent_read_begin(struct node *n, struct database *db,
+                           struct consistent_read *r)
+{
+    r->node = n;
+    r->db = db;
+    r->work.data = r;
+    r->request = (struct copy_request){
+        .granted = on_granted, .revoked = on_revoked, .finite = r->finite};
+    copy_acquire(db, ACCESS_SNAPSHOT, &r->request);
+}
+
+static void on_work(uv_work_t *work)
+{
+    struct consistent_read *r = work->data;
+
+    r->run_rv = r->run(r);
+}
+
+static void on_done(uv_work_t *work, int status)
+{
+    struct consistent_read *r = work->data;
+
+    (void)status;
+    r->working = false;
+    if (r->ending) {
+        close_read(r);
+    } else {
+        r->done(r, r->run_rv);
+    }
+}
+
+void consistent_read_run(struct consistent_read *r,
+                         int (*run)(struct consistent_read *r),
+                         void (*done)(struct consistent_read *r, int rv))
+{
+    ASSERT(!r->working && !r->ending);
+    ASSERT(r->reader != NULL || r->source != NULL);
+    r->run = run;
+    r->done = done;
+    r->working = uv_queue_work(r->node->loop, &r->work, on_work, on_done) == 0;
+    if (!r->working) {
+        node_fatal(r->node, "the thread pool takes no more work");
+    }
+}
+
+void consistent_read_end(struct consistent_read *r)
+{
+    end_with(r, 0);
 }

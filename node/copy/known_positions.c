@@ -91,7 +91,7 @@ void known_positions_place(struct group_state *g, struct database *db,
     bool known = from != NULL;
 
     if (db->copy.located || !db->copy.scanned || db->m == NULL ||
-        db->ordered.wanted) {
+        copy_is_importing(&db->copy)) {
         return;
     }
     if (known) {

@@ -10,16 +10,12 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "base/out_of_memory.h"
+#include "node/copy/applier.h"
 #include "node/copy/recover_order.h"
 #include "node/core/job.h"
-#include "replication/copy/health.h"
 
 #define BUSY_MS 10000
-
-bool lone_file_is(const struct node *n)
-{
-    return n->n_members == 1 && !n->env.replica;
-}
 
 static void run_take(struct job *job)
 {
@@ -55,15 +51,13 @@ static void cannot_take(struct node *n, struct database *db, const char *text)
         db->path, text, n->options->raft_path,
         (unsigned long long)n->env.node_id);
     log_error("not_taken", "db=%s why=\"%s\"", db->name, why);
-    health_fault(db, why);
+    (void)copy_blocked(db, BLOCKED_CORRUPT, why);
 }
 
 static void take_done(struct job *job)
 {
     struct database *db = job->db;
 
-    db->copy.scanned = false;
-    database_become(db, DB_OPENING);
     if (job->rv == 0) {
         order_load(job->node, db);
     } else {
@@ -74,23 +68,13 @@ static void take_done(struct job *job)
 
 void lone_file_take(struct node *n, struct database *db)
 {
-    struct job *job;
+    struct job *job = must_alloc(sizeof *job);
 
-    if (db->health.fault[0] != '\0') {
-        return; /* it was tried */
-    }
-    job = calloc(1, sizeof *job);
-    if (job == NULL) {
-        node_fatal(n, "out of memory");
-        return;
-    }
     log_warn("changed_alone",
              "db=%s path=%s why=\"the file was changed while no node ran, and "
              "no other node has a copy: what it holds is the database\"",
              db->name, db->path);
-    if (db->apply != NULL) { /* closing any descriptor drops its locks */
-        apply_close(db->apply, false);
-        db->apply = NULL;
-    }
+    applier_abandon(
+        db); /* Closing any other descriptor would drop its locks. */
     job_start(n, db, job, run_take, take_done);
 }

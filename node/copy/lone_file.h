@@ -4,8 +4,6 @@
 
 #include "node/node.h"
 
-/* Nobody else has a copy. */
-bool lone_file_is(const struct node *n);
 /* What it holds becomes the content; or the node says why it cannot. */
 void lone_file_take(struct node *n, struct database *db);
 

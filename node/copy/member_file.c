@@ -31,9 +31,11 @@ static void member_path(const struct options *o, const char *name, char *out)
 
 static void read_state(struct db_noted *to, const char *text)
 {
+    struct db_version *v = &to->version;
+
     to->valid = sscanf(text, "%" SCNu64 " %" SCNx64 " %" SCNx64 " %" SCNu32,
-                       &to->position.txid, &to->position.hash, &to->checksum,
-                       &to->pages) == 4;
+                       &v->position.txid, &v->position.hash, &v->checksum,
+                       &v->pages) == 4;
 }
 
 static bool names(const char *line, const char *word, const char *uuid)
@@ -43,60 +45,64 @@ static bool names(const char *line, const char *word, const char *uuid)
     return strncmp(line, word, len) == 0 && strstr(line + len, uuid) != NULL;
 }
 
-bool member_file_is_member(struct node *n, struct database *db)
+void member_file_read(struct node *n, struct database *db)
 {
     char path[FILE_PATH_BYTES], line[LINE_BYTES], want[UUID_TEXT_BYTES];
-    bool member = false, expects = false;
+    struct copy_record r = db->copy.record;
+    bool expects = false;
     FILE *f;
 
     member_path(n->options, db->name, path);
-    f = fopen(path, "re");
+    f = r.member ? NULL : fopen(path, "re");
     if (f == NULL) {
-        return false;
+        return;
     }
     uuid_text(&db->m->uuid, want);
     while (fgets(line, sizeof line, f) != NULL) {
-        member = member || names(line, "database ", want);
+        r.member = r.member || names(line, "database ", want);
         expects = expects || names(line, "expects ", want);
         if (strncmp(line, "state ", 6) == 0) {
-            read_state(&db->copy.record.noted, line + 6);
+            read_state(&r.noted, line + 6);
         } else if (strncmp(line, "coming ", 7) == 0) {
-            read_state(&db->copy.record.coming, line + 7);
+            read_state(&r.coming, line + 7);
         }
     }
     fclose(f);
-    db->copy.record.noted.valid = db->copy.record.noted.valid && member;
-    db->copy.record.coming.valid =
-        db->copy.record.coming.valid && (member || expects);
-    return member;
+    r.noted.valid = r.noted.valid && r.member;
+    r.coming.valid = r.coming.valid && (r.member || expects);
+    copy_recorded(db, &r);
 }
 
 static void print_state(FILE *f, const char *word, const struct db_noted *s)
 {
+    const struct db_version *v = &s->version;
+
     if (s->valid) {
         fprintf(f, "%s %" PRIu64 " %016" PRIx64 " %016" PRIx64 " %" PRIu32 "\n",
-                word, s->position.txid, s->position.hash, s->checksum,
-                s->pages);
+                word, v->position.txid, v->position.hash, v->checksum,
+                v->pages);
     }
 }
 
 static void print_member(FILE *f, const struct uuid *of,
-                         const struct database *db, bool member)
+                         const struct database *db, const struct copy_record *r)
 {
     char cluster[UUID_TEXT_BYTES], uuid[UUID_TEXT_BYTES];
 
     uuid_text(of, cluster);
     uuid_text(&db->m->uuid, uuid);
     fprintf(f, "cluster %s\n%s %s\npath %s\n", cluster,
-            member ? "database" : "expects", uuid, db->path);
+            r->member ? "database" : "expects", uuid, db->path);
     if (db->copy.page_size != 0) {
         fprintf(f, "page_size %" PRIu32 "\n", db->copy.page_size);
     }
-    print_state(f, "state", &db->copy.record.noted);
-    print_state(f, "coming", &db->copy.record.coming);
+    print_state(f, "state", &r->noted);
+    print_state(f, "coming", &r->coming);
 }
 
-static bool save_member(struct node *n, const struct database *db, bool member)
+/* The copy learns of the record only once it is on the disk. */
+static bool save_member(struct node *n, struct database *db,
+                        const struct copy_record *r)
 {
     char path[FILE_PATH_BYTES];
     struct uuid of =
@@ -108,42 +114,46 @@ static bool save_member(struct node *n, const struct database *db, bool member)
     f = new_file_begin(path);
     rv = f == NULL ? -errno : 0;
     if (f != NULL) {
-        print_member(f, &of, db, member);
+        print_member(f, &of, db, r);
         FAILPOINT("file.member");
         rv = new_file_end(f, path);
     }
     if (rv != 0) {
         log_warn("member_file", "db=%s path=%s why=\"%s\": tried again",
                  db->name, path, err_str(rv));
+        return false;
     }
-    return rv == 0;
+    copy_recorded(db, r);
+    return true;
+}
+
+static bool save_as_member(struct node *n, struct database *db)
+{
+    struct copy_record r = db->copy.record;
+
+    r.member = true;
+    return save_member(n, db, &r);
 }
 
 void member_file_write(struct node *n, struct database *db)
 {
-    db->copy.record.member = save_member(n, db, true) || db->copy.record.member;
+    (void)save_as_member(n, db);
 }
 
-void member_file_note(struct node *n, struct database *db)
+bool member_file_note(struct node *n, struct database *db)
 {
-    db->copy.record.noted = (struct db_noted){.valid = true,
-                                              .position = db->copy.at.position,
-                                              .checksum = db->copy.at.checksum,
-                                              .pages = db->copy.at.pages};
-    db->copy.record.coming.valid = false;
-    db->note_failed = !save_member(n, db, true);
-    db->copy.record.member = db->copy.record.member || !db->note_failed;
+    struct copy_record r = {.member = true, .noted = {true, db->copy.at}};
+
+    return save_member(n, db, &r);
 }
 
 bool member_file_expect(struct node *n, struct database *db,
-                        const struct position *position, uint64_t checksum,
-                        uint32_t pages)
+                        const struct db_version *version)
 {
-    db->copy.record.coming = (struct db_noted){.valid = true,
-                                               .position = *position,
-                                               .checksum = checksum,
-                                               .pages = pages};
-    return save_member(n, db, db->copy.record.member);
+    struct copy_record r = db->copy.record;
+
+    r.coming = (struct db_noted){true, *version};
+    return save_member(n, db, &r);
 }
 
 void member_file_forget(const struct options *o, const char *name)
@@ -244,7 +254,7 @@ void member_file_claim_path(struct node *n, struct database *db)
     struct said said;
     bool its = (read_file(n->options, db->name, &said) &&
                 strcmp(said.path, db->path) == 0) ||
-               save_member(n, db, true);
+               save_as_member(n, db);
 
     if (its && find_path(n->options, db, name, &said)) {
         member_file_forget(n->options, name);
@@ -293,13 +303,10 @@ bool member_file_rename(struct node *n, struct database *db, const char *name)
     struct said said;
     bool known = read_file(n->options, db->name, &said);
 
-    if (!db->copy.record.member) {
-        db->copy.record.member =
-            member_file_is_member(n, db); /* it may not be read yet */
-    }
+    member_file_read(n, db);
     memcpy(old, db->name, sizeof old);
     snprintf(db->name, sizeof db->name, "%s", name);
-    if (known && !save_member(n, db, db->copy.record.member)) {
+    if (known && !save_member(n, db, &db->copy.record)) {
         memcpy(db->name, old, sizeof old);
         return false;
     }

@@ -7,16 +7,16 @@
 
 /* The local file is part of this cluster. */
 void member_file_write(struct node *n, struct database *db);
-bool member_file_is_member(struct node *n, struct database *db);
+/* Reads what the member file says about db->m, unless that is known. */
+void member_file_read(struct node *n, struct database *db);
 /* Write down where the local file stands, for a start after which the log no
- * longer tells. It must be durable up to there. db->note_failed says how it
- * went. */
-void member_file_note(struct node *n, struct database *db);
+ * longer tells. It must be durable up to there. Returns false if the file
+ * could not be written. */
+bool member_file_note(struct node *n, struct database *db);
 /* Write down what the local file is about to become, before it is replaced by
  * an image. False: it could not be written. */
 bool member_file_expect(struct node *n, struct database *db,
-                        const struct position *position, uint64_t checksum,
-                        uint32_t pages);
+                        const struct db_version *version);
 /* Where the file was when this node had it last, if that is another path than
  * now and something is there. */
 bool member_file_was_at(const struct options *o, const struct database *db,

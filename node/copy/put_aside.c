@@ -13,6 +13,7 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "base/new_file.h"
+#include "base/out_of_memory.h"
 #include "node/copy/replaced.h"
 #include "node/core/job.h"
 #include "vfs/file/image/image.h"
@@ -78,20 +79,16 @@ static void copy_done(struct job *job)
     free(c);
 }
 
-bool put_aside_ready(struct node *n, struct database *db)
+bool put_aside_needs_copy(const struct database *db)
 {
-    struct copy_job *c;
+    return db->catalog.whole_copy == NULL && db->apply != NULL && is_in_two(db);
+}
 
-    if (db->catalog.whole_copy != NULL || db->apply == NULL || !is_in_two(db)) {
-        return true;
-    }
-    c = calloc(1, sizeof *c);
-    if (c == NULL) {
-        node_fatal(n, "out of memory");
-        return false;
-    }
+void put_aside_copy(struct node *n, struct database *db)
+{
+    struct copy_job *c = must_alloc(sizeof *c);
+
     job_start(n, db, &c->job, run_copy, copy_done);
-    return false;
 }
 
 /* ---- the names ----------------------------------------------------------- */

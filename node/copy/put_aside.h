@@ -4,9 +4,11 @@
 
 #include "node/node.h"
 
-/* True: put_aside may follow. Otherwise a copy is being made, and the database
- * is woken after it. */
-bool put_aside_ready(struct node *n, struct database *db);
+/* Returns true if a part of the database is only in its -wal, and no copy of
+ * both together has been attempted. */
+bool put_aside_needs_copy(const struct database *db);
+/* Starts the job that makes this copy. */
+void put_aside_copy(struct node *n, struct database *db);
 /* The database is closed here. */
 void put_aside(const struct node *n, const struct database *db);
 

@@ -7,7 +7,7 @@
  * done
  *
  * Until then the file here is in no state of the cluster, whatever the log says
- * (db->ordered): it is neither written to nor given to others. With the entry
+ * (copy.import): it is neither written to nor given to others. With the entry
  * that is accepted, its checksum is the one that the log names, and the file is
  * placed as any other. The others append the entry, which brings every page,
  * and keep what they had aside; those whose file is in an unknown state fetch
@@ -24,8 +24,9 @@
 #include "base/err.h"
 #include "base/failpoint.h"
 #include "base/log.h"
+#include "base/out_of_memory.h"
+#include "node/copy/applier.h"
 #include "node/core/job.h"
-#include "replication/copy/file_position.h"
 #include "replication/lease/lease.h"
 #include "vfs/file/image/image.h"
 #include "wire/page.h"
@@ -34,26 +35,16 @@
 #define AGAIN_US 1000000u
 #define LEASE_AGAIN_US 50000u
 
-static uint64_t now(const struct database *db)
-{
-    return db->env->now_us(db->env->data);
-}
-
 static const char *whose(const struct order *o)
 {
     return o->first ? "made without the library" : "marmot recover -from";
 }
 
-void order_begin(struct node *n, struct database *db, const struct order *o)
+void order_begin(struct database *db, const struct order *o)
 {
-    db->order = malloc(sizeof *db->order);
-    if (db->order == NULL) {
-        node_fatal(n, "out of memory");
-        return;
-    }
+    db->order = must_alloc(sizeof *db->order);
     *db->order = *o;
-    db->ordered.wanted = true;
-    db->ordered.number = o->number;
+    copy_import(db, o->number);
     log_warn("order",
              "db=%s pages=%u why=\"%s: once there is a majority, this becomes "
              "the content of the database on all nodes\"",
@@ -66,7 +57,7 @@ void order_load(struct node *n, struct database *db)
     int rv = order_read(n->options->raft_path, db->name, &o);
 
     if (rv == 0) {
-        order_begin(n, db, &o);
+        order_begin(db, &o);
     } else if (rv != ERR_NOT_FOUND) {
         log_error("order_ignored",
                   "db=%s why=\"%s: the order of marmot recover -from cannot be "
@@ -82,7 +73,7 @@ static void end(struct node *n, struct database *db)
     order_remove(n->options->raft_path, db->name);
     free(db->order);
     db->order = NULL;
-    db->ordered.wanted = db->ordered.asks = false;
+    copy_import_ended(db);
 }
 
 /* The cluster keeps what it has. */
@@ -91,15 +82,45 @@ static void give_up(struct node *n, struct database *db, const char *why)
     log_error("order_given_up", "db=%s why=\"%s: %s\"", db->name,
               whose(db->order), why);
     end(n, db);
-    file_position_scanned(db); /* where it stands counts again */
 }
 
-static void done(struct node *n, struct database *db)
+void order_end(struct node *n, struct database *db, enum import_outcome outcome)
 {
-    FAILPOINT("order.accepted");
-    log_info("order_done", "db=%s why=\"%s: the content is the cluster's now\"",
-             db->name, whose(db->order));
-    end(n, db);
+    static const char *const reasons[] = {
+        [IMPORT_ON_REPLICA] = "this node is a replica: give it to a voter",
+        [IMPORT_UNDECIDABLE] =
+            "it cannot be told any more whether this has become the content "
+            "before other changes; look at the data, and give the command "
+            "again if it has not",
+        [IMPORT_OVERTAKEN] =
+            "another node has written meanwhile: the copies are compared",
+        [IMPORT_CONTENDED] = "something else writes to the file all the time",
+    };
+    char why[256];
+
+    switch (outcome) {
+    case IMPORT_DONE:
+        FAILPOINT("order.accepted");
+        log_info("order_done",
+                 "db=%s why=\"%s: the content is the cluster's now\"", db->name,
+                 whose(db->order));
+        end(n, db);
+        break;
+    case IMPORT_OBSOLETE:
+        end(n, db);
+        break;
+    case IMPORT_WRONG_PAGE_SIZE:
+        snprintf(why, sizeof why,
+                 "the file has pages of %u bytes, the database of %u: rewrite "
+                 "it first, by `PRAGMA journal_mode=DELETE; PRAGMA "
+                 "page_size=%u; VACUUM` in a copy",
+                 db->order->page_size, db->m->page_size, db->m->page_size);
+        give_up(n, db, why);
+        break;
+    default:
+        give_up(n, db, reasons[outcome]);
+        break;
+    }
 }
 
 /* ---- the local file ------------------------------------------------------ */
@@ -154,7 +175,6 @@ static void install_done(struct job *job)
     struct install_job *i = LIST_ENTRY(job, struct install_job, job);
     struct database *db = job->db;
 
-    database_become(db, DB_OPENING);
     if (job->rv == 0) {
         FAILPOINT("order.installed");
         log_info("order_installed", "db=%s path=%s aside=%s", db->name,
@@ -166,30 +186,17 @@ static void install_done(struct job *job)
         log_warn("order_waits", "db=%s path=%s why=\"%s\": tried again",
                  db->name, db->path, err_str(job->rv));
         db->order->installed--;
-        db->job_not_before_us = now(db) + AGAIN_US;
+        copy_job_failed(db, AGAIN_US);
     }
     free(i);
 }
 
-static void install(struct node *n, struct database *db)
+void order_install(struct node *n, struct database *db)
 {
-    struct install_job *i;
+    struct install_job *i = must_alloc(sizeof *i);
 
-    if (db->order->installed == INSTALLS_MAX) {
-        give_up(n, db, "something else writes to the file all the time");
-        return;
-    }
-    i = calloc(1, sizeof *i);
-    if (i == NULL) {
-        node_fatal(n, "out of memory");
-        return;
-    }
     order_content(n->options->raft_path, db->name, i->content);
-    if (db->apply != NULL) {
-        apply_close(db->apply, false);
-        db->apply = NULL;
-    }
-    db->copy.scanned = false;
+    applier_abandon(db);
     db->order->installed++;
     job_start(n, db, &i->job, run_install, install_done);
 }
@@ -204,42 +211,50 @@ static bool is_installed(const struct database *db)
 
 /* ---- the cluster --------------------------------------------------------- */
 
-/* One was on its way when the node died, or when a snapshot took the place of
- * the entries. Returns false when it came to an end here. */
-static bool judge_last(struct node *n, struct database *db)
+/* An attempt may have been in flight when the node died, or when a snapshot
+ * replaced the entries. */
+static enum attempt last_attempt(const struct node *n,
+                                 const struct database *db)
 {
     const struct order *o = db->order;
     struct token token;
     uint64_t hash;
 
-    if (o->tried == 0 || db->m->position.txid <= o->base.txid) {
-        return true;
+    if (db->m == NULL || o->tried == 0 ||
+        db->m->position.txid <= o->base.txid) {
+        return ATTEMPT_NOT_ACCEPTED;
     }
     if (!machine_token(db->m, o->base.txid + 1, &token, &hash)) {
-        give_up(n, db,
-                "it cannot be told any more whether this has become the "
-                "content before other changes; look at the data, and give the "
-                "command again if it has not");
-        return false;
+        return ATTEMPT_FORGOTTEN;
     }
-    if (token_of_order(&token, n->env.node_id, o->number)) {
-        end(n, db);
-        file_position_scanned(db);
-        return false;
-    }
-    return true;
+    return token_of_order(&token, n->env.node_id, o->number)
+               ? ATTEMPT_ACCEPTED
+               : ATTEMPT_NOT_ACCEPTED;
 }
 
-static void try_it(struct node *n, struct database *db)
+struct import_facts order_facts(const struct node *n, const struct database *db)
+{
+    const struct order *o = db->order;
+
+    return (struct import_facts){
+        .attempt = last_attempt(n, db),
+        .first = o->first,
+        .installed = is_installed(db),
+        .contended = o->installed == INSTALLS_MAX,
+        .wrong_page_size = db->m != NULL && db->m->page_size != 0 &&
+                           db->m->page_size != o->page_size,
+        .in_flight = db->proposal != NULL || !chain_is_idle(db)};
+}
+
+void order_try(struct node *n, struct database *db)
 {
     struct order *o = db->order;
 
-    db->ordered.asks = true; /* for the lease: others do not write meanwhile */
-    if (!lease_is_good(db) || now(db) < o->not_before_us) {
-        db->env->wake_after(db->env->data, db, LEASE_AGAIN_US);
+    if (!lease_is_good(db) || db_now(db) < o->not_before_us) {
+        db_wake_after(db, LEASE_AGAIN_US);
         return;
     }
-    o->not_before_us = now(db) + AGAIN_US;
+    o->not_before_us = db_now(db) + AGAIN_US;
     o->tried++;
     o->base = db->m->position;
     if (order_write(n->options->raft_path, db->name, o) != 0) {
@@ -252,53 +267,4 @@ static void try_it(struct node *n, struct database *db)
     }
     FAILPOINT("order.tried");
     order_propose(n, db);
-}
-
-static void go_on(struct node *n, struct database *db)
-{
-    const struct order *o = db->order;
-    char why[256];
-
-    if (db->env->replica) {
-        give_up(n, db, "this node is a replica: give it to a voter");
-    } else if (db->m != NULL && !judge_last(n, db)) {
-        return;
-    } else if (o->first && db->m != NULL && db->m->position.txid > 0) {
-        give_up(n, db,
-                "another node has written meanwhile: the copies are compared");
-    } else if (db->m != NULL && db->m->page_size != 0 &&
-               db->m->page_size != o->page_size) {
-        snprintf(why, sizeof why,
-                 "the file has pages of %u bytes, the database of %u: rewrite "
-                 "it first, by `PRAGMA journal_mode=DELETE; PRAGMA "
-                 "page_size=%u; VACUUM` in a copy",
-                 o->page_size, db->m->page_size, db->m->page_size);
-        give_up(n, db, why);
-    } else if (o->first && !is_installed(db)) {
-        end(n, db); /* it has changed since */
-        file_position_scanned(db);
-    } else if (!is_installed(db)) {
-        install(n, db);
-    } else if (db->m == NULL) {
-        done(n, db); /* nobody knows the name any more: it is enrolled */
-    } else {
-        try_it(n, db);
-    }
-}
-
-bool order_step(struct node *n, struct database *db)
-{
-    if (db->order == NULL || db->copy.state == DB_OPENING ||
-        db->copy.state == DB_REFUSED || db->copy.state == DB_FETCHING) {
-        return false;
-    }
-    if (!db->ordered.wanted) {
-        done(n, db);
-        return false;
-    }
-    if (db->caught_up && db->copy.scanned && !copy_is_busy(db) &&
-        db->proposal == NULL && chain_is_idle(db)) {
-        go_on(n, db);
-    }
-    return db->order != NULL || copy_is_busy(db);
 }

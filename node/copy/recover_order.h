@@ -17,6 +17,7 @@
 #include <stdint.h>
 
 #include "base/limits.h"
+#include "replication/copy/plan.h"
 #include "wire/ids.h"
 
 #define ORDER_PATH_BYTES (PATH_MAX + DB_NAME_MAX + 32)
@@ -35,7 +36,6 @@ struct order {
     /* Not in the file: */
     unsigned installed; /* times, since the start */
     uint64_t not_before_us;
-    bool said;
 };
 
 /* ---- recover_order_file.c ---- */
@@ -65,11 +65,17 @@ int order_make_of(const char *folder, const char *name, struct apply *a,
 
 /* ---- recover_order.c ---- */
 
-void order_begin(struct node *n, struct database *db, const struct order *o);
+void order_begin(struct database *db, const struct order *o);
 /* Is there an order for a database that is kept from now on? */
 void order_load(struct node *n, struct database *db);
-/* What is due; true: nothing else may be decided about the local file now. */
-bool order_step(struct node *n, struct database *db);
+/* Describes the order for copy_plan(). */
+struct import_facts order_facts(const struct node *n,
+                                const struct database *db);
+/* These carry out the ACTION_IMPORT_* of the plan. */
+void order_install(struct node *n, struct database *db);
+void order_try(struct node *n, struct database *db);
+void order_end(struct node *n, struct database *db,
+               enum import_outcome outcome);
 
 /* ---- recover_order_propose.c ---- */
 

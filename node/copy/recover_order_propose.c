@@ -8,6 +8,7 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "base/out_of_memory.h"
 #include "node/copy/recover_order.h"
 #include "node/core/job.h"
 #include "replication/commit/proposals.h"
@@ -114,13 +115,12 @@ static void build_done(struct job *job)
     struct build_job *b = LIST_ENTRY(job, struct build_job, job);
     struct database *db = job->db;
 
-    db->ordered.builds = false;
     db->proposal = b->p;
     if (job->rv != 0) {
         log_error("order_waits", "db=%s path=%s why=\"%s\": tried again",
                   db->name, b->content, err_str(job->rv));
         proposal_free(db);
-    } else if (db->m == NULL || !db->ordered.wanted) {
+    } else if (db->m == NULL || !copy_is_importing(&db->copy)) {
         proposal_free(db);
     } else {
         db->proposal->complete = true;
@@ -132,15 +132,9 @@ static void build_done(struct job *job)
 void order_propose(struct node *n, struct database *db)
 {
     const struct order *o = db->order;
-    struct build_job *b = calloc(1, sizeof *b);
-    struct proposal *p = calloc(1, sizeof *p);
+    struct build_job *b = must_alloc(sizeof *b);
+    struct proposal *p = must_alloc(sizeof *p);
 
-    if (b == NULL || p == NULL) {
-        free(b);
-        free(p);
-        node_fatal(n, "out of memory");
-        return;
-    }
     order_content(n->options->raft_path, db->name, b->content);
     b->db = db->m->uuid;
     b->order = *o;
@@ -151,6 +145,6 @@ void order_propose(struct node *n, struct database *db)
                               .sequence = ORDER_SEQUENCE + o->tried};
     p->page_size = o->page_size;
     p->db_pages = o->pages;
-    db->ordered.builds = true;
+
     job_start(n, db, &b->job, run_build, build_done);
 }

@@ -7,9 +7,5 @@
 /* MESSAGE_VERIFY_ASK: `peer` is told how far it is, and the end. */
 void verify_scan_ask(struct node *n, uint64_t peer, unsigned group,
                      const void *payload, size_t len);
-void verify_scan_drop_all(struct node *n);
-bool verify_scan_any(const struct node *n);
-/* Does one read this database? */
-bool verify_scan_reads(const struct node *n, const struct database *db);
 
 #endif

@@ -223,8 +223,7 @@ static void start_backfill(struct node *n, struct database *db)
         let_rest(db);
     }
     n->writing_back++;
-    job_start(n, db, &b->job, run_backfill, backfill_done);
-    db->job_beside = true;
+    job_start_background(n, db, &b->job, run_backfill, backfill_done);
 }
 
 static void start_over(struct database *db)
@@ -237,7 +236,7 @@ static void start_over(struct database *db)
     }
     end_round(db, rv == 0 ? 0 : RETRY_US);
     if (rv == ERR_FOREIGN) {
-        db->copy.stale = true;
+        copy_mark_stale(db);
     } else if (rv != 0) {
         log_warn("wal_not_shortened", "db=%s path=%s why=\"%s\"", db->name,
                  db->path, err_str(rv));

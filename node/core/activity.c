@@ -6,8 +6,8 @@
 /* Returns true if an event of a peer or the stop of the node may concern it. */
 static bool has_work(const struct database *db)
 {
-    return db->wake_queued || copy_is_leaving(db) || copy_is_busy(db) ||
-           db->fetch != NULL || !list_empty(&db->image_asks) ||
+    return db->wake_queued || copy_is_leaving(db) ||
+           !gate_is_idle(&db->copy.gate) || db->fetch != NULL ||
            !list_empty(&db->copy.pending) || !list_empty(&db->waiters) ||
            db->lease.held || !slot_is_free(db) || db->forgetting.wanted;
 }

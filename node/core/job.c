@@ -1,8 +1,8 @@
 #include "node/core/job.h"
 
-#include <assert.h>
 #include <sys/stat.h>
 
+#include "base/invariant.h"
 #include "base/log.h"
 
 bool job_file_changed(struct database *db)
@@ -36,38 +36,47 @@ static void on_work(uv_work_t *w)
 static void on_done(uv_work_t *w, int status)
 {
     struct job *job = w->data;
-    struct node *n = job->node;
     struct database *db = job->db;
 
     (void)status;
-    db->job = NULL;
-    db->job_beside = false;
+    copy_release(&job->request);
     (void)job_file_changed(db); /* what it wrote is ours */
     job->done(job);
-    node_wake(n, db);
+}
+
+static void queue(struct node *n, struct database *db, enum copy_access access,
+                  struct job *job)
+{
+    job->node = n;
+    job->db = db;
+    job->work.data = job;
+    copy_hold(db, access, &job->request);
+    if (uv_queue_work(n->loop, &job->work, on_work, on_done) != 0) {
+        copy_release(&job->request);
+        node_fatal(n, "the thread pool takes no more work");
+    }
 }
 
 void job_start(struct node *n, struct database *db, struct job *job,
                void (*run)(struct job *), void (*done)(struct job *))
 {
-    assert(!copy_is_busy(db));
-    job->node = n;
-    job->db = db;
     job->run = run;
     job->done = done;
-    job->work.data = job;
-    db->job = job;
-    db->health.job_us = n->env.now_us(n);
-    if (uv_queue_work(n->loop, &job->work, on_work, on_done) != 0) {
-        db->job = NULL;
-        node_fatal(n, "the thread pool takes no more work");
-    }
+    queue(n, db, ACCESS_EXCLUSIVE, job);
+}
+
+void job_start_background(struct node *n, struct database *db, struct job *job,
+                          void (*run)(struct job *), void (*done)(struct job *))
+{
+    job->run = run;
+    job->done = done;
+    queue(n, db, ACCESS_BACKGROUND, job);
 }
 
 void job_run_here(struct node *n, struct database *db, struct job *job,
                   void (*run)(struct job *), void (*done)(struct job *))
 {
-    assert(!copy_is_busy(db));
+    ASSERT(!copy_is_busy(db));
     job->node = n;
     job->db = db;
     run(job);

@@ -8,6 +8,7 @@
 
 struct job {
     uv_work_t work;
+    struct copy_request request;
     struct node *node;
     struct database *db;
     void (*run)(struct job *job);  /* on the pool */
@@ -16,10 +17,15 @@ struct job {
     char text[512]; /* what went wrong, in words; may stay empty */
 };
 
-/* Starts it; db->job is set until `done`. The node stops when the pool does
- * not take it. */
+/* Starts the job with exclusive access to the file, which must have no other
+ * job (copy_claim). The access ends before `done` is called. The node stops if
+ * the pool does not take the job. */
 void job_start(struct node *n, struct database *db, struct job *job,
                void (*run)(struct job *), void (*done)(struct job *));
+/* The same, but sessions may write meanwhile. */
+void job_start_background(struct node *n, struct database *db, struct job *job,
+                          void (*run)(struct job *),
+                          void (*done)(struct job *));
 
 /* The same on the loop, at once: for what is short. */
 void job_run_here(struct node *n, struct database *db, struct job *job,

@@ -2,9 +2,6 @@
  * writers, as images are sent (image_send.c), but to a file of the asker's
  * choice and at the pace of its connection.
  *
- *   WAITING --the state stands still (consistent_read.c)--> OPEN --> READING
- * --> OPEN ...
- *
  * A failure is kept until it is asked for. */
 #include "node/transfer/backup.h"
 
@@ -24,106 +21,76 @@
 #define CHUNK_BYTES 1048576u
 
 struct pane_backup {
-    struct list link; /* in node->backups */
-    struct node *node;
-    struct database *db;        /* NULL: failed, and it may go */
-    struct page_reader *reader; /* NULL: WAITING, or failed */
+    struct consistent_read read;
     struct pane_backup_head head;
     void (*wake)(void *arg);
     void *arg;
-    struct consistent_read reading;
-    bool closed; /* by the pane; a worker still has it */
+    bool ended;  /* The read has been closed. */
+    bool closed; /* The pane has closed the backup. */
     int rv;
     /* the chunk at hand */
-    uv_work_t work;
-    bool working;
     uint32_t next, count; /* pages */
     uint8_t *bytes;
     size_t len, at;
 };
 
-static void drop_reader(struct pane_backup *b)
+static struct pane_backup *backup_of(struct consistent_read *r)
 {
-    if (b->reader != NULL) {
-        page_reader_close(b->reader);
-        b->reader = NULL;
-    }
-}
-
-/* Its database, which may wait for this to let go, is not used any more. */
-static void let_go(struct pane_backup *b)
-{
-    list_remove(&b->reading.link);
-    drop_reader(b);
-    node_wake(b->node, b->db);
-    b->db = NULL;
+    return LIST_ENTRY(r, struct pane_backup, read);
 }
 
 static void backup_free(struct pane_backup *b)
 {
-    list_remove(&b->link);
-    let_go(b);
+    b->read.node->n_backups--;
     free(b->bytes);
     free(b);
 }
 
-static void fail(struct pane_backup *b, int rv)
+static void on_closed(struct consistent_read *r, int rv)
 {
+    struct pane_backup *b = backup_of(r);
+
+    if (b->closed) {
+        backup_free(b);
+        return;
+    }
+    b->ended = true;
     b->rv = rv;
-    let_go(b);
     b->wake(b->arg);
 }
 
-static void on_opened(struct consistent_read *s, int rv,
-                      struct page_reader *reader)
+static void on_opened(struct consistent_read *r)
 {
-    struct pane_backup *b = LIST_ENTRY(s, struct pane_backup, reading);
-    const struct database *db = b->db;
+    struct pane_backup *b = backup_of(r);
 
-    if (rv != 0) {
-        fail(b, rv);
-        return;
-    }
-    b->reader = reader;
-    b->head = (struct pane_backup_head){.page_size = apply_page_size(db->apply),
-                                        .pages = page_reader_count(reader),
-                                        .txid = db->copy.at.position.txid,
-                                        .hash = db->copy.at.position.hash,
-                                        .checksum = db->copy.at.checksum};
-    log_info("backup", "db=%s txid=%" PRIu64 " pages=%u", db->name,
+    b->head = (struct pane_backup_head){.page_size = r->page_size,
+                                        .pages = r->version.pages,
+                                        .txid = r->version.position.txid,
+                                        .hash = r->version.position.hash,
+                                        .checksum = r->version.checksum};
+    log_info("backup", "db=%s txid=%" PRIu64 " pages=%u", r->db->name,
              b->head.txid, b->head.pages);
     b->wake(b->arg);
 }
 
 /* ---- what the pane calls ------------------------------------------------- */
 
-static unsigned count(const struct node *n)
-{
-    unsigned found = 0;
-
-    for (struct list *l = n->backups.next; l != &n->backups; l = l->next) {
-        found++;
-    }
-    return found;
-}
-
 static int check(struct node *n, const char *name, char *why, size_t size)
 {
     const struct database *db = catalog_find(n, name);
+    const char *obstacle;
 
     if (db == NULL) {
         snprintf(why, size, "this node has no database %s", name);
         return ERR_NOT_FOUND;
     }
-    if (n->stopping || db->copy.state != DB_READY ||
-        (!copy_is_busy(db) && db->apply == NULL)) {
+    obstacle = n->stopping ? "being closed" : database_why_no_snapshot(db);
+    if (obstacle != NULL) {
         snprintf(why, size, "database %s is %s: try again later", name,
-                 n->stopping                  ? "being closed"
-                 : db->copy.state == DB_READY ? "empty"
-                                              : database_state(db));
+                 obstacle);
         return ERR_BUSY;
     }
-    if (count(n) >= BACKUPS_MAX) {
+    if (n->n_backups >= BACKUPS_MAX) {
         snprintf(why, size, "%u backups are under way already", BACKUPS_MAX);
         return ERR_BUSY;
     }
@@ -145,60 +112,51 @@ int backup_open(struct node *n, const char *name, void (*wake)(void *arg),
         snprintf(why, size, "out of memory");
         return -ENOMEM;
     }
-    b->node = n;
-    b->db = catalog_find(n, name);
+
     b->wake = wake;
     b->arg = arg;
-    b->work.data = b;
+
     b->next = 1;
-    b->reading.opened = on_opened;
-    list_push(&n->backups, &b->link);
-    consistent_read_wait(n, b->db, &b->reading);
+    b->read.opened = on_opened;
+    b->read.closed = on_closed;
+    n->n_backups++;
+    consistent_read_begin(n, catalog_find(n, name), &b->read);
     *out = b;
     return 0;
 }
 
 int backup_head(struct pane_backup *b, struct pane_backup_head *out)
 {
+    const struct database *db = b->read.db;
+
     if (b->rv != 0) {
         return b->rv;
     }
-    if (b->reader == NULL) {
+    if (b->read.reader == NULL) {
         return ERR_BUSY;
     }
     *out = b->head;
-    out->freshness_unknown =
-        !b->db->env->quorum_fresh(b->db->env->data, b->db->group);
+    out->freshness_unknown = !db->env->quorum_fresh(db->env->data, db->group);
     return 0;
 }
 
-static void on_work(uv_work_t *w)
+static int run_chunk(struct consistent_read *r)
 {
-    struct pane_backup *b = w->data;
+    struct pane_backup *b = backup_of(r);
 
-    b->rv = page_reader_run(b->reader, b->next, b->count, b->bytes);
+    return page_reader_run(r->reader, b->next, b->count, b->bytes);
 }
 
-static void on_done(uv_work_t *w, int status)
+static void chunk_done(struct consistent_read *r, int rv)
 {
-    struct pane_backup *b = w->data;
+    struct pane_backup *b = backup_of(r);
 
-    (void)status;
-    b->working = false;
-    if (b->closed) {
-        backup_free(b);
-        return;
-    }
+    b->rv = rv;
     b->next += b->count;
     b->len = (size_t)b->count * b->head.page_size;
     b->at = 0;
-    if (b->node->sessions_closed || copy_is_leaving(b->db)) {
-        fail(b, ERR_CLOSED);
-        return;
-    }
-    if (b->rv != 0) {
-        log_warn("backup_failed", "db=%s why=\"%s\"", b->db->name,
-                 err_str(b->rv));
+    if (rv != 0) {
+        log_warn("backup_failed", "db=%s why=\"%s\"", r->db->name, err_str(rv));
     }
     b->wake(b->arg);
 }
@@ -207,19 +165,12 @@ static int read_more(struct pane_backup *b)
 {
     uint32_t left = b->head.pages - b->next + 1;
 
-    if (b->working) {
-        return 0;
-    }
     if (left == 0) {
         return ERR_NOT_FOUND;
     }
     b->count = CHUNK_BYTES / b->head.page_size;
     b->count = b->count < left ? b->count : left;
-    b->working = true;
-    if (uv_queue_work(b->node->loop, &b->work, on_work, on_done) != 0) {
-        b->working = false;
-        return ERR_IO;
-    }
+    consistent_read_run(&b->read, run_chunk, chunk_done);
     return 0;
 }
 
@@ -227,10 +178,10 @@ long backup_read(struct pane_backup *b, void *out, size_t max)
 {
     size_t len = b->len - b->at;
 
-    if (b->working) {
+    if (b->read.working) {
         return 0;
     }
-    if (b->rv != 0 || b->reader == NULL) {
+    if (b->rv != 0 || b->read.reader == NULL) {
         return b->rv != 0 ? b->rv : ERR_CLOSED;
     }
     if (len == 0) {
@@ -245,35 +196,9 @@ long backup_read(struct pane_backup *b, void *out, size_t max)
 void backup_close(struct pane_backup *b)
 {
     b->closed = true;
-    if (!b->working) {
+    if (b->ended) {
         backup_free(b);
+    } else {
+        consistent_read_end(&b->read);
     }
-}
-
-/* ---- what the node calls ------------------------------------------------- */
-
-bool backup_is_of(const struct list *link, const struct database *db)
-{
-    return LIST_ENTRY(link, struct pane_backup, link)->db == db;
-}
-
-void backup_drop(struct node *n, const struct database *db)
-{
-    for (struct list *l = n->backups.next, *next; l != &n->backups; l = next) {
-        struct pane_backup *b = LIST_ENTRY(l, struct pane_backup, link);
-        next = l->next;
-        if (!b->working && (db == NULL || b->db == db)) {
-            fail(b, ERR_CLOSED);
-        }
-    }
-}
-
-bool backup_any_working(const struct node *n)
-{
-    for (struct list *l = n->backups.next; l != &n->backups; l = l->next) {
-        if (LIST_ENTRY(l, struct pane_backup, link)->working) {
-            return true;
-        }
-    }
-    return false;
 }

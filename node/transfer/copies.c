@@ -21,7 +21,7 @@
 
 static enum copy_state state_of(const struct database *db)
 {
-    return database_is_refused(db) || db->health.fault[0] != '\0' ? COPY_REFUSED
+    return database_is_refused(db) || health_fault_of(db) != NULL ? COPY_REFUSED
            : db->copy.state == DB_READY                           ? COPY_READY
                                                                   : COPY_COMING;
 }

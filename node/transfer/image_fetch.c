@@ -23,11 +23,11 @@
 #include "base/err.h"
 #include "base/failpoint.h"
 #include "base/log.h"
+#include "base/out_of_memory.h"
 #include "node/copy/member_file.h"
 #include "node/copy/scrub.h"
 #include "node/core/send.h"
 #include "node/transfer/images.h"
-#include "replication/commit/slot_kept.h"
 #include "wire/page.h"
 
 #define SILENT_US 3000000u
@@ -39,20 +39,9 @@
 #define GIVE_UP_US 15000000u /* nobody helps with damage */
 #define AFTER_FAILURE_US 1000000u
 
-static uint64_t now(const struct database *db)
-{
-    return db->env->now_us(db->env->data);
-}
-
-static void wake_after(struct database *db, uint64_t us)
-{
-    db->env->wake_after(db->env->data, db, us);
-}
-
 void image_fetch_cancel(struct database *db)
 {
     if (db->fetch != NULL) {
-        image_found(db);
         image_load_drop(db->fetch);
         image_answers_free(&db->fetch->held);
         free(db->fetch);
@@ -70,8 +59,8 @@ static void ask_later(struct database *db, uint64_t us)
     f->peer = 0;
     f->asked = 0;
     image_answers_free(&f->held);
-    f->heard_us = now(db) + us - RETRY_US;
-    wake_after(db, us);
+    f->heard_us = db_now(db) + us - RETRY_US;
+    db_wake_after(db, us);
 }
 
 static void say(struct node *n, struct database *db, uint8_t kind,
@@ -79,7 +68,7 @@ static void say(struct node *n, struct database *db, uint8_t kind,
 {
     m->db = db->m->uuid;
     m->id = db->fetch->id;
-    db->fetch->spoke_us = now(db);
+    db->fetch->spoke_us = db_now(db);
     send_image_message(n, db->fetch->peer, kind, db->group, m);
 }
 
@@ -115,17 +104,16 @@ static uint64_t whom_to_ask(struct node *n, const struct database *db)
 /* Nobody can help with damage now: what is not damaged is of use meanwhile. */
 static bool gives_up(struct database *db)
 {
-    if (db->n_damaged == 0 || now(db) - db->fetch->helped_us < GIVE_UP_US) {
+    if (db->copy.n_corrupt == 0 ||
+        db_now(db) - db->fetch->helped_us < GIVE_UP_US) {
         return false;
     }
     log_error("not_repaired",
               "db=%s path=%s pages=%u why=\"no other node has the database at "
               "this position\": it is tried again",
-              db->name, db->path, db->n_damaged);
+              db->name, db->path, db->copy.n_corrupt);
     image_fetch_cancel(db);
-    db->in_place = false;
-    db->n_damaged = 0;
-    database_become(db, DB_READY);
+    copy_not_repaired(db);
     scrub_put_off(db);
     return true;
 }
@@ -134,9 +122,7 @@ static bool gives_up(struct database *db)
 static void read_again(struct database *db)
 {
     image_fetch_cancel(db);
-    db->in_place = false;
-    db->n_damaged = 0;
-    database_become(db, DB_OPENING);
+    copy_scan_obsolete(db);
 }
 
 /* Ask the next member in turn. There is no job. */
@@ -150,8 +136,8 @@ static void ask(struct node *n, struct database *db)
         return;
     }
     image_look_in_vain(n, db);
-    if (db->in_place && f->patch == NULL) {
-        if (!slot_claim(db)) {
+    if (f->may_patch && f->patch == NULL) {
+        if (!copy_claim(db, ACCESS_EXCLUSIVE)) {
             ask_later(db, CLAIM_US);
             return;
         }
@@ -161,7 +147,7 @@ static void ask(struct node *n, struct database *db)
         }
     }
     ask_later(db, RETRY_US);
-    f->heard_us = now(db);
+    f->heard_us = db_now(db);
     f->peer = whom_to_ask(n, db);
     if (f->peer == 0 || uuid_random(&random) != 0) {
         f->peer = 0;
@@ -173,16 +159,11 @@ static void ask(struct node *n, struct database *db)
 
 static void start(struct node *n, struct database *db)
 {
-    if (FAILPOINT_ERROR("image.in_place", true, false)) {
-        db->in_place = true;
-    }
-    db->fetch = calloc(1, sizeof *db->fetch);
-    if (db->fetch == NULL) {
-        node_fatal(n, "out of memory");
-        return;
-    }
+    db->fetch = must_alloc(sizeof *db->fetch);
+    db->fetch->may_patch = FAILPOINT_ERROR("image.in_place", true, false) ||
+                           db->copy.fetch.mode == FETCH_MODE_PATCH;
     list_init(&db->fetch->held);
-    db->fetch->helped_us = now(db);
+    db->fetch->helped_us = db_now(db);
     if (!copy_is_busy(db)) {
         ask(n, db);
     } else {
@@ -217,15 +198,15 @@ static void ask_pages(struct node *n, struct database *db)
 {
     struct image_fetch *f = db->fetch;
     struct image_message m = {.first = f->next};
-    uint32_t left = f->pages - f->next + 1;
-    uint64_t wait = image_pace_wait(&n->image_pace, now(db));
+    uint32_t left = f->version.pages - f->next + 1;
+    uint64_t wait = image_pace_wait(&n->image_pace, db_now(db));
     struct buf hashes;
 
-    if (f->asked != 0 || !list_empty(&f->held) || f->next > f->pages) {
+    if (f->asked != 0 || !list_empty(&f->held) || f->next > f->version.pages) {
         return;
     }
     if (wait > 0) {
-        wake_after(db, wait);
+        db_wake_after(db, wait);
         return;
     }
     m.count = f->range < left ? f->range : left;
@@ -236,7 +217,7 @@ static void ask_pages(struct node *n, struct database *db)
         f->asked = m.count;
         f->covered = 0;
         f->parts = IMAGE_PARTS_MAX;
-        f->heard_us = now(db);
+        f->heard_us = db_now(db);
         say(n, db, MESSAGE_IMAGE_MORE, &m);
     }
     buf_close(&hashes);
@@ -246,7 +227,7 @@ static void keep_alive(struct node *n, struct database *db)
 {
     struct image_message m = {.first = 0};
 
-    if (now(db) - db->fetch->spoke_us >= ALIVE_US) {
+    if (db_now(db) - db->fetch->spoke_us >= ALIVE_US) {
         say(n, db, MESSAGE_IMAGE_MORE, &m);
     }
 }
@@ -256,7 +237,7 @@ void image_fetch_step(struct node *n, struct database *db)
     struct image_fetch *f = db->fetch;
     uint64_t patience;
 
-    if (db->copy.state != DB_FETCHING || n->stopping) {
+    if (n->stopping) {
         return;
     }
     if (f == NULL) {
@@ -266,7 +247,7 @@ void image_fetch_step(struct node *n, struct database *db)
     if (f->state == FETCH_INSTALLING) {
         return;
     }
-    wake_after(db, RETRY_US);
+    db_wake_after(db, RETRY_US);
     if (f->state == FETCH_LOADING) {
         ask_pages(n, db);
     }
@@ -277,12 +258,18 @@ void image_fetch_step(struct node *n, struct database *db)
         return;
     }
     patience = f->peer == 0 ? RETRY_US : SILENT_US;
-    if (now(db) >= f->heard_us + patience) {
+    if (db_now(db) >= f->heard_us + patience) {
         ask(n, db);
     }
 }
 
 /* ---- what comes ---------------------------------------------------------- */
+
+/* A job can end after the node has begun to stop, or the database to leave. */
+static bool is_wanted(const struct node *n, const struct database *db)
+{
+    return !n->stopping && !copy_is_leaving(db);
+}
 
 static bool is_ours(const struct database *db, uint64_t peer, uint64_t id)
 {
@@ -314,24 +301,24 @@ void image_fetch_begin(struct node *n, struct database *db, uint64_t peer,
         ask_later(db, RETRY_US);
         return;
     }
-    image_found(db);
+    copy_unblocked(db, BLOCKED_NO_SOURCE);
     f->state = FETCH_PREPARING;
-    f->position = m->position;
-    f->checksum = m->checksum;
+    f->version.position = m->position;
+    f->version.checksum = m->checksum;
     f->page_size = m->page_size;
-    f->pages = m->pages;
+    f->version.pages = m->pages;
     f->next = 1;
     f->range = image_next_range(0, 0, f->page_size);
-    f->heard_us = f->helped_us = now(db);
-    f->in_place = db->in_place && db->apply != NULL &&
+    f->heard_us = f->helped_us = db_now(db);
+    f->in_place = f->may_patch && db->apply != NULL &&
                   apply_page_size(db->apply) == f->page_size;
     if (db->image.pages == 0) {
-        image_progress_begin(&f->progress, now(db));
+        image_progress_begin(&f->progress, db_now(db));
     }
-    db->image.pages = f->pages;
+    db->image.pages = f->version.pages;
     db->image.percent = 0;
     log_info("image_fetching", "db=%s node=%" PRIu64 " pages=%u in_place=%s",
-             db->name, peer, f->pages, f->in_place ? "yes" : "no");
+             db->name, peer, f->version.pages, f->in_place ? "yes" : "no");
     image_load_prepare(n, db);
 }
 
@@ -341,8 +328,7 @@ void image_fetch_prepared(struct node *n, struct database *db, int rv)
 
     if (rv != 0) {
         image_fetch_failed(n, db, rv, "");
-    } else if (f->state == FETCH_PREPARING && !n->stopping &&
-               !copy_is_leaving(db)) {
+    } else if (f->state == FETCH_PREPARING && is_wanted(n, db)) {
         f->state = FETCH_LOADING;
         ask_pages(n, db);
     }
@@ -377,11 +363,11 @@ void image_fetch_failed(struct node *n, struct database *db, int rv,
 
     (void)n;
     if (rv == ERR_FULL || rv == -ENOSPC) {
-        db->full_said = true;
+        (void)copy_blocked(db, BLOCKED_DISK_FULL, "its disk is full");
         log_error("image_no_room",
                   "db=%s pages=%u why=\"%s\": the database is as it was; it is "
                   "tried again",
-                  db->name, f->pages, err_str(rv));
+                  db->name, f->version.pages, err_str(rv));
     } else {
         log_error("image_failed", "db=%s node=%" PRIu64 " why=\"%s\" %s",
                   db->name, f->peer, err_str(rv), text);
@@ -403,19 +389,20 @@ void image_fetch_failed(struct node *n, struct database *db, int rv,
 static void note_progress(struct database *db)
 {
     struct image_fetch *f = db->fetch;
-    uint64_t us = now(db) - f->progress.begun_us + 1;
+    uint64_t us = db_now(db) - f->progress.begun_us + 1;
 
     db->image.done = f->next - 1;
-    db->image.percent = (unsigned)(100ull * db->image.done / f->pages);
+    db->image.percent = (unsigned)(100ull * db->image.done / f->version.pages);
     db->image.bytes_per_s = (uint64_t)((double)db->image.received *
                                        f->page_size * 1e6 / (double)us);
-    if (image_progress_due(&f->progress, now(db), db->image.percent)) {
+    if (image_progress_due(&f->progress, db_now(db), db->image.percent)) {
         log_info("image_progress",
                  "db=%s node=%" PRIu64
                  " percent=%u pages=%u/%u received=%u "
                  "mb_s=%.1f",
-                 db->name, f->peer, db->image.percent, db->image.done, f->pages,
-                 db->image.received, (double)db->image.bytes_per_s / 1e6);
+                 db->name, f->peer, db->image.percent, db->image.done,
+                 f->version.pages, db->image.received,
+                 (double)db->image.bytes_per_s / 1e6);
     }
 }
 
@@ -458,9 +445,9 @@ static void maybe_install(struct node *n, struct database *db)
     struct image_fetch *f = db->fetch;
     struct image_message m = {.first = 0};
 
-    if (f->state == FETCH_LOADING && f->next > f->pages &&
+    if (f->state == FETCH_LOADING && f->next > f->version.pages &&
         list_empty(&f->held) && !copy_is_busy(db)) {
-        if (!member_file_expect(n, db, &f->position, f->checksum, f->pages)) {
+        if (!member_file_expect(n, db, &f->version)) {
             ask_later(db, AFTER_FAILURE_US);
             return;
         }
@@ -487,7 +474,7 @@ void image_fetch_pages(struct node *n, struct database *db, uint64_t peer,
     if (!is_ours(db, peer, m->id) || f->state != FETCH_LOADING) {
         return;
     }
-    f->heard_us = f->helped_us = now(db);
+    f->heard_us = f->helped_us = db_now(db);
     if (m->count == 0 || m->first != f->next || m->count > f->asked) {
         return; /* a sign of life, or nonsense: it will time out */
     }
@@ -495,7 +482,7 @@ void image_fetch_pages(struct node *n, struct database *db, uint64_t peer,
         ask_later(db, AFTER_FAILURE_US);
         return;
     }
-    image_pace_spend(&n->image_pace, now(db), m->part_len);
+    image_pace_spend(&n->image_pace, db_now(db), m->part_len);
     note_answer(f, m->count);
     note_progress(db);
     go_on(n, db);
@@ -511,7 +498,7 @@ void image_fetch_written(struct node *n, struct database *db, int rv,
         image_fetch_failed(n, db, rv, "");
         return;
     }
-    if (f->state != FETCH_LOADING || n->stopping || copy_is_leaving(db)) {
+    if (f->state != FETCH_LOADING || !is_wanted(n, db)) {
         return;
     }
     go_on(n, db);

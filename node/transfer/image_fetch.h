@@ -30,17 +30,17 @@ struct image_fetch {
     enum fetch_state state;
     uint64_t peer, id;
     uint64_t heard_us, spoke_us;
-    uint64_t helped_us;          /* a node had something for us */
-    bool in_vain;                /* that is long ago: db->why says what to do */
+    uint64_t helped_us; /* a node had something for us */
+
     unsigned turn;               /* which member is asked next */
     unsigned refusals;           /* after which it was asked again soon, */
     bool soon;                   /* as just now */
     struct image_writer *writer; /* a new file, or */
     struct image_patch *patch;   /* in place; both outlive the sender */
+    bool may_patch; /* The file may be patched, if the page sizes agree. */
     bool in_place;
-    struct position position;
-    uint64_t checksum;
-    uint32_t page_size, pages;
+    struct db_version version;
+    uint32_t page_size;
     uint32_t next;    /* the page that comes next */
     uint32_t asked;   /* asked for, not answered; 0: nothing is due */
     uint32_t covered; /* answered of the same request */
@@ -50,10 +50,8 @@ struct image_fetch {
     struct image_progress progress;
 };
 
-/* Is there nobody who has it? Then db->why and the log say what to do. */
+/* Is there nobody who has it? Then the status and the log say what to do. */
 void image_look_in_vain(struct node *n, struct database *db);
-/* Somebody has it, or it is not wanted any more. */
-void image_found(struct database *db);
 
 /* The hashes of what is here. */
 const struct checksum *image_load_sum(const struct image_fetch *f);

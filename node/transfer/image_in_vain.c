@@ -15,7 +15,8 @@ static bool is_somewhere(struct node *n, struct database *db)
     return copies_whole(copies, copies_list(n, db, copies), true) > 0;
 }
 
-static void say_what_to_do(const struct node *n, struct database *db)
+static void say_what_to_do(const struct node *n, const struct database *db,
+                           char *why, size_t size)
 {
     const char *who = n->n_members == 1
                           ? "its file is gone, and there is no other node"
@@ -23,14 +24,13 @@ static void say_what_to_do(const struct node *n, struct database *db)
     char old[PATH_MAX];
 
     if (member_file_was_at(n->options, db, old)) {
-        snprintf(db->why, sizeof db->why,
+        snprintf(why, size,
                  "%s; this one had it at %.2000s: stop the node and move that "
                  "file, with its -wal, to %.2000s, or let the flag name it as "
                  "before",
                  who, old, db->path);
     } else {
-        snprintf(db->why, sizeof db->why,
-                 "%s: %sbring a copy with marmot recover -from", who,
+        snprintf(why, size, "%s: %sbring a copy with marmot recover -from", who,
                  n->n_members == 1 ? ""
                                    : "wait for those that still read theirs, "
                                      "start those that are away, or, if none "
@@ -42,21 +42,14 @@ void image_look_in_vain(struct node *n, struct database *db)
 {
     struct image_fetch *f = db->fetch;
     uint64_t since = db->env->now_us(db->env->data) - f->helped_us;
+    char why[TEXT_MAX + 512];
 
-    if (f->in_vain || db->apply != NULL || since < HEALTH_PATIENCE_US ||
-        is_somewhere(n, db)) {
+    if (db->copy.blocked == BLOCKED_NO_SOURCE || db->apply != NULL ||
+        since < HEALTH_PATIENCE_US || is_somewhere(n, db)) {
         return;
     }
-    f->in_vain = true;
-    say_what_to_do(n, db);
+    say_what_to_do(n, db, why, sizeof why);
+    (void)copy_blocked(db, BLOCKED_NO_SOURCE, why);
     log_error("nobody_has_it", "db=%s path=%s why=\"%s\"", db->name, db->path,
-              db->why);
-}
-
-void image_found(struct database *db)
-{
-    if (db->fetch->in_vain) {
-        db->fetch->in_vain = false;
-        db->why[0] = '\0';
-    }
+              why);
 }

@@ -10,13 +10,13 @@
 #include "base/err.h"
 #include "base/failpoint.h"
 #include "base/log.h"
+#include "base/out_of_memory.h"
 #include "node/changes/image.h"
 #include "node/copy/applier.h"
 #include "node/copy/member_file.h"
 #include "node/core/job.h"
 #include "node/transfer/image_fetch.h"
 #include "node/transfer/images.h"
-#include "replication/copy/file_position.h"
 
 const struct checksum *image_load_sum(const struct image_fetch *f)
 {
@@ -44,11 +44,12 @@ static int prepare_patch(struct database *db)
     int rv;
 
     if (f->patch != NULL) {
-        return image_patch_resize(f->patch, f->pages);
+        return image_patch_resize(f->patch, f->version.pages);
     }
-    rv = image_patch_open(db->apply, &db->checksum, f->pages, &f->patch);
-    for (unsigned i = 0; i < db->n_damaged && rv == 0; i++) {
-        image_patch_distrust(f->patch, db->damaged[i]);
+    rv =
+        image_patch_open(db->apply, &db->checksum, f->version.pages, &f->patch);
+    for (unsigned i = 0; i < db->copy.n_corrupt && rv == 0; i++) {
+        image_patch_distrust(f->patch, db->copy.corrupt[i]);
     }
     return rv;
 }
@@ -59,11 +60,11 @@ static int prepare_writer(struct database *db)
 
     if (f->writer != NULL &&
         image_writer_page_size(f->writer) == f->page_size) {
-        return image_writer_resize(f->writer, f->pages);
+        return image_writer_resize(f->writer, f->version.pages);
     }
     image_load_drop(f);
-    return image_writer_resume(db->path, f->page_size, f->pages, db->apply,
-                               &f->writer);
+    return image_writer_resume(db->path, f->page_size, f->version.pages,
+                               db->apply, &f->writer);
 }
 
 static void run_prepare(struct job *job)
@@ -90,12 +91,8 @@ static void prepare_done(struct job *job)
 
 void image_load_prepare(struct node *n, struct database *db)
 {
-    struct job *job = calloc(1, sizeof *job);
+    struct job *job = must_alloc(sizeof *job);
 
-    if (job == NULL) {
-        node_fatal(n, "out of memory");
-        return;
-    }
     job_start(n, db, job, run_prepare, prepare_done);
 }
 
@@ -183,13 +180,9 @@ void image_answers_free(struct list *answers)
 
 void image_load_write(struct node *n, struct database *db)
 {
-    struct write_job *w = calloc(1, sizeof *w);
+    struct write_job *w = must_alloc(sizeof *w);
     struct list *l;
 
-    if (w == NULL) {
-        node_fatal(n, "out of memory");
-        return;
-    }
     list_init(&w->answers);
     while ((l = list_pop(&db->fetch->held)) != NULL) {
         list_push(&w->answers, l);
@@ -212,10 +205,10 @@ static int commit_patch(struct database *db)
     struct checksum sum;
     int rv;
 
-    if (image_load_sum(f)->sum == f->checksum) {
-        changes_of_image(db, f->pages, f->position.txid);
+    if (image_load_sum(f)->sum == f->version.checksum) {
+        changes_of_image(db, f->version.pages, f->version.position.txid);
     }
-    rv = image_patch_commit(f->patch, f->checksum, &sum);
+    rv = image_patch_commit(f->patch, f->version.checksum, &sum);
 
     if (rv == 0) {
         f->patch = NULL;
@@ -231,32 +224,31 @@ static void run_install(struct job *job)
     struct database *db = job->db;
     struct image_fetch *f = db->fetch;
     /* Once: should an image not do, there is no more to be kept. */
-    enum image_over over = db->repaired_us == 0 ? IMAGE_KEEP : IMAGE_REPLACE;
+    enum image_over over =
+        db->copy.fetch.installed_us == 0 ? IMAGE_KEEP : IMAGE_REPLACE;
 
     if (f->patch != NULL) {
         job->rv = commit_patch(db);
         return;
     }
-    if (image_load_sum(f)->sum != f->checksum) {
+    if (image_load_sum(f)->sum != f->version.checksum) {
         job->rv = ERR_MISMATCH;
         return;
     }
-    if (db->compare && !db->copy.record.member) {
+    if (db->copy.fetch.mode == FETCH_MODE_COMPARE && !db->copy.record.member) {
         snprintf(i->other, sizeof i->other, "%s.marmot-image", db->path);
         job->rv =
             image_same_content(db->path, i->other, job->text, sizeof job->text);
         i->differs = job->rv == ERR_MISMATCH;
         if (job->rv != 0 &&
             !(i->differs &&
-              (job->node->options->accept_cluster_copy || db->files.came))) {
+              (job->node->options->accept_cluster_copy || db->copy.foreign))) {
             return;
         }
     }
-    if (db->apply != NULL) {
-        apply_close(db->apply, false);
-        db->apply = NULL;
-    }
-    job->rv = image_writer_install(f->writer, f->checksum, over, i->aside);
+    applier_abandon(db);
+    job->rv =
+        image_writer_install(f->writer, f->version.checksum, over, i->aside);
     if (job->rv == 0) {
         f->writer = NULL;
     }
@@ -264,71 +256,66 @@ static void run_install(struct job *job)
 
 static void refuse(struct node *n, struct database *db, const char *difference)
 {
+    char why[TEXT_MAX + 512];
+
     snprintf(
-        db->why, sizeof db->why,
+        why, sizeof why,
         "%.4000s holds another database than the cluster's `%s` (%.200s; the "
         "cluster has %u pages at txid %" PRIu64
         "): nothing was touched. "
         "Move the file away, or start with -accept-cluster-copy to "
         "replace it and keep the old one aside",
-        db->path, db->name, difference, db->fetch->pages,
-        db->fetch->position.txid);
+        db->path, db->name, difference, db->fetch->version.pages,
+        db->fetch->version.position.txid);
     if (db->fetch->writer != NULL) {
         image_writer_cancel(db->fetch->writer);
         db->fetch->writer = NULL;
     }
-    applier_refuse(n, db);
+    image_fetch_cancel(db);
+    copy_differs(db, why);
+    applier_refused(n, db);
 }
 
 static void say_installed(const struct database *db, const char *aside)
 {
     const struct image_fetch *f = db->fetch;
-    uint64_t us = db->env->now_us(db->env->data) - f->progress.begun_us + 1;
+    uint64_t us = db_now(db) - f->progress.begun_us + 1;
 
     log_info("image_installed",
              "db=%s txid=%" PRIu64
              " pages=%u aside=%s in_place=%s "
              "received=%u seconds=%.1f",
-             db->name, f->position.txid, f->pages, aside[0] ? aside : "none",
-             f->in_place ? "yes" : "no", db->image.received, (double)us / 1e6);
-    if (aside[0] != '\0' && (db->files.came || db->copy.kind == FILE_MISSING ||
-                             db->copy.kind == FILE_EMPTY)) {
+             db->name, f->version.position.txid, f->version.pages,
+             aside[0] ? aside : "none", f->in_place ? "yes" : "no",
+             db->image.received, (double)us / 1e6);
+    if (aside[0] != '\0' &&
+        (db->copy.foreign || db->copy.kind == FILE_MISSING ||
+         db->copy.kind == FILE_EMPTY)) {
         log_warn("kept_aside",
                  "db=%s path=%s why=\"a program has put it at the path of the "
                  "database, which the cluster knew already; marmot restore "
                  "brings its content in\"",
                  db->name, aside);
     }
-    if (f->in_place && db->n_damaged > 0) {
+    if (f->in_place && db->copy.n_corrupt > 0) {
         log_info("repaired",
                  "db=%s pages=%u: what was damaged is as the cluster has it",
-                 db->name, db->n_damaged);
+                 db->name, db->copy.n_corrupt);
     }
 }
 
 static void installed(struct node *n, struct database *db, const char *aside)
 {
-    struct image_fetch *f = db->fetch;
+    struct db_version version = db->fetch->version;
+    bool patched = db->fetch->in_place;
 
-    file_position_applied(db, &f->position, f->checksum, f->pages);
-    pending_drop(db, f->position.txid);
-    db->full_said = false;
     db->stats.images_received++;
     say_installed(db, aside);
-    if (db->drop) {
-        db->stranger = false; /* The file now holds the dropped database. */
-    } else if (f->in_place) {
-        database_become(db, DB_PLACING); /* the table is that of the file */
-        member_file_note(n, db);         /* which may be ahead of our log */
-    } else {
-        db->copy.kind = FILE_WAL;
-        db->copy.scanned = false;
-        db->repaired_us = db->env->now_us(db->env->data);
-        database_become(db, DB_OPENING);
-    }
-    db->in_place = false;
-    db->n_damaged = 0;
     image_fetch_cancel(db);
+    copy_fetched(db, &version, patched);
+    if (patched && db->m != NULL) {
+        (void)member_file_note(n, db); /* It may be ahead of the own log. */
+    }
 }
 
 static void install_done(struct job *job)
@@ -347,11 +334,7 @@ static void install_done(struct job *job)
 
 void image_load_install(struct node *n, struct database *db)
 {
-    struct install_job *i = calloc(1, sizeof *i);
+    struct install_job *i = must_alloc(sizeof *i);
 
-    if (i == NULL) {
-        node_fatal(n, "out of memory");
-        return;
-    }
     job_start(n, db, &i->job, run_install, install_done);
 }

@@ -10,11 +10,10 @@ void image_send_more(struct node *n, struct database *db, uint64_t peer,
                      const struct image_message *m);
 void image_send_end(struct node *n, struct database *db, uint64_t peer,
                     const struct image_message *m);
-void image_send_step(struct node *n, struct database *db);
+void image_send_step(struct database *db);
 void image_send_drop(struct node *n, struct database *db, uint64_t peer);
-/* In DB_FETCHING, which whoever wants an image has set, and db->in_place where
- * the file is to stay. Asks other nodes until it ends with DB_PLACING,
- * DB_OPENING, DB_READY or DB_REFUSED. */
+/* Carries out ACTION_TRANSFER: asks other nodes until the fetch ends with one
+ * of the facts that copy.h lists for it. */
 void image_fetch_step(struct node *n, struct database *db);
 void image_fetch_begin(struct node *n, struct database *db, uint64_t peer,
                        const struct image_message *m);

@@ -39,8 +39,8 @@ static void say_fetched(const struct database *db, char *why, size_t size)
 {
     double mib = (double)db->image.pages * db->m->page_size / (1u << 20);
 
-    if (db->why[0] != '\0') {
-        snprintf(why, size, "%s", db->why); /* nobody has it */
+    if (db->copy.blocked == BLOCKED_NO_SOURCE) {
+        snprintf(why, size, "%s", copy_blocked_text(&db->copy));
     } else if (db->image.pages == 0) {
         snprintf(why, size,
                  "the database is about to be fetched from another node");

@@ -17,7 +17,6 @@
 #include "base/err.h"
 #include "base/failpoint.h"
 #include "replication/commit/outcomes.h"
-#include "replication/copy/file_position.h"
 #include "replication/lease/lease.h"
 
 static uint64_t now(const struct database *db)
@@ -72,13 +71,9 @@ void proposal_published(struct database *db, const struct wal_state *state)
         }
     }
     checksum_resize(&db->checksum, p->db_pages);
-    file_position_applied(db, &p->position, db->checksum.sum, p->db_pages);
-    pending_drop(db, p->position.txid);
+    copy_published(db, &p->position);
     if (db->apply != NULL) {
         apply_expect(db->apply, state);
-    } else {
-        db->copy.stale = true; /* the session has made the file: open it */
-        db->files.here = true; /* A deletion counts even before it is open. */
     }
     db->stats.commits++;
     proposal_free(db);

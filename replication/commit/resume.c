@@ -243,8 +243,8 @@ static void identify_file(struct database *db)
 
     db->resumed.valid = false;
     if (after.hash == db->resumed.hash) {
-        db->copy.record.coming = (struct db_noted){
-            true, after, db->checksum.sum, db->checksum.pages};
+        copy_may_have(db, &(struct db_version){after, db->checksum.sum,
+                                               db->checksum.pages});
     }
 }
 

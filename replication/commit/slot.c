@@ -46,9 +46,8 @@ static void wake(struct database *db)
 /* May the slot change hands now? The lease is checked by the caller. */
 static bool file_is_current(const struct database *db)
 {
-    return db->copy.state == DB_READY &&
-           (!copy_is_busy(db) || db->job_beside) && !db->copy.stale &&
-           !db->node_waits && slot_is_free(db) &&
+    return db->copy.state == DB_READY && gate_admits_writers(&db->copy.gate) &&
+           !db->copy.stale && slot_is_free(db) &&
            list_empty(&db->copy.pending) && db->m != NULL && !db->m->frozen &&
            position_equal(&db->copy.at.position, &db->m->position) &&
            content_majority_holds(db) && !db->health.writes_refused &&
@@ -202,11 +201,11 @@ static void lock(struct session *s)
         return;
     }
     if (db->copy.state == DB_REFUSED) {
-        session_refuse(s, REASON_IO, db->why);
+        session_refuse(s, REASON_IO, copy_blocked_text(&db->copy));
         return;
     }
-    if (db->copy.state == DB_OPENING && db->why[0] != '\0') {
-        session_refuse(s, REASON_READONLY, db->why); /* another user's file */
+    if (db->copy.blocked == BLOCKED_PERMISSION) {
+        session_refuse(s, REASON_READONLY, copy_blocked_text(&db->copy));
         return;
     }
     if (s->turn == TURN_OFFERED && slot_claim(db) && may_grant(db) &&
@@ -348,7 +347,7 @@ void slot_unlock(struct session *s, const struct session_unlock *u)
         proposal_published(db, &u->state);
     } else if (s->turn == TURN_COMMITTING) {
         /* told COMMITTED, yet not published: the applier does it */
-        db->copy.stale = true;
+        copy_mark_stale(db);
         proposal_free(db);
     } else if (s->turn == TURN_PROPOSING) {
         proposal_left(db);
@@ -373,7 +372,9 @@ void slot_gone(struct session *s)
     } else if (db->owner == s && s->turn != TURN_OWNED) {
         /* After COMMITTED it may or may not have published: look at the file
          * before anything is appended to it. */
-        db->copy.stale = db->copy.stale || s->turn == TURN_COMMITTING;
+        if (s->turn == TURN_COMMITTING) {
+            copy_mark_stale(db);
+        }
         proposal_free(db);
     }
     if (db->owner == s || db->keeper == s || s->turn == TURN_OFFERED) {

@@ -34,7 +34,7 @@ void slot_left(struct database *db, struct session *s)
     if (has_published(db, s, &state)) {
         proposal_published(db, &state);
     } else if (s->turn == TURN_COMMITTING) {
-        db->copy.stale = true; /* it must be found in the file, or added */
+        copy_mark_stale(db); /* it must be found in the file, or added */
         proposal_free(db);
     } else if (s->turn == TURN_PROPOSING) {
         proposal_left(db); /* only a faulty guest leaves before the answer */

@@ -13,12 +13,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/invariant.h"
 #include "base/out_of_memory.h"
+#include "replication/copy/copy_internal.h"
 
 void pending_free(struct database *db, struct pending *p)
 {
     for (unsigned i = 0; i < p->n_entries; i++) {
-        db->copy.pending_bytes -= p->entries[i].len;
+        db->copy_rw.pending_bytes -= p->entries[i].len;
         piece_drop(p->entries[i]);
     }
     free(p);
@@ -42,7 +44,7 @@ static void keep_entry(struct database *db, struct pending *p,
                        struct piece entry)
 {
     p->entries[p->n_entries++] = piece_keep(entry);
-    db->copy.pending_bytes += entry.len;
+    db->copy_rw.pending_bytes += entry.len;
 }
 
 static struct pending *pending_new(unsigned entries)
@@ -98,22 +100,26 @@ void pending_add(struct database *db, const struct machine_accept *a)
         keep_entry(db, p, LIST_ENTRY(l, struct machine_part, link)->entry);
     }
     keep_entry(db, p, a->entry);
-    list_push(&db->copy.pending, &p->link);
+    list_push(&db->copy_rw.pending, &p->link);
 }
 
 void file_position_applied(struct database *db, const struct position *position,
                            uint64_t checksum, uint32_t pages)
 {
-    db->copy.located = true;
-    db->copy.at.position = *position;
-    db->copy.at.checksum = checksum;
-    db->copy.at.pages = pages;
+    struct copy *c = &db->copy_rw;
+
+    c->located = true;
+    c->at = (struct db_version){*position, checksum, pages};
+    c->watched = c->watched || (c->state == DB_READY && pages > 0);
+    if (c->durable.txid > position->txid) {
+        c->durable = (struct position){0}; /* An older file is in its place. */
+    }
 }
 
 static bool matches(const struct database *db, uint64_t checksum,
                     uint32_t pages)
 {
-    return db->copy.scanned && !db->ordered.wanted &&
+    return db->copy.scanned && !copy_is_importing(&db->copy) &&
            db->checksum.sum == checksum && db->checksum.pages == pages;
 }
 
@@ -145,10 +151,11 @@ bool file_position_claim(struct database *db, const struct position *position,
 static void check_history(struct database *db)
 {
     if (db->copy.located && contradicts_log(db, &db->copy.at.position)) {
-        db->copy.located = false;
-        db->copy.record.noted.valid = db->copy.record.coming.valid = false;
-        db->copy.stale = db->copy.state == DB_READY;
-        db->env->wake(db->env->data, db);
+        db->copy_rw.located = false;
+        db->copy_rw.record.noted.valid = db->copy_rw.record.coming.valid =
+            false;
+        db->copy_rw.stale = db->copy.stale || db->copy.state == DB_READY;
+        db_wake(db);
     }
 }
 
@@ -163,13 +170,13 @@ static void begin_at(struct database *db)
     const struct machine_db *m = db->m;
 
     check_history(db);
-    db->copy.base.position = m->position;
-    db->copy.base.checksum = m->checksum;
-    db->copy.base.pages = m->pages;
+    db->copy_rw.base.position = m->position;
+    db->copy_rw.base.checksum = m->checksum;
+    db->copy_rw.base.pages = m->pages;
     if (!db->copy.located && matches(db, m->checksum, m->pages)) {
         file_position_applied(db, &m->position, m->checksum, m->pages);
     }
-    db->env->wake(db->env->data, db);
+    db_wake(db);
 }
 
 void file_position_enrolled(struct database *db, struct machine_db *m)
@@ -179,22 +186,25 @@ void file_position_enrolled(struct database *db, struct machine_db *m)
     }
     db->m = m;
     m->local = db;
-    db->copy.located = false;
+    db->copy_rw.located = false;
+    if (db->copy.state == DB_ENROLLING) {
+        copy_become(db, DB_PLACING);
+    }
+    copy_unblocked(db, BLOCKED_NOT_ENROLLED);
     begin_at(db);
 }
 
 void file_position_parted(struct database *db)
 {
+    struct copy *c = &db->copy_rw;
+
     db->m = NULL;
     pending_drop(db, UINT64_MAX);
-    db->copy.located = db->copy.record.member = false;
-    db->copy.record.noted.valid = db->copy.record.coming.valid = false;
-    memset(&db->copy.at.position, 0, sizeof db->copy.at.position);
-    memset(&db->copy.durable, 0, sizeof db->copy.durable);
-    memset(&db->copy.base, 0, sizeof db->copy.base);
-    db->copy.at.checksum = 0;
-    db->copy.at.pages = 0;
-    db->env->wake(db->env->data, db);
+    c->located = false;
+    c->record = (struct copy_record){0};
+    c->at = c->base = (struct db_version){0};
+    c->durable = (struct position){0};
+    db_wake(db);
 }
 
 struct position file_position_end(const struct database *db)
@@ -224,7 +234,7 @@ void file_position_switched(struct database *db, struct machine_db *m)
         pending_drop(db, UINT64_MAX);
         begin_at(db);
     }
-    db->env->wake(db->env->data, db);
+    db_wake(db);
 }
 
 void file_position_jumped(struct database *db)
@@ -233,28 +243,33 @@ void file_position_jumped(struct database *db)
 
     if (!list_empty(&db->copy.pending) &&
         position_equal(&end, &db->m->position)) {
-        db->env->wake(db->env->data, db); /* nothing is missing */
+        db_wake(db); /* nothing is missing */
         return;
     }
     pending_drop(db, db->m->position.txid);
     begin_at(db);
 }
 
-bool file_position_behind(const struct database *db)
+bool copy_has_gap(const struct copy *c, uint64_t txid)
 {
-    const struct list *first = list_first(&db->copy.pending);
+    const struct list *first = list_first(&c->pending);
 
-    return db->copy.located &&
-           db->copy.at.position.txid < db->m->position.txid &&
+    return c->located && c->at.position.txid < txid &&
            (first == NULL ||
             LIST_ENTRY(first, struct pending, link)->position.txid >
-                db->copy.at.position.txid + 1);
+                c->at.position.txid + 1);
+}
+
+bool file_position_behind(const struct database *db)
+{
+    return db->copy.located && copy_has_gap(&db->copy, db->m->position.txid);
 }
 
 static bool place_at(struct database *db, const struct db_noted *at)
 {
     return at->valid &&
-           file_position_claim(db, &at->position, at->checksum, at->pages);
+           file_position_claim(db, &at->version.position, at->version.checksum,
+                               at->version.pages);
 }
 
 void file_position_noted(struct database *db)
@@ -273,8 +288,10 @@ void file_position_accepted(struct database *db, const struct machine_accept *a)
     if (db->copy.located && a->position.txid <= db->copy.at.position.txid) {
         return; /* an image has brought more than we have read */
     }
-    if (token_of_order(&a->txn->token, db->env->node_id, db->ordered.number)) {
-        db->ordered.wanted = false;
+    if (copy_is_importing(&db->copy) &&
+        token_of_order(&a->txn->token, db->env->node_id,
+                       db->copy.import.number)) {
+        db->copy_rw.import.phase = IMPORT_ACCEPTED;
     }
     if (!following && matches(db, a->txn->checksum, a->txn->db_pages) &&
         (!db->copy.located || has_events(db, a->position.txid) ||
@@ -285,7 +302,7 @@ void file_position_accepted(struct database *db, const struct machine_accept *a)
     } else if (following || db->copy.located || !db->copy.scanned) {
         pending_add(db, a);
     }
-    db->env->wake(db->env->data, db);
+    db_wake(db);
 }
 
 static bool has_all_since_base(const struct database *db)
@@ -326,54 +343,12 @@ static bool place_in_pending(struct database *db, bool with_events)
 /* The file was scanned: is it where it was, or somewhere in what is pending? */
 void file_position_scanned(struct database *db)
 {
-    db->copy.located = db->copy.located &&
-                       matches(db, db->copy.at.checksum, db->copy.at.pages);
+    db->copy_rw.located = db->copy.located &&
+                          matches(db, db->copy.at.checksum, db->copy.at.pages);
     if (!db->copy.located && db->m != NULL && !place_in_pending(db, true) &&
         !place_in_pending(db, false)) {
         pending_drop(db, UINT64_MAX);
     }
-}
-
-static bool has_content(const struct database *db)
-{
-    return db->copy.kind == FILE_WAL || db->copy.kind == FILE_ROLLBACK;
-}
-
-static enum file_next unknown_name(const struct database *db)
-{
-    if (db->env->replica) { /* follows only */
-        return has_content(db) ? NEXT_STRANGER : NEXT_WAIT;
-    }
-    if (db->copy.kind == FILE_ROLLBACK) {
-        return NEXT_CONVERT;
-    }
-    if (has_content(db) || !list_empty(&db->waiters)) {
-        return NEXT_ENROLL;
-    }
-    return NEXT_WAIT;
-}
-
-enum file_next file_position_next(const struct database *db)
-{
-    if (!db->caught_up || !db->copy.scanned || copy_is_busy(db)) {
-        return NEXT_WAIT;
-    }
-    if (db->m == NULL) {
-        return unknown_name(db);
-    }
-    if (db->copy.located) {
-        return file_position_behind(db) ? NEXT_CATCH_UP : NEXT_READY;
-    }
-    if (db->m->frozen) {
-        return NEXT_WAIT; /* the log of its new group may tell */
-    }
-    if (!has_content(db)) {
-        return NEXT_FETCH;
-    }
-    if (db->m->page_size == 0) {
-        return NEXT_BRING;
-    }
-    return db->copy.record.member ? NEXT_FETCH_REPAIR : NEXT_COMPARE;
 }
 
 void content_holders(const struct database *db, unsigned *have, unsigned *all)

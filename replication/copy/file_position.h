@@ -19,23 +19,10 @@ void file_position_jumped(struct database *db);
 struct position file_position_end(const struct database *db);
 /* Is something missing between the local file and what is pending? */
 bool file_position_behind(const struct database *db);
+/* The same, if the cluster has committed up to `txid`. */
+bool copy_has_gap(const struct copy *c, uint64_t txid);
 /* The file is found to be where the member file says. */
 void file_position_noted(struct database *db);
-
-/* What must be done now for a database that is not READY. */
-enum file_next {
-    NEXT_WAIT,
-    NEXT_ENROLL,   /* propose ENTRY_ENROLL for what is here */
-    NEXT_STRANGER, /* content that a replica cannot bring */
-    NEXT_CONVERT,  /* rollback mode: convert, then enroll */
-    NEXT_READY,
-    NEXT_FETCH,        /* nothing here: fetch an image */
-    NEXT_CATCH_UP,     /* too old: fetch the pages that differ */
-    NEXT_FETCH_REPAIR, /* was part of it: keep aside and fetch */
-    NEXT_BRING,        /* nobody has written: this is the first content */
-    NEXT_COMPARE       /* fetch an image and compare */
-};
-enum file_next file_position_next(const struct database *db);
 
 /* How many voters of the group hold the content, and how many there are. */
 void content_holders(const struct database *db, unsigned *have, unsigned *all);

@@ -10,8 +10,10 @@
 #include "replication/copy/health.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
+#include "base/out_of_memory.h"
 #include "replication/database.h"
 
 /* A job on a file that takes longer hangs. */
@@ -19,8 +21,21 @@
 
 void health_fault(struct database *db, const char *why)
 {
-    snprintf(db->health.fault, sizeof db->health.fault, "%s",
-             why == NULL ? "" : why);
+    free(db->health.fault);
+    db->health.fault = NULL;
+    if (why != NULL) {
+        size_t size = strlen(why) + 1;
+        db->health.fault = memcpy(must_alloc(size), why, size);
+    }
+}
+
+const char *health_fault_of(const struct database *db)
+{
+    const struct copy *c = &db->copy;
+
+    return c->state == DB_RESTORING || c->blocked == BLOCKED_CORRUPT
+               ? copy_blocked_text(c)
+               : db->health.fault;
 }
 
 void health_heard(struct database *db, uint64_t txid)
@@ -69,8 +84,8 @@ static uint64_t lag_of(struct database *db, uint64_t now)
 
 static bool is_late(const struct database *db, uint64_t lag, uint64_t now)
 {
-    uint64_t at_work =
-        !copy_is_busy(db) || db->job_beside ? 0 : now - db->health.job_us;
+    const struct gate *g = &db->copy.gate;
+    uint64_t at_work = gate_is_exclusive(g) ? now - g->job->since_us : 0;
 
     return lag > HEALTH_PATIENCE_US + (at_work < JOB_MAX_US ? at_work : 0);
 }
@@ -109,7 +124,7 @@ static void say_late(const struct database *db, char *out, size_t size)
                  "a program that lost its connection to the node holds the "
                  "write lock, and %s",
                  after);
-    } else if (db->full_said) {
+    } else if (db->copy.blocked == BLOCKED_DISK_FULL) {
         snprintf(out, size, "the disk of its file is full, and %s", after);
     } else if (db->m->position.txid <= db->copy.at.position.txid) {
         snprintf(out, size,
@@ -149,8 +164,8 @@ static const char *phase(const struct database *db)
     case DB_ENROLLING:
         return "it is being made known to the cluster";
     case DB_FETCHING:
-        return db->why[0] != '\0'
-                   ? db->why
+        return db->copy.blocked == BLOCKED_NO_SOURCE
+                   ? copy_blocked_text(&db->copy)
                    : "its content is being fetched from another node";
     default:
         return db->env->quorum_fresh(db->env->data, db->group)
@@ -162,12 +177,12 @@ static const char *phase(const struct database *db)
 static enum trouble find(struct database *db, bool late, char *out, size_t size)
 {
     out[0] = '\0';
-    if (db->health.fault[0] != '\0') {
-        snprintf(out, size, "%s", db->health.fault);
+    if (health_fault_of(db) != NULL) {
+        snprintf(out, size, "%.1000s", health_fault_of(db));
         return TROUBLE_LOCKED;
     }
     if (database_is_refused(db)) {
-        snprintf(out, size, "%.1000s", db->why);
+        snprintf(out, size, "%.1000s", copy_blocked_text(&db->copy));
         return TROUBLE_LOCKED;
     }
     if (db->copy.state != DB_READY && !database_is_empty(db)) {
@@ -185,7 +200,7 @@ void health_look(struct database *db, struct diagnosis *out)
 {
     uint64_t now = db->env->now_us(db->env->data);
     struct health *h = &db->health;
-    bool late, at_once = h->fault[0] != '\0' || database_is_refused(db);
+    bool late, at_once = health_fault_of(db) != NULL || database_is_refused(db);
 
     out->lag_us = lag_of(db, now);
     late = is_late(db, out->lag_us, now);

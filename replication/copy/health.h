@@ -25,18 +25,18 @@ enum trouble {
 
 /* What is kept of each database between two looks. */
 struct health {
-    char fault[512];      /* see health_fault; "": none */
+    char *fault;          /* See health_fault(). It is owned, or NULL. */
     struct uuid heard_db; /* see health_heard */
     uint64_t heard_txid;
     uint64_t behind_txid; /* the file does not have this one, */
     uint64_t behind_us;   /* since then; 0: it has all */
-    uint64_t job_us;      /* when the job on the file began */
-    uint64_t since_us;    /* of the trouble; 0: there is none */
-    uint64_t sync_txid;   /* Members wait for the file to sync this txid. */
-    bool syncing;         /* A job is syncing the file. */
-    bool writes_refused;  /* -single-copy refuse denies the write lock. */
-    bool settled;         /* it was well once since the start */
-    bool said;            /* that it is not well, in the log */
+
+    uint64_t since_us;   /* of the trouble; 0: there is none */
+    uint64_t sync_txid;  /* Members wait for the file to sync this txid. */
+    bool syncing;        /* A job is syncing the file. */
+    bool writes_refused; /* -single-copy refuse denies the write lock. */
+    bool settled;        /* it was well once since the start */
+    bool said;           /* that it is not well, in the log */
 };
 
 struct diagnosis {
@@ -48,10 +48,13 @@ struct diagnosis {
     char why[1024];  /* one line, without times; "" when there is no trouble */
 };
 
-/* The file is not what it was: replaced or deleted, say. `why` is one line that
- * says what happened and what to do. It counts at once, and until the next call
- * with NULL. */
+/* Something other than the copy keeps programs from writing. `why` is one line
+ * that says what happened and what to do. The database is unhealthy at once,
+ * and until the next call with NULL. */
 void health_fault(struct database *db, const char *why);
+
+/* Returns the message of a fault that makes the file unusable now, or NULL. */
+const char *health_fault_of(const struct database *db);
 
 /* Another node's file has come to this transaction, whether or not the log has
  * brought it here. */

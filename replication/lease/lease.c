@@ -40,6 +40,12 @@ static void wake_after(struct database *db, uint64_t us)
     db->env->wake_after(db->env->data, db, us);
 }
 
+/* An import builds and proposes its transaction under the lease. */
+static bool is_importing(const struct database *db)
+{
+    return db->copy.import.phase == IMPORT_PROPOSING;
+}
+
 static bool is_valid(const struct database *db)
 {
     return db->lease.held && now(db) < db->lease.until_us;
@@ -202,7 +208,7 @@ void lease_moved(struct database *db)
 static bool is_used(struct database *db)
 {
     if (db->owner != NULL || db->keeper != NULL || db->proposal != NULL ||
-        !chain_is_idle(db) || db->ordered.asks ||
+        !chain_is_idle(db) || is_importing(db) ||
         restore_is_running(db->restore) || !list_empty(&db->waiters)) {
         db->lease.used_us = now(db);
     }
@@ -266,12 +272,13 @@ static void release_if_free(struct database *db)
         wake_after(db, quantum - held);
         return;
     }
-    if (db->ordered.builds || restore_is_running(db->restore) ||
+    if ((is_importing(db) && copy_is_busy(db)) ||
+        restore_is_running(db->restore) ||
         (handover_is_fencing(db) && !list_empty(&db->waiters))) {
         return;
     }
     if (slot_claim(db) ? slot_is_free(db) : is_only_publishing(db)) {
-        release(db, db->ordered.asks);
+        release(db, is_importing(db));
     }
 }
 
@@ -316,7 +323,7 @@ static bool is_due(struct database *db)
 
     if (!db->lease.held) {
         return !list_empty(&db->waiters) || proposal_waits(db) ||
-               db->ordered.asks || restore_is_running(db->restore) ||
+               is_importing(db) || restore_is_running(db->restore) ||
                (writer != NULL && writer->confirm_us != 0);
     }
     if (!is_used(db)) {

@@ -25,12 +25,6 @@ bool changes_may_show(void *data, struct database *db, uint64_t txid)
     return true;
 }
 
-bool changes_busy(const struct database *db)
-{
-    (void)db;
-    return false;
-}
-
 void changes_close(struct database *db)
 {
     (void)db;

@@ -124,33 +124,46 @@ static void note_transition(const struct database *db, enum db_state next)
 {
     struct sim_node *n = sim_node_of(db->env->data);
     struct file *f = &n->files[place_of(db)];
+    bool patches = db->copy.fetch.mode == FETCH_MODE_PATCH;
 
     if (n->dying || n->mute || db->copy.state == next) {
         return;
     }
     trace(n->sim, n->number + 1, "state", f->place, db->copy.state, next);
-    if (next == DB_FETCHING && db->copy.record.member && !db->in_place &&
+    if (next == DB_FETCHING && db->copy.record.member && !patches &&
         db->copy.kind != FILE_MISSING && db->copy.kind != FILE_EMPTY) {
         check_aside(n, f->place);
     }
     if (db->copy.state == DB_FETCHING && next != DB_READY) {
         n->sim->report.images++;
-        n->sim->report.catchups += db->in_place;
+        n->sim->report.catchups += patches;
         f->damaged = false;
     }
 }
 
 /* Linked with --wrap. */
 void become_woken(struct database *db,
-                  enum db_state next) __asm__("__real_database_become");
+                  enum db_state next) __asm__("__real_copy_become");
 void become(struct database *db,
-            enum db_state next) __asm__("__wrap_database_become");
+            enum db_state next) __asm__("__wrap_copy_become");
+
+static void wake_nobody(void *data, struct database *db)
+{
+    (void)data;
+    (void)db;
+}
 
 void become(struct database *db, enum db_state next)
 {
+    const struct db_env *env = db->env;
+
     note_transition(db, next);
     if (sim_now->plan.mutant == MUTANT_NOT_WOKEN) {
-        db->copy.state = next;
+        struct db_env mute = *env;
+        mute.wake = wake_nobody;
+        db->env = &mute;
+        become_woken(db, next);
+        db->env = env;
     } else {
         become_woken(db, next);
     }
@@ -199,9 +212,7 @@ static void drop_by_name(struct node *node, unsigned group, const void *bytes,
             db->m->local = NULL;
         }
         db->m = NULL;
-        db->drop = true;
-        db->again = db->flag;
-        detach_begin(node, db);
+        detach_begin(db, REMOVAL_DROP, db->flag);
     }
 }
 
@@ -516,10 +527,9 @@ void node_boot(struct sim_node *n)
     n->node.loop = &n->loop;
     wake_init(&n->node, node_turn);
     move_init(&n->node);
-    list_init(&n->node.backups);
-    list_init(&n->node.consistent_reads);
+
     list_init(&n->node.other_names);
-    list_init(&n->node.scans);
+
     list_init(&n->node.verifies);
     list_init(&n->node.listeners);
     list_init(&n->node.publishers);

@@ -21,7 +21,6 @@
 #include "node/core/catalog.h"
 #include "node/core/job.h"
 #include "node/sessions/server.h"
-#include "replication/commit/slot_kept.h"
 #include "replication/copy/health.h"
 #include "vfs/file/base_files.h"
 #include "vfs/shared/slot_word.h"
@@ -30,59 +29,37 @@
 /* A database of the folder that has no file, and is not in the cluster. */
 #define FORGET_US 60000000u
 
-static uint64_t now(const struct database *db)
-{
-    return db->env->now_us(db->env->data);
-}
-
 /* ---- the timer ----------------------------------------------------------- */
 
 /* Has the file that could not be used been changed or taken away? */
 static void look_at_refused(struct database *db)
 {
     if (job_file_changed(db) || db->files.size <= 0) {
-        db->copy.scanned = false;
-        db->why[0] = '\0';
-        database_become(db, DB_OPENING);
+        changed_report(db, PATH_WRITTEN);
     }
-}
-
-/* Has nobody brought content for the name, here or anywhere? */
-static bool lacks_content(const struct database *db)
-{
-    return db->copy.scanned && !db->copy.stale &&
-           (db->copy.kind == FILE_MISSING || db->copy.kind == FILE_EMPTY) &&
-           (db->m == NULL
-                ? db->copy.state == DB_PLACING
-                : db->copy.state == DB_READY && db->m->page_size == 0);
 }
 
 /* A program may bring it without the library; with it, it has the slot. */
 static void look_for_content(struct node *n, struct database *db)
 {
-    if (db->copy.state == DB_RESTORING) {
-        return; /* restore.c owns files.since_us in this state. */
-    }
-    if (!lacks_content(db)) {
-        db->files.since_us = 0;
+    if (!copy_awaits_content(db)) {
+        db->files.absent_us = 0;
         return;
     }
     if (access(db->path, F_OK) == 0) {
-        db->files.since_us = 0;
+        db->files.absent_us = 0;
         if (!job_file_changed(db) && file_is_whole(db->path) &&
-            (db->m == NULL || slot_claim(db))) {
-            db->files.came = true;
-            db->copy.scanned = false;
-            database_become(db, DB_OPENING);
+            copy_claim(db, ACCESS_EXCLUSIVE)) {
+            changed_report(db, PATH_FILLED);
         }
-    } else if (db->files.since_us == 0) {
-        db->files.since_us = now(db);
+    } else if (db->files.absent_us == 0) {
+        db->files.absent_us = db_now(db);
     } else if (db->m == NULL && db->optional && !db->attached &&
                list_empty(&db->sessions) &&
-               (now(db) - db->files.since_us >= FORGET_US ||
+               (db_now(db) - db->files.absent_us >= FORGET_US ||
                 (db->catalog.name_released && db_group_all_read(n)))) {
         log_info("detaching", "db=%s path=%s", db->name, db->path);
-        detach_begin(n, db);
+        detach_begin(db, REMOVAL_DETACH, NULL);
     }
 }
 
@@ -129,8 +106,7 @@ static void look_at_socket(struct node *n, struct database *db)
         slot == db->files.slot) {
         return;
     }
-    if (!slot_claim(db)) {
-        db->node_waits = true;
+    if (!copy_claim(db, ACCESS_EXCLUSIVE)) {
         return; /* at the next look */
     }
     log_warn("socket_gone",
@@ -145,6 +121,8 @@ static void look_at_socket(struct node *n, struct database *db)
     if (server_start(n, db, why, sizeof why) != 0) {
         health_fault(db, why);
         log_error("no_socket", "db=%s why=\"%s\"", db->name, why);
+    } else {
+        health_fault(db, NULL);
     }
 }
 
@@ -167,8 +145,7 @@ static void look_at(struct node *n, struct database *db)
     }
     changed_look(db);
     if (db->copy.state == DB_READY && !db->copy.stale && job_file_changed(db)) {
-        db->files.suspect = true;
-        changed_begin(db, "somebody else has written to the file");
+        changed_report(db, PATH_WRITTEN);
     }
 }
 

@@ -13,56 +13,26 @@
 
 #include "base/err.h"
 #include "base/log.h"
-#include "node/catalog/detach.h"
+#include "base/out_of_memory.h"
 #include "node/catalog/folder.h"
+#include "node/copy/applier.h"
 #include "node/copy/changed.h"
 #include "node/copy/replaced.h"
-#include "node/copy/scrub.h"
 #include "node/core/catalog_change.h"
 #include "node/core/job.h"
 #include "node/sessions/server.h"
-#include "node/transfer/backup.h"
-#include "node/transfer/images.h"
-#include "replication/commit/slot_kept.h"
-#include "replication/copy/health.h"
 
-#define PATIENCE_US 5000000u /* for a program that makes it anew */
 #define AGAIN_US 1000000u
 #define SOON_US 20000u
 /* With more than one of so many pages changed, a file is another one. */
 #define DAMAGED_SHARE 8u
-
-static uint64_t now(const struct database *db)
-{
-    return db->env->now_us(db->env->data);
-}
-
-static void wake_after(struct database *db, uint64_t us)
-{
-    db->env->wake_after(db->env->data, db, us);
-}
-
-/* Kept because it lies in the folder of -db-dir. */
-static bool is_of_folder(const struct database *db)
-{
-    return db->optional && !db->attached;
-}
 
 /* Returns true if the cluster has commits that the file lacked when it
  * changed. The state machine then rejects the new file for good. */
 static bool is_outdated(const struct database *db)
 {
     return db->m != NULL &&
-           !position_equal(&db->m->position, &db->catalog.base);
-}
-
-/* Read it as at a start. */
-static void open_again(struct database *db)
-{
-    db->copy.scanned = db->copy.stale = db->waiting_said = false;
-    db->why[0] = '\0';
-    health_fault(db, NULL);
-    database_become(db, DB_OPENING);
+           !position_equal(&db->m->position, &db->copy.change.position);
 }
 
 /* ---- jobs ---------------------------------------------------------------- */
@@ -70,20 +40,19 @@ static void open_again(struct database *db)
 struct restore_job {
     struct job job;
     char aside[PATH_MAX];
-    uint32_t numbers[DAMAGED_MAX]; /* pages */
+    uint32_t numbers[CORRUPT_PAGES_MAX]; /* pages */
     unsigned damaged;
 };
 
 static void try_later(struct database *db, int rv)
 {
-    if (!db->files.failed_said) {
-        db->files.failed_said = true;
+    if (!db->files.failure_said) {
+        db->files.failure_said = true;
         log_error("restore_failed",
                   "db=%s path=%s why=\"%s\": it is tried again", db->name,
                   db->path, err_str(rv));
     }
-    db->job_not_before_us = now(db) + AGAIN_US;
-    wake_after(db, AGAIN_US);
+    copy_job_failed(db, AGAIN_US);
 }
 
 static void say_aside(const struct database *db, const char *aside)
@@ -104,8 +73,7 @@ static void run_restore(struct job *job)
 
     job->rv = rescue_restore(db->apply, db->copy.at.checksum, r->aside);
     if (job->rv == 0) {
-        apply_close(db->apply, false);
-        db->apply = NULL;
+        applier_abandon(db);
     }
 }
 
@@ -130,9 +98,9 @@ static void restore_done(struct job *job)
     if (r->aside[0] != '\0' && is_outdated(db)) {
         replaced_record(job->node, db->name, r->aside, false);
     }
-    db->files.kept = false; /* A later replacement needs a newer copy. */
+
     if (job->rv == ERR_MISMATCH) {
-        db->files.overwritten = true;
+        copy_content_checked(db, false);
     } else if (job->rv != 0) {
         try_later(db, job->rv);
     } else {
@@ -140,7 +108,7 @@ static void restore_done(struct job *job)
         log_info("restored", "db=%s path=%s txid=%" PRIu64, db->name, db->path,
                  db->copy.at.position.txid);
         server_drop_sessions(db); /* they have the files of before */
-        open_again(db);
+        copy_scan_obsolete(db);
     }
     free(r);
 }
@@ -152,7 +120,7 @@ void restore_at_stop(struct database *db)
     int rv;
 
     if (db->apply == NULL || what == PATHS_OURS || what == PATHS_OTHER ||
-        (what != PATHS_BESIDE && is_of_folder(db))) {
+        (what != PATHS_BESIDE && database_is_of_directory(db))) {
         return;
     }
     rv = rescue_restore(db->apply, db->copy.at.checksum, aside);
@@ -164,8 +132,7 @@ void restore_at_stop(struct database *db)
     say_aside(db, aside);
     log_info("restored", "db=%s path=%s txid=%" PRIu64, db->name, db->path,
              db->copy.at.position.txid);
-    apply_close(db->apply, false);
-    db->apply = NULL;
+    applier_abandon(db);
 }
 
 /* Is the file that was written to still the database, but for a few pages? */
@@ -177,7 +144,7 @@ static int find_damage(const struct checksum *was, const struct checksum *is,
     }
     for (uint32_t i = 0; i < is->pages; i++) {
         if (is->hashes[i] != was->hashes[i]) {
-            if (r->damaged == DAMAGED_MAX) {
+            if (r->damaged == CORRUPT_PAGES_MAX) {
                 return ERR_MISMATCH;
             }
             r->numbers[r->damaged++] = i + 1;
@@ -208,16 +175,10 @@ static void compare_done(struct job *job)
     struct database *db = job->db;
 
     if (job->rv == 0) {
-        db->files.suspect = false;
-        db->why[0] = '\0';
-        health_fault(db, NULL);
-        database_become(db, DB_READY);
-        if (r->damaged > 0) {
-            scrub_repair(job->node, db, r->numbers, r->damaged);
-        }
+        copy_content_checked(db, true);
+        copy_pages_corrupt(db, r->numbers, r->damaged);
     } else if (job->rv == ERR_MISMATCH || job->rv == ERR_CORRUPT) {
-        db->files.suspect = false;
-        db->files.overwritten = true;
+        copy_content_checked(db, false);
     } else {
         try_later(db, job->rv);
     }
@@ -235,8 +196,7 @@ static void run_let_go(struct job *job)
     }
     if (job->rv == 0) {
         rescue_clear(db->apply);
-        apply_close(db->apply, false);
-        db->apply = NULL;
+        applier_abandon(db);
     }
 }
 
@@ -249,9 +209,7 @@ static void let_go_done(struct job *job)
     if (job->rv != 0) {
         try_later(db, job->rv);
     } else if (job->node->n_members > 1) {
-        db->files.here = db->files.overwritten = false;
         server_drop_sessions(db);
-        open_again(db); /* nothing is there: it is fetched */
     }
     free(r);
 }
@@ -271,7 +229,7 @@ static void keep_done(struct job *job)
     if (job->rv != 0) {
         try_later(db, job->rv);
     } else {
-        db->files.kept = true;
+        copy_content_saved(db);
         free(db->catalog.saved);
         db->catalog.saved = strdup(r->aside);
         log_warn("kept_aside",
@@ -282,45 +240,76 @@ static void keep_done(struct job *job)
     free(r);
 }
 
-/* Once nobody reads what is open here, or writes to it. */
 static void start(struct node *n, struct database *db,
                   void (*run)(struct job *), void (*done)(struct job *))
 {
-    struct restore_job *r = NULL;
+    struct restore_job *r = must_alloc(sizeof *r);
 
-    if (now(db) >= db->job_not_before_us && detach_may_close(n, db) &&
-        slot_claim(db)) {
-        r = calloc(1, sizeof *r);
-    }
-    if (r != NULL) {
-        job_start(n, db, &r->job, run, done);
-    } else {
-        db->node_waits = true;
-        wake_after(db, SOON_US);
-    }
+    job_start(n, db, &r->job, run, done);
 }
 
-/* ---- the new file is the database ---------------------------------------- */
+/* ---- actions ------------------------------------------------------------- */
 
-static void drop_old(struct node *n, struct database *db)
+void restore_check_content(struct node *n, struct database *db)
 {
-    bool swapped =
-        db->apply != NULL && db->files.kept && changed_paths(db) == PATHS_OTHER;
+    start(n, db, run_compare, compare_done);
+}
+
+void restore_save_content(struct node *n, struct database *db)
+{
+    start(n, db, run_keep, keep_done);
+}
+
+void restore_files(struct node *n, struct database *db)
+{
+    start(n, db, run_restore, restore_done);
+}
+
+void restore_release_file(struct node *n, struct database *db)
+{
+    start(n, db, run_let_go, let_go_done);
+}
+
+void restore_reopen(struct node *n, struct database *db)
+{
+    (void)n;
+    log_info("files_back", "db=%s path=%s", db->name, db->path);
+}
+
+void restore_report_overwritten(struct node *n, struct database *db)
+{
+    char why[PATH_MAX + 128];
+
+    (void)n;
+    snprintf(why, sizeof why,
+             "%s was written over with something that is no SQLite database, "
+             "and no other node has a copy: put a backup there",
+             db->path);
+    (void)copy_blocked(db, BLOCKED_NO_SOURCE, why);
+}
+
+void restore_recreate(struct node *n, struct database *db)
+{
+    bool swapped = db->apply != NULL && db->copy.change.saved &&
+                   changed_paths(db) == PATHS_OTHER;
     struct entry_change e =
         catalog_change_of(swapped ? CHANGE_REPLACE : CHANGE_RECREATE, db->m);
 
-    if (db->files.asked_us != 0 && now(db) - db->files.asked_us < AGAIN_US) {
-        wake_after(db, AGAIN_US);
+    if (db->catalog.drop_sent_us != 0 &&
+        db_now(db) - db->catalog.drop_sent_us < AGAIN_US) {
+        db_wake_after(db, AGAIN_US);
         return;
     }
     if (n->n_members > 1) {
-        e.position = db->catalog.base;
+        e.position = db->copy.change.position;
     }
     if (catalog_propose(n, db->group, &e) == 0) {
-        db->files.asked_us = now(db);
+        db->catalog.drop_sent_us = db_now(db);
     }
-    wake_after(db, db->files.asked_us == 0 ? SOON_US : AGAIN_US);
+    db_wake_after(db, db->catalog.drop_sent_us == 0 ? SOON_US : AGAIN_US);
 }
+
+/* ---- facts --------------------------------------------------------------- */
 
 /* A session that has the new file waits for the write lock. */
 static bool is_made_anew(const struct database *db)
@@ -349,115 +338,17 @@ static bool is_database(const char *path)
            (kind == FILE_WAL || kind == FILE_ROLLBACK);
 }
 
-/* Is it still being copied there? */
-static bool is_on_its_way(const char *path)
+struct path_facts restore_facts(const struct node *n, const struct database *db)
 {
-    return is_database(path) && !file_is_whole(path);
-}
+    struct path_facts f = {.are = changed_paths(db)};
 
-/* A file that is missing on one host takes nothing away from the others. */
-static bool new_one_counts(const struct node *n, const struct database *db,
-                           enum paths_are what)
-{
-    bool alone = n->n_members == 1;
-
-    if (!alone && is_outdated(db)) {
-        return false;
+    /* Closing a descriptor of the open file would drop the node's locks. */
+    if (f.are == PATHS_OTHER || db->apply == NULL) {
+        f.database = is_database(db->path);
+        f.partial = f.database && !file_is_whole(db->path);
     }
-    switch (what) {
-    case PATHS_GONE:
-        return alone && is_of_folder(db) && folder_is_there(n);
-    case PATHS_EMPTY:
-        return (alone && is_of_folder(db)) || is_made_anew(db);
-    case PATHS_OTHER:
-        return is_database(db->path) && (is_of_folder(db) || alone);
-    default:
-        return false;
-    }
-}
-
-/* A database that was deleted from the directory is meant to be gone. In every
- * other case its content is saved first. */
-static void make_anew(struct node *n, struct database *db, enum paths_are what)
-{
-    if ((is_of_folder(db) && what != PATHS_OTHER) || db->apply == NULL ||
-        db->files.kept) {
-        drop_old(n, db);
-    } else {
-        start(n, db, run_keep, keep_done);
-    }
-}
-
-/* ---- the old one comes back ---------------------------------------------- */
-
-static void put_back(struct node *n, struct database *db, enum paths_are what)
-{
-    bool empty = what == PATHS_GONE || what == PATHS_EMPTY;
-
-    if (empty && now(db) - db->files.since_us < PATIENCE_US) {
-        wake_after(db, SOON_US);
-    } else if (db->apply == NULL) {
-        db->files.here = false;
-        open_again(db); /* it is fetched */
-    } else {
-        start(n, db, run_restore, restore_done);
-    }
-}
-
-/* There is no other copy: what the file holds now is the database. */
-static void accept_file(struct node *n, struct database *db)
-{
-    if (db->apply != NULL) {
-        start(n, db, run_let_go, let_go_done);
-        return;
-    }
-    if (is_on_its_way(db->path)) {
-        wake_after(db, SOON_US);
-        return;
-    }
-    if (is_database(db->path)) {
-        drop_old(n, db);
-        return;
-    }
-    snprintf(db->why, sizeof db->why,
-             "%s was written over with something that is no SQLite database, "
-             "and no other node has a copy: put a backup there",
-             db->path);
-    health_fault(db, db->why);
-    wake_after(db, AGAIN_US);
-}
-
-bool restore_step(struct node *n, struct database *db)
-{
-    enum paths_are what;
-
-    if (db->copy.state == DB_PLACING && db->apply == NULL && db->copy.scanned) {
-        changed_look(db);
-    }
-    if (db->copy.state != DB_RESTORING) {
-        return false;
-    }
-    backup_drop(n, db);
-    image_send_drop(n, db, 0);
-    if (copy_is_busy(db)) {
-        return true;
-    }
-    what = changed_paths(db);
-    if (what == PATHS_OTHER && is_on_its_way(db->path)) {
-        wake_after(db, SOON_US);
-    } else if (new_one_counts(n, db, what)) {
-        make_anew(n, db, what);
-    } else if (db->files.suspect) {
-        start(n, db, run_compare, compare_done);
-    } else if (db->files.overwritten && n->n_members == 1) {
-        accept_file(n, db);
-    } else if (db->files.overwritten) {
-        start(n, db, run_let_go, let_go_done);
-    } else if (what != PATHS_OURS) {
-        put_back(n, db, what);
-    } else {
-        log_info("files_back", "db=%s path=%s", db->name, db->path);
-        open_again(db);
-    }
-    return true;
+    f.recreated = f.are == PATHS_EMPTY && is_made_anew(db);
+    f.directory_gone = f.are == PATHS_GONE && database_is_of_directory(db) &&
+                       !folder_is_there(n);
+    return f;
 }

@@ -5,9 +5,20 @@
 #define NODE_DATABASES_RESTORE_H
 
 #include "node/node.h"
+#include "replication/copy/plan.h"
 
-/* True: the files are being seen to, and nothing else is due. */
-bool restore_step(struct node *n, struct database *db);
+/* Looks at the path for copy_plan(). */
+struct path_facts restore_facts(const struct node *n,
+                                const struct database *db);
+
+/* These carry out the plan's actions of the same names. */
+void restore_check_content(struct node *n, struct database *db);
+void restore_save_content(struct node *n, struct database *db);
+void restore_recreate(struct node *n, struct database *db);
+void restore_files(struct node *n, struct database *db);
+void restore_release_file(struct node *n, struct database *db);
+void restore_reopen(struct node *n, struct database *db);
+void restore_report_overwritten(struct node *n, struct database *db);
 
 /* The node is about to close the files: what only they still hold, and nobody
  * wanted to be gone, is put back now. */

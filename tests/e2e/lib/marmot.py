@@ -58,6 +58,7 @@ def environment(preload, used_by="applications", **extra):
     """The environment of a child; extra variables may be None to remove."""
     env = {k: v for k, v in os.environ.items() if not k.startswith("MARMOT_")}
     env.pop("LD_PRELOAD", None)
+    env["MARMOT_ABORT_ON_BUG"] = "1"
     if preload:
         env["LD_PRELOAD"] = str(PRELOAD)
     if sqlite[used_by]:

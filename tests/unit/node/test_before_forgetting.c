@@ -33,12 +33,12 @@ static struct settling *it; /* for the stand-ins below */
 
 /* ---- stand-ins, at the link ---------------------------------------------- */
 
-void member_file_note(struct node *n, struct database *db)
+bool member_file_note(struct node *n, struct database *db)
 {
     (void)n;
     it->notes++;
     it->noted = db->copy.at.position;
-    db->note_failed = it->note_fails;
+    return !it->note_fails;
 }
 
 void groups_settled(struct groups *g, unsigned group)
@@ -89,15 +89,16 @@ int groups_send(struct groups *g, uint64_t peer, uint8_t kind, unsigned group,
     return 0;
 }
 
-void job_start(struct node *n, struct database *db, struct job *job,
-               void (*run)(struct job *), void (*done)(struct job *))
+void job_start_background(struct node *n, struct database *db, struct job *job,
+                          void (*run)(struct job *), void (*done)(struct job *))
 {
     assert_null(it->job);
     job->node = n;
     job->db = db;
     job->run = run;
     job->done = done;
-    db->job = it->job = job;
+    it->job = job;
+    copy_hold(db, ACCESS_BACKGROUND, &job->request);
 }
 
 void node_fatal(struct node *n, const char *why)
@@ -156,7 +157,7 @@ static int setup(void **state)
     it->p->m.position.txid = 50;
     place_scan(it->p, 150);
     file_position_applied(&it->p->db, &it->p->m.position, 150, PLACE_PAGES);
-    it->p->db.copy.state = DB_READY;
+    it->p->db.copy_rw.state = DB_READY;
     it->p->db.apply = (struct apply *)(void *)it; /* there is a file */
     *state = it->p;
     return 0;
@@ -186,7 +187,7 @@ static void finish_sync(void)
 
     assert_non_null(job);
     it->job = NULL;
-    it->p->db.job = NULL;
+    copy_release(&job->request);
     job->done(job); /* without a disk */
     step();
 }
@@ -198,7 +199,7 @@ static struct pending *wait_for(struct database *db, uint64_t txid)
 
     assert_non_null(pending);
     pending->position.txid = txid;
-    list_push(&db->copy.pending, &pending->link);
+    list_push(&db->copy_rw.pending, &pending->link);
     return pending;
 }
 
@@ -237,7 +238,7 @@ static void what_is_pending_is_appended_before(void **state)
 
     wait_for(&p->db, 51);
     p->m.position = after;
-    p->db.copy.durable =
+    p->db.copy_rw.durable =
         p->db.copy.at.position; /* all that is there is durable */
     forgetting_begin(&it->node, 0, false);
     step();
@@ -259,8 +260,8 @@ static void a_file_that_is_still_being_placed_holds_the_log(void **state)
     forgetting_begin(&it->node, 0, false);
     wait_for(&p->db, 51);
     p->m.position.txid = 51;
-    p->db.copy.state = DB_PLACING;
-    p->db.copy.durable = p->db.copy.at.position;
+    p->db.copy_rw.state = DB_PLACING;
+    p->db.copy_rw.durable = p->db.copy.at.position;
     step();
     assert_int_equal(it->settled, 0);
 }
@@ -270,7 +271,7 @@ static void a_file_that_a_session_made_is_opened_and_synced_first(void **state)
     struct place *p = *state;
 
     p->db.apply = NULL;
-    p->db.copy.stale = true;
+    p->db.copy_rw.stale = true;
     forgetting_begin(&it->node, 0, false);
     step();
     step();
@@ -286,7 +287,7 @@ static void a_file_that_is_being_fetched_holds_the_log(void **state)
     struct place *p = *state;
 
     forgetting_begin(&it->node, 0, false);
-    p->db.copy.state = DB_FETCHING;
+    p->db.copy_rw.state = DB_FETCHING;
     step();
     assert_int_equal(it->settled, 0);
 }
@@ -299,11 +300,11 @@ static void no_snapshot_is_taken_without_the_files(void **state)
     p->m.position.txid = 60; /* an install went past the file */
     assert_false(forgetting_may_take(&it->node, 0));
     p->m.position.txid = 50;
-    p->db.copy.state = DB_FETCHING;
+    p->db.copy_rw.state = DB_FETCHING;
     assert_false(forgetting_may_take(&it->node, 0));
-    p->db.copy.state = DB_PLACING;
+    p->db.copy_rw.state = DB_PLACING;
     assert_false(forgetting_may_take(&it->node, 0));
-    p->db.copy.state = DB_READY;
+    p->db.copy_rw.state = DB_READY;
     it->group.caught_up = false;
     assert_false(forgetting_may_take(&it->node, 0));
 }
@@ -320,9 +321,9 @@ static void nothing_is_forgotten_of_what_has_the_name_next(void **state)
     machine_set_name(&it->group.machine, next, p->db.name);
     next->position.txid = 3;
     assert_false(forgetting_may_take(&it->node, 0));
-    p->db.detaching = true; /* for good */
+    copy_remove(&p->db, REMOVAL_DROP, NULL); /* for good */
     assert_true(forgetting_may_take(&it->node, 0));
-    p->db.again = p->db.name;
+    copy_remove(&p->db, REMOVAL_DROP, p->db.name);
     assert_false(forgetting_may_take(&it->node, 0));
     p->db.m = &p->m;
 }
@@ -332,8 +333,8 @@ static void of_an_empty_database_there_is_nothing_to_lose(void **state)
     struct place *p = *state;
 
     p->m.position.txid = p->m.pages = 0;
-    p->db.copy.state = DB_FETCHING;
-    p->db.copy.located = false;
+    p->db.copy_rw.state = DB_FETCHING;
+    p->db.copy_rw.located = false;
     assert_true(forgetting_may_take(&it->node, 0));
     forgetting_begin(&it->node, 0, false);
     step();
@@ -408,7 +409,7 @@ static void a_received_one_does_not_wait_for_a_file_that_is_fetched(
 {
     struct place *p = *state;
 
-    p->db.copy.state = DB_FETCHING;
+    p->db.copy_rw.state = DB_FETCHING;
     forgetting_begin(&it->node, 0, true);
     step();
     assert_int_equal(it->settled, 1);

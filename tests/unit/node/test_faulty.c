@@ -193,7 +193,7 @@ static void nothing_is_granted_before_the_look(void **state)
     guest_unlock(w, owner, UNLOCK_NOTHING);
     guest_told(g, SESSION_OFFER);
     w->lazy = true;
-    w->db.copy.stale = true; /* as applier.c does after batch_create */
+    w->db.copy_rw.stale = true; /* as applier.c does after batch_create */
     guest_lock(w, g);
     guest_not_told(g);
     world_turn(w);

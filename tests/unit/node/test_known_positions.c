@@ -102,7 +102,7 @@ static void place_from_start(struct own_log *o, uint64_t sum)
     const struct position start = {0};
 
     place_scan(o->p, sum);
-    o->p->db.copy.located = false;
+    o->p->db.copy_rw.located = false;
     known_positions_place(&o->group, &o->p->db, &start);
 }
 
@@ -174,7 +174,7 @@ static void from_the_enrolment_on_all_is_known(void **state)
     enrolled(o, 100);
     p = accepted(o, 101);
     place_scan(o->p, 101);
-    o->p->db.copy.located = false;
+    o->p->db.copy_rw.located = false;
     known_positions_place(&o->group, &o->p->db, NULL);
     assert_at(o, &p);
 }
@@ -213,7 +213,7 @@ static void what_comes_back_from_another_group_is_known_again(void **state)
     p = accepted(o, 181);
     accepted(o, 182);
     place_scan(o->p, 181);
-    o->p->db.copy.located = false;
+    o->p->db.copy_rw.located = false;
     known_positions_place(&o->group, &o->p->db, NULL);
     assert_at(o, &p);
 }
@@ -224,7 +224,7 @@ static void without_a_beginning_nothing_is_known(void **state)
 
     accepted(o, 101);
     place_scan(o->p, 101);
-    o->p->db.copy.located = false;
+    o->p->db.copy_rw.located = false;
     known_positions_place(&o->group, &o->p->db, NULL);
     assert_false(o->p->db.copy.located);
 }

@@ -90,7 +90,7 @@ static bool scan(struct restart *r)
     if (checksum_scan(&db->checksum, r->apply) != 0) {
         return false;
     }
-    db->copy.scanned = true;
+    db->copy_rw.scanned = true;
     file_position_scanned(db);
     return true;
 }
@@ -155,7 +155,7 @@ static bool redo(struct restart *r)
         uint32_t damaged;
         list_init(&batch);
         for (uint32_t n = 1 + disk_dice(8); n > 0; n--) {
-            struct list *l = list_pop(&db->copy.pending);
+            struct list *l = list_pop(&db->copy_rw.pending);
             if (l != NULL) {
                 last = LIST_ENTRY(l, struct pending, link)->position.txid;
                 list_push(&batch, l);

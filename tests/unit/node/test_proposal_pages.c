@@ -252,11 +252,11 @@ static void a_file_that_is_not_at_the_base_is_no_ground(void **state)
 
     assert_true(position_equal(&g->session.base, &w->db.copy.at.position));
     changed(w, 2, image);
-    w->db.copy.at.position.hash ^= 1;
+    w->db.copy_rw.at.position.hash ^= 1;
     send_changed(w, g, 2, true);
     assert_int_equal(ground->asked, 0);
     assert_went_whole(w, image);
-    w->db.copy.at.position.hash ^= 1;
+    w->db.copy_rw.at.position.hash ^= 1;
 }
 
 /* A job may write the WAL back, and start it over; and somebody else's writes
@@ -264,7 +264,8 @@ static void a_file_that_is_not_at_the_base_is_no_ground(void **state)
 static void a_file_is_not_looked_into_beside_a_job(void **state)
 {
     char folder[PATH_MAX], path[PATH_MAX];
-    struct database db = {.job = NULL};
+    struct database db = {.env = NULL};
+    struct copy_request job = {.access = ACCESS_EXCLUSIVE};
     uint8_t image[4096], *bytes;
     size_t len;
 
@@ -277,15 +278,14 @@ static void a_file_is_not_looked_into_beside_a_job(void **state)
     assert_int_equal(apply_open(path, &db.apply), 0);
     assert_true(applier_page(NULL, &db, 2, image));
     assert_memory_equal(image, bytes + 4096, sizeof image);
-    db.job = &db;
+    db.copy_rw.gate.job = &job;
     assert_false(applier_page(NULL, &db, 2, image));
-    db.job_beside = true;
+    job.access = ACCESS_BACKGROUND;
     assert_false(applier_page(NULL, &db, 2, image));
-    db.job = NULL;
-    db.job_beside = false;
-    db.copy.stale = true;
+    db.copy_rw.gate.job = NULL;
+    db.copy_rw.stale = true;
     assert_false(applier_page(NULL, &db, 2, image));
-    db.copy.stale = false;
+    db.copy_rw.stale = false;
     assert_true(applier_page(NULL, &db, 2, image));
     assert_int_equal(apply_close(db.apply, false), 0);
     free(bytes);

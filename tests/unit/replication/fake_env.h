@@ -29,6 +29,7 @@
 #include "replication/database.h"
 #include "replication/lease/lease.h"
 #include "tests/unit/replication/fake_entry.h"
+#include "tests/unit/replication/plan_of.h"
 
 #define WORLD_PAGE 512u
 #define WORLD_VOTERS 3
@@ -86,6 +87,7 @@ struct world {
     bool job_waits; /* jobs on the file end by world_job_done only */
     bool backfill_due, reset_due; /* the WAL is to be written back */
     enum world_job { JOB_SCAN, JOB_APPEND, JOB_BACKFILL, JOB_RESET } job;
+    struct copy_request request;
     struct list batch;
 
     /* Leases: questions that nobody answers by himself, and those of the holder
@@ -214,23 +216,16 @@ static inline void world_scanned(struct world *w)
 
     sum_copy(&db->checksum, &w->file);
     w->known_sum = w->file.sum;
-    db->copy.scanned = true;
-    db->copy.stale = false;
-    file_position_scanned(db);
+    copy_opened(db, db->copy.kind, db->copy.page_size);
     assert_true(db->copy.located); /* nobody else writes the file here */
-    db->copy.state = DB_PLACING;
 }
 
 /* Back to the queue: somebody has written, so the file must be read again. */
 static inline void world_not_appended(struct world *w)
 {
-    while (!list_empty(&w->batch)) {
-        struct list *l = w->batch.prev;
-        list_remove(l);
-        list_push_front(&w->db.copy.pending, l);
-    }
+    copy_not_appended(&w->db, &w->batch);
     w->n_foreign++;
-    w->db.copy.stale = true;
+    copy_mark_stale(&w->db);
 }
 
 static inline void world_appended(struct world *w)
@@ -256,11 +251,10 @@ static inline void world_appended(struct world *w)
 
 static inline void world_job_done(struct world *w)
 {
-    if (w->db.job == NULL) {
+    if (w->db.copy.gate.job == NULL) {
         return;
     }
-    w->db.job = NULL;
-    w->db.job_beside = false;
+    copy_release(&w->request);
     switch (w->job) {
     case JOB_SCAN:
         world_scanned(w);
@@ -282,10 +276,12 @@ static inline void world_job_start(struct world *w, enum world_job job)
 {
     struct list *l;
 
-    w->db.job = w;
-    w->db.job_beside = job == JOB_BACKFILL;
+    copy_hold(&w->db,
+              job == JOB_BACKFILL ? ACCESS_BACKGROUND : ACCESS_EXCLUSIVE,
+              &w->request);
     w->job = job;
-    while (job == JOB_APPEND && (l = list_pop(&w->db.copy.pending)) != NULL) {
+    while (job == JOB_APPEND &&
+           (l = list_pop(&w->db.copy_rw.pending)) != NULL) {
         list_push(&w->batch, l);
     }
     if (!w->job_waits) {
@@ -309,7 +305,6 @@ static inline void world_applier(struct world *w)
 {
     struct database *db = &w->db;
 
-    db->node_waits = false;
     if (copy_is_busy(db)) {
         return;
     }
@@ -317,8 +312,8 @@ static inline void world_applier(struct world *w)
         if (w->backfill_due) {
             world_job_start(w, JOB_BACKFILL);
         }
-    } else if (!slot_claim(db)) {
-        db->node_waits = true;
+    } else if (!copy_claim(db, ACCESS_EXCLUSIVE)) {
+        return;
     } else if (db->copy.stale) {
         world_job_start(w, JOB_SCAN);
     } else {
@@ -335,14 +330,16 @@ static inline void world_step(struct world *w)
     struct database *db = &w->db;
 
     slot_look(db);
-    if (db->copy.state == DB_PLACING && file_position_next(db) == NEXT_READY) {
-        db->copy.state = DB_READY;
+    gate_begin_step(db);
+    if (db->copy.state == DB_PLACING && plan_of(db).action == ACTION_FOLLOW) {
+        copy_begin(db, ACTION_FOLLOW);
     }
     proposal_step(db);
     resume_step(db);
     if (db->copy.state == DB_READY) {
         world_applier(w);
     }
+    gate_step(db);
     slot_step(db);
 }
 
@@ -600,9 +597,9 @@ static inline struct world *world_open(uint32_t pages)
     w->known_sum = w->file.sum;
     sum_copy(&w->log, &w->file);
     sum_copy(&w->db.checksum, &w->file);
-    w->db.copy.kind = pages == 0 ? FILE_EMPTY : FILE_WAL;
-    w->db.copy.scanned = w->db.caught_up = true;
-    w->db.copy.state = DB_PLACING;
+    w->db.copy_rw.kind = pages == 0 ? FILE_EMPTY : FILE_WAL;
+    w->db.copy_rw.scanned = w->db.caught_up = true;
+    w->db.copy_rw.state = DB_PLACING;
     world_enroll(w, pages);
     world_holds(w, NODE_THERE);
     world_settle(w);

@@ -128,7 +128,7 @@ static inline void player_on_grant(struct world *w, struct guest *g,
 
     assert_ptr_equal(db->owner, &g->session);
     assert_null(db->proposal);
-    assert_true(!copy_is_busy(db) || db->job_beside);
+    assert_false(gate_is_exclusive(&db->copy.gate));
     assert_false(db->copy.stale);
     assert_int_equal(db->copy.state, DB_READY);
     assert_true(db->lease.held && w->fresh);
@@ -211,7 +211,7 @@ static inline void player_on_message(struct world *w, struct guest *g,
     case SESSION_GRANT:
         assert_true(who->mood == M_ASKED || who->mood == M_PARKING);
         player_on_grant(w, g, m);
-        p->n_beside += w->db.job != NULL;
+        p->n_beside += w->db.copy.gate.job != NULL;
         who->mood = M_OWNS;
         who->tried = false;
         break;
@@ -337,7 +337,7 @@ static inline void player_retakes(struct play *p, struct player *who)
         player_asks(p, who);
         return;
     }
-    assert_true(p->w->db.job == NULL || p->w->db.job_beside);
+    assert_false(gate_is_exclusive(&p->w->db.copy.gate));
     assert_int_equal(p->w->file.sum, who->seen_sum);
     p->n_retaken++;
     who->mood = M_OWNS;

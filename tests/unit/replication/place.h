@@ -8,6 +8,7 @@
 
 #include "replication/copy/file_position.h"
 #include "replication/database.h"
+#include "tests/unit/replication/plan_of.h"
 
 #define PLACE_PAGES 7u /* of every state here */
 
@@ -41,9 +42,9 @@ static inline int place_setup(void **state)
                              .voter_ids = p->voters,
                              .wake = place_on_wake};
     database_init(&p->db, &p->env, "main", 0);
-    p->db.copy.state = DB_PLACING;
+    p->db.copy_rw.state = DB_PLACING;
     p->db.caught_up = true;
-    p->db.copy.kind = FILE_WAL;
+    p->db.copy_rw.kind = FILE_WAL;
     list_init(&p->m.parts);
     p->m.pages = PLACE_PAGES;
     p->m.page_size = 4096;
@@ -64,7 +65,7 @@ static inline int place_teardown(void **state)
 /* The file was scanned and has this checksum. */
 static inline void place_scan(struct place *p, uint64_t sum)
 {
-    p->db.copy.scanned = true;
+    p->db.copy_rw.scanned = true;
     p->db.checksum.sum = sum;
     p->db.checksum.pages = PLACE_PAGES;
     file_position_scanned(&p->db);

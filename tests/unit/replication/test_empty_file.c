@@ -84,7 +84,7 @@ static void progress_is_told(void **state)
 
     place_enroll(p);
     p->m.page_size = 4096;
-    p->db.copy.state = DB_FETCHING;
+    p->db.copy_rw.state = DB_FETCHING;
     p->db.image.pages = 512;
     p->db.image.percent = 43;
     assert_refused(p, "43% of 2.0 MiB");
@@ -97,7 +97,7 @@ static void a_deleted_database_can_be_made_anew(void **state)
 
     place_enroll(p);
     p->m.page_size = 4096;
-    p->db.copy.state = DB_RESTORING;
+    p->db.copy_rw.state = DB_RESTORING;
     assert_read(p);
     p->env.replica = true;
     assert_refused(p, "fetched");

@@ -178,7 +178,7 @@ static void equal_checksums_of_another_size_are_no_place(void **state)
 {
     struct place *p = *state;
 
-    p->db.copy.scanned = true;
+    p->db.copy_rw.scanned = true;
     p->db.checksum.sum = 101;
     p->db.checksum.pages = PLACE_PAGES + 1;
     place_enroll(p);
@@ -208,7 +208,7 @@ static void the_start_is_no_place_when_the_way_from_it_is_lost(void **state)
     place_scan(p, 555);
     place_enroll(p);
     accept_up_to(p, 102);
-    p->db.copy.state = DB_FETCHING;
+    p->db.copy_rw.state = DB_FETCHING;
     accept_up_to(p, 104);
     assert_int_equal(first_pending(p), 3);
     place_scan(p, 100);
@@ -252,7 +252,7 @@ static void what_is_accepted_is_kept_with_all_its_parts(void **state)
 
     place_scan(p, 100);
     place_enroll(p);
-    p->db.copy.state = DB_READY;
+    p->db.copy_rw.state = DB_READY;
     accept_parts(p, 101, 3);
     assert_true(p->woken);
     one = LIST_ENTRY(list_first(&p->db.copy.pending), struct pending, link);
@@ -273,7 +273,7 @@ static void a_file_that_follows_is_not_moved_by_an_equal_checksum(void **state)
 
     place_scan(p, 100);
     place_enroll(p);
-    p->db.copy.state = DB_READY;
+    p->db.copy_rw.state = DB_READY;
     accept_one(p, 100); /* changed nothing in the end */
     assert_int_equal(p->db.copy.at.position.txid, 0);
     assert_int_equal(n_pending(p), 1);
@@ -283,9 +283,9 @@ static void what_an_image_has_brought_already_is_not_kept(void **state)
 {
     struct place *p = *state;
 
-    p->db.copy.scanned = true;
+    p->db.copy_rw.scanned = true;
     place_enroll(p);
-    p->db.copy.state = DB_READY;
+    p->db.copy_rw.state = DB_READY;
     file_position_applied(&p->db, &(struct position){3, 7003}, 103,
                           PLACE_PAGES);
     accept_up_to(p, 103);
@@ -300,7 +300,7 @@ static void while_an_image_comes_everything_is_kept(void **state)
 
     place_scan(p, 555);
     place_enroll(p);
-    p->db.copy.state = DB_FETCHING;
+    p->db.copy_rw.state = DB_FETCHING;
     accept_up_to(p, 102);
     assert_int_equal(n_pending(p), 2);
     file_position_applied(&p->db, &(struct position){1, 7001}, 101,
@@ -315,7 +315,7 @@ static void a_second_scan_that_finds_the_same_keeps_the_place(void **state)
 
     place_scan(p, 100);
     place_enroll(p);
-    p->db.copy.state = DB_READY;
+    p->db.copy_rw.state = DB_READY;
     accept_up_to(p, 102);
     place_scan(p, 100);
     assert_placed(p, 0);
@@ -328,7 +328,7 @@ static void a_second_scan_may_find_the_file_further_on(void **state)
 
     place_scan(p, 100);
     place_enroll(p);
-    p->db.copy.state = DB_READY;
+    p->db.copy_rw.state = DB_READY;
     accept_up_to(p, 103);
     place_scan(p, 102);
     assert_placed(p, 2);
@@ -342,7 +342,7 @@ static void a_second_scan_that_finds_something_else_loses_the_place(
 
     place_scan(p, 100);
     place_enroll(p);
-    p->db.copy.state = DB_READY;
+    p->db.copy_rw.state = DB_READY;
     accept_up_to(p, 103);
     place_scan(p, 555);
     assert_false(p->db.copy.located);
@@ -361,8 +361,7 @@ static void a_scan_of_an_unknown_name_decides_nothing(void **state)
 
 static void give_order(struct place *p)
 {
-    p->db.ordered.wanted = true;
-    p->db.ordered.number = ORDER;
+    copy_import(&p->db, ORDER);
 }
 
 static void accept_token(struct place *p, uint64_t sum, struct token token)
@@ -393,8 +392,8 @@ static void a_file_of_an_order_stands_nowhere_though_the_log_knows_it(
     accept_up_to(p, 103);
     place_scan(p, 102);
     assert_false(p->db.copy.located);
-    p->db.copy.record.noted =
-        (struct db_noted){true, {1, 7001}, 102, PLACE_PAGES};
+    p->db.copy_rw.record.noted =
+        (struct db_noted){true, {{1, 7001}, 102, PLACE_PAGES}};
     file_position_noted(&p->db);
     assert_false(p->db.copy.located);
 }
@@ -408,7 +407,7 @@ static void it_stands_where_an_attempt_of_its_order_was_accepted(void **state)
     place_scan(p, 103);
     accept_up_to(p, 102);
     accept_token(p, 103, (struct token){10, ORDER, 0, ORDER_SEQUENCE + 2});
-    assert_false(p->db.ordered.wanted);
+    assert_false(copy_is_importing(&p->db.copy));
     assert_placed(p, 3);
     assert_int_equal(n_pending(p), 0);
 }
@@ -423,7 +422,7 @@ static void what_others_write_is_no_attempt_of_the_order(void **state)
     accept_token(p, 101, (struct token){11, ORDER, 0, ORDER_SEQUENCE + 1});
     accept_token(p, 101, (struct token){10, ORDER + 1, 0, ORDER_SEQUENCE + 1});
     accept_token(p, 101, (struct token){10, ORDER, 0, FENCE_SEQUENCE + 1});
-    assert_true(p->db.ordered.wanted);
+    assert_true(copy_is_importing(&p->db.copy));
     assert_false(p->db.copy.located);
 }
 
@@ -448,7 +447,7 @@ static void of_what_was_another_database_nothing_stays(void **state)
 
     place_enroll(p);
     accept_up_to(p, 104);
-    p->db.copy.record.noted.valid = p->db.copy.record.member = true;
+    p->db.copy_rw.record.noted.valid = p->db.copy_rw.record.member = true;
     file_position_parted(&p->db);
     assert_null(p->db.m);
     assert_int_equal(n_pending(p), 0);

@@ -57,10 +57,8 @@ static void jump_to(struct place *p, uint64_t txid)
 
 static struct db_noted state_at(uint64_t txid)
 {
-    return (struct db_noted){.valid = true,
-                             .position = position_at(txid),
-                             .checksum = 100 + txid,
-                             .pages = PLACE_PAGES};
+    return (struct db_noted){
+        .valid = true, .version = {position_at(txid), 100 + txid, PLACE_PAGES}};
 }
 
 static void assert_placed(const struct place *p, uint64_t txid)
@@ -84,7 +82,7 @@ static void a_file_as_in_the_snapshot_is_placed_there(void **state)
     place_scan(p, 150);
     assert_placed(p, 50);
     assert_false(file_position_behind(&p->db));
-    assert_int_equal(file_position_next(&p->db), NEXT_READY);
+    assert_int_equal(plan_of(&p->db).action, ACTION_FOLLOW);
 }
 
 static void it_makes_no_difference_which_of_the_two_comes_first(void **state)
@@ -114,25 +112,25 @@ static void a_file_from_before_the_snapshot_is_unknown(void **state)
 {
     struct place *p = *state;
 
-    p->db.copy.record.member = true;
+    p->db.copy_rw.record.member = true;
     begin_with(p, 50);
     place_scan(p, 149);
     assert_false(p->db.copy.located);
-    assert_int_equal(file_position_next(&p->db), NEXT_FETCH_REPAIR);
+    assert_int_equal(plan_of(&p->db).action, ACTION_FETCH_REPLACE);
 }
 
 static void unless_it_was_noted(void **state)
 {
     struct place *p = *state;
 
-    p->db.copy.record.member = true;
+    p->db.copy_rw.record.member = true;
     begin_with(p, 50);
     place_scan(p, 130);
-    p->db.copy.record.noted = state_at(30);
+    p->db.copy_rw.record.noted = state_at(30);
     file_position_noted(&p->db);
     assert_placed(p, 30);
     assert_true(file_position_behind(&p->db));
-    assert_int_equal(file_position_next(&p->db), NEXT_CATCH_UP);
+    assert_int_equal(plan_of(&p->db).action, ACTION_FETCH_GAP);
 }
 
 static void an_image_that_was_expected_is_known_as_well(void **state)
@@ -141,8 +139,8 @@ static void an_image_that_was_expected_is_known_as_well(void **state)
 
     begin_with(p, 50);
     place_scan(p, 160);
-    p->db.copy.record.noted = state_at(30);
-    p->db.copy.record.coming = state_at(60);
+    p->db.copy_rw.record.noted = state_at(30);
+    p->db.copy_rw.record.coming = state_at(60);
     file_position_noted(&p->db);
     assert_placed(p, 60); /* ahead of what the log says so far */
     assert_false(file_position_behind(&p->db));
@@ -150,7 +148,7 @@ static void an_image_that_was_expected_is_known_as_well(void **state)
     assert_placed(p, 60);
     assert_false(file_position_behind(&p->db));
     assert_int_equal(
-        LIST_ENTRY(list_first(&p->db.pending), struct pending, link)
+        LIST_ENTRY(list_first(&p->db.copy.pending), struct pending, link)
             ->position.txid,
         61);
 }
@@ -161,13 +159,13 @@ static void what_was_noted_of_another_state_does_not_count(void **state)
 
     begin_with(p, 50);
     place_scan(p, 131);
-    p->db.copy.record.noted = state_at(30);
-    p->db.copy.record.coming = state_at(31);
-    p->db.copy.record.coming.pages++;
+    p->db.copy_rw.record.noted = state_at(30);
+    p->db.copy_rw.record.coming = state_at(31);
+    p->db.copy_rw.record.coming.version.pages++;
     file_position_noted(&p->db);
     assert_false(p->db.copy.located);
-    p->db.copy.record.noted = state_at(31);
-    p->db.copy.record.noted.valid = false;
+    p->db.copy_rw.record.noted = state_at(31);
+    p->db.copy_rw.record.noted.valid = false;
     file_position_noted(&p->db);
     assert_false(p->db.copy.located);
 }
@@ -178,8 +176,8 @@ static void a_place_that_is_known_is_not_taken_from_the_note(void **state)
 
     begin_with(p, 50);
     place_scan(p, 150);
-    p->db.copy.record.noted = state_at(50);
-    p->db.copy.record.noted.position =
+    p->db.copy_rw.record.noted = state_at(50);
+    p->db.copy_rw.record.noted.version.position =
         position_at(40); /* the same content, earlier */
     file_position_noted(&p->db);
     assert_placed(p, 50);
@@ -194,7 +192,7 @@ static void what_lies_before_a_snapshot_is_dropped(void **state)
 
     place_scan(p, 100);
     begin_with(p, 0);
-    p->db.copy.state = DB_READY;
+    p->db.copy_rw.state = DB_READY;
     accept_up_to(p, 5);
     jump_to(p, 90);
     assert_true(list_empty(&p->db.copy.pending));
@@ -210,7 +208,7 @@ static void a_file_that_is_already_there_goes_on(void **state)
 
     place_scan(p, 100);
     begin_with(p, 0);
-    p->db.copy.state = DB_READY;
+    p->db.copy_rw.state = DB_READY;
     file_position_applied(&p->db, &(struct position){90, 7090}, 190,
                           PLACE_PAGES);
     jump_to(p, 90); /* an image was faster than the log */
@@ -229,7 +227,7 @@ static void a_jump_places_a_file_that_had_no_place(void **state)
     assert_false(p->db.copy.located);
     jump_to(p, 90);
     assert_placed(p, 90);
-    assert_int_equal(file_position_next(&p->db), NEXT_READY);
+    assert_int_equal(plan_of(&p->db).action, ACTION_FOLLOW);
 }
 
 static void nothing_missing_is_not_behind(void **state)
@@ -239,7 +237,7 @@ static void nothing_missing_is_not_behind(void **state)
     assert_false(file_position_behind(&p->db)); /* it has no place */
     place_scan(p, 100);
     begin_with(p, 0);
-    p->db.copy.state = DB_READY;
+    p->db.copy_rw.state = DB_READY;
     assert_false(file_position_behind(&p->db));
     accept_up_to(p, 3);
     assert_false(file_position_behind(&p->db)); /* it is all pending */
@@ -266,7 +264,7 @@ static void what_was_read_to_its_end_goes_on_in_another_group(void **state)
 
     place_scan(p, 100);
     begin_with(p, 0);
-    p->db.copy.state = DB_READY;
+    p->db.copy_rw.state = DB_READY;
     accept_up_to(p, 3);
     switch_at(p, &there, 3);
     assert_placed(p, 0);
@@ -280,7 +278,7 @@ static void what_was_not_read_of_the_old_group_is_missing(void **state)
 
     place_scan(p, 100);
     begin_with(p, 0);
-    p->db.copy.state = DB_READY;
+    p->db.copy_rw.state = DB_READY;
     accept_up_to(p, 3);
     switch_at(p, &there, 5);
     assert_placed(p, 0);

@@ -111,7 +111,7 @@ static void a_large_transaction_may_take_its_time_but_not_for_ever(void **state)
     assert_well(look(w));
     w->job_waits = true;
     world_foreign(w);
-    w->db.health.job_us = w->now_us;
+
     assert_well(look_for(w, 55));
     assert_ill(look_for(w, 11), TROUBLE_LAGGING, "does not get into the file");
 }
@@ -169,8 +169,8 @@ static void a_refused_database_says_why_at_once(void **state)
 {
     struct world *w = *state;
 
-    w->db.copy.state = DB_REFUSED;
-    strcpy(w->db.why, "it differs");
+    w->db.copy_rw.state = DB_REFUSED;
+    copy_blocked(&w->db, BLOCKED_DIFFERS, "it differs");
     assert_ill(look(w), TROUBLE_LOCKED, "it differs");
 }
 
@@ -178,7 +178,7 @@ static void a_copy_that_is_not_here_yet_lags(void **state)
 {
     struct world *w = *state;
 
-    w->db.copy.state = DB_FETCHING;
+    w->db.copy_rw.state = DB_FETCHING;
     assert_false(look_for(w, 4).ill);
     assert_ill(look_for(w, 1), TROUBLE_LAGGING, "fetched from");
 }
@@ -189,7 +189,7 @@ static void a_name_without_content_is_well(void **state)
     struct machine_db *m = w->db.m;
 
     w->db.m = NULL;
-    w->db.copy.state = DB_PLACING;
+    w->db.copy_rw.state = DB_PLACING;
     assert_well(look_for(w, 60));
     assert_string_equal(database_state(&w->db), "empty");
     w->db.m = m;

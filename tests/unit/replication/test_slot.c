@@ -45,13 +45,13 @@ static void while_the_file_has_no_room_who_asks_is_told_so(void **state)
     struct guest *g = guest_open(w);
     struct world_message m;
 
-    database_become(&w->db, DB_OPENING);
-    w->db.full_said = true;
+    copy_scan_obsolete(&w->db);
+    copy_blocked(&w->db, BLOCKED_DISK_FULL, "its disk is full");
     guest_lock(w, g);
     m = guest_told(g, SESSION_REFUSED);
     assert_int_equal(m.reason, REASON_FULL);
     assert_non_null(strstr(m.text, "is full"));
-    database_become(&w->db, DB_READY);
+    copy_opened(&w->db, FILE_WAL, WORLD_PAGE);
     guest_lock(w, g);
     world_grant(w, 1);
     guest_told(g, SESSION_GRANT);
@@ -152,8 +152,8 @@ static void a_refused_database_says_why(void **state)
     struct world *w = *state;
     struct guest *g = guest_open(w);
 
-    w->db.copy.state = DB_REFUSED;
-    strcpy(w->db.why, "it is another one");
+    w->db.copy_rw.state = DB_REFUSED;
+    copy_blocked(&w->db, BLOCKED_DIFFERS, "it is another one");
     guest_lock(w, g);
     assert_string_equal(guest_failed(g, SESSION_REFUSED, REASON_IO).text,
                         "it is another one");
@@ -183,12 +183,12 @@ static void nothing_is_granted_before_the_local_copy_is_ready(void **state)
 
     guest_lock(w, g);
     for (size_t i = 0; i < sizeof not_yet / sizeof not_yet[0]; i++) {
-        w->db.copy.state = not_yet[i];
+        w->db.copy_rw.state = not_yet[i];
         world_grant(w, 1);
         world_pass(w, 1000000);
         guest_not_told(g);
     }
-    w->db.copy.state = DB_PLACING;
+    w->db.copy_rw.state = DB_PLACING;
     w->woken = true;
     world_settle(w);
     guest_told(g, SESSION_GRANT);
@@ -201,7 +201,7 @@ static void nothing_is_granted_while_a_job_uses_the_file(void **state)
 
     w->job_waits = true;
     world_foreign(w);
-    assert_non_null(w->db.job);
+    assert_non_null(w->db.copy.gate.job);
     guest_lock(w, g);
     world_grant(w, 1);
     guest_not_told(g);
@@ -219,13 +219,13 @@ static void turns_go_on_while_the_wal_is_written_back(void **state)
     guest_lock(w, g);
     w->job_waits = w->backfill_due = w->woken = true;
     world_settle(w);
-    assert_non_null(w->db.job);
+    assert_non_null(w->db.copy.gate.job);
     guest_unlock(w, owner, UNLOCK_NOTHING);
     guest_told(g, SESSION_GRANT);
     guest_last(w, g, 2);
     world_deliver_all(w);
     guest_told(g, SESSION_COMMITTED);
-    assert_non_null(w->db.job);
+    assert_non_null(w->db.copy.gate.job);
 }
 
 /* To start the WAL over, the node takes the slot as soon as it is left, before
@@ -238,12 +238,12 @@ static void the_node_s_turn_comes_before_that_of_the_next_session(void **state)
     guest_lock(w, g);
     w->job_waits = w->reset_due = w->woken = true;
     world_settle(w);
-    assert_null(w->db.job); /* not while somebody writes */
+    assert_null(w->db.copy.gate.job); /* not while somebody writes */
     w->lazy = true;
     guest_unlock(w, owner, UNLOCK_NOTHING);
     guest_not_told(g);
     world_turn(w);
-    assert_non_null(w->db.job);
+    assert_non_null(w->db.copy.gate.job);
     guest_not_told(g);
     world_job_done(w);
     world_turn(w);
@@ -289,12 +289,12 @@ static void nothing_is_granted_on_another_position_than_the_group_s(
     struct world *w = *state;
     struct guest *g = guest_open(w);
 
-    w->db.copy.at.position.hash ^= 1;
+    w->db.copy_rw.at.position.hash ^= 1;
     guest_lock(w, g);
     world_grant(w, 1);
     world_pass(w, 1000000);
     guest_not_told(g);
-    w->db.copy.at.position.hash ^= 1;
+    w->db.copy_rw.at.position.hash ^= 1;
     w->woken = true;
     world_settle(w);
     guest_told(g, SESSION_GRANT);

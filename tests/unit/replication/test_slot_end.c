@@ -198,7 +198,7 @@ static void its_end_does_not_cancel_the_look_at_a_new_file(void **state)
     w->job_waits = true;
     world_turn(w);
     assert_int_equal(w->job, JOB_SCAN);
-    assert_non_null(w->db.job);
+    assert_non_null(w->db.copy.gate.job);
 }
 
 /* What it published is seen only after it has taken the slot again. */

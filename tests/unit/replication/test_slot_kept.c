@@ -234,7 +234,7 @@ static void what_is_accepted_elsewhere_takes_a_kept_slot_back_first(
 
     w->job_waits = true;
     world_foreign(w);
-    assert_non_null(w->db.job);
+    assert_non_null(w->db.copy.gate.job);
     assert_false(guest_retake(w, g));
     world_job_done(w);
     world_settle(w);

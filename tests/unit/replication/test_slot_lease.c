@@ -83,12 +83,12 @@ static void nobody_is_asked_for_a_database_that_the_group_does_not_know(
     struct machine_db *m = w->db.m;
 
     w->db.m = NULL;
-    w->db.copy.state = DB_ENROLLING;
+    w->db.copy_rw.state = DB_ENROLLING;
     guest_lock(w, g);
     world_pass(w, 10000000);
     assert_int_equal(w->n_asked, 0);
     w->db.m = m;
-    w->db.copy.state = DB_READY;
+    w->db.copy_rw.state = DB_READY;
     w->woken = true;
     world_settle(w);
     assert_int_equal(w->n_asked, 1);
@@ -543,7 +543,7 @@ static void what_is_held_can_be_committed(void **state)
 
     guest_confirm(w, g);
     assert_int_equal(guest_told(g, SESSION_GRANT).position.txid,
-                     w->db.applied.txid);
+                     w->db.copy.at.position.txid);
 }
 
 static void before_the_lease_is_valid_again_nothing_is_confirmed(void **state)

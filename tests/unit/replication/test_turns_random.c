@@ -208,7 +208,7 @@ static bool is_queued(const struct world *w, const struct session *s)
 /* Whatever the node believes: those who may write the file now. */
 static void check_writers(const struct play *p)
 {
-    unsigned n = p->w->db.job != NULL && !p->w->db.job_beside;
+    unsigned n = gate_is_exclusive(&p->w->db.copy.gate);
 
     for (int i = 0; i < GUESTS; i++) {
         const struct player *who = &p->players[i];
@@ -216,7 +216,8 @@ static void check_writers(const struct play *p)
         n += who->guest != NULL && !who->guest->gone && writes;
     }
     assert_true(n <= 1);
-    assert_true(n == 0 || !slot_is_free(&p->w->db) || p->w->db.job != NULL);
+    assert_true(n == 0 || !slot_is_free(&p->w->db) ||
+                p->w->db.copy.gate.job != NULL);
 }
 
 static void check(const struct play *p)
@@ -288,7 +289,8 @@ static bool all_is_over(const struct play *p)
     }
     return slot_is_free(db) && list_empty(&db->copy.pending) &&
            !copy_is_busy(db) && !p->w->backfill_due && !p->w->reset_due &&
-           !db->node_waits && !db->copy.stale && list_empty(&db->waiters) &&
+           !db->copy.gate.wants_lock && !db->copy.stale &&
+           list_empty(&db->waiters) &&
            position_equal(&db->copy.at.position, &db->m->position);
 }
 

@@ -150,7 +150,7 @@ static void a_large_one_comes_with_its_parts(void **state)
     write_one(o, 1, 1);
     assert_int_equal(follow(o, o->at), 1);
     assert_int_equal(
-        LIST_ENTRY(list_first(&o->p->db.pending), struct pending, link)
+        LIST_ENTRY(list_first(&o->p->db.copy.pending), struct pending, link)
             ->n_entries,
         2);
 }

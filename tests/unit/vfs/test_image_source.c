@@ -143,18 +143,22 @@ static void the_walk_finds_all_damage(void **state)
     flip(p.there.path, 299);
     assert_int_equal(
         image_source_open(p.there.a, &p.there.sum, 1, UINT32_MAX, &s), 0);
-    assert_int_equal(image_source_verify(s, 8, numbers, &found), 0);
+    assert_int_equal(image_source_verify(s, 1, UINT32_MAX, 8, numbers, &found),
+                     0);
     assert_int_equal(found.count, 3);
     assert_int_equal(found.covered, image_source_pages(s));
     assert_int_equal(numbers[0], 40);
     assert_int_equal(numbers[1], 41);
     assert_int_equal(numbers[2], 299);
-    assert_int_equal(image_source_verify(s, 2, numbers, &found), 0);
+    assert_int_equal(image_source_verify(s, 1, UINT32_MAX, 2, numbers, &found),
+                     0);
     assert_int_equal(found.count, 2);
+    assert_int_equal(found.covered, 41); /* The next walk finds page 299. */
     image_source_close(s);
     assert_int_equal(image_source_open(p.there.a, &p.there.sum, 50, 100, &s),
                      0);
-    assert_int_equal(image_source_verify(s, 8, numbers, &found), 0);
+    assert_int_equal(image_source_verify(s, 50, UINT32_MAX, 8, numbers, &found),
+                     0);
     assert_int_equal(found.count, 0);
     assert_int_equal(found.covered, 100);
     image_source_close(s);
@@ -188,7 +192,8 @@ static void writers_do_not_change_what_is_read(void **state)
     assert_int_equal(
         image_patch_commit(patch, image_patch_sum(patch)->sum, &sum), 0);
     assert_true(sum.sum != p.there.sum.sum);
-    assert_int_equal(image_source_verify(s, 8, numbers, &found), 0);
+    assert_int_equal(image_source_verify(s, 1, UINT32_MAX, 8, numbers, &found),
+                     0);
     assert_int_equal(found.count, 0);
     assert_int_equal(ask_range(s, 20, 40, NULL, 0, &found), 20);
     image_source_close(s);

@@ -127,30 +127,33 @@ int image_source_read(struct image_source *s, uint32_t first, uint32_t count,
     return err;
 }
 
-int image_source_verify(struct image_source *s, uint32_t max, uint32_t *numbers,
+int image_source_verify(struct image_source *s, uint32_t first, uint32_t count,
+                        uint32_t max, uint32_t *numbers,
                         struct image_found *found)
 {
-    uint32_t run = VERIFY_BYTES / s->page_size, done = 0, bad = 0;
+    uint32_t run = VERIFY_BYTES / s->page_size;
+    uint32_t left = is_here(s, first, 1) ? s->first + s->count - first : 0;
+    struct image_found f = {0};
     uint8_t *images = malloc(VERIFY_BYTES);
     int err = images == NULL ? -ENOMEM : 0;
 
-    while (done < s->count && bad < max && err == 0) {
-        uint32_t left = s->count - done;
-        uint32_t count = left < run ? left : run;
-        err = page_reader_run(s->reader, s->first + done, count, images);
-        for (uint32_t i = 0; i < count && bad < max && err == 0; i++) {
-            const uint8_t *image = images + (size_t)i * s->page_size;
-            uint32_t number = s->first + done + i;
-            if (page_hash(number, image, s->page_size) != s->hashes[done + i]) {
-                numbers[bad++] = number;
+    count = count < left ? count : left;
+    while (f.covered < count && f.count < max && err == 0) {
+        uint32_t n = count - f.covered < run ? count - f.covered : run;
+        err = page_reader_run(s->reader, first + f.covered, n, images);
+        for (uint32_t i = 0; i < n && f.count < max && err == 0; i++) {
+            uint32_t number = first + f.covered++;
+            uint64_t hash = page_hash(number, images + (size_t)i * s->page_size,
+                                      s->page_size);
+            f.sum ^= hash;
+            if (hash != s->hashes[number - s->first]) {
+                numbers[f.count++] = number;
             }
         }
-        done += count;
     }
     free(images);
     if (err == 0) {
-        found->covered = done;
-        found->count = bad;
+        *found = f;
     }
     return err;
 }

@@ -30,6 +30,7 @@ struct image_found {
     uint32_t covered; /* pages looked at, from the first on */
     uint32_t count;   /* numbers (and images) filled in */
     uint32_t damaged; /* with ERR_MISMATCH: the page */
+    uint64_t sum;     /* A verification found this XOR of their hashes. */
 };
 
 /* The pages among `count` from `first` on that the asker lacks: whose hash is
@@ -42,9 +43,10 @@ int image_source_read(struct image_source *s, uint32_t first, uint32_t count,
                       const uint8_t *have, uint32_t max, uint32_t *numbers,
                       uint8_t *images, struct image_found *found);
 
-/* Read all pages from open's `first` on: the numbers of those that are not what
- * was written, at most `max`. */
-int image_source_verify(struct image_source *s, uint32_t max, uint32_t *numbers,
+/* Reads `count` pages from `first` on, or fewer if the opened range ends, and
+ * lists those that do not match their hashes. Stops after `max` of them. */
+int image_source_verify(struct image_source *s, uint32_t first, uint32_t count,
+                        uint32_t max, uint32_t *numbers,
                         struct image_found *found);
 
 #endif

@@ -1,0 +1,233 @@
+/* This file decides nothing about the copy: replication/copy/plan.c does. */
+#include "node/copy/control/step.h"
+
+#include "node/catalog/db_group.h"
+#include "node/catalog/detach.h"
+#include "node/copy/applier.h"
+#include "node/copy/changed.h"
+#include "node/copy/control/catch_up.h"
+#include "node/copy/control/restore.h"
+#include "node/copy/lone_file.h"
+#include "node/copy/member_file.h"
+#include "node/copy/put_aside.h"
+#include "node/copy/recover_order.h"
+#include "node/copy/scrub.h"
+#include "node/transfer/images.h"
+#include "replication/copy/file_position.h"
+#include "replication/copy/plan.h"
+#include "replication/copy/unread.h"
+
+/* ---- locating the file ---------------------------------------------------
+ *
+ * The file's checksum is looked up in these sources, in this order:
+ *
+ *   1. the entries that the log replays (file_position_accepted)
+ *   2. the pending transactions and the snapshot (file_position_scanned)
+ *   3. the member file
+ *   4. the entries that the own log had at the start (known_positions.h)
+ *   5. the entries that a peer's snapshot has replaced (unread_follow)
+ *   6. the entries that were applied before the database was attached
+ *
+ * Sources 1, 2 and 5 report to the copy when they have something. */
+
+static void locate(struct node *n, struct database *db)
+{
+    member_file_read(n, db);
+    if (db->caught_up) {
+        file_position_noted(db);
+        db_group_place(n, db);
+    }
+}
+
+static void keep_entry(void *log, struct piece entry)
+{
+    unread_add(log, entry);
+}
+
+/* Source 6 reads the shard's whole log, so it is tried only before a fetch. No
+ * other file may have what this one lacks. */
+static bool locate_in_applied_log(struct node *n, struct database *db)
+{
+    struct list log;
+    bool found;
+
+    if (n->groups == NULL) {
+        return false;
+    }
+    list_init(&log);
+    groups_reread(n->groups, db->group, keep_entry, &log);
+    found = unread_catch_up(&log, db);
+    unread_forget(&log);
+    return found;
+}
+
+/* ---- facts --------------------------------------------------------------- */
+
+static bool is_placing(const struct database *db)
+{
+    return !copy_is_leaving(db) &&
+           (db->copy.state == DB_PLACING || db->copy.state == DB_ENROLLING);
+}
+
+/* Lets other modules report what they know. Returns true if the database that
+ * the file followed before the start is still being sought in the logs. */
+static bool observe(struct node *n, struct database *db)
+{
+    if (db->copy.state == DB_PLACING && db->apply == NULL &&
+        !copy_is_busy(db)) {
+        changed_look(db);
+    }
+    if (!is_placing(db) || db->order != NULL) {
+        return false;
+    }
+    if (db_group_waits(n, db)) {
+        return true;
+    }
+    if (db->m != NULL) {
+        locate(n, db);
+    }
+    return false;
+}
+
+static void add_placing_facts(struct node *n, const struct database *db,
+                              struct copy_facts *f)
+{
+    f->writer_waits = !list_empty(&db->waiters);
+    f->shard_full = n->group[db->group].machine.n_dbs >= GROUP_DATABASES_MAX;
+    f->too_large =
+        (uint64_t)db->checksum.pages * db->copy.page_size > TXN_BYTES_MAX;
+    f->entry_wait_us = catch_up_entry_wait_us(n, db);
+    if (db->order != NULL) {
+        f->import = order_facts(n, db);
+    }
+}
+
+/* A ready copy needs no system call here. */
+static struct copy_facts gather_facts(struct node *n, struct database *db)
+{
+    bool sought = observe(n, db);
+    const struct machine_db *m = db->m;
+    struct copy_facts f = {.now_us = db_now(db),
+                           .replica = n->env.replica,
+                           .alone = n->n_members < 2,
+                           .of_directory = database_is_of_directory(db),
+                           .log_unread = sought || !db->caught_up,
+                           .enrolled = m != NULL};
+
+    if (m != NULL) {
+        f.empty = m->page_size == 0;
+        f.frozen = m->frozen;
+        f.position = m->position;
+    }
+    if (copy_is_busy(db)) {
+        return f; /* The rest depends on the file, which the job owns. */
+    }
+    f.open = db->apply != NULL;
+    if (db->copy.removal == REMOVAL_DROP) {
+        f.wal_unmerged = put_aside_needs_copy(db) && detach_has_file(db);
+    } else if (is_placing(db)) {
+        add_placing_facts(n, db, &f);
+    } else if (db->copy.state == DB_RESTORING) {
+        f.path = restore_facts(n, db);
+    }
+    return f;
+}
+
+/* ---- actions ------------------------------------------------------------- */
+
+static void open_file(struct node *n, struct database *db)
+{
+    applier_open(n, db, false);
+}
+
+static void convert_file(struct node *n, struct database *db)
+{
+    applier_open(n, db, true);
+}
+
+static void save_dropped(struct node *n, struct database *db)
+{
+    image_fetch_cancel(db); /* A patch has a transaction open in the WAL. */
+    put_aside_copy(n, db);
+}
+
+/* An action without a handler consists of its transition. */
+static void (*const handlers[ACTION_COUNT])(struct node *,
+                                            struct database *) = {
+    [ACTION_OPEN] = open_file,
+    [ACTION_CONVERT] = convert_file,
+    [ACTION_ENROLL] = catch_up_enroll,
+    [ACTION_IMPORT_FILE] = catch_up_import_file,
+    [ACTION_REPORT_REPLICA] = catch_up_report_replica,
+    [ACTION_REPORT_SHARD_FULL] = catch_up_report_shard_full,
+    [ACTION_REPORT_NOT_IMPORTED] = catch_up_report_not_imported,
+    [ACTION_FOLLOW] = catch_up_follow,
+    [ACTION_SERVE] = catch_up_serve,
+    [ACTION_REPORT_CORRUPT] = scrub_report,
+    [ACTION_FETCH_MISSING] = catch_up_fetch_missing,
+    [ACTION_FETCH_GAP] = catch_up_fetch_gap,
+    [ACTION_FETCH_CORRUPT] = scrub_report,
+    [ACTION_FETCH_REPLACE] = catch_up_fetch_replace,
+    [ACTION_TRANSFER] = image_fetch_step,
+    [ACTION_ADOPT_FILE] = lone_file_take,
+    [ACTION_CHECK_CONTENT] = restore_check_content,
+    [ACTION_SAVE_CONTENT] = restore_save_content,
+    [ACTION_RECREATE] = restore_recreate,
+    [ACTION_RESTORE] = restore_files,
+    [ACTION_RELEASE_FILE] = restore_release_file,
+    [ACTION_REOPEN] = restore_reopen,
+    [ACTION_REPORT_OVERWRITTEN] = restore_report_overwritten,
+    [ACTION_IMPORT_INSTALL] = order_install,
+    [ACTION_IMPORT_PROPOSE] = order_try,
+    [ACTION_SAVE_DROPPED] = save_dropped,
+};
+
+static struct plan make_plan(struct node *n, struct database *db)
+{
+    struct copy_facts facts = gather_facts(n, db);
+    struct plan plan = copy_plan(&db->copy, &facts);
+
+    if ((plan.action == ACTION_FETCH_MISSING ||
+         plan.action == ACTION_FETCH_GAP) &&
+        locate_in_applied_log(n, db)) {
+        plan = copy_plan(&db->copy, &facts);
+    }
+    /* Taking the write lock back can reveal a session's last commit. */
+    if (plan.access != ACCESS_NONE) {
+        if (copy_claim(db, plan.access)) {
+            plan = copy_plan(&db->copy, &facts);
+        } else {
+            plan.action = ACTION_WAIT;
+        }
+    }
+    return plan;
+}
+
+static enum copy_action act(struct node *n, struct database *db)
+{
+    struct plan plan = make_plan(n, db);
+
+    if (plan.again_us != 0) {
+        db_wake_after(db, plan.again_us);
+    }
+    if (plan.action == ACTION_IMPORT_END) {
+        order_end(n, db, plan.outcome);
+    } else if (handlers[plan.action] != NULL) {
+        handlers[plan.action](n, db);
+    }
+    copy_begin(db, plan.action);
+    return plan.action;
+}
+
+bool copy_step(struct node *n, struct database *db)
+{
+    enum copy_action action;
+    enum db_state before;
+
+    gate_begin_step(db);
+    do {
+        before = db->copy.state;
+        action = act(n, db);
+    } while (db->copy.state != before);
+    return action == ACTION_CLOSE && gate_is_idle(&db->copy.gate);
+}

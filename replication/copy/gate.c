@@ -1,0 +1,154 @@
+#include "replication/copy/gate.h"
+
+#include "base/err.h"
+#include "base/invariant.h"
+#include "replication/commit/slot_kept.h"
+#include "replication/database.h"
+
+/* A session can leave the write lock without a message, so the gate polls. */
+#define POLL_US 20000u
+
+/* A callback may release its own request, but no other one. */
+static void revoke_all(struct list *requests, bool spare_finite)
+{
+    for (struct list *l = requests->next, *next; l != requests; l = next) {
+        struct copy_request *r = LIST_ENTRY(l, struct copy_request, link);
+        next = l->next;
+        if (r->revoked != NULL && !(spare_finite && r->finite)) {
+            r->revoked(r, ERR_CLOSED);
+        }
+    }
+}
+
+void copy_revoke(struct database *db)
+{
+    revoke_all(&db->copy_rw.gate.queue, false);
+    revoke_all(&db->copy_rw.gate.readers, false);
+}
+
+static bool claim_lock(struct database *db)
+{
+    bool claimed = slot_claim(db);
+
+    if (!claimed) {
+        db->copy_rw.gate.wants_lock = true;
+    }
+    return claimed;
+}
+
+static bool has_known_version(const struct database *db)
+{
+    const struct copy *c = &db->copy;
+
+    return c->state == DB_READY && c->located && !c->stale &&
+           db->apply != NULL && db->checksum.sum == c->at.checksum;
+}
+
+bool copy_claim(struct database *db, enum copy_access access)
+{
+    struct gate *g = &db->copy_rw.gate;
+
+    if (access == ACCESS_REPLACE) {
+        revoke_all(&g->readers, true);
+    }
+    if (access == ACCESS_NONE || g->job != NULL) {
+        return access == ACCESS_NONE;
+    }
+    switch (access) {
+    case ACCESS_EXCLUSIVE:
+        return claim_lock(db);
+    case ACCESS_REPLACE:
+        return list_empty(&g->readers) && claim_lock(db);
+    case ACCESS_SNAPSHOT:
+        /* The claim can reveal a commit, which changes the version. */
+        return db->copy.state == DB_READY && claim_lock(db) &&
+               has_known_version(db);
+    default:
+        return true;
+    }
+}
+
+static void enter(struct database *db, struct copy_request *r)
+{
+    struct gate *g = &db->copy_rw.gate;
+
+    r->since_us = db_now(db);
+    if (r->access == ACCESS_SNAPSHOT) {
+        list_push(&g->readers, &r->link);
+        return;
+    }
+    ASSERT(g->job == NULL);
+    ASSERT(r->access != ACCESS_REPLACE || list_empty(&g->readers));
+    g->job = r;
+}
+
+static void begin_request(struct database *db, enum copy_access access,
+                          struct copy_request *r)
+{
+    ASSERT(r->db == NULL);
+    ASSERT(access != ACCESS_NONE);
+    r->db = db;
+    r->access = access;
+    list_init(&r->link);
+}
+
+void copy_hold(struct database *db, enum copy_access access,
+               struct copy_request *r)
+{
+    begin_request(db, access, r);
+    enter(db, r);
+}
+
+void copy_acquire(struct database *db, enum copy_access access,
+                  struct copy_request *r)
+{
+    ASSERT(r->granted != NULL && r->revoked != NULL);
+    begin_request(db, access, r);
+    r->since_us = db_now(db);
+    list_push(&db->copy_rw.gate.queue, &r->link);
+    db_wake(db);
+}
+
+void copy_release(struct copy_request *r)
+{
+    struct database *db = r->db;
+
+    if (db == NULL) {
+        return;
+    }
+    if (db->copy.gate.job == r) {
+        db->copy_rw.gate.job = NULL;
+    }
+    list_remove(&r->link);
+    r->db = NULL;
+    db_wake(db);
+}
+
+void gate_begin_step(struct database *db)
+{
+    db->copy_rw.gate.wants_lock = false;
+    if (copy_is_leaving(db)) {
+        copy_revoke(db);
+    } else if (db->copy.state == DB_RESTORING) {
+        revoke_all(&db->copy_rw.gate.readers, true);
+    }
+}
+
+void gate_step(struct database *db)
+{
+    struct list *queue = &db->copy_rw.gate.queue;
+
+    for (struct list *l = queue->next, *next; l != queue; l = next) {
+        struct copy_request *r = LIST_ENTRY(l, struct copy_request, link);
+        next = l->next;
+        if (copy_claim(db, r->access) && r->granted(r)) {
+            list_remove(l);
+            enter(db, r);
+        } else if (db_now(db) - r->since_us > GATE_PATIENCE_US) {
+            r->revoked(r, ERR_FULL);
+        }
+    }
+    if (!list_empty(queue)) {
+        db_wake_after(db, POLL_US);
+    }
+}

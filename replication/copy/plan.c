@@ -1,0 +1,315 @@
+/* The tables "First contact" and "Files that change beneath the node" of
+ * docs/ARCHITECTURE.md, as code. */
+#include "replication/copy/plan.h"
+
+#include "replication/copy/file_position.h"
+
+#define POLL_US 20000u
+#define RESEND_US 1000000u
+#define REPORT_US 10000000u
+/* A program has this long to recreate a file that it has deleted. */
+#define RECREATE_US 5000000u
+/* If a fetched file is no version of the log either, the next fetch waits. */
+#define REFETCH_US 10000000u
+
+static const enum copy_access access_of[ACTION_COUNT] = {
+    [ACTION_OPEN] = ACCESS_EXCLUSIVE,
+    [ACTION_CONVERT] = ACCESS_EXCLUSIVE,
+    [ACTION_IMPORT_FILE] = ACCESS_EXCLUSIVE,
+    [ACTION_RELOCATE] = ACCESS_EXCLUSIVE,
+    [ACTION_FETCH_CORRUPT] = ACCESS_BACKGROUND,
+    [ACTION_FETCH_MISSING] = ACCESS_REPLACE,
+    [ACTION_FETCH_REPLACE] = ACCESS_REPLACE,
+    [ACTION_FETCH_COMPARE] = ACCESS_REPLACE,
+    [ACTION_ADOPT_FILE] = ACCESS_REPLACE,
+    [ACTION_CHECK_CONTENT] = ACCESS_REPLACE,
+    [ACTION_SAVE_CONTENT] = ACCESS_REPLACE,
+    [ACTION_RESTORE] = ACCESS_REPLACE,
+    [ACTION_RELEASE_FILE] = ACCESS_REPLACE,
+    [ACTION_IMPORT_INSTALL] = ACCESS_REPLACE,
+    [ACTION_SAVE_DROPPED] = ACCESS_REPLACE,
+    [ACTION_CLOSE] = ACCESS_REPLACE,
+};
+
+static struct plan act_and_poll(enum copy_action action, uint64_t again_us)
+{
+    return (struct plan){
+        .action = action, .access = access_of[action], .again_us = again_us};
+}
+
+static struct plan act(enum copy_action action)
+{
+    return act_and_poll(action, 0);
+}
+
+static struct plan wait_for(uint64_t us)
+{
+    return act_and_poll(ACTION_WAIT, us);
+}
+
+static struct plan not_before(uint64_t at_us, const struct copy_facts *f,
+                              struct plan plan)
+{
+    return f->now_us < at_us ? wait_for(at_us - f->now_us) : plan;
+}
+
+static struct plan open_file(const struct copy *c, const struct copy_facts *f)
+{
+    return not_before(c->retry_us, f, act(ACTION_OPEN));
+}
+
+/* ---- first contact and restart ------------------------------------------- */
+
+/* A busy program pauses only briefly, so a lock causes no delay here. */
+static struct plan convert(const struct copy *c, const struct copy_facts *f)
+{
+    return not_before(c->blocked == BLOCKED_LOCKED ? 0 : c->retry_us, f,
+                      act(ACTION_CONVERT));
+}
+
+static struct plan propose(enum copy_action action, const struct copy_facts *f)
+{
+    return f->entry_wait_us > 0 ? wait_for(f->entry_wait_us)
+                                : act_and_poll(action, RESEND_US);
+}
+
+static struct plan plan_unknown_name(const struct copy *c,
+                                     const struct copy_facts *f)
+{
+    if (f->replica) {
+        return copy_has_content(c)
+                   ? act_and_poll(ACTION_REPORT_REPLICA, REPORT_US)
+                   : act(ACTION_WAIT);
+    }
+    if (c->kind == FILE_ROLLBACK) {
+        return convert(c, f);
+    }
+    if (!copy_has_content(c) && !f->writer_waits) {
+        return act(ACTION_WAIT);
+    }
+    return f->shard_full ? act_and_poll(ACTION_REPORT_SHARD_FULL, REPORT_US)
+                         : propose(ACTION_ENROLL, f);
+}
+
+/* The file has content that is no version of the enrolled database. */
+static struct plan plan_unknown_content(const struct copy *c,
+                                        const struct copy_facts *f)
+{
+    if (f->empty && (f->replica || f->too_large)) {
+        return act(ACTION_REPORT_NOT_IMPORTED);
+    }
+    if (f->empty) {
+        return c->kind == FILE_ROLLBACK ? convert(c, f)
+                                        : propose(ACTION_IMPORT_FILE, f);
+    }
+    if (!c->record.member) {
+        return act(ACTION_FETCH_COMPARE);
+    }
+    if (f->alone && !f->replica) {
+        return act(c->blocked == BLOCKED_CORRUPT ? ACTION_WAIT
+                                                 : ACTION_ADOPT_FILE);
+    }
+    return not_before(
+        c->fetch.installed_us == 0 ? 0 : c->fetch.installed_us + REFETCH_US, f,
+        act(ACTION_FETCH_REPLACE));
+}
+
+static struct plan plan_placing(const struct copy *c,
+                                const struct copy_facts *f)
+{
+    if (f->log_unread) {
+        return act(ACTION_WAIT);
+    }
+    if (!f->enrolled) {
+        return plan_unknown_name(c, f);
+    }
+    if (c->located) {
+        return act(copy_has_gap(c, f->position.txid) ? ACTION_FETCH_GAP
+                                                     : ACTION_FOLLOW);
+    }
+    if (f->frozen) {
+        return act(ACTION_WAIT); /* The log of its next shard may locate it. */
+    }
+    return copy_has_content(c) ? plan_unknown_content(c, f)
+                               : act(ACTION_FETCH_MISSING);
+}
+
+static struct plan plan_ready(const struct copy *c, const struct copy_facts *f)
+{
+    if (copy_has_gap(c, f->position.txid)) {
+        return act(ACTION_RELOCATE);
+    }
+    if (c->stale) {
+        return open_file(c, f);
+    }
+    if (c->n_corrupt > 0) {
+        return act(f->alone ? ACTION_REPORT_CORRUPT : ACTION_FETCH_CORRUPT);
+    }
+    return act(ACTION_SERVE);
+}
+
+/* ---- files that change beneath the node ---------------------------------- */
+
+/* The paths can change again while the job waits at the gate. */
+static struct plan restore_job(enum copy_action action, const struct copy *c,
+                               const struct copy_facts *f)
+{
+    return act_and_poll(f->now_us < c->retry_us ? ACTION_WAIT : action,
+                        POLL_US);
+}
+
+/* Returns true if what is at the path now becomes the database. A file that is
+ * missing on one host takes nothing away from the others. */
+static bool new_file_wins(const struct copy *c, const struct copy_facts *f)
+{
+    bool outdated = !position_equal(&f->position, &c->change.position);
+
+    if (!f->enrolled || (outdated && !f->alone)) {
+        return false;
+    }
+    switch (f->path.are) {
+    case PATHS_GONE:
+        return f->alone && f->of_directory && !f->path.directory_gone;
+    case PATHS_EMPTY:
+        return (f->alone && f->of_directory) || f->path.recreated;
+    case PATHS_OTHER:
+        return f->path.database && (f->of_directory || f->alone);
+    default:
+        return false;
+    }
+}
+
+/* A database that was deleted from -db-dir is meant to be gone. In every other
+ * case its content is saved first. */
+static struct plan plan_recreate(const struct copy *c,
+                                 const struct copy_facts *f)
+{
+    bool deleted = f->of_directory && f->path.are != PATHS_OTHER;
+
+    return deleted || !f->open || c->change.saved
+               ? act(ACTION_RECREATE)
+               : restore_job(ACTION_SAVE_CONTENT, c, f);
+}
+
+/* No other copy exists, so whatever the file now holds is the database. */
+static struct plan plan_overwritten_alone(const struct copy_facts *f)
+{
+    if (f->path.partial || !f->enrolled) {
+        return wait_for(POLL_US);
+    }
+    return f->path.database
+               ? act(ACTION_RECREATE)
+               : act_and_poll(ACTION_REPORT_OVERWRITTEN, RESEND_US);
+}
+
+static struct plan plan_restoring(const struct copy *c,
+                                  const struct copy_facts *f)
+{
+    bool overwritten = c->change.content == CONTENT_OVERWRITTEN;
+    bool vacant = f->path.are == PATHS_GONE || f->path.are == PATHS_EMPTY;
+
+    if (overwritten && !f->open && !f->alone) {
+        return act(ACTION_FORGET_FILE);
+    }
+    if (f->path.are == PATHS_OTHER && f->path.partial) {
+        return wait_for(POLL_US);
+    }
+    if (new_file_wins(c, f)) {
+        return plan_recreate(c, f);
+    }
+    if (c->change.content == CONTENT_SUSPECT) {
+        return restore_job(ACTION_CHECK_CONTENT, c, f);
+    }
+    if (overwritten) {
+        return f->open ? restore_job(ACTION_RELEASE_FILE, c, f)
+                       : plan_overwritten_alone(f);
+    }
+    if (f->path.are == PATHS_OURS) {
+        return act(ACTION_REOPEN);
+    }
+    if (vacant && f->now_us - c->change.since_us < RECREATE_US) {
+        return wait_for(POLL_US);
+    }
+    return f->open ? restore_job(ACTION_RESTORE, c, f)
+                   : act(ACTION_FORGET_FILE);
+}
+
+/* ---- import and removal -------------------------------------------------- */
+
+static struct plan end_import(enum import_outcome outcome)
+{
+    return (struct plan){.action = ACTION_IMPORT_END, .outcome = outcome};
+}
+
+static struct plan plan_import(const struct copy *c, const struct copy_facts *f)
+{
+    const struct import_facts *i = &f->import;
+
+    if (c->import.phase == IMPORT_ACCEPTED) {
+        return end_import(IMPORT_DONE);
+    }
+    if (f->log_unread || i->in_flight) {
+        return act(ACTION_WAIT);
+    }
+    if (f->replica) {
+        return end_import(IMPORT_ON_REPLICA);
+    }
+    if (i->attempt != ATTEMPT_NOT_ACCEPTED) {
+        return end_import(i->attempt == ATTEMPT_ACCEPTED ? IMPORT_OBSOLETE
+                                                         : IMPORT_UNDECIDABLE);
+    }
+    if (i->first && f->position.txid > 0) {
+        return end_import(IMPORT_OVERTAKEN);
+    }
+    if (i->wrong_page_size) {
+        return end_import(IMPORT_WRONG_PAGE_SIZE);
+    }
+    if (!i->installed && (i->first || i->contended)) {
+        return end_import(i->first ? IMPORT_OBSOLETE : IMPORT_CONTENDED);
+    }
+    if (!i->installed) {
+        return act(ACTION_IMPORT_INSTALL);
+    }
+    /* If the name is unknown, the installed file is enrolled like any other. */
+    return f->enrolled ? act(ACTION_IMPORT_PROPOSE) : end_import(IMPORT_DONE);
+}
+
+static struct plan plan_removal(const struct copy *c,
+                                const struct copy_facts *f)
+{
+    /* The member file of a detached database must describe its file. */
+    if (c->removal == REMOVAL_DETACH && c->state == DB_READY && c->stale) {
+        return open_file(c, f);
+    }
+    return act(c->removal == REMOVAL_DROP && f->wal_unmerged
+                   ? ACTION_SAVE_DROPPED
+                   : ACTION_CLOSE);
+}
+
+struct plan copy_plan(const struct copy *c, const struct copy_facts *f)
+{
+    bool busy = c->gate.job != NULL;
+
+    if (c->removal != REMOVAL_NONE) {
+        return busy ? act(ACTION_WAIT) : plan_removal(c, f);
+    }
+    switch (c->state) {
+    case DB_FETCHING:
+        return act(ACTION_TRANSFER);
+    case DB_READY:
+        return plan_ready(c, f);
+    case DB_OPENING:
+        return busy ? act(ACTION_WAIT) : open_file(c, f);
+    case DB_RESTORING:
+        return busy ? act(ACTION_WAIT) : plan_restoring(c, f);
+    case DB_PLACING:
+    case DB_ENROLLING:
+        if (busy) {
+            return act(ACTION_WAIT);
+        }
+        return c->import.phase != IMPORT_NONE ? plan_import(c, f)
+                                              : plan_placing(c, f);
+    default: /* A refused file is reopened when it changes. */
+        return act(ACTION_WAIT);
+    }
+}

@@ -1,0 +1,128 @@
+/* The decision what a copy needs next.
+ *
+ * copy_plan() is pure: it reads the copy and the facts, and nothing else. The
+ * node gathers the facts, passes the gate and carries out the action
+ * (node/copy/control/step.c). */
+#ifndef REPLICATION_COPY_PLAN_H
+#define REPLICATION_COPY_PLAN_H
+
+#include "replication/copy/copy.h"
+#include "vfs/file/rescue.h"
+
+enum copy_action {
+    ACTION_WAIT,
+    ACTION_OPEN,    /* Open the file, if necessary, and scan it. */
+    ACTION_CONVERT, /* Switch the file to WAL mode, then do the same. */
+
+    /* The cluster does not know the name, or has no content for it. */
+    ACTION_ENROLL,
+    ACTION_IMPORT_FILE, /* Make the file the first transaction. */
+    ACTION_REPORT_REPLICA,
+    ACTION_REPORT_SHARD_FULL,
+    ACTION_REPORT_NOT_IMPORTED,
+
+    /* The file has been located in the log. */
+    ACTION_FOLLOW,   /* Begin to follow the log. */
+    ACTION_SERVE,    /* Keep following it. */
+    ACTION_RELOCATE, /* Stop following it, because the log has a gap. */
+    ACTION_REPORT_CORRUPT,
+
+    /* The file needs pages that it cannot get from the log. */
+    ACTION_FETCH_MISSING, /* There is no file. */
+    ACTION_FETCH_GAP,     /* The file is older than the log. */
+    ACTION_FETCH_CORRUPT, /* Some pages are corrupt. */
+    ACTION_FETCH_REPLACE, /* The file was a copy, and now is no version. */
+    ACTION_FETCH_COMPARE, /* The file has never been a copy. */
+    ACTION_TRANSFER,      /* Continue the fetch. */
+    ACTION_ADOPT_FILE,    /* No other node exists, so import the file. */
+
+    /* A program has changed the files. */
+    ACTION_CHECK_CONTENT, /* Compare the open files with the page hashes. */
+    ACTION_SAVE_CONTENT,  /* Save the open files under another name. */
+    ACTION_RECREATE,      /* Drop the database in favour of the new file. */
+    ACTION_RESTORE,       /* Write the open files back to the path. */
+    ACTION_RELEASE_FILE,  /* Close the overwritten file. */
+    ACTION_FORGET_FILE,   /* Continue as if the node had just started. */
+    ACTION_REOPEN,        /* The files are back at their paths. */
+    ACTION_REPORT_OVERWRITTEN,
+
+    /* An import is under way. */
+    ACTION_IMPORT_INSTALL, /* Put its content at the path. */
+    ACTION_IMPORT_PROPOSE,
+    ACTION_IMPORT_END, /* plan.outcome says why. */
+
+    /* The database leaves this node. */
+    ACTION_SAVE_DROPPED, /* Merge the file and its WAL into one copy. */
+    ACTION_CLOSE,
+
+    ACTION_COUNT
+};
+
+enum import_outcome {
+    IMPORT_DONE,
+    IMPORT_OBSOLETE, /* It was accepted earlier, or its file has changed. */
+    IMPORT_ON_REPLICA,
+    IMPORT_UNDECIDABLE, /* The log has forgotten its last attempt. */
+    IMPORT_OVERTAKEN,   /* Another node has written the first content. */
+    IMPORT_WRONG_PAGE_SIZE,
+    IMPORT_CONTENDED /* A program keeps modifying the installed file. */
+};
+
+/* What the log says about the last attempt of an import. */
+enum attempt { ATTEMPT_NOT_ACCEPTED, ATTEMPT_ACCEPTED, ATTEMPT_FORGOTTEN };
+
+struct import_facts {
+    enum attempt attempt;
+    bool first;     /* The import counts only while the database is empty. */
+    bool installed; /* The local file has its content. */
+    bool contended; /* The content has been installed too often. */
+    bool wrong_page_size;
+    bool in_flight; /* A proposal of this node is undecided. */
+};
+
+struct path_facts {
+    enum paths_are are;
+    bool database;       /* The file at the path has an SQLite header. */
+    bool partial;        /* That file is still being copied there. */
+    bool recreated;      /* A session has that file open and wants to write. */
+    bool directory_gone; /* The whole of -db-dir is missing. */
+};
+
+/* What lies outside the copy. All false is the plainest case. */
+struct copy_facts {
+    uint64_t now_us;
+    bool replica;
+    bool alone;        /* The cluster has no other node. */
+    bool of_directory; /* The database is hosted because of -db-dir. */
+    bool open;         /* The node has the file open. */
+
+    bool log_unread; /* The log that decides about the file is being read. */
+    bool enrolled;   /* The cluster knows the database. */
+    bool empty;      /* It is enrolled and has no pages. */
+    bool frozen;     /* It is moving to another shard. */
+    struct position position; /* It has this position in the cluster. */
+
+    /* These matter in DB_PLACING and DB_ENROLLING. */
+    bool writer_waits;
+    bool shard_full;
+    bool too_large;         /* The file does not fit into one transaction. */
+    uint64_t entry_wait_us; /* The node must not propose before then. */
+
+    struct path_facts path;     /* These matter in DB_RESTORING. */
+    struct import_facts import; /* These matter during an import. */
+    bool wal_unmerged; /* A dropped file needs its -wal and has no copy yet. */
+};
+
+struct plan {
+    enum copy_action action;
+    enum copy_access access; /* The action waits until the gate grants this. */
+    uint64_t again_us;       /* Plan again after this time; 0: on an event. */
+    enum import_outcome outcome;
+};
+
+struct plan copy_plan(const struct copy *c, const struct copy_facts *f);
+
+/* The node has begun the action. This makes its transition, if it has one. */
+void copy_begin(struct database *db, enum copy_action action);
+
+#endif
