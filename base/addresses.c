@@ -1,8 +1,10 @@
 #include "base/addresses.h"
 
 #include <arpa/inet.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <strings.h>
 
 static bool is_v6(const char *text)
 {
@@ -46,6 +48,44 @@ const char *address_split(const char *text, char host[ADDRESS_MAX])
     memcpy(host, text, len);
     host[len] = '\0';
     return colon + 1;
+}
+
+const char *address_label(uint64_t id, const char *address,
+                          char out[NODE_LABEL_BYTES])
+{
+    char host[ADDRESS_MAX];
+    const char *port = address == NULL ? NULL : address_split(address, host);
+
+    if (port == NULL) {
+        snprintf(out, NODE_LABEL_BYTES, "node %" PRIu64, id);
+    } else {
+        snprintf(out, NODE_LABEL_BYTES, "node %" PRIu64 " (%s)", id,
+                 strcmp(port, PEER_PORT) == 0 ? host : address);
+    }
+    return out;
+}
+
+/* Returns true if `full` is `part`, or `part` followed by a domain. */
+static bool extends(const char *full, const char *part)
+{
+    size_t len = strlen(part);
+    bool numeric = full[strspn(full, "0123456789.")] == '\0';
+
+    return strncasecmp(full, part, len) == 0 &&
+           (full[len] == '\0' || (full[len] == '.' && !numeric));
+}
+
+bool address_matches(const char *address, const char *name)
+{
+    char host[ADDRESS_MAX], typed[ADDRESS_MAX], typed_host[ADDRESS_MAX];
+    const char *port = address_split(address, host), *typed_port;
+
+    if (port == NULL || !address_with_port(name, port, typed)) {
+        return false;
+    }
+    typed_port = address_split(typed, typed_host);
+    return typed_port != NULL && strcmp(port, typed_port) == 0 &&
+           (extends(host, typed_host) || extends(typed_host, host));
 }
 
 bool address_is_repeated(const struct addrinfo *list,

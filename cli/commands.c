@@ -13,18 +13,33 @@ const struct command commands[] = {
     {"info", "", "show this node's id, role and addresses", "", show_info, 0},
     {"list", "[TEXT]", "list the databases on this node",
      "TEXT selects the databases whose names contain it.", show_list, -1},
-    {"move", "SHARD NODE", "hand the leadership of a group to a node",
-     "Lasts until that node dies or the next shuffle.", lead_move, -1},
+    {"move", "SHARD NODE", "make a node the leader of a shard",
+     "NODE is a node id or a host name. It leads until it stops or until the "
+     "next shuffle.",
+     lead_move, -1},
     {"shuffle", "", "spread leaders evenly",
      "They go to the voters that are there.", lead_shuffle, 0},
-    {"remove", "NODE", "take a node out of the cluster",
-     "The node may be dead. Waits until it is out; ask another node than the "
-     "one that leaves. Refused for the last voter, and when the rest would "
-     "have no majority in reach: remove lost nodes before living ones. What "
-     "was begun goes on by itself. To come back a node needs an empty "
-     "-raft-path and -join. If only that node has some transactions, the "
-     "command names them and needs -yes.",
+    {"remove", "NODE", "remove a node from the cluster",
+     "NODE is a node id or a host name, and the node may be down. Run the "
+     "command on another node. "
+     "It waits for the removal, which continues if you interrupt it. The last "
+     "voter cannot be removed, and the remaining voters must have a reachable "
+     "majority, so remove dead nodes first. "
+     "If only that node has some transactions, the command names them and "
+     "needs -yes. "
+     "To join again, the node needs an empty -raft-path, and -join unless it "
+     "uses -peers.",
      members_remove, -1},
+    {"promote", "NODE", "make a replica a voter",
+     "NODE is a node id or a host name. The node must be running. The command "
+     "waits until it has caught up and votes in every shard. Its programs can "
+     "then write without reconnecting.",
+     members_promote, -1},
+    {"demote", "NODE", "make a voter a replica",
+     "NODE is a node id or a host name. The node keeps its databases and stops "
+     "voting. The last voter cannot be demoted, and the remaining voters must "
+     "have a reachable majority.",
+     members_demote, -1},
     {"attach", "NAME=PATH", "keep one more database on this node",
      "The other nodes need it, too.", databases_attach, -1},
     {"detach", "NAME", "let a database go on this node",
@@ -74,12 +89,13 @@ const struct command commands[] = {
      verify_command, -1},
     {"doctor", "COMMAND [ARGUMENT]...",
      "will what this program writes be replicated?",
-     "Under LD_PRELOAD, that is: which file is run in the end, whether "
-     "libraries can be loaded into it, and whether SQLite is among them or "
-     "compiled in. The program itself is not run; a Python is asked for its "
-     "modules. Then whether the node answers, keeps databases on this host, "
-     "and lets this user write to them. Exit status 0 it will be, 1 it will "
-     "not, or that cannot be told. Flags stand before COMMAND.",
+     "Finds the file that COMMAND finally executes, and checks how its SQLite "
+     "can be replicated. The program is not run, but a Python interpreter is "
+     "asked for its modules. "
+     "Then checks that the node answers, and that the current user can write "
+     "its databases, or those among the arguments. "
+     "The exit status is 0 if writes will be replicated, and 1 if they will "
+     "not or if that is unknown. Put flags before COMMAND.",
      doctor_command, -2},
     {"run", "-- PROGRAM [ARGUMENT]...",
      "start a program so that what it writes is replicated",
@@ -90,22 +106,27 @@ const struct command commands[] = {
      "5.19. The program cannot gain rights by set-user-id files, unless root "
      "starts it.",
      run_command, -2},
-    {"recover", "-raft-path DIR -node-id N [-from FILE [-db NAME]] [-yes]",
-     "after the majority was lost for ever, or with a file that is the truth",
-     "Node N must not run. Without -from it becomes a cluster of its own, with "
-     "another id. Its log is kept as it is: what others acknowledged and N has "
-     "not is lost; what N has and nobody acknowledged, counts. The others come "
-     "back with an empty -raft-path and -join. Asks for the number of the node "
-     "to be typed; -yes goes on without.\n"
-     "With -from: FILE, an SQLite database, is to be the content of NAME "
-     "(needed when the node has several) on all nodes, for instance after "
-     "files were copied by "
-     "hand onto stopped nodes. FILE is checked and copied beside the store, "
-     "with what is in its WAL; it may be the database's own file. Once N runs "
-     "and there is a majority, the content becomes one change after all others "
-     "(at most 1 GiB, with the page size that the database has), and the log "
-     "of N says order_done. What each node had before stays as "
-     "PATH.before-marmot-TIME. A crash leaves it pending or done.",
+    {"recover",
+     "[-config FILE] [-raft-path DIR] [-from FILE [-db NAME]] [-yes]",
+     "continue after the permanent loss of the majority",
+     "Run it on the host of a stopped node. It finds the node through "
+     "-raft-path, -config or /etc/marmot/marmot.conf, and asks for "
+     "confirmation unless you pass -yes. "
+     "With -node-id NODE it first checks that the directory belongs to that "
+     "node.\n"
+     "Without -from, the node becomes a cluster of one with a new cluster id. "
+     "Commits that only the other nodes had are lost, and unacknowledged "
+     "commits in this node's log take effect. "
+     "The other nodes join again with an empty -raft-path, and with -join "
+     "unless they use -peers.\n"
+     "With -from, the SQLite database FILE replaces the content of NAME on all "
+     "nodes. NAME is needed if the node has several databases. FILE may be the "
+     "database's own file. "
+     "It must have the same page size and at most 1 GiB. The command checks "
+     "FILE and copies it, including its WAL, to the Raft directory. "
+     "When the node runs and has a majority, it commits the content as one "
+     "transaction and logs order_done, even after a crash. Each node saves its "
+     "old content as PATH.before-marmot-TIME.",
      NULL, -1},
     {"secret", "", "a new secret for -secret-file, on the standard output",
      "All nodes need the same one.", NULL, 0},

@@ -116,6 +116,9 @@ int doctor_run(char *const argv[], char *out, size_t size)
 
 static enum finding verdict(const struct doctor *d)
 {
+    if (d->denied) {
+        return FINDING_NOT;
+    }
     if (d->count[FINDING_WORKS] > 0 && d->count[FINDING_NOT] == 0 &&
         d->count[FINDING_UNKNOWN] == 0) {
         return FINDING_WORKS;
@@ -160,7 +163,9 @@ static void conclude(const struct doctor *d, const char *library)
         }
         break;
     case FINDING_NOT:
-        printf("\n%s will not be replicated.\n", command);
+        printf(d->denied ? "\n%s cannot write the databases as this user.\n"
+                         : "\n%s will not be replicated.\n",
+               command);
         break;
     default:
         printf(
@@ -172,7 +177,8 @@ static void conclude(const struct doctor *d, const char *library)
     }
 }
 
-/* The program alone decides; the node may be put right meanwhile. */
+/* The program and the user's permissions decide. The state of the node does
+ * not, because it may change before the program runs. */
 static int report(struct doctor *d, const char *library)
 {
     enum finding is = verdict(d);

@@ -25,6 +25,7 @@ struct doctor {
     char script[PATH_MAX];  /* what was asked for, if that is a script */
     json_t *findings;
     unsigned count[FINDING_NOTE + 1];
+    bool denied;    /* The user lacks permission to write a database. */
     bool needs_run; /* LD_PRELOAD does not reach it, `marmot run` does */
 };
 

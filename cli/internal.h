@@ -11,7 +11,7 @@
  *   copies.c   on which nodes each database is
  *   sinks.c    who gets the rows that change
  *   lead.c     move, shuffle
- *   members.c  remove
+ *   members.c  remove, promote, demote
  *   databases.c attach, detach, drop
  *   rename.c    rename
  *   shards.c    shards
@@ -135,6 +135,14 @@ int lead_shuffle(const struct call *c);
 /* ---- members.c ---- */
 
 int members_remove(const struct call *c);
+int members_promote(const struct call *c);
+int members_demote(const struct call *c);
+
+/* ---- waiting.c ---- */
+
+/* Prints the status of a node that has no cluster yet. Returns false, and
+ * prints nothing, for any other node. */
+bool waiting_print(const json_t *document);
 
 /* ---- databases.c ---- */
 

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/flags.h"
 #include "cli/internal.h"
+#include "cli/node_name.h"
 #include "cli/table.h"
 
 #define LOOK_MS 100
@@ -53,7 +54,8 @@ static int wait_for(const struct call *c,
 /* ---- move ---------------------------------------------------------------- */
 
 struct move {
-    uint64_t shard, node;
+    uint64_t shard;
+    struct named_node node;
 };
 
 static bool has_moved(const json_t *group, void *arg)
@@ -61,7 +63,7 @@ static bool has_moved(const json_t *group, void *arg)
     const struct move *m = arg;
 
     return show_number(group, "shard") != m->shard ||
-           show_number(group, "leader") == m->node;
+           show_number(group, "leader") == m->node.id;
 }
 
 static int print_moved(const struct call *c, const struct move *m,
@@ -70,11 +72,10 @@ static int print_moved(const struct call *c, const struct move *m,
     if (c->json) {
         printf("{\"shard\": %" PRIu64 ", \"from\": %" PRIu64
                ", \"leader\": %" PRIu64 "}\n",
-               m->shard, from, m->node);
+               m->shard, from, m->node.id);
     } else {
-        printf("shard %" PRIu64 ": node %" PRIu64
-               " leads (before: node %" PRIu64 ")\n",
-               m->shard, m->node, from);
+        printf("shard %" PRIu64 ": %s leads (before: node %" PRIu64 ")\n",
+               m->shard, m->node.label, from);
     }
     return 0;
 }
@@ -88,14 +89,17 @@ int lead_move(const struct call *c)
     int rv;
 
     if (c->argc != 2 || !flags_number(c->argv[0], 0, INT64_MAX, &m.shard) ||
-        !flags_number(c->argv[1], 0, INT64_MAX, &m.node)) {
+        !node_name_valid(c->argv[1])) {
         cli_fail(
-            "usage: marmot move SHARD NODE (two numbers; marmot status "
-            "shows them)");
+            "usage: marmot move SHARD NODE (a shard number, and a node id or a "
+            "host name from marmot status)");
         return 2;
     }
+    if (node_find(c, c->argv[1], &m.node) != 0) {
+        return 1;
+    }
     snprintf(path, sizeof path, "/move/cluster/%" PRIu64 "/node/%" PRIu64,
-             m.shard, m.node);
+             m.shard, m.node.id);
     answer = http_post(c, path);
     if (answer == NULL) {
         return 1;
@@ -104,10 +108,10 @@ int lead_move(const struct call *c)
     json_decref(answer);
     rv = wait_for(c, has_moved, &m);
     if (rv == 0) {
-        return cli_fail("node %" PRIu64 " does not lead shard %" PRIu64
-                        " after %u s: it may be far behind; it is given the "
-                        "group when it has caught up",
-                        m.node, m.shard, PATIENCE_MS / 1000);
+        return cli_fail("%s does not lead shard %" PRIu64
+                        " after %u s. It may be far behind, and becomes the "
+                        "leader when it has caught up",
+                        m.node.label, m.shard, PATIENCE_MS / 1000);
     }
     return rv < 0 ? 1 : print_moved(c, &m, from);
 }

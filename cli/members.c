@@ -1,95 +1,160 @@
-/* Taking a node out of the cluster: ask, then look until it is gone. */
+/* marmot remove, promote and demote: request a change of membership, then wait
+ * until all shards have made it. */
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <time.h>
 
 #include "base/clock.h"
-#include "base/flags.h"
 #include "cli/internal.h"
+#include "cli/node_name.h"
 
-#define LOOK_MS 200
-#define SAY_MS 5000u
+#define POLL_MS 200
+#define PROGRESS_MS 5000u
 #define PATIENCE_MS 60000u
 
-/* 1: among the members; 0: no more; -1: it cannot be asked. */
-static int is_member(const struct call *c, uint64_t id)
-{
-    json_t *document = http_get(c, "/status", false);
-    json_t *peer;
-    size_t i;
-    int found = document == NULL ? -1 : 0;
+enum step { STEP_DONE, STEP_PENDING, STEP_FAILED };
 
-    json_array_foreach(json_object_get(document, "peers"), i, peer)
-    {
-        if (show_number(peer, "id") == id) {
-            found = 1;
-        }
+struct change {
+    const struct call *call;
+    const char *command;
+    struct named_node node;
+    char path[64]; /* The change is requested with a POST to this path. */
+};
+
+/* Returns 0, or the exit status. */
+static int prepare(struct change *change)
+{
+    const struct call *c = change->call;
+
+    if (c->argc != 1 || !node_name_valid(c->argv[0])) {
+        cli_fail(
+            "usage: marmot %s NODE (a node id or a host name from marmot "
+            "status)",
+            change->command);
+        return 2;
     }
-    json_decref(document);
-    return found;
+    if (node_find(c, c->argv[0], &change->node) != 0) {
+        return 1;
+    }
+    snprintf(change->path, sizeof change->path, "/%s/node/%" PRIu64 "%s",
+             change->command, change->node.id, c->yes ? "?yes=1" : "");
+    return 0;
 }
 
-static int wait_until_gone(const struct call *c, uint64_t id)
+static enum step wait_for(const struct change *change,
+                          enum step (*poll)(const struct change *change))
 {
-    struct timespec pause = {.tv_nsec = LOOK_MS * 1000000L};
-    uint64_t begun = clock_ms(), said = begun;
-    int found;
+    struct timespec pause = {.tv_nsec = POLL_MS * 1000000L};
+    uint64_t begun = clock_ms(), reported = begun;
+    enum step step;
 
-    while ((found = is_member(c, id)) == 1 &&
+    while ((step = poll(change)) == STEP_PENDING &&
            clock_ms() - begun < PATIENCE_MS) {
-        if (!c->json && clock_ms() - said >= SAY_MS) {
-            said = clock_ms();
-            fprintf(stderr,
-                    "node %" PRIu64 ": being taken out, %" PRIu64 " s so far\n",
-                    id, (said - begun) / 1000);
+        if (!change->call->json && clock_ms() - reported >= PROGRESS_MS) {
+            reported = clock_ms();
+            fprintf(stderr, "%s %s: in progress for %" PRIu64 " s\n",
+                    change->command, change->node.label,
+                    (reported - begun) / 1000);
         }
         nanosleep(&pause, NULL);
     }
-    return found;
+    return step;
 }
 
-static int print_gone(const struct call *c, uint64_t id)
+/* ---- remove -------------------------------------------------------------- */
+
+static enum step poll_removal(const struct change *change)
 {
-    if (c->json) {
-        printf("{\"removed\": %" PRIu64 "}\n", id);
-    } else {
-        printf("node %" PRIu64 " is no longer a member; stop it if it runs\n",
-               id);
+    json_t *document = http_get(change->call, "/status", false);
+    enum step step = document == NULL ? STEP_FAILED : STEP_DONE;
+    json_t *peer;
+    size_t i;
+
+    json_array_foreach(json_object_get(document, "peers"), i, peer)
+    {
+        if (show_number(peer, "id") == change->node.id) {
+            step = STEP_PENDING;
+        }
     }
-    return 0;
+    json_decref(document);
+    return step;
 }
 
 int members_remove(const struct call *c)
 {
-    char path[64];
+    struct change change = {.call = c, .command = "remove"};
+    int status = prepare(&change);
     json_t *answer;
-    uint64_t id;
+    enum step step;
 
-    if (c->argc != 1 || !flags_number(c->argv[0], 1, INT64_MAX, &id)) {
-        cli_fail(
-            "usage: marmot remove NODE (its number; marmot status shows "
-            "it)");
-        return 2;
+    if (status != 0) {
+        return status;
     }
-    snprintf(path, sizeof path, "/remove/node/%" PRIu64 "%s", id,
-             c->yes ? "?yes=1" : "");
-    answer = http_post(c, path);
-    if (answer == NULL) {
-        return 1;
-    }
+    answer = http_post(c, change.path);
+    step = answer == NULL ? STEP_FAILED : wait_for(&change, poll_removal);
     json_decref(answer);
-    switch (wait_until_gone(c, id)) {
-    case 0:
-        return print_gone(c, id);
-    case 1:
-        return cli_fail("node %" PRIu64
-                        " is still being taken out after %u s: "
-                        "a program there has a write transaction open, or some "
-                        "shard has no leader (marmot status); it goes on by "
-                        "itself",
-                        id, PATIENCE_MS / 1000);
-    default:
-        return 1;
+    if (step == STEP_PENDING) {
+        cli_fail(
+            "%s is still being removed after %u s. Either a program there has "
+            "a "
+            "write transaction open, or a shard has no leader. The removal "
+            "continues; follow it with marmot status",
+            change.node.label, PATIENCE_MS / 1000);
+    } else if (step == STEP_DONE && c->json) {
+        printf("{\"removed\": %" PRIu64 "}\n", change.node.id);
+    } else if (step == STEP_DONE) {
+        printf("%s is no longer a member. Stop it if it is running.\n",
+               change.node.label);
     }
+    return step != STEP_DONE;
+}
+
+/* ---- promote and demote -------------------------------------------------- */
+
+/* The request is idempotent. Repeating it also replaces a lost proposal. */
+static enum step poll_role(const struct change *change)
+{
+    json_t *answer = http_post(change->call, change->path);
+    enum step step = answer == NULL                            ? STEP_FAILED
+                     : show_number(answer, "shards_left") == 0 ? STEP_DONE
+                                                               : STEP_PENDING;
+
+    json_decref(answer);
+    return step;
+}
+
+static int change_role(const struct call *c, const char *command,
+                       const char *role)
+{
+    struct change change = {.call = c, .command = command};
+    int status = prepare(&change);
+    enum step step;
+
+    if (status != 0) {
+        return status;
+    }
+    step = wait_for(&change, poll_role);
+    if (step == STEP_PENDING) {
+        cli_fail(
+            "%s is not a %s in all shards after %u s. Either a node is still "
+            "catching up, or a shard has no leader. The change continues; "
+            "repeat the command to wait for it",
+            change.node.label, role, PATIENCE_MS / 1000);
+    } else if (step == STEP_DONE && c->json) {
+        printf("{\"node\": %" PRIu64 ", \"role\": \"%s\"}\n", change.node.id,
+               role);
+    } else if (step == STEP_DONE) {
+        printf("%s is a %s.\n", change.node.label, role);
+    }
+    return step != STEP_DONE;
+}
+
+int members_promote(const struct call *c)
+{
+    return change_role(c, "promote", "voter");
+}
+
+int members_demote(const struct call *c)
+{
+    return change_role(c, "demote", "replica");
 }

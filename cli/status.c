@@ -313,7 +313,7 @@ int show_status(const struct call *c)
     }
     if (c->json) {
         show_json(document);
-    } else {
+    } else if (!waiting_print(document)) {
         print_node(document);
         copies_print(json_object_get(document, "databases"));
         putchar('\n');

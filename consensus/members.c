@@ -194,7 +194,8 @@ static bool same_store(struct groups *g, struct member *m,
                       "node %" PRIu64 " " OTHER_STORE
                       "; its votes are gone: start "
                       "it with the -raft-path that it had, or remove and add "
-                      "it again (marmot remove, then -join)",
+                      "it again (marmot remove, then restart it, with -join "
+                      "unless it uses -peers)",
                       m->id);
     }
     if (starts_are_older(peer->starts, m->store.starts)) {
@@ -237,7 +238,7 @@ void members_stranger(void *data, const struct hello *peer, char *why,
         (void)refuse(why, size,
                      "node %" PRIu64
                      " was removed from this cluster; to take part again it "
-                     "needs an empty -raft-path and -join",
+                     "needs an empty -raft-path and -join or -peers",
                      peer->node_id);
     }
 }

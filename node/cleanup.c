@@ -272,10 +272,10 @@ static int forget_member(void *arg, const char *path, const char *name)
 static void remove_store(struct options *o)
 {
     static const char *const files[] = {
-        "store.db",      "store.db-wal",     "store.db-shm", "store.ring",
-        "store.reserve", "members",          "members.new",  "databases",
-        "databases.new", "founding",         "founding.new", "store.mark",
-        "store.db.new",  "store.db.salvaged"};
+        "store.db",      "store.db-wal", "store.db-shm",  "store.ring",
+        "store.reserve", "members",      "members.new",   "databases",
+        "databases.new", "addresses",    "addresses.new", "founding",
+        "founding.new",  "store.mark",   "store.db.new",  "store.db.salvaged"};
     char path[PATH_MAX + 32];
 
     (void)each(o->raft_path, MEMBER, forget_member, o);

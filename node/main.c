@@ -12,6 +12,7 @@
 #include "node/catalog/folder_claim.h"
 #include "node/cleanup.h"
 #include "node/cluster/recover.h"
+#include "node/core/owner.h"
 #include "node/node.h"
 #include "node/options/hide.h"
 #include "node/options/options.h"
@@ -41,15 +42,19 @@ static int print_secret(void)
 static int run(const struct options *options)
 {
     bool claimed;
+    int status;
 
     if (options->cleanup) {
         return cleanup_run(options);
     }
+    owner_make_db_dir(options);
     claimed = folder_claim_all(options);
     if (options->claim) {
         return claimed ? 0 : 1;
     }
-    return node_run(options);
+    status = node_run(options);
+    owner_give_files(options->raft_path);
+    return status;
 }
 
 int main(int argc, char **argv)

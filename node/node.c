@@ -19,14 +19,17 @@
 #include "node/catalog/kept_list.h"
 #include "node/changes/changes.h"
 #include "node/changes/publish.h"
+#include "node/cluster/address_cache.h"
 #include "node/cluster/membership.h"
 #include "node/cluster/move.h"
+#include "node/cluster/waiting.h"
 #include "node/copy/control/file_watch.h"
 #include "node/copy/known_positions.h"
 #include "node/copy/staging.h"
 #include "node/core/catalog.h"
+#include "node/core/notify.h"
+#include "node/core/owner.h"
 #include "node/events.h"
-#include "node/notify.h"
 #include "node/process.h"
 #include "node/sessions/server.h"
 #include "node/transfer/images.h"
@@ -41,7 +44,7 @@ static void on_told_to_stop(void *arg)
 {
     struct node *n = arg;
 
-    notify_manager("STOPPING=1");
+    notify_stopping();
     if (n->exit_status == NODE_AGAIN) {
         n->exit_status = 0;
     }
@@ -104,7 +107,7 @@ static int start_all(struct node *n, char *why, size_t size)
         file_watch_init(n);
         rv = folder_watch(n, why, size);
     }
-    if (rv == 0) {
+    if (rv == 0 && n->pane_source.of == NULL) { /* find_members may have */
         rv = status_start(n, why, size);
     }
     if (rv == 0) {
@@ -112,6 +115,36 @@ static int start_all(struct node *n, char *why, size_t size)
     }
     if (rv == 0) {
         (void)kept_write(n); /* also an empty one: it can be looked at */
+    }
+    return rv;
+}
+
+static void stop_panes(struct node *n)
+{
+    if (n->pane != NULL) {
+        pane_stop(n->pane);
+    }
+    if (n->monitor != NULL) {
+        pane_stop(n->monitor);
+    }
+}
+
+/* A node that has to wait for other hosts starts its pane first. */
+static int find_members(struct node *n, char *why, size_t size)
+{
+    int rv = process_check_rights(n->options->raft_path, why, size);
+
+    if (rv == 0 && waiting_is_needed(n->options)) {
+        rv = status_start(n, why, size);
+        rv = rv != 0 ? rv : waiting_run(n, membership_find, why, size);
+    } else if (rv == 0) {
+        rv = membership_find(n, why, size);
+    }
+    if (rv == 0) {
+        address_cache_open(n);
+    } else {
+        stop_panes(n);
+        uv_run(n->loop, UV_RUN_DEFAULT);
     }
     return rv;
 }
@@ -190,13 +223,13 @@ int node_run(const struct options *options)
     n.own_options = *options;
     n.options = &n.own_options;
     n.image_pace.bytes_per_s = options->image_rate;
-    if (process_check_rights(options->raft_path, why, sizeof why) != 0 ||
-        membership_find(&n, why, sizeof why) != 0) {
-        log_error("fatal", "%s", why);
-        return 1;
-    }
     uv_loop_init(&loop);
     n.loop = &loop;
+    if (find_members(&n, why, sizeof why) != 0) {
+        log_error("fatal", "%s", why);
+        uv_loop_close(&loop);
+        return 1;
+    }
     n.started_us = clock_us();
 
     list_init(&n.other_names);
@@ -213,6 +246,7 @@ int node_run(const struct options *options)
             server_stop(db);
         }
     } else {
+        owner_give_files(options->raft_path);
         start_notes(&n);
         log_info("started", "node=%" PRIu64 " bind=%s shards=%u databases=%u",
                  n.options->node_id, options->bind, options->shards,
@@ -225,12 +259,7 @@ int node_run(const struct options *options)
                  n.exit_status);
     }
     n.groups_stopped = true;
-    if (n.pane != NULL) {
-        pane_stop(n.pane);
-    }
-    if (n.monitor != NULL) {
-        pane_stop(n.monitor);
-    }
+    stop_panes(&n);
     close_handles(&n);
     free_all(&n);
     uv_loop_close(&loop);

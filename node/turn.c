@@ -19,9 +19,9 @@
 #include "node/core/catalog.h"
 #include "node/core/catalog_change.h"
 #include "node/core/features.h"
+#include "node/core/notify.h"
 #include "node/messages.h"
 #include "node/new_groups.h"
-#include "node/notify.h"
 #include "node/sessions/server.h"
 #include "node/stop.h"
 #include "node/transfer/copies.h"
@@ -83,7 +83,7 @@ static void say_ready(struct node *n)
     }
     n->ready_said = true;
     log_info("ready", "node=%" PRIu64, n->env.node_id);
-    notify_manager("READY=1");
+    notify_ready();
 }
 
 /* One round. Those that are woken from here on have theirs in the next one. */

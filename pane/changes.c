@@ -73,6 +73,24 @@ enum MHD_Result changes_database(struct pane *p, struct MHD_Connection *c,
                                        "restore", (json_int_t)restore));
 }
 
+enum MHD_Result changes_role(struct pane *p, struct MHD_Connection *c,
+                             const struct route *r)
+{
+    const struct pane_source *s = p->options.source;
+    bool replica = r->kind == ROUTE_DEMOTE;
+    char why[TEXT_MAX] = "";
+    unsigned left = 0;
+    int rv = s->role(s->of, r->node, replica, &left, why, sizeof why);
+
+    if (rv != 0) {
+        return changes_refused(c, rv, why);
+    }
+    return answer_json(
+        c, MHD_HTTP_ACCEPTED,
+        json_pack("{s:I, s:s, s:i}", "node", (json_int_t)r->node, "role",
+                  replica ? "replica" : "voter", "shards_left", (int)left));
+}
+
 /* Decimal digits alone; 0: something else, or none. */
 static uint64_t count_of(const char *text)
 {

@@ -207,9 +207,20 @@ struct pane_backup_head {
 
 struct catalog_request;
 
+/* A node that is still looking for its cluster. */
+struct pane_waiting {
+    bool replica;
+    const char *bind, *advertise;
+    char why[TEXT_MAX];
+    char missing[TEXT_MAX]; /* The hosts that do not answer, with commas. */
+};
+
 /* What the node is asked for. */
 struct pane_source {
     struct node *of;
+    /* Returns true while the node has no cluster. The pane calls no other
+     * function during that time. */
+    bool (*waiting)(struct node *n, struct pane_waiting *out);
     void (*node)(struct node *n, struct pane_node *out);
     /* Returns false, with a line in `why`, if programs on this host cannot
      * read some database or would miss commits that other nodes have. */
@@ -251,6 +262,10 @@ struct pane_source {
      * `accept_loss` allows it even if only that node has some commits. */
     int (*remove)(struct node *n, uint64_t node, bool accept_loss, char *why,
                   size_t size);
+    /* Makes a node a replica or a voter. `shards_left` counts the shards that
+     * have not made the change yet. Returns 0, or < 0 with a line in `why`. */
+    int (*role)(struct node *n, uint64_t node, bool replica,
+                unsigned *shards_left, char *why, size_t size);
     /* Keep a database at `path` here; let one go here; or everywhere. 0: done,
      * or begun; < 0 with a line in `why`. */
     int (*attach)(struct node *n, const char *name, const char *path, char *why,

@@ -30,6 +30,14 @@ static const struct {
     {"/restore/", ROUTE_RESTORE, true}, {"/restored/", ROUTE_RESTORED, true},
 };
 
+/* They end with a node id. */
+static const struct node_route {
+    const char *path;
+    enum route_kind kind;
+} of_node[] = {{"/remove/node/", ROUTE_REMOVE},
+               {"/promote/node/", ROUTE_PROMOTE},
+               {"/demote/node/", ROUTE_DEMOTE}};
+
 /* Goes past `prefix`, or returns NULL. */
 static const char *after(const char *text, const char *prefix)
 {
@@ -82,14 +90,14 @@ static int parse_move(const char *rest, struct route *out, char *why,
     return 0;
 }
 
-static int parse_remove(const char *rest, struct route *out, char *why,
-                        size_t size)
+static int parse_node(const struct node_route *route, const char *rest,
+                      struct route *out, char *why, size_t size)
 {
-    struct route r = {.kind = ROUTE_REMOVE, .changes = true};
+    struct route r = {.kind = route->kind, .changes = true};
     const char *at = number(rest, &r.node);
 
     if (at == NULL || *at != '\0' || r.node == 0) {
-        snprintf(why, size, "/remove/node/ID: ID is a positive number");
+        snprintf(why, size, "%sID: ID is a positive number", route->path);
         return -EINVAL;
     }
     *out = r;
@@ -130,8 +138,10 @@ int route_parse(const char *path, struct route *out, char *why, size_t size)
     if ((rest = after(path, "/move/cluster/")) != NULL) {
         return parse_move(rest, out, why, size);
     }
-    if ((rest = after(path, "/remove/node/")) != NULL) {
-        return parse_remove(rest, out, why, size);
+    for (size_t i = 0; i < sizeof of_node / sizeof of_node[0]; i++) {
+        if ((rest = after(path, of_node[i].path)) != NULL) {
+            return parse_node(&of_node[i], rest, out, why, size);
+        }
     }
     for (size_t i = 0; i < sizeof named / sizeof named[0]; i++) {
         if ((rest = after(path, named[i].path)) != NULL) {
@@ -146,7 +156,8 @@ int route_parse(const char *path, struct route *out, char *why, size_t size)
              "no such path; there are / /health /info /status /metrics "
              "/events /backup/NAME /changes/NAME, and by POST "
              "/move/cluster/SHARD/node/ID, "
-             "/remove/node/ID, /shuffle, /verify/NAME, /attach/NAME?path=PATH, "
+             "/remove/node/ID, /promote/node/ID, /demote/node/ID, /shuffle, "
+             "/verify/NAME, /attach/NAME?path=PATH, "
              "/detach/NAME, /drop/NAME, /rename/NAME?to=NAME and /shards?to=N");
     return ERR_NOT_FOUND;
 }

@@ -21,6 +21,8 @@ enum route_kind {
     ROUTE_MOVE,
     ROUTE_SHUFFLE,
     ROUTE_REMOVE,
+    ROUTE_PROMOTE,
+    ROUTE_DEMOTE,
     ROUTE_ATTACH, /* ?path= */
     ROUTE_DETACH,
     ROUTE_DROP,
@@ -33,7 +35,7 @@ enum route_kind {
 struct route {
     enum route_kind kind;
     bool changes;               /* POST; the others are GET */
-    uint64_t shard, node;       /* ROUTE_MOVE; ROUTE_REMOVE */
+    uint64_t shard, node;       /* of the routes that name them */
     char name[DB_NAME_MAX + 1]; /* of a database */
 };
 

@@ -20,6 +20,7 @@
 #include "pane/route.h"
 #include "pane/server_internal.h"
 #include "pane/verify.h"
+#include "pane/waiting.h"
 
 #define BODY_BYTES_MAX 65536u /* nothing we take needs one */
 #define BODY_DRAINED_MAX 1048576u
@@ -127,7 +128,11 @@ static enum MHD_Result serve(struct pane *p, struct MHD_Connection *c,
                              const struct route *r, struct request *request)
 {
     const struct pane_source *s = p->options.source;
+    struct pane_waiting waiting;
 
+    if (s->waiting(s->of, &waiting)) {
+        return waiting_serve(c, r, &waiting);
+    }
     switch (r->kind) {
     case ROUTE_PAGE:
         return page(c);
@@ -156,6 +161,9 @@ static enum MHD_Result serve(struct pane *p, struct MHD_Connection *c,
         return changes_catalog(p, c, r, &request->changing);
     case ROUTE_REMOVE:
         return remove_node(p, c, r->node);
+    case ROUTE_PROMOTE:
+    case ROUTE_DEMOTE:
+        return changes_role(p, c, r);
     case ROUTE_ATTACH:
     case ROUTE_DETACH:
     case ROUTE_RESTORE:

@@ -121,6 +121,9 @@ void stream_stop(struct pane *p);
 /* What a pane_source refused. */
 enum MHD_Result changes_refused(struct MHD_Connection *c, int rv,
                                 const char *why);
+/* Promote, demote. */
+enum MHD_Result changes_role(struct pane *p, struct MHD_Connection *c,
+                             const struct route *r);
 /* Attach, detach. */
 enum MHD_Result changes_database(struct pane *p, struct MHD_Connection *c,
                                  const struct route *r);

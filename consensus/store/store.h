@@ -29,7 +29,7 @@
 /* The end of an error message about a store that cannot be used. */
 #define STORE_REPLACE_NODE                                                  \
     "replace this node: remove it with marmot remove, move its -raft-path " \
-    "away and start it with -join"
+    "away and start it with -join or its usual -peers"
 
 struct store;
 

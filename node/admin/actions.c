@@ -50,6 +50,7 @@ static int check(const struct node *n, uint64_t group, uint64_t to, char *why,
                  size_t size)
 {
     const struct groups_member *m = member_find(n, to);
+    char label[NODE_LABEL_BYTES];
     uint64_t leader;
 
     if (is_stopping(n, why, size)) {
@@ -66,8 +67,9 @@ static int check(const struct node *n, uint64_t group, uint64_t to, char *why,
         return ERR_NOT_FOUND;
     }
     if (m->replica) {
-        snprintf(why, size, "node %" PRIu64 " is a replica: it cannot lead",
-                 to);
+        snprintf(why, size,
+                 "%s is a replica: it cannot lead. Run marmot promote first",
+                 member_label(n, to, label));
         return ERR_READONLY;
     }
     leader = groups_leader(n->groups, (unsigned)group);
@@ -76,8 +78,8 @@ static int check(const struct node *n, uint64_t group, uint64_t to, char *why,
         return ERR_NO_LEADER;
     }
     if (!member_reached(n, to)) {
-        snprintf(why, size, "node %" PRIu64 " is not connected to this node",
-                 to);
+        snprintf(why, size, "%s is not connected to this node",
+                 member_label(n, to, label));
         return ERR_CLOSED;
     }
     return 0;

@@ -15,6 +15,7 @@
 #include "node/core/activity.h"
 #include "node/core/catalog.h"
 #include "node/core/members.h"
+#include "node/core/notify.h"
 #include "node/node.h"
 #include "node/transfer/copies.h"
 
@@ -277,13 +278,24 @@ bool watch_reads_work(struct node *n, char *why, size_t size)
            !is_joining(n, why, size);
 }
 
+/* A node without a majority serves reads, so the service counts as started. */
+static void report_to_manager(struct node *n)
+{
+    char why[TEXT_MAX];
+    enum pane_health health = watch_health(n, why, sizeof why);
+
+    notify_status(health < PANE_STARTING ? "healthy" : why);
+    if (health == PANE_NO_QUORUM) {
+        notify_ready();
+    }
+}
+
 static void on_time(uv_timer_t *timer)
 {
     struct node *n = timer->data;
-    char why[TEXT_MAX];
 
     n->watch.second(n);
-    (void)watch_health(n, why, sizeof why);
+    report_to_manager(n);
     recent_look(n);
     pane_files_look(n);
     follow_tick(n);

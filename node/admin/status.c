@@ -20,7 +20,9 @@
 #include "node/changes/changes.h"
 #include "node/changes/follow.h"
 #include "node/changes/publish.h"
+#include "node/cluster/role.h"
 #include "node/cluster/shards.h"
+#include "node/cluster/waiting.h"
 #include "node/copy/redundancy.h"
 #include "node/copy/staging.h"
 #include "node/core/catalog.h"
@@ -342,6 +344,8 @@ static void fill_source(struct node *n)
         .events = see_events,
         .move = action_move,
         .remove = action_remove,
+        .role = role_change,
+        .waiting = waiting_see,
         .attach = action_attach,
         .detach = action_detach,
         .drop = action_drop,

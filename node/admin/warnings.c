@@ -79,9 +79,9 @@ static void look_at_role(const struct node *n, const struct teller *t)
     if (o->role_given && o->replica != n->env.replica) {
         tell(t,
              "-role %s is for the first start: this node is a %s of its "
-             "cluster, and stays one. To change that: marmot remove %" PRIu64
-             ", then start it with an empty -raft-path, -join and that -role",
-             role_name(o->replica), role_name(n->env.replica), o->node_id);
+             "cluster. Remove the flag, or run marmot %s %" PRIu64,
+             role_name(o->replica), role_name(n->env.replica),
+             o->replica ? "demote" : "promote", o->node_id);
     }
 }
 
@@ -265,8 +265,9 @@ void warnings_list(struct node *n, warning_told each, void *arg)
     folder_warnings(n, each, arg);
     if (n->n_members == 1) {
         tell(&t,
-             "this cluster has one node, so nothing is replicated: others "
-             "enter it with -join %s",
+             "this cluster has one node, so nothing is replicated. Start other "
+             "nodes with -%s %s",
+             n->options->peers[0] != '\0' ? "peers" : "join",
              n->options->advertise);
         return;
     }

@@ -24,6 +24,7 @@
 #include "consensus/transport/address.h"
 #include "consensus/transport/secure.h"
 #include "node/cluster/join.h"
+#include "node/cluster/waiting.h"
 #include "node/node.h"
 #include "wire/packet.h"
 
@@ -310,18 +311,22 @@ static enum reply ask_again(const struct options *o,
                             struct join_answer *a, char *why, size_t size)
 {
     for (unsigned round = 0;; round++) {
+        const char *reason;
         enum reply reply;
         why[0] = '\0';
         reply = ask_all(o->join, secrets, self, a, why, size);
         if (reply == REPLY_JOINED || reply == REPLY_REFUSED) {
             return reply;
         }
+        reason = reply == REPLY_AGAIN
+                     ? "the cluster has not agreed yet; is a majority up?"
+                 : why[0] != '\0' ? why
+                                  : "none of the nodes in -join answers";
+        waiting_report(reason, reply == REPLY_NONE ? o->join : "",
+                       reply == REPLY_AGAIN);
         if (round % SAY_EVERY == (why[0] != '\0' ? 0 : SAY_EVERY - 1)) {
             log_warn("joining", "node=%" PRIu64 " why=\"%s\"", o->node_id,
-                     reply == REPLY_AGAIN
-                         ? "the cluster has not agreed yet; is a majority up?"
-                     : why[0] != '\0' ? why
-                                      : "none of the nodes in -join answers");
+                     reason);
         }
         usleep(AGAIN_US);
     }

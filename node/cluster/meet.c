@@ -1,6 +1,7 @@
 /* What a node that looks for its cluster writes down, and what it waits for. */
 #include "node/cluster/meet_internal.h"
 
+#include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
@@ -10,6 +11,7 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "base/new_file.h"
+#include "node/cluster/waiting.h"
 
 #define SAY_NEWS_US 2000000u
 #define SAY_AGAIN_US 20000000u
@@ -133,8 +135,10 @@ void meet_enter(struct asker *a, const struct join_answer *answer)
     }
     if (self->replica && a->role == MEET_ANY) {
         log_info("follows",
-                 "why=\"the cluster has its voters; -role voter, at the first "
-                 "start of a node, makes one more\"");
+                 "why=\"this node joins as a replica, because the cluster has "
+                 "-expect voters already. To make it a voter, run marmot "
+                 "promote %" PRIu64 "\"",
+                 self->id);
     }
     r = a->promise;
     r.cluster = answer->cluster;
@@ -150,7 +154,7 @@ void meet_enter(struct asker *a, const struct join_answer *answer)
 void meet_say(struct asker *a)
 {
     uint64_t now = clock_us();
-    char line[sizeof a->said];
+    char line[sizeof a->said], missing[TEXT_MAX];
     bool same;
 
     if (a->places.n == 0 && a->places.why[0] != '\0') {
@@ -158,15 +162,21 @@ void meet_say(struct asker *a)
     } else if (a->joins && a->refused[0] != '\0') {
         snprintf(line, sizeof line, "%s", a->refused);
     } else if (a->promise.joining && !a->joins) {
-        snprintf(
-            line, sizeof line,
-            "no cluster answers at %.400s, where this node has asked one to be "
-            "let in: if that is gone for good, start with an empty "
-            "-raft-path",
-            a->options->peers);
+        snprintf(line, sizeof line,
+                 "no cluster answers at %.400s, where this node has already "
+                 "asked to join one. If that cluster no longer exists, start "
+                 "with an empty -raft-path",
+                 a->options->peers);
     } else {
         meeting_why(&a->meeting, now, a->options->peers, line, sizeof line);
     }
+    places_missing(&a->places, a->answered, missing, sizeof missing);
+    if (missing[0] != '\0' && !a->joins) {
+        size_t len = strlen(line);
+        snprintf(line + len, sizeof line - len, "; no answer from %.400s",
+                 missing);
+    }
+    waiting_report(line, a->joins ? "" : missing, a->joins);
     same = strcmp(line, a->said) == 0;
     if (now - a->said_us >= (same ? SAY_AGAIN_US : SAY_NEWS_US)) {
         log_warn("waiting", "why=\"%s\"", line);

@@ -28,9 +28,10 @@ struct asker {
     uv_timer_t timer; /* active between two rounds */
     uv_work_t lookup;
     struct places places;
-    unsigned round, open;          /* questions of this one without an answer */
-    struct conn *asks;             /* the one of them that is to let us in */
-    bool news, joins;              /* a cluster is there */
+    uint64_t answered;    /* Bit i: places.at[i] has answered in this round. */
+    unsigned round, open; /* questions of this one without an answer */
+    struct conn *asks;    /* the one of them that is to let us in */
+    bool news, joins;     /* a cluster is there */
     char unclear[MEETING_UNCLEAR]; /* of this round: see struct meeting */
     char refused[512];             /* what the cluster said last */
 

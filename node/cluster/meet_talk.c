@@ -80,6 +80,7 @@ static void on_timer(uv_timer_t *timer)
     a->round++;
     a->news = false;
     a->asks = NULL;
+    a->answered = 0;
     a->unclear[0] = '\0';
     if (a->secrets != NULL) {
         secrets_look(a->secrets);
@@ -109,6 +110,11 @@ static void on_connected(struct conn *conn)
     struct asker *a = conn->set->data;
 
     conn->user = a; /* somebody is there */
+    for (unsigned i = 0; i < a->places.n; i++) {
+        char text[sizeof conn->remote];
+        address_text(&a->places.at[i], text, sizeof text);
+        a->answered |= (uint64_t)(strcmp(text, conn->remote) == 0) << i;
+    }
     send_self(conn, conn == a->asks);
 }
 

@@ -14,6 +14,7 @@
 #include "base/err.h"
 #include "base/failpoint.h"
 #include "base/log.h"
+#include "node/cluster/address_cache.h"
 #include "node/core/members.h"
 #include "replication/fsm/registry.h"
 
@@ -31,6 +32,11 @@ static int propose(struct node *n, enum members_action action, unsigned group,
     buf_init(&out, PACKET_BYTES_MAX);
     (void)entry_encode_members(&e, members, &out);
     return propose_entry(&n->env, 0, &out);
+}
+
+int membership_set(struct node *n, const struct member_info *member)
+{
+    return propose(n, MEMBERS_SET, 0, member, 1);
 }
 
 /* ---- what this node has to say ------------------------------------------- */
@@ -65,7 +71,7 @@ static void introduce(struct node *n, const struct registered *self)
     }
     m.store = store;
     snprintf(m.address, sizeof m.address, "%s", n->options->advertise);
-    (void)propose(n, MEMBERS_SET, 0, &m, 1);
+    (void)membership_set(n, &m);
 }
 
 void membership_step(struct node *n)
@@ -153,7 +159,7 @@ bool membership_join(struct node *n, const struct member_info *who,
         return false; /* it has asked to vote before */
     }
     if (m == NULL || m->leaving || !same_place(&m->info, who)) {
-        (void)propose(n, MEMBERS_SET, 0, who, 1);
+        (void)membership_set(n, who);
         return true;
     }
     fill_answer(n, &answer);
@@ -177,6 +183,7 @@ static bool still_learns(const struct node *n)
 int membership_remove(struct node *n, uint64_t id, char *why, size_t size)
 {
     const struct registered *m = registry_find(registry_of(n), id);
+    char label[NODE_LABEL_BYTES];
     int rv;
 
     if (m == NULL && member_find(n, id) != NULL) {
@@ -190,10 +197,9 @@ int membership_remove(struct node *n, uint64_t id, char *why, size_t size)
     }
     if (id == n->env.node_id) {
         snprintf(why, size,
-                 "node %" PRIu64
-                 " cannot see its own end: ask another node "
-                 "(-pane)",
-                 id);
+                 "%s cannot remove itself: ask another node, on its host or "
+                 "with -pane",
+                 member_label(n, id, label));
         return ERR_READONLY;
     }
     if (!groups_may_lose(n->groups, id, why, size)) {
@@ -316,12 +322,15 @@ static void look_at_self(struct node *n)
     if (out && !n->removed) {
         log_error("removed",
                   "node=%" PRIu64
-                  " why=\"this node is taken out of the cluster; stop it when "
-                  "that is done; to come back it needs an empty -raft-path and "
-                  "-join\"",
-                  n->env.node_id);
+                  " why=\"this node is being removed from the cluster. Stop it "
+                  "afterwards. To join again, start it with %s\"",
+                  n->env.node_id, options_rejoin_advice(n->options));
     }
     n->removed = out;
+    if (self != NULL && self->info.replica != n->env.replica) {
+        log_info("role_changed", "node=%" PRIu64 " role=%s", n->env.node_id,
+                 self->info.replica ? "replica" : "voter");
+    }
     if (self != NULL) {
         n->env.replica = self->info.replica;
     }
@@ -339,6 +348,7 @@ void membership_changed(struct node *n)
     groups_set_members(n->groups, n->members, n->n_members, r->departed,
                        r->n_departed);
     write_roster(n);
+    address_cache_refresh(n);
     membership_step(n);
     for (unsigned i = 0; i < r->n; i++) {
         membership_tell(n, r->members[i].info.id);
@@ -403,6 +413,7 @@ void membership_tell(struct node *n, uint64_t peer)
  * whoever is ready last is the one whose question is answered. */
 void membership_meet(struct node *n, uint64_t peer)
 {
+    address_cache_refresh(n);
     membership_tell(n, peer);
     (void)groups_send(n->groups, peer, MESSAGE_MEMBERS, 0, "", 0);
 }

@@ -20,6 +20,8 @@ void membership_left(struct node *n, unsigned group, uint64_t id);
 /* See transport_options.join. */
 bool membership_join(struct node *n, const struct member_info *who,
                      struct buf *out, char *why, size_t size);
+/* Proposes a member's new entry in the registry. The proposal may be lost. */
+int membership_set(struct node *n, const struct member_info *member);
 /* Ask that a node be taken out of all groups. Returns 0 when that has begun, or
  * < 0 with a line in `why`. */
 int membership_remove(struct node *n, uint64_t id, char *why, size_t size);

@@ -7,17 +7,23 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/err.h"
 #include "base/flags.h"
+#include "cli/config.h"
+#include "cli/node_name.h"
 #include "consensus/store/recover.h"
 #include "node/cluster/recover.h"
 #include "node/cluster/recover_from.h"
+#include "node/core/owner.h"
 #include "node/node.h"
 #include "wire/entry.h"
 
 struct recovery {
-    const char *raft_path;
+    const char *config, *raft_path;
+    const char *node;        /* The value of -node-id may be NULL. */
+    struct options options;  /* They come from `config`, if it is read. */
     const char *from, *name; /* a file that becomes the truth; NULL */
     uint64_t node_id;
     bool yes;
@@ -26,19 +32,15 @@ struct recovery {
 };
 
 static const char usage[] =
-    "usage: marmot recover -raft-path DIR -node-id N [-yes]\n"
-    "       marmot recover -from FILE [-db NAME] -raft-path DIR -node-id N "
-    "[-yes]\n"
+    "usage: marmot recover [-config FILE] [-raft-path DIR] [-yes]\n"
+    "       marmot recover -from FILE [-db NAME] [-config FILE] [-raft-path "
+    "DIR] [-yes]\n"
     "\n"
-    "For a cluster that has lost the majority of its nodes for ever: makes "
-    "node "
-    "N,\nwhich must not run, a cluster of its own. The others join it then, "
-    "each "
-    "with an\nempty -raft-path and -join.\n"
-    "\n"
-    "With -from: FILE, an SQLite database, becomes the content of NAME on all "
-    "nodes as\nsoon as node N, which must not run now, is started and the "
-    "cluster has a majority.\nWhat each node had is kept aside.\n";
+    "The first form turns a stopped node into a cluster of one, after the "
+    "majority\n"
+    "is permanently lost. The second form makes FILE the content of a database "
+    "on\n"
+    "all nodes. See marmot help recover.\n";
 
 /* ---- flags --------------------------------------------------------------- */
 
@@ -53,6 +55,7 @@ static int parse(int argc, char **argv, struct recovery *r)
 {
     static const struct option known[] = {
         {"raft-path", required_argument, NULL, 'r'},
+        {"config", required_argument, NULL, 'c'},
         {"node-id", required_argument, NULL, 'n'},
         {"from", required_argument, NULL, 'f'},
         {"db", required_argument, NULL, 'd'},
@@ -77,13 +80,22 @@ static int parse(int argc, char **argv, struct recovery *r)
         } else if (flag == 'h') {
             fputs(usage, stdout);
             return -1;
+        } else if (flag == 'c') {
+            r->config = optarg;
         } else if (flag != 'n') {
             return complain(why);
-        } else if (!flags_number(optarg, 1, INT64_MAX, &r->node_id)) {
-            return complain("-node-id: must be a positive number");
+        } else if (node_name_valid(optarg)) {
+            r->node = optarg;
+        } else {
+            return complain(
+                "-node-id: must be a positive number or a host name");
         }
     }
-    if (r->raft_path == NULL || r->node_id == 0 || optind < argc ||
+    if (r->raft_path == NULL && r->config == NULL &&
+        access(CONFIG_PATH, F_OK) == 0) {
+        r->config = CONFIG_PATH;
+    }
+    if ((r->raft_path == NULL && r->config == NULL) || optind < argc ||
         (r->name != NULL && r->from == NULL)) {
         fputs(usage, stderr);
         return 2;
@@ -91,32 +103,85 @@ static int parse(int argc, char **argv, struct recovery *r)
     return 0;
 }
 
+/* With -claim the parser derives the paths, and checks nothing else. */
+static int read_config(struct recovery *r)
+{
+    char *words[] = {(char *)"marmot", (char *)"-claim", (char *)"-config",
+                     (char *)r->config, NULL};
+    char why[1024];
+    int rv = r->config == NULL
+                 ? 0
+                 : options_parse(&r->options, 4, words, why, sizeof why);
+
+    options_close(&r->options);
+    if (r->raft_path == NULL) {
+        r->raft_path = r->options.raft_path;
+    }
+    return rv == 0 ? 0 : complain(why);
+}
+
+/* The member file says which node a Raft directory belongs to. */
+static int find_node(struct recovery *r, char *why, size_t size)
+{
+    if (r->node != NULL && flags_number(r->node, 1, INT64_MAX, &r->node_id)) {
+        return 0;
+    }
+    for (unsigned i = 0; i < r->roster.n; i++) {
+        const struct member_info *m = &r->roster.members[i];
+        char label[NODE_LABEL_BYTES];
+        if (!uuid_equal(&m->store, &r->roster.store)) {
+            continue;
+        }
+        if (r->node != NULL && !address_matches(m->address, r->node)) {
+            snprintf(why, size, "%s belongs to %s, not to %s", r->raft_path,
+                     address_label(m->id, m->address, label), r->node);
+            return ERR_MISMATCH;
+        }
+        r->node_id = m->id;
+        return 0;
+    }
+    r->node_id = r->options.node_id;
+    if (r->node_id == 0) {
+        snprintf(why, size,
+                 "cannot tell which node %s belongs to. Check the path, or add "
+                 "-node-id with the node's number",
+                 r->raft_path);
+        return ERR_NOT_FOUND;
+    }
+    return 0;
+}
+
 /* ---- asking -------------------------------------------------------------- */
+
+static const char *rejoin_advice(const struct recovery *r)
+{
+    return r->config != NULL ? options_rejoin_advice(&r->options)
+                             : "an empty -raft-path and -join or -peers";
+}
 
 static void explain(const struct recovery *r, const struct recover *store)
 {
-    char text[UUID_TEXT_BYTES];
+    char text[UUID_TEXT_BYTES], label[NODE_LABEL_BYTES];
 
     uuid_text(&recover_identity(store)->cluster, text);
     printf("Node %" PRIu64 " of cluster %s, %u shards, in %s\n\n", r->node_id,
            text, recover_identity(store)->shards, r->raft_path);
     printf(
-        "It becomes a cluster of its own, with another id. Its log is kept "
-        "as it is here:\n"
-        "- what other nodes acknowledged and this one has not, is lost;\n"
-        "- what this node has and nobody acknowledged, counts.\n\n");
+        "This node becomes a cluster of one, with a new cluster id.\n"
+        "- Commits that only the other nodes have are lost.\n"
+        "- Unacknowledged commits in this node's log take effect.\n\n");
     for (unsigned i = 0; i < r->roster.n; i++) {
         const struct member_info *m = &r->roster.members[i];
         if (m->id != r->node_id) {
-            printf("Node %" PRIu64 " at %s is refused from then on", m->id,
-                   m->address);
-            printf("; it must not run now.\n");
+            printf("The new cluster refuses %s, which must not be running.\n",
+                   address_label(m->id, m->address, label));
         }
     }
     printf(
-        "The others come back with an empty -raft-path and -join. If a "
-        "majority of them still\nlives, do not do this: start them, and "
-        "take lost nodes out with marmot remove.\n\n");
+        "Other nodes can join with %s.\n"
+        "If you can still start a majority, do that instead, and remove lost "
+        "nodes with\nmarmot remove.\n\n",
+        rejoin_advice(r));
 }
 
 static bool confirmed(const struct recovery *r)
@@ -128,7 +193,7 @@ static bool confirmed(const struct recovery *r)
     if (r->yes) {
         return true;
     }
-    printf("Type the number of this node to go on: ");
+    printf("Type the number of this node to continue: ");
     fflush(stdout);
     if (fgets(line, sizeof line, stdin) == NULL) {
         return false;
@@ -212,8 +277,8 @@ static int recover(struct recovery *r, struct recover *store)
     }
     uuid_text(&r->cluster, text);
     printf("Node %" PRIu64
-           " is cluster %s now. Start it with its usual flags;\n"
-           "what -bootstrap or -join say there is not looked at.\n",
+           " is now the only member of cluster %s.\nStart it with its usual "
+           "configuration.\n",
            r->node_id, text);
     return 0;
 }
@@ -246,16 +311,22 @@ int recover_run(int argc, char **argv)
     char why[1024];
     int rv = parse(argc, argv, &r), status;
 
+    if (rv == 0) {
+        rv = read_config(&r);
+    }
     if (rv != 0) {
         return rv < 0 ? 0 : rv;
     }
     rv = roster_read(r.raft_path, &r.roster, why, sizeof why);
     if (rv == 0 && r.roster.joining && r.roster.n == 0) {
-        snprintf(why, sizeof why, "node %" PRIu64 " has not joined a cluster",
-                 r.node_id);
+        snprintf(why, sizeof why, "the node in %s has not joined a cluster",
+                 r.raft_path);
         rv = ERR_MISMATCH;
     }
     if (rv == 0 || rv == ERR_NOT_FOUND) {
+        rv = find_node(&r, why, sizeof why);
+    }
+    if (rv == 0) {
         rv = recover_open(r.raft_path, r.node_id, &store, why, sizeof why);
     }
     if (rv != 0) {
@@ -264,5 +335,6 @@ int recover_run(int argc, char **argv)
     }
     status = r.from != NULL ? make_truth(&r) : recover(&r, store);
     recover_close(store);
+    owner_give_files(r.raft_path);
     return status;
 }

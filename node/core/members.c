@@ -15,3 +15,11 @@ bool member_reached(const struct node *n, uint64_t id)
     return id == n->env.node_id ||
            (n->groups != NULL && groups_is_connected(n->groups, id));
 }
+
+const char *member_label(const struct node *n, uint64_t id,
+                         char out[NODE_LABEL_BYTES])
+{
+    const struct groups_member *m = member_find(n, id);
+
+    return address_label(id, m != NULL ? m->address : NULL, out);
+}

@@ -71,7 +71,10 @@ void places_numeric(const char *list, const char *self, char *out, size_t size)
 
 /* ---- looking up ---------------------------------------------------------- */
 
-static void add(struct places *out, const struct addrinfo *found)
+_Static_assert(NODES_MAX <= 64, "a set of addresses is one word");
+
+/* Returns the bit of the address, or 0 if the list is full. */
+static uint64_t add(struct places *out, const struct addrinfo *found)
 {
     struct sockaddr_storage at;
 
@@ -79,11 +82,33 @@ static void add(struct places *out, const struct addrinfo *found)
     memcpy(&at, found->ai_addr, found->ai_addrlen);
     for (unsigned i = 0; i < out->n; i++) {
         if (memcmp(&out->at[i], &at, sizeof at) == 0) {
+            return UINT64_C(1) << i;
+        }
+    }
+    if (out->n == NODES_MAX) {
+        return 0;
+    }
+    out->at[out->n] = at;
+    return UINT64_C(1) << out->n++;
+}
+
+static void add_host(struct places *out, const struct address *a,
+                     uint64_t addresses)
+{
+    struct place_host host = {.addresses = addresses};
+    bool plain = strcmp(a->port, PEER_PORT) == 0;
+    bool brackets = !plain && strchr(a->host, ':') != NULL;
+
+    snprintf(host.name, sizeof host.name, "%s%.240s%s%s%s", brackets ? "[" : "",
+             a->host, brackets ? "]" : "", plain ? "" : ":",
+             plain ? "" : a->port);
+    for (unsigned i = 0; i < out->n_hosts; i++) {
+        if (strcmp(out->hosts[i].name, host.name) == 0) {
             return;
         }
     }
-    if (out->n < NODES_MAX) {
-        out->at[out->n++] = at;
+    if (out->n_hosts < NODES_MAX) {
+        out->hosts[out->n_hosts++] = host;
     }
 }
 
@@ -93,16 +118,19 @@ static void find_addresses(const struct address *a, struct places *out)
                                    .ai_flags = AI_NUMERICSERV};
     struct addrinfo *found = NULL;
     int rc = getaddrinfo(a->host, a->port, &hints, &found);
+    uint64_t addresses = 0;
 
     if (rc != 0) {
         snprintf(out->why, sizeof out->why, "%.100s: %s", a->host,
                  gai_strerror(rc));
         out->all = out->all && (rc == EAI_NONAME || rc == EAI_NODATA);
+        add_host(out, a, 0);
         return;
     }
     for (const struct addrinfo *one = found; one != NULL; one = one->ai_next) {
-        add(out, one);
+        addresses |= add(out, one);
     }
+    add_host(out, a, addresses);
     freeaddrinfo(found);
 }
 
@@ -137,7 +165,7 @@ static void find_service(const char *name, const struct sockaddr_in *dns,
             state.nscount = 1;
             state.nsaddr_list[0] = *dns;
         }
-        len = res_nquery(&state, name, ns_c_in, ns_t_srv, bytes, sizeof bytes);
+        len = res_nsearch(&state, name, ns_c_in, ns_t_srv, bytes, sizeof bytes);
     }
     if (len < 0 || ns_initparse(bytes, len, &answer) != 0) {
         int rc = state.res_h_errno;
@@ -165,6 +193,22 @@ void places_find(const char *list, const struct sockaddr_in *dns,
             find_service(one, dns, out);
         } else if (parse(one, &a)) {
             find_addresses(&a, out);
+        }
+    }
+}
+
+void places_missing(const struct places *p, uint64_t answered, char *out,
+                    size_t size)
+{
+    size_t len = 0;
+
+    out[0] = '\0';
+    for (unsigned i = 0; i < p->n_hosts; i++) {
+        const struct place_host *host = &p->hosts[i];
+        if ((host->addresses & answered) == 0 &&
+            len + strlen(host->name) + 2 < size) {
+            len += (size_t)snprintf(out + len, size - len, "%s%s",
+                                    len > 0 ? "," : "", host->name);
         }
     }
 }

@@ -10,12 +10,19 @@
 #include <netinet/in.h>
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 #include "base/limits.h"
 
 struct places {
     unsigned n;
     struct sockaddr_storage at[NODES_MAX]; /* each once; more are ignored */
+    /* Each host that was named or that an SRV record names. */
+    unsigned n_hosts;
+    struct place_host {
+        char name[ADDRESS_MAX]; /* It has a port unless that is the default. */
+        uint64_t addresses;     /* Bit i is set if at[i] belongs to the host. */
+    } hosts[NODES_MAX];
     bool all;      /* each name was answered, be it with "no such name" */
     char why[256]; /* what a resolver said last; or empty */
 };
@@ -30,5 +37,10 @@ void places_numeric(const char *list, const char *self, char *out, size_t size);
  * NULL: who the system asks. */
 void places_find(const char *list, const struct sockaddr_in *dns,
                  struct places *out);
+
+/* Lists, with commas, the hosts that have no address in `answered`, whose bits
+ * stand for p->at. */
+void places_missing(const struct places *p, uint64_t answered, char *out,
+                    size_t size);
 
 #endif

@@ -238,13 +238,15 @@ static int check_network(struct parse *p)
         o->secret_file[0] == '\0' && !is_for_peers(o->tls_dir)) {
         return options_bad(
             p,
-            "-bind %s can be reached from other hosts, and who comes would be "
-            "believed: type `marmot secret > FILE`, copy FILE to all nodes and "
-            "add -secret-file FILE; or add -insecure if the network is private",
+            "-bind %s is reachable from other hosts, so nodes must "
+            "authenticate each other. Run `marmot secret > FILE`, copy FILE to "
+            "all hosts and add -secret-file FILE. On a private network you can "
+            "add -insecure instead",
             o->bind);
     }
-    if (o->advertise[0] == '\0' &&
-        (o->peers[0] == '\0' || !options_host_name(o->bind, o->advertise))) {
+    o->advertises_host_name = o->advertise[0] == '\0' && o->peers[0] != '\0' &&
+                              options_host_name(o->bind, o->advertise);
+    if (o->advertise[0] == '\0') {
         if (options_is_wildcard(o->bind)) {
             return options_bad(
                 p,

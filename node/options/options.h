@@ -36,6 +36,7 @@ struct options {
     uint64_t node_id;
     char bind[ADDRESS_MAX];
     char advertise[ADDRESS_MAX];
+    bool advertises_host_name; /* `advertise` was derived from the host name. */
     struct option_member members[NODES_MAX]; /* sorted by id, this node too */
     unsigned n_members;
     char join[1024];  /* "host:port,..."; empty: not given */
@@ -80,6 +81,9 @@ struct options {
 int options_parse(struct options *o, int argc, char **argv, char *why,
                   size_t why_size);
 void options_close(struct options *o);
+
+/* What a removed node with these options needs to join its cluster again. */
+const char *options_rejoin_advice(const struct options *o);
 
 /* What peers prove themselves with; `o` keeps the texts. */
 struct secrets_options options_secrets(const struct options *o);

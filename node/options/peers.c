@@ -57,16 +57,22 @@ int options_check_peers(struct parse *p)
         return o->expect == 0
                    ? 0
                    : options_bad(p,
-                                 "-expect says how many nodes of -peers found "
-                                 "a cluster: add -peers");
+                                 "-expect applies only to -peers: add -peers");
     }
     if (o->node_id != 0 || o->n_members > 0 || o->join[0] != '\0') {
-        return options_bad(p,
-                           "-peers finds the others and gives the number: it "
-                           "excludes -node-id, -bootstrap and -join");
+        return options_bad(
+            p,
+            "-peers excludes -node-id, -bootstrap and -join. Remove them: with "
+            "-peers, a node finds the cluster and receives its id");
     }
     if (o->expect == 0) {
         o->expect = EXPECT_DEFAULT;
     }
     return 0;
+}
+
+const char *options_rejoin_advice(const struct options *o)
+{
+    return o->peers[0] != '\0' ? "an empty -raft-path"
+                               : "an empty -raft-path and -join";
 }

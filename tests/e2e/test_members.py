@@ -75,7 +75,7 @@ class Joining(MemberCase):
             node = self.join(cluster, node_id).wait_ready()
             self.assertVotes(node)
         said = self.remove(first, cluster[2])
-        self.assertIn("node 1 is no longer a member", said)
+        self.assertRegex(said, r"node 1 \(\S+\) is no longer a member")
         first.wait_log(r"\bremoved node=1\b")
         self.assertEqual(first.stop(), 0)
         cluster.forget(first)
@@ -163,7 +163,7 @@ class Leaving(MemberCase):
         cluster = self.begin(1)
         for words, status, text in (
                 (["9"], 1, "node 9 is not a member"),
-                (["x"], 2, "usage: marmot remove NODE"),
+                (["localhost:1"], 1, "localhost:1 is not a member"),
                 (["0"], 2, "usage: marmot remove NODE"),
                 ([], 2, "usage: marmot remove NODE")):
             done = pane.command("remove", *words, node=cluster[1])

@@ -242,7 +242,7 @@ class Recovering(MemberCase):
         old_id = (cluster[3].raft / "members").read_text().split()[1]
         done = self.command(cluster[3], typed="3\n")
         self.assertEqual(done.returncode, 0, done.stdout)
-        for text in old_id, "Node 1 at ", "Node 2 at ", "4 shards", \
+        for text in old_id, "refuses node 1 (", "refuses node 2 (", "4 shards", \
                 "with an empty -raft-path and -join":
             self.assertIn(text, done.stdout)
         alone = cluster[3].start().wait_ready()

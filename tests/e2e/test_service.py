@@ -16,7 +16,9 @@ class Service(Case):
             manager.settimeout(20)
             command = ["env", f"NOTIFY_SOCKET={path}", *cluster[1].command()]
             cluster[1].start_command(command)
-            self.assertEqual(manager.recv(100), b"READY=1")
+            received = set()
+            while not {b"READY=1", b"STATUS=healthy"} <= received:
+                received.add(manager.recv(4096))
             cluster[1].wait_ready()
             cluster[1].stop()
             self.assertEqual(manager.recv(100), b"STOPPING=1")

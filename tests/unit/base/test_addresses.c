@@ -48,10 +48,28 @@ static void an_address_counts_once(void **state)
     assert_true(address_is_repeated(list, &list[2]));
 }
 
+static void a_node_is_named_with_or_without_domain_and_port(void **state)
+{
+    char label[NODE_LABEL_BYTES];
+
+    (void)state;
+    assert_true(address_matches("db2.example:8610", "DB2"));
+    assert_true(address_matches("db2:7", "db2.example:7"));
+    assert_true(address_matches("[::1]:7", "::1"));
+    assert_false(address_matches("db2.example:8610", "db"));
+    assert_false(address_matches("db2.example:8610", "db2.other"));
+    assert_false(address_matches("db2.example:8610", "db2:7"));
+    assert_false(address_matches("10.0.0.1:8610", "10.0.0"));
+    assert_false(address_matches("db2:8610", ""));
+    assert_string_equal(address_label(2, "db2:8610", label), "node 2 (db2)");
+    assert_string_equal(address_label(2, "db2:7", label), "node 2 (db2:7)");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_port_is_behind_the_last_colon),
+        cmocka_unit_test(a_node_is_named_with_or_without_domain_and_port),
         cmocka_unit_test(an_address_counts_once),
     };
 

@@ -9,6 +9,7 @@
 #include <arpa/inet.h>
 #include <pthread.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -26,7 +27,8 @@ struct server {
     int fd;
     struct sockaddr_in at;
     unsigned records, code;
-    uint16_t port; /* of the first record; the others follow */
+    uint16_t port;    /* of the first record; the others follow */
+    const char *only; /* Other names do not exist. It may be NULL. */
     pthread_t thread;
 };
 
@@ -58,11 +60,13 @@ static void *serve(void *data)
     while ((n = recvfrom(s->fd, m, 512, 0, (struct sockaddr *)&from, &size)) >
            HEADER) {
         size_t end = HEADER + strlen((char *)m + HEADER) + 1 + 4;
+        bool known =
+            s->only == NULL || strcmp((char *)m + HEADER, s->only) == 0;
         m[2] |= 0x80; /* an answer */
-        m[3] = (uint8_t)(0x80 | s->code);
-        m[7] = (uint8_t)s->records;
+        m[3] = (uint8_t)(0x80 | (known ? s->code : NO_NAME));
+        m[7] = (uint8_t)(known ? s->records : 0);
         memset(m + 8, 0, 4); /* nothing else */
-        for (unsigned i = 0; i < s->records; i++) {
+        for (unsigned i = 0; i < m[7]; i++) {
             end = put_record(m, end, (uint16_t)(s->port + i));
         }
         sendto(s->fd, m, end, 0, (struct sockaddr *)&from, size);
@@ -144,6 +148,28 @@ static void addresses_are_themselves_and_have_a_port(void **state)
     assert_true(has(&p, "[::1]:7"));
 }
 
+static void a_service_is_found_through_the_search_domains(void **state)
+{
+    struct server s = {
+        .records = 1, .port = 8610, .only = "\7_marmot\4_tcp\2db\4shop\4test"};
+    struct places p;
+
+    (void)state;
+    ask(&s, "_marmot._tcp.db", &p);
+    assert_true(has(&p, "127.0.0.1:8610"));
+}
+
+static void hosts_that_do_not_answer_are_listed(void **state)
+{
+    struct places p;
+    char missing[64];
+
+    (void)state;
+    places_find("10.0.0.1,10.0.0.2,[::1]:7,10.0.0.1", NULL, &p);
+    places_missing(&p, 1u << 1, missing, sizeof missing);
+    assert_string_equal(missing, "10.0.0.1,[::1]:7");
+}
+
 static void numeric_ones_are_told_apart(void **state)
 {
     char out[32];
@@ -183,9 +209,13 @@ int main(void)
         cmocka_unit_test(a_service_gives_its_hosts_and_ports),
         cmocka_unit_test(no_such_name_is_an_answer_and_a_refusal_is_none),
         cmocka_unit_test(addresses_are_themselves_and_have_a_port),
+        cmocka_unit_test(a_service_is_found_through_the_search_domains),
+        cmocka_unit_test(hosts_that_do_not_answer_are_listed),
         cmocka_unit_test(numeric_ones_are_told_apart),
         cmocka_unit_test(what_is_no_place_is_named),
     };
 
+    setenv("LOCALDOMAIN", "other.test shop.test",
+           1); /* It is read only once. */
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,14 +1,18 @@
-#include "node/notify.h"
+#include "node/core/notify.h"
 
+#include <stdbool.h>
 #include <stddef.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "base/limits.h"
+
 /* The name is a path, or "@name" outside the file system. */
-void notify_manager(const char *state)
+static void notify_manager(const char *state)
 {
     const char *name = getenv("NOTIFY_SOCKET");
     struct sockaddr_un to = {.sun_family = AF_UNIX};
@@ -31,4 +35,33 @@ void notify_manager(const char *state)
                   (const struct sockaddr *)&to,
                   (socklen_t)(offsetof(struct sockaddr_un, sun_path) + len));
     close(fd);
+}
+
+void notify_ready(void)
+{
+    static bool sent;
+
+    if (!sent) {
+        sent = true;
+        notify_manager("READY=1");
+    }
+}
+
+void notify_status(const char *line)
+{
+    static char sent[TEXT_MAX];
+    char state[sizeof sent];
+
+    /* A line break would begin another assignment. */
+    snprintf(state, sizeof state, "STATUS=%.*s", (int)strcspn(line, "\n"),
+             line);
+    if (strcmp(state, sent) != 0) {
+        memcpy(sent, state, sizeof sent);
+        notify_manager(state);
+    }
+}
+
+void notify_stopping(void)
+{
+    notify_manager("STOPPING=1");
 }

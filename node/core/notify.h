@@ -1,0 +1,13 @@
+/* Messages to the service manager that started this process, as sd_notify(3)
+ * sends them. They do nothing without NOTIFY_SOCKET in the environment. Only
+ * one thread at a time may call them. */
+#ifndef NODE_CORE_NOTIFY_H
+#define NODE_CORE_NOTIFY_H
+
+/* Lets `systemctl start` return, and the units that follow this one start. */
+void notify_ready(void);
+/* Sets the line that `systemctl status` shows. */
+void notify_status(const char *line);
+void notify_stopping(void);
+
+#endif

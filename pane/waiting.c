@@ -1,0 +1,82 @@
+#include "pane/waiting.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "base/version.h"
+#include "pane/answer.h"
+
+static json_t *node_of(const struct pane_waiting *w)
+{
+    return json_pack("{s:n, s:n, s:n, s:s, s:s, s:o, s:o}", "id", "cluster",
+                     "shards", "role", w->replica ? "replica" : "voter",
+                     "version", version_text, "bind", answer_string(w->bind),
+                     "advertise", answer_string(w->advertise));
+}
+
+static json_t *health_of(const struct pane_waiting *w)
+{
+    return json_pack("{s:s, s:o, s:[]}", "status", "starting", "why",
+                     answer_string(w->why), "warnings");
+}
+
+static json_t *status_of(const struct pane_waiting *w)
+{
+    json_t *missing = json_array();
+    char list[sizeof w->missing], *rest = list;
+    const char *host;
+
+    memcpy(list, w->missing, sizeof list);
+    while ((host = strsep(&rest, ",")) != NULL) {
+        if (*host != '\0') {
+            json_array_append_new(missing, answer_string(host));
+        }
+    }
+    return json_pack("{s:o, s:o, s:{s:o}, s:[], s:[], s:[], s:[]}", "node",
+                     node_of(w), "health", health_of(w), "waiting", "missing",
+                     missing, "peers", "groups", "databases", "sinks");
+}
+
+/* A browser reloads a text with `refresh` until the dashboard replaces it. */
+static enum MHD_Result send_text(struct MHD_Connection *c, const char *type,
+                                 const char *text, bool refresh)
+{
+    struct MHD_Response *r = MHD_create_response_from_buffer(
+        strlen(text), (void *)text, MHD_RESPMEM_MUST_COPY);
+
+    if (r != NULL) {
+        MHD_add_response_header(r, "Content-Type", type);
+    }
+    if (r != NULL && refresh) {
+        MHD_add_response_header(r, "Refresh", "2");
+    }
+    return answer_response(c, MHD_HTTP_OK, r);
+}
+
+enum MHD_Result waiting_serve(struct MHD_Connection *c, const struct route *r,
+                              const struct pane_waiting *w)
+{
+    char text[sizeof w->why + 64];
+
+    snprintf(text, sizeof text, "this node is waiting for its cluster: %s",
+             w->why);
+    switch (r->kind) {
+    case ROUTE_PAGE:
+        return send_text(c, "text/plain; charset=utf-8", text, true);
+    case ROUTE_HEALTH:
+        return answer_json(c, MHD_HTTP_SERVICE_UNAVAILABLE, health_of(w));
+    case ROUTE_INFO:
+        return answer_json(c, MHD_HTTP_OK, node_of(w));
+    case ROUTE_STATUS:
+        return answer_json(c, MHD_HTTP_OK, status_of(w));
+    case ROUTE_METRICS:
+        return send_text(c, "text/plain; version=0.0.4; charset=utf-8",
+                         "# TYPE marmot_health gauge\n"
+                         "marmot_health{state=\"starting\"} 1\n",
+                         false);
+    default:
+        return w->missing[0] == '\0'
+                   ? answer_again(c, text)
+                   : answer_error(c, MHD_HTTP_SERVICE_UNAVAILABLE, text);
+    }
+}
