@@ -55,7 +55,8 @@ sources = $(wildcard $(foreach d,$(1),$(d)/*.c $(d)/*/*.c $(d)/*/*/*.c))
 # The client library runs in applications and needs only libc. The node never
 # links it.
 VFS_CLIENT := $(call sources,vfs/client vfs/capture vfs/chain)
-GUEST      := base/buf.c base/err.c base/failpoint.c wire/session.c \
+GUEST      := base/buf.c base/err.c base/failpoint.c wire/ids.c wire/session.c \
+              wire/session_propose.c wire/session_singleton.c \
               $(call sources,vfs/shared) $(VFS_CLIENT)
 SHIM       := $(call sources,shim)
 # Only marmot-nats links libnats.
@@ -189,6 +190,7 @@ help:
 	@echo "test       unit, cluster and e2e tests, a short run with faults"
 	@echo "long       the end-to-end tests that take too long for scripts/test"
 	@echo "soak       MINUTES=30 of faults under load, and what became of the data"
+	@echo "singleton  MINUTES=10 of faults under marmot run -singleton, and takeover times"
 	@echo "cluster    build/tests/sim/sim: whole clusters in one process"
 	@echo "power      CUTS=500 power cuts in one process, 20 on real file systems"
 	@echo "hosts      three hosts with the package: cut links, lost disks, upgrades"
@@ -203,5 +205,5 @@ help:
 	@echo "format lint install uninstall clean"
 
 -include $(shell find $(BUILD) -name '*.d' 2>/dev/null)
-.PHONY: FORCE all unit cluster test long soak power hosts asan-build asan-faults model failpoint-build failpoints asan tsan fuzz bench bench-full format lint install uninstall deb clean help
+.PHONY: FORCE all unit cluster test long singleton soak power hosts asan-build asan-faults model failpoint-build failpoints asan tsan fuzz bench bench-full format lint install uninstall deb clean help
 .SECONDARY:

@@ -80,6 +80,9 @@ static int parse(const struct command *command, int argc, char **argv,
         case C_ALL:
             c->all = true;
             break;
+        case C_SINGLETON:
+            c->singleton = optarg;
+            break;
         case C_HELP:
             help_print_command(command);
             return -1;

@@ -97,15 +97,21 @@ const struct command commands[] = {
      "The exit status is 0 if writes will be replicated, and 1 if they will "
      "not or if that is unknown. Put flags before COMMAND.",
      doctor_command, -2},
-    {"run", "-- PROGRAM [ARGUMENT]...",
+    {"run", "[-singleton DB] -- PROGRAM [ARGUMENT]...",
      "start a program so that what it writes is replicated",
      "Any program of this host: LD_PRELOAD is set, and the system calls of "
      "those "
      "that this does not reach (pure Go, static, musl) are answered by a "
      "supervisor, which stays as long as they run. Needs no rights, and Linux "
      "5.19. The program cannot gain rights by set-user-id files, unless root "
-     "starts it.",
+     "starts it. With -singleton, run the same command on every host: one host "
+     "starts the program, and the others wait as standbys.",
      run_command, -2},
+    {"switchover", "DB [NODE]", "move a singleton program to another host",
+     "Stops the active instance of marmot run -singleton DB, and waits until "
+     "the standby on NODE, or any standby, has the role. If no standby accepts "
+     "the role, the program keeps running.",
+     switchover_command, -1},
     {"recover",
      "[-config FILE] [-raft-path DIR] [-from FILE [-db NAME]] [-yes]",
      "continue after the permanent loss of the majority",

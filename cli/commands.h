@@ -88,6 +88,7 @@ enum command_flag {
     C_FOLLOW,
     C_TABLES,
     C_ALL,
+    C_SINGLETON,
     C_HELP,
     COMMAND_FLAGS
 };

@@ -179,6 +179,11 @@ const struct flag command_flags[] = {
                   "* stands for any text."},
     [C_ALL] = {"all", "", "",
                "marmot status, marmot backup: include every database", ""},
+    [C_SINGLETON] =
+        {"singleton", "DB", "",
+         "marmot run: run the program on one host at a time",
+         "DB is the name of a database, or its path if it contains a slash. "
+         "-timeout is how long the program may take to exit after SIGTERM."},
     [C_HELP] = {"help", "", "", "what the command does", ""},
     [COMMAND_FLAGS] = {NULL, NULL, NULL, NULL, NULL},
 };

@@ -48,6 +48,7 @@ struct call {
     bool quiet;                  /* nothing is said when it fails */
     const char *after, *tables;  /* -after, -tables; NULL */
     bool follow, all;
+    const char *singleton; /* The value of -singleton, or NULL. */
     unsigned timeout_s;
     int argc; /* of the command, without flags */
     char **argv;
@@ -173,6 +174,14 @@ int doctor_command(const struct call *c);
 /* ---- run.c ---- */
 
 int run_command(const struct call *c);
+
+/* ---- singleton.c ---- */
+
+int switchover_command(const struct call *c);
+/* Finds the path of the database of -singleton. Returns 0 or an exit status. */
+int singleton_path(const struct call *c, char *out, size_t size);
+/* Prints a line for each database that has a singleton. */
+void singletons_print(const json_t *databases);
 
 /* ---- library.c ---- */
 

@@ -10,6 +10,8 @@
 #define LIBRARY "libmarmot-preload.so"
 
 typedef int run_fn(char *const argv[]);
+typedef int singleton_fn(const char *database, unsigned grace_s,
+                         char *const argv[]);
 
 /* The library needs glibc, and a musl program that loads it does not start.
  * glibc's loader expands $LIB to a directory such as lib/x86_64-linux-gnu, so
@@ -51,11 +53,14 @@ static int preload(const char *library)
 int run_command(const struct call *c)
 {
     char library[PATH_MAX + 64];
+    char database[PATH_MAX];
     run_fn *run = NULL;
+    singleton_fn *singleton = NULL;
     void *handle;
+    int status;
 
     if (c->argc < 1) {
-        cli_fail("usage: marmot run -- PROGRAM [ARGUMENT]...");
+        cli_fail("usage: marmot run [-singleton DB] -- PROGRAM [ARGUMENT]...");
         return 2;
     }
     if (library_find(LIBRARY, library, sizeof library) != 0) {
@@ -65,9 +70,14 @@ int run_command(const struct call *c)
     handle = dlopen(library, RTLD_NOW | RTLD_LOCAL);
     if (handle != NULL) {
         *(void **)&run = dlsym(handle, "marmot_preload_run");
+        *(void **)&singleton = dlsym(handle, "marmot_preload_singleton");
     }
-    if (run == NULL || preload(library) != 0) {
+    if (run == NULL || singleton == NULL || preload(library) != 0) {
         return cli_fail("%s cannot be loaded: %s", library, dlerror());
     }
-    return run(c->argv);
+    if (c->singleton == NULL) {
+        return run(c->argv);
+    }
+    status = singleton_path(c, database, sizeof database);
+    return status != 0 ? status : singleton(database, c->timeout_s, c->argv);
 }

@@ -68,6 +68,7 @@ static void print_node(const json_t *document)
            json_is_string(why) ? ": " : "",
            json_is_string(why) ? json_string_value(why) : "");
     overview_print(document);
+    singletons_print(json_object_get(document, "databases"));
     print_warnings(health);
 }
 

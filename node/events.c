@@ -25,6 +25,7 @@
 #include "node/core/features.h"
 #include "node/messages.h"
 #include "node/new_groups.h"
+#include "node/sessions/singleton.h"
 #include "node/transfer/images.h"
 #include "node/turn.h"
 #include "replication/commit/fence.h"
@@ -180,6 +181,7 @@ void events_init_group(struct node *n, unsigned group)
                                         .adopted = on_enrolled,
                                         .left = on_left,
                                         .shards = on_shards,
+                                        .singleton_renewed = singleton_renewed,
                                         .moving = on_moving};
     list_init(&g->known_positions);
     list_init(&g->unread);

@@ -7,6 +7,7 @@
 #include "base/addresses.h"
 #include "base/version.h"
 #include "pane/answer.h"
+#include "pane/singleton.h"
 
 /* The parts of the status document, while the node reports them. */
 struct status {
@@ -266,22 +267,22 @@ static void add_database(void *arg, const struct pane_database *d)
     }
     json_array_append_new(
         rows,
-        json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, "
-                  "s:o, s:o, s:o, s:o, s:b, s:o, s:o}",
-                  "name", answer_string(d->name), "health",
-                  health_of(d->health, d->health_why), "path",
-                  answer_string(d->path), "shard", integer(d->group), "uuid",
-                  string_or_null(d->uuid), "position",
-                  d->known ? position(d->txid, d->hash) : json_null(), "lag",
-                  d->freshness_unknown ? json_null() : integer(d->lag),
-                  "lag_seconds",
-                  d->freshness_unknown ? json_null() : seconds(d->lag_ms),
-                  "lag_queued", integer(d->waiting_txns), "copy", copy_of(d),
-                  "copies", copies_of(d), "may_lose",
-                  d->known ? integer(d->may_lose) : json_null(), "writing",
-                  writing_of(d), "counts", counts_of(d), "verifying",
-                  verifying_of(d), "single_copy", d->single_copy, "changes",
-                  changes_of(d), "restore", restore_of(d)));
+        json_pack(
+            "{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, "
+            "s:o, s:o, s:o, s:o, s:b, s:o, s:o, s:o}",
+            "name", answer_string(d->name), "health",
+            health_of(d->health, d->health_why), "path", answer_string(d->path),
+            "shard", integer(d->group), "uuid", string_or_null(d->uuid),
+            "position", d->known ? position(d->txid, d->hash) : json_null(),
+            "lag", d->freshness_unknown ? json_null() : integer(d->lag),
+            "lag_seconds",
+            d->freshness_unknown ? json_null() : seconds(d->lag_ms),
+            "lag_queued", integer(d->waiting_txns), "copy", copy_of(d),
+            "copies", copies_of(d), "may_lose",
+            d->known ? integer(d->may_lose) : json_null(), "writing",
+            writing_of(d), "counts", counts_of(d), "verifying", verifying_of(d),
+            "single_copy", d->single_copy, "changes", changes_of(d), "restore",
+            restore_of(d), "singleton", singleton_json(&d->singleton)));
 }
 
 static void add_sink(void *arg, const struct pane_sink *k)

@@ -73,6 +73,21 @@ struct pane_copy {
     uint64_t lag, lag_ms;
 };
 
+/* The role of `marmot run -singleton`. */
+struct pane_singleton {
+    const char *path; /* The path of the database on this host. */
+    const char *state;
+    uint64_t node;       /* The holder, or 0. */
+    uint64_t generation; /* 0 if the database has never had a singleton. */
+    bool active_here, standby_here;
+};
+
+struct pane_switchover {
+    const char *db;
+    uint64_t to;         /* The target node, or 0 for any standby. */
+    uint64_t generation; /* If not 0, only this generation is asked to stop. */
+};
+
 struct pane_database {
     const char *name, *path, *state;
     unsigned group;
@@ -112,6 +127,7 @@ struct pane_database {
         const char *state, *why;
         uint32_t pages, done;
     } restore; /* This is the latest staged restore. */
+    struct pane_singleton singleton;
 };
 
 #define PANE_SINK_TEXT 300u /* bytes of a text about one */
@@ -281,6 +297,13 @@ struct pane_source {
      * content as `saved`. Returns 0, or ERR_NOT_FOUND with a line in `why`. */
     int (*restored)(struct node *n, const char *name, const char *saved,
                     char *why, size_t size);
+    /* Returns 0 or ERR_NOT_FOUND. */
+    int (*singleton)(struct node *n, const char *name,
+                     struct pane_singleton *out);
+    /* Proposes a switchover once. Returns 0, or an error with a line in `why`.
+     */
+    int (*switchover)(struct node *n, const struct pane_switchover *s,
+                      char *why, size_t size);
     /* Add shards until there are so many. 0: begun; -EINVAL, ERR_MISMATCH,
      * ERR_BUSY or ERR_NO_LEADER. */
     int (*shards)(struct node *n, uint64_t shards, struct catalog_request **out,

@@ -23,11 +23,16 @@ static const struct {
     enum route_kind kind;
     bool changes;
 } named[] = {
-    {"/backup/", ROUTE_BACKUP, false},  {"/changes/", ROUTE_LINES, false},
+    {"/backup/", ROUTE_BACKUP, false},
+    {"/changes/", ROUTE_LINES, false},
     {"/verify/", ROUTE_VERIFY, true}, /* it makes all nodes work */
-    {"/attach/", ROUTE_ATTACH, true},   {"/detach/", ROUTE_DETACH, true},
-    {"/drop/", ROUTE_DROP, true},       {"/rename/", ROUTE_RENAME, true},
-    {"/restore/", ROUTE_RESTORE, true}, {"/restored/", ROUTE_RESTORED, true},
+    {"/attach/", ROUTE_ATTACH, true},
+    {"/detach/", ROUTE_DETACH, true},
+    {"/drop/", ROUTE_DROP, true},
+    {"/rename/", ROUTE_RENAME, true},
+    {"/restore/", ROUTE_RESTORE, true},
+    {"/restored/", ROUTE_RESTORED, true},
+    {"/switchover/", ROUTE_SWITCHOVER, true},
 };
 
 /* They end with a node id. */
@@ -158,7 +163,7 @@ int route_parse(const char *path, struct route *out, char *why, size_t size)
              "/move/cluster/SHARD/node/ID, "
              "/remove/node/ID, /promote/node/ID, /demote/node/ID, /shuffle, "
              "/verify/NAME, /attach/NAME?path=PATH, "
-             "/detach/NAME, /drop/NAME, /rename/NAME?to=NAME and /shards?to=N");
+             "/detach/NAME, /drop/NAME, /switchover/NAME, /rename/NAME?to=NAME and /shards?to=N");
     return ERR_NOT_FOUND;
 }
 

@@ -26,10 +26,11 @@ enum route_kind {
     ROUTE_ATTACH, /* ?path= */
     ROUTE_DETACH,
     ROUTE_DROP,
-    ROUTE_RESTORE,  /* ?path= */
-    ROUTE_RESTORED, /* ?path= */
-    ROUTE_RENAME,   /* ?to= */
-    ROUTE_SHARDS    /* ?to= */
+    ROUTE_RESTORE,    /* ?path= */
+    ROUTE_SWITCHOVER, /* ?to=&generation= */
+    ROUTE_RESTORED,   /* ?path= */
+    ROUTE_RENAME,     /* ?to= */
+    ROUTE_SHARDS      /* ?to= */
 };
 
 struct route {

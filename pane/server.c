@@ -19,6 +19,7 @@
 #include "pane/peer_user.h"
 #include "pane/route.h"
 #include "pane/server_internal.h"
+#include "pane/singleton.h"
 #include "pane/verify.h"
 #include "pane/waiting.h"
 
@@ -55,9 +56,14 @@ static enum MHD_Result health(struct pane *p, struct MHD_Connection *c)
 {
     const char *check =
         MHD_lookup_connection_value(c, MHD_GET_ARGUMENT_KIND, "check");
+    const char *singleton =
+        MHD_lookup_connection_value(c, MHD_GET_ARGUMENT_KIND, "singleton");
     unsigned status;
     json_t *json;
 
+    if (singleton != NULL) {
+        return singleton_answer_health(&p->options, c, singleton);
+    }
     if (check != NULL && strcmp(check, "reads") != 0) {
         return answer_error(c, MHD_HTTP_BAD_REQUEST,
                             "unknown check: use /health?check=reads");
@@ -153,6 +159,8 @@ static enum MHD_Result serve(struct pane *p, struct MHD_Connection *c,
         return verify_serve(p, c, r->name, &request->verifying);
     case ROUTE_MOVE:
         return move(p, c, r);
+    case ROUTE_SWITCHOVER:
+        return singleton_answer_switchover(s, c, r->name);
     case ROUTE_SHUFFLE:
         return shuffle(p, c);
     case ROUTE_SHARDS:

@@ -10,7 +10,7 @@ GOLD := $(shell command -v ld.gold)
 
 # Each module is an archive, so that a test links only the modules that it uses.
 # The archives leave out main() and the functions that replace libc's and SQLite's.
-UNLINKED := node/main.c $(SINKS_NATS) $(filter-out shim/syscall/guest_door%,$(SHIM))
+UNLINKED := node/main.c $(SINKS_NATS) $(filter-out shim/syscall/guest_door% shim/run/candidate.c,$(SHIM))
 $(MODULES:%=$(BUILD)/%.a): $(BUILD)/%.a: \
     $$(call obj,$$(filter-out $(UNLINKED),$$(call sources,$$*)))
 $(BUILD)/pane.a: $(BUILD)/obj/pane/page_html.o
@@ -73,6 +73,10 @@ test: all unit failpoint-build
 # The end-to-end tests that take too long for scripts/test.
 long: all failpoint-build
 	scripts/run-tests e2e --long
+
+# A singleton under kills, pauses and partitions for MINUTES (10).
+singleton: all
+	MARMOT_SINGLETON_SECONDS=$$((60 * $(or $(MINUTES),10))) scripts/run-tests e2e --long long_singleton
 
 # Nodes, clients and networks that fail for MINUTES (30).
 soak: all failpoint-build cluster

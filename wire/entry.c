@@ -307,6 +307,9 @@ static int decode_fields(struct unpack *u, uint32_t fields, struct entry *e)
     if (e->kind == ENTRY_CHANGE) {
         return entry_decode_change(u, fields, &e->change);
     }
+    if (e->kind == ENTRY_SINGLETON) {
+        return entry_decode_singleton(u, fields, &e->singleton);
+    }
     if (e->kind == ENTRY_SHARDS) {
         return entry_decode_shards(u, fields, &e->shards);
     }

@@ -16,6 +16,7 @@
 #include "wire/entry_page.h"
 #include "wire/ids.h"
 #include "wire/member.h"
+#include "wire/singleton.h"
 
 #define ENTRY_VERSION 1
 
@@ -33,10 +34,11 @@ enum entry_kind {
     ENTRY_MOVED,       /* its old group lets it go, or goes on with it */
     ENTRY_SHARDS,      /* there are to be more groups */
     ENTRY_FEATURES,    /* all members support these features; group 0 only */
-    ENTRY_CHANGE       /* a catalog change with its token and base */
+    ENTRY_CHANGE,      /* a catalog change with its token and base */
+    ENTRY_SINGLETON    /* a change of a database's singleton role */
 };
 
-#define ENTRY_KIND_MAX ENTRY_CHANGE
+#define ENTRY_KIND_MAX ENTRY_SINGLETON
 
 enum members_action {
     MEMBERS_FOUND = 1, /* the first ones, all at once */
@@ -96,6 +98,7 @@ struct entry {
         struct entry_move move; /* from ENTRY_MOVE to ENTRY_MOVED */
         struct entry_shards shards;
         struct entry_change change;
+        struct entry_singleton singleton;
         uint32_t features; /* FEATURE_* of wire/features.h */
     };
 };

@@ -9,6 +9,9 @@
 /* The node reads ENTRY_FEATURES, ENTRY_CHANGE and snapshots of version 3. */
 #define FEATURE_CATALOG (1u << 4)
 
+/* The node reads ENTRY_SINGLETON and snapshots of version 4. */
+#define FEATURE_APPLICATIONS (1u << 5)
+
 /* The node identifies rows by primary key, which changes how it numbers the
  * change events of a transaction. */
 #define FEATURE_KEYED_EVENTS (1u << 7)
@@ -25,6 +28,6 @@
 /* All features that this program supports. */
 #define FEATURES_SUPPORTED                                    \
     (FEATURE_CATALOG | FEATURE_DURABLE | FEATURE_FILE_NAMES | \
-     FEATURE_KEYED_EVENTS | FEATURE_PAGE_COPY)
+     FEATURE_KEYED_EVENTS | FEATURE_PAGE_COPY | FEATURE_APPLICATIONS)
 
 #endif

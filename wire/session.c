@@ -10,10 +10,11 @@
 #include "base/err.h"
 #include "base/limits.h"
 #include "wire/page.h"
+#include "wire/session_propose.h"
+#include "wire/session_singleton.h"
 
 enum {
     HELLO_BYTES = 24,
-    PROPOSE_BYTES = 28,
     UNLOCK_BYTES = 24,
     WAIT_BYTES = 16,
     WELCOME_BYTES = 32,
@@ -24,8 +25,9 @@ enum {
     FIXED_MAX = CHAIN_BYTES
 };
 
+_Static_assert(SESSION_SINGLETON_BYTES <= FIXED_MAX, "see session_encode");
 _Static_assert(PART_BYTES_MAX / PAGE_SIZE_MIN * 4 + PART_BYTES_MAX +
-                       PROPOSE_BYTES <=
+                       SESSION_PROPOSE_BYTES <=
                    SESSION_BYTES_MAX,
                "the largest part must fit into one message");
 
@@ -37,8 +39,8 @@ static const struct shape {
     [SESSION_HELLO] = {true, HELLO_BYTES, 0},
     [SESSION_LOCK] = {true, 0, 0},
     [SESSION_PARK] = {true, 0, 0},
-    [SESSION_PROPOSE] = {true, PROPOSE_BYTES,
-                         SESSION_BYTES_MAX - PROPOSE_BYTES},
+    [SESSION_PROPOSE] = {true, SESSION_PROPOSE_BYTES,
+                         SESSION_BYTES_MAX - SESSION_PROPOSE_BYTES},
     [SESSION_UNLOCK] = {true, UNLOCK_BYTES, 0},
     [SESSION_STATUS] = {true, 0, 0},
     [SESSION_POSITION] = {true, 0, 0},
@@ -48,6 +50,9 @@ static const struct shape {
     [SESSION_QUEUE] = {true, 0, 0},
     [SESSION_OUTCOME] = {true, LINK_BYTES, 0},
     [SESSION_LOCK_OR_CHAIN] = {true, 0, 0},
+    [SESSION_SINGLETON] = {true, SESSION_SINGLETON_BYTES, 0},
+    [SESSION_GENERATION] = {true, SESSION_SINGLETON_BYTES, 0},
+    [SESSION_SINGLETON_STATE] = {true, SESSION_SINGLETON_BYTES, 0},
     [SESSION_WELCOME] = {true, WELCOME_BYTES, 0},
     [SESSION_REFUSED] = {true, TEXT_HEAD_BYTES, TEXT_MAX},
     [SESSION_GRANT] = {true, POSITION_BYTES, 0},
@@ -103,16 +108,6 @@ static void put_welcome(uint8_t *p, const struct session_welcome *w)
     put_le64(p + 24, w->start);
 }
 
-static void put_propose(uint8_t *p, const struct session_propose *r)
-{
-    put_le32(p, r->page_size);
-    put_le32(p + 4, r->db_pages);
-    put_le32(p + 8, r->count);
-    put_le32(p + 12, r->number);
-    put_le32(p + 16, r->last);
-    put_le64(p + 20, r->sequence);
-}
-
 static void put_token(uint8_t *p, const struct token *t)
 {
     put_le64(p, t->node);
@@ -161,7 +156,7 @@ static void put_fixed(uint8_t *p, const struct session_message *m)
         put_hello(p, &m->hello);
         break;
     case SESSION_PROPOSE:
-        put_propose(p, &m->propose);
+        session_propose_put(p, &m->propose);
         break;
     case SESSION_UNLOCK:
         put_unlock(p, &m->unlock);
@@ -179,6 +174,11 @@ static void put_fixed(uint8_t *p, const struct session_message *m)
         break;
     case SESSION_CHAIN:
         put_chain(p, &m->chain);
+        break;
+    case SESSION_SINGLETON:
+    case SESSION_SINGLETON_STATE:
+    case SESSION_GENERATION:
+        session_singleton_put(p, &m->singleton);
         break;
     case SESSION_WELCOME:
         put_welcome(p, &m->welcome);
@@ -287,51 +287,6 @@ static int get_welcome(const uint8_t *p, struct session_welcome *w)
     return get_flag(p + 16, &w->replica);
 }
 
-/* The counts of a PROPOSE against each other and against its length. */
-static int check_propose(const struct session_propose *r, size_t tail)
-{
-    uint64_t images = (uint64_t)r->count * r->page_size;
-
-    if (!page_size_valid(r->page_size)) {
-        return ERR_CORRUPT;
-    }
-    if (images > PART_BYTES_MAX || r->number >= TXN_PARTS_MAX) {
-        return ERR_TOO_BIG;
-    }
-    if (tail != images + 4u * (uint64_t)r->count) {
-        return ERR_CORRUPT;
-    }
-    if (r->last) {
-        return page_number_valid(r->db_pages) ? 0 : ERR_CORRUPT;
-    }
-    return r->count > 0 && r->db_pages == 0 ? 0 : ERR_CORRUPT;
-}
-
-static int get_propose(const uint8_t *p, size_t tail, struct session_propose *r)
-{
-    int rc = get_flag(p + 16, &r->last);
-
-    r->page_size = get_le32(p);
-    r->db_pages = get_le32(p + 4);
-    r->count = get_le32(p + 8);
-    r->number = get_le32(p + 12);
-    r->sequence = get_le64(p + 20);
-    r->numbers = p + PROPOSE_BYTES;
-    if (rc == 0) {
-        rc = check_propose(r, tail);
-    }
-    if (rc != 0) {
-        return rc;
-    }
-    r->images = r->numbers + 4u * (size_t)r->count;
-    for (uint32_t i = 0; i < r->count; i++) {
-        if (!page_number_valid(get_le32(r->numbers + 4u * (size_t)i))) {
-            return ERR_CORRUPT;
-        }
-    }
-    return 0;
-}
-
 static int get_unlock(const uint8_t *p, struct session_unlock *u)
 {
     uint32_t kind = get_le32(p);
@@ -429,7 +384,7 @@ static int get_payload(const uint8_t *p, size_t tail, struct session_message *m)
     case SESSION_HELLO:
         return get_hello(p, &m->hello);
     case SESSION_PROPOSE:
-        return get_propose(p, tail, &m->propose);
+        return session_propose_get(p, tail, &m->propose);
     case SESSION_UNLOCK:
         return get_unlock(p, &m->unlock);
     case SESSION_WAIT:
@@ -440,6 +395,10 @@ static int get_payload(const uint8_t *p, size_t tail, struct session_message *m)
         return get_link(p, &m->link);
     case SESSION_CHAIN:
         return get_chain(p, tail, &m->chain);
+    case SESSION_SINGLETON:
+    case SESSION_SINGLETON_STATE:
+    case SESSION_GENERATION:
+        return session_singleton_get(p, &m->singleton);
     case SESSION_WELCOME:
         return get_welcome(p, &m->welcome);
     case SESSION_REFUSED:

@@ -43,6 +43,11 @@
  *   OUTCOME                  ->   COMMITTED | CONFLICT | UNKNOWN
  *                                          (may take long)
  *
+ * `marmot run -singleton` (wire/singleton.h). Neither needs a HELLO:
+ *
+ *   SINGLETON                ->   SINGLETON_STATE | REFUSED
+ *   GENERATION                    (no answer) this session is of that instance
+ *
  * On the socket, the node sends CONFLICT as FAILED or REFUSED
  * (session_failure.h). Nodes of releases b3ea596 and 7e8d81b send it unchanged.
  */
@@ -55,6 +60,7 @@
 
 #include "base/buf.h"
 #include "wire/ids.h"
+#include "wire/singleton.h"
 
 #define SESSION_VERSION 1
 #define SESSION_HEADER_BYTES 8
@@ -73,6 +79,8 @@ enum session_kind {
     SESSION_QUEUE,   /* another one writes; I can build on its transaction */
     SESSION_OUTCOME, /* what became of a transaction of a chain? */
     SESSION_LOCK_OR_CHAIN,
+    SESSION_SINGLETON = 24,
+    SESSION_GENERATION,
     SESSION_WELCOME = 64,
     SESSION_REFUSED,
     SESSION_GRANT,
@@ -83,7 +91,8 @@ enum session_kind {
     SESSION_UNKNOWN,
     SESSION_FAILED,
     SESSION_TEXT,
-    SESSION_CHAIN
+    SESSION_CHAIN,
+    SESSION_SINGLETON_STATE = 84
 };
 
 /* Why the node says no; each door translates it to its own codes. */
@@ -191,6 +200,19 @@ struct session_text {
     size_t len;
 };
 
+/* SINGLETON, SINGLETON_STATE and GENERATION. Unused fields are zero. */
+struct session_singleton {
+    struct uuid db; /* None if the cluster does not know the database. */
+    /* In the answer, this is the present role. In SINGLETON, the node proposes
+     * it if its version is the next one. */
+    struct singleton role;
+    uint64_t
+        generation; /* The sender's program belongs to it; 0 if none runs. */
+    uint32_t active_ms; /* SINGLETON: the program may serve for this long. */
+    uint64_t node;      /* In the answer, this is the answering node. */
+    bool ready;         /* In the answer: the local copy can be used. */
+};
+
 struct session_message {
     uint8_t kind;
     union {
@@ -205,6 +227,7 @@ struct session_message {
         struct session_link link; /* OUTCOME */
         struct session_chain chain;
         struct session_text text;
+        struct session_singleton singleton;
     };
 };
 

@@ -8,17 +8,21 @@
 #include "wire/pack.h"
 #include "wire/page.h"
 
-enum { DB_FIELDS = 11, RING_FIELDS = 5 };
+enum { DB_FIELDS = 11, DB_FIELDS_EXTENDED = 12, RING_FIELDS = 5 };
 
 /* Elements of the outer array, by version. */
 static const uint32_t head_fields[] = {[SNAPSHOT_VERSION] = 6,
                                        [SNAPSHOT_VERSION_MOVES] = 7,
-                                       [SNAPSHOT_VERSION_CATALOG] = 9};
+                                       [SNAPSHOT_VERSION_CATALOG] = 9,
+                                       [SNAPSHOT_VERSION_EXTENDED] = 9};
 
 /* ---- encoding ------------------------------------------------------------ */
 
 static unsigned version_for(const struct snapshot_head *h)
 {
+    if (h->extended) {
+        return SNAPSHOT_VERSION_EXTENDED;
+    }
     if (h->features != 0 || h->catalog.active) {
         return SNAPSHOT_VERSION_CATALOG;
     }
@@ -48,7 +52,9 @@ int snapshot_encode_head(const struct snapshot_head *h, struct buf *out)
 
 int snapshot_encode_db(const struct snapshot_db *db, struct buf *out)
 {
-    pack_array(out, DB_FIELDS);
+    bool extended = db->singleton.version != 0;
+
+    pack_array(out, extended ? DB_FIELDS_EXTENDED : DB_FIELDS);
     pack_str(out, db->name);
     pack_bin(out, db->db.b, sizeof db->db.b);
     pack_uint(out, db->position.txid);
@@ -70,6 +76,9 @@ int snapshot_encode_db(const struct snapshot_db *db, struct buf *out)
         pack_uint(out, db->ring[i].token.session);
         pack_uint(out, db->ring[i].token.sequence);
     }
+    if (extended) {
+        singleton_pack(out, &db->singleton);
+    }
     return out->err;
 }
 
@@ -80,7 +89,7 @@ static uint64_t read_version(struct unpack *u)
     uint32_t fields = unpack_array(u);
     uint64_t version = unpack_uint(u, UINT32_MAX);
 
-    if (version < SNAPSHOT_VERSION || version > SNAPSHOT_VERSION_CATALOG) {
+    if (version < SNAPSHOT_VERSION || version > SNAPSHOT_VERSION_EXTENDED) {
         unpack_fail(u, ERR_VERSION);
     } else if (fields != head_fields[version]) {
         unpack_fail(u, ERR_CORRUPT);
@@ -124,6 +133,7 @@ void snapshot_begin(struct unpack *u, const void *bytes, size_t len,
     if (version >= SNAPSHOT_VERSION_CATALOG) {
         read_catalog(u, h);
     }
+    h->extended = version >= SNAPSHOT_VERSION_EXTENDED;
     h->n_dbs = unpack_array(u);
     if (h->n_dbs > GROUP_DATABASES_MAX) {
         unpack_fail(u, ERR_TOO_BIG);
@@ -178,8 +188,12 @@ static bool consistent(const struct snapshot_db *db)
 
 void snapshot_next(struct unpack *u, struct snapshot_db *db)
 {
+    uint32_t fields = unpack_array(u);
+
     memset(db, 0, sizeof *db);
-    unpack_array_of(u, DB_FIELDS);
+    if (fields != DB_FIELDS && fields != DB_FIELDS_EXTENDED) {
+        unpack_fail(u, ERR_CORRUPT);
+    }
     unpack_str(u, db->name, sizeof db->name);
     unpack_bin_exact(u, db->db.b, sizeof db->db.b);
     db->position.txid = unpack_uint(u, UINT64_MAX);
@@ -191,6 +205,9 @@ void snapshot_next(struct unpack *u, struct snapshot_db *db)
     db->born_empty = unpack_bool(u);
     read_holders(u, db);
     read_ring(u, db);
+    if (fields == DB_FIELDS_EXTENDED) {
+        singleton_unpack(u, &db->singleton);
+    }
     unpack_leave(u);
     if (u->err == 0 && !consistent(db)) {
         unpack_fail(u, ERR_CORRUPT);

@@ -15,14 +15,16 @@
 #include "wire/ids.h"
 #include "wire/member.h"
 #include "wire/moves.h"
+#include "wire/singleton.h"
 #include "wire/unpack.h"
 
-/* Version 2 adds `moves`, and version 3 adds `features` and `catalog`. The
- * encoder writes the lowest version that holds the state, so that older nodes
- * can read it. */
+/* Version 2 adds `moves`, version 3 adds `features` and `catalog`, and version
+ * 4 allows extended database records. The encoder writes the lowest version
+ * that holds the state, so that older nodes can read it. */
 #define SNAPSHOT_VERSION 1
 #define SNAPSHOT_VERSION_MOVES 2
 #define SNAPSHOT_VERSION_CATALOG 3
+#define SNAPSHOT_VERSION_EXTENDED 4
 
 struct snapshot_head {
     struct uuid cluster; /* none: not named yet, or not group 0 */
@@ -31,6 +33,7 @@ struct snapshot_head {
     struct moves moves;
     uint32_t features;
     struct catalog_state catalog;
+    bool extended; /* At least one database has an extended record. */
     uint32_t n_dbs;
 };
 
@@ -52,6 +55,7 @@ struct snapshot_db {
         struct token token;
     } ring[TOKEN_RING];
     unsigned n_ring;
+    struct singleton singleton; /* Only an extended record has it. */
 };
 
 /* Append to `out`: one head, then n_dbs databases. Return 0 or out->err. */

@@ -28,6 +28,7 @@
 #include "node/core/catalog.h"
 #include "node/core/features.h"
 #include "node/node.h"
+#include "node/sessions/singleton.h"
 #include "node/transfer/backup.h"
 #include "node/transfer/copies.h"
 #include "node/transfer/images.h"
@@ -238,6 +239,7 @@ static void see_database(struct node *n, struct database *db,
     fill_known(n, db, out);
     fill_restore(db->restore, out);
     changes_see(db, out);
+    singleton_describe(db, &out->singleton);
     verify_progress(n, db, &out->verify_read, &out->verify_pages);
 }
 
@@ -351,6 +353,8 @@ static void fill_source(struct node *n)
         .drop = action_drop,
         .restore = begin_restore,
         .restored = log_restored,
+        .singleton = singleton_find,
+        .switchover = singleton_switchover,
         .request_result = catalog_request_result,
         .request_close = catalog_request_close,
         .rename = action_rename,

@@ -9,6 +9,7 @@
 #include "node/copy/changed.h"
 #include "node/sessions/program.h"
 #include "node/sessions/server_internal.h"
+#include "node/sessions/singleton.h"
 #include "replication/commit/proposals.h"
 #include "replication/commit/resume.h"
 #include "replication/commit/slot.h"
@@ -16,6 +17,8 @@
 #include "replication/lease/lease.h"
 
 static const char moved_text[] = "the database file at this path was replaced";
+static const char deposed_text[] =
+    "this instance of the program has lost the singleton role, and must exit";
 
 static void send_text(struct session *s, bool ok, const char *text)
 {
@@ -93,6 +96,8 @@ static void on_lock(struct session *s, void (*lock)(struct session *s))
         session_refuse(s, REASON_MOVED, moved_text);
     } else if (conn_may(conn_of(s)) != MAY_WRITE) {
         refuse_user(s, "write");
+    } else if (session_is_deposed(s)) {
+        session_refuse(s, REASON_READONLY, deposed_text);
     } else {
         lock(s);
     }
@@ -104,6 +109,10 @@ static void on_propose(struct session *s, const struct session_propose *p)
     slot_look(s->db);
     if (s->turn == TURN_OWNED && !changed_has_file(s, true)) {
         proposal_refuse(s, REASON_MOVED, moved_text);
+        return;
+    }
+    if (s->turn == TURN_OWNED && session_is_deposed(s)) {
+        proposal_refuse(s, REASON_READONLY, deposed_text);
         return;
     }
     proposal_part(s, p);
@@ -162,8 +171,24 @@ void request_waited(struct session *s, bool reached)
     send_text(s, reached, reached ? "ok" : "timeout");
 }
 
+static void on_singleton(struct session *s, const struct session_message *m)
+{
+    if (m->kind == SESSION_GENERATION) {
+        s->singleton.db = m->singleton.db;
+        s->singleton.generation = m->singleton.generation;
+    } else if (conn_may(conn_of(s)) != MAY_WRITE) {
+        refuse_user(s, "write");
+    } else {
+        singleton_request(s, &m->singleton);
+    }
+}
+
 int request(struct session *s, const struct session_message *m)
 {
+    if (m->kind == SESSION_SINGLETON || m->kind == SESSION_GENERATION) {
+        on_singleton(s, m);
+        return 0;
+    }
     if (!s->welcomed && m->kind != SESSION_HELLO) {
         return ERR_CORRUPT;
     }
@@ -178,8 +203,9 @@ int request(struct session *s, const struct session_message *m)
         on_lock(s, slot_lock_or_chain);
         return 0;
     case SESSION_QUEUE:
-        slot_queue(
-            s, changed_has_file(s, true) && conn_may(conn_of(s)) == MAY_WRITE);
+        slot_queue(s, changed_has_file(s, true) &&
+                          conn_may(conn_of(s)) == MAY_WRITE &&
+                          !session_is_deposed(s));
         return 0;
     case SESSION_PARK:
         slot_park(s);

@@ -92,3 +92,14 @@ struct proposal *proposal_find(const struct database *db,
     }
     return p;
 }
+
+bool session_is_deposed(const struct session *s)
+{
+    const struct machine_db *m = s->db->m;
+
+    return s->singleton.generation != 0 && m != NULL &&
+           uuid_equal(&s->singleton.db, &m->uuid) &&
+           (s->singleton.generation < m->singleton.generation ||
+            (s->singleton.generation == m->singleton.generation &&
+             m->singleton.phase == SINGLETON_VACANT));
+}

@@ -56,6 +56,12 @@ struct session {
     uint64_t confirm_us;               /* when it asked for that; 0: not */
     uint64_t wait_txid, wait_until_us; /* PRAGMA marmot_wait; 0 = none */
     uint64_t wait_from_us;             /* it began; for SESSION_WAIT_NOW */
+    /* The program runs under `marmot run -singleton`, as this generation of
+     * that database's role. For any other program, both fields are zero. */
+    struct {
+        struct uuid db;
+        uint64_t generation;
+    } singleton;
     struct {
         bool wanted;
         struct token token;
@@ -109,6 +115,8 @@ struct session *session_first_waiting(const struct database *db);
 /* Who was given a turn last, and has it still. */
 struct session *session_writing(const struct database *db);
 bool session_is_chained(const struct session *s);
+/* Returns true if the session's program has lost the singleton role. */
+bool session_is_deposed(const struct session *s);
 /* All proposals in their order; behind NULL comes the first. */
 struct proposal *proposal_next(const struct database *db,
                                const struct proposal *p);

@@ -417,6 +417,9 @@ int machine_apply(struct machine *m, struct piece entry)
     case ENTRY_CHANGE:
         machine_change(m, &e.change);
         break;
+    case ENTRY_SINGLETON:
+        machine_singleton(m, &e.singleton);
+        break;
     case ENTRY_FEATURES:
         m->features |= e.features;
         break;

@@ -23,6 +23,9 @@ void machine_release_name(struct machine *m, const char *name);
 /* Completes the verdict of a rename that moved a database to another shard. */
 void machine_rename_ended(struct machine *m, bool adopted);
 
+/* ---- state_machine_singleton.c ---- */
+void machine_singleton(struct machine *m, const struct entry_singleton *e);
+
 /* ---- state_machine_snapshot.c ---- */
 void machine_describe(const struct machine_db *db, struct snapshot_db *out);
 void machine_become(struct machine *m, struct machine_db *db,

@@ -21,6 +21,7 @@ void machine_describe(const struct machine_db *db, struct snapshot_db *out)
     out->born_empty = db->born_empty;
     memcpy(out->holders, db->holders, sizeof out->holders);
     out->n_holders = db->n_holders;
+    out->singleton = db->singleton;
     for (uint64_t txid = last - n + 1; txid <= last; txid++) {
         /* After a restore the oldest ones may be unknown. */
         if (machine_token(db, txid, &out->ring[out->n_ring].token,
@@ -42,9 +43,12 @@ int machine_snapshot(const struct machine *m, struct buf *out)
     const struct list *l;
 
     for (l = m->dbs.next; l != &m->dbs; l = l->next) {
-        if (!list_empty(&LIST_ENTRY(l, struct machine_db, link)->parts)) {
+        const struct machine_db *db = LIST_ENTRY(l, struct machine_db, link);
+
+        if (!list_empty(&db->parts)) {
             return ERR_BUSY;
         }
+        h.extended = h.extended || db->singleton.version != 0;
         h.n_dbs++;
     }
     snapshot_encode_head(&h, out);
@@ -71,6 +75,7 @@ void machine_become(struct machine *m, struct machine_db *db,
     db->born_empty = s->born_empty;
     memcpy(db->holders, s->holders, sizeof db->holders);
     db->n_holders = s->n_holders;
+    db->singleton = s->singleton;
     memset(db->ring, 0, sizeof db->ring);
     for (unsigned i = 0; i < s->n_ring; i++) {
         unsigned at = (unsigned)((first + i) % TOKEN_RING);

@@ -246,6 +246,10 @@ static void release_if_idle(struct database *db)
     uint64_t limit = db->env->times.idle_us, idle = writer_idle_us(db);
     char program[64];
 
+    if (session_is_deposed(session_writing(db))) {
+        release(db, true); /* a paused instance must not block its successor */
+        return;
+    }
     if (limit == 0) {
         return;
     }

@@ -19,6 +19,7 @@
 
 #include "shim/lookup.h"
 #include "vfs/client/guest_settings.h"
+#include "vfs/client/guest_singleton.h"
 
 #define LIBRARY "libmarmot.so"
 #define ENTRY "sqlite3_marmot_init"
@@ -58,6 +59,11 @@ static _Thread_local struct copy *beginning;
 const struct guest_settings *marmot_preload_settings(void)
 {
     return guest_settings_at_load();
+}
+
+bool marmot_preload_generation(struct session_message *m)
+{
+    return guest_singleton_message(m);
 }
 
 /* A file that the loader takes for another library than the one in `path`,

@@ -41,6 +41,12 @@ _Noreturn void supervise(int listener, const struct regions *regions,
 __attribute__((visibility("default"))) int marmot_preload_run(
     char *const argv[]);
 
+/* Like marmot_preload_run(), but runs the program only while this host has the
+ * singleton role of the database at the path `database` (singleton.c). The
+ * program has `grace_s` seconds to exit after SIGTERM. */
+__attribute__((visibility("default"))) int marmot_preload_singleton(
+    const char *database, unsigned grace_s, char *const argv[]);
+
 /* Returns the exit code in the wait status `status`. If the status is that of
  * a signal, the process dies of the same signal instead. */
 int exit_like(int status);

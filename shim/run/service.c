@@ -252,3 +252,12 @@ void service_forward(const struct service *s, pid_t child)
         close_descriptors(&n);
     }
 }
+
+void service_discard(const struct service *s)
+{
+    struct notification n;
+
+    while (s->relay >= 0 && receive(s, &n)) {
+        close_descriptors(&n);
+    }
+}

@@ -30,6 +30,9 @@ void service_adopt(const struct service *s);
 /* Forwards the pending notifications of `child` and other descendants. */
 void service_forward(const struct service *s, pid_t child);
 
+/* Discards the pending notifications. */
+void service_discard(const struct service *s);
+
 /* Sends a notification from this process. */
 void service_notify(const struct service *s, const char *text);
 

@@ -140,10 +140,13 @@ static void watch(pid_t program, int news)
     p[1] =
         (struct pollfd){.fd = signalfd(-1, &child, SFD_CLOEXEC | SFD_NONBLOCK),
                         .events = POLLIN};
-    do {
+    for (;;) {
         while (read(p[1].fd, &s, sizeof s) > 0) {
         }
         look_at_children(&program, &news);
+        if (p[0].fd < 0 && program == 0) {
+            return;
+        }
         p[2] = (struct pollfd){.fd = news};
         timeout_ms = program > 0 ? -1 : 1000;
         n = served_look(p + 4, WAITED_MAX - 4, &timeout_ms);
@@ -155,7 +158,7 @@ static void watch(pid_t program, int news)
         if ((p[0].revents & POLLHUP) != 0) {
             p[0].fd = -1;
         }
-    } while (p[0].fd >= 0 || program > 0);
+    }
 }
 
 /* Our copies would keep others waiting for the end of a pipe or a mount. */

@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/err.h"
 #include "vfs/client/guest_folder.h"
+#include "vfs/client/guest_singleton.h"
 #include "vfs/client/guest_socket.h"
 #include "vfs/shared/rights.h"
 
@@ -180,8 +181,13 @@ static int hear_welcome(struct guest_client *c, uint64_t wait_ms,
 static int greet(struct guest_client *c)
 {
     struct session_message m = {.kind = SESSION_HELLO, .hello = c->hello};
-    int rc = guest_talk_send(c, &m);
+    struct session_message generation;
+    int rc;
 
+    if (guest_singleton_message(&generation)) {
+        (void)guest_talk_add(c, &generation); /* an error stays in c->out */
+    }
+    rc = guest_talk_send(c, &m);
     return rc == 0 ? 0 : guest_talk_broken(c, rc);
 }
 

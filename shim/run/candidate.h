@@ -1,0 +1,50 @@
+/* The rules by which a supervisor takes, keeps and gives up the singleton role
+ * (wire/singleton.h). Pure: the caller provides the clock and the messages.
+ *
+ *   VACANT or expired --standby takes--> HELD --switchover--> REQUESTED
+ *      ^                                  | ^--no standby--------+ |
+ *      +--------holder releases-----------+                        | accepts
+ *      +--------holder releases------------------ LEAVING <--------+
+ *
+ * The holder counts its lease from the time at which it asked for a renewal.
+ * A standby counts from the later time at which it saw that renewal, and takes
+ * the role by compare-and-swap, which fails if there is a newer one. So the
+ * holder's lease ends first, and hosts never compare their clocks. */
+#ifndef SHIM_RUN_CANDIDATE_H
+#define SHIM_RUN_CANDIDATE_H
+
+#include "wire/session.h"
+
+struct candidate {
+    uint64_t instance;             /* Random, and not 0. */
+    struct session_singleton seen; /* The node's last answer. */
+    uint64_t lease_seen_us;        /* The last renewal was first seen then. */
+    uint64_t phase_seen_us;        /* The present phase was first seen then. */
+    uint64_t proposed_us;          /* The last change of `seen` was proposed. */
+    /* The last generation for which the program was started, or 0. */
+    uint64_t generation;
+    uint64_t lease_end_us; /* That generation's lease ends then. */
+    bool running;          /* A process of that generation may still exist. */
+    bool exiting;          /* The supervisor wants the role no longer. */
+};
+
+/* Records an answer of the node. */
+void candidate_observe(struct candidate *c,
+                       const struct session_singleton *seen, uint64_t now_us);
+
+/* Returns true, and fills *next, if a change of the role is to be proposed. */
+bool candidate_propose(struct candidate *c, uint64_t now_us,
+                       struct singleton *next);
+
+/* Returns true if the last answer names this supervisor as the holder. */
+bool candidate_holds(const struct candidate *c);
+
+/* Returns true if the program is to be started now, and sets c->running. The
+ * caller clears that flag when all of the program's processes have exited. */
+bool candidate_start(struct candidate *c, uint64_t now_us);
+
+/* While c->running, the program must get SIGTERM and SIGKILL at these times. */
+uint64_t candidate_terminate_at_us(const struct candidate *c);
+uint64_t candidate_kill_at_us(const struct candidate *c);
+
+#endif

@@ -1,0 +1,128 @@
+#include "shim/run/instance.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "shim/run/program.h"
+#include "shim/run/run.h"
+#include "vfs/client/guest_singleton.h"
+
+#define RETRY_MS 50
+
+/* A granted write lock shows every acknowledged commit, and excludes every
+ * transaction that it does not show (replication/lease/handover.h). A node that
+ * grants a later lock has read the new generation from the log. So from here
+ * on, no earlier instance can commit. */
+static void wait_for_current_copy(const char *path)
+{
+    struct role_link link;
+    bool reported = false;
+
+    role_link_init(&link, path);
+    while (role_link_pass_lock(&link) != 0) {
+        if (!reported) {
+            fprintf(stderr, "marmot: singleton %s: waiting: %s\n", path,
+                    link.why);
+        }
+        reported = true;
+        (void)poll(NULL, 0, RETRY_MS);
+    }
+    role_link_close(&link);
+}
+
+static int run_child(const struct instance_options *o, pid_t parent,
+                     int preparing)
+{
+    char db[UUID_TEXT_BYTES], value[UUID_TEXT_BYTES + 24];
+
+    prctl(PR_SET_PDEATHSIG, SIGKILL);
+    if (getppid() != parent) {
+        return EXIT_FAILURE;
+    }
+    service_adopt(o->service);
+    sigprocmask(SIG_SETMASK, o->signals, NULL);
+    wait_for_current_copy(o->path);
+    close(preparing);
+    uuid_text(&o->db, db);
+    snprintf(value, sizeof value, "%" PRIu64 ":%s", o->generation, db);
+    if (setenv(SINGLETON_VARIABLE, value, 1) != 0) {
+        return EXIT_FAILURE;
+    }
+    guest_singleton_read();
+    return marmot_preload_run(o->argv);
+}
+
+int instance_start(struct instance *i, const struct instance_options *options)
+{
+    pid_t parent = getpid(), child;
+    int ends[2], rv;
+
+    /* Orphaned processes of the program become children of this process. */
+    if (prctl(PR_SET_CHILD_SUBREAPER, 1) != 0 ||
+        pipe2(ends, O_CLOEXEC | O_NONBLOCK) != 0) {
+        return -errno;
+    }
+    child = fork();
+    if (child == 0) {
+        _exit(run_child(options, parent, ends[1]));
+    }
+    rv = -errno;
+    close(ends[1]);
+    if (child < 0) {
+        close(ends[0]);
+        return rv;
+    }
+    *i = (struct instance){.pid = child, .preparing = ends[0]};
+    return 0;
+}
+
+bool instance_has_started(struct instance *i)
+{
+    char byte;
+
+    if (i->preparing >= 0 && read(i->preparing, &byte, 1) == 0) {
+        close(i->preparing);
+        i->preparing = -1;
+    }
+    return i->preparing < 0;
+}
+
+bool instance_reap(struct instance *i)
+{
+    int status;
+    pid_t pid;
+
+    while ((pid = waitpid(-1, &status, WNOHANG)) > 0) {
+        if (pid == i->pid) {
+            i->pid = 0;
+            i->status = status;
+            (void)instance_has_started(i); /* closes the pipe */
+        }
+    }
+    return pid < 0 && errno == ECHILD;
+}
+
+void instance_signal_all(int signal_number)
+{
+    DIR *proc = opendir("/proc");
+    const struct dirent *e;
+
+    while (proc != NULL && (e = readdir(proc)) != NULL) {
+        pid_t pid = (pid_t)strtol(e->d_name, NULL, 10);
+
+        if (program_descends_from(pid, getpid())) {
+            kill(pid, signal_number);
+        }
+    }
+    if (proc != NULL) {
+        closedir(proc);
+    }
+}

@@ -1,0 +1,40 @@
+/* One run of a singleton's program, with all of its descendants. */
+#ifndef SHIM_RUN_INSTANCE_H
+#define SHIM_RUN_INSTANCE_H
+
+#include <signal.h>
+#include <stdbool.h>
+#include <sys/types.h>
+
+#include "shim/run/role_link.h"
+#include "shim/run/service.h"
+
+struct instance_options {
+    char *const *argv;
+    const char *path; /* The resolved path of the database. */
+    struct uuid db;
+    uint64_t generation;
+    const sigset_t *signals; /* The program's signal mask. */
+    const struct service *service;
+};
+
+struct instance {
+    pid_t pid;     /* The child process, or 0 after it has exited. */
+    int status;    /* The child's wait status, once it has exited. */
+    int preparing; /* A pipe that the child closes when the program starts. */
+};
+
+/* Starts a child that waits until the local copy is current, and then runs the
+ * program as `marmot run` does. Returns 0 or -errno. */
+int instance_start(struct instance *i, const struct instance_options *options);
+
+/* Returns true once the child no longer waits for the local copy. */
+bool instance_has_started(struct instance *i);
+
+/* Collects exited processes. Returns true if none is left. */
+bool instance_reap(struct instance *i);
+
+/* Sends a signal to every descendant of the calling process. */
+void instance_signal_all(int signal_number);
+
+#endif

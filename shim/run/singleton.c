@@ -1,0 +1,372 @@
+/* `marmot run -singleton`: runs the program only while this host has the role.
+ *
+ * The supervisor polls its node for the role, lets candidate.h decide, and
+ * starts and stops the program (instance.h). While the program runs, nothing
+ * here blocks, so its signals come on time even if the node hangs. */
+#include <errno.h>
+#include <inttypes.h>
+#include <poll.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/random.h>
+#include <sys/signalfd.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/err.h"
+#include "shim/no_sqlite.h"
+#include "shim/run/candidate.h"
+#include "shim/run/instance.h"
+#include "shim/run/run.h"
+#include "vfs/client/guest_folder.h"
+#include "vfs/shared/path.h"
+
+#define ASK_US 100000u
+/* After a proposal, the answer is expected soon. */
+#define ASK_SOON_US 20000u
+/* Processes that outlive the program's own exit get SIGKILL after this time. */
+#define LEFTOVERS_US 1000000u
+/* An exiting supervisor tries this long to release the role. */
+#define RELEASE_US 2000000u
+#define WATCHDOG_US 500000u
+
+struct supervisor {
+    struct instance_options options;
+    uint64_t grace_us; /* The time between SIGTERM and SIGKILL. */
+    struct candidate candidate;
+    struct role_link link;
+    struct instance instance;
+    struct service service;
+    int signals;
+    uint64_t ask_at_us, watchdog_at_us;
+    struct {
+        bool by_supervisor;  /* The supervisor goes on as a standby. */
+        bool leftovers_told; /* The remaining processes have got SIGTERM. */
+        uint64_t kill_at_us; /* 0 until the program is being stopped. */
+    } stop;
+    int status;          /* The wait status to exit with. */
+    uint64_t exit_at_us; /* 0 until only the release is left to do. */
+    char reported[512];  /* The last line on stderr. */
+};
+
+/* Prints a line unless it is the same as the last one. */
+__attribute__((format(printf, 2, 3))) static void report(struct supervisor *s,
+                                                         const char *format,
+                                                         ...)
+{
+    char line[sizeof s->reported], status[sizeof line + 16];
+    va_list args;
+
+    va_start(args, format);
+    vsnprintf(line, sizeof line, format, args);
+    va_end(args);
+    if (strcmp(line, s->reported) != 0) {
+        memcpy(s->reported, line, sizeof line);
+        fprintf(stderr, "marmot: singleton %s: %s\n", s->options.path, line);
+        snprintf(status, sizeof status, "STATUS=%s", line);
+        service_notify(&s->service, status);
+    }
+}
+
+static void exit_with(struct supervisor *s, int status)
+{
+    s->candidate.exiting = true;
+    s->status = status;
+}
+
+/* ---- the node ------------------------------------------------------------ */
+
+static void on_failure(struct supervisor *s, int rv)
+{
+    struct candidate *c = &s->candidate;
+
+    if (rv == ERR_READONLY && !c->running) {
+        report(s, "%s", s->link.why);
+        exit_with(s, EXIT_FAILURE << 8);
+        return;
+    }
+    report(s, "%s: %s", c->running ? "cannot renew the lease" : "waiting",
+           s->link.why);
+    /* In the directory of -db-dir, a new database has no socket yet. */
+    if (rv == ERR_NOT_FOUND && c->seen.node == 0) {
+        (void)guest_folder_tell(s->options.path, s->link.why,
+                                sizeof s->link.why);
+    }
+}
+
+static bool is_active(struct supervisor *s)
+{
+    return s->candidate.running && s->instance.pid != 0 &&
+           s->stop.kill_at_us == 0 && instance_has_started(&s->instance);
+}
+
+static void ask(struct supervisor *s, uint64_t now)
+{
+    struct candidate *c = &s->candidate;
+    struct session_singleton request = {.db = c->seen.db};
+    uint64_t until = candidate_terminate_at_us(c);
+    int rv;
+
+    request.generation = c->running ? c->generation : 0;
+    if (is_active(s) && until > now) {
+        request.active_ms = (uint32_t)((until - now) / 1000);
+    }
+    s->ask_at_us =
+        now + (candidate_propose(c, now, &request.role) ? ASK_SOON_US : ASK_US);
+    rv = role_link_ask(&s->link, &request);
+    if (rv != 0) {
+        on_failure(s, rv);
+    }
+}
+
+static void report_role(struct supervisor *s)
+{
+    const struct candidate *c = &s->candidate;
+
+    if (is_active(s)) {
+        report(s, "active, generation %" PRIu64, c->generation);
+    } else if (c->running || c->exiting || candidate_holds(c)) {
+        return;
+    } else if (c->seen.role.phase != SINGLETON_VACANT) {
+        report(s, "standby, node %" PRIu64 " has the role", c->seen.role.node);
+    } else if (!c->seen.ready) {
+        report(s, "waiting: the local copy is not ready. See marmot status");
+    }
+}
+
+static void receive(struct supervisor *s)
+{
+    struct candidate *c = &s->candidate;
+    struct session_singleton answer;
+    int rv = role_link_receive(&s->link, &answer);
+
+    if (rv == ERR_SHORT) {
+        return;
+    }
+    /* The role is part of the database, so the database must exist. */
+    if (rv == 0 && uuid_is_none(&answer.db) && !c->running && !c->exiting) {
+        rv = role_link_pass_lock(&s->link);
+    }
+    if (rv != 0) {
+        on_failure(s, rv);
+        return;
+    }
+    candidate_observe(c, &answer, clock_boot_us());
+    report_role(s);
+}
+
+/* ---- the program --------------------------------------------------------- */
+
+static void start(struct supervisor *s)
+{
+    int rv;
+
+    s->options.db = s->candidate.seen.db;
+    s->options.generation = s->candidate.generation;
+    memset(&s->stop, 0, sizeof s->stop);
+    rv = instance_start(&s->instance, &s->options);
+    if (rv != 0) {
+        report(s, "cannot start the program: %s", err_str(rv));
+        s->candidate.running = false;
+        exit_with(s, EXIT_FAILURE << 8);
+    }
+}
+
+/* Returns the reason to stop the program now, or NULL. */
+static const char *reason_to_stop(struct supervisor *s, uint64_t now)
+{
+    const struct candidate *c = &s->candidate;
+
+    if (now < candidate_terminate_at_us(c)) {
+        return c->seen.ready || instance_has_started(&s->instance)
+                   ? NULL
+                   : "the local copy is not ready";
+    }
+    if (c->lease_end_us == 0) {
+        return "this host has lost the role";
+    }
+    return c->seen.role.phase == SINGLETON_LEAVING
+               ? "a switchover was requested"
+               : "the lease was not renewed in time";
+}
+
+static void on_program_exit(struct supervisor *s, uint64_t now)
+{
+    if (!s->stop.by_supervisor) {
+        exit_with(s, s->instance.status);
+    }
+    if (s->stop.kill_at_us == 0) {
+        s->stop.kill_at_us = now + LEFTOVERS_US;
+    }
+    s->stop.leftovers_told = true;
+    instance_signal_all(SIGTERM);
+}
+
+static void watch_program(struct supervisor *s, uint64_t now)
+{
+    bool all_exited = instance_reap(&s->instance);
+    const char *reason;
+
+    if (s->instance.pid == 0 && !s->stop.leftovers_told) {
+        on_program_exit(s, now);
+    }
+    if (all_exited) {
+        s->candidate.running = false;
+        s->ask_at_us = 0;
+        return;
+    }
+    if (s->stop.kill_at_us == 0 && (reason = reason_to_stop(s, now)) != NULL) {
+        report(s, "stopping the program: %s", reason);
+        s->stop.by_supervisor = true;
+        s->stop.kill_at_us = now + s->grace_us;
+        s->ask_at_us = 0;
+        kill(s->instance.pid, SIGTERM);
+    }
+    if (s->stop.kill_at_us != 0 &&
+        (now >= s->stop.kill_at_us ||
+         now >= candidate_kill_at_us(&s->candidate))) {
+        instance_signal_all(SIGKILL);
+    }
+}
+
+/* A signal from the terminal has already reached the program. A standby ignores
+ * signals such as SIGHUP, which ask a program to reload. */
+static void on_signal(struct supervisor *s, const struct signalfd_siginfo *info,
+                      uint64_t now)
+{
+    int number = (int)info->ssi_signo;
+    bool ends = number == SIGTERM || number == SIGINT || number == SIGQUIT;
+
+    if (number == SIGCHLD) {
+        return;
+    }
+    if (s->instance.pid != 0 && info->ssi_code <= 0 &&
+        (ends || instance_has_started(&s->instance))) {
+        kill(s->instance.pid, number);
+    }
+    if (ends && !s->candidate.exiting) {
+        exit_with(s, number);
+    }
+    if (number == SIGTERM && s->candidate.running && s->stop.kill_at_us == 0) {
+        s->stop.kill_at_us = now + s->grace_us;
+    }
+}
+
+/* ---- the loop ------------------------------------------------------------ */
+
+/* The program feeds the service manager's watchdog only while it runs. */
+static void feed_watchdog(struct supervisor *s, uint64_t now)
+{
+    if (!is_active(s) && now >= s->watchdog_at_us &&
+        getenv("WATCHDOG_USEC") != NULL) {
+        service_notify(&s->service, "WATCHDOG=1");
+        s->watchdog_at_us = now + WATCHDOG_US;
+    }
+}
+
+static bool is_done(struct supervisor *s, uint64_t now)
+{
+    const struct candidate *c = &s->candidate;
+
+    if (!c->exiting || c->running) {
+        return false;
+    }
+    if (s->exit_at_us == 0) {
+        s->exit_at_us = now + RELEASE_US;
+    }
+    return (!candidate_holds(c) && c->proposed_us == 0) || now >= s->exit_at_us;
+}
+
+static void wait_for_events(struct supervisor *s, uint64_t now)
+{
+    struct pollfd p[] = {{.fd = s->signals, .events = POLLIN},
+                         {.fd = s->link.fd, .events = POLLIN},
+                         {.fd = s->service.relay, .events = POLLIN}};
+    uint64_t wait_us = s->link.asked        ? ASK_US / 2
+                       : s->ask_at_us > now ? s->ask_at_us - now
+                                            : 0;
+    struct signalfd_siginfo info;
+
+    (void)poll(p, 3, (int)((wait_us + 999) / 1000));
+    while (read(s->signals, &info, sizeof info) == (ssize_t)sizeof info) {
+        on_signal(s, &info, clock_boot_us());
+    }
+    if (s->stop.by_supervisor) {
+        service_discard(&s->service); /* STOPPING=1 would stop the service */
+    } else {
+        service_forward(&s->service, s->instance.pid);
+    }
+    if (p[1].revents != 0) {
+        receive(s);
+    }
+}
+
+static void supervise_role(struct supervisor *s)
+{
+    for (;;) {
+        uint64_t now = clock_boot_us();
+
+        if (candidate_start(&s->candidate, now)) {
+            start(s);
+        }
+        if (s->candidate.running) {
+            watch_program(s, now);
+        }
+        if (is_done(s, now)) {
+            return;
+        }
+        if (!s->link.asked && now >= s->ask_at_us) {
+            ask(s, now);
+        }
+        feed_watchdog(s, now);
+        wait_for_events(s, now);
+    }
+}
+
+static int prepare(struct supervisor *s, sigset_t *program_signals)
+{
+    uint64_t *instance = &s->candidate.instance;
+    sigset_t all;
+
+    if (getrandom(instance, sizeof *instance, 0) != sizeof *instance) {
+        return -errno;
+    }
+    *instance |= 1;
+    sigfillset(&all);
+    sigprocmask(SIG_BLOCK, &all, program_signals);
+    signal(SIGCHLD, SIG_DFL); /* if it were ignored, exits would be missed */
+    s->signals = signalfd(-1, &all, SFD_CLOEXEC | SFD_NONBLOCK);
+    return s->signals < 0 ? -errno : service_open(&s->service);
+}
+
+int marmot_preload_singleton(const char *database, unsigned grace_s,
+                             char *const argv[])
+{
+    struct supervisor s = {.grace_us = (uint64_t)grace_s * 1000000u};
+    char *path = path_resolve(database);
+    sigset_t program_signals;
+    int rv = path == NULL     ? -ENOMEM
+             : path[0] != '/' ? -ENOENT
+                              : prepare(&s, &program_signals);
+
+    if (rv != 0) {
+        fprintf(stderr, "marmot: singleton %s: %s\n", database, err_str(rv));
+        free(path);
+        return EXIT_FAILURE;
+    }
+    s.options = (struct instance_options){.argv = argv,
+                                          .path = path,
+                                          .signals = &program_signals,
+                                          .service = &s.service};
+    no_sqlite();
+    role_link_init(&s.link, path);
+    /* A standby may never start its program, and systemd must not wait. */
+    service_notify(&s.service, "READY=1");
+    supervise_role(&s);
+    role_link_close(&s.link);
+    service_close(&s.service);
+    free(path);
+    return exit_like(s.status);
+}

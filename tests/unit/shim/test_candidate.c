@@ -1,0 +1,180 @@
+/* Three supervisors with different clocks compete for a simulated role. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <stdlib.h>
+
+#include "shim/run/candidate.h"
+
+#define HOSTS 3
+#define TICK_US 50000u
+#define TICKS_PER_S 20
+
+struct host {
+    struct candidate c;
+    uint64_t offset_us; /* of its clock */
+    /* While it is cut off, its node shows this state and commits nothing. */
+    struct singleton view;
+    struct singleton delayed; /* A proposal that is still in the network. */
+    bool cut_off, ignores_sigterm;
+};
+
+struct world {
+    struct singleton role;
+    struct host hosts[HOSTS];
+    uint64_t now_us;
+};
+
+static void world_init(struct world *w)
+{
+    *w = (struct world){.now_us = TICK_US};
+    for (unsigned i = 0; i < HOSTS; i++) {
+        w->hosts[i].c.instance = 100 + i;
+        w->hosts[i].offset_us = i * 3600000000ull;
+    }
+}
+
+static void commit(struct world *w, const struct singleton *next)
+{
+    if (next->version == w->role.version + 1) {
+        w->role = *next;
+    }
+}
+
+static void step_host(struct world *w, unsigned i)
+{
+    struct host *h = &w->hosts[i];
+    uint64_t now = w->now_us + h->offset_us;
+    struct session_singleton seen = {.db = {{1}}, .node = i + 1, .ready = true};
+    struct singleton next;
+
+    if (!h->cut_off) {
+        commit(w, &h->delayed);
+        h->view = w->role;
+    }
+    seen.role = h->view;
+    candidate_observe(&h->c, &seen, now);
+    (void)candidate_start(&h->c, now);
+    if (now >= (h->ignores_sigterm ? candidate_kill_at_us(&h->c)
+                                   : candidate_terminate_at_us(&h->c))) {
+        h->c.running = false;
+    }
+    if (candidate_propose(&h->c, now, &next)) {
+        h->delayed = next;
+    }
+}
+
+/* Returns the node whose program runs afterwards, or 0. */
+static unsigned run(struct world *w, unsigned ticks)
+{
+    unsigned active = 0;
+
+    while (ticks-- > 0) {
+        w->now_us += TICK_US;
+        active = 0;
+        for (unsigned i = 0; i < HOSTS; i++) {
+            step_host(w, i);
+        }
+        for (unsigned i = 0; i < HOSTS; i++) {
+            assert_false(active != 0 && w->hosts[i].c.running);
+            active = w->hosts[i].c.running ? i + 1 : active;
+        }
+    }
+    return active;
+}
+
+static void request_switchover(struct world *w, uint64_t to)
+{
+    w->role.version++;
+    w->role.phase = SINGLETON_REQUESTED;
+    w->role.successor = to;
+}
+
+static void a_short_outage_does_not_stop_the_program(void **state)
+{
+    struct world w;
+
+    (void)state;
+    world_init(&w);
+    assert_int_equal(run(&w, 2 * TICKS_PER_S), 1);
+    w.hosts[0].cut_off = true;
+    assert_int_equal(run(&w, 4 * TICKS_PER_S), 1);
+    w.hosts[0].cut_off = false;
+    assert_int_equal(run(&w, 20 * TICKS_PER_S), 1);
+    assert_int_equal(w.role.generation, 1);
+}
+
+static void the_role_leaves_a_lost_host_and_does_not_return(void **state)
+{
+    struct world w;
+    unsigned next;
+
+    (void)state;
+    world_init(&w);
+    assert_int_equal(run(&w, 2 * TICKS_PER_S), 1);
+    w.hosts[0].cut_off = w.hosts[0].ignores_sigterm = true;
+    next = run(&w, 9 * TICKS_PER_S);
+    assert_in_range(next, 2, 3);
+    w.hosts[0].cut_off = false;
+    assert_int_equal(run(&w, 20 * TICKS_PER_S), next);
+}
+
+static void a_switchover_needs_a_standby_on_its_target(void **state)
+{
+    struct world w;
+
+    (void)state;
+    world_init(&w);
+    assert_int_equal(run(&w, TICKS_PER_S), 1);
+    request_switchover(&w, 3);
+    assert_int_equal(run(&w, TICKS_PER_S), 3);
+    w.hosts[1].cut_off = true;
+    request_switchover(&w, 2);
+    assert_int_equal(run(&w, 5 * TICKS_PER_S), 3);
+    w.hosts[1].cut_off = false;
+    assert_int_equal(run(&w, 5 * TICKS_PER_S), 3);
+    assert_int_equal(w.role.generation, 2);
+}
+
+static void two_programs_never_run_under_random_faults(void **state)
+{
+    unsigned seed = 1;
+    struct world w;
+
+    (void)state;
+    world_init(&w);
+    for (unsigned round = 0; round < 5000; round++) {
+        struct host *h = &w.hosts[rand_r(&seed) % HOSTS];
+        int fault = rand_r(&seed) % 8;
+
+        if (fault == 0) {
+            h->c.running = false;
+        } else if (fault == 1 && w.role.phase == SINGLETON_HELD) {
+            request_switchover(&w, (uint64_t)rand_r(&seed) % (HOSTS + 1));
+        } else {
+            h->cut_off = fault < 5;
+            h->ignores_sigterm = fault % 2 == 0;
+        }
+        (void)run(&w, (unsigned)rand_r(&seed) % (10 * TICKS_PER_S));
+    }
+    assert_true(w.role.generation > 500);
+    for (unsigned i = 0; i < HOSTS; i++) {
+        w.hosts[i].cut_off = w.hosts[i].ignores_sigterm = false;
+    }
+    assert_int_not_equal(run(&w, 12 * TICKS_PER_S), 0);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_short_outage_does_not_stop_the_program),
+        cmocka_unit_test(the_role_leaves_a_lost_host_and_does_not_return),
+        cmocka_unit_test(a_switchover_needs_a_standby_on_its_target),
+        cmocka_unit_test(two_programs_never_run_under_random_faults),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

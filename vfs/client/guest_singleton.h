@@ -1,0 +1,25 @@
+/* The generation of a program that `marmot run -singleton` has started.
+ *
+ * The supervisor passes it in the environment. Every session tells it to the
+ * node, which refuses the write lock once the role has a newer generation. */
+#ifndef VFS_CLIENT_GUEST_SINGLETON_H
+#define VFS_CLIENT_GUEST_SINGLETON_H
+
+#include "wire/session.h"
+
+/* The value is GENERATION:UUID, with the uuid of the database. */
+#define SINGLETON_VARIABLE "MARMOT_SINGLETON"
+
+/* Reads the variable again. It is first read when the library loads. */
+void guest_singleton_read(void);
+
+/* Fills *m with SESSION_GENERATION. Returns false if the program is not a
+ * singleton. */
+bool guest_singleton_message(struct session_message *m);
+
+/* Defined by libmarmot-preload.so, and NULL without it. libmarmot.so is loaded
+ * later, possibly after the program has cleared its environment. */
+extern bool marmot_preload_generation(struct session_message *m)
+    __attribute__((weak, visibility("default")));
+
+#endif

@@ -1,0 +1,39 @@
+#include "wire/session_singleton.h"
+
+#include "base/bytes.h"
+#include "base/err.h"
+
+void session_singleton_put(uint8_t *p, const struct session_singleton *s)
+{
+    memcpy(p, s->db.b, sizeof s->db.b);
+    put_le64(p + 16, s->role.version);
+    put_le64(p + 24, s->role.generation);
+    put_le64(p + 32, s->role.node);
+    put_le64(p + 40, s->role.instance);
+    put_le64(p + 48, s->role.renewed_us);
+    put_le64(p + 56, s->role.successor);
+    put_le64(p + 64, s->generation);
+    put_le64(p + 72, s->node);
+    put_le32(p + 80, s->role.phase);
+    put_le32(p + 84, s->active_ms);
+    put_le32(p + 88, s->ready);
+}
+
+int session_singleton_get(const uint8_t *p, struct session_singleton *s)
+{
+    memcpy(s->db.b, p, sizeof s->db.b);
+    s->role = (struct singleton){.version = get_le64(p + 16),
+                                 .generation = get_le64(p + 24),
+                                 .node = get_le64(p + 32),
+                                 .instance = get_le64(p + 40),
+                                 .renewed_us = get_le64(p + 48),
+                                 .successor = get_le64(p + 56),
+                                 .phase = get_le32(p + 80)};
+    s->generation = get_le64(p + 64);
+    s->node = get_le64(p + 72);
+    s->active_ms = get_le32(p + 84);
+    s->ready = get_le32(p + 88) == 1;
+    return s->role.phase > SINGLETON_LEAVING || get_le32(p + 88) > 1
+               ? ERR_CORRUPT
+               : 0;
+}

@@ -1,0 +1,14 @@
+/* The payload of the session messages of `marmot run -singleton`, for
+ * session.c. docs/FORMATS.md has the layout. */
+#ifndef WIRE_SESSION_SINGLETON_H
+#define WIRE_SESSION_SINGLETON_H
+
+#include "wire/session.h"
+
+#define SESSION_SINGLETON_BYTES 92
+
+void session_singleton_put(uint8_t *p, const struct session_singleton *s);
+/* Returns 0 or ERR_CORRUPT. */
+int session_singleton_get(const uint8_t *p, struct session_singleton *s);
+
+#endif
