@@ -38,6 +38,7 @@ enum node_flag {
     F_DB_DIR,
     F_DB_SUBDIRS,
     F_CLAIM,
+    F_SOCKET_DIR,
     F_BIND,
     F_ADVERTISE,
     F_SECRET_FILE,

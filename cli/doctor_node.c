@@ -30,11 +30,14 @@ static void look_at_files(struct doctor *d, const char *name, const char *path)
 {
     char marker[PATH_MAX + 16], what[DB_NAME_MAX + 16];
     struct stat st;
+    int mode;
 
     snprintf(marker, sizeof marker, "%s-marmot", path);
     snprintf(what, sizeof what, "database %s", name);
+    /* With -socket-dir, the marker is a regular file that is only read. */
+    mode = stat(marker, &st) == 0 && S_ISREG(st.st_mode) ? R_OK : R_OK | W_OK;
     if (is_denied(d, path, R_OK | W_OK, what) ||
-        is_denied(d, marker, R_OK | W_OK, what)) {
+        is_denied(d, marker, mode, what)) {
         return;
     }
     if (stat(marker, &st) != 0) {
@@ -42,7 +45,7 @@ static void look_at_files(struct doctor *d, const char *name, const char *path)
                    "run this on the host of the node, or name its pane",
                    "%s: database %s is not managed on this host",
                    strerror(errno), name);
-    } else if (!S_ISSOCK(st.st_mode)) {
+    } else if (!S_ISSOCK(st.st_mode) && !S_ISREG(st.st_mode)) {
         doctor_say(d, FINDING_NOTE, marker, NULL,
                    "is no socket, so %s is not managed", name);
     } else {

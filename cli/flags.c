@@ -21,6 +21,12 @@ const struct flag node_flags[] = {
                  "claim the paths of -db-dir and -db-path, and exit",
                  "Programs then cannot write there until the node runs. Use it "
                  "before the first start."},
+    [F_SOCKET_DIR] =
+        {"socket-dir", "DIR", "beside each database",
+         "the directory for the node's sockets",
+         "Only regular files then lie beside the databases, which some "
+         "applications need for their backups. Programs must reach DIR under "
+         "the same path, and need a library of this version or later."},
     [F_BIND] = {"bind", "HOST:PORT", "127.0.0.1:8610",
                 "where other nodes reach this one",
                 "An address that other hosts reach needs -secret-file or "

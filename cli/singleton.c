@@ -7,8 +7,8 @@
 #include "base/clock.h"
 #include "base/limits.h"
 #include "cli/internal.h"
-#include "wire/ids.h"
 #include "cli/node_name.h"
+#include "wire/ids.h"
 
 #define POLL_MS 100
 #define REQUEST_AGAIN_MS 500u

@@ -20,6 +20,7 @@
 #include "node/node.h"
 #include "vfs/file/image/image.h"
 #include "vfs/shared/managed.h"
+#include "vfs/shared/marker.h"
 #include "vfs/shared/path.h"
 
 #define MEMBER ".member"
@@ -39,7 +40,7 @@ static bool has_marker(const char *path)
     struct stat st;
 
     snprintf(marker, sizeof marker, "%s" MARKER, path);
-    return lstat(marker, &st) == 0 && S_ISSOCK(st.st_mode);
+    return lstat(marker, &st) == 0 && marker_is_valid(marker, &st);
 }
 
 /* Each once, and none of which nothing is left. */
@@ -253,7 +254,7 @@ static int make_plain(const char *database)
             return in_use(database, "a program still uses it");
         }
     }
-    unlink(path);
+    socket_remove(path);
     snprintf(path, sizeof path, "%s" MARKER SLOT_SUFFIX, database);
     unlink(path);
     image_forget(database);
@@ -296,7 +297,7 @@ static void forget_folder(const struct options *o)
 
     if (o->db_dir[0] != '\0') {
         snprintf(path, sizeof path, "%s/" FOLDER_SOCKET, o->db_dir);
-        unlink(path);
+        socket_remove(path);
         snprintf(path, sizeof path, "%s/" CLAIM_FILE, o->db_dir);
         unlink(path);
     }

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/err.h"
 #include "base/invariant.h"
 #include "base/log.h"
 #include "cli/cli.h"
@@ -12,6 +13,7 @@
 #include "node/catalog/folder_claim.h"
 #include "node/cleanup.h"
 #include "node/cluster/recover.h"
+#include "node/copy/socket_path.h"
 #include "node/core/owner.h"
 #include "node/node.h"
 #include "node/options/hide.h"
@@ -44,6 +46,15 @@ static int run(const struct options *options)
     bool claimed;
     int status;
 
+    socket_use_directory(options->socket_dir);
+    status = socket_make_directory();
+    if (status != 0) {
+        log_error("socket_dir",
+                  "path=%s why=\"%s. Create the directory, and let this user "
+                  "write to it\"",
+                  options->socket_dir, err_str(status));
+        return 1;
+    }
     if (options->cleanup) {
         return cleanup_run(options);
     }

@@ -163,7 +163,8 @@ int route_parse(const char *path, struct route *out, char *why, size_t size)
              "/move/cluster/SHARD/node/ID, "
              "/remove/node/ID, /promote/node/ID, /demote/node/ID, /shuffle, "
              "/verify/NAME, /attach/NAME?path=PATH, "
-             "/detach/NAME, /drop/NAME, /switchover/NAME, /rename/NAME?to=NAME and /shards?to=N");
+             "/detach/NAME, /drop/NAME, /switchover/NAME, /rename/NAME?to=NAME "
+             "and /shards?to=N");
     return ERR_NOT_FOUND;
 }
 

@@ -22,6 +22,7 @@
 #include "node/copy/before_forgetting.h"
 #include "node/copy/member_file.h"
 #include "node/copy/put_aside.h"
+#include "node/copy/socket_path.h"
 #include "node/copy/staging.h"
 #include "node/core/catalog.h"
 #include "node/sessions/server.h"
@@ -69,7 +70,7 @@ static void forget_files(const struct database *db)
     if (db->copy.successor ==
         NULL) { /* programs go by the socket that is there */
         snprintf(path, sizeof path, "%s-marmot", db->path);
-        unlink(path);
+        socket_remove(path);
         snprintf(path, sizeof path, "%s-marmot" SLOT_SUFFIX, db->path);
         unlink(path);
     }

@@ -261,6 +261,7 @@ static void on_tick(uv_timer_t *timer)
     }
     if (folder_is_there(n)) {
         (void)folder_claim_directory(n->options); /* it may have been deleted */
+        folder_news_repair(&f->news);
         if (f->skipped.count > 0) { /* a reason may no longer hold */
             scan_soon(f, catalog_count(n));
         }

@@ -100,8 +100,35 @@ void folder_news_open(struct folder_news *news, uv_loop_t *loop)
                  path, err_str(news->fd));
         return;
     }
+    news->identity = socket_identity(path);
     uv_poll_init(loop, &news->poll, news->fd);
     news->poll.data = news;
+    uv_poll_start(&news->poll, UV_READABLE, on_news);
+}
+
+/* The new socket takes over the descriptor number, so the handle stays. */
+void folder_news_repair(struct folder_news *news)
+{
+    char path[PATH_MAX];
+    int fd;
+
+    socket_name(news, path);
+    if (news->fd <= 0 || socket_identity(path) == news->identity) {
+        return;
+    }
+    socket_remove(path);
+    fd = socket_listen(path, SOCK_DGRAM, "");
+    if (fd < 0) {
+        return; /* the next call tries again */
+    }
+    log_warn("socket_gone",
+             "path=%s why=\"the socket was moved or deleted, and has been "
+             "recreated\"",
+             path);
+    uv_poll_stop(&news->poll);
+    (void)dup3(fd, news->fd, O_CLOEXEC);
+    close(fd);
+    news->identity = socket_identity(path);
     uv_poll_start(&news->poll, UV_READABLE, on_news);
 }
 
@@ -113,7 +140,7 @@ void folder_news_close(struct folder_news *news)
         return;
     }
     socket_name(news, path);
-    unlink(path);
+    socket_remove(path);
     uv_poll_stop(&news->poll);
     uv_close((uv_handle_t *)&news->poll, NULL);
     close(news->fd);

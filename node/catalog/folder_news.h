@@ -11,7 +11,8 @@ typedef void folder_request(void *arg, const char *file, char *why,
 
 struct folder_news {
     uv_poll_t poll;
-    int fd; /* 0 or less: not open */
+    int fd;            /* 0 or less: not open */
+    uint64_t identity; /* The result of socket_identity() after binding. */
     const char *dir;
     folder_request *request;
     void *arg;
@@ -20,6 +21,8 @@ struct folder_news {
 /* Set `dir`, `request` and `arg` first. Logs a failure; the node then finds
  * databases by scanning only. */
 void folder_news_open(struct folder_news *news, uv_loop_t *loop);
+/* Recreates the socket if it was moved or deleted. Call this periodically. */
+void folder_news_repair(struct folder_news *news);
 void folder_news_close(struct folder_news *news);
 
 #endif

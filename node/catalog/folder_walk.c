@@ -12,6 +12,7 @@
 #include "vfs/file/locked_files.h"
 #include "vfs/shared/db_header.h"
 #include "vfs/shared/managed.h"
+#include "vfs/shared/marker.h"
 
 #define SAMPLE_BYTES 512 /* the smallest page */
 /* 512 random bytes have about 221 different values. */
@@ -61,7 +62,7 @@ bool folder_walk_has_socket(const char *path)
     struct stat st;
 
     snprintf(name, sizeof name, "%s-marmot", path);
-    return lstat(name, &st) == 0 && S_ISSOCK(st.st_mode);
+    return lstat(name, &st) == 0 && marker_is_valid(name, &st);
 }
 
 static bool is_directory(DIR *dir, const struct dirent *e)

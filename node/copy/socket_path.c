@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <libgen.h>
 #include <limits.h>
 #include <stdbool.h>
@@ -13,11 +14,33 @@
 #include <sys/stat.h>
 #include <sys/un.h>
 #include <unistd.h>
+#include <xxhash.h>
 
+#include "vfs/shared/marker.h"
 #include "vfs/shared/rights.h"
 #include "vfs/shared/slot_word.h"
 
 #define BACKLOG 128
+
+/* The directory of -socket-dir, or NULL. It is set once, before any thread
+ * starts. */
+static const char *socket_dir;
+
+void socket_use_directory(const char *directory)
+{
+    socket_dir = directory[0] != '\0' ? directory : NULL;
+}
+
+/* Returns the path at which this node binds the socket of `marker`. */
+static const char *own_socket(const char *marker, char buffer[PATH_MAX])
+{
+    if (socket_dir == NULL) {
+        return marker;
+    }
+    snprintf(buffer, PATH_MAX, "%s/%016" PRIx64 MARKER_TARGET_SUFFIX,
+             socket_dir, (uint64_t)XXH3_64bits(marker, strlen(marker)));
+    return buffer;
+}
 
 static int folder_of(const char *path, char *out)
 {
@@ -41,7 +64,7 @@ static int make_address(int folder, const char *path, struct sockaddr_un *a)
 
 /* Returns 1 if a socket without a listener is at `path`, 0 if nothing is there,
  * or -errno. A descriptor of the socket file has a short name in /proc. */
-static int find_stale(const char *path, int type)
+static int find_stale_socket(const char *path, int type)
 {
     struct sockaddr_un a = {.sun_family = AF_UNIX};
     int file = open(path, O_PATH | O_NOFOLLOW | O_CLOEXEC), fd, rv;
@@ -67,6 +90,21 @@ static int find_stale(const char *path, int type)
     return rv;
 }
 
+/* Like find_stale_socket(), but `path` may also be a pointer. */
+static int find_stale(const char *path, int type)
+{
+    char target[PATH_MAX];
+
+    switch (marker_read(path, target)) {
+    case MARKER_POINTER:
+        return find_stale_socket(target, type) == -EADDRINUSE ? -EADDRINUSE : 1;
+    case MARKER_COPIED_POINTER:
+        return 1;
+    default:
+        return find_stale_socket(path, type);
+    }
+}
+
 /* A name in a folder that others may write may be a link to anything. */
 static int open_own(const char *path, struct stat *st)
 {
@@ -83,7 +121,7 @@ static int open_own(const char *path, struct stat *st)
 /* Whoever may read the database may connect, and is told there what else it may
  * do. Before there is one, those who may make it may: in a folder like /tmp
  * that is everybody, and the slot word has to wait. */
-void socket_like(const char *path, const char *like)
+static void share_file(const char *path, const char *marker, const char *like)
 {
     char copy[PATH_MAX];
     const char *folder;
@@ -97,7 +135,7 @@ void socket_like(const char *path, const char *like)
     is_socket = S_ISSOCK(st.st_mode);
     if (rights_copy(fd, like,
                     is_socket ? RIGHTS_OF_READERS : RIGHTS_OF_WRITERS) != 0) {
-        snprintf(copy, sizeof copy, "%s", path);
+        snprintf(copy, sizeof copy, "%s", marker);
         folder = dirname(copy);
         if (is_socket ||
             (stat(folder, &in) == 0 && (in.st_mode & S_ISVTX) == 0)) {
@@ -105,6 +143,15 @@ void socket_like(const char *path, const char *like)
         }
     }
     close(fd);
+}
+
+void socket_like(const char *path, const char *like)
+{
+    char target[PATH_MAX];
+    bool is_pointer =
+        socket_dir != NULL && marker_read(path, target) != MARKER_NO_POINTER;
+
+    share_file(is_pointer ? own_socket(path, target) : path, path, like);
 }
 
 void socket_share(const char *path)
@@ -163,7 +210,8 @@ static int bind_at(int dir, const char *path, int type)
 
 /* Who finds the name must be able to connect, so it comes last: a program that
  * was refused would take its node for a dead one. */
-static int listen_in(int dir, const char *path, int type, const char *like)
+static int listen_in(int dir, const char *path, int type, const char *marker,
+                     const char *like)
 {
     const char *slash = strrchr(path, '/');
     int len = slash == NULL ? 0 : (int)(slash + 1 - path);
@@ -179,7 +227,7 @@ static int listen_in(int dir, const char *path, int type, const char *like)
     if (fd < 0) {
         return fd;
     }
-    socket_like(first, like);
+    share_file(first, marker, like);
     rv = type == SOCK_STREAM && listen(fd, BACKLOG) != 0
              ? -errno
              : put_in_place(dir, first + len, path + len, stale == 1);
@@ -191,7 +239,8 @@ static int listen_in(int dir, const char *path, int type, const char *like)
     return fd;
 }
 
-int socket_listen(const char *path, int type, const char *like)
+static int listen_at(const char *path, int type, const char *marker,
+                     const char *like)
 {
     char folder[PATH_MAX];
     int dir = folder_of(path, folder), rv;
@@ -199,7 +248,97 @@ int socket_listen(const char *path, int type, const char *like)
     if (dir < 0) {
         return -errno;
     }
-    rv = listen_in(dir, path, type, like);
+    rv = listen_in(dir, path, type, marker, like);
     close(dir);
     return rv;
+}
+
+/* The pointer is synced, because an empty file would block the next start. */
+static int write_pointer(const char *marker, const char *target, bool stale)
+{
+    const char *slash = strrchr(marker, '/');
+    char draft[PATH_MAX + 32];
+    int fd, rv;
+
+    if (marker_read(marker, draft) == MARKER_POINTER &&
+        strcmp(draft, target) == 0) {
+        return 0;
+    }
+    snprintf(draft, sizeof draft, "%.*s" FOLDER_SOCKET "-new-%d",
+             slash == NULL ? 0 : (int)(slash + 1 - marker), marker,
+             (int)getpid());
+    (void)unlink(draft);
+    fd = open(draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
+    if (fd < 0) {
+        return -errno;
+    }
+    rv = marker_write(fd, target);
+    if (rv == 0 && (fchmod(fd, 0644) != 0 || fsync(fd) != 0)) {
+        rv = -errno;
+    }
+    close(fd);
+    rv = rv == 0 ? put_in_place(AT_FDCWD, draft, marker, stale) : rv;
+    if (rv != 0) {
+        (void)unlink(draft);
+    }
+    return rv;
+}
+
+/* Each socket has its own permissions, so the directory is open to all. */
+int socket_make_directory(void)
+{
+    if (socket_dir == NULL) {
+        return 0;
+    }
+    if (mkdir(socket_dir, 0755) == 0) {
+        return chmod(socket_dir, 0755) == 0 ? 0 : -errno;
+    }
+    return errno == EEXIST && access(socket_dir, W_OK | X_OK) == 0 ? 0 : -errno;
+}
+
+int socket_listen(const char *marker, int type, const char *like)
+{
+    char target[PATH_MAX];
+    int stale, fd, rv;
+
+    if (socket_dir == NULL) {
+        return listen_at(marker, type, marker, like);
+    }
+    stale = find_stale(marker, type);
+    rv = stale < 0 ? stale : socket_make_directory();
+    fd =
+        rv < 0 ? rv : listen_at(own_socket(marker, target), type, marker, like);
+    if (fd < 0) {
+        return fd;
+    }
+    rv = write_pointer(marker, target, stale == 1);
+    if (rv != 0) {
+        (void)unlink(target);
+        close(fd);
+        return rv;
+    }
+    return fd;
+}
+
+uint64_t socket_identity(const char *marker)
+{
+    char target[PATH_MAX];
+    struct stat st;
+
+    if (socket_dir != NULL && marker_read(marker, target) != MARKER_POINTER) {
+        return 0;
+    }
+    return stat(own_socket(marker, target), &st) == 0 && S_ISSOCK(st.st_mode)
+               ? st.st_ino
+               : 0;
+}
+
+void socket_remove(const char *marker)
+{
+    char target[PATH_MAX];
+
+    (void)unlink(marker);
+    if (socket_dir != NULL) {
+        (void)unlink(own_socket(marker, target));
+    }
 }

@@ -3,13 +3,29 @@
 #define NODE_FILES_SOCKET_PATH_H
 
 #include <stddef.h>
+#include <stdint.h>
 
-/* Listen at `path` (SOCK_STREAM or SOCK_DGRAM), the socket of the database
+/* From now on, sockets are bound in `directory`, and their markers are pointers
+ * (vfs/shared/marker.h). "" selects the default. The path must be absolute, and
+ * is kept. */
+void socket_use_directory(const char *directory);
+
+/* Creates that directory if it is missing. Returns 0 or -errno. */
+int socket_make_directory(void);
+
+/* Listen at `marker` (SOCK_STREAM or SOCK_DGRAM), the socket of the database
  * `like`; "": it is the folder's. Whoever finds the name can connect, and waits
  * for as long as the node does not accept. A socket file that nobody listens on
  * is replaced; one with a listener is -EADDRINUSE. Returns a non-blocking
  * descriptor, or -errno. */
-int socket_listen(const char *path, int type, const char *like);
+int socket_listen(const char *marker, int type, const char *like);
+
+/* Returns a number that changes when the socket of `marker` is replaced, or 0
+ * if programs cannot find the socket. */
+uint64_t socket_identity(const char *marker);
+
+/* Removes the marker and its socket. */
+void socket_remove(const char *marker);
 
 /* Give `path`, the socket or the slot word of the database `like`, the rights
  * that follow from those of the database, or of the folder while that is

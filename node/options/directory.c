@@ -1,6 +1,8 @@
 #include "node/options/directory.h"
+#include "vfs/shared/path.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 static int take_folder(struct parse *p, const char *arg)
@@ -14,12 +16,32 @@ static int take_folder(struct parse *p, const char *arg)
     return 0;
 }
 
+static int take_socket_dir(struct parse *p, const char *arg)
+{
+    struct options *o = p->o;
+    char *path = *arg == '\0' ? NULL : path_resolve(arg);
+    bool usable = path != NULL && path[0] == '/' &&
+                  strlen(path) < sizeof o->socket_dir - 64;
+
+    if (usable) {
+        snprintf(o->socket_dir, sizeof o->socket_dir, "%s", path);
+    }
+    free(path);
+    return usable ? 0
+                  : options_bad(p,
+                                "-socket-dir %s: not a usable path. Give "
+                                "an absolute one",
+                                arg);
+}
+
 int options_take_directory(struct parse *p, enum node_flag flag,
                            const char *arg)
 {
     switch (flag) {
     case F_DB_DIR:
         return take_folder(p, arg);
+    case F_SOCKET_DIR:
+        return take_socket_dir(p, arg);
     case F_DB_SUBDIRS:
         return options_parse_bool(p, "db-subdirs", arg, &p->o->db_subdirs);
     default: /* F_CLAIM */

@@ -151,6 +151,7 @@ int options_take(struct parse *p, enum node_flag flag, const char *arg)
         return add_db(p, arg);
     case F_DB_DIR:
     case F_DB_SUBDIRS:
+    case F_SOCKET_DIR:
     case F_CLAIM:
         return options_take_directory(p, flag, arg);
     case F_NODE_ID:

@@ -30,7 +30,8 @@ struct capture_skip {
 struct options {
     struct option_db *dbs; /* freed by options_close */
     unsigned n_dbs;
-    char db_dir[PATH_MAX]; /* empty: not given */
+    char db_dir[PATH_MAX];     /* empty: not given */
+    char socket_dir[PATH_MAX]; /* An absolute path, or empty if not given. */
     bool db_subdirs;
     bool claim;
     uint64_t node_id;

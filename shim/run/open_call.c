@@ -17,6 +17,7 @@
 #include "shim/run/served.h"
 #include "shim/syscall/guest_door.h"
 #include "vfs/shared/managed.h"
+#include "vfs/shared/marker.h"
 #include "vfs/shared/path.h"
 #include "vfs/shared/slot_word.h"
 
@@ -29,11 +30,11 @@ static bool ends_in(const char *name, const char *end)
     return n > e && strcmp(name + n - e, end) == 0;
 }
 
-static bool is_socket(const char *name)
+static bool is_marker(const char *name)
 {
     struct stat st;
 
-    return stat(name, &st) == 0 && S_ISSOCK(st.st_mode);
+    return stat(name, &st) == 0 && marker_is_valid(name, &st);
 }
 
 /* May the file at `path` be a new database in a folder that a node keeps? */
@@ -45,7 +46,7 @@ static bool may_be_kept(const char *path)
 
     snprintf(name, sizeof name, "%.*s/" FOLDER_SOCKET, (int)(slash - path),
              path);
-    return is_socket(name) && (stat(path, &st) != 0 || st.st_size == 0);
+    return is_marker(name) && (stat(path, &st) != 0 || st.st_size == 0);
 }
 
 /* Which database does the file belong to that is opened as `name`, and as what?
@@ -75,7 +76,7 @@ static bool belongs(const char *name, char base[PATH_MAX], enum region *region)
     snprintf(base, PATH_MAX, "%s", path);
     free(path);
     snprintf(marker, sizeof marker, "%s-marmot", base);
-    return is_socket(marker) || managed_claim_applies(base) ||
+    return is_marker(marker) || managed_claim_applies(base) ||
            (*region == REGION_MAIN && may_be_kept(base));
 }
 

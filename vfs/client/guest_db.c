@@ -14,6 +14,7 @@
 #include "vfs/client/guest_inherit.h"
 #include "vfs/client/guest_log.h"
 #include "vfs/client/guest_wait.h"
+#include "vfs/shared/marker.h"
 
 #define MARKER_SUFFIX "-marmot"
 #define REFUSAL_LOG_MS 10000 /* between two lines of one handle */
@@ -38,7 +39,7 @@ bool guest_path_managed(const char *marker)
 {
     struct stat st;
 
-    return stat(marker, &st) == 0 && S_ISSOCK(st.st_mode);
+    return stat(marker, &st) == 0 && marker_is_valid(marker, &st);
 }
 
 /* ---- life ---------------------------------------------------------------- */

@@ -16,6 +16,7 @@
 
 #include "base/err.h"
 #include "vfs/shared/managed.h"
+#include "vfs/shared/marker.h"
 #include "vfs/shared/slot_word.h"
 
 #define WAIT_MS 2000
@@ -89,11 +90,11 @@ static int ask(int file, const char *name, char *why, size_t size)
 static int ask_directory(const char *path, size_t dir_len, char *why,
                          size_t size)
 {
-    char name[PATH_MAX + sizeof FOLDER_SOCKET];
+    char name[PATH_MAX + sizeof FOLDER_SOCKET], target[PATH_MAX];
     int file, rv;
 
     snprintf(name, sizeof name, "%.*s" FOLDER_SOCKET, (int)dir_len, path);
-    file = open(name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    file = open(marker_socket(name, target), O_PATH | O_NOFOLLOW | O_CLOEXEC);
     if (file < 0) {
         return -errno;
     }

@@ -12,6 +12,7 @@
 
 #include "base/clock.h"
 #include "base/err.h"
+#include "vfs/shared/marker.h"
 
 #define RECEIVE_BYTES 4096u /* most answers are small */
 #define IOV_AT_ONCE 512     /* below IOV_MAX */
@@ -67,8 +68,10 @@ static int connect_long(int fd, const char *path)
     return rc;
 }
 
-int guest_socket_connect(const char *path, int *out)
+int guest_socket_connect(const char *marker, int *out)
 {
+    char target[PATH_MAX];
+    const char *path = marker_socket(marker, target);
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     int moved;
     int rc;

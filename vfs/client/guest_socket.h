@@ -20,9 +20,9 @@ bool guest_socket_is(int fd, uint64_t inode);
 /* Only if it is still that socket. */
 void guest_socket_close(int fd, uint64_t inode);
 
-/* Connect to the socket file at `path`, which may be longer than sun_path.
- * -ECONNREFUSED: the file is there but nobody listens. */
-int guest_socket_connect(const char *path, int *fd);
+/* Connect to the socket of `marker` (vfs/shared/marker.h), whose path may be
+ * longer than sun_path. -ECONNREFUSED: the file is there but nobody listens. */
+int guest_socket_connect(const char *marker, int *fd);
 
 /* Send all of `iov` (which is changed on the way). ERR_CLOSED when the other
  * side is gone, -ETIMEDOUT at the deadline; *left are the bytes that the kernel

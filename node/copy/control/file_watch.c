@@ -18,6 +18,7 @@
 #include "node/catalog/detach.h"
 #include "node/copy/changed.h"
 #include "node/copy/other_names.h"
+#include "node/copy/socket_path.h"
 #include "node/core/catalog.h"
 #include "node/core/job.h"
 #include "node/sessions/server.h"
@@ -84,6 +85,9 @@ static uint64_t inode_of(const struct database *db, const char *suffix)
     struct stat st;
 
     snprintf(path, sizeof path, "%s-marmot%s", db->path, suffix);
+    if (suffix[0] == '\0') {
+        return socket_identity(path);
+    }
     /* One that was cut is none any more. */
     return stat(path, &st) != 0 ||
                    (S_ISREG(st.st_mode) && st.st_size < (off_t)sizeof *db->slot)
