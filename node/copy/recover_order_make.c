@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "cli/check_file.h"
 #include "node/copy/recover_order.h"
 #include "vfs/file/apply.h"
 #include "vfs/file/image/image.h"
@@ -19,33 +20,17 @@
 /* One number, or 0. */
 static uint32_t pragma(sqlite3 *db, const char *sql)
 {
-    sqlite3_stmt *s = NULL;
-    int64_t v = 0;
+    int64_t v = query_number(db, sql);
 
-    if (sqlite3_prepare_v2(db, sql, -1, &s, NULL) == SQLITE_OK &&
-        sqlite3_step(s) == SQLITE_ROW) {
-        v = sqlite3_column_int64(s, 0);
-    }
-    sqlite3_finalize(s);
     return v > 0 && v <= UINT32_MAX ? (uint32_t)v : 0;
 }
 
 static int check_integrity(sqlite3 *db, char *why, size_t size)
 {
-    sqlite3_stmt *s = NULL;
-    const char *said;
-    int rv = ERR_CORRUPT;
+    char problem[512];
+    int rv = check_file(db, problem, sizeof problem);
 
-    if (sqlite3_prepare_v2(db, "PRAGMA integrity_check(1)", -1, &s, NULL) !=
-            SQLITE_OK ||
-        sqlite3_step(s) != SQLITE_ROW) {
-        snprintf(why, size, "%s", sqlite3_errmsg(db));
-    } else {
-        said = (const char *)sqlite3_column_text(s, 0);
-        rv = said != NULL && strcmp(said, "ok") == 0 ? 0 : ERR_CORRUPT;
-        snprintf(why, size, "it is damaged: %s", said);
-    }
-    sqlite3_finalize(s);
+    snprintf(why, size, "it is corrupt: %s", problem);
     return rv;
 }
 
@@ -58,8 +43,7 @@ int order_look(sqlite3 *from, struct order *o, char *why, size_t size)
     if ((uint64_t)o->pages * o->page_size > TXN_BYTES_MAX) {
         snprintf(why, size,
                  "it has %" PRIu64
-                 " MiB, and one transaction at most %llu; make it smaller with "
-                 "VACUUM in a copy, or begin a new cluster with it",
+                 " MiB, and one transaction at most %llu; use marmot restore on a running node instead",
                  (uint64_t)o->pages * o->page_size >> 20, TXN_BYTES_MAX >> 20);
         return ERR_FULL;
     }

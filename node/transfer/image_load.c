@@ -254,19 +254,38 @@ static void run_install(struct job *job)
     }
 }
 
+/* A database of one page has no tables, and is never offered as a choice. */
+static void describe_choices(const struct database *db, char *out, size_t size)
+{
+    static const char keep_cluster[] =
+        " To keep the cluster's, start with -accept-cluster-copy, which saves "
+        "this file as PATH.before-marmot-TIME.";
+    bool cluster_has_tables = db->fetch->version.pages > 1;
+    int used = 0;
+
+    if (db->checksum.pages > 1 || !cluster_has_tables) {
+        used = snprintf(out, size,
+                        " To keep this file, move it elsewhere, start the node "
+                        "and run `marmot restore %s FILE`.",
+                        db->name);
+    }
+    snprintf(out + used, size - (size_t)used, "%s",
+             cluster_has_tables ? keep_cluster
+                                : " The cluster's copy has no tables.");
+}
+
 static void refuse(struct node *n, struct database *db, const char *difference)
 {
-    char why[TEXT_MAX + 512];
+    char why[TEXT_MAX + 1024], choices[DB_NAME_MAX + 256];
 
-    snprintf(
-        why, sizeof why,
-        "%.4000s holds another database than the cluster's `%s` (%.200s; the "
-        "cluster has %u pages at txid %" PRIu64
-        "): nothing was touched. "
-        "Move the file away, or start with -accept-cluster-copy to "
-        "replace it and keep the old one aside",
-        db->path, db->name, difference, db->fetch->version.pages,
-        db->fetch->version.position.txid);
+    describe_choices(db, choices, sizeof choices);
+    snprintf(why, sizeof why,
+             "%.4000s holds another database than the cluster's `%s` (%.200s; "
+             "the file has %u pages, the cluster's %u at txid %" PRIu64
+             "). Nothing was changed.%s",
+             db->path, db->name, difference, db->checksum.pages,
+             db->fetch->version.pages, db->fetch->version.position.txid,
+             choices);
     if (db->fetch->writer != NULL) {
         image_writer_cancel(db->fetch->writer);
         db->fetch->writer = NULL;

@@ -50,7 +50,7 @@ class FirstContact(Case):
         """The second node says where they differ, exits, keeps its file."""
         cluster, node = self.joined(FIVE)
         self.assertExits(node, r"(?s)\bt\b.*\b5\b.*\b3\b|\bt\b.*\b3\b.*\b5\b")
-        self.assertRegex(node.log(), "-accept-cluster-copy")
+        self.assertRegex(node.log(), "marmot restore main .*-accept-cluster-copy")
         self.assertEqual(marmot.read_plain(node.path(), SUM), [(5, 15)])
         self.assertEqual(self.aside(node), [])
         self.writes(cluster.session(1), "INSERT INTO t VALUES(10)")

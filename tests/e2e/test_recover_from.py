@@ -281,7 +281,7 @@ class RecoverFrom(Orders, Case):
         for file, why in ((cluster.folder / "none.db", "No such file"),
                           (cluster.folder, "not a file"),
                           (text, "not a database"), (empty, "empty"),
-                          (torn, "damaged|malformed"),
+                          (torn, "corrupt"),
                           (other, "8192 bytes, the database main of 4096")):
             done = self.recover(node, file)
             self.assertEqual(done.returncode, 1, file)
