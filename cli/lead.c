@@ -24,7 +24,7 @@ static void pause_ms(long ms)
 static int look(const struct call *c, bool (*done)(const json_t *group, void *),
                 void *arg)
 {
-    json_t *document = http_get(c, "/status", false);
+    json_t *document = http_get(c, "/status?limit=0", false);
     json_t *group;
     size_t i;
     int all = document == NULL ? -1 : 1;
@@ -127,7 +127,7 @@ static bool is_home(const json_t *group, void *arg)
 /* How many groups each node leads. */
 static int print_spread(const struct call *c)
 {
-    json_t *document = http_get(c, "/status", false);
+    json_t *document = http_get(c, "/status?limit=0", false);
     json_t *peer, *group;
     size_t i, k;
     struct table t;

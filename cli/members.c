@@ -65,7 +65,7 @@ static enum step wait_for(const struct change *change,
 
 static enum step poll_removal(const struct change *change)
 {
-    json_t *document = http_get(change->call, "/status", false);
+    json_t *document = http_get(change->call, "/status?limit=0", false);
     enum step step = document == NULL ? STEP_FAILED : STEP_DONE;
     json_t *peer;
     size_t i;

@@ -115,7 +115,7 @@ static int choose(const json_t *peers, const char *text, struct named_node *out)
 
 int node_find(const struct call *c, const char *text, struct named_node *out)
 {
-    json_t *document = http_get(c, "/status", false);
+    json_t *document = http_get(c, "/status?limit=0", false);
     int status = document == NULL
                      ? 1
                      : choose(json_object_get(document, "peers"), text, out);

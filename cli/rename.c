@@ -60,7 +60,7 @@ static enum stage look(const struct call *c, const char *uuid, const char *to)
 /* "": this node does not keep it. */
 static int find_uuid(const struct call *c, const char *name, char out[64])
 {
-    json_t *document = http_get(c, "/status", false);
+    json_t *document = http_status_of(c, name);
     json_t *database;
     size_t i;
 

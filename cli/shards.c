@@ -21,7 +21,7 @@ struct growth {
 
 static int look(const struct call *c, struct growth *out)
 {
-    json_t *document = http_get(c, "/status", false);
+    json_t *document = http_get(c, "/status?limit=0", false);
     json_t *node = json_object_get(document, "node");
 
     if (document == NULL) {

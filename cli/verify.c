@@ -92,7 +92,7 @@ struct watch {
 static void on_tick(void *arg)
 {
     struct watch *w = arg;
-    json_t *document = http_get(&w->call, "/status", true), *d;
+    json_t *document = http_status_of(&w->call, w->progress.name), *d;
     size_t i;
 
     json_array_foreach(json_object_get(document, "databases"), i, d)

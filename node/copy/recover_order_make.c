@@ -43,7 +43,8 @@ int order_look(sqlite3 *from, struct order *o, char *why, size_t size)
     if ((uint64_t)o->pages * o->page_size > TXN_BYTES_MAX) {
         snprintf(why, size,
                  "it has %" PRIu64
-                 " MiB, and one transaction at most %llu; use marmot restore on a running node instead",
+                 " MiB, and one transaction at most %llu; use marmot restore "
+                 "on a running node instead",
                  (uint64_t)o->pages * o->page_size >> 20, TXN_BYTES_MAX >> 20);
         return ERR_FULL;
     }
