@@ -27,6 +27,7 @@
 #include "replication/db_env.h"
 #include "replication/fsm/state_machine.h"
 #include "replication/lease/handover.h"
+#include "replication/lease/lease_state.h"
 #include "vfs/file/apply.h"
 #include "vfs/file/checksum.h"
 #include "vfs/shared/slot_word.h"
@@ -140,18 +141,6 @@ struct db_writer {
     uint64_t idle_us;           /* and how long it had done nothing */
 };
 
-/* This node's side of the lease (replication/lease/lease.c). */
-struct db_lease {
-    bool held; /* nobody took it from us; it counts while it is valid */
-    bool recalled;
-    uint64_t epoch, index, term;
-    uint64_t since_us, until_us; /* held; valid */
-    uint64_t released;           /* that epoch and all before it */
-    uint64_t used_us;            /* last */
-    bool asked;                  /* and not been answered */
-    uint64_t asked_us, asked_leader;
-};
-
 /* A session was told that this transaction committed before the file could be
  * opened (replication/commit/resume.c). */
 struct db_resumed {
@@ -216,7 +205,7 @@ struct database {
     struct proposal *proposal; /* of who has the slot, or had it */
     struct chain chain;
     struct db_writer writer;
-    struct db_lease lease;
+    struct lease_state lease;
     struct handover handover;
     struct staged_restore *restore; /* This is the latest one, or NULL. */
     struct db_resumed resumed;

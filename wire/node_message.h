@@ -56,7 +56,9 @@ enum message_kind {
 struct lease_message {
     struct uuid db;
     uint64_t epoch; /* counts grants, over all leaders; 0 in a first ask */
-    uint64_t index; /* GRANT: the leader's last log index */
+    /* GRANT: the leader's last log index. ASK: a number that stays the same
+     * until the node releases the lease or restarts. */
+    uint64_t index;
     uint64_t term;  /* of the leader; TAKE: of the new one */
     uint64_t stamp; /* when it was asked or probed */
     uint64_t us;    /* GRANT: valid so long after `stamp`; TABLE: from now on */

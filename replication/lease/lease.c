@@ -21,14 +21,18 @@
  * last longer than its leader believes. */
 #include "replication/lease/lease.h"
 
-#include <string.h>
-
 #include "base/log.h"
 #include "replication/commit/idle_writer.h"
 #include "replication/commit/proposals.h"
 #include "replication/commit/slot_kept.h"
 #include "replication/copy/health.h"
 #include "replication/lease/lease_table.h"
+
+/* A new lease is kept so long for the session that asked for it. If that was in
+ * vain, the node does not keep one for OWE_PAUSE_US: it may be unable to write,
+ * and must not slow the others down. */
+#define OWE_US 1000000u
+#define OWE_PAUSE_US 10000000u
 
 static uint64_t now(const struct database *db)
 {
@@ -132,6 +136,17 @@ static bool is_uninterrupted(const struct database *db,
                             db->lease.term == l->term);
 }
 
+static void begin_epoch(struct database *db)
+{
+    const struct session *first = session_first_waiting(db);
+    bool owes = first != NULL && db->copy.state == DB_READY &&
+                now(db) >= db->lease.owe_not_before_us;
+
+    db->lease.granted_us = db->lease.since_us = now(db);
+    db->lease.recalled = false;
+    db->lease.owed = owes ? first->id : 0;
+}
+
 void lease_granted(struct database *db, const struct lease_message *l)
 {
     uint64_t asked = l->stamp - db->env->start;
@@ -149,8 +164,7 @@ void lease_granted(struct database *db, const struct lease_message *l)
         handover_begin(db);
     }
     if (!same) {
-        db->lease.since_us = now(db);
-        db->lease.recalled = false;
+        begin_epoch(db);
     }
     db->lease.held = true;
     db->lease.asked = false;
@@ -177,17 +191,22 @@ void lease_leader_changed(struct database *db)
 
 /* ---- giving back --------------------------------------------------------- */
 
+static void forget(struct database *db, uint64_t released)
+{
+    slot_allow(db->slot, 0);
+    db->lease =
+        (struct lease_state){.released = released,
+                             .used_us = db->lease.used_us,
+                             .owe_not_before_us = db->lease.owe_not_before_us};
+}
+
 /* `outstanding` is true if a transaction of this node can still commit. */
 static void release(struct database *db, bool outstanding)
 {
     struct lease_message l = {.epoch = db->lease.epoch,
                               .in_doubt = outstanding || handover_in_doubt(db)};
-    uint64_t used_us = db->lease.used_us;
 
-    slot_allow(db->slot, 0);
-    memset(&db->lease, 0, sizeof db->lease);
-    db->lease.released = l.epoch;
-    db->lease.used_us = used_us;
+    forget(db, l.epoch);
     if (db->m == NULL) {
         return; /* the database was dropped, and its lease with it */
     }
@@ -197,11 +216,7 @@ static void release(struct database *db, bool outstanding)
 
 void lease_moved(struct database *db)
 {
-    uint64_t used_us = db->lease.used_us;
-
-    slot_allow(db->slot, 0);
-    memset(&db->lease, 0, sizeof db->lease);
-    db->lease.used_us = used_us;
+    forget(db, 0);
 }
 
 /* Is the lease in use, or was it lately? */
@@ -265,6 +280,31 @@ static void release_if_idle(struct database *db)
     release(db, true);
 }
 
+/* On a slow link, a new lease is usable only after the log has arrived, which
+ * takes longer than a quantum. So the quantum begins with the turn of the
+ * session that waited for the lease. A session that is granted the slot may
+ * return to the head of the queue once, to renew its snapshot. */
+static void track_owed_turn(struct database *db)
+{
+    const struct session *first = session_first_waiting(db);
+    const struct session *writer = session_writing(db);
+    struct lease_state *lease = &db->lease;
+    uint64_t age = now(db) - lease->granted_us;
+
+    if (lease->owed == 0 || (is_writing(db) && writer->id == lease->owed)) {
+        return;
+    }
+    if (first == NULL || first->id != lease->owed) {
+        lease->owed = 0;
+    } else if (age >= OWE_US) {
+        lease->owed = 0;
+        lease->owe_not_before_us = now(db) + OWE_PAUSE_US;
+    } else {
+        lease->since_us = now(db);
+        wake_after(db, OWE_US - age);
+    }
+}
+
 /* Somebody else asks: give the lease back at the end of the quantum, between
  * transactions. */
 static void release_if_free(struct database *db)
@@ -272,6 +312,9 @@ static void release_if_free(struct database *db)
     uint64_t held = now(db) - db->lease.since_us;
     uint64_t quantum = db->env->times.quantum_us;
 
+    if (db->lease.owed != 0) {
+        return;
+    }
     if (held < quantum) {
         wake_after(db, quantum - held);
         return;
@@ -292,6 +335,7 @@ static void maybe_release(struct database *db)
         return;
     }
     advance_handover(db);
+    track_owed_turn(db);
     if (!db->lease.recalled) {
         if (!is_valid(db) && !is_used(db)) {
             release(db, false); /* or the others had to ask whether we live */
@@ -305,12 +349,13 @@ static void maybe_release(struct database *db)
 
 bool lease_is_due_back(const struct database *db)
 {
-    return db->lease.recalled &&
+    return db->lease.recalled && db->lease.owed == 0 &&
            now(db) - db->lease.since_us >= db->env->times.quantum_us;
 }
 
 void lease_yield(struct database *db)
 {
+    track_owed_turn(db);
     if (lease_is_due_back(db)) {
         maybe_release(db);
     }
@@ -355,6 +400,10 @@ static void ask(struct database *db, uint64_t leader)
     db->lease.asked_us = now(db);
     db->lease.asked_leader = leader;
     l.stamp = stamp_of(db, db->lease.asked_us);
+    if (db->lease.request == 0) {
+        db->lease.request = l.stamp;
+    }
+    l.index = db->lease.request;
     db->env->lease_send(db->env->data, db, MESSAGE_LEASE_ASK, &l);
 }
 

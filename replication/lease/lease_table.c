@@ -9,6 +9,12 @@
 #define LEAVES_US 1000000u
 #define LEASE_US_MAX 60000000u /* whatever a peer says */
 
+/* The latest request of a node. */
+struct ask {
+    uint64_t node, stamp;
+    uint64_t request; /* It changes when the node releases or restarts. */
+};
+
 struct lease {
     struct list link;
     struct uuid db;
@@ -16,14 +22,12 @@ struct lease {
     uint64_t last;   /* that was granted it */
     uint64_t epoch;  /* of the holder's grant */
     uint64_t until_us;
-    bool gone;     /* the holder's connection is closed */
-    bool asks;     /* the holder wants to be granted again, */
-    bool anew;     /* having forgotten that it holds it */
-    bool in_doubt; /* A transaction of an earlier grant can still commit. */
-    uint64_t stamp;
-    struct {
-        uint64_t node, stamp;
-    } queue[NODES_MAX];
+    bool gone;      /* the holder's connection is closed */
+    bool asks;      /* the holder wants to be granted again, */
+    bool anew;      /* having forgotten that it holds it */
+    bool in_doubt;  /* A transaction of an earlier grant can still commit. */
+    struct ask ask; /* This is the holder's. */
+    struct ask queue[NODES_MAX];
     unsigned queued;
 };
 
@@ -122,15 +126,14 @@ static unsigned place_of(const struct lease *lease, uint64_t node)
 }
 
 /* Its latest question counts; its place stays. */
-static void enqueue(struct lease *lease, uint64_t node, uint64_t stamp)
+static void enqueue(struct lease *lease, const struct ask *ask)
 {
-    unsigned i = place_of(lease, node);
+    unsigned i = place_of(lease, ask->node);
 
     if (i == NODES_MAX) {
         return;
     }
-    lease->queue[i].node = node;
-    lease->queue[i].stamp = stamp;
+    lease->queue[i] = *ask;
     lease->queued += i == lease->queued;
 }
 
@@ -157,7 +160,7 @@ static void recall(struct lease_table *t, const struct lease *lease)
 static void grant(struct lease_table *t, struct lease *lease, uint64_t now_us,
                   uint64_t valid_us)
 {
-    struct lease_message l = {.db = lease->db, .stamp = lease->stamp};
+    struct lease_message l = {.db = lease->db, .stamp = lease->ask.stamp};
 
     if (lease->anew) {
         lease->epoch = ++t->epoch;
@@ -214,7 +217,7 @@ void lease_table_step(struct lease_table *t, uint64_t now_us, uint64_t valid_us)
         if (!lease->asks) {
             lease->in_doubt = lease->in_doubt || lease->holder != 0;
             lease->holder = lease->queue[0].node;
-            lease->stamp = lease->queue[0].stamp;
+            lease->ask = lease->queue[0];
             lease->gone = false;
             lease->anew = true;
             unqueue(lease, lease->holder);
@@ -245,13 +248,13 @@ static void held_by(struct lease *lease, uint64_t node, uint64_t epoch,
 
     if (lease->holder != node) {
         if (lease->holder != 0 && lease->asks) {
-            enqueue(lease, lease->holder, lease->stamp);
+            enqueue(lease, &lease->ask);
         }
         place = place_of(lease, node);
         lease->asks = place < lease->queued; /* it has found us already */
         if (lease->asks) {
             lease->in_doubt = true; /* It may have restarted. */
-            lease->stamp = lease->queue[place].stamp;
+            lease->ask = lease->queue[place];
             unqueue(lease, node);
         }
     }
@@ -259,12 +262,27 @@ static void held_by(struct lease *lease, uint64_t node, uint64_t epoch,
     lease->epoch = epoch;
     lease->until_us = until_us;
     lease->gone = lease->anew = false;
+    lease->ask.request = 0; /* The node may have released this epoch. */
+}
+
+/* Returns true if the holder has lost its lease without the table's knowledge,
+ * by a restart or a release that never arrived. On a slow link, requests also
+ * cross the grant that answers them. Those must not start another epoch, or
+ * every release would be out of date. Earlier releases send no number. */
+static bool has_forgotten(const struct lease *lease,
+                          const struct lease_message *l)
+{
+    bool crossed = l->index != 0 && l->index == lease->ask.request &&
+                   l->epoch < lease->epoch;
+
+    return l->epoch != lease->epoch && !crossed;
 }
 
 int lease_table_ask(struct lease_table *t, uint64_t node,
                     const struct lease_message *l, uint64_t now_us)
 {
     struct lease *lease = find_or_make(t, &l->db);
+    struct ask ask = {.node = node, .stamp = l->stamp, .request = l->index};
 
     if (lease == NULL) {
         return -ENOMEM;
@@ -276,15 +294,15 @@ int lease_table_ask(struct lease_table *t, uint64_t node,
     if (lease->holder == node) {
         lease->gone = false;
         lease->asks = true;
-        lease->anew = lease->anew || l->epoch != lease->epoch;
+        lease->anew = lease->anew || has_forgotten(lease, l);
         lease->in_doubt = lease->in_doubt || lease->anew;
-        lease->stamp = l->stamp;
+        lease->ask = ask;
         return 0;
     }
     if (is_leaving(t, node, now_us)) {
         return 0;
     }
-    enqueue(lease, node, l->stamp);
+    enqueue(lease, &ask);
     if (is_held(lease, now_us) && !t->closed) {
         recall(t, lease);
     }

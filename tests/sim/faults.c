@@ -228,6 +228,13 @@ static void change_net(struct sim *s)
     }
 }
 
+/* One node is farther away than the interval between two lease requests. */
+static void change_distance(struct sim *s)
+{
+    net_distance(s, any_node(s)->number,
+                 chance(s, 1, 3) ? 0 : draw(s, 150 * MS));
+}
+
 /* ---- what is asked for --------------------------------------------------- */
 
 static void move_leader_to(struct sim *s, struct sim_node *n, unsigned group,
@@ -439,6 +446,7 @@ static void something_happens(struct sim *s)
                                                    break_link,
                                                    break_link,
                                                    change_net,
+                                                   change_distance,
                                                    move_leader,
                                                    move_leader,
                                                    kill_guest,
@@ -534,6 +542,7 @@ void faults_end(struct sim *s)
     for (unsigned a = 0; a < s->n_nodes; a++) {
         struct disk *d = &s->nodes[a].disk;
         d->stalled_until_us = d->full_until_us = 0;
+        net_distance(s, a, 0);
         d->low_us = 500;
         d->high_us = 3 * MS;
         for (unsigned b = 0; b < s->n_nodes; b++) {

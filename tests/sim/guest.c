@@ -52,6 +52,16 @@ static void step_after(struct guest *g, uint64_t us)
     *t = (struct guest_step){.guest = g, .step = g->step};
 }
 
+/* Returns how long a step takes. One in `in` takes up to `long_us`. */
+static uint64_t pause_us(struct sim *s, uint64_t in, uint64_t long_us,
+                         uint64_t usual_us)
+{
+    if (s->plan.steady) {
+        return draw(s, 200);
+    }
+    return chance(s, 1, in) ? draw(s, long_us) : draw(s, usual_us);
+}
+
 static void let_go(struct guest *g)
 {
     g->orphaned = false;
@@ -72,8 +82,7 @@ static void rest(struct guest *g)
         step_after(g, draw(s, 2 * MS));
         return;
     }
-    step_after(
-        g, chance(s, 1, 4) ? draw(s, 50 * s->rest_us) : draw(s, s->rest_us));
+    step_after(g, pause_us(s, 4, 50 * s->rest_us, s->rest_us));
 }
 
 static struct slot_page *slot_of(const struct guest *g)
@@ -134,7 +143,7 @@ static void go_on(struct guest *g)
         step_after(g, draw(s, MS));
         return;
     }
-    step_after(g, chance(s, 1, 40) ? draw(s, 8 * SECOND) : draw(s, 10 * MS));
+    step_after(g, pause_us(s, 40, 8 * SECOND, 10 * MS));
 }
 
 /* It has the slot. Does it have the newest snapshot? */
@@ -359,7 +368,7 @@ static void publish(struct guest *g)
         return;
     }
     become(g, GUEST_LEAVING);
-    step_after(g, chance(s, 1, 60) ? draw(s, 6 * SECOND) : draw(s, 200));
+    step_after(g, pause_us(s, 60, 6 * SECOND, 200));
 }
 
 static void committed(struct guest *g, const struct position *p)
@@ -374,7 +383,7 @@ static void committed(struct guest *g, const struct position *p)
     s->report.resumed += g->resumed;
     g->dies = s->faulty && chance(s, 1, 60);
     become(g, GUEST_PUBLISHING);
-    step_after(g, chance(s, 1, 60) ? draw(s, 6 * SECOND) : draw(s, 2 * MS));
+    step_after(g, pause_us(s, 60, 6 * SECOND, 2 * MS));
 }
 
 static void failed(struct guest *g, bool conflict)
@@ -501,7 +510,8 @@ static void while_locking(struct guest *g, const struct letter *l)
     if ((kind == SESSION_OFFER || g->offer.ticket != 0) &&
         g->state == GUEST_PARKED) {
         become(g, GUEST_IDLE); /* the transaction begins again */
-        step_after(g, chance(g->node->sim, 1, 10) ? 60 * MS : 100);
+        bool late = !g->node->sim->plan.steady && chance(g->node->sim, 1, 10);
+        step_after(g, late ? 60 * MS : 100);
     }
 }
 
@@ -570,6 +580,10 @@ void guest_kill(struct guest *g)
 void guest_ask(struct guest *g)
 {
     g->asked++;
+    if (g->node->sim->plan.steady && g->state == GUEST_IDLE && g->asked == 1) {
+        become(g, GUEST_IDLE);
+        step_after(g, 0);
+    }
 }
 
 bool guest_is_idle(const struct guest *g)

@@ -134,7 +134,7 @@ static void launch(struct sim *s, struct flying *p)
 {
     struct net *net = &s->net;
     struct wire *w = &net->wires[p->from->number][p->to->number];
-    uint64_t us = draw_between(s, net->low_us, net->high_us);
+    uint64_t us = w->delay_us + draw_between(s, net->low_us, net->high_us);
 
     if (net->orderly) {
         if (s->now_us + us <= w->last_us) {
@@ -471,6 +471,14 @@ void net_block(struct sim *s, unsigned from, unsigned to, bool blocked)
     w->blocked = blocked;
     while (!blocked && (l = list_pop(&w->held)) != NULL) {
         send_on(s, LIST_ENTRY(l, struct flying, link), 1);
+    }
+}
+
+void net_distance(struct sim *s, unsigned node, uint64_t one_way_us)
+{
+    for (unsigned i = 0; i < SIM_NODES_MAX; i++) {
+        s->net.wires[node][i].delay_us = one_way_us;
+        s->net.wires[i][node].delay_us = one_way_us;
     }
 }
 

@@ -102,7 +102,9 @@ struct sim_plan {
     unsigned log_entries_keep;
     uint64_t log_bytes_keep;
     uint64_t absent_log_bytes; /* 0 stands for a bound that is never passed. */
-    bool witness;              /* The last voter hosts no database. */
+    /* Sessions write as soon as they are asked to, and never stall. */
+    bool steady;
+    bool witness; /* The last voter hosts no database. */
 };
 
 struct sim_report {
@@ -214,8 +216,9 @@ struct disk disk_copy(const struct disk *d);
 /* One direction between two nodes. */
 struct wire {
     bool blocked;
-    uint64_t last_us; /* when the last packet arrives: FIFO */
-    struct list held; /* packets in a direction that is blocked */
+    uint64_t last_us;  /* when the last packet arrives: FIFO */
+    struct list held;  /* packets in a direction that is blocked */
+    uint64_t delay_us; /* Every packet takes this much longer. */
 };
 
 struct net {
@@ -233,6 +236,8 @@ struct net {
 
 void net_init(struct sim *s);
 void net_block(struct sim *s, unsigned from, unsigned to, bool blocked);
+/* Delays all packets to and from `node` by `one_way_us`. */
+void net_distance(struct sim *s, unsigned node, uint64_t one_way_us);
 /* The connection between two nodes breaks. */
 void net_break(struct sim *s, unsigned a, unsigned b);
 /* All connections of a node that died. */
