@@ -13,6 +13,8 @@ struct peer_status {
     uint64_t id;
     const char *address;
     bool self, replica, connected;
+    bool witness, never_leads, write_through; /* The member has said so. */
+    uint64_t round_trip_us;                   /* It is 0 if unknown. */
     bool leaving; /* being taken out of the cluster */
     bool heard;   /* ever */
     uint64_t silent_ms;

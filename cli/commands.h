@@ -49,6 +49,8 @@ enum node_flag {
     F_PEERS,
     F_EXPECT,
     F_ROLE,
+    F_LEAD,
+    F_WRITE_THROUGH,
     F_SHARDS,
     F_RAFT_PATH,
     F_MAX_LOG_BYTES,

@@ -60,8 +60,16 @@ const struct flag node_flags[] = {
                   "how many voters found the cluster together",
                   "Fewer found nothing; who comes when there are N follows "
                   "only, unless it has -role voter. 1 founds alone."},
-    [F_ROLE] = {"role", "voter|replica", "voter",
-                "a replica follows only, its databases are read-only", ""},
+    [F_ROLE] = {"role", "voter|replica|witness", "voter",
+                "a replica does not vote, and a witness hosts no database",
+                "A replica is read-only without -write-through. A witness is a "
+                "voter with -lead never, and needs -raft-path."},
+    [F_LEAD] = {"lead", "auto|never", "auto",
+                "whether this voter takes its share of the shards to lead",
+                "With never, it leads only while no other voter can."},
+    [F_WRITE_THROUGH] = {"write-through", "", "", "accept writes on a replica",
+                         "The round trip to the voters must be shorter than "
+                         "250 ms."},
     [F_SHARDS] = {"shards", "N", "16", "Raft groups of the first start",
                   "A database's name decides its group, which has at most 1024 "
                   "databases. More groups: marmot shards."},

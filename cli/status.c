@@ -107,7 +107,9 @@ static void print_peers(const json_t *peers)
         const json_t *refused = json_object_get(p, "refused");
         add(&t, p, "id");
         add(&t, p, "address");
-        add(&t, p, "role");
+        table_add(&t, json_is_true(json_object_get(p, "witness"))
+                          ? "witness"
+                          : show_text(p, "role", room));
         table_add(&t, json_is_true(json_object_get(p, "self")) ? "this node"
                       : json_is_true(json_object_get(p, "connected"))
                           ? json_is_true(json_object_get(p, "leaving"))

@@ -42,6 +42,9 @@ static void report_leader(struct group *g)
     if (leader == g->leader && (leader == 0 || term == g->term)) {
         return;
     }
+    if (g->leader != 0 && groups_member(g->all, g->leader) != NULL) {
+        links_leader_lost(groups_member(g->all, g->leader));
+    }
     g->leader = leader;
     g->term = term;
     g->had_leader = g->had_leader || leader != 0;
@@ -269,7 +272,9 @@ void group_recv(struct group *g, struct raft_message *m)
             raft_message_close(m);
             return; /* who leads goes on */
         }
-        g->invited_ms = groups_now(g->all);
+        /* A node that never leads hands over to whichever voter is ready. */
+        g->invited_ms =
+            groups_never_leads(g->all, m->server_id) ? 0 : groups_now(g->all);
     }
     FAILPOINT("raft.received");
     core_receive(g->core, m);
@@ -329,9 +334,7 @@ struct group *group_new(struct groups *all, unsigned number)
 
     g->all = all;
     g->number = number;
-    g->preferred = all->n_voters == 0
-                       ? 0
-                       : placement_leader(number, all->voters, all->n_voters);
+    g->preferred = groups_usual_leader(all, number);
     g->core = core_new(all->host, &options);
     return g;
 }

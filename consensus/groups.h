@@ -44,6 +44,9 @@ struct groups_options {
     /* What peers prove themselves with; neither file nor folder: nothing. */
     struct secrets_options secrets;
     unsigned shards;
+    bool witness;       /* This node hosts no database, and never leads. */
+    bool never_leads;   /* It leads only while no other voter can. */
+    bool write_through; /* It may hold leases as a replica. */
     /* All members, this node among them: the initial ones, or, `registered`,
      * as a registry had them when this node last ran. */
     const struct groups_member *members;
@@ -164,6 +167,20 @@ unsigned groups_voters(const struct groups *g, unsigned group, uint64_t *ids);
 bool groups_is_connected(const struct groups *g, uint64_t id);
 /* The FEATURE_* bits that a member has announced; 0 if it is not connected. */
 uint32_t groups_features(const struct groups *g, uint64_t id);
+/* Returns true if member `id` has said that it is a witness. */
+bool groups_is_witness(const struct groups *g, uint64_t id);
+/* Returns true if member `id` has said that it does not want to lead. */
+bool groups_never_leads(const struct groups *g, uint64_t id);
+/* Returns true if member `id` has said that it writes even as a replica. */
+bool groups_writes_through(const struct groups *g, uint64_t id);
+/* Returns the shortest round trip to member `id` in the last seconds, or 0 if
+ * none is known. Nodes of earlier releases do not answer. */
+uint64_t groups_round_trip_us(const struct groups *g, uint64_t id);
+/* Returns the round trip to the group's leader or, on the leader, to a majority
+ * of its voters. Returns 0 if it is not known. */
+uint64_t groups_distance_us(const struct groups *g, unsigned group);
+/* Returns the voter that leads the group if all is well, or 0. */
+uint64_t groups_usual_leader(const struct groups *g, unsigned group);
 /* May this node believe that the group can commit now? As leader: a majority
  * of voters was heard within two heartbeats (and a grace for a busy machine);
  * as follower: the link to the leader is up and it was heard lately. */
@@ -232,7 +249,7 @@ int groups_transfer(struct groups *g, unsigned group, uint64_t peer);
  * one. Every member is to be told, since each may come to lead. As leader, hand
  * over at once.
  * Returns 0, ERR_NOT_FOUND (no such group or member) or ERR_READONLY (it is a
- * replica); then nothing has changed. */
+ * replica, or never leads); then nothing has changed. */
 int groups_prefer(struct groups *g, unsigned group, uint64_t peer,
                   bool stand_in);
 

@@ -13,6 +13,7 @@
  *   unanimous.c      going on when all stores are old copies; standings.c
  *   repair.c         reporting a corrupt log, and the end of its repair
  *   quorum.c         may a group commit now, and if not, why
+ *   links.c          round trips, who hears whom, and who fails repeatedly
  *   member_list.c    who the members are
  *   groups.c         what can be asked */
 #ifndef CONSENSUS_GROUPS_INTERNAL_H
@@ -21,6 +22,7 @@
 #include "base/list.h"
 #include "consensus/event/core.h"
 #include "consensus/groups.h"
+#include "consensus/links.h"
 #include "consensus/store/store.h"
 #include "consensus/transport/transport.h"
 
@@ -55,6 +57,8 @@ struct member {
     uint32_t features; /* The FEATURE_* bits of its current connection. */
     uint64_t refused_ms;
     bool knows_other_store; /* It has met another store under our node id. */
+    bool never_leads, write_through; /* Its last hello said so. */
+    struct link link;
 };
 
 struct group {
@@ -192,6 +196,7 @@ void group_note_sent(struct group *g, unsigned slot,
 
 /* NULL: no such member. */
 struct member *groups_member(struct groups *g, uint64_t id);
+const struct member *groups_peek_member(const struct groups *g, uint64_t id);
 unsigned members_ready_voters(const struct groups *g);
 int members_init(struct groups *g, char *why, size_t why_size);
 /* The configuration that every group begins with. */
@@ -261,13 +266,13 @@ const struct member *follow_writer_next(struct group *g);
 /* ---- leadership.c ---- */
 
 void leadership_tick(struct groups *g);
-/* May this node be given a group to lead? */
+/* Returns true if this node can write its log, and so is able to lead. */
 bool leadership_wanted(const struct groups *g);
 /* Returns true when there is nothing more to hand over, or nobody to take it.
  */
 bool leadership_drain(struct groups *g);
 void leadership_gained(struct group *g);
-/* The voters have changed. */
+/* The voters have changed, or which of them want to lead. */
 void leadership_prefer_again(struct groups *g);
 /* To whoever is fit for it. */
 void leadership_hand_over(struct group *g);

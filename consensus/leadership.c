@@ -7,6 +7,12 @@
  * that cannot write its log, since the disk is full or does not answer, leads
  * nothing, if anybody else can.
  *
+ * Voters that never lead are left out of that count. They still stand for
+ * election, because one of them may have the newest log, and then hand over. A
+ * group is not moved to a node that fails repeatedly or hears fewer members
+ * than its leader does (links.h). It is moved to a node that hears more, so
+ * that one broken link does not cut a member off.
+ *
  * A move by hand makes another node the preferred one. That is known to whoever
  * was told, in memory only, and ends when that node is lost from sight: nodes
  * that differ in it hand a group over once too often, and nothing else. */
@@ -81,11 +87,72 @@ static void judge(struct group *g)
              g->number, g->transfer_to, g->backoff_ms);
 }
 
+uint64_t groups_usual_leader(const struct groups *g, unsigned group)
+{
+    uint64_t willing[NODES_MAX];
+    unsigned n = 0;
+
+    for (unsigned i = 0; i < g->n_voters; i++) {
+        if (!groups_never_leads(g, g->voters[i])) {
+            willing[n++] = g->voters[i];
+        }
+    }
+    return n == 0 ? 0 : placement_leader(group, willing, n);
+}
+
 static uint64_t usual_leader(const struct group *g)
 {
-    return g->all->n_voters == 0
-               ? 0
-               : placement_leader(g->number, g->all->voters, g->all->n_voters);
+    return groups_usual_leader(g->all, g->number);
+}
+
+/* Returns true if a transfer to `m` can succeed now. */
+static bool can_take(const struct group *g, const struct member *m)
+{
+    return m != NULL && !m->self && !m->leaving && m->ready &&
+           core_role(g->core, m->id) == RAFT_VOTER &&
+           !leadership_lags(g, m->id, NEAR_ENTRIES);
+}
+
+/* Returns true if `m` would be at least as good a leader as this node. */
+static bool is_suitable(const struct member *m)
+{
+    return !m->never_leads && !links_is_unfit(m) && !links_on_probation(m) &&
+           !links_hears_fewer(m);
+}
+
+/* Returns the best member to take the group over, or NULL. */
+static const struct member *heir(const struct group *g)
+{
+    const struct member *found = NULL;
+    unsigned best = 0;
+
+    for (unsigned i = 0; i < g->all->n_members; i++) {
+        const struct member *m = &g->all->members[i];
+        unsigned score = 1u + 16u * !links_is_unfit(m) + 8u * is_suitable(m) +
+                         4u * !links_hears_fewer(m) + 2u * !m->never_leads +
+                         (m->id == g->preferred);
+        if (score > best && can_take(g, m)) {
+            best = score;
+            found = m;
+        }
+    }
+    return found;
+}
+
+/* Returns a member that hears more members than this node, or NULL. One that
+ * never leads is taken only if there is no other. */
+static const struct member *better_connected(const struct group *g)
+{
+    const struct member *found = NULL;
+
+    for (unsigned i = 0; i < g->all->n_members; i++) {
+        const struct member *m = &g->all->members[i];
+        if (links_hears_more(m) && can_take(g, m) && !links_is_unfit(m) &&
+            !links_on_probation(m) && (found == NULL || found->never_leads)) {
+            found = m;
+        }
+    }
+    return found;
 }
 
 static void prefer(struct group *g, uint64_t id)
@@ -102,7 +169,8 @@ void leadership_prefer_again(struct groups *g)
     for (unsigned i = 0; i < g->options.shards; i++) {
         struct group *group = g->groups[i];
         const struct member *m = groups_member(g, group->preferred);
-        if (!group->by_hand || m == NULL || m->leaving || m->replica) {
+        if (!group->by_hand || m == NULL || m->leaving || m->replica ||
+            m->never_leads) {
             prefer(group, 0);
         }
     }
@@ -126,8 +194,7 @@ static bool follow_writer(struct group *g)
     const struct member *to =
         core_leads(g->core) ? follow_writer_next(g) : NULL;
 
-    if (to == NULL || !to->ready || core_role(g->core, to->id) != RAFT_VOTER ||
-        leadership_lags(g, to->id, NEAR_ENTRIES) ||
+    if (!can_take(g, to) || !is_suitable(to) ||
         transfers(g->all) >= TRANSFERS_MAX) {
         return false;
     }
@@ -136,46 +203,59 @@ static bool follow_writer(struct group *g)
     return transfer(g, to->id) == 0;
 }
 
+static bool may_move(const struct group *g)
+{
+    return core_leads(g->core) && !g->transferring &&
+           groups_now(g->all) >= g->retry_ms &&
+           transfers(g->all) < TRANSFERS_MAX;
+}
+
+static bool follow_links(struct group *g)
+{
+    bool pinned =
+        g->by_hand && !g->stand_in && g->preferred == g->all->options.node_id;
+    const struct member *to =
+        may_move(g) && !pinned ? better_connected(g) : NULL;
+
+    if (to == NULL) {
+        return false;
+    }
+    log_info("following_links",
+             "shard=%u node=%" PRIu64
+             " why=\"it reaches members that this node does not\"",
+             g->number, to->id);
+    return transfer(g, to->id) == 0;
+}
+
+/* A node that never leads passes on what it has won. */
+static bool pass_on(struct group *g)
+{
+    const struct groups *all = g->all;
+    const struct member *to =
+        all->members[all->self].never_leads && may_move(g) ? heir(g) : NULL;
+
+    return to != NULL && is_suitable(to) && transfer(g, to->id) == 0;
+}
+
 static void balance(struct group *g)
 {
     uint64_t now = groups_now(g->all);
     const struct member *to = groups_member(g->all, g->preferred);
 
-    if (follow_writer(g)) {
+    if (follow_links(g) || pass_on(g) || follow_writer(g)) {
         return;
     }
 
-    if (!core_leads(g->core) || to == NULL || to->self ||
-        core_role(g->core, to->id) != RAFT_VOTER || g->stay || !to->ready ||
-        leadership_lags(g, to->id, NEAR_ENTRIES)) {
+    if (g->stay || !can_take(g, to) || !is_suitable(to)) {
         g->near_ms = 0;
         return;
     }
     if (g->near_ms == 0) {
         g->near_ms = now;
     }
-    if (now - g->near_ms >= NEAR_MS && now >= g->retry_ms &&
-        transfers(g->all) < TRANSFERS_MAX) {
+    if (now - g->near_ms >= NEAR_MS && may_move(g)) {
         (void)transfer(g, to->id);
     }
-}
-
-/* Prefers the node that is to lead the group anyway. */
-static uint64_t heir(const struct group *g)
-{
-    const struct groups *all = g->all;
-    uint64_t found = 0;
-
-    for (unsigned i = 0; i < all->n_members; i++) {
-        const struct member *m = &all->members[i];
-        if (!m->self && !m->leaving && m->ready &&
-            core_role(g->core, m->id) == RAFT_VOTER &&
-            !leadership_lags(g, m->id, NEAR_ENTRIES) &&
-            (found == 0 || m->id == g->preferred)) {
-            found = m->id;
-        }
-    }
-    return found;
 }
 
 /* A leader that leaves, or cannot store what it is asked to commit, is in
@@ -184,13 +264,13 @@ static uint64_t heir(const struct group *g)
  */
 void leadership_hand_over(struct group *g)
 {
-    uint64_t to = core_leads(g->core) ? heir(g) : 0;
+    const struct member *to = heir(g);
 
     if (!g->had_to) {
         g->retry_ms = g->backoff_ms = 0;
     }
-    if (to != 0 && groups_now(g->all) >= g->retry_ms &&
-        transfers(g->all) < DRAIN_TRANSFERS_MAX && transfer(g, to) == 0) {
+    if (to != NULL && groups_now(g->all) >= g->retry_ms &&
+        transfers(g->all) < DRAIN_TRANSFERS_MAX && transfer(g, to->id) == 0) {
         g->had_to = true;
     }
 }
@@ -239,6 +319,7 @@ void leadership_gained(struct group *g)
 
     /* The preferred one may have handed over because it stops. */
     g->stay = g->invited_ms != 0 && preferred != NULL && preferred->ready &&
+              is_suitable(preferred) &&
               now - g->invited_ms <= 2 * (uint64_t)g->all->options.election_ms;
     g->invited_ms = 0;
     g->near_ms = 0;
@@ -247,17 +328,23 @@ void leadership_gained(struct group *g)
 }
 
 /* Of this node among the voters but `gone`, from 0 on; in each group another
- * one is the first. */
+ * one is the first. Voters that never lead come last. */
 static unsigned rank_without(const struct group *g, uint64_t gone)
 {
     uint64_t ids[NODES_MAX];
     unsigned n = groups_voters(g->all, g->number, ids), left = 0, below = 0;
+    unsigned ahead = 0;
+    bool last = g->all->members[g->all->self].never_leads;
 
     for (unsigned i = 0; i < n; i++) {
-        left += ids[i] != gone;
-        below += ids[i] != gone && ids[i] < g->all->options.node_id;
+        bool alike = groups_never_leads(g->all, ids[i]) == last;
+        if (ids[i] != gone) {
+            ahead += last && !alike;
+            left += alike;
+            below += alike && ids[i] < g->all->options.node_id;
+        }
     }
-    return left == 0 ? 0 : (below + g->number) % left;
+    return left == 0 ? 0 : ahead + (below + g->number) % left;
 }
 
 /* A process that ends closes its connections, so nobody has to wait until its
@@ -305,13 +392,13 @@ int groups_transfer(struct groups *g, unsigned group, uint64_t peer)
 int groups_prefer(struct groups *g, unsigned group, uint64_t peer,
                   bool stand_in)
 {
-    const struct member *m = groups_member(g, peer);
+    struct member *m = groups_member(g, peer);
     struct group *to;
 
     if (group >= g->options.shards || (peer != 0 && m == NULL)) {
         return ERR_NOT_FOUND;
     }
-    if (m != NULL && m->replica) {
+    if (m != NULL && (m->replica || m->never_leads)) {
         return ERR_READONLY;
     }
     to = g->groups[group];
@@ -321,6 +408,9 @@ int groups_prefer(struct groups *g, unsigned group, uint64_t peer,
     to->near_ms = to->retry_ms = 0;
     to->backoff_ms = 0;
     m = groups_member(g, to->preferred);
+    if (m != NULL) {
+        links_forgive(m);
+    }
     if (m != NULL && core_leads(to->core) && !m->self && m->ready) {
         (void)transfer(to, m->id); /* if it fails: balance() tries again */
     }
@@ -333,12 +423,13 @@ bool leadership_drain(struct groups *g)
 {
     bool all_gone = true;
 
+    links_tick(g); /* No peer must hand a group back to this node. */
     if (members_ready_voters(g) <= (g->members[g->self].replica ? 0u : 1u)) {
         return true;
     }
     for (unsigned i = 0; i < g->options.shards; i++) {
         struct group *group = g->groups[i];
-        uint64_t to;
+        const struct member *to;
         judge(group);
         if (!core_leads(group->core)) {
             /* Not before the new leader is known: it may have failed. */
@@ -352,11 +443,11 @@ bool leadership_drain(struct groups *g)
         }
         all_gone = false;
         to = heir(group);
-        if (to == 0 || group->drained) {
+        if (to == NULL || group->drained) {
             continue;
         }
         if (transfers(g) < DRAIN_TRANSFERS_MAX) {
-            group->drained = transfer(group, to) == 0;
+            group->drained = transfer(group, to->id) == 0;
         }
     }
     return all_gone;

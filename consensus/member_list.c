@@ -20,6 +20,30 @@ struct member *groups_member(struct groups *g, uint64_t id)
     return NULL;
 }
 
+const struct member *groups_peek_member(const struct groups *g, uint64_t id)
+{
+    for (unsigned i = 0; id != 0 && i < g->n_members; i++) {
+        if (g->members[i].id == id) {
+            return &g->members[i];
+        }
+    }
+    return NULL;
+}
+
+bool groups_never_leads(const struct groups *g, uint64_t id)
+{
+    const struct member *m = groups_peek_member(g, id);
+
+    return m != NULL && m->never_leads;
+}
+
+bool groups_writes_through(const struct groups *g, uint64_t id)
+{
+    const struct member *m = groups_peek_member(g, id);
+
+    return m != NULL && m->write_through;
+}
+
 unsigned members_ready_voters(const struct groups *g)
 {
     unsigned n = 0;
@@ -96,6 +120,9 @@ int members_init(struct groups *g, char *why, size_t why_size)
         }
         if (g->members[i].self) {
             g->self = i;
+            g->members[i].never_leads =
+                g->options.never_leads || g->options.witness;
+            g->members[i].write_through = g->options.write_through;
             have_self = true;
         }
     }

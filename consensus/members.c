@@ -95,7 +95,9 @@ void members_hello(void *data, uint64_t peer, struct hello *out)
     out->node_id = g->options.node_id;
     out->shards = g->options.shards;
     out->role = g->members[g->self].replica ? ROLE_REPLICA : ROLE_VOTER;
-    out->features = FEATURES_SUPPORTED | HELLO_STANDING;
+    out->features = FEATURES_SUPPORTED | HELLO_STANDING |
+                    (g->members[g->self].never_leads ? HELLO_NEVER_LEADS : 0) |
+                    (g->options.write_through ? HELLO_WRITE_THROUGH : 0);
     if (m != NULL && m->known) {
         out->features |= starts_remembered(&m->store.store, m->store.starts);
     }
@@ -387,6 +389,9 @@ void members_up(void *data, uint64_t peer, const struct hello *hello)
     }
     m->up = true;
     m->features = (uint32_t)(hello->features & FEATURES_SUPPORTED);
+    m->never_leads = (hello->features & HELLO_NEVER_LEADS) != 0;
+    m->write_through = (hello->features & HELLO_WRITE_THROUGH) != 0;
+    leadership_prefer_again(g);
     m->sent_ms = groups_now(g);
     m->now = (struct store_peer){
         .node_id = peer, .store = hello->store, .starts = hello->starts};
@@ -408,6 +413,7 @@ void members_down(void *data, uint64_t peer)
     }
     was_ready = m->ready;
     m->up = m->ready = false;
+    links_reset(m);
     leadership_peer_down(g, peer);
     if (was_ready && g->options.peer != NULL && g->state <= GROUPS_DRAINING) {
         g->options.peer(g->options.node, peer, false);

@@ -87,7 +87,7 @@ static void take_raft(struct groups *g, uint64_t peer, const struct packet *p)
 void packets_take(void *data, uint64_t peer, const struct packet *p)
 {
     struct groups *g = data;
-    const struct member *m = groups_member(g, peer);
+    struct member *m = groups_member(g, peer);
 
     if (g->state > GROUPS_DRAINING || !g->booted || m == NULL || !m->ready ||
         p->kind == PACKET_PING || p->group >= g->options.shards) {
@@ -95,6 +95,8 @@ void packets_take(void *data, uint64_t peer, const struct packet *p)
     }
     if (p->kind == PACKET_STANDING) {
         unanimous_told(g, p->payload, p->len);
+    } else if (p->kind == PACKET_LINK) {
+        links_receive(m, p->payload, p->len);
     } else if (p->kind == PACKET_RAFT) {
         take_raft(g, peer, p);
     } else if (p->kind == PACKET_PROPOSE) {

@@ -85,6 +85,7 @@ static void on_timer(uv_timer_t *handle)
         group_tick(g->groups[i]);
     }
     unanimous_tick(g);
+    links_tick(g);
     members_ping(g);
     look_at_secrets(g);
     compaction_tick(g);

@@ -10,9 +10,16 @@ void groups_view_peer(struct groups *g, uint64_t id, struct peer_status *out)
     const struct member *m = g == NULL ? NULL : groups_member(g, id);
 
     *out = (struct peer_status){.id = id, .refused = "", .secured = ""};
-    if (m == NULL || m->self) {
+    if (m == NULL) {
         return;
     }
+    out->witness = groups_is_witness(g, id);
+    out->never_leads = m->never_leads;
+    out->write_through = m->write_through;
+    if (m->self) {
+        return;
+    }
+    out->round_trip_us = links_round_trip_us(m);
     out->connected = m->ready;
     out->silent_ms = transport_silent_ms(g->transport, id);
     out->heard = out->silent_ms != UINT64_MAX;

@@ -112,8 +112,22 @@ static void env_why(void *data, unsigned group, char *out, size_t size)
 static unsigned env_voters(void *data, unsigned group, uint64_t *ids)
 {
     struct node *n = data;
+    unsigned all = n->groups == NULL ? 0 : groups_voters(n->groups, group, ids);
+    unsigned hosts = 0;
 
-    return n->groups == NULL ? 0 : groups_voters(n->groups, group, ids);
+    for (unsigned i = 0; i < all; i++) {
+        if (!groups_is_witness(n->groups, ids[i])) {
+            ids[hosts++] = ids[i];
+        }
+    }
+    return hosts;
+}
+
+static uint64_t env_distance(void *data, unsigned group)
+{
+    struct node *n = data;
+
+    return n->groups == NULL ? 0 : groups_distance_us(n->groups, group);
 }
 
 static bool env_disk_full(void *data, char *out, size_t size)
@@ -155,6 +169,8 @@ int db_env_fill(struct node *n)
     n->env = (struct db_env){.data = n,
                              .node_id = o->node_id,
                              .replica = o->replica,
+                             .write_through = o->write_through,
+                             .distance_us = env_distance,
                              .voter_ids = n->voter_ids,
                              .times = db_times_default,
                              .now_us = env_now,

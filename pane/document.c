@@ -142,6 +142,13 @@ static void add_peer(void *arg, const struct peer_status *p)
 
     (void)address_split(p->address, host);
     json_object_set_new(peer, "host", answer_string(host));
+    json_object_set_new(peer, "witness", json_boolean(p->witness));
+    json_object_set_new(peer, "never_leads", json_boolean(p->never_leads));
+    json_object_set_new(peer, "write_through", json_boolean(p->write_through));
+    json_object_set_new(peer, "round_trip_seconds",
+                        p->round_trip_us == 0
+                            ? json_null()
+                            : json_real((double)p->round_trip_us / 1e6));
     add_lag(peer, &status->summary, p);
     summary_add_peer(&status->summary, p);
     json_array_append_new(status->peers, peer);

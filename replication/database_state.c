@@ -3,6 +3,7 @@
 
 #include "replication/copy/file_position.h"
 #include "replication/database.h"
+#include "replication/lease/lease.h"
 
 bool database_is_refused(const struct database *db)
 {
@@ -83,9 +84,10 @@ void database_why_closed(struct database *db, char *out, size_t size)
     out[0] = '\0';
     if (database_is_refused(db) || db->copy.state == DB_RESTORING) {
         snprintf(out, size, "%s", copy_blocked_text(&db->copy));
-    } else if (env->replica) {
+    } else if (!db_env_may_write(env)) {
         snprintf(out, size, "this node is a replica");
-    } else if (database_disk_full(db, out, size)) {
+    } else if (database_disk_full(db, out, size) ||
+               lease_is_too_far(db, out, size)) {
         return;
     } else if (!env->quorum_fresh(env->data, db->group)) {
         env->why_no_quorum(env->data, db->group, out, size);

@@ -35,10 +35,11 @@ struct db_env {
     void *data;
     uint64_t node_id, start; /* `start` is random per start: tokens */
     bool replica;
-    unsigned voters; /* that should be */
+    bool write_through; /* The node accepts writes even as a replica. */
+    unsigned voters;    /* that should be */
     const uint64_t *voter_ids;
-    /* Those that a group has now, NODES_MAX at most. Returns how many. NULL:
-     * all that should be. */
+    /* Lists the voters that a group has now, without witnesses. Returns how
+     * many, NODES_MAX at most. NULL stands for all that should be. */
     unsigned (*group_voters)(void *data, unsigned group, uint64_t *ids);
     struct db_times times;
     uint64_t (*now_us)(void *data);
@@ -51,6 +52,8 @@ struct db_env {
     uint64_t (*leader)(void *data, unsigned group);
     uint64_t (*term)(void *data, unsigned group); /* groups_term */
     uint64_t (*applied)(void *data, unsigned group);
+    /* See groups_distance_us(). NULL stands for an unknown distance. */
+    uint64_t (*distance_us)(void *data, unsigned group);
     bool (*quorum_fresh)(void *data, unsigned group);
     void (*why_no_quorum)(void *data, unsigned group, char *out, size_t size);
     /* Is there no room for the log? NULL: there always is. */
@@ -86,6 +89,11 @@ struct db_env {
      * database, the earliest: whoever still waits asks again at each step. */
     void (*wake_after)(void *data, struct database *db, uint64_t us);
 };
+
+static inline bool db_env_may_write(const struct db_env *env)
+{
+    return !env->replica || env->write_through;
+}
 
 /* Ask a group to take the entry that was encoded into *out, and close that.
  * Whoever needs the entry asks again until it is in the log. Returns 0 or < 0:

@@ -28,7 +28,9 @@ struct hello {
     char members[1024];
 };
 
-#define HELLO_STANDING 1u /* it knows PACKET_STANDING */
+#define HELLO_STANDING 1u      /* it knows PACKET_STANDING */
+#define HELLO_NEVER_LEADS 2u   /* The sender does not want to lead. */
+#define HELLO_WRITE_THROUGH 4u /* The sender writes even as a replica. */
 #define HELLO_FLAG_BITS 12
 
 /* The last start that the sender knows of the store where it believes to be.

@@ -72,6 +72,13 @@ static int check(const struct node *n, uint64_t group, uint64_t to, char *why,
                  member_label(n, to, label));
         return ERR_READONLY;
     }
+    if (groups_never_leads(n->groups, to)) {
+        snprintf(why, size,
+                 "node %" PRIu64
+                 " is a witness or runs with -lead never. Choose another voter",
+                 to);
+        return ERR_READONLY;
+    }
     leader = groups_leader(n->groups, (unsigned)group);
     if (leader == 0 || !member_reached(n, leader)) {
         snprintf(why, size, "shard %" PRIu64 " has no leader in reach", group);
@@ -108,6 +115,7 @@ static uint64_t least(const struct node *n, const unsigned *given)
 
     for (unsigned i = 0; i < n->env.voters; i++) {
         if (member_reached(n, n->voter_ids[i]) &&
+            !groups_never_leads(n->groups, n->voter_ids[i]) &&
             (found == NODES_MAX || given[i] < given[found])) {
             found = i;
         }
@@ -133,13 +141,13 @@ unsigned action_shuffle(struct node *n)
         return 0;
     }
     for (unsigned g = 0; g < n->options->shards; g++) {
-        uint64_t usual = placement_leader(g, n->voter_ids, n->env.voters);
+        uint64_t usual = groups_usual_leader(n->groups, g);
         if (member_reached(n, usual)) {
             count_for(n, usual, given);
         }
     }
     for (unsigned g = 0; g < n->options->shards; g++) {
-        uint64_t to = placement_leader(g, n->voter_ids, n->env.voters);
+        uint64_t to = groups_usual_leader(n->groups, g);
         struct prefer_message p = {.node = 0};
         if (!member_reached(n, to)) {
             to = least(n, given);

@@ -121,9 +121,16 @@ static const char *flag_of(const struct node *n, const char *path,
 int attach_file(struct node *n, const char *name, const char *path,
                 struct database **out, char *why, size_t size)
 {
-    struct database *db = calloc(1, sizeof *db);
+    struct database *db;
     int rv;
 
+    if (n->options->witness) {
+        snprintf(why, size,
+                 "this node is a witness, and hosts no database. Use another "
+                 "node, or restart this one with -role voter");
+        return ERR_READONLY;
+    }
+    db = calloc(1, sizeof *db);
     if (db == NULL) {
         snprintf(why, size, "out of memory");
         return -ENOMEM;

@@ -15,8 +15,8 @@
  *
  * All of them may be lost: whoever waits asks again. A new leader that gets no
  * TABLE waits until whatever was granted before has run out, if anything was,
- * and grants nothing to who did not hold it before every voter that is
- * connected has said ALIVE. */
+ * and grants nothing to who did not hold it before every connected member
+ * that may write has said ALIVE. */
 #include "node/cluster/leases.h"
 #include "node/core/catalog.h"
 #include "node/core/send.h"
@@ -59,7 +59,13 @@ static void probe(struct group_state *g, uint64_t now)
     }
 }
 
-/* Has every voter that may be alive said what it holds? */
+static bool has_spoken(const struct group_state *g, uint64_t id)
+{
+    return !groups_is_connected(g->node->groups, id) ||
+           leader_proof_heard_at(&g->proof, id) != 0;
+}
+
+/* Has every member that may be alive and may write said what it holds? */
 static bool all_have_spoken(const struct group_state *g)
 {
     const struct node *n = g->node;
@@ -67,8 +73,13 @@ static bool all_have_spoken(const struct group_state *g)
     unsigned n_voters = groups_voters(n->groups, g->group, voters);
 
     for (unsigned i = 0; i < n_voters; i++) {
-        if (groups_is_connected(n->groups, voters[i]) &&
-            leader_proof_heard_at(&g->proof, voters[i]) == 0) {
+        if (!has_spoken(g, voters[i])) {
+            return false;
+        }
+    }
+    for (unsigned i = 0; i < n->n_members; i++) {
+        uint64_t id = n->members[i].id;
+        if (groups_writes_through(n->groups, id) && !has_spoken(g, id)) {
             return false;
         }
     }
@@ -218,6 +229,10 @@ static void on_ask(struct group_state *g, uint64_t peer,
     }
     (void)lease_table_ask(&g->leases, peer, l, now); /* it asks again */
     step(g);
+    /* A far node needs nearly the whole lease, and so a recent proof. */
+    if (groups_round_trip_us(g->node->groups, peer) > lease_us(g) / 4) {
+        probe(g, now);
+    }
 }
 
 static void on_probe(struct group_state *g, uint64_t peer,

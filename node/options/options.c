@@ -81,16 +81,6 @@ static int add_db(struct parse *p, const char *text)
     return 0;
 }
 
-static int parse_role(struct parse *p, const char *text)
-{
-    p->o->role_given = true;
-    p->o->replica = strcmp(text, "replica") == 0;
-    if (!p->o->replica && strcmp(text, "voter") != 0) {
-        return options_bad(p, "-role %s: must be voter or replica", text);
-    }
-    return 0;
-}
-
 static int parse_unsigned(struct parse *p, const char *flag, const char *text,
                           uint64_t min, uint64_t max, unsigned *out)
 {
@@ -117,6 +107,12 @@ static int take_others(struct parse *p, enum node_flag flag, const char *arg)
     struct options *o = p->o;
 
     switch (flag) {
+    case F_NODE_ID:
+        return options_parse_number(p, "node-id", arg, 1, INT64_MAX,
+                                    &o->node_id);
+    case F_SHARDS:
+        o->shards_given = true;
+        return parse_unsigned(p, "shards", arg, 1, SHARDS_MAX, &o->shards);
     case F_BIND:
         return options_copy_address(p, "bind", arg, PEER_PORT, o->bind);
     case F_ADVERTISE:
@@ -137,8 +133,8 @@ static int take_others(struct parse *p, enum node_flag flag, const char *arg)
         return copy_path(p, "tls-dir", arg, o->tls_dir);
     case F_INSECURE:
         return options_parse_bool(p, "insecure", arg, &o->insecure);
-    default: /* F_ROLE */
-        return parse_role(p, arg);
+    default:
+        return options_take_role(p, flag, arg);
     }
 }
 
@@ -155,8 +151,7 @@ int options_take(struct parse *p, enum node_flag flag, const char *arg)
     case F_CLAIM:
         return options_take_directory(p, flag, arg);
     case F_NODE_ID:
-        return options_parse_number(p, "node-id", arg, 1, INT64_MAX,
-                                    &o->node_id);
+    case F_SHARDS:
     case F_BIND:
     case F_ADVERTISE:
     case F_BOOTSTRAP:
@@ -167,10 +162,9 @@ int options_take(struct parse *p, enum node_flag flag, const char *arg)
     case F_TLS_DIR:
     case F_INSECURE:
     case F_ROLE:
+    case F_LEAD:
+    case F_WRITE_THROUGH:
         return take_others(p, flag, arg);
-    case F_SHARDS:
-        o->shards_given = true;
-        return parse_unsigned(p, "shards", arg, 1, SHARDS_MAX, &o->shards);
     case F_RAFT_PATH:
         o->raft_path_given = true;
         return copy_path(p, "raft-path", arg, o->raft_path);
@@ -335,7 +329,10 @@ static int finish(struct parse *p)
     if (o->db_subdirs && o->db_dir[0] == '\0') {
         return options_bad(p, "-db-subdirs needs -db-dir");
     }
-    if (o->n_dbs == 0 && o->db_dir[0] == '\0') {
+    if (options_check_witness(p) != 0) {
+        return -1;
+    }
+    if (o->n_dbs == 0 && o->db_dir[0] == '\0' && !o->witness) {
         o->default_path = true;
         if (add_db(p, "/tmp/marmot.db") != 0) {
             return -1;

@@ -47,6 +47,8 @@ struct options {
     bool shards_given;
     char raft_path[PATH_MAX];
     bool replica;
+    bool witness; /* The node is a voter that hosts no database. */
+    bool never_leads, write_through;
     bool verbose;
     bool cleanup;
     char secret_file[PATH_MAX], tls_dir[PATH_MAX]; /* empty: not given */

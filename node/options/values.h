@@ -56,4 +56,8 @@ int options_take_changes(struct parse *p, enum node_flag flag, const char *arg);
 int options_check_changes(struct parse *p);
 void options_close_changes(struct options *o);
 
+/* role.c: -role, -lead and -write-through. */
+int options_take_role(struct parse *p, enum node_flag flag, const char *arg);
+int options_check_witness(struct parse *p);
+
 #endif

@@ -195,9 +195,14 @@ static void lock(struct session *s)
 
     FAILPOINT("node.lock");
     slot_look(db);
-    if (db->env->replica) {
+    if (!db_env_may_write(db->env) ||
+        (db->env->replica && database_is_empty(db))) {
         session_refuse(s, REASON_READONLY,
-                       "this node is a replica: write on a voter");
+                       db->env->write_through
+                           ? "this node is a replica: create the database on "
+                             "a voter"
+                           : "this node is a replica: write on a voter, or "
+                             "start this node with -write-through");
         return;
     }
     if (db->copy.state == DB_REFUSED) {
@@ -222,7 +227,7 @@ static void lock(struct session *s)
         session_refuse(s, REASON_BUSY, why);
         return;
     }
-    if (db->health.writes_refused) {
+    if (db->health.writes_refused || lease_is_too_far(db, NULL, 0)) {
         database_why_closed(db, why, sizeof why);
         session_refuse(s, REASON_BUSY, why);
         return;
@@ -266,7 +271,7 @@ void slot_queue(struct session *s, bool may_write)
     struct database *db = s->db;
 
     slot_look(db);
-    if (!may_write || s->turn != TURN_NONE || db->env->replica ||
+    if (!may_write || s->turn != TURN_NONE || !db_env_may_write(db->env) ||
         db->copy.state != DB_READY) {
         say(s, SESSION_OFFER); /* it asks, and is told why not */
         return;

@@ -148,9 +148,9 @@ static enum trouble cannot_write(struct database *db, char *out, size_t size)
         snprintf(out, size,
                  "its shard %u has no quorum, so this copy may be out of date",
                  db->group);
-        return env->replica ? TROUBLE_LAGGING : TROUBLE_LOCKED;
+        return db_env_may_write(env) ? TROUBLE_LOCKED : TROUBLE_LAGGING;
     }
-    if (!env->replica) {
+    if (db_env_may_write(env)) {
         database_why_closed(db, out, size);
     }
     return out[0] == '\0' ? TROUBLE_NONE : TROUBLE_LOCKED;

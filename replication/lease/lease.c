@@ -21,6 +21,8 @@
  * last longer than its leader believes. */
 #include "replication/lease/lease.h"
 
+#include <stdio.h>
+
 #include "base/log.h"
 #include "replication/commit/idle_writer.h"
 #include "replication/commit/proposals.h"
@@ -48,6 +50,28 @@ static void wake_after(struct database *db, uint64_t us)
 static bool is_importing(const struct database *db)
 {
     return db->copy.import.phase == IMPORT_PROPOSING;
+}
+
+static uint64_t distance_us(const struct database *db)
+{
+    const struct db_env *env = db->env;
+
+    return env->distance_us == NULL ? 0
+                                    : env->distance_us(env->data, db->group);
+}
+
+bool lease_is_too_far(const struct database *db, char *why, size_t size)
+{
+    uint64_t us = distance_us(db), lease = db->env->times.lease_us;
+
+    if (us <= lease - lease / 10) {
+        return false;
+    }
+    snprintf(why, size,
+             "a round trip to the voters takes %u ms, and a write lock needs "
+             "less than %u ms. Write on a nearer node, or check the network",
+             (unsigned)(us / 1000), (unsigned)(lease / 6 * 5 / 1000));
+    return true;
 }
 
 static bool is_valid(const struct database *db)

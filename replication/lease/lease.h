@@ -15,6 +15,10 @@ static inline uint64_t lease_clock_us(const struct db_env *env)
                                      : env->now_us(env->data);
 }
 
+/* Returns true if a lease would run out before its grant arrives here. `why`
+ * then says so. */
+bool lease_is_too_far(const struct database *db, char *why, size_t size);
+
 /* Returns true if the node has had no lease of `db` from its current shard. */
 bool lease_is_first(const struct database *db);
 void lease_granted(struct database *db, const struct lease_message *l);

@@ -8,7 +8,7 @@ static void near_and_far_writers_take_turns(void **state)
     for (uint64_t one_way = 10 * MS; one_way <= 100 * MS; one_way += 30 * MS) {
         struct sim *s =
             timing_start((struct sim_plan){.seed = one_way, .voters = 3});
-        unsigned near = timing_leader(s, timing_shard(s)), far = (near + 1) % 3;
+        unsigned near = timing_leader(s, timing_shard()), far = (near + 1) % 3;
         struct timing_writer w[] = {{.guest = s->nodes[near].guests[0]},
                                     {.guest = s->nodes[far].guests[0]}};
         uint64_t fences = check_txid(s, 0);
@@ -29,7 +29,7 @@ static void near_and_far_writers_take_turns(void **state)
 static void a_node_that_cannot_write_delays_the_others_only_once(void **state)
 {
     struct sim *s = timing_start((struct sim_plan){.seed = 1, .voters = 3});
-    unsigned leader = timing_leader(s, timing_shard(s));
+    unsigned leader = timing_leader(s, timing_shard());
     struct sim_node *stuck = &s->nodes[(leader + 1) % 3];
     struct timing_writer w[] = {{.guest = s->nodes[leader].guests[0]},
                                 {.guest = stuck->guests[0]}};

@@ -9,6 +9,7 @@
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <stdlib.h>
 
 #include "base/log.h"
 #include "tests/sim/guest.h"
@@ -27,7 +28,8 @@ static inline struct sim *timing_start(struct sim_plan plan)
 
     plan.steady = true;
     s = sim_new(&plan);
-    log_set_level(LOG_ERROR + 1);
+    s->plan.print = getenv("MARMOT_TRACE") != NULL;
+    log_set_level(s->plan.print ? LOG_DEBUG : LOG_ERROR + 1);
     s->calm = true;
     for (unsigned i = 0; i < s->n_nodes; i++) {
         node_start(&s->nodes[i]);
@@ -41,9 +43,9 @@ static inline struct sim *timing_start(struct sim_plan plan)
 }
 
 /* Returns the shard of database 0. */
-static inline unsigned timing_shard(struct sim *s)
+static inline unsigned timing_shard(void)
 {
-    return node_db(&s->nodes[0], 0)->group;
+    return placement_group(sim_places[0], SIM_SHARDS);
 }
 
 /* Returns the number of the node that leads `shard`. */

@@ -109,6 +109,13 @@ class Typed(unittest.TestCase):
             self.type("cd /srv/data; ls *.dropped-*"), "app.db.dropped-2\n"
         )
 
+    def test_two_hosts_and_a_witness(self):
+        self.follow("TOPOLOGIES.md#two-hosts-and-a-witness")
+        self.reader.wait_for_nodes()
+        self.type(f"{SQLITE} /tmp/a.db 'CREATE TABLE t(a); INSERT INTO t VALUES(1)'")
+        self.assertComes("/tmp/b.db", "SELECT a FROM t", ["1"])
+        self.assertTrue(eventually(lambda: "witness" in self.type("marmot status")))
+
     def test_a_cluster_from_its_start_to_a_drop(self):
         self.follow("OPERATING.md#a-follower-only-replica")
         self.reader.wait_for_nodes()

@@ -499,6 +499,9 @@ static void while_locking(struct guest *g, const struct letter *l)
         g->content = l->content;
         hold(g);
         got_slot(g);
+    } else if (kind == SESSION_REFUSED && g->node->sim->plan.steady) {
+        become(g, GUEST_IDLE);
+        step_after(g, LOCK_WAIT_US);
     } else if (kind == SESSION_REFUSED) {
         rest(g);
     } else if (kind == SESSION_CHAIN && g->state == GUEST_LOCKING) {

@@ -412,6 +412,9 @@ static void fill_options(struct sim_node *n)
     o->node_id = n->number + 1;
     o->shards = SIM_SHARDS;
     o->replica = n->replica;
+    o->witness = n->witness;
+    o->never_leads = (n->sim->plan.never_leads >> n->number & 1) != 0;
+    o->write_through = n->sim->plan.write_through;
     o->max_log_entries = n->sim->plan.log_entries_keep;
     o->max_log_bytes = n->sim->plan.log_bytes_keep;
     o->absent_log_bytes = n->sim->plan.absent_log_bytes != 0

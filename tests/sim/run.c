@@ -47,6 +47,8 @@ struct sim_plan sim_plan_of(uint64_t seed)
         shorten(&p);
     }
     p.witness = seed % 4 == 3;
+    p.write_through = seed % 11 < 6;
+    p.never_leads = seed % 13 == 5 ? 1u : 0;
     if (seed % 8 == 7) { /* The log often passes its bound. */
         p.log_bytes_keep = p.absent_log_bytes = 16u << 10;
     }
@@ -160,7 +162,7 @@ static bool drained(struct sim *s, uint64_t us)
 
 static bool may_write(const struct sim_node *n)
 {
-    return n->alive && !n->out && !n->witness && !n->node.env.replica;
+    return n->alive && !n->out && !n->witness && db_env_may_write(&n->node.env);
 }
 
 static void ask_guests(const struct sim_node *n)
@@ -310,6 +312,20 @@ static void hang_a_leader(struct sim *s)
     disk_resume(n);
 }
 
+static bool all_are_led(const struct sim *s)
+{
+    bool all_led = true;
+
+    for (unsigned i = 0; i < SIM_SHARDS; i++) {
+        bool led = false;
+        for (unsigned k = 0; k < s->n_nodes; k++) {
+            led = led || s->nodes[k].leads[i] != 0;
+        }
+        all_led = all_led && led;
+    }
+    return all_led;
+}
+
 /* All is well: whoever leads hands over when it stops, and nobody has to stand
  * for election. */
 static void stop_a_leader(struct sim *s)
@@ -319,19 +335,15 @@ static void stop_a_leader(struct sim *s)
     }
     struct sim_node *n = leader(s);
     uint64_t until = s->now_us + STOP_US, life = n->life;
-    bool all_led = true;
 
     node_stop(n, SECOND);
     while (n->life == life && s->now_us < until && sim_pass(s, 10 * MS)) {
     }
-    for (unsigned i = 0; i < SIM_SHARDS; i++) {
-        bool led = false;
-        for (unsigned k = 0; k < s->n_nodes; k++) {
-            led = led || s->nodes[k].leads[i] != 0;
-        }
-        all_led = all_led && led;
+    /* A witness passes on what it was given. An election would take longer. */
+    for (unsigned ms = 0; ms < 30 && !all_are_led(s); ms++) {
+        sim_pass(s, MS);
     }
-    if (n->life == life || !all_led) {
+    if (n->life == life || !all_are_led(s)) {
         violation(s,
                   n->life == life ? "all is well, and yet node %u does not stop"
                                   : "node %u stopped and handed nothing over",

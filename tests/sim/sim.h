@@ -104,7 +104,9 @@ struct sim_plan {
     uint64_t absent_log_bytes; /* 0 stands for a bound that is never passed. */
     /* Sessions write as soon as they are asked to, and never stall. */
     bool steady;
-    bool witness; /* The last voter hosts no database. */
+    bool witness;         /* The last voter hosts no database. */
+    bool write_through;   /* Replicas accept writes. */
+    unsigned never_leads; /* These nodes have -lead never; a mask. */
 };
 
 struct sim_report {

@@ -281,6 +281,7 @@ class Node:
         self.process, self.mark = None, 0
         self.program, self.env = MARMOT, {}
         self.via = None  # members that it asks to be taken in
+        self.advertise = None  # Other nodes dial this address, if it is set.
 
     def address(self):
         return f"127.0.0.1:{self.port}"
@@ -289,7 +290,7 @@ class Node:
         return str(self.folder / f"{name}.db")
 
     def command(self, *extra):
-        peers = [f"{n.id}@{n.address()}"
+        peers = [f"{n.id}@{n.advertise or n.address()}"
                  + ("/replica" if n.role == "replica" else "")
                  for n in self.cluster.founders if n is not self]
         args = [self.program, "-node-id", self.id,
@@ -298,11 +299,13 @@ class Node:
                 "-raft-path", self.raft]
         if self.role != "voter":
             args += ["-role", self.role]
+        if self.advertise:
+            args += ["-advertise", self.advertise]
         if self.via is not None:
             args += ["-join", ",".join(n.address() for n in self.via)]
         elif peers:
             args += ["-bootstrap", ",".join(peers)]
-        for name in self.cluster.databases:
+        for name in self.cluster.databases if self.role != "witness" else ():
             args += ["-db-path", f"{name}={self.path(name)}"]
         for word in [*self.cluster.flags, *extra]:
             if (str(word).startswith("-") and word in args

@@ -461,8 +461,12 @@ static void a_role_is_voter_or_replica(void **state)
 {
     struct line *l = *state;
 
-    bad(l, "-node-id 1 -role leader", "-role leader: must be voter or replica");
-    bad(l, "-node-id 1 -role=", "must be voter or replica");
+    bad(l, "-node-id 1 -role leader",
+        "-role leader: must be voter, replica or witness");
+    bad(l, "-node-id 1 -lead no", "-lead no: must be auto or never");
+    bad(l, "-node-id 1 -role witness", "add -raft-path");
+    bad(l, "-node-id 1 -role witness -raft-path r -db-dir d", "remove -db-dir");
+    bad(l, "-node-id 1 -role=", "must be voter, replica");
     good(l, "-node-id 1 -role replica -bootstrap 2@h:2");
     assert_true(l->o.replica);
     good(l, "-node-id 1 -bootstrap 2@h:2 -role voter");

@@ -1,0 +1,47 @@
+"""A witness, and a replica that writes. long_topologies.py has the failures."""
+
+import marmot
+from case import ROWS, Case
+from marmot import eventually
+
+import pane
+from pane import command
+
+
+def with_witness(case, flags=()):
+    """Starts nodes 1 and 2 with an imported database, and witness 3."""
+    cluster = case.cluster(3, start=False, flags=flags)
+    cluster[3].role = "witness"
+    marmot.make_database(cluster[1].path(), ROWS)
+    for node in cluster.nodes:
+        node.start()
+    for host in 1, 2:
+        cluster[host].wait_log(r"\bready db=main\b")
+    return cluster
+
+
+class Topologies(Case):
+    def test_a_witness_votes_and_neither_hosts_nor_leads(self):
+        cluster = with_witness(self, ("-shards", "3"))
+        self.assertTrue(eventually(
+            lambda: pane.leaders(cluster[1]) == {0: 1, 1: 2, 2: 1}))
+        self.assertTrue(eventually(
+            lambda: "witness" in command("status", node=cluster[1]).stdout))
+        self.assertEqual(pane.status(cluster[1])["health"]["warnings"], [])
+        for words, node in ((("attach", f"main={cluster[3].path()}"), 3),
+                            (("move", "0", "3"), 1)):
+            refused = command(*words, node=cluster[node])
+            self.assertEqual(refused.returncode, 1)
+            self.assertIn("is a witness", refused.stdout)
+        cluster[1].kill()
+        self.writes(cluster.session(2), "INSERT INTO rows VALUES('a', 1)")
+        self.assertEqual(list(cluster[3].folder.glob("*.db*")), [])
+
+    def test_a_replica_writes_through_but_creates_nothing(self):
+        cluster = self.rows_cluster(1, replicas=1, databases=("main", "new"),
+                                    flags=("-write-through",))
+        self.writes(cluster.session(2), "INSERT INTO rows VALUES('a', 1)")
+        self.assertEqual(marmot.read_plain(cluster[2].path(), "SELECT n FROM rows"),
+                         [(1,)])
+        self.assertSees(cluster[1], [(1,)], "SELECT n FROM rows")
+        self.assertRefused(cluster.session(2, "new"), ROWS, "SQLITE_READONLY")
