@@ -17,8 +17,9 @@ const struct command commands[] = {
      "NODE is a node id or a host name. It leads until it stops or until the "
      "next shuffle.",
      lead_move, -1},
-    {"shuffle", "", "spread leaders evenly",
-     "They go to the voters that are there.", lead_shuffle, 0},
+    {"shuffle", "",
+     "spread the leaders of the shards evenly over the connected voters",
+     "This also cancels earlier moves.", lead_shuffle, 0},
     {"remove", "NODE", "remove a node from the cluster",
      "NODE is a node id or a host name, and the node may be down. Run the "
      "command on another node. "
@@ -40,22 +41,23 @@ const struct command commands[] = {
      "voting. The last voter cannot be demoted, and the remaining voters must "
      "have a reachable majority.",
      members_demote, -1},
-    {"attach", "NAME=PATH", "keep one more database on this node",
-     "The other nodes need it, too.", databases_attach, -1},
-    {"detach", "NAME", "let a database go on this node",
-     "Its file stays, as a plain SQLite file.", databases_detach, -1},
-    {"drop", "NAME", "let a database go on all nodes",
-     "Asks for its name to be typed; -yes goes on without. Each node puts its "
-     "file aside as PATH.dropped-TIME.",
+    {"attach", "NAME=PATH", "replicate one more database on this node",
+     "Attach the same name on the other nodes as well.", databases_attach, -1},
+    {"detach", "NAME", "stop replicating a database on this node",
+     "Its file remains as a plain SQLite database.", databases_detach, -1},
+    {"drop", "NAME", "remove a database from all nodes",
+     "Each node renames its file to PATH.dropped-TIME. The command asks for "
+     "confirmation unless you pass -yes.",
      databases_drop, -1},
-    {"rename", "OLD NEW", "give a database another name, on all nodes",
-     "Programs may use it meanwhile, and wait for about half a second. Files "
-     "stay where they are; a flag that names the old one is followed, with a "
-     "warning, and should be changed.",
+    {"rename", "OLD NEW", "rename a database on all nodes",
+     "Programs can keep using it, and wait for about half a second. The files "
+     "keep their paths. A flag with the old name still works, with a warning.",
      rename_command, -1},
-    {"shards", "[N]", "how many shards there are; add some until there are N",
-     "At most 1024. Databases are moved one by one while programs use them. "
-     "Waits for the end; when it is interrupted the cluster goes on by itself.",
+    {"shards", "[N]",
+     "show the number of shards, or add shards until there are N",
+     "The maximum is 1024. Databases move one by one while programs use them. "
+     "The command waits for the end, and the cluster continues if you "
+     "interrupt it.",
      shards_command, -1},
     {"import", "FILE [NAME]", "copy an existing database into the cluster",
      "Run it on the host of any node. NAME defaults to the name of FILE. With "
@@ -73,22 +75,23 @@ const struct command commands[] = {
      "and writers wait. The old content is saved as PATH.before-marmot-TIME. "
      "On a terminal, the command asks first unless you pass -yes.",
      restore_command, -1},
-    {"changes", "DB", "the rows that change, a line each",
-     "Of a node that runs with -changes. Prints what there is after -after, "
-     "of -tables alone, and with -follow also what is still to come.",
+    {"changes", "DB", "print the change events of a database",
+     "The node must run with -changes. Use -after, -tables and -follow to "
+     "select events.",
      follow_command, -1},
-    {"post", "URL", "send lines from standard input to a web server",
-     "At most 1000 in a request, which is repeated until it is answered with "
-     "2xx. Then the txid of the last whole transaction is printed. With "
-     "MARMOT_HOOK_KEY in its environment X-Marmot-Signature has the "
-     "HMAC-SHA256 of the body.",
+    {"post", "URL", "send lines from the standard input to a web server",
+     "Each request has at most 1000 lines, and is repeated until the server "
+     "answers with 2xx. The command then prints the txid of the last complete "
+     "transaction. If MARMOT_HOOK_KEY is set, the header X-Marmot-Signature "
+     "has the HMAC-SHA256 of the body.",
      post_command, -1},
-    {"verify", "[DB]...", "let all nodes compare their copies",
-     "Page by page, with the checksums of the log; prints what is damaged. "
-     "Exit status 0 when all copies are whole.",
+    {"verify", "[DB]...",
+     "check every node's copy against the checksums in the log",
+     "The command lists corrupt pages, which the nodes then repair. The exit "
+     "status is 0 if all copies are intact.",
      verify_command, -1},
     {"doctor", "COMMAND [ARGUMENT]...",
-     "will what this program writes be replicated?",
+     "check whether a program's writes will be replicated",
      "Finds the file that COMMAND finally executes, and checks how its SQLite "
      "can be replicated. The program is not run, but a Python interpreter is "
      "asked for its modules. "
@@ -98,14 +101,13 @@ const struct command commands[] = {
      "not or if that is unknown. Put flags before COMMAND.",
      doctor_command, -2},
     {"run", "[-singleton DB] -- PROGRAM [ARGUMENT]...",
-     "start a program so that what it writes is replicated",
-     "Any program of this host: LD_PRELOAD is set, and the system calls of "
-     "those "
-     "that this does not reach (pure Go, static, musl) are answered by a "
-     "supervisor, which stays as long as they run. Needs no rights, and Linux "
-     "5.19. The program cannot gain rights by set-user-id files, unless root "
-     "starts it. With -singleton, run the same command on every host: one host "
-     "starts the program, and the others wait as standbys.",
+     "run a program so that its writes are replicated",
+     "The command sets LD_PRELOAD. For programs that ignore it, such as pure "
+     "Go, static and musl programs, a supervisor handles the system calls. It "
+     "needs Linux 5.19 and no privileges. Set-user-id files have no effect "
+     "unless root runs the command. With -singleton, run the same command on "
+     "every host: one host starts the program, and the others wait as "
+     "standbys.",
      run_command, -2},
     {"switchover", "DB [NODE]", "move a singleton program to another host",
      "Stops the active instance of marmot run -singleton DB, and waits until "
@@ -134,11 +136,12 @@ const struct command commands[] = {
      "transaction and logs order_done, even after a crash. Each node saves its "
      "old content as PATH.before-marmot-TIME.",
      NULL, -1},
-    {"secret", "", "a new secret for -secret-file, on the standard output",
-     "All nodes need the same one.", NULL, 0},
-    {"help", "[COMMAND]", "this, or all about one command",
-     "With -json all of it, for programs.", help_command, -1},
-    {"version", "", "the version of this program", "", version_command, 0},
+    {"secret", "", "print a new secret for -secret-file",
+     "All nodes need the same secret.", NULL, 0},
+    {"help", "[COMMAND]", "list all commands, or describe one",
+     "With -json, the output is for programs.", help_command, -1},
+    {"version", "", "print the version of this program", "", version_command,
+     0},
     {NULL, NULL, NULL, NULL, NULL, 0},
 };
 

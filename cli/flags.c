@@ -3,16 +3,17 @@
 #include <string.h>
 
 const struct flag node_flags[] = {
-    [F_NODE_ID] = {"node-id", "N", "", "positive, unique in the cluster",
-                   "Required, but with -peers."},
+    [F_NODE_ID] =
+        {"node-id", "N", "",
+         "this node's id, a positive number that is unique in the cluster",
+         "Required unless you use -peers."},
     [F_DB_PATH] = {"db-path", "[NAME=]PATH", "/tmp/marmot.db",
                    "a database to replicate; repeatable",
-                   "NAME (main without one) is the same on all nodes, the path "
-                   "may differ."},
-    [F_DB_DIR] = {"db-dir", "DIR", "",
-                  "all databases in a folder, by file name",
-                  "Also those that are made later, and those that other nodes "
-                  "bring."},
+                   "NAME defaults to main and must be the same on all nodes. "
+                   "The path may differ."},
+    [F_DB_DIR] =
+        {"db-dir", "DIR", "", "replicate every database in this directory",
+         "This includes databases that are created later, on any node."},
     [F_DB_SUBDIRS] = {"db-subdirs", "", "",
                       "replicate the subdirectories of -db-dir as well",
                       "Set it on every node. Without it, health warns about "
@@ -28,38 +29,45 @@ const struct flag node_flags[] = {
          "applications need for their backups. Programs must reach DIR under "
          "the same path, and need a library of this version or later."},
     [F_BIND] = {"bind", "HOST:PORT", "127.0.0.1:8610",
-                "where other nodes reach this one",
-                "An address that other hosts reach needs -secret-file or "
-                "-tls-dir, or -insecure."},
+                "the address to listen on for other nodes",
+                "If other hosts can reach it, you need -secret-file, -tls-dir "
+                "or -insecure."},
     [F_ADVERTISE] = {"advertise", "HOST:PORT", "the -bind address",
-                     "what to tell the others",
-                     "Required when -bind is a wildcard."},
-    [F_SECRET_FILE] =
-        {"secret-file", "PATH", "",
-         "nodes with the same secret are peers, and what they say is encrypted",
-         "marmot secret makes one. The file is read again when it changes."},
-    [F_TLS_DIR] = {"tls-dir", "DIR", "",
-                   "the same by certificates: node.crt, node.key, ca.crt",
-                   "With pane.crt and pane.key in it the pane speaks HTTPS."},
-    [F_INSECURE] = {"insecure", "", "", "take peers without a secret, too",
-                    "Whoever reaches -bind can read and change every "
-                    "database: for private networks."},
+                     "the address that other nodes connect to",
+                     "Required if -bind is a wildcard, unless you use -peers."},
+    [F_SECRET_FILE] = {"secret-file", "PATH", "",
+                       "a shared secret that authenticates and encrypts "
+                       "connections between nodes",
+                       "Create one with marmot secret. The node reloads the "
+                       "file when it changes."},
+    [F_TLS_DIR] =
+        {"tls-dir", "DIR", "",
+         "use the certificates node.crt, node.key and ca.crt instead of a "
+         "secret",
+         "If DIR has pane.crt and pane.key, the control pane uses HTTPS."},
+    [F_INSECURE] = {"insecure", "", "",
+                    "also accept nodes that have no secret or certificate",
+                    "Anyone who can reach -bind can then read and change every "
+                    "database. Use it only on a private network."},
     [F_BOOTSTRAP] = {"bootstrap", "ID@HOST:PORT[/replica],...", "",
-                     "the other initial nodes; none: a cluster of one", ""},
-    [F_JOIN] = {"join", "HOST:PORT,...", "",
-                "enter a running cluster through any of its nodes",
-                "Instead of -bootstrap. The node asks until a majority has "
-                "agreed; it needs an empty -raft-path and a number that no "
-                "member has."},
+                     "the other nodes of a new cluster",
+                     "Without -bootstrap, -join or -peers, the node creates a "
+                     "cluster of one."},
+    [F_JOIN] =
+        {"join", "HOST:PORT,...", "",
+         "join a running cluster through any of its nodes",
+         "Use it instead of -bootstrap. The node needs an empty -raft-path and "
+         "an unused id, and retries until a majority accepts it."},
     [F_PEERS] = {"peers", "NAME|_srv._tcp.NAME|HOST:PORT,...", "",
-                 "where the nodes are: the same on every host",
-                 "Instead of -node-id, -bootstrap and -join: names with all "
-                 "their addresses, SRV names, and addresses. They found a "
-                 "cluster together, or enter the one that is there."},
-    [F_EXPECT] = {"expect", "N", "3 with -peers",
-                  "how many voters found the cluster together",
-                  "Fewer found nothing; who comes when there are N follows "
-                  "only, unless it has -role voter. 1 founds alone."},
+                 "the hosts of the cluster; the same value on every host",
+                 "Use it instead of -node-id, -bootstrap and -join. It takes "
+                 "host names, SRV names and addresses. The nodes create a "
+                 "cluster together, or join the one that exists."},
+    [F_EXPECT] =
+        {"expect", "N", "3 with -peers",
+         "the number of voters in a cluster that -peers creates",
+         "The cluster is created when N voters are running. Nodes that join "
+         "later become read-only replicas unless they have -role voter."},
     [F_ROLE] = {"role", "voter|replica|witness", "voter",
                 "a replica does not vote, and a witness hosts no database",
                 "A replica is read-only without -write-through. A witness is a "
@@ -70,20 +78,22 @@ const struct flag node_flags[] = {
     [F_WRITE_THROUGH] = {"write-through", "", "", "accept writes on a replica",
                          "The round trip to the voters must be shorter than "
                          "250 ms."},
-    [F_SHARDS] = {"shards", "N", "16", "Raft groups of the first start",
-                  "A database's name decides its group, which has at most 1024 "
-                  "databases. More groups: marmot shards."},
-    [F_RAFT_PATH] = {"raft-path", "DIR", "the first database's path and -raft",
-                     "the log and state of this node",
-                     "What an earlier start has put beside another one of the "
-                     "databases is found there."},
-    [F_MAX_LOG_BYTES] = {"max-log-bytes", "SIZE", "16 MiB",
-                         "what the logs of all shards together are shortened "
-                         "to",
-                         "In memory and in the store; at least 1 MiB."},
+    [F_SHARDS] = {"shards", "N", "16", "the number of shards of a new cluster",
+                  "Each shard is a Raft group with at most 1024 databases. Add "
+                  "more later with marmot shards."},
+    [F_RAFT_PATH] = {"raft-path", "DIR",
+                     "the first database's path followed by -raft",
+                     "the directory for this node's Raft log and state",
+                     "Without the flag, the node also finds a directory that "
+                     "it created earlier beside another of its databases."},
+    [F_MAX_LOG_BYTES] =
+        {"max-log-bytes", "SIZE", "16 MiB",
+         "compact the Raft logs of all shards to this total size",
+         "The logs take this much memory and disk space. The minimum is 1 "
+         "MiB."},
     [F_MAX_LOG_ENTRIES] = {"max-log-entries", "N", "16384",
-                           "the same for each shard, in entries",
-                           "At least 16."},
+                           "compact the log of each shard to this many entries",
+                           "The minimum is 16."},
     [F_ABSENT_LOG_BYTES] =
         {"absent-log-bytes", "SIZE", "256 MiB",
          "extra log kept for a host that is down or behind",
@@ -94,62 +104,66 @@ const struct flag node_flags[] = {
          "what to do when commits would be on one disk only",
          "With warn, writes continue and status shows a warning. With refuse, "
          "writers get SQLITE_BUSY. Use the same value on all nodes."},
-    [F_IMAGE_RATE] = {"image-rate", "BYTES_PER_S", "none",
-                      "bound for whole databases that are sent and received",
-                      "For all transfers together, each way; at least 64 KiB. "
-                      "What applications write is not counted and not slowed "
-                      "down."},
-    [F_SCRUB_HOURS] = {"scrub-hours", "N", "24",
-                       "how often files are searched for damage; 0: never",
-                       "Each database is read in small steps, and every page "
-                       "is compared with the hash of what was written. A "
-                       "damaged page is named in the log and fetched again "
-                       "from another node."},
+    [F_IMAGE_RATE] =
+        {"image-rate", "BYTES_PER_S", "none",
+         "limit the rate at which full copies of databases are transferred",
+         "The limit applies to all transfers together, in each direction, and "
+         "not to commits. The minimum is 64 KiB."},
+    [F_SCRUB_HOURS] =
+        {"scrub-hours", "N", "24",
+         "check every database for corruption at this interval; 0 turns it off",
+         "The node compares each page with its hash, logs a corrupt page, and "
+         "fetches it from another node."},
     [F_IDLE_SECONDS] = {"idle-seconds", "N", "20",
-                        "a program that is idle in a write transaction for so "
-                        "long gives way to other nodes; 0: never",
-                        "Idle is who uses no processor time."},
-    [F_GROUP_COMMIT] = {"group-commit", "WORD", "on",
-                        "on: writers of one database share a round trip and a "
-                        "sync; off: each waits for the one before",
-                        "With on, a write transaction may read a commit that "
-                        "is still on its way, and fails if that does."},
+                        "how long an idle write transaction may block other "
+                        "nodes; 0 is unlimited",
+                        "A program is idle if it uses no processor time. It "
+                        "then loses the write lock, and its COMMIT fails."},
+    [F_GROUP_COMMIT] =
+        {"group-commit", "WORD", "on",
+         "on or off: let the writers of one database share round trips and "
+         "syncs",
+         "With on, a write transaction can read a commit that is still in "
+         "progress, and fails if that commit fails."},
     [F_CHANGES] = {"changes", "DIR", "",
-                   "write every row that changes to files in DIR",
-                   "Lines of JSON, one file after the other for each database, "
-                   "on disk before the row can be seen on this node."},
-    [F_CHANGES_KEEP] = {"changes-keep", "SIZE", "1 GiB",
-                        "how much of them is kept for each database",
-                        "The oldest files go first; at least 1 MiB."},
-    [F_CHANGES_SKIP] = {"changes-skip", "DB.TABLE[.COLUMN]", "",
-                        "what must never be written there; repeatable",
-                        "* stands for any text. Give the same on all nodes, "
-                        "since the rows of a transaction are numbered."},
-    [F_PUBLISH] = {"publish", "exec:COMMAND|URL", "",
-                   "send the rows that change to a program, a web server or "
-                   "NATS; repeatable",
-                   "Needs -changes. One node of those with the same value does "
-                   "it, and another one goes on when it is gone."},
-    [F_PUBLISH_TIMEOUT] = {"publish-timeout", "SECONDS", "60",
-                           "how long who gets the rows may be silent; 0: for "
-                           "ever",
-                           "A request to a web server is repeated then, and a "
-                           "program of exec: that has lines is ended and "
-                           "started again, with twice as long."},
-    [F_ACCEPT_CLUSTER_COPY] = {"accept-cluster-copy", "", "",
-                               "replace a database that differs from the "
-                               "cluster's",
-                               "The old file stays as "
-                               "PATH.before-marmot-TIME."},
-    [F_CLEANUP] = {"cleanup", "", "",
-                   "forget the cluster, leave plain SQLite files, exit",
-                   "Refused while the node or a session lives."},
-    [F_BIND_PANE] = {"bind-pane", "HOST:PORT", "localhost:6010",
-                     "the control pane: dashboard, JSON, metrics; none: "
-                     "without",
-                     "It serves loopback only unless AUTH_KEY is set."},
-    [F_PANE_COMPAT] = {"pane-compat", "", "",
-                       "the pane takes changes by GET as well", ""},
+                   "write a change event for every changed row to files in DIR",
+                   "Each event is a line of JSON. It is on disk before the row "
+                   "becomes visible on this node."},
+    [F_CHANGES_KEEP] =
+        {"changes-keep", "SIZE", "1 GiB",
+         "how much of the change events to keep for each database",
+         "The oldest files are deleted first. The minimum is 1 MiB."},
+    [F_CHANGES_SKIP] =
+        {"changes-skip", "DB.TABLE[.COLUMN]", "",
+         "leave a table or column out of the change events; repeatable",
+         "* matches any text. Use the same values on all nodes, because they "
+         "affect how events are numbered."},
+    [F_PUBLISH] =
+        {"publish", "exec:COMMAND|URL", "",
+         "send change events to a program, a web server or NATS; repeatable",
+         "It needs -changes. One of the nodes with the same value sends the "
+         "events, and another takes over if it fails."},
+    [F_PUBLISH_TIMEOUT] =
+        {"publish-timeout", "SECONDS", "60",
+         "how long to wait for a receiver to acknowledge; 0 waits indefinitely",
+         "The node then repeats the HTTP request, or restarts the exec: "
+         "program with twice the timeout."},
+    [F_ACCEPT_CLUSTER_COPY] =
+        {"accept-cluster-copy", "", "",
+         "replace a local database that differs from the cluster's",
+         "The old file is saved as PATH.before-marmot-TIME."},
+    [F_CLEANUP] =
+        {"cleanup", "", "",
+         "delete this node's cluster state, leave plain SQLite files, and exit",
+         "Stop the node and the programs that use its databases first."},
+    [F_BIND_PANE] =
+        {"bind-pane", "HOST:PORT", "localhost:6010",
+         "the address of the control pane (the admin HTTP server), or none",
+         "It serves only this host unless AUTH_KEY is set."},
+    [F_PANE_COMPAT] =
+        {"pane-compat", "", "",
+         "let the control pane accept changes by GET, like the original Marmot",
+         ""},
     [F_BIND_MONITOR] =
         {"bind-monitor", "HOST:PORT", "none",
          "serve only /health and /metrics here, without a key",
@@ -159,13 +173,15 @@ const struct flag node_flags[] = {
         {"database-metrics", "all|none|N", "4096",
          "how many databases get their own series in /metrics",
          "Databases with a problem come first. The totals are always there."},
-    [F_REPLICATE] = {"replicate", "TABLES", "",
-                     "accepted with a warning: all tables are replicated", ""},
-    [F_CONFIG] = {"config", "FILE", "", "more flags, one a line",
-                  "A flag on the command line takes the place of all its lines "
-                  "in FILE. See marmot.conf(5)."},
-    [F_VERBOSE] = {"verbose", "", "", "debug log", ""},
-    [F_HELP] = {"help", "", "", "all flags and commands", ""},
+    [F_REPLICATE] =
+        {"replicate", "TABLES", "",
+         "ignored with a warning, because all tables are replicated", ""},
+    [F_CONFIG] = {"config", "FILE", "",
+                  "read more flags from FILE, one per line",
+                  "A flag on the command line overrides all its lines in FILE. "
+                  "See marmot.conf(5)."},
+    [F_VERBOSE] = {"verbose", "", "", "also log debug messages", ""},
+    [F_HELP] = {"help", "", "", "list all flags and commands", ""},
     [NODE_FLAGS] = {NULL, NULL, NULL, NULL, NULL},
 };
 
@@ -179,18 +195,18 @@ const struct flag command_flags[] = {
                   "the configuration of the node to ask",
                   "Its bind-pane and tls-dir lines tell the command how to "
                   "reach the node."},
-    [C_CA] = {"ca", "FILE", "the system's",
-              "who vouches for the pane's certificate, with -pane https://...",
-              ""},
-    [C_JSON] = {"json", "", "", "answers for programs", ""},
+    [C_CA] = {"ca", "FILE", "the system's CAs",
+              "the CA certificate for -pane https://...", ""},
+    [C_JSON] = {"json", "", "", "print the result as JSON", ""},
     [C_TIMEOUT] = {"timeout", "SECONDS", "30", "how long to wait for the node",
                    ""},
-    [C_YES] = {"yes", "", "", "ask nothing back", ""},
-    [C_AFTER] = {"after", "TXID", "the oldest that is kept",
-                 "marmot changes: from where on", ""},
-    [C_FOLLOW] = {"follow", "", "", "marmot changes: wait for more", ""},
-    [C_TABLES] = {"tables", "NAME,...", "all", "marmot changes: of these alone",
-                  "* stands for any text."},
+    [C_YES] = {"yes", "", "", "do not ask for confirmation", ""},
+    [C_AFTER] = {"after", "TXID", "the oldest event",
+                 "marmot changes: start after this transaction", ""},
+    [C_FOLLOW] = {"follow", "", "", "marmot changes: wait for new events", ""},
+    [C_TABLES] = {"tables", "NAME,...", "all",
+                  "marmot changes: show only these tables",
+                  "* matches any text."},
     [C_ALL] = {"all", "", "",
                "marmot status, marmot backup: include every database", ""},
     [C_SINGLETON] =
@@ -198,7 +214,7 @@ const struct flag command_flags[] = {
          "marmot run: run the program on one host at a time",
          "DB is the name of a database, or its path if it contains a slash. "
          "-timeout is how long the program may take to exit after SIGTERM."},
-    [C_HELP] = {"help", "", "", "what the command does", ""},
+    [C_HELP] = {"help", "", "", "describe the command", ""},
     [COMMAND_FLAGS] = {NULL, NULL, NULL, NULL, NULL},
 };
 

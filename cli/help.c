@@ -80,13 +80,11 @@ void cli_help(void)
         "node. Flags\ntake one or two dashes, and their value after `=` or a "
         "space:\n");
     print_flags(node_flags, false);
-    puts(
-        "\nCommands ask a running node, but for the last ones; `marmot help "
-        "COMMAND` tells\nmore:\n");
+    puts("\nCommands (`marmot help COMMAND` describes one):\n");
     for (const struct command *c = commands; c->name != NULL; c++) {
         print_entry("", c->name, c->arguments, c->brief);
     }
-    puts("\nTheir flags:\n");
+    puts("\nFlags of the commands:\n");
     print_flags(command_flags, false);
 }
 
