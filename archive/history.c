@@ -80,6 +80,10 @@ static int decode(const json_t *about, struct history *out)
     snprintf(h.name, sizeof h.name, "%s", text_of(about, "database"));
     snprintf(h.id, sizeof h.id, "%s", text_of(about, "history"));
     snprintf(h.why, sizeof h.why, "%s", text_of(about, "why"));
+    if (db_name_valid(text_of(about, "renamed_to"))) {
+        snprintf(h.new_name, sizeof h.new_name, "%s",
+                 text_of(about, "renamed_to"));
+    }
     uuid_text(&cluster, h.cluster);
     decode_file(text_of(about, "file"), h.file);
     *out = h;
@@ -125,12 +129,13 @@ int history_write(struct storage *s, const struct history *h)
 
     encode_file(h->file, file);
     about =
-        json_pack("{s:i, s:s, s:s, s:s, s:s?, s:s, s:s?, s:s?}", "format",
+        json_pack("{s:i, s:s, s:s, s:s, s:s?, s:s, s:s?, s:s?, s:s?}", "format",
                   ABOUT_FORMAT, "database", h->name, "history", h->id,
                   "cluster", h->cluster, "file", file[0] != '\0' ? file : NULL,
                   "began", timestamp_utc(h->began_ms, began), "ended",
                   h->ended_ms != 0 ? timestamp_utc(h->ended_ms, ended) : NULL,
-                  "why", h->ended_ms != 0 ? h->why : NULL);
+                  "why", h->ended_ms != 0 ? h->why : NULL, "renamed_to",
+                  h->new_name[0] != '\0' ? h->new_name : NULL);
     text = json_dumps(about, JSON_INDENT(2));
     snprintf(key, sizeof key, "%s/%s/about.json", h->name, h->id);
     rv = text == NULL ? storage_fail(s, -ENOMEM, "out of memory")

@@ -20,6 +20,7 @@ struct history {
     int64_t began_ms;
     int64_t ended_ms; /* It is 0 unless the database was dropped or renamed. */
     char why[16];     /* "dropped", "renamed", or "" */
+    char new_name[DB_NAME_MAX + 1]; /* It is "" unless it was renamed. */
 };
 
 struct histories {

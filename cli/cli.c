@@ -32,6 +32,30 @@ static int parse_timeout(const char *text, unsigned *out)
     return 0;
 }
 
+static void take_archive_flag(struct call *c, enum command_flag flag)
+{
+    switch (flag) {
+    case C_AT:
+        c->archive.at = optarg;
+        break;
+    case C_TXID:
+        c->archive.txid = optarg;
+        break;
+    case C_HISTORY:
+        c->archive.history = optarg;
+        break;
+    case C_OUTPUT:
+        c->archive.output = optarg;
+        break;
+    case C_ARCHIVE:
+        c->archive.verify = true;
+        break;
+    default:
+        c->archive.keys = optarg;
+        break;
+    }
+}
+
 /* Returns 0, -1 when help was shown, or the exit status. */
 static int parse(const struct command *command, int argc, char **argv,
                  struct call *c, struct storage *s)
@@ -82,6 +106,9 @@ static int parse(const struct command *command, int argc, char **argv,
             break;
         case C_SINGLETON:
             c->singleton = optarg;
+            break;
+        case C_AT ... C_ARCHIVE_KEYS:
+            take_archive_flag(c, (enum command_flag)(flag - FLAG_FIRST));
             break;
         case C_HELP:
             help_print_command(command);

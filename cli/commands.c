@@ -70,11 +70,17 @@ const struct command commands[] = {
      "The copy is verified. FILE must not exist; - is the standard output. "
      "With -all, every database of the node is written to DIR/NAME.",
      backup_command, -1},
-    {"restore", "DB FILE", "replace a database's content, on all nodes",
+    {"restore", "DB FILE|URL", "replace a database's content, on all nodes",
      "Run it on the host of any node. Readers see the old content or the new, "
      "and writers wait. The old content is saved as PATH.before-marmot-TIME. "
-     "On a terminal, the command asks first unless you pass -yes.",
+     "On a terminal, the command asks first unless you pass -yes.\n"
+     "URL is an archive, or a replica of Litestream 0.5; -at or -txid selects "
+     "the point. "
+     "marmot restore -o FILE URL/DB writes a file and needs no node.",
      restore_command, -1},
+    {"history", "URL [DB]", "list what an archive can restore",
+     "Shows the range of times and txids of each database. It needs no node.",
+     history_command, -1},
     {"changes", "DB", "print the change events of a database",
      "The node must run with -changes. Use -after, -tables and -follow to "
      "select events.",
@@ -88,7 +94,8 @@ const struct command commands[] = {
     {"verify", "[DB]...",
      "check every node's copy against the checksums in the log",
      "The command lists corrupt pages, which the nodes then repair. The exit "
-     "status is 0 if all copies are intact.",
+     "status is 0 if all copies are intact. With -archive, it checks that the "
+     "archive restores to the live checksum.",
      verify_command, -1},
     {"doctor", "COMMAND [ARGUMENT]...",
      "check whether a program's writes will be replicated",

@@ -43,6 +43,8 @@ static void take_settings(struct config *c, struct text *text)
             snprintf(c->certificate, PATH_MAX, "%s/pane.crt", value);
         } else if (strcmp(name, "db-dir") == 0) {
             snprintf(c->db_dir, PATH_MAX, "%s", value);
+        } else if (strcmp(name, "archive-keys") == 0) {
+            snprintf(c->archive_keys, PATH_MAX, "%s", value);
         } else if (strcmp(name, "raft-path") == 0) {
             snprintf(c->raft_path, PATH_MAX, "%s", value);
         }

@@ -15,7 +15,7 @@ struct config {
     char pane[ADDRESS_MAX + 16]; /* HOST:PORT, https://HOST:PORT or "none" */
     char certificate[PATH_MAX];  /* The pane presents this certificate. */
     char key[1024];              /* The service has this AUTH_KEY. */
-    char db_dir[PATH_MAX], raft_path[PATH_MAX];
+    char db_dir[PATH_MAX], raft_path[PATH_MAX], archive_keys[PATH_MAX];
 };
 
 /* Reads `path`, or the package's file if `path` is NULL and the user can read

@@ -148,6 +148,30 @@ const struct flag node_flags[] = {
          "how long to wait for a receiver to acknowledge; 0 waits indefinitely",
          "The node then repeats the HTTP request, or restarts the exec: "
          "program with twice the timeout."},
+    [F_ARCHIVE] =
+        {"archive", "URL", "",
+         "archive all commits to a directory or to s3://BUCKET/PREFIX",
+         "Give the same value on all nodes. One node archives each database, "
+         "and another takes over if it fails."},
+    [F_ARCHIVE_EVERY] = {"archive-every", "DURATION", "10s",
+                         "how often a database that changes is archived",
+                         "At least 100ms."},
+    [F_ARCHIVE_KEEP] = {"archive-keep", "DURATION", "7d",
+                        "how far back a database can be restored",
+                        "The value needs a unit."},
+    [F_ARCHIVE_RATE] =
+        {"archive-rate", "N", "5",
+         "the maximum number of uploads and listings a second",
+         "Above it, the databases that have waited longest go first."},
+    [F_ARCHIVE_KEYS] =
+        {"archive-keys", "FILE", "the environment",
+         "a file that sets AWS_ACCESS_KEY_ID and the other S3 variables",
+         "Changes to the file take effect without a restart."},
+    [F_ARCHIVE_RESTORE] =
+        {"archive-restore", "", "",
+         "restore from the archive any database that the cluster lacks",
+         "Give it on all nodes. Programs wait until the archive has answered, "
+         "also when they create a database."},
     [F_ACCEPT_CLUSTER_COPY] =
         {"accept-cluster-copy", "", "",
          "replace a local database that differs from the cluster's",
@@ -214,6 +238,23 @@ const struct flag command_flags[] = {
          "marmot run: run the program on one host at a time",
          "DB is the name of a database, or its path if it contains a slash. "
          "-timeout is how long the program may take to exit after SIGTERM."},
+    [C_AT] = {"at", "TIME", "the newest state",
+              "marmot restore: the last archived state up to this time",
+              "Write 2026-12-15T14:05:00Z, '2026-12-15 14:05' for the local "
+              "time zone, or '10 minutes ago'."},
+    [C_TXID] =
+        {"txid", "N", "",
+         "marmot restore: the last archived state up to this transaction", ""},
+    [C_HISTORY] = {"history", "ID", "the newest that covers the time",
+                   "marmot restore: the history to restore from", ""},
+    [C_OUTPUT] = {"o", "FILE", "",
+                  "marmot restore: write a new file, without any node", ""},
+    [C_ARCHIVE] =
+        {"archive", "", "",
+         "marmot verify: check the archive instead of the nodes' copies", ""},
+    [C_ARCHIVE_KEYS] =
+        {"archive-keys", "FILE", "the environment, then the configuration",
+         "a file that sets AWS_ACCESS_KEY_ID and the other S3 variables", ""},
     [C_HELP] = {"help", "", "", "describe the command", ""},
     [COMMAND_FLAGS] = {NULL, NULL, NULL, NULL, NULL},
 };

@@ -36,6 +36,12 @@
 struct command;
 struct config;
 
+/* The flags for an archive. A text is NULL if its flag is not given. */
+struct archive_call {
+    const char *at, *txid, *history, *output, *keys;
+    bool verify;
+};
+
 /* What was given besides the command. */
 struct call {
     const char *pane;            /* host:port or URL */
@@ -49,6 +55,7 @@ struct call {
     const char *after, *tables;  /* -after, -tables; NULL */
     bool follow, all;
     const char *singleton; /* The value of -singleton, or NULL. */
+    struct archive_call archive;
     unsigned timeout_s;
     int argc; /* of the command, without flags */
     char **argv;
@@ -166,6 +173,15 @@ int import_command(const struct call *c);
 int verify_command(const struct call *c);
 int follow_command(const struct call *c);
 int post_command(const struct call *c);
+
+/* ---- archive_*.c ---- */
+
+int history_command(const struct call *c);
+bool restore_is_from_archive(const struct call *c);
+int restore_from_archive(const struct call *c);
+int archive_verify(const struct call *c, const char *name);
+/* Prints a table if the node has -archive. */
+void archive_print(const json_t *document);
 
 /* ---- doctor.c ---- */
 

@@ -489,6 +489,9 @@ int restore_file(const struct call *c, const char *name, const char *file,
 
 int restore_command(const struct call *c)
 {
+    if (restore_is_from_archive(c)) {
+        return restore_from_archive(c);
+    }
     if (c->argc != 2) {
         cli_fail("usage: marmot restore DB FILE (marmot list shows the names)");
         return 2;

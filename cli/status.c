@@ -330,6 +330,7 @@ int show_status(const struct call *c)
                         json_object_get(document, "groups"));
         print_omitted(document);
         sinks_print(document);
+        archive_print(document);
     }
     json_decref(document);
     return 0;

@@ -139,6 +139,9 @@ static int verify(const struct call *c, const char *name)
                  name);
         return 2;
     }
+    if (c->archive.verify) {
+        return archive_verify(c, name);
+    }
     patient.timeout_s = PATIENCE_S;
     snprintf(path, sizeof path, "/verify/%s", name);
     answer = ask(&patient, path, name);

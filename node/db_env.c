@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "node/archive/archiver.h"
 #include "node/changes/changes.h"
 #include "node/copy/applier.h"
 #include "node/copy/scrub.h"
@@ -189,6 +190,7 @@ int db_env_fill(struct node *n)
                              .page_before = applier_page,
                              .page_damaged = scrub_suspect,
                              .may_show = changes_may_show,
+                             .awaits_archive = archiver_may_supply,
                              .cpu_us = program_cpu_us,
                              .find_outcome = outcome_query,
                              .admits_writers = drain_admits_writers,

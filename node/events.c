@@ -10,6 +10,7 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "node/archive/archiver.h"
 #include "node/catalog/db_group.h"
 #include "node/catalog/dropped.h"
 #include "node/catalog/folder.h"
@@ -132,6 +133,7 @@ static void on_accepted(void *data, struct machine_db *m,
     if (db == NULL) {
         return;
     }
+    archiver_accepted(g->node, db, a);
     file_position_accepted(db, a);
     proposal_judge(db);
 }
@@ -150,6 +152,7 @@ static void on_dropped(void *data, struct machine_db *m)
     struct group_state *g = data;
 
     if (m->local != NULL) {
+        archiver_dropped(g->node, m->local);
         dropped_now(g->node, m->local);
     }
 }
@@ -396,6 +399,7 @@ static void on_peer(struct node *n, uint64_t peer, bool up)
         }
         node_wake(n, db);
     }
+    archiver_peer(n, peer, up);
     if (up) {
         membership_meet(n, peer);
         features_step(n);

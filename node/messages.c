@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "node/admin/verify.h"
+#include "node/archive/archiver.h"
 #include "node/catalog/folder.h"
 #include "node/changes/publish.h"
 #include "node/cluster/leases.h"
@@ -82,6 +83,8 @@ void messages_receive(struct node *n, uint64_t peer, uint8_t kind,
         folder_heard(n, peer, payload, len);
     } else if (kind == MESSAGE_VERSION) {
         recent_heard_version(n, peer, payload, len);
+    } else if (kind == MESSAGE_ARCHIVED) {
+        archiver_heard(n, peer, payload, len);
     } else if (kind == MESSAGE_PUBLISHERS) {
         publish_heard(n, peer, payload, len);
     } else if (kind == MESSAGE_MEMBERS && len == 0) {

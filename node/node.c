@@ -14,6 +14,7 @@
 #include "node/admin/news.h"
 #include "node/admin/status.h"
 #include "node/admin/warnings.h"
+#include "node/archive/archiver.h"
 #include "node/catalog/attach.h"
 #include "node/catalog/folder.h"
 #include "node/catalog/kept_list.h"
@@ -99,6 +100,7 @@ static int start_all(struct node *n, char *why, size_t size)
     }
     warnings_of_flags(n);
     rv = changes_init(n, why, size);
+    rv = rv == 0 ? archiver_start(n, why, size) : rv;
     for (unsigned i = 0; rv == 0 && i < o->n_dbs; i++) {
         rv = attach_file(n, o->dbs[i].name, o->dbs[i].path, NULL, why, size);
     }
@@ -159,6 +161,7 @@ static void init_handles(struct node *n)
 
 static void close_handles(struct node *n)
 {
+    archiver_close(n);
     publish_close(n);
     wake_close(n);
     folder_close(n);
@@ -261,6 +264,7 @@ int node_run(const struct options *options)
     n.groups_stopped = true;
     stop_panes(&n);
     close_handles(&n);
+    archiver_free(&n);
     free_all(&n);
     uv_loop_close(&loop);
     return n.exit_status;

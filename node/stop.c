@@ -4,6 +4,7 @@
  *   leadership is handed over, groups are closed -> what was accepted is
  *   applied, jobs end -> files are written back and let go -> the loop ends */
 #include "node/stop.h"
+#include "node/archive/archiver.h"
 #include "node/copy/applier.h"
 #include "node/copy/control/restore.h"
 #include "node/core/catalog.h"
@@ -64,7 +65,8 @@ static void close_files(struct node *n)
 void stop_step(struct node *n)
 {
     if (!n->sessions_closed) {
-        if (!drain_step(n)) {
+        if ((!archiver_is_draining(n) && !drain_step(n)) ||
+            !archiver_drain(n)) {
             return;
         }
         close_sessions(n);

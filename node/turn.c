@@ -5,6 +5,7 @@
 #include <inttypes.h>
 
 #include "base/log.h"
+#include "node/archive/archiver.h"
 #include "node/catalog/db_group.h"
 #include "node/catalog/detach.h"
 #include "node/catalog/kept_list.h"
@@ -55,6 +56,7 @@ static void database_step(struct node *n, struct database *db)
         scrub_step(n, db);
     }
     staging_step(n, db);
+    archiver_step(n, db);
     gate_step(db);
     image_send_step(db);
     forgetting_step(n, db);
@@ -102,6 +104,9 @@ static void step_awake(struct node *n)
         db->wake_queued = false;
         if (!n->groups_stopped && !copy_is_leaving(db)) {
             database_step(n, db);
+        }
+        if (copy_is_leaving(db)) {
+            archiver_step(n, db);
         }
         if (copy_is_leaving(db) && copy_step(n, db)) {
             detach_finish(n, db, &former);

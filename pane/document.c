@@ -7,6 +7,7 @@
 #include "base/addresses.h"
 #include "base/version.h"
 #include "pane/answer.h"
+#include "pane/archive.h"
 #include "pane/singleton.h"
 
 /* The parts of the status document, while the node reports them. */
@@ -276,7 +277,7 @@ static void add_database(void *arg, const struct pane_database *d)
         rows,
         json_pack(
             "{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, "
-            "s:o, s:o, s:o, s:o, s:b, s:o, s:o, s:o}",
+            "s:o, s:o, s:o, s:o, s:b, s:o, s:o, s:o, s:o}",
             "name", answer_string(d->name), "health",
             health_of(d->health, d->health_why), "path", answer_string(d->path),
             "shard", integer(d->group), "uuid", string_or_null(d->uuid),
@@ -289,7 +290,8 @@ static void add_database(void *arg, const struct pane_database *d)
             d->known ? integer(d->may_lose) : json_null(), "writing",
             writing_of(d), "counts", counts_of(d), "verifying", verifying_of(d),
             "single_copy", d->single_copy, "changes", changes_of(d), "restore",
-            restore_of(d), "singleton", singleton_json(&d->singleton)));
+            restore_of(d), "singleton", singleton_json(&d->singleton),
+            "archive", archive_database_document(&d->archived)));
 }
 
 static void add_sink(void *arg, const struct pane_sink *k)
@@ -401,10 +403,11 @@ json_t *document_status(const struct pane_source *s,
     s->groups(s->of, add_group, &status);
     s->sinks(s->of, add_sink, &status);
     return json_pack(
-        "{s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "node", node_of(&n), "health",
-        health_of_node(s, &n), "overview", overview_of(s, &n, &status), "peers",
-        status.peers, "groups", status.groups, "databases",
-        listing_take(&status.databases), "sinks", listing_take(&status.sinks));
+        "{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "node", node_of(&n),
+        "health", health_of_node(s, &n), "overview",
+        overview_of(s, &n, &status), "peers", status.peers, "groups",
+        status.groups, "databases", listing_take(&status.databases), "sinks",
+        listing_take(&status.sinks), "archive", archive_document(s));
 }
 
 json_t *document_reads(const struct pane_source *s, unsigned *status)

@@ -11,6 +11,7 @@
 #include "base/buf.h"
 #include "base/version.h"
 #include "pane/answer.h"
+#include "pane/archive.h"
 #include "pane/document.h"
 #include "pane/metrics_text.h"
 
@@ -186,6 +187,7 @@ static void metrics_write(const struct pane_source *s, uint32_t databases_max,
     s->groups(s->of, keep_group, rows);
     put_peers(rows, out);
     put_groups(rows, out);
+    archive_metrics(s, out);
     metrics_put_databases(s, databases_max, n.single_copies, out);
     free(rows);
 }

@@ -88,6 +88,32 @@ struct pane_switchover {
     uint64_t generation; /* If not 0, only this generation is asked to stop. */
 };
 
+/* What the archive has of one database. */
+struct pane_archived {
+    bool tracked; /* The other fields are valid. */
+    uint64_t history;
+    uint64_t node; /* This node archives it; or 0. */
+    bool stored;   /* The next three fields are valid. */
+    uint64_t txid, checksum;
+    int64_t time_ms;
+    uint64_t behind_ms;
+};
+
+struct pane_archive {
+    const char *url, *why; /* `why` is "" unless this node has a problem. */
+    uint64_t every_ms, behind_ms;
+    unsigned waiting, restoring;
+    uint64_t files, bytes, failures;
+};
+
+/* A request to archive a database at once, and its answer. */
+struct pane_archive_now {
+    uint64_t txid; /* The node lowers it to the database's newest txid. */
+    bool full;
+    const char *url, *why;
+    struct pane_archived archived;
+};
+
 struct pane_database {
     const char *name, *path, *state;
     unsigned group;
@@ -118,6 +144,7 @@ struct pane_database {
     bool single_copy;   /* Compacted commits are in one voter's file at most. */
     bool tells_changes; /* -changes: up to a txid, since the start */
     uint64_t changes_txid, changes_lines, changes_lost;
+    struct pane_archived archived;
     int image_percent; /* of one that arrives; -1: none does */
     const char *why;   /* why it cannot be written now, or "" */
     /* Of a verification that was asked here, on all nodes; 0: none goes on. */
@@ -255,6 +282,11 @@ struct pane_source {
     void (*sinks)(struct node *n,
                   void (*each)(void *arg, const struct pane_sink *sink),
                   void *arg);
+    /* Returns false if the node has no -archive. */
+    bool (*archive)(struct node *n, struct pane_archive *out);
+    /* Returns 0, ERR_NOT_FOUND or ERR_MISMATCH, and does not wait. */
+    int (*archive_now)(struct node *n, const char *name,
+                       struct pane_archive_now *now, char *why, size_t size);
     /* Borrowed until the loop goes on. */
     const struct pane_recent *(*recent)(struct node *n);
     /* The newest first. */

@@ -33,6 +33,7 @@ static const struct {
     {"/restore/", ROUTE_RESTORE, true},
     {"/restored/", ROUTE_RESTORED, true},
     {"/switchover/", ROUTE_SWITCHOVER, true},
+    {"/archive/", ROUTE_ARCHIVE, true},
 };
 
 /* They end with a node id. */
@@ -163,7 +164,8 @@ int route_parse(const char *path, struct route *out, char *why, size_t size)
              "/move/cluster/SHARD/node/ID, "
              "/remove/node/ID, /promote/node/ID, /demote/node/ID, /shuffle, "
              "/verify/NAME, /attach/NAME?path=PATH, "
-             "/detach/NAME, /drop/NAME, /switchover/NAME, /rename/NAME?to=NAME "
+             "/archive/NAME, /detach/NAME, /drop/NAME, /switchover/NAME, "
+             "/rename/NAME?to=NAME "
              "and /shards?to=N");
     return ERR_NOT_FOUND;
 }

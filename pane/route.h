@@ -25,6 +25,7 @@ enum route_kind {
     ROUTE_DEMOTE,
     ROUTE_ATTACH, /* ?path= */
     ROUTE_DETACH,
+    ROUTE_ARCHIVE, /* ?txid=&full= */
     ROUTE_DROP,
     ROUTE_RESTORE,    /* ?path= */
     ROUTE_SWITCHOVER, /* ?to=&generation= */

@@ -11,6 +11,7 @@
 #include "base/addresses.h"
 #include "base/err.h"
 #include "pane/answer.h"
+#include "pane/archive.h"
 #include "pane/document.h"
 #include "pane/download.h"
 #include "pane/follow.h"
@@ -172,6 +173,8 @@ static enum MHD_Result serve(struct pane *p, struct MHD_Connection *c,
     case ROUTE_PROMOTE:
     case ROUTE_DEMOTE:
         return changes_role(p, c, r);
+    case ROUTE_ARCHIVE:
+        return archive_request(p->options.source, c, r->name);
     case ROUTE_ATTACH:
     case ROUTE_DETACH:
     case ROUTE_RESTORE:

@@ -63,6 +63,7 @@ struct pending {
 struct image_fetch;
 struct order;
 struct capture;
+struct tracked;
 
 /* What the node last saw in the file system (node/copy/control/file_watch.c).
  */
@@ -187,6 +188,7 @@ struct database {
     struct db_wal wal;
     uint64_t slow_until_us;  /* appending goes to the pool */
     struct capture *capture; /* changes.h; NULL: nobody wants its rows */
+    struct tracked *archive; /* node/archive/ owns it; it may be NULL. */
     struct order *order;     /* marmot recover -from; NULL: there is none */
     struct image_fetch *fetch;
     struct db_image image;
@@ -269,6 +271,9 @@ const char *database_state(const struct database *db);
 bool database_is_refused(const struct database *db);
 /* Has nobody brought or written any content yet? */
 bool database_is_empty(const struct database *db);
+/* Returns true while nobody may create the database, because it may be in the
+ * archive. `why` may be NULL. */
+bool database_awaits_archive(const struct database *db, char *why, size_t size);
 /* Returns NULL if the gate can grant a snapshot soon, and otherwise the state
  * that prevents it, such as "empty". */
 const char *database_why_no_snapshot(const struct database *db);

@@ -12,10 +12,17 @@ bool database_is_refused(const struct database *db)
            db->copy.blocked == BLOCKED_NOT_ENROLLED;
 }
 
+bool database_awaits_archive(const struct database *db, char *why, size_t size)
+{
+    return db->m == NULL && db->env->awaits_archive != NULL &&
+           db->env->awaits_archive(db->env->data, db, why, size);
+}
+
 bool database_is_empty(const struct database *db)
 {
     return db->copy.state == DB_PLACING && db->caught_up && db->m == NULL &&
-           db->copy.blocked != BLOCKED_NOT_ENROLLED;
+           db->copy.blocked != BLOCKED_NOT_ENROLLED &&
+           !database_awaits_archive(db, NULL, 0);
 }
 
 const char *database_state(const struct database *db)
@@ -29,6 +36,9 @@ const char *database_state(const struct database *db)
 
     if (db->copy.blocked == BLOCKED_NOT_ENROLLED) {
         return "not-enrolled";
+    }
+    if (db->caught_up && database_awaits_archive(db, NULL, 0)) {
+        return names[DB_FETCHING];
     }
     return database_is_empty(db) ? "empty" : names[db->copy.state];
 }
@@ -95,8 +105,9 @@ void database_why_closed(struct database *db, char *out, size_t size)
         snprintf(out, size,
                  "a file that was brought is on its way into the "
                  "cluster");
-    } else if (database_is_empty(db)) {
-        return; /* the first who writes creates it */
+    } else if (database_is_empty(db) ||
+               database_awaits_archive(db, out, size)) {
+        return; /* The first writer creates an empty database. */
     } else if (db->copy.blocked == BLOCKED_NO_SOURCE) {
         snprintf(out, size, "%s", copy_blocked_text(&db->copy));
     } else if (db->copy.state != DB_READY || db->m == NULL) {

@@ -73,6 +73,10 @@ struct db_env {
     /* May programs here see transaction `txid`, and the file have it? False:
      * not yet, the database is woken then. NULL: always. */
     bool (*may_show)(void *data, struct database *db, uint64_t txid);
+    /* Returns true, with a reason if `why` is set, while an archive may still
+     * supply a name that the cluster does not know. It may be NULL. */
+    bool (*awaits_archive)(void *data, const struct database *db, char *why,
+                           size_t size);
     /* Processor time that the process of a session has used so far; NULL: it
      * uses none. */
     uint64_t (*cpu_us)(void *data, const struct session *s);

@@ -25,10 +25,11 @@ enum message_kind {
     MESSAGE_IMAGE_END,               /* the reader may be closed */
     MESSAGE_LEASE_PROBE,             /* from the leader: do I lead? */
     MESSAGE_LEASE_ALIVE,             /* to the leader: you do, in this term */
-    MESSAGE_LEASE_TAKE,  /* to the leader of before: what is held? */
-    MESSAGE_LEASE_TABLE, /* from it: this, and I grant no more */
-    MESSAGE_READ_ASK,    /* to the leader: how far is your log? */
-    MESSAGE_READ_INDEX,  /* from it: so far, and I lead since then */
+    MESSAGE_LEASE_TAKE,    /* to the leader of before: what is held? */
+    MESSAGE_LEASE_TABLE,   /* from it: this, and I grant no more */
+    MESSAGE_READ_ASK,      /* to the leader: how far is your log? */
+    MESSAGE_READ_INDEX,    /* from it: so far, and I lead since then */
+    MESSAGE_ARCHIVED = 49, /* wire/archived.h */
     MESSAGE_OUTCOME = PACKET_NODE + 20,   /* wire/outcome.h */
     MESSAGE_FILE_NAME = PACKET_NODE + 23, /* node/catalog/folder_peers.h */
     MESSAGE_PREFER = PACKET_NODE + 24,    /* leadership was moved by hand */

@@ -17,6 +17,7 @@
 #include "node/admin/recent.h"
 #include "node/admin/verify.h"
 #include "node/admin/warnings.h"
+#include "node/archive/archiver.h"
 #include "node/changes/changes.h"
 #include "node/changes/follow.h"
 #include "node/changes/publish.h"
@@ -240,6 +241,7 @@ static void see_database(struct node *n, struct database *db,
     fill_restore(db->restore, out);
     changes_see(db, out);
     singleton_describe(db, &out->singleton);
+    archiver_see_database(n, db, &out->archived);
     verify_progress(n, db, &out->verify_read, &out->verify_pages);
 }
 
@@ -341,6 +343,8 @@ static void fill_source(struct node *n)
         .groups = see_groups,
         .databases = see_databases,
         .sinks = publish_see,
+        .archive = archiver_see,
+        .archive_now = archiver_now,
         .warnings = warnings_list,
         .recent = see_recent,
         .events = see_events,

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/log.h"
+#include "node/archive/archiver.h"
 #include "node/catalog/folder.h"
 #include "node/changes/changes.h"
 #include "node/copy/redundancy.h"
@@ -262,6 +263,7 @@ void warnings_list(struct node *n, warning_told each, void *arg)
     }
     look_at_names(n, &t);
     changes_warnings(n, each, arg);
+    archiver_warnings(n, each, arg);
     folder_warnings(n, each, arg);
     if (n->n_members == 1) {
         tell(&t,

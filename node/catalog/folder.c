@@ -201,6 +201,16 @@ static void add_known(struct folder *f, const char *file, const char *name)
     }
 }
 
+void folder_host(struct node *n, const char *file)
+{
+    char name[DB_NAME_MAX + 1];
+
+    if (n->folder != NULL && folder_name_refusal(n->folder, file) == NULL) {
+        folder_names_encode(file, name);
+        add_known(n->folder, file, name);
+    }
+}
+
 void folder_enrolled(struct node *n, const char *name)
 {
     char file[FOLDER_FILE_BYTES];

@@ -12,6 +12,9 @@ void folder_close(struct node *n);
 /* The cluster has a database that is not here. */
 void folder_enrolled(struct node *n, const char *name);
 
+/* Attaches a path, relative to the directory, whose file is still to come. */
+void folder_host(struct node *n, const char *file);
+
 /* Handles a MESSAGE_FILE_NAME. */
 void folder_heard(struct node *n, uint64_t peer, const void *payload,
                   size_t len);

@@ -7,7 +7,6 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
-#include <xxhash.h>
 
 #include "base/err.h"
 #include "base/log.h"
@@ -15,6 +14,7 @@
 #include "node/changes/capture.h"
 #include "node/changes/changes_internal.h"
 #include "node/changes/follow.h"
+#include "node/core/history.h"
 #include "node/core/job.h"
 #include "node/core/wake.h"
 #include "replication/commit/proposals.h"
@@ -72,15 +72,13 @@ void changes_close(struct database *db)
 
 /* ---- the files ----------------------------------------------------------- */
 
-/* The same on all nodes. Another cluster id (marmot recover) and another
- * database of the same name begin another one. */
-static void history_of(const struct node *n, const struct database *db,
-                       char text[ROWS_HISTORY_BYTES])
+static void history_text(const struct node *n, const struct database *db,
+                         char text[ROWS_HISTORY_BYTES])
 {
-    struct uuid both[2] = {groups_cluster(n->groups), db->m->uuid};
+    struct uuid cluster = groups_cluster(n->groups);
 
     snprintf(text, ROWS_HISTORY_BYTES, "%016" PRIx64,
-             (uint64_t)XXH3_64bits(both, sizeof both));
+             history_of(&cluster, &db->m->uuid));
 }
 
 /* Said once until it works again. */
@@ -167,7 +165,7 @@ static bool open_lines(struct node *n, struct database *db)
         changes_say_lost(c, why);
         return false;
     }
-    history_of(n, db, history);
+    history_text(n, db, history);
     rv = path_of(n, db->name, dir);
     if (rv == 0) {
         rv = lines_open(

@@ -180,12 +180,10 @@ int options_take(struct parse *p, enum node_flag flag, const char *arg)
     case F_ACCEPT_CLUSTER_COPY:
         return options_parse_bool(p, "accept-cluster-copy", arg,
                                   &o->accept_cluster_copy);
-    case F_CHANGES:
-    case F_CHANGES_KEEP:
-    case F_CHANGES_SKIP:
-    case F_PUBLISH:
-    case F_PUBLISH_TIMEOUT:
+    case F_CHANGES ... F_PUBLISH_TIMEOUT:
         return options_take_changes(p, flag, arg);
+    case F_ARCHIVE ... F_ARCHIVE_RESTORE:
+        return options_take_archive(p, flag, arg);
     case F_CLEANUP:
         return options_parse_bool(p, "cleanup", arg, &o->cleanup);
     case F_BIND_PANE:
@@ -344,7 +342,8 @@ static int finish(struct parse *p)
     if (o->cleanup || o->claim) {
         return 0;
     }
-    if (options_check_changes(p) != 0 || options_check_peers(p) != 0) {
+    if (options_check_changes(p) != 0 || options_check_archive(p) != 0 ||
+        options_check_peers(p) != 0) {
         return -1;
     }
     if (o->peers[0] != '\0') {

@@ -27,6 +27,13 @@ struct capture_skip {
     unsigned n;
 };
 
+struct archive_options {
+    char url[768];       /* It is empty without -archive. */
+    char keys[PATH_MAX]; /* It is empty without -archive-keys. */
+    uint64_t every_ms, keep_ms, rate;
+    bool restore;
+};
+
 struct options {
     struct option_db *dbs; /* freed by options_close */
     unsigned n_dbs;
@@ -71,6 +78,7 @@ struct options {
         unsigned n;
     } publish;
     uint64_t publish_timeout_s; /* 0: never */
+    struct archive_options archive;
     char pane[ADDRESS_MAX];
     char monitor[ADDRESS_MAX]; /* This is empty without -bind-monitor. */
     uint32_t database_metrics;

@@ -55,6 +55,9 @@ int options_take_bound(struct parse *p, enum node_flag flag, const char *arg);
 int options_take_changes(struct parse *p, enum node_flag flag, const char *arg);
 int options_check_changes(struct parse *p);
 void options_close_changes(struct options *o);
+/* archive.c */
+int options_take_archive(struct parse *p, enum node_flag flag, const char *arg);
+int options_check_archive(struct parse *p);
 
 /* role.c: -role, -lead and -write-through. */
 int options_take_role(struct parse *p, enum node_flag flag, const char *arg);

@@ -54,6 +54,9 @@ static void say_fetched(const struct database *db, char *why, size_t size)
 
 bool empty_file_refuses(const struct database *db, char *why, size_t size)
 {
+    if (is_new_name(db) && database_awaits_archive(db, why, size)) {
+        return true;
+    }
     if (may_be_made_anew(db) || is_new_name(db) ||
         (db->m != NULL && db->m->page_size == 0)) {
         return false;

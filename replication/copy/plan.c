@@ -84,7 +84,7 @@ static struct plan plan_unknown_name(const struct copy *c,
     if (c->kind == FILE_ROLLBACK) {
         return convert(c, f);
     }
-    if (!copy_has_content(c) && !f->writer_waits) {
+    if (!copy_has_content(c) && (!f->writer_waits || f->awaits_archive)) {
         return act(ACTION_WAIT);
     }
     return f->shard_full ? act_and_poll(ACTION_REPORT_SHARD_FULL, REPORT_US)

@@ -104,6 +104,7 @@ struct copy_facts {
 
     /* These matter in DB_PLACING and DB_ENROLLING. */
     bool writer_waits;
+    bool awaits_archive; /* The archive may still supply the content. */
     bool shard_full;
     bool too_large;         /* The file does not fit into one transaction. */
     uint64_t entry_wait_us; /* The node must not propose before then. */

@@ -57,6 +57,7 @@ static void look_for_content(struct node *n, struct database *db)
         db->files.absent_us = db_now(db);
     } else if (db->m == NULL && db->optional && !db->attached &&
                list_empty(&db->sessions) &&
+               !database_awaits_archive(db, NULL, 0) &&
                (db_now(db) - db->files.absent_us >= FORGET_US ||
                 (db->catalog.name_released && db_group_all_read(n)))) {
         log_info("detaching", "db=%s path=%s", db->name, db->path);

@@ -93,6 +93,7 @@ static void add_placing_facts(struct node *n, const struct database *db,
                               struct copy_facts *f)
 {
     f->writer_waits = !list_empty(&db->waiters);
+    f->awaits_archive = database_awaits_archive(db, NULL, 0);
     f->shard_full = n->group[db->group].machine.n_dbs >= GROUP_DATABASES_MAX;
     f->too_large =
         (uint64_t)db->checksum.pages * db->copy.page_size > TXN_BYTES_MAX;

@@ -1,0 +1,230 @@
+/* Events only update the queues and set the one timer. Its tick starts whatever
+ * is due, so an idle database costs neither a timer nor a request. */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "node/archive/internal.h"
+
+#define ATTEMPTS 3u
+#define DRAIN_US 2000000u
+
+static void on_tick(uv_timer_t *timer)
+{
+    struct archiver *a = timer->data;
+
+    a->timer_us = 0;
+    if (!a->stopped && a->node->groups != NULL) {
+        tracked_dispatch(a);
+        upkeep_dispatch(a);
+        refill_dispatch(a);
+        peers_flush(a);
+    }
+    if (a->node->stopping) {
+        node_wake(a->node, NULL);
+    }
+}
+
+/* ---- start --------------------------------------------------------------- */
+
+/* Reserves the next free moment for a request. It runs in the tasks' threads.
+ */
+static uint64_t pace(void *arg)
+{
+    struct archiver *a = arg;
+    uint64_t now = clock_us(), next = atomic_load(&a->next_request_us), mine;
+
+    do {
+        mine = next > now ? next : now;
+    } while (!atomic_compare_exchange_weak(&a->next_request_us, &next,
+                                           mine + 1000000u / a->options->rate));
+    return mine - now;
+}
+
+static int open_task(struct archiver *a, struct task *t, bool paced, char *why,
+                     size_t size)
+{
+    const struct archive_options *o = a->options;
+    struct storage *s;
+    int rv = storage_open(o->url, o->keys[0] != '\0' ? o->keys : NULL, &s, why,
+                          size);
+
+    if (rv == 0) {
+        s->attempts = ATTEMPTS;
+        s->pace = paced ? pace : NULL;
+        s->pace_arg = a;
+        task_init(t, &a->tasks, s);
+    }
+    return rv;
+}
+
+static int open_tasks(struct archiver *a, char *why, size_t size)
+{
+    int rv = open_task(a, &a->upkeep.task, true, why, size);
+
+    for (unsigned i = 0; rv == 0 && i < UPLOADS_MAX; i++) {
+        a->uploads[i].archiver = a;
+        rv = open_task(a, &a->uploads[i].task, true, why, size);
+    }
+    for (unsigned i = 0; rv == 0 && i < REFILLS_MAX; i++) {
+        a->refills.slots[i].archiver = a;
+        rv = open_task(a, &a->refills.slots[i].task, false, why, size);
+    }
+    return rv;
+}
+
+int archiver_start(struct node *n, char *why, size_t size)
+{
+    const struct archive_options *o = &n->options->archive;
+    char reason[STORAGE_WHY_BYTES];
+    struct archiver *a;
+
+    if (o->url[0] == '\0') {
+        return 0;
+    }
+    a = n->archiver = calloc(1, sizeof *a);
+    if (a == NULL) {
+        snprintf(why, size, "out of memory");
+        return -ENOMEM;
+    }
+    a->node = n;
+    a->options = o;
+    list_init(&a->waiting);
+    list_init(&a->unknown);
+    list_init(&a->standby);
+    list_init(&a->deferred);
+    list_init(&a->behind);
+    list_init(&a->refills.queue);
+    list_init(&a->refills.new_names);
+    if (o->restore && n->options->db_dir[0] != '\0' && !n->options->replica) {
+        a->refills.names_state = NAMES_WANTED;
+    }
+    buf_init(&a->reports, PACKET_BYTES_MAX);
+    uv_timer_init(n->loop, &a->timer);
+    a->timer.data = a;
+    a->tick = on_tick;
+    tasks_init(&a->tasks, n->loop);
+    upkeep_init(a);
+    if (open_tasks(a, reason, sizeof reason) != 0) {
+        snprintf(why, size, "-archive: %s", reason);
+        return -EINVAL;
+    }
+    memcpy(a->url, a->upkeep.task.storage->url, sizeof a->url);
+    /* With -archive-restore, a missing directory must not read as empty. */
+    if (!storage_is_bucket(a->upkeep.task.storage) && !o->restore) {
+        (void)mkdir(a->url, 0770);
+    }
+    log_info("archive", "url=%s every_ms=%" PRIu64 " keep_hours=%" PRIu64,
+             a->url, o->every_ms, o->keep_ms / 3600000);
+    archiver_wake_at(a, 0);
+    return 0;
+}
+
+/* ---- stop ---------------------------------------------------------------- */
+
+bool archiver_is_draining(const struct node *n)
+{
+    return n->archiver != NULL && n->archiver->drain_us != 0;
+}
+
+static bool has_work(const struct archiver *a)
+{
+    const struct list *first = list_first(&a->waiting);
+
+    for (unsigned i = 0; i < UPLOADS_MAX; i++) {
+        if (a->uploads[i].busy) {
+            return true;
+        }
+    }
+    return upkeep_is_ending(a, NULL) ||
+           (first != NULL &&
+            LIST_ENTRY(first, struct tracked, queue_link)->due_us == 0);
+}
+
+static void stop(struct archiver *a)
+{
+    a->stopped = true;
+    for (unsigned i = 0; i < UPLOADS_MAX; i++) {
+        upload_abandon(&a->uploads[i]);
+    }
+    for (unsigned i = 0; i < REFILLS_MAX; i++) {
+        atomic_store(&a->refills.slots[i].task.cancelled, true);
+    }
+    atomic_store(&a->upkeep.task.cancelled, true);
+}
+
+bool archiver_drain(struct node *n)
+{
+    struct archiver *a = n->archiver;
+
+    if (a == NULL || a->stopped) {
+        return true;
+    }
+    if (a->drain_us == 0) {
+        a->drain_us = archiver_now_us(a);
+        while (!list_empty(&a->unknown)) {
+            list_push(&a->waiting, list_pop(&a->unknown));
+        }
+        for (struct list *l = a->waiting.next; l != &a->waiting; l = l->next) {
+            LIST_ENTRY(l, struct tracked, queue_link)->due_us = 0;
+        }
+        archiver_wake_at(a, 0);
+    }
+    if (n->exit_status == 0 && n->groups != NULL && has_work(a) &&
+        archiver_now_us(a) < a->drain_us + DRAIN_US) {
+        archiver_wake_at(a, a->drain_us + DRAIN_US);
+        return false;
+    }
+    if (n->groups != NULL) {
+        peers_flush(a);
+    }
+    stop(a);
+    return true;
+}
+
+void archiver_close(struct node *n)
+{
+    struct archiver *a = n->archiver;
+
+    if (a == NULL) {
+        return;
+    }
+    stop(a);
+    tasks_close(&a->tasks);
+    uv_close((uv_handle_t *)&a->timer, NULL);
+    for_each_database (db, n) {
+        tracked_free(a, db->archive);
+    }
+}
+
+void archiver_free(struct node *n)
+{
+    struct archiver *a = n->archiver;
+
+    if (a == NULL) {
+        return;
+    }
+    for (unsigned i = 0; i < UPLOADS_MAX; i++) {
+        storage_close(a->uploads[i].task.storage);
+    }
+    for (unsigned i = 0; i < REFILLS_MAX; i++) {
+        storage_close(a->refills.slots[i].task.storage);
+    }
+    upkeep_close(a);
+    while (!list_empty(&a->refills.new_names)) {
+        free(
+            LIST_ENTRY(list_pop(&a->refills.new_names), struct new_name, link));
+    }
+    buf_close(&a->refills.names);
+    buf_close(&a->reports);
+    free(a->refills.problem);
+    free(a->problem);
+    free(a->older_history);
+    free(a);
+    n->archiver = NULL;
+}

@@ -1,0 +1,50 @@
+/* -archive: the node's part of the archive (docs/ARCHIVE.md).
+ *
+ * All functions run on the loop, and do nothing without the flag. */
+#ifndef NODE_ARCHIVE_ARCHIVER_H
+#define NODE_ARCHIVE_ARCHIVER_H
+
+#include "node/node.h"
+
+/* Checks the settings, but does not wait for the storage. Returns 0, or < 0
+ * with a line in `why`. */
+int archiver_start(struct node *n, char *why, size_t size);
+/* During an orderly stop, archives what is waiting. Returns true when that is
+ * done or has taken too long. */
+bool archiver_drain(struct node *n);
+bool archiver_is_draining(const struct node *n);
+/* Call it while the databases exist. After the loop has run once more, call
+ * archiver_free(). */
+void archiver_close(struct node *n);
+void archiver_free(struct node *n);
+
+/* ---- events ---- */
+
+/* Call it in every step of a database, also of one that is leaving. */
+void archiver_step(struct node *n, struct database *db);
+void archiver_accepted(struct node *n, struct database *db,
+                       const struct machine_accept *accept);
+void archiver_dropped(struct node *n, struct database *db);
+void archiver_peer(struct node *n, uint64_t peer, bool up);
+void archiver_heard(struct node *n, uint64_t peer, const void *payload,
+                    size_t len);
+
+/* ---- -archive-restore ---- */
+
+/* Returns true while the archive may still supply the content of a name that
+ * the cluster does not know. `why` may be NULL. */
+bool archiver_may_supply(void *node, const struct database *db, char *why,
+                         size_t size);
+
+/* ---- the control pane ---- */
+
+bool archiver_see(struct node *n, struct pane_archive *out);
+void archiver_see_database(const struct node *n, const struct database *db,
+                           struct pane_archived *out);
+void archiver_warnings(const struct node *n,
+                       void (*each)(void *arg, const char *text), void *arg);
+/* Implements `archive_now` of struct pane_source. */
+int archiver_now(struct node *n, const char *name, struct pane_archive_now *now,
+                 char *why, size_t size);
+
+#endif

@@ -1,0 +1,81 @@
+/* The archiver's timer, and its record of failures. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/log.h"
+#include "node/archive/internal.h"
+
+#define FIRST_PAUSE_US 250000u
+#define PAUSE_DOUBLINGS_MAX 6u
+#define LOG_AGAIN_US 600000000u
+#define GRACE_MS INT64_C(21600000)
+
+int64_t archiver_grace_ms(const struct archiver *a)
+{
+    int64_t keep_ms = (int64_t)a->options->keep_ms;
+
+    return keep_ms < GRACE_MS ? keep_ms : GRACE_MS;
+}
+
+bool archiver_set_text(char **owned, const char *text)
+{
+    bool differs = *owned == NULL || text == NULL ? *owned != text
+                                                  : strcmp(*owned, text) != 0;
+
+    free(*owned);
+    *owned = text != NULL ? strdup(text) : NULL;
+    return differs;
+}
+
+void archiver_wake_at(struct archiver *a, uint64_t us)
+{
+    uint64_t now = archiver_now_us(a);
+
+    us = us > now ? us : now;
+    if (!a->stopped && (a->timer_us == 0 || us < a->timer_us)) {
+        a->timer_us = us;
+        uv_update_time(a->node->loop);
+        /* A timer of 0 ms that restarts itself would starve the loop. */
+        uv_timer_start(&a->timer, a->tick, (us - now) / 1000 + 1, 0);
+    }
+}
+
+/* ---- failures ------------------------------------------------------------ */
+
+void archiver_failed(struct archiver *a, const struct tracked *t,
+                     bool of_storage, const char *why)
+{
+    uint64_t now = archiver_now_us(a);
+    char text[STORAGE_WHY_BYTES + DB_NAME_MAX + 16];
+
+    a->failures++;
+    if (of_storage) {
+        unsigned doublings = a->storage_failures++;
+        a->paused_until_us =
+            now + ((uint64_t)FIRST_PAUSE_US
+                   << (doublings < PAUSE_DOUBLINGS_MAX ? doublings
+                                                       : PAUSE_DOUBLINGS_MAX));
+    }
+    if (a->problem == NULL || now - a->logged_us >= LOG_AGAIN_US) {
+        a->logged_us = now;
+        log_warn("archive_failed", "db=%s why=\"%s\"", t->name, why);
+    }
+    snprintf(text, sizeof text, "database %s: %s", t->name, why);
+    (void)archiver_set_text(&a->problem, text);
+    a->problem_of = of_storage ? 0 : t->place;
+}
+
+/* `t` has been archived by any node, or has left. With NULL, a request of this
+ * node has succeeded. */
+void archiver_succeeded(struct archiver *a, const struct tracked *t)
+{
+    if (t == NULL) {
+        a->storage_failures = 0;
+        a->paused_until_us = 0;
+    }
+    if (a->problem != NULL && a->problem_of == (t == NULL ? 0 : t->place)) {
+        (void)archiver_set_text(&a->problem, NULL);
+        log_info("archive_resumed", "url=%s", a->url);
+    }
+}

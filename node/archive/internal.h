@@ -1,0 +1,241 @@
+/* The archiver's state, for the files of this directory.
+ *
+ *   archiver.c  start, stop, and the tick that begins all work
+ *   common.c    the timer and failures
+ *   tracked.c   one database: its stamps, its history, and when it is due
+ *   peers.c     MESSAGE_ARCHIVED, and which node archives a database
+ *   upload.c    one database's turn: survey, read, upload
+ *   upkeep.c    pruning, and the ends of histories
+ *   refill.c    -archive-restore
+ *   view.c      the control pane */
+#ifndef NODE_ARCHIVE_INTERNAL_H
+#define NODE_ARCHIVE_INTERNAL_H
+
+#include "archive/history.h"
+#include "node/archive/archiver.h"
+#include "node/archive/schedule.h"
+#include "node/archive/spool.h"
+#include "node/archive/task.h"
+#include "replication/copy/gate.h"
+
+#define UPLOADS_MAX 4u
+#define REFILLS_MAX 4u
+
+enum refill_state {
+    REFILL_UNCHECKED,
+    REFILL_QUEUED,
+    REFILL_RUNNING,
+    REFILL_PAUSED,   /* It is queued again at `due_us`. */
+    REFILL_BY_VOTER, /* The archive has it, but this node is a replica. */
+    REFILL_ABSENT    /* The archive has nothing to restore. */
+};
+
+/* What the archiver keeps for one database. db->archive points to it. */
+struct tracked {
+    struct database *db;
+    struct uuid uuid; /* Everything below describes this database. */
+    struct stamps stamps;
+    int64_t changed_ms; /* The newest transaction was accepted then; or 0. */
+
+    /* These are set once the copy is ready. `name` is NULL until then. */
+    char *name;
+    uint64_t history, place;
+    int64_t began_ms;
+    uint64_t ready_point,
+        ready_checksum; /* The database had this state then. */
+
+    bool known; /* `progress` is valid. */
+    struct archive_progress progress;
+    bool from_peer; /* This node has not seen the newest file. */
+    bool wants_full;
+    uint64_t urgent;    /* This node itself is to archive this point at once. */
+    uint64_t failed_us; /* The last attempt failed then; or 0. */
+
+    enum archive_offer offer; /* The peers know this one. */
+    /* Bit i is set if archiver.peers[i] offers at all, or makes a good offer.
+     */
+    uint64_t offering, good;
+    unsigned epoch; /* The bits are stale unless this is archiver.epoch. */
+
+    /* A database that is behind has an upload, or else is in one of the
+     * archiver's queues. An idle one is in no list. */
+    struct upload *upload;
+    struct list queue_link;
+    bool standing_by;
+    uint64_t due_us;
+    struct list behind_link;
+    uint64_t behind_since_us;
+
+    enum refill_state refill; /* If it is queued, `queue_link` is in use. */
+};
+
+struct upload {
+    struct task task;
+    struct archiver *archiver;
+    bool busy, large;
+    struct tracked *tracked; /* It is NULL once the database has left. */
+    uint64_t started_us, read_us;
+    struct history history;
+    struct archive_progress progress;
+    bool surveys; /* `progress` is to be read from the storage. */
+    char older[HISTORY_ID_BYTES]; /* The survey found this other history. */
+    struct copy_request request;
+    struct next_file file;
+    struct spool spool;
+};
+
+struct upkeep {
+    struct task task;
+    struct list chores;    /* Endings come first. */
+    struct chore *running; /* It is NULL during a sweep. */
+    char cluster[UUID_TEXT_BYTES];
+    uint64_t sweep_us, retry_us;
+    uint64_t deleted;
+    char *problem; /* The last deletion failed for this reason; or NULL. */
+};
+
+struct refill {
+    struct task task;
+    struct archiver *archiver;
+    struct tracked *tracked; /* It is NULL for a name that is only looked up. */
+    struct copy_request request;
+    char name[DB_NAME_MAX + 1], cluster[UUID_TEXT_BYTES];
+    char path[PATH_MAX]; /* It is "" if nothing is to be restored here. */
+    bool found, installed;
+    struct history history;
+    struct image_writer *writer;
+    uint64_t txid;
+    int64_t time_ms;
+    atomic_uint percent;
+};
+
+/* detach_begin() borrows a name, so it is kept until the node stops. */
+struct new_name {
+    struct list link;
+    char text[];
+};
+
+struct refills {
+    struct refill slots[REFILLS_MAX];
+    struct list queue, new_names;
+    unsigned count; /* So many databases are queued or being restored. */
+    /* With -db-dir, the names in the archive are listed once. */
+    enum { NAMES_DONE, NAMES_WANTED, NAMES_LISTING, NAMES_LISTED } names_state;
+    struct buf names;
+    size_t names_done;
+    uint64_t retry_us;
+    char *problem; /* The last attempt failed for this reason; or NULL. */
+};
+
+struct archiver {
+    struct node *node;
+    const struct archive_options *options;
+    char url[STORAGE_URL_BYTES];
+    uv_timer_t timer;
+    uv_timer_cb tick;
+    uint64_t timer_us; /* The timer fires then; or 0. */
+    struct tasks tasks;
+    _Atomic uint64_t next_request_us; /* The threads pace themselves by it. */
+
+    /* The first three queues are ordered by due_us. */
+    struct list waiting;
+    struct list unknown;  /* Their progress is not known yet. */
+    struct list standby;  /* Another node archives them. */
+    struct list deferred; /* They wait for another large file. */
+    struct list behind;   /* It is ordered by behind_since_us. */
+    unsigned n_behind;
+
+    uint64_t peers[NODES_MAX]; /* An unused entry is 0. */
+    unsigned epoch;            /* It counts the connections that come and go. */
+    struct buf reports;        /* The next tick sends them to all peers. */
+
+    struct upload uploads[UPLOADS_MAX];
+    struct upkeep upkeep;
+    struct refills refills;
+
+    unsigned storage_failures; /* So many have happened in a row. */
+    uint64_t paused_until_us;
+    char *problem;       /* An upload has failed for this reason; or NULL. */
+    uint64_t problem_of; /* That was the history of this `place`. */
+    uint64_t logged_us;
+    char *older_history; /* This warning lasts until a restart; or NULL. */
+    uint64_t files, bytes, failures;
+
+    uint64_t drain_us; /* The final uploads began then; or 0. */
+    bool stopped;      /* Nothing new begins. */
+};
+
+/* ---- common.c ---- */
+
+static inline uint64_t archiver_now_us(const struct archiver *a)
+{
+    return a->node->env.now_us(a->node);
+}
+
+/* Makes the timer fire at that time or earlier. */
+void archiver_wake_at(struct archiver *a, uint64_t us);
+/* Replaces an owned text; `text` may be NULL. Returns true if it differs. */
+bool archiver_set_text(char **owned, const char *text);
+void archiver_failed(struct archiver *a, const struct tracked *t,
+                     bool of_storage, const char *why);
+void archiver_succeeded(struct archiver *a, const struct tracked *t);
+/* Files are kept for -archive-keep and this much longer. */
+int64_t archiver_grace_ms(const struct archiver *a);
+
+/* ---- tracked.c ---- */
+
+void tracked_free(struct archiver *a, struct tracked *t);
+void tracked_describe(const struct archiver *a, const struct tracked *t,
+                      struct history *out);
+/* Returns true if the archive may lack transactions of the database. */
+bool tracked_is_behind(const struct tracked *t);
+/* Brings the offer and the queues up to date after any change. */
+void tracked_review(struct archiver *a, struct tracked *t);
+/* The archive has what the database had at `as_of_us`. */
+void tracked_advanced(struct archiver *a, struct tracked *t, uint64_t as_of_us);
+/* Moves the database to the front of `waiting`, if it is in a queue. */
+void tracked_hurry(struct archiver *a, struct tracked *t);
+/* Starts the uploads that are due. */
+void tracked_dispatch(struct archiver *a);
+
+/* ---- peers.c ---- */
+
+/* Returns the node that is to archive the database, or 0. */
+uint64_t peers_archiver_of(const struct archiver *a, const struct tracked *t);
+void peers_report(struct archiver *a, const struct tracked *t, bool asks,
+                  uint64_t overdue);
+/* Reports, and asks the peers for their offers and progress. */
+void peers_ask(struct archiver *a, struct tracked *t);
+void peers_flush(struct archiver *a);
+
+/* ---- upload.c ---- */
+
+/* Returns an unused upload, or NULL. */
+struct upload *upload_unused(struct archiver *a);
+void upload_begin(struct upload *u, struct tracked *t);
+/* Separates the upload from its database, and ends it soon. */
+void upload_abandon(struct upload *u);
+
+/* ---- upkeep.c ---- */
+
+void upkeep_init(struct archiver *a);
+void upkeep_close(struct archiver *a);
+void upkeep_prune(struct archiver *a, const struct history *h);
+/* `new_name` is NULL if the database was dropped. */
+void upkeep_end(struct archiver *a, const struct history *history,
+                const char *new_name);
+/* The history is in use again, after a rename back to its name. */
+void upkeep_cancel_end(struct archiver *a, const struct history *h);
+/* Returns true if an ending for that name, or for any if it is NULL, has not
+ * been stored yet. */
+bool upkeep_is_ending(const struct archiver *a, const char *name);
+void upkeep_dispatch(struct archiver *a);
+
+/* ---- refill.c ---- */
+
+void refill_step(struct archiver *a, struct tracked *t);
+/* Dequeues the database, or cancels its restore. */
+void refill_abandon(struct archiver *a, struct tracked *t);
+void refill_dispatch(struct archiver *a);
+
+#endif

@@ -1,0 +1,29 @@
+/* Writes an LTX file from a consistent read into an unnamed local file, so that
+ * the read can end before the upload begins. It may run in any one thread. */
+#ifndef NODE_ARCHIVE_SPOOL_H
+#define NODE_ARCHIVE_SPOOL_H
+
+#include "archive/storage.h"
+#include "vfs/file/apply.h"
+#include "wire/ltx.h"
+
+/* More page data than this goes to a disk, and less stays in memory. */
+#define SPOOL_MEMORY_BYTES (8u << 20)
+
+struct spool {
+    struct ltx_header header;
+    struct page_reader *reader;
+    uint32_t count;
+    uint32_t *numbers; /* [count], ascending; NULL means pages 1 to `count`. */
+    uint64_t *hashes;  /* [count]; each page is checked against its hash. */
+    const char *directory;
+
+    struct storage_source
+        file;              /* The caller closes its `fd` unless it is -1. */
+    uint32_t corrupt_page; /* It is set with ERR_MISMATCH. */
+};
+
+/* `s` is used only for cancellation and for the reason of a failure. */
+int spool_write(struct spool *spool, struct storage *s);
+
+#endif

@@ -1,0 +1,40 @@
+/* For each page of a database, the txid that wrote it last. No I/O.
+ *
+ * A file that follows txid T holds every page with a stamp above T, so one
+ * table serves all levels. Comparing page hashes would not do: a page that
+ * changed and changed back would be left out, and the file would then corrupt a
+ * restore that applies it to a state in the middle of its range.
+ *
+ * Memory grows only with the parts of the database that are written. */
+#ifndef NODE_ARCHIVE_STAMPS_H
+#define NODE_ARCHIVE_STAMPS_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+/* Initialize it with zeros. */
+struct stamps {
+    /* All transactions above `since`, up to `upto`, are stamped. */
+    uint64_t since, upto;
+    struct stamp_chunk **chunks;
+    size_t n_chunks;
+};
+
+void stamps_close(struct stamps *s);
+
+/* The database is at `txid`. If transactions were missed, the stamps begin
+ * again from there. */
+void stamps_follow(struct stamps *s, uint64_t txid);
+
+/* Transaction `txid` has been accepted. Call stamps_set() for its pages. */
+void stamps_begin(struct stamps *s, uint64_t txid);
+void stamps_set(struct stamps *s, uint32_t page);
+/* The pages of the newest transaction are not all known. */
+void stamps_lose(struct stamps *s);
+
+/* Counts the pages up to `pages` that were written after `txid`, and writes
+ * them in ascending order to `numbers`, unless that is NULL. */
+uint32_t stamps_list(const struct stamps *s, uint64_t txid, uint32_t pages,
+                     uint32_t *numbers);
+
+#endif

@@ -1,0 +1,94 @@
+#include "node/archive/task.h"
+
+#include <assert.h>
+#include <string.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#define NICE 10 /* Commits come first. */
+
+static void *thread_main(void *arg)
+{
+    struct task *t = arg;
+
+    (void)setpriority(PRIO_PROCESS, (id_t)gettid(), NICE);
+    t->rv = t->run(t);
+    atomic_store(&t->finished, true);
+    uv_async_send(&t->all->finished);
+    return NULL;
+}
+
+static void finish(struct task *t)
+{
+    if (t->has_thread) {
+        pthread_join(t->thread, NULL);
+    }
+    list_remove(&t->link);
+    t->done(t);
+}
+
+static void on_finished(uv_async_t *handle)
+{
+    struct tasks *all = handle->data;
+    struct list finished, *l, *next;
+
+    list_init(&finished);
+    for (l = all->running.next; l != &all->running; l = next) {
+        next = l->next;
+        if (atomic_load(&LIST_ENTRY(l, struct task, link)->finished)) {
+            list_remove(l);
+            list_push(&finished, l);
+        }
+    }
+    while ((l = list_first(&finished)) != NULL) {
+        finish(LIST_ENTRY(l, struct task, link));
+    }
+}
+
+void tasks_init(struct tasks *all, uv_loop_t *loop)
+{
+    list_init(&all->running);
+    uv_async_init(loop, &all->finished, on_finished);
+    all->finished.data = all;
+}
+
+void tasks_close(struct tasks *all)
+{
+    struct list *l;
+
+    for (l = all->running.next; l != &all->running; l = l->next) {
+        atomic_store(&LIST_ENTRY(l, struct task, link)->cancelled, true);
+    }
+    while ((l = list_first(&all->running)) != NULL) {
+        finish(LIST_ENTRY(l, struct task, link));
+    }
+    uv_close((uv_handle_t *)&all->finished, NULL);
+}
+
+void task_init(struct task *t, struct tasks *all, struct storage *storage)
+{
+    t->all = all;
+    t->storage = storage;
+    storage->cancelled = &t->cancelled;
+    list_init(&t->link);
+}
+
+void task_start(struct task *t, int (*run)(struct task *t),
+                void (*done)(struct task *t))
+{
+    int error;
+
+    assert(!task_is_running(t));
+    t->run = run;
+    t->done = done;
+    atomic_store(&t->finished, false);
+    list_push(&t->all->running, &t->link);
+    error = pthread_create(&t->thread, NULL, thread_main, t);
+    t->has_thread = error == 0;
+    if (error != 0) {
+        t->rv = storage_fail(t->storage, -error, "cannot start a thread: %s",
+                             strerror(error));
+        atomic_store(&t->finished, true);
+        uv_async_send(&t->all->finished);
+    }
+}

@@ -1,0 +1,401 @@
+/* Every node with -archive tracks every database, so that it can take over.
+ *
+ *   idle --a commit--> waiting --due, this node's turn--> upload --> idle
+ *                       ^   |
+ *      its archiver has |   | due, another node's turn
+ *      gone or failed   |   v
+ *                      standby --that node reports progress--> idle */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <xxhash.h>
+
+#include "archive/timestamp.h"
+#include "base/out_of_memory.h"
+#include "node/archive/internal.h"
+#include "node/core/history.h"
+
+/* Peers get this long to report before this node lists the storage itself. */
+#define SETTLE_US 1000000u
+#define OVERDUE_EXTRA_US 5000000u
+
+/* ---- queues -------------------------------------------------------------- */
+
+static void dequeue(struct tracked *t)
+{
+    list_remove(&t->queue_link);
+    t->standing_by = false;
+}
+
+static struct tracked *first_of(const struct list *queue)
+{
+    return list_empty(queue)
+               ? NULL
+               : LIST_ENTRY(queue->next, struct tracked, queue_link);
+}
+
+void tracked_hurry(struct archiver *a, struct tracked *t)
+{
+    if (t->name != NULL && !list_empty(&t->queue_link)) {
+        dequeue(t);
+        t->due_us = 0;
+        list_push_front(&a->waiting, &t->queue_link);
+        archiver_wake_at(a, 0);
+    }
+}
+
+static void enqueue(struct archiver *a, struct tracked *t)
+{
+    t->due_us = archiver_now_us(a) +
+                (t->known ? a->options->every_ms * 1000 : SETTLE_US);
+    list_push(t->known ? &a->waiting : &a->unknown, &t->queue_link);
+    archiver_wake_at(a, t->due_us);
+}
+
+static void stand_by(struct archiver *a, struct tracked *t)
+{
+    t->standing_by = true;
+    t->due_us =
+        archiver_now_us(a) + 3000 * a->options->every_ms + OVERDUE_EXTRA_US;
+    list_push(&a->standby, &t->queue_link);
+}
+
+static void clear_behind(struct archiver *a, struct tracked *t)
+{
+    a->n_behind -= !list_empty(&t->behind_link);
+    list_remove(&t->behind_link);
+}
+
+/* `since_us` is recent, so the search from the end is short. */
+static void set_behind(struct archiver *a, struct tracked *t, uint64_t since_us)
+{
+    struct list *before = a->behind.prev;
+
+    while (before != &a->behind &&
+           LIST_ENTRY(before, struct tracked, behind_link)->behind_since_us >
+               since_us) {
+        before = before->prev;
+    }
+    t->behind_since_us = since_us;
+    list_push_front(before, &t->behind_link);
+    a->n_behind++;
+}
+
+/* ---- the state of one database ------------------------------------------- */
+
+bool tracked_is_behind(const struct tracked *t)
+{
+    const struct machine_db *m = t->db->m;
+
+    return t->name != NULL && m != NULL && m->pages > 0 &&
+           (!t->known || t->wants_full ||
+            t->progress.point <= m->position.txid);
+}
+
+static bool is_ready(const struct database *db)
+{
+    return db->m != NULL && db->copy.state == DB_READY && db->caught_up;
+}
+
+static enum archive_offer offer_of(const struct tracked *t)
+{
+    const struct archive_progress *p = &t->progress;
+
+    if (t->name == NULL || !is_ready(t->db)) {
+        return OFFER_NONE;
+    }
+    return t->failed_us != 0 ||
+                   (p->after[0] != 0 && !schedule_can_extend(p, &t->stamps))
+               ? OFFER_WEAK
+               : OFFER_GOOD;
+}
+
+void tracked_review(struct archiver *a, struct tracked *t)
+{
+    enum archive_offer offer = offer_of(t);
+
+    if (t->name == NULL) {
+        return;
+    }
+    if (offer != t->offer) {
+        bool first = t->offer == OFFER_NONE;
+        t->offer = offer;
+        if (first) {
+            peers_ask(a, t);
+        } else {
+            peers_report(a, t, false, 0);
+        }
+    }
+    if (!tracked_is_behind(t)) {
+        dequeue(t);
+        clear_behind(a, t);
+        return;
+    }
+    if (t->epoch != a->epoch) {
+        peers_ask(a, t);
+    }
+    if (list_empty(&t->behind_link)) {
+        set_behind(a, t, archiver_now_us(a));
+    }
+    if (t->upload == NULL && list_empty(&t->queue_link)) {
+        enqueue(a, t);
+    } else if (t->standing_by &&
+               peers_archiver_of(a, t) == a->node->env.node_id) {
+        tracked_hurry(a, t);
+    }
+}
+
+void tracked_advanced(struct archiver *a, struct tracked *t, uint64_t as_of_us)
+{
+    dequeue(t);
+    clear_behind(a, t);
+    if (tracked_is_behind(t)) {
+        set_behind(a, t, as_of_us);
+    }
+    archiver_succeeded(a, t);
+}
+
+void tracked_describe(const struct archiver *a, const struct tracked *t,
+                      struct history *out)
+{
+    const char *dir = a->node->options->db_dir, *path = t->db->path;
+    struct uuid cluster = groups_cluster(a->node->groups);
+    size_t len = strlen(dir);
+
+    *out = (struct history){.began_ms = t->began_ms};
+    snprintf(out->name, sizeof out->name, "%s", t->name);
+    snprintf(out->id, sizeof out->id, "%016" PRIx64, t->history);
+    uuid_text(&cluster, out->cluster);
+    if (len > 0 && strncmp(path, dir, len) == 0 && path[len] == '/') {
+        snprintf(out->file, sizeof out->file, "%.*s", HISTORY_FILE_BYTES - 1,
+                 path + len + 1);
+    }
+}
+
+/* The log has been read, so the name is not one of the past. */
+static void begin_history(struct archiver *a, struct tracked *t)
+{
+    const struct machine_db *m = t->db->m;
+    struct uuid cluster = groups_cluster(a->node->groups);
+    struct history h;
+
+    if (uuid_is_none(&cluster)) {
+        db_wake_after(t->db, SETTLE_US / 10);
+        return;
+    }
+    t->name = strdup(m->name);
+    if (t->name == NULL) {
+        out_of_memory(strlen(m->name));
+    }
+    t->history = history_of(&cluster, &m->uuid);
+    t->place = XXH3_64bits_withSeed(
+        m->name, strlen(m->name),
+        XXH3_64bits_withSeed(a->url, strlen(a->url), t->history));
+    t->began_ms = timestamp_now();
+    t->ready_point = m->position.txid + 1;
+    t->ready_checksum = m->checksum;
+    tracked_describe(a, t, &h);
+    upkeep_cancel_end(a, &h);
+}
+
+static void leave_history(struct archiver *a, struct tracked *t)
+{
+    if (t->name == NULL) {
+        return;
+    }
+    if (t->upload != NULL) {
+        upload_abandon(t->upload);
+    }
+    if (t->offer != OFFER_NONE) {
+        t->offer = OFFER_NONE;
+        peers_report(a, t, false, 0);
+    }
+    dequeue(t);
+    clear_behind(a, t);
+    archiver_succeeded(a, t);
+    free(t->name);
+    t->name = NULL;
+    t->known = t->from_peer = t->wants_full = false;
+    t->progress = (struct archive_progress){0};
+    t->urgent = t->failed_us = t->offering = t->good = 0;
+}
+
+static void end_history(struct archiver *a, struct tracked *t,
+                        const char *new_name)
+{
+    struct history h;
+
+    tracked_describe(a, t, &h);
+    upkeep_end(a, &h, new_name);
+    leave_history(a, t);
+}
+
+void tracked_free(struct archiver *a, struct tracked *t)
+{
+    if (t != NULL) {
+        refill_abandon(a, t);
+        leave_history(a, t);
+        stamps_close(&t->stamps);
+        t->db->archive = NULL;
+        free(t);
+    }
+}
+
+/* Returns NULL if the database is not to be tracked. */
+static struct tracked *track(struct archiver *a, struct database *db)
+{
+    static const struct uuid none;
+    const struct uuid *uuid = db->m != NULL ? &db->m->uuid : &none;
+    struct tracked *t = db->archive;
+
+    if (a == NULL || a->stopped || copy_is_leaving(db)) {
+        return NULL;
+    }
+    if (t == NULL) {
+        t = db->archive = calloc(1, sizeof *t);
+        if (t == NULL) {
+            out_of_memory(sizeof *t);
+        }
+        t->db = db;
+        list_init(&t->queue_link);
+        list_init(&t->behind_link);
+    }
+    if (!uuid_equal(&t->uuid, uuid)) {
+        refill_abandon(a, t);
+        leave_history(a, t);
+        stamps_lose(&t->stamps);
+        t->uuid = *uuid;
+    }
+    return t;
+}
+
+/* ---- events -------------------------------------------------------------- */
+
+void archiver_step(struct node *n, struct database *db)
+{
+    struct archiver *a = n->archiver;
+    struct tracked *t = track(a, db);
+
+    if (t == NULL) {
+        tracked_free(a, db->archive);
+        return;
+    }
+    if (db->m == NULL) {
+        refill_step(a, t);
+        return;
+    }
+    stamps_follow(&t->stamps, db->m->position.txid);
+    if (t->name != NULL && strcmp(t->name, db->m->name) != 0) {
+        end_history(a, t, db->m->name);
+    }
+    if (t->name == NULL && is_ready(db) && n->groups != NULL) {
+        begin_history(a, t);
+    }
+    tracked_review(a, t);
+}
+
+static void stamp_pages(struct stamps *s, const struct entry_pages *pages)
+{
+    struct entry_page_cursor cursor;
+    struct entry_page page;
+
+    entry_pages_begin(pages, &cursor);
+    for (uint32_t i = 0; i < pages->count; i++) {
+        if (entry_pages_next(&cursor, &page) != 0) {
+            stamps_lose(s);
+            return;
+        }
+        stamps_set(s, page.number);
+    }
+}
+
+void archiver_accepted(struct node *n, struct database *db,
+                       const struct machine_accept *accept)
+{
+    struct tracked *t = track(n->archiver, db);
+
+    if (t == NULL) {
+        return;
+    }
+    t->changed_ms = timestamp_now();
+    stamps_begin(&t->stamps, accept->position.txid);
+    for (const struct list *l = accept->parts->next; l != accept->parts;
+         l = l->next) {
+        struct piece part = LIST_ENTRY(l, struct machine_part, link)->entry;
+        struct entry e;
+        if (entry_decode(part.bytes, part.len, &e) == 0) {
+            stamp_pages(&t->stamps, &e.txn.pages);
+        } else {
+            stamps_lose(&t->stamps);
+        }
+    }
+    stamp_pages(&t->stamps, &accept->txn->pages);
+}
+
+void archiver_dropped(struct node *n, struct database *db)
+{
+    struct tracked *t = track(n->archiver, db);
+
+    if (t != NULL && t->name != NULL) {
+        end_history(n->archiver, t, NULL);
+    }
+}
+
+/* ---- what is due --------------------------------------------------------- */
+
+/* Returns false if the database has to wait for a free upload. */
+static bool take_turn(struct archiver *a, struct tracked *t, uint64_t now)
+{
+    bool urgent = t->wants_full || t->urgent > t->progress.point;
+    bool mine = t->offer != OFFER_NONE &&
+                (urgent || peers_archiver_of(a, t) == a->node->env.node_id);
+    struct upload *u = upload_unused(a);
+
+    if (mine && u == NULL) {
+        return false;
+    }
+    dequeue(t);
+    if (!mine) {
+        stand_by(a, t);
+    } else if (now < a->paused_until_us && a->drain_us == 0) {
+        /* The weak offer lets a node that can reach the storage take over. */
+        t->failed_us = now;
+        tracked_review(a, t);
+    } else {
+        upload_begin(u, t);
+    }
+    return true;
+}
+
+static struct tracked *first_due(const struct archiver *a)
+{
+    struct tracked *known = first_of(&a->waiting),
+                   *unknown = first_of(&a->unknown);
+
+    return known == NULL || (unknown != NULL && unknown->due_us < known->due_us)
+               ? unknown
+               : known;
+}
+
+void tracked_dispatch(struct archiver *a)
+{
+    uint64_t now = archiver_now_us(a);
+    struct tracked *t;
+
+    while ((t = first_due(a)) != NULL && t->due_us <= now &&
+           take_turn(a, t, now)) {
+    }
+    if (t != NULL && t->due_us > now) {
+        archiver_wake_at(a, t->due_us);
+    }
+    /* The other node may be cut off from the log without knowing it. */
+    while ((t = first_of(&a->standby)) != NULL && t->due_us <= now) {
+        peers_report(a, t, true, t->stamps.upto + 1);
+        dequeue(t);
+        stand_by(a, t);
+    }
+    if (t != NULL) {
+        archiver_wake_at(a, t->due_us);
+    }
+}

@@ -1,0 +1,429 @@
+/* One database's turn:
+ *
+ *   survey, if needed --> the gate grants a snapshot --> spool --> store
+ *        (thread)                 (loop)                (thread)  (thread)
+ *
+ * The snapshot ends with the spooling, so a slow store never holds up the
+ * checkpoints. Any failure ends the turn, and the next file covers more. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "archive/timestamp.h"
+#include "base/err.h"
+#include "base/log.h"
+#include "base/out_of_memory.h"
+#include "node/archive/internal.h"
+#include "node/archive/survey.h"
+
+static struct upload *upload_of(struct task *task)
+{
+    return LIST_ENTRY(task, struct upload, task);
+}
+
+struct upload *upload_unused(struct archiver *a)
+{
+    for (unsigned i = 0; i < UPLOADS_MAX; i++) {
+        if (!a->uploads[i].busy) {
+            return &a->uploads[i];
+        }
+    }
+    return NULL;
+}
+
+/* ---- the end of a turn --------------------------------------------------- */
+
+static void end_snapshot(struct upload *u)
+{
+    if (u->spool.reader != NULL) {
+        page_reader_close(u->spool.reader);
+    }
+    free(u->spool.numbers);
+    free(u->spool.hashes);
+    u->spool.reader = NULL;
+    u->spool.numbers = NULL;
+    u->spool.hashes = NULL;
+    copy_release(&u->request);
+}
+
+static void end(struct upload *u)
+{
+    struct archiver *a = u->archiver;
+    struct tracked *t = u->tracked;
+
+    end_snapshot(u);
+    if (u->spool.file.fd >= 0) {
+        close(u->spool.file.fd);
+    }
+    while (u->large && !list_empty(&a->deferred)) {
+        tracked_hurry(a,
+                      LIST_ENTRY(a->deferred.prev, struct tracked, queue_link));
+    }
+    u->busy = u->large = false;
+    u->tracked = NULL;
+    if (t != NULL) {
+        t->upload = NULL;
+        tracked_review(a, t);
+        if (t->failed_us == 0 && u->read_us != 0 &&
+            (t->urgent > t->progress.point || u->started_us < a->drain_us)) {
+            tracked_hurry(a, t);
+        }
+    }
+    archiver_wake_at(a, 0);
+}
+
+/* `why` is NULL if the cause is no fault of the archive. */
+static void fail(struct upload *u, bool of_storage, const char *why)
+{
+    struct tracked *t = u->tracked;
+
+    if (t != NULL) {
+        t->failed_us = archiver_now_us(u->archiver);
+        if (why != NULL && !atomic_load(&u->task.cancelled)) {
+            archiver_failed(u->archiver, t, of_storage, why);
+        }
+    }
+    end(u);
+}
+
+void upload_abandon(struct upload *u)
+{
+    if (!u->busy) {
+        return;
+    }
+    if (u->tracked != NULL) {
+        u->tracked->upload = NULL;
+        u->tracked = NULL;
+    }
+    atomic_store(&u->task.cancelled, true);
+    if (!task_is_running(&u->task)) {
+        end(u);
+    }
+}
+
+/* ---- storing ------------------------------------------------------------- */
+
+static int run_store(struct task *task)
+{
+    const struct upload *u = upload_of(task);
+    const struct ltx_file f = {
+        .first = u->file.first, .last = u->file.last, .level = u->file.level};
+    char directory[LTX_CHAIN_DIRECTORY_BYTES], key[STORAGE_KEY_BYTES];
+    struct ltx_chain c;
+
+    history_directory(&u->history, directory);
+    ltx_chain_init(&c, task->storage, directory);
+    ltx_chain_key(&c, &f, key);
+    return storage_put(task->storage, key, &u->spool.file);
+}
+
+static void schedule_pruning(struct upload *u, bool first_file)
+{
+    struct archiver *a = u->archiver;
+    int64_t now_ms = timestamp_now();
+
+    if (first_file) {
+        u->progress.prune_ms =
+            now_ms + (int64_t)a->options->keep_ms + archiver_grace_ms(a);
+    } else if (u->file.level == LEVEL_FULL && now_ms >= u->progress.prune_ms) {
+        u->progress.prune_ms = now_ms + archiver_grace_ms(a);
+        upkeep_prune(a, &u->history);
+    }
+}
+
+static void on_stored(struct task *task)
+{
+    struct upload *u = upload_of(task);
+    struct archiver *a = u->archiver;
+    struct tracked *t = u->tracked;
+    bool first_file = u->progress.point == 0;
+
+    if (task->rv != 0 || t == NULL) {
+        fail(u, true, task->storage->why);
+        return;
+    }
+    a->files++;
+    a->bytes += u->spool.file.bytes;
+    log_line(u->file.level == LEVEL_FULL && u->large ? LOG_INFO : LOG_DEBUG,
+             "archived", "db=%s txid=%" PRIu64 " level=%u bytes=%" PRIu64,
+             t->name, u->file.last - 1, u->file.level, u->spool.file.bytes);
+    schedule_stored(&u->progress, &u->file, u->spool.header.node,
+                    u->spool.header.time_ms);
+    schedule_pruning(u, first_file);
+    if (schedule_merge(&t->progress, &u->progress)) {
+        t->from_peer = false;
+    }
+    t->wants_full = t->wants_full && u->file.level != LEVEL_FULL;
+    t->failed_us = 0;
+    archiver_succeeded(a, NULL);
+    tracked_advanced(a, t, u->read_us);
+    peers_report(a, t, false, 0);
+    end(u);
+}
+
+/* ---- reading ------------------------------------------------------------- */
+
+static int run_spool(struct task *task)
+{
+    return spool_write(&upload_of(task)->spool, task->storage);
+}
+
+static void on_spooled(struct task *task)
+{
+    struct upload *u = upload_of(task);
+
+    end_snapshot(u);
+    if (task->rv == ERR_MISMATCH && u->tracked != NULL) {
+        copy_pages_corrupt(u->tracked->db, &u->spool.corrupt_page, 1);
+    }
+    if (task->rv != 0 || u->tracked == NULL) {
+        fail(u, false, task->storage->why);
+    } else {
+        task_start(task, run_store, on_stored);
+    }
+}
+
+static void *allocate(size_t count, size_t size)
+{
+    void *p = calloc(count + 1, size);
+
+    if (p == NULL) {
+        out_of_memory(count * size);
+    }
+    return p;
+}
+
+static void choose_pages(struct upload *u)
+{
+    const struct tracked *t = u->tracked;
+    const struct checksum *sum = &t->db->checksum;
+    struct spool *s = &u->spool;
+
+    s->count = u->file.pages;
+    s->hashes = allocate(s->count, sizeof *s->hashes);
+    if (u->file.level == LEVEL_FULL) {
+        memcpy(s->hashes, sum->hashes, s->count * sizeof *s->hashes);
+        return;
+    }
+    s->numbers = allocate(s->count, sizeof *s->numbers);
+    (void)stamps_list(&t->stamps, u->file.first - 2, sum->pages, s->numbers);
+    for (uint32_t i = 0; i < s->count; i++) {
+        s->hashes[i] = sum->hashes[s->numbers[i] - 1];
+    }
+}
+
+/* The time is that of the last commit and not that of the read, so a node that
+ * was cut off cannot give an old state a new time. It never goes back. */
+static int64_t time_of_file(const struct tracked *t)
+{
+    int64_t ms = t->changed_ms != 0 ? t->changed_ms : timestamp_now();
+
+    return ms > t->progress.time_ms ? ms : t->progress.time_ms + 1;
+}
+
+static bool other_is_large(const struct upload *u)
+{
+    for (unsigned i = 0; i < UPLOADS_MAX; i++) {
+        const struct upload *other = &u->archiver->uploads[i];
+        if (other != u && other->large) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static int run_nothing(struct task *task)
+{
+    (void)task;
+    return 0;
+}
+
+static void on_deferred(struct task *task)
+{
+    struct upload *u = upload_of(task);
+    struct tracked *t = u->tracked;
+
+    if (t != NULL && other_is_large(u)) {
+        list_remove(&t->queue_link);
+        list_push(&u->archiver->deferred, &t->queue_link);
+    }
+    end(u);
+}
+
+static bool on_granted(struct copy_request *request)
+{
+    struct upload *u = LIST_ENTRY(request, struct upload, request);
+    const struct archiver *a = u->archiver;
+    struct tracked *t = u->tracked;
+    struct database *db = t->db;
+    const struct db_version *at = &db->copy.at;
+    uint64_t point = at->position.txid + 1;
+    uint32_t page_size = apply_page_size(db->apply);
+    bool large;
+
+    /* The file may lag behind the archive, or be ahead of the log. */
+    if (point + t->wants_full <= t->progress.point ||
+        at->position.txid > t->stamps.upto || at->pages == 0) {
+        return false;
+    }
+    u->progress = t->progress;
+    u->file = schedule_next(
+        &t->progress, &t->stamps, point, at->pages,
+        t->wants_full ? INT64_MAX
+                      : timestamp_now() - (int64_t)a->options->keep_ms);
+    large = (uint64_t)u->file.pages * page_size > SPOOL_MEMORY_BYTES;
+    if (large && other_is_large(u)) {
+        /* The request cannot be released inside this call. */
+        task_start(&u->task, run_nothing, on_deferred);
+        return true;
+    }
+    if (page_reader_open(db->apply, &u->spool.reader) != 0) {
+        return false;
+    }
+    u->large = large;
+    u->read_us = archiver_now_us(a);
+    u->spool.header = (struct ltx_header){.page_size = page_size,
+                                          .pages = at->pages,
+                                          .first = u->file.first,
+                                          .last = point,
+                                          .time_ms = time_of_file(t),
+                                          .node = at->checksum};
+    choose_pages(u);
+    task_start(&u->task, run_spool, on_spooled);
+    return true;
+}
+
+/* A long write transaction on this node can keep the gate shut. The failure
+ * lets another node take over. */
+static void on_revoked(struct copy_request *request, int rv)
+{
+    struct upload *u = LIST_ENTRY(request, struct upload, request);
+
+    (void)rv;
+    atomic_store(&u->task.cancelled, true);
+    if (!task_is_running(&u->task)) {
+        fail(u, false, NULL);
+    }
+}
+
+static void request_snapshot(struct upload *u)
+{
+    if (!tracked_is_behind(u->tracked)) {
+        end(u);
+        return;
+    }
+    u->request =
+        (struct copy_request){.granted = on_granted, .revoked = on_revoked};
+    copy_acquire(u->tracked->db, ACCESS_SNAPSHOT, &u->request);
+}
+
+/* ---- surveying ----------------------------------------------------------- */
+
+static int run_survey(struct task *task)
+{
+    struct upload *u = upload_of(task);
+
+    if (!u->surveys) {
+        int rv = survey_confirm(task->storage, &u->history, &u->progress);
+        if (rv != ERR_NOT_FOUND) {
+            return rv;
+        }
+        u->surveys = true;
+    }
+    return survey(task->storage, &u->history, &u->progress, u->older);
+}
+
+static void warn_of_older(struct upload *u)
+{
+    struct archiver *a = u->archiver;
+    char text[STORAGE_URL_BYTES + 3 * DB_NAME_MAX + 400];
+
+    snprintf(text, sizeof text,
+             "database %s began a new history in the archive, and the earlier "
+             "history %s of another cluster was not restored. If you need its "
+             "data, run: marmot restore %s %s -history %s",
+             u->history.name, u->older, u->history.name, a->url, u->older);
+    log_warn("archive_new_history", "db=%s why=\"%s\"", u->history.name, text);
+    if (a->older_history == NULL) {
+        (void)archiver_set_text(&a->older_history, text);
+    }
+}
+
+/* All nodes may have been rolled back, for example to a disk snapshot, so a
+ * listed state counts only if this node has seen its checksum. Returns false if
+ * the txids that come next are taken. */
+static bool adopt_survey(struct tracked *t, struct archive_progress p)
+{
+    const struct machine_db *m = t->db->m;
+    uint64_t point = m->position.txid + 1;
+    bool is_current = p.point == point && p.checksum == m->checksum;
+
+    if (p.point >= point && !is_current) {
+        return false;
+    }
+    if (!is_current &&
+        (p.point != t->ready_point || p.checksum != t->ready_checksum)) {
+        p.after[0] = p.after[1] = 0;
+    }
+    t->wants_full = t->wants_full || p.after[0] == 0;
+    (void)schedule_merge(&t->progress, &p);
+    t->known = true;
+    return true;
+}
+
+static void on_surveyed(struct task *task)
+{
+    struct upload *u = upload_of(task);
+    struct tracked *t = u->tracked;
+
+    if (task->rv != 0 || t == NULL || t->db->m == NULL) {
+        fail(u, true, task->rv != 0 ? task->storage->why : NULL);
+        return;
+    }
+    if (u->surveys && u->progress.point < t->progress.point) {
+        t->wants_full = true; /* The storage lacks what was reported. */
+    } else if (u->surveys && !adopt_survey(t, u->progress)) {
+        fail(u, false,
+             "the archive has newer transactions than this node. If the whole "
+             "cluster was rolled back, run marmot recover to begin a new "
+             "history, or give -archive another prefix");
+        return;
+    }
+    if (u->surveys && !t->wants_full) {
+        t->failed_us = 0;
+        archiver_succeeded(u->archiver, NULL);
+        peers_report(u->archiver, t, false, 0);
+    }
+    /* A database that came from the archive continues its earlier history. */
+    if (u->surveys && u->older[0] != '\0' && !u->archiver->options->restore) {
+        warn_of_older(u);
+    }
+    request_snapshot(u);
+}
+
+/* A successor checks that it sees its predecessor's file. A directory is
+ * checked every time, since that costs nothing. */
+void upload_begin(struct upload *u, struct tracked *t)
+{
+    struct archiver *a = u->archiver;
+
+    u->busy = true;
+    u->tracked = t;
+    t->upload = u;
+    u->started_us = archiver_now_us(a);
+    u->read_us = 0;
+    u->progress = t->progress;
+    u->surveys = !t->known || t->progress.point == 0;
+    u->spool =
+        (struct spool){.directory = a->node->options->raft_path, .file.fd = -1};
+    atomic_store(&u->task.cancelled, false);
+    tracked_describe(a, t, &u->history);
+    if (u->surveys || t->from_peer || t->wants_full ||
+        !storage_is_bucket(u->task.storage)) {
+        task_start(&u->task, run_survey, on_surveyed);
+    } else {
+        request_snapshot(u);
+    }
+}

@@ -1,0 +1,126 @@
+/* What the control pane shows of the archive, and POST /archive/NAME. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/err.h"
+#include "node/archive/internal.h"
+#include "node/core/catalog.h"
+
+static uint64_t behind_ms(const struct archiver *a, const struct tracked *t)
+{
+    return list_empty(&t->behind_link)
+               ? 0
+               : (archiver_now_us(a) - t->behind_since_us) / 1000;
+}
+
+static const char *problem_of(const struct archiver *a)
+{
+    return a->refills.problem != NULL ? a->refills.problem
+           : a->problem != NULL       ? a->problem
+                                      : "";
+}
+
+bool archiver_see(struct node *n, struct pane_archive *out)
+{
+    const struct archiver *a = n->archiver;
+
+    if (a == NULL) {
+        return false;
+    }
+    *out = (struct pane_archive){.url = a->url,
+                                 .every_ms = a->options->every_ms,
+                                 .waiting = a->n_behind,
+                                 .restoring = a->refills.count,
+                                 .files = a->files,
+                                 .bytes = a->bytes,
+                                 .failures = a->failures,
+                                 .why = problem_of(a)};
+    if (!list_empty(&a->behind)) {
+        out->behind_ms = behind_ms(
+            a, LIST_ENTRY(a->behind.next, struct tracked, behind_link));
+    }
+    return true;
+}
+
+void archiver_see_database(const struct node *n, const struct database *db,
+                           struct pane_archived *out)
+{
+    const struct tracked *t = db->archive;
+
+    *out = (struct pane_archived){.tracked = t != NULL && t->name != NULL};
+    if (out->tracked) {
+        out->history = t->history;
+        out->node = peers_archiver_of(n->archiver, t);
+        out->stored = t->progress.point != 0;
+        out->txid = t->progress.point - 1;
+        out->checksum = t->progress.checksum;
+        out->time_ms = t->progress.time_ms;
+        out->behind_ms = behind_ms(n->archiver, t);
+    }
+}
+
+void archiver_warnings(const struct node *n,
+                       void (*each)(void *arg, const char *text), void *arg)
+{
+    const struct archiver *a = n->archiver;
+    char text[TEXT_MAX];
+
+    if (a == NULL) {
+        return;
+    }
+    if (a->refills.problem != NULL) {
+        snprintf(text, sizeof text, "-archive-restore is waiting: %s",
+                 a->refills.problem);
+        each(arg, text);
+    }
+    if (a->problem != NULL) {
+        snprintf(text, sizeof text, "this node cannot archive %s", a->problem);
+        each(arg, text);
+    }
+    if (a->upkeep.problem != NULL) {
+        snprintf(text, sizeof text,
+                 "expired files may remain in the archive: %s",
+                 a->upkeep.problem);
+        each(arg, text);
+    }
+    if (a->older_history != NULL) {
+        each(arg, a->older_history);
+    }
+}
+
+int archiver_now(struct node *n, const char *name, struct pane_archive_now *now,
+                 char *why, size_t size)
+{
+    struct archiver *a = n->archiver;
+    struct database *db = catalog_find(n, name);
+    struct tracked *t = db != NULL ? db->archive : NULL;
+
+    if (a == NULL || db == NULL) {
+        snprintf(why, size,
+                 a == NULL ? "this node runs without -archive"
+                           : "this node has no such database");
+        return ERR_NOT_FOUND;
+    }
+    if (t == NULL || t->offer == OFFER_NONE || db->m == NULL ||
+        db->m->pages == 0) {
+        snprintf(why, size, "database %s is empty or not ready on this node",
+                 name);
+        return ERR_MISMATCH;
+    }
+    if (now->txid > db->m->position.txid) {
+        now->txid = db->m->position.txid;
+    }
+    if (now->txid + 1 > t->urgent || (now->full && !t->wants_full)) {
+        t->urgent = now->txid + 1;
+        t->wants_full = t->wants_full || now->full;
+        a->paused_until_us = 0;
+        tracked_review(a, t);
+        if (t->wants_full || t->urgent > t->progress.point) {
+            tracked_hurry(a, t);
+        }
+    }
+    now->url = a->url;
+    now->why = t->failed_us != 0 ? problem_of(a) : "";
+    archiver_see_database(n, db, &now->archived);
+    return 0;
+}

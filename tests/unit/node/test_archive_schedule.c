@@ -1,0 +1,213 @@
+/* A model of the archive: random transactions, and two nodes that archive them
+ * while they restart and miss each other's reports. A page is one number. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "node/archive/schedule.h"
+
+#define PAGES_MAX 150u
+#define FILES_MAX 25000u
+
+struct state {
+    uint32_t pages;
+    uint8_t page[PAGES_MAX + 1]; /* 0 stands for a page that a file lacks. */
+};
+
+struct model_node {
+    struct stamps stamps;
+    struct archive_progress progress;
+};
+
+struct model {
+    unsigned seed;
+    uint64_t txid;
+    struct state db;
+    struct model_node nodes[2];
+    size_t count;
+    struct ltx_file
+        files[FILES_MAX]; /* `bytes` is the index into the next two. */
+    struct state contents[FILES_MAX], expected[FILES_MAX];
+    size_t steps[FILES_MAX];
+};
+
+static uint32_t below(struct model *m, uint32_t limit)
+{
+    return (uint32_t)rand_r(&m->seed) % limit;
+}
+
+/* With so few values, pages often change back. */
+static void write_page(struct model *m, uint32_t page)
+{
+    m->db.page[page] = (uint8_t)(1 + below(m, 2));
+    stamps_set(&m->nodes[0].stamps, page);
+    stamps_set(&m->nodes[1].stamps, page);
+}
+
+static void commit(struct model *m, bool resizes)
+{
+    uint32_t pages = resizes ? 20 + below(m, PAGES_MAX - 19) : m->db.pages;
+
+    m->txid++;
+    stamps_begin(&m->nodes[0].stamps, m->txid);
+    stamps_begin(&m->nodes[1].stamps, m->txid);
+    while (m->db.pages < pages) {
+        write_page(m, ++m->db.pages);
+    }
+    m->db.pages = pages;
+    write_page(m, 1 + below(m, 8));
+}
+
+static uint8_t archive(struct model *m, struct model_node *n)
+{
+    struct next_file f =
+        schedule_next(&n->progress, &n->stamps, m->txid + 1, m->db.pages, 0);
+    struct state *content = &m->contents[m->count];
+    uint32_t numbers[PAGES_MAX];
+
+    *content = m->expected[m->count] = m->db;
+    if (f.level != LEVEL_FULL) {
+        memset(content->page, 0, sizeof content->page);
+        assert_int_equal(
+            stamps_list(&n->stamps, f.first - 2, m->db.pages, numbers),
+            f.pages);
+        for (uint32_t i = 0; i < f.pages; i++) {
+            content->page[numbers[i]] = m->db.page[numbers[i]];
+        }
+    }
+    m->files[m->count] = (struct ltx_file){
+        .first = f.first, .last = f.last, .level = f.level, .bytes = m->count};
+    m->count++;
+    schedule_stored(&n->progress, &f, 0, (int64_t)m->txid);
+    return f.level;
+}
+
+/* Returns the number of files that the restore needed. */
+static size_t check_restore(struct model *m, const struct ltx_file *target)
+{
+    size_t count = plan_steps(m->files, m->count, target->last, m->steps);
+    const struct state *expected = &m->expected[target->bytes];
+    struct state got = {0};
+
+    assert_true(count > 0);
+    assert_int_equal(m->files[m->steps[count - 1]].last, target->last);
+    for (size_t i = 0; i < count; i++) {
+        const struct state *file = &m->contents[m->files[m->steps[i]].bytes];
+        for (uint32_t page = 1; page <= PAGES_MAX; page++) {
+            if (page > file->pages || file->page[page] != 0) {
+                got.page[page] = page > file->pages ? 0 : file->page[page];
+            }
+        }
+    }
+    assert_memory_equal(got.page + 1, expected->page + 1, expected->pages);
+    return count;
+}
+
+static struct model *model_new(unsigned seed)
+{
+    struct model *m = calloc(1, sizeof *m);
+
+    assert_non_null(m);
+    m->seed = seed;
+    commit(m, true);
+    return m;
+}
+
+static void model_free(struct model *m)
+{
+    stamps_close(&m->nodes[0].stamps);
+    stamps_close(&m->nodes[1].stamps);
+    free(m);
+}
+
+static void every_point_restores_whatever_the_nodes_miss(void **state)
+{
+    (void)state;
+    for (unsigned seed = 1; seed <= 4; seed++) {
+        struct model *m = model_new(seed);
+        for (unsigned turn = 0; turn < 600; turn++) {
+            uint32_t i = below(m, 2);
+            for (uint32_t left = 1 + below(m, 3); left > 0; left--) {
+                commit(m, below(m, 60) == 0);
+                if (below(m, 400) == 0) {
+                    stamps_lose(&m->nodes[below(m, 2)].stamps);
+                }
+            }
+            archive(m, &m->nodes[i]);
+            if (below(m, 3) != 0) {
+                schedule_merge(&m->nodes[!i].progress, &m->nodes[i].progress);
+            }
+        }
+        plan_sort(m->files, m->count);
+        for (size_t i = 0; i < m->count; i++) {
+            check_restore(m, &m->files[i]);
+        }
+        model_free(m);
+    }
+}
+
+static void a_restore_reads_few_files_and_level_0_is_complete(void **state)
+{
+    struct model *m = model_new(1);
+    struct ltx_chain chain = {.files = m->files};
+    struct archive_progress listed;
+    unsigned levels[LEVEL_FULL + 1] = {0};
+
+    (void)state;
+    for (unsigned turn = 0; turn < 20250; turn++) {
+        commit(m, false);
+        levels[archive(m, &m->nodes[0])]++;
+    }
+    assert_int_equal(levels[LEVEL_FULL], 3);
+    assert_int_equal(levels[LEVEL_MERGED], 200);
+    assert_int_equal(check_restore(m, &m->files[9999]), 199);
+    chain.count = m->count;
+    listed = schedule_of_chain(&chain);
+    assert_memory_equal(listed.after, m->nodes[0].progress.after,
+                        sizeof listed.after);
+    assert_memory_equal(listed.files, m->nodes[0].progress.files, 2);
+    for (size_t i = 1; i < m->count; i++) {
+        m->files[i].bad = m->files[i].level != LEVEL_INTERVAL;
+    }
+    check_restore(m, &m->files[m->count - 1]);
+    m->files[m->count - 2].bad = true;
+    assert_int_equal(schedule_of_chain(&chain).after[0], 0);
+    model_free(m);
+}
+
+static void missed_commits_and_old_age_need_a_full_file(void **state)
+{
+    struct model *m = model_new(1);
+    struct model_node *n = &m->nodes[0];
+
+    (void)state;
+    assert_int_equal(archive(m, n), LEVEL_FULL);
+    stamps_lose(&n->stamps);
+    commit(m, false);
+    assert_int_equal(archive(m, n), LEVEL_INTERVAL);
+    m->txid++;
+    commit(m, false);
+    assert_int_equal(archive(m, n), LEVEL_FULL);
+    commit(m, false);
+    assert_int_equal(schedule_next(&n->progress, &n->stamps, m->txid + 1,
+                                   m->db.pages, n->progress.full_ms + 1)
+                         .level,
+                     LEVEL_FULL);
+    model_free(m);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(every_point_restores_whatever_the_nodes_miss),
+        cmocka_unit_test(a_restore_reads_few_files_and_level_0_is_complete),
+        cmocka_unit_test(missed_commits_and_old_age_need_a_full_file),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
