@@ -62,7 +62,7 @@ static void database_step(struct node *n, struct database *db)
     forgetting_step(n, db);
     slot_step(db);
     server_step(db);
-    copy_check(db);
+    database_check(db);
 }
 
 static void say_ready(struct node *n)

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/out_of_memory.h"
 #include "replication/commit/proposals.h"
 #include "replication/lease/lease.h"
 
@@ -28,6 +29,7 @@ void database_init(struct database *db, const struct db_env *env,
     db->env = env;
     db->group = group;
     snprintf(db->name, sizeof db->name, "%s", name);
+    db->path = must_alloc(1);
     checksum_init(&db->checksum);
     list_init(&db->link);
     copy_init(db);
@@ -56,6 +58,7 @@ void database_close(struct database *db)
     slot_page_close(db->slot_fd, db->slot);
     checksum_close(&db->checksum);
     free(db->limbo);
+    free(db->path);
 }
 
 void database_why_locked(struct database *db, char *out, size_t size)

@@ -162,7 +162,7 @@ struct database {
     struct list link; /* in the node's list */
     const struct db_env *env;
     char name[DB_NAME_MAX + 1];
-    char path[PATH_MAX]; /* symbolic links resolved */
+    char *path; /* It is owned, has no symbolic links and fits PATH_MAX. */
     unsigned group;
     struct machine_db *m;     /* NULL: the group does not know the name */
     struct machine_db *limbo; /* `m` between two groups, ours (db_group.c) */
@@ -256,6 +256,8 @@ static inline bool database_is_of_directory(const struct database *db)
 /* ---- database.c ---- */
 void database_init(struct database *db, const struct db_env *env,
                    const char *name, unsigned group);
+/* Asserts the invariants that hold between the steps of a database. */
+void database_check(const struct database *db);
 /* Everything must be idle: no job, no session. */
 void database_close(struct database *db);
 /* Why a LOCK would not be granted now: database_why_closed, or who is writing.

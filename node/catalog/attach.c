@@ -14,6 +14,7 @@
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "base/new_file.h"
+#include "base/out_of_memory.h"
 #include "node/catalog/allowed_file.h"
 #include "node/catalog/db_group.h"
 #include "node/copy/member_file.h"
@@ -63,8 +64,11 @@ static int look_at_file(const struct node *n, struct database *db,
 {
     enum file_kind kind = FILE_MISSING;
     uint32_t page_size = 0;
-    int rv = attach_path(path, db->path);
+    char real[PATH_MAX] = "";
+    int rv = attach_path(path, real);
+    size_t bytes = strlen(real) + 1;
 
+    db->path = memcpy(must_grow(db->path, bytes), real, bytes);
     if (rv == 0 && allowed_file(n, db->path, why, size) != 0) {
         return ERR_MISMATCH;
     }

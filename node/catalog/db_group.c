@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/invariant.h"
 #include "base/log.h"
 #include "base/out_of_memory.h"
 #include "node/catalog/dropped.h"
@@ -58,6 +59,7 @@ static void end_limbo(struct database *db)
 static void meet(struct group_state *g, struct database *db,
                  struct machine_db *m)
 {
+    ASSERT(db->m == NULL && db->limbo == NULL);
     db->group = g->group;
     db->catalog.name_reused =
         g->machine.catalog.releases[catalog_bucket(m->name)] > 0;
@@ -87,6 +89,8 @@ static void change_group(struct group_state *g, struct database *db,
 {
     struct node *n = g->node;
 
+    ASSERT(uuid_equal(&db->m->uuid, &m->uuid));
+    ASSERT(m->position.txid >= db->m->position.txid);
     log_info("moved", "db=%s name=%s from=%u to=%u txid=%" PRIu64, db->name,
              m->name, db->group, g->group, m->position.txid);
     forgetting_gone(n, db);

@@ -100,7 +100,7 @@ static void remember(const struct database *db, struct former *out)
                            .drop = copy_is_dropped(&db->copy)};
     snprintf(out->name, sizeof out->name, "%s",
              db->copy.successor != NULL ? db->copy.successor : db->name);
-    memcpy(out->path, db->path, sizeof out->path);
+    snprintf(out->path, sizeof out->path, "%s", db->path);
 }
 
 void detach_finish(struct node *n, struct database *db, struct former *left)

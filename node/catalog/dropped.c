@@ -18,6 +18,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/invariant.h"
 #include "base/log.h"
 #include "node/catalog/db_group.h"
 #include "node/catalog/detach.h"
@@ -46,6 +47,8 @@ void dropped_part(struct node *n, struct database *db)
 {
     struct machine_db *m = db->m;
 
+    ASSERT(m->local == db);
+    ASSERT(db->copy.state != DB_READY && db->copy.state != DB_FETCHING);
     db->catalog.name_released = true;
     forgetting_gone(n, db);
     file_position_parted(db);

@@ -9,6 +9,7 @@
 
 #include "base/err.h"
 #include "base/failpoint.h"
+#include "base/invariant.h"
 #include "base/log.h"
 #include "base/out_of_memory.h"
 #include "node/changes/changes.h"
@@ -145,6 +146,9 @@ static void start_batch(struct node *n, struct database *db)
     size_t bytes = 0;
     unsigned count = 0;
 
+    ASSERT(db->owner == NULL && db->keeper == NULL && db->orphan == 0);
+    ASSERT(LIST_ENTRY(db->copy.pending.next, struct pending, link)
+               ->position.txid == db->copy.at.position.txid + 1);
     list_init(&b->pending);
     while (count < BATCH_COUNT && bytes < BATCH_BYTES &&
            may_come_along(b, db)) {

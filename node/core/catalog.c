@@ -2,6 +2,7 @@
  * or else the one in its member file. A database may lose either without being
  * reindexed, because every lookup compares the present value. */
 #include "node/core/catalog.h"
+#include "base/invariant.h"
 
 #include <string.h>
 
@@ -50,6 +51,8 @@ void catalog_reindex(struct node *n, struct database *db)
 
 void catalog_add(struct node *n, struct database *db)
 {
+    ASSERT(!db->entry.listed);
+    ASSERT(catalog_find(n, db->name) == NULL);
     list_init(&db->entry.in_shard);
     list_init(&db->entry.active);
     list_push(&n->databases, &db->link);
@@ -65,6 +68,7 @@ void catalog_remove(struct node *n, struct database *db)
 {
     struct catalog_index *c = &n->catalog;
 
+    ASSERT(db->entry.listed && c->count > 0);
     for (unsigned i = 0; i < CURSORS; i++) {
         if (c->cursors[i] == &db->link) {
             c->cursors[i] = db->link.next;

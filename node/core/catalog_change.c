@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/err.h"
+#include "base/invariant.h"
 #include "base/out_of_memory.h"
 #include "node/core/features.h"
 #include "node/node.h"
@@ -90,6 +91,7 @@ int catalog_propose(struct node *n, unsigned group, struct entry_change *e)
     const struct machine *m = &n->group[group].machine;
     struct buf out;
 
+    ASSERT(group < n->options->shards);
     if (uuid_is_none(&e->token) && uuid_random(&e->token) != 0) {
         node_fatal(n, "the kernel gives no random numbers");
         return ERR_BUSY;
@@ -126,6 +128,7 @@ static void finish(struct catalog_request *r, int result, const char *reason)
 {
     const struct entry_change *e = &r->change;
 
+    ASSERT(r->result == CATALOG_PENDING && result != CATALOG_PENDING);
     if (e->action == CHANGE_SHARDS) {
         snprintf(r->why, sizeof r->why, "change to %u shards: %s", e->to,
                  reason);

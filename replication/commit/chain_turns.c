@@ -1,5 +1,6 @@
 /* Who writes next in a chain. The queue is that of slot.c, in its order. */
 #include "base/failpoint.h"
+#include "base/invariant.h"
 #include "replication/commit/slot_kept.h"
 #include "replication/database.h"
 #include "replication/lease/lease.h"
@@ -32,6 +33,8 @@ static void offer(struct database *db, struct session *s)
     struct chain *c = &db->chain;
     struct session_message m = {.kind = SESSION_CHAIN};
 
+    ASSERT(c->open && c->writer == NULL);
+    ASSERT(c->length < CHAIN_LENGTH_MAX);
     (void)slot_claim(db); /* its owner must not keep it */
     c->sure_txid = db->copy.at.position.txid;
     overlay_forget(&c->pages, c->sure_txid);
@@ -93,6 +96,7 @@ void chain_step(struct database *db)
 
 void chain_enter(struct session *s)
 {
+    ASSERT(chain_is_idle(s->db));
     chain_begin(s->db);
     s->db->chain.writer = s;
     slot_set_ticket(s->db->slot, TICKET_GONE);

@@ -6,6 +6,7 @@
 
 #include "base/bytes.h"
 #include "base/err.h"
+#include "base/invariant.h"
 #include "replication/commit/proposals.h"
 #include "replication/database.h"
 #include "vfs/shared/wal_format.h"
@@ -211,6 +212,7 @@ static int take_part(struct proposal *p, const struct session_propose *m)
     struct database *db = p->session->db;
     int rv;
 
+    ASSERT(!p->complete && !p->bad);
     if (p->chained && !chain_is_written(db)) {
         return ERR_BUSY;
     }
@@ -273,6 +275,8 @@ static struct proposal *begin(struct session *s,
     bool again = s == db->owner && (db->proposal != NULL || !chain_is_idle(db));
     struct proposal *p;
 
+    ASSERT(s->turn == TURN_OWNED);
+    ASSERT(s == db->owner || s == db->chain.writer);
     if (again || m->sequence <= s->sequence || m->sequence >= FENCE_SEQUENCE) {
         proposal_refuse(s, REASON_IO, text_of(REASON_IO));
         return NULL;

@@ -16,6 +16,7 @@
 #include "base/bytes.h"
 #include "base/err.h"
 #include "base/failpoint.h"
+#include "base/invariant.h"
 #include "replication/commit/outcomes.h"
 #include "replication/lease/lease.h"
 
@@ -65,6 +66,7 @@ void proposal_published(struct database *db, const struct wal_state *state)
 {
     struct proposal *p = db->proposal;
 
+    ASSERT(p->accepted && !p->chained);
     for (uint32_t i = 0; i < p->n_pages; i++) {
         if (p->numbers[i] <= p->db_pages) {
             checksum_set(&db->checksum, p->numbers[i], p->hashes[i]);
@@ -188,6 +190,7 @@ static bool send_all(struct database *db, struct proposal *p)
     size_t ahead;
     int rv = 0;
 
+    ASSERT(!p->accepted && !p->bad);
     FAILPOINT_IF(!p->sent, "node.proposal");
     if (p->n_sent < staged) {
         p->n_sent = staged;
@@ -334,6 +337,7 @@ static bool answer_accepted(struct database *db, struct proposal *p)
     struct session_message m = {.kind = SESSION_COMMITTED,
                                 .position = p->position};
 
+    ASSERT(p->accepted && p->session != NULL);
     if ((p->chained ? db->copy.at.position.txid < p->position.txid
                     : !proposal_may_show(db, p->position.txid)) ||
         lease_answer_wait(db, p->accepted_us) != 0) {
@@ -357,6 +361,8 @@ static bool answer_accepted(struct database *db, struct proposal *p)
 static void accepted(struct database *db, struct proposal *p,
                      const struct position *position)
 {
+    ASSERT(p->complete && p->sent && !p->accepted);
+    ASSERT(position->txid == p->base.txid + 1);
     p->accepted = true;
     p->position = *position;
     p->accepted_us = now(db);
@@ -376,6 +382,7 @@ static void judge_by_log(struct database *db, struct proposal *p)
     enum outcome_search search =
         outcome_search(db, after.txid, &p->asked_us, &winner);
 
+    ASSERT(db->m != NULL && !p->accepted);
     if (search == OUTCOME_PENDING && p->session != NULL) {
         return;
     }

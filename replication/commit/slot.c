@@ -14,6 +14,7 @@
 #include <string.h>
 
 #include "base/failpoint.h"
+#include "base/invariant.h"
 #include "replication/commit/empty_file.h"
 #include "replication/commit/idle_writer.h"
 #include "replication/commit/proposals.h"
@@ -78,6 +79,10 @@ static void grant(struct database *db, struct session *s)
 {
     struct session_message m = {.kind = SESSION_GRANT};
 
+    ASSERT(db->owner == NULL && db->keeper == NULL && db->proposal == NULL);
+    ASSERT(s == session_first_waiting(db));
+    ASSERT(position_equal(&db->copy.at.position, &db->m->position));
+    ASSERT(db->lease.held);
     list_remove(&s->wait);
     session_turn(s, TURN_OWNED);
     db->owner = s;
@@ -315,6 +320,7 @@ void slot_park(struct session *s)
 
 static void unlocked(struct database *db, struct session *s, uint8_t kind)
 {
+    ASSERT(db->owner == s);
     db->owner = NULL;
     if (slot_state_of(db->slot, (uint32_t)s->id) == SLOT_OWNED) {
         slot_clear(db->slot); /* a session that does not know of the word */
@@ -342,7 +348,7 @@ void slot_unlock(struct session *s, const struct session_unlock *u)
         chain_leave(s);
         return;
     }
-    if (s->turn == TURN_OFFERED && db->owner == NULL) {
+    if (s->turn == TURN_OFFERED && db->owner == NULL && db->keeper == NULL) {
         slot_taken(s); /* and left before we looked */
     }
     if (db->owner != s) {

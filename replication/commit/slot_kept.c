@@ -8,6 +8,7 @@
 
 #include <string.h>
 
+#include "base/invariant.h"
 #include "replication/commit/proposals.h"
 #include "replication/lease/lease.h"
 
@@ -31,6 +32,7 @@ void slot_left(struct database *db, struct session *s)
 {
     struct wal_state state;
 
+    ASSERT(db->owner == s);
     if (has_published(db, s, &state)) {
         proposal_published(db, &state);
     } else if (s->turn == TURN_COMMITTING) {
@@ -48,6 +50,8 @@ void slot_taken(struct session *s)
 {
     struct database *db = s->db;
 
+    ASSERT(db->owner == NULL);
+    ASSERT(db->keeper == NULL || db->keeper == s);
     list_remove(&s->wait);
     session_turn(s, TURN_OWNED);
     s->base = db->copy.at.position;

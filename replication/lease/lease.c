@@ -23,6 +23,7 @@
 
 #include <stdio.h>
 
+#include "base/invariant.h"
 #include "base/log.h"
 #include "replication/commit/idle_writer.h"
 #include "replication/commit/proposals.h"
@@ -118,6 +119,7 @@ bool lease_allows_lock(struct database *db)
 
 uint64_t lease_share(struct database *db)
 {
+    ASSERT(db->lease.held);
     /* Read first, so that a suspension in between shortens the result. */
     uint64_t local = db->env->now_us(db->env->data);
     uint64_t t = now(db);
@@ -230,6 +232,7 @@ static void release(struct database *db, bool outstanding)
     struct lease_message l = {.epoch = db->lease.epoch,
                               .in_doubt = outstanding || handover_in_doubt(db)};
 
+    ASSERT(db->lease.held);
     forget(db, l.epoch);
     if (db->m == NULL) {
         return; /* the database was dropped, and its lease with it */
@@ -420,6 +423,7 @@ static void ask(struct database *db, uint64_t leader)
         .term = db->env->term(db->env->data, db->group),
     };
 
+    ASSERT(leader != 0 && !db->m->frozen);
     db->lease.asked = true;
     db->lease.asked_us = now(db);
     db->lease.asked_leader = leader;

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/err.h"
+#include "base/invariant.h"
 
 #define LEAVES_US 1000000u
 #define LEASE_US_MAX 60000000u /* whatever a peer says */
@@ -130,6 +131,7 @@ static void enqueue(struct lease *lease, const struct ask *ask)
 {
     unsigned i = place_of(lease, ask->node);
 
+    ASSERT(lease->queued <= NODES_MAX);
     if (i == NODES_MAX) {
         return;
     }
@@ -154,6 +156,7 @@ static void recall(struct lease_table *t, const struct lease *lease)
 {
     struct lease_message l = {.db = lease->db, .epoch = lease->epoch};
 
+    ASSERT(lease->holder != 0);
     t->send(t->data, lease->holder, MESSAGE_LEASE_RECALL, &l);
 }
 
@@ -162,6 +165,8 @@ static void grant(struct lease_table *t, struct lease *lease, uint64_t now_us,
 {
     struct lease_message l = {.db = lease->db, .stamp = lease->ask.stamp};
 
+    ASSERT(!t->closed && now_us >= t->opens_us);
+    ASSERT(lease->holder != 0 && valid_us > 0);
     if (lease->anew) {
         lease->epoch = ++t->epoch;
     }
@@ -215,6 +220,8 @@ void lease_table_step(struct lease_table *t, uint64_t now_us, uint64_t valid_us)
             continue;
         }
         if (!lease->asks) {
+            ASSERT(
+                !is_valid(lease, now_us)); /* There is one holder at a time. */
             lease->in_doubt = lease->in_doubt || lease->holder != 0;
             lease->holder = lease->queue[0].node;
             lease->ask = lease->queue[0];

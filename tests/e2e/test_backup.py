@@ -120,6 +120,16 @@ class Backup(Case):
         self.assertEqual(cluster[1].stop(), 0)
         self.assertLess(time.monotonic() - started, 10)
 
+    def test_a_backup_straight_after_the_first_commit_has_it(self):
+        """The node has not opened the file yet at that moment."""
+        names = [f"new{i}" for i in range(5)]
+        cluster = self.cluster(1, databases=names)
+        for name in names:
+            self.writes(cluster.session(1, name), "CREATE TABLE t(a)")
+            answer = pane.ask(cluster[1], f"/backup/{name}")
+            self.assertEqual(answer.status, 200, answer.body)
+            self.assertIn(b"CREATE TABLE t(a)", answer.body)
+
     def test_an_end_half_way_leaves_no_file(self):
         """The node is killed while the pages flow."""
         cluster = self.accounts(1)

@@ -269,6 +269,18 @@ class Users(Case):
         self.assertWrites(WEB, node.path("second"),
                           "INSERT INTO rows VALUES('x', 1)")
 
+    def test_an_empty_file_is_healthy_once_its_permissions_are_fixed(self):
+        """No write is needed to end the complaint."""
+        node = self.packaged(1)[1]
+        self.assertEqual(node.stop(), 0)
+        os.close(os.open(node.path(), os.O_CREAT, 0o600))
+        node.start_command([*as_user(SERVICE), *node.command()])
+        node.wait_log("forbidden db=main .*chmod")
+        os.chmod(node.path(), 0o666)
+        node.wait_ready()
+        self.assertTrue(eventually(
+            lambda: pane.ask(node, "/health").status == 200))
+
     def test_a_wal_that_the_node_may_not_write(self):
         """One that a program left is no reason to stop either."""
         node, _ = self.shared_database(0o664)

@@ -97,7 +97,8 @@ struct world {
 
     uint64_t n_images; /* page images made, so that none is like another */
     bool noisy;        /* and none can be compressed */
-    bool lazy;         /* what is woken waits for world_turn */
+
+    bool lazy; /* what is woken waits for world_turn */
     /* For the test; all may be NULL. */
     void *user;
     void (*on_message)(struct world *w, struct guest *g,
@@ -341,6 +342,7 @@ static inline void world_step(struct world *w)
     }
     gate_step(db);
     slot_step(db);
+    database_check(db);
 }
 
 static inline void world_answer(struct world *w, uint64_t epoch,

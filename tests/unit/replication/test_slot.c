@@ -176,14 +176,14 @@ static void nothing_is_granted_before_the_lease_is_there(void **state)
 
 static void nothing_is_granted_before_the_local_copy_is_ready(void **state)
 {
-    static const enum db_state not_yet[] = {DB_OPENING, DB_ENROLLING,
-                                            DB_FETCHING};
+    static const enum db_state not_yet[] = {DB_OPENING, DB_FETCHING};
     struct world *w = *state;
     struct guest *g = guest_open(w);
 
     guest_lock(w, g);
     for (size_t i = 0; i < sizeof not_yet / sizeof not_yet[0]; i++) {
         w->db.copy_rw.state = not_yet[i];
+        w->db.copy_rw.scanned = not_yet[i] != DB_OPENING;
         world_grant(w, 1);
         world_pass(w, 1000000);
         guest_not_told(g);

@@ -84,11 +84,13 @@ static void nobody_is_asked_for_a_database_that_the_group_does_not_know(
 
     w->db.m = NULL;
     w->db.copy_rw.state = DB_ENROLLING;
+    w->db.copy_rw.located = false;
     guest_lock(w, g);
     world_pass(w, 10000000);
     assert_int_equal(w->n_asked, 0);
     w->db.m = m;
     w->db.copy_rw.state = DB_READY;
+    w->db.copy_rw.located = true;
     w->woken = true;
     world_settle(w);
     assert_int_equal(w->n_asked, 1);

@@ -1,0 +1,410 @@
+/* The decision tables of docs/ARCHITECTURE.md, row by row. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "replication/copy/plan.h"
+
+#define SECOND UINT64_C(1000000)
+#define NOW (100 * SECOND)
+
+/* The conditions of a row. Without any, a voter of three has read the log, and
+ * has scanned a WAL-mode file of a database that the cluster has at txid 5. */
+enum {
+    UNKNOWN_NAME = 1 << 0,
+    EMPTY_NAME = 1 << 1,
+    NO_FILE = 1 << 2,
+    ROLLBACK = 1 << 3,
+    MEMBER = 1 << 4,
+    LOCATED = 1 << 5,
+    GAP = 1 << 6,
+    REPLICA = 1 << 7,
+    ALONE = 1 << 8,
+    WRITER = 1 << 9,
+    LOG_UNREAD = 1 << 10,
+    FROZEN = 1 << 11,
+    SHARD_FULL = 1 << 12,
+    TOO_LARGE = 1 << 13,
+    BUSY = 1 << 14,
+    STALE = 1 << 15,
+    CORRUPT = 1 << 16,
+    DIRECTORY = 1 << 17,
+    DIRECTORY_GONE = 1 << 18,
+    LATER = 1 << 19,    /* The files changed more than 5 s ago. */
+    OUTDATED = 1 << 20, /* The cluster has committed since then. */
+    RECREATED = 1 << 21,
+    GARBAGE = 1 << 22, /* The file at the path is no database. */
+    PARTIAL = 1 << 23,
+    SAVED = 1 << 24,
+    SUSPECT = 1 << 25,
+    OVERWRITTEN = 1 << 26,
+    CLOSED = 1 << 27,
+    FAILED = 1 << 28 /* A job has just failed. */
+};
+
+struct scene {
+    struct copy copy;
+    struct copy_facts facts;
+    struct copy_request job;
+};
+
+static void set_copy(struct copy *c, unsigned is)
+{
+    list_init(&c->pending);
+    c->scanned = true;
+    c->kind = is & NO_FILE    ? FILE_MISSING
+              : is & ROLLBACK ? FILE_ROLLBACK
+                              : FILE_WAL;
+    c->record.member = is & MEMBER;
+    c->located = is & (LOCATED | GAP);
+    c->at.position.txid = is & GAP ? 3 : 5;
+    c->stale = is & STALE;
+    c->n_corrupt = is & CORRUPT ? 1 : 0;
+    c->retry_us = is & FAILED ? NOW + SECOND : 0;
+    c->change.since_us = NOW - (is & LATER ? 5 : 4) * SECOND;
+    c->change.position.txid = is & OUTDATED ? 4 : 5;
+    c->change.saved = is & SAVED;
+    c->change.content = is & SUSPECT       ? CONTENT_SUSPECT
+                        : is & OVERWRITTEN ? CONTENT_OVERWRITTEN
+                                           : CONTENT_INTACT;
+}
+
+static void set_scene(struct scene *s, enum db_state state, unsigned is)
+{
+    *s = (struct scene){
+        .copy = {.state = state},
+        .facts = {.now_us = NOW,
+                  .replica = is & REPLICA,
+                  .alone = is & ALONE,
+                  .of_directory = is & DIRECTORY,
+                  .open = !(is & (CLOSED | NO_FILE)),
+                  .log_unread = is & LOG_UNREAD,
+                  .enrolled = !(is & UNKNOWN_NAME),
+                  .empty = is & EMPTY_NAME,
+                  .frozen = is & FROZEN,
+                  .position.txid = is & (UNKNOWN_NAME | EMPTY_NAME) ? 0 : 5,
+                  .writer_waits = is & WRITER,
+                  .shard_full = is & SHARD_FULL,
+                  .too_large = is & TOO_LARGE,
+                  .path = {.database = !(is & GARBAGE),
+                           .partial = is & PARTIAL,
+                           .recreated = is & RECREATED,
+                           .directory_gone = is & DIRECTORY_GONE}}};
+    set_copy(&s->copy, is);
+    s->copy.gate.job = is & BUSY ? &s->job : NULL;
+}
+
+static struct plan plan_in(const struct scene *s)
+{
+    return copy_plan(&s->copy, &s->facts);
+}
+
+struct row {
+    unsigned conditions;
+    enum copy_action action;
+    enum paths_are paths;
+    int line;
+};
+
+#define ROW(conditions, action)                           \
+    {                                                     \
+        conditions, ACTION_##action, PATHS_OURS, __LINE__ \
+    }
+#define AT(paths, conditions, action)                        \
+    {                                                        \
+        conditions, ACTION_##action, PATHS_##paths, __LINE__ \
+    }
+#define CHECK(state, rows) check(state, rows, sizeof(rows) / sizeof(rows)[0])
+
+static void check(enum db_state state, const struct row *rows, size_t count)
+{
+    for (const struct row *r = rows; r < rows + count; r++) {
+        struct scene s;
+        set_scene(&s, state, r->conditions);
+        s.facts.path.are = r->paths;
+        if (plan_in(&s).action != r->action) {
+            fail_msg("line %d: action %d instead of %d", r->line,
+                     plan_in(&s).action, r->action);
+        }
+    }
+}
+
+static void first_contact_follows_its_table(void **state)
+{
+    static const struct row rows[] = {
+        ROW(UNKNOWN_NAME, ENROLL),
+        ROW(UNKNOWN_NAME | ROLLBACK, CONVERT),
+        ROW(UNKNOWN_NAME | SHARD_FULL, REPORT_SHARD_FULL),
+        ROW(UNKNOWN_NAME | NO_FILE, WAIT),
+        ROW(UNKNOWN_NAME | NO_FILE | SHARD_FULL, WAIT),
+        ROW(UNKNOWN_NAME | NO_FILE | WRITER, ENROLL),
+        ROW(EMPTY_NAME, IMPORT_FILE),
+        ROW(EMPTY_NAME | MEMBER, IMPORT_FILE),
+        ROW(EMPTY_NAME | ROLLBACK, CONVERT),
+        ROW(EMPTY_NAME | TOO_LARGE, REPORT_NOT_IMPORTED),
+        ROW(LOCATED, FOLLOW),
+        ROW(GAP, FETCH_GAP),
+        ROW(NO_FILE, FETCH_MISSING),
+        ROW(NO_FILE | MEMBER, FETCH_MISSING),
+        ROW(0, FETCH_COMPARE),
+        ROW(ROLLBACK, FETCH_COMPARE),
+        ROW(ALONE, FETCH_COMPARE),
+        ROW(MEMBER, FETCH_REPLACE),
+        ROW(MEMBER | ALONE, ADOPT_FILE),
+    };
+
+    (void)state;
+    CHECK(DB_PLACING, rows);
+}
+
+static void a_replica_follows_but_never_supplies_content(void **state)
+{
+    static const struct row rows[] = {
+        ROW(REPLICA | UNKNOWN_NAME, REPORT_REPLICA),
+        ROW(REPLICA | UNKNOWN_NAME | ROLLBACK, REPORT_REPLICA),
+        ROW(REPLICA | UNKNOWN_NAME | NO_FILE | WRITER, WAIT),
+        ROW(REPLICA | EMPTY_NAME, REPORT_NOT_IMPORTED),
+        ROW(REPLICA | MEMBER | ALONE, FETCH_REPLACE),
+        ROW(REPLICA, FETCH_COMPARE),
+        ROW(REPLICA | NO_FILE, FETCH_MISSING),
+        ROW(REPLICA | LOCATED, FOLLOW),
+    };
+
+    (void)state;
+    CHECK(DB_PLACING, rows);
+}
+
+static void no_file_is_judged_before_its_log_has_been_read(void **state)
+{
+    static const struct row rows[] = {
+        ROW(LOG_UNREAD | UNKNOWN_NAME, WAIT), ROW(LOG_UNREAD | LOCATED, WAIT),
+        ROW(LOG_UNREAD | MEMBER, WAIT),       ROW(FROZEN | MEMBER, WAIT),
+        ROW(FROZEN | LOCATED, FOLLOW),        ROW(BUSY | LOCATED, WAIT),
+    };
+
+    (void)state;
+    CHECK(DB_PLACING, rows);
+}
+
+static void a_ready_copy_stays_ready_unless_it_lacks_something(void **state)
+{
+    static const struct row rows[] = {
+        ROW(LOCATED, SERVE),
+        ROW(LOCATED | BUSY, SERVE),
+        ROW(GAP, RELOCATE),
+        ROW(LOCATED | STALE, OPEN),
+        ROW(LOCATED | STALE | FAILED, WAIT),
+        ROW(LOCATED | STALE | CORRUPT, OPEN),
+        ROW(LOCATED | CORRUPT, FETCH_CORRUPT),
+        ROW(LOCATED | CORRUPT | ALONE, REPORT_CORRUPT),
+    };
+
+    (void)state;
+    CHECK(DB_READY, rows);
+}
+
+static void changed_files_follow_their_table(void **state)
+{
+    static const struct row rows[] = {
+        AT(GONE, 0, WAIT),
+        AT(GONE, LATER, RESTORE),
+        AT(GONE, LATER | DIRECTORY, RESTORE),
+        AT(GONE, LATER | CLOSED, FORGET_FILE),
+        AT(EMPTY, 0, WAIT),
+        AT(EMPTY, LATER, RESTORE),
+        AT(EMPTY, RECREATED | DIRECTORY, RECREATE),
+        AT(EMPTY, RECREATED, SAVE_CONTENT),
+        AT(EMPTY, RECREATED | SAVED, RECREATE),
+        AT(EMPTY, RECREATED | CLOSED, RECREATE),
+        AT(OTHER, 0, RESTORE),
+        AT(OTHER, PARTIAL, WAIT),
+        AT(OTHER, DIRECTORY, SAVE_CONTENT),
+        AT(OTHER, DIRECTORY | SAVED, RECREATE),
+        AT(OTHER, DIRECTORY | GARBAGE, RESTORE),
+        AT(OURS, SUSPECT, CHECK_CONTENT),
+        AT(OURS, OVERWRITTEN, RELEASE_FILE),
+        AT(GONE, OVERWRITTEN | CLOSED, FORGET_FILE),
+        AT(BESIDE, 0, RESTORE),
+        AT(BESIDE, FAILED, WAIT),
+        AT(BESIDE, BUSY, WAIT),
+        AT(OURS, 0, REOPEN),
+    };
+
+    (void)state;
+    CHECK(DB_RESTORING, rows);
+}
+
+static void a_new_file_never_replaces_newer_commits(void **state)
+{
+    static const struct row rows[] = {
+        AT(OTHER, OUTDATED | DIRECTORY, RESTORE),
+        AT(OTHER, OUTDATED | DIRECTORY | SAVED, RESTORE),
+        AT(EMPTY, OUTDATED | RECREATED | DIRECTORY, WAIT),
+        AT(EMPTY, OUTDATED | RECREATED | LATER, RESTORE),
+        AT(OTHER, UNKNOWN_NAME | ALONE | SAVED, RESTORE),
+    };
+
+    (void)state;
+    CHECK(DB_RESTORING, rows);
+}
+
+static void on_a_single_node_the_file_at_the_path_is_the_database(void **state)
+{
+    static const struct row rows[] = {
+        AT(GONE, ALONE | DIRECTORY, RECREATE),
+        AT(GONE, ALONE | DIRECTORY | DIRECTORY_GONE, WAIT),
+        AT(GONE, ALONE | LATER, RESTORE),
+        AT(EMPTY, ALONE | DIRECTORY, RECREATE),
+        AT(OTHER, ALONE, SAVE_CONTENT),
+        AT(OTHER, ALONE | SAVED | OUTDATED, RECREATE),
+        AT(OURS, ALONE | OVERWRITTEN, RELEASE_FILE),
+        AT(OURS, ALONE | OVERWRITTEN | CLOSED, RECREATE),
+        AT(OURS, ALONE | OVERWRITTEN | CLOSED | PARTIAL, WAIT),
+        AT(OURS, ALONE | OVERWRITTEN | CLOSED | GARBAGE, REPORT_OVERWRITTEN),
+    };
+
+    (void)state;
+    CHECK(DB_RESTORING, rows);
+}
+
+static void every_delay_says_when_to_plan_again(void **state)
+{
+    struct scene s;
+
+    (void)state;
+    set_scene(&s, DB_OPENING, FAILED);
+    assert_int_equal(plan_in(&s).action, ACTION_WAIT);
+    assert_int_equal(plan_in(&s).again_us, SECOND);
+
+    set_scene(&s, DB_ENROLLING, UNKNOWN_NAME);
+    s.facts.entry_wait_us = 7;
+    assert_int_equal(plan_in(&s).action, ACTION_WAIT);
+    assert_int_equal(plan_in(&s).again_us, 7);
+
+    set_scene(&s, DB_PLACING, MEMBER);
+    s.copy.fetch.installed_us = NOW - SECOND;
+    assert_int_equal(plan_in(&s).action, ACTION_WAIT);
+    assert_int_equal(plan_in(&s).again_us, 9 * SECOND);
+
+    set_scene(&s, DB_RESTORING, 0);
+    s.facts.path.are = PATHS_GONE;
+    assert_int_not_equal(plan_in(&s).again_us, 0);
+}
+
+static void an_idle_copy_needs_no_timer_and_no_access(void **state)
+{
+    struct scene s;
+
+    (void)state;
+    set_scene(&s, DB_READY, LOCATED);
+    assert_int_equal(plan_in(&s).again_us, 0);
+    assert_int_equal(plan_in(&s).access, ACCESS_NONE);
+    set_scene(&s, DB_PLACING, UNKNOWN_NAME | NO_FILE);
+    assert_int_equal(plan_in(&s).again_us, 0);
+}
+
+static void a_corrupt_file_on_a_single_node_is_tried_once(void **state)
+{
+    struct scene s;
+
+    (void)state;
+    set_scene(&s, DB_PLACING, MEMBER | ALONE);
+    s.copy.blocked = BLOCKED_CORRUPT;
+    assert_int_equal(plan_in(&s).action, ACTION_WAIT);
+    s.facts.alone = false;
+    assert_int_equal(plan_in(&s).action, ACTION_FETCH_REPLACE);
+    assert_int_equal(plan_in(&s).access, ACCESS_REPLACE);
+}
+
+static struct plan plan_import(unsigned is, struct import_facts import)
+{
+    struct scene s;
+
+    set_scene(&s, DB_PLACING, is);
+    s.copy.import.phase = IMPORT_PENDING;
+    s.facts.import = import;
+    return plan_in(&s);
+}
+
+static void an_import_is_installed_and_then_proposed(void **state)
+{
+    struct import_facts i = {0};
+
+    (void)state;
+    assert_int_equal(plan_import(LOG_UNREAD, i).action, ACTION_WAIT);
+    assert_int_equal(plan_import(MEMBER, i).action, ACTION_IMPORT_INSTALL);
+    i.installed = true;
+    assert_int_equal(plan_import(MEMBER, i).action, ACTION_IMPORT_PROPOSE);
+    i.in_flight = true;
+    assert_int_equal(plan_import(MEMBER, i).action, ACTION_WAIT);
+}
+
+static void an_import_ends_for_each_of_its_reasons(void **state)
+{
+    static const struct {
+        unsigned conditions;
+        struct import_facts facts;
+        enum import_outcome outcome;
+    } rows[] = {
+        {UNKNOWN_NAME, {.installed = true}, IMPORT_DONE},
+        {0, {.attempt = ATTEMPT_ACCEPTED}, IMPORT_OBSOLETE},
+        {EMPTY_NAME, {.first = true}, IMPORT_OBSOLETE},
+        {REPLICA, {.installed = true}, IMPORT_ON_REPLICA},
+        {0, {.attempt = ATTEMPT_FORGOTTEN}, IMPORT_UNDECIDABLE},
+        {0, {.first = true, .installed = true}, IMPORT_OVERTAKEN},
+        {0, {.wrong_page_size = true}, IMPORT_WRONG_PAGE_SIZE},
+        {0, {.contended = true}, IMPORT_CONTENDED},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct plan plan = plan_import(rows[i].conditions, rows[i].facts);
+        assert_int_equal(plan.action, ACTION_IMPORT_END);
+        assert_int_equal(plan.outcome, rows[i].outcome);
+    }
+}
+
+static enum copy_action plan_removal(enum removal removal, unsigned is)
+{
+    struct scene s;
+
+    set_scene(&s, DB_READY, LOCATED | is);
+    s.copy.removal = removal;
+    s.facts.wal_unmerged = !(is & SAVED);
+    return plan_in(&s).action;
+}
+
+static void a_removal_leaves_a_file_that_is_known_or_whole(void **state)
+{
+    (void)state;
+    assert_int_equal(plan_removal(REMOVAL_DETACH, 0), ACTION_CLOSE);
+    assert_int_equal(plan_removal(REMOVAL_DETACH, BUSY), ACTION_WAIT);
+    assert_int_equal(plan_removal(REMOVAL_DETACH, STALE), ACTION_OPEN);
+    assert_int_equal(plan_removal(REMOVAL_DROP, 0), ACTION_SAVE_DROPPED);
+    assert_int_equal(plan_removal(REMOVAL_DROP, SAVED | STALE), ACTION_CLOSE);
+    assert_int_equal(plan_removal(REMOVAL_DROP_FOREIGN, 0), ACTION_CLOSE);
+}
+
+int main(void)
+{
+#define T(name) cmocka_unit_test(name)
+    const struct CMUnitTest tests[] = {
+        T(first_contact_follows_its_table),
+        T(a_replica_follows_but_never_supplies_content),
+        T(no_file_is_judged_before_its_log_has_been_read),
+        T(a_ready_copy_stays_ready_unless_it_lacks_something),
+        T(changed_files_follow_their_table),
+        T(a_new_file_never_replaces_newer_commits),
+        T(on_a_single_node_the_file_at_the_path_is_the_database),
+        T(every_delay_says_when_to_plan_again),
+        T(an_idle_copy_needs_no_timer_and_no_access),
+        T(a_corrupt_file_on_a_single_node_is_tried_once),
+        T(an_import_is_installed_and_then_proposed),
+        T(an_import_ends_for_each_of_its_reasons),
+        T(a_removal_leaves_a_file_that_is_known_or_whole),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
