@@ -251,6 +251,16 @@ uint64_t groups_distance_us(const struct groups *g, unsigned group)
                                         : groups_round_trip_us(g, leader);
 }
 
+bool groups_is_congested(const struct groups *g, uint64_t id)
+{
+    const struct member *m = groups_peek_member(g, id);
+
+    return m != NULL && is_heard(m) &&
+           (!has_report(m) ||
+            m->link.round_trips_us[(m->link.samples - 1) % LINK_SAMPLES] >=
+                REPORT_VALID_US);
+}
+
 bool groups_is_witness(const struct groups *g, uint64_t id)
 {
     const struct member *m = groups_peek_member(g, id);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/err.h"
+#include "base/file_system.h"
 #include "base/out_of_memory.h"
 #include "consensus/groups_internal.h"
 #include "consensus/unanimous.h"
@@ -37,6 +38,7 @@ static int open_store(struct groups *g, char *why, size_t why_size)
     rv = store_open(&o, &g->store, why, why_size);
     raft_free(conf.base);
     if (rv != 0) {
+        file_system_blame(g->options.path, why, why_size);
         return rv;
     }
     g->identity = *store_identity(g->store);

@@ -80,7 +80,8 @@ struct image_message {
     /* MESSAGE_IMAGE_BEGIN: */
     struct position position;
     uint64_t checksum;
-    uint32_t page_size, pages;
+    uint32_t page_size;
+    uint32_t pages; /* MESSAGE_IMAGE_MORE: the limit for one answer, or 0. */
     /* MESSAGE_IMAGE_MORE: the pages asked about; PAGES: those answered. 0 of
      * them: nothing but a sign of life. */
     uint32_t first, count;

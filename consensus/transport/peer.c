@@ -127,6 +127,11 @@ static void on_found(void *data, int status,
     p->next_found = p->n_found = 0;
     if (count == 0) {
         dial_failed(p, uv_strerror(status));
+        found = p->resolved;
+        count = p->at_other ? 0 : p->n_resolved;
+    } else if (!p->at_other) {
+        memcpy(p->resolved, found, count * sizeof *found);
+        p->n_resolved = count;
     }
     for (; p->n_found < count; p->n_found++) {
         p->found[p->n_found] = found[p->n_found];
@@ -309,7 +314,7 @@ void peer_move(struct peer *p, const char *address)
 {
     if (strcmp(p->text, address) != 0) {
         snprintf(p->text, sizeof p->text, "%s", address);
-        p->n_found = p->next_found = 0;
+        p->n_found = p->next_found = p->n_resolved = 0;
     }
 }
 

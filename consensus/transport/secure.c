@@ -17,6 +17,7 @@ struct secure {
     size_t left;
     struct buf *send;
     bool dials, up, psk;
+    uint64_t records, records_max; /* These count since the last renewal. */
 };
 
 /* ---- OpenSSL's side of the bytes ----------------------------------------- */
@@ -78,6 +79,7 @@ struct secure *secure_new(const struct secrets *secrets, bool dials)
     if (s != NULL) {
         s->ssl = SSL_new(secrets_context(secrets, dials));
         s->dials = dials;
+        s->records_max = SECURE_RECORDS_PER_KEY;
         s->psk = secrets_kind(secrets)[0] == 'p';
     }
     if (s == NULL || s->ssl == NULL || bio == NULL) {
@@ -102,6 +104,11 @@ void secure_free(struct secure *s)
         SSL_free(s->ssl);
         free(s);
     }
+}
+
+void secure_limit_records(struct secure *s, uint64_t records)
+{
+    s->records_max = records;
 }
 
 bool secure_is_up(const struct secure *s)
@@ -212,6 +219,7 @@ static int read_all(struct secure *s, struct buf *said, char *why, size_t size)
             return judge(s, n, why, size);
         }
         buf_added(said, (size_t)n);
+        s->records++;
         if (s->left == 0 && SSL_has_pending(s->ssl) == 0) {
             return 0; /* as it would say itself, at the price of a record */
         }
@@ -238,6 +246,18 @@ int secure_receive(struct secure *s, const void *bytes, size_t len,
     return rv < 0 ? rv : 0;
 }
 
+/* The update leaves with the next write. It asks the peer to renew its key too,
+ * because earlier releases never do so by themselves. A node sends at least a
+ * ping every 100 ms, so this check comes soon enough for received records. */
+static bool renew_keys_if_due(struct secure *s)
+{
+    if (s->records < s->records_max) {
+        return true;
+    }
+    s->records = 0;
+    return SSL_key_update(s->ssl, SSL_KEY_UPDATE_REQUESTED) == 1;
+}
+
 int secure_send(struct secure *s, const void *bytes, size_t len,
                 struct buf *send)
 {
@@ -245,8 +265,10 @@ int secure_send(struct secure *s, const void *bytes, size_t len,
 
     s->left = 0;
     s->send = send;
-    if (len > 0 && SSL_write_ex(s->ssl, bytes, len, &n) != 1) {
+    if (len > 0 &&
+        (!renew_keys_if_due(s) || SSL_write_ex(s->ssl, bytes, len, &n) != 1)) {
         return send->err != 0 ? send->err : ERR_IO;
     }
+    s->records += (len + RECORD_BYTES - 1) / RECORD_BYTES;
     return 0;
 }

@@ -6,6 +6,7 @@
 #define CONSENSUS_TRANSPORT_SECURE_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 #include "base/buf.h"
 #include "consensus/transport/secrets.h"
@@ -22,6 +23,13 @@ void secure_free(struct secure *s);
  * in `why`. */
 int secure_receive(struct secure *s, const void *bytes, size_t len,
                    struct buf *said, struct buf *send, char *why, size_t size);
+
+/* The keys of both directions are renewed after so many records, sent and
+ * received together. AES-GCM allows 2^24.5 for one key (RFC 8446, 5.5). */
+#define SECURE_RECORDS_PER_KEY (UINT64_C(1) << 22)
+
+/* Sets a lower limit than SECURE_RECORDS_PER_KEY, for tests. */
+void secure_limit_records(struct secure *s, uint64_t records);
 
 /* Has the peer proved itself? Nothing can be sent before. */
 bool secure_is_up(const struct secure *s);

@@ -47,6 +47,9 @@ struct peer {
     struct lookup *lookup; /* under way, or NULL */
     struct sockaddr_storage found[ADDRESS_FOUND_MAX];
     unsigned n_found, next_found;
+    /* The last answer for `text`. It is used while lookups fail. */
+    struct sockaddr_storage resolved[ADDRESS_FOUND_MAX];
+    unsigned n_resolved;
 };
 
 struct transport {

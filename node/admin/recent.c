@@ -88,7 +88,8 @@ static void look_at_disks(uv_work_t *work)
         struct pane_disk *d = &look->disks[i];
         struct statvfs fs;
         struct stat st;
-        bool known = stat(d->path, &st) != 0 || statvfs(d->path, &fs) != 0;
+        bool known = stat(d->path, &st) != 0 || statvfs(d->path, &fs) != 0 ||
+                     fs.f_blocks == 0;
         for (unsigned k = 0; !known && k < kept; k++) {
             known = seen[k] == st.st_dev;
         }

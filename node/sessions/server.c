@@ -13,6 +13,7 @@
 
 #include "base/bytes.h"
 #include "base/err.h"
+#include "base/file_system.h"
 #include "base/log.h"
 #include "node/copy/socket_path.h"
 #include "node/sessions/admission.h"
@@ -375,6 +376,7 @@ static int explain(struct database *db, int rv, char *why, size_t size)
     } else {
         snprintf(why, size, "cannot listen at %s-marmot: %s", db->path,
                  err_str(rv));
+        file_system_blame(db->path, why, size);
     }
     return rv;
 }
@@ -392,6 +394,7 @@ static int open_slot(struct database *db, char *why, size_t size)
     fd = slot_page_open(path, true, &page);
     if (fd < 0 || uuid_random(&random) != 0) {
         snprintf(why, size, "cannot use %s: %s", path, err_str(fd));
+        file_system_blame(path, why, size);
         return fd < 0 ? fd : ERR_IO;
     }
     socket_like(path, db->path);

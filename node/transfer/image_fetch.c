@@ -31,6 +31,7 @@
 #include "wire/page.h"
 
 #define SILENT_US 3000000u
+#define QUEUED_US 120000000u /* An answer may wait so long on a slow link. */
 #define RETRY_US 200000u
 #define SOON_US 10000u /* at first, then twice as long each time */
 #define SOON_MAX 5u
@@ -210,6 +211,7 @@ static void ask_pages(struct node *n, struct database *db)
         return;
     }
     m.count = f->range < left ? f->range : left;
+    m.pages = (f->part_bytes - 1) / f->page_size + 1;
     buf_init(&hashes, (size_t)8 * IMAGE_RANGE_PAGES_MAX);
     if (append_hashes(f, m.count, &hashes) == 0) {
         m.part = hashes.data;
@@ -217,7 +219,7 @@ static void ask_pages(struct node *n, struct database *db)
         f->asked = m.count;
         f->covered = 0;
         f->parts = IMAGE_PARTS_MAX;
-        f->heard_us = db_now(db);
+        f->heard_us = f->asked_us = db_now(db);
         say(n, db, MESSAGE_IMAGE_MORE, &m);
     }
     buf_close(&hashes);
@@ -256,6 +258,10 @@ void image_fetch_step(struct node *n, struct database *db)
     }
     if (copy_is_busy(db) || (f->state == FETCH_LOADING && f->asked == 0)) {
         return;
+    }
+    if (groups_is_congested(n->groups, f->peer) &&
+        db_now(db) - f->helped_us < QUEUED_US) {
+        f->heard_us = db_now(db);
     }
     patience = f->peer == 0 ? RETRY_US : SILENT_US;
     if (db_now(db) >= f->heard_us + patience) {
@@ -308,6 +314,7 @@ void image_fetch_begin(struct node *n, struct database *db, uint64_t peer,
     f->page_size = m->page_size;
     f->version.pages = m->pages;
     f->next = 1;
+    f->part_bytes = IMAGE_PART_BYTES_FIRST;
     f->range = image_next_range(0, 0, f->page_size);
     f->heard_us = f->helped_us = db_now(db);
     f->in_place = f->may_patch && db->apply != NULL &&
@@ -427,12 +434,18 @@ static int keep_answer(struct image_fetch *f, const struct image_message *m)
 }
 
 /* One more answer has come. With the last one the request is over. */
-static void note_answer(struct image_fetch *f, uint32_t count)
+static void note_answer(struct node *n, struct database *db, uint32_t count)
 {
+    struct image_fetch *f = db->fetch;
+    uint64_t us = db_now(db) - f->asked_us;
+    uint64_t latency = groups_round_trip_us(n->groups, f->peer);
+
     f->next += count;
     f->asked -= count;
     f->covered += count;
-    if (f->asked == 0 || --f->parts == 0) {
+    if (--f->parts == 0 || f->asked == 0) {
+        f->part_bytes = image_next_part_bytes(
+            f->part_bytes, us > latency ? us - latency : 0, f->parts == 0);
         f->range =
             image_next_range(f->asked + f->covered, f->covered, f->page_size);
         f->asked = 0;
@@ -483,7 +496,7 @@ void image_fetch_pages(struct node *n, struct database *db, uint64_t peer,
         return;
     }
     image_pace_spend(&n->image_pace, db_now(db), m->part_len);
-    note_answer(f, m->count);
+    note_answer(n, db, m->count);
     note_progress(db);
     go_on(n, db);
 }

@@ -41,12 +41,14 @@ struct image_fetch {
     bool in_place;
     struct db_version version;
     uint32_t page_size;
-    uint32_t next;    /* the page that comes next */
-    uint32_t asked;   /* asked for, not answered; 0: nothing is due */
-    uint32_t covered; /* answered of the same request */
-    unsigned parts;   /* so many answers may follow */
-    uint32_t range;   /* as many are asked for next */
-    struct list held; /* answers that wait for the job that writes */
+    uint32_t next;       /* the page that comes next */
+    uint32_t asked;      /* asked for, not answered; 0: nothing is due */
+    uint32_t covered;    /* answered of the same request */
+    unsigned parts;      /* so many answers may follow */
+    uint32_t range;      /* as many are asked for next */
+    uint32_t part_bytes; /* One answer may have this many bytes of pages. */
+    uint64_t asked_us;   /* The current request left at this time. */
+    struct list held;    /* answers that wait for the job that writes */
     struct image_progress progress;
 };
 

@@ -2,6 +2,8 @@
 
 #include "base/limits.h"
 
+#define REQUEST_US 250000u
+#define PART_BYTES_MIN 4096u
 #define SAY_US 5000000u
 #define SAY_PERCENT 10u
 
@@ -45,6 +47,18 @@ uint32_t image_next_range(uint32_t asked, uint32_t covered, uint32_t page_size)
     }
     next = next < least ? least : next;
     return next < IMAGE_RANGE_PAGES_MAX ? next : IMAGE_RANGE_PAGES_MAX;
+}
+
+uint32_t image_next_part_bytes(uint32_t bytes, uint64_t us, bool filled)
+{
+    uint64_t next = (uint64_t)bytes * REQUEST_US /
+                    (us > REQUEST_US / 8 ? us : REQUEST_US / 8);
+
+    if (next > bytes && !filled) {
+        return bytes;
+    }
+    next = next < PART_BYTES_MIN ? PART_BYTES_MIN : next;
+    return next < PART_BYTES_MAX ? (uint32_t)next : PART_BYTES_MAX;
 }
 
 void image_progress_begin(struct image_progress *p, uint64_t now_us)

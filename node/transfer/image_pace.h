@@ -25,6 +25,15 @@ uint32_t image_pace_pages(const struct image_pace *p, uint32_t page_size);
  * hashes would be sent in vain. */
 uint32_t image_next_range(uint32_t asked, uint32_t covered, uint32_t page_size);
 
+/* The pages of one answer, in bytes, that a transfer begins with. */
+#define IMAGE_PART_BYTES_FIRST 16384u
+
+/* Returns how large the next answers may be, after a request with answers of
+ * `bytes` took `us`. `filled` says that the request used all its answers. The
+ * log and the heartbeats share the link, so a request should take about a
+ * quarter of a second. */
+uint32_t image_next_part_bytes(uint32_t bytes, uint64_t us, bool filled);
+
 struct image_progress {
     uint64_t begun_us, said_us;
     unsigned said_percent;

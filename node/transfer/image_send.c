@@ -38,6 +38,7 @@ struct transfer {
     uint8_t *hashes;       /* of the asker's pages; NULL: it has none */
     const uint8_t *have;   /* those from `first` on */
     unsigned parts;        /* so many answers may follow */
+    uint32_t pages_wanted; /* The asker's limit for one answer, or 0. */
     uint32_t pages_max;    /* in one answer */
     struct image_found found;
     struct buf part;
@@ -213,6 +214,9 @@ static void serve(struct transfer *t)
     if (wait == 0) {
         t->pages_max =
             image_pace_pages(&t->read.node->image_pace, t->read.page_size);
+        if (t->pages_wanted != 0 && t->pages_wanted < t->pages_max) {
+            t->pages_max = t->pages_wanted;
+        }
         consistent_read_run(&t->read, run_answer, answer_done);
         return;
     }
@@ -238,6 +242,7 @@ static bool note_request(struct transfer *t, const struct image_message *m)
     }
     t->have = t->hashes;
     t->parts = IMAGE_PARTS_MAX;
+    t->pages_wanted = m->pages;
     t->first = m->first;
     t->count = m->count;
     return true;

@@ -140,3 +140,15 @@ class FarNodes(Case):
         self.assertIn("a round trip to the voters takes",
                       pane.status(cluster[2])["health"]["why"])
         self.assertRefused(cluster.session(2, busy_ms=100), ADD)
+
+    def test_a_copy_arrives_over_one_megabit_while_the_log_keeps_coming(self):
+        cluster = self.cluster(1, replicas=1, start=False, flags=("-shards", "1"))
+        relay = Relay(cluster)
+        self.addCleanup(relay.close)
+        relay.rate[2] = 125000
+        marmot.make_database(
+            cluster[1].path(), ROWS + "; INSERT INTO rows VALUES(randomblob(1500000), 1)")
+        cluster.start(timeout=60)
+        self.assertSamePages(cluster)
+        self.assertEqual(cluster[1].log().count("image_sending"), 1)
+        self.assertNotIn("leader shard=0 node=0", cluster[2].log())

@@ -136,6 +136,48 @@ static void who_has_the_secret_is_heard(void **state)
     drop_folder(dir);
 }
 
+/* Returns true if a key update came with the message: it is one more record. */
+static bool renews(struct end *from, struct end *to)
+{
+    bool more;
+
+    buf_reset(&to->said);
+    assert_int_equal(secure_send(from->tls, "ping", 4, &from->send), 0);
+    more = from->send.len > 5u + (from->send.data[3] << 8 | from->send.data[4]);
+    carry(from, to, 7);
+    assert_int_equal(to->rv, 0);
+    assert_int_equal(to->said.len, 4);
+    return more;
+}
+
+/* Only one end has a limit, as with a peer of an earlier release. */
+static void the_keys_of_both_directions_are_renewed(void **state)
+{
+    unsigned ours = 0, theirs = 0;
+    struct secrets *s;
+    struct pair p;
+    char dir[64];
+
+    (void)state;
+    make_folder(dir);
+    s = with_secret(dir, ONE "\n", false);
+    meet(&p, s, s, 4096);
+    secure_limit_records(p.dials.tls, 10);
+    for (unsigned i = 0; i <= 100; i++) {
+        ours += renews(&p.dials, &p.accepts);
+        for (unsigned k = 0; k < 4; k++) {
+            theirs += renews(&p.accepts, &p.dials);
+        }
+    }
+    assert_int_equal(ours, 50);
+    assert_int_equal(theirs, 50);
+    hears(&p.dials, &p.accepts, 200000, 1000);
+    assert_true(renews(&p.dials, &p.accepts));
+    part(&p);
+    secrets_close(s);
+    drop_folder(dir);
+}
+
 static void another_secret_is_refused(void **state)
 {
     struct secrets *one, *two;
@@ -336,6 +378,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         T(who_has_the_secret_is_heard),
+        T(the_keys_of_both_directions_are_renewed),
         T(another_secret_is_refused),
         T(a_secret_is_changed_in_three_steps),
         T(the_file_may_look_otherwise),

@@ -106,9 +106,23 @@ static void progress_is_told_now_and_then(void **state)
     assert_int_equal(lines, 20);
 }
 
+static void answers_are_sized_to_the_link(void **state)
+{
+    const uint32_t first = IMAGE_PART_BYTES_FIRST;
+
+    (void)state;
+    assert_int_equal(image_next_part_bytes(first, 0, true), 8 * first);
+    assert_int_equal(image_next_part_bytes(first, 0, false), first);
+    assert_int_equal(image_next_part_bytes(first, 500000, false), first / 2);
+    assert_int_equal(image_next_part_bytes(first, 60000000, true), 4096);
+    assert_int_equal(image_next_part_bytes(PART_BYTES_MAX, 1, true),
+                     PART_BYTES_MAX);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(answers_are_sized_to_the_link),
         cmocka_unit_test(without_a_rate_nothing_waits),
         cmocka_unit_test(what_is_spent_is_waited_for),
         cmocka_unit_test(an_idle_time_is_not_saved_up),

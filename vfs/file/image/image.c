@@ -43,9 +43,12 @@ int image_room(const char *path, uint64_t bytes)
 
     folder_of(path, folder);
     if (statvfs(folder, &fs) != 0) {
-        return -errno;
+        return errno == ENOSYS ? 0 : -errno;
     }
-    return (uint64_t)fs.f_bavail * fs.f_frsize < bytes ? ERR_FULL : 0;
+    /* Some file systems report no size. The writes then find a full disk. */
+    return fs.f_blocks > 0 && (uint64_t)fs.f_bavail * fs.f_frsize < bytes
+               ? ERR_FULL
+               : 0;
 }
 
 int image_take_owner(int fd, const char *path)
