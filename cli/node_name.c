@@ -97,7 +97,8 @@ static int choose(const json_t *peers, const char *text, struct named_node *out)
         address_label(out->id, NULL, out->label);
         return 0;
     }
-    if (m.count == 0 && has_numeric_address(peers)) {
+    if (m.count == 0 && strchr(text, ':') == NULL &&
+        has_numeric_address(peers)) {
         match_resolved(peers, text, &m);
     }
     if (m.count > 1) {

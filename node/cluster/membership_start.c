@@ -86,11 +86,10 @@ static int take_number(struct options *o, const struct roster *r, char *why,
             return 0;
         }
     }
-    snprintf(
-        why, size,
-        "the cluster of -raft-path %s does not have this node any more: to "
-        "come back it needs an empty -raft-path",
-        o->raft_path);
+    snprintf(why, size,
+             "the node in -raft-path %s was removed from its cluster. To join "
+             "again, start it with an empty -raft-path",
+             o->raft_path);
     return ERR_MISMATCH;
 }
 

@@ -24,6 +24,17 @@ static bool votes_in(const struct node *n, unsigned shard, uint64_t id)
     return false;
 }
 
+static bool another_voter_has_data(const struct node *n, uint64_t id)
+{
+    for (unsigned i = 0; i < n->env.voters; i++) {
+        if (n->voter_ids[i] != id &&
+            !groups_is_witness(n->groups, n->voter_ids[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Each check returns 0, or < 0 with the reason in `why`. */
 static int check_promotion(struct node *n, uint64_t id, char *why, size_t size)
 {
@@ -36,8 +47,16 @@ static int check_promotion(struct node *n, uint64_t id, char *why, size_t size)
 
 static int check_demotion(struct node *n, uint64_t id, char *why, size_t size)
 {
-    if (n->env.voters == 1) {
-        snprintf(why, size, "it is the last voter. Promote another node first");
+    if (groups_is_witness(n->groups, id)) {
+        snprintf(why, size,
+                 "it is a witness, which does nothing but vote. Use marmot "
+                 "remove instead");
+        return ERR_READONLY;
+    }
+    if (!another_voter_has_data(n, id)) {
+        snprintf(why, size,
+                 "it is the last voter that hosts databases. Promote another "
+                 "node first");
         return ERR_READONLY;
     }
     if (!groups_may_lose(n->groups, id, why, size)) {

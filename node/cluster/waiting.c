@@ -75,6 +75,21 @@ bool waiting_see(struct node *n, struct pane_waiting *out)
     return active;
 }
 
+/* The first round of questions can take as long as a DNS timeout. */
+static void report_start(const struct options *o)
+{
+    char why[TEXT_MAX];
+
+    if (o->peers[0] != '\0' && !o->replica) {
+        snprintf(why, sizeof why, "1 of %u hosts found so far; asking %s",
+                 o->expect, o->peers);
+    } else {
+        snprintf(why, sizeof why, "asking %s",
+                 o->peers[0] != '\0' ? o->peers : o->join);
+    }
+    waiting_report(why, "", false);
+}
+
 static void *run_search(void *arg)
 {
     struct search *s = arg;
@@ -112,7 +127,7 @@ int waiting_run(struct node *n,
     state.report.replica = n->options->replica;
     state.report.bind = n->options->bind;
     state.report.advertise = n->options->advertise;
-    waiting_report("looking for the other hosts", "", false);
+    report_start(n->options);
     uv_async_init(n->loop, &s.ended, on_ended);
     for (int i = 0; i < 2; i++) {
         uv_signal_init(n->loop, &s.signals[i]);

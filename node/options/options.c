@@ -351,9 +351,7 @@ static int finish(struct parse *p)
     }
     if (o->node_id == 0) {
         return options_bad(
-            p,
-            "-node-id is required: a positive number, unique in the "
-            "cluster");
+            p, "-node-id is required unless you use -peers: set one of them");
     }
     return check_network(p) != 0 || check_members(p) != 0 ? -1 : 0;
 }

@@ -42,9 +42,10 @@ class Answers:
 
 class Commands(Case):
     def remove(self, *answers):
-        pane = Answers(self, *answers)
-        done = marmot.run([marmot.MARMOT, "remove", "3", "-pane", pane.address])
-        return done, pane.asked
+        members = {"peers": [{"id": 3, "address": "db3.example:8610"}]}
+        pane = Answers(self, (200, {}, members), *answers)
+        done = marmot.run([marmot.MARMOT, "remove", "db3", "-pane", pane.address])
+        return done, pane.asked[1:]
 
     def test_what_has_a_chance_soon_is_asked_again(self):
         done, asked = self.remove(
@@ -52,7 +53,7 @@ class Commands(Case):
             (202, {}, {}), (200, {}, {"peers": [{"id": 1}, {"id": 2}]}))
         self.assertEqual(done.returncode, 0, done.stdout)
         self.assertEqual(asked, ["POST /remove/node/3", "POST /remove/node/3",
-                                 "GET /status"])
+                                 "GET /status?limit=0"])
 
     def test_a_refusal_is_told_at_once(self):
         done, asked = self.remove((503, {}, {"error": "no majority"}))

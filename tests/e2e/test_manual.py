@@ -102,11 +102,15 @@ class Typed(unittest.TestCase):
         made = "/srv/data/app.db 'CREATE TABLE t(a); INSERT INTO t VALUES(1)'"
         self.type(f"runuser -u www-data -- env {SQLITE} {made}")
         self.assertComes("/srv/data/app.db", "SELECT a FROM t", ["1"])
-        self.type("touch -d '31 days ago' /srv/data/app.db.dropped-1")
-        self.type("touch /srv/data/app.db.dropped-2")
+        self.type("mkdir -p /var/lib/marmot/databases; cd /var/lib/marmot/databases")
+        self.type("touch -d '31 days ago' app.db.dropped-1; touch app.db.dropped-2")
         self.follow("OPERATING.md#saved-copies")
+        self.assertEqual(self.type("ls *.dropped-*"), "app.db.dropped-2\n")
+
+    def test_three_nodes_on_one_machine(self):
+        *_, printed = self.follow("GETTING-STARTED.md#one-machine")
         self.assertEqual(
-            self.type("cd /srv/data; ls *.dropped-*"), "app.db.dropped-2\n"
+            [printed], manual.blocks("text")["GETTING-STARTED.md#one-machine"]
         )
 
     def test_two_hosts_and_a_witness(self):
@@ -116,26 +120,37 @@ class Typed(unittest.TestCase):
         self.assertComes("/tmp/b.db", "SELECT a FROM t", ["1"])
         self.assertTrue(eventually(lambda: "witness" in self.type("marmot status")))
 
+    def test_certificates(self):
+        self.follow("PEERS.md#certificates")
+        for me, other in (1, 2), (2, 1):
+            self.reader.start(
+                f"marmot -node-id {me} -bind 127.0.0.{me} -tls-dir db1 "
+                f"-bootstrap {other}@127.0.0.{other} -db-path /tmp/{me}.db"
+            )
+        self.reader.wait_for_nodes()
+        self.assertIn('"certificate"', self.type("marmot status -json"))
+
     def test_a_cluster_from_its_start_to_a_drop(self):
-        self.follow("OPERATING.md#a-follower-only-replica")
+        self.follow("OPERATING.md#fixed-node-ids")
         self.reader.wait_for_nodes()
         self.type(f"{SQLITE} /tmp/two.db 'CREATE TABLE t(a); INSERT INTO t VALUES(1)'")
         self.assertComes("/tmp/three.db", "SELECT a FROM t", ["1"])
         refused = self.type(f"! {SQLITE} /tmp/three.db 'DELETE FROM t'")
         self.assertIn("attempt to write a readonly database", refused)
 
-        self.follow("OPERATING.md#nodes-come-and-go")
+        self.follow("OPERATING.md#join-with-a-fixed-id")
         peers = json.loads(self.type("marmot status -json"))["peers"]
         self.assertEqual([peer["id"] for peer in peers], [1, 3, 4])
 
-        backup, restore = manual.commands("OPERATING.md#backups")
-        self.type(backup)
+        backup = manual.commands("OPERATING.md#backups")[0]
+        (restore,) = manual.commands("OPERATING.md#restore-a-backup")
+        self.type(backup.replace(" shop.db ", " shop "))
         self.type(f"{SQLITE} /tmp/one.db 'UPDATE t SET a = 2'")
         self.assertComes("/tmp/four.db", "SELECT a FROM t", ["2"])
-        self.type(restore)
+        self.type(restore.replace(" shop.db ", " shop "))
         self.assertComes("/tmp/four.db", "SELECT a FROM t", ["1"])
 
-        self.follow("OPERATING.md#watching-and-steering")
+        self.follow("OPERATING.md#other-commands")
         status = json.loads(self.type("marmot status -json"))
         self.assertEqual(status["node"]["shards"], 32)
         self.assertIn("blog", [database["name"] for database in status["databases"]])

@@ -8,6 +8,7 @@ import subprocess
 import unittest
 
 import marmot
+import test_topologies
 from marmot import eventually
 from members import FEW, SHARDS, MemberCase
 
@@ -86,8 +87,10 @@ class Waiting(MemberCase):
         node = self.join(cluster, 2)
         self.assertTrue(
             eventually(
-                lambda: (status := answer(node, "/status"))
-                and status.json()["waiting"]["missing"] == [cluster[1].address()]
+                lambda: (
+                    (status := answer(node, "/status"))
+                    and status.json()["waiting"]["missing"] == [cluster[1].address()]
+                )
             )
         )
 
@@ -115,7 +118,9 @@ class Roles(MemberCase):
         self.assertWrote(cluster, writer)
 
         old.kill()
-        self.assertTrue(eventually(lambda: not pane.status(kept)["peers"][0]["connected"]))
+        self.assertTrue(
+            eventually(lambda: not pane.status(kept)["peers"][0]["connected"])
+        )
         self.assertIn("is not connected", self.change("promote", 1, kept, 1))
         self.assertIn("several nodes", self.change("demote", "127.0.0.1", kept, 1))
         self.assertIn("not a member", self.change("demote", 9, kept, 1))
@@ -126,6 +131,13 @@ class Roles(MemberCase):
         self.assertMembers(new, {1: "replica", 2: "voter", 3: "voter"})
         self.change("demote", 2, kept)
         self.assertIn("last voter", self.change("demote", 3, kept, 1))
+
+    def test_a_witness_is_not_left_to_vote_alone(self):
+        first = test_topologies.with_witness(self, FEW)[1]
+        self.assertTrue(eventually(lambda: pane.status(first)["peers"][2]["witness"]))
+        self.assertIn("is a witness", self.change("demote", 3, first, 1))
+        self.change("demote", 2, first)
+        self.assertIn("last voter that hosts", self.change("demote", 1, first, 1))
 
     def test_a_demotion_must_leave_a_majority(self):
         cluster = self.cluster(3, flags=FEW)

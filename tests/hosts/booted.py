@@ -2,29 +2,31 @@
 
 import os
 import pathlib
+import signal
 
 import hosts
 import manual
 from hosts import do, eventually
 
 PATH = "/usr/sbin:/usr/bin:/sbin:/bin"
+PACKAGES = "systemd dbus openssh-server adduser curl nftables"
 
 
 def make_base(plain):
     """Beside the base of other hosts, and kept like it. All trust one key."""
     base = f"{plain}-booted"
     made = pathlib.Path(f"{base}.made")
-    if not made.exists():
+    if not made.exists() or made.read_text("utf-8") != PACKAGES:
         do("rm", "-rf", base)
         do("cp", "-a", plain, base)
-        script = """
+        script = f"""
         echo 'APT::Get::Assume-Yes "true";' > /etc/apt/apt.conf.d/yes
-        apt-get install -q --no-install-recommends systemd dbus openssh-server adduser
+        apt-get install -q --no-install-recommends {PACKAGES}
         ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519
         cp /root/.ssh/id_ed25519.pub /root/.ssh/authorized_keys
         echo 'StrictHostKeyChecking accept-new' > /root/.ssh/config"""
         do("chroot", base, "env", "DEBIAN_FRONTEND=noninteractive", "sh", "-ec", script)
-        made.touch()
+        made.write_text(PACKAGES, "utf-8")
     return base
 
 
@@ -71,6 +73,16 @@ class Host(hosts.Host):
         procs = self.cgroup / "payload/init.scope/cgroup.procs"
         pids = procs.read_text("ascii").split() if procs.exists() else []
         return min(map(int, pids), default=None)
+
+    def type(self, command):
+        self.reader.begin(command)
+        return self.reader.end(timeout=6 * hosts.DEADLINE)
+
+    def pull_the_plug(self):
+        """The host vanishes without closing its connections."""
+        self.link("down")
+        os.kill(self.init(), signal.SIGKILL)
+        self.shut_down()
 
     def shut_down(self):
         if self.reader is not None:

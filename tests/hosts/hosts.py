@@ -262,6 +262,7 @@ class Host:
         return said.stdout.split("\n")[:-1]
 
     def close(self):
+        do("ip", "link", "del", self.port)  # The kernel would remove it only later.
         for one in [*self.writers.values(), self.node, self.holder]:
             if one is not None and one.poll() is None:
                 one.kill()

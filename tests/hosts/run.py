@@ -2,8 +2,8 @@
 [-old FILE] [-base FOLDER] [PATTERN...]
 
 Packages are installed on hosts that are made for it (hosts.py). -package is the
-one that is tested; without it `make deb` makes it. With -old, an earlier one,
-a running cluster is upgraded. -base is a folder with a Debian, which is made
+one that is tested; without it `make deb` makes it. -old is the package that
+clusters are upgraded from; without it the commit RELEASED is built. -base is a folder with a Debian, which is made
 when it is missing and kept for the next time. Needs root, and what
 `scripts/install-deps hosts` brings.
 """
@@ -11,6 +11,7 @@ when it is missing and kept for the next time. Needs root, and what
 import argparse
 import os
 import pathlib
+import shutil
 import subprocess
 import sys
 import unittest
@@ -19,6 +20,7 @@ import booted
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 INSIDE = "MARMOT_HOSTS_INSIDE"
+RELEASED = "7e8d81b"
 
 
 def options():
@@ -30,15 +32,26 @@ def options():
     return parser.parse_args()
 
 
-def make_package():
-    subprocess.run(
-        ["make", "-C", ROOT, "deb"],
-        check=True,
-        stdout=subprocess.DEVNULL,
-        stderr=subprocess.DEVNULL,
+def make_package(source=ROOT):
+    print(f"building the package in {source}", flush=True)
+    done = subprocess.run(
+        ["make", "-C", source, "deb"], check=False, text=True, capture_output=True
     )
-    made = sorted(ROOT.parent.glob("marmot_*.deb"), key=os.path.getmtime)
-    return str(made[-1])
+    if done.returncode != 0:
+        sys.exit(f"make deb failed: {done.stdout[-2000:]}{done.stderr[-2000:]}")
+    return str(max(source.parent.glob("marmot_*.deb"), key=os.path.getmtime))
+
+
+def make_released_package(base):
+    """It is kept beside the base."""
+    folder = pathlib.Path(f"{base}-{RELEASED}")
+    for package in folder.glob("marmot_*.deb"):
+        return str(package)
+    source = folder / "source"
+    shutil.rmtree(source, ignore_errors=True)
+    subprocess.run(["git", "clone", "-q", "--no-checkout", ROOT, source], check=True)
+    subprocess.run(["git", "-C", source, "checkout", "-q", RELEASED], check=True)
+    return make_package(source)
 
 
 def mirror():
@@ -94,7 +107,8 @@ def main():
         package = given.package or make_package()
         make_base(given.base, package)
         booted.make_base(given.base)
-        os.environ[INSIDE] = package
+        old = given.old or make_released_package(given.base)
+        os.environ[INSIDE] = os.pathsep.join([package, old])
         os.execvp(
             "unshare",
             [
@@ -114,14 +128,17 @@ def main():
         )
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     import test_hosts
+    import test_kubernetes
+    import test_package
     import test_steps
 
-    test_hosts.package = os.environ[INSIDE]
-    test_hosts.old, test_hosts.base = given.old, given.base
+    test_hosts.package, test_hosts.old = os.environ[INSIDE].split(os.pathsep)
+    test_hosts.base = given.base
     tests = unittest.defaultTestLoader
     tests.testNamePatterns = [f"*{p}*" for p in given.patterns] or None
     suite = tests.loadTestsFromModule(test_hosts)
-    suite.addTests(tests.loadTestsFromModule(test_steps))
+    for module in test_package, test_steps, test_kubernetes:
+        suite.addTests(tests.loadTestsFromModule(module))
     result = unittest.TextTestRunner(verbosity=2, stream=sys.stdout).run(suite)
     failed = len({test.id() for test, _ in result.failures + result.errors})
     print(

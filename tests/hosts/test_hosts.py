@@ -237,8 +237,6 @@ class Compose(Case):
 class Upgrade(Case):
     def test_by_packages(self):
         """One host after the other, while programs write on all."""
-        if old is None:
-            self.skipTest("no -old package")
         nodes = self.three(first=old)
         for node in nodes:
             node.start()

@@ -1,125 +1,304 @@
-"""What docs/OPERATING.md has somebody type on three hosts."""
+"""The manual, followed on fresh systemd hosts while an application writes."""
 
+import collections
+import glob
 import json
 import re
-import shlex
 import shutil
-import unittest
+import sqlite3
 
 import booted
 import hosts
 import manual
+import steps
 import test_hosts
-from hosts import SHOP, do, eventually
+from hosts import SHOP, eventually, notes_of
+from test_hosts import say
 
-# An application with a unit of its own, which has never heard of Marmot.
+# The application knows nothing about Marmot. Each start has its own notes.
 SERVICE = f"""\
 [Service]
-Type=oneshot
 User=www-data
-ExecStart=sqlite3 {SHOP} "CREATE TABLE IF NOT EXISTS t(a); INSERT INTO t VALUES('%H')"
+StateDirectory=shop
+ExecStart=python3 /srv/writer.py {SHOP} %H-${{INVOCATION_ID}} \\
+    /var/lib/shop/%H-${{INVOCATION_ID}} 0.03
 """
+ORDERS = (
+    "CREATE TABLE orders(item); INSERT INTO orders VALUES('imported');"
+    "CREATE TABLE rows(name, n)"
+)
 
 
-class Steps(unittest.TestCase):
+class Steps(test_hosts.Case):
     def setUp(self):
-        self.lan = hosts.Lan(f"{test_hosts.base}-booted")
-        self.addCleanup(self.lan.close)
-        self.hosts = self.lan.hosts
-        for number in 1, 2, 3:
-            self.hosts.append(booted.Host(self.lan, number))
-        names = "".join(f"{h.address} {h.name}.example {h.name}\n" for h in self.hosts)
-        for host in self.hosts:
-            host.write("/etc/hosts", "127.0.0.1 localhost\n" + names)
-            shutil.copy(test_hosts.package, host.path("/root/marmot_1.deb"))
-            host.boot()
+        self.network = hosts.Lan(f"{test_hosts.base}-booted")
+        self.addCleanup(self.network.close)
+        self.saved = set()  # The rows that a restore moved to its saved copy.
 
-    def everywhere(self, command):
-        """In all terminals at once: a service starts when the others do."""
-        for host in self.hosts:
-            host.reader.begin(command)
-        return [host.reader.end() for host in self.hosts]
+    def boot(self, package):
+        """A new host, with the package in root's home directory."""
+        host = booted.Host(self.network, len(self.network.hosts) + 1)
+        self.network.hosts.append(host)
+        names = "".join(f"10.77.0.{n} db{n}.example db{n}\n" for n in range(1, 6))
+        host.write("/etc/hosts", "127.0.0.1 localhost\n" + names)
+        shutil.copy(package, host.path("/root/marmot_1.deb"))
+        shutil.copy(hosts.ROOT / "tests/hosts/writer.py", host.path("/srv"))
+        host.write("/etc/systemd/system/shop.service", SERVICE)
+        host.boot()
+        return host
 
-    def assertRows(self, path, rows):
-        command = f"sqlite3 -cmd '.timeout 5000' {path} 'SELECT a FROM t' || :"
-        wanted = ["".join(f"{row}\n" for row in rows)] * 3
-        eventually(lambda: self.everywhere(command) == wanted)
-        self.assertEqual(self.everywhere(command), wanted)
+    # ---- the checked writer
 
-    def shop(self):
-        for host in self.hosts:
-            host.reader.type("systemctl start shop || ! journalctl -u shop -u marmot")
+    def notes(self, *these):
+        return [path for h in these for path in h.path("/var/lib/shop").glob("*")]
 
-    def test_from_the_package_to_an_upgrade_and_a_reboot(self):
-        place = "OPERATING.md#three-hosts-step-by-step"
-        install, *rest = manual.commands("OPERATING.md#three-hosts-step-by-step")
-        *copy, enable, status, group = rest
-        (config,) = manual.blocks("text")[place]
-        (unit,) = manual.blocks("ini")[place]
-        self.everywhere(install)
-        for command in copy:
-            self.hosts[0].reader.type(command)
-        self.everywhere(f"printf %s {shlex.quote(config)} > /etc/marmot/marmot.conf")
-        self.everywhere(enable)
-        for said in self.everywhere(status):
-            self.assertRegex(said, "health: ")
-        self.everywhere(group)
-        for host in self.hosts:
-            host.write("/etc/systemd/system/shop.service", SERVICE + unit)
-        self.shop()
-        rows = ["db1", "db2", "db3"]
-        self.assertRows(SHOP, rows)
+    def assertWrite(self, *these):
+        """The application on each of these hosts gets more rows acknowledged."""
 
-        version = self.upgrade()
-        self.shop()
-        self.assertRows(SHOP, rows * 2)
+        def count(host):
+            return sum(map(self.acknowledged, self.notes(host)))
 
-        for host in self.hosts:
-            host.shut_down()
-        for host in self.hosts:
-            host.boot()
-        self.shop()
-        self.assertRows(SHOP, rows * 3)
-        self.assertEqual(
-            self.everywhere("dpkg-query -Wf '${Version}' marmot")[0], version
-        )
-
-    def upgrade(self):
-        """To the same package under a later version, which is returned."""
-        tree = self.lan.folder / "package"
-        do("dpkg-deb", "-R", test_hosts.package, tree)
-        control = (tree / "DEBIAN/control").read_text("utf-8")
-        version = re.search(r"Version: (.*)", control)[1]
-        control = control.replace(version, f"{version}.1")
-        (tree / "DEBIAN/control").write_text(control, "utf-8")
-        install, status = manual.commands("OPERATING.md#upgrading-a-cluster-that-runs")
-        for host in self.hosts:
-            do("dpkg-deb", "-b", tree, host.path("/root/marmot_1.deb"))
-            process = "systemctl show -P MainPID marmot"
-            before = host.reader.type(process)
-            host.reader.type(install)
-            self.assertNotIn(host.reader.type(process), (before, "0\n"))
+        for host in these:
+            goal = count(host) + 10
             self.assertTrue(
-                eventually(lambda h=host: "1 more may be lost" in h.reader.type(status))
+                eventually(lambda h=host, n=goal: count(h) >= n, 60),
+                host.type("journalctl -n 30 -u shop -u marmot"),
             )
-        return f"{version}.1"
+
+    def stop_writers(self, *these):
+        for host in these:
+            host.type("systemctl stop shop")
+
+    def assertAllRows(self, *these):
+        """Each host has every acknowledged row once, and no row that nobody wrote."""
+        wanted, perhaps, errors = set(), set(), collections.Counter()
+        for path in self.notes(*self.network.hosts):
+            notes = notes_of(path)
+            perhaps.add(f"{path.name} {len(notes) + 1}")  # if its host died
+            for n, _, _, word in notes:
+                (wanted if word == "ok" else perhaps).add(f"{path.name} {n}")
+                errors[word] += word != "ok"
+        query = (
+            f"sqlite3 -cmd '.timeout 20000' {SHOP} \"SELECT name||' '||n FROM rows\""
+        )
+        for host in these:
+
+            def rows(host=host):
+                return host.type(query).splitlines()
+
+            eventually(lambda: wanted <= self.saved | set(rows()))
+            found = rows()
+            self.assertEqual(wanted - self.saved - set(found), set(), host.name)
+            self.assertEqual(len(found), len(set(found)), host.name)
+            self.assertLessEqual(set(found), wanted | perhaps, host.name)
+        say(f"{len(wanted)} rows acknowledged, none lost; errors: {dict(+errors)}")
+
+    # ---- procedures
+
+    def install(self, package, released=False):
+        place = "GETTING-STARTED.md#three-hosts"
+        install, copy, first, others = steps.commands("GETTING-STARTED.md#three-hosts")
+        three = [self.boot(package) for _ in range(3)]
+        install.on(*three)
+        (config,) = manual.blocks("conf")[place]
+        # The old release takes no blanks in a list, and starts all hosts at once.
+        three[0].write(
+            "/etc/marmot/marmot.conf", config.replace(", ", ",") if released else config
+        )
+        copy.on(three[0])
+        if released:
+            for host in three:
+                host.reader.begin(first.commands[0])
+            for host in three:
+                host.reader.end()
+        else:
+            first.on(three[0])
+            status = three[0].type("systemctl status marmot")
+            self.assertIn('Status: "waiting: 1 of 3 hosts', status)
+            three[1].type(others.commands[0])
+            others.on(three[2], three[1], three[0])
+        say("installed " + three[0].type("marmot version").strip())
+        return three
+
+    def connect(self, *these):
+        place = "GETTING-STARTED.md#connect-an-application"
+        group, doctor, restart = steps.commands(
+            "GETTING-STARTED.md#connect-an-application"
+        )
+        for host in these:
+            group.on(host)
+            host.path("/etc/systemd/system/shop.service.d").mkdir()
+            host.write(  # as `systemctl edit` does
+                "/etc/systemd/system/shop.service.d/override.conf",
+                manual.blocks("ini")[place][0],
+            )
+            host.type("systemctl daemon-reload")
+            doctor.on(host)
+            restart.on(host)
+
+    def import_orders(self, db1, db2, db3):
+        db2.type(f'mkdir /srv/shop && sqlite3 /srv/shop/shop.db "{ORDERS}"')
+        bring, check = steps.commands("GETTING-STARTED.md#import-an-existing-database")
+        bring.on(db2)
+        check.on(db1, db3)
+        for host in db1, db2, db3:
+            self.assertRegex(host.type(f"stat -c %U:%G:%a {SHOP}"), "^marmot:marmot:66")
+        say("imported")
+
+    def upgrade(self, *three):
+        install, status = steps.commands("OPERATING.md#upgrade")
+        for host in three:
+            before = host.type("marmot version")
+            shutil.copy(test_hosts.package, host.path("/root/marmot_1.deb"))
+            install.on(host)
+            status.on(host)
+            running = json.loads(host.type("marmot info -json"))["version"]
+            self.assertNotIn(running, before)
+            self.assertWrite(*three)
+        say(f"upgraded to {running}")
+
+    def replace_and_promote(self, db1, db2, db3):
+        """Returns the hosts that are left: three voters and a replica."""
+        db3.pull_the_plug()
+        self.assertWrite(db1, db2)
+        remove, install, status = steps.commands("OPERATING.md#replace-a-host")
+        remove.on(db1)
+        db4 = self.boot(test_hosts.package)
+        install.on(db4)
+        status.on(db4)
+        self.connect(db4)
+        self.assertWrite(db1, db2, db4)
+        say("db4 has replaced db3")
+
+        db5 = self.boot(test_hosts.package)
+        for step in steps.commands("OPERATING.md#add-a-replica"):
+            step.on(db5)
+        self.connect(db5)
+        self.assertTrue(
+            eventually(
+                lambda: any("readonly" in p.read_text() for p in self.notes(db5))
+            )
+        )
+        promote, demote = steps.commands("OPERATING.md#promote-and-demote")
+        promote.on(db4)
+        self.assertWrite(db5)
+        self.stop_writers(db2)
+        demote.on(db2)
+        self.assertWrite(db1, db4, db5)
+        say("db5 votes instead of db2")
+        return db1, db4, db5, db2
+
+    def back_up_and_restore(self, *voters):
+        one, others = steps.commands("OPERATING.md#backups")
+        (restore,) = steps.commands("OPERATING.md#restore-a-backup")
+        host = voters[0]
+        one.on(host)
+        others.on(host)
+        host.type("zcat /var/backups/shop-*.gz | head -c 15 | grep -q '^SQLite format'")
+        host.type("sqlite3 /var/backups/marmot-*/shop.db 'SELECT count(*) FROM rows'")
+        self.assertWrite(*voters)
+        saved = re.search(r"saved as (\S+)", restore.on(host))[1]
+        self.assertWrite(*voters)
+
+        def rows_of(path):
+            file = sqlite3.connect(f"file:{path}?immutable=1", uri=True)
+            self.addCleanup(file.close)
+            return {row for (row,) in file.execute("SELECT name||' '||n FROM rows")}
+
+        (backup,) = glob.glob(f"{host.path('/var/backups')}/shop-*.db")
+        self.saved = rows_of(host.path(saved)) - rows_of(backup)
+        self.assertTrue(self.saved)
+        now = host.type(f"sqlite3 {SHOP} \"SELECT name||' '||n FROM rows\"")
+        self.assertEqual(self.saved & set(now.splitlines()), set())
+        say(f"restored; {len(self.saved)} later rows are in the saved copy")
+
+    def secure(self, db1, db2, db3):
+        monitor, firewall, check = steps.commands("OPERATING.md#ports-and-firewalls")
+        (status,) = steps.commands("OPERATING.md#check-the-cluster")
+        count = "journalctl -u marmot | grep -c secrets_read || :"
+        for step in steps.commands("PEERS.md#change-the-secret"):
+            before = {host: host.type(count) for host in (db1, db2, db3)}
+            step.on(db1)
+            for host, n in before.items():
+                self.assertTrue(eventually(lambda h=host, n=n: h.type(count) != n))
+        for host in db1, db2, db3:
+            monitor.on(host)
+            firewall.on(host)
+            status.on(host)
+        check.on(db2)
+        self.assertWrite(db1, db2, db3)
+        say("new secret, monitoring port and firewall")
+
+    def recover_and_leave(self, survivor, replica, *lost):
+        for host in lost:
+            host.pull_the_plug()
+        (recover,) = steps.commands("OPERATING.md#lose-the-majority")
+        self.assertNotIn("-join", recover.on(survivor))
+        survivor.type("systemctl start shop")
+        self.assertWrite(survivor)
+        (reset,) = steps.commands("OPERATING.md#reset-a-node")
+        reset.on(replica)
+        self.assertTrue(eventually(lambda: "ready" in replica.type("marmot list"), 90))
+        replica.type("systemctl start shop")
+        self.assertWrite(survivor, replica)
+        self.stop_writers(survivor, replica)
+        self.assertAllRows(survivor, replica)
+        for step in steps.commands("OPERATING.md#leave-marmot"):
+            step.on(survivor)
+        survivor.type(f"sqlite3 {SHOP} \"INSERT INTO orders VALUES('plain')\"")
+        self.assertAllRows(survivor)
+        say("recovered from the loss of the majority, and left Marmot")
+
+    # ---- tests
+
+    def test_from_the_installation_to_leaving(self):
+        three = self.install(test_hosts.package)
+        self.import_orders(*three)
+        self.connect(*three)
+        self.assertWrite(*three)
+        self.secure(*three)
+        db1, db4, db5, db2 = self.replace_and_promote(*three)
+        self.back_up_and_restore(db1, db4, db5)
+        self.stop_writers(db1, db4, db5)
+        self.assertAllRows(db1, db2, db4, db5)
+        self.assertEqual(
+            db5.type(f"sqlite3 {SHOP} 'SELECT * FROM orders'"), "imported\n"
+        )
+        self.recover_and_leave(db1, db2, db4, db5)
+
+    def test_an_upgrade_from_the_released_package_and_a_reboot(self):
+        three = self.install(test_hosts.old, released=True)
+        # That release had a fault when all hosts created a database at once.
+        self.connect(three[0])
+        self.assertWrite(three[0])
+        self.connect(*three[1:])
+        self.assertWrite(*three)
+        self.upgrade(*three)
+        for host in three:
+            host.shut_down()
+        for host in three:
+            host.boot()
+            host.type("systemctl start shop")  # The first one has no majority yet.
+        self.assertWrite(*three)
+        db1, db4, db5, db2 = self.replace_and_promote(*three)
+        self.back_up_and_restore(db1, db4, db5)
+        self.stop_writers(db1, db4, db5)
+        self.assertAllRows(db1, db2, db4, db5)
 
     def test_one_command_for_every_host(self):
-        self.everywhere("apt install ./marmot_1.deb")
-        self.hosts[0].reader.type(
+        three = [self.boot(test_hosts.package) for _ in range(3)]
+        for host in three:
+            host.type("apt install ./marmot_1.deb")
+        three[0].type(
             "for h in db2 db3; do scp /etc/marmot/secret $h:/etc/marmot; done"
         )
-        for host in self.hosts:
+        for host in three:
             host.reader.follow("OPERATING.md#one-command-for-every-host")
-        for host in self.hosts:
+        for host in three:
             host.reader.wait_for_nodes()
-            host.reader.type(
+            printed = host.type(
                 "LD_PRELOAD=libmarmot-preload.so sqlite3 /srv/app.db "
-                f"\"CREATE TABLE IF NOT EXISTS t(a); INSERT INTO t VALUES('{host.name}')\""
+                f"\"CREATE TABLE IF NOT EXISTS t(a); INSERT INTO t VALUES('{host.name}');"
+                'SELECT a FROM t"'
             )
-        self.assertRows("/srv/app.db", ["db1", "db2", "db3"])
-        numbers = [
-            json.loads(said)["node"]["id"]
-            for said in self.everywhere("marmot status -json")
-        ]
-        self.assertEqual(sorted(numbers), [1, 2, 3])
+        self.assertEqual(printed.split(), ["db1", "db2", "db3"])

@@ -1,5 +1,5 @@
 """Writes numbered rows until it is told to stop, and notes what it was told of
-each: writer.py DATABASE NAME NOTES."""
+each: writer.py DATABASE NAME NOTES [PAUSE_SECONDS]."""
 
 import signal
 import sqlite3
@@ -11,7 +11,7 @@ signal.signal(signal.SIGTERM, lambda *_: stopped.append(True))
 
 
 def main():
-    path, name, notes = sys.argv[1:]
+    path, name, notes, *pause = sys.argv[1:]
     connection = sqlite3.connect(path, timeout=20, isolation_level=None)
     connection.execute("CREATE TABLE IF NOT EXISTS rows(name, n)")
     with open(notes, "a", buffering=1, encoding="utf-8") as file:
@@ -26,7 +26,7 @@ def main():
                 word = f"failed {type(error).__name__} {error}"
             end = time.monotonic()
             file.write(f"{n} {end:.3f} {end - begun:.4f} {word}\n")
-            time.sleep(0.005)
+            time.sleep(float(pause[0]) if pause else 0.005)
 
 
 main()

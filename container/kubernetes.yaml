@@ -1,0 +1,91 @@
+# Three pods, each with a Marmot node and an unchanged application image.
+# It needs Kubernetes 1.29 or later. docs/KUBERNETES.md explains it.
+apiVersion: v1
+kind: Service
+metadata:
+  name: marmot
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true  # Nodes must find each other to become ready.
+  selector: {app: shop}
+  ports: [{name: marmot, port: 8610}]
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: shop
+spec:
+  maxUnavailable: 1
+  selector: {matchLabels: {app: shop}}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: shop
+spec:
+  serviceName: marmot
+  replicas: 3
+  podManagementPolicy: Parallel  # No pod is ready before all three have started.
+  selector: {matchLabels: {app: shop}}
+  template:
+    metadata:
+      labels: {app: shop}
+    spec:
+      shareProcessNamespace: true  # The node checks whether a writer is idle.
+      securityContext:
+        fsGroup: 999  # The node and the application share this group.
+        fsGroupChangePolicy: OnRootMismatch
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+          - labelSelector: {matchLabels: {app: shop}}
+            topologyKey: kubernetes.io/hostname
+      initContainers:
+      - name: library
+        image: marmot
+        command: [sh, -c, "cp /usr/lib/*/marmot/*.so /marmot/"]
+        securityContext: &user {runAsUser: 999, runAsGroup: 999}
+        volumeMounts:
+        - {name: library, mountPath: /marmot}
+      - name: marmot
+        image: marmot
+        restartPolicy: Always  # A sidecar starts first and stops last.
+        command:
+        - marmot
+        - -peers=_marmot._tcp.marmot
+        - -bind=0.0.0.0:8610
+        - -bind-monitor=0.0.0.0:6011
+        - -secret-file=/etc/marmot/cluster/secret
+        - -db-dir=/var/lib/marmot/databases
+        - -raft-path=/var/lib/marmot/raft
+        securityContext: *user
+        ports:
+        - {name: marmot, containerPort: 8610}
+        - {name: monitor, containerPort: 6011}
+        startupProbe:  # The node votes and has all databases.
+          httpGet: {path: /health, port: 6011}
+          periodSeconds: 2
+          failureThreshold: 43200  # The first copy can take hours.
+        readinessProbe:  # The application can read.
+          httpGet: {path: "/health?check=reads", port: 6011}
+          periodSeconds: 5
+        volumeMounts:
+        - {name: data, mountPath: /var/lib/marmot}
+        - {name: secret, mountPath: /etc/marmot/cluster, readOnly: true}
+      containers:
+      - name: shop
+        image: shop  # It opens /var/lib/marmot/databases/shop.db.
+        env:
+        - {name: LD_PRELOAD, value: /marmot/libmarmot-preload.so}
+        volumeMounts:
+        - {name: data, mountPath: /var/lib/marmot}
+        - {name: library, mountPath: /marmot, readOnly: true}
+      volumes:
+      - {name: library, emptyDir: {}}
+      - {name: secret, secret: {secretName: marmot, defaultMode: 0440}}
+  volumeClaimTemplates:
+  - metadata:
+      name: data
+    spec:
+      accessModes: [ReadWriteOnce]
+      resources: {requests: {storage: 10Gi}}

@@ -1,0 +1,88 @@
+"""Every command of the installed package, as root and as the service user.
+
+The pane has a key and an unusual port, which the commands must find by themselves.
+"""
+
+import json
+
+import hosts
+import test_hosts
+from hosts import SHOP, eventually
+
+SETTINGS = "peers db1, db2, db3\nshards 2\nchanges /var/lib/marmot/changes\n"
+NODE = ["sh", "-ac", ". /etc/default/marmot && exec " + " ".join(hosts.NODE)]
+
+# Shell commands in the order in which they run, and what each one prints.
+COMMANDS = (
+    ("marmot version", r"\+\d+\.[0-9a-f]{7}"),
+    ("marmot help", "usage"),
+    ("marmot secret", r"\S{32}"),
+    ("marmot info", "db1"),
+    ("sqlite3 shop.db 'CREATE TABLE t(a)' && marmot import shop.db", SHOP),
+    (f"marmot run -- sqlite3 {SHOP} '.timeout 20000' 'INSERT INTO t VALUES(7)'", ""),
+    ("marmot doctor sqlite3", "is replicated"),
+    ("marmot status", "3 of 3"),
+    ("marmot list", "shop.db"),
+    ("marmot changes shop.db", '"a":7'),
+    ("marmot post http://localhost:6099/ </dev/null", ""),
+    ("marmot backup shop.db copy.db", "verified"),
+    ("marmot restore shop.db copy.db", "saved as"),
+    ("marmot verify", "shop.db"),
+    ("marmot move 1 db2", r"\(db2\) leads"),
+    ("marmot shuffle", "LEADS"),
+    ("marmot shards 3", "3"),
+    ("marmot attach blog=/var/lib/marmot/blog.db", "blog"),
+    ("marmot run -- sqlite3 /var/lib/marmot/blog.db .tables", ""),
+    ("marmot detach blog", "blog"),
+    ("marmot rename shop.db store.db", "store.db"),
+    ("marmot drop -yes store.db", "store.db"),
+    ("marmot demote db3", r"\(db3\) is a replica"),
+    ("marmot promote db3", r"\(db3\) is a voter"),
+    ("marmot remove db3", "no longer a member"),
+)
+WHILE_STOPPED = (("marmot recover -yes", "the only member"),)
+
+
+class Commands(test_hosts.Case):
+    def run_all(self, node, user, commands):
+        for command, pattern in commands:
+            done = node.run("sh", "-c", f"cd /tmp && {command}", user=user)
+            self.assertRegex(done.stdout, pattern or "^", command)
+
+    def check(self, user):
+        nodes = self.three()
+        for node in nodes:
+            config = hosts.CONFIG.replace("localhost:6010", "0.0.0.0:6099")
+            node.write("/etc/marmot/marmot.conf", config + SETTINGS)
+            node.write("/etc/default/marmot", 'AUTH_KEY="admin:two #words"\n')
+            node.run("chown", "marmot", "/etc/default/marmot")
+            node.path("/etc/default/marmot").chmod(0o600)
+            node.start(NODE)
+        self.wait_ready(nodes)
+        node = nodes[0]
+        self.assertTrue(eventually(lambda: "healthy:" in node.marmot("status")[:8]))
+        self.run_all(node, user, COMMANDS)
+        # The key is not sent to a pane that the configuration does not name.
+        self.assertIn("AUTH_KEY", node.marmot("-pane", "db2:6099", "info", check=False))
+        for one in nodes:
+            one.stop()
+        self.run_all(node, user, WHILE_STOPPED)
+        self.wait_ready([node.start(NODE)])
+        foreign = node.run("find", "/var/lib/marmot/raft", "!", "-user", "marmot")
+        self.assertEqual(foreign.stdout, "")
+
+    def test_as_root(self):
+        self.check(None)
+
+    def test_as_the_service_user(self):
+        self.check("marmot")
+
+    def test_no_command_is_left_out_and_the_manual_is_installed(self):
+        node = self.lan().add(test_hosts.package)
+        run = " ".join(f"{command} " for command, _ in COMMANDS + WHILE_STOPPED)
+        for command in json.loads(node.marmot("help", "-json"))["commands"]:
+            self.assertIn(f"marmot {command['name']} ", run)
+        for page in hosts.ROOT.glob("docs/*.md"):
+            self.assertTrue(
+                node.path(f"/usr/share/doc/marmot/docs/{page.name}").exists()
+            )
