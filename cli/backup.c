@@ -78,7 +78,9 @@ static int on_bytes(void *arg, const void *bytes, size_t len)
     const uint8_t *from = bytes;
 
     if (!page_size_valid(b->page_size)) {
-        return cli_fail("the answer is no backup: is it the pane of a node?");
+        return cli_fail(
+            "the answer is not a backup. Check that -pane names a node's "
+            "control pane");
     }
     while (len > 0) {
         size_t n = b->page_size - b->held;

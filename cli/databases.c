@@ -71,8 +71,8 @@ int databases_attach(const struct call *c)
     snprintf(path, sizeof path, "/attach/%s?path=%s", name, escaped);
     return post(c, path) != 0 ? 1
                               : print_done(c, name,
-                                           "attached on this node; the other "
-                                           "nodes need it, too");
+                                           "attached on this node. Attach it "
+                                           "on the other nodes as well");
 }
 
 static int usage_name(const struct call *c, const char *command)
@@ -96,18 +96,19 @@ int databases_detach(const struct call *c)
     return post(c, path) != 0
                ? 1
                : print_done(c, c->argv[0],
-                            "let go on this node; the file is a plain SQLite "
-                            "file, which no longer follows");
+                            "detached on this node. The file is now a plain "
+                            "SQLite database and is no longer replicated");
 }
 
 static bool is_confirmed(const char *name)
 {
     char line[DB_NAME_MAX + 8];
 
-    fprintf(stderr,
-            "This takes database %s away from all nodes. Each keeps its file "
-            "aside,\nas PATH.dropped-TIME. Type its name to go on: ",
-            name);
+    fprintf(
+        stderr,
+        "This removes database %s from all nodes. Each node renames its file "
+        "to\nPATH.dropped-TIME. Type the name of the database to continue: ",
+        name);
     if (fgets(line, sizeof line, stdin) == NULL) {
         return false;
     }
@@ -126,7 +127,8 @@ int databases_drop(const struct call *c)
         return cli_fail("nothing was done");
     }
     snprintf(path, sizeof path, "/drop/%s", c->argv[0]);
-    return post(c, path) != 0
-               ? 1
-               : print_done(c, c->argv[0], "dropped; the nodes let it go now");
+    return post(c, path) != 0 ? 1
+                              : print_done(c, c->argv[0],
+                                           "dropped. Each node renames its "
+                                           "file to PATH.dropped-TIME");
 }

@@ -169,10 +169,10 @@ static void conclude(const struct doctor *d, const char *library)
         break;
     default:
         printf(
-            "\nWhether %s is replicated cannot be told from its files. Try:\n"
-            "  LD_PRELOAD=%s MARMOT_REQUIRE=1 %s ...\n"
-            "on a database that no node manages: where Marmot is reached, "
-            "opening it is refused.\n",
+            "\nWhether %s is replicated cannot be determined from its files. "
+            "Run\n  LD_PRELOAD=%s MARMOT_REQUIRE=1 %s ...\non a database that "
+            "no node manages. If the program is supported, it fails to open "
+            "that database.\n",
             command, library, command);
     }
 }

@@ -137,8 +137,8 @@ bool doctor_modules(struct doctor *d)
     }
     if (loads_modules(name)) {
         doctor_say(d, FINDING_WORKS, d->program, NULL,
-                   "modules that it loads are reached, whichever SQLite they "
-                   "have");
+                   "the modules that it loads are supported, whichever SQLite "
+                   "they use");
         doctor_settings_interpreter(d, name);
         return true;
     }
@@ -146,9 +146,9 @@ bool doctor_modules(struct doctor *d)
         if (strcmp(name, shells[i]) == 0) {
             doctor_say(d, FINDING_UNKNOWN,
                        d->script[0] != '\0' ? d->script : d->program,
-                       "give marmot doctor the programs that it starts",
-                       "a shell has no SQLite; what it starts gets LD_PRELOAD "
-                       "from it");
+                       "run marmot doctor on the programs that it starts",
+                       "a shell has no SQLite; the programs that it starts "
+                       "inherit LD_PRELOAD");
             return true;
         }
     }

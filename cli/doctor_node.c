@@ -42,12 +42,12 @@ static void look_at_files(struct doctor *d, const char *name, const char *path)
     }
     if (stat(marker, &st) != 0) {
         doctor_say(d, FINDING_NOTE, marker,
-                   "run this on the host of the node, or name its pane",
+                   "run this on the node's host, or pass -pane",
                    "%s: database %s is not managed on this host",
                    strerror(errno), name);
     } else if (!S_ISSOCK(st.st_mode) && !S_ISREG(st.st_mode)) {
         doctor_say(d, FINDING_NOTE, marker, NULL,
-                   "is no socket, so %s is not managed", name);
+                   "is not a socket, so %s is not managed", name);
     } else {
         doctor_say(d, FINDING_NOTE, marker, NULL, "database %s is managed",
                    name);
@@ -89,7 +89,7 @@ static void look_at_database(struct doctor *d, const json_t *database)
     look_at_files(d, name, path);
     if (why != NULL && why[0] != '\0') {
         doctor_say(d, FINDING_NOTE, path, NULL,
-                   "cannot be written to just now: %s", why);
+                   "cannot be written at the moment: %s", why);
     }
 }
 
@@ -149,7 +149,7 @@ void doctor_node(struct doctor *d)
     }
     if (json_array_size(databases) == 0) {
         doctor_say(d, FINDING_NOTE, d->call->pane, "marmot attach NAME=PATH",
-                   "the node keeps no database");
+                   "the node hosts no database");
     }
     repeat_warnings(d, json_object_get(document, "health"));
     json_decref(document);

@@ -157,7 +157,7 @@ static bool has_rights(struct doctor *d)
     }
     if (what != NULL) {
         doctor_say(d, FINDING_NOT, d->program,
-                   "run a copy without these rights, or let it load "
+                   "run a copy without these privileges, or let it load "
                    "libmarmot.so as an extension",
                    "is %s: the loader ignores LD_PRELOAD", what);
     }
@@ -241,11 +241,12 @@ static bool look_at(struct doctor *d, const char *path)
     } else if (e.holds && e.past_libc) {
         d->needs_run = true;
         doctor_say(d, FINDING_WORKS, path, NULL,
-                   "SQLite is compiled in, in Go, which makes its system calls "
-                   "past libc: marmot run answers them");
+                   "SQLite is compiled in, in Go, which bypasses libc: marmot "
+                   "run handles its system calls");
     } else if (e.holds) {
         doctor_say(d, FINDING_WORKS, path, NULL,
-                   "SQLite is compiled in, and reached by its calls of libc");
+                   "SQLite is compiled in, and is supported through its calls "
+                   "to libc");
     }
     if (is_sqlite_library(&e) && is_shared_sqlite(path)) {
         doctor_settings_shared(d, path);

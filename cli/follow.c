@@ -135,7 +135,8 @@ int follow_command(const struct call *c)
         return 1; /* who reads has had enough */
     }
     if (!f.done && rv == 0) {
-        return cli_fail("the node has ended it: go on with -after %s", f.id);
+        return cli_fail("the node closed the stream. Continue with -after %s",
+                        f.id);
     }
     return f.done ? 0 : rv;
 }

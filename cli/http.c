@@ -143,8 +143,8 @@ static void complain(const struct call *c, const json_t *document, long status)
     }
     if (why == NULL) {
         cli_fail(
-            "%s answers with status %ld and nothing that is understood: "
-            "is it the pane of a node?",
+            "%s answers with status %ld and an unknown body. Check that -pane "
+            "names a node's control pane",
             c->pane, status);
     } else {
         cli_fail("%s%s", why, hint);
@@ -158,7 +158,7 @@ static void out_of_reach(const struct call *c, CURLcode rv)
     }
     if (rv == CURLE_PEER_FAILED_VERIFICATION ||
         rv == CURLE_SSL_CACERT_BADFILE) {
-        cli_fail("%s: %s; name the file of who vouches for it with -ca FILE",
+        cli_fail("%s: %s. Pass the certificate of its CA with -ca FILE",
                  c->pane, curl_easy_strerror(rv));
     } else {
         cli_fail(
@@ -283,7 +283,8 @@ static void explain(const struct call *c, const struct stream *s, CURLcode rv,
         complain(c, document, status);
         json_decref(document);
     } else if (rv == CURLE_PARTIAL_FILE || rv == CURLE_RECV_ERROR) {
-        cli_fail("%s: the connection ended before all was here", c->pane);
+        cli_fail("%s: the connection closed before the answer was complete",
+                 c->pane);
     } else if (rv != CURLE_OK && rv != CURLE_WRITE_ERROR) {
         out_of_reach(c, rv); /* the sink says itself why it failed */
     }

@@ -172,8 +172,8 @@ int lead_shuffle(const struct call *c)
         rv = c->json ? show_json(answer) : print_spread(c);
     } else if (rv == 0) {
         rv = cli_fail(
-            "not all leaders are where they belong after %u s; nodes "
-            "that are behind are given theirs later (marmot status)",
+            "some leaders have not moved after %u s. A node that is behind "
+            "takes over once it has caught up; see marmot status",
             PATIENCE_MS / 1000);
     } else {
         rv = 1;

@@ -103,8 +103,8 @@ static int print_renamed(const struct call *c, const char *name, const char *to)
         printf("{\"database\": \"%s\", \"renamed\": \"%s\"}\n", name, to);
     } else {
         printf(
-            "%s: called %s from now on; the files stay where they are, flags "
-            "that name it should be changed\n",
+            "%s: renamed to %s. The files keep their paths. Update any flags "
+            "that use the old name\n",
             name, to);
     }
     return 0;
@@ -141,18 +141,18 @@ int rename_command(const struct call *c)
         return print_renamed(c, c->argv[0], c->argv[1]);
     case STAGE_NOT_HERE:
         return cli_fail(
-            "%s is not kept on this node: that it was renamed is "
-            "shown by those that keep it",
+            "%s is not hosted on this node. To confirm the rename, run marmot "
+            "list on a node that hosts it",
             c->argv[0]);
     case STAGE_MOVING:
         return cli_fail(
-            "%s is still on its way; it goes on by itself "
-            "(marmot status)",
+            "the rename of %s is still in progress, and will complete "
+            "automatically; see marmot status",
             c->argv[0]);
     case STAGE_OTHER:
         return cli_fail(
-            "%s keeps its name: %s was taken meanwhile, or too few "
-            "nodes were in reach",
+            "%s keeps its name: %s is now in use, or too few nodes were "
+            "reachable",
             c->argv[0], c->argv[1]);
     default:
         return 1;

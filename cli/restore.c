@@ -139,8 +139,8 @@ static int check_node(struct restore *r)
     if (said == NULL || strncmp(said, start, strlen(start)) != 0 ||
         strstr(said, name) == NULL) {
         rv = cli_fail(
-            "%s on this host does not belong to the node whose pane "
-            "is asked (%s); nothing was changed",
+            "%s on this host does not belong to the node that was asked (%s); "
+            "nothing was changed. Run the command on that node's host",
             r->path, said == NULL ? sqlite3_errmsg(r->to) : said);
     }
     sqlite3_finalize(s);

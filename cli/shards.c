@@ -54,8 +54,8 @@ static int print(const struct call *c, const struct growth *g)
 static void on_interrupt(int signum)
 {
     static const char text[] =
-        "\nmarmot: the cluster goes on by itself; marmot shards shows how far "
-        "it is\n";
+        "\nmarmot: the cluster continues on its own; marmot shards shows the "
+        "progress\n";
 
     (void)signum;
     (void)!write(STDERR_FILENO, text, sizeof text - 1);
@@ -93,8 +93,10 @@ int shards_command(const struct call *c)
         return look(c, &g) != 0 ? 1 : print(c, &g);
     }
     if (c->argc != 1 || !flags_number(c->argv[0], 1, SHARDS_MAX, &shards)) {
-        cli_fail("usage: marmot shards [N] (more than there are, at most %d)",
-                 SHARDS_MAX);
+        cli_fail(
+            "usage: marmot shards [N], where N is above the current number and "
+            "at most %d",
+            SHARDS_MAX);
         return 2;
     }
     snprintf(path, sizeof path, "/shards?to=%" PRIu64, shards);

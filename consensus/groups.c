@@ -78,7 +78,7 @@ bool groups_disk_hangs(const struct groups *g, char *why, size_t size)
     bool hangs = g->store != NULL && store_hangs(g->store);
 
     if (hangs) {
-        snprintf(why, size, "the disk of %s does not answer", g->options.path);
+        snprintf(why, size, "the disk of %s does not respond", g->options.path);
     }
     return hangs;
 }

@@ -283,8 +283,8 @@ static void say_hangs(struct groups *g)
     g->hangs = !g->hangs;
     if (g->hangs) {
         log_error("disk_hangs",
-                  "path=%s why=\"the disk does not answer: others lead until "
-                  "it does\"",
+                  "path=%s why=\"the disk does not respond; other nodes lead "
+                  "until it does\"",
                   g->options.path);
     } else {
         log_info("disk_answers", "path=%s", g->options.path);

@@ -127,9 +127,7 @@ int members_init(struct groups *g, char *why, size_t why_size)
         }
     }
     if (g->n_voters == 0) {
-        snprintf(why, why_size,
-                 "a cluster of replicas only cannot write; one "
-                 "member must be a voter");
+        snprintf(why, why_size, "a cluster needs at least one voter");
         return -EINVAL;
     }
     if (!have_self) {

@@ -56,8 +56,8 @@ static void take_proposal(struct groups *g, const struct member *from,
             g->full_said_ms = groups_now(g);
             log_warn("log_full",
                      "node=%" PRIu64 " bytes=%" PRIu64
-                     " why=\"its proposals are dropped; the log cannot be "
-                     "shortened yet\"",
+                     " why=\"its proposals are dropped, because the log is "
+                     "full and cannot be compacted yet\"",
                      peer, groups_log_bytes(g));
         }
         return;

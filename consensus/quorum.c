@@ -92,7 +92,8 @@ static size_t describe(const struct groups *g, const struct member *m,
         n = snprintf(out, size, ", node %" PRIu64 " refuses us: %s", m->id,
                      m->refused);
     } else if (silent == UINT64_MAX) {
-        n = snprintf(out, size, ", node %" PRIu64 " was never heard", m->id);
+        n = snprintf(out, size, ", node %" PRIu64 " has never connected",
+                     m->id);
     } else {
         n = snprintf(out, size,
                      ", node %" PRIu64 " silent for %" PRIu64 ".%" PRIu64 " s",
@@ -162,11 +163,12 @@ static bool can_change(const struct groups *g, unsigned group, uint64_t id,
     unsigned heard = voters_heard(g, group), all = voters(g, group);
 
     if (heard <= all / 2) {
-        snprintf(why, size,
-                 "only %u of %u voters are in reach, and a removal needs a "
-                 "majority: start another one first, node %" PRIu64
-                 " itself will do. If they are lost for ever: marmot recover",
-                 heard, all, id);
+        snprintf(
+            why, size,
+            "only %u of %u voters are reachable, and a removal needs a "
+            "majority. Start another voter first, which may be node %" PRIu64
+            " itself. If they are lost permanently, use marmot recover",
+            heard, all, id);
     }
     return heard > all / 2;
 }

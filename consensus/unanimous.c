@@ -237,8 +237,8 @@ static void freeze(struct groups *g)
     u->own.frozen = true;
     u->own.mark = mark;
     log_warn("old_copies",
-             "why=\"all nodes are here, and their stores are old copies: they "
-             "compare their logs, and go on with the best\"");
+             "why=\"all nodes were restored from backups. They compare their "
+             "logs and continue with the newest\"");
     write_down(g, &u->own_note, STORE_STANDING, &u->own, own_written);
 }
 
@@ -307,8 +307,8 @@ static void begin_anew(struct groups *g)
     u->over = true;
     uuid_text(&u->floor.cluster, text);
     log_warn("begins_anew",
-             "cluster=%s why=\"what was committed after the backups is lost "
-             "where no disk has it\"",
+             "cluster=%s why=\"commits after the backups are lost, unless some "
+             "disk still has them\"",
              text);
     write_down(g, &u->floor_note, STORE_FLOOR, &u->floor, written);
     forget_starts(g);

@@ -93,10 +93,11 @@ static int add_named(struct found *f, const struct options *o, const char *path)
         return refuse(path, err_str(rv));
     }
     if (kind == FILE_NOT_SQLITE && !has_marker(path)) {
-        return refuse(path, "this is no SQLite database");
+        return refuse(path, "this is not an SQLite database");
     }
     if (kind == FILE_MISSING && !has_marker(path) && access(store, F_OK) != 0) {
-        return refuse(path, "there is no such file, and no node was ever here");
+        return refuse(
+            path, "the file does not exist, and no node has used this path");
     }
     return add(f, path);
 }

@@ -33,7 +33,7 @@ static int print_secret(void)
     char secret[SECRET_CHARS + 1];
 
     if (secrets_make(secret) != 0) {
-        fputs("marmot: the kernel gives no random numbers\n", stderr);
+        fputs("marmot: the kernel provides no random numbers\n", stderr);
         return 1;
     }
     return puts(secret) < 0 || fflush(stdout) != 0;

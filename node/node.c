@@ -95,7 +95,7 @@ static int start_all(struct node *n, char *why, size_t size)
         return -ENOMEM;
     }
     if (o->role_twice && n->roster.n == 0) {
-        snprintf(why, size, "-role is given twice: which one?");
+        snprintf(why, size, "-role is given twice: remove one");
         return -EINVAL;
     }
     warnings_of_flags(n);

@@ -107,8 +107,7 @@ int process_prepare(char **argv)
 int process_again(char **argv)
 {
     execv("/proc/self/exe", argv);
-    fprintf(stderr, "marmot: cannot start again by itself: %s\n",
-            strerror(errno));
+    fprintf(stderr, "marmot: cannot restart itself: %s\n", strerror(errno));
     return 1;
 }
 
@@ -123,9 +122,8 @@ int process_check_rights(const char *folder, char *why, size_t size)
         snprintf(path, sizeof path, "%s/%s", folder, files[i]);
         if (access(path, R_OK | W_OK) != 0 && errno == EACCES) {
             snprintf(why, size,
-                     "this user may not write %s: the node has been started by "
-                     "another one; give all of it to the user that is to run "
-                     "it: chown -R USER %s",
+                     "this user may not write %s, because another user has run "
+                     "the node before. Run chown -R USER %s",
                      path, folder);
             return -EACCES;
         }

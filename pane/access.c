@@ -217,23 +217,22 @@ const char *access_text(enum access_verdict verdict)
         return "the Authorization header is missing or not the AUTH_KEY of "
                "this node";
     case ACCESS_NOT_LOOPBACK:
-        return "without AUTH_KEY in its environment this node serves its own "
-               "host only";
+        return "this node serves only its own host. Start it with AUTH_KEY in "
+               "its environment, or use -bind-monitor for health and metrics";
     case ACCESS_BAD_HOST:
         return "the Host header is a name that is not this node's: use its "
                "address, or the name in -bind-pane";
     case ACCESS_BAD_ORIGIN:
-        return "a page of another site asks for a change";
+        return "a page of another site may not request changes";
     case ACCESS_OTHER_USER:
-        return "only root and the user that this node runs as may do this: to "
-               "let in whoever has a key, start it with AUTH_KEY=USER:PASSWORD "
-               "in its environment";
+        return "only root and the node's user may do this. To admit others, "
+               "start the node with AUTH_KEY=USER:PASSWORD in its environment";
     case ACCESS_MONITOR_ONLY:
         return "this address serves only /health and /metrics: use the "
                "address of -bind-pane for anything else";
     case ACCESS_BY_GET:
-        return "a change by GET needs AUTH_KEY in the header X-Marmot-Key, "
-               "since a page of another site could ask for it: or use POST";
+        return "a change by GET needs AUTH_KEY in the header X-Marmot-Key. "
+               "Send that header, or use POST";
     default:
         return "";
     }

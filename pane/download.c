@@ -123,7 +123,7 @@ enum MHD_Result download_serve(struct pane *p, struct MHD_Connection *c,
     }
     if (rv != 0) {
         return answer_error(c, MHD_HTTP_SERVICE_UNAVAILABLE,
-                            "the database is written to all the time, or the "
+                            "the database had no pause between writes, or the "
                             "node is stopping: try again later");
     }
     return begin(*d, name, &head);

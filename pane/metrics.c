@@ -19,7 +19,7 @@
 
 #define PEER(field) offsetof(struct peer_status, field)
 static const struct column peer_columns[] = {
-    {"marmot_peer_connected", "gauge", "Is the link to this node up?",
+    {"marmot_peer_connected", "gauge", "1 if this peer is connected.",
      PEER(connected), BOOL},
     {"marmot_peer_sent_bytes_total", "counter", "Bytes sent to this node.",
      PEER(sent_bytes), U64},
@@ -30,10 +30,10 @@ static const struct column peer_columns[] = {
 #define GROUP(field) offsetof(struct group_status, field)
 static const struct column group_columns[] = {
     {"marmot_group_leader", "gauge",
-     "Id of the node that leads the group, 0 when none is known.",
-     GROUP(leader), U64},
+     "The id of the shard's leader, or 0 if none is known.", GROUP(leader),
+     U64},
     {"marmot_group_quorum", "gauge",
-     "Can the group commit now, as seen from this node?", GROUP(quorum), BOOL},
+     "1 if the shard can commit, as seen from this node.", GROUP(quorum), BOOL},
     {"marmot_group_term", "gauge", "Raft term that this node is in.",
      GROUP(term), U64},
     {"marmot_group_commit_index", "gauge", "Last committed log index.",
@@ -45,8 +45,8 @@ static const struct column group_columns[] = {
     {"marmot_group_log_bytes", "gauge", "Bytes of the log held here.",
      GROUP(log_bytes), U64},
     {"marmot_group_leader_changes_total", "counter",
-     "Leaders that this node has seen the group get.", GROUP(leader_changes),
-     U64},
+     "Leader changes of the shard that this node has seen.",
+     GROUP(leader_changes), U64},
     {"marmot_group_lease_handovers_total", "counter",
      "Write leases that went from one node to another, counted by the leader.",
      GROUP(lease_handovers), U64},
@@ -108,7 +108,7 @@ static void put_groups(const struct rows *r, struct buf *out)
 static void put_health(struct buf *out, enum pane_health is)
 {
     head(out, "marmot_health", "gauge",
-         "1 for the state that /health tells, 0 for the others.");
+         "1 for the state that /health reports, 0 for the others.");
     for (enum pane_health h = PANE_LEADER; h <= PANE_STOPPING; h++) {
         put(out, "marmot_health{state=\"%s\"} %d\n", document_health_word(h),
             h == is);
@@ -125,12 +125,13 @@ static void put_expires(struct buf *out, const char *use, int64_t expires)
 
 static void put_node(const struct pane_node *n, struct buf *out)
 {
-    head(out, "marmot_info", "gauge", "Who this node is; always 1.");
+    head(out, "marmot_info", "gauge", "The identity of this node; always 1.");
     put(out,
         "marmot_info{node=\"%" PRIu64
         "\",role=\"%s\",version=\"%s\",cluster=\"%s\"} 1\n",
         n->id, n->replica ? "replica" : "voter", version_text, n->cluster);
-    head(out, "marmot_uptime_seconds", "gauge", "Since the node was started.");
+    head(out, "marmot_uptime_seconds", "gauge",
+         "Seconds since the node started.");
     put(out, "marmot_uptime_seconds %.3f\n", (double)n->uptime_us / 1e6);
     head(out, "marmot_sessions", "gauge", "Connections of applications.");
     put(out, "marmot_sessions %u\n", n->sessions);
@@ -140,7 +141,8 @@ static void put_node(const struct pane_node *n, struct buf *out)
     put(out, "marmot_log_max_bytes %" PRIu64 "\n", n->log_bytes_max);
     if (n->peers_expire != 0 || n->pane_expires != 0) {
         head(out, "marmot_tls_expires_seconds", "gauge",
-             "How long a certificate of this node is valid.");
+             "Seconds until a certificate of this node or one of its CAs "
+             "expires.");
     }
     put_expires(out, "peers", n->peers_expire);
     put_expires(out, "pane", n->pane_expires);
@@ -175,10 +177,10 @@ static void metrics_write(const struct pane_source *s, uint32_t databases_max,
     s->counters(s->of, &counters);
     put_node(&n, out);
     put_histogram(out, "marmot_commit_seconds",
-                  "From an application's proposal to its answer, on this node.",
-                  &counters.commits);
+                  "The duration of commits on this node.", &counters.commits);
     put_histogram(out, "marmot_store_sync_seconds",
-                  "One write of the log store, synced.", &counters.store_syncs);
+                  "The duration of synced writes to the Raft log.",
+                  &counters.store_syncs);
     if (rows == NULL) {
         out->err = -ENOMEM;
         return;

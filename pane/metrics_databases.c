@@ -10,8 +10,7 @@
 #define DB(field) offsetof(struct pane_database, field)
 static const struct column database_columns[] = {
     {"marmot_database_position", "gauge",
-     "Transactions accepted by the group (the txid of its position).", DB(txid),
-     U64},
+     "The txid of the newest committed transaction.", DB(txid), U64},
     {"marmot_database_applied_position", "gauge",
      "Transactions in this node's file.", DB(applied_txid), U64},
     {"marmot_database_pages", "gauge", "Pages of this node's file.", DB(pages),
@@ -21,13 +20,12 @@ static const struct column database_columns[] = {
     {"marmot_database_wal_frames", "gauge", "Frames in the WAL.",
      DB(wal_frames), U32},
     {"marmot_database_wal_written_back_frames", "gauge",
-     "Frames of the WAL that are in the database file as well.",
-     DB(wal_written_back), U32},
+     "Frames of the WAL that are checkpointed.", DB(wal_written_back), U32},
     {"marmot_database_copies", "gauge",
-     "Nodes in reach that have the database, this one included.", DB(whole),
+     "Reachable nodes that have the database, including this one.", DB(whole),
      UNSIGNED},
     {"marmot_database_may_lose_nodes", "gauge",
-     "How many more nodes may be lost, and it can still be written.",
+     "How many more nodes can fail before the database cannot be written.",
      DB(may_lose), UNSIGNED},
     {"marmot_database_single_copy", "gauge",
      "Are commits that left the log on one disk only?", DB(single_copy), BOOL},
@@ -37,26 +35,26 @@ static const struct column database_columns[] = {
      "Applications that wait for the write lock on this node.", DB(waiters),
      UNSIGNED},
     {"marmot_database_lease_held", "gauge",
-     "Does this node hold the write lease?", DB(lease_here), BOOL},
+     "1 if this node holds the write lease.", DB(lease_here), BOOL},
     {"marmot_database_commits_total", "counter",
      "Transactions that applications of this node committed.", DB(commits),
      U64},
     {"marmot_database_conflicts_total", "counter",
-     "Transactions of this node that lost against another one.", DB(conflicts),
-     U64},
+     "Transactions of this node that conflicted with another one.",
+     DB(conflicts), U64},
     {"marmot_database_images_sent_total", "counter",
-     "Whole copies sent to other nodes.", DB(images_sent), U64},
+     "Full copies sent to other nodes.", DB(images_sent), U64},
     {"marmot_database_images_received_total", "counter",
-     "Whole copies taken from other nodes.", DB(images_received), U64},
-    {"marmot_database_checkpoints_total", "counter",
-     "Times that the WAL was written back.", DB(checkpoints), U64},
+     "Full copies fetched from other nodes.", DB(images_received), U64},
+    {"marmot_database_checkpoints_total", "counter", "Checkpoints of the WAL.",
+     DB(checkpoints), U64},
     {"marmot_database_changes_txid", "gauge",
-     "The last transaction whose rows are written down (-changes).",
+     "The last transaction whose change events are stored (-changes).",
      DB(changes_txid), U64},
     {"marmot_database_changes_lines_total", "counter",
-     "Changed rows that were written down.", DB(changes_lines), U64},
+     "Change events that were stored.", DB(changes_lines), U64},
     {"marmot_database_changes_lost_total", "counter",
-     "Transactions whose rows could not be written down.", DB(changes_lost),
+     "Transactions whose change events could not be stored.", DB(changes_lost),
      U64},
 };
 
@@ -197,10 +195,11 @@ static void put_health_of_databases(const struct rows *r, struct buf *out)
     char why[2 * sizeof r->databases->why];
 
     head(out, "marmot_database_healthy", "gauge",
-         "Can it be written through this node, and is its file current?");
+         "1 if the database can be written through this node and its file is "
+         "current.");
     put_of_each(r, "marmot_database_healthy", is_healthy, out);
     head(out, "marmot_database_unhealthy", "gauge",
-         "1 for each that is not healthy, with the reason in words.");
+         "1 for each unhealthy database, with the reason.");
     for (unsigned i = 0; i < r->n_databases; i++) {
         if (is_healthy(&r->databases[i].d)) {
             continue;
@@ -286,13 +285,17 @@ static double sink_lost(const struct pane_sink *k)
 
 static const struct sink_column sink_columns[] = {
     {"marmot_sink_txid", "gauge",
-     "The last transaction that a receiver of -publish has taken.", sink_txid},
+     "The last transaction that a receiver of -publish has acknowledged.",
+     sink_txid},
     {"marmot_sink_behind_transactions", "gauge",
-     "Transactions that it has not taken yet.", sink_behind},
+     "Transactions that the receiver has not acknowledged.", sink_behind},
     {"marmot_sink_behind_seconds", "gauge",
-     "How long they have been waiting for it.", sink_seconds},
+     "The age of the oldest transaction that the receiver has not "
+     "acknowledged.",
+     sink_seconds},
     {"marmot_sink_lost_total", "counter",
-     "Transactions that were not kept until it took them.", sink_lost},
+     "Transactions whose events were deleted before the receiver got them.",
+     sink_lost},
 };
 
 struct sink_line {

@@ -291,7 +291,7 @@ static bool announces_too_much(struct MHD_Connection *c)
     return length != NULL && strtoull(length, NULL, 10) > BODY_BYTES_MAX;
 }
 
-static const char too_much[] = "nothing here takes a body of that size";
+static const char too_much[] = "the request body is too large";
 
 /* Called with the header, with each piece of a body, and once more. The
  * parameters are the library's. NOLINTNEXTLINE(readability-function-size) */

@@ -275,7 +275,7 @@ enum MHD_Result stream_open(struct pane *p, struct MHD_Connection *c,
 
     if (count_listeners(p) >= STREAMS_MAX) {
         return answer_error(c, MHD_HTTP_SERVICE_UNAVAILABLE,
-                            "too many listen to events already");
+                            "the limit of event streams is reached");
     }
     s = stream_new(p, c, selection);
     if (s == NULL) {

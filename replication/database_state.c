@@ -77,8 +77,8 @@ bool database_disk_full(const struct database *db, char *out, size_t size)
     }
     if (has_no_room(db)) {
         snprintf(out, size,
-                 "the disk of %s is full, and the file lacks what was "
-                 "committed: free some room, it goes on by itself",
+                 "the disk of %s is full, and the file lacks some commits. "
+                 "Free some space; the node resumes automatically",
                  db->path);
         return true;
     }
@@ -102,9 +102,7 @@ void database_why_closed(struct database *db, char *out, size_t size)
     } else if (!env->quorum_fresh(env->data, db->group)) {
         env->why_no_quorum(env->data, db->group, out, size);
     } else if (copy_is_importing(&db->copy)) {
-        snprintf(out, size,
-                 "a file that was brought is on its way into the "
-                 "cluster");
+        snprintf(out, size, "a file is being imported");
     } else if (database_is_empty(db) ||
                database_awaits_archive(db, out, size)) {
         return; /* The first writer creates an empty database. */
@@ -118,7 +116,7 @@ void database_why_closed(struct database *db, char *out, size_t size)
             "new commits would be on one disk only, which -single-copy refuse "
             "forbids. Start a second voter that hosts the database");
     } else if (db->m->frozen) {
-        snprintf(out, size, "it is on its way to another shard");
+        snprintf(out, size, "it is moving to another shard");
     } else if (!content_majority_holds(db)) {
         content_holders(db, &have, &all);
         snprintf(out, size,

@@ -41,7 +41,7 @@ static int open_store(struct recover *r, uint64_t node_id, char *why,
         snprintf(why, size, "%s %s", path,
                  rv == SQLITE_BUSY ? "is in use by a running node; stop it"
                  : rv == SQLITE_CANTOPEN ? "is missing: correct -raft-path"
-                                         : "is not a store of marmot");
+                                         : "is not a Raft log of marmot");
         return ERR_NOT_FOUND;
     }
     rv = store_db_open(&r->db, &o, why, size);
@@ -167,8 +167,8 @@ int recover_alone(struct recover *r, const struct recover_change *change,
     for (uint32_t i = 0; i < r->db.shards; i++) {
         if (is_empty(&r->groups[i])) {
             snprintf(why, size,
-                     "%s holds nothing of shard %u: this node had not caught "
-                     "up, recover another one",
+                     "%s has no log of shard %u, because this node had not "
+                     "caught up. Recover another node",
                      r->folder, i);
             return ERR_NOT_FOUND;
         }

@@ -96,10 +96,11 @@ static void now_full(struct store *s)
     if (!s->full) {
         s->full = true;
         reserve_release(s->folder);
-        log_error("disk_full",
-                  "path=%s why=\"no room for the log: new transactions are "
-                  "refused; free at least %u MB, it goes on by itself\"",
-                  s->folder, RESERVE_BYTES >> 20);
+        log_error(
+            "disk_full",
+            "path=%s why=\"no disk space for the log, so new transactions are "
+            "refused. Free at least %u MB; the node resumes automatically\"",
+            s->folder, RESERVE_BYTES >> 20);
     } else {
         uv_update_time(s->options.loop);
         s->full_until_ms = uv_now(s->options.loop) + FULL_RETRY_MS;
@@ -122,8 +123,8 @@ bool store_full(const struct store *s, char *why, size_t size)
 {
     if (s->full && why != NULL) {
         snprintf(why, size,
-                 "no room on the disk of %s: free at least %u MB, it goes on "
-                 "by itself",
+                 "no space on the disk of %s: free at least %u MB; the node "
+                 "resumes automatically",
                  s->folder, RESERVE_BYTES >> 20);
     }
     return s->full;

@@ -42,7 +42,7 @@ static int make_folder(const char *folder, char *why, size_t why_size)
     int rv = folder_make(folder);
 
     if (rv != 0) {
-        snprintf(why, why_size, "cannot create the folder %s: %s", folder,
+        snprintf(why, why_size, "cannot create the directory %s: %s", folder,
                  err_str(rv));
     }
     return rv;
@@ -73,8 +73,8 @@ int store_db_error(struct store_db *s, const char *path, int rv, char *why,
         return ERR_CORRUPT;
     case SQLITE_FULL:
         snprintf(why, why_size,
-                 "no room on the disk of %s: free at least %u MB, it goes on "
-                 "by itself",
+                 "no space on the disk of %s: free at least %u MB; the node "
+                 "resumes automatically",
                  path, RESERVE_BYTES >> 20);
         return ERR_FULL;
     default:

@@ -9,8 +9,8 @@
 void store_note_failure(struct store *s, const char *doing, int rv)
 {
     snprintf(s->why, sizeof s->why,
-             "the log store cannot %s: %s; look at the disk of -raft-path, "
-             "then start again",
+             "the Raft log cannot %s: %s. Check the disk of -raft-path, then "
+             "restart the node",
              doing, sqlite3_errstr(rv));
 }
 

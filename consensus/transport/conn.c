@@ -272,7 +272,7 @@ static void check_silence(struct conn *conn)
          * the peer sent meanwhile is not read yet. */
         conn_arm(conn, dead_ms / 4);
     } else {
-        conn_fail(conn, UV_ETIMEDOUT, "nothing heard for too long");
+        conn_fail(conn, UV_ETIMEDOUT, "no data received for too long");
     }
 }
 
@@ -288,10 +288,10 @@ static void on_timer(uv_timer_t *timer)
         conn_close(conn);
         break;
     case CONN_CONNECTING:
-        conn_fail(conn, UV_ETIMEDOUT, "no connection in time");
+        conn_fail(conn, UV_ETIMEDOUT, "the connection timed out");
         break;
     case CONN_SECURING:
-        conn_fail(conn, UV_ETIMEDOUT, "no proof of who it is in time");
+        conn_fail(conn, UV_ETIMEDOUT, "authentication timed out");
         break;
     default:
         conn_fail(conn, UV_ETIMEDOUT, "no hello in time");
@@ -458,7 +458,7 @@ static void fail_at_end(struct conn *conn, int n)
         conn_fail(conn, ERR_MISMATCH, wants_secret(conn));
     } else if (conn->state == CONN_SECURING && n == UV_EOF) {
         conn_fail(conn, n,
-                  "closed before it proved who it is; it may have no secret");
+                  "closed before it authenticated; it may have no secret");
     } else {
         conn_fail(conn, n,
                   n == UV_EOF ? "closed by the other side" : uv_strerror(n));

@@ -183,7 +183,7 @@ static void end_with(struct conn *conn, uint8_t kind, const struct buf *answer,
 static void take_join(struct conn *conn, const struct packet *packet)
 {
     struct transport *t = transport_of(conn);
-    char why[REASON_MAX] = "not a question to join that is understood here";
+    char why[REASON_MAX] = "unknown format of a join request";
     struct member_info who;
     struct buf answer;
     bool yes;
@@ -200,7 +200,7 @@ static void take_join(struct conn *conn, const struct packet *packet)
 static void take_meet(struct conn *conn, const struct packet *packet)
 {
     struct transport *t = transport_of(conn);
-    char why[REASON_MAX] = "not a question that is understood here";
+    char why[REASON_MAX] = "unknown format of a discovery request";
     uint8_t kind = PACKET_REFUSED;
     struct meet who;
     struct buf answer;
@@ -333,7 +333,7 @@ static void take_confirmation(struct conn *conn, const struct packet *packet)
     if (packet->kind == PACKET_REFUSED) {
         take_refusal(conn, packet);
     } else if (packet->kind != PACKET_PING) {
-        conn_fail(conn, ERR_CORRUPT, "neither yes nor no to our hello");
+        conn_fail(conn, ERR_CORRUPT, "invalid answer to our hello");
     } else {
         peer_up(conn->user, conn);
     }

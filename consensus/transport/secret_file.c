@@ -66,9 +66,7 @@ int secret_file_check(const struct stat *st, const char *path, char *why,
         return ERR_MISMATCH;
     }
     if ((st->st_mode & (st->st_uid == 0 ? 027 : 077)) != 0) {
-        snprintf(why, size,
-                 "%s can be read by others, so it is no secret: "
-                 "chmod 600 %s",
+        snprintf(why, size, "%s is readable by other users. Run chmod 600 %s",
                  path, path);
         return ERR_MISMATCH;
     }
@@ -80,15 +78,15 @@ static int add_line(struct keys *keys, const char *line, size_t len,
 {
     for (size_t i = 0; i < len; i++) {
         if (line[i] < ' ' || line[i] > '~') {
-            snprintf(why, size, "line %u has a character that is no ASCII",
+            snprintf(why, size, "line %u has a character that is not ASCII",
                      number);
             return ERR_MISMATCH;
         }
     }
     if (len < LINE_CHARS_MIN) {
         snprintf(why, size,
-                 "line %u is too short: what is shorter than %u characters "
-                 "can be guessed; `marmot secret` makes a good one",
+                 "line %u is too short: a secret needs at least %u characters. "
+                 "Create one with `marmot secret`",
                  number, LINE_CHARS_MIN);
         return ERR_MISMATCH;
     }
@@ -108,14 +106,14 @@ static int parse(char *text, size_t len, struct keys *keys, char *why,
     int rv = text_open(&t, text, len);
 
     if (rv != 0) {
-        snprintf(why, size, "line %u is no plain text (ASCII or UTF-8)",
+        snprintf(why, size, "line %u is not plain text (ASCII or UTF-8)",
                  t.number);
     }
     while (rv == 0 && (line = text_next(&t)) != NULL) {
         rv = add_line(keys, line, strlen(line), t.number, why, size);
     }
     if (rv == 0 && keys->n == 0) {
-        snprintf(why, size, "it is empty: `marmot secret > FILE` fills it");
+        snprintf(why, size, "it is empty. Run `marmot secret > FILE`");
         rv = ERR_MISMATCH;
     }
     return rv;

@@ -205,7 +205,7 @@ static int check_chain(SSL_CTX *ctx, const char *dir, int64_t *expires,
         snprintf(why, size, "%s: %s", dir, last_error());
     } else if (X509_verify_cert(check) != 1) {
         snprintf(
-            why, size, "%s/node.crt is not what ca.crt vouches for: %s", dir,
+            why, size, "%s/node.crt cannot be verified with ca.crt: %s", dir,
             X509_verify_cert_error_string(X509_STORE_CTX_get_error(check)));
     } else {
         *expires =
@@ -327,9 +327,9 @@ int secrets_open(const struct secrets_options *options, struct secrets **out,
     int rv = -ENOMEM;
 
     if (options->secret_file != NULL && options->tls_dir != NULL) {
-        snprintf(why, size,
-                 "-secret-file and -tls-dir exclude each other: peers prove "
-                 "themselves in one way");
+        snprintf(
+            why, size,
+            "-secret-file and -tls-dir exclude each other: use one of them");
         free(s);
         return -EINVAL;
     }
@@ -388,8 +388,8 @@ void secrets_look(struct secrets *s)
         log_info("secrets_read", "file=%s", s->path);
     } else {
         s->said = now;
-        log_error("secrets_kept", "why=\"%s; what was read before is used\"",
-                  why);
+        log_error("secrets_kept",
+                  "why=\"%s; the node keeps using the previous files\"", why);
     }
 }
 

@@ -127,8 +127,8 @@ const char *secure_is_wanted(const unsigned char *first, size_t len)
     bool tls = len >= 3 && first[1] == SSL3_VERSION_MAJOR &&
                (first[0] == SSL3_RT_ALERT || first[0] == SSL3_RT_HANDSHAKE);
 
-    return tls ? "it speaks TLS: this node has to be started with the "
-                 "-secret-file or -tls-dir as well"
+    return tls ? "it uses TLS: start this node with the same -secret-file or "
+                 "-tls-dir"
                : NULL;
 }
 
@@ -162,15 +162,14 @@ static int fail(const struct secure *s, char *why, size_t size)
         reason == SSL_R_UNSUPPORTED_PROTOCOL) {
         buf_append(s->send, wrong_protocol, sizeof wrong_protocol);
         snprintf(why, size,
-                 "it does not prove who it is: it has to be started with %s "
-                 "as well",
+                 "it does not authenticate: start it with %s as well",
                  s->psk ? "the -secret-file" : "-tls-dir");
     } else if (s->psk && !s->up) {
         snprintf(why, size, "it has another secret, or none (%s)", text);
     } else if (reason >= SSL_AD_REASON_OFFSET) {
-        snprintf(why, size, "it does not take our certificate: %s", text);
+        snprintf(why, size, "it rejects our certificate: %s", text);
     } else {
-        snprintf(why, size, "its certificate is no good: %s",
+        snprintf(why, size, "its certificate is invalid: %s",
                  about_certificates(s, reason, text));
     }
     return ERR_MISMATCH;

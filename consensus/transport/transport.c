@@ -185,8 +185,8 @@ static void on_connection(uv_stream_t *listener, int status)
     if (count_strangers(t) > STRANGERS_MAX) {
         if (quiet_passes(t, &t->crowds, CROWD_PAUSE_MS)) {
             log_warn("too_many_strangers",
-                     "limit=%u address=%s why=\"connections that do not say "
-                     "who they are\"",
+                     "limit=%u address=%s why=\"too many connections that have "
+                     "not identified themselves\"",
                      STRANGERS_MAX, conn->remote);
         }
         conn_close(conn);

@@ -200,16 +200,17 @@ static void say_way_out(const struct node *n, unsigned shard, char *why,
             why + used, size - used,
             ". This node is a replica: check its connection to the voters");
     } else if (here <= all / 2) {
-        snprintf(why + used, size - used, "%s",
-                 refused ? ". If no node at all can write, since all hosts "
-                           "were restored from backups: start them all, and "
-                           "they go on; if one is lost for ever: marmot "
-                           "recover on the one that no other refuses"
-                         : ". Check the network first: the other voters may be "
-                           "working without this node. If all hosts were "
-                           "restored from backups: start "
-                           "them all, and they go on. If they are lost for "
-                           "ever: stop this node and use marmot recover here");
+        snprintf(
+            why + used, size - used, "%s",
+            refused
+                ? ". If all hosts were restored from backups, start them all, "
+                  "and they recover automatically. If one is lost permanently, "
+                  "run marmot recover on the node that no other node refuses"
+                : ". Check the network first: the other voters may be "
+                  "working without this node. If all hosts were "
+                  "restored from backups: start "
+                  "them all, and they go on. If they are lost for "
+                  "ever: stop this node and use marmot recover here");
     }
 }
 

@@ -110,8 +110,8 @@ static void warn_of_the_end(const struct node *n, struct pane_files *f)
         f->warned = now;
         log_warn("certificate_ends",
                  "file=%s/pane.crt days=%" PRId64
-                 " why=\"after that browsers refuse the pane; a new file is "
-                 "read by itself\"",
+                 " why=\"browsers refuse the pane after it expires. Replace "
+                 "the file; the node reloads it\"",
                  n->options->tls_dir, (f->expires - now) / 86400);
     }
 }
@@ -143,7 +143,7 @@ static void renew(struct node *n)
                  n->options->tls_dir);
         rv = ERR_NOT_FOUND;
     } else if (rv == 0 && pane_renew(n->pane, certificate, key) != 0) {
-        snprintf(why, sizeof why, "the HTTP library does not take %s/pane.crt",
+        snprintf(why, sizeof why, "the HTTP library rejects %s/pane.crt",
                  n->options->tls_dir);
         rv = ERR_MISMATCH;
     }
@@ -152,8 +152,8 @@ static void renew(struct node *n)
     if (rv == 0) {
         log_info("secrets_read", "file=%s/pane.crt", n->options->tls_dir);
     } else {
-        log_error("secrets_kept", "why=\"%s; what was read before is used\"",
-                  why);
+        log_error("secrets_kept",
+                  "why=\"%s; the node keeps using the previous files\"", why);
     }
 }
 

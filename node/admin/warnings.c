@@ -57,16 +57,16 @@ static void look_at_bootstrap(const struct node *n, const struct teller *t)
             m->replica != o->members[i].replica) {
             tell(t,
                  "-bootstrap names node %" PRIu64
-                 " as a %s, and it is a %s of this cluster: that flag is for "
-                 "the first start",
+                 " as a %s, but it is a %s. The flag applies only to the first "
+                 "start",
                  id, role_name(o->members[i].replica), role_name(m->replica));
         }
         if (m == NULL) {
             tell(t,
                  "-bootstrap names node %" PRIu64
-                 ", which is no member of this cluster: that flag is for the "
-                 "first start. To let the node in, start it with an empty "
-                 "-raft-path and -join %s",
+                 ", which is not a member of this cluster. The flag applies "
+                 "only to the first start. To add that node, start it with an "
+                 "empty -raft-path and -join %s",
                  id, o->advertise);
         }
     }
@@ -101,10 +101,9 @@ static void look_at_address(const struct node *n, const struct teller *t)
     for (unsigned i = 0; i < n->n_members; i++) {
         if (!is_loopback(n->members[i].address)) {
             tell(t,
-                 "this node tells the others that it is at %s, where each of "
-                 "them finds only its own host; node %" PRIu64
-                 " is at %s. Start it with a -bind or -advertise that they can "
-                 "reach",
+                 "this node advertises the loopback address %s, which other "
+                 "hosts cannot reach; node %" PRIu64
+                 " is at %s. Restart it with a reachable -bind or -advertise",
                  n->options->advertise, n->members[i].id,
                  n->members[i].address);
             return;
@@ -180,11 +179,11 @@ static void look_at_names(const struct node *n, const struct teller *t)
 {
     for_each_active (db, n) {
         if (db->files.names > 1) {
-            tell(t,
-                 "%s has another name, too (a hard link): what a program "
-                 "writes through that one is not in database %s. Remove the "
-                 "link, and copy the file instead",
-                 db->path, db->name);
+            tell(
+                t,
+                "%s has a hard link, and writes through that link do not reach "
+                "database %s. Remove the link, and copy the file instead",
+                db->path, db->name);
             return;
         }
     }

@@ -59,8 +59,8 @@ int allowed_file(const struct node *n, const char *path, char *why, size_t size)
 
     if (!is_printable(path)) {
         snprintf(why, size,
-                 "a path with a line break or another control character: "
-                 "rename the folder or the file");
+                 "the path contains a line break or another control character. "
+                 "Rename the directory or the file");
         return ERR_MISMATCH;
     }
     if (other != NULL) {
@@ -70,8 +70,8 @@ int allowed_file(const struct node *n, const char *path, char *why, size_t size)
     other = neighbour(n, path);
     if (other != NULL) {
         snprintf(why, size,
-                 "%s and %s of database %s cannot both be databases: SQLite "
-                 "keeps a file of the one under the other's name",
+                 "%s and %s of database %s cannot both be databases, because "
+                 "SQLite needs one of these names for a file of the other",
                  path, other->path, other->name);
         return ERR_MISMATCH;
     }
@@ -88,11 +88,10 @@ int allowed_new_file(const char *path, char *why, size_t size)
     if (stat(path, &st) != 0 || !S_ISREG(st.st_mode) || st.st_nlink == 1) {
         return 0;
     }
-    snprintf(
-        why, size,
-        "%s has %lu names (hard links), and programs that open another one "
-        "would write past the cluster: copy it (cp), and put the copy in "
-        "its place (mv)",
-        path, (unsigned long)st.st_nlink);
+    snprintf(why, size,
+             "%s has %lu names (hard links), and writes through another name "
+             "would not be replicated. Copy the file with cp, and replace it "
+             "with the copy",
+             path, (unsigned long)st.st_nlink);
     return ERR_MISMATCH;
 }

@@ -83,7 +83,7 @@ static int look_at_file(const struct node *n, struct database *db,
     }
     if (rv == ERR_BUSY) {
         snprintf(why, size,
-                 "%s is open in this node already, as something else: give "
+                 "%s is already in use by this node for something else. Give "
                  "each database a file of its own",
                  db->path);
         return ERR_MISMATCH;
@@ -148,7 +148,7 @@ int attach_file(struct node *n, const char *name, const char *path,
                                         : 0;
     }
     if (rv == 0 && catalog_find(n, db->name) != NULL) {
-        snprintf(why, size, "%s is database %s, which is here already", path,
+        snprintf(why, size, "%s is already attached as database %s", path,
                  db->name);
         rv = ERR_MISMATCH;
     }

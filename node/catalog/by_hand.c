@@ -25,7 +25,7 @@ int by_hand_attach(struct node *n, const char *name, const char *path,
         return -EINVAL;
     }
     if (path[0] != '/' || strchr(path, '\n') != NULL) {
-        snprintf(why, size, "%s: a path from the root is needed", path);
+        snprintf(why, size, "%s: the path must be absolute", path);
         return -EINVAL;
     }
     if (db != NULL && !copy_is_leaving(db) && attach_path(path, real) == 0 &&
@@ -33,7 +33,7 @@ int by_hand_attach(struct node *n, const char *name, const char *path,
         return 0; /* a flag names it, say */
     }
     if (db != NULL) {
-        snprintf(why, size, "there is a database %s here, at %s", name,
+        snprintf(why, size, "database %s is already attached at %s", name,
                  db->path);
         return ERR_MISMATCH;
     }
@@ -108,8 +108,7 @@ int by_hand_drop(struct node *n, const char *name, struct catalog_request **out,
     }
     m = machine_find(&g->machine, name);
     if (m->frozen) {
-        snprintf(why, size, "%s is on its way to another shard; try again",
-                 name);
+        snprintf(why, size, "%s is moving to another shard; try again", name);
         return ERR_BUSY;
     }
     e = catalog_change_of(CHANGE_DROP, m);

@@ -39,8 +39,8 @@ bool folder_waits(struct node *n, char *why, size_t size)
         return false;
     }
     snprintf(why, size,
-             "database %s: programs have had transactions in it without a "
-             "pause for %u s, and it is not replicated before there is one",
+             "database %s is not replicated yet, because programs have kept a "
+             "transaction open for %u s. It needs a pause between transactions",
              f->busy.name, SAY_US / 1000000u);
     return true;
 }

@@ -99,8 +99,8 @@ bool kept_missing(const struct node *n, char *why, size_t size)
     if (l == &n->watch.missing) {
         return false;
     }
-    snprintf(why, size, "database %s is to be kept here and is not: %.1000s",
-             f->name, f->why);
+    snprintf(why, size, "database %s cannot be attached: %.1000s", f->name,
+             f->why);
     return true;
 }
 

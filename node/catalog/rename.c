@@ -27,8 +27,8 @@ static bool is_due(const struct database *db)
 static bool call(struct node *n, struct database *db, const char *name)
 {
     log_warn("renamed",
-             "db=%s to=%s path=%s why=\"by the cluster; the file stays, a flag "
-             "that names it should be changed\"",
+             "db=%s to=%s path=%s why=\"the cluster renamed it. The file keeps "
+             "its path; update any flag that uses the old name\"",
              db->name, name, db->path);
     if (!member_file_rename(n, db, name)) {
         return false;
@@ -54,8 +54,8 @@ static bool free_name(struct node *n, struct database *db,
     if (!db->catalog.clash_said &&
         (other->m == NULL || strcmp(other->name, other->m->name) == 0)) {
         log_warn("name_taken",
-                 "db=%s path=%s why=\"the cluster calls it %s, as a flag "
-                 "of this node calls %s: detach that one\"",
+                 "db=%s path=%s why=\"the cluster renamed it to %s, but a flag "
+                 "of this node gives that name to %s. Detach that database\"",
                  db->name, db->path, db->m->name, other->path);
         db->catalog.clash_said = true;
     }

@@ -40,8 +40,8 @@ int changes_init(struct node *n, char *why, size_t size)
     }
     if (rv != 0) {
         snprintf(why, size,
-                 "-changes %s: %s; name a folder that this user may write, or "
-                 "one in such a folder",
+                 "-changes %s: %s. Name a directory that this user can write "
+                 "or create",
                  dir, err_str(rv));
     }
     return rv;
@@ -87,8 +87,8 @@ void changes_say_lost(struct capture *c, const char *why)
     if (!c->failed_said) {
         c->failed_said = true;
         log_error("changes_lost",
-                  "db=%s why=\"%s\": commits go on, and the lines say from "
-                  "where to where they are missing",
+                  "db=%s why=\"%s\": commits continue, and a gap event marks "
+                  "the missing transactions",
                   c->name, why);
     }
 }

@@ -50,10 +50,9 @@ static int check(struct node *n, const char *name, char *why, size_t size)
         return ERR_NOT_FOUND;
     }
     if (n->options->changes[0] == '\0') {
-        snprintf(
-            why, size,
-            "this node writes no changes down: start it with -changes DIR, "
-            "or ask one that was");
+        snprintf(why, size,
+                 "this node has no change events: start it with -changes DIR, "
+                 "or ask another node");
         return ERR_NOT_FOUND;
     }
     return 0;
@@ -88,8 +87,8 @@ static int open_reader(struct pane_lines *l, uint64_t after, uint64_t last,
 
     if (is_elsewhere(l)) {
         snprintf(why, size,
-                 "%s has another history now: take a copy (/backup/NAME), and "
-                 "go on after its X-Marmot-Position",
+                 "%s has another history now. Download /backup/NAME, and "
+                 "continue after its X-Marmot-Position",
                  l->name);
         return ERR_MISMATCH;
     }
@@ -102,10 +101,10 @@ static int open_reader(struct pane_lines *l, uint64_t after, uint64_t last,
     if (rv != 0) {
         snprintf(why, size,
                  rv == ERR_NOT_FOUND
-                     ? "what came after %" PRIu64
-                       " is not kept any more: take a copy (/backup/NAME), and "
-                       "go on after its X-Marmot-Position"
-                     : "the lines after %" PRIu64 " cannot be read",
+                     ? "the events after %" PRIu64
+                       " are no longer stored. Download /backup/NAME, and "
+                       "continue after its X-Marmot-Position"
+                     : "the events after %" PRIu64 " cannot be read",
                  after);
     }
     return rv == ERR_NOT_FOUND ? ERR_MISMATCH : rv;
@@ -180,7 +179,8 @@ int follow_open(struct node *n, const struct pane_lines_wanted *wanted,
     int rv;
 
     if (count_listeners(n) >= LISTENERS_MAX) {
-        snprintf(why, size, "%u listen to changes already", LISTENERS_MAX);
+        snprintf(why, size, "the limit of %u change streams is reached",
+                 LISTENERS_MAX);
         return ERR_BUSY;
     }
     rv = follow_open_raw(n, wanted, out, head, why, size);

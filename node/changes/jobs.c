@@ -252,7 +252,7 @@ static void queue_round(struct capture_job *j)
     j->job.work.data = j;
     if (!begin_round(j) ||
         uv_queue_work(n->loop, &j->job.work, on_work, on_done) != 0) {
-        node_fatal(n, "the thread pool takes no more work");
+        node_fatal(n, "the thread pool refused a job");
         free_job(j);
         return;
     }

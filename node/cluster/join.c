@@ -276,20 +276,19 @@ static int prepare(const struct options *o, struct roster *r, char *why,
     int rv = folder_make(o->raft_path);
 
     if (rv != 0) {
-        snprintf(why, size, "cannot create the folder %s: %s", o->raft_path,
+        snprintf(why, size, "cannot create the directory %s: %s", o->raft_path,
                  err_str(rv));
         return rv;
     }
     if (!r->joining && has_store(o)) {
         snprintf(why, size,
-                 "there is a store.db in %s without the file members that "
-                 "belongs to it: put that back, or start with an empty "
-                 "-raft-path",
+                 "%s has a store.db but no file named members. Restore that "
+                 "file, or start with an empty -raft-path",
                  o->raft_path);
         return ERR_MISMATCH;
     }
     if (!r->joining && uuid_random(&r->store) != 0) {
-        snprintf(why, size, "the kernel gives no random numbers");
+        snprintf(why, size, "the kernel provides no random numbers");
         return ERR_IO;
     }
     r->joining = true;
@@ -319,7 +318,8 @@ static enum reply ask_again(const struct options *o,
             return reply;
         }
         reason = reply == REPLY_AGAIN
-                     ? "the cluster has not agreed yet; is a majority up?"
+                     ? "the cluster has not agreed yet. Check that a majority "
+                       "of its voters is running"
                  : why[0] != '\0' ? why
                                   : "none of the nodes in -join answers";
         waiting_report(reason, reply == REPLY_NONE ? o->join : "",

@@ -195,7 +195,7 @@ static int name_store(struct asker *a)
     int rv = folder_make(o->raft_path);
 
     if (rv != 0) {
-        snprintf(a->why, a->why_size, "cannot create the folder %s: %s",
+        snprintf(a->why, a->why_size, "cannot create the directory %s: %s",
                  o->raft_path, err_str(rv));
         return rv;
     }
@@ -206,16 +206,15 @@ static int name_store(struct asker *a)
     snprintf(path, sizeof path, "%s/store.db", o->raft_path);
     if (!a->result->joining && access(path, F_OK) == 0) {
         snprintf(a->why, a->why_size,
-                 "there is a store.db in %s without the file members that "
-                 "belongs to it: put that back, or start with an empty "
-                 "-raft-path",
+                 "%s has a store.db but no file named members. Restore that "
+                 "file, or start with an empty -raft-path",
                  o->raft_path);
         return ERR_MISMATCH;
     }
     a->promise.store = a->result->store; /* of -join */
     a->promise.joining = a->result->joining;
     if (!a->result->joining && uuid_random(&a->promise.store) != 0) {
-        snprintf(a->why, a->why_size, "the kernel gives no random numbers");
+        snprintf(a->why, a->why_size, "the kernel provides no random numbers");
         return ERR_IO;
     }
     rv = roster_write_promise(o->raft_path, &a->promise);

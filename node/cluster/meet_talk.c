@@ -173,7 +173,8 @@ static void take_answer(struct asker *a, struct conn *conn,
         meet_enter(a, &answer);
     } else {
         snprintf(a->refused, sizeof a->refused,
-                 "the cluster has not agreed yet; is a majority up?");
+                 "the cluster has not agreed yet. Check that a majority of its "
+                 "voters is running");
         if (packet->kind == PACKET_REFUSED) {
             note_refusal(a, packet);
         }
@@ -206,8 +207,9 @@ static void on_lost(struct conn *conn, int code, const char *why)
         return;
     }
     if (conn->user != NULL || conn->secured) {
-        snprintf(a->unclear, sizeof a->unclear, "%s does not say who it is: %s",
-                 conn->remote, code == UV_EOF ? "an older version?" : why);
+        snprintf(a->unclear, sizeof a->unclear,
+                 "%s did not identify itself: %s", conn->remote,
+                 code == UV_EOF ? "an older version?" : why);
     }
     end_question(a);
 }

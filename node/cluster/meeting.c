@@ -195,18 +195,18 @@ static bool say_flags(const struct meeting *m, uint64_t now_us, char *out,
         }
         if (same_place(o, &m->self)) {
             snprintf(out, size,
-                     "another host says that it is %s, too: give each a name "
-                     "of its own, or -advertise",
+                     "another host also advertises %s. Give each host its own "
+                     "name, or use -advertise",
                      o->address);
         } else if (o->expect != m->self.expect) {
             snprintf(out, size,
                      "%s has -expect %" PRIu32 ", here it is %" PRIu32
-                     ": nothing is founded before they are equal",
+                     ": the cluster is created once they are equal",
                      o->address, o->expect, m->self.expect);
         } else {
             snprintf(out, size,
                      "%s has -shards %" PRIu32 ", here it is %" PRIu32
-                     ": nothing is founded before they are equal",
+                     ": the cluster is created once they are equal",
                      o->address, o->shards, m->self.shards);
         }
         return true;
@@ -226,19 +226,21 @@ static bool say_promise(const struct meeting *m, uint64_t now_us, char *out,
         bool ours = store_set_has(set, &said->store);
         if (ours && o->moved && said->promised.n == 0) {
             snprintf(out, size,
-                     "the node at %s promised with a store that is gone: "
-                     "nothing was written yet, remove -raft-path on all hosts",
+                     "the node at %s has lost its Raft directory while the "
+                     "cluster was being created. No data was written yet: "
+                     "remove -raft-path on all hosts and restart them",
                      said->address);
             return true;
         }
         if (m->self.role != MEET_REPLICA && is_there(o, now_us) &&
             said->id == 0 && said->promised.n > 0 &&
             !store_set_equal(&said->promised, set)) {
-            snprintf(out, size,
-                     "the node at %s has promised to found a cluster with "
-                     "others, or with a store that is gone: nothing was "
-                     "written yet, remove -raft-path on all hosts",
-                     said->address);
+            snprintf(
+                out, size,
+                "the node at %s has begun to create a cluster with other "
+                "nodes, or with a Raft directory that is gone. No data was "
+                "written yet: remove -raft-path on all hosts and restart them",
+                said->address);
             return true;
         }
     }
@@ -259,19 +261,19 @@ static void say_count(const struct meeting *m, uint64_t now_us,
         snprintf(out, size, "no cluster answers at %s yet", where);
     } else if (set->n > 0) {
         snprintf(out, size,
-                 "%u of the %u hosts that found the cluster answer at %s",
+                 "%u of the %u hosts that create the cluster answer at %s",
                  there, set->n, where);
     } else if (n > m->self.expect) {
         snprintf(out, size,
-                 "%u hosts at %s, -expect %" PRIu32
-                 ": nothing is founded. Use -expect %u, or -role replica on "
+                 "%u hosts at %s, but -expect %" PRIu32
+                 ": no cluster is created. Use -expect %u, or -role replica on "
                  "the others",
                  n, where, m->self.expect, n);
     } else if (n < m->self.expect) {
         snprintf(out, size, "%u of %" PRIu32 " hosts answer at %s", n,
                  m->self.expect, where);
     } else {
-        snprintf(out, size, "not all hosts at %s see the same others yet",
+        snprintf(out, size, "the hosts at %s do not all see each other yet",
                  where);
     }
 }

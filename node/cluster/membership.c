@@ -150,7 +150,7 @@ bool membership_join(struct node *n, const struct member_info *who,
         return false;
     }
     if (m == NULL && r->n == NODES_MAX) {
-        snprintf(why, size, "the cluster has %d members, and no room for more",
+        snprintf(why, size, "the cluster has %d members, which is the limit",
                  NODES_MAX);
         return false;
     }
@@ -305,8 +305,8 @@ static void write_roster(struct node *n)
     if (roster_write(n->options->raft_path, &r) != 0) {
         memset(&n->written, 0, sizeof n->written);
         log_warn("members_file",
-                 "path=%s why=\"cannot be written; the next "
-                 "start may look for nodes in vain\"",
+                 "path=%s why=\"cannot be written, so the next start may use "
+                 "outdated addresses\"",
                  n->options->raft_path);
         return;
     }

@@ -157,8 +157,8 @@ int membership_find(struct node *n, char *why, size_t size)
         }
         if (o->shards_given && o->shards != stored) {
             log_warn("shards",
-                     "why=\"the cluster has %u, -shards %u is only of its "
-                     "beginning\"",
+                     "why=\"the cluster has %u shards; -shards %u applies only "
+                     "to the first start\"",
                      stored, o->shards);
         }
         o->shards = stored;

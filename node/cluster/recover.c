@@ -252,8 +252,10 @@ static int write_members(const struct recovery *r, const struct recover *store,
                            .members = {*self}};
 
     if (roster_write(r->raft_path, &alone) != 0) {
-        snprintf(why, size, "cannot write %s/members; give the command again",
-                 r->raft_path);
+        snprintf(
+            why, size,
+            "cannot write %s/members. Check the disk, and repeat the command",
+            r->raft_path);
         return ERR_IO;
     }
     return 0;
@@ -296,8 +298,7 @@ static int make_truth(const struct recovery *r)
         if (r->roster.members[i].id == r->node_id &&
             r->roster.members[i].replica) {
             (void)complain(
-                "-from: this node is a replica: give it to a "
-                "voter");
+                "-from: this node is a replica: run the command on a voter");
             return 1;
         }
     }

@@ -184,26 +184,25 @@ static void explain(const struct source *s)
 
     printf("Database %s of node %" PRIu64 ", in %s\n", s->name, g->node_id,
            g->raft_path);
-    printf("FILE %s: %u pages of %u bytes, whole\n\n", g->file, s->order.pages,
+    printf("FILE %s: %u pages of %u bytes, intact\n\n", g->file, s->order.pages,
            s->order.page_size);
     if (s->wal_bytes > 0) {
-        printf("There is %s-wal, of %" PRIu64
-               " bytes: what it holds is part of the content. If it\n"
-               "belongs to another database than FILE, which was copied "
-               "without it, do not go on:\nmove it away first.\n\n",
+        printf("%s-wal has %" PRIu64
+               " bytes, which count as part of the content. If that "
+               "WAL\nbelongs to another database than FILE, stop here and move "
+               "it away first.\n\n",
                g->file, s->wal_bytes);
     }
     printf(
-        "When this node is started and the cluster has a majority, FILE as it "
-        "is now becomes\nthe content of %s on all nodes, as one change after "
-        "all those that the cluster has\nseen. What the others have written "
-        "is replaced, also what they write until then.\nWhat each node had "
-        "before stays there, as PATH.before-marmot-<time>.\n\n",
+        "When this node runs and has a majority, FILE as it is now replaces "
+        "the content of\n%s on all nodes, in one transaction. This includes "
+        "everything that programs write\nuntil then. Each node saves its old "
+        "content as PATH.before-marmot-TIME.\n\n",
         s->name);
     if (order_read(g->raft_path, s->name, &before) == 0) {
         printf(
-            "An earlier such order is still pending here; this one takes "
-            "its place.\n\n");
+            "An earlier import is still pending on this node, and this one "
+            "replaces it.\n\n");
     }
 }
 
@@ -214,7 +213,7 @@ static bool confirmed(const struct source *s)
     if (s->given->yes) {
         return true;
     }
-    printf("Type the name of the database to go on: ");
+    printf("Type the name of the database to continue: ");
     fflush(stdout);
     if (fgets(line, sizeof line, stdin) == NULL) {
         return false;
@@ -237,9 +236,9 @@ static int order(struct source *s)
         return fail(s->given->raft_path, why);
     }
     printf("Start node %" PRIu64
-           " with its usual flags, and the others. Its log says `order_done` "
-           "when\nit is done. Until then giving the command again replaces "
-           "this order.\n",
+           " with its usual flags, and start the other nodes. It logs "
+           "`order_done`\nwhen the import is complete. Until then, repeating "
+           "this command replaces the import.\n",
            s->given->node_id);
     return 0;
 }

@@ -55,7 +55,7 @@ static int check_rename(struct node *n, const char *name, const char *to,
     }
     if (g->machine.moves.active) {
         snprintf(why, size,
-                 "shard %u is still at work on another database; try again",
+                 "shard %u is still moving another database; try again",
                  g->group);
         return ERR_BUSY;
     }

@@ -140,8 +140,8 @@ static int check(struct node *n, uint64_t shards, char *why, size_t size)
         return -EINVAL;
     }
     if (shards <= now) {
-        snprintf(why, size, "there are %u shards; they can only become more",
-                 now);
+        snprintf(why, size,
+                 "there are %u shards, and their number can only grow", now);
         return ERR_MISMATCH;
     }
     if (!n->group[0].caught_up || zero(n)->registry.n == 0) {

@@ -58,7 +58,7 @@ static bool replace(struct node *n, uint64_t id, const char *address, char *why,
     }
     log_warn("replacing",
              "node=%" PRIu64
-             " address=%s why=\"its host came back with another store\"",
+             " address=%s why=\"its host returned with a new Raft directory\"",
              id, address);
     return true;
 }
@@ -76,9 +76,9 @@ static bool is_free(struct node *n, const char *address, char *why, size_t size)
         }
         if (silent_ms(n, id) < SILENT_MS) {
             snprintf(why, size,
-                     "%s is node %" PRIu64
-                     ", which runs or did a moment ago: its place is free when "
-                     "nothing was heard of it for %u s",
+                     "%s belongs to node %" PRIu64
+                     ", which was running a moment ago. It can be replaced "
+                     "after %u s of silence",
                      address, id, SILENT_MS / 1000);
         } else if (m->leaving || replace(n, id, address, why, size)) {
             snprintf(why, size,
@@ -136,8 +136,8 @@ static bool find_place(struct node *n, const struct meet *who,
     }
     if (who->promised.n > 0) {
         snprintf(why, size,
-                 "the node at %s has promised to found a cluster with others: "
-                 "to enter this one it needs an empty -raft-path",
+                 "the node at %s has begun to create another cluster. To join "
+                 "this one, it needs an empty -raft-path",
                  who->address);
         return false;
     }

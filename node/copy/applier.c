@@ -110,8 +110,8 @@ static void batch_done(struct job *job)
     copy_appended(db, &b->pending);
     if (b->aside[0] != '\0') {
         log_info("kept_aside",
-                 "db=%s path=%s why=\"marmot recover -from has put another "
-                 "content in its place\"",
+                 "db=%s path=%s why=\"marmot recover -from has replaced its "
+                 "content\"",
                  db->name, b->aside);
     }
     if (b->created) {

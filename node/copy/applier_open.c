@@ -20,8 +20,8 @@ void applier_disk_full(struct database *db, const char *for_what)
 {
     if (copy_blocked(db, BLOCKED_DISK_FULL, "its disk is full")) {
         log_error("disk_full",
-                  "db=%s path=%s why=\"no room %s; free some, it goes on by "
-                  "itself\"",
+                  "db=%s path=%s why=\"no disk space %s. Free some; the node "
+                  "resumes automatically\"",
                   db->name, db->path, for_what);
     }
 }
@@ -136,9 +136,9 @@ static void report_forbidden(struct database *db)
     char why[PATH_MAX + 256];
 
     snprintf(why, sizeof why,
-             "%s, or what lies beside it, may not be written by this node: it "
-             "needs a group that the node's user and the program's user are "
-             "in, and chmod g+rw",
+             "this node may not write %s, its -wal or its -shm. Give them a "
+             "group that both the node's user and the program's user are in, "
+             "and run chmod g+rw",
              db->path);
     if (copy_open_failed(db, BLOCKED_PERMISSION, why)) {
         log_error("forbidden", "db=%s why=\"%s\"", db->name, why);

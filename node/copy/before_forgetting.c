@@ -172,7 +172,7 @@ static bool sync_for_peers(struct node *n, struct database *db)
 static void complain(struct node *n, struct database *db)
 {
     uint32_t pid = db->owner != NULL ? db->owner->pid : db->orphan;
-    char why[PATH_MAX + 256], what[64] = "free some room on its disk";
+    char why[PATH_MAX + 256], what[64] = "free some space on its disk";
 
     if (db->copy.state != DB_READY || list_empty(&db->copy.pending) ||
         now(db) - db->forgetting.since_us < PATIENCE_US ||

@@ -97,7 +97,7 @@ void consistent_read_run(struct consistent_read *r,
     r->done = done;
     r->working = uv_queue_work(r->node->loop, &r->work, on_work, on_done) == 0;
     if (!r->working) {
-        node_fatal(r->node, "the thread pool takes no more work");
+        node_fatal(r->node, "the thread pool refused a job");
     }
 }
 

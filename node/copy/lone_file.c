@@ -46,8 +46,8 @@ static void cannot_take(struct node *n, struct database *db, const char *text)
     snprintf(
         why, sizeof why,
         "%.2000s was changed while no node ran, no other node has a copy, and "
-        "%.500s. Stop the node, type marmot recover -from FILE -raft-path "
-        "%.200s -node-id %llu with a good copy, and start it",
+        "%.500s. Stop the node, run marmot recover -from FILE -raft-path "
+        "%.200s -node-id %llu with a good copy, and start the node",
         db->path, text, n->options->raft_path,
         (unsigned long long)n->env.node_id);
     log_error("not_taken", "db=%s why=\"%s\"", db->name, why);
@@ -71,8 +71,8 @@ void lone_file_take(struct node *n, struct database *db)
     struct job *job = must_alloc(sizeof *job);
 
     log_warn("changed_alone",
-             "db=%s path=%s why=\"the file was changed while no node ran, and "
-             "no other node has a copy: what it holds is the database\"",
+             "db=%s path=%s why=\"the file was changed while no node ran. No "
+             "other node has a copy, so its content is now the database\"",
              db->name, db->path);
     applier_abandon(
         db); /* Closing any other descriptor would drop its locks. */

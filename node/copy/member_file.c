@@ -285,8 +285,8 @@ void member_file_look_up(struct node *n, struct database *db)
          (said.path[0] != '\0' && strcmp(said.path, db->path) != 0)) &&
         find_path(n->options, db, name, &other)) {
         log_warn("renamed",
-                 "db=%s to=%s path=%s why=\"the cluster calls it so; change "
-                 "the flag that names it, or its name by marmot rename\"",
+                 "db=%s to=%s path=%s why=\"the database has this name in the "
+                 "cluster. Update the flag, or run marmot rename\"",
                  db->name, name, db->path);
         memcpy(db->name, name, sizeof name);
         said = other;

@@ -84,8 +84,8 @@ static void hold(struct node *n, const struct database *db, const char *path,
 
     if (fd < 0) {
         log_warn("hard_link_open",
-                 "db=%s path=%s why=\"another name of the database: what a "
-                 "program writes through it is lost (%s)\"",
+                 "db=%s path=%s why=\"this is a hard link to the database, and "
+                 "writes through it are lost (%s)\"",
                  db->name, path, strerror(-fd));
         free(o);
         return;
@@ -95,8 +95,8 @@ static void hold(struct node *n, const struct database *db, const char *path,
     memcpy(o->path, path, len);
     list_push(&n->other_names, &o->link);
     log_info("hard_link_locked",
-             "db=%s path=%s why=\"another name of the database: who opens it "
-             "hears that it is locked\"",
+             "db=%s path=%s why=\"this is a hard link to the database; "
+             "programs that open it find it locked\"",
              db->name, path);
 }
 

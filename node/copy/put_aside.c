@@ -66,8 +66,8 @@ static void copy_done(struct job *job)
 
     if (job->rv != 0) {
         log_warn("put_aside",
-                 "db=%s path=%s why=\"programs still read it, and no copy can "
-                 "be made (%s): its -wal is a part of it\"",
+                 "db=%s path=%s why=\"programs still read it, and it cannot be "
+                 "copied (%s). Keep its -wal with it\"",
                  db->name, db->path, err_str(job->rv));
         c->copy[0] = '\0';
     }
@@ -136,8 +136,8 @@ void put_aside(const struct node *n, const struct database *db)
     clear_beside(db, copied ? NULL : aside);
     (void)folder_sync_of(db->path);
     log_warn("put_aside",
-             "db=%s path=%s why=\"dropped; delete it when it is not needed any "
-             "more\"",
+             "db=%s path=%s why=\"dropped; delete this file when you no longer "
+             "need it\"",
              db->name, aside);
     if (db->catalog.replaced) {
         replaced_record(n, db->name, aside, true);

@@ -60,8 +60,8 @@ void order_load(struct node *n, struct database *db)
         order_begin(db, &o);
     } else if (rv != ERR_NOT_FOUND) {
         log_error("order_ignored",
-                  "db=%s why=\"%s: the order of marmot recover -from cannot be "
-                  "read; give it again\"",
+                  "db=%s why=\"%s: the pending import cannot be read. Repeat "
+                  "marmot recover -from\"",
                   db->name, err_str(rv));
     }
 }
@@ -87,14 +87,14 @@ static void give_up(struct node *n, struct database *db, const char *why)
 void order_end(struct node *n, struct database *db, enum import_outcome outcome)
 {
     static const char *const reasons[] = {
-        [IMPORT_ON_REPLICA] = "this node is a replica: give it to a voter",
+        [IMPORT_ON_REPLICA] =
+            "this node is a replica: run the command on a voter",
         [IMPORT_UNDECIDABLE] =
-            "it cannot be told any more whether this has become the content "
-            "before other changes; look at the data, and give the command "
-            "again if it has not",
+            "it is unknown whether the import was committed before later "
+            "transactions. Check the data, and repeat the command if needed",
         [IMPORT_OVERTAKEN] =
             "another node has written meanwhile: the copies are compared",
-        [IMPORT_CONTENDED] = "something else writes to the file all the time",
+        [IMPORT_CONTENDED] = "another program keeps writing to the file",
     };
     char why[256];
 
@@ -181,7 +181,8 @@ static void install_done(struct job *job)
                  db->path, i->aside[0] ? i->aside : "none");
     } else if (job->rv == ERR_CORRUPT || job->rv == ERR_MISMATCH ||
                job->rv == -ENOENT) {
-        give_up(job->node, db, "the copy of the file beside the store is bad");
+        give_up(job->node, db,
+                "the copy of the file in the Raft directory is corrupt");
     } else {
         log_warn("order_waits", "db=%s path=%s why=\"%s\": tried again",
                  db->name, db->path, err_str(job->rv));

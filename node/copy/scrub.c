@@ -56,8 +56,7 @@ void scrub_report(struct node *n, struct database *db)
     FAILPOINT("scrub.found");
     db->scrub.found += db->copy.n_corrupt;
     for (unsigned i = 0; i < db->copy.n_corrupt; i++) {
-        log_warn("damaged",
-                 "db=%s path=%s page=%u: it is not what was written; %s",
+        log_warn("damaged", "db=%s path=%s page=%u: the page is corrupt; %s",
                  db->name, db->path, db->copy.corrupt[i],
                  n->n_members > 1 ? "it is fetched again from another node"
                                   : "there is no other node to fetch it from");

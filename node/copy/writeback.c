@@ -53,8 +53,8 @@ void writeback_lost(struct node *n, const struct database *db)
     char why[PATH_MAX + 128];
 
     snprintf(why, sizeof why,
-             "the database %s cannot be written to its disk; look at the "
-             "disk, then start again",
+             "database %s cannot be written to its disk. Check the disk, then "
+             "restart the node",
              db->path);
     node_fatal(n, why);
 }

@@ -93,7 +93,7 @@ int catalog_propose(struct node *n, unsigned group, struct entry_change *e)
 
     ASSERT(group < n->options->shards);
     if (uuid_is_none(&e->token) && uuid_random(&e->token) != 0) {
-        node_fatal(n, "the kernel gives no random numbers");
+        node_fatal(n, "the kernel provides no random numbers");
         return ERR_BUSY;
     }
     e->node = n->env.node_id;

@@ -16,8 +16,8 @@ bool job_file_changed(struct database *db)
     other = db->files.size != st.st_size || db->files.changed_ns != changed;
     if (st.st_nlink > 1 && db->files.names <= 1) {
         log_warn("hard_link",
-                 "db=%s path=%s why=\"it has another name, too: what a program "
-                 "writes through that one is not in the database\"",
+                 "db=%s path=%s why=\"the file has a hard link, and writes "
+                 "through that link do not reach the database\"",
                  db->name, db->path);
     }
     db->files.names = st.st_nlink;
@@ -53,7 +53,7 @@ static void queue(struct node *n, struct database *db, enum copy_access access,
     copy_hold(db, access, &job->request);
     if (uv_queue_work(n->loop, &job->work, on_work, on_done) != 0) {
         copy_release(&job->request);
-        node_fatal(n, "the thread pool takes no more work");
+        node_fatal(n, "the thread pool refused a job");
     }
 }
 

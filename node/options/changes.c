@@ -102,8 +102,7 @@ int options_check_changes(struct parse *p)
                                               : NULL;
 
     if (o->changes[0] == '\0' && flag != NULL) {
-        return options_bad(p, "-%s is about what -changes DIR writes: add that",
-                           flag);
+        return options_bad(p, "-%s needs -changes DIR", flag);
     }
     return 0;
 }

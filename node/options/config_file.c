@@ -49,7 +49,8 @@ static int take_line(struct parse *p, char *line, uint64_t *seen)
         flags_trim_list(value);
     }
     if (*value == '"' || *value == '\'') {
-        return options_bad(p, "no quotes: a value ends with its line");
+        return options_bad(
+            p, "remove the quotes: a value extends to the end of its line");
     }
     if (*value == '\0' && *node_flags[flag].value != '\0') {
         return options_bad(p, "%s needs a value", node_flags[flag].name);
@@ -90,8 +91,9 @@ int config_file_read(struct parse *p)
     int rv = text_read(&text, p->config, &bytes);
 
     if (rv == ERR_MISMATCH) {
-        rv = options_bad(p, "%s:%u: no text in UTF-8: save the file as that",
-                         p->config, text.number);
+        rv = options_bad(
+            p, "%s:%u: the text is not UTF-8: save the file in that encoding",
+            p->config, text.number);
     } else if (rv != 0) {
         rv = options_bad(p, "-config %s: %s", p->config, strerror(-rv));
     } else {

@@ -273,10 +273,9 @@ static int check_members(struct parse *p)
         voters += !o->members[i].replica;
     }
     if (o->join[0] != '\0' && o->n_members > 1) {
-        return options_bad(
-            p,
-            "-join and -bootstrap exclude each other: -bootstrap "
-            "makes a cluster, -join enters one");
+        return options_bad(p,
+                           "-join and -bootstrap exclude each other: "
+                           "-bootstrap creates a cluster, and -join joins one");
     }
     if (voters == 0 && o->join[0] == '\0') {
         return options_bad(p,

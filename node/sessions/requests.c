@@ -36,8 +36,8 @@ static void refuse_user(struct session *s, const char *what)
     char why[256];
 
     snprintf(why, sizeof why,
-             "user %u may not %s this database: its file's owner, group and "
-             "mode say who may",
+             "user %u may not %s this database. Check the owner, group and "
+             "mode of its file",
              (unsigned)c->peer.uid, what);
     if (conn_complains(c, NO_RIGHT)) {
         log_warn("no_right", "db=%s path=%s pid=%d why=\"%s\"", s->db->name,
@@ -68,8 +68,8 @@ static void on_hello(struct session *s, const struct session_hello *h)
         if (conn_complains(conn_of(s), FILE_MOVED)) {
             log_warn("file_moved",
                      "db=%s path=%s pid=%u why=\"the program has a file open "
-                     "that was replaced or removed; it reads that one, and "
-                     "cannot write, until it opens the database again\"",
+                     "that was replaced or removed. It reads old data and "
+                     "cannot write until it reopens the database\"",
                      db->name, db->path, h->pid);
         }
         session_refuse(s, REASON_MOVED, moved_text);

@@ -139,8 +139,8 @@ static void end_of_patience(struct conn *c)
 {
     if (conn_complains(c, GARBLED)) {
         log_warn("session_dropped",
-                 "db=%s pid=%u why=\"what it does and what it says of the "
-                 "write slot do not fit together\"",
+                 "db=%s pid=%u why=\"the program's requests contradict the "
+                 "state of its write lock\"",
                  c->session.db->name, c->session.pid);
     }
     conn_close(c);

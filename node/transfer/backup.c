@@ -91,7 +91,8 @@ static int check(struct node *n, const char *name, char *why, size_t size)
         return ERR_BUSY;
     }
     if (n->n_backups >= BACKUPS_MAX) {
-        snprintf(why, size, "%u backups are under way already", BACKUPS_MAX);
+        snprintf(why, size, "the limit of %u concurrent backups is reached",
+                 BACKUPS_MAX);
         return ERR_BUSY;
     }
     return 0;

@@ -20,21 +20,22 @@ static void say_what_to_do(const struct node *n, const struct database *db,
 {
     const char *who = n->n_members == 1
                           ? "its file is gone, and there is no other node"
-                          : "no node that is reached has its content ready";
+                          : "no reachable node has its content ready";
     char old[PATH_MAX];
 
     if (member_file_was_at(n->options, db, old)) {
         snprintf(why, size,
-                 "%s; this one had it at %.2000s: stop the node and move that "
-                 "file, with its -wal, to %.2000s, or let the flag name it as "
-                 "before",
+                 "%s. This node had it at %.2000s: stop the node and move that "
+                 "file, with its -wal, to %.2000s, or restore the old path in "
+                 "the flag",
                  who, old, db->path);
     } else {
-        snprintf(why, size, "%s: %sbring a copy with marmot recover -from", who,
-                 n->n_members == 1 ? ""
-                                   : "wait for those that still read theirs, "
-                                     "start those that are away, or, if none "
-                                     "has it, ");
+        snprintf(why, size, "%s: %simport a copy with marmot recover -from",
+                 who,
+                 n->n_members == 1
+                     ? ""
+                     : "wait for nodes that are still opening their files, "
+                       "start the nodes that are down, or, if none has it, ");
     }
 }
 

@@ -310,15 +310,16 @@ static void say_installed(const struct database *db, const char *aside)
     if (aside[0] != '\0' &&
         (db->copy.foreign || db->copy.kind == FILE_MISSING ||
          db->copy.kind == FILE_EMPTY)) {
-        log_warn("kept_aside",
-                 "db=%s path=%s why=\"a program has put it at the path of the "
-                 "database, which the cluster knew already; marmot restore "
-                 "brings its content in\"",
-                 db->name, aside);
+        log_warn(
+            "kept_aside",
+            "db=%s path=%s why=\"a program put this file at the path of an "
+            "existing database. To use its content, run marmot restore\"",
+            db->name, aside);
     }
     if (f->in_place && db->copy.n_corrupt > 0) {
         log_info("repaired",
-                 "db=%s pages=%u: what was damaged is as the cluster has it",
+                 "db=%s pages=%u: the corrupt pages were replaced with the "
+                 "cluster's",
                  db->name, db->copy.n_corrupt);
     }
 }

@@ -28,8 +28,8 @@ static void say_unknown(const struct database *db, char *why, size_t size)
 
     if (env->quorum_fresh(env->data, db->group)) {
         snprintf(why, size,
-                 "the log is being read: it says whether the cluster has "
-                 "content for this database");
+                 "the node is reading the log to learn whether the cluster has "
+                 "this database");
     } else {
         env->why_no_quorum(env->data, db->group, why, size);
     }

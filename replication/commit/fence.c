@@ -47,12 +47,11 @@ static void clear(const struct db_env *env, unsigned group,
                                 .start = env->start,
                                 .sequence = FENCE_SEQUENCE + db->parts_seen};
 
-    log_info(
-        "parts_dropped",
-        "db=%s shard=%u txid=%" PRIu64
-        " why=\"the rest of a transaction has not come; an empty one takes "
-        "its place\"",
-        db->name, group, db->position.txid);
+    log_info("parts_dropped",
+             "db=%s shard=%u txid=%" PRIu64
+             " why=\"a large transaction was abandoned, so its parts are "
+             "discarded\"",
+             db->name, group, db->position.txid);
     (void)fence_propose(env, group, db, &token);
 }
 

@@ -217,7 +217,7 @@ static bool send_all(struct database *db, struct proposal *p)
         if (p->complete) {
             proposal_fail(
                 db, p, REASON_FULL,
-                "the log of this node is full: it cannot be shortened yet");
+                "the log of this node is full and cannot be compacted yet");
         }
         return false;
     }

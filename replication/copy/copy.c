@@ -237,7 +237,7 @@ static void begin_restoring(struct database *db, enum path_change change)
         [PATH_REPLACED] = "another file was put in its place",
         [PATH_SIDECAR_LOST] =
             "the -wal or the -shm was deleted, cut or replaced",
-        [PATH_WRITTEN] = "somebody else has written to the file",
+        [PATH_WRITTEN] = "another program has written to the file",
     };
     struct copy *c = &db->copy_rw;
     char text[128];

@@ -109,15 +109,14 @@ void health_program(uint32_t pid, char *out, size_t size)
 
 static void say_late(const struct database *db, char *out, size_t size)
 {
-    static const char after[] =
-        "readers on this node do not see what was committed since";
+    static const char after[] = "readers on this node do not see newer commits";
     char program[64];
 
     if (db->owner != NULL) {
         health_program(db->owner->pid, program, sizeof program);
         snprintf(out, size,
-                 "%s has a write transaction open, and %s: let it commit, roll "
-                 "back or end",
+                 "%s has a write transaction open, and %s. Let it commit or "
+                 "roll back, or stop it",
                  program, after);
     } else if (db->orphan != 0) {
         snprintf(out, size,
@@ -127,14 +126,13 @@ static void say_late(const struct database *db, char *out, size_t size)
     } else if (db->copy.blocked == BLOCKED_DISK_FULL) {
         snprintf(out, size, "the disk of its file is full, and %s", after);
     } else if (db->m->position.txid <= db->copy.at.position.txid) {
-        snprintf(out, size,
-                 "what other nodes have does not come here in the log, and %s",
+        snprintf(out, size, "commits of other nodes do not arrive here, and %s",
                  after);
     } else {
-        snprintf(out, size,
-                 "what is committed does not get into the file, and %s: the "
-                 "log of this node says more",
-                 after);
+        snprintf(
+            out, size,
+            "commits cannot be written to the file, and %s. See the node's log",
+            after);
     }
 }
 
@@ -162,7 +160,7 @@ static const char *phase(const struct database *db)
     case DB_OPENING:
         return "its file is being opened and read";
     case DB_ENROLLING:
-        return "it is being made known to the cluster";
+        return "it is being added to the cluster";
     case DB_FETCHING:
         return db->copy.blocked == BLOCKED_NO_SOURCE
                    ? copy_blocked_text(&db->copy)

@@ -116,18 +116,18 @@ static const char *why_not(int err)
 {
     switch (err) {
     case EPERM:
-        return "its system calls or its memory may not be looked at here "
-               "(seccomp, process_vm_readv); started with LD_PRELOAD instead, "
-               "all programs that call libc are reached";
+        return "its system calls or memory cannot be inspected here (seccomp, "
+               "process_vm_readv). Use LD_PRELOAD instead, which supports "
+               "every program that calls libc";
     case EBUSY:
         return "it would run under another supervisor of system calls "
-               "(seccomp), and there can be only one; started with LD_PRELOAD "
-               "instead, all programs that call libc are reached";
+               "(seccomp), and only one is allowed. Use LD_PRELOAD instead, "
+               "which supports every program that calls libc";
     case EINVAL:
     case ENOSYS:
-        return "this kernel cannot stop its system calls: Linux 5.19 or newer "
-               "is needed; started with LD_PRELOAD instead, all programs that "
-               "call libc are reached";
+        return "this kernel cannot intercept its system calls: Linux 5.19 or "
+               "newer is needed. Use LD_PRELOAD instead, which supports every "
+               "program that calls libc";
     default:
         return strerror(err);
     }
@@ -330,7 +330,7 @@ int marmot_preload_run(char *const argv[])
 
     if (!filter_regions(&regions)) {
         return complain(argv[0],
-                        "needs 64 descriptors at the least: ulimit -n");
+                        "needs at least 64 descriptors: raise ulimit -n");
     }
     rv = service_open(&inherited.service);
     if (rv != 0) {

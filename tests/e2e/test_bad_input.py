@@ -172,9 +172,9 @@ class BadSurroundings(Case):
         letter = node.folder / "letter.txt"
         letter.write_text("dear reader, " * 50)
         before = sorted(node.folder.rglob("*"))
-        for path, said in ((letter, "no SQLite database"),
-                           (node.folder, "no SQLite database"),
-                           (node.folder / "none.db", "no such file")):
+        for path, said in ((letter, "not an SQLite database"),
+                           (node.folder, "not an SQLite database"),
+                           (node.folder / "none.db", "does not exist")):
             with self.subTest(path=path):
                 done = marmot.run([
                     marmot.MARMOT, "-cleanup", "-db-path", node.path(),

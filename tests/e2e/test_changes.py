@@ -330,7 +330,7 @@ class Changes(lines.LinesCase):
         marmot.eventually(lambda: self.ask_changes(node, "-after", 2).returncode == 0)
         refused = self.ask_changes(node, "-after", f"{history}:1")
         self.assertEqual(refused.returncode, 1)
-        self.assertIn("another history now: take a copy", refused.stdout)
+        self.assertIn("another history now. Download", refused.stdout)
 
     def changes(self, node, *flags):
         done = self.ask_changes(node, *flags)

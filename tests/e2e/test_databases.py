@@ -233,7 +233,7 @@ class ByHand(Case):
         for path, status, text in (
                 ("/attach/extra?path=/tmp/other.db", 409, "there is a database"),
                 ("/attach/second?path=" + node.path("extra"), 409, "already"),
-                ("/attach/second?path=relative.db", 400, "from the root"),
+                ("/attach/second?path=relative.db", 400, "must be absolute"),
                 ("/attach/second?path=/nowhere/at/all.db", 400, "/nowhere"),
                 ("/attach/second", 400, "path is missing"),
                 ("/attach/a%20b?path=/tmp/x.db", 400, "a name"),
@@ -402,10 +402,10 @@ class Refused(Case):
         marmot.make_database(cluster[2].path(), ROWS)
         for node in cluster.nodes:
             node.start()
-        cluster[2].wait_log("E not_enrolled db=main .*bring it on a voter", 30)
+        cluster[2].wait_log("E not_enrolled db=main .*Import it on a voter", 30)
         state, why, _ = self.listed(cluster[2], "main")
         self.assertEqual(state, "not-enrolled")
-        self.assertIn("only follows", why)
+        self.assertIn("a replica cannot import it", why)
 
 
 class Folder(Case):
@@ -504,7 +504,7 @@ class Folder(Case):
         with marmot.Session(path, preload=False) as session:
             session.sql("PRAGMA locking_mode=EXCLUSIVE")
             session.script(f"{ROWS}; INSERT INTO rows VALUES('x', 1)")
-            cluster[1].wait_log(r"W not_attached db=busy\.db .*without a pause")
+            cluster[1].wait_log(r"W not_attached db=busy\.db .*needs a pause")
             health = ask(cluster[1], "/health")
             self.assertEqual(health.status, 503)
             self.assertIn(b"busy.db", health.body)
@@ -557,7 +557,7 @@ class Folder(Case):
         os.link(path, self.path(node, "second.db"))
         refused = command("attach", f"other={self.path(node, 'second.db')}",
                           node=node)
-        self.assertIn("open in this node already", refused.stdout)
+        self.assertIn("already in use by this node", refused.stdout)
         marmot.make_database(self.path(node, "last.db"), ROWS)
         node.wait_log(r"\bready db=last\.db\b")
         self.assertEqual(self.locks(node, path), locks, "links")

@@ -88,7 +88,7 @@ class FullDisk(Case):
             session, "INSERT INTO blobs VALUES(1)", "SQLITE_FULL")
         self.assertIn("full", str(refused))
         self.assertRegex(session.value("PRAGMA marmot_status"),
-                         "no room on the disk .* free at least 64 MB")
+                         "no space on the disk .* free at least 64 MB")
         disk.free()
         self.assertTrue(marmot.eventually(lambda: self.has_room(session)))
         count = session.value("SELECT count(*) FROM blobs")
@@ -118,7 +118,7 @@ class FullDisk(Case):
         self.assertRefused(session, "INSERT INTO blobs VALUES(1)",
                            "SQLITE_FULL")
         self.assertRegex(session.value("PRAGMA marmot_status"),
-                         "the disk of .* is full, .* free some room")
+                         "the disk of .* is full, .* Free some space")
         disk.free()
         self.assertTrue(marmot.eventually(lambda: self.has_room(session)))
         count = session.value("SELECT count(*) FROM blobs")

@@ -168,7 +168,7 @@ class Doctor(Case):
             self.assertSays([python, "x"], "works", "a script.*module sqlite3",
                             env={"PATH": "/usr/bin"})
         shell = self.script("app.sh", "#!/bin/sh\nsqlite3 a.db\n")
-        self.assertSays([shell], "cannot tell", "what it starts gets")
+        self.assertSays([shell], "cannot tell", "that it starts inherit")
         lost = self.script("lost", "#!/nonexistent/interpreter\n")
         self.assertSays([lost], "not replicated", "no such program")
         ring = self.script("ring", f"#!{self.folder}/ring\n")

@@ -54,7 +54,7 @@ class LoneNode(Case):
         path = cluster[1].path()
         marmot.make_database(path, "CREATE TABLE rows(tag, b)")
         os.link(path, path + ".linked")
-        self.assertExits(cluster[1].start(), "hard links.*copy it")
+        self.assertExits(cluster[1].start(), "hard links.*Copy the file")
         os.unlink(path + ".linked")
         cluster[1].start().wait_ready()
         os.link(path, path + ".linked")

@@ -323,7 +323,7 @@ class Recovering(MemberCase):
             node.start().wait_log("I started")
         last = cluster[1]
         for node, way in ((last, "stop this node and use marmot recover here"),
-                          (cluster[2], "on the one that no other refuses")):
+                          (cluster[2], "on the node that no other node refuses")):
             self.assertTrue(eventually(
                 lambda n=node, w=way: w in
                 (pane.status(n)["health"]["why"] or "")), pane.status(node))

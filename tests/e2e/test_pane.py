@@ -556,7 +556,7 @@ class Copies(Case):
         self.assertIn("this cluster has one node", said[0])
         alone.stop()
         alone.start().wait_ready()
-        reason = ("-bootstrap names node 2, which is no member of this "
+        reason = ("-bootstrap names node 2, which is not a member of this "
                   "cluster.*-join " + alone.address())
         alone.wait_log(f"W flags why=.*{reason}")
         self.assertRegex(command("status", node=alone).stdout,

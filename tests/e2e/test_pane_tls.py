@@ -120,7 +120,7 @@ class Https(Case):
         node = self.node()
         before = self.served(node)
         (self.crt.parent / "pane.key").write_text("no key")
-        node.wait_log(r"E secrets_kept .*pane\.key.*what was read before is used")
+        node.wait_log(r"E secrets_kept .*pane\.key.*keeps using the previous files")
         self.assertEqual(self.served(node), before)
         self.certify(self.crt.parent)
         node.wait_log(r"secrets_read file=.*pane\.crt")

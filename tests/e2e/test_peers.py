@@ -126,7 +126,7 @@ class Peers(MemberCase):
         lost.kill()
         lost.wipe()
         self.launch(lost)  # with the -shards of the beginning
-        lost.wait_log(rf"waiting why=\".* is node {old}, which runs or did")
+        lost.wait_log(rf"waiting why=\".* is node {old}, which was running")
         self.assertEqual(self.number(lost), 4)
         self.assertTrue(
             any(f"replacing node={old} " in node.log() for node in cluster.nodes)
@@ -220,7 +220,7 @@ class Peers(MemberCase):
         said = f"cluster {uuid.UUID(int=0)}\nshards 4\nstore {store}\n"
         cluster.peers = cluster[1].address()
         for number, line, expected in (
-            (2, f"node 1 voter {store} a:1", "has promised to found a"),
+            (2, f"node 1 voter {store} a:1", "has begun to create a"),
             (3, "joining", "no cluster answers at"),
         ):
             node = cluster.add(number, [cluster[1]])
@@ -245,6 +245,6 @@ class Peers(MemberCase):
                 asked, _ = older.accept()
                 asked.recv(4096)
                 asked.close()
-            cluster[1].wait_log(rf"{address} does not say who it is")
+            cluster[1].wait_log(rf"{address} did not identify itself")
             self.assertFalse((cluster[1].raft / "members").exists())
         self.assertEqual(self.number(cluster[1]), 1)

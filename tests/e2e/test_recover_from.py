@@ -410,7 +410,7 @@ class Dies(Orders, FailCase):
     def test_when_nobody_can_tell_any_more(self):
         """Then it is not done again: that could take changes away."""
         self.assertRegex(self.forgotten(200),
-                         "order_given_up.*cannot be told any more")
+                         "order_given_up.*it is unknown whether")
 
     def test_another_node_with_the_old_content_aside(self):
         self.dies_at("file.aside", 1)

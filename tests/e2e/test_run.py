@@ -338,7 +338,7 @@ class Run(Case):
         process = self.start(marmot.MARMOT, "run", "--", "/bin/true")
         said = process.communicate(timeout=30)[0]
         self.assertEqual(process.returncode, 126)
-        self.assertRegex(said, "there can be only one; .*LD_PRELOAD")
+        self.assertRegex(said, "only one is allowed.*LD_PRELOAD")
 
 
 if __name__ == "__main__":

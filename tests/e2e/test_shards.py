@@ -189,8 +189,8 @@ class More(Case):
                 ("/shards?to=0", 400, "positive number"),
                 ("/shards?to=99999999999999999999", 400, "positive number"),
                 ("/shards?to=1025", 400, "1 to 1024"),
-                ("/shards?to=4", 409, "only become more"),
-                ("/shards?to=3", 409, "only become more"),
+                ("/shards?to=4", 409, "only grow"),
+                ("/shards?to=3", 409, "only grow"),
         ):
             answer = ask(node, path, "POST")
             self.assertEqual(answer.status, code, path)

@@ -141,7 +141,7 @@ class FullDisk(Directed):
     def use_up_the_reserve(self, session):
         self.node.fill(0)
         end = time.monotonic() + 20
-        while "no room for the log" not in self.node.log():
+        while "no disk space for the log" not in self.node.log():
             self.assertLess(time.monotonic(), end, "the disk is never full")
             try:
                 session.sql("INSERT INTO rows VALUES(randomblob(900000), 1)")

@@ -102,9 +102,9 @@ static int await(struct guest_client *c, const struct session_message *question,
     case SESSION_FAILED:
         return refused(c, &m.refused);
     case SESSION_UNKNOWN:
-        return unknown(c, "the node does not know what became of a commit");
+        return unknown(c, "the node does not know the outcome of a commit");
     default:
-        return unknown(c, "the node gave no sensible answer to a commit");
+        return unknown(c, "the node gave an invalid answer to a commit");
     }
 }
 

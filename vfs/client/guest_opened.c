@@ -52,7 +52,7 @@ bool guest_opened_blind(const char *name, const char *vfs, char *why)
     }
     snprintf(why, UNOPENED_WHY_BYTES,
              "%s is managed by a node and cannot be opened with %s, which "
-             "ignores its locks: leave that away (mode=ro is for reading)",
+             "ignores its locks. Remove that option; use mode=ro to read",
              name, with);
     return true;
 }

@@ -108,9 +108,10 @@ static int wait(struct guest_db *db, char **argument)
                       "marmot_wait takes 'txid', 'txid,ms', 'now' or 'now,ms'");
     }
     if (db->read_locks != 0) {
-        return failed(argument,
-                      "marmot_wait in a transaction that has read: it goes on "
-                      "seeing what it saw first; end it, then wait");
+        return failed(
+            argument,
+            "marmot_wait cannot be used in a transaction that has read, "
+            "because its snapshot would not change. End the transaction first");
     }
     if (guest_db_ask(db, SESSION_WAIT, &w, text, &ok) != 0) {
         return failed(argument, db->client.text);

@@ -205,9 +205,9 @@ static int check_node(struct guest_client *c)
     }
     guest_client_drop(c);
     snprintf(c->text, sizeof c->text,
-             "what listens at %s is not taken for a node: it runs as user %u, "
-             "who is neither root nor the owner of the database or its folder, "
-             "and may not write it",
+             "the process at %s is not trusted as a node: it runs as user %u, "
+             "who is not root, does not own the database or its directory, and "
+             "cannot write it",
              c->path, (unsigned)p.uid);
     return ERR_READONLY;
 }

@@ -37,7 +37,7 @@ static int send_kind(struct guest_client *c, enum session_kind kind)
 static int parked(struct guest_client *c)
 {
     c->parked = true;
-    return guest_talk_fail(c, ERR_BUSY, "another writer has its turn");
+    return guest_talk_fail(c, ERR_BUSY, "another writer has the write lock");
 }
 
 static int lock_answer(struct guest_client *c, const struct session_message *m,

@@ -133,8 +133,8 @@ void catch_up_fetch_missing(struct node *n, struct database *db)
     (void)n;
     if (db->copy.kind == FILE_MISSING && db->copy.record.member) {
         log_warn("missing",
-                 "db=%s path=%s: a managed file that is gone; the "
-                 "cluster's copy is fetched",
+                 "db=%s path=%s: the file is missing, so the cluster's copy is "
+                 "fetched",
                  db->name, db->path);
     }
 }
@@ -143,8 +143,8 @@ void catch_up_fetch_gap(struct node *n, struct database *db)
 {
     log_warn("behind",
              "db=%s path=%s txid=%" PRIu64 " cluster_txid=%" PRIu64
-             " why=\"the log no longer has what is missing here; it is fetched "
-             "from another node\"",
+             " why=\"the log no longer has the missing transactions, so the "
+             "pages are fetched from another node\"",
              db->name, db->path, db->copy.at.position.txid,
              db->m->position.txid);
     catch_up_fetch_missing(n, db);
@@ -155,9 +155,9 @@ void catch_up_fetch_replace(struct node *n, struct database *db)
 {
     (void)n;
     log_warn("unknown_state",
-             "db=%s path=%s: the file holds what the cluster never had (a "
-             "write while no node ran, or damage); it is kept aside and the "
-             "cluster's copy takes its place",
+             "db=%s path=%s: the file was written while no node ran, or is "
+             "corrupt. It is saved as PATH.before-marmot-TIME and replaced "
+             "with the cluster's copy",
              db->name, db->path);
 }
 
@@ -193,8 +193,8 @@ void catch_up_report_replica(struct node *n, struct database *db)
     }
     if (db_now(db) - db->catalog.unknown_us >= REPLICA_US) {
         cannot_enroll(db,
-                      "the cluster does not know this database, and this node "
-                      "is a replica, which only follows: bring it on a voter");
+                      "the cluster does not know this database, and a replica "
+                      "cannot import it. Import it on a voter");
     }
 }
 

@@ -115,8 +115,8 @@ static void look_at_socket(struct node *n, struct database *db)
         return; /* at the next look */
     }
     log_warn("socket_gone",
-             "db=%s path=%s-marmot why=\"it or the file beside it was deleted "
-             "or cut; both are made again\"",
+             "db=%s path=%s-marmot why=\"the socket or its -slot file was "
+             "deleted or truncated; both are recreated\"",
              db->name, db->path);
     server_stop(db);
     slot_page_close(db->slot_fd, db->slot);

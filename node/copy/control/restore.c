@@ -59,8 +59,8 @@ static void say_aside(const struct database *db, const char *aside)
 {
     if (aside[0] != '\0') {
         log_warn("kept_aside",
-                 "db=%s path=%s why=\"it was at the path of the database; to "
-                 "bring its content in: marmot restore %s FILE\"",
+                 "db=%s path=%s why=\"this file was at the path of the "
+                 "database. To use its content, run marmot restore %s FILE\"",
                  db->name, aside, db->name);
     }
 }
@@ -233,8 +233,8 @@ static void keep_done(struct job *job)
         free(db->catalog.saved);
         db->catalog.saved = strdup(r->aside);
         log_warn("kept_aside",
-                 "db=%s path=%s why=\"what the database held until another one "
-                 "was made in its place\"",
+                 "db=%s path=%s why=\"this is the content from before the "
+                 "database was recreated\"",
                  db->name, r->aside);
     }
     free(r);
@@ -282,8 +282,8 @@ void restore_report_overwritten(struct node *n, struct database *db)
 
     (void)n;
     snprintf(why, sizeof why,
-             "%s was written over with something that is no SQLite database, "
-             "and no other node has a copy: put a backup there",
+             "%s was overwritten with something that is not an SQLite "
+             "database, and no other node has a copy. Put a backup there",
              db->path);
     (void)copy_blocked(db, BLOCKED_NO_SOURCE, why);
 }

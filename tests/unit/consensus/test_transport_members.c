@@ -273,7 +273,7 @@ static void whoever_has_no_number_is_answered(void **state)
     raw_packet(&r, PACKET_MEET, b.data, b.len - 1);
     assert_true(run_until(*state, raw_ended, &r, NULL));
     assert_int_equal(raw_take(&r, text, sizeof text), PACKET_REFUSED);
-    assert_string_equal(text, "not a question that is understood here");
+    assert_string_equal(text, "unknown format of a discovery request");
     close(r.fd);
     assert_int_equal(a.joins, 2);
     buf_close(&b);
@@ -294,7 +294,7 @@ static void what_is_no_question_is_refused(void **state)
         raw_packet(&r, PACKET_JOIN, large, len < 60000 ? len : 60000);
         assert_true(run_until(*state, raw_ended, &r, NULL));
         assert_int_equal(raw_take(&r, text, sizeof text), PACKET_REFUSED);
-        assert_non_null(strstr(text, "not a question to join"));
+        assert_non_null(strstr(text, "unknown format of a join request"));
         close(r.fd);
     }
     assert_int_equal(a.joins, 0);

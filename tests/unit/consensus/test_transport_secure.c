@@ -142,7 +142,7 @@ static void plain_nodes_are_met_while_that_is_allowed(void **state)
     start(*state, &a, strict, &b, NULL);
     run_for(*state, 1000);
     assert_int_equal(a.ups + b.ups, 0);
-    assert_non_null(strstr(b.refusal, "has to be started with"));
+    assert_non_null(strstr(b.refusal, "start "));
     stop_pair(&a, &b);
     secrets_close(both);
     secrets_close(strict);

@@ -163,8 +163,8 @@ static void more_hosts_than_expected_found_nothing(void **state)
         assert_int_equal(hosts[i].next, MEETING_LOOK);
     }
     says(&hosts[0],
-         "6 hosts at marmot.internal, -expect 3: nothing is "
-         "founded. Use -expect 6, or -role replica on the others");
+         "6 hosts at marmot.internal, but -expect 3: no cluster is created. "
+         "Use -expect 6, or -role replica on the others");
     for (unsigned i = 3; i < 6; i++) {
         hosts[i].m.self.role = MEET_REPLICA;
     }
@@ -193,7 +193,7 @@ static void different_flags_found_nothing(void **state)
     memcpy(hosts[2].m.self.address, hosts[1].m.self.address, ADDRESS_MAX);
     rounds(hosts, 3, 4);
     assert_int_equal(hosts[2].next, MEETING_LOOK);
-    says(&hosts[2], "another host says that it is 10.0.0.2:8610");
+    says(&hosts[2], "another host also advertises 10.0.0.2:8610");
 }
 
 static void a_cluster_that_answers_is_entered_and_none_founded(void **state)
@@ -243,9 +243,7 @@ static void a_promise_to_a_store_that_is_gone_is_told(void **state)
     for (unsigned i = 0; i < 3; i++) {
         assert_int_equal(hosts[i].next, MEETING_LOOK);
     }
-    says(&hosts[0],
-         "the node at 10.0.0.3:8610 promised with a store that is "
-         "gone: nothing was written yet, remove -raft-path on all");
+    says(&hosts[0], "the node at 10.0.0.3:8610 has lost its Raft directory");
     says(&hosts[2], "remove -raft-path on all hosts");
 }
 

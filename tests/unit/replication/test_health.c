@@ -113,7 +113,8 @@ static void a_large_transaction_may_take_its_time_but_not_for_ever(void **state)
     world_foreign(w);
 
     assert_well(look_for(w, 55));
-    assert_ill(look_for(w, 11), TROUBLE_LAGGING, "does not get into the file");
+    assert_ill(look_for(w, 11), TROUBLE_LAGGING,
+               "cannot be written to the file");
 }
 
 /* The others have it, and the log does not come. */
@@ -124,7 +125,7 @@ static void what_only_others_know_counts_as_well(void **state)
     assert_well(look(w));
     health_heard(&w->db, w->db.copy.at.position.txid + 1);
     assert_false(look_for(w, 5).ill);
-    assert_ill(look_for(w, 1), TROUBLE_LAGGING, "does not come here");
+    assert_ill(look_for(w, 1), TROUBLE_LAGGING, "do not arrive here");
     world_foreign(w);
     assert_well(look(w));
 }

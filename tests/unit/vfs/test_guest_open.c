@@ -296,7 +296,7 @@ static void pragmas_ask_the_node(void **state)
     assert_string_equal(text_of(db, "PRAGMA marmot_wait = '1'"), "ok");
     assert_string_equal(text_of(db, "SELECT max(a) FROM t"), "2");
     assert_int_equal(try_sql(db, "PRAGMA marmot_wait = '1'"), SQLITE_ERROR);
-    assert_non_null(strstr(sqlite3_errmsg(db), "end it, then wait"));
+    assert_non_null(strstr(sqlite3_errmsg(db), "End the transaction first"));
     must(db, "COMMIT");
     assert_string_equal(text_of(db, "PRAGMA marmot_wait = '1'"), "ok");
     stop_serving(f);
