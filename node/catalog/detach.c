@@ -67,8 +67,8 @@ static void forget_files(const struct database *db)
 {
     char path[PATH_MAX + 32];
 
-    if (db->copy.successor ==
-        NULL) { /* programs go by the socket that is there */
+    /* A successor needs the socket, so that programs keep using the node. */
+    if (db->copy.successor == NULL) {
         snprintf(path, sizeof path, "%s-marmot", db->path);
         socket_remove(path);
         snprintf(path, sizeof path, "%s-marmot" SLOT_SUFFIX, db->path);

@@ -1,8 +1,8 @@
 /* The pages of a database before the transactions of an event job.
  *
- * The job normally reads the live file, which nobody changes while the job is
- * a job. base_state_detach() switches a running job to a read snapshot, so
- * that commits can continue. */
+ * The job normally reads the live file, which nobody changes while the job has
+ * exclusive access. base_state_detach() switches a running job to a read
+ * snapshot, so that commits can continue. */
 #ifndef NODE_CHANGES_BASE_STATE_H
 #define NODE_CHANGES_BASE_STATE_H
 
