@@ -90,8 +90,8 @@ void order_end(struct node *n, struct database *db, enum import_outcome outcome)
         [IMPORT_ON_REPLICA] =
             "this node is a replica: run the command on a voter",
         [IMPORT_UNDECIDABLE] =
-            "it is unknown whether the import was committed before later "
-            "transactions. Check the data, and repeat the command if needed",
+            ("it is unknown whether the import was committed before later "
+             "transactions. Check the data, and repeat the command if needed"),
         [IMPORT_OVERTAKEN] =
             "another node has written meanwhile: the copies are compared",
         [IMPORT_CONTENDED] = "another program keeps writing to the file",

@@ -306,6 +306,16 @@ static void an_idle_copy_needs_no_timer_and_no_access(void **state)
     assert_int_equal(plan_in(&s).again_us, 0);
 }
 
+static void a_writer_does_not_create_what_the_archive_may_supply(void **state)
+{
+    struct scene s;
+
+    (void)state;
+    set_scene(&s, DB_PLACING, UNKNOWN_NAME | NO_FILE | WRITER);
+    s.facts.awaits_archive = true;
+    assert_int_equal(plan_in(&s).action, ACTION_WAIT);
+}
+
 static void a_corrupt_file_on_a_single_node_is_tried_once(void **state)
 {
     struct scene s;
@@ -401,6 +411,7 @@ int main(void)
         T(on_a_single_node_the_file_at_the_path_is_the_database),
         T(every_delay_says_when_to_plan_again),
         T(an_idle_copy_needs_no_timer_and_no_access),
+        T(a_writer_does_not_create_what_the_archive_may_supply),
         T(a_corrupt_file_on_a_single_node_is_tried_once),
         T(an_import_is_installed_and_then_proposed),
         T(an_import_ends_for_each_of_its_reasons),
