@@ -80,12 +80,13 @@ struct db_files {
 /* The database's dealings with the catalog (node/catalog/). */
 struct db_catalog {
     struct position old_base; /* copy.base in the shard before a move. */
-    char *saved;            /* Owned path of the content saved before a swap. */
-    char *whole_copy;       /* Owned path of a dropped file's copy; "": none. */
-    bool name_reused;       /* A former database may have had its name. */
-    bool replaced;          /* The cluster dropped it for a swapped file. */
-    bool name_released;     /* Its name was dropped in the replayed log. */
-    bool clash_said;        /* A clash of its new name has been logged. */
+    char *saved;        /* Owned path of the content saved before a swap. */
+    char *whole_copy;   /* Owned path of a dropped file's copy; "": none. */
+    bool name_reused;   /* A former database may have had its name. */
+    bool replaced;      /* The cluster dropped it for a swapped file. */
+    bool name_released; /* Its name was dropped in the replayed log. */
+    bool clash_said;    /* A clash of its new name has been logged. */
+    uint64_t features_until_us; /* A restricted file waits until then. */
     uint64_t entry_sent_us; /* This node last proposed ENROLL or HOLDS then. */
     uint64_t entry_leader;  /* That entry went to this leader. */
     uint64_t drop_sent_us;  /* It last proposed RECREATE or REPLACE then. */

@@ -45,7 +45,7 @@ int entry_encode_change(const struct entry_change *e, struct buf *out)
     if (out->err != 0) {
         return out->err;
     }
-    pack_array(out, CHANGE_FIELDS);
+    pack_array(out, CHANGE_FIELDS + (e->access.mode != 0));
     pack_uint(out, ENTRY_CHANGE);
     pack_uint(out, ENTRY_VERSION);
     pack_uint(out, e->action);
@@ -62,13 +62,16 @@ int entry_encode_change(const struct entry_change *e, struct buf *out)
     pack_uint(out, e->page_size);
     pack_uint(out, e->pages);
     pack_uint(out, e->checksum);
+    if (e->access.mode != 0) {
+        file_access_pack(out, &e->access);
+    }
     return out->err;
 }
 
 int entry_decode_change(struct unpack *u, uint32_t fields,
                         struct entry_change *e)
 {
-    if (fields != CHANGE_FIELDS) {
+    if (fields != CHANGE_FIELDS && fields != CHANGE_FIELDS + 1) {
         return ERR_CORRUPT;
     }
     e->action = (enum change_action)unpack_uint(u, CHANGE_SHARDS);
@@ -85,6 +88,9 @@ int entry_decode_change(struct unpack *u, uint32_t fields,
     e->page_size = (uint32_t)unpack_uint(u, PAGE_SIZE_MAX);
     e->pages = (uint32_t)unpack_uint(u, PAGE_NUMBER_MAX);
     e->checksum = unpack_uint(u, UINT64_MAX);
+    if (fields > CHANGE_FIELDS) {
+        file_access_unpack(u, &e->access);
+    }
     if (u->err != 0) {
         return u->err;
     }

@@ -11,6 +11,7 @@
 
 #include "base/buf.h"
 #include "base/limits.h"
+#include "wire/file_access.h"
 #include "wire/ids.h"
 #include "wire/unpack.h"
 
@@ -52,6 +53,7 @@ struct entry_change {
     uint32_t from, to;         /* Shard counts; for RENAME `to` is a shard. */
     uint32_t page_size, pages; /* ENROLL, like the next field. */
     uint64_t checksum;
+    struct file_access access; /* ENROLL. It needs FEATURE_APPLICATIONS. */
 };
 
 struct catalog_verdict {

@@ -61,6 +61,7 @@ struct entry_enroll {
                            brings page size and pages */
     uint32_t pages;
     uint64_t checksum;
+    struct file_access access; /* Only ENTRY_CHANGE carries it. */
 };
 
 struct entry_holds {

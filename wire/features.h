@@ -9,7 +9,8 @@
 /* The node reads ENTRY_FEATURES, ENTRY_CHANGE and snapshots of version 3. */
 #define FEATURE_CATALOG (1u << 4)
 
-/* The node reads ENTRY_SINGLETON and snapshots of version 4. */
+/* The node reads ENTRY_SINGLETON, enrolments with permissions, and snapshots of
+ * version 4. */
 #define FEATURE_APPLICATIONS (1u << 5)
 
 /* The node identifies rows by primary key, which changes how it numbers the

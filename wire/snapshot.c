@@ -8,7 +8,7 @@
 #include "wire/pack.h"
 #include "wire/page.h"
 
-enum { DB_FIELDS = 11, DB_FIELDS_EXTENDED = 12, RING_FIELDS = 5 };
+enum { DB_FIELDS = 11, DB_FIELDS_EXTENDED = 13, RING_FIELDS = 5 };
 
 /* Elements of the outer array, by version. */
 static const uint32_t head_fields[] = {[SNAPSHOT_VERSION] = 6,
@@ -52,7 +52,7 @@ int snapshot_encode_head(const struct snapshot_head *h, struct buf *out)
 
 int snapshot_encode_db(const struct snapshot_db *db, struct buf *out)
 {
-    bool extended = db->singleton.version != 0;
+    bool extended = db->singleton.version != 0 || db->access.mode != 0;
 
     pack_array(out, extended ? DB_FIELDS_EXTENDED : DB_FIELDS);
     pack_str(out, db->name);
@@ -78,6 +78,7 @@ int snapshot_encode_db(const struct snapshot_db *db, struct buf *out)
     }
     if (extended) {
         singleton_pack(out, &db->singleton);
+        file_access_pack(out, &db->access);
     }
     return out->err;
 }
@@ -207,6 +208,7 @@ void snapshot_next(struct unpack *u, struct snapshot_db *db)
     read_ring(u, db);
     if (fields == DB_FIELDS_EXTENDED) {
         singleton_unpack(u, &db->singleton);
+        file_access_unpack(u, &db->access);
     }
     unpack_leave(u);
     if (u->err == 0 && !consistent(db)) {

@@ -55,7 +55,9 @@ struct snapshot_db {
         struct token token;
     } ring[TOKEN_RING];
     unsigned n_ring;
-    struct singleton singleton; /* Only an extended record has it. */
+    /* Only an extended record has these two. */
+    struct singleton singleton;
+    struct file_access access;
 };
 
 /* Append to `out`: one head, then n_dbs databases. Return 0 or out->err. */

@@ -34,9 +34,10 @@
 struct batch_job {
     struct job job;
     struct list pending;
-    bool created;         /* the file is new and now needs to be opened */
-    uint32_t damaged;     /* a page of the file; 0: none */
-    char aside[PATH_MAX]; /* a copy of what was replaced; "": none */
+    struct file_access access; /* A new file gets these permissions. */
+    bool created;              /* the file is new and now needs to be opened */
+    uint32_t damaged;          /* a page of the file; 0: none */
+    char aside[PATH_MAX];      /* a copy of what was replaced; "": none */
 };
 
 static bool is_ordered(const struct list *l)
@@ -54,7 +55,7 @@ static void run_batch(struct job *job)
     }
     if (db->apply == NULL) {
         b->created = true;
-        job->rv = batch_create(db->path, &b->pending);
+        job->rv = batch_create(db->path, &b->access, &b->pending);
         return;
     }
     job->rv = apply_check_identity_lately(db->apply);
@@ -150,6 +151,9 @@ static void start_batch(struct node *n, struct database *db)
     ASSERT(LIST_ENTRY(db->copy.pending.next, struct pending, link)
                ->position.txid == db->copy.at.position.txid + 1);
     list_init(&b->pending);
+    if (db->apply == NULL && db->m != NULL) {
+        b->access = db->m->access;
+    }
     while (count < BATCH_COUNT && bytes < BATCH_BYTES &&
            may_come_along(b, db)) {
         const struct pending *p =

@@ -216,12 +216,14 @@ static int on_new_page(void *data, uint32_t number, const uint8_t *image)
     return image_writer_page(data, number, image);
 }
 
-int batch_create(const char *path, const struct list *pending)
+int batch_create(const char *path, const struct file_access *restricted,
+                 const struct list *pending)
 {
     const struct pending *last = newest(pending);
     struct merge m = {.before = page_of_nothing, .page = on_new_page};
     struct image_writer *w;
-    int rv = image_writer_open(path, last->page_size, last->db_pages, &w);
+    int rv = image_writer_create(path, last->page_size, last->db_pages,
+                                 restricted, &w);
 
     if (rv != 0) {
         return rv;

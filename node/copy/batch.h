@@ -11,6 +11,7 @@
 #include "base/list.h"
 #include "vfs/file/apply.h"
 #include "vfs/file/checksum.h"
+#include "wire/file_access.h"
 
 /* `pending` holds struct pending, oldest first, at least one. The checksum is
  * verified before anything is published: ERR_MISMATCH leaves the file as it
@@ -22,7 +23,8 @@ int batch_apply(struct apply *a, struct checksum *checksum,
 
 /* The first transactions of a database that has no file yet: written as a
  * new file at `path`. -EEXIST: somebody has put a database there. */
-int batch_create(const char *path, const struct list *pending);
+int batch_create(const char *path, const struct file_access *restricted,
+                 const struct list *pending);
 
 /* Does any of them bring a page? An empty transaction only moves the position.
  */

@@ -15,6 +15,7 @@
 #include "replication/commit/slot.h"
 #include "replication/commit/slot_kept.h"
 #include "replication/lease/lease.h"
+#include "vfs/file/restricted.h"
 
 static const char moved_text[] = "the database file at this path was replaced";
 static const char deposed_text[] =
@@ -98,6 +99,11 @@ static void on_lock(struct session *s, void (*lock)(struct session *s))
         refuse_user(s, "write");
     } else if (session_is_deposed(s)) {
         session_refuse(s, REASON_READONLY, deposed_text);
+    } else if (s->db->copy.blocked == BLOCKED_PERMISSION &&
+               restricted_is_accessible(s->db->path)) {
+        session_refuse(s, REASON_BUSY,
+                       "the node has just been given access to the file, and "
+                       "opens it within a second");
     } else {
         lock(s);
     }

@@ -40,6 +40,7 @@ struct image_fetch {
     bool may_patch; /* The file may be patched, if the page sizes agree. */
     bool in_place;
     struct db_version version;
+    struct file_access access; /* A new file gets these permissions. */
     uint32_t page_size;
     uint32_t next;       /* the page that comes next */
     uint32_t asked;      /* asked for, not answered; 0: nothing is due */

@@ -64,7 +64,7 @@ static int prepare_writer(struct database *db)
     }
     image_load_drop(f);
     return image_writer_resume(db->path, f->page_size, f->version.pages,
-                               db->apply, &f->writer);
+                               &f->access, db->apply, &f->writer);
 }
 
 static void run_prepare(struct job *job)
@@ -93,6 +93,9 @@ void image_load_prepare(struct node *n, struct database *db)
 {
     struct job *job = must_alloc(sizeof *job);
 
+    if (db->m != NULL) {
+        db->fetch->access = db->m->access;
+    }
     job_start(n, db, job, run_prepare, prepare_done);
 }
 

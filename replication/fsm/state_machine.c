@@ -157,6 +157,7 @@ void machine_enroll(struct machine *m, const struct entry_enroll *e)
     db->checksum = e->checksum;
     db->enrolled_by = e->node;
     db->born_empty = e->pages == 0;
+    db->access = e->access;
     machine_add_holder(db, e->node);
     m->events->enrolled(m->events->data, db);
 }

@@ -48,6 +48,7 @@ struct machine_db {
         uint64_t txid, hash;
         struct token token;
     } ring[TOKEN_RING]; /* at txid % TOKEN_RING */
+    struct file_access access;
     struct singleton singleton;
     /* What this node has seen of the role, on the clock of leases. It is not
      * replicated, and node/sessions/singleton.c owns it. */

@@ -82,7 +82,8 @@ static void enroll(struct machine *m, const struct entry_change *e)
                                   .node = e->node,
                                   .page_size = e->page_size,
                                   .pages = e->pages,
-                                  .checksum = e->checksum};
+                                  .checksum = e->checksum,
+                                  .access = e->access};
 
     memcpy(enroll.name, e->name, sizeof enroll.name);
     machine_enroll(m, &enroll);

@@ -22,6 +22,7 @@ void machine_describe(const struct machine_db *db, struct snapshot_db *out)
     memcpy(out->holders, db->holders, sizeof out->holders);
     out->n_holders = db->n_holders;
     out->singleton = db->singleton;
+    out->access = db->access;
     for (uint64_t txid = last - n + 1; txid <= last; txid++) {
         /* After a restore the oldest ones may be unknown. */
         if (machine_token(db, txid, &out->ring[out->n_ring].token,
@@ -48,7 +49,8 @@ int machine_snapshot(const struct machine *m, struct buf *out)
         if (!list_empty(&db->parts)) {
             return ERR_BUSY;
         }
-        h.extended = h.extended || db->singleton.version != 0;
+        h.extended =
+            h.extended || db->singleton.version != 0 || db->access.mode != 0;
         h.n_dbs++;
     }
     snapshot_encode_head(&h, out);
@@ -76,6 +78,7 @@ void machine_become(struct machine *m, struct machine_db *db,
     memcpy(db->holders, s->holders, sizeof db->holders);
     db->n_holders = s->n_holders;
     db->singleton = s->singleton;
+    db->access = s->access;
     memset(db->ring, 0, sizeof db->ring);
     for (unsigned i = 0; i < s->n_ring; i++) {
         unsigned at = (unsigned)((first + i) % TOKEN_RING);

@@ -70,7 +70,9 @@ class Faults(Case):
             if not rows[0] or rows != rows[:1] * 3:
                 return None
             node = self.hosts[rows[0][0][0]]
-            idle = all(len(s.pids()) == 1 for n, s in self.supervisors.items() if n != node)
+            idle = all(
+                len(s.pids()) == 1 for n, s in self.supervisors.items() if n != node
+            )
             return idle and active_nodes(self.hosts.nodes) == [node] and rows[0][0]
 
         state = eventually(settled, 60, every=0.2)
@@ -91,7 +93,9 @@ class Faults(Case):
         if kind == "program killed":
             os.kill(supervisor.program(), signal.SIGKILL)
         elif kind == "switchover":
-            self.assertEqual(pane.command("switchover", "main", node=node).returncode, 0)
+            self.assertEqual(
+                pane.command("switchover", "main", node=node).returncode, 0
+            )
         elif kind == "supervisor killed":
             supervisor.process.kill()
         elif kind == "host killed":

@@ -153,8 +153,14 @@ class Begin(SharedCase):
         )
 
         def findings(program):
-            report = self.output(marmot.MARMOT, "doctor", "-json", "-pane",
-                                 f"localhost:{self.shared[1].pane}", program)
+            report = self.output(
+                marmot.MARMOT,
+                "doctor",
+                "-json",
+                "-pane",
+                f"localhost:{self.shared[1].pane}",
+                program,
+            )
             return " ".join(f["what"] for f in json.loads(report)["findings"])
 
         self.assertIn("MARMOT_BEGIN=immediate applies", findings(self.folder / "probe"))

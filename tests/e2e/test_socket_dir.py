@@ -72,8 +72,10 @@ class SocketDir(Case):
         (data / ".marmot").rename(node.folder / "moved")
         self.assertTrue(
             eventually(
-                lambda: {path.name for path in sockets.glob("*")} == before
-                and (data / ".marmot").exists()
+                lambda: (
+                    {path.name for path in sockets.glob("*")} == before
+                    and (data / ".marmot").exists()
+                )
             )
         )
         self.assertReplicates(data / "a.db", "INSERT INTO rows VALUES(1, 1)")

@@ -223,7 +223,7 @@ class Users(Case):
         node = cluster[1]
         self.assertWrites(WEB, node.path(), "CREATE TABLE rows(tag, n)")
         self.assertWrites(WEB, node.path("second"), "CREATE TABLE rows(tag, n)",
-                          umask="077")
+                          umask="073")  # the library shares only mode 600
         node.wait_log("forbidden db=second .*chmod")
         done = self.sql(WEB, node.path("second"), "PRAGMA marmot_status;"
                         "INSERT INTO rows VALUES('x', 1)")

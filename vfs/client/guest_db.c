@@ -13,6 +13,7 @@
 #include "vfs/client/guest_fork.h"
 #include "vfs/client/guest_inherit.h"
 #include "vfs/client/guest_log.h"
+#include "vfs/client/guest_private.h"
 #include "vfs/client/guest_wait.h"
 #include "vfs/shared/marker.h"
 
@@ -64,6 +65,10 @@ struct guest_db *guest_db_new(char *path, char *marker, sqlite3_file *main)
 
 void guest_db_free(struct guest_db *db)
 {
+    if (db->managed) {
+        guest_private_admit_node(
+            db->path); /* the program may have used chmod */
+    }
     guest_view_unmap(&db->view);
     guest_client_close(&db->client);
     guest_new_close(&db->fresh);

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "vfs/client/guest_private.h"
 #include "vfs/shared/managed.h"
 #include "vfs/shared/marker.h"
 #include "vfs/shared/slot_word.h"
@@ -118,8 +119,10 @@ static void tell_unclaimed(const char *path, char *why, size_t size)
 static int tell_claimed(const char *path, size_t dir_len, char *why,
                         size_t size)
 {
-    int rv = ask_directory(path, dir_len, why, size);
+    int rv;
 
+    guest_private_admit_node(path);
+    rv = ask_directory(path, dir_len, why, size);
     if (rv == 0 || rv == ERR_READONLY) {
         return rv;
     }

@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/err.h"
 #include "vfs/client/guest_folder.h"
+#include "vfs/client/guest_private.h"
 #include "vfs/client/guest_singleton.h"
 #include "vfs/client/guest_socket.h"
 #include "vfs/shared/rights.h"
@@ -201,13 +202,14 @@ static int check_node(struct guest_client *c)
 
     snprintf(path, sizeof path, "%.*s", len, c->path);
     if (peer_of(c->fd, &p) == 0 && rights_trust(c->fd, &p, path)) {
+        guest_private_admit_node(path);
         return 0;
     }
     guest_client_drop(c);
     snprintf(c->text, sizeof c->text,
              "the process at %s is not trusted as a node: it runs as user %u, "
              "who is not root, does not own the database or its directory, and "
-             "cannot write it",
+             "cannot write it. If it is the node, give that user write access",
              c->path, (unsigned)p.uid);
     return ERR_READONLY;
 }

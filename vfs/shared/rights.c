@@ -253,6 +253,36 @@ int rights_copy(int fd, const char *path, enum rights_as as)
     return rv == 0 ? give(fd, &a) : rv;
 }
 
+int rights_share_private(int fd, uid_t user)
+{
+    struct access a = {.list.version = 2};
+    char path[32];
+
+    add(&a, THE_OWNER, BOTH, NOBODY_NAMED);
+    add(&a, A_USER, BOTH, user);
+    add(&a, THE_GROUP, 0, NOBODY_NAMED);
+    add(&a, THE_MASK, BOTH, NOBODY_NAMED);
+    add(&a, OTHERS, 0, NOBODY_NAMED);
+    path_of(fd, path);
+    return setxattr(path, ACCESS_LIST, &a.list,
+                    sizeof(uint32_t) + a.n * sizeof(struct entry), 0) == 0
+               ? 0
+               : -errno;
+}
+
+int rights_mode(const char *path, uid_t *owner, mode_t *mode)
+{
+    struct access a;
+    int rv = look(path, &a);
+
+    if (rv == 0) {
+        *owner = a.uid;
+        *mode = may_of(&a, THE_OWNER) << 6 | may_of(&a, THE_GROUP) << 3 |
+                may_of(&a, OTHERS);
+    }
+    return rv;
+}
+
 /* ---- who is at the other end --------------------------------------------- */
 
 int peer_of(int socket, struct peer *out)

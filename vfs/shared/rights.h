@@ -42,6 +42,14 @@ int rights_copy(int fd, const char *path, enum rights_as as);
 /* `mode`, and the owner and group of `like`. */
 int rights_give(int fd, const struct stat *like, mode_t mode);
 
+/* Lets only the file's owner and `user` read and write it. */
+int rights_share_private(int fd, uid_t user);
+
+/* Finds the owner of the file at `path`, and what its owner, its group and
+ * others may do. With an access list, st_mode does not tell what the group may.
+ */
+int rights_mode(const char *path, uid_t *owner, mode_t *mode);
+
 /* ---- who is at the other end of a Unix socket ---------------------------- */
 
 struct peer {

@@ -4,18 +4,23 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/err.h"
 #include "base/invariant.h"
 #include "base/log.h"
 #include "node/copy/bring_file.h"
 #include "node/copy/changed.h"
 #include "node/copy/member_file.h"
 #include "node/core/catalog_change.h"
+#include "node/core/features.h"
 #include "node/node.h"
 #include "node/transfer/images.h"
 #include "vfs/file/image/image.h"
+#include "vfs/file/restricted.h"
 #include "vfs/shared/managed.h"
+#include "wire/features.h"
 
 #define AGAIN_US 1000000u /* An entry that is not seen by then is repeated. */
+#define FEATURES_WAIT_US 2000000u
 #define REPLICA_US 10000000u /* A voter has this long to enroll a database. */
 
 /* ---- entries ------------------------------------------------------------- */
@@ -68,6 +73,30 @@ uint64_t catch_up_entry_wait_us(const struct node *n, const struct database *db)
     return resend_wait_us(db);
 }
 
+/* A new cluster enables its features shortly after all members have connected.
+ * Returns false if the enrolment should wait for that. */
+static bool add_permissions(struct node *n, struct database *db,
+                            struct entry_change *e)
+{
+    restricted_read(db->path, &e->access);
+    if (e->access.mode == 0 || features_enabled(n, FEATURE_APPLICATIONS)) {
+        return true;
+    }
+    if (db->catalog.features_until_us == 0) {
+        db->catalog.features_until_us = db_now(db) + FEATURES_WAIT_US;
+    }
+    if (db_now(db) < db->catalog.features_until_us) {
+        return false;
+    }
+    log_warn("permissions_not_replicated",
+             "db=%s mode=%o why=\"some nodes have not run this version yet, so "
+             "the copies get the default permissions of their directories. "
+             "Restrict them with chmod on each host\"",
+             db->name, e->access.mode);
+    e->access = (struct file_access){0};
+    return true;
+}
+
 void catch_up_enroll(struct node *n, struct database *db)
 {
     struct entry_change e = {.action = CHANGE_ENROLL,
@@ -76,6 +105,10 @@ void catch_up_enroll(struct node *n, struct database *db)
                              .checksum = db->checksum.sum};
 
     ASSERT(db->m == NULL && !db->env->replica);
+    if (!add_permissions(n, db, &e)) {
+        note_proposed(db, ERR_BUSY);
+        return;
+    }
     memcpy(e.name, db->name, sizeof e.name);
     log_info("enrolling", "db=%s pages=%u page_size=%u", db->name, e.pages,
              e.page_size);

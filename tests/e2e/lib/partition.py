@@ -16,7 +16,9 @@ import marmot
 
 def has_port(node, port):
     """Returns True if the node's process has a TCP socket with this local port."""
-    rows = [row.split() for row in pathlib.Path("/proc/net/tcp").read_text().splitlines()]
+    rows = [
+        row.split() for row in pathlib.Path("/proc/net/tcp").read_text().splitlines()
+    ]
     sockets = {f"socket:[{r[9]}]" for r in rows if r[1].endswith(f":{port:04X}")}
     for fd in pathlib.Path(f"/proc/{node.process.pid}/fd").glob("*"):
         with contextlib.suppress(OSError):

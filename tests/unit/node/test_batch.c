@@ -549,7 +549,7 @@ static void a_new_file_has_whole_pages_and_changes_of_these(void **state)
     COMMIT(c, 3, {1, WHOLE}, {2, WHOLE}, {3, WHOLE});
     COMMIT(c, 4, {2, CHANGE}, {4, WHOLE});
     COMMIT(c, 4, {1, CHANGE}, {2, CHANGE}, {4, CHANGE});
-    assert_int_equal(batch_create(path, &c->pending), 0);
+    assert_int_equal(batch_create(path, NULL, &c->pending), 0);
     bytes = slurp(path, &len);
     assert_int_equal(len, 4 * 1024);
     assert_memory_equal(bytes, c->model, len);
@@ -563,7 +563,7 @@ static void a_change_of_nothing_makes_no_file(void **state)
 
     join(path, c->folder, "new.db");
     COMMIT(c, 2, {1, WHOLE}, {2, CHANGE});
-    assert_int_equal(batch_create(path, &c->pending), ERR_CORRUPT);
+    assert_int_equal(batch_create(path, NULL, &c->pending), ERR_CORRUPT);
     assert_int_equal(count_files(c->folder, "new"), 0);
 }
 
@@ -576,7 +576,7 @@ static void a_database_that_came_meanwhile_stays(void **state)
     join(path, c->folder, "new.db");
     make_database(path, 1024, "CREATE TABLE mine(v)");
     COMMIT(c, 2, {1, WHOLE}, {2, WHOLE});
-    assert_int_equal(batch_create(path, &c->pending), -EEXIST);
+    assert_int_equal(batch_create(path, NULL, &c->pending), -EEXIST);
     assert_other_process(path, "SELECT name FROM sqlite_schema", "mine");
     assert_int_equal(count_files(c->folder, "new.db.marmot"), 0);
 }

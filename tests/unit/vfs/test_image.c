@@ -398,7 +398,8 @@ static void what_was_received_outlives_the_writer(void **state)
     place_open(&p, 1024);
     pages = model_pages(&p);
     image_writer_cancel(make_image(&p, &checksum));
-    assert_int_equal(image_writer_resume(p.path, 1024, pages, NULL, &w), 0);
+    assert_int_equal(image_writer_resume(p.path, 1024, pages, NULL, NULL, &w),
+                     0);
     sum = image_writer_sum(w);
     assert_int_equal(sum->pages, pages);
     assert_int_equal(sum->hashes[4], 0); /* nothing yet */
@@ -406,7 +407,8 @@ static void what_was_received_outlives_the_writer(void **state)
     image_writer_keep(w);
     assert_true(file_exists(p.path, ".marmot-image"));
 
-    assert_int_equal(image_writer_resume(p.path, 1024, pages, NULL, &w), 0);
+    assert_int_equal(image_writer_resume(p.path, 1024, pages, NULL, NULL, &w),
+                     0);
     sum = image_writer_sum(w);
     for (uint32_t n = 1; n <= 20; n++) {
         assert_int_equal(sum->hashes[n - 1], model_hash(&p, n));
@@ -431,10 +433,12 @@ static void an_image_changes_its_size_on_the_way(void **state)
     pages = model_pages(&p);
     image_writer_cancel(make_image(&p, &checksum));
     /* What is left there is longer, then it is too short, then right. */
-    assert_int_equal(image_writer_resume(p.path, 1024, pages + 9, NULL, &w), 0);
+    assert_int_equal(
+        image_writer_resume(p.path, 1024, pages + 9, NULL, NULL, &w), 0);
     write_some(&p, w, 1, pages);
     image_writer_keep(w);
-    assert_int_equal(image_writer_resume(p.path, 1024, pages - 5, NULL, &w), 0);
+    assert_int_equal(
+        image_writer_resume(p.path, 1024, pages - 5, NULL, NULL, &w), 0);
     assert_int_equal(image_writer_sum(w)->pages, pages - 5);
     assert_int_equal(image_writer_resize(w, pages), 0);
     assert_int_equal(image_writer_sum(w)->hashes[pages - 1], 0);
@@ -463,7 +467,7 @@ static void an_image_begins_with_the_database_that_is_here(void **state)
     run(db, "UPDATE t SET v = randomblob(100) WHERE id = 250");
     sqlite3_close(db);
     assert_int_equal(apply_open(p.path, &a), 0);
-    assert_int_equal(image_writer_resume(p.path, 1024, pages, a, &w), 0);
+    assert_int_equal(image_writer_resume(p.path, 1024, pages, NULL, a, &w), 0);
     for (uint32_t n = 1; n <= pages; n++) {
         if (image_writer_sum(w)->hashes[n - 1] != model_hash(&p, n)) {
             write_some(&p, w, n, n);
@@ -491,7 +495,7 @@ static void the_database_itself_is_not_taken_for_a_leftover(void **state)
     snprintf(temp, sizeof temp, "%s.marmot-image", p.path);
     copy_file(p.model, p.path);
     assert_int_equal(link(p.path, temp), 0);
-    assert_int_equal(image_writer_resume(p.path, 1024, 10, NULL, &w), 0);
+    assert_int_equal(image_writer_resume(p.path, 1024, 10, NULL, NULL, &w), 0);
     assert_int_equal(image_writer_sum(w)->hashes[0], 0);
     image_writer_cancel(w);
     assert_int_equal(link(p.path, temp), 0);

@@ -17,6 +17,7 @@
 #include "vfs/file/base_files.h"
 #include "vfs/file/image/image_internal.h"
 #include "vfs/file/locked_files.h"
+#include "vfs/file/restricted.h"
 #include "vfs/shared/rights.h"
 #include "vfs/shared/wal_format.h"
 #include "wire/entry.h"
@@ -51,7 +52,8 @@ int image_room(const char *path, uint64_t bytes)
                : 0;
 }
 
-int image_take_owner(int fd, const char *path)
+int image_take_owner(int fd, const char *path,
+                     const struct file_access *restricted)
 {
     char folder[PATH_MAX];
     struct stat st, own;
@@ -62,6 +64,9 @@ int image_take_owner(int fd, const char *path)
     folder_of(path, folder);
     if (stat(folder, &st) != 0 || fstat(fd, &own) != 0) {
         return -errno;
+    }
+    if (restricted != NULL && restricted->mode != 0) {
+        return restricted_give(fd, &st, restricted);
     }
     return rights_give(fd, &st, rights_of_new(st.st_mode, own.st_mode & 0666));
 }
@@ -150,11 +155,15 @@ static int reserve(struct image_writer *w)
     return ftruncate(w->fd, size) != 0 ? -errno : 0;
 }
 
-static int create_temp(struct image_writer *w)
+static int create_temp(struct image_writer *w,
+                       const struct file_access *restricted)
 {
     /* What SQLite would make; but nobody may look into what replaces a private
      * file, not even for a moment. */
-    mode_t mode = access(w->path, F_OK) == 0 ? 0600 : 0644;
+    mode_t mode = access(w->path, F_OK) == 0 ||
+                          (restricted != NULL && restricted->mode != 0)
+                      ? 0600
+                      : 0644;
     int err;
 
     /* Never by truncating: it may be the database itself under a second name,
@@ -167,7 +176,7 @@ static int create_temp(struct image_writer *w)
     if (w->fd < 0) {
         return -errno;
     }
-    err = image_take_owner(w->fd, w->path);
+    err = image_take_owner(w->fd, w->path, restricted);
     return err != 0 ? err : reserve(w);
 }
 
@@ -201,8 +210,9 @@ static int writer_new(const char *path, uint32_t page_size, uint32_t pages,
     return 0;
 }
 
-int image_writer_open(const char *path, uint32_t page_size, uint32_t pages,
-                      struct image_writer **out)
+int image_writer_create(const char *path, uint32_t page_size, uint32_t pages,
+                        const struct file_access *restricted,
+                        struct image_writer **out)
 {
     struct image_writer *w;
     int err = writer_new(path, page_size, pages, &w);
@@ -210,13 +220,19 @@ int image_writer_open(const char *path, uint32_t page_size, uint32_t pages,
     if (err != 0) {
         return err;
     }
-    err = create_temp(w);
+    err = create_temp(w, restricted);
     if (err != 0) {
         image_writer_cancel(w);
         return err;
     }
     *out = w;
     return 0;
+}
+
+int image_writer_open(const char *path, uint32_t page_size, uint32_t pages,
+                      struct image_writer **out)
+{
+    return image_writer_create(path, page_size, pages, NULL, out);
 }
 
 /* ---- going on ------------------------------------------------------------ */
@@ -287,7 +303,8 @@ static int copy_old(struct image_writer *w, struct apply *old)
 }
 
 int image_writer_resume(const char *path, uint32_t page_size, uint32_t pages,
-                        struct apply *old, struct image_writer **out)
+                        const struct file_access *restricted, struct apply *old,
+                        struct image_writer **out)
 {
     struct image_writer *w;
     uint32_t there = 0;
@@ -298,7 +315,7 @@ int image_writer_resume(const char *path, uint32_t page_size, uint32_t pages,
     }
     err = open_left(w, &there);
     if (err == ERR_NOT_FOUND) {
-        err = create_temp(w);
+        err = create_temp(w, restricted);
         if (err == 0) {
             err = checksum_resize(&w->sum, pages);
         }

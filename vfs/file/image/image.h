@@ -10,6 +10,7 @@
 #include <stdint.h>
 
 #include "vfs/file/checksum.h"
+#include "wire/file_access.h"
 
 struct apply;
 /* In the name of what was there before, and is kept. */
@@ -22,12 +23,19 @@ struct image_writer;
 int image_writer_open(const char *path, uint32_t page_size, uint32_t pages,
                       struct image_writer **out);
 
+/* The same, but if there is no file at `path` yet, the new one gets the
+ * permissions in `restricted`, which may be NULL. */
+int image_writer_create(const char *path, uint32_t page_size, uint32_t pages,
+                        const struct file_access *restricted,
+                        struct image_writer **out);
+
 /* The same, but go on from what an earlier writer left, or, when there is
  * nothing, from a copy of the database that `old` has open (NULL: none). Reads
  * and hashes all of that. A copy with other pages is as good: the hashes tell
  * what must still come. */
 int image_writer_resume(const char *path, uint32_t page_size, uint32_t pages,
-                        struct apply *old, struct image_writer **out);
+                        const struct file_access *restricted, struct apply *old,
+                        struct image_writer **out);
 
 /* From now on it is an image of `pages` pages. */
 int image_writer_resize(struct image_writer *w, uint32_t pages);

@@ -115,7 +115,7 @@ int aside_by_copy(const struct image_writer *w, struct page_reader *r,
     if (err != 0) {
         return err;
     }
-    err = image_take_owner(fd, w->path);
+    err = image_take_owner(fd, w->path, NULL);
     if (err == 0) {
         err = copy_pages(r, w->page_size, fd);
     }

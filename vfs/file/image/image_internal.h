@@ -9,6 +9,7 @@
 #include <stdint.h>
 
 #include "vfs/file/checksum.h"
+#include "wire/file_access.h"
 
 #define IMAGE_SUFFIX ".marmot-image"
 
@@ -27,8 +28,10 @@ struct image_writer {
 int image_room(const char *path, uint64_t bytes);
 
 /* Give `fd` the owner and mode of the database at `path`, or when there is
- * none, what a new one in its folder has. */
-int image_take_owner(int fd, const char *path);
+ * none, those of `restricted` (may be NULL) or of a new file in its directory.
+ */
+int image_take_owner(int fd, const char *path,
+                     const struct file_access *restricted);
 
 /* fsync the folder that holds `path`. */
 int image_sync_folder(const char *path);

@@ -1,0 +1,97 @@
+#include "vfs/client/guest_private.h"
+
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "vfs/shared/managed.h"
+#include "vfs/shared/rights.h"
+#include "vfs/shared/slot_word.h"
+
+#define NAME_BYTES (PATH_MAX + 16)
+
+static bool belongs_to(const char *path, uid_t user)
+{
+    struct stat st;
+
+    return lstat(path, &st) == 0 && st.st_uid == user;
+}
+
+/* Finds the owner of the directory, if that user's node has left a marker. */
+static bool find_node_user(const char *path, uid_t *out)
+{
+    size_t claimed = managed_claim_find(path);
+    int len =
+        (int)(claimed > 0 ? claimed : (size_t)(strrchr(path, '/') - path + 1));
+    char name[NAME_BYTES];
+    struct stat directory;
+
+    snprintf(name, sizeof name, "%.*s", len, path);
+    if (stat(name, &directory) != 0) {
+        return false;
+    }
+    *out = directory.st_uid;
+    snprintf(name, sizeof name, "%s-marmot", path);
+    if (belongs_to(name, *out)) {
+        return true;
+    }
+    snprintf(name, sizeof name, "%.*s" FOLDER_SOCKET, len, path);
+    return claimed > 0 && belongs_to(name, *out);
+}
+
+/* Returns a descriptor of the regular file, or -1 if this process cannot change
+ * its permissions. Closing an O_PATH descriptor keeps SQLite's locks. */
+static int open_own(const char *path, const char *suffix)
+{
+    char name[NAME_BYTES];
+    struct stat st;
+    int fd;
+
+    snprintf(name, sizeof name, "%s%s", path, suffix);
+    fd = open(name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    if (fd >= 0 &&
+        (fstat(fd, &st) != 0 || !S_ISREG(st.st_mode) || st.st_nlink != 1 ||
+         (st.st_uid != geteuid() && geteuid() != 0))) {
+        close(fd);
+        return -1;
+    }
+    return fd;
+}
+
+/* SQLite creates these files with the database's st_mode, in which an access
+ * control list shows up as permissions of the group. */
+static void copy_permissions(const char *path, const char *suffix)
+{
+    int fd = open_own(path, suffix);
+
+    if (fd >= 0) {
+        (void)rights_copy(fd, path, RIGHTS_SAME);
+        close(fd);
+    }
+}
+
+void guest_private_admit_node(const char *path)
+{
+    struct stat st;
+    uid_t node, owner;
+    mode_t mode;
+    int fd;
+
+    if (path[0] != '/' || stat(path, &st) != 0 || (st.st_mode & S_IRWXO) != 0 ||
+        rights_mode(path, &owner, &mode) != 0 || mode != 0600 ||
+        !find_node_user(path, &node) || node == 0) {
+        return;
+    }
+    if ((st.st_mode & S_IRWXG) == 0) {
+        fd = node == owner ? -1 : open_own(path, "");
+        if (fd < 0) {
+            return;
+        }
+        (void)rights_share_private(fd, node);
+        close(fd);
+    }
+    copy_permissions(path, "-wal");
+    copy_permissions(path, "-shm");
+}

@@ -1,0 +1,14 @@
+/* Lets the node open a database that its owner has made private.
+ *
+ * Under the package, the node has a user of its own, who owns the directory.
+ * A file with mode 600 is closed to that user, so the library adds the user to
+ * the file's access control list. That user could replace the file anyway. */
+#ifndef VFS_CLIENT_GUEST_PRIVATE_H
+#define VFS_CLIENT_GUEST_PRIVATE_H
+
+/* `path` is the resolved path of a managed database. Does nothing unless the
+ * file is private and this process may change its permissions. If the file
+ * system has no access control lists, the node reports the remedy. */
+void guest_private_admit_node(const char *path);
+
+#endif
