@@ -190,6 +190,7 @@ help:
 	@echo "test       unit, cluster and e2e tests, a short run with faults"
 	@echo "long       the end-to-end tests that take too long for scripts/test"
 	@echo "soak       MINUTES=30 of faults under load, and what became of the data"
+	@echo "recipes    Django, Rails, Gitea and other applications on three nodes"
 	@echo "singleton  MINUTES=10 of faults under marmot run -singleton, and takeover times"
 	@echo "cluster    build/tests/sim/sim: whole clusters in one process"
 	@echo "power      CUTS=500 power cuts in one process, 20 on real file systems"
@@ -205,5 +206,5 @@ help:
 	@echo "format lint install uninstall clean"
 
 -include $(shell find $(BUILD) -name '*.d' 2>/dev/null)
-.PHONY: FORCE all unit cluster test long singleton soak power hosts asan-build asan-faults model failpoint-build failpoints asan tsan fuzz bench bench-full format lint install uninstall deb clean help
+.PHONY: FORCE all unit cluster test long recipes singleton soak power hosts asan-build asan-faults model failpoint-build failpoints asan tsan fuzz bench bench-full format lint install uninstall deb clean help
 .SECONDARY:

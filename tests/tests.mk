@@ -74,6 +74,12 @@ test: all unit failpoint-build
 long: all failpoint-build
 	scripts/run-tests e2e --long
 
+# The recipes of the manual with real applications (`scripts/install-deps
+# recipes`). RECIPES selects some, and COUNT sets the size. The applications are
+# installed in MARMOT_SUITES_DIR (build/suites).
+recipes: all
+	/usr/bin/python3 tests/suites/recipes.py $(RECIPES) $(COUNT)
+
 # A singleton under kills, pauses and partitions for MINUTES (10).
 singleton: all
 	MARMOT_SINGLETON_SECONDS=$$((60 * $(or $(MINUTES),10))) scripts/run-tests e2e --long long_singleton

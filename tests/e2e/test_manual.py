@@ -90,6 +90,10 @@ class Typed(unittest.TestCase):
         position = self.type(f"{SQLITE} app.db 'PRAGMA marmot_position'")
         self.assertRegex(position, r"^5:")  # none went past the node
 
+    def test_a_singleton(self):
+        self.follow("SINGLETON.md#start-the-program-on-every-host")
+        self.assertComes("app.db", "SELECT a FROM t", ["1"])
+
     def test_a_secret(self):
         self.follow("PEERS.md#one-secret-for-all-nodes")
         self.reader.start("marmot -node-id 1 -secret-file /etc/marmot/secret")

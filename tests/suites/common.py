@@ -2,6 +2,7 @@
 databases live."""
 
 import contextlib
+import os
 import pathlib
 import shutil
 import subprocess
@@ -12,7 +13,10 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.path.append(str(HERE.parent / "e2e" / "lib"))
 import marmot
 
-WORK = marmot.ROOT / "build" / "suites"
+# Installations take minutes, so several checkouts can share them.
+WORK = pathlib.Path(
+    os.environ.get("MARMOT_SUITES_DIR") or marmot.ROOT / "build" / "suites"
+).resolve()
 HOUR = 3600
 
 
