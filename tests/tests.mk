@@ -82,7 +82,7 @@ recipes: all
 
 # A singleton under kills, pauses and partitions for MINUTES (10).
 singleton: all
-	MARMOT_SINGLETON_SECONDS=$$((60 * $(or $(MINUTES),10))) scripts/run-tests e2e --long long_singleton
+	MARMOT_SINGLETON_SECONDS=$$((60 * $(or $(MINUTES),10))) scripts/run-tests e2e --long long_singleton.Faults
 
 # Nodes, clients and networks that fail for MINUTES (30).
 soak: all failpoint-build cluster

@@ -61,7 +61,7 @@ void singleton_request(struct session *s, const struct session_singleton *asked)
     struct session_message m = {.kind = SESSION_SINGLETON_STATE};
     char why[256];
 
-    if (db->env->replica) {
+    if (!db_env_may_write(db->env)) {
         session_refuse(s, REASON_READONLY,
                        "this node is a read-only replica. Run the program on "
                        "the hosts of voters");

@@ -7,19 +7,22 @@ import itertools
 import os
 import random
 import signal
+import socket
 import sqlite3
 import statistics
 import time
 import unittest
 
+import browser
 import marmot
 from case import Case
 from marmot import eventually
 from partition import Network
-from singleton import TABLE, Supervisor, active_nodes, send
+from singleton import TABLE, Supervisor, active_nodes, role, send
 
 import pane
 
+BEFORE = os.environ.get("MARMOT_BEFORE")
 SECONDS = float(os.environ.get("MARMOT_SINGLETON_SECONDS", "60"))
 # The promised seconds from a fault to the first commit of the next instance.
 LIMITS = {
@@ -144,6 +147,98 @@ class Faults(Case):
         self.assertEqual(runs, sorted(set(runs)))
         self.assertGreater(len(runs), len(LIMITS))
         self.assertEqual([k for k in LIMITS if max(times[k]) > LIMITS[k]], [])
+
+
+class Changes(Case):
+    def supervise(self, node, *command, **options):
+        supervisor = Supervisor(node, *command, **options)
+        self.addCleanup(supervisor.kill)
+        return supervisor
+
+    def assertActive(self, node, name="main"):
+        self.assertTrue(eventually(lambda: role(node, name)["code"] == 200))
+
+    def test_the_role_survives_compaction_a_move_and_a_restart(self):
+        cluster = self.rows_cluster(3, flags=["-max-log-entries", 64])
+        active = self.supervise(cluster[1])
+        self.assertActive(cluster[1])
+        self.assertSees(cluster[2], [(1,)], "SELECT 1 FROM log LIMIT 1")
+        program = active.program()
+        cluster[3].stop()
+        self.assertSees(
+            cluster[2], [(1,)], "SELECT count(*) > 150 FROM log", timeout=90
+        )
+        cluster[3].start().wait_ready()
+        shard = pane.status(cluster[1])["databases"][0]["shard"]
+        done = pane.command("rename", "main", "renamed", node=cluster[2])
+        self.assertEqual(done.returncode, 0, done.stdout)
+        self.assertActive(cluster[1], "renamed")
+        self.assertNotEqual(pane.status(cluster[1])["databases"][0]["shard"], shard)
+        time.sleep(9)  # longer than a lease from the old shard
+        self.assertEqual(active.program(), program)
+        self.assertEqual(role(cluster[3], "renamed")["generation"], 1)
+
+    def test_a_program_with_its_own_sqlite_is_fenced(self):
+        """Its writes go through the supervisor of system calls."""
+        cluster = self.rows_cluster(3)
+        insert = "INSERT INTO rows VALUES('old', 1)"
+        loop = f'while :; do sqlite3 {cluster[1].path()} "{insert}"; sleep 0.1; done'
+        old = self.supervise(cluster[1], "env", "-i", "sh", "-c", loop)
+        self.assertSees(cluster[2], [(1,)], "SELECT 1 FROM rows LIMIT 1")
+        old.process.send_signal(signal.SIGSTOP)
+        self.supervise(cluster[2], "sleep", 600)
+        self.assertActive(cluster[2])
+        count = marmot.read_plain(cluster[2].path(), "SELECT count(*) FROM rows")
+        errors = old.log().count("Error")
+        self.assertTrue(eventually(lambda: old.log().count("Error") > errors + 3))
+        self.assertSees(cluster[1], count, "SELECT count(*) FROM rows", timeout=1)
+
+    def test_a_standby_is_a_ready_service(self):
+        cluster = self.rows_cluster(2)
+        manager = self.enterContext(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
+        manager.bind(str(cluster.folder / "notify"))
+        manager.settimeout(marmot.DEADLINE)
+        self.supervise(cluster[1])
+        self.assertActive(cluster[1])
+        env = {"NOTIFY_SOCKET": cluster.folder / "notify"}
+        standby = self.supervise(cluster[2], env=env)
+        self.assertEqual(manager.recv(100), b"READY=1")
+        self.assertEqual(manager.recv(100), b"STATUS=standby, node 1 has the role")
+        standby.process.send_signal(signal.SIGHUP)
+        self.assertEqual(
+            pane.command("switchover", "main", node=cluster[1]).returncode, 0
+        )
+        self.assertActive(cluster[2])
+        standby.process.terminate()
+        self.assertEqual(standby.process.wait(marmot.DEADLINE), -signal.SIGTERM)
+        self.assertActive(cluster[1])
+
+    @unittest.skipUnless(browser.program(), "chromium is not installed")
+    def test_the_dashboard_shows_the_role(self):
+        node = self.rows_cluster(1)[1]
+        self.supervise(node, "sleep", 600)
+        page = browser.Browser()
+        self.addCleanup(page.close)
+        page.open(f"http://127.0.0.1:{node.pane}/")
+        table = "document.getElementById('singletons')?.innerText"
+        self.assertTrue(page.wait(rf"/main\s+active\s+1\s+1\s+active/.test({table})"))
+
+    @unittest.skipUnless(BEFORE, "MARMOT_BEFORE names no released build")
+    def test_the_program_starts_after_the_last_upgrade(self):
+        cluster = self.cluster(3, start=False)
+        marmot.make_database(cluster[1].path(), TABLE)
+        cluster[3].program = f"{BEFORE}/marmot"
+        cluster.start()
+        supervisors = [
+            self.supervise(node, database=node.path()) for node in cluster.nodes[1:]
+        ]
+        for supervisor, why in zip(supervisors, ("upgrade the other", "too old")):
+            self.assertTrue(eventually(lambda s=supervisor, why=why: why in s.log()))
+        self.assertEqual(active_nodes(cluster.nodes[:2]), [])
+        cluster[3].stop()
+        cluster[3].program = marmot.MARMOT
+        cluster[3].start()
+        self.assertSees(cluster[1], [(1,)], "SELECT DISTINCT generation FROM log")
 
 
 if __name__ == "__main__":
