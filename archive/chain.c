@@ -127,6 +127,33 @@ int ltx_chain_load(struct ltx_chain *c)
     return rv;
 }
 
+static int add_file_of_tree(void *arg, const struct storage_entry *entry)
+{
+    struct listing *l = arg;
+    struct storage_entry file = *entry;
+
+    if (strncmp(file.name, "000", 3) != 0 || file.name[3] < '0' ||
+        file.name[3] > '9' || file.name[4] != '/') {
+        return 0;
+    }
+    l->level = (unsigned)(file.name[3] - '0');
+    file.name += 5;
+    return add_file(l, &file);
+}
+
+int ltx_chain_load_native(struct ltx_chain *c)
+{
+    struct listing l = {.chain = c};
+    int rv;
+
+    if (!storage_is_bucket(c->storage)) {
+        return ltx_chain_load(c);
+    }
+    rv = storage_list_tree(c->storage, c->directory, add_file_of_tree, &l);
+    plan_sort(c->files, c->count);
+    return rv;
+}
+
 /* ---- times --------------------------------------------------------------- */
 
 struct head {

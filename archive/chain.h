@@ -34,6 +34,9 @@ void ltx_chain_close(struct ltx_chain *c);
 /* Lists all levels. It accepts both layouts, since archives get copied. Returns
  * ERR_VERSION for a replica of Litestream 0.3. */
 int ltx_chain_load(struct ltx_chain *c);
+/* Lists a history that a node wrote to this storage, with the fewest requests.
+ */
+int ltx_chain_load_native(struct ltx_chain *c);
 /* Adds the files of one level. */
 int ltx_chain_load_level(struct ltx_chain *c, unsigned level);
 

@@ -161,8 +161,8 @@ static void append_parameter(char query[QUERY_BYTES], const char *name,
     s3_append_encoded(query, value, false);
 }
 
-static int s3_list(struct storage *storage, const char *directory,
-                   storage_entry_cb cb, void *arg)
+static int list_pages(struct storage *storage, const char *directory, bool tree,
+                      storage_entry_cb cb, void *arg)
 {
     struct s3 *s = s3_of(storage);
     char prefix[STORAGE_URL_BYTES + STORAGE_KEY_BYTES];
@@ -175,7 +175,9 @@ static int s3_list(struct storage *storage, const char *directory,
         if (token[0] != '\0') {
             append_parameter(query, "continuation-token", token);
         }
-        append_parameter(query, "delimiter", "/");
+        if (!tree) {
+            append_parameter(query, "delimiter", "/");
+        }
         append_parameter(query, "list-type", "2");
         append_parameter(query, "prefix", prefix);
         rv = s3_send(s, &(struct s3_request){.verb = "list",
@@ -195,6 +197,18 @@ static int s3_list(struct storage *storage, const char *directory,
         }
     }
     return unexpected(s, "list", directory);
+}
+
+static int s3_list(struct storage *storage, const char *directory,
+                   storage_entry_cb cb, void *arg)
+{
+    return list_pages(storage, directory, false, cb, arg);
+}
+
+static int s3_list_tree(struct storage *storage, const char *directory,
+                        storage_entry_cb cb, void *arg)
+{
+    return list_pages(storage, directory, true, cb, arg);
 }
 
 static int s3_remove(struct storage *storage, const char *key)
@@ -244,6 +258,7 @@ int s3_open(const char *url, const char *keys_file, struct storage **out,
                                            .put = s3_put,
                                            .get = s3_get,
                                            .list = s3_list,
+                                           .list_tree = s3_list_tree,
                                            .remove = s3_remove,
                                            .close = s3_close};
     struct s3 *s = calloc(1, sizeof *s);

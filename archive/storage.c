@@ -149,6 +149,12 @@ int storage_list(struct storage *s, const char *directory, storage_entry_cb cb,
     return s->ops->list(s, directory, cb, arg);
 }
 
+int storage_list_tree(struct storage *s, const char *directory,
+                      storage_entry_cb cb, void *arg)
+{
+    return s->ops->list_tree(s, directory, cb, arg);
+}
+
 int storage_delete(struct storage *s, const char *key)
 {
     return s->ops->remove(s, key);

@@ -77,6 +77,11 @@ int storage_get(struct storage *s, const char *key, uint64_t limit,
 int storage_list(struct storage *s, const char *directory, storage_entry_cb cb,
                  void *arg);
 
+/* For a bucket only: lists the objects at any depth, so names may have slashes.
+ */
+int storage_list_tree(struct storage *s, const char *directory,
+                      storage_entry_cb cb, void *arg);
+
 /* Succeeds also if the object does not exist. */
 int storage_delete(struct storage *s, const char *key);
 
@@ -97,6 +102,8 @@ struct storage_ops {
                storage_bytes_cb cb, void *arg);
     int (*list)(struct storage *s, const char *directory, storage_entry_cb cb,
                 void *arg);
+    int (*list_tree)(struct storage *s, const char *directory,
+                     storage_entry_cb cb, void *arg);
     int (*remove)(struct storage *s, const char *key);
     void (*close)(struct storage *s);
 };

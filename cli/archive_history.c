@@ -105,7 +105,6 @@ static int add_database(struct storage *s, const char *name, json_t *list)
 /* The URL may name a whole archive, a database, or a single history. */
 static int add_everything(struct storage *s, json_t *list)
 {
-    struct progress progress = {.what = "history", .name = s->url};
     struct ltx_chain c;
     struct buf names = {0};
     int rv;
@@ -125,11 +124,15 @@ static int add_everything(struct storage *s, json_t *list)
     }
     for (size_t at = 0; rv == 0 && at < names.len;) {
         const char *name = (const char *)names.data + at;
-        progress_show(&progress, at, names.len);
+        if (progress_wanted()) {
+            fprintf(stderr, "\rhistory: %3zu %%", 100 * at / names.len);
+        }
         rv = add_database(s, name, list);
         at += strlen(name) + 1;
     }
-    progress_end(&progress);
+    if (names.len > 0 && progress_wanted()) {
+        fputs("\r\033[K", stderr);
+    }
     buf_close(&names);
     return rv;
 }

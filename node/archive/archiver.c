@@ -96,6 +96,7 @@ int archiver_start(struct node *n, char *why, size_t size)
     a->options = o;
     list_init(&a->waiting);
     list_init(&a->unknown);
+    list_init(&a->quiet);
     list_init(&a->standby);
     list_init(&a->deferred);
     list_init(&a->behind);
@@ -167,13 +168,7 @@ bool archiver_drain(struct node *n)
     }
     if (a->drain_us == 0) {
         a->drain_us = archiver_now_us(a);
-        while (!list_empty(&a->unknown)) {
-            list_push(&a->waiting, list_pop(&a->unknown));
-        }
-        for (struct list *l = a->waiting.next; l != &a->waiting; l = l->next) {
-            LIST_ENTRY(l, struct tracked, queue_link)->due_us = 0;
-        }
-        archiver_wake_at(a, 0);
+        tracked_hurry_all(a);
     }
     if (n->exit_status == 0 && n->groups != NULL && has_work(a) &&
         archiver_now_us(a) < a->drain_us + DRAIN_US) {

@@ -61,7 +61,7 @@ struct tracked {
      * archiver's queues. An idle one is in no list. */
     struct upload *upload;
     struct list queue_link;
-    bool standing_by;
+    const struct list *queue; /* It is in this one; or NULL. */
     uint64_t due_us;
     struct list behind_link;
     uint64_t behind_since_us;
@@ -73,12 +73,13 @@ struct upload {
     struct task task;
     struct archiver *archiver;
     bool busy, large;
+    bool quiet;              /* Its database came from archiver.quiet. */
     struct tracked *tracked; /* It is NULL once the database has left. */
     uint64_t started_us, read_us;
     struct history history;
     struct archive_progress progress;
-    bool surveys; /* `progress` is to be read from the storage. */
-    char older[HISTORY_ID_BYTES]; /* The survey found this other history. */
+    bool surveys;         /* `progress` is to be read from the storage. */
+    struct history older; /* The survey found this other history. */
     struct copy_request request;
     struct next_file file;
     struct spool spool;
@@ -139,8 +140,11 @@ struct archiver {
 
     /* The first three queues are ordered by due_us. */
     struct list waiting;
-    struct list unknown;  /* Their progress is not known yet. */
-    struct list standby;  /* Another node archives them. */
+    struct list unknown; /* Their progress is not known yet. */
+    struct list standby; /* Another node archives them. */
+    /* Their progress is not known, and they have had no commit since the start.
+     * They must not hold up the databases that are being written. */
+    struct list quiet;
     struct list deferred; /* They wait for another large file. */
     struct list behind;   /* It is ordered by behind_since_us. */
     unsigned n_behind;
@@ -195,6 +199,10 @@ void tracked_review(struct archiver *a, struct tracked *t);
 void tracked_advanced(struct archiver *a, struct tracked *t, uint64_t as_of_us);
 /* Moves the database to the front of `waiting`, if it is in a queue. */
 void tracked_hurry(struct archiver *a, struct tracked *t);
+/* The database waits until the upload of a large file has ended. */
+void tracked_defer(struct archiver *a, struct tracked *t);
+/* Makes every database due that this node might archive. */
+void tracked_hurry_all(struct archiver *a);
 /* Starts the uploads that are due. */
 void tracked_dispatch(struct archiver *a);
 
@@ -212,7 +220,7 @@ void peers_flush(struct archiver *a);
 
 /* Returns an unused upload, or NULL. */
 struct upload *upload_unused(struct archiver *a);
-void upload_begin(struct upload *u, struct tracked *t);
+void upload_begin(struct upload *u, struct tracked *t, bool quiet);
 /* Separates the upload from its database, and ends it soon. */
 void upload_abandon(struct upload *u);
 

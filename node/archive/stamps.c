@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/err.h"
+
 #define CHUNK_PAGES 64u
 
 struct stamp_chunk {
@@ -73,6 +75,22 @@ void stamps_set(struct stamps *s, uint32_t page)
         return;
     }
     chunk->newest = chunk->txids[(page - 1) % CHUNK_PAGES] = s->upto;
+}
+
+/* pages->count counts a run of copied pages as one, so the cursor decides. */
+void stamps_set_entry(struct stamps *s, const struct entry_pages *pages)
+{
+    struct entry_page_cursor cursor;
+    struct entry_page page;
+    int rv;
+
+    entry_pages_begin(pages, &cursor);
+    while ((rv = entry_pages_next(&cursor, &page)) == 0) {
+        stamps_set(s, page.number);
+    }
+    if (rv != ERR_NOT_FOUND) {
+        stamps_lose(s);
+    }
 }
 
 uint32_t stamps_list(const struct stamps *s, uint64_t txid, uint32_t pages,

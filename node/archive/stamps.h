@@ -12,6 +12,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "wire/entry_page.h"
+
 /* Initialize it with zeros. */
 struct stamps {
     /* All transactions above `since`, up to `upto`, are stamped. */
@@ -29,6 +31,8 @@ void stamps_follow(struct stamps *s, uint64_t txid);
 /* Transaction `txid` has been accepted. Call stamps_set() for its pages. */
 void stamps_begin(struct stamps *s, uint64_t txid);
 void stamps_set(struct stamps *s, uint32_t page);
+/* Does that for all pages of a decoded entry. */
+void stamps_set_entry(struct stamps *s, const struct entry_pages *pages);
 /* The pages of the newest transaction are not all known. */
 void stamps_lose(struct stamps *s);
 

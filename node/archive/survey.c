@@ -52,7 +52,7 @@ static int read_progress(struct storage *s, const struct history *h,
 
     history_directory(h, directory);
     ltx_chain_init(&c, s, directory);
-    rv = ltx_chain_load(&c);
+    rv = ltx_chain_load_native(&c);
     if (rv == 0 && c.count > 0) {
         *out = schedule_of_chain(&c);
         rv = read_newest(&c, out);
@@ -61,8 +61,9 @@ static int read_progress(struct storage *s, const struct history *h,
     return rv;
 }
 
-int survey(struct storage *s, const struct history *h,
-           struct archive_progress *out, char older[HISTORY_ID_BYTES])
+/* Creates or reopens the history. */
+static int begin(struct storage *s, const struct history *h,
+                 struct archive_progress *out, struct history *older)
 {
     char directory[LTX_CHAIN_DIRECTORY_BYTES];
     const struct history *own = NULL;
@@ -70,8 +71,6 @@ int survey(struct storage *s, const struct history *h,
     struct histories all;
     int rv;
 
-    *out = (struct archive_progress){0};
-    older[0] = '\0';
     snprintf(directory, sizeof directory, "%s/", h->name);
     rv = histories_load(s, directory, &all);
     for (size_t i = 0; i < all.count; i++) {
@@ -81,7 +80,7 @@ int survey(struct storage *s, const struct history *h,
         rv = read_progress(s, h, out);
     } else if (all.count > 0 && all.list[0].ended_ms == 0 &&
                strcmp(all.list[0].cluster, h->cluster) != 0) {
-        memcpy(older, all.list[0].id, HISTORY_ID_BYTES);
+        *older = all.list[0];
     }
     if (rv == 0 &&
         (own == NULL || own->ended_ms != 0 || own->cluster[0] == '\0')) {
@@ -93,4 +92,23 @@ int survey(struct storage *s, const struct history *h,
     }
     free(all.list);
     return rv;
+}
+
+int survey(struct storage *s, const struct history *h,
+           struct archive_progress *out, struct history *older)
+{
+    char directory[LTX_CHAIN_DIRECTORY_BYTES];
+    struct history stored;
+    int rv;
+
+    *out = (struct archive_progress){0};
+    older->id[0] = '\0';
+    history_directory(h, directory);
+    rv = history_read(s, directory, &stored);
+    if (rv == 0 && stored.ended_ms == 0) {
+        return read_progress(s, h, out);
+    }
+    return rv == 0 || rv == ERR_NOT_FOUND || rv == ERR_CORRUPT
+               ? begin(s, h, out, older)
+               : rv;
 }

@@ -11,8 +11,8 @@ int survey_confirm(struct storage *s, const struct history *h,
                    const struct archive_progress *p);
 
 /* If the history is new and hides the live history of another cluster, `older`
- * receives the id of that one. Otherwise it becomes "". */
+ * receives that one. Otherwise older->id becomes "". */
 int survey(struct storage *s, const struct history *h,
-           struct archive_progress *out, char older[HISTORY_ID_BYTES]);
+           struct archive_progress *out, struct history *older);
 
 #endif

@@ -25,7 +25,14 @@
 static void dequeue(struct tracked *t)
 {
     list_remove(&t->queue_link);
-    t->standing_by = false;
+    t->queue = NULL;
+}
+
+static void move_to(struct list *queue, struct tracked *t)
+{
+    list_remove(&t->queue_link);
+    list_push(queue, &t->queue_link);
+    t->queue = queue;
 }
 
 static struct tracked *first_of(const struct list *queue)
@@ -37,28 +44,52 @@ static struct tracked *first_of(const struct list *queue)
 
 void tracked_hurry(struct archiver *a, struct tracked *t)
 {
-    if (t->name != NULL && !list_empty(&t->queue_link)) {
+    if (t->queue != NULL) {
         dequeue(t);
+        t->queue = &a->waiting;
         t->due_us = 0;
         list_push_front(&a->waiting, &t->queue_link);
         archiver_wake_at(a, 0);
     }
 }
 
+void tracked_hurry_all(struct archiver *a)
+{
+    struct tracked *t;
+
+    while ((t = first_of(&a->unknown)) != NULL ||
+           (t = first_of(&a->quiet)) != NULL) {
+        move_to(&a->waiting, t);
+    }
+    for (struct list *l = a->waiting.next; l != &a->waiting; l = l->next) {
+        LIST_ENTRY(l, struct tracked, queue_link)->due_us = 0;
+    }
+    archiver_wake_at(a, 0);
+}
+
+void tracked_defer(struct archiver *a, struct tracked *t)
+{
+    move_to(&a->deferred, t);
+}
+
+static bool is_quiet(const struct tracked *t)
+{
+    return !t->known && t->stamps.upto + 1 == t->ready_point;
+}
+
 static void enqueue(struct archiver *a, struct tracked *t)
 {
     t->due_us = archiver_now_us(a) +
                 (t->known ? a->options->every_ms * 1000 : SETTLE_US);
-    list_push(t->known ? &a->waiting : &a->unknown, &t->queue_link);
+    move_to(t->known ? &a->waiting : &a->unknown, t);
     archiver_wake_at(a, t->due_us);
 }
 
 static void stand_by(struct archiver *a, struct tracked *t)
 {
-    t->standing_by = true;
     t->due_us =
         archiver_now_us(a) + 3000 * a->options->every_ms + OVERDUE_EXTRA_US;
-    list_push(&a->standby, &t->queue_link);
+    move_to(&a->standby, t);
 }
 
 static void clear_behind(struct archiver *a, struct tracked *t)
@@ -138,9 +169,10 @@ void tracked_review(struct archiver *a, struct tracked *t)
     if (list_empty(&t->behind_link)) {
         set_behind(a, t, archiver_now_us(a));
     }
-    if (t->upload == NULL && list_empty(&t->queue_link)) {
+    if (t->queue == &a->quiet ? !is_quiet(t)
+                              : t->queue == NULL && t->upload == NULL) {
         enqueue(a, t);
-    } else if (t->standing_by &&
+    } else if (t->queue == &a->standby &&
                peers_archiver_of(a, t) == a->node->env.node_id) {
         tracked_hurry(a, t);
     }
@@ -295,21 +327,6 @@ void archiver_step(struct node *n, struct database *db)
     tracked_review(a, t);
 }
 
-static void stamp_pages(struct stamps *s, const struct entry_pages *pages)
-{
-    struct entry_page_cursor cursor;
-    struct entry_page page;
-
-    entry_pages_begin(pages, &cursor);
-    for (uint32_t i = 0; i < pages->count; i++) {
-        if (entry_pages_next(&cursor, &page) != 0) {
-            stamps_lose(s);
-            return;
-        }
-        stamps_set(s, page.number);
-    }
-}
-
 void archiver_accepted(struct node *n, struct database *db,
                        const struct machine_accept *accept)
 {
@@ -325,12 +342,12 @@ void archiver_accepted(struct node *n, struct database *db,
         struct piece part = LIST_ENTRY(l, struct machine_part, link)->entry;
         struct entry e;
         if (entry_decode(part.bytes, part.len, &e) == 0) {
-            stamp_pages(&t->stamps, &e.txn.pages);
+            stamps_set_entry(&t->stamps, &e.txn.pages);
         } else {
             stamps_lose(&t->stamps);
         }
     }
-    stamp_pages(&t->stamps, &accept->txn->pages);
+    stamps_set_entry(&t->stamps, &accept->txn->pages);
 }
 
 void archiver_dropped(struct node *n, struct database *db)
@@ -350,6 +367,7 @@ static bool take_turn(struct archiver *a, struct tracked *t, uint64_t now)
     bool urgent = t->wants_full || t->urgent > t->progress.point;
     bool mine = t->offer != OFFER_NONE &&
                 (urgent || peers_archiver_of(a, t) == a->node->env.node_id);
+    bool quiet = t->queue == &a->quiet;
     struct upload *u = upload_unused(a);
 
     if (mine && u == NULL) {
@@ -363,19 +381,39 @@ static bool take_turn(struct archiver *a, struct tracked *t, uint64_t now)
         t->failed_us = now;
         tracked_review(a, t);
     } else {
-        upload_begin(u, t);
+        upload_begin(u, t, quiet);
     }
     return true;
 }
 
 static struct tracked *first_due(const struct archiver *a)
 {
-    struct tracked *known = first_of(&a->waiting),
-                   *unknown = first_of(&a->unknown);
+    struct tracked *known = first_of(&a->waiting);
+    struct tracked *unknown = first_of(&a->unknown);
 
     return known == NULL || (unknown != NULL && unknown->due_us < known->due_us)
                ? unknown
                : known;
+}
+
+/* Quiet databases get one upload, and the others while nothing else is due. */
+static struct tracked *next_turn(struct archiver *a, uint64_t now)
+{
+    struct tracked *t;
+    bool quiet_served = false;
+
+    while ((t = first_of(&a->unknown)) != NULL && t->due_us <= now &&
+           is_quiet(t)) {
+        move_to(&a->quiet, t);
+    }
+    for (unsigned i = 0; i < UPLOADS_MAX; i++) {
+        quiet_served = quiet_served || a->uploads[i].quiet;
+    }
+    t = first_due(a);
+    return t != NULL && t->due_us <= now &&
+                   (quiet_served || list_empty(&a->quiet))
+               ? t
+               : first_of(&a->quiet);
 }
 
 void tracked_dispatch(struct archiver *a)
@@ -383,16 +421,15 @@ void tracked_dispatch(struct archiver *a)
     uint64_t now = archiver_now_us(a);
     struct tracked *t;
 
-    while ((t = first_due(a)) != NULL && t->due_us <= now &&
-           take_turn(a, t, now)) {
+    while ((t = next_turn(a, now)) != NULL && take_turn(a, t, now)) {
     }
+    t = first_due(a);
     if (t != NULL && t->due_us > now) {
         archiver_wake_at(a, t->due_us);
     }
     /* The other node may be cut off from the log without knowing it. */
     while ((t = first_of(&a->standby)) != NULL && t->due_us <= now) {
         peers_report(a, t, true, t->stamps.upto + 1);
-        dequeue(t);
         stand_by(a, t);
     }
     if (t != NULL) {

@@ -17,6 +17,7 @@
 #include "base/out_of_memory.h"
 #include "node/archive/internal.h"
 #include "node/archive/survey.h"
+#include "node/core/history.h"
 
 static struct upload *upload_of(struct task *task)
 {
@@ -61,7 +62,7 @@ static void end(struct upload *u)
         tracked_hurry(a,
                       LIST_ENTRY(a->deferred.prev, struct tracked, queue_link));
     }
-    u->busy = u->large = false;
+    u->busy = u->large = u->quiet = false;
     u->tracked = NULL;
     if (t != NULL) {
         t->upload = NULL;
@@ -246,8 +247,7 @@ static void on_deferred(struct task *task)
     struct tracked *t = u->tracked;
 
     if (t != NULL && other_is_large(u)) {
-        list_remove(&t->queue_link);
-        list_push(&u->archiver->deferred, &t->queue_link);
+        tracked_defer(u->archiver, t);
     }
     end(u);
 }
@@ -332,7 +332,19 @@ static int run_survey(struct task *task)
         }
         u->surveys = true;
     }
-    return survey(task->storage, &u->history, &u->progress, u->older);
+    return survey(task->storage, &u->history, &u->progress, &u->older);
+}
+
+/* The data of the older history is not lost if the database came from the
+ * archive, or if `marmot recover` has given it a new cluster id. */
+static bool continues_older(const struct upload *u)
+{
+    struct uuid cluster;
+
+    return u->archiver->options->restore ||
+           (uuid_parse(u->older.cluster, &cluster) &&
+            history_of(&cluster, &u->tracked->uuid) ==
+                strtoull(u->older.id, NULL, 16));
 }
 
 static void warn_of_older(struct upload *u)
@@ -344,7 +356,8 @@ static void warn_of_older(struct upload *u)
              "database %s began a new history in the archive, and the earlier "
              "history %s of another cluster was not restored. If you need its "
              "data, run: marmot restore %s %s -history %s",
-             u->history.name, u->older, u->history.name, a->url, u->older);
+             u->history.name, u->older.id, u->history.name, a->url,
+             u->older.id);
     log_warn("archive_new_history", "db=%s why=\"%s\"", u->history.name, text);
     if (a->older_history == NULL) {
         (void)archiver_set_text(&a->older_history, text);
@@ -387,8 +400,7 @@ static void on_surveyed(struct task *task)
     } else if (u->surveys && !adopt_survey(t, u->progress)) {
         fail(u, false,
              "the archive has newer transactions than this node. If the whole "
-             "cluster was rolled back, run marmot recover to begin a new "
-             "history, or give -archive another prefix");
+             "cluster was rolled back, give -archive a new prefix");
         return;
     }
     if (u->surveys && !t->wants_full) {
@@ -396,8 +408,7 @@ static void on_surveyed(struct task *task)
         archiver_succeeded(u->archiver, NULL);
         peers_report(u->archiver, t, false, 0);
     }
-    /* A database that came from the archive continues its earlier history. */
-    if (u->surveys && u->older[0] != '\0' && !u->archiver->options->restore) {
+    if (u->surveys && u->older.id[0] != '\0' && !continues_older(u)) {
         warn_of_older(u);
     }
     request_snapshot(u);
@@ -405,11 +416,12 @@ static void on_surveyed(struct task *task)
 
 /* A successor checks that it sees its predecessor's file. A directory is
  * checked every time, since that costs nothing. */
-void upload_begin(struct upload *u, struct tracked *t)
+void upload_begin(struct upload *u, struct tracked *t, bool quiet)
 {
     struct archiver *a = u->archiver;
 
     u->busy = true;
+    u->quiet = quiet;
     u->tracked = t;
     t->upload = u;
     u->started_us = archiver_now_us(a);

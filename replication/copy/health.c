@@ -183,6 +183,11 @@ static enum trouble find(struct database *db, bool late, char *out, size_t size)
         snprintf(out, size, "%.1000s", copy_blocked_text(&db->copy));
         return TROUBLE_LOCKED;
     }
+    if (db->caught_up && database_awaits_archive(db, out, size)) {
+        /* While the archive is away, one new file in -db-dir must not take
+         * every node out of service. The node warns of it instead. */
+        return database_is_of_directory(db) ? TROUBLE_NONE : TROUBLE_LAGGING;
+    }
     if (db->copy.state != DB_READY && !database_is_empty(db)) {
         snprintf(out, size, "%.1000s", phase(db));
         return TROUBLE_LAGGING;

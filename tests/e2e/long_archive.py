@@ -263,6 +263,73 @@ class Kills(Long):
         self.assertLess(lost, every + 1)  # An upload takes a moment.
 
 
+class Operations(Long):
+    def test_large_files_take_turns_and_a_large_restore_is_archived(self):
+        self.use_s3()
+        names = "main", "b", "c"
+        cluster = self.archiving(databases=names)
+        for name in names:
+            script = f"{ROWS}; {FILL.format(40, 'randomblob(1 << 20)')}"
+            marmot.make_database(cluster[1].path(name), script)
+        cluster.start(120)
+        txids = [self.archived(cluster[1], name, 120) for name in names]
+        cluster.session(2).sql("UPDATE rows SET tag = randomblob(1 << 20), n = 0")
+        self.archived(cluster[2], timeout=120)
+        self.command("restore", "main", self.url, "-txid", txids[0], node=cluster[3])
+        self.command("verify", "-archive", node=cluster[3])
+        self.assertEqual(self.restored("SELECT max(n) FROM rows"), [(40,)])
+        self.assertEqual(len([*self.folder.glob("s3/data/**/0009/*.ltx")]), 3)
+
+    def test_recover_and_more_shards(self):
+        cluster = self.started(flags=[*FAST, "-shards", "1"])
+        app, first = cluster.session(1), state(cluster[1])[0]["history"]
+        app.send("rows_until", tag="a", seconds=4, rate=200)
+        self.command("shards", 16, node=cluster[1])
+        rows = len(app.receive()["acknowledged"])
+        self.command("verify", "-archive", node=cluster[1])
+        self.assertEqual(state(cluster[1])[0]["history"], first)
+        cluster.close_sessions()
+        cluster.stop()
+        self.command("recover", "-raft-path", cluster[1].raft, "-node-id", 1, "-yes")
+        cluster[1].start().wait_ready()
+        self.writes(cluster.session(1), INSERT)
+        self.archived(cluster[1])
+        self.assertNotIn("archive_new_history", cluster[1].log())
+        states = [
+            history["state"] for history in self.command_json("history", self.url)
+        ]
+        self.assertEqual(states, ["superseded", "current"])
+        self.assertEqual(self.restored(COUNT), [(rows + 1,)])
+
+    def test_a_replica_waits_and_a_new_tenant_leaves_the_nodes_healthy(self):
+        s3 = self.use_s3()
+        cluster = self.started(1, replicas=1, flags=[*FAST, "-archive-restore"])
+        self.erase(cluster)
+        s3.stop()
+        (cluster[1].folder / "data").mkdir()
+        cluster[1].start("-db-dir", cluster[1].folder / "data")
+        cluster[2].start().wait_log("archive_restore_failed")
+        self.assertRefused(
+            cluster.session(2, busy_ms=200), "SELECT * FROM sqlite_schema"
+        )
+
+        def health():
+            return pane.ask(cluster[1], "/health")
+
+        self.assertTrue(eventually(lambda: b"in the archive" in health().body))
+        self.assertEqual(health().status, 503)
+        s3.start()
+        self.assertSees(cluster[2], [(0,)], COUNT)
+        self.assertTrue(eventually(lambda: health().status == 200))
+        s3.stop()
+        tenant = cluster.session(1, "data/new", busy_ms=8000)
+        self.assertRefused(tenant, ROWS)
+        self.assertEqual(health().status, 200)
+        self.assertIn(b"-archive-restore is waiting", health().body)
+        s3.start()
+        self.writes(tenant, ROWS)
+
+
 class Litestream(Long):
     def migrate(self):
         source = self.folder / "source.db"
@@ -452,3 +519,23 @@ class ManyDatabases(Long):
             s3.requests.clear()
             cluster[1].kill()
         self.assertEqual(self.restored(COUNT, name=f"{count - 1}.db"), [(2,)])
+
+        cluster.stop()
+        s3.requests.clear()
+        for node in cluster.nodes:
+            node.start("-db-dir", node.folder / "data")
+        for node in cluster.nodes:
+            node.wait_ready(patience)
+        settle(cluster.nodes)
+        kinds = collections.Counter(kind for _, kind, _ in s3.requests)
+        print(f"after a restart of all nodes: {dict(kinds)}")
+        self.assertLessEqual(kinds["LIST"], 1.1 * count)  # Nodes start one by one.
+
+        self.erase(cluster)
+        for node in cluster.nodes:
+            shutil.rmtree(node.folder / "data")
+            (node.folder / "data").mkdir()
+            node.start("-db-dir", node.folder / "data", "-archive-restore")
+        settle(cluster.nodes)
+        for i in range(count):
+            self.assertSees(cluster[1 + i % 3], [(2,)], COUNT, f"data/{i}")

@@ -156,6 +156,27 @@ class Archive(ArchiveCase):
         self.assertEqual(self.restored(COUNT), [(0,)])
         self.assertEqual(self.restored(COUNT, "-history", old), [(1,)])
 
+    def test_a_restart_continues_the_files_and_a_rollback_is_noticed(self):
+        cluster = self.started(1)
+        node, old = cluster[1], self.folder / "old"
+        self.assertEqual(node.stop(), 0)
+        old.mkdir()
+        marmot.run(["cp", "-a", node.raft, node.path(), old])
+        node.start().wait_ready()
+        cluster.session(1).sql(INSERT)
+        self.archived(node)
+        self.assertEqual(len(self.files(9)), 1)
+
+        self.erase(cluster)
+        marmot.run(["cp", "-a", *old.iterdir(), node.folder])
+        node.start().wait_log("archive_failed .*has newer transactions")
+        app = cluster.session(1)
+        app.sql("CREATE TABLE other(a)")
+        for _ in range(3):
+            app.sql("INSERT INTO other VALUES(1)")
+        self.archived(node)
+        self.assertEqual(self.restored(COUNT), [(0,)])
+
     def test_expired_files_and_dropped_databases_are_deleted(self):
         cluster = self.started(1, flags=[*FAST, "-archive-keep", "1s"])
         first, app = self.files(9)[0], cluster.session(1)

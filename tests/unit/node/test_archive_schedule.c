@@ -125,6 +125,16 @@ static void model_free(struct model *m)
     free(m);
 }
 
+static void run_interval(struct model *m)
+{
+    for (uint32_t left = 1 + below(m, 3); left > 0; left--) {
+        commit(m, below(m, 60) == 0);
+        if (below(m, 400) == 0) {
+            stamps_lose(&m->nodes[below(m, 2)].stamps);
+        }
+    }
+}
+
 static void every_point_restores_whatever_the_nodes_miss(void **state)
 {
     (void)state;
@@ -132,12 +142,7 @@ static void every_point_restores_whatever_the_nodes_miss(void **state)
         struct model *m = model_new(seed);
         for (unsigned turn = 0; turn < 600; turn++) {
             uint32_t i = below(m, 2);
-            for (uint32_t left = 1 + below(m, 3); left > 0; left--) {
-                commit(m, below(m, 60) == 0);
-                if (below(m, 400) == 0) {
-                    stamps_lose(&m->nodes[below(m, 2)].stamps);
-                }
-            }
+            run_interval(m);
             archive(m, &m->nodes[i]);
             if (below(m, 3) != 0) {
                 schedule_merge(&m->nodes[!i].progress, &m->nodes[i].progress);
@@ -201,12 +206,33 @@ static void missed_commits_and_old_age_need_a_full_file(void **state)
     model_free(m);
 }
 
+static void every_page_of_a_copied_run_is_stamped(void **state)
+{
+    const struct page_run run = {.number = 3, .source = 500, .count = 100};
+    struct entry_pages pages = {.page_size = 512, .count = 1, .runs = &run};
+    struct stamps stamps = {0};
+    struct unpack u;
+    struct buf out;
+
+    (void)state;
+    buf_init(&out, 1024);
+    entry_pages_pack(&pages, NULL, NULL, &out);
+    unpack_init(&u, out.data, out.len);
+    assert_int_equal(entry_pages_decode(&u, &pages), 0);
+    stamps_begin(&stamps, 1);
+    stamps_set_entry(&stamps, &pages);
+    assert_int_equal(stamps_list(&stamps, 0, 1000, NULL), 100);
+    stamps_close(&stamps);
+    buf_close(&out);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_point_restores_whatever_the_nodes_miss),
         cmocka_unit_test(a_restore_reads_few_files_and_level_0_is_complete),
         cmocka_unit_test(missed_commits_and_old_age_need_a_full_file),
+        cmocka_unit_test(every_page_of_a_copied_run_is_stamped),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
