@@ -69,13 +69,15 @@ static bool has_moved(const json_t *group, void *arg)
 static int print_moved(const struct call *c, const struct move *m,
                        uint64_t from)
 {
+    char label[NODE_LABEL_BYTES];
+
     if (c->json) {
         printf("{\"shard\": %" PRIu64 ", \"from\": %" PRIu64
                ", \"leader\": %" PRIu64 "}\n",
                m->shard, from, m->node.id);
     } else {
-        printf("shard %" PRIu64 ": %s leads (before: node %" PRIu64 ")\n",
-               m->shard, m->node.label, from);
+        printf("shard %" PRIu64 ": %s leads; before: %s\n", m->shard,
+               m->node.label, node_label(c, from, label));
     }
     return 0;
 }

@@ -124,3 +124,24 @@ int node_find(const struct call *c, const char *text, struct named_node *out)
     json_decref(document);
     return status;
 }
+
+const char *node_label(const struct call *c, uint64_t id,
+                       char out[NODE_LABEL_BYTES])
+{
+    struct call quiet = *c;
+    const char *address = NULL;
+    json_t *document, *peer;
+    size_t i;
+
+    quiet.quiet = true;
+    document = http_get(&quiet, "/status?limit=0", false);
+    json_array_foreach(json_object_get(document, "peers"), i, peer)
+    {
+        if (show_number(peer, "id") == id) {
+            address = json_string_value(json_object_get(peer, "address"));
+        }
+    }
+    address_label(id, address, out);
+    json_decref(document);
+    return out;
+}

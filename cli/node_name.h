@@ -18,4 +18,9 @@ bool node_name_valid(const char *text);
  * the exit status after printing an error. */
 int node_find(const struct call *c, const char *text, struct named_node *out);
 
+/* Writes the label of a node id, without its host if the node cannot be asked,
+ * and returns `out`. */
+const char *node_label(const struct call *c, uint64_t id,
+                       char out[NODE_LABEL_BYTES]);
+
 #endif

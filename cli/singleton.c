@@ -210,8 +210,8 @@ int switchover_command(const struct call *c)
                ", \"generation\": %" PRIu64 "}\n",
                c->argv[0], from, role.node, role.generation);
     } else {
-        printf("%s: node %" PRIu64 " has the role, generation %" PRIu64 "\n",
-               c->argv[0], role.node, role.generation);
+        printf("%s: %s has the role, generation %" PRIu64 "\n", c->argv[0],
+               node_label(c, role.node, target.label), role.generation);
     }
     return 0;
 }

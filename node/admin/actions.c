@@ -166,14 +166,23 @@ unsigned action_shuffle(struct node *n)
 int action_remove(struct node *n, uint64_t id, bool accept_loss, char *why,
                   size_t size)
 {
+    char label[NODE_LABEL_BYTES], reason[TEXT_MAX];
+    int rv;
+
     if (is_stopping(n, why, size)) {
         return ERR_CLOSED;
     }
     if (!accept_loss && id != n->env.node_id && member_find(n, id) != NULL &&
-        n->env.voters > 1 && redundancy_only_on(n, id, why, size)) {
-        return ERR_READONLY;
+        n->env.voters > 1 && redundancy_only_on(n, id, reason, sizeof reason)) {
+        rv = ERR_READONLY;
+    } else {
+        rv = membership_remove(n, id, reason, sizeof reason);
     }
-    return membership_remove(n, id, why, size);
+    if (rv != 0) {
+        snprintf(why, size, "cannot remove %s: %s", member_label(n, id, label),
+                 reason);
+    }
+    return rv;
 }
 
 int action_attach(struct node *n, const char *name, const char *path, char *why,

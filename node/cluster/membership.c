@@ -183,7 +183,6 @@ static bool still_learns(const struct node *n)
 int membership_remove(struct node *n, uint64_t id, char *why, size_t size)
 {
     const struct registered *m = registry_find(registry_of(n), id);
-    char label[NODE_LABEL_BYTES];
     int rv;
 
     if (m == NULL && member_find(n, id) != NULL) {
@@ -197,9 +196,8 @@ int membership_remove(struct node *n, uint64_t id, char *why, size_t size)
     }
     if (id == n->env.node_id) {
         snprintf(why, size,
-                 "%s cannot remove itself: ask another node, on its host or "
-                 "with -pane",
-                 member_label(n, id, label));
+                 "a node cannot remove itself. Ask another node, on its host "
+                 "or with -pane");
         return ERR_READONLY;
     }
     if (!groups_may_lose(n->groups, id, why, size)) {

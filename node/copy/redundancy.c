@@ -251,11 +251,10 @@ bool redundancy_only_on(const struct node *n, uint64_t id, char *why,
     }
     if (found > 0) {
         snprintf(why, size,
-                 "cannot remove node %" PRIu64
-                 ": no other node is known to have %s%s. Keep the node running "
+                 "no other node is known to have %s%s. Keep the node running "
                  "until another host has caught up. To accept the loss, run "
                  "marmot remove %" PRIu64 " -yes",
-                 id, list, found > 3 ? ", and more" : "", id);
+                 list, found > 3 ? ", and more" : "", id);
     }
     return found > 0;
 }

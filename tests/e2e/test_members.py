@@ -149,7 +149,7 @@ class Leaving(MemberCase):
         cluster = self.begin(2)
         done = pane.command("remove", 2, node=cluster[2])
         self.assertEqual(done.returncode, 1, done.stdout)
-        self.assertIn("ask another node", done.stdout)
+        self.assertIn("Ask another node", done.stdout)
 
     def test_the_last_voter_stays(self):
         cluster = self.begin(1, replicas=1)

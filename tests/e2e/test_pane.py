@@ -363,7 +363,8 @@ class Telling(SharedCase):
                 (["status", "main", "more"], 2, "usage"),
                 (["status", "-timeout", "x"], 2, "-timeout x"),
                 (["move"], 2, "usage"),
-                (["move", "1", "b"], 2, "usage"),
+                (["move", "b", "1"], 2, "usage"),
+                (["move", "1", "localhost:1"], 1, "is not a member"),
                 (["shuffle", "1"], 2, "usage"),
                 (["status", "-pane", "127.0.0.1:1"], 1, "127.0.0.1:1"),
                 (["status", "-pane", "ftp://127.0.0.1"], 1, "ftp:"),
@@ -588,7 +589,7 @@ class Leading(Case):
         asked = cluster[(to % 3) + 1]
         done = command("move", "0", to, node=asked)
         self.assertEqual(done.returncode, 0, done.stdout)
-        self.assertIn(f"node {to} leads", done.stdout)
+        self.assertIn(f"node {to} ({cluster[to].address()}) leads", done.stdout)
         time.sleep(4)  # balancing would have taken a second or two
         for node in cluster.nodes:
             self.assertEqual(leaders(node)[0], to)

@@ -47,7 +47,8 @@ class Singleton(Case):
         self.supervise(cluster[3])
         self.assertRole(cluster[3], here="standby")
         done = pane.command("switchover", "main", "3", node=cluster[1])
-        self.assertEqual(done.stdout, "main: node 3 has the role, generation 3\n")
+        node = f"node 3 ({cluster[3].address()})"
+        self.assertEqual(done.stdout, f"main: {node} has the role, generation 3\n")
         self.assertSees(cluster[1], [(1, 1), (2, 2), (3, 3)], GENERATIONS)
         self.assertRole(cluster[2], here="standby", node=3)
         self.assertEqual(active_nodes(cluster.nodes), [cluster[3]])

@@ -9,8 +9,19 @@ import hosts
 import test_hosts
 from hosts import SHOP, eventually
 
-SETTINGS = "peers db1, db2, db3\nshards 2\nchanges /var/lib/marmot/changes\n"
+ARCHIVE = "/var/lib/marmot/archive"
+SETTINGS = f"""\
+peers db1, db2, db3
+shards 2
+changes /var/lib/marmot/changes
+archive {ARCHIVE}
+archive-every 1s
+"""
 NODE = ["sh", "-ac", ". /etc/default/marmot && exec " + " ".join(hosts.NODE)]
+SWITCHOVER = (
+    "marmot run -singleton shop.db -- sleep 60 >/dev/null 2>&1 & "
+    "until marmot switchover shop.db db1; do sleep 1; done; kill $!; wait"
+)
 
 # Shell commands in the order in which they run, and what each one prints.
 COMMANDS = (
@@ -28,6 +39,9 @@ COMMANDS = (
     ("marmot backup shop.db copy.db", "verified"),
     ("marmot restore shop.db copy.db", "saved as"),
     ("marmot verify", "shop.db"),
+    (f"until marmot restore -o old.db {ARCHIVE}/shop.db; do sleep 1; done", "old.db"),
+    (f"marmot history {ARCHIVE}", "shop.db"),
+    (SWITCHOVER, r"\(db1\) has the role"),
     ("marmot move 1 db2", r"\(db2\) leads"),
     ("marmot shuffle", "LEADS"),
     ("marmot shards 3", "3"),
@@ -46,12 +60,17 @@ WHILE_STOPPED = (("marmot recover -yes", "the only member"),)
 class Commands(test_hosts.Case):
     def run_all(self, node, user, commands):
         for command, pattern in commands:
-            done = node.run("sh", "-c", f"cd /tmp && {command}", user=user)
+            done = node.run("timeout", "90", "sh", "-c", f"cd /tmp; {command}", user=user)
             self.assertRegex(done.stdout, pattern or "^", command)
 
     def check(self, user):
         nodes = self.three()
+        shared = nodes[0].folder / "archive"
+        shared.mkdir()
         for node in nodes:
+            node.path(ARCHIVE).mkdir()
+            hosts.do("mount", "--bind", shared, node.path(ARCHIVE))
+            node.run("chown", "marmot:marmot", ARCHIVE)
             config = hosts.CONFIG.replace("localhost:6010", "0.0.0.0:6099")
             node.write("/etc/marmot/marmot.conf", config + SETTINGS)
             node.write("/etc/default/marmot", 'AUTH_KEY="admin:two #words"\n')
