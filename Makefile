@@ -189,6 +189,7 @@ help:
 	@echo "all        build/marmot, build/libmarmot.so, build/libmarmot-preload.so"
 	@echo "test       unit, cluster and e2e tests, a short run with faults"
 	@echo "long       the end-to-end tests that take too long for scripts/test"
+	@echo "read-your-writes  ROUNDS=10000 writes, each read at once on the other nodes"
 	@echo "soak       MINUTES=30 of faults under load, and what became of the data"
 	@echo "recipes    Django, Rails, Gitea and other applications on three nodes"
 	@echo "singleton  MINUTES=10 of faults under marmot run -singleton, and takeover times"
@@ -206,5 +207,5 @@ help:
 	@echo "format lint install uninstall clean"
 
 -include $(shell find $(BUILD) -name '*.d' 2>/dev/null)
-.PHONY: FORCE all unit cluster test long recipes singleton soak power hosts asan-build asan-faults model failpoint-build failpoints asan tsan fuzz bench bench-full format lint install uninstall deb clean help
+.PHONY: FORCE all unit cluster test long read-your-writes recipes singleton soak power hosts asan-build asan-faults model failpoint-build failpoints asan tsan fuzz bench bench-full format lint install uninstall deb clean help
 .SECONDARY:

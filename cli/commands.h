@@ -61,6 +61,7 @@ enum node_flag {
     F_SCRUB_HOURS,
     F_IDLE_SECONDS,
     F_GROUP_COMMIT,
+    F_READ_YOUR_WRITES,
     F_CHANGES,
     F_CHANGES_KEEP,
     F_CHANGES_SKIP,

@@ -125,6 +125,13 @@ const struct flag node_flags[] = {
          "syncs",
          "With on, a write transaction can read a commit that is still in "
          "progress, and fails if that commit fails."},
+    [F_READ_YOUR_WRITES] =
+        {"read-your-writes", "WORD", "auto",
+         "auto, always or never: let commits on other nodes wait until this "
+         "node's files show them",
+         "With auto, commits wait for a database that a program has used here "
+         "within the last minute, if this node is a voter with a round trip of "
+         "less than 5 ms to the leader."},
     [F_CHANGES] = {"changes", "DIR", "",
                    "write a change event for every changed row to files in DIR",
                    "Each event is a line of JSON. It is on disk before the row "

@@ -198,8 +198,18 @@ static void push_soon(struct groups *g)
 /* Do the next entries come soon anyway, and is nobody waiting at that node? */
 static bool can_wait(const struct group *g, unsigned slot)
 {
-    return g->commit_sent[slot] >= g->proposed[slot] && g->steady &&
+    return !g->all->members[slot].eager &&
+           g->commit_sent[slot] >= g->proposed[slot] && g->steady &&
            clock_us() - g->appended_us < PUSH_US;
+}
+
+void groups_set_eager(struct groups *g, uint64_t peer, bool eager)
+{
+    struct member *m = groups_member(g, peer);
+
+    if (m != NULL) {
+        m->eager = eager;
+    }
 }
 
 /* Followers learn of a new commit index with the next entries or heartbeat,

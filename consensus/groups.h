@@ -165,6 +165,8 @@ uint64_t groups_term(const struct groups *g, unsigned group);
 unsigned groups_voters(const struct groups *g, unsigned group, uint64_t *ids);
 /* Is there a connection to this member, or is it this node? */
 bool groups_is_connected(const struct groups *g, uint64_t id);
+/* Returns how long a connected peer has been silent, and 0 for any other. */
+uint64_t groups_silent_ms(const struct groups *g, uint64_t id);
 /* The FEATURE_* bits that a member has announced; 0 if it is not connected. */
 uint32_t groups_features(const struct groups *g, uint64_t id);
 /* Returns true if member `id` has said that it is a witness. */
@@ -218,6 +220,10 @@ uint64_t groups_log_bytes(const struct groups *g);
 
 int groups_send(struct groups *g, uint64_t peer, uint8_t kind, unsigned group,
                 const void *payload, size_t len);
+
+/* If `eager`, writers wait for that member's files, so a new commit index is
+ * sent to it at once instead of with the next entries. */
+void groups_set_eager(struct groups *g, uint64_t peer, bool eager);
 
 /* The cluster's id was decided (ENTRY_CLUSTER): persist it, use it in hellos.
  * ERR_MISMATCH when the store already has another. */

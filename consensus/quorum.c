@@ -52,6 +52,13 @@ bool groups_is_connected(const struct groups *g, uint64_t id)
     return false;
 }
 
+uint64_t groups_silent_ms(const struct groups *g, uint64_t id)
+{
+    return id != g->options.node_id && groups_is_connected(g, id)
+               ? transport_silent_ms(g->transport, id)
+               : 0;
+}
+
 bool quorum_is_connected(const struct group *g)
 {
     const struct groups *all = g->all;

@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "node/archive/archiver.h"
 #include "node/changes/changes.h"
+#include "node/cluster/in_step.h"
 #include "node/copy/applier.h"
 #include "node/copy/scrub.h"
 #include "node/core/send.h"
@@ -186,6 +187,7 @@ int db_env_fill(struct node *n)
                              .why_no_quorum = env_why,
                              .disk_full = env_disk_full,
                              .lease_send = env_lease_send,
+                             .send_visible = in_step_send,
                              .session_send = server_send,
                              .page_before = applier_page,
                              .page_damaged = scrub_suspect,

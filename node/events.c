@@ -134,6 +134,7 @@ static void on_accepted(void *data, struct machine_db *m,
         return;
     }
     archiver_accepted(g->node, db, a);
+    visibility_accepted(db, a->position.txid, a->txn->token.node);
     file_position_accepted(db, a);
     proposal_judge(db);
 }
@@ -190,6 +191,7 @@ void events_init_group(struct node *n, unsigned group)
     list_init(&g->unread);
     machine_init(&g->machine, &g->events);
     g->machine.group = group;
+    read_index_init(&g->read);
     leases_init(g);
 }
 
@@ -202,6 +204,7 @@ int events_init(struct node *n)
              MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 
     outcomes_init(&n->outcomes);
+    in_step_init(n);
     n->group = room == MAP_FAILED ? NULL : room;
     if (n->group == NULL || db_env_fill(n) != 0) {
         return -ENOMEM;
@@ -216,6 +219,7 @@ void events_close(struct node *n)
 {
     catalog_requests_close(n);
     catalog_close(n);
+    in_step_close(n);
     if (n->group == NULL) {
         return;
     }
@@ -318,6 +322,8 @@ static void on_leader(struct node *n, unsigned group, uint64_t leader,
     log_info("leader", "shard=%u node=%" PRIu64 " term=%" PRIu64, group, leader,
              term);
     n->group[group].leader_changes += leader != 0;
+    n->group[group].leader_changed_us = n->env.now_us(n);
+    read_index_leader_changed(&n->group[group]);
     leases_leader_changed(&n->group[group], leader, term);
     for_group(n, group, leader_changed);
     if (group == 0 && n->group[0].caught_up) {
@@ -387,6 +393,7 @@ static void on_caught_up(struct node *n, unsigned group)
 
 static void on_peer(struct node *n, uint64_t peer, bool up)
 {
+    in_step_link(n, peer, up);
     for (unsigned i = 0; !up && i < n->options->shards; i++) {
         leases_peer_down(&n->group[i], peer);
     }

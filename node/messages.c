@@ -65,6 +65,8 @@ void messages_receive(struct node *n, uint64_t peer, uint8_t kind,
         leases_packet(&n->group[group], peer, kind, payload, len);
     } else if (kind == MESSAGE_OUTCOME) {
         outcome_query_receive(n, peer, group, payload, len);
+    } else if (kind == MESSAGE_VISIBLE) {
+        in_step_receive(n, peer, payload, len);
     } else if (n->stopping) {
         return;
     } else if (kind >= MESSAGE_IMAGE_ASK && kind <= MESSAGE_IMAGE_END) {

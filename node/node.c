@@ -155,6 +155,7 @@ static void init_handles(struct node *n)
 {
     wake_init(n, node_turn);
     move_init(n);
+    readers_start(n);
     watch_start(n, node_second);
     process_on_signals(n->loop, on_told_to_stop, n);
 }
@@ -166,6 +167,7 @@ static void close_handles(struct node *n)
     wake_close(n);
     folder_close(n);
     file_watch_close(n);
+    readers_stop(n);
     uv_close((uv_handle_t *)&n->move_timer, NULL);
     watch_close(n);
     process_close_signals();

@@ -7,10 +7,13 @@
 
 #include "consensus/groups.h"
 #include "node/admin/node_health.h"
+#include "node/cluster/in_step.h"
 #include "node/cluster/roster.h"
+#include "node/copy/readers.h"
 #include "node/core/catalog_index.h"
 #include "node/core/wake.h"
 #include "node/options/options.h"
+#include "node/sessions/read_index.h"
 #include "node/transfer/image_pace.h"
 #include "pane/pane.h"
 #include "replication/commit/outcomes.h"
@@ -27,6 +30,7 @@ struct group_state {
     struct machine_events events;
     struct lease_table leases; /* used while this node leads */
     struct leader_proof proof;
+    struct read_index read;
     uint64_t former;    /* the last leader but this node; 0: none known */
     uint64_t taking_us; /* when it was last asked for its leases */
     bool caught_up;
@@ -41,8 +45,9 @@ struct group_state {
         uint64_t id, since_us; /* of who was to vote last */
     } voter;                   /* may_leave.c */
     struct list known_positions;
-    struct list unread;      /* replication/copy/unread.h */
-    uint64_t leader_changes; /* new leaders, as seen here */
+    struct list unread;         /* replication/copy/unread.h */
+    uint64_t leader_changes;    /* new leaders, as seen here */
+    uint64_t leader_changed_us; /* The last of them was seen then. */
 };
 
 struct node {
@@ -67,6 +72,8 @@ struct node {
     struct catalog_index catalog;             /* core/catalog.c */
     struct catalog_request *catalog_requests; /* core/catalog_change.c */
     struct outcomes outcomes;
+    struct in_step in_step;
+    struct readers readers;
     unsigned writing_back;  /* so many of them (copy/writeback.c) */
     struct folder *folder;  /* catalog/folder.c; NULL without -db-dir */
     uv_timer_t files_timer; /* file_watch.c */

@@ -11,6 +11,7 @@
 #include "node/catalog/kept_list.h"
 #include "node/catalog/rename.h"
 #include "node/changes/changes.h"
+#include "node/cluster/lock_delay.h"
 #include "node/copy/applier.h"
 #include "node/copy/before_forgetting.h"
 #include "node/copy/control/step.h"
@@ -23,6 +24,7 @@
 #include "node/core/notify.h"
 #include "node/messages.h"
 #include "node/new_groups.h"
+#include "node/sessions/freshness.h"
 #include "node/sessions/server.h"
 #include "node/stop.h"
 #include "node/transfer/copies.h"
@@ -62,6 +64,8 @@ static void database_step(struct node *n, struct database *db)
     forgetting_step(n, db);
     slot_step(db);
     server_step(db);
+    freshness_step(n, db);
+    lock_delay_step(n, db);
     database_check(db);
 }
 
@@ -108,6 +112,7 @@ static void step_awake(struct node *n)
         if (copy_is_leaving(db)) {
             archiver_step(n, db);
         }
+        in_step_database(n, db);
         if (copy_is_leaving(db) && copy_step(n, db)) {
             detach_finish(n, db, &former);
             kept_again(n, &former);
@@ -129,9 +134,14 @@ void node_turn(struct node *n)
         list_push(&n->awake, l);
     }
     new_groups_begin(n);
-    for (unsigned round = 0; round < ROUNDS_MAX && !is_quiet(n); round++) {
+    step_awake(n);
+    for (unsigned i = 0; i < n->options->shards; i++) {
+        read_index_step(&n->group[i]);
+    }
+    for (unsigned round = 1; round < ROUNDS_MAX && !is_quiet(n); round++) {
         step_awake(n);
     }
+    in_step_flush(n);
     say_ready(n);
     if (n->stopping) {
         stop_step(n);
@@ -145,6 +155,7 @@ void node_second(struct node *n)
 {
     activity_tick(n);
     features_step(n);
+    in_step_tick(n);
     catalog_requests_tick(n);
     kept_try_again(n);
     copies_tell(n);

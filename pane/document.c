@@ -184,9 +184,9 @@ static json_t *on_node(const struct pane_copy *c, bool lag_known)
                                         [PANE_COPY_NONE] = "none",
                                         [PANE_COPY_HELD] = "held"};
 
-    return json_pack("{s:o, s:s, s:b, s:o, s:o, s:o}", "node", integer(c->node),
-                     "state", words[c->state], "connected", c->connected,
-                     "position",
+    return json_pack("{s:o, s:s, s:b, s:b, s:o, s:o, s:o}", "node",
+                     integer(c->node), "state", words[c->state], "connected",
+                     c->connected, "in_step", c->in_step, "position",
                      c->told ? position(c->txid, c->hash) : json_null(), "lag",
                      lag_known ? integer(c->lag) : json_null(), "lag_seconds",
                      lag_known ? seconds(c->lag_ms) : json_null());

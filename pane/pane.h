@@ -69,6 +69,7 @@ struct pane_copy {
     enum pane_copy_state state;
     bool connected;      /* to this node; otherwise it is what was told last */
     bool told;           /* the rest is known */
+    bool in_step;        /* Commits wait until this copy shows them. */
     uint64_t txid, hash; /* of the file there */
     uint64_t lag, lag_ms;
 };
@@ -136,6 +137,7 @@ struct pane_database {
     unsigned sessions, waiters;
     uint32_t wal_frames, wal_written_back;
     uint64_t commits, conflicts;
+    uint64_t visibility_timeouts;
     uint64_t images_sent, images_received, checkpoints;
     const struct pane_copy *copies; /* of each member */
     unsigned n_copies;
@@ -287,6 +289,10 @@ struct pane_source {
     /* Returns 0, ERR_NOT_FOUND or ERR_MISMATCH, and does not wait. */
     int (*archive_now)(struct node *n, const char *name,
                        struct pane_archive_now *now, char *why, size_t size);
+    /* Returns true if the files have every commit that was acknowledged before
+     * `boot_us` (clock_boot_us). Otherwise it fills `why` and asks the leaders,
+     * so that a later call may succeed. */
+    bool (*fresh)(struct node *n, uint64_t boot_us, char *why, size_t size);
     /* Borrowed until the loop goes on. */
     const struct pane_recent *(*recent)(struct node *n);
     /* The newest first. */

@@ -15,6 +15,7 @@
 #include "pane/document.h"
 #include "pane/download.h"
 #include "pane/follow.h"
+#include "pane/health_age.h"
 #include "pane/metrics.h"
 #include "pane/page.h"
 #include "pane/peer_user.h"
@@ -35,6 +36,7 @@ struct request {
     struct following *following;
     struct verifying *verifying;
     struct changing *changing;
+    struct age_check *age_check;
 };
 
 static const char *header(struct MHD_Connection *c, const char *name)
@@ -53,7 +55,8 @@ static enum MHD_Result page(struct MHD_Connection *c)
     return answer_response(c, MHD_HTTP_OK, r);
 }
 
-static enum MHD_Result health(struct pane *p, struct MHD_Connection *c)
+static enum MHD_Result health(struct pane *p, struct MHD_Connection *c,
+                              struct request *request)
 {
     const char *check =
         MHD_lookup_connection_value(c, MHD_GET_ARGUMENT_KIND, "check");
@@ -71,7 +74,7 @@ static enum MHD_Result health(struct pane *p, struct MHD_Connection *c)
     }
     json = check != NULL ? document_reads(p->options.source, &status)
                          : document_health(p->options.source, &status);
-    return answer_json(c, status, json);
+    return health_age_serve(p, c, status, json, &request->age_check);
 }
 
 static enum MHD_Result serve_status(struct pane *p, struct MHD_Connection *c,
@@ -144,7 +147,7 @@ static enum MHD_Result serve(struct pane *p, struct MHD_Connection *c,
     case ROUTE_PAGE:
         return page(c);
     case ROUTE_HEALTH:
-        return health(p, c);
+        return health(p, c, request);
     case ROUTE_INFO:
         return answer_json(c, MHD_HTTP_OK, document_info(s));
     case ROUTE_STATUS:
@@ -345,6 +348,9 @@ static void on_completed(void *cls, struct MHD_Connection *c, void **state,
     }
     if (request != NULL && request->verifying != NULL) {
         verify_free(request->verifying);
+    }
+    if (request != NULL) {
+        health_age_free(request->age_check);
     }
     free(request);
     *state = NULL;

@@ -38,6 +38,7 @@ void database_init(struct database *db, const struct db_env *env,
     list_init(&db->waiters);
     list_init(&db->chain.proposals);
     list_init(&db->wake_link);
+    db_reads_init(&db->reads);
     db->slot = &db->own_slot;
     db->slot_fd = -1;
 }
@@ -52,6 +53,7 @@ void database_close(struct database *db)
         proposal_drop(db, proposal_next(db, NULL));
     }
     overlay_clear(&db->chain.pages);
+    db_reads_close(&db->reads);
     list_remove(&db->wake_link);
     free(db->order);
     free(db->catalog.whole_copy);

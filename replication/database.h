@@ -25,6 +25,7 @@
 #include "replication/copy/copy.h"
 #include "replication/copy/health.h"
 #include "replication/db_env.h"
+#include "replication/db_reads.h"
 #include "replication/fsm/state_machine.h"
 #include "replication/lease/handover.h"
 #include "replication/lease/lease_state.h"
@@ -194,6 +195,7 @@ struct database {
     struct image_fetch *fetch;
     struct db_image image;
     struct list image_asks;
+    struct db_reads reads;
     struct health health;
 
     /* The write slot of this node. */

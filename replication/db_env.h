@@ -14,6 +14,7 @@
 struct database;
 struct outcome;
 struct session;
+struct visible;
 
 /* Times, all in one place. Microseconds. */
 struct db_times {
@@ -61,6 +62,8 @@ struct db_env {
     /* MESSAGE_LEASE_ASK or MESSAGE_LEASE_RELEASE, to the group's leader. */
     void (*lease_send)(void *data, struct database *db, uint8_t kind,
                        const struct lease_message *l);
+    /* Queues a record for node `to`, or for VISIBLE_TO_ALL. */
+    void (*send_visible)(void *data, uint64_t to, const struct visible *record);
     /* A message to a session's socket; never fails (a broken one closes). */
     void (*session_send)(void *data, struct session *s,
                          const struct session_message *m);

@@ -84,6 +84,11 @@ recipes: all
 singleton: all
 	MARMOT_SINGLETON_SECONDS=$$((60 * $(or $(MINUTES),10))) scripts/run-tests e2e --long long_singleton.Faults
 
+# Writes on one node and reads on another, ROUNDS times for each kind of program.
+ROUNDS ?= 10000
+read-your-writes: all failpoint-build
+	MARMOT_ROUNDS=$(ROUNDS) scripts/run-tests e2e --long long_read_your_writes
+
 # Nodes, clients and networks that fail for MINUTES (30).
 soak: all failpoint-build cluster
 	$(BUILD)/tests/sim/sim 1-1000 --quiet

@@ -29,6 +29,7 @@ enum message_kind {
     MESSAGE_LEASE_TABLE,   /* from it: this, and I grant no more */
     MESSAGE_READ_ASK,      /* to the leader: how far is your log? */
     MESSAGE_READ_INDEX,    /* from it: so far, and I lead since then */
+    MESSAGE_VISIBLE = 48,  /* wire/visible.h */
     MESSAGE_ARCHIVED = 49, /* wire/archived.h */
     MESSAGE_OUTCOME = PACKET_NODE + 20,   /* wire/outcome.h */
     MESSAGE_FILE_NAME = PACKET_NODE + 23, /* node/catalog/folder_peers.h */

@@ -29,6 +29,7 @@
 #include "node/core/catalog.h"
 #include "node/core/features.h"
 #include "node/node.h"
+#include "node/sessions/freshness.h"
 #include "node/sessions/singleton.h"
 #include "node/transfer/backup.h"
 #include "node/transfer/copies.h"
@@ -233,6 +234,7 @@ static void see_database(struct node *n, struct database *db,
         .wal_written_back = db->stats.wal_written_back,
         .commits = db->stats.commits,
         .conflicts = db->stats.conflicts,
+        .visibility_timeouts = db->reads.visibility.timeouts,
         .images_sent = db->stats.images_sent,
         .images_received = db->stats.images_received,
         .checkpoints = db->stats.checkpoints,
@@ -345,6 +347,7 @@ static void fill_source(struct node *n)
         .sinks = publish_see,
         .archive = archiver_see,
         .archive_now = archiver_now,
+        .fresh = freshness_of_node,
         .warnings = warnings_list,
         .recent = see_recent,
         .events = see_events,

@@ -264,6 +264,7 @@ void warnings_list(struct node *n, warning_told each, void *arg)
     changes_warnings(n, each, arg);
     archiver_warnings(n, each, arg);
     folder_warnings(n, each, arg);
+    in_step_warnings(n, each, arg);
     if (n->n_members == 1) {
         tell(&t,
              "this cluster has one node, so nothing is replicated. Start other "

@@ -183,19 +183,26 @@ static void hand_over(struct group_state *g, uint64_t to, uint64_t term)
     buf_close(&out);
 }
 
-/* For read_index.c. A proof that is too old is followed by a newer one. */
+/* Answers the questions of read_index.c. A question that needs a newer proof
+ * gets a probe at once, unless one is under way. */
+static void answer_reads(struct group_state *g)
+{
+    uint64_t now = now_of(g), proved = proved_since(g, now);
+
+    if (read_index_answer(g, proved)) {
+        if (proved >= g->proof.probed_us) {
+            g->proof.probed_us = 0;
+        }
+        probe(g, now);
+    }
+}
+
 static void on_read_ask(struct group_state *g, uint64_t peer,
                         const struct lease_message *l)
 {
-    uint64_t now = now_of(g);
-    struct lease_message answer = {.stamp = l->stamp, .term = g->proof.term};
-
     if (leads(g)) {
-        answer.index = groups_last_index(g->node->groups, g->group);
-        answer.us = now - proved_since(g, now);
-        send_lease_message(g->node, peer, MESSAGE_READ_INDEX, g->group,
-                           &answer);
-        probe(g, now);
+        read_index_question(g, peer, l);
+        answer_reads(g);
     }
 }
 
@@ -260,6 +267,7 @@ static void on_alive(struct group_state *g, uint64_t peer,
         leader_proof_heard(&g->proof, peer, l->term, l->stamp, now);
         lease_table_alive(&g->leases, peer, l->stamp);
         step(g);
+        answer_reads(g);
     }
 }
 

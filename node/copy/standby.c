@@ -19,7 +19,8 @@ static bool is_used(const struct node *n, struct database *db, uint64_t now)
     if (apply_newest_was_read(db->apply)) {
         db->standby.not_before_us = now + UNREAD_US;
     }
-    return now < db->standby.not_before_us || !list_empty(&db->sessions) ||
+    return db->reads.visibility.state != STEP_NOT_WAITED_FOR ||
+           now < db->standby.not_before_us || !list_empty(&db->sessions) ||
            (db->capture != NULL && !list_empty(&n->listeners)) ||
            db->copy.stale || n->stopping;
 }

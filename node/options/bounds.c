@@ -4,6 +4,22 @@
 #include "base/limits.h"
 #include "node/options/values.h"
 
+static int take_read_your_writes(struct parse *p, const char *arg)
+{
+    static const char *const words[] = {[READ_YOUR_WRITES_AUTO] = "auto",
+                                        [READ_YOUR_WRITES_ALWAYS] = "always",
+                                        [READ_YOUR_WRITES_NEVER] = "never"};
+
+    for (unsigned i = 0; i < sizeof words / sizeof words[0]; i++) {
+        if (strcmp(arg, words[i]) == 0) {
+            p->o->read_your_writes = (enum read_your_writes)i;
+            return 0;
+        }
+    }
+    return options_bad(p, "-read-your-writes %s: must be auto, always or never",
+                       arg);
+}
+
 int options_take_bound(struct parse *p, enum node_flag flag, const char *arg)
 {
     struct options *o = p->o;
@@ -39,6 +55,8 @@ int options_take_bound(struct parse *p, enum node_flag flag, const char *arg)
         return o->group_commit || strcmp(arg, "off") == 0
                    ? 0
                    : options_bad(p, "-group-commit %s: must be on or off", arg);
+    case F_READ_YOUR_WRITES:
+        return take_read_your_writes(p, arg);
     default: /* F_IDLE_SECONDS */
         return options_parse_duration(p, "idle-seconds", arg, 1000, 0,
                                       UINT64_C(24) * 3600, &o->idle_seconds);

@@ -176,6 +176,7 @@ int options_take(struct parse *p, enum node_flag flag, const char *arg)
     case F_SCRUB_HOURS:
     case F_IDLE_SECONDS:
     case F_GROUP_COMMIT:
+    case F_READ_YOUR_WRITES:
         return options_take_bound(p, flag, arg);
     case F_ACCEPT_CLUSTER_COPY:
         return options_parse_bool(p, "accept-cluster-copy", arg,

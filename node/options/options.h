@@ -34,6 +34,12 @@ struct archive_options {
     bool restore;
 };
 
+enum read_your_writes {
+    READ_YOUR_WRITES_AUTO,
+    READ_YOUR_WRITES_ALWAYS,
+    READ_YOUR_WRITES_NEVER
+};
+
 struct options {
     struct option_db *dbs; /* freed by options_close */
     unsigned n_dbs;
@@ -70,6 +76,7 @@ struct options {
     uint64_t scrub_hours;  /* 0: never */
     uint64_t idle_seconds; /* in a transaction; 0: for ever */
     bool group_commit;
+    enum read_your_writes read_your_writes;
     char changes[PATH_MAX]; /* empty: not given */
     uint64_t changes_keep;  /* bytes a database; 0: not given */
     struct capture_skip changes_skip;

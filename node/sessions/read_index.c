@@ -1,64 +1,144 @@
 #include "node/sessions/read_index.h"
+
 #include "node/core/send.h"
+#include "node/node.h"
 #include "replication/lease/lease.h"
 
-#define AGAIN_US 2000u
+/* A question is repeated after this time, in case a packet was lost. */
+#define RETRY_US 50000u
+/* Leaders of earlier releases answer at once with the age of their last proof,
+ * and have to be polled. */
+#define POLL_US 2000u
 
 static uint64_t now_of(const struct group_state *g)
 {
     return lease_clock_us(&g->node->env);
 }
 
-void read_index_packet(struct group_state *g, const struct lease_message *l)
+void read_index_init(struct read_index *r)
 {
-    uint64_t age = lease_outlived_us(l->us);
+    list_init(&r->waiting);
+    list_init(&r->behind);
+}
 
-    if (l->stamp <= now_of(g) && age < l->stamp &&
-        l->stamp - age > g->proof.read.since_us) {
-        g->proof.read.since_us = l->stamp - age;
-        g->proof.read.index = l->index;
+/* ---- as a member --------------------------------------------------------- */
+
+static void wake_waiting(struct group_state *g)
+{
+    struct list *l;
+
+    while ((l = list_pop(&g->read.waiting)) != NULL) {
+        db_wake(LIST_ENTRY(l, struct database, reads.freshness.waiting));
     }
 }
 
-static void ask(struct group_state *g)
+bool read_index_confirm(struct group_state *g, uint64_t moment_us,
+                        struct database *db)
 {
+    struct read_index *r = &g->read;
     struct node *n = g->node;
     struct lease_message l = {.stamp = now_of(g)};
 
-    if (l.stamp - g->proof.read.asked_us >= AGAIN_US) {
-        g->proof.read.asked_us = l.stamp;
-        send_lease_message(n, groups_leader(n->groups, g->group),
-                           MESSAGE_READ_ASK, g->group, &l);
+    if (r->confirmed_us >= moment_us) {
+        return true;
     }
-}
-
-static bool has_read(struct group_state *g, uint64_t moment_us)
-{
-    if (g->proof.read.since_us < moment_us) {
-        ask(g);
-        return false;
+    if (l.stamp >= r->next_ask_us) {
+        r->asked_us = l.stamp;
+        r->next_ask_us = l.stamp + RETRY_US;
+        send_lease_message(n, n->env.leader(n, g->group), MESSAGE_READ_ASK,
+                           g->group, &l);
     }
-    return groups_applied(g->node->groups, g->group) >= g->proof.read.index;
+    if (db != NULL) {
+        list_remove(&db->reads.freshness.waiting);
+        list_push(&r->waiting, &db->reads.freshness.waiting);
+        db_wake_after(db, r->next_ask_us - l.stamp);
+    }
+    return false;
 }
 
-/* A frozen database may already take commits in another shard, so its old shard
- * cannot vouch for it. A file that is not placed has no txid to compare. */
-static bool is_located(const struct database *db)
+/* An answer that waits for the log is not replaced by a later one of the same
+ * term. Otherwise a member that lags a little would never confirm any. */
+void read_index_packet(struct group_state *g, const struct lease_message *l)
 {
-    return db->m != NULL && !db->m->frozen && db->copy.located;
-}
+    struct read_index *r = &g->read;
+    uint64_t age = lease_outlived_us(l->us);
 
-void read_index_find(struct database *db, struct session *s)
-{
-    struct node *n = db->env->data;
-
-    if (s->wait_until_us == 0 || s->wait_txid != SESSION_WAIT_NOW ||
-        n->groups == NULL) {
+    if (l->stamp > now_of(g)) {
         return;
     }
-    if (is_located(db) && has_read(&n->group[db->group], s->wait_from_us)) {
-        s->wait_txid = db->m->position.txid;
-    } else {
-        db->env->wake_after(db->env->data, db, AGAIN_US);
+    if (age < l->stamp && l->stamp - age > r->confirmed_us &&
+        (r->answer.since_us == 0 || l->term != r->answer.term)) {
+        r->answer.since_us = l->stamp - age;
+        r->answer.index = l->index;
+        r->answer.term = l->term;
     }
+    if (l->us != 0) {
+        r->next_ask_us = r->asked_us + POLL_US;
+        wake_waiting(g);
+    }
+}
+
+void read_index_step(struct group_state *g)
+{
+    struct read_index *r = &g->read;
+
+    if (r->answer.since_us == 0 || g->node->groups == NULL ||
+        groups_applied(g->node->groups, g->group) < r->answer.index) {
+        return;
+    }
+    r->confirmed_us = r->answer.since_us;
+    r->answer.since_us = 0;
+    if (r->confirmed_us >= r->asked_us) {
+        r->next_ask_us = 0;
+    }
+    wake_waiting(g);
+}
+
+void read_index_leader_changed(struct group_state *g)
+{
+    g->read.n_questions = 0;
+    g->read.next_ask_us = 0;
+    wake_waiting(g);
+}
+
+/* ---- as the leader ------------------------------------------------------- */
+
+void read_index_question(struct group_state *g, uint64_t peer,
+                         const struct lease_message *l)
+{
+    struct read_index *r = &g->read;
+
+    for (unsigned i = 0; i < r->n_questions; i++) {
+        if (r->questions[i].peer == peer) {
+            return;
+        }
+    }
+    if (r->n_questions < NODES_MAX) {
+        r->questions[r->n_questions++] = (struct read_question){
+            .peer = peer,
+            .stamp = l->stamp,
+            .came_us = now_of(g),
+            .index = groups_last_index(g->node->groups, g->group)};
+    }
+}
+
+bool read_index_answer(struct group_state *g, uint64_t proved_us)
+{
+    struct read_index *r = &g->read;
+    unsigned kept = 0;
+
+    for (unsigned i = 0; i < r->n_questions; i++) {
+        struct read_question q = r->questions[i];
+        struct lease_message answer = {
+            .stamp = q.stamp, .index = q.index, .term = g->proof.term};
+
+        if (q.came_us <= proved_us) {
+            send_lease_message(g->node, q.peer, MESSAGE_READ_INDEX, g->group,
+                               &answer);
+        } else {
+            r->questions[kept++] = q;
+        }
+    }
+    r->n_questions = kept;
+    return kept > 0;
 }

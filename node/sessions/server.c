@@ -17,7 +17,7 @@
 #include "base/log.h"
 #include "node/copy/socket_path.h"
 #include "node/sessions/admission.h"
-#include "node/sessions/read_index.h"
+#include "node/sessions/freshness.h"
 #include "node/sessions/server_internal.h"
 #include "replication/commit/slot.h"
 #include "replication/commit/slot_kept.h"
@@ -164,7 +164,7 @@ void server_step(struct database *db)
             end_of_patience(conn_of(s));
             continue;
         }
-        read_index_find(db, s);
+        freshness_find_txid(db, s);
         reached = db->copy.at.position.txid >= s->wait_txid;
         if (s->wait_until_us != 0 && (reached || t >= s->wait_until_us)) {
             request_waited(s, reached);

@@ -185,6 +185,7 @@ unsigned copies_list(struct node *n, struct database *db,
         out[i] = (struct pane_copy){.node = n->members[i].id,
                                     .state = PANE_COPY_NONE};
         out[i].connected = member_reached(n, out[i].node);
+        out[i].in_step = visibility_in_step(db, out[i].node);
         if (out[i].node == n->env.node_id) {
             struct copy_report c = copy_here(db);
             uint64_t known = db->m->position.txid;

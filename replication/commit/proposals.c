@@ -331,7 +331,8 @@ bool proposal_may_show(struct database *db, uint64_t txid)
 }
 
 /* Who has the slot shows its transaction itself; who is chained must find it in
- * the file. False: not yet. */
+ * the file. Returns false if this node is not ready to answer. Otherwise only
+ * the copies of other nodes can delay the answer, and not for long. */
 static bool answer_accepted(struct database *db, struct proposal *p)
 {
     struct session_message m = {.kind = SESSION_COMMITTED,
@@ -342,6 +343,10 @@ static bool answer_accepted(struct database *db, struct proposal *p)
                     : !proposal_may_show(db, p->position.txid)) ||
         lease_answer_wait(db, p->accepted_us) != 0) {
         return false;
+    }
+    if (!visibility_reached(db, p->position.txid, p->accepted_us,
+                            p->raw_bytes > VISIBLE_LARGE_BYTES)) {
+        return true;
     }
     histogram_add(&db->stats.commit_times, now(db) - p->since_us);
     FAILPOINT("node.committed");

@@ -66,7 +66,8 @@ static void answer_committed(struct session *s, const struct position *after)
         s->resume.found_us = db->env->now_us(db->env->data);
     }
     if (lease_answer_wait(db, s->resume.found_us) == 0 &&
-        (proposal_may_show(db, after->txid) || skips_transaction(s))) {
+        (proposal_may_show(db, after->txid) || skips_transaction(s)) &&
+        visibility_reached(db, after->txid, s->resume.found_us, false)) {
         if (!db->caught_up) {
             db->resumed.valid = true;
             db->resumed.txn =

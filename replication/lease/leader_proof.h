@@ -21,11 +21,6 @@ struct leader_proof {
         uint64_t node, us; /* when the last question left that it answered */
     } heard[NODES_MAX];
     unsigned n;
-    /* As a member: all that was acknowledged before since_us is in the log up
-     * to this index, as its leader says. */
-    struct {
-        uint64_t asked_us, since_us, index;
-    } read;
 };
 
 /* Elected: nothing is proved yet. */

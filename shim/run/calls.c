@@ -106,6 +106,9 @@ static int lock(const struct seccomp_notif *call, const struct flock *l,
                                served_count(u, regions.first[REGION_WAL],
                                             regions.first[REGION_WAL + 1]));
     }
+    if (l->l_type == F_RDLCK && guest_door_checks_reads(u->door)) {
+        supervisor_may_wait();
+    }
     what = lock_as_caller(call, u, l, region);
     if (l->l_type == F_WRLCK && what == DOOR_DONE) {
         lend_life(call, u);

@@ -9,9 +9,8 @@
  * program's descriptors.
  *
  * SQLite holds a mutex of all connections to a database while it asks for a
- * lock on the -shm. So where there are several the node is given some
- * milliseconds to answer. Then the program's busy handler tries again; the
- * place in the node's queue is kept meanwhile. */
+ * lock on the -shm, which limits how long a request may wait
+ * (guest_door_wait.h). */
 #include "shim/syscall/guest_door.h"
 
 #include <errno.h>
@@ -30,6 +29,7 @@
 #include "shim/syscall/guest_door_file.h"
 #include "shim/syscall/guest_door_main.h"
 #include "shim/syscall/guest_door_state.h"
+#include "shim/syscall/guest_door_wait.h"
 #include "vfs/capture/guest_resum.h"
 #include "vfs/client/guest_db.h"
 #include "vfs/client/guest_folder.h"
@@ -79,6 +79,8 @@ static struct guest_db *new_db(struct guest_door *d, const char *path)
     db->wal = &d->wal.base;
     db->read_locks = 1; /* who asks for the write lock has read */
     db->maybe_empty = true;
+    db->compiled_in = true;
+    db->busy = (struct guest_busy){guest_door_busy, d};
     db->client.mutex = &d->mutex;
     db->capture.order = CAPTURE_ORDER_TOLD;
     return db;
@@ -93,6 +95,7 @@ struct guest_door *guest_door_new(const char *path, const struct stat *file)
     }
     pthread_mutex_init(&d->mutex, NULL);
     d->shm.fd = -1;
+    guest_door_wait_init(d);
     door_file_init(&d->main, &d->shm);
     door_file_init(&d->wal, &d->shm);
     d->db = new_db(d, path);
@@ -169,6 +172,7 @@ static bool adopt(struct guest_door *d)
     d->db = db;
     d->shm.index = NULL;
     pthread_mutex_init(&d->mutex, NULL);
+    guest_door_wait_init(d);
     guest_inherit_locks(db->path);
     return true;
 }
@@ -304,8 +308,7 @@ static int lock_write(struct guest_door *d, int fd)
     db->client.hurried = atomic_load(&d->connections) > 1 || tries_again(d);
     /* What the program has read is not newer than this. */
     guest_db_index_header(db, db->seen);
-    rc = guest_shm_lock(db, DOOR_WRITE, 1,
-                        SQLITE_SHM_LOCK | SQLITE_SHM_EXCLUSIVE);
+    rc = guest_door_await_lock(d, !tries_again(d));
     note_refusal(d, rc);
     return rc == SQLITE_OK ? DOOR_DONE : -EAGAIN;
 }
@@ -362,7 +365,7 @@ int guest_door_lock_shm(struct guest_door *d, int fd, const struct flock *l)
     }
     if (l->l_type == F_RDLCK && l->l_start >= SHM_READ0) {
         rest(d);
-        return DOOR_PASS;
+        return !adopt(d) || guest_door_admits_reader(d) ? DOOR_PASS : -EAGAIN;
     }
     if (is(l, F_WRLCK, SHM_CKPT, 1)) {
         return -EAGAIN; /* only the node checkpoints */

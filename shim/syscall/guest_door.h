@@ -75,6 +75,9 @@ int guest_door_hold(struct guest_door *d);
  */
 void guest_door_connection(struct guest_door *d, int change);
 
+/* Returns true if a read lock may wait for the node, because of MARMOT_READ. */
+bool guest_door_checks_reads(const struct guest_door *d);
+
 /* A lock on the database file, and on the -shm (F_SETLK). Return enum
  * door_answer or -errno. A lock that passed and was refused by the kernel may
  * be asked for once more if the database is managed now. */

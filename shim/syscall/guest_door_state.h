@@ -9,6 +9,7 @@
 
 #include "shim/syscall/guest_door.h"
 #include "shim/syscall/guest_door_file.h"
+#include "shim/syscall/guest_door_wait.h"
 #include "vfs/client/guest_db.h"
 
 #define DOOR_WRITE 0 /* the slot of the -shm that is the write lock */
@@ -25,6 +26,7 @@ struct guest_door {
     enum { DOOR_UNCHECKED, DOOR_MAY_READ, DOOR_MAY_WRITE } allowed;
     bool refused; /* why not has been said */
     atomic_int connections;
+    struct door_wait wait;
     uint64_t refused_us;    /* the write lock, last; 0: it was granted */
     uint64_t held_until_us; /* taken for the program, which does not know it */
     uint32_t lent;          /* the session whose life it has */

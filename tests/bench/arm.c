@@ -23,6 +23,7 @@ const struct arm_spec arm_specs[] = {
     {"marmot3_secret", KIND_MARMOT, "FULL", 3, false, false, 0, WITH_SECRET},
     {"marmot3_before", KIND_MARMOT, "FULL", 3, false, true, 0, AS_BEFORE},
     {"marmot3_single", KIND_MARMOT, "FULL", 3, false, false, 0, SINGLE_COMMITS},
+    {"marmot3_never", KIND_MARMOT, "FULL", 3, false, false, 0, NO_READ_WAITS},
     {ARM_DQLITE, KIND_DQLITE, "", 3, true, true, 0, AS_IT_IS},
     {"sqlite_off", KIND_SQLITE, "OFF", 1, false, false, 0, AS_IT_IS},
     {ARM_CONTROL, KIND_SQLITE, "FULL", 1, false, true, 0, AS_IT_IS},
@@ -117,6 +118,7 @@ int arm_init(struct arm *a, const struct arm_spec *spec,
     a->cluster.build = build_of(spec, o);
     a->cluster.secret = spec->variant == WITH_SECRET;
     a->cluster.single = spec->variant == SINGLE_COMMITS;
+    a->cluster.never = spec->variant == NO_READ_WAITS;
     a->cluster.delay_us = (unsigned)(o->delay_ms * 1000);
     a->cluster.nodes = spec->kind == KIND_MARMOT ? spec->nodes : 0;
     a->cluster.databases = databases;

@@ -21,7 +21,13 @@ enum arm_kind {
     KIND_RQLITE
 };
 
-enum arm_variant { AS_IT_IS, WITH_SECRET, SINGLE_COMMITS, AS_BEFORE };
+enum arm_variant {
+    AS_IT_IS,
+    WITH_SECRET,
+    SINGLE_COMMITS,
+    NO_READ_WAITS,
+    AS_BEFORE
+};
 
 struct arm_spec {
     const char *name;

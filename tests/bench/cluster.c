@@ -104,6 +104,9 @@ static void command_line(const struct cluster *c, int node, struct arguments *a)
     if (c->single) {
         add(a, "-group-commit=off");
     }
+    if (c->never) {
+        add(a, "-read-your-writes=never");
+    }
     for (int d = 0; d < c->databases; d++) {
         add(a, "-db-path");
         add(a, "d%d=%s", d, cluster_path(c, node, d, "", path));

@@ -23,6 +23,7 @@ struct cluster {
     int changes;   /* so many of them, the last ones, have -changes */
     bool secret;   /* they have a -secret-file */
     bool single;   /* -group-commit off */
+    bool never;    /* -read-your-writes never */
     unsigned delay_us; /* from one to another */
     /* Where they listen; behind those, where their delays do. */
     unsigned port[2 * CLUSTER_NODES_MAX];

@@ -37,6 +37,7 @@ struct seat {
     enum task task;
     int64_t rows;
     uint64_t us;              /* how long */
+    unsigned pause_us;        /* between two transactions */
     int threads, connections; /* more than its own one, which do the same */
 
     volatile int ready;

@@ -169,6 +169,9 @@ static int stream(struct worker *w)
                 s->gap_us = now - ack;
             }
             ack = now;
+            if (s->pause_us > 0) {
+                sleep_us(s->pause_us);
+            }
         } else if (s->task == TASK_ACKS || s->errors < ERRORS_MAX) {
             sleep_us(1000);
         } else {

@@ -8,10 +8,15 @@
 #include "tests/bench/process.h"
 
 #define GRACE_MS 60000
+#define READ_PAUSE_US 10000
 
 const struct workload workloads[] = {
     {"W1", "serial insert", TASK_INSERT, 0, 1, 1, .on_floor = true,
      .in_short = true},
+    {"W1-read", "serial insert while the other nodes are read", TASK_INSERT, 0,
+     1, 1, .readers = 2},
+    {"W2-16-read", "16 writers while the other nodes are read", TASK_INSERT, 0,
+     16, 1, .readers = 2},
     {"W2-4", "4 writers on 1 database", TASK_INSERT, 0, 4, 1, .on_floor = true},
     {"W2-16", "16 writers on 1 database", TASK_INSERT, 0, 16, 1,
      .on_floor = true, .in_short = true},
@@ -104,6 +109,13 @@ static void fill_seats(const struct workload *w, struct arm *a,
     for (int i = 0; i < w->beside; i++) {
         struct seat *s = arm_add(a, crew, 0, -1);
         s->task = TASK_INSERT;
+    }
+    for (int i = 1; i <= w->readers; i++) {
+        int nodes = a->cluster.nodes;
+        struct seat *s = arm_add(
+            a, crew, 0, nodes == 0 ? -1 : (arm_writer_node(a, 0) + i) % nodes);
+        s->task = TASK_READ;
+        s->pause_us = READ_PAUSE_US;
     }
 }
 

@@ -16,6 +16,7 @@ struct workload {
     bool on_floor; /* the quorum floor can do it */
     bool in_short;
     int threads, connections; /* as in struct seat */
+    int readers; /* So many other nodes are read now and then, unmeasured. */
 };
 
 extern const struct workload workloads[];

@@ -38,6 +38,7 @@ struct model_db {
     struct position position; /* the newest */
     uint64_t acknowledged;    /* the newest txid that a session was told */
     uint64_t synced[SIM_NODES_MAX]; /* Each node's file has synced this txid. */
+    uint64_t visible[SIM_NODES_MAX]; /* Each node has reported this txid. */
     uint64_t shown; /* Up to this txid, "on one disk" was shown. */
     struct file_state now;
     struct model_state *states; /* by txid */

@@ -2,7 +2,7 @@
 
 #include <inttypes.h>
 
-#include "node/sessions/read_index.h"
+#include "node/sessions/freshness.h"
 #include "tests/sim/check.h"
 
 #define READ_POLL_US (4 * MS)
@@ -165,7 +165,7 @@ static void find_txid(struct sim *s, struct database *db, struct session *w)
     if (thaw) {
         db->m->frozen = false;
     }
-    read_index_find(db, w);
+    freshness_find_txid(db, w);
     if (thaw) {
         db->m->frozen = true;
     }
@@ -183,7 +183,10 @@ static bool poll_read(struct sim *s, struct reader *r)
     }
     find_txid(s, db, &r->session);
     node_turn_soon(r->node);
-    if (db->copy.at.position.txid < r->session.wait_txid) {
+    /* MARMOT_READ=age goes by the time in the slot file instead. */
+    slot_want_age(db->slot, READ_TIMEOUT_US * (uint64_t)100);
+    if (db->copy.at.position.txid < r->session.wait_txid &&
+        slot_fresh_us(db->slot, db->env->start) <= r->session.wait_from_us) {
         return s->now_us >= r->session.wait_until_us;
     }
     if (db->copy.at.position.txid < r->committed) {

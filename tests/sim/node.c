@@ -420,6 +420,11 @@ static void fill_options(struct sim_node *n)
     o->absent_log_bytes = n->sim->plan.absent_log_bytes != 0
                               ? n->sim->plan.absent_log_bytes
                               : 64u << 20;
+    /* Directed runs choose for themselves. */
+    o->read_your_writes =
+        n->sim->plan.quiet
+            ? READ_YOUR_WRITES_NEVER
+            : (enum read_your_writes)((n->sim->plan.seed + n->number) % 3);
     correct_flags(n);
     o->accept_cluster_copy = true; /* what is replaced is kept aside */
     o->dbs = n->flags;

@@ -16,6 +16,7 @@
 #include "replication/commit/resume.h"
 #include "replication/commit/slot.h"
 #include "replication/commit/slot_kept.h"
+#include "tests/sim/check_reads.h"
 #include "tests/sim/guest.h"
 #include "tests/sim/syscalls.h"
 
@@ -82,6 +83,9 @@ void server_send(void *data, struct session *session,
     if (m->kind == SESSION_GRANT || m->kind == SESSION_COMMITTED) {
         l->position = m->position;
         l->content = check_content(n->sim, session->db);
+    }
+    if (m->kind == SESSION_COMMITTED) {
+        reads_committed(n, session->db, m->position.txid);
     }
     if (m->kind == SESSION_CHAIN) {
         l->chain = m->chain;

@@ -82,6 +82,8 @@ enum sim_mutant {
     MUTANT_UNSYNCED_REPORT,  /* a file is reported before it is synced */
     MUTANT_ONE_FILE,     /* a host compacts once its own file has the entries */
     MUTANT_SILENT_BOUND, /* the log passes its bound without a warning */
+    MUTANT_NO_VISIBILITY, /* A commit waits for no other copy. */
+    MUTANT_READ_UNPROVED, /* A leader answers strict reads without proof. */
 };
 
 struct sim_plan {

@@ -25,6 +25,11 @@
 
 #define CLIENT_TEXT_BYTES 512
 
+/* SQLite does not call the busy handler when a read transaction is upgraded.
+ * Unless another program on this host is writing, the first request for the
+ * write lock therefore waits this long for the lease. */
+#define FIRST_LOCK_WAIT_MS 400
+
 /* A turn in a chain that the node has offered. */
 struct guest_offer {
     struct session_chain chain;
@@ -121,6 +126,9 @@ void guest_client_disown(struct guest_client *c);
  * only the node is in the way. */
 int guest_client_lock(struct guest_client *c, const struct session_hello *hello,
                       struct position *position);
+
+/* Returns true if another session of this node is writing, or about to. */
+bool guest_client_another_writes(const struct guest_client *c);
 
 /* Have we kept the write lock since the last time, or is it our turn?
  * guest_client_retake then takes it without a question; false: ask. The WRITE

@@ -11,6 +11,7 @@
 #include "vfs/capture/guest_order.h"
 #include "vfs/client/guest_attached.h"
 #include "vfs/client/guest_fork.h"
+#include "vfs/client/guest_fresh.h"
 #include "vfs/client/guest_inherit.h"
 #include "vfs/client/guest_log.h"
 #include "vfs/client/guest_private.h"
@@ -57,6 +58,7 @@ struct guest_db *guest_db_new(char *path, char *marker, sqlite3_file *main)
     db->path = path;
     db->marker = marker;
     db->pid = guest_fork_pid();
+    db->read_setting = guest_settings_read();
     capture_init(&db->capture, &hooks, guest_order());
     guest_new_init(&db->fresh);
     guest_client_init(&db->client, marker);
@@ -71,6 +73,7 @@ void guest_db_free(struct guest_db *db)
     }
     guest_view_unmap(&db->view);
     guest_client_close(&db->client);
+    guest_fresh_free(db->fresh_reads);
     guest_new_close(&db->fresh);
     capture_close(&db->capture);
     free(db->marker);
@@ -137,14 +140,19 @@ bool guest_db_managed_empty(struct guest_db *db)
 
 /* ---- the node ------------------------------------------------------------ */
 
-static struct session_hello hello_of(struct guest_db *db)
+struct session_hello guest_db_hello(const struct guest_db *db)
 {
-    db->maybe_empty = db->maybe_empty && guest_db_empty(db);
     return (struct session_hello){
         .dev = db->dev,
         .inode = db->inode,
         .pid = (uint32_t)(db->program != 0 ? db->program : db->pid),
         .empty = db->maybe_empty};
+}
+
+static struct session_hello hello_of(struct guest_db *db)
+{
+    db->maybe_empty = db->maybe_empty && guest_db_empty(db);
+    return guest_db_hello(db);
 }
 
 void guest_db_refused(struct guest_db *db, const char *what, int err)
@@ -226,6 +234,14 @@ bool guest_db_index_header(const struct guest_db *db,
         memcpy(header + 4 * i, &word, sizeof word);
     }
     return true;
+}
+
+bool guest_db_snapshot_is_current(const struct guest_db *db)
+{
+    uint8_t now[INDEX_HEADER_BYTES];
+
+    return guest_db_index_header(db, now) &&
+           memcmp(now, db->seen, sizeof now) == 0;
 }
 
 /* Map the wal-index up to `frame`, so that showing the transaction after it was

@@ -16,6 +16,8 @@
 #include "vfs/chain/guest_view.h"
 #include "vfs/client/guest_client.h"
 #include "vfs/client/guest_new.h"
+#include "vfs/client/guest_patience.h"
+#include "vfs/client/guest_settings.h"
 #include "vfs/client/guest_sqlite.h"
 #include "wire/session.h"
 
@@ -42,6 +44,7 @@ struct guest_db {
     bool fork_logged;
     bool reads_by_offset; /* or by the place that a child shares with it */
     bool managed;
+    bool compiled_in; /* Only the system calls of its SQLite are seen. */
     bool maybe_empty; /* it was, when last looked at */
     uint64_t dev, inode;
 
@@ -59,6 +62,9 @@ struct guest_db {
     struct guest_chain chain;
 
     struct guest_client client;
+    struct guest_busy busy; /* The connection's busy handler. */
+    struct guest_read_setting read_setting;
+    struct guest_fresh *fresh_reads; /* Owned; NULL until a read is checked. */
     char refusal[CLIENT_TEXT_BYTES]; /* why the node last said no, or "" */
     uint64_t logged_ms;              /* when a refusal was last logged */
 };
@@ -87,6 +93,9 @@ bool guest_db_empty(const struct guest_db *db);
 /* And is it managed? It is looked at only while it may be so. */
 bool guest_db_managed_empty(struct guest_db *db);
 
+/* Returns how a session introduces this handle to the node. */
+struct session_hello guest_db_hello(const struct guest_db *db);
+
 /* Ask the node for the write lock; on failure (ERR_*) the reason is noted and
  * logged, and the thread's next xSleep ends when it is our turn. */
 int guest_db_grant(struct guest_db *db, struct position *position);
@@ -110,5 +119,8 @@ int guest_db_ask(struct guest_db *db, enum session_kind kind,
 /* The wal-index header as it is now; false when it is not mapped. */
 bool guest_db_index_header(const struct guest_db *db,
                            uint8_t header[INDEX_HEADER_BYTES]);
+
+/* Returns true if nothing was committed since the read mark was taken. */
+bool guest_db_snapshot_is_current(const struct guest_db *db);
 
 #endif

@@ -223,6 +223,9 @@ static int file_control(sqlite3_file *file, int op, void *argument)
     if (op == SQLITE_FCNTL_PDB && f->kind == GUEST_MAIN) {
         f->db->client.user = argument; /* good until xClose */
     }
+    if (op == SQLITE_FCNTL_BUSYHANDLER && f->kind == GUEST_MAIN) {
+        memcpy(&f->db->busy, argument, sizeof f->db->busy);
+    }
     if (f->kind == GUEST_MAIN && is_managed(f)) {
         rc = managed_control(f->db, op, argument);
     }

@@ -26,6 +26,7 @@
 #include "vfs/client/guest_attached.h"
 #include "vfs/client/guest_code.h"
 #include "vfs/client/guest_create.h"
+#include "vfs/client/guest_fresh.h"
 #include "vfs/client/guest_log.h"
 #include "vfs/client/guest_wait.h"
 
@@ -114,9 +115,24 @@ static int ask(struct guest_db *db)
     return rc;
 }
 
+static int acquire(struct guest_db *db)
+{
+    uint64_t since_us;
+    int rc;
+
+    if (retake(db)) {
+        return SQLITE_OK;
+    }
+    since_us = clock_us();
+    rc = ask(db);
+    while (rc == SQLITE_BUSY && guest_patience_sleep(db, &since_us)) {
+        rc = retake(db) ? SQLITE_OK : ask(db);
+    }
+    return rc;
+}
+
 static int lock_write(struct guest_db *db)
 {
-    uint8_t now[INDEX_HEADER_BYTES];
     int rc;
 
     if (!guest_order_known()) { /* sqlite3_open refuses it, ATTACH cannot */
@@ -126,17 +142,16 @@ static int lock_write(struct guest_db *db)
     }
     db->client.has_views =
         guest_view_is_possible(&db->view) && guest_results_can_hold(db);
-    rc = retake(db) ? SQLITE_OK : ask(db);
+    rc = acquire(db);
     if (rc != SQLITE_OK) {
         return rc;
     }
-    if (!guest_db_index_header(db, now) ||
-        memcmp(now, db->seen, sizeof now) != 0) {
+    if (!guest_db_snapshot_is_current(db)) {
         guest_db_stale(db);
         let_slot_go(db);
         return SQLITE_BUSY_SNAPSHOT;
     }
-    guest_db_begin_writing(db, index_page_size(now));
+    guest_db_begin_writing(db, index_page_size(db->seen));
     FAILPOINT("guest.locked");
     return SQLITE_OK;
 }
@@ -234,6 +249,18 @@ static void rest(const struct guest_db *db)
     }
 }
 
+/* SQLite retries after SQLITE_BUSY, for 10 s. SQLITE_LOCKED reaches the program
+ * at once in all versions. */
+static int admit_reader(struct guest_db *db)
+{
+    int rc = db->read_setting.level == READ_LOCAL ? 0 : guest_fresh_await(db);
+
+    rest(db);
+    return rc == 0             ? SQLITE_OK
+           : rc == FRESH_RETRY ? SQLITE_BUSY
+                               : SQLITE_LOCKED;
+}
+
 /* Keep account of a lock that the base VFS has given or taken back. */
 static void note_lock(struct guest_db *db, int slot, int count, int flags)
 {
@@ -282,8 +309,9 @@ int guest_shm_lock(struct guest_db *db, int slot, int count, int flags)
     if (db->managed && is_nodes_own(db, slot, count, flags)) {
         return SQLITE_BUSY;
     }
-    if (db->managed && begins_to_read(db, slot, flags)) {
-        rest(db);
+    if (db->managed && begins_to_read(db, slot, flags) &&
+        (rc = admit_reader(db)) != SQLITE_OK) {
+        return rc;
     }
     if (db->managed && is_writer(db, slot, flags)) {
         return lock_write(db);

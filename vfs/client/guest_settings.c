@@ -4,6 +4,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define WAITS_MAGIC 0x3153544941574d4dull
+#define WAIT_DEFAULT_MS 5000u
+#define MS_DIGITS_MAX 9
+
 static struct guest_settings at_load;
 
 static bool env_require(void)
@@ -20,9 +24,25 @@ static const char *env_log(void)
     return value != NULL && value[0] != '\0' ? value : NULL;
 }
 
+/* Returns `loaded`, or the variable if it was set only later, or "". */
+static const char *setting(const char *loaded, const char *name)
+{
+    const char *value = loaded[0] != '\0' ? loaded : secure_getenv(name);
+
+    return value != NULL ? value : "";
+}
+
+static void load(char *field, size_t size, bool inherited, const char *name)
+{
+    if (!inherited || field[0] == '\0') {
+        snprintf(field, size, "%s", setting("", name));
+    }
+}
+
 __attribute__((constructor)) static void read_settings(void)
 {
     const char *log = env_log();
+    bool inherited;
 
     if (marmot_preload_settings != NULL &&
         marmot_preload_settings() != &at_load) {
@@ -32,6 +52,11 @@ __attribute__((constructor)) static void read_settings(void)
     if (at_load.log[0] == '\0' && log != NULL) {
         snprintf(at_load.log, sizeof at_load.log, "%s", log);
     }
+    inherited = at_load.waits_magic == WAITS_MAGIC;
+    at_load.waits_magic = WAITS_MAGIC;
+    load(at_load.read, sizeof at_load.read, inherited, "MARMOT_READ");
+    load(at_load.lock_wait, sizeof at_load.lock_wait, inherited,
+         "MARMOT_LOCK_WAIT");
 }
 
 const struct guest_settings *guest_settings_at_load(void)
@@ -47,4 +72,49 @@ bool guest_settings_require(void)
 const char *guest_settings_log(void)
 {
     return at_load.log[0] != '\0' ? at_load.log : env_log();
+}
+
+/* Takes a number of milliseconds from the start of *text. */
+static bool take_ms(const char **text, uint32_t *ms)
+{
+    size_t digits = strspn(*text, "0123456789");
+
+    if (digits == 0 || digits > MS_DIGITS_MAX) {
+        return false;
+    }
+    *ms = (uint32_t)strtoul(*text, NULL, 10);
+    *text += digits;
+    return true;
+}
+
+static bool take_word(const char **text, const char *word)
+{
+    bool found = strncmp(*text, word, strlen(word)) == 0;
+
+    *text += found ? strlen(word) : 0;
+    return found;
+}
+
+struct guest_read_setting guest_settings_read(void)
+{
+    const char *text = setting(at_load.read, "MARMOT_READ");
+    struct guest_read_setting s = {.wait_ms = WAIT_DEFAULT_MS};
+    bool valid;
+
+    if (text[0] == '\0') {
+        return s;
+    }
+    valid = take_word(&text, "now") ||
+            (take_word(&text, "age:") && take_ms(&text, &s.age_ms));
+    valid = valid && (!take_word(&text, ",") || take_ms(&text, &s.wait_ms));
+    s.level = valid && text[0] == '\0' ? READ_BOUNDED : READ_INVALID;
+    return s;
+}
+
+uint32_t guest_settings_lock_wait_ms(void)
+{
+    const char *text = setting(at_load.lock_wait, "MARMOT_LOCK_WAIT");
+    uint32_t ms;
+
+    return take_ms(&text, &ms) && text[0] == '\0' ? ms : WAIT_DEFAULT_MS;
 }

@@ -9,11 +9,16 @@
 
 #include <limits.h>
 #include <stdbool.h>
+#include <stdint.h>
 
 /* Shared between libmarmot-preload.so and libmarmot.so: only append fields. */
 struct guest_settings {
     bool require;       /* MARMOT_REQUIRE=1 */
     char log[PATH_MAX]; /* MARMOT_LOG, or "" */
+    /* A preloaded library of an earlier release has no fields from here on. */
+    uint64_t waits_magic;
+    char read[48];      /* MARMOT_READ, or "" */
+    char lock_wait[16]; /* MARMOT_LOCK_WAIT, or "" */
 };
 
 /* Returns true if databases that no node manages must be refused. */
@@ -21,6 +26,21 @@ bool guest_settings_require(void);
 
 /* Returns the path of the log file, "stderr", or NULL. */
 const char *guest_settings_log(void);
+
+#define GUEST_READ_USAGE \
+    "MARMOT_READ must be now, age:MS, now,TIMEOUT_MS or age:MS,TIMEOUT_MS"
+
+struct guest_read_setting {
+    enum { READ_LOCAL, READ_BOUNDED, READ_INVALID } level;
+    uint32_t age_ms; /* 0 means "now". */
+    uint32_t wait_ms;
+};
+
+/* Returns MARMOT_READ. */
+struct guest_read_setting guest_settings_read(void);
+
+/* Returns how long a compiled-in SQLite waits for the cluster to recover. */
+uint32_t guest_settings_lock_wait_ms(void);
 
 /* Returns what this copy of the code read when it was loaded. */
 const struct guest_settings *guest_settings_at_load(void);

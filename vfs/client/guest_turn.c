@@ -16,13 +16,7 @@
 
 /* In xShmLock SQLite still holds its read mark: the long wait is elsewhere. */
 #define LOCK_WAIT_MS 10
-/* But a transaction that has read before it writes is not waited with: SQLite
- * fails it at once. That is right when somebody else writes, and not when only
- * the node is in the way for a moment: its lease has run out, its group has
- * another leader, it looks at the file. So the first attempt is a patient one,
- * and the more so once in the life of a database: while the cluster gets it.
- */
-#define PATIENCE_MS 400
+/* While the cluster imports a new database, the first request waits longer. */
 #define NEW_PATIENCE_MS 5000
 #define ASK_AGAIN_NS 5000000
 #define ASK_AGAIN_US 100000u /* in the queue */
@@ -63,7 +57,7 @@ bool guest_client_chains(const struct guest_client *c)
            slot_chains(c->slot, c->token.start);
 }
 
-static bool another_writes(const struct guest_client *c)
+bool guest_client_another_writes(const struct guest_client *c)
 {
     return c->slot != NULL && (slot_is_anothers(c->slot, c->session) ||
                                (slot_chains(c->slot, c->token.start) &&
@@ -82,7 +76,7 @@ static struct patience have_patience(const struct guest_client *c)
 
     return c->hurried || guest_wait_goes_on()
                ? none
-               : (struct patience){guest_talk_in_ms(PATIENCE_MS),
+               : (struct patience){guest_talk_in_ms(FIRST_LOCK_WAIT_MS),
                                    guest_talk_in_ms(NEW_PATIENCE_MS)};
 }
 
@@ -91,7 +85,7 @@ static bool is_patient(const struct guest_client *c, struct patience *p)
     uint64_t now = clock_us();
 
     if (c->slot != NULL && slot_is_new(c->slot) && now < p->new_until_us) {
-        p->until_us = guest_talk_in_ms(PATIENCE_MS);
+        p->until_us = guest_talk_in_ms(FIRST_LOCK_WAIT_MS);
     }
     return now < p->until_us;
 }
@@ -104,14 +98,14 @@ static int ask_for_lock(struct guest_client *c, struct patience *patience,
     const struct session_message lock = {
         .kind = guest_client_chains(c) && !c->declined ? SESSION_LOCK_OR_CHAIN
                                                        : SESSION_LOCK};
-    bool waits = !another_writes(c);
+    bool waits = !guest_client_another_writes(c);
     int rc = waits ? guest_talk_send(c, &lock) : guest_talk_add(c, &lock);
 
     if (rc != 0) {
         return rc;
     }
     for (rc = -ETIMEDOUT; rc == -ETIMEDOUT && waits;
-         waits = is_patient(c, patience) && !another_writes(c)) {
+         waits = is_patient(c, patience) && !guest_client_another_writes(c)) {
         rc = guest_talk_next(c, guest_talk_in_ms(LOCK_WAIT_MS), m);
         rc = rc == 0 && guest_talk_is_offer(m) ? -ETIMEDOUT : rc;
     }
@@ -206,7 +200,7 @@ static int attempt(struct guest_client *c, bool retries,
     c->asked = true;
     c->asked_us = clock_us();
     c->parked = c->granted = false;
-    if (first && guest_client_chains(c) && another_writes(c)) {
+    if (first && guest_client_chains(c) && guest_client_another_writes(c)) {
         rc = send_kind(c, SESSION_QUEUE);
         return rc == 0 ? parked(c) : guest_talk_broken(c, rc);
     }

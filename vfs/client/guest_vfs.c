@@ -51,7 +51,12 @@ static bool refuses(const sqlite3_vfs *vfs, struct guest_db *db,
                  db->refusal);
         return true;
     }
-    if (guest_db_look(db)) {
+    if (guest_db_look(db) && db->read_setting.level == READ_INVALID) {
+        snprintf(why, UNOPENED_WHY_BYTES, "cannot open %s: " GUEST_READ_USAGE,
+                 db->path);
+        return true;
+    }
+    if (db->managed) {
         return guest_opened_blind(name, NAME, why);
     }
     if (writes && managed_is_marked(db->path)) {

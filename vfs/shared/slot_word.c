@@ -175,6 +175,11 @@ bool slot_is_new(const struct slot_page *page)
     return is_before(&page->new_until_us);
 }
 
+bool slot_is_delayed(const struct slot_page *page)
+{
+    return is_before(&page->delayed_until_us);
+}
+
 void slot_record(struct slot_page *page, uint64_t txid,
                  const struct wal_state *state)
 {
@@ -245,6 +250,11 @@ void slot_be_new(struct slot_page *page, uint64_t until_us)
     __atomic_store_n(&page->new_until_us, until_us, __ATOMIC_SEQ_CST);
 }
 
+void slot_set_delayed(struct slot_page *page, uint64_t until_us)
+{
+    __atomic_store_n(&page->delayed_until_us, until_us, __ATOMIC_SEQ_CST);
+}
+
 void slot_clear(struct slot_page *page)
 {
     __atomic_store_n(&page->word, 0, __ATOMIC_SEQ_CST);
@@ -256,6 +266,9 @@ void slot_reset(struct slot_page *page, uint64_t start)
     __atomic_store_n(&page->record.txid, 0, __ATOMIC_SEQ_CST);
     slot_rest(page, 0);
     slot_be_new(page, 0);
+    slot_set_delayed(page, 0);
+    slot_set_fresh(page, 0);
+    __atomic_store_n(&page->fresh_start, start, __ATOMIC_SEQ_CST);
     slot_set_ticket(page, TICKET_NO_CHAIN);
     slot_clear(page);
 }
@@ -300,6 +313,38 @@ bool slot_recorded(const struct slot_page *page, uint64_t txid,
     }
     *state = page->record.state;
     return true;
+}
+
+/* ---- reads with a bounded age -------------------------------------------- */
+
+uint64_t slot_fresh_us(const struct slot_page *page, uint64_t start)
+{
+    return __atomic_load_n(&page->fresh_start, __ATOMIC_SEQ_CST) == start
+               ? __atomic_load_n(&page->fresh_us, __ATOMIC_SEQ_CST)
+               : 0;
+}
+
+void slot_set_fresh(struct slot_page *page, uint64_t boot_us)
+{
+    __atomic_store_n(&page->fresh_us, boot_us, __ATOMIC_SEQ_CST);
+}
+
+void slot_want_age(struct slot_page *page, uint64_t age_us)
+{
+    uint64_t old = __atomic_load_n(&page->wanted_age_us, __ATOMIC_SEQ_CST);
+
+    while (age_us != 0 && (old == 0 || age_us < old) &&
+           !__atomic_compare_exchange_n(&page->wanted_age_us, &old, age_us,
+                                        false, __ATOMIC_SEQ_CST,
+                                        __ATOMIC_SEQ_CST)) {
+    }
+}
+
+uint64_t slot_take_wanted_age(struct slot_page *page)
+{
+    return __atomic_load_n(&page->wanted_age_us, __ATOMIC_RELAXED) == 0
+               ? 0
+               : __atomic_exchange_n(&page->wanted_age_us, 0, __ATOMIC_SEQ_CST);
 }
 
 /* ---- chains -------------------------------------------------------------- */

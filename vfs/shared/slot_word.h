@@ -66,6 +66,16 @@ struct slot_page {
     /* The start of a node that makes chains. The library of release 7e8d81b
      * cannot hold results back, and does not know this field. */
     uint64_t chain_start;
+    /* The database file has every commit that was acknowledged on any node
+     * before this time of clock_boot_us(). */
+    uint64_t fresh_us;
+    /* The smallest age that a reader has asked for since the node looked. */
+    uint64_t wanted_age_us;
+    uint64_t unused[2];
+    /* Equals `start` if the running node maintains `fresh_us`. */
+    uint64_t fresh_start;
+    /* The cluster, and no other writer, delays the write lock until then. */
+    uint64_t delayed_until_us;
 };
 
 enum { TICKET_NO_CHAIN, TICKET_GONE };
@@ -100,6 +110,8 @@ bool slot_rests(const struct slot_page *page);
 /* Is the node about to bring the database to the cluster? Then it alone is in a
  * writer's way, and not for long. */
 bool slot_is_new(const struct slot_page *page);
+/* Returns true if the cluster, and no other writer, delays the write lock. */
+bool slot_is_delayed(const struct slot_page *page);
 /* What `s` has published, before it leaves. */
 void slot_record(struct slot_page *page, uint64_t txid,
                  const struct wal_state *state);
@@ -126,6 +138,8 @@ void slot_set_lease(struct slot_page *page, uint64_t until_boot_us);
 void slot_rest(struct slot_page *page, uint64_t until_us);
 /* For slot_is_new. */
 void slot_be_new(struct slot_page *page, uint64_t until_us);
+/* For slot_is_delayed. */
+void slot_set_delayed(struct slot_page *page, uint64_t until_us);
 /* Forget also what an earlier start recorded; `start` is this one's. */
 void slot_reset(struct slot_page *page, uint64_t start);
 /* As seen by session `s`: FREE also when another has it. */
@@ -139,6 +153,17 @@ enum slot_claim slot_take_back(struct slot_page *page, uint32_t s);
 /* Has a transaction `txid` been recorded as published? */
 bool slot_recorded(const struct slot_page *page, uint64_t txid,
                    struct wal_state *state);
+
+/* ---- reads with a bounded age -------------------------------------------- */
+
+/* Returns `fresh_us`, or 0 if this start of the node does not maintain it. */
+uint64_t slot_fresh_us(const struct slot_page *page, uint64_t start);
+void slot_set_fresh(struct slot_page *page, uint64_t boot_us);
+/* A reader asks the node to keep the file younger than `age_us`; 0 is ignored.
+ */
+void slot_want_age(struct slot_page *page, uint64_t age_us);
+/* Returns and clears the smallest age that was asked for, or returns 0. */
+uint64_t slot_take_wanted_age(struct slot_page *page);
 
 /* ---- chains -------------------------------------------------------------- */
 

@@ -50,6 +50,11 @@ class Child:
     def script(self, sql):
         self.db().executescript(sql)
 
+    def open_idle(self):
+        """Keep a second connection open, as a pool does."""
+        self.idle = Child(self.path, self.busy, self.setup)
+        self.idle.sql("SELECT count(*) FROM sqlite_schema")
+
     def repeat(self, sql, count, tag):
         """Run statements with (tag, i) for i in 0..count; no retry."""
         for i in range(count):

@@ -1,0 +1,291 @@
+#include "node/cluster/in_step.h"
+
+#include <stdio.h>
+
+#include "node/copy/readers.h"
+#include "node/core/catalog.h"
+#include "node/core/send.h"
+#include "node/node.h"
+
+/* With -read-your-writes auto, a copy is waited for only if the round trip to
+ * its shard's leader is shorter than this. */
+#define NEAR_US 5000u
+/* A busy host measures long round trips for a while without being far away. */
+#define NEAR_FOR_US 30000000u
+
+static struct database *database_of(const struct list *l)
+{
+    return LIST_ENTRY(l, struct database, reads.active);
+}
+
+static struct in_step_peer *find_peer(struct node *n, uint64_t id)
+{
+    for (unsigned i = 0; i < NODES_MAX; i++) {
+        if (n->in_step.peers[i].id == id) {
+            return &n->in_step.peers[i];
+        }
+    }
+    return NULL;
+}
+
+void in_step_init(struct node *n)
+{
+    n->in_step = (struct in_step){.eager = false};
+    list_init(&n->in_step.readers);
+    list_init(&n->in_step.writers);
+    for (unsigned i = 0; i < NODES_MAX; i++) {
+        buf_init(&n->in_step.peers[i].out, PACKET_BYTES_MAX);
+    }
+}
+
+void in_step_close(struct node *n)
+{
+    for (unsigned i = 0; i < NODES_MAX; i++) {
+        buf_close(&n->in_step.peers[i].out);
+    }
+}
+
+/* ---- sending ------------------------------------------------------------- */
+
+static void send_queued(struct node *n, struct in_step_peer *peer)
+{
+    if (peer->out.len > 0) {
+        send_to_node(n, peer->id, MESSAGE_VISIBLE, 0, &peer->out);
+    }
+    buf_reset(&peer->out);
+}
+
+void in_step_send(void *data, uint64_t to, const struct visible *record)
+{
+    struct node *n = data;
+
+    for (unsigned i = 0; i < NODES_MAX; i++) {
+        struct in_step_peer *peer = &n->in_step.peers[i];
+
+        if (peer->id == 0 || (to != VISIBLE_TO_ALL && to != peer->id)) {
+            continue;
+        }
+        if (peer->out.len == (size_t)VISIBLE_RECORDS_MAX * VISIBLE_BYTES) {
+            send_queued(n, peer);
+        }
+        (void)visible_encode(record, &peer->out);
+        peer->expelled = peer->expelled || record->kind == VISIBLE_EXPELLED;
+        n->in_step.queued = true;
+    }
+}
+
+static void send_eager(struct node *n, uint64_t to)
+{
+    in_step_send(
+        n, to,
+        &(struct visible){.kind = VISIBLE_EAGER, .value = n->in_step.eager});
+}
+
+static void forget_peer(struct node *n, uint64_t peer, bool expel)
+{
+    const struct list *lists[] = {&n->in_step.readers, &n->in_step.writers};
+
+    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
+        for (struct list *l = lists[i]->next; l != lists[i]; l = l->next) {
+            visibility_forget(database_of(l), peer, expel);
+        }
+    }
+}
+
+/* A peer that is paused or cut off must not delay each database in turn. */
+static void expel_if_silent(struct node *n, uint64_t peer)
+{
+    if (n->groups != NULL &&
+        groups_silent_ms(n->groups, peer) >= n->env.times.lease_us / 1000) {
+        forget_peer(n, peer, true);
+    }
+}
+
+void in_step_flush(struct node *n)
+{
+    struct in_step *s = &n->in_step;
+
+    if (s->eager == list_empty(&s->readers)) {
+        s->eager = !s->eager;
+        send_eager(n, VISIBLE_TO_ALL);
+    }
+    for (unsigned i = 0; s->queued && i < NODES_MAX; i++) {
+        if (s->peers[i].expelled) {
+            expel_if_silent(n, s->peers[i].id);
+            s->peers[i].expelled = false;
+        }
+        send_queued(n, &s->peers[i]);
+    }
+    s->queued = false;
+}
+
+/* ---- which copies are waited for ----------------------------------------- */
+
+static bool measure(struct node *n, struct in_step_peer *peer)
+{
+    uint64_t now = n->env.now_us(n);
+    uint64_t round_trip_us = groups_round_trip_us(n->groups, peer->id);
+
+    if (round_trip_us != 0 && round_trip_us < NEAR_US) {
+        peer->near_until_us = now + NEAR_FOR_US;
+    }
+    return now < peer->near_until_us;
+}
+
+void in_step_tick(struct node *n)
+{
+    struct list *readers = &n->in_step.readers;
+    bool changed = false;
+
+    for (unsigned i = 0; n->groups != NULL && i < NODES_MAX; i++) {
+        struct in_step_peer *peer = &n->in_step.peers[i];
+
+        if (peer->id != 0 && measure(n, peer) != peer->near) {
+            peer->near = !peer->near;
+            changed = true;
+        }
+    }
+    for (struct list *l = readers->next; changed && l != readers; l = l->next) {
+        node_wake(n, database_of(l));
+    }
+}
+
+/* During an election the copy stays as it is. */
+static bool is_near_leader(struct node *n, const struct database *db)
+{
+    uint64_t leader = n->env.leader(n, db->group);
+    struct in_step_peer *peer = leader == 0 ? NULL : find_peer(n, leader);
+
+    if (peer != NULL) {
+        return peer->near || measure(n, peer);
+    }
+    return leader == n->env.node_id ||
+           db->reads.visibility.state != STEP_NOT_WAITED_FOR;
+}
+
+/* A copy that is only scanned again is back in a moment, and stays in step. */
+static bool is_usable(const struct database *db)
+{
+    enum db_state state = db->copy.state;
+
+    return !copy_is_leaving(db) &&
+           (state == DB_READY ||
+            ((state == DB_OPENING || state == DB_PLACING) &&
+             db->reads.visibility.state == STEP_IN));
+}
+
+static bool is_in_use(struct node *n, struct database *db)
+{
+    switch (n->options->read_your_writes) {
+    case READ_YOUR_WRITES_ALWAYS:
+        return true;
+    case READ_YOUR_WRITES_AUTO:
+        return !n->env.replica && readers_check(n, db);
+    default:
+        return false;
+    }
+}
+
+void in_step_database(struct node *n, struct database *db)
+{
+    struct list *link = &db->reads.active;
+    bool always = n->options->read_your_writes == READ_YOUR_WRITES_ALWAYS;
+    bool in_use = n->groups != NULL && is_in_use(n, db) && is_usable(db);
+
+    visibility_step(db, in_use && (always || is_near_leader(n, db)));
+    list_remove(link);
+    if (in_use) {
+        list_push(&n->in_step.readers, link);
+    } else if (db->reads.visibility.n_peers > 0) {
+        list_push(&n->in_step.writers, link);
+    }
+}
+
+/* ---- receiving ----------------------------------------------------------- */
+
+static void repeat_joins(struct node *n, uint64_t peer)
+{
+    const struct visible query = {.kind = VISIBLE_QUERY};
+    struct list *readers = &n->in_step.readers;
+
+    send_eager(n, peer);
+    for (struct list *l = readers->next; l != readers; l = l->next) {
+        visibility_receive(database_of(l), peer, &query);
+    }
+}
+
+/* The two ends of a link do not come up at the same moment, and the earlier
+ * one's packets may be dropped. So each end both announces and asks. */
+void in_step_link(struct node *n, uint64_t id, bool up)
+{
+    struct in_step_peer *peer = find_peer(n, id);
+
+    if (peer != NULL) {
+        buf_close(&peer->out);
+        *peer = (struct in_step_peer){.id = 0};
+        buf_init(&peer->out, PACKET_BYTES_MAX);
+        forget_peer(n, id, false);
+    }
+    peer = up ? find_peer(n, 0) : NULL;
+    if (peer != NULL) {
+        peer->id = id;
+        in_step_send(n, id, &(struct visible){.kind = VISIBLE_QUERY_ALL});
+        repeat_joins(n, id);
+    }
+}
+
+static void receive_record(struct node *n, uint64_t peer,
+                           const struct visible *record)
+{
+    struct database *db;
+
+    if (record->kind == VISIBLE_QUERY_ALL) {
+        repeat_joins(n, peer);
+    } else if (record->kind == VISIBLE_EAGER) {
+        groups_set_eager(n->groups, peer, record->value != 0);
+    } else if ((db = catalog_find_uuid(n, &record->db)) != NULL) {
+        visibility_receive(db, peer, record);
+        if (db->reads.visibility.n_peers > 0 && list_empty(&db->reads.active)) {
+            list_push(&n->in_step.writers, &db->reads.active);
+        }
+    }
+}
+
+void in_step_receive(struct node *n, uint64_t peer, const void *payload,
+                     size_t len)
+{
+    int count = n->groups == NULL ? 0 : visible_count(len);
+    struct visible record;
+
+    for (int i = 0; i < count; i++) {
+        visible_decode(payload, (unsigned)i, &record);
+        receive_record(n, peer, &record);
+    }
+}
+
+void in_step_warnings(const struct node *n,
+                      void (*each)(void *arg, const char *text), void *arg)
+{
+    const struct list *readers = &n->in_step.readers;
+    const struct database *first = NULL;
+    char text[DB_NAME_MAX + 256], others[32] = "";
+    unsigned more = 0;
+
+    for (const struct list *l = readers->next; l != readers; l = l->next) {
+        if (database_of(l)->reads.visibility.state == STEP_OUT) {
+            more += first != NULL;
+            first = first != NULL ? first : database_of(l);
+        }
+    }
+    if (more > 0) {
+        snprintf(others, sizeof others, " (and %u more)", more);
+    }
+    if (first != NULL) {
+        snprintf(text, sizeof text,
+                 "database %s%s is out of step: commits reached this node too "
+                 "late, so reads here may miss the newest ones. Check this "
+                 "host's load, disk and network",
+                 first->name, others);
+        each(arg, text);
+    }
+}

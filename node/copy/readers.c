@@ -1,0 +1,195 @@
+#include "node/copy/readers.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/inotify.h>
+#include <unistd.h>
+
+#include "base/err.h"
+#include "base/log.h"
+#include "node/node.h"
+#include "vfs/file/other_users.h"
+
+#define BUCKETS 4096u
+/* After a sign of a reader, the file is not watched for this long, so that a
+ * program that connects for every request costs the node nothing. */
+#define BLIND_US 15000000u
+#define UNREAD_US 60000000u
+/* Without a watch, a step checks the locks if it has not for this long. */
+#define UNWATCHED_US 1000000u
+
+static void note_reader(struct database *db)
+{
+    struct db_readers *r = &db->reads.readers;
+
+    r->check_us = db_now(db) + BLIND_US;
+    r->until_us = r->check_us + UNREAD_US;
+}
+
+/* The node opens the file itself when it scans it. */
+static bool is_settled(const struct database *db)
+{
+    return db->copy.state == DB_READY && !db->copy.stale && db->apply != NULL &&
+           !copy_is_leaving(db);
+}
+
+static struct list *bucket_of(const struct readers *all, int watch)
+{
+    return &all->buckets[(unsigned)watch % BUCKETS];
+}
+
+static void on_event(struct node *n, const struct inotify_event *event)
+{
+    struct list *bucket = bucket_of(&n->readers, event->wd);
+
+    for (struct list *l = bucket->next; l != bucket; l = l->next) {
+        struct database *db =
+            LIST_ENTRY(l, struct database, reads.readers.link);
+
+        if (db->reads.readers.watch == event->wd) {
+            list_remove(l);
+            db->reads.readers.check_us = 0;
+            if ((event->mask & IN_OPEN) != 0 && is_settled(db)) {
+                note_reader(db);
+            }
+            node_wake(n, db);
+            return;
+        }
+    }
+}
+
+/* Events were lost, so any watch may have fired. */
+static void on_overflow(struct node *n)
+{
+    for (unsigned i = 0; i < BUCKETS; i++) {
+        struct list *l;
+
+        while ((l = list_pop(&n->readers.buckets[i])) != NULL) {
+            struct database *db =
+                LIST_ENTRY(l, struct database, reads.readers.link);
+
+            db->reads.readers.check_us = 0;
+            node_wake(n, db);
+        }
+    }
+}
+
+static void on_readable(uv_poll_t *poll, int status, int events)
+{
+    struct node *n = poll->data;
+    _Alignas(struct inotify_event) char bytes[4096];
+    ssize_t len = read(n->readers.fd, bytes, sizeof bytes);
+
+    (void)status;
+    (void)events;
+    for (ssize_t at = 0; at < len;) {
+        const struct inotify_event *event = (const void *)(bytes + at);
+
+        if ((event->mask & IN_Q_OVERFLOW) != 0) {
+            on_overflow(n);
+        } else {
+            on_event(n, event);
+        }
+        at += (ssize_t)(sizeof *event + event->len);
+    }
+}
+
+static void log_unwatched(int err)
+{
+    static bool logged;
+
+    if (!logged) {
+        logged = true;
+        log_warn("readers_not_watched",
+                 "why=\"inotify failed: %s. A short-lived reader may miss a "
+                 "commit that has just returned on another node. Raise "
+                 "fs.inotify.max_user_watches and max_user_instances, or use "
+                 "-read-your-writes always\"",
+                 err_str(err));
+    }
+}
+
+/* Returns true if the next open is going to be reported. */
+static bool arm(struct node *n, struct database *db)
+{
+    struct db_readers *r = &db->reads.readers;
+    char path[PATH_MAX + 8];
+
+    if (n->readers.buckets == NULL || !list_empty(&r->link)) {
+        return !list_empty(&r->link);
+    }
+    snprintf(path, sizeof path, "%s-shm", db->path);
+    r->watch = inotify_add_watch(n->readers.fd, path, IN_OPEN | IN_ONESHOT);
+    if (r->watch >= 0) {
+        list_push(bucket_of(&n->readers, r->watch), &r->link);
+    } else if (errno != ENOENT) {
+        log_unwatched(-errno);
+    }
+    return r->watch >= 0;
+}
+
+bool readers_check(struct node *n, struct database *db)
+{
+    struct db_readers *r = &db->reads.readers;
+    uint64_t now = db_now(db);
+
+    if (!is_settled(db)) {
+        list_remove(&r->link);
+        r->check_us = 0;
+        return now < r->until_us;
+    }
+    if (now >= r->check_us && !copy_is_busy(db)) {
+        /* The watch comes first, so that no connection is missed in between. */
+        r->check_us = arm(n, db) ? UINT64_MAX : now + UNWATCHED_US;
+        if (!list_empty(&db->sessions) || other_users_connected(db->apply)) {
+            note_reader(db);
+        }
+    }
+    if (now < r->until_us && now < r->check_us) {
+        db_wake_after(
+            db, (r->check_us < r->until_us ? r->check_us : r->until_us) - now);
+    }
+    return now < r->until_us;
+}
+
+void readers_start(struct node *n)
+{
+    struct readers *all = &n->readers;
+
+    all->fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
+    if (all->fd < 0) {
+        log_unwatched(-errno);
+        return;
+    }
+    all->buckets = malloc(BUCKETS * sizeof *all->buckets);
+    if (all->buckets == NULL ||
+        uv_poll_init(n->loop, &all->poll, all->fd) != 0) {
+        log_unwatched(-ENOMEM);
+        free(all->buckets);
+        all->buckets = NULL;
+        close(all->fd);
+        return;
+    }
+    for (unsigned i = 0; i < BUCKETS; i++) {
+        list_init(&all->buckets[i]);
+    }
+    all->poll.data = n;
+    uv_poll_start(&all->poll, UV_READABLE, on_readable);
+}
+
+void readers_stop(struct node *n)
+{
+    struct readers *all = &n->readers;
+
+    if (all->buckets == NULL) {
+        return;
+    }
+    for_each_database (db, n) {
+        list_remove(&db->reads.readers.link);
+    }
+    uv_close((uv_handle_t *)&all->poll, NULL);
+    close(all->fd);
+    free(all->buckets);
+    all->buckets = NULL;
+}

@@ -1,0 +1,33 @@
+/* Finds out whether programs read the local file of a database.
+ *
+ * Reads do not involve the node, and a program needs no library for them. Two
+ * signs reveal them: a new connection opens the -shm file (inotify), and an
+ * existing one holds a lock on the database. A file that nobody uses costs
+ * one inotify watch and no timer. */
+#ifndef NODE_COPY_READERS_H
+#define NODE_COPY_READERS_H
+
+#include <stdbool.h>
+#include <uv.h>
+
+#include "base/list.h"
+
+struct database;
+struct node;
+
+/* Part of struct node. All zeros is valid, and means that opens are not seen.
+ */
+struct readers {
+    struct list *buckets; /* Owned: the armed databases, by their watch. */
+    int fd;               /* inotify */
+    uv_poll_t poll;
+};
+
+void readers_start(struct node *n);
+void readers_stop(struct node *n);
+
+/* Returns true if a program has used the file within the last minute. Call it
+ * at every step of the database, which is woken when the answer changes. */
+bool readers_check(struct node *n, struct database *db);
+
+#endif

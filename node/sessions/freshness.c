@@ -1,0 +1,144 @@
+#include "node/sessions/freshness.h"
+
+#include <stdio.h>
+
+#include "replication/lease/lease.h"
+
+/* The node keeps a file fresh for so long after a program last asked for it. */
+#define DEMAND_US 60000000u
+/* A program that wants a smaller age asks for each proof by itself. */
+#define AGE_US_MIN 10000u
+
+/* A frozen database may already take commits in another shard, so its old shard
+ * cannot vouch for it. A file that is not located has no txid to compare. */
+static bool is_located(const struct database *db)
+{
+    return db->m != NULL && !db->m->frozen && db->copy.located;
+}
+
+void freshness_find_txid(struct database *db, struct session *s)
+{
+    struct node *n = db->env->data;
+
+    if (s->wait_until_us != 0 && s->wait_txid == SESSION_WAIT_NOW &&
+        is_located(db) &&
+        read_index_confirm(&n->group[db->group], s->wait_from_us, db)) {
+        s->wait_txid = db->m->position.txid;
+    }
+}
+
+static void reach_next(struct database *db)
+{
+    struct db_freshness *f = &db->reads.freshness;
+
+    if (f->next_us != 0 && db->copy.at.position.txid >= f->next_txid) {
+        f->fresh_us = f->next_us;
+        f->next_us = 0;
+        slot_set_fresh(db->slot, f->fresh_us);
+    }
+}
+
+static void advance(struct database *db, uint64_t confirmed_us)
+{
+    struct db_freshness *f = &db->reads.freshness;
+
+    if (!is_located(db) || db->copy.state != DB_READY) {
+        f->next_us = 0;
+        return;
+    }
+    reach_next(db);
+    if (f->next_us == 0 && confirmed_us > f->fresh_us) {
+        f->next_us = confirmed_us;
+        f->next_txid = db->m->position.txid;
+        reach_next(db);
+    }
+}
+
+/* Asks for a new proof at half the age that programs want. */
+static void serve_demand(struct group_state *g, struct database *db)
+{
+    struct db_freshness *f = &db->reads.freshness;
+    uint64_t age_us = slot_take_wanted_age(db->slot), now, half;
+
+    if (age_us == 0 && f->age_us == 0) {
+        return;
+    }
+    now = lease_clock_us(db->env);
+    if (now - f->wanted_us > DEMAND_US + f->age_us) {
+        f->age_us = 0;
+    }
+    if (age_us >= AGE_US_MIN && (f->age_us == 0 || age_us <= f->age_us)) {
+        f->age_us = age_us;
+        f->wanted_us = now;
+    }
+    half = f->age_us / 2;
+    if (half != 0 && read_index_confirm(g, now > half ? now - half : 1, db)) {
+        db_wake_after(db, g->read.confirmed_us + half - now + 1);
+    }
+}
+
+static bool is_behind(const struct database *db)
+{
+    return !database_is_empty(db) &&
+           (!is_located(db) || db->copy.state != DB_READY ||
+            db->copy.at.position.txid < db->m->position.txid);
+}
+
+void freshness_step(struct node *n, struct database *db)
+{
+    struct db_freshness *f = &db->reads.freshness;
+    struct group_state *g = &n->group[db->group];
+
+    advance(db, g->read.confirmed_us);
+    serve_demand(g, db);
+    if (!is_behind(db)) {
+        list_remove(&f->behind);
+    } else if (list_empty(&f->behind)) {
+        /* It was level when that proof was confirmed, unless it is new. */
+        f->behind_us = db->copy.located ? g->read.confirmed_us : 0;
+        list_push(&g->read.behind, &f->behind);
+    }
+}
+
+/* Returns a database of the shard whose file is older, or NULL. */
+static struct database *find_older(struct group_state *g, uint64_t moment_us)
+{
+    const struct list *behind = &g->read.behind;
+
+    for (struct list *l = behind->next; l != behind; l = l->next) {
+        struct database *db =
+            LIST_ENTRY(l, struct database, reads.freshness.behind);
+        const struct db_freshness *f = &db->reads.freshness;
+
+        advance(db, g->node->group[db->group].read.confirmed_us);
+        if (f->fresh_us < moment_us && f->behind_us < moment_us) {
+            return db;
+        }
+    }
+    return NULL;
+}
+
+bool freshness_of_node(struct node *n, uint64_t moment_us, char *why,
+                       size_t size)
+{
+    bool fresh = true;
+
+    for (unsigned i = 0; i < n->options->shards; i++) {
+        const struct database *older;
+
+        if (!read_index_confirm(&n->group[i], moment_us, NULL)) {
+            snprintf(why, size,
+                     "this node cannot confirm that it has the newest commits "
+                     "of shard %u",
+                     i);
+            fresh = false;
+        } else if ((older = find_older(&n->group[i], moment_us)) != NULL) {
+            snprintf(why, size,
+                     "the file of database %s lacks commits that are older "
+                     "than the requested age",
+                     older->name);
+            fresh = false;
+        }
+    }
+    return fresh;
+}

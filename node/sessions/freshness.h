@@ -1,0 +1,25 @@
+/* Bounds on the age of the local files, for PRAGMA marmot_wait='now',
+ * MARMOT_READ and /health?age=MS.
+ *
+ * A file is "fresh as of T" if it has every commit that was acknowledged on any
+ * node before T. Such a time follows from a proof of the shard (read_index.h),
+ * once the file has all that the state machine had then. Proofs are made only
+ * on demand. */
+#ifndef NODE_SESSIONS_FRESHNESS_H
+#define NODE_SESSIONS_FRESHNESS_H
+
+#include "node/node.h"
+
+/* If `s` waits for "now", replaces that with a txid as soon as it is known. */
+void freshness_find_txid(struct database *db, struct session *s);
+
+/* Call at every step. It keeps the time in the slot file current while programs
+ * ask for a bounded age. */
+void freshness_step(struct node *n, struct database *db);
+
+/* Returns true if all files are fresh as of `moment_us` (clock_boot_us).
+ * Otherwise it fills `why` and asks for the proofs that are missing. */
+bool freshness_of_node(struct node *n, uint64_t moment_us, char *why,
+                       size_t size);
+
+#endif

@@ -1,0 +1,96 @@
+#include "shim/syscall/guest_door_wait.h"
+
+#include <poll.h>
+
+#include "base/clock.h"
+#include "shim/syscall/guest_door_state.h"
+#include "vfs/client/guest_fresh.h"
+#include "vfs/client/guest_lock.h"
+#include "vfs/client/guest_log.h"
+
+/* A waiting writer checks this often whether its snapshot is still current. */
+#define CHECK_MS 5
+/* It repeats its request this often, in case the node has dropped it. */
+#define ASK_AGAIN_US 100000u
+
+void guest_door_wait_init(struct guest_door *d)
+{
+    d->wait = (struct door_wait){.limit_ms = guest_settings_lock_wait_ms()};
+    pthread_mutex_init(&d->wait.read_mutex, NULL);
+}
+
+int guest_door_await_lock(struct guest_door *d, bool first_attempt)
+{
+    struct door_wait *w = &d->wait;
+    int rc;
+
+    w->until_us = first_attempt ? clock_us() + w->limit_ms * (uint64_t)1000 : 0;
+    rc = guest_shm_lock(d->db, DOOR_WRITE, 1,
+                        SQLITE_SHM_LOCK | SQLITE_SHM_EXCLUSIVE);
+    if (rc != SQLITE_BUSY) {
+        w->exhausted = false;
+    } else if (w->until_us != 0 && clock_us() >= w->until_us) {
+        w->exhausted = true;
+    }
+    w->until_us = 0;
+    return rc;
+}
+
+int guest_door_busy(void *door)
+{
+    struct guest_door *d = door;
+    struct guest_client *c = &d->db->client;
+    struct pollfd turn = {.fd = c->parked ? c->fd : -1, .events = POLLIN};
+    uint64_t now = clock_us();
+
+    if (now >= d->wait.until_us ||
+        (d->wait.exhausted && guest_patience_is_outage(c))) {
+        return 0;
+    }
+    if (!guest_client_has_news(c)) {
+        (void)poll(&turn, 1, CHECK_MS);
+    }
+    c->hurried = true;
+    c->parked = c->parked && now - c->asked_us < ASK_AGAIN_US;
+    return 1;
+}
+
+bool guest_door_checks_reads(const struct guest_door *d)
+{
+    return d->db->read_setting.level != READ_LOCAL;
+}
+
+/* A writer takes a new read mark when it resets the WAL. */
+static bool is_writing(struct guest_door *d)
+{
+    bool writing;
+
+    if (pthread_mutex_trylock(&d->mutex) != 0) {
+        return false;
+    }
+    writing = d->db->writer;
+    pthread_mutex_unlock(&d->mutex);
+    return writing;
+}
+
+bool guest_door_admits_reader(struct guest_door *d)
+{
+    bool pool = atomic_load(&d->connections) > 1, fresh;
+
+    /* While this process holds the write lock, the file has every commit. */
+    if (!guest_door_checks_reads(d) || is_writing(d)) {
+        return true;
+    }
+    pthread_mutex_lock(&d->wait.read_mutex);
+    if (pool && !d->wait.pool_logged) {
+        d->wait.pool_logged = true;
+        guest_log(SQLITE_WARNING,
+                  "%s: this program has a compiled-in SQLite and several "
+                  "connections. MARMOT_READ cannot check a read that begins "
+                  "while another connection is reading",
+                  d->db->path);
+    }
+    fresh = guest_fresh_poll(d->db, pool ? guest_door_thread() : 0);
+    pthread_mutex_unlock(&d->wait.read_mutex);
+    return fresh;
+}

@@ -1,0 +1,44 @@
+/* How long a lock request of a compiled-in SQLite waits for the node.
+ *
+ * The program's busy timeout is not known here, and neither is whether SQLite
+ * would retry. While a request waits, SQLite holds a mutex that the program's
+ * other connections need to begin or end a read. Therefore:
+ *
+ * - A request for the write lock waits up to 0.4 s for the lease, and up to
+ *   MARMOT_LOCK_WAIT while the cluster recovers. It waits only once for each
+ *   outage, and not at all if it is a retry of the busy handler.
+ * - A request for a read mark never waits for long. It is refused instead, and
+ *   SQLite retries for 10 s without the mutex. */
+#ifndef SHIM_SYSCALL_GUEST_DOOR_WAIT_H
+#define SHIM_SYSCALL_GUEST_DOOR_WAIT_H
+
+#include <pthread.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+struct guest_door;
+
+/* Part of struct guest_door. */
+struct door_wait {
+    uint32_t limit_ms; /* MARMOT_LOCK_WAIT */
+    /* The door's mutex protects these two. */
+    uint64_t until_us; /* The current request gives up then; 0: at once. */
+    bool exhausted;    /* A wait has run out, and no lock was granted since. */
+    /* This one serializes the checks of MARMOT_READ, which a commit of another
+     * thread must not hold up. */
+    pthread_mutex_t read_mutex;
+    bool pool_logged;
+};
+
+void guest_door_wait_init(struct guest_door *d);
+
+/* Asks for the write lock, under the door's mutex. Returns SQLite's code. */
+int guest_door_await_lock(struct guest_door *d, bool first_attempt);
+
+/* Stands in for the busy handler (vfs/client/guest_patience.h). */
+int guest_door_busy(void *door);
+
+/* Returns true if a read mark may be taken now. */
+bool guest_door_admits_reader(struct guest_door *d);
+
+#endif

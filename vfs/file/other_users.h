@@ -1,0 +1,17 @@
+/* What the file locks reveal about the other programs that use a database. */
+#ifndef VFS_FILE_OTHER_USERS_H
+#define VFS_FILE_OTHER_USERS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct apply;
+
+/* Returns true if another process has a connection to the database. */
+bool other_users_connected(const struct apply *a);
+
+/* Returns the process that holds the oldest read mark, or 0 if none is visible.
+ * This reads all locks of the system, so call it rarely. */
+uint32_t other_users_oldest_reader(const struct apply *a);
+
+#endif
