@@ -312,7 +312,7 @@ class Paths(PathsCase):
         marmot.make_database(str(files[2]),
                              f"{ROWS}; INSERT INTO rows VALUES('y', 3)")
         cluster[3].start("-db-dir", cluster[3].dbs)
-        cluster[3].wait_log("E refused db=m_C3_BCller.db-marmot .*nothing was")
+        cluster[3].wait_log("E refused db=m_C3_BCller.db-marmot .*Nothing was")
         self.assertCannotWrite(files[2], "Error")
         self.assertEqual(rows_of(files[2]), [("y", 3)])
         cluster[3].stop()
