@@ -544,13 +544,18 @@ class Leader(Rows):
     def leader_dies_at(self, point):
         armed = {node: self.restart_with(node, f"{point}:1:kill")
                  for node in self.cluster.nodes}
-        leader = self.leader(self.cluster)
-        home, other = (n for n in self.cluster.nodes if n is not leader)
-        session = self.cluster.session(home.id, busy_ms=20000)
-        self.writes(session, "BEGIN IMMEDIATE")
-        self.insert(session, point)
-        armed[leader].on()
-        session.sql("COMMIT")
+        for attempt in range(5):
+            leader = self.leader(self.cluster)
+            home, other = (n for n in self.cluster.nodes if n is not leader)
+            session = self.cluster.session(home.id, busy_ms=20000)
+            self.writes(session, "BEGIN IMMEDIATE")
+            self.insert(session, point, attempt)
+            armed[leader].on()
+            session.sql("COMMIT")
+            if eventually(armed[leader].acted, 3):
+                break
+            # After the restarts, the shard has moved to its usual leader.
+            armed[leader].off()
         self.assertDies(leader.process, point)
         writers = self.begin_neighbours(self.cluster, [home, other],
                                         f"w {point}")
