@@ -206,7 +206,10 @@ static void say_way_out(const struct node *n, unsigned shard, char *why,
                 ? ". If all hosts were restored from backups, start them all, "
                   "and they recover automatically. If one is lost permanently, "
                   "run marmot recover on the node that no other node refuses"
-                : ". Check the network first: the other voters may be working without this node. If all hosts were restored from backups, start them all. If the others are lost permanently, stop this node and use marmot recover here");
+                : ". Check the network first: the other voters may be working "
+                  "without this node. If all hosts were restored from backups, "
+                  "start them all. If the others are lost permanently, stop "
+                  "this node and use marmot recover here");
     }
 }
 
