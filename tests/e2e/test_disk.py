@@ -82,7 +82,7 @@ class FullDisk(Case):
         other = cluster.session(1, busy_ms=20000)
         for _ in range(100):
             other.sql("INSERT INTO blobs VALUES(randomblob(200000))")
-        cluster[2].wait_log(r"disk_full .*no room")
+        cluster[2].wait_log(r"disk_full .*no disk space")
         self.assertGreater(session.value("SELECT count(*) FROM blobs"), 0)
         refused = self.assertRefused(
             session, "INSERT INTO blobs VALUES(1)", "SQLITE_FULL")
