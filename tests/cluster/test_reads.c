@@ -72,6 +72,7 @@ static void lose_a_reading_node(struct stage *t)
 static void read_at_a_deposed_leader(struct stage *t)
 {
     commit(t, B);
+    stage_pass(t, 100 * MS);
     stage_isolate(t, A, false);
     stage_forget(t, C);
     assert_true(stage_elect(t, B));
