@@ -28,7 +28,7 @@
 #include "node/sessions/server.h"
 #include "node/transfer/images.h"
 #include "vfs/file/image/image.h"
-#include "vfs/file/rescue.h"
+
 #include "vfs/shared/managed.h"
 #include "vfs/shared/slot_word.h"
 
@@ -44,23 +44,12 @@ void detach_begin(struct database *db, enum removal removal,
 /* A program may have put another file there, or made one. */
 bool detach_has_file(const struct database *db)
 {
-    enum paths_are what;
     struct stat st;
 
     if (db->apply == NULL) {
         return db->copy.state != DB_RESTORING && stat(db->path, &st) == 0;
     }
-    what = rescue_look(db->apply);
-    return what == PATHS_OURS || what == PATHS_BESIDE;
-}
-
-static void close_files(struct database *db, bool ours)
-{
-    if (db->apply != NULL && !ours) {
-        rescue_clear(db->apply);
-        applier_abandon(db);
-    }
-    applier_close(db);
+    return applier_owns_path(db);
 }
 
 static void forget_files(const struct database *db)
@@ -109,7 +98,7 @@ void detach_finish(struct node *n, struct database *db, struct former *left)
 
     ASSERT(gate_is_idle(&db->copy.gate) && list_empty(&db->sessions));
     image_fetch_cancel(db);
-    close_files(db, ours);
+    applier_close(db);
     forget_files(db);
     FAILPOINT_IF(copy_is_dropped(&db->copy), "drop.closed");
     if (db->copy.removal == REMOVAL_DROP && ours) {

@@ -251,8 +251,13 @@ void applier_step(struct node *n, struct database *db)
 
 void applier_close(struct database *db)
 {
-    int rv = db->apply == NULL ? 0 : apply_close(db->apply, true);
+    int rv;
 
+    if (db->apply == NULL || !applier_owns_path(db)) {
+        applier_release(db);
+        return;
+    }
+    rv = apply_close(db->apply, true);
     if (rv != 0) {
         log_warn("checkpoint_left",
                  "db=%s path=%s why=\"%s\": the -wal stays, nothing is lost",

@@ -18,6 +18,11 @@ void applier_refused(struct node *n, const struct database *db);
 void applier_disk_full(struct database *db, const char *for_what);
 /* Closes the file without a checkpoint, if it is open. */
 void applier_abandon(struct database *db);
+/* Returns true if the open database is still the one at the path. */
+bool applier_owns_path(const struct database *db);
+/* As applier_abandon. If another database is at the path, the node's -wal and
+ * -shm are removed, because SQLite would apply them to it. */
+void applier_release(struct database *db);
 /* At the end: write everything back and let the file go. */
 void applier_close(struct database *db);
 

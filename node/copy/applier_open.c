@@ -1,6 +1,9 @@
 /* The job that opens the local file and scans it, and what is said when the
  * file cannot be had. */
 #include "node/copy/applier.h"
+#include "node/copy/changed.h"
+#include "vfs/file/rescue.h"
+#include "vfs/file/stamp.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -43,6 +46,22 @@ void applier_abandon(struct database *db)
         apply_close(db->apply, false);
         db->apply = NULL;
     }
+}
+
+void applier_release(struct database *db)
+{
+    if (db->apply != NULL && !applier_owns_path(db)) {
+        rescue_clear(db->apply);
+    }
+    applier_abandon(db);
+}
+
+bool applier_owns_path(const struct database *db)
+{
+    enum paths_are what = rescue_look(db->apply);
+
+    return (what == PATHS_OURS || what == PATHS_BESIDE) &&
+           stamp_compare(db->apply) != FOREIGN_OVERWRITTEN;
 }
 
 struct open_job {
@@ -179,6 +198,11 @@ static void open_failed(struct open_job *o)
     } else if (rv == -EACCES || rv == -EPERM || rv == ERR_READONLY) {
         report_forbidden(db);
     } else {
+        /* A program may have changed the files during the job. */
+        changed_look(db);
+        if (db->copy.state != DB_RESTORING) {
+            applier_release(db); /* The next attempt opens the path. */
+        }
         report_unreadable(o->job.node, db, rv);
     }
 }

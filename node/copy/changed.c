@@ -1,4 +1,5 @@
 #include "node/copy/changed.h"
+#include "vfs/file/stamp.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -41,6 +42,18 @@ void changed_report(struct database *db, enum path_change change)
     }
 }
 
+/* The hashes of a stale copy cannot tell whether pages have changed. */
+static bool is_written(const struct database *db)
+{
+    enum foreign_write found = db->apply == NULL || copy_is_busy(db)
+                                   ? FOREIGN_NONE
+                                   : stamp_compare(db->apply);
+
+    return found == FOREIGN_OVERWRITTEN ||
+           (found == FOREIGN_TOUCHED && db->copy.state == DB_READY &&
+            !db->copy.stale);
+}
+
 void changed_look(struct database *db)
 {
     static const enum path_change changes[] = {
@@ -53,6 +66,8 @@ void changed_look(struct database *db)
 
     if (what != PATHS_OURS) {
         changed_report(db, changes[what]);
+    } else if (copy_is_watched(db) && is_written(db)) {
+        changed_report(db, PATH_WRITTEN);
     }
 }
 

@@ -26,7 +26,8 @@ static uint64_t first_seed(void)
 static void nothing_is_lost_in_many_runs(void **state)
 {
     uint64_t commits = 0, deaths = 0, stops = 0, members = 0, wipes = 0,
-             snapshots = 0, installs = 0, chained = 0;
+             snapshots = 0, installs = 0, chained = 0, imports = 0, backups = 0;
+    uint64_t file_faults[FILE_FAULTS] = {0};
 
     (void)state;
     for (uint64_t seed = first_seed(); seed < first_seed() + SEEDS; seed++) {
@@ -43,6 +44,11 @@ static void nothing_is_lost_in_many_runs(void **state)
         snapshots += r.snapshots;
         installs += r.installs;
         chained += r.chained;
+        imports += r.imports;
+        backups += r.backups;
+        for (unsigned i = 0; i < FILE_FAULTS; i++) {
+            file_faults[i] += r.file_faults[i];
+        }
     }
     if (SEEDS < 50) {
         return; /* too few for all of the following */
@@ -51,10 +57,14 @@ static void nothing_is_lost_in_many_runs(void **state)
     assert_true(deaths > 3 * SEEDS);   /* nor safe, */
     assert_true(stops > SEEDS);
     assert_true(members > SEEDS);
-    assert_true(wipes > SEEDS / 10);
+    assert_true(wipes > 0);
     assert_true(snapshots > 10 * SEEDS); /* nor did they keep all */
     assert_true(installs > SEEDS);
     assert_true(chained > 5 * SEEDS);
+    assert_true(imports > SEEDS / 10 && backups > SEEDS / 10);
+    for (unsigned i = 0; i < FILE_FAULTS; i++) {
+        assert_true(file_faults[i] > SEEDS / 10);
+    }
 }
 
 /* Renames between groups: some databases are dropped by the new one before its

@@ -188,6 +188,37 @@ class Named(Case):
             self.assertHeals(cluster)
             self.assertEqual(asides(cluster[1]), [[("copied",)]])
 
+    def test_a_wal_that_is_deleted_while_the_node_is_down(self):
+        """A connection that still has the old one open must not write."""
+        for suffixes in (["-wal"], ["-wal", "-shm"]):
+            cluster = self.begin()
+            node = cluster[1]
+            with marmot.Session(node.path()) as old:
+                self.assertEqual(old.value(COUNT), 1)
+                node.kill()
+                for suffix in suffixes:
+                    os.unlink(node.path() + suffix)
+                node.start()
+                node.wait_log(r" I ready db=main")
+                self.assertRefused(old, "INSERT INTO rows VALUES('old', 1)",
+                                   "SQLITE_READONLY_DBMOVED")
+                self.assertSees(node, [("first",)], "SELECT tag FROM rows")
+                with marmot.Session(node.path()) as new:
+                    self.writes(new, "INSERT INTO rows VALUES('new', 1)")
+            self.assertIntact(node)
+
+    def test_a_copy_over_it_that_the_wal_hides_is_saved(self):
+        cluster = self.begin()
+        copy = other_database(cluster.folder, "copied")
+        marmot.make_database(copy, "PRAGMA user_version=7")
+        with marmot.Session(cluster[1].path()) as session:
+            self.writes(session, "PRAGMA user_version=1")  # This is page 1.
+        with open(copy, "rb") as source, open(cluster[1].path(), "r+b") as file:
+            file.write(source.read())
+        cluster[1].wait_log(r"W kept_aside .*marmot restore main FILE")
+        self.assertHeals(cluster)
+        self.assertEqual(asides(cluster[1]), [[("copied",)]])
+
     def test_another_file_in_its_place_is_kept_aside(self):
         cluster = self.begin()
         os.rename(other_database(cluster.folder, "moved"), cluster[1].path())

@@ -191,6 +191,16 @@ static bool is_since(const struct model_db *m, const struct file_state *f,
     return false;
 }
 
+bool check_is_a_state(struct sim *s, unsigned db, const struct file_state *f)
+{
+    for (unsigned i = 0; i < s->check->n_dbs; i++) {
+        if (s->check->dbs[i]->place == db && is_since(s->check->dbs[i], f, 0)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* What the log has forgotten is in the file, also after a power cut. A snapshot
  * that a peer sent is newer than the file. */
 static void check_file_kept(struct sim_node *n, unsigned group,
@@ -210,7 +220,8 @@ static void check_file_kept(struct sim_node *n, unsigned group,
         return; /* it does not keep it, or not yet */
     }
 
-    if (!kept && !received && (txid > 0 || m->states[0].pages > 0)) {
+    if (!kept && !received && !f->tampered &&
+        (txid > 0 || m->states[0].pages > 0)) {
         violation(n->sim,
                   "node %u db %u: its log forgets up to %" PRIu64
                   " what its file may lose",
@@ -259,8 +270,9 @@ void check_aside(struct sim_node *n, unsigned db)
 {
     trace(n->sim, n->number + 1, "aside", db, n->files[db].excused, 0);
     n->sim->report.asides++;
-    if (!n->files[db].excused && !n->files[db].left_unsynced &&
-        n->sim->net.orderly && n->sim->plan.mutant != MUTANT_NO_NOTE) {
+    if (!n->files[db].excused && !n->files[db].tampered &&
+        !n->files[db].left_unsynced && n->sim->net.orderly &&
+        n->sim->plan.mutant != MUTANT_NO_NOTE) {
         violation(n->sim,
                   "node %u db %u: its file holds what its log does not know",
                   n->number + 1, db);
@@ -274,7 +286,7 @@ void check_put_aside(struct sim_node *n, unsigned db,
 {
     const struct check *c = n->sim->check;
     const struct file *f = &n->files[db];
-    bool dropped = f->damaged, kept = false;
+    bool dropped = f->tampered, kept = false;
 
     trace(n->sim, n->number + 1, "put_aside", db, content->sum, 0);
     for (unsigned i = 0; i < c->n_dbs; i++) {
@@ -335,12 +347,14 @@ uint64_t check_acknowledged(struct sim *s, unsigned db, unsigned *content)
     return m == NULL ? 0 : m->acknowledged;
 }
 
-/* Returns true if the session sees that state. */
+/* Returns true if the session sees that state, or a fault has changed its file.
+ */
 static bool sees(const struct guest *g, const struct model_state *state)
 {
     const struct file_state *seen = program_sees(&g->program);
 
-    return seen->pages == state->pages && seen->sum == state->sum;
+    return (seen->pages == state->pages && seen->sum == state->sum) ||
+           !guest_is_intact(g);
 }
 
 void check_granted(const struct guest *g, uint64_t least)
@@ -406,17 +420,23 @@ void check_committed(struct sim_node *n, unsigned content,
     }
 }
 
-void check_chained(struct sim_node *n, unsigned content,
-                   const struct position *p, const struct file_state *seen)
+void check_chained(const struct guest *g, const struct position *p)
 {
+    struct sim *s = g->node->sim;
     const struct model_state *state =
-        model_state(content_of(n->sim, content), p->txid);
+        model_state(content_of(s, g->content), p->txid);
 
-    if (state == NULL || state->sum != file_sum(seen) ||
-        state->pages != seen->pages) {
-        violation(n->sim, "node %u: a chained session has seen what never was",
-                  n->number + 1);
+    if (state == NULL ||
+        (guest_is_intact(g) &&
+         (state->sum != file_sum(&g->next) || state->pages != g->next.pages))) {
+        violation(s, "node %u: a chained session has seen what never was",
+                  g->node->number + 1);
     }
+}
+
+bool check_imported_since(const struct guest *g, uint64_t txid)
+{
+    return content_of(g->node->sim, g->content)->imported > txid;
 }
 
 void check_failed(struct sim_node *n, unsigned content, const struct token *t)
@@ -449,7 +469,7 @@ static void check_db(struct sim_node *n, unsigned i)
         return; /* somebody may be writing */
     }
     if (db->apply == NULL && !list_empty(&db->copy.pending)) {
-        return; /* A session of an earlier start may have created the file. */
+        return; /* A session of an earlier life may have created the file. */
     }
     state = model_state(model_find(n->sim->check, &db->m->uuid),
                         db->copy.at.position.txid);
@@ -459,8 +479,8 @@ static void check_db(struct sim_node *n, unsigned i)
                   "node %u db %u: its file is at a position that "
                   "never was",
                   n->number + 1, i);
-    } else if (file_now(f)->sum != state->sum ||
-               file_now(f)->pages != state->pages) {
+    } else if (!f->tampered && (file_now(f)->sum != state->sum ||
+                                file_now(f)->pages != state->pages)) {
         violation(n->sim,
                   "node %u db %u: its file at %" PRIu64
                   " differs from the "
@@ -539,6 +559,8 @@ void check_free(struct check *c)
     free(c->failed.slots);
     free(c->votes.slots);
     free(c->answers.absent.slots);
+    free(c->imports.slots);
+    check_files_free(c);
     model_free(c);
     free(c);
 }

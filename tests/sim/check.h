@@ -36,6 +36,7 @@ struct model_db {
     unsigned place;     /* of its file, on every node */
     struct model_in in[SIM_SHARDS];
     struct position position; /* the newest */
+    uint64_t imported;        /* This is the txid of the last import, or 0. */
     uint64_t acknowledged;    /* the newest txid that a session was told */
     uint64_t synced[SIM_NODES_MAX]; /* Each node's file has synced this txid. */
     uint64_t visible[SIM_NODES_MAX]; /* Each node has reported this txid. */
@@ -97,6 +98,8 @@ struct check {
     unsigned n_dbs;
     struct file_state *brought; /* by programs */
     unsigned n_brought;
+    struct foreign *foreign; /* check_files.c owns this list. */
+    struct map imports;      /* These imports were accepted, by number. */
 };
 
 /* ---- model.c ------------------------------------------------------------- */
@@ -130,6 +133,10 @@ void check_disks_shown(struct sim *s, const struct machine_db *shown);
 /* A snapshot has replaced the node's log up to `txid` of the database. */
 void check_disks_compacted(struct sim_node *n, const struct uuid *db,
                            uint64_t txid);
+
+/* ---- check_files.c ------------------------------------------------------- */
+
+void check_files_free(struct check *c);
 
 /* ---- check.c ------------------------------------------------------------- */
 

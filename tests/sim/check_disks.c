@@ -13,6 +13,9 @@ static void note_synced(struct sim_node *n, struct model_db *m)
 {
     const struct file_state *oldest = file_synced(&n->files[m->place]);
 
+    if (n->files[m->place].tampered) {
+        m->synced[n->number] = m->position.txid;
+    }
     for (uint64_t txid = m->position.txid; txid > m->synced[n->number];
          txid--) {
         if (m->states[txid].sum == oldest->sum &&

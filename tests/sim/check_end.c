@@ -3,7 +3,16 @@
 #include <string.h>
 
 #include "replication/commit/slot_kept.h"
+#include "replication/copy/health.h"
 #include "tests/sim/check.h"
+
+static const char *what_is_unhealthy(struct database *db)
+{
+    static struct diagnosis d;
+
+    health_look(db, &d);
+    return d.trouble == TROUBLE_NONE ? NULL : d.why;
+}
 
 /* Nobody has made the database anew yet, or is in the way of it. */
 static const char *what_is_left(struct sim_node *n, unsigned i)
@@ -11,7 +20,9 @@ static const char *what_is_left(struct sim_node *n, unsigned i)
     return node_db(n, i)->m != NULL ? "another one than the cluster has"
            : file_now(&n->files[i])->pages > 0 && !n->node.env.replica
                ? "a file that the cluster does not know"
-               : NULL;
+           : file_now(&n->files[i])->pages > 0
+               ? NULL
+               : what_is_unhealthy(node_db(n, i));
 }
 
 /* A database that nobody has written to yet is where it should be. */
@@ -54,7 +65,8 @@ static const char *what_is_missing(struct sim_node *n, unsigned i)
            : file_now(&n->files[i])->sum !=
                    model_state(m, m->position.txid)->sum
                ? "the file differs"
-               : NULL;
+           : db->order != NULL ? "an import is pending"
+                               : what_is_unhealthy(node_db(n, i));
 }
 
 bool check_drained(struct sim *s)

@@ -26,7 +26,7 @@ static bool file_shows(struct file *f, const struct model_db *m, uint64_t txid)
 static bool is_intact(struct file *f, const struct model_db *m,
                       const struct database *db)
 {
-    return db->copy.state == DB_READY && !f->damaged && file_shows(f, m, 0) &&
+    return db->copy.state == DB_READY && !f->tampered && file_shows(f, m, 0) &&
            file_now(f)->pages > 0 && !f->node->sim->plan.names;
 }
 

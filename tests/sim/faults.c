@@ -2,7 +2,8 @@
  * break, block one way or both, the network changes its manners, leaders are
  * moved, applications are killed. At the end everything heals. */
 #include "replication/lease/lease.h"
-#include "tests/sim/program.h"
+#include "tests/sim/file_faults.h"
+
 #include "tests/sim/sim.h"
 
 #define DOWN_MAX_US (6 * SECOND)
@@ -277,44 +278,6 @@ static void kill_guest(struct sim *s)
     guest_kill(any_node(s)->guests[draw(s, SIM_DBS * SIM_GUESTS)]);
 }
 
-static bool others_have_it(struct sim *s, const struct sim_node *n, unsigned db)
-{
-    if (s->plan.members && check_voters(s) < 2) {
-        return false; /* whoever else runs has been removed */
-    }
-    for (unsigned i = 0; i < s->n_nodes; i++) {
-        if (i != n->number && !s->nodes[i].replica && !s->nodes[i].out &&
-            !node_is_ready(&s->nodes[i], db)) {
-            return false;
-        }
-    }
-    return true;
-}
-
-/* Somebody writes over a copy while no node looks. */
-static void damage_file(struct sim *s)
-{
-    struct sim_node *n = any_node(s);
-    unsigned db = (unsigned)draw(s, SIM_DBS);
-    struct file *f = &n->files[db];
-    struct program p = {0};
-    struct file_state next;
-    struct wal_state state;
-
-    if (n->alive || f->writers > 0 || file_now(f)->pages == 0 ||
-        !path_is_member(n, db) || !others_have_it(s, n, db) ||
-        !program_open(&p, f, false)) {
-        return;
-    }
-    trace(s, n->number + 1, "damage", db, 0, 0);
-    next = *program_sees(&p);
-    next.images[next.pages - 1][SIM_PAGE - 1] ^= 1;
-    program_commit(&p, &next, &next.pages, 1, &state);
-    program_close(&p);
-    file_sync(f);
-    f->damaged = f->excused = true;
-}
-
 /* For what is written a lease is never evidence: in some runs a leader may
  * forget who holds one, and a node may believe that it has one. What is read
  * there may be stale (check_granted). */
@@ -452,7 +415,7 @@ static void something_happens(struct sim *s)
                                                    kill_guest,
                                                    stop_one,
                                                    stop_one,
-                                                   damage_file,
+
                                                    fail_disk,
                                                    forget_leases,
                                                    forget_leases,
@@ -519,6 +482,9 @@ void faults_begin(struct sim *s)
         change_disk(s);
     }
     sim_after(s, draw(s, 4 * SECOND), on_fault, 0);
+    if (s->plan.files) {
+        file_faults_begin(s);
+    }
 }
 
 /* A wild network has lost single packets, which the nodes take for impossible
@@ -536,6 +502,7 @@ static void calm_net(struct sim *s)
 void faults_end(struct sim *s)
 {
     s->faulty = false;
+    file_faults_end(s);
     calm_net(s);
     s->net.low_us = 100;
     s->net.high_us = 1 * MS;

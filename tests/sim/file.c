@@ -4,7 +4,10 @@
  * Otherwise the WAL's checksums do, as in a recovery. The checks ask after
  * every turn of a node, so the result is cached with the database's inode. */
 #include "tests/sim/file.h"
+#include "tests/sim/file_faults.h"
 #include "tests/sim/guest.h"
+#include "vfs/file/rescue.h"
+#include "vfs/file/stamp.h"
 
 #include <assert.h>
 #include <fcntl.h>
@@ -189,6 +192,18 @@ const struct file_state *file_view(struct inode *db, const struct inode *wal,
     return &v->state;
 }
 
+uint64_t file_sum_at(const struct inode *db, const struct inode *wal,
+                     uint32_t frames)
+{
+    struct frames found = {0};
+    struct file_state state;
+
+    scan(&found, wal, frames);
+    inode_read(db, state.images, sizeof state.images, 0);
+    overlay(&state, db->size, &found, wal, 0);
+    return state.sum;
+}
+
 /* ---- paths --------------------------------------------------------------- */
 
 void path_of(const struct sim_node *n, unsigned place, char *out, size_t size)
@@ -227,6 +242,40 @@ const struct file_state *file_now(struct file *f)
 {
     return file_view(file_inode(f, FILE_PART_DB), file_inode(f, FILE_PART_WAL),
                      file_inode(f, FILE_PART_SHM));
+}
+
+bool file_wal_is_valid(struct file *f)
+{
+    const struct inode *wal = file_inode(f, FILE_PART_WAL);
+
+    return file_now(f)->pages == 0 || wal == NULL ||
+           recover(wal) >= file_inode(f, FILE_PART_DB)->view->frames.count;
+}
+
+bool file_is_open_by_node(struct file *f)
+{
+    const struct database *db = node_db(f->node, f->place);
+
+    return db->apply == NULL ? file_now(f)->pages == 0
+                             : rescue_look(db->apply) == PATHS_OURS &&
+                                   stamp_compare(db->apply) == FOREIGN_NONE;
+}
+
+void file_corrupt(struct file *f, uint32_t page, size_t offset)
+{
+    struct inode *db = file_inode(f, FILE_PART_DB);
+    uint32_t frame;
+
+    (void)file_now(f);
+    f->synced.sum = 0; /* The disk may have the corrupt page until a sync. */
+    frame = db->view->frames.newest[page - 1];
+    if (frame > db->view->key.backfilled) {
+        inode_corrupt(file_inode(f, FILE_PART_WAL),
+                      wal_frame_offset(SIM_PAGE, frame) +
+                          WAL_FRAME_HEADER_BYTES + offset);
+    } else {
+        inode_corrupt(db, (size_t)(page - 1) * SIM_PAGE + offset);
+    }
 }
 
 static bool contains(const struct inode *i, const char *text)
@@ -342,7 +391,7 @@ void files_note_rename(struct sim_node *n, struct inode *i, const char *to)
                             i == file_inode(f, FILE_PART_DB)
                                 ? file_now(f)
                                 : file_view(i, NULL, NULL));
-            f->damaged = f->excused = f->left_unsynced = false;
+            f->excused = f->left_unsynced = false;
         }
     }
 }
@@ -353,6 +402,7 @@ void file_remove(struct file *f)
 {
     char path[SIM_PATH_BYTES];
 
+    check_discarded(f);
     fs_as_program = true;
     for (unsigned i = 0; i < FILE_PARTS; i++) {
         struct location at = file_location(f, suffixes[i], path);
@@ -360,7 +410,7 @@ void file_remove(struct file *f)
         (void)fs_unlink(&at);
     }
     fs_as_program = false;
-    f->damaged = f->excused = f->left_unsynced = false;
+    f->excused = f->left_unsynced = false;
 }
 
 void file_put(struct file *f, const struct file_state *content)

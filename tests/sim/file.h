@@ -15,6 +15,7 @@
 
 struct sim;
 struct sim_node;
+struct long_reader;
 
 /* The pages of a database. A missing or empty file has none. */
 struct file_state {
@@ -35,11 +36,15 @@ struct file {
     /* A power cut leaves this state of inode `synced_inode`, or a later one. */
     struct file_state synced;
     uint64_t synced_inode;
-    struct file_state aside; /* This was saved last because of a drop. */
-    unsigned writers;        /* So many sessions hold the write lock. */
-    bool damaged;       /* A program wrote to it while the node was down. */
-    bool left_unsynced; /* The last sync failed. */
-    bool excused;       /* The node's log may not know its state. */
+    struct file_state aside;    /* This was saved last because of a drop. */
+    unsigned writers;           /* So many sessions hold the write lock. */
+    struct long_reader *reader; /* It never ends its transaction, or is NULL. */
+    uint64_t no_create_until_us; /* No program creates the file until then. */
+    /* A fault has changed the file, and the node has not repaired it yet. */
+    bool tampered;
+    uint64_t tamperings; /* This counts such faults. */
+    bool left_unsynced;  /* The last sync failed. */
+    bool excused;        /* The node's log may not know its state. */
 };
 
 /* A program opens its database at one of these, whatever the cluster calls it.
@@ -68,6 +73,16 @@ const struct file_state *file_view(struct inode *db, const struct inode *wal,
 const struct file_state *file_now(struct file *f);
 /* Returns the oldest state that a power cut can leave. */
 const struct file_state *file_synced(struct file *f);
+
+/* Returns the checksum that a reader of the first `frames` frames sees. */
+uint64_t file_sum_at(const struct inode *db, const struct inode *wal,
+                     uint32_t frames);
+/* Returns true if a recovery would find all frames that readers see. */
+bool file_wal_is_valid(struct file *f);
+/* Returns true if the node has open the three files that are at the paths. */
+bool file_is_open_by_node(struct file *f);
+/* Flips a bit at `offset` of the page, wherever readers find that page. */
+void file_corrupt(struct file *f, uint32_t page, size_t offset);
 
 /* The operator deletes the database with its -wal and -shm. */
 void file_remove(struct file *f);

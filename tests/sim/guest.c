@@ -240,13 +240,16 @@ static void close_file(struct guest *g)
  * closes the file by itself. */
 static bool open_file(struct guest *g)
 {
+    struct file *f = &g->node->files[g->db];
+
     if (g->moved || (g->node->sim->faulty && chance(g->node->sim, 1, 200))) {
         close_file(g);
     }
     if (program_inode(&g->program) == NULL && !listens(g)) {
         return false;
     }
-    if (!program_open(&g->program, &g->node->files[g->db], true)) {
+    if (!program_open(&g->program, f,
+                      sim_now->now_us >= f->no_create_until_us)) {
         close_file(g);
         return false;
     }
@@ -263,6 +266,9 @@ static void begin(struct guest *g)
         return;
     }
     g->seen = program_sees(&g->program)->sum;
+    if (!g->node->files[g->db].tampered && program_is_at_path(&g->program)) {
+        g->tamperings = g->node->files[g->db].tamperings;
+    }
     g->least = check_acknowledged(s, g->db, &g->least_of);
     answers_begin(g);
     if (guest_chain_take(g)) {
@@ -314,7 +320,8 @@ static void propose(struct guest *g)
     struct sim *s = g->node->sim;
     unsigned parts;
 
-    if (g->conn == NULL || (!s->calm && chance(s, g->reads ? 9 : 1, 10))) {
+    if (g->conn == NULL || s->now_us < g->node->data_full_until_us ||
+        (!s->calm && chance(s, g->reads ? 9 : 1, 10))) {
         roll_back(g);
         return;
     }
@@ -336,7 +343,7 @@ static void show(struct guest *g)
 {
     struct file *f = &g->node->files[g->db];
 
-    if (program_sees(&g->program)->sum != g->seen) {
+    if (program_sees(&g->program)->sum != g->seen && guest_is_intact(g)) {
         violation(g->node->sim,
                   "node %u db %u: the file changed while a session had it",
                   g->node->number + 1, g->db);
@@ -578,6 +585,12 @@ void guest_kill(struct guest *g)
     g->lives = g->granted = g->resumed = g->chained = g->holding = false;
     become(g, GUEST_IDLE);
     step_after(g, draw_between(g->node->sim, 100 * MS, 2 * SECOND));
+}
+
+bool guest_is_intact(const struct guest *g)
+{
+    return !g->node->files[g->db].tampered &&
+           (g->tamperings == g->node->files[g->db].tamperings);
 }
 
 void guest_ask(struct guest *g)

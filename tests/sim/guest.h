@@ -45,6 +45,7 @@ struct guest {
     struct program program;
     struct wal_state published; /* This is the WAL after its last commit. */
     uint64_t seen;              /* This is the checksum of its snapshot. */
+    uint64_t tamperings;        /* Its file was intact after so many faults. */
     bool moved;        /* The node has said that the path names another file. */
     uint64_t least;    /* acknowledged when its transaction began, */
     unsigned least_of; /* of this content */
@@ -115,6 +116,8 @@ void guest_disconnect(struct guest *g);
 /* ---- guest.c ------------------------------------------------------------- */
 
 void guest_told(struct guest *g, const struct letter *l);
+/* Returns true if no fault has changed the file that it has open. */
+bool guest_is_intact(const struct guest *g);
 /* Its node is gone. */
 void guest_cut_off(struct guest *g);
 
@@ -144,6 +147,9 @@ struct guest_part *guest_part(const struct guest *g, unsigned part,
 
 /* A database that was there before its first contact. */
 void pages_fill(struct sim *s, struct file_state *f);
+/* Changes the row, which is on page 2. */
+void pages_stamp(struct sim *s, struct file_state *f);
+void pages_set_rollback_mode(struct file_state *f);
 /* Returns true if two databases differ at most in their headers. */
 bool pages_are_same(const struct file_state *a, const struct file_state *b);
 uint64_t pages_counter(const struct file_state *f);

@@ -52,7 +52,7 @@ void guest_chain_result(struct guest *g)
 {
     const struct position read = {.txid = g->link.txid};
 
-    check_chained(g->node, g->content, &read, &g->next);
+    check_chained(g, &read);
 }
 
 bool guest_chain_hold(struct guest *g)
@@ -98,8 +98,9 @@ void guest_chain_told(struct guest *g, const struct letter *l)
 
     if (l->kind == SESSION_COMMITTED) {
         check_committed(g->node, g->content, &g->link.token, &l->position);
-        check_chained(g->node, g->content, &l->position, &g->next);
-        if (l->counter < pages_counter(&g->next)) {
+        check_chained(g, &l->position);
+        if (l->counter < pages_counter(&g->next) && guest_is_intact(g) &&
+            !check_imported_since(g, l->position.txid)) {
             violation(s, "node %u db %u: COMMITTED before the file has it",
                       g->node->number + 1, g->db);
         }

@@ -8,6 +8,8 @@
 #include "base/bytes.h"
 #include "base/out_of_memory.h"
 #include "tests/sim/check.h"
+#include "tests/sim/file_faults.h"
+#include "vfs/shared/db_header.h"
 
 const struct model_state *model_state(const struct model_db *m, uint64_t txid)
 {
@@ -131,6 +133,14 @@ void check_brought(struct sim *s, const struct file_state *f)
     }
     c->brought = must_grow(c->brought, (c->n_brought + 1) * sizeof *c->brought);
     c->brought[c->n_brought++] = *f;
+    if (f->images[0][18] == 1) { /* The node switches it to WAL mode. */
+        struct file_state switched = *f;
+
+        switched.images[0][18] = switched.images[0][19] = 2;
+        db_header_count_change(switched.images[0]);
+        switched.sum = file_sum(&switched);
+        check_brought(s, &switched);
+    }
 }
 
 static void enroll(struct sim *s, unsigned group, const struct entry_enroll *e)
@@ -156,6 +166,7 @@ static void enroll(struct sim *s, unsigned group, const struct entry_enroll *e)
     m->in[group].here = true;
     memcpy(m->in[group].name, e->name, sizeof m->in[group].name);
     m->now = *content(s, e);
+    check_adopted(s, &m->now);
     remember(m);
     trace(s, 0, "enrolled", c->n_dbs, m->place, m->now.sum);
 }
@@ -286,8 +297,17 @@ static void check_accounts(struct sim *s, const struct model_db *m,
 }
 
 /* SQLite changes the header when it copies a database. */
-static void check_imported(struct sim *s, const struct model_db *m)
+static void check_imported(struct sim *s, const struct model_db *m,
+                           const struct token *t)
 {
+    bool is_new;
+
+    *map_at(&s->check->imports, t->start, &is_new) = 1;
+    if (!is_new) {
+        violation(s, "%s: an import is accepted twice", sim_places[m->place]);
+    }
+    s->report.imports++;
+    check_adopted(s, &m->now);
     for (unsigned i = 0; i < s->check->n_brought; i++) {
         if (pages_are_same(&s->check->brought[i], &m->now)) {
             return;
@@ -349,7 +369,8 @@ static void take(struct sim *s, struct model_db *m, unsigned group,
     }
     note_accepted(s, m, &e->token);
     if (e->token.sequence >= ORDER_SEQUENCE) {
-        check_imported(s, m);
+        m->imported = m->position.txid;
+        check_imported(s, m, &e->token);
     } else if (e->pages.count > 0) {
         check_accounts(s, m, &old);
     }

@@ -22,6 +22,7 @@
 #include "node/transfer/copies.h"
 #include "node/turn.h"
 #include "replication/copy/unread.h"
+#include "tests/sim/file_faults.h"
 #include "tests/sim/sim.h"
 
 #define CLOSE_TURNS_MAX 1000
@@ -72,6 +73,11 @@ bool node_is_ready(const struct sim_node *n, unsigned place)
     const struct database *db = node_db(n, place);
 
     return db != NULL && db->copy.state == DB_READY;
+}
+
+bool node_has_copy(const struct sim_node *n, unsigned place)
+{
+    return node_is_ready(n, place) && !n->files[place].tampered;
 }
 
 struct core *sim_core(struct sim_node *n, unsigned group)
@@ -137,36 +143,19 @@ static void note_transition(const struct database *db, enum db_state next)
     if (db->copy.state == DB_FETCHING && next != DB_READY) {
         n->sim->report.images++;
         n->sim->report.catchups += patches;
-        f->damaged = false;
     }
 }
 
 /* Linked with --wrap. */
-void become_woken(struct database *db,
-                  enum db_state next) __asm__("__real_copy_become");
+void become_next(struct database *db,
+                 enum db_state next) __asm__("__real_copy_become");
 void become(struct database *db,
             enum db_state next) __asm__("__wrap_copy_become");
 
-static void wake_nobody(void *data, struct database *db)
-{
-    (void)data;
-    (void)db;
-}
-
 void become(struct database *db, enum db_state next)
 {
-    const struct db_env *env = db->env;
-
     note_transition(db, next);
-    if (sim_now->plan.mutant == MUTANT_NOT_WOKEN) {
-        struct db_env mute = *env;
-        mute.wake = wake_nobody;
-        db->env = &mute;
-        become_woken(db, next);
-        db->env = env;
-    } else {
-        become_woken(db, next);
-    }
+    become_next(db, next);
 }
 
 /* ---- what is otherwise than in the world ----------------------------------
@@ -180,8 +169,18 @@ static uint64_t all_applied(void *data, unsigned group)
     return UINT64_MAX;
 }
 
+/* MUTANT_NOT_WOKEN */
+static void wake_nobody(void *data, struct database *db)
+{
+    (void)data;
+    (void)db;
+}
+
 static void change_env(struct sim_node *n)
 {
+    if (n->sim->plan.mutant == MUTANT_NOT_WOKEN) {
+        n->node.env.wake = wake_nobody;
+    }
     n->node.env.times = n->sim->times;
     if (n->sim->plan.mutant == MUTANT_UNREAD_LOG) {
         n->node.env.applied = all_applied;
@@ -426,6 +425,7 @@ static void fill_options(struct sim_node *n)
             ? READ_YOUR_WRITES_NEVER
             : (enum read_your_writes)((n->sim->plan.seed + n->number) % 3);
     correct_flags(n);
+    o->scrub_hours = 24;
     o->accept_cluster_copy = true; /* what is replaced is kept aside */
     o->dbs = n->flags;
     while (o->n_dbs < SIM_DBS && n->flags[o->n_dbs].name[0] != '\0') {
@@ -522,6 +522,10 @@ void node_boot(struct sim_node *n)
         n->out = true;
         return;
     }
+    for (unsigned i = 0; i < SIM_DBS; i++) {
+        file_remove_link(
+            &n->files[i]); /* A new database may have only one name. */
+    }
     n->alive = true;
     n->stopped = n->ended = false;
     n->exits = n->may_exit = false;
@@ -596,6 +600,7 @@ static void close_files(struct sim_node *n)
         stop_step(&n->node);
         loop_end_work(n);
     }
+    tools_close(n);
     file_watch_close(&n->node);
     loop_turn(n);
 }
@@ -661,7 +666,13 @@ void node_kill(struct sim_node *n, bool power)
     disk_crash(n);
     net_crash(n);
     leave_world(n);
+    for (unsigned i = 0; i < SIM_DBS; i++) {
+        check_crashed(&n->files[i]);
+    }
     if (power) {
+        for (unsigned i = 0; i < SIM_DBS; i++) {
+            reader_end(&n->files[i]);
+        }
         directory_power_cut(&n->data, false);
         directory_power_cut(&n->disk.files, false);
         files_note_synced(n);

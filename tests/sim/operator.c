@@ -14,11 +14,11 @@
 #include "node/core/features.h"
 #include "replication/fsm/registry.h"
 #include "tests/sim/check.h"
+#include "tests/sim/file_faults.h"
 #include "tests/sim/guest.h"
 #include "wire/features.h"
 #include "wire/placement.h"
 
-#define PAUSE_US (2 * SECOND)
 #define REMOVAL_US (15 * SECOND) /* a request may still be on its way */
 
 static const struct registered *registered(struct sim *s, unsigned k)
@@ -86,6 +86,7 @@ static void empty(struct sim_node *n, bool files)
             if (n->out && check_never_came(n->sim, i)) {
                 model_at(n->sim->check, i, 0)->source_erased = true;
             }
+            reader_end(&n->files[i]);
             file_remove(&n->files[i]);
         } else { /* nobody knows any more where it comes from */
             file_is_brought(&n->files[i]);
@@ -130,7 +131,7 @@ static void removal(struct sim *s)
 {
     struct sim_node *n = any_node(s);
 
-    if (s->wiped == 0 && is_member(s, n) &&
+    if (s->wiped == 0 && is_member(s, n) && files_are_intact(s) &&
         (n->number > 0 || s->report.moves == 0)) {
         ask_removal(s, n->number);
     }
@@ -149,6 +150,11 @@ static bool anybody_leaves(struct sim *s)
         }
     }
     return s->removal_us != 0 && s->now_us - s->removal_us < REMOVAL_US;
+}
+
+bool operator_changes_members(struct sim *s)
+{
+    return s->wiped != 0 || anybody_leaves(s);
 }
 
 /* What only it has is lost with it: so nothing may be. */
@@ -200,8 +206,8 @@ static void wipe(struct sim *s)
     struct sim_node *n = any_node(s);
     bool files = chance(s, 1, 2);
 
-    if (s->wiped != 0 || n->out || !is_member(s, n) || anybody_leaves(s) ||
-        check_voters(s) < 3 || !check_followed(s) ||
+    if (s->wiped != 0 || n->out || !files_are_intact(s) || !is_member(s, n) ||
+        anybody_leaves(s) || check_voters(s) < 3 || !check_followed(s) ||
         (n->number == 0 && s->report.moves > 0) || !all_have_met(s, n) ||
         (files && !others_have_all(s, n))) {
         return;
@@ -382,7 +388,7 @@ static void race(struct sim *s)
 static bool all_have(struct sim *s, unsigned place)
 {
     for (unsigned k = 0; k < s->n_nodes; k++) {
-        if (!s->nodes[k].out && !node_is_ready(&s->nodes[k], place)) {
+        if (!s->nodes[k].out && !node_has_copy(&s->nodes[k], place)) {
             return false;
         }
     }
@@ -583,7 +589,7 @@ static void on_operate(struct sim *s, void *data)
     } else if (s->faulty && s->plan.members) {
         change_members(s);
     }
-    sim_after(s, draw(s, PAUSE_US), on_operate, 0);
+    sim_after(s, draw(s, s->plan.operator_pause_us), on_operate, 0);
 }
 
 void operator_begin(struct sim *s)

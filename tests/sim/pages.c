@@ -87,10 +87,23 @@ void pages_fill(struct sim *s, struct file_state *f)
 {
     clear(f);
     set_size(f, (uint32_t)draw_between(s, 3, 8));
+    draw_bytes(s, f->images[0] + 68, 4); /* This is the application id. */
     draw_bytes(s, f->images[1] + AT_STAMP, 8);
     for (uint32_t i = 3; i < f->pages; i++) {
         draw_bytes(s, f->images[i], SIM_PAGE);
     }
+    f->sum = file_sum(f);
+}
+
+void pages_stamp(struct sim *s, struct file_state *f)
+{
+    draw_bytes(s, f->images[1] + AT_STAMP, 8);
+    f->sum = file_sum(f);
+}
+
+void pages_set_rollback_mode(struct file_state *f)
+{
+    f->images[0][18] = f->images[0][19] = 1;
     f->sum = file_sum(f);
 }
 

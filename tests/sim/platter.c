@@ -7,6 +7,7 @@
 
 #include "base/out_of_memory.h"
 #include "tests/sim/check.h"
+#include "tests/sim/file_faults.h"
 #include "tests/sim/platter.h"
 
 void platter_cut(struct disk_group *g, uint64_t index)
@@ -190,7 +191,7 @@ static bool may_corrupt(const struct sim_node *n)
         intact += i != n->number && s->nodes[i].disk.id.repair_term == 0;
     }
     return s->faulty && !s->plan.quiet && !s->plan.members &&
-           intact > s->plan.voters / 2;
+           files_are_intact(s) && intact > s->plan.voters / 2;
 }
 
 /* The group loses a bad record and all later ones: entries, terms and votes. */

@@ -96,6 +96,14 @@ bool program_is_at_path(const struct program *p)
            program_inode(p) == file_inode(p->file, FILE_PART_DB);
 }
 
+bool program_has_sidecars(const struct program *p)
+{
+    return p->apply == NULL || (sqlite_vfs_inode(p->apply->files.wal) ==
+                                    file_inode(p->file, FILE_PART_WAL) &&
+                                sqlite_vfs_shm(p->apply->files.db) ==
+                                    file_inode(p->file, FILE_PART_SHM));
+}
+
 const struct file_state *program_sees(const struct program *p)
 {
     return p->apply == NULL ? file_view(program_inode(p), NULL, NULL)
@@ -131,17 +139,24 @@ static int choose_mark(struct apply *a, uint32_t frames)
     return best;
 }
 
-void program_begin_read(struct program *p)
+uint32_t program_begin_read(struct program *p)
 {
     uint32_t frames, backfilled;
 
     if (p->apply == NULL) {
         (void)p->empty->pMethods->xLock(p->empty, SQLITE_LOCK_SHARED);
-        return;
+        return 0;
     }
     apply_frames(p->apply, &frames, &backfilled);
     p->read_lock = SLOT_READ0 + choose_mark(p->apply, frames);
     (void)base_shm_shared(p->apply->files.db, p->read_lock);
+    return p->read_lock == SLOT_READ0 ? 0 : frames;
+}
+
+uint64_t program_sum_at(const struct program *p, uint32_t frames)
+{
+    return file_sum_at(program_inode(p), sqlite_vfs_inode(p->apply->files.wal),
+                       frames);
 }
 
 void program_begin_write(struct program *p)
@@ -193,7 +208,7 @@ void program_commit(struct program *p, const struct file_state *next,
         p->empty->pMethods->xSync(p->empty, SQLITE_SYNC_NORMAL);
     }
     fs_as_program = false;
-    if (rv != 0) {
+    if (rv != 0 && !p->file->tampered) {
         violation(sim_now, "node %u db %u: a program cannot write its WAL: %s",
                   p->file->node->number + 1, p->file->place, err_str(rv));
     }

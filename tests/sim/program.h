@@ -25,9 +25,14 @@ void program_close(struct program *p);
 struct inode *program_inode(const struct program *p);
 /* Returns true if the path names the file that it has open. */
 bool program_is_at_path(const struct program *p);
+/* The same for its -wal and -shm, as vfs/client/guest_sidecars.h asks. */
+bool program_has_sidecars(const struct program *p);
 const struct file_state *program_sees(const struct program *p);
 
-void program_begin_read(struct program *p);
+/* Returns the number of frames of the WAL that its snapshot uses. */
+uint32_t program_begin_read(struct program *p);
+/* Returns the checksum of that snapshot as the files hold it now. */
+uint64_t program_sum_at(const struct program *p, uint32_t frames);
 /* Takes the locks of a session that has been granted the write lock. */
 void program_begin_write(struct program *p);
 void program_end(struct program *p);

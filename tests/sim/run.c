@@ -6,6 +6,7 @@
 #include "base/log.h"
 #include "base/out_of_memory.h"
 #include "consensus/event/core.h"
+#include "tests/sim/file_faults.h"
 #include "tests/sim/guest.h"
 
 #define START_MAX_US (300 * MS)
@@ -28,7 +29,8 @@ static void shorten(struct sim_plan *p)
 
 struct sim_plan sim_plan_of(uint64_t seed)
 {
-    struct sim_plan p = {.seed = seed, .voters = 3};
+    struct sim_plan p = {
+        .seed = seed, .voters = 3, .operator_pause_us = 2 * SECOND};
 
     p.readers = seed % 3 == 0;
     if (p.readers || seed % 5 == 3) {
@@ -39,15 +41,19 @@ struct sim_plan sim_plan_of(uint64_t seed)
     if (seed % 2 == 0) {
         p.members = true;
         p.spares = 2;
+        p.operator_pause_us = SECOND;
     }
     p.crowded = seed % 7 < 3;
+    /* The operator changes no members while a file is being repaired. */
+    p.files = !p.members || seed % 11 < 3;
+
     p.names = seed % 3 != 1;
     p.faults_us = 20 * SECOND + seed * 7919 % 20 * SECOND;
     if (seed % 4 != 1) {
         shorten(&p);
     }
     p.witness = seed % 4 == 3;
-    p.write_through = seed % 11 < 6;
+    p.write_through = seed % 11 < 3;
     p.never_leads = seed % 13 == 5 ? 1u : 0;
     if (seed % 8 == 7) { /* The log often passes its bound. */
         p.log_bytes_keep = p.absent_log_bytes = 16u << 10;
@@ -111,6 +117,9 @@ void sim_free(struct sim *s)
     guests_forget_events(s);
     net_free(s);
     for (unsigned i = 0; i < s->n_nodes; i++) {
+        for (unsigned k = 0; k < SIM_DBS; k++) {
+            reader_end(&s->nodes[i].files[k]);
+        }
         guests_free(&s->nodes[i]);
         disk_free(&s->nodes[i].disk);
         directory_clear(&s->nodes[i].data);
@@ -408,6 +417,7 @@ static void go(struct sim *s)
     if (!drained(s, DRAIN_US)) {
         check_explain(s);
     }
+    check_kept_at_end(s);
 }
 
 /* Where everybody stands: the last lines of a trace. */

@@ -150,7 +150,8 @@ bool dial(struct guest *g)
 
     syscall_stat(&at, program_inode(&g->program), &st);
     c->session.dev = st.st_dev;
-    c->session.inode = st.st_ino;
+    c->session.inode =
+        g->resumed || program_has_sidecars(&g->program) ? st.st_ino : 0;
     c->references = 2; /* the guest's and the node's */
     c->node = g->node;
     c->guest = g;

@@ -1,7 +1,7 @@
 /* sim SEED [--trace]    one run
  * sim FROM-TO           many, one after the other; stops at none
  *
- * --quiet prints violations only; --far-names renames between groups, too;
+ * --quiet prints violations only;  --far-names renames between groups, too;
  * --mutant=N and --off=N make the mistakes of enum sim_mutant and take out the
  * rules of tests/unit/consensus/rules_off.h. */
 #include <inttypes.h>
@@ -43,7 +43,7 @@ static void print_report(uint64_t seed, const struct sim_report *r)
            " syncs=%" PRIu64 " members=%" PRIu64 "+%" PRIu64 "+%" PRIu64
            "+%" PRIu64 " drops=%" PRIu64 "+%" PRIu64 "+%" PRIu64 "+%" PRIu64
            " chained=%" PRIu64 " renames=%" PRIu64 " changes=%" PRIu64
-           " refusals=%" PRIu64 " never_came=%" PRIu64 "%s%s\n",
+           " refusals=%" PRIu64 " never_came=%" PRIu64,
            seed, r->violated ? "VIOLATION" : "ok", r->hash,
            (uint64_t)(r->end_us / SECOND), r->events, r->entries, r->commits,
            r->conflicts, r->failures, r->unknown, r->kills, r->power_cuts,
@@ -52,8 +52,12 @@ static void print_report(uint64_t seed, const struct sim_report *r)
            r->transfers, r->images, r->retaken, r->resumed, r->snapshots,
            r->installs, r->catchups, r->asides, r->syncs, r->joins, r->removals,
            r->wipes, r->moves, r->drops, r->put_aside, r->attached, r->detached,
-           r->chained, r->renames, r->changes, r->refusals, r->never_came,
-           r->violated ? ": " : "", r->violated ? r->why : "");
+           r->chained, r->renames, r->changes, r->refusals, r->never_came);
+    for (unsigned i = 0; i < FILE_FAULTS; i++) {
+        printf("%s%" PRIu64, i == 0 ? " file_faults=" : "+", r->file_faults[i]);
+    }
+    printf(" imports=%" PRIu64 " backups=%" PRIu64 "%s%s\n", r->imports,
+           r->backups, r->violated ? ": " : "", r->violated ? r->why : "");
 }
 
 int main(int argc, char **argv)
@@ -75,6 +79,7 @@ int main(int argc, char **argv)
         extra.print = extra.print || strcmp(argv[i], "--trace") == 0;
         extra.far_names =
             extra.far_names || strcmp(argv[i], "--far-names") == 0;
+
         quiet = quiet || strcmp(argv[i], "--quiet") == 0;
         if (strncmp(argv[i], "--mutant=", 9) == 0) {
             extra.mutant = (enum sim_mutant)atoi(argv[i] + 9);
@@ -97,6 +102,7 @@ int main(int argc, char **argv)
         plan.print = extra.print;
         plan.mutant = extra.mutant;
         plan.off = extra.off;
+
         plan.far_names = extra.far_names;
         r = sim_run(&plan);
         failed += r.violated;

@@ -35,6 +35,7 @@
 struct sim;
 struct sim_node;
 struct guest;
+struct tool;
 
 /* ---- the plan of a run --------------------------------------------------- */
 
@@ -61,7 +62,7 @@ enum sim_mutant {
     MUTANT_NOT_TOLD,     /* nobody tells who belongs to the cluster */
     MUTANT_OLD_LIST,     /* members change by a registry of long ago */
     MUTANT_LET_GO,       /* who leaves takes with it what only it has */
-    MUTANT_NOT_WOKEN,    /* a new state waits for something else to happen */
+    MUTANT_NOT_WOKEN,    /* A fact does not wake its database. */
     MUTANT_PATIENCE,     /* who leads waits for its disk, however long */
     MUTANT_OLD_DROP,     /* a drop is about whatever has the name today */
     MUTANT_MAJORITY,     /* of old copies, a majority is enough */
@@ -92,14 +93,16 @@ struct sim_plan {
     unsigned spares;           /* that may join later */
     bool members;              /* they come and go */
     bool names;                /* databases are dropped, and made again */
-    bool far_names;            /* new names may belong to another group */
-    bool print;                /* the trace, to stdout */
-    bool crowded;              /* most sessions write one database, in chains */
-    bool readers;              /* some sessions seldom write, and hardly rest */
-    bool quiet; /* no guests and no faults by themselves: a directed run */
+    bool files;     /* Programs and disks change the database files. */
+    bool far_names; /* new names may belong to another group */
+    bool print;     /* the trace, to stdout */
+    bool crowded;   /* most sessions write one database, in chains */
+    bool readers;   /* some sessions seldom write, and hardly rest */
+    bool quiet;     /* no guests and no faults by themselves: a directed run */
     enum sim_mutant mutant;
-    unsigned off;       /* rules of the core that are off (switch_rules.c) */
-    uint64_t faults_us; /* how long faults happen */
+    unsigned off; /* rules of the core that are off (switch_rules.c) */
+    uint64_t operator_pause_us; /* The operator acts at least this often. */
+    uint64_t faults_us;         /* how long faults happen */
     /* What a log is shortened to; 0: never. As in struct groups_options. */
     unsigned log_entries_keep;
     uint64_t log_bytes_keep;
@@ -109,6 +112,18 @@ struct sim_plan {
     bool witness;         /* The last voter hosts no database. */
     bool write_through;   /* Replicas accept writes. */
     unsigned never_leads; /* These nodes have -lead never; a mask. */
+};
+
+enum file_fault {
+    FAULT_DELETE,
+    FAULT_REPLACE,
+    FAULT_OVERWRITE,
+    FAULT_CHMOD,
+    FAULT_CORRUPT,
+    FAULT_IMPORT,
+    FAULT_DISK_FULL,
+    FAULT_READER,
+    FILE_FAULTS
 };
 
 struct sim_report {
@@ -126,6 +141,7 @@ struct sim_report {
     uint64_t snapshots, installs, catchups, asides, syncs;
     /* databases; and files of theirs */
     uint64_t drops, put_aside, attached, detached, renames, never_came;
+    uint64_t file_faults[FILE_FAULTS], imports, backups;
     bool violated;
     char why[512];
 };
@@ -290,6 +306,7 @@ struct sim_node {
     /* this life's */
     const struct transport_options *transport_options;
     struct groups_options hooks; /* as events.c filled them */
+    struct tool *tool; /* This is a backup or a verification, or NULL. */
     struct store *store;
     struct transport *transport;
     uv_loop_t loop;
@@ -310,6 +327,9 @@ struct sim_node {
 struct database *node_db(const struct sim_node *n, unsigned place);
 unsigned place_of(const struct database *db);
 bool node_is_ready(const struct sim_node *n, unsigned place);
+
+/* Returns true if it is ready, and no fault has changed the file. */
+bool node_has_copy(const struct sim_node *n, unsigned place);
 
 /* Unless it is out. */
 void node_start(struct sim_node *n);
@@ -387,6 +407,8 @@ void check_aside(struct sim_node *n, unsigned db);
 /* A file is put aside, since its database was dropped. */
 void check_put_aside(struct sim_node *n, unsigned db,
                      const struct file_state *content);
+/* Returns true if a database of that place has had this state. */
+bool check_is_a_state(struct sim *s, unsigned db, const struct file_state *f);
 /* A program brings a database that the cluster has not seen. */
 void check_brought(struct sim *s, const struct file_state *f);
 /* What the cluster calls the database of a place now; "": it is on its way to
@@ -408,9 +430,10 @@ void check_committed(struct sim_node *n, unsigned content,
                      const struct token *t, const struct position *p);
 /* What a session has just made visible must be the database at its base. */
 void check_published(const struct guest *g);
-/* A chained session was told that `p` is committed, which it had as `seen`. */
-void check_chained(struct sim_node *n, unsigned content,
-                   const struct position *p, const struct file_state *seen);
+/* A chained session was told that `p` is committed, and must have seen it. */
+void check_chained(const struct guest *g, const struct position *p);
+/* Returns true if an import has replaced its database after `txid`. */
+bool check_imported_since(const struct guest *g, uint64_t txid);
 /* A session was told that its commit surely failed. */
 void check_failed(struct sim_node *n, unsigned content, const struct token *t);
 /* What a node's machine and file must be, wherever they stand. */
@@ -455,6 +478,8 @@ unsigned check_voters(struct sim *s);
 /* ---- operator.c ---------------------------------------------------------- */
 
 void operator_begin(struct sim *s);
+/* Returns true while a node may be leaving or has lost its store. */
+bool operator_changes_members(struct sim *s);
 
 /* ---- faults.c, run.c ----------------------------------------------------- */
 

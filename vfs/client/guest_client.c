@@ -107,6 +107,9 @@ static int establish(struct guest_client *c, const struct session_hello *hello)
 
     if (!c->greeting) {
         c->hello = *hello;
+        if (guest_sidecars_moved(&c->sidecars, c->path)) {
+            c->hello.inode = 0; /* The node refuses it as a replaced file. */
+        }
     }
     rc = guest_talk_connect(c, c->greeting ? STILL_WAIT_MS : NODE_WAIT_MS,
                             &welcome);

@@ -19,6 +19,7 @@
 
 #include "base/buf.h"
 #include "base/list.h"
+#include "vfs/client/guest_sidecars.h"
 #include "vfs/client/guest_sqlite.h"
 #include "vfs/shared/slot_word.h"
 #include "wire/session.h"
@@ -63,6 +64,7 @@ struct guest_client {
     bool lends;             /* keep `life`, to be lent to somebody */
     int life;               /* what says that the session lives; -1: the map */
     struct session_hello hello;
+    struct guest_sidecars sidecars;
     struct token token;     /* of the last proposal */
     struct position base;   /* that the next proposal builds on */
     bool resumed;           /* the lock belongs to a connection that broke */

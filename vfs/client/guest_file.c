@@ -267,6 +267,9 @@ static int file_shm_map(sqlite3_file *file, int region, int size, int extend,
     int rc = f->real->pMethods->xShmMap(f->real, region, size, extend, out);
 
     if (region == 0 && f->kind == GUEST_MAIN) {
+        if (f->db->index == NULL && rc == SQLITE_OK) {
+            f->db->client.sidecars = guest_sidecars_find(f->db->marker);
+        }
         f->db->index = rc == SQLITE_OK ? *out : NULL;
     }
     if (rc == SQLITE_OK && *out != NULL && is_managed(f)) {
@@ -299,6 +302,7 @@ static int file_shm_unmap(sqlite3_file *file, int delete)
     }
     f->db->index = NULL;
     f->db->client.has_views = false;
+    f->db->client.sidecars = (struct guest_sidecars){0};
     guest_view_unmap(&f->db->view);
     return f->real->pMethods->xShmUnmap(f->real, delete);
 }

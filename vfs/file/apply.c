@@ -8,8 +8,11 @@
  * at the same time: WRITE is exchanged while CKPT is still exclusive, so a
  * competitor that slips in between gets WRITE but not CKPT, and gives up. */
 #include <errno.h>
+#include <limits.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/err.h"
@@ -156,6 +159,23 @@ static int note_owner(struct apply *a)
     return 0;
 }
 
+/* Programs keep the -shm alive after its -wal has been deleted. That index is
+ * removed, so that the next attempt builds one for the -wal at the path. */
+static int check_index_has_wal(struct apply *a)
+{
+    uint64_t end = wal_frame_offset(a->files.page_size, a->h.frames + 1);
+    sqlite3_file *wal = a->files.wal;
+    char shm[PATH_MAX + 8];
+    sqlite3_int64 size;
+    int rc = wal->pMethods->xFileSize(wal, &size);
+
+    if (rc != SQLITE_OK || a->h.frames == 0 || (uint64_t)size >= end) {
+        return sqlite_code_err(rc);
+    }
+    snprintf(shm, sizeof shm, "%s-shm", a->files.name);
+    return unlink(shm) == 0 ? ERR_BUSY : -errno;
+}
+
 static int open_index(struct apply *a)
 {
     int err;
@@ -176,6 +196,9 @@ static int open_index(struct apply *a)
     if (err == 0) {
         /* Again: a stock writer may have used the moment of the exchange. */
         err = apply_load(a);
+    }
+    if (err == 0) {
+        err = check_index_has_wal(a);
     }
     if (err == 0) {
         err = identify(a, a->identity);
@@ -219,6 +242,7 @@ int apply_open(const char *path, struct apply **out)
     a->txn.capacity_max =
         WRITE_BYTES_MAX / (WAL_FRAME_HEADER_BYTES + a->files.page_size);
     wal_index_state(&a->h, &a->expected);
+    stamp_take(a);
     *out = a;
     return 0;
 }

@@ -7,6 +7,7 @@
 
 #include "vfs/file/apply.h"
 #include "vfs/file/base_files.h"
+#include "vfs/file/stamp.h"
 #include "vfs/shared/wal_format.h"
 #include "vfs/shared/wal_index.h"
 
@@ -37,6 +38,7 @@ struct apply {
     struct wal_index_header h; /* as read last */
     struct wal_state expected;
     struct file_identity identity[IDENTITIES];
+    struct stamp stamp;
     uid_t owner; /* of the database */
     gid_t group;
     mode_t mode;

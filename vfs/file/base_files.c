@@ -144,7 +144,7 @@ static int open_files(struct base_files *f)
     rc = f->vfs->xOpen(f->vfs, f->name, f->db,
                        SQLITE_OPEN_READWRITE | SQLITE_OPEN_MAIN_DB, &flags);
     if (rc != SQLITE_OK) {
-        return sqlite_code_err(rc);
+        return is_forbidden(f->name) ? ERR_READONLY : sqlite_code_err(rc);
     }
     if ((flags & SQLITE_OPEN_READONLY) != 0) {
         return base_why_readonly(f->name);

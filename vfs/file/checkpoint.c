@@ -222,7 +222,11 @@ int apply_checkpoint(struct apply *a)
     if (err != 0) {
         return err == ERR_BUSY ? 0 : err;
     }
-    err = backfill_what_is_safe(a);
+    err = stamp_before_write(a);
+    if (err == 0) {
+        err = backfill_what_is_safe(a);
+        stamp_after_write(a);
+    }
     base_shm_unlock_exclusive(a->files.db, SLOT_READ0, 1);
     return err;
 }

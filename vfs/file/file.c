@@ -120,6 +120,29 @@ static int lock_all(int fd)
     return errno == EAGAIN || errno == EACCES ? ERR_BUSY : -errno;
 }
 
+int file_undo_install(const char *path)
+{
+    enum file_kind kind;
+    uint32_t page_size;
+    struct stat st;
+    int fd, err;
+
+    if (stat(path, &st) != 0 || st.st_size == 0 ||
+        file_classify(path, &kind, &page_size) != 0 || kind != FILE_EMPTY) {
+        return 0;
+    }
+    fd = unlocked_file_open(path, O_RDWR);
+    if (fd < 0) {
+        return fd;
+    }
+    err = lock_all(fd);
+    if (err == 0 && (ftruncate(fd, 0) != 0 || fsync(fd) != 0)) {
+        err = -errno;
+    }
+    close(fd);
+    return err;
+}
+
 /* 1: a database in rollback mode, whose header is now in `header`. */
 static int is_rollback(int fd, uint8_t header[DB_HEADER_BYTES])
 {

@@ -149,9 +149,7 @@ static void look_at(struct node *n, struct database *db)
         return;
     }
     changed_look(db);
-    if (db->copy.state == DB_READY && !db->copy.stale && job_file_changed(db)) {
-        changed_report(db, PATH_WRITTEN);
-    }
+    (void)job_file_changed(db); /* It counts the hard links. */
 }
 
 static void look_at_name(struct node *n, int folder, const char *name)

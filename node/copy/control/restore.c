@@ -3,6 +3,7 @@
  * database" is two catalog changes: one drops the old database, unless it has
  * commits from after the file changed, and one enrolls the new file. */
 #include "node/copy/control/restore.h"
+#include "vfs/file/stamp.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -159,6 +160,11 @@ static void run_compare(struct job *job)
     struct database *db = job->db;
     struct checksum sum;
 
+    if (stamp_compare(db->apply) == FOREIGN_OVERWRITTEN) {
+        job->rv = ERR_MISMATCH; /* The WAL may hide the other pages. */
+        return;
+    }
+    stamp_take(db->apply);
     checksum_init(&sum);
     job->rv = db->checksum.sum == db->copy.at.checksum
                   ? checksum_scan(&sum, db->apply)

@@ -73,8 +73,7 @@ static bool is_placing(const struct database *db)
  * the file followed before the start is still being sought in the logs. */
 static bool observe(struct node *n, struct database *db)
 {
-    if (db->copy.state == DB_PLACING && db->apply == NULL &&
-        !copy_is_busy(db)) {
+    if ((db->copy.state == DB_PLACING || db->copy.stale) && !copy_is_busy(db)) {
         changed_look(db);
     }
     if (!is_placing(db) || db->order != NULL) {

@@ -164,8 +164,11 @@ static int create_temp(struct image_writer *w,
                           (restricted != NULL && restricted->mode != 0)
                       ? 0600
                       : 0644;
-    int err;
+    int err = file_undo_install(w->path);
 
+    if (err != 0) {
+        return err;
+    }
     /* Never by truncating: it may be the database itself under a second name,
      * left by a death between link and unlink. */
     if (unlink(w->temp) != 0 && errno != ENOENT) {
@@ -404,7 +407,7 @@ void image_writer_keep(struct image_writer *w)
 
 void image_writer_cancel(struct image_writer *w)
 {
-    if (w->temp != NULL) {
+    if (w->temp != NULL && file_undo_install(w->path) == 0) {
         unlink(w->temp);
     }
     image_writer_keep(w);
@@ -415,5 +418,7 @@ void image_forget(const char *path)
     char temp[PATH_MAX + sizeof IMAGE_SUFFIX];
 
     snprintf(temp, sizeof temp, "%s%s", path, IMAGE_SUFFIX);
-    unlink(temp);
+    if (access(temp, F_OK) == 0 && file_undo_install(path) == 0) {
+        unlink(temp);
+    }
 }

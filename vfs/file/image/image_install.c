@@ -125,10 +125,14 @@ static int fill_locked(struct image_writer *w, sqlite3_file *db)
     }
     err = delete_leftovers(w);
     if (err == 0) {
+        /* An interrupted install may have left more pages than this one has. */
+        err = sqlite_code_err(db->pMethods->xTruncate(db, 0));
+    }
+    if (err == 0) {
         err = write_in_place(w, db);
     }
-    if (err != 0) {
-        db->pMethods->xTruncate(db, 0);
+    if (err != 0 && db->pMethods->xTruncate(db, 0) == SQLITE_OK) {
+        db->pMethods->xSync(db, SQLITE_SYNC_NORMAL);
     }
     return err;
 }

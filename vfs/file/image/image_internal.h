@@ -56,6 +56,11 @@ struct page_reader;
 int aside_by_copy(const struct image_writer *w, struct page_reader *r,
                   char aside[PATH_MAX]);
 
+/* Empties the file at `path` if an install into it was interrupted. Only the
+ * image beside such a file tells it from a corrupt one, so call this before
+ * that image is removed. Returns 0 if there is nothing to do. */
+int file_undo_install(const char *path);
+
 /* Run `sql`, whose one answer must be `want`. ERR_BUSY when it is another: the
  * way in which a PRAGMA says that somebody else uses the file. */
 int file_expect_answer(sqlite3 *db, const char *sql, const char *want);

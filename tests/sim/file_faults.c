@@ -1,0 +1,427 @@
+/* What programs, operators and disks do to database files, and what the manual
+ * promises for each (docs/OPERATING.md).
+ *
+ *   delete      The node recreates the file, unless a program does so first.
+ *   replace     The node saves the other file and restores the database.
+ *   overwrite   The same.
+ *   corrupt     The node fetches the page from a peer.
+ *   import      The content becomes the database on all nodes, at most once.
+ *   chmod       The node waits, and recovers without a restart.
+ *   disk full   The same.
+ *   reader      It keeps its snapshot permanently, and stops nobody.
+ *
+ * The first five destroy a copy. A cluster survives the loss of one copy of a
+ * database, so they happen only while no other copy is affected, and the file
+ * counts as `tampered` until the node has repaired it. */
+#include "tests/sim/file_faults.h"
+
+#include <fcntl.h>
+#include <sqlite3.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "node/copy/recover_order.h"
+#include "tests/sim/guest.h"
+
+#define PAUSE_MAX_US (2 * SECOND)
+#define LASTS_MAX_US (8 * SECOND)
+/* The node waits 5 s for a program that recreates a deleted database. */
+#define NO_CREATE_US (8 * SECOND)
+/* No page of the simulated databases uses this byte. */
+#define UNUSED_BYTE 300
+
+static struct inode *open_part(struct file *f, const char *suffix, int flags,
+                               struct location *at)
+{
+    static char path[SIM_PATH_BYTES];
+    struct inode *i = NULL;
+
+    *at = file_location(f, suffix, path);
+    (void)fs_open(at, flags, 0664, &i);
+    return i;
+}
+
+static void delete_part(struct file *f, const char *suffix)
+{
+    char path[SIM_PATH_BYTES];
+    struct location at = file_location(f, suffix, path);
+
+    fs_as_program = true;
+    (void)fs_unlink(&at);
+    fs_as_program = false;
+}
+
+static void write_file(struct file *f, const char *suffix,
+                       const struct file_state *content)
+{
+    struct location at;
+    struct inode *i;
+
+    fs_as_program = true;
+    i = open_part(f, suffix, O_RDWR | O_CREAT | O_TRUNC, &at);
+    (void)fs_write(&at, i, content->images, (size_t)content->pages * SIM_PAGE,
+                   0);
+    (void)fs_sync(&at, i);
+    inode_close(i);
+    fs_as_program = false;
+}
+
+static void note(struct file *f, const char *what, enum file_fault fault)
+{
+    trace(f->node->sim, f->node->number + 1, what, f->place, 0, 0);
+    f->node->sim->report.file_faults[fault]++;
+}
+
+/* Before it changes the files of a stopped node, an operator stops the programs
+ * and removes the -wal and the -shm. */
+static void prepare_if_down(struct file *f)
+{
+    if (!f->node->alive) {
+        file_stop_programs(f);
+        delete_part(f, "-wal");
+        delete_part(f, "-shm");
+    }
+}
+
+void file_stop_programs(struct file *f)
+{
+    for (unsigned i = 0; i < SIM_DBS * SIM_GUESTS; i++) {
+        if (f->node->guests[i] != NULL && f->node->guests[i]->db == f->place) {
+            guest_kill(f->node->guests[i]);
+        }
+    }
+    reader_end(f);
+}
+
+/* ---- faults that destroy a copy ------------------------------------------ */
+
+void fault_delete(struct file *f, unsigned parts, bool may_recreate)
+{
+    static const char *const suffixes[FILE_PARTS] = {"", "-wal", "-shm"};
+
+    note(f, "fault_delete", FAULT_DELETE);
+    check_tampered(f);
+    if (!f->node->alive) {
+        file_stop_programs(f);
+    }
+    for (unsigned i = 0; i < FILE_PARTS; i++) {
+        if ((parts >> i & 1) != 0) {
+            delete_part(f, suffixes[i]);
+        }
+    }
+    f->no_create_until_us = may_recreate ? 0 : sim_now->now_us + NO_CREATE_US;
+    check_deletion_reported(f);
+}
+
+void fault_replace(struct file *f, const struct file_state *content)
+{
+    char from[SIM_PATH_BYTES], to[SIM_PATH_BYTES];
+    struct location source = file_location(f, ".moved", from);
+    struct location target = file_location(f, "", to);
+
+    note(f, "fault_replace", FAULT_REPLACE);
+    check_tampered(f);
+    prepare_if_down(f);
+    write_file(f, ".moved", content);
+    fs_as_program = true;
+    (void)fs_rename(&source, &target);
+    fs_as_program = false;
+    check_must_keep(f, content);
+}
+
+void fault_overwrite(struct file *f, const struct file_state *content)
+{
+    note(f, "fault_overwrite", FAULT_OVERWRITE);
+    check_tampered(f);
+    prepare_if_down(f);
+    write_file(f, "", content);
+    check_must_keep(f, content);
+}
+
+void fault_corrupt(struct file *f, uint32_t page)
+{
+    note(f, "fault_corrupt", FAULT_CORRUPT);
+    check_tampered(f);
+    file_corrupt(f, page, UNUSED_BYTE);
+}
+
+void fault_write_while_down(struct file *f)
+{
+    struct program p = {0};
+    struct file_state next;
+    struct wal_state state;
+    const uint32_t page = 2;
+
+    if (f->writers > 0 || !program_open(&p, f, false) || p.apply == NULL) {
+        program_close(&p);
+        return;
+    }
+    note(f, "fault_write", FAULT_OVERWRITE);
+    check_tampered(f);
+    next = *program_sees(&p);
+    pages_stamp(f->node->sim, &next);
+    program_commit(&p, &next, &page, 1, &state);
+    program_close(&p);
+    file_sync(f);
+    check_must_keep(f, &next);
+}
+
+/* This is what `marmot recover -from` does after its questions. */
+void fault_import(struct file *f, const char *name,
+                  const struct file_state *content)
+{
+    char path[SIM_PATH_BYTES], raft_path[16], why[TEXT_MAX];
+    struct order order = {0};
+    sqlite3 *from = NULL;
+
+    note(f, "fault_import", FAULT_IMPORT);
+    check_tampered(f);
+    check_brought(f->node->sim, content);
+    write_file(f, ".import", content);
+    (void)file_location(f, ".import", path);
+    snprintf(raft_path, sizeof raft_path, "%u", f->node->number);
+    fs_as_program = true;
+    if (sqlite3_open_v2(path, &from, SQLITE_OPEN_READWRITE, NULL) !=
+            SQLITE_OK ||
+        order_look(from, &order, why, sizeof why) != 0 ||
+        order_make(raft_path, name, from, &order, why, sizeof why) != 0) {
+        violation(f->node->sim, "%s cannot be imported: %s", path, why);
+    }
+    sqlite3_close(from);
+    fs_as_program = false;
+    delete_part(f, ".import");
+}
+
+/* ---- faults that pass ---------------------------------------------------- */
+
+static void set_modes(struct file *f, unsigned parts, mode_t mode)
+{
+    for (enum file_part k = FILE_PART_DB; k < FILE_PARTS; k++) {
+        struct inode *i = file_inode(f, k);
+
+        if (i != NULL && (parts >> k & 1) != 0) {
+            i->uid = PROGRAM_UID;
+            i->mode = S_IFREG | mode;
+        }
+    }
+}
+
+static void on_permitted(struct sim *s, void *data)
+{
+    struct file *f = *(struct file **)data;
+
+    trace(s, f->node->number + 1, "fault_permit", f->place, 0, 0);
+    set_modes(f, FILE_ALL_PARTS, 0664);
+}
+
+void fault_chmod(struct file *f, unsigned parts, mode_t mode, uint64_t us)
+{
+    note(f, "fault_chmod", FAULT_CHMOD);
+    set_modes(f, parts, mode);
+    *(struct file **)sim_after(sim_now, us, on_permitted, sizeof f) = f;
+}
+
+void fault_disk_full(struct file *f, uint64_t us)
+{
+    note(f, "fault_full", FAULT_DISK_FULL);
+    f->node->data_full_until_us = sim_now->now_us + us;
+}
+
+void fault_reader(struct file *f)
+{
+    if (reader_begin(f)) {
+        note(f, "fault_reader", FAULT_READER);
+    }
+}
+
+void file_remove_link(struct file *f)
+{
+    delete_part(f, ".link");
+}
+
+static void on_unlink(struct sim *s, void *data)
+{
+    (void)s;
+    file_remove_link(*(struct file **)data);
+}
+
+static void add_link(struct file *f)
+{
+    char path[SIM_PATH_BYTES];
+    struct location at = file_location(f, ".link", path);
+
+    trace(sim_now, f->node->number + 1, "fault_link", f->place, 0, 0);
+    fs_as_program = true;
+    (void)fs_link(&at, file_inode(f, FILE_PART_DB));
+    fs_as_program = false;
+    *(struct file **)sim_after(sim_now, draw(sim_now, 3 * SECOND), on_unlink,
+                               sizeof f) = f;
+}
+
+/* ---- choosing ------------------------------------------------------------ */
+
+static bool hosts_databases(const struct sim_node *n)
+{
+    return !n->out && !n->witness;
+}
+
+bool files_are_intact(const struct sim *s)
+{
+    for (unsigned k = 0; k < s->n_nodes; k++) {
+        for (unsigned i = 0; !s->nodes[k].out && i < SIM_DBS; i++) {
+            if (s->nodes[k].files[i].tampered) {
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
+/* In runs with a small -absent-log-bytes, a database is often on one disk. */
+static bool is_expendable(struct file *f)
+{
+    struct sim *s = f->node->sim;
+    unsigned others = 0;
+
+    if (f->tampered || s->plan.absent_log_bytes != 0 ||
+        !path_is_member(f->node, f->place) || file_now(f)->pages == 0 ||
+        (f->node->alive && !node_is_ready(f->node, f->place)) ||
+        (s->plan.members && operator_changes_members(s))) {
+        return false;
+    }
+    for (unsigned k = 0; k < s->n_nodes; k++) {
+        struct sim_node *n = &s->nodes[k];
+
+        if (!n->out &&
+            (n->disk.id.repair_term != 0 || n->files[f->place].tampered)) {
+            return false;
+        }
+        others += n != f->node && hosts_databases(n) && !n->replica &&
+                  node_has_copy(n, f->place) &&
+                  file_synced(&n->files[f->place])->pages > 0;
+    }
+    return others > 0;
+}
+
+static void other_content(struct sim *s, struct file_state *content)
+{
+    pages_fill(s, content);
+    if (chance(s, 1, 4)) {
+        pages_set_rollback_mode(content);
+    }
+}
+
+static void delete_some(struct file *f)
+{
+    static const unsigned parts[] = {FILE_ALL_PARTS,      FILE_ALL_PARTS,
+                                     1u << FILE_PART_DB,  1u << FILE_PART_DB,
+                                     1u << FILE_PART_WAL, 1u << FILE_PART_SHM};
+    struct sim *s = f->node->sim;
+    unsigned chosen = parts[draw(s, sizeof parts / sizeof parts[0])];
+
+    fault_delete(f, chosen, s->plan.names && chance(s, 1, 2));
+}
+
+static void import_some(struct file *f)
+{
+    struct sim_node *n = f->node;
+    const struct database *db = node_db(n, f->place);
+    char name[DB_NAME_MAX + 1];
+    struct file_state content;
+
+    if (db == NULL || n->node.env.replica) {
+        return;
+    }
+    memcpy(name, db->name, sizeof name);
+    node_kill(n, false);
+    other_content(n->sim, &content);
+    fault_import(f, name, &content);
+    node_start_after(n, draw(n->sim, SECOND));
+}
+
+static void destroy(struct file *f)
+{
+    struct sim *s = f->node->sim;
+    uint64_t what = draw(s, 13);
+    struct file_state content;
+
+    other_content(s, &content);
+    if (!f->node->alive && what % 3 == 0) {
+        fault_write_while_down(f);
+    } else if (what < 4) {
+        delete_some(f);
+    } else if (what < 6) {
+        fault_replace(f, &content);
+    } else if (what < 8) {
+        fault_overwrite(f, &content);
+    } else if (what < 10) {
+        fault_corrupt(f, (uint32_t)draw_between(s, 1, file_now(f)->pages));
+    } else {
+        import_some(f);
+    }
+}
+
+static void disturb(struct file *f)
+{
+    struct sim *s = f->node->sim;
+    uint64_t what = draw(s, 9), us = draw(s, LASTS_MAX_US);
+
+    if (what < 2) {
+        unsigned parts = (unsigned)draw_between(s, 1, FILE_ALL_PARTS);
+
+        fault_chmod(f, parts, what == 0 ? 0644 : 0600, us);
+    } else if (what < 4) {
+        fault_disk_full(f, us);
+    } else if (what < 7) {
+        fault_reader(f);
+    } else if (what == 7 && f->node->alive) {
+        trace(s, f->node->number + 1, "fault_socket", f->place, 0, 0);
+        delete_part(f, chance(s, 1, 2) ? "-marmot" : "-marmot" SLOT_SUFFIX);
+    } else if (node_has_copy(f->node, f->place) &&
+               file_inode(f, FILE_PART_DB) != NULL && !s->plan.names) {
+        add_link(f);
+    }
+}
+
+static struct file *any_file(struct sim *s)
+{
+    struct sim_node *n = &s->nodes[draw(s, s->n_nodes)];
+
+    return &n->files[draw(s, SIM_DBS)];
+}
+
+static void on_fault(struct sim *s, void *data)
+{
+    struct file *f = any_file(s);
+
+    (void)data;
+    if (!s->faulty) {
+        return;
+    }
+    if (chance(s, 1, 3)) {
+        if (hosts_databases(f->node)) {
+            disturb(f);
+        }
+    } else {
+        for (unsigned i = 0; i < 6 && !is_expendable(f); i++) {
+            f = any_file(s);
+        }
+        if (hosts_databases(f->node) && !f->node->mute && is_expendable(f)) {
+            destroy(f);
+        }
+    }
+    sim_after(s, draw(s, PAUSE_MAX_US), on_fault, 0);
+}
+
+void file_faults_begin(struct sim *s)
+{
+    sim_after(s, draw(s, PAUSE_MAX_US), on_fault, 0);
+    tools_begin(s);
+}
+
+void file_faults_end(struct sim *s)
+{
+    for (unsigned k = 0; k < s->n_nodes; k++) {
+        s->nodes[k].data_full_until_us = 0;
+    }
+}

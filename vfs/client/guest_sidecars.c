@@ -1,0 +1,28 @@
+#include "vfs/client/guest_sidecars.h"
+
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+
+static uint64_t inode_of(const char *marker, const char *suffix)
+{
+    int len = (int)(strlen(marker) - strlen("-marmot"));
+    char path[PATH_MAX + 8];
+    struct stat st;
+
+    snprintf(path, sizeof path, "%.*s%s", len, marker, suffix);
+    return stat(path, &st) == 0 ? st.st_ino : 0;
+}
+
+struct guest_sidecars guest_sidecars_find(const char *marker)
+{
+    return (struct guest_sidecars){inode_of(marker, "-wal"),
+                                   inode_of(marker, "-shm")};
+}
+
+bool guest_sidecars_moved(const struct guest_sidecars *open, const char *marker)
+{
+    return (open->wal != 0 && open->wal != inode_of(marker, "-wal")) ||
+           (open->shm != 0 && open->shm != inode_of(marker, "-shm"));
+}

@@ -1,0 +1,39 @@
+/* Notices a program that writes to the database file itself, as cp(1) does.
+ *
+ * While the node has a database open, only its checkpoints write to that file.
+ * The WAL can hide a foreign write from every reader, so the node remembers how
+ * it left the file, and a checkpoint never writes over another database. */
+#ifndef VFS_FILE_STAMP_H
+#define VFS_FILE_STAMP_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "vfs/shared/db_header.h"
+
+struct apply;
+
+/* The database file as the node left it. It is part of struct apply. */
+struct stamp {
+    int64_t size, modified_ns;
+    uint8_t header[DB_HEADER_BYTES];
+    bool touched; /* The time had changed before the last checkpoint. */
+};
+
+enum foreign_write {
+    FOREIGN_NONE,
+    FOREIGN_TOUCHED,    /* Only the time differs. Pages may have changed. */
+    FOREIGN_OVERWRITTEN /* The size or the header differs. */
+};
+
+/* No job may use `a` during any of these calls. */
+enum foreign_write stamp_compare(const struct apply *a);
+/* Accepts the file as it is now. */
+void stamp_take(struct apply *a);
+
+/* A checkpoint writes between these two calls. The first returns ERR_FOREIGN if
+ * the file was overwritten, and otherwise 0. */
+int stamp_before_write(struct apply *a);
+void stamp_after_write(struct apply *a);
+
+#endif
