@@ -78,6 +78,7 @@ enum node_flag {
     F_BIND_PANE,
     F_PANE_COMPAT,
     F_BIND_MONITOR,
+    F_STOP_DELAY,
     F_DATABASE_METRICS,
     F_REPLICATE,
     F_CONFIG,

@@ -200,6 +200,12 @@ const struct flag node_flags[] = {
          "serve only /health and /metrics here, without a key",
          "Use it for load balancers and Prometheus on other hosts. It speaks "
          "plain HTTP, and shows the names and paths of databases."},
+    [F_STOP_DELAY] = {"stop-delay", "DURATION", "0",
+                      "how long /health reports 503 before the node stops",
+                      "The node works normally meanwhile. Set it to more than "
+                      "your load balancer needs to notice, so that a restart "
+                      "sends no request to a host with old data. A second "
+                      "signal ends the delay. The maximum is 1m."},
     [F_DATABASE_METRICS] =
         {"database-metrics", "all|none|N", "4096",
          "how many databases get their own series in /metrics",

@@ -49,7 +49,7 @@ static void on_told_to_stop(void *arg)
     if (n->exit_status == NODE_AGAIN) {
         n->exit_status = 0;
     }
-    stop_begin(arg);
+    stop_delay_begin(n);
 }
 
 static int start_groups(struct node *n, char *why, size_t size)

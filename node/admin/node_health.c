@@ -213,6 +213,11 @@ static void say_way_out(const struct node *n, unsigned shard, char *why,
     }
 }
 
+static bool is_stopping(const struct node *n)
+{
+    return n->stopping || n->watch.stop_delay.begun;
+}
+
 enum pane_health watch_health(struct node *n, char *why, size_t size)
 {
     uint64_t now = n->env.now_us(n);
@@ -220,10 +225,10 @@ enum pane_health watch_health(struct node *n, char *why, size_t size)
     unsigned shard;
 
     why[0] = '\0';
-    if (n->stopping || n->groups == NULL) {
+    if (is_stopping(n) || n->groups == NULL) {
         snprintf(why, size, "the node is %s",
-                 n->stopping ? "stopping" : "being started");
-        return n->stopping ? PANE_STOPPING : PANE_STARTING;
+                 is_stopping(n) ? "stopping" : "being started");
+        return is_stopping(n) ? PANE_STOPPING : PANE_STARTING;
     }
     look_at_groups(n, now);
     look_at_databases(n, &f);
@@ -263,7 +268,7 @@ bool watch_reads_work(struct node *n, char *why, size_t size)
 {
     struct finding f;
 
-    if (n->stopping || n->groups == NULL) {
+    if (is_stopping(n) || n->groups == NULL) {
         (void)watch_health(n, why, size);
         return false;
     }
@@ -318,6 +323,7 @@ void watch_start(struct node *n, void (*second)(struct node *n))
 void watch_close(struct node *n)
 {
     uv_close((uv_handle_t *)&n->watch.timer, NULL);
+    stop_delay_close(n);
     copies_forget(n);
     kept_forget(n);
 }

@@ -10,6 +10,7 @@
 #include "base/list.h"
 #include "node/admin/pane_files.h"
 #include "node/admin/recent.h"
+#include "node/admin/stop_delay.h"
 #include "pane/pane.h"
 
 struct durable_report;
@@ -33,6 +34,7 @@ struct watch {
     uint64_t peers[NODES_MAX]; /* who was in reach, 0: nobody more */
     struct recent recent;
     struct pane_files pane_files;
+    struct stop_delay stop_delay;
     void (*second)(struct node *n);
 };
 

@@ -189,6 +189,7 @@ int options_take(struct parse *p, enum node_flag flag, const char *arg)
         return options_parse_bool(p, "cleanup", arg, &o->cleanup);
     case F_BIND_PANE:
     case F_BIND_MONITOR:
+    case F_STOP_DELAY:
     case F_DATABASE_METRICS:
     case F_PANE_COMPAT:
         return options_take_pane(p, flag, arg);

@@ -88,6 +88,7 @@ struct options {
     struct archive_options archive;
     char pane[ADDRESS_MAX];
     char monitor[ADDRESS_MAX]; /* This is empty without -bind-monitor. */
+    uint64_t stop_delay_ms;
     uint32_t database_metrics;
     bool raft_path_given, role_given, pane_given, pane_compat, replicate_given,
         default_path;

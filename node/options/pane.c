@@ -37,6 +37,17 @@ static int parse_database_metrics(struct parse *p, const char *text)
     return 0;
 }
 
+/* A number without a unit means seconds, as for the other durations. */
+static int parse_stop_delay(struct parse *p, const char *arg)
+{
+    uint64_t unit_ms = arg[strspn(arg, "0123456789")] == '\0' ? 1000 : 1;
+    int rv = options_parse_duration(p, "stop-delay", arg, unit_ms, 0,
+                                    60000 / unit_ms, &p->o->stop_delay_ms);
+
+    p->o->stop_delay_ms *= unit_ms;
+    return rv;
+}
+
 int options_take_pane(struct parse *p, enum node_flag flag, const char *arg)
 {
     switch (flag) {
@@ -44,6 +55,8 @@ int options_take_pane(struct parse *p, enum node_flag flag, const char *arg)
         return parse_pane(p, arg);
     case F_BIND_MONITOR:
         return parse_monitor(p, arg);
+    case F_STOP_DELAY:
+        return parse_stop_delay(p, arg);
     case F_DATABASE_METRICS:
         return parse_database_metrics(p, arg);
     default:

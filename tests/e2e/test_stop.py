@@ -5,6 +5,7 @@ import re
 import time
 
 import marmot
+import pane
 from case import ROWS, Case
 
 
@@ -32,6 +33,18 @@ class Stop(Case):
                 self.assertLess(took, 5)
                 times.append(took)
         self.assertLess(min(times), 2.5)
+
+    def test_health_fails_during_the_stop_delay_and_writes_go_on(self):
+        cluster = self.rows_cluster(1, flags=["-stop-delay", "1m"])
+        node = cluster[1]
+        node.process.terminate()
+        node.wait_log("stop_delayed")
+        for path in "/health", "/health?check=reads", "/health?age=1000":
+            self.assertEqual(pane.ask(node, path).status, 503, path)
+        cluster.session(1).sql("INSERT INTO rows VALUES('late', 1)")
+        self.assertEqual(node.stop(), 0)
+        self.assertEqual(node.start("-stop-delay", "100ms").wait_ready().stop(), 0)
+        self.assertRegex(node.log(), r"(?s)stop_delayed ms=100 .* stopping ")
 
     def test_an_idle_program_does_not_keep_the_rows_in_the_wal(self):
         """A connection that stays open through the stop: the database file is

@@ -8,7 +8,6 @@ import json
 import pathlib
 import socket
 import subprocess
-import time
 import urllib.error
 import urllib.parse
 import urllib.request
@@ -87,9 +86,12 @@ class Hosts:
             folder_of(node).mkdir()
 
     def start_node(self, node: marmot.Node) -> marmot.Node:
+        settings = recipe("load-balancer", "conf", node)
+        settings = settings.replace("0.0.0.0:6011", f"127.0.0.1:{node.monitor}")
+        (node.folder / "marmot.conf").write_text(settings)
         return node.start(
             *("-db-dir", folder_of(node), "-socket-dir", node.folder / "sockets"),
-            *("-bind-monitor", f"127.0.0.1:{node.monitor}"),
+            *("-config", node.folder / "marmot.conf"),
         )
 
     def spawn(
@@ -156,14 +158,10 @@ class Hosts:
             list(pool.map(on_host, range(3)))
 
     def warm_up(self, read: Callable[[int], object]) -> None:
-        """A node gets each commit before it is acknowledged only once it has
-        noticed readers, which takes up to a second."""
+        """Waits until the application answers on every host."""
         for node in self.nodes:
             self.wait_listening(node.app)
-        for _ in range(4):
-            for node in self.nodes:
-                read(node.app)
-            time.sleep(0.5)
+            read(node.app)
 
     def check_files(self) -> None:
         for node in filter(marmot.Node.running, self.nodes):

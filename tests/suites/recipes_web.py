@@ -96,25 +96,33 @@ def log_in(port: int) -> None:
 def django(hosts: Hosts, count: int) -> str:
     start_django(hosts)
     hosts.warm_up(log_in)
-    port, failures = start_haproxy(hosts), []
-    done = threading.Semaphore(0)
+    port, logins, failures = start_haproxy(hosts), [], []
+    restarted = threading.Event()
 
-    def attempt(number: int) -> None:
-        try:
-            log_in(port)
-        except (AssertionError, OSError, TypeError) as error:
-            failures.append(f"login {number} at {time.strftime('%T')}: {error}")
-        done.release()
+    def keep_logging_in() -> None:
+        while len(logins) < count or not restarted.is_set():
+            try:
+                log_in(port)
+            except (AssertionError, OSError, TypeError) as error:
+                failures.append(f"at {time.strftime('%T')}: {error}")
+            logins.append(None)
 
     with ThreadPoolExecutor(4) as pool:
-        pool.map(attempt, range(count))
-        for node in hosts.nodes:
-            for _ in range(count // 4):
-                done.acquire()
-            expect("the status of a stopped node", node.stop(), 0)
-            hosts.start_node(node).wait_ready()
+        clients = [pool.submit(keep_logging_in) for _ in range(4)]
+        try:
+            for node in hosts.nodes:
+                due = node.id * count // 4
+                marmot.eventually(lambda due=due: len(logins) >= due, count)
+                expect("the status of a stopped node", node.stop(), 0)
+                time.sleep(1)  # as long as a package upgrade may take
+                hosts.start_node(node).wait_ready()
+                time.sleep(1)  # HAProxy takes the host back
+        finally:
+            restarted.set()
+    for client in clients:
+        client.result()
     expect("failed logins", failures, [])
-    return f"{count} logins through HAProxy during a rolling restart"
+    return f"{len(logins)} logins through HAProxy during a rolling restart"
 
 
 # ---- Rails and Node.js ---------------------------------------------------

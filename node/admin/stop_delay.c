@@ -1,0 +1,43 @@
+#include "node/admin/stop_delay.h"
+
+#include <inttypes.h>
+
+#include "base/log.h"
+#include "node/node.h"
+
+static void on_delay_over(uv_timer_t *timer)
+{
+    stop_begin(timer->data);
+}
+
+void stop_delay_begin(struct node *n)
+{
+    struct stop_delay *d = &n->watch.stop_delay;
+    uint64_t delay_ms = n->options->stop_delay_ms;
+
+    if (delay_ms == 0 || d->begun || n->stopping) {
+        stop_begin(n);
+        return;
+    }
+    log_info("stop_delayed",
+             "ms=%" PRIu64
+             " why=\"/health reports 503 first. Send the signal "
+             "again to stop now\"",
+             delay_ms);
+    d->begun = true;
+    uv_timer_init(n->loop, &d->timer);
+    d->timer.data = n;
+    uv_timer_start(&d->timer, on_delay_over, delay_ms, 0);
+}
+
+void stop_delay_close(struct node *n)
+{
+    if (!n->watch.stop_delay.begun) {
+        return;
+    }
+    uv_close((uv_handle_t *)&n->watch.stop_delay.timer, NULL);
+    if (n->exit_status == NODE_AGAIN) {
+        n->exit_status =
+            0; /* the signal overrides a restart during the delay */
+    }
+}

@@ -1,0 +1,20 @@
+/* -stop-delay: after a signal, health reports `stopping` while the node still
+ * works. A load balancer can then remove the host before its files get old. */
+#ifndef NODE_ADMIN_STOP_DELAY_H
+#define NODE_ADMIN_STOP_DELAY_H
+
+#include <stdbool.h>
+#include <uv.h>
+
+struct node;
+
+struct stop_delay {
+    uv_timer_t timer; /* Initialized once `begun` is true. */
+    bool begun;
+};
+
+/* Begins the orderly stop after the delay. A second call begins it at once. */
+void stop_delay_begin(struct node *n);
+void stop_delay_close(struct node *n);
+
+#endif
