@@ -84,6 +84,12 @@ static int decode(const json_t *about, struct history *out)
         snprintf(h.new_name, sizeof h.new_name, "%s",
                  text_of(about, "renamed_to"));
     }
+    if (*text_of(about, "mode") != '\0') {
+        h.access.mode =
+            (strtoul(text_of(about, "mode"), NULL, 8) & 0060) | 0600;
+        snprintf(h.access.owner, sizeof h.access.owner, "%s",
+                 text_of(about, "owner"));
+    }
     uuid_text(&cluster, h.cluster);
     decode_file(text_of(about, "file"), h.file);
     *out = h;
@@ -136,6 +142,10 @@ int history_write(struct storage *s, const struct history *h)
                   h->ended_ms != 0 ? timestamp_utc(h->ended_ms, ended) : NULL,
                   "why", h->ended_ms != 0 ? h->why : NULL, "renamed_to",
                   h->new_name[0] != '\0' ? h->new_name : NULL);
+    if (h->access.mode != 0) {
+        json_object_set_new(about, "mode", json_sprintf("%o", h->access.mode));
+        json_object_set_new(about, "owner", json_string(h->access.owner));
+    }
     text = json_dumps(about, JSON_INDENT(2));
     snprintf(key, sizeof key, "%s/%s/about.json", h->name, h->id);
     rv = text == NULL ? storage_fail(s, -ENOMEM, "out of memory")

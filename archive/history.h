@@ -7,6 +7,7 @@
 #include "archive/chain.h"
 #include "base/buf.h"
 #include "base/limits.h"
+#include "wire/file_access.h"
 #include "wire/ids.h"
 
 #define HISTORY_ID_BYTES 17
@@ -17,6 +18,7 @@ struct history {
     char cluster[UUID_TEXT_BYTES]; /* It is "" if about.json is unusable. */
     /* The database had this path relative to -db-dir; or "". */
     char file[HISTORY_FILE_BYTES];
+    struct file_access access; /* A private database stays private. */
     int64_t began_ms;
     int64_t ended_ms; /* It is 0 unless the database was dropped or renamed. */
     char why[16];     /* "dropped", "renamed", or "" */

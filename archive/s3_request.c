@@ -143,7 +143,10 @@ static size_t on_write(const char *bytes, size_t size, size_t count, void *arg)
     if (r->cb == NULL || status / 100 != 2) {
         return buf_append(&t->s3->answer, bytes, len) == 0 ? len : 0;
     }
-    begin = status == 206 ? t->delivered : t->position;
+    begin = t->position;
+    if (begin > t->delivered) {
+        return 0;
+    }
     t->position = begin + len;
     end = r->limit != 0 && r->limit < t->position ? r->limit : t->position;
     if (end > t->delivered) {
@@ -157,9 +160,21 @@ static size_t on_write(const char *bytes, size_t size, size_t count, void *arg)
 
 static size_t on_header(const char *line, size_t size, size_t count, void *arg)
 {
-    struct s3 *s = arg;
+    static const char range[] = "content-range: bytes ";
+    struct transfer *t = arg;
+    struct s3 *s = t->s3;
     size_t len = size * count, begin = 5, end = len;
 
+    /* Some servers answer a range with status 200, so only this header tells.
+     */
+    if (len >= sizeof range &&
+        strncasecmp(line, range, sizeof range - 1) == 0) {
+        t->position = 0;
+        for (size_t i = sizeof range - 1;
+             i < len && isdigit((unsigned char)line[i]); i++) {
+            t->position = t->position * 10 + (uint64_t)(line[i] - '0');
+        }
+    }
     if (len > begin && strncasecmp(line, "etag:", begin) == 0) {
         while (begin < end && isspace((unsigned char)line[begin])) {
             begin++;
@@ -262,7 +277,7 @@ static void set_transfer(struct transfer *t)
     curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, on_write);
     curl_easy_setopt(curl, CURLOPT_WRITEDATA, t);
     curl_easy_setopt(curl, CURLOPT_HEADERFUNCTION, on_header);
-    curl_easy_setopt(curl, CURLOPT_HEADERDATA, t->s3);
+    curl_easy_setopt(curl, CURLOPT_HEADERDATA, t);
     curl_easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, on_progress);
     curl_easy_setopt(curl, CURLOPT_XFERINFODATA, &t->s3->storage);
     curl_easy_setopt(curl, CURLOPT_NOPROGRESS, 0L);

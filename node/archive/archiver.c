@@ -118,7 +118,7 @@ int archiver_start(struct node *n, char *why, size_t size)
     memcpy(a->url, a->upkeep.task.storage->url, sizeof a->url);
     /* With -archive-restore, a missing directory must not read as empty. */
     if (!storage_is_bucket(a->upkeep.task.storage) && !o->restore) {
-        (void)mkdir(a->url, 0770);
+        (void)mkdir(a->url, 0700);
     }
     log_info("archive", "url=%s every_ms=%" PRIu64 " keep_hours=%" PRIu64,
              a->url, o->every_ms, o->keep_ms / 3600000);

@@ -45,17 +45,49 @@ static int find_deciding(struct storage *s, const char *name,
     return rv;
 }
 
+/* Replaces *h, which ended in a rename, with its continuation. If the new name
+ * has no files of it yet, *h itself is what can be restored. */
+static int follow(struct storage *s, struct history *h, bool *found)
+{
+    char directory[LTX_CHAIN_DIRECTORY_BYTES];
+    const struct history *next = NULL;
+    struct histories all;
+    bool continues = false, dropped = false;
+    int rv;
+
+    snprintf(directory, sizeof directory, "%s/", h->new_name);
+    rv = histories_load(s, directory, &all);
+    for (size_t i = 0; i < all.count && next == NULL; i++) {
+        const struct history *other = &all.list[i];
+        dropped =
+            dropped || (other->ended_ms != 0 && other->new_name[0] == '\0');
+        next = strcmp(other->id, h->id) == 0 ? other : NULL;
+    }
+    if (next != NULL) {
+        continues = next->ended_ms != 0;
+        rv = continues ? 0 : has_files(s, next, &continues);
+        *found = !dropped;
+    }
+    if (continues) {
+        *h = *next;
+    } else if (rv == 0 && *found) {
+        h->ended_ms = 0;
+        h->new_name[0] = '\0';
+        rv = has_files(s, h, found);
+    }
+    free(all.list);
+    return rv;
+}
+
 int lookup_history(struct storage *s, const char *name, const char *cluster,
                    struct history *out, bool *found)
 {
-    struct history renamed = {.id = ""};
     int rv = find_deciding(s, name, cluster, out, found);
 
     for (unsigned i = 0;
          rv == 0 && *found && out->new_name[0] != '\0' && i < RENAMES_MAX;
          i++) {
-        renamed = *out;
-        rv = find_deciding(s, renamed.new_name, cluster, out, found);
+        rv = follow(s, out, found);
     }
     *found = rv == 0 && *found && out->ended_ms == 0;
     return rv;

@@ -30,6 +30,7 @@
 #define STORAGE_RETRY_US 1000000u
 /* Any other failure would repeat a whole download. */
 #define OTHER_RETRY_US 60000000u
+#define RENAMED_RETRY_US 10000000u
 #define INSTALL_TRIES 300u
 
 static struct refill *refill_of(struct task *task)
@@ -85,7 +86,8 @@ static int on_begin(void *arg, bool full, uint32_t page_size, uint32_t pages)
         image_writer_cancel(r->writer);
         r->writer = NULL;
     }
-    return image_writer_open(r->path, page_size, pages, &r->writer);
+    return image_writer_create(r->path, page_size, pages, &r->history.access,
+                               &r->writer);
 }
 
 static int on_page(void *arg, uint32_t number, const uint8_t *image)
@@ -297,6 +299,32 @@ static void follow_rename(struct refill *r, struct tracked *t)
     detach_begin(t->db, REMOVAL_DROP_FOREIGN, name->text);
 }
 
+/* The renamed database is hosted at another path, so its old name is free. But
+ * if this path was its file, programs that open it expect its content. */
+static void meet_renamed(struct refill *r, struct tracked *t)
+{
+    struct archiver *a = r->archiver;
+    char text[TEXT_MAX], name[DB_NAME_MAX + 1] = "";
+
+    if (folder_names_classify(r->history.file) == FOLDER_FILE_DATABASE) {
+        folder_names_encode(r->history.file, name);
+    }
+    if (strcmp(name, r->name) != 0) {
+        become(a, t, REFILL_ABSENT);
+        return;
+    }
+    pause_database(a, t, RENAMED_RETRY_US);
+    snprintf(text, sizeof text,
+             "%s belongs to database %s, which this node hosts as %.1000s. To "
+             "move it back, "
+             "run marmot detach %s on this node and delete that file",
+             r->history.file, r->history.name,
+             catalog_find(a->node, r->history.name)->path, r->history.name);
+    if (archiver_set_text(&a->refills.problem, text)) {
+        log_error("archive_restore_failed", "db=%s why=\"%s\"", r->name, text);
+    }
+}
+
 static void on_restored(struct task *task)
 {
     struct refill *r = refill_of(task);
@@ -319,9 +347,10 @@ static void on_restored(struct task *task)
     }
     if (!succeeded) {
         pause_database(a, t, task->rv == ERR_IO ? POLL_US : OTHER_RETRY_US);
-    } else if (!r->found ||
-               (renamed && catalog_find(a->node, r->history.name) != NULL)) {
+    } else if (!r->found) {
         become(a, t, REFILL_ABSENT);
+    } else if (renamed && catalog_find(a->node, r->history.name) != NULL) {
+        meet_renamed(r, t);
     } else if (renamed) {
         follow_rename(r, t);
     } else {

@@ -199,6 +199,9 @@ void tracked_describe(const struct archiver *a, const struct tracked *t,
     snprintf(out->name, sizeof out->name, "%s", t->name);
     snprintf(out->id, sizeof out->id, "%016" PRIx64, t->history);
     uuid_text(&cluster, out->cluster);
+    if (t->db->m != NULL) {
+        out->access = t->db->m->access;
+    }
     if (len > 0 && strncmp(path, dir, len) == 0 && path[len] == '/') {
         snprintf(out->file, sizeof out->file, "%.*s", HISTORY_FILE_BYTES - 1,
                  path + len + 1);

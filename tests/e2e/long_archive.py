@@ -14,8 +14,10 @@ import statistics
 import subprocess
 import threading
 import time
+import unittest
 import urllib.parse
 
+import browser
 import marmot
 from case import ROWS
 from marmot import eventually
@@ -86,7 +88,9 @@ class S3(Long):
         cluster = self.started(1, script, timeout=120)
         parts = {path for kind, path in seen if "partNumber" in path}
         self.assertEqual(len(parts), 3)
+        seen.clear()
         self.assertEqual(self.restored(COUNT), [(70,)])
+        self.assertEqual([n for (_, path), n in seen.items() if ".ltx" in path], [2])
         self.assertEqual(cluster[1].stop(), 0)
         self.assertEqual(digest(self.folder / "out.db"), digest(cluster[1].path()))
 
@@ -279,6 +283,61 @@ class Operations(Long):
         self.command("verify", "-archive", node=cluster[3])
         self.assertEqual(self.restored("SELECT max(n) FROM rows"), [(40,)])
         self.assertEqual(len([*self.folder.glob("s3/data/**/0009/*.ltx")]), 3)
+
+    def test_an_open_transaction_on_the_archiver_does_not_stop_the_archive(self):
+        cluster = self.started(flags=["-archive-every", 2])
+        app = cluster.session(1)
+        app.script(f"{INSERT}; BEGIN IMMEDIATE; {INSERT}")
+        self.archived(cluster[2])
+        self.assertEqual(self.restored(COUNT), [(1,)])
+        app.sql("COMMIT")
+        self.archived(cluster[1])
+        self.assertEqual(self.restored(COUNT), [(2,)])
+
+    @unittest.skipUnless(browser.program(), "chromium is not installed")
+    def test_the_dashboard_shows_how_far_behind_it_is(self):
+        cluster = self.started(1)
+        page = browser.Browser()
+        self.addCleanup(page.close)
+        page.open(f"http://127.0.0.1:{cluster[1].pane}/")
+        tiles = "document.getElementById('overview')?.innerText"
+        self.assertTrue(page.wait(f"/Archive\\s+up to date/i.test({tiles})"))
+        shutil.rmtree(self.url)
+        cluster.session(1).sql(INSERT)
+        self.assertTrue(page.wait(f"/Archive\\s+[3-9].* behind/i.test({tiles})"))
+        page.screenshot(marmot.BUILD / "dashboard-archive.png")
+
+    def test_the_old_path_of_a_renamed_database_never_becomes_empty(self):
+        cluster = self.archiving(databases=())
+
+        def start(node, *flags):
+            (node.folder / "data").mkdir(exist_ok=True)
+            node.start("-db-dir", node.folder / "data", *flags)
+
+        for node in cluster.nodes:
+            start(node)
+        cluster[1].wait_ready()
+        cluster.session(1, "data/old").script(f"{ROWS}; {INSERT}")
+        self.command("rename", "old.db", "new", node=cluster[1])
+        self.archived(cluster[1], "new")
+        self.assertTrue(
+            eventually(lambda: "renamed" in self.command("history", self.url))
+        )
+        self.erase(cluster)
+        for node in cluster.nodes:
+            shutil.rmtree(node.folder / "data")
+            start(node, *(["-archive-restore"] if node.id < 3 else []))
+        cluster[3].wait_log("ready db=new")
+        self.assertEqual(cluster[3].stop(), 0)
+        start(cluster[3], "-archive-restore")
+        cluster[3].wait_ready()
+        app = cluster.session(3, "data/old", busy_ms=500)
+        self.assertRefused(app, ROWS)
+        cluster[3].wait_log("archive_restore_failed .*marmot detach new")
+        self.command("detach", "new", node=cluster[3])
+        (cluster[3].folder / "data/new").unlink()
+        self.writes(app, INSERT)
+        self.assertEqual(app.value(COUNT), 2)
 
     def test_recover_and_more_shards(self):
         cluster = self.started(flags=[*FAST, "-shards", "1"])

@@ -111,6 +111,7 @@ class Archive(ArchiveCase):
 
         start()
         names = ["data/main", "data/dropped", "data/moved", "data/" + "é" * 70]
+        pathlib.Path(cluster[1].path(names[2])).touch(0o600)
         for name in names:
             cluster.session(1, name).script(f"{ROWS}; {INSERT}")
         cluster.close_sessions()
@@ -139,8 +140,11 @@ class Archive(ArchiveCase):
         for node in cluster.nodes:
             self.assertSees(node, [(2,)], COUNT, names[0])
             self.assertSees(node, [(1,)], COUNT, names[3])
-        self.assertSees(cluster[1], [(1,)], COUNT, "data/moved")
         self.archived(cluster[1], "renamed")
+        first = next(n for n in cluster.nodes if "enrolling db=renamed" in n.log())
+        self.assertSees(first, [(1,)], COUNT, "data/moved")
+        mode = pathlib.Path(first.path(names[2])).stat().st_mode
+        self.assertEqual(mode & 0o777, 0o600)
         cluster.session(1, "data/dropped").sql(ROWS)
 
     def test_a_cluster_that_starts_empty_warns_and_keeps_the_old_history(self):
