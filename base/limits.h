@@ -76,7 +76,7 @@
                     */
 #define SHARDS_MAX 1024
 #endif
-#define DATABASES_MAX 4096  /* per node */
+#define DATABASES_MAX 65536 /* per node */
 #define SESSIONS_MAX 4096   /* per node: one socket each */
 #define TOKEN_RING 64       /* recent (txid, token) pairs kept per database */
 #define MSGPACK_DEPTH_MAX 8 /* nesting in anything we decode */

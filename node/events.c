@@ -62,6 +62,7 @@ static void on_enrolled(void *data, struct machine_db *m)
     struct group_state *g = data;
     struct database *db;
 
+    reports_mark(g->node, g->group, &m->uuid);
     if (db_group_follow(g, m)) {
         return;
     }
@@ -86,7 +87,10 @@ static void on_renamed(void *data, struct machine_db *m)
 
 static void on_left(void *data, struct machine_db *m, uint32_t to)
 {
-    db_group_left(data, m, to);
+    struct group_state *g = data;
+
+    reports_mark(g->node, g->group, &m->uuid);
+    db_group_left(g, m, to);
 }
 
 static void on_shards(void *data, uint32_t shards, bool exact)
@@ -131,6 +135,7 @@ static void on_accepted(void *data, struct machine_db *m,
 
     outcomes_accepted(&g->node->outcomes, m, &g->node->env);
     if (db == NULL) {
+        reports_mark(g->node, g->group, &m->uuid);
         return;
     }
     archiver_accepted(g->node, db, a);
@@ -152,6 +157,7 @@ static void on_dropped(void *data, struct machine_db *m)
 {
     struct group_state *g = data;
 
+    reports_mark(g->node, g->group, &m->uuid);
     if (m->local != NULL) {
         archiver_dropped(g->node, m->local);
         dropped_now(g->node, m->local);
@@ -205,6 +211,8 @@ int events_init(struct node *n)
 
     outcomes_init(&n->outcomes);
     in_step_init(n);
+    descriptors_init(n);
+    pace_init(n);
     n->group = room == MAP_FAILED ? NULL : room;
     if (n->group == NULL || db_env_fill(n) != 0) {
         return -ENOMEM;
@@ -220,12 +228,14 @@ void events_close(struct node *n)
     catalog_requests_close(n);
     catalog_close(n);
     in_step_close(n);
+    member_paths_close(&n->member_paths);
     if (n->group == NULL) {
         return;
     }
     for (unsigned i = 0; i < n->options->shards; i++) {
         machine_close(&n->group[i].machine);
         lease_table_clear(&n->group[i].leases);
+        reports_close(&n->group[i].reports);
         known_positions_forget(&n->group[i]);
         unread_forget(&n->group[i].unread);
     }
@@ -281,6 +291,7 @@ static int on_restore(struct node *n, unsigned group, const void *bytes,
     int rv = machine_restore(&n->group[group].machine, bytes, len);
 
     unread_forget(&n->group[group].unread);
+    reports_mark_all(n, group);
     catalog_requests_check(n);
     return rv;
 }
@@ -378,6 +389,7 @@ static void on_caught_up(struct node *n, unsigned group)
 {
     log_debug("caught_up", "shard=%u", group);
     n->group[group].caught_up = true;
+    reports_mark_all(n, group);
     place_files(n);
     for_group(n, group, caught_up);
     if (db_group_all_read(n)) {

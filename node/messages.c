@@ -8,7 +8,6 @@
 #include "node/changes/publish.h"
 #include "node/cluster/leases.h"
 #include "node/cluster/membership.h"
-#include "node/copy/before_forgetting.h"
 #include "node/copy/verify_scan.h"
 #include "node/core/catalog.h"
 #include "node/core/send.h"
@@ -77,10 +76,9 @@ void messages_receive(struct node *n, uint64_t peer, uint8_t kind,
         verify_scan_ask(n, peer, group, payload, len);
     } else if (kind == MESSAGE_VERIFY_ANSWER) {
         verify_heard(n, peer, payload, len);
-    } else if (kind == MESSAGE_COPIES) {
-        copies_heard(n, peer, group, payload, len);
-    } else if (kind == MESSAGE_DURABLE) {
-        forgetting_report(n, peer, group, payload, len);
+    } else if (kind == MESSAGE_COPIES || kind == MESSAGE_DURABLE ||
+               kind == MESSAGE_REPORT_CHANGES || kind == MESSAGE_REPORT_ASK) {
+        copies_heard(n, peer, kind, group, payload, len);
     } else if (kind == MESSAGE_FILE_NAME) {
         folder_heard(n, peer, payload, len);
     } else if (kind == MESSAGE_VERSION) {

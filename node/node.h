@@ -7,10 +7,14 @@
 
 #include "consensus/groups.h"
 #include "node/admin/node_health.h"
+#include "node/catalog/descriptors.h"
 #include "node/cluster/in_step.h"
 #include "node/cluster/roster.h"
+#include "node/copy/member_paths.h"
 #include "node/copy/readers.h"
 #include "node/core/catalog_index.h"
+#include "node/core/pace.h"
+#include "node/core/reports.h"
 #include "node/core/wake.h"
 #include "node/options/options.h"
 #include "node/sessions/read_index.h"
@@ -44,10 +48,12 @@ struct group_state {
     struct {
         uint64_t id, since_us; /* of who was to vote last */
     } voter;                   /* may_leave.c */
+    struct shard_reports reports;
     struct list known_positions;
-    struct list unread;         /* replication/copy/unread.h */
-    uint64_t leader_changes;    /* new leaders, as seen here */
-    uint64_t leader_changed_us; /* The last of them was seen then. */
+    struct hash_table known_by_uuid; /* The index of that list. */
+    struct list unread;              /* replication/copy/unread.h */
+    uint64_t leader_changes;         /* new leaders, as seen here */
+    uint64_t leader_changed_us;      /* The last of them was seen then. */
 };
 
 struct node {
@@ -69,20 +75,22 @@ struct node {
     unsigned n_told;
     bool removed; /* said that this node is out */
     struct list databases;
-    struct catalog_index catalog;             /* core/catalog.c */
+    struct catalog_index catalog; /* core/catalog.c */
+    struct descriptors descriptors;
+    struct pace pace;
+    struct member_paths member_paths;
+    struct file_watch *file_watch;            /* copy/control/file_watch.c */
     struct catalog_request *catalog_requests; /* core/catalog_change.c */
     struct outcomes outcomes;
     struct in_step in_step;
     struct readers readers;
-    unsigned writing_back;  /* so many of them (copy/writeback.c) */
-    struct folder *folder;  /* catalog/folder.c; NULL without -db-dir */
-    uv_timer_t files_timer; /* file_watch.c */
-    uv_poll_t files_poll;
-    int files_fd;                 /* inotify; -1: none */
+    unsigned writing_back;        /* so many of them (copy/writeback.c) */
+    struct folder *folder;        /* catalog/folder.c; NULL without -db-dir */
     struct list other_names;      /* other_names.h */
     uv_timer_t move_timer;        /* while a database changes its group */
     void (*turn)(struct node *n); /* wake.h */
     struct list awake;            /* databases to look at */
+    struct list backlog;          /* the same, when a round has had no time */
     struct list after_sync;       /* the same, when nobody waits for the log */
     struct list letters;          /* messages to ourselves */
     uv_idle_t idle;               /* runs while either is not empty */

@@ -4,6 +4,7 @@
 
 #include <inttypes.h>
 
+#include "base/clock.h"
 #include "base/log.h"
 #include "node/archive/archiver.h"
 #include "node/catalog/db_group.h"
@@ -34,6 +35,8 @@
 #include "replication/commit/slot.h"
 #include "replication/commit/slot_kept.h"
 
+/* A round ends after this time, so that packets are read in between. */
+#define ROUND_US 5000u
 #define ROUNDS_MAX 4u /* of woken databases, before the loop polls again */
 
 /* What is due for one database. Every event only notes what happened and wakes
@@ -67,6 +70,8 @@ static void database_step(struct node *n, struct database *db)
     freshness_step(n, db);
     lock_delay_step(n, db);
     database_check(db);
+    descriptors_step(n, db);
+    pace_step(n, db);
 }
 
 static void say_ready(struct node *n)
@@ -92,17 +97,29 @@ static void say_ready(struct node *n)
     notify_ready();
 }
 
-/* One round. Those that are woken from here on have theirs in the next one. */
-static void step_awake(struct node *n)
+/* Moves all links of `from` to the end of `head`. */
+static void move_all(struct list *head, struct list *from)
 {
+    if (!list_empty(from)) {
+        from->next->prev = head->prev;
+        head->prev->next = from->next;
+        from->prev->next = head;
+        head->prev = from->prev;
+        list_init(from);
+    }
+}
+
+/* One round. Those that are woken from here on have theirs in the next one.
+ * What the round has no time for goes to the backlog. */
+static void step_awake(struct node *n, struct list *queue)
+{
+    uint64_t end_us = clock_us() + ROUND_US;
     struct list now, *l;
     struct former former;
 
     messages_deliver_own(n);
     list_init(&now);
-    while ((l = list_pop(&n->awake)) != NULL) {
-        list_push(&now, l);
-    }
+    move_all(&now, queue);
     while ((l = list_pop(&now)) != NULL) {
         struct database *db = LIST_ENTRY(l, struct database, wake_link);
         db->wake_queued = false;
@@ -116,6 +133,10 @@ static void step_awake(struct node *n)
         if (copy_is_leaving(db) && copy_step(n, db)) {
             detach_finish(n, db, &former);
             kept_again(n, &former);
+        }
+        if (!list_empty(&now) && clock_us() >= end_us) {
+            move_all(&now, &n->backlog);
+            move_all(&n->backlog, &now);
         }
     }
 }
@@ -134,19 +155,22 @@ void node_turn(struct node *n)
         list_push(&n->awake, l);
     }
     new_groups_begin(n);
-    step_awake(n);
+    step_awake(n, &n->awake);
     for (unsigned i = 0; i < n->options->shards; i++) {
         read_index_step(&n->group[i]);
     }
     for (unsigned round = 1; round < ROUNDS_MAX && !is_quiet(n); round++) {
-        step_awake(n);
+        step_awake(n, &n->awake);
+    }
+    if (!list_empty(&n->backlog)) {
+        step_awake(n, &n->backlog);
     }
     in_step_flush(n);
     say_ready(n);
     if (n->stopping) {
         stop_step(n);
     }
-    if (is_quiet(n) && list_empty(&n->after_sync)) {
+    if (is_quiet(n) && list_empty(&n->after_sync) && list_empty(&n->backlog)) {
         uv_idle_stop(&n->idle);
     }
 }
@@ -154,10 +178,11 @@ void node_turn(struct node *n)
 void node_second(struct node *n)
 {
     activity_tick(n);
+    descriptors_tick(n);
+    pace_tick(n);
     features_step(n);
     in_step_tick(n);
     catalog_requests_tick(n);
     kept_try_again(n);
     copies_tell(n);
-    forgetting_tick(n);
 }

@@ -1,5 +1,6 @@
 /* The links by which the node finds a database without a search. This is part
- * of struct database, and only node/core/ writes it. */
+ * of struct database, and node/core/ writes it unless a field says otherwise.
+ */
 #ifndef REPLICATION_CATALOG_ENTRY_H
 #define REPLICATION_CATALOG_ENTRY_H
 
@@ -10,13 +11,29 @@
 #include "base/hash_table.h"
 #include "base/list.h"
 
+enum pace_kind { PACE_OPEN, PACE_ENROLL, PACE_FETCH, PACE_KINDS };
+
+/* The place of a database in a queue of node/core/pace.h. */
+struct pace_ticket {
+    enum { PACE_NONE, PACE_WAITING, PACE_RUNNING, PACE_UNCOUNTED } state;
+    enum pace_kind kind;
+    struct list link;
+    uint64_t since_us; /* It began to run at this time. */
+    bool refused;      /* It has asked in vain during this step. */
+};
+
 struct catalog_entry {
     bool listed; /* Only a database in the catalog can be woken. */
-    struct hash_link by_name, by_path, by_uuid;
+    struct hash_link by_name, by_path, by_uuid, by_inode;
+    struct pace_ticket pace;
+    struct list unchecked; /* It waits for a look at its files. */
     struct list in_shard;
+    unsigned shard;        /* `in_shard` is in the list of this shard. */
     struct list active;    /* An idle database is in no such list. */
     bool woken;            /* It was woken since the last activity_tick. */
     struct deadline timer; /* node_wake_after sets it. */
+    struct list open;      /* node/catalog/descriptors.c owns this link */
+    uint32_t used_tick;    /* and the time of the last use. */
     /* node/admin/recent.c has counted the commits up to here. `next_txid` is 0
      * before its first look. */
     struct {

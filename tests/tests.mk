@@ -182,5 +182,11 @@ $(BUILD)/bench/dqlite_node: $(call obj,tests/bench/dqlite_node.c tests/bench/byt
 bench: all $(BENCH)
 	scripts/bench
 
+# What many databases cost, at two sizes.
+TENANTS ?= 500 5000
+.PHONY: bench-tenants
+bench-tenants: all
+	tests/bench/bench_tenants.py $(TENANTS)
+
 bench-full: all $(BENCH)
 	scripts/bench -full

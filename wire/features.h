@@ -13,6 +13,10 @@
  * version 4. */
 #define FEATURE_APPLICATIONS (1u << 5)
 
+/* The node reads MESSAGE_REPORT_CHANGES, and expects MESSAGE_PUBLISHERS only
+ * for databases that have events to deliver. */
+#define FEATURE_REPORT_CHANGES (1u << 6)
+
 /* The node identifies rows by primary key, which changes how it numbers the
  * change events of a transaction. */
 #define FEATURE_KEYED_EVENTS (1u << 7)
@@ -27,8 +31,9 @@
 #define FEATURE_PAGE_COPY (1u << 10)
 
 /* All features that this program supports. */
-#define FEATURES_SUPPORTED                                    \
-    (FEATURE_CATALOG | FEATURE_DURABLE | FEATURE_FILE_NAMES | \
-     FEATURE_KEYED_EVENTS | FEATURE_PAGE_COPY | FEATURE_APPLICATIONS)
+#define FEATURES_SUPPORTED                                           \
+    (FEATURE_CATALOG | FEATURE_REPORT_CHANGES | FEATURE_DURABLE |    \
+     FEATURE_FILE_NAMES | FEATURE_KEYED_EVENTS | FEATURE_PAGE_COPY | \
+     FEATURE_APPLICATIONS)
 
 #endif

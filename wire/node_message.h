@@ -36,10 +36,12 @@ enum message_kind {
     MESSAGE_PREFER = PACKET_NODE + 24,    /* leadership was moved by hand */
     MESSAGE_VERIFY_ASK,                   /* wire/verify.h */
     MESSAGE_VERIFY_ANSWER,
-    MESSAGE_COPIES,                     /* wire/copies.h */
-    MESSAGE_VERSION,                    /* of the program that the node runs */
-    MESSAGE_PUBLISHERS,                 /* wire/publishers.h */
-    MESSAGE_DURABLE = 53,               /* wire/durable.h */
+    MESSAGE_COPIES,              /* wire/copies.h */
+    MESSAGE_VERSION,             /* of the program that the node runs */
+    MESSAGE_PUBLISHERS,          /* wire/publishers.h */
+    MESSAGE_REPORT_CHANGES = 50, /* wire/report_list.h */
+    MESSAGE_REPORT_ASK = 51,     /* Its byte is the kind of list to send. */
+    MESSAGE_DURABLE = 53,        /* wire/durable.h */
     MESSAGE_MEMBERS = PACKET_NODE + 30, /* who belongs to the cluster, */
     MESSAGE_MEMBERS_ONCE =
         PACKET_NODE + 31 /* or did when the sender knew last */

@@ -67,7 +67,8 @@ static bool is_its_own(const struct node *n, const struct database *db)
 {
     char text[TEXT_MAX];
 
-    return n->groups != NULL && groups_quorum_fresh(n->groups, db->group) &&
+    return n->groups != NULL && db->caught_up &&
+           groups_quorum_fresh(n->groups, db->group) &&
            !groups_disk_full(n->groups, text, sizeof text);
 }
 
@@ -101,6 +102,10 @@ static void look_at_databases(struct node *n, struct finding *out)
     out->more = 0;
     out->settled = true;
     for_each_active (db, n) {
+        if (!db->health.settled && db->entry.pace.state == PACE_WAITING) {
+            /* The time in the queue does not count against a new copy. */
+            db->health.since_us = db->health.behind_us = 0;
+        }
         health_look(db, &d);
         say(n, db, &d);
         out->settled = out->settled && db->health.settled;
@@ -310,9 +315,6 @@ static void on_time(uv_timer_t *timer)
 
 void watch_start(struct node *n, void (*second)(struct node *n))
 {
-    for (unsigned i = 0; i < SHARDS_MAX; i++) {
-        buf_init(&n->watch.group[i].told, PACKET_BYTES_MAX);
-    }
     list_init(&n->watch.missing);
     uv_timer_init(n->loop, &n->watch.timer);
     n->watch.second = second;
@@ -324,6 +326,5 @@ void watch_close(struct node *n)
 {
     uv_close((uv_handle_t *)&n->watch.timer, NULL);
     stop_delay_close(n);
-    copies_forget(n);
     kept_forget(n);
 }

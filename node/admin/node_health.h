@@ -13,8 +13,6 @@
 #include "node/admin/stop_delay.h"
 #include "pane/pane.h"
 
-struct durable_report;
-struct heard;
 struct node;
 
 /* Part of struct node. */
@@ -23,12 +21,8 @@ struct watch {
     bool settled; /* all was well once since the start */
     struct watch_group {
         uint64_t no_quorum_us; /* it cannot commit since then; 0: it can */
-        struct buf told;       /* copies.c: what the others were told last */
-        uint64_t told_us;
-        struct heard *heard;            /* copies_heard.c */
-        struct durable_report *reports; /* durable_reports.c owns these, */
-        struct buf reported;            /* and this node's last report. */
-        bool report_due; /* A file was synced since that report. */
+        unsigned syncing; /* before_forgetting.c: files that are being synced */
+        bool report_due;  /* A file was synced since the last report. */
     } group[SHARDS_MAX];
     struct list missing;       /* kept_list.c: to be kept, and not here */
     uint64_t peers[NODES_MAX]; /* who was in reach, 0: nobody more */

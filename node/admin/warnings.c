@@ -189,43 +189,15 @@ static void look_at_names(const struct node *n, const struct teller *t)
     }
 }
 
-/* The node that has it alone; 0: there are more, or they are on their way. */
-static uint64_t only_copy(struct node *n, struct database *db)
-{
-    struct pane_copy copies[NODES_MAX];
-    unsigned count = copies_list(n, db, copies);
-    uint64_t on = 0;
-
-    if (copies_whole(copies, count, false) != 1) {
-        return 0;
-    }
-    for (unsigned i = 0; i < count; i++) {
-        if (copies[i].state == PANE_COPY_COMING) {
-            return 0;
-        }
-        on = copies_whole(&copies[i], 1, false) == 1 ? copies[i].node : on;
-    }
-    return on;
-}
-
 static void look_at_copies(struct node *n, const struct teller *t)
 {
-    const struct database *first = NULL;
+    const struct database *first;
     uint64_t on = 0;
-    unsigned more = 0;
+    unsigned count = copies_on_one_node(n, &first, &on);
     char others[32] = "";
 
-    for_each_database (db, n) {
-        uint64_t node = only_copy(n, db);
-        if (node != 0 && first == NULL) {
-            first = db;
-            on = node;
-        } else {
-            more += node != 0;
-        }
-    }
-    if (more > 0) {
-        snprintf(others, sizeof others, " (and %u more)", more);
+    if (count > 1) {
+        snprintf(others, sizeof others, " (and %u more)", count - 1);
     }
     if (first != NULL) {
         tell(t,
@@ -263,6 +235,7 @@ void warnings_list(struct node *n, warning_told each, void *arg)
     look_at_names(n, &t);
     changes_warnings(n, each, arg);
     archiver_warnings(n, each, arg);
+    descriptors_warnings(n, each, arg);
     folder_warnings(n, each, arg);
     in_step_warnings(n, each, arg);
     if (n->n_members == 1) {

@@ -37,8 +37,8 @@ int by_hand_attach(struct node *n, const char *name, const char *path,
                  db->path);
         return ERR_MISMATCH;
     }
-    if (catalog_count(n) >= DATABASES_MAX) {
-        snprintf(why, size, "a node has at most %d databases", DATABASES_MAX);
+    if (descriptors_refuse(n, name, catalog_group(n, name) != NULL, why,
+                           size)) {
         return ERR_FULL;
     }
     rv = attach_file(n, name, path, &db, why, size);

@@ -110,6 +110,8 @@ void detach_finish(struct node *n, struct database *db, struct former *left)
     if (db->m != NULL) {
         db->m->local = NULL;
     }
+    descriptors_forget(n, db);
+    pace_leave(n, db);
     catalog_remove(n, db);
     forgetting_gone(n, db);
     remember(db, left);

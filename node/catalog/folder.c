@@ -5,18 +5,24 @@
  * node waits for a moment without a transaction, switches the file to WAL mode,
  * and only then attaches it.
  *
- * inotify triggers scans of the directory itself. A worker thread scans the
- * subdirectories every few seconds, because they may hold many files. */
+ * inotify names the files of the directory itself that have to be examined. The
+ * whole directory is read only at the start, and when inotify has lost events.
+ * A worker thread scans the subdirectories every few seconds, because they may
+ * hold many files. */
 #include "node/catalog/folder.h"
 
+#include <errno.h>
 #include <stdatomic.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/inotify.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/err.h"
 #include "base/log.h"
+#include "base/out_of_memory.h"
 #include "node/catalog/folder_attach.h"
 #include "node/catalog/folder_claim.h"
 #include "node/catalog/folder_walk.h"
@@ -25,14 +31,26 @@
 #define SCAN_MS 200u
 #define TICK_MS 1000u
 #define WALK_EVERY_US 3000000u
-#define WALK_PAUSE_FACTOR 50u /* times the duration of a long walk */
+#define WALK_PAUSE_FACTOR 200u /* times the duration of a long walk */
 #define WALK_BYTES_MAX (16u << 20)
 /* A busy program pauses for moments only. They are looked for by the loop,
  * which has other things to do as well. */
 #define LOOK_AGAIN_MS 20u
 
-/* A process runs one node. The handles must outlive folder_close. */
-static struct folder the_folder;
+/* The loop examines so many files before it turns to other work. */
+#define FILES_AT_ONCE 64u
+#define EVENTS \
+    (IN_ATTRIB | IN_CREATE | IN_DELETE | IN_MODIFY | IN_MOVE | IN_ONLYDIR)
+
+static void release(struct folder *f)
+{
+    if (--f->closing == 0) {
+        if (f->events_fd >= 0) {
+            close(f->events_fd);
+        }
+        free(f);
+    }
+}
 
 /* ---- scans --------------------------------------------------------------- */
 
@@ -63,17 +81,6 @@ static bool may_be_database(const struct folder *f, const char *file)
     return content != FOLDER_CONTENT_NONE && content != FOLDER_CONTENT_OTHER;
 }
 
-static bool scan_file(void *arg, const char *file)
-{
-    struct folder *f = arg;
-    char why[FOLDER_WHY_BYTES] = "";
-
-    if (may_be_database(f, file)) {
-        (void)folder_consider(f, file, BY_SCAN, why);
-    }
-    return true;
-}
-
 static void on_scan(uv_timer_t *timer);
 
 static void scan_soon(struct folder *f, uint64_t ms)
@@ -83,46 +90,117 @@ static void scan_soon(struct folder *f, uint64_t ms)
     }
 }
 
-static void scan(struct folder *f)
+static void enqueue(struct folder *f, const char *file, uint64_t ms)
 {
-    struct node *n = f->node;
-    int rv;
+    f->overflowed |= folder_queue_add(&f->changed, file) == NULL;
+    scan_soon(f, ms);
+}
 
-    f->busy.count = 0;
-    rv = folder_walk_top(n->options, scan_file, f);
-    if (rv != 0) {
-        log_warn("db_dir", "path=%s why=\"%s\"", n->options->db_dir,
-                 err_str(rv));
-        return;
+static bool examine(void *arg, const char *file)
+{
+    struct folder *f = arg;
+    const struct database *db = folder_database_of(f, file);
+    char why[FOLDER_WHY_BYTES] = "";
+    unsigned busy = f->busy.count;
+
+    if (db != NULL && copy_is_leaving(db)) {
+        enqueue(f, file, SCAN_MS); /* Another file may be at its path. */
+    } else if (db == NULL && may_be_database(f, file)) {
+        (void)folder_consider(f, file, BY_SCAN, why);
+    } else if (folder_queue_find(&f->deferred, file) == NULL) {
+        folder_queue_remove(&f->skipped, folder_queue_find(&f->skipped, file));
     }
-    folder_skipped_sweep(&f->skipped, false);
-    if (f->busy.count > 0) {
+    if (f->busy.count > busy) {
         /* A program that has not paused for long is not about to. */
-        scan_soon(f, (f->busy.said ? SCAN_MS : LOOK_AGAIN_MS) +
-                         catalog_count(n) / 10);
+        enqueue(f, file, f->busy.said ? SCAN_MS : LOOK_AGAIN_MS);
+    }
+    return true;
+}
+
+/* At a limit, the databases that were hosted before must come first. */
+static bool examine_if_managed(void *arg, const char *file)
+{
+    char path[FOLDER_PATH_BYTES];
+
+    if (folder_names_classify(file) != FOLDER_FILE_DATABASE) {
+        return true;
+    }
+    folder_path_of(arg, file, path);
+    return !folder_walk_has_socket(path) || examine(arg, file);
+}
+
+static bool enqueue_if_new(void *arg, const char *file)
+{
+    enum folder_file kind = folder_names_classify(file);
+
+    if (kind != FOLDER_FILE_OWN && kind != FOLDER_FILE_SQLITE &&
+        folder_database_of(arg, file) == NULL) {
+        enqueue(arg, file, 0);
+    }
+    return true;
+}
+
+static void scan_all(struct folder *f, folder_visit *visit)
+{
+    const struct options *o = f->node->options;
+    int rv = folder_walk_top(o, visit, f);
+
+    if (rv != 0) {
+        log_warn("db_dir", "path=%s why=\"%s\"", o->db_dir, err_str(rv));
     }
 }
 
 static void on_scan(uv_timer_t *timer)
 {
     struct folder *f = timer->data;
+    unsigned count = folder_queue_count(&f->changed);
+    char file[PATH_MAX];
 
-    if (!f->node->stopping) {
-        scan(f);
+    if (f->node->stopping) {
+        return;
+    }
+    f->busy.count = 0;
+    if (count > FILES_AT_ONCE) {
+        scan_soon(f, 1);
+    }
+    for (unsigned i = 0; i < count && i < FILES_AT_ONCE; i++) {
+        struct queued_name *next = folder_queue_rotate(&f->changed);
+        snprintf(file, sizeof file, "%s", next->name);
+        folder_queue_remove(&f->changed, next);
+        (void)examine(f, file);
     }
 }
 
-static void on_event(uv_fs_event_t *h, const char *name, int events, int status)
+static void on_events(uv_poll_t *poll, int status, int events)
 {
-    struct folder *f = h->data;
-    enum folder_file kind =
-        name == NULL ? FOLDER_FILE_DATABASE : folder_names_classify(name);
+    char bytes[8192]
+        __attribute__((aligned(__alignof__(struct inotify_event))));
+    struct folder *f = poll->data;
+    ssize_t len = read(f->events_fd, bytes, sizeof bytes);
 
-    (void)events;
     (void)status;
-    /* Several things happen to a file while it is made. */
-    if (kind != FOLDER_FILE_OWN && kind != FOLDER_FILE_SQLITE) {
-        scan_soon(f, SCAN_MS + catalog_count(f->node) / 2);
+    (void)events;
+    for (ssize_t at = 0; at < len;) {
+        const struct inotify_event *e = (const void *)(bytes + at);
+        enum folder_file kind =
+            e->len == 0 ? FOLDER_FILE_OWN : folder_names_classify(e->name);
+        f->overflowed |= (e->mask & IN_Q_OVERFLOW) != 0;
+        /* The delay lets a program finish the file first. */
+        if (kind != FOLDER_FILE_OWN && kind != FOLDER_FILE_SQLITE &&
+            (e->mask & IN_ISDIR) == 0) {
+            enqueue(f, e->name, SCAN_MS);
+        }
+        at += (ssize_t)(sizeof *e + e->len);
+    }
+}
+
+/* The reason for which a file was skipped may no longer hold. */
+static void examine_skipped(struct folder *f)
+{
+    unsigned count = folder_queue_count(&f->skipped);
+
+    for (unsigned i = 0; i < count && i < 4 * FILES_AT_ONCE; i++) {
+        enqueue(f, folder_queue_rotate(&f->skipped)->name, 0);
     }
 }
 
@@ -152,9 +230,8 @@ static void walk_done(uv_work_t *work, int status)
     if (!atomic_load(&f->walk.cancelled) && !f->node->stopping) {
         for (size_t at = 0; at < f->walk.found.len;
              at += strlen(files + at) + 1) {
-            (void)scan_file(f, files + at);
+            (void)enqueue_if_new(f, files + at);
         }
-        folder_skipped_sweep(&f->skipped, true);
         now = f->node->env.now_us(f->node);
         pause_us = (now - f->walk.began_us) * WALK_PAUSE_FACTOR;
         f->walk.next_us =
@@ -162,6 +239,9 @@ static void walk_done(uv_work_t *work, int status)
     }
     buf_close(&f->walk.found);
     f->walk.running = false;
+    if (atomic_load(&f->walk.cancelled)) {
+        release(f);
+    }
 }
 
 static void walk_if_due(struct folder *f)
@@ -182,23 +262,30 @@ static void on_request(void *arg, const char *file, char *refusal, size_t size)
 {
     struct folder *f = arg;
     char why[FOLDER_WHY_BYTES] = "";
+    int rv;
 
     if (f->node->stopping) {
         return;
     }
-    if (folder_consider(f, file, BY_PROGRAM, why) == ERR_MISMATCH) {
+    rv = folder_consider(f, file, BY_PROGRAM, why);
+    if (rv == ERR_MISMATCH || rv == ERR_FULL) {
         snprintf(refusal, size, "%s", why);
     }
 }
 
-static void add_known(struct folder *f, const char *file, const char *name)
+static int add_known(struct folder *f, const char *file, const char *name)
 {
     char why[FOLDER_WHY_BYTES] = "";
+    int rv = 0;
 
     if (catalog_find(f->node, name) == NULL &&
         folder_name_refusal(f, file) == NULL) {
-        (void)folder_consider(f, file, BY_CLUSTER, why);
+        rv = folder_consider(f, file, BY_CLUSTER, why);
     }
+    if (rv == ERR_FULL) {
+        (void)folder_queue_add(&f->deferred, file);
+    }
+    return rv;
 }
 
 void folder_host(struct node *n, const char *file)
@@ -219,9 +306,9 @@ void folder_enrolled(struct node *n, const char *name)
         return;
     }
     if (folder_names_decode(name, file)) {
-        add_known(n->folder, file, name);
+        (void)add_known(n->folder, file, name);
     } else if (folder_names_is_hashed(name)) {
-        n->folder->names_missing = true;
+        (void)folder_queue_add(&n->folder->hashed, name);
         folder_peers_ask(n, name);
     }
 }
@@ -236,24 +323,38 @@ void folder_heard(struct node *n, uint64_t peer, const void *payload,
         folder_name_refusal(f, file) == NULL) {
         folder_names_encode(file, name);
         if (catalog_group(n, name) != NULL) {
-            add_known(f, file, name);
+            (void)add_known(f, file, name);
         }
     }
 }
 
 static void ask_for_missing_names(struct folder *f)
 {
-    struct node *n = f->node;
+    unsigned count = folder_queue_count(&f->hashed);
 
-    f->names_missing = false;
-    for (unsigned i = 0; i < n->options->shards; i++) {
-        const struct list *dbs = &n->group[i].machine.dbs;
-        for (const struct list *l = dbs->next; l != dbs; l = l->next) {
-            const struct machine_db *m =
-                LIST_ENTRY(l, const struct machine_db, link);
-            if (m->local == NULL && folder_names_is_hashed(m->name)) {
-                folder_enrolled(n, m->name);
-            }
+    for (unsigned i = 0; i < count && i < FILES_AT_ONCE; i++) {
+        struct queued_name *next = folder_queue_rotate(&f->hashed);
+        struct group_state *g = catalog_group(f->node, next->name);
+        if (g == NULL || machine_find(&g->machine, next->name)->local != NULL) {
+            folder_queue_remove(&f->hashed, next);
+        } else {
+            folder_peers_ask(f->node, next->name);
+        }
+    }
+}
+
+/* A database of the cluster that did not fit may have no file to examine. */
+static void add_deferred(struct folder *f)
+{
+    unsigned count = folder_queue_count(&f->deferred);
+
+    for (unsigned i = 0; i < count && i < 4 * FILES_AT_ONCE; i++) {
+        struct queued_name *next = folder_queue_rotate(&f->deferred);
+        char name[DB_NAME_MAX + 1];
+        folder_names_encode(next->name, name);
+        if (catalog_group(f->node, name) == NULL ||
+            add_known(f, next->name, name) != ERR_FULL) {
+            folder_queue_remove(&f->deferred, next);
         }
     }
 }
@@ -266,15 +367,16 @@ static void on_tick(uv_timer_t *timer)
     if (n->stopping || n->groups == NULL) {
         return;
     }
-    if (f->names_missing) {
-        ask_for_missing_names(f);
-    }
+    ask_for_missing_names(f);
     if (folder_is_there(n)) {
         (void)folder_claim_directory(n->options); /* it may have been deleted */
         folder_news_repair(&f->news);
-        if (f->skipped.count > 0) { /* a reason may no longer hold */
-            scan_soon(f, catalog_count(n));
+        if (f->overflowed || f->events_fd < 0) {
+            f->overflowed = false;
+            scan_all(f, enqueue_if_new);
         }
+        add_deferred(f);
+        examine_skipped(f);
         walk_if_due(f);
     }
 }
@@ -297,41 +399,90 @@ bool folder_is_there(const struct node *n)
            st.st_dev == n->folder->device && st.st_ino == n->folder->inode;
 }
 
-int folder_watch(struct node *n, char *why, size_t size)
+static int watch_events(struct folder *f, char *why, size_t size)
 {
-    struct folder *f = &the_folder;
-    struct stat st;
+    const char *dir = f->node->options->db_dir;
     int rv;
 
-    if (n->options->db_dir[0] == '\0') {
+    f->events_fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
+    if (f->events_fd < 0) {
+        log_warn("db_dir",
+                 "path=%s why=\"inotify: %s. The node reads the directory once "
+                 "a second instead. Raise fs.inotify.max_user_instances\"",
+                 dir, err_str(-errno));
         return 0;
     }
-    n->folder = f;
+    if (inotify_add_watch(f->events_fd, dir, EVENTS) < 0) {
+        rv = -errno;
+        snprintf(why, size, "-db-dir %s: %s", dir, uv_strerror(rv));
+        return rv;
+    }
+    uv_poll_init(f->node->loop, &f->events, f->events_fd);
+    f->events.data = f;
+    uv_poll_start(&f->events, UV_READABLE, on_events);
+    return 0;
+}
+
+static struct folder *folder_new(struct node *n)
+{
+    struct folder *f = must_alloc(sizeof *f);
+    struct stat st;
+
     f->node = n;
-    f->events.data = f->scan_timer.data = f->tick_timer.data = f;
-    f->walk.work.data = f;
+    f->scan_timer.data = f->tick_timer.data = f->walk.work.data = f;
     f->news = (struct folder_news){
         .dir = n->options->db_dir, .request = on_request, .arg = f};
-    folder_skipped_init(&f->skipped);
-    uv_fs_event_init(n->loop, &f->events);
+    folder_queue_init(&f->changed);
+    folder_queue_init(&f->skipped);
+    folder_queue_init(&f->deferred);
+    folder_queue_init(&f->hashed);
     uv_timer_init(n->loop, &f->scan_timer);
     uv_timer_init(n->loop, &f->tick_timer);
     if (stat(n->options->db_dir, &st) == 0) {
         f->device = st.st_dev;
         f->inode = st.st_ino;
     }
-    scan(f);
-    if (n->options->db_subdirs) {
-        folder_walk_below(n->options, scan_file, f);
+    return f;
+}
+
+int folder_watch(struct node *n, char *why, size_t size)
+{
+    folder_visit *const passes[] = {examine_if_managed, examine};
+    struct folder *f;
+    int rv;
+
+    if (n->options->db_dir[0] == '\0') {
+        return 0;
+    }
+    f = n->folder = folder_new(n);
+    rv = watch_events(f, why, size);
+    if (rv != 0) {
+        return rv;
+    }
+    for (size_t i = 0; i < sizeof passes / sizeof *passes; i++) {
+        scan_all(f, passes[i]);
+        if (n->options->db_subdirs) {
+            folder_walk_below(n->options, passes[i], f);
+        }
     }
     folder_news_open(&f->news, n->loop);
     uv_timer_start(&f->tick_timer, on_tick, SCAN_MS, TICK_MS);
-    rv = uv_fs_event_start(&f->events, on_event, n->options->db_dir, 0);
-    if (rv != 0) {
-        snprintf(why, size, "-db-dir %s: %s", n->options->db_dir,
-                 uv_strerror(rv));
+    return 0;
+}
+
+static void on_closed(uv_handle_t *handle)
+{
+    release(handle->data);
+}
+
+/* `data` is set for the handles that were initialised. */
+static void close_handle(struct folder *f, uv_handle_t *handle)
+{
+    if (handle->data != NULL) {
+        handle->data = f;
+        f->closing++;
+        uv_close(handle, on_closed);
     }
-    return rv;
 }
 
 void folder_close(struct node *n)
@@ -343,9 +494,14 @@ void folder_close(struct node *n)
     }
     n->folder = NULL;
     atomic_store(&f->walk.cancelled, true);
-    uv_close((uv_handle_t *)&f->events, NULL);
-    uv_close((uv_handle_t *)&f->scan_timer, NULL);
-    uv_close((uv_handle_t *)&f->tick_timer, NULL);
+    f->closing = f->walk.running;
+    close_handle(f, (uv_handle_t *)&f->events);
+    close_handle(f, (uv_handle_t *)&f->scan_timer);
+    close_handle(f, (uv_handle_t *)&f->tick_timer);
+    close_handle(f, (uv_handle_t *)&f->news.poll);
     folder_news_close(&f->news);
-    folder_skipped_close(&f->skipped);
+    folder_queue_close(&f->changed);
+    folder_queue_close(&f->skipped);
+    folder_queue_close(&f->deferred);
+    folder_queue_close(&f->hashed);
 }

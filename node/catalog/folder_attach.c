@@ -126,10 +126,6 @@ static const char *state_refusal(struct folder *f, const char *file,
         return "another file on this node has its database name. Rename the "
                "file, or detach the other database";
     }
-    if (catalog_count(n) >= DATABASES_MAX) {
-        return "this node hosts the maximum number of databases. Drop or "
-               "detach some";
-    }
     folder_path_of(f, file, path);
     if (source == BY_CLUSTER || folder_walk_has_socket(path)) {
         return NULL;
@@ -182,8 +178,7 @@ static void make_parents(const struct folder *f, char *path)
     }
 }
 
-/* Returns 0, ERR_BUSY if a later scan tries again, or ERR_MISMATCH with the
- * reason in `why`. */
+/* Returns what folder_consider does. */
 static int attach(struct folder *f, const char *file, enum folder_source source,
                   char why[FOLDER_WHY_BYTES])
 {
@@ -202,6 +197,12 @@ static int attach(struct folder *f, const char *file, enum folder_source source,
     if (refusal != NULL) {
         snprintf(why, FOLDER_WHY_BYTES, "%s", refusal);
         return ERR_MISMATCH;
+    }
+    if (descriptors_refuse(f->node, name,
+                           folder_walk_has_socket(path) ||
+                               catalog_group(f->node, name) != NULL,
+                           why, FOLDER_WHY_BYTES)) {
+        return ERR_FULL;
     }
     if (must_wait_for_peers(f, file, name, path)) {
         snprintf(why, FOLDER_WHY_BYTES,
@@ -228,29 +229,44 @@ static int attach(struct folder *f, const char *file, enum folder_source source,
     return 0;
 }
 
-/* The file may be hosted under another name, after a rename or through a link.
- */
-bool folder_is_hosted(const struct folder *f, const char *file)
+struct database *folder_database_of(const struct folder *f, const char *file)
 {
-    char path[FOLDER_PATH_BYTES], name[DB_NAME_MAX + 1];
-    const struct database *db = NULL;
+    char name[DB_NAME_MAX + 1], path[FOLDER_PATH_BYTES], real[PATH_MAX];
+    struct database *db;
 
     folder_path_of(f, file, path);
-    if (folder_names_classify(file) == FOLDER_FILE_DATABASE) {
-        folder_names_encode(file, name);
-        db = catalog_find(f->node, name);
+    db = catalog_find_path(f->node, path);
+    if (db != NULL || folder_names_classify(file) != FOLDER_FILE_DATABASE) {
+        return db;
     }
-    return (db != NULL && strcmp(db->path, path) == 0) ||
+    folder_names_encode(file, name);
+    db = catalog_find(f->node, name);
+    return db != NULL && attach_path(path, real) == 0 &&
+                   strcmp(real, db->path) == 0
+               ? db
+               : NULL;
+}
+
+/* The file may be hosted under another name, after a rename or through a link.
+ */
+static bool is_hosted(const struct folder *f, const char *file)
+{
+    char path[FOLDER_PATH_BYTES];
+
+    folder_path_of(f, file, path);
+    return catalog_find_path(f->node, path) != NULL ||
            attach_keeps_file(f->node, path);
 }
 
 int folder_consider(struct folder *f, const char *file,
                     enum folder_source source, char why[FOLDER_WHY_BYTES])
 {
-    int rv = folder_is_hosted(f, file) ? 0 : attach(f, file, source, why);
+    int rv = is_hosted(f, file) ? 0 : attach(f, file, source, why);
 
     if (rv != 0 && why[0] != '\0') {
         folder_skipped_add(&f->skipped, f->node->options->db_dir, file, why);
+    } else {
+        folder_queue_remove(&f->skipped, folder_queue_find(&f->skipped, file));
     }
     return rv;
 }

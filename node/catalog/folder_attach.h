@@ -17,11 +17,16 @@ enum folder_source { BY_SCAN, BY_PROGRAM, BY_CLUSTER };
 struct folder {
     struct node *node;
     uint64_t device, inode; /* of the directory at the start */
-    uv_fs_event_t events;
+    int events_fd;          /* inotify */
+    uv_poll_t events;
     uv_timer_t scan_timer, tick_timer;
     struct folder_news news;
-    struct folder_skipped skipped;
-    bool names_missing; /* a hashed name may still lack its file name */
+    unsigned closing;             /* handles and walks that have yet to end */
+    struct folder_queue changed;  /* files to examine soon */
+    bool overflowed;              /* Some changes are not in that queue. */
+    struct folder_queue skipped;  /* files that are not replicated */
+    struct folder_queue deferred; /* files of the cluster that did not fit */
+    struct folder_queue hashed;   /* database names that lack their file name */
     struct {
         char name[DB_NAME_MAX + 1];
         uint64_t since_us, last_us; /* when it was found locked */
@@ -43,11 +48,12 @@ void folder_path_of(const struct folder *f, const char *file,
 /* Returns why a file of this name cannot be replicated, or NULL. */
 const char *folder_name_refusal(const struct folder *f, const char *file);
 
-bool folder_is_hosted(const struct folder *f, const char *file);
+/* Returns the database at this path, or NULL. */
+struct database *folder_database_of(const struct folder *f, const char *file);
 
 /* Attaches the file, or records why not. `why` must be empty. Returns 0,
- * ERR_BUSY if a later scan tries again, or ERR_MISMATCH if the file is refused.
- */
+ * ERR_BUSY if a later scan tries again, ERR_FULL at a limit of the node, or
+ * ERR_MISMATCH if the file is refused. */
 int folder_consider(struct folder *f, const char *file,
                     enum folder_source source, char why[FOLDER_WHY_BYTES]);
 

@@ -141,8 +141,6 @@ void folder_news_close(struct folder_news *news)
     }
     socket_name(news, path);
     socket_remove(path);
-    uv_poll_stop(&news->poll);
-    uv_close((uv_handle_t *)&news->poll, NULL);
     close(news->fd);
     news->fd = -1;
 }

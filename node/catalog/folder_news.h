@@ -23,6 +23,7 @@ struct folder_news {
 void folder_news_open(struct folder_news *news, uv_loop_t *loop);
 /* Recreates the socket if it was moved or deleted. Call this periodically. */
 void folder_news_repair(struct folder_news *news);
+/* The caller closes `poll` first, if its `data` is set. */
 void folder_news_close(struct folder_news *news);
 
 #endif

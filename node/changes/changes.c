@@ -64,6 +64,13 @@ static bool changes_busy(const struct database *db)
     return db->capture != NULL && db->capture->job != NULL;
 }
 
+void changes_rest(struct database *db)
+{
+    if (db->capture != NULL && db->capture->open) {
+        lines_rest(&db->capture->lines);
+    }
+}
+
 void changes_close(struct database *db)
 {
     capture_free(db->capture);

@@ -29,4 +29,7 @@ void changes_warnings(const struct node *n, changes_warning_cb each, void *arg);
 /* Nothing uses it any more. */
 void changes_close(struct database *db);
 
+/* Closes the file of events until it is needed. No job may be running. */
+void changes_rest(struct database *db);
+
 #endif

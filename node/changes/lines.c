@@ -288,9 +288,25 @@ static int cut_file(const struct lines *l, uint64_t first, uint64_t txid)
     return ftruncate(l->fd, (off_t)end) == 0 ? 0 : -errno;
 }
 
+/* The file is closed while the database is idle, and after a failed abort. */
+static int reopen(struct lines *l)
+{
+    struct rows_place end;
+
+    return l->fd < 0 && l->size > 0 ? open_newest(l, l->first, &end) : 0;
+}
+
+void lines_rest(struct lines *l)
+{
+    if (l->pending == 0 && l->out.len == 0 && l->size > 0) {
+        let_go(l);
+        buf_close(&l->out);
+    }
+}
+
 int lines_cut(struct lines *l, uint64_t txid)
 {
-    int rv = 0;
+    int rv = l->last > txid ? reopen(l) : 0;
 
     while (rv == 0 && l->last > txid) {
         struct rows_place end = {0};
@@ -338,13 +354,10 @@ int lines_begin(struct lines *l, uint64_t txid)
 {
     uint64_t most =
         l->keep / 4 < LINES_FILE_BYTES ? l->keep / 4 : LINES_FILE_BYTES;
+    int rv = reopen(l);
 
-    if (l->fd < 0 && l->size > 0) { /* what failed could not be cut off */
-        struct rows_place end;
-        int rv = open_newest(l, l->first, &end);
-        if (rv != 0) {
-            return rv;
-        }
+    if (rv != 0) {
+        return rv;
     }
     if (l->fd >= 0 && (l->size < most || l->pending > 0 || l->out.len > 0)) {
         return 0;

@@ -41,6 +41,9 @@ int lines_open(struct lines *l, const char *dir, const char *history,
                uint64_t keep);
 void lines_close(struct lines *l);
 
+/* Closes the descriptor until the next call that needs it. */
+void lines_rest(struct lines *l);
+
 /* What is told behind that transaction is taken back. */
 int lines_cut(struct lines *l, uint64_t txid);
 

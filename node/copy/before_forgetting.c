@@ -27,6 +27,7 @@
 #include "node/copy/member_file.h"
 #include "node/copy/redundancy.h"
 #include "node/copy/writeback.h"
+#include "node/core/catalog.h"
 #include "node/core/job.h"
 #include "replication/copy/file_position.h"
 #include "replication/copy/unread.h"
@@ -42,11 +43,19 @@ static uint64_t now(const struct database *db)
     return db->env->now_us(db->env->data);
 }
 
+static void mark(struct node *n, const struct database *db)
+{
+    if (db->m != NULL) {
+        reports_mark(n, db->group, &db->m->uuid);
+    }
+}
+
 /* ---- one file ------------------------------------------------------------ */
 
 struct sync_job {
     struct job job;
     struct position upto;
+    unsigned group; /* It counts the job in `syncing`. */
 };
 
 static void run_sync(struct job *job)
@@ -59,10 +68,13 @@ static void sync_done(struct job *job)
     struct sync_job *s = LIST_ENTRY(job, struct sync_job, job);
     struct database *db = job->db;
 
-    db->health.syncing = false;
+    job->node->watch.group[s->group].syncing--;
     if (job->rv == 0) {
         copy_synced(db, &s->upto);
         job->node->watch.group[db->group].report_due = true;
+        mark(job->node, db);
+    } else if (job->rv == ERR_BUSY) { /* The -wal cannot be opened now. */
+        db->forgetting.retry_us = now(db) + RETRY_US;
     } else {
         log_error("sync_failed", "db=%s path=%s why=\"%s\": the log is kept",
                   db->name, db->path, err_str(job->rv));
@@ -80,7 +92,8 @@ static void start_sync(struct node *n, struct database *db)
         return; /* later */
     }
     s->upto = db->copy.at.position;
-    db->health.syncing = true;
+    s->group = db->group;
+    n->watch.group[s->group].syncing++;
     job_start_background(n, db, &s->job, run_sync, sync_done);
 }
 
@@ -199,8 +212,8 @@ static void complain(struct node *n, struct database *db)
 
 static bool any_wanted(const struct node *n, unsigned group)
 {
-    for_each_database (db, n) {
-        if (db->group == group && db->forgetting.wanted) {
+    for_each_in_shard (db, n, group) {
+        if (db->forgetting.wanted) {
             return true;
         }
     }
@@ -232,59 +245,55 @@ static void finish_group(struct node *n, unsigned group)
     for (struct list *l = all->next; l != all; l = l->next) {
         redundancy_compacting(n, group, LIST_ENTRY(l, struct machine_db, link));
     }
+    reports_mark_all(n, group);
     n->group[group].forgetting = false;
     groups_settled(n->groups, group);
 }
 
-/* Acts on the reports of the members. */
-static void review(struct node *n, unsigned group)
+static void review(struct node *n, unsigned group, struct machine_db *m)
 {
-    struct list *all = &n->group[group].machine.dbs;
+    struct database *db = m->local;
 
-    for (struct list *l = all->next; l != all; l = l->next) {
-        struct machine_db *m = LIST_ENTRY(l, struct machine_db, link);
-        struct database *db = m->local;
-        redundancy_update(n, group, m);
-        if (db == NULL) {
-            continue;
-        }
-        db->health.sync_txid = redundancy_sync_target(n, group, m);
-        if (db->health.sync_txid > db->copy.durable.txid ||
-            db->health.writes_refused) {
-            node_wake(n, db);
+    redundancy_update(n, group, m);
+    if (m->filed.unconfirmed_us != 0 && !m->filed.single_copy) {
+        reports_mark(n, group, &m->uuid); /* It is a matter of time. */
+    }
+    if (db == NULL) {
+        return;
+    }
+    db->health.sync_txid = redundancy_sync_target(n, group, m);
+    if (db->health.sync_txid > db->copy.durable.txid ||
+        db->health.writes_refused) {
+        node_wake(n, db);
+    }
+}
+
+void forgetting_review(struct node *n, unsigned group,
+                       const struct report_list *databases)
+{
+    struct group_state *g = &n->group[group];
+
+    for (unsigned i = 0; i < databases->count; i++) {
+        const struct uuid *uuid = &databases->reports[i].db;
+        struct machine_db *m = machine_find_uuid(&g->machine, uuid);
+        if (m != NULL) {
+            review(n, group, m);
+        } else {
+            (void)report_list_remove(&g->reports.single_copy, uuid);
         }
     }
     finish_group(n, group);
 }
 
-void forgetting_tick(struct node *n)
-{
-    for (unsigned i = 0; n->groups != NULL && i < n->options->shards; i++) {
-        review(n, i);
-    }
-}
-
-void forgetting_report(struct node *n, uint64_t peer, unsigned group,
-                       const void *payload, size_t len)
-{
-    durable_receive(n, peer, group, payload, len);
-    if (n->groups != NULL) {
-        review(n, group);
-    }
-}
-
 /* Sends one report after a round of syncs, not one for each file. */
 static void report_syncs(struct node *n, unsigned group)
 {
-    if (!n->watch.group[group].report_due || n->groups == NULL) {
+    struct watch_group *w = &n->watch.group[group];
+
+    if (!w->report_due || w->syncing > 0 || n->groups == NULL) {
         return;
     }
-    n->watch.group[group].report_due = false;
-    for_each_database (db, n) {
-        if (db->group == group && db->health.syncing) {
-            return;
-        }
-    }
+    w->report_due = false;
     durable_send(n, group, false);
     finish_group(n, group);
 }
@@ -323,7 +332,11 @@ static void want(struct node *n, struct database *db, bool note)
     db->forgetting.note = note;
     db->forgetting.upto = note ? db->copy.at.position : db->m->position;
     db->forgetting.since_us = now(db);
-    node_wake(n, db);
+    if (!note && is_durable(db)) {
+        db->forgetting.wanted = false; /* An idle database stays asleep. */
+    } else {
+        node_wake(n, db);
+    }
 }
 
 void forgetting_begin(struct node *n, unsigned group, bool received)
@@ -335,8 +348,9 @@ void forgetting_begin(struct node *n, unsigned group, bool received)
         struct machine_db *m = LIST_ENTRY(l, struct machine_db, link);
         m->filed.wanted = received ? 0 : m->position.txid;
     }
-    for_each_database (db, n) {
-        if (db->group != group || db->m == NULL) {
+    reports_mark_all(n, group);
+    for_each_in_shard (db, n, group) {
+        if (db->m == NULL) {
             continue;
         }
         if (received) {
@@ -353,6 +367,7 @@ void forgetting_begin(struct node *n, unsigned group, bool received)
 void forgetting_gone(struct node *n, struct database *db)
 {
     db->forgetting.wanted = false;
+    mark(n, db);
     if (n->groups != NULL) {
         finish_group(n, db->group);
     }
@@ -384,8 +399,8 @@ static bool is_to_follow(const struct node *n, const struct database *db)
 
 bool forgetting_may_take(struct node *n, unsigned group)
 {
-    for_each_database (db, n) {
-        if (db->group == group && (!is_complete(db) || is_to_follow(n, db))) {
+    for_each_in_shard (db, n, group) {
+        if (!is_complete(db) || is_to_follow(n, db)) {
             return false;
         }
     }
@@ -394,9 +409,8 @@ bool forgetting_may_take(struct node *n, unsigned group)
 
 bool forgetting_may_restore(struct node *n, unsigned group)
 {
-    for_each_database (db, n) {
-        if (db->group == group &&
-            (db->copy.state == DB_OPENING || !db->copy.scanned)) {
+    for_each_in_shard (db, n, group) {
+        if (db->copy.state == DB_OPENING || !db->copy.scanned) {
             return false;
         }
     }

@@ -17,11 +17,9 @@ bool forgetting_may_take(struct node *n, unsigned group);
 /* Is it known where every local file of the group stands? */
 bool forgetting_may_restore(struct node *n, unsigned group);
 void forgetting_step(struct node *n, struct database *db);
-/* Once a second: other nodes may have told how far their files are. */
-void forgetting_tick(struct node *n);
-/* Handles a MESSAGE_DURABLE. */
-void forgetting_report(struct node *n, uint64_t peer, unsigned group,
-                       const void *payload, size_t len);
+/* Acts on what the members have reported about these databases. */
+void forgetting_review(struct node *n, unsigned group,
+                       const struct report_list *databases);
 /* It is no longer kept here. */
 void forgetting_gone(struct node *n, struct database *db);
 

@@ -1,42 +1,9 @@
-/* A report is the sender's whole state for one shard, so a lost report is
- * repaired by the next one. The last report of a peer stays valid while the
- * peer is down: a synced file does not move backwards. */
+/* The last report of a peer stays valid while the peer is down, because a
+ * synced file does not move backwards. */
 #include "node/copy/durable_reports.h"
 
-#include <stdlib.h>
-#include <string.h>
-
 #include "node/core/catalog.h"
-#include "node/core/features.h"
-#include "node/core/send.h"
 #include "wire/copies.h"
-#include "wire/features.h"
-
-struct durable_report {
-    struct durable_report *next;
-    uint64_t node;
-    bool from_copies; /* It was made from a MESSAGE_COPIES. */
-    unsigned n;
-    struct durable records[]; /* These are sorted by database. */
-};
-
-static int by_database(const void *a, const void *b)
-{
-    const struct durable *x = a, *y = b;
-
-    return memcmp(x->db.b, y->db.b, sizeof x->db.b);
-}
-
-static struct durable_report *find(const struct node *n, unsigned group,
-                                   uint64_t id)
-{
-    struct durable_report *r = n->watch.group[group].reports;
-
-    while (r != NULL && r->node != id) {
-        r = r->next;
-    }
-    return r;
-}
 
 static enum durable_state local_state(const struct node *n, unsigned group,
                                       const struct machine_db *m)
@@ -76,129 +43,64 @@ static struct durable local_record(const struct node *n, unsigned group,
     return d;
 }
 
+/* The positions of a MESSAGE_COPIES are applied, but not necessarily synced. */
+static struct durable from_copies(const struct peer_reports *peer,
+                                  const struct machine_db *m)
+{
+    const struct report *r =
+        report_list_find(&peer->lists[REPORT_COPIES], &m->uuid);
+    struct durable d = {.db = m->uuid, .state = DURABLE_UNKNOWN};
+    struct copy_report c;
+
+    if (r != NULL) {
+        copy_decode(r->bytes, 0, &c);
+        d.synced = c.position.txid;
+        d.state = c.state == COPY_READY ? DURABLE_SYNCED : DURABLE_UNKNOWN;
+    } else if (!machine_holds(m, peer->node)) {
+        d.state = DURABLE_NOT_HOSTED;
+    }
+    return d;
+}
+
 struct durable durable_of(const struct node *n, unsigned group,
                           const struct machine_db *m, uint64_t id)
 {
-    const struct durable_report *r = find(n, group, id);
-    struct durable none = {.db = m->uuid, .state = DURABLE_UNKNOWN};
-    const struct durable *d;
+    const struct peer_reports *peer = reports_of(n, group, id);
+    struct durable d = {.db = m->uuid, .state = DURABLE_UNKNOWN};
+    const struct report *r;
 
     if (id == n->env.node_id) {
         return local_record(n, group, m);
     }
-    if (r == NULL) {
-        return none;
+    if (peer == NULL) {
+        return d;
     }
-    d = bsearch(&none, r->records, r->n, sizeof none, by_database);
-    if (d == NULL && r->from_copies && !machine_holds(m, id)) {
-        none.state = DURABLE_NOT_HOSTED;
+    if (peer->copies_only) {
+        return from_copies(peer, m);
     }
-    return d != NULL ? *d : none;
+    r = report_list_find(&peer->lists[REPORT_DURABLE], &m->uuid);
+    if (r != NULL) {
+        durable_decode(r->bytes, 0, &d);
+    }
+    return d;
 }
 
 void durable_send(struct node *n, unsigned group, bool repeat)
 {
-    const struct list *all = &n->group[group].machine.dbs;
-    struct buf list, *last = &n->watch.group[group].reported;
+    struct group_state *g = &n->group[group];
+    struct buf record;
 
-    buf_init(&list, PACKET_BYTES_MAX);
-    for (struct list *l = all->next; l != all; l = l->next) {
-        struct durable d =
-            local_record(n, group, LIST_ENTRY(l, struct machine_db, link));
-        (void)durable_encode(&d, &list);
-    }
-    if (list.err != 0 || list.len == 0 ||
-        (!repeat && list.len == last->len &&
-         memcmp(list.data, last->data, list.len) == 0)) {
-        buf_close(&list);
-        return;
-    }
-    for (unsigned i = 0; i < n->n_members; i++) {
-        if (n->members[i].id != n->env.node_id) {
-            send_to_node(n, n->members[i].id, MESSAGE_DURABLE, group, &list);
+    buf_init(&record, PACKET_BYTES_MAX);
+    for (unsigned i = 0; i < g->reports.marked.count; i++) {
+        const struct uuid *uuid = &g->reports.marked.reports[i].db;
+        const struct machine_db *m = machine_find_uuid(&g->machine, uuid);
+        buf_reset(&record);
+        if (m != NULL) {
+            struct durable d = local_record(n, group, m);
+            (void)durable_encode(&d, &record);
         }
+        reports_set(n, group, REPORT_DURABLE, uuid, &record);
     }
-    buf_close(last);
-    *last = list;
-}
-
-/* Returns NULL if `count` is an error or memory is short. */
-static struct durable_report *report_new(uint64_t peer, int count)
-{
-    struct durable_report *r =
-        count < 0 ? NULL
-                  : calloc(1, sizeof *r + (unsigned)count * sizeof *r->records);
-
-    if (r != NULL) {
-        r->node = peer;
-        r->n = (unsigned)count;
-    }
-    return r;
-}
-
-/* Takes `r`, which replaces the previous report of its node. */
-static void store(struct node *n, unsigned group, struct durable_report *r)
-{
-    struct durable_report **at = &n->watch.group[group].reports;
-
-    qsort(r->records, r->n, sizeof *r->records, by_database);
-    while (*at != NULL && (*at)->node != r->node) {
-        at = &(*at)->next;
-    }
-    if (*at != NULL) {
-        r->next = (*at)->next;
-        free(*at);
-    }
-    *at = r;
-}
-
-void durable_receive(struct node *n, uint64_t peer, unsigned group,
-                     const void *payload, size_t len)
-{
-    struct durable_report *r = report_new(peer, durable_count(payload, len));
-
-    if (r == NULL) {
-        return;
-    }
-    for (unsigned i = 0; i < r->n; i++) {
-        durable_decode(payload, i, &r->records[i]);
-    }
-    store(n, group, r);
-}
-
-void durable_receive_copies(struct node *n, uint64_t peer, unsigned group,
-                            const void *payload, size_t len)
-{
-    struct durable_report *r;
-    struct copy_report c;
-
-    if (n->groups == NULL || features_of_member(n, peer, FEATURE_DURABLE)) {
-        return;
-    }
-    r = report_new(peer, copies_count(payload, len));
-    if (r == NULL) {
-        return;
-    }
-    r->from_copies = true;
-    for (unsigned i = 0; i < r->n; i++) {
-        copy_decode(payload, i, &c);
-        r->records[i] = (struct durable){
-            .db = c.db,
-            .synced = c.position.txid,
-            .state = c.state == COPY_READY ? DURABLE_SYNCED : DURABLE_UNKNOWN};
-    }
-    store(n, group, r);
-}
-
-void durable_close(struct node *n)
-{
-    for (unsigned i = 0; i < SHARDS_MAX; i++) {
-        struct watch_group *w = &n->watch.group[i];
-        buf_close(&w->reported);
-        while (w->reports != NULL) {
-            struct durable_report *next = w->reports->next;
-            free(w->reports);
-            w->reports = next;
-        }
-    }
+    buf_close(&record);
+    reports_send(n, group, REPORT_DURABLE, repeat);
 }

@@ -1,5 +1,5 @@
-/* What each member reports about its files (wire/durable.h): sending this
- * node's report, and storing the latest report of every peer. */
+/* What each member reports about the durability of its files (wire/durable.h).
+ */
 #ifndef NODE_FILES_DURABLE_REPORTS_H
 #define NODE_FILES_DURABLE_REPORTS_H
 
@@ -11,18 +11,8 @@
 struct durable durable_of(const struct node *n, unsigned group,
                           const struct machine_db *m, uint64_t id);
 
-/* Sends this node's report to all members if it has changed, or if `repeat`. */
+/* Updates this node's records of the marked databases (reports_mark), and calls
+ * reports_send. */
 void durable_send(struct node *n, unsigned group, bool repeat);
-
-/* Stores a MESSAGE_DURABLE. An invalid message is ignored. */
-void durable_receive(struct node *n, uint64_t peer, unsigned group,
-                     const void *payload, size_t len);
-
-/* Takes a MESSAGE_COPIES as the report of a peer whose release sends no
- * MESSAGE_DURABLE. Its positions are applied, but not necessarily synced. */
-void durable_receive_copies(struct node *n, uint64_t peer, unsigned group,
-                            const void *payload, size_t len);
-
-void durable_close(struct node *n);
 
 #endif

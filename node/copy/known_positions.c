@@ -6,6 +6,7 @@
  * was read: then these tell that the file is not a stranger's, but only old. */
 #include <stdlib.h>
 
+#include "base/out_of_memory.h"
 #include "node/copy/known_positions.h"
 #include "node/node.h"
 #include "replication/copy/file_position.h"
@@ -19,6 +20,43 @@ struct known_position {
     uint64_t checksum;
     uint32_t pages;
 };
+
+/* The positions of one database, in the order of the log. */
+struct known_database {
+    struct list link; /* It is in the shard's known_positions. */
+    struct hash_link by_uuid;
+    struct uuid db;
+    struct list positions;
+};
+
+static struct known_database *find(const struct group_state *g,
+                                   const struct uuid *db)
+{
+    for_each_hashed (l, &g->known_by_uuid, hash_bytes(db->b, sizeof db->b)) {
+        struct known_database *k =
+            LIST_ENTRY(l, struct known_database, by_uuid);
+        if (uuid_equal(&k->db, db)) {
+            return k;
+        }
+    }
+    return NULL;
+}
+
+static struct known_database *find_or_add(struct group_state *g,
+                                          const struct uuid *db)
+{
+    struct known_database *k = find(g, db);
+
+    if (k == NULL) {
+        k = must_alloc(sizeof *k);
+        k->db = *db;
+        list_init(&k->positions);
+        list_push(&g->known_positions, &k->link);
+        hash_table_put(&g->known_by_uuid, &k->by_uuid,
+                       hash_bytes(db->b, sizeof db->b));
+    }
+    return k;
+}
 
 static void read_adopted(const struct entry_move *e, struct known_position *f)
 {
@@ -75,7 +113,7 @@ void known_positions_add(struct group_state *g, const void *bytes, size_t len)
     }
     *f = found;
     list_init(&f->link);
-    list_push(&g->known_positions, &f->link);
+    list_push(&find_or_add(g, &f->db)->positions, &f->link);
 }
 
 /* Nobody knows which of the last entries were committed, and some that were
@@ -87,6 +125,7 @@ void known_positions_add(struct group_state *g, const void *bytes, size_t len)
 void known_positions_place(struct group_state *g, struct database *db,
                            const struct position *from)
 {
+    const struct known_database *k;
     struct position at = {0};
     bool known = from != NULL;
 
@@ -94,15 +133,17 @@ void known_positions_place(struct group_state *g, struct database *db,
         copy_is_importing(&db->copy)) {
         return;
     }
+    k = find(g, &db->m->uuid);
+    if (k == NULL) {
+        return;
+    }
     if (known) {
         at = *from;
     }
-    for (struct list *l = g->known_positions.next; l != &g->known_positions;
-         l = l->next) {
+    for (struct list *l = k->positions.next; l != &k->positions; l = l->next) {
         const struct known_position *f =
             LIST_ENTRY(l, struct known_position, link);
-        if (!uuid_equal(&f->db, &db->m->uuid) ||
-            (!f->enrolled && !(known && position_equal(&f->base, &at)))) {
+        if (!f->enrolled && !(known && position_equal(&f->base, &at))) {
             continue;
         }
         known = true;
@@ -122,6 +163,11 @@ void known_positions_forget(struct group_state *g)
     struct list *l;
 
     while ((l = list_pop(&g->known_positions)) != NULL) {
-        free(LIST_ENTRY(l, struct known_position, link));
+        struct known_database *k = LIST_ENTRY(l, struct known_database, link);
+        while ((l = list_pop(&k->positions)) != NULL) {
+            free(LIST_ENTRY(l, struct known_position, link));
+        }
+        free(k);
     }
+    hash_table_close(&g->known_by_uuid);
 }

@@ -111,6 +111,10 @@ static bool save_member(struct node *n, struct database *db,
     FILE *f;
 
     member_path(n->options, db->name, path);
+    if (n->member_paths.by_path.count > 2 * DATABASES_MAX) {
+        member_paths_close(&n->member_paths); /* Most of it is out of date. */
+    }
+    member_paths_add(&n->member_paths, db->path, db->name);
     f = new_file_begin(path);
     rv = f == NULL ? -errno : 0;
     if (f != NULL) {
@@ -222,30 +226,48 @@ bool member_file_was_at(const struct options *o, const struct database *db,
     return true;
 }
 
-/* Is there one of another name for its path? */
-static bool find_path(const struct options *o, const struct database *db,
-                      char *name, struct said *out)
+static void load_paths(struct node *n)
 {
-    DIR *dir = opendir(o->raft_path);
-    bool found = false;
-    struct dirent *e;
-    size_t len;
+    DIR *dir = opendir(n->options->raft_path);
+    char name[DB_NAME_MAX + 1];
+    const struct dirent *e;
+    struct said said;
 
-    while (dir != NULL && !found && (e = readdir(dir)) != NULL) {
-        len = strlen(e->d_name);
+    if (dir == NULL) {
+        return;
+    }
+    member_paths_open(&n->member_paths);
+    while ((e = readdir(dir)) != NULL) {
+        size_t len = strlen(e->d_name);
         if (len <= strlen(SUFFIX) || len - strlen(SUFFIX) > DB_NAME_MAX ||
             strcmp(e->d_name + len - strlen(SUFFIX), SUFFIX) != 0) {
             continue;
         }
-        snprintf(name, DB_NAME_MAX + 1, "%.*s", (int)(len - strlen(SUFFIX)),
+        snprintf(name, sizeof name, "%.*s", (int)(len - strlen(SUFFIX)),
                  e->d_name);
-        found = strcmp(name, db->name) != 0 && read_file(o, name, out) &&
-                strcmp(out->path, db->path) == 0;
+        if (read_file(n->options, name, &said)) {
+            member_paths_add(&n->member_paths, said.path, name);
+        }
     }
-    if (dir != NULL) {
-        closedir(dir);
+    closedir(dir);
+}
+
+/* Finds a member file that has the path of `db` under another name. */
+static bool find_path(struct node *n, const struct database *db, char *name,
+                      struct said *out)
+{
+    if (!n->member_paths.loaded) {
+        load_paths(n);
     }
-    return found;
+    for_each_hashed (l, &n->member_paths.by_path, hash_text(db->path)) {
+        snprintf(name, DB_NAME_MAX + 1, "%s",
+                 LIST_ENTRY(l, struct member_path, by_path)->name);
+        if (strcmp(name, db->name) != 0 && read_file(n->options, name, out) &&
+            strcmp(out->path, db->path) == 0) {
+            return true;
+        }
+    }
+    return false;
 }
 
 void member_file_claim_path(struct node *n, struct database *db)
@@ -256,7 +278,7 @@ void member_file_claim_path(struct node *n, struct database *db)
                 strcmp(said.path, db->path) == 0) ||
                save_as_member(n, db);
 
-    if (its && find_path(n->options, db, name, &said)) {
+    if (its && find_path(n, db, name, &said)) {
         member_file_forget(n->options, name);
     }
 }
@@ -283,7 +305,7 @@ void member_file_look_up(struct node *n, struct database *db)
     if (n->groups == NULL &&
         (!known ||
          (said.path[0] != '\0' && strcmp(said.path, db->path) != 0)) &&
-        find_path(n->options, db, name, &other)) {
+        find_path(n, db, name, &other)) {
         log_warn("renamed",
                  "db=%s to=%s path=%s why=\"the database has this name in the "
                  "cluster. Update the flag, or run marmot rename\"",

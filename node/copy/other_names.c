@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "node/core/catalog.h"
 #include "vfs/file/image/image.h"
 #include "vfs/shared/rights.h"
 
@@ -19,6 +20,7 @@
 #define SHM_LOCKS 120
 #define SHM_LOCK_COUNT 8
 #define SHM_BYTES 32768
+#define SLOW_SCAN_US 2000u
 
 struct other_name {
     struct list link;
@@ -100,52 +102,35 @@ static void hold(struct node *n, const struct database *db, const char *path,
              db->name, path);
 }
 
-/* Is `name`, in the folder of `db`, one of several that a file has? */
-static bool has_others(const struct database *db, const char *name,
-                       char path[PATH_MAX + NAME_MAX], struct stat *st)
+void other_names_meet(struct node *n, const char *path)
 {
-    snprintf(path, PATH_MAX + NAME_MAX, "%.*s%s",
-             (int)(strrchr(db->path, '/') - db->path) + 1, db->path, name);
-    return strstr(name, IMAGE_ASIDE) == NULL && /* for a moment, the node's */
-           lstat(path, st) == 0 && S_ISREG(st->st_mode) && st->st_nlink > 1;
-}
-
-static void compare(struct node *n, const struct database *db, const char *path,
-                    const struct stat *st)
-{
-    if (strcmp(path, db->path) != 0 &&
-        is_at(db->path, st->st_dev, st->st_ino) && !is_held(n, path)) {
-        hold(n, db, path, st);
-    }
-}
-
-void other_names_meet(struct node *n, int folder, const char *name)
-{
-    char path[PATH_MAX + NAME_MAX] = "";
+    const struct database *db;
     struct stat st;
 
-    for_each_database (db, n) {
-        if (db->files.folder != folder) {
-            continue;
-        }
-        if (path[0] == '\0' && !has_others(db, name, path, &st)) {
-            return; /* as nearly all that come */
-        }
-        compare(n, db, path, &st);
+    /* A copy that the node is saving has two names for a moment. */
+    if (strstr(strrchr(path, '/'), IMAGE_ASIDE) != NULL ||
+        lstat(path, &st) != 0 || !S_ISREG(st.st_mode) || st.st_nlink < 2) {
+        return;
+    }
+    db = catalog_find_inode(n, st.st_dev, st.st_ino);
+    if (db != NULL && strcmp(path, db->path) != 0 && !is_held(n, path)) {
+        hold(n, db, path, &st);
     }
 }
 
 void other_names_look(struct node *n, struct database *db)
 {
     char folder[PATH_MAX], path[PATH_MAX + NAME_MAX];
+    uint64_t began_us = db_now(db);
     struct stat st;
     DIR *names;
 
-    if (db->files.names == db->files.names_met) {
+    if (db->files.names == db->files.names_met ||
+        began_us < n->catalog.next_scan_us) {
         return;
     }
     db->files.names_met = db->files.names;
-    if (db->files.names < 2) {
+    if (db->files.names < 2 || lstat(db->path, &st) != 0) {
         return;
     }
     snprintf(folder, sizeof folder, "%.*s",
@@ -153,23 +138,18 @@ void other_names_look(struct node *n, struct database *db)
     names = opendir(folder);
     for (struct dirent *e = names == NULL ? NULL : readdir(names); e != NULL;
          e = readdir(names)) {
-        if (has_others(db, e->d_name, path, &st)) {
-            compare(n, db, path, &st);
+        if (e->d_ino == st.st_ino) {
+            snprintf(path, sizeof path, "%s%s", folder, e->d_name);
+            other_names_meet(n, path);
         }
     }
     if (names != NULL) {
         closedir(names);
     }
-}
-
-static bool is_kept(const struct node *n, const struct other_name *o)
-{
-    for_each_database (db, n) {
-        if (is_at(db->path, o->device, o->inode)) {
-            return true;
-        }
+    /* Thousands of files may get a link at once, as with cp -al. */
+    if (db_now(db) - began_us > SLOW_SCAN_US) {
+        n->catalog.next_scan_us = began_us + 100 * (db_now(db) - began_us);
     }
-    return false;
 }
 
 static void let_go(struct other_name *o)
@@ -189,7 +169,8 @@ void other_names_forget(struct node *n)
          l = next) {
         struct other_name *o = LIST_ENTRY(l, struct other_name, link);
         next = l->next;
-        if (!is_at(o->path, o->device, o->inode) || !is_kept(n, o)) {
+        if (!is_at(o->path, o->device, o->inode) ||
+            catalog_find_inode(n, o->device, o->inode) == NULL) {
             let_go(o);
         }
     }

@@ -11,8 +11,8 @@
 
 #include "node/node.h"
 
-/* `name` has come to the folder with this number of inotify's. */
-void other_names_meet(struct node *n, int folder, const char *name);
+/* Locks `path` if it is another name of a database. */
+void other_names_meet(struct node *n, const char *path);
 
 /* Look through the folder, when the file has more or fewer names than before.
  */

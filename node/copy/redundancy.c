@@ -125,12 +125,18 @@ static void describe(const struct node *n, unsigned group,
 static void set_single_copy(struct node *n, unsigned group,
                             struct machine_db *m, bool single)
 {
+    struct report_list *set = &n->group[group].reports.single_copy;
     char why[512];
 
     if (m->filed.single_copy == single) {
         return;
     }
     m->filed.single_copy = single;
+    if (single) {
+        (void)report_list_put(set, &m->uuid, sizeof m->uuid);
+    } else {
+        (void)report_list_remove(set, &m->uuid);
+    }
     if (n->env.voters < 2) {
         return; /* A cluster of one voter has its own warning. */
     }
@@ -191,10 +197,12 @@ unsigned redundancy_single_copies(const struct node *n, char *why, size_t size)
     unsigned found = 0;
 
     for (unsigned i = 0; n->groups != NULL && i < n->options->shards; i++) {
-        const struct list *all = &n->group[i].machine.dbs;
-        for (struct list *l = all->next; l != all; l = l->next) {
-            const struct machine_db *m = LIST_ENTRY(l, struct machine_db, link);
-            if (m->filed.single_copy && found++ == 0 && why != NULL) {
+        const struct report_list *set = &n->group[i].reports.single_copy;
+        for (unsigned k = 0; k < set->count; k++) {
+            const struct machine_db *m =
+                machine_find_uuid(&n->group[i].machine, &set->reports[k].db);
+            if (m != NULL && m->filed.single_copy && found++ == 0 &&
+                why != NULL) {
                 describe(n, i, m, why, size);
             }
         }

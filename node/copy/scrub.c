@@ -33,7 +33,9 @@ static struct scrub_read *scrub_of(struct consistent_read *r)
 static void next_in(struct database *db, uint64_t us)
 {
     db->scrub.due_us = db_now(db) + us;
-    db_wake_after(db, us);
+    if (db->scrub.next != 0) { /* scrub_is_due covers the long wait. */
+        db_wake_after(db, us);
+    }
 }
 
 void scrub_restart(struct database *db)
@@ -136,6 +138,12 @@ static void end_round(struct node *n, struct database *db)
     db->scrub.found = 0;
 }
 
+bool scrub_is_due(const struct database *db)
+{
+    return db->scrub.next == 0 && db->scrub.due_us != 0 &&
+           db_now(db) >= db->scrub.due_us;
+}
+
 void scrub_step(struct node *n, struct database *db)
 {
     uint64_t now = db_now(db);
@@ -151,7 +159,7 @@ void scrub_step(struct node *n, struct database *db)
         db->scrub.due_us = now;
     }
     if (now < db->scrub.due_us) {
-        db_wake_after(db, db->scrub.due_us - now);
+        next_in(db, db->scrub.due_us - now);
     } else if (db->scrub.next > db->copy.at.pages) {
         end_round(n, db);
     } else {

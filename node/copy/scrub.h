@@ -14,4 +14,8 @@ void scrub_restart(struct database *db);
 /* Begins a round in about a minute, because a repair has failed. */
 void scrub_put_off(struct database *db);
 
+/* A database has no timer between two rounds. The periodic look at its files
+ * wakes it when this returns true. */
+bool scrub_is_due(const struct database *db);
+
 #endif

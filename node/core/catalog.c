@@ -5,6 +5,7 @@
 #include "base/invariant.h"
 
 #include <string.h>
+#include <sys/stat.h>
 
 static uint32_t hash_uuid(const struct uuid *uuid)
 {
@@ -18,6 +19,7 @@ void catalog_init(struct node *n)
     memset(c, 0, sizeof *c);
     list_init(&n->databases);
     list_init(&c->active);
+    list_init(&c->unchecked);
     for (unsigned i = 0; i < SHARDS_MAX; i++) {
         list_init(&c->shards[i]);
     }
@@ -31,7 +33,16 @@ void catalog_close(struct node *n)
     hash_table_close(&n->catalog.by_name);
     hash_table_close(&n->catalog.by_path);
     hash_table_close(&n->catalog.by_uuid);
+    hash_table_close(&n->catalog.by_inode);
     deadlines_close(&n->wake_times);
+}
+
+static void leave_shard(struct catalog_index *c, struct database *db)
+{
+    if (!list_empty(&db->entry.in_shard)) {
+        list_remove(&db->entry.in_shard);
+        c->shard_counts[db->entry.shard]--;
+    }
 }
 
 void catalog_reindex(struct node *n, struct database *db)
@@ -45,8 +56,10 @@ void catalog_reindex(struct node *n, struct database *db)
     } else {
         hash_table_put(&c->by_uuid, &db->entry.by_uuid, hash_uuid(uuid));
     }
-    list_remove(&db->entry.in_shard);
+    leave_shard(c, db);
+    db->entry.shard = db->group;
     list_push(&c->shards[db->group], &db->entry.in_shard);
+    c->shard_counts[db->group]++;
 }
 
 void catalog_add(struct node *n, struct database *db)
@@ -55,6 +68,8 @@ void catalog_add(struct node *n, struct database *db)
     ASSERT(catalog_find(n, db->name) == NULL);
     list_init(&db->entry.in_shard);
     list_init(&db->entry.active);
+    list_init(&db->entry.open);
+    list_push(&n->catalog.unchecked, &db->entry.unchecked);
     list_push(&n->databases, &db->link);
     db->entry.listed = true;
     n->catalog.count++;
@@ -75,8 +90,10 @@ void catalog_remove(struct node *n, struct database *db)
         }
     }
     list_remove(&db->link);
-    list_remove(&db->entry.in_shard);
+    leave_shard(c, db);
     list_remove(&db->entry.active);
+    list_remove(&db->entry.unchecked);
+    hash_table_remove(&c->by_inode, &db->entry.by_inode);
     hash_table_remove(&c->by_name, &db->entry.by_name);
     hash_table_remove(&c->by_path, &db->entry.by_path);
     hash_table_remove(&c->by_uuid, &db->entry.by_uuid);
@@ -127,6 +144,27 @@ struct database *catalog_find_follower(const struct node *n,
     for_each_hashed (l, &n->catalog.by_uuid, hash_uuid(uuid)) {
         struct database *db = LIST_ENTRY(l, struct database, entry.by_uuid);
         if (db->m == NULL && uuid_equal(&db->follows, uuid)) {
+            return db;
+        }
+    }
+    return NULL;
+}
+
+void catalog_set_inode(struct node *n, struct database *db, uint64_t inode)
+{
+    hash_table_put(&n->catalog.by_inode, &db->entry.by_inode,
+                   hash_bytes(&inode, sizeof inode));
+}
+
+struct database *catalog_find_inode(const struct node *n, uint64_t device,
+                                    uint64_t inode)
+{
+    for_each_hashed (l, &n->catalog.by_inode,
+                     hash_bytes(&inode, sizeof inode)) {
+        struct database *db = LIST_ENTRY(l, struct database, entry.by_inode);
+        struct stat st;
+        if (lstat(db->path, &st) == 0 && st.st_dev == device &&
+            st.st_ino == inode) {
             return db;
         }
     }

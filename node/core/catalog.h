@@ -18,6 +18,8 @@ void catalog_add(struct node *n, struct database *db);
 void catalog_remove(struct node *n, struct database *db);
 /* Call this after the name, the shard or the uuid of `db` has changed. */
 void catalog_reindex(struct node *n, struct database *db);
+/* Records the inode that was last seen at the path of `db`. */
+void catalog_set_inode(struct node *n, struct database *db, uint64_t inode);
 
 static inline unsigned catalog_count(const struct node *n)
 {
@@ -34,6 +36,9 @@ struct database *catalog_find_uuid(const struct node *n,
 /* Finds a database that no shard knows yet, by the uuid in its member file. */
 struct database *catalog_find_follower(const struct node *n,
                                        const struct uuid *uuid);
+/* Finds the database whose path names this file now. */
+struct database *catalog_find_inode(const struct node *n, uint64_t device,
+                                    uint64_t inode);
 /* Returns the shard that knows this name, or NULL. */
 struct group_state *catalog_group(const struct node *n, const char *name);
 

@@ -11,9 +11,12 @@ enum catalog_cursor { CURSOR_ACTIVITY, CURSOR_FILES, CURSOR_READY, CURSORS };
 
 struct catalog_index {
     unsigned count;
-    struct hash_table by_name, by_path, by_uuid;
+    struct hash_table by_name, by_path, by_uuid, by_inode;
     struct list shards[SHARDS_MAX];
+    unsigned shard_counts[SHARDS_MAX];
     struct list active;
+    struct list unchecked; /* copy/control/file_watch.c looks at these soon. */
+    uint64_t next_scan_us; /* copy/other_names.c reads no directory before. */
     struct list *cursors[CURSORS]; /* These point into node.databases. */
 };
 

@@ -4,6 +4,7 @@
 
 #include "base/invariant.h"
 #include "base/log.h"
+#include "node/core/catalog.h"
 
 bool job_file_changed(struct database *db)
 {
@@ -19,6 +20,12 @@ bool job_file_changed(struct database *db)
                  "db=%s path=%s why=\"the file has a hard link, and writes "
                  "through that link do not reach the database\"",
                  db->name, db->path);
+    }
+    if (db->entry.listed) {
+        catalog_set_inode(db->env->data, db, st.st_ino);
+        if (st.st_nlink > 1) {
+            catalog_activate(db->env->data, db); /* for the warning */
+        }
     }
     db->files.names = st.st_nlink;
     db->files.size = st.st_size;

@@ -16,6 +16,12 @@ static void on_idle(uv_idle_t *h)
 
 static void enqueue(struct node *n, struct database *db, struct list *queue)
 {
+    /* A program must not wait behind the backlog. */
+    if (db->wake_queued && !list_empty(&n->backlog) &&
+        !list_empty(&db->sessions)) {
+        list_remove(&db->wake_link);
+        db->wake_queued = false;
+    }
     if (!db->wake_queued && db->entry.listed) {
         db->wake_queued = db->entry.woken = true;
         list_push(queue, &db->wake_link);
@@ -95,6 +101,7 @@ void wake_init(struct node *n, void (*turn)(struct node *n))
     n->turn = turn;
     catalog_init(n);
     list_init(&n->awake);
+    list_init(&n->backlog);
     list_init(&n->after_sync);
     list_init(&n->letters);
     uv_idle_init(n->loop, &n->idle);

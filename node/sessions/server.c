@@ -76,6 +76,7 @@ static void conn_close(struct conn *c)
     visitor_leave(c->visitor);
     slot_gone(&c->session);
     list_remove(&c->session.link);
+    db_wake(c->session.db); /* It may rest now. */
     uv_close((uv_handle_t *)&c->pipe, on_conn_closed);
 }
 
@@ -359,6 +360,7 @@ static void on_connection(uv_stream_t *stream, int status)
     node_of(c)->n_sessions++;
     server->connections++;
     if (!has_room(c, fd) || !request_may_stay(&c->session) ||
+        !slot_file_wake(c) ||
         uv_read_start((uv_stream_t *)&c->pipe, on_alloc, on_read) != 0) {
         conn_close(c);
     }
@@ -379,30 +381,6 @@ static int explain(struct database *db, int rv, char *why, size_t size)
         file_system_blame(db->path, why, size);
     }
     return rv;
-}
-
-/* Session numbers start anywhere, so that no session of an earlier start has
- * the same one. */
-static int open_slot(struct database *db, char *why, size_t size)
-{
-    char path[PATH_MAX + 32];
-    struct slot_page *page;
-    struct uuid random;
-    int fd;
-
-    snprintf(path, sizeof path, "%s-marmot" SLOT_SUFFIX, db->path);
-    fd = slot_page_open(path, true, &page);
-    if (fd < 0 || uuid_random(&random) != 0) {
-        snprintf(why, size, "cannot use %s: %s", path, err_str(fd));
-        file_system_blame(path, why, size);
-        return fd < 0 ? fd : ERR_IO;
-    }
-    socket_like(path, db->path);
-    db->slot_fd = fd;
-    db->slot = page;
-    slot_reset(page, db->env->start);
-    db->next_session = get_le32(random.b) & 0x3fffffffu;
-    return 0;
 }
 
 int server_start(struct node *n, struct database *db, char *why, size_t size)
@@ -428,10 +406,11 @@ int server_start(struct node *n, struct database *db, char *why, size_t size)
         rv = uv_listen((uv_stream_t *)&server->pipe, 128, on_connection);
     }
     db->server = server;
-    rv = rv == 0 ? open_slot(db, why, size) : explain(db, rv, why, size);
+    rv = rv == 0 ? slot_file_create(db, why, size) : explain(db, rv, why, size);
     if (rv == 0 && n->options->group_commit) {
         slot_allow_chains(db->slot, db->env->start);
     }
+    server_rest(db);
     return rv;
 }
 

@@ -18,4 +18,8 @@ void server_stop(struct database *db);
 /* Close all sessions; they may come again. */
 void server_drop_sessions(struct database *db);
 
+/* Closes the slot file until the next program connects. Call it only while the
+ * database has neither a session nor an orphan. */
+void server_rest(struct database *db);
+
 #endif

@@ -53,6 +53,14 @@ bool conn_complains(struct conn *c, enum complaint what);
 /* What the program may do with the database file now. */
 enum may conn_may(struct conn *c);
 
+/* ---- slot_file.c ---- */
+
+/* Creates and resets the file. Returns 0, or an error with a line in `why`. */
+int slot_file_create(struct database *db, char *why, size_t size);
+/* Opens again what an idle database has closed. If that fails, it refuses the
+ * session and returns false. */
+bool slot_file_wake(struct conn *c);
+
 /* ---- requests.c ---- */
 
 /* Returns 0, or ERR_CORRUPT when the message has no place here. */

@@ -1,17 +1,19 @@
 /* On which nodes is each database, and how far is each copy?
  *
- * The log says who had the content once. What holds now each node tells the
- * others: a list for each group that has databases, when the link comes up,
- * when it has changed, and again after a while in case it was lost. Nodes that
- * know no such list ignore it, and send none: of them the log's word counts. */
+ * The log says who had the content once. What holds now, each node reports to
+ * the others (node/core/reports.h). Once a second, a node reviews the active
+ * and the marked databases. For a member that sends no reports, the log counts.
+ */
 #include "node/transfer/copies.h"
 
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/hash_table.h"
+#include "node/copy/before_forgetting.h"
 #include "node/copy/durable_reports.h"
+#include "node/core/catalog.h"
 #include "node/core/members.h"
-#include "node/core/send.h"
 #include "node/node.h"
 #include "wire/copies.h"
 
@@ -39,37 +41,158 @@ static struct copy_report copy_here(struct database *db)
     return c;
 }
 
-static void list_here(struct group_state *g, struct buf *out)
-{
-    struct list *dbs = &g->machine.dbs;
+/* ---- reviewing ----------------------------------------------------------- */
 
-    for (struct list *l = dbs->next; l != dbs; l = l->next) {
-        struct machine_db *m = LIST_ENTRY(l, struct machine_db, link);
-        struct database *db = m->local;
-        if (db != NULL && db->m == m && !copy_is_leaving(db)) {
-            struct copy_report c = copy_here(db);
-            (void)copy_encode(&c, out);
+static struct database *hosted(struct node *n, unsigned group,
+                               const struct uuid *uuid)
+{
+    const struct machine_db *m =
+        machine_find_uuid(&n->group[group].machine, uuid);
+    struct database *db = m == NULL ? NULL : m->local;
+
+    return db != NULL && db->m == m && !copy_is_leaving(db) ? db : NULL;
+}
+
+/* Returns the node that has the only copy, or 0 if there are or will be more.
+ */
+static uint64_t only_copy(struct node *n, struct database *db)
+{
+    struct pane_copy copies[NODES_MAX];
+    unsigned count = copies_list(n, db, copies);
+    uint64_t on = 0;
+
+    if (copies_whole(copies, count, false) != 1) {
+        return 0;
+    }
+    for (unsigned i = 0; i < count; i++) {
+        if (copies[i].state == PANE_COPY_COMING) {
+            return 0;
+        }
+        on = copies_whole(&copies[i], 1, false) == 1 ? copies[i].node : on;
+    }
+    return on;
+}
+
+/* A peer's file may have transactions that the log has not brought here. */
+static void compare_with_peers(struct node *n, struct database *db)
+{
+    struct copy_told told;
+
+    for (unsigned i = 0; i < n->n_members; i++) {
+        if (member_reached(n, n->members[i].id) &&
+            copies_told(n, db->group, n->members[i].id, &db->m->uuid, &told) &&
+            told.kept && told.copy.state == COPY_READY) {
+            health_heard(db, told.copy.position.txid);
+            if (told.copy.position.txid > db->m->position.txid) {
+                catalog_activate(n, db);
+            }
         }
     }
 }
 
-/* ---- telling ------------------------------------------------------------- */
-
-static bool is_news(struct watch_group *w, const struct buf *list, uint64_t now)
+static void count_copies(struct node *n, unsigned group,
+                         const struct uuid *uuid)
 {
-    struct buf *last = &w->told;
-    bool same =
-        list->len == last->len &&
-        (last->len == 0 || memcmp(list->data, last->data, last->len) == 0);
+    struct report_list *one_copy = &n->group[group].reports.one_copy;
+    struct database *db = hosted(n, group, uuid);
 
-    if (same && w->told_us != 0 && now - w->told_us < AGAIN_US) {
-        return false;
+    if (db != NULL && n->n_members > 1 && only_copy(n, db) != 0) {
+        (void)report_list_put(one_copy, uuid, sizeof *uuid);
+    } else {
+        (void)report_list_remove(one_copy, uuid);
     }
-    buf_reset(last);
-    (void)buf_append(last, list->data, list->len);
-    w->told_us = now;
-    return true;
 }
+
+static void review(struct node *n, unsigned group,
+                   const struct report_list *databases)
+{
+    for (unsigned i = 0; i < databases->count; i++) {
+        struct database *db = hosted(n, group, &databases->reports[i].db);
+        if (db != NULL) {
+            compare_with_peers(n, db);
+        }
+        count_copies(n, group, &databases->reports[i].db);
+    }
+    forgetting_review(n, group, databases);
+}
+
+unsigned copies_on_one_node(struct node *n, const struct database **first,
+                            uint64_t *on)
+{
+    unsigned count = 0;
+
+    for_each_active (db, n) {
+        if (db->m != NULL) {
+            count_copies(n, db->group, &db->m->uuid);
+        }
+    }
+    *first = NULL;
+    for (unsigned i = 0; i < n->options->shards; i++) {
+        const struct report_list *set = &n->group[i].reports.one_copy;
+        count += set->count;
+        for (unsigned k = 0; *first == NULL && k < set->count; k++) {
+            struct database *db = hosted(n, i, &set->reports[k].db);
+            *on = db == NULL ? 0 : only_copy(n, db);
+            *first = *on == 0 ? NULL : db;
+            count -= *on == 0;
+        }
+    }
+    return count;
+}
+
+/* ---- hearing ------------------------------------------------------------- */
+
+bool copies_told(struct node *n, unsigned group, uint64_t node,
+                 const struct uuid *db, struct copy_told *out)
+{
+    const struct peer_reports *peer = reports_of(n, group, node);
+    const struct report *r =
+        peer == NULL ? NULL : report_list_find(&peer->lists[REPORT_COPIES], db);
+
+    *out = (struct copy_told){.kept = r != NULL};
+    if (r != NULL) {
+        copy_decode(r->bytes, 0, &out->copy);
+        out->lag = r->note;
+    }
+    return peer != NULL && peer->has[REPORT_COPIES];
+}
+
+/* Notes how far each changed copy is behind at this moment. */
+static void note_lags(struct group_state *g, const struct report_list *copies,
+                      const struct report_list *changed)
+{
+    for (unsigned i = 0; i < changed->count; i++) {
+        const struct uuid *uuid = &changed->reports[i].db;
+        const struct machine_db *m = machine_find_uuid(&g->machine, uuid);
+        struct report *r = report_list_find(copies, uuid);
+        struct copy_report c;
+        if (m != NULL && r != NULL) {
+            copy_decode(r->bytes, 0, &c);
+            r->note = m->position.txid > c.position.txid
+                          ? m->position.txid - c.position.txid
+                          : 0;
+        }
+    }
+}
+
+void copies_heard(struct node *n, uint64_t peer, uint8_t message,
+                  unsigned group, const void *payload, size_t len)
+{
+    const struct buf bytes = {.data = (uint8_t *)payload, .len = len};
+    struct report_list changed = {0};
+
+    if (reports_receive(n, peer, group, message, &bytes, &changed) ==
+        REPORT_COPIES) {
+        note_lags(&n->group[group],
+                  &reports_of(n, group, peer)->lists[REPORT_COPIES], &changed);
+    }
+    if (n->groups != NULL) {
+        review(n, group, &changed);
+    }
+    report_list_close(&changed);
+}
+
+/* ---- telling ------------------------------------------------------------- */
 
 static bool was_there(const uint64_t *peers, uint64_t id)
 {
@@ -92,20 +215,6 @@ static bool has_new_peer(const struct node *n)
     return false;
 }
 
-/* A list to those who have heard none yet, or to all. */
-static void tell(struct node *n, unsigned group, const struct buf *list,
-                 bool all)
-{
-    const uint64_t *before = n->watch.peers;
-
-    for (unsigned i = 0; i < n->n_members; i++) {
-        uint64_t id = n->members[i].id;
-        if (id != n->env.node_id && (all || !was_there(before, id))) {
-            send_to_node(n, id, MESSAGE_COPIES, group, list);
-        }
-    }
-}
-
 static void note_peers(struct node *n)
 {
     uint64_t *peers = n->watch.peers;
@@ -119,28 +228,78 @@ static void note_peers(struct node *n)
     }
 }
 
+/* A change of the members or voters concerns every database. */
+static uint64_t hash_members(const struct node *n, unsigned group)
+{
+    uint64_t ids[2 * NODES_MAX];
+    unsigned count = groups_voters(n->groups, group, ids);
+
+    for (unsigned i = 0; i < n->n_members; i++) {
+        ids[count++] = ~n->members[i].id;
+    }
+    return hash_bytes(ids, count * sizeof *ids);
+}
+
+static void update_records(struct node *n, unsigned group)
+{
+    const struct report_list *marked = &n->group[group].reports.marked;
+    struct buf record;
+
+    buf_init(&record, PACKET_BYTES_MAX);
+    for (unsigned i = 0; i < marked->count; i++) {
+        struct database *db = hosted(n, group, &marked->reports[i].db);
+        buf_reset(&record);
+        if (db != NULL) {
+            struct copy_report c = copy_here(db);
+            (void)copy_encode(&c, &record);
+        }
+        reports_set(n, group, REPORT_COPIES, &marked->reports[i].db, &record);
+    }
+    buf_close(&record);
+}
+
+static void tell_shard(struct node *n, struct group_state *g, bool new_peer)
+{
+    struct shard_reports *r = &g->reports;
+    uint64_t now = n->env.now_us(n), members = hash_members(n, g->group);
+    bool repeat = g->machine.n_dbs > 0 && (new_peer || r->repeated_us == 0 ||
+                                           now - r->repeated_us >= AGAIN_US);
+    struct report_list marked;
+
+    if (r->members != members) {
+        r->members = members;
+        reports_mark_all(n, g->group);
+    }
+    r->repeated_us = repeat ? now : r->repeated_us;
+    update_records(n, g->group);
+    durable_send(n, g->group, repeat || g->forgetting);
+    reports_send(n, g->group, REPORT_COPIES, repeat);
+    marked = r->marked; /* The review may mark databases for the next tick. */
+    r->marked = (struct report_list){0};
+    review(n, g->group, &marked);
+    report_list_close(&marked);
+}
+
 void copies_tell(struct node *n)
 {
-    struct buf list;
+    bool new_peer;
 
     if (n->groups == NULL || n->stopping) {
         return;
     }
-    buf_init(&list, PACKET_BYTES_MAX);
-    for (unsigned i = 0; i < n->options->shards; i++) {
-        struct group_state *g = &n->group[i];
-        if (g->machine.n_dbs == 0) {
-            continue;
-        }
-        buf_reset(&list);
-        list_here(g, &list);
-        if (list.err == 0) {
-            bool news = is_news(&n->watch.group[i], &list, n->env.now_us(n));
-            durable_send(n, i, news || g->forgetting || has_new_peer(n));
-            tell(n, i, &list, news);
+    for_each_active (db, n) {
+        const struct machine_db *m =
+            db->m != NULL
+                ? db->m
+                : machine_find(&n->group[db->group].machine, db->name);
+        if (m != NULL) {
+            reports_mark(n, db->group, &m->uuid);
         }
     }
-    buf_close(&list);
+    new_peer = has_new_peer(n);
+    for (unsigned i = 0; i < n->options->shards; i++) {
+        tell_shard(n, &n->group[i], new_peer);
+    }
     note_peers(n);
 }
 

@@ -13,13 +13,18 @@
 struct database;
 struct node;
 
-/* Tell the others what is kept here: who has come since, and all of them when
- * there is news. Once a second. */
+/* Reviews the databases and sends this node's reports. Call it once a second.
+ */
 void copies_tell(struct node *n);
 
-/* A MESSAGE_COPIES. */
-void copies_heard(struct node *n, uint64_t peer, unsigned group,
-                  const void *payload, size_t len);
+/* Handles a message that reports_receive takes. */
+void copies_heard(struct node *n, uint64_t peer, uint8_t message,
+                  unsigned group, const void *payload, size_t len);
+
+/* Returns how many databases have only one copy in the cluster. If there are
+ * any, `*first` is one of them and `*on` is the node that has it. */
+unsigned copies_on_one_node(struct node *n, const struct database **first,
+                            uint64_t *on);
 
 struct copy_told {
     bool kept; /* by that node; else the rest is nothing */
@@ -30,7 +35,6 @@ struct copy_told {
 /* What a node told last. False: it has told nothing of this group. */
 bool copies_told(struct node *n, unsigned group, uint64_t node,
                  const struct uuid *db, struct copy_told *out);
-void copies_forget(struct node *n);
 
 /* One for each member; none while the cluster does not know the database. */
 unsigned copies_list(struct node *n, struct database *db,

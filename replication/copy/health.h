@@ -33,7 +33,6 @@ struct health {
 
     uint64_t since_us;   /* of the trouble; 0: there is none */
     uint64_t sync_txid;  /* Members wait for the file to sync this txid. */
-    bool syncing;        /* A job is syncing the file. */
     bool writes_refused; /* -single-copy refuse denies the write lock. */
     bool settled;        /* it was well once since the start */
     bool said;           /* that it is not well, in the log */

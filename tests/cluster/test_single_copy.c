@@ -107,6 +107,7 @@ static void beyond_the_bound_all_nodes_warn_until_b_is_back(void **state)
 
     (void)state;
     s->calm = true;
+    pass(s, 2 * SECOND); /* A's report of its last sync arrives. */
     assert_true(is_shown(s, A) && is_shown(s, WITNESS));
     assert_true(
         redundancy_only_on(&s->nodes[WITNESS].node, A + 1, why, sizeof why));
@@ -139,7 +140,9 @@ static bool drop_reports_of_b(struct sim *s, unsigned from, unsigned to,
 {
     (void)s;
     (void)to;
-    return from != B || p->kind != MESSAGE_DURABLE;
+    return from != B || (p->kind != MESSAGE_DURABLE &&
+                         (p->kind != MESSAGE_REPORT_CHANGES ||
+                          *(const uint8_t *)p->payload != MESSAGE_DURABLE));
 }
 
 /* The positions in B's MESSAGE_COPIES still arrive. They may not be synced, so

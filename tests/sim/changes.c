@@ -25,6 +25,11 @@ bool changes_may_show(void *data, struct database *db, uint64_t txid)
     return true;
 }
 
+void changes_rest(struct database *db)
+{
+    (void)db;
+}
+
 void changes_close(struct database *db)
 {
     (void)db;

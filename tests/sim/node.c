@@ -622,7 +622,6 @@ static void bury(struct sim_node *n)
         free(db);
     }
     kept_forget(&n->node);
-    copies_forget(&n->node);
     events_close(&n->node);
     if (descriptors_open(n) > 0) {
         violation(n->sim, "node %u leaks a descriptor", n->number + 1);

@@ -9,6 +9,7 @@
 #include "base/out_of_memory.h"
 #include "tests/sim/sim.h"
 #include "vfs/file/apply_internal.h"
+#include "vfs/file/wal_file.h"
 
 static bool open_database(struct program *p)
 {
@@ -16,7 +17,8 @@ static bool open_database(struct program *p)
     int rv = base_files_open(p->path, &a->files);
 
     if (rv == 0) {
-        locked_file_remove(&a->files.locked); /* That list is the node's. */
+        locked_file_remove(
+            &a->files.shared->locked); /* That list is the node's. */
         wal_index_init(&a->index, a->files.db);
         rv = wal_index_map(&a->index);
     }
@@ -98,18 +100,21 @@ bool program_is_at_path(const struct program *p)
 
 bool program_has_sidecars(const struct program *p)
 {
-    return p->apply == NULL || (sqlite_vfs_inode(p->apply->files.wal) ==
-                                    file_inode(p->file, FILE_PART_WAL) &&
-                                sqlite_vfs_shm(p->apply->files.db) ==
-                                    file_inode(p->file, FILE_PART_SHM));
+    return p->apply == NULL ||
+           (sqlite_vfs_inode(wal_file_inner(p->apply->files.wal)) ==
+                file_inode(p->file, FILE_PART_WAL) &&
+            sqlite_vfs_shm(p->apply->files.db) ==
+                file_inode(p->file, FILE_PART_SHM));
 }
 
 const struct file_state *program_sees(const struct program *p)
 {
-    return p->apply == NULL ? file_view(program_inode(p), NULL, NULL)
-                            : file_view(program_inode(p),
-                                        sqlite_vfs_inode(p->apply->files.wal),
-                                        sqlite_vfs_shm(p->apply->files.db));
+    return p->apply == NULL
+               ? file_view(program_inode(p), NULL, NULL)
+               : file_view(
+                     program_inode(p),
+                     sqlite_vfs_inode(wal_file_inner(p->apply->files.wal)),
+                     sqlite_vfs_shm(p->apply->files.db));
 }
 
 /* ---- transactions -------------------------------------------------------- */
@@ -155,7 +160,8 @@ uint32_t program_begin_read(struct program *p)
 
 uint64_t program_sum_at(const struct program *p, uint32_t frames)
 {
-    return file_sum_at(program_inode(p), sqlite_vfs_inode(p->apply->files.wal),
+    return file_sum_at(program_inode(p),
+                       sqlite_vfs_inode(wal_file_inner(p->apply->files.wal)),
                        frames);
 }
 

@@ -386,6 +386,11 @@ void server_share(struct database *db)
 }
 
 /* check_answers.c polls its strict reads itself. */
+void server_rest(struct database *db)
+{
+    (void)db;
+}
+
 void server_step(struct database *db)
 {
     (void)db;

@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -19,6 +20,7 @@
 #include "base/failpoint.h"
 #include "vfs/file/apply_internal.h"
 #include "vfs/file/cut_file.h"
+#include "vfs/file/wal_file.h"
 #include "vfs/shared/sqlite_code.h"
 #include "wire/page.h"
 
@@ -325,6 +327,30 @@ int apply_close(struct apply *a, bool checkpoint)
     return err;
 }
 
+void apply_rest(struct apply *a)
+{
+    struct apply_txn *t = &a->txn;
+
+    if (t->open) {
+        return;
+    }
+    free(t->buffer);
+    free(t->pages);
+    *t = (struct apply_txn){.capacity_max = t->capacity_max};
+    wal_file_rest(a->files.wal);
+    for (uint32_t i = 0; i < a->index.count; i++) {
+        if (a->index.blocks[i] != NULL) { /* The file keeps the content. */
+            (void)madvise((void *)a->index.blocks[i], WAL_INDEX_BLOCK_BYTES,
+                          MADV_DONTNEED);
+        }
+    }
+}
+
+void apply_wake(struct apply *a)
+{
+    wal_file_wake(a->files.wal);
+}
+
 uint32_t apply_page_size(const struct apply *a)
 {
     return a->files.page_size;
@@ -397,7 +423,8 @@ int apply_sync_file(struct apply *a, sqlite3_file *file)
         rc = FAILPOINT_ERROR("checkpoint.sync", SQLITE_IOERR_FSYNC,
                              file->pMethods->xSync(file, SQLITE_SYNC_NORMAL));
     }
-    a->sync_failed = rc != SQLITE_OK;
+    /* BUSY: the -wal could not be opened, so no sync was attempted. */
+    a->sync_failed = rc != SQLITE_OK && rc != SQLITE_BUSY;
     return sqlite_code_err(rc);
 }
 

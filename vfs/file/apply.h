@@ -62,6 +62,12 @@ int apply_look(const char *path, struct apply **out);
  * stop). Frees the object in any case. */
 int apply_close(struct apply *a, bool checkpoint);
 
+/* Frees the buffers and closes the descriptor of the -wal. The locks stay, and
+ * every call still works. Call apply_wake before a session writes to the file.
+ */
+void apply_rest(struct apply *a);
+void apply_wake(struct apply *a);
+
 uint32_t apply_page_size(const struct apply *a);
 
 /* Pages in the database, WAL included. */

@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <libgen.h>
 #include <limits.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,12 +12,19 @@
 
 #include "base/bytes.h"
 #include "base/err.h"
+#include "base/list.h"
+#include "vfs/file/wal_file.h"
 #include "vfs/shared/rights.h"
 #include "vfs/shared/sqlite_code.h"
 #include "vfs/shared/wal_format.h"
 
 #define LOCK_TRIES 20
 #define LOCK_WAIT_US 2000
+
+static struct shared_db *shared_of(sqlite3_file *db)
+{
+    return LIST_ENTRY(db, struct shared_db, file);
+}
 
 sqlite3_vfs *base_vfs(void)
 {
@@ -149,7 +157,7 @@ static int open_files(struct base_files *f)
     if ((flags & SQLITE_OPEN_READONLY) != 0) {
         return base_why_readonly(f->name);
     }
-    err = locked_file_add(&f->locked, f->name);
+    err = locked_file_add(&f->shared->locked, f->name);
     if (err == 0) {
         err = lock_shared(f);
     }
@@ -164,17 +172,15 @@ static int open_files(struct base_files *f)
     if (beside_is_forbidden(f)) {
         return ERR_READONLY;
     }
-    rc = f->vfs->xOpen(
-        f->vfs, sqlite3_filename_wal(f->name), f->wal,
-        SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_WAL, &flags);
-    if (rc == SQLITE_OK && (flags & SQLITE_OPEN_READONLY) != 0) {
-        return base_why_readonly(sqlite3_filename_wal(f->name));
-    }
-    return sqlite_code_err(rc);
+    err = wal_file_open(f->vfs, sqlite3_filename_wal(f->name), &f->wal);
+    return err == ERR_READONLY
+               ? base_why_readonly(sqlite3_filename_wal(f->name))
+               : err;
 }
 
 int base_files_open(const char *path, struct base_files *f)
 {
+    struct shared_db *shared;
     int err;
 
     memset(f, 0, sizeof *f);
@@ -183,9 +189,45 @@ int base_files_open(const char *path, struct base_files *f)
     if (err != 0) {
         return err;
     }
-    f->db = calloc(1, (size_t)f->vfs->szOsFile);
-    f->wal = calloc(1, (size_t)f->vfs->szOsFile);
-    err = f->db == NULL || f->wal == NULL ? -ENOMEM : open_files(f);
+    shared = calloc(1, sizeof *shared + (size_t)f->vfs->szOsFile);
+    if (shared == NULL) {
+        sqlite3_free_filename(f->name);
+        f->name = NULL;
+        return -ENOMEM;
+    }
+    pthread_mutex_init(&shared->mutex, NULL);
+    shared->users = 1;
+    f->shared = shared;
+    f->db = &shared->file;
+    err = open_files(f);
+    if (err != 0) {
+        base_files_close(f);
+    }
+    return err;
+}
+
+/* Some builds of SQLite seek before each read, so two threads cannot use one of
+ * their handles. */
+static bool has_positioned_reads(sqlite3_vfs *vfs)
+{
+    return vfs->iVersion < 3 || vfs->xGetSystemCall == NULL ||
+           vfs->xGetSystemCall(vfs, "pread") != NULL ||
+           vfs->xGetSystemCall(vfs, "pread64") != NULL;
+}
+
+int base_files_share(const struct base_files *from, struct base_files *f)
+{
+    struct shared_db *shared = from->shared;
+    int err;
+
+    if (!has_positioned_reads(from->vfs)) {
+        return base_files_open(from->name, f);
+    }
+    pthread_mutex_lock(&shared->mutex);
+    shared->users++;
+    pthread_mutex_unlock(&shared->mutex);
+    *f = *from;
+    err = check_header(f); /* A program may have overwritten the file. */
     if (err != 0) {
         base_files_close(f);
     }
@@ -195,50 +237,116 @@ int base_files_open(const char *path, struct base_files *f)
 int base_files_keep_shm(struct base_files *f)
 {
     char *name = sqlite3_mprintf("%s-shm", f->name);
-    int err = name == NULL ? -ENOMEM : locked_file_add(&f->locked_shm, name);
+    int err =
+        name == NULL ? -ENOMEM : locked_file_add(&f->shared->locked_shm, name);
 
     sqlite3_free(name);
     return err;
 }
 
-void base_files_close(struct base_files *f)
+static void close_shared(const struct base_files *f)
 {
-    if (f->wal != NULL && f->wal->pMethods != NULL) {
-        f->wal->pMethods->xClose(f->wal);
+    struct shared_db *shared = f->shared;
+
+    if (f->wal != NULL) {
+        wal_file_close(f->wal);
     }
-    if (f->db != NULL && f->db->pMethods != NULL) {
+    if (f->db->pMethods != NULL) {
+        f->db->pMethods->xShmUnmap(f->db, 0);
         f->db->pMethods->xUnlock(f->db, SQLITE_LOCK_NONE);
         f->db->pMethods->xClose(f->db);
     }
-    locked_file_remove(&f->locked);
-    locked_file_remove(&f->locked_shm);
-    free(f->db);
-    free(f->wal);
-    if (f->name != NULL) {
-        sqlite3_free_filename(f->name);
+    locked_file_remove(&shared->locked);
+    locked_file_remove(&shared->locked_shm);
+    pthread_mutex_destroy(&shared->mutex);
+    free(shared);
+    sqlite3_free_filename(f->name);
+}
+
+void base_files_close(struct base_files *f)
+{
+    struct shared_db *shared;
+    bool last;
+
+    if (f->db == NULL) {
+        return;
+    }
+    shared = f->shared;
+    pthread_mutex_lock(&shared->mutex);
+    last = --shared->users == 0;
+    pthread_mutex_unlock(&shared->mutex);
+    if (last) {
+        close_shared(f);
     }
     memset(f, 0, sizeof *f);
 }
 
+/* ---- locks in the -shm --------------------------------------------------- */
+
+static int shm_lock(sqlite3_file *db, int slot, int count, int flags)
+{
+    return sqlite_code_err(db->pMethods->xShmLock(db, slot, count, flags));
+}
+
+static void set_holders(struct shared_db *shared, int slot, int count, int to)
+{
+    for (int i = slot; i < slot + count; i++) {
+        shared->holders[i] = to;
+    }
+}
+
 int base_shm_exclusive(sqlite3_file *db, int slot, int count)
 {
-    return sqlite_code_err(db->pMethods->xShmLock(
-        db, slot, count, SQLITE_SHM_LOCK | SQLITE_SHM_EXCLUSIVE));
+    struct shared_db *shared = shared_of(db);
+    int err = 0;
+
+    pthread_mutex_lock(&shared->mutex);
+    for (int i = slot; i < slot + count; i++) {
+        err = shared->holders[i] != 0 ? ERR_BUSY : err;
+    }
+    if (err == 0) {
+        err = shm_lock(db, slot, count, SQLITE_SHM_LOCK | SQLITE_SHM_EXCLUSIVE);
+    }
+    if (err == 0) {
+        set_holders(shared, slot, count, -1);
+    }
+    pthread_mutex_unlock(&shared->mutex);
+    return err;
 }
 
 int base_shm_shared(sqlite3_file *db, int slot)
 {
-    return sqlite_code_err(db->pMethods->xShmLock(
-        db, slot, 1, SQLITE_SHM_LOCK | SQLITE_SHM_SHARED));
+    struct shared_db *shared = shared_of(db);
+    int err = 0;
+
+    pthread_mutex_lock(&shared->mutex);
+    if (shared->holders[slot] < 0) {
+        err = ERR_BUSY;
+    } else if (shared->holders[slot] == 0) {
+        err = shm_lock(db, slot, 1, SQLITE_SHM_LOCK | SQLITE_SHM_SHARED);
+    }
+    shared->holders[slot] += err == 0;
+    pthread_mutex_unlock(&shared->mutex);
+    return err;
 }
 
 void base_shm_unlock_exclusive(sqlite3_file *db, int slot, int count)
 {
-    db->pMethods->xShmLock(db, slot, count,
-                           SQLITE_SHM_UNLOCK | SQLITE_SHM_EXCLUSIVE);
+    struct shared_db *shared = shared_of(db);
+
+    pthread_mutex_lock(&shared->mutex);
+    (void)shm_lock(db, slot, count, SQLITE_SHM_UNLOCK | SQLITE_SHM_EXCLUSIVE);
+    set_holders(shared, slot, count, 0);
+    pthread_mutex_unlock(&shared->mutex);
 }
 
 void base_shm_unlock_shared(sqlite3_file *db, int slot)
 {
-    db->pMethods->xShmLock(db, slot, 1, SQLITE_SHM_UNLOCK | SQLITE_SHM_SHARED);
+    struct shared_db *shared = shared_of(db);
+
+    pthread_mutex_lock(&shared->mutex);
+    if (--shared->holders[slot] == 0) {
+        (void)shm_lock(db, slot, 1, SQLITE_SHM_UNLOCK | SQLITE_SHM_SHARED);
+    }
+    pthread_mutex_unlock(&shared->mutex);
 }

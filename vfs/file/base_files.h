@@ -6,19 +6,31 @@
 #ifndef VFS_BASE_FILES_H
 #define VFS_BASE_FILES_H
 
+#include <pthread.h>
 #include <sqlite3.h>
 #include <stdbool.h>
 #include <stdint.h>
 
 #include "vfs/file/locked_files.h"
 
+#define SHM_SLOTS 8
+
+/* What the users of one open database have in common. */
+struct shared_db {
+    struct locked_file locked, locked_shm;
+    pthread_mutex_t mutex; /* It protects the fields below. */
+    unsigned users;
+    int holders[SHM_SLOTS]; /* of the shared lock; -1: it is held exclusively */
+    sqlite3_file file;      /* The handle of the VFS continues from here. */
+};
+
 struct base_files {
+    struct shared_db *shared; /* It contains `db`. */
     sqlite3_vfs *vfs;
     const char *name; /* made by sqlite3_create_filename */
     sqlite3_file *db;
-    sqlite3_file *wal;
+    sqlite3_file *wal; /* see wal_file.h */
     uint32_t page_size;
-    struct locked_file locked, locked_shm;
 };
 
 /* The VFS that works on plain local files. */
@@ -33,6 +45,10 @@ int base_files_name(const char *path, const char **name);
  * database, so that nobody can be its last closer. ERR_CORRUPT when it is not a
  * WAL-mode database, ERR_BUSY when somebody has it EXCLUSIVE. */
 int base_files_open(const char *path, struct base_files *f);
+/* Gives another thread the use of the same files, without more descriptors. The
+ * files stay open until both have closed them. */
+int base_files_share(const struct base_files *from, struct base_files *f);
+/* The last user unmaps the -shm. */
 void base_files_close(struct base_files *f);
 
 /* The -shm is mapped now: its locks are to be kept, too. */
@@ -42,7 +58,8 @@ int base_files_keep_shm(struct base_files *f);
  * moment: then ERR_BUSY; otherwise ERR_READONLY. */
 int base_why_readonly(const char *path);
 
-/* xShmLock, translated. `base_shm_unlock` cannot fail in a way that matters. */
+/* xShmLock, translated, on the `db` of a struct base_files. The locks of users
+ * that share the files conflict as those of two connections do. */
 int base_shm_exclusive(sqlite3_file *db, int slot, int count);
 int base_shm_shared(sqlite3_file *db, int slot);
 void base_shm_unlock_exclusive(sqlite3_file *db, int slot, int count);

@@ -20,7 +20,7 @@ static atomic_uintptr_t lost[LOST_MAX]; /* 0: free */
 static atomic_bool any;                 /* has there been one? */
 
 /* What others may cut: all else is ours alone. */
-static const char *const names[] = {"-shm", SLOT_SUFFIX};
+static const char *const names[] = {"-shm", "-wal", SLOT_SUFFIX};
 enum { NAMES = sizeof names / sizeof names[0] };
 
 /* One line of /proc/self/maps, as it is read: FROM-TO ... PATH */

@@ -2,8 +2,8 @@
  *
  * When everything is in the file, READ0 keeps it so. Otherwise a read mark at
  * or below our last frame is held: nobody writes back frames above it, nor
- * starts the WAL over. The reader has file handles of its own, or its locks
- * would be the applier's. */
+ * starts the WAL over. The reader shares the applier's file handles, but has
+ * its own locks (base_files_share). */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -129,7 +129,7 @@ int page_reader_open(struct apply *a, struct page_reader **out)
         return -ENOMEM;
     }
     r->slot = -1;
-    err = base_files_open(a->files.name, &r->files);
+    err = base_files_share(&a->files, &r->files);
     if (err == 0) {
         wal_index_init(&r->index, r->files.db);
         err = wal_index_map(&r->index);

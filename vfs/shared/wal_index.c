@@ -41,9 +41,6 @@ void wal_index_init(struct wal_index *x, sqlite3_file *db)
 
 void wal_index_close(struct wal_index *x)
 {
-    if (x->count > 0) {
-        x->db->pMethods->xShmUnmap(x->db, 0);
-    }
     free((void *)x->blocks);
     *x = (struct wal_index){.db = NULL};
 }

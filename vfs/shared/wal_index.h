@@ -50,7 +50,7 @@ struct wal_index {
 };
 
 void wal_index_init(struct wal_index *x, sqlite3_file *db);
-/* Unmaps; the locks must have been let go. */
+/* The blocks stay mapped until the owner of `db` unmaps them. */
 void wal_index_close(struct wal_index *x);
 
 /* Map the first block, created when missing. */

@@ -2,10 +2,14 @@
  * every file system has it, and a user has a limited number: so a timer
  * compares what is open with what is at the paths, too, and so does each
  * session that comes. A content that was written over shows by the time of the
- * last change: only jobs of this node write to a managed database file. */
+ * last change: only jobs of this node write to a managed database file.
+ *
+ * The timer looks at a fixed number of databases in turn, and at those that are
+ * new, have had an event, or are waiting for something at their path. */
 #include "node/copy/control/file_watch.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/inotify.h>
 #include <sys/stat.h>
@@ -14,10 +18,12 @@
 #include "base/bytes.h"
 #include "base/err.h"
 #include "base/log.h"
+#include "base/out_of_memory.h"
 #include "node/catalog/db_group.h"
 #include "node/catalog/detach.h"
 #include "node/copy/changed.h"
 #include "node/copy/other_names.h"
+#include "node/copy/scrub.h"
 #include "node/copy/socket_path.h"
 #include "node/core/catalog.h"
 #include "node/core/job.h"
@@ -29,6 +35,34 @@
 #define LOOK_MS 250u
 /* A database of the folder that has no file, and is not in the cluster. */
 #define FORGET_US 60000000u
+
+/* With more databases than this, a round takes longer than LOOK_MS. */
+#define ROUND_STEP 32u
+#define UNCHECKED_STEP 256u
+#define NAME_EVENTS (IN_CREATE | IN_DELETE | IN_MOVE)
+
+struct file_watch {
+    struct node *node;
+    uv_timer_t timer;
+    uv_poll_t poll;
+    unsigned handles; /* These are open. */
+    int fd;           /* This is the inotify instance, or -1. */
+    struct list directories;
+    struct hash_table by_number;
+};
+
+struct directory {
+    struct list link;
+    struct hash_link by_number; /* The hash is inotify's number for it. */
+    char path[];                /* It ends with a slash. */
+};
+
+static void check_soon(struct node *n, struct database *db)
+{
+    if (list_empty(&db->entry.unchecked)) {
+        list_push(&n->catalog.unchecked, &db->entry.unchecked);
+    }
+}
 
 /* ---- the timer ----------------------------------------------------------- */
 
@@ -65,17 +99,35 @@ static void look_for_content(struct node *n, struct database *db)
     }
 }
 
-static void listen_for_names(struct node *n, struct database *db)
+static void listen_for_names(struct file_watch *w, struct database *db)
 {
-    char folder[PATH_MAX];
+    size_t len = (size_t)(strrchr(db->path, '/') - db->path) + 1;
+    struct directory *d;
 
-    if (db->files.folder == 0 && n->files_fd >= 0) {
-        snprintf(folder, sizeof folder, "%.*s",
-                 (int)(strrchr(db->path, '/') - db->path) + 1, db->path);
-        /* The same number for all databases of a folder; -1: it is not told. */
-        db->files.folder = inotify_add_watch(n->files_fd, folder,
-                                             IN_CREATE | IN_DELETE | IN_MOVE);
+    if (db->files.folder != 0 || w->fd < 0) {
+        return;
     }
+    d = must_alloc(sizeof *d + len + 1);
+    memcpy(d->path, db->path, len);
+    /* The same number for all databases of a folder; -1: it is not told. */
+    db->files.folder = inotify_add_watch(
+        w->fd, d->path, NAME_EVENTS | IN_ATTRIB | IN_CLOSE_WRITE);
+    for_each_hashed (l, &w->by_number, (uint32_t)db->files.folder) {
+        if (strcmp(LIST_ENTRY(l, struct directory, by_number)->path, d->path) ==
+            0) {
+            free(d);
+            return;
+        }
+    }
+    list_push(&w->directories, &d->link);
+    hash_table_put(&w->by_number, &d->by_number, (uint32_t)db->files.folder);
+}
+
+static void forget_directory(struct file_watch *w, struct directory *d)
+{
+    list_remove(&d->link);
+    hash_table_remove(&w->by_number, &d->by_number);
+    free(d);
 }
 
 /* ---- the socket and the slot file ---------------------------------------- */
@@ -112,7 +164,8 @@ static void look_at_socket(struct node *n, struct database *db)
         return;
     }
     if (!copy_claim(db, ACCESS_EXCLUSIVE)) {
-        return; /* at the next look */
+        check_soon(n, db);
+        return;
     }
     log_warn("socket_gone",
              "db=%s path=%s-marmot why=\"the socket or its -slot file was "
@@ -133,8 +186,16 @@ static void look_at_socket(struct node *n, struct database *db)
 
 static void look_at(struct node *n, struct database *db)
 {
-    listen_for_names(n, db);
+    list_remove(&db->entry.unchecked);
+    listen_for_names(n->file_watch, db);
     other_names_look(n, db);
+    if (copy_is_busy(db) || db->copy.state == DB_REFUSED ||
+        (db->apply == NULL && db->entry.pace.state != PACE_WAITING)) {
+        check_soon(n, db);
+    }
+    if (scrub_is_due(db)) {
+        node_wake(n, db);
+    }
     if (copy_is_leaving(db) || copy_is_busy(db)) {
         return;
     }
@@ -152,15 +213,39 @@ static void look_at(struct node *n, struct database *db)
     (void)job_file_changed(db); /* It counts the hard links. */
 }
 
-static void look_at_name(struct node *n, int folder, const char *name)
+/* Returns the database that has `path` as its file or as a side file. */
+static struct database *owner_of(const struct node *n, char *path)
 {
-    for_each_database (db, n) {
-        const char *own = strrchr(db->path, '/') + 1;
-        size_t len = strlen(own);
-        if (db->files.folder == folder && strncmp(name, own, len) == 0 &&
-            (name[len] == '\0' || name[len] == '-')) {
+    struct database *db = catalog_find_path(n, path);
+    const char *name = strrchr(path, '/');
+
+    for (char *end = path + strlen(path); db == NULL && end > name; end--) {
+        if (*end == '-') {
+            *end = '\0';
+            db = catalog_find_path(n, path);
+            *end = '-';
+        }
+    }
+    return db;
+}
+
+static void on_name(struct node *n, const struct directory *d,
+                    const struct inotify_event *e)
+{
+    char path[PATH_MAX + NAME_MAX];
+    struct database *db;
+
+    snprintf(path, sizeof path, "%s%s", d->path, e->name);
+    db = (e->mask & NAME_EVENTS) != 0 ? owner_of(n, path)
+                                      : catalog_find_path(n, path);
+    if (db != NULL) {
+        check_soon(n, db);
+    }
+    if ((e->mask & NAME_EVENTS) != 0) {
+        if (db != NULL) {
             changed_look(db);
         }
+        other_names_meet(n, path);
     }
 }
 
@@ -168,16 +253,23 @@ static void on_names(uv_poll_t *poll, int status, int events)
 {
     char bytes[4096]
         __attribute__((aligned(__alignof__(struct inotify_event))));
-    struct node *n = poll->data;
-    ssize_t len = read(n->files_fd, bytes, sizeof bytes);
+    struct file_watch *w = poll->data;
+    ssize_t len = read(w->fd, bytes, sizeof bytes);
 
     (void)status;
     (void)events;
-    for (ssize_t at = 0; at < len;) {
+    for (ssize_t at = 0; at < len && !w->node->stopping;) {
         const struct inotify_event *e = (const void *)(bytes + at);
-        if (e->len > 0 && !n->stopping) {
-            look_at_name(n, e->wd, e->name);
-            other_names_meet(n, e->wd, e->name);
+        struct hash_link *next =
+            hash_table_first(&w->by_number, (uint32_t)e->wd);
+        while (next != NULL) {
+            struct directory *d = LIST_ENTRY(next, struct directory, by_number);
+            next = hash_table_next(next);
+            if ((e->mask & IN_IGNORED) != 0) {
+                forget_directory(w, d);
+            } else if (e->len > 0) {
+                on_name(w->node, d, e);
+            }
         }
         at += (ssize_t)(sizeof *e + e->len);
     }
@@ -185,45 +277,76 @@ static void on_names(uv_poll_t *poll, int status, int events)
 
 static void on_timer(uv_timer_t *timer)
 {
-    struct node *n = timer->data;
+    const struct file_watch *w = timer->data;
+    struct node *n = w->node;
+    struct list due, *l;
 
-    for_each_database (db, n) {
-        if (!n->stopping) {
-            look_at(n, db);
-        }
+    if (n->stopping) {
+        return;
+    }
+    for (unsigned i = 0; i < ROUND_STEP && i < catalog_count(n); i++) {
+        check_soon(n, catalog_next(n, CURSOR_FILES));
+    }
+    list_init(&due); /* A look may ask for another one, in the next tick. */
+    for (unsigned i = 0;
+         i < UNCHECKED_STEP && (l = list_pop(&n->catalog.unchecked)) != NULL;
+         i++) {
+        list_push(&due, l);
+    }
+    while ((l = list_first(&due)) != NULL) {
+        look_at(n, LIST_ENTRY(l, struct database, entry.unchecked));
     }
     other_names_forget(n);
-    /* A thousand databases are looked at once a second. */
-    uv_timer_start(timer, on_timer, LOOK_MS + list_length(&n->databases), 0);
 }
 
 void file_watch_init(struct node *n)
 {
-    uv_timer_init(n->loop, &n->files_timer);
-    n->files_timer.data = n;
-    uv_timer_start(&n->files_timer, on_timer, 0, 0);
-    n->files_fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
-    if (n->files_fd >= 0) {
-        uv_poll_init(n->loop, &n->files_poll, n->files_fd);
-        n->files_poll.data = n;
-        uv_poll_start(&n->files_poll, UV_READABLE, on_names);
+    struct file_watch *w = n->file_watch = must_alloc(sizeof *w);
+
+    w->node = n;
+    list_init(&w->directories);
+    uv_timer_init(n->loop, &w->timer);
+    w->timer.data = w;
+    uv_timer_start(&w->timer, on_timer, 0, LOOK_MS);
+    w->handles = 1;
+    w->fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
+    if (w->fd >= 0) {
+        uv_poll_init(n->loop, &w->poll, w->fd);
+        w->poll.data = w;
+        uv_poll_start(&w->poll, UV_READABLE, on_names);
+        w->handles++;
     }
 }
 
-static void on_poll_closed(uv_handle_t *h)
+static void on_closed(uv_handle_t *h)
 {
-    struct node *n = h->data;
+    struct file_watch *w = h->data;
 
-    close(n->files_fd);
+    if (--w->handles > 0) {
+        return;
+    }
+    if (w->fd >= 0) {
+        close(w->fd);
+    }
+    while (!list_empty(&w->directories)) {
+        forget_directory(
+            w, LIST_ENTRY(w->directories.next, struct directory, link));
+    }
+    hash_table_close(&w->by_number);
+    free(w);
 }
 
 void file_watch_close(struct node *n)
 {
-    if (n->files_timer.data != NULL) { /* the start came so far */
-        uv_close((uv_handle_t *)&n->files_timer, NULL);
-    }
+    struct file_watch *w = n->file_watch;
+
     other_names_close(n);
-    if (n->files_poll.data != NULL) {
-        uv_close((uv_handle_t *)&n->files_poll, on_poll_closed);
+    n->file_watch = NULL;
+    if (w == NULL) {
+        return; /* The start did not come so far. */
+    }
+    uv_close((uv_handle_t *)&w->timer, on_closed);
+    if (w->fd >= 0) {
+        uv_close((uv_handle_t *)&w->poll, on_closed);
     }
 }

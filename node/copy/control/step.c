@@ -51,7 +51,8 @@ static bool locate_in_applied_log(struct node *n, struct database *db)
     struct list log;
     bool found;
 
-    if (n->groups == NULL) {
+    /* The log cannot rebuild a database that was imported. */
+    if (n->groups == NULL || (!db->copy.located && !db->m->born_empty)) {
         return false;
     }
     list_init(&log);
@@ -182,6 +183,22 @@ static void (*const handlers[ACTION_COUNT])(struct node *,
     [ACTION_SAVE_DROPPED] = save_dropped,
 };
 
+static bool must_queue(struct node *n, struct database *db,
+                       enum copy_action action)
+{
+    switch (action) {
+    case ACTION_OPEN:
+    case ACTION_CONVERT:
+        return db->apply == NULL && !pace_admit(n, db, PACE_OPEN);
+    case ACTION_ENROLL:
+        return !pace_admit(n, db, PACE_ENROLL);
+    case ACTION_TRANSFER:
+        return db->fetch == NULL && !pace_admit(n, db, PACE_FETCH);
+    default:
+        return false;
+    }
+}
+
 static struct plan make_plan(struct node *n, struct database *db)
 {
     struct copy_facts facts = gather_facts(n, db);
@@ -191,6 +208,9 @@ static struct plan make_plan(struct node *n, struct database *db)
          plan.action == ACTION_FETCH_GAP) &&
         locate_in_applied_log(n, db)) {
         plan = copy_plan(&db->copy, &facts);
+    }
+    if (must_queue(n, db, plan.action)) {
+        return (struct plan){.action = ACTION_WAIT};
     }
     /* Taking the write lock back can reveal a session's last commit. */
     if (plan.access != ACCESS_NONE) {

@@ -171,7 +171,7 @@ static int teardown(void **state)
     if (it->job != NULL) {
         it->job->done(it->job); /* frees it */
     }
-    buf_close(&it->node.watch.group[0].reported);
+    reports_close(&it->group.reports);
     free(it);
     return place_teardown(state);
 }

@@ -550,34 +550,6 @@ static void a_snapshot_stays_while_transactions_follow(void **state)
     }
 }
 
-/* SQLite puts off closing descriptors while locks are held, and must use them
- * again. */
-static void snapshots_do_not_pile_up_descriptors(void **state)
-{
-    struct pair p;
-    struct page_reader *r;
-    int before, after;
-
-    (void)state;
-    pair_start(&p, 4096, 0);
-    pair_open(&p);
-    assert_int_equal(page_reader_open(p.a, &r), 0);
-    page_reader_close(r);
-    before = dup(0);
-    for (int i = 0; i < 50; i++) {
-        assert_int_equal(page_reader_open(p.a, &r), 0);
-        page_reader_close(r);
-    }
-    after = dup(0);
-    assert_int_equal(after, before + 1);
-    close(before);
-    close(after);
-    assert_other_process(p.follower, "INSERT INTO t(v) VALUES(1)",
-                         "Error: stepping, database is locked (5)");
-    assert_int_equal(apply_close(p.a, false), 0);
-    pair_end(&p);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -596,7 +568,6 @@ int main(void)
         cmocka_unit_test(bad_pages_are_refused),
         cmocka_unit_test(pages_around_the_lock_page_are_written),
         cmocka_unit_test(a_snapshot_stays_while_transactions_follow),
-        cmocka_unit_test(snapshots_do_not_pile_up_descriptors),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,246 @@
+/* The budget of descriptors, for a limit of L:
+ *
+ *   DESCRIPTORS_OWN   the Raft store, peers, the control pane and short uses
+ *   L / 16            connections of programs, and databases in use
+ *   L / 16            the same, or databases that other nodes have created
+ *   the rest          DESCRIPTORS_IDLE for each database */
+#include "node/catalog/descriptors.h"
+
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#include "node/changes/changes.h"
+#include "node/core/catalog.h"
+#include "node/sessions/server.h"
+
+#define DESCRIPTORS_OWN 112u
+#define RESERVE_PARTS 16u
+/* A database in use has up to three more descriptors, so these databases take
+ * at most half of the first reserve. */
+#define OPEN_PARTS (6u * RESERVE_PARTS)
+#define OPEN_MIN 2u
+#define REST_TICKS 2u
+/* An idle database maps its -shm and its -wal. */
+#define MAPPINGS_IDLE 2u
+#define MAPPINGS_OWN (2u * SESSIONS_MAX)
+
+static void read_limits(struct descriptors *d)
+{
+    FILE *f = fopen("/proc/sys/vm/max_map_count", "re");
+    struct rlimit limit;
+
+    d->limit =
+        getrlimit(RLIMIT_NOFILE, &limit) == 0 && limit.rlim_cur < INT32_MAX
+            ? limit.rlim_cur
+            : INT32_MAX;
+    if (f != NULL) {
+        if (fscanf(f, "%" SCNu64, &d->mappings) != 1) {
+            d->mappings = INT32_MAX;
+        }
+        fclose(f);
+    }
+}
+
+void descriptors_init(struct node *n)
+{
+    n->descriptors = (struct descriptors){.mappings = INT32_MAX};
+    list_init(&n->descriptors.open);
+    read_limits(&n->descriptors);
+}
+
+/* ---- resting ------------------------------------------------------------- */
+
+/* Each of these conditions ends with a wake, and so with another step. */
+static bool is_in_use(const struct database *db)
+{
+    return !list_empty(&db->sessions) || db->orphan != 0 ||
+           !gate_is_idle(&db->copy.gate) || db->fetch != NULL;
+}
+
+void descriptors_forget(struct node *n, struct database *db)
+{
+    if (!list_empty(&db->entry.open)) {
+        list_remove(&db->entry.open);
+        n->descriptors.n_open--;
+    }
+}
+
+static struct database *oldest(const struct node *n)
+{
+    return LIST_ENTRY(n->descriptors.open.next, struct database, entry.open);
+}
+
+static void rest(struct node *n, struct database *db)
+{
+    descriptors_forget(n, db);
+    if (is_in_use(db)) {
+        return;
+    }
+    if (db->apply != NULL) {
+        apply_rest(db->apply);
+    }
+    server_rest(db);
+    changes_rest(db);
+}
+
+void descriptors_step(struct node *n, struct database *db)
+{
+    struct descriptors *d = &n->descriptors;
+
+    descriptors_forget(n, db);
+    if (is_in_use(db)) {
+        return;
+    }
+    db->entry.used_tick = d->ticks;
+    list_push(&d->open, &db->entry.open);
+    if (++d->n_open > OPEN_MIN + d->limit / OPEN_PARTS) {
+        rest(n, oldest(n));
+    }
+}
+
+void descriptors_tick(struct node *n)
+{
+    struct descriptors *d = &n->descriptors;
+
+    read_limits(d);
+    d->ticks++;
+    while (d->n_open > 0 &&
+           d->ticks - oldest(n)->entry.used_tick >= REST_TICKS) {
+        rest(n, oldest(n));
+    }
+}
+
+/* ---- limits -------------------------------------------------------------- */
+
+static uint64_t share(uint64_t all, uint64_t kept, unsigned each)
+{
+    return all > kept ? (all - kept) / each : 0;
+}
+
+/* Returns how many databases the node may host, and describes the limit. */
+static uint64_t most_databases(const struct descriptors *d, bool exists,
+                               char *why, size_t size)
+{
+    uint64_t reserve = (exists ? 1 : 2) * (d->limit / RESERVE_PARTS);
+    uint64_t by_files =
+        share(d->limit, DESCRIPTORS_OWN + reserve, DESCRIPTORS_IDLE);
+    uint64_t by_mappings = share(
+        d->mappings, exists ? MAPPINGS_OWN / 2 : MAPPINGS_OWN, MAPPINGS_IDLE);
+
+    if (by_files <= by_mappings && by_files < DATABASES_MAX) {
+        snprintf(why, size,
+                 "its limit of %" PRIu64 " open files allows %" PRIu64
+                 ". Raise the limit (LimitNOFILE= or ulimit -n)",
+                 d->limit, by_files);
+        return by_files;
+    }
+    if (by_mappings < DATABASES_MAX) {
+        snprintf(why, size,
+                 "the limit of %" PRIu64 " memory mappings allows %" PRIu64
+                 ". Raise the limit (sysctl vm.max_map_count)",
+                 d->mappings, by_mappings);
+        return by_mappings;
+    }
+    snprintf(why, size, "the maximum is %u. Drop some, or use a second cluster",
+             DATABASES_MAX);
+    return DATABASES_MAX;
+}
+
+/* Databases that wait for their enrollment count too. */
+static unsigned databases_of_shard(const struct node *n, unsigned shard)
+{
+    unsigned known = n->group[shard].machine.n_dbs;
+    unsigned hosted = n->catalog.shard_counts[shard];
+
+    return known > hosted ? known : hosted;
+}
+
+static void describe_shard(const struct node *n, unsigned shard, char *why,
+                           size_t size)
+{
+    snprintf(why, size,
+             "shard %u has %u databases, and the maximum is %u. Add shards: "
+             "marmot shards %u",
+             shard, databases_of_shard(n, shard), GROUP_DATABASES_MAX,
+             2 * n->options->shards < SHARDS_MAX ? 2 * n->options->shards
+                                                 : SHARDS_MAX);
+}
+
+/* Connections may have taken the descriptors that the budget leaves. The kernel
+ * gives out the lowest free number, so all numbers below `fd` are in use. */
+static bool has_spare_descriptors(const struct descriptors *d)
+{
+    int fd = open("/", O_PATH | O_CLOEXEC);
+
+    if (fd >= 0) {
+        close(fd);
+    }
+    return fd >= 0 &&
+           (uint64_t)fd + DESCRIPTORS_OWN / 2 + DESCRIPTORS_IDLE < d->limit;
+}
+
+bool descriptors_refuse(const struct node *n, const char *name, bool exists,
+                        char *why, size_t size)
+{
+    unsigned shard = placement_group(name, n->options->shards);
+    char limit[160];
+
+    if (catalog_count(n) >=
+        most_databases(&n->descriptors, exists, limit, sizeof limit)) {
+        snprintf(why, size, "this node hosts %u databases, and %s",
+                 catalog_count(n), limit);
+        return true;
+    }
+    if (!exists && databases_of_shard(n, shard) >= GROUP_DATABASES_MAX) {
+        describe_shard(n, shard, why, size);
+        return true;
+    }
+    if (!has_spare_descriptors(&n->descriptors)) {
+        snprintf(why, size,
+                 "this node has nearly used up its limit of %" PRIu64
+                 " open files. Raise the limit (LimitNOFILE= or ulimit -n), or "
+                 "let programs close unused connections",
+                 n->descriptors.limit);
+        return true;
+    }
+    return false;
+}
+
+static bool is_nearly(uint64_t count, uint64_t most)
+{
+    return count * 10 >= most * 9;
+}
+
+void descriptors_warnings(const struct node *n,
+                          void (*each)(void *arg, const char *text), void *arg)
+{
+    char limit[160], text[320];
+    uint64_t most = most_databases(&n->descriptors, false, limit, sizeof limit);
+    unsigned fullest = 0;
+
+    if (is_nearly(catalog_count(n), most)) {
+        snprintf(
+            text, sizeof text,
+            "new databases %s refused: this node hosts %u databases, and %s",
+            catalog_count(n) >= most ? "are" : "will soon be", catalog_count(n),
+            limit);
+        each(arg, text);
+    }
+    for (unsigned i = 1; i < n->options->shards; i++) {
+        if (databases_of_shard(n, i) > databases_of_shard(n, fullest)) {
+            fullest = i;
+        }
+    }
+    if (is_nearly(databases_of_shard(n, fullest), GROUP_DATABASES_MAX)) {
+        describe_shard(n, fullest, limit, sizeof limit);
+        snprintf(text, sizeof text, "some new databases %s refused: %s",
+                 databases_of_shard(n, fullest) >= GROUP_DATABASES_MAX
+                     ? "are"
+                     : "will soon be",
+                 limit);
+        each(arg, text);
+    }
+}

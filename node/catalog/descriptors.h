@@ -1,0 +1,48 @@
+/* How many databases fit into this process, and what an idle one keeps open.
+ *
+ * An idle database has DESCRIPTORS_IDLE descriptors: the database file and the
+ * -shm, whose locks keep plain programs from writing, and its socket. Its other
+ * files are closed about two seconds after its last use, or earlier if too many
+ * databases are in use. A database with a connected program keeps them open. */
+#ifndef NODE_CATALOG_DESCRIPTORS_H
+#define NODE_CATALOG_DESCRIPTORS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/list.h"
+
+#define DESCRIPTORS_IDLE 3u
+
+struct database;
+struct node;
+
+/* Part of struct node. */
+struct descriptors {
+    struct list open; /* Databases that can rest, least recently used first. */
+    unsigned n_open;
+    uint64_t limit;    /* RLIMIT_NOFILE at the last tick. */
+    uint64_t mappings; /* vm.max_map_count at the last tick. */
+    uint32_t ticks;
+};
+
+void descriptors_init(struct node *n);
+/* Call this at the end of each step of a database. */
+void descriptors_step(struct node *n, struct database *db);
+/* Call this before a database is freed. */
+void descriptors_forget(struct node *n, struct database *db);
+/* Call this once a second. */
+void descriptors_tick(struct node *n);
+
+/* Returns true if the node cannot host one more database, with the reason and
+ * the remedy in `why`. A database that `exists` in the cluster, or was hosted
+ * here before, may use a part of the reserve. */
+bool descriptors_refuse(const struct node *n, const char *name, bool exists,
+                        char *why, size_t size);
+
+/* Calls `each` for every limit that is 90% used. */
+void descriptors_warnings(const struct node *n,
+                          void (*each)(void *arg, const char *text), void *arg);
+
+#endif

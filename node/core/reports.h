@@ -1,0 +1,68 @@
+/* What the members tell each other about their files, for each shard.
+ *
+ * A node has one record of each kind for each database. It sends the records
+ * that have changed, with a digest of all of them. A peer whose digest then
+ * differs asks for the whole list. A peer without FEATURE_REPORT_CHANGES is
+ * always sent the whole list.
+ *
+ * The last list of a peer stays valid while the peer is down. */
+#ifndef NODE_CORE_REPORTS_H
+#define NODE_CORE_REPORTS_H
+
+#include "wire/report_list.h"
+
+struct node;
+
+enum report_kind {
+    REPORT_COPIES,  /* wire/copies.h */
+    REPORT_DURABLE, /* wire/durable.h */
+    REPORT_KINDS
+};
+
+struct peer_reports {
+    struct peer_reports *next;
+    uint64_t node;
+    bool has[REPORT_KINDS]; /* A whole list of this kind has arrived. */
+    struct report_list lists[REPORT_KINDS];
+    bool copies_only; /* The peer's release sends no REPORT_DURABLE. */
+};
+
+/* Part of struct group_state. A zeroed one is valid. */
+struct shard_reports {
+    struct report_list own[REPORT_KINDS];
+    struct report_list unsent[REPORT_KINDS]; /* These uuids have changed. */
+    struct peer_reports *peers;
+    /* These databases are reviewed in the next tick (node/transfer/copies.c).
+     */
+    struct report_list marked;
+    uint64_t repeated_us; /* The digests were last sent at this time. */
+    uint64_t members;     /* This is a hash of the members at the last tick. */
+    struct report_list one_copy;    /* node/transfer/copies.c owns this set, */
+    struct report_list single_copy; /* and node/copy/redundancy.c this one. */
+};
+
+void reports_close(struct shard_reports *r);
+
+/* Has the next tick review one database, or all that the shard has or had. */
+void reports_mark(struct node *n, unsigned shard, const struct uuid *db);
+void reports_mark_all(struct node *n, unsigned shard);
+
+/* Sets this node's record, or removes it if `record` is empty. */
+void reports_set(struct node *n, unsigned shard, enum report_kind kind,
+                 const struct uuid *db, const struct buf *record);
+/* Sends what has changed. With `repeat`, the digest is sent in any case. */
+void reports_send(struct node *n, unsigned shard, enum report_kind kind,
+                  bool repeat);
+
+/* Returns NULL if the member has reported nothing about this shard. */
+struct peer_reports *reports_of(const struct node *n, unsigned shard,
+                                uint64_t member);
+
+/* Handles MESSAGE_COPIES, MESSAGE_DURABLE, MESSAGE_REPORT_CHANGES and
+ * MESSAGE_REPORT_ASK. Adds the databases whose records have changed to
+ * `changed`, and returns the kind of those records. */
+enum report_kind reports_receive(struct node *n, uint64_t peer, unsigned shard,
+                                 uint8_t message, const struct buf *payload,
+                                 struct report_list *changed);
+
+#endif

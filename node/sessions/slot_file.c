@@ -1,0 +1,80 @@
+/* The slot file of a database, which the node maps while programs use it. */
+#include <stdio.h>
+
+#include "base/bytes.h"
+#include "base/err.h"
+#include "base/file_system.h"
+#include "node/copy/socket_path.h"
+#include "node/sessions/server_internal.h"
+
+static int map_slot(struct database *db, bool create)
+{
+    char path[PATH_MAX + 32];
+    struct slot_page *page;
+    int fd;
+
+    snprintf(path, sizeof path, "%s-marmot" SLOT_SUFFIX, db->path);
+    fd = slot_page_open(path, create, &page);
+    if (fd < 0) {
+        return fd;
+    }
+    if (create) {
+        socket_like(path, db->path);
+    }
+    db->slot_fd = fd;
+    db->slot = page;
+    return 0;
+}
+
+/* While no program is connected, the node keeps the slot in its own memory. */
+void server_rest(struct database *db)
+{
+    if (db->slot_fd >= 0) {
+        db->own_slot = *db->slot;
+        slot_page_close(db->slot_fd, db->slot);
+        db->slot = &db->own_slot;
+        db->slot_fd = -1;
+    }
+}
+
+bool slot_file_wake(struct conn *c)
+{
+    struct database *db = c->session.db;
+    char why[TEXT_MAX / 4];
+    int rv;
+
+    if (db->slot_fd < 0) {
+        rv = map_slot(db, false);
+        rv = rv == 0 ? 0 : map_slot(db, true);
+        if (rv != 0) {
+            snprintf(why, sizeof why,
+                     "the node cannot open %.800s-marmot%s: %s", db->path,
+                     SLOT_SUFFIX, err_str(rv));
+            session_refuse(&c->session, REASON_BUSY, why);
+            return false;
+        }
+        *db->slot = db->own_slot;
+    }
+    if (db->apply != NULL) {
+        apply_wake(db->apply);
+    }
+    return true;
+}
+
+/* Session numbers start anywhere, so that no session of an earlier start has
+ * the same one. */
+int slot_file_create(struct database *db, char *why, size_t size)
+{
+    struct uuid random;
+    int rv = uuid_random(&random) != 0 ? ERR_IO : map_slot(db, true);
+
+    if (rv != 0) {
+        snprintf(why, size, "cannot use %s-marmot" SLOT_SUFFIX ": %s", db->path,
+                 err_str(rv));
+        file_system_blame(db->path, why, size);
+        return rv;
+    }
+    slot_reset(db->slot, db->env->start);
+    db->next_session = get_le32(random.b) & 0x3fffffffu;
+    return 0;
+}

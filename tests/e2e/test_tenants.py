@@ -1,0 +1,100 @@
+"""Many databases in -db-dir: what an idle one costs, and the limits."""
+
+import os
+import re
+import resource
+
+import marmot
+import tenants
+from case import Case
+from marmot import eventually
+
+import pane
+
+
+def warnings(node):
+    return "\n".join(pane.status(node)["health"]["warnings"])
+
+
+class Tenants(Case):
+    def start(self, nodes, count, **options):
+        cluster = tenants.cluster(nodes, **options)
+        self.addCleanup(cluster.close)
+        tenants.make_files(cluster[1], count)
+        cluster.start()
+        for node in cluster.nodes:
+            self.assertReady(node, count)
+        return cluster
+
+    def assertReady(self, node, count):
+        ready = tenants.ReadyCounter(node)
+        self.assertTrue(eventually(lambda: ready.count() >= count, 120),
+                        f"{ready.count()} of {count} on node {node.id}")
+
+    def insert(self, node, name):
+        with marmot.Session(tenants.path(node, name)) as session:
+            self.writes(session, "INSERT INTO t VALUES(1)")
+            return session.value("SELECT count(*) FROM t")
+
+
+class Idle(Tenants):
+    def test_an_idle_database_has_three_descriptors_and_stays_protected(self):
+        cluster = self.start(2, 3)
+
+        def open_files(node):
+            fds = f"/proc/{node.process.pid}/fd"
+            try:
+                names = [os.readlink(f"{fds}/{fd}") for fd in os.listdir(fds)]
+            except FileNotFoundError:
+                return None
+            return sorted(os.path.basename(n) for n in names if "/t0.db" in n)
+
+        self.assertEqual(self.insert(cluster[1], "t0"), 1)
+        for node in cluster.nodes:  # The third descriptor is the socket.
+            self.assertTrue(eventually(
+                lambda n=node: open_files(n) == ["t0.db", "t0.db-shm"]),
+                open_files(node))
+        with marmot.Session(tenants.path(cluster[2], "t0"), preload=False,
+                            busy_ms=0) as plain:
+            self.assertRefused(plain, "INSERT INTO t VALUES(1)")
+        self.assertEqual(self.insert(cluster[2], "t0"), 2)
+        self.assertEqual(self.insert(cluster[1], "t0"), 3)
+
+
+class Limits(Tenants):
+    def test_a_new_database_is_refused_and_the_others_keep_working(self):
+        cluster = self.start(1, 36, descriptors=256)
+        node = cluster[1]
+        self.assertIn("will soon be refused", warnings(node))
+        with marmot.Session(tenants.path(node, "last")) as session:
+            self.writes(session, "CREATE TABLE t(a)")
+        done = marmot.cli(tenants.path(node, "extra"), ".log stdout",
+                          "CREATE TABLE t(a)")
+        self.assertNotEqual(done.returncode, 0)
+        self.assertIn("limit of 256 open files allows 37", done.stdout)
+        self.assertIn("new databases are refused", warnings(node))
+        self.assertEqual(pane.ask(node, "/health").status, 200)
+
+        # New files must not take the place of the hosted databases.
+        self.assertEqual(node.stop(), 0)
+        tenants.make_files(node, 20, first=100)
+        self.assertReady(node.start(), 37)
+        self.assertEqual(len(re.findall(" not_attached ", node.log())), 20)
+        for name in "t0", "t35", "last":
+            self.assertEqual(self.insert(node, name), 1)
+
+    def test_a_node_takes_the_missing_databases_when_its_limit_is_raised(self):
+        cluster = tenants.cluster(3)
+        self.addCleanup(cluster.close)
+        cluster.start()
+        small, hard = cluster[3], resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+        resource.prlimit(small.process.pid, resource.RLIMIT_NOFILE, (128, hard))
+        self.assertTrue(eventually(lambda: "allows 0" in warnings(small)))
+        tenants.make_files(cluster[1], 5)
+        self.assertTrue(eventually(
+            lambda: warnings(small).count("is not replicated") == 3))
+        self.assertEqual(self.insert(cluster[1], "t4"), 1)
+        resource.prlimit(small.process.pid, resource.RLIMIT_NOFILE, (hard, hard))
+        self.assertReady(small, 5)
+        self.assertEqual(self.insert(small, "t4"), 2)
+        self.assertTrue(eventually(lambda: "not replicated" not in warnings(small)))
