@@ -60,7 +60,7 @@ GUEST      := base/buf.c base/err.c base/failpoint.c wire/ids.c wire/session.c \
               $(call sources,vfs/shared) $(VFS_CLIENT)
 SHIM       := $(call sources,shim)
 # Only marmot-nats links libnats.
-SINKS      := $(addprefix cdc/sinks/,feed.c url.c subject.c)
+SINKS      := $(addprefix cdc/sinks/,feed.c streams.c url.c subject.c)
 SINKS_NATS := $(filter-out $(SINKS),$(call sources,cdc/sinks))
 NODE       := $(filter-out $(VFS_CLIENT) $(SINKS_NATS) cdc/sinks/subject.c, \
               $(call sources,node $(USES_node)))
@@ -131,7 +131,7 @@ $(BUILD)/marmot: $(call obj,$(filter-out base/version.c,$(NODE))) $(BUILD)/versi
 
 $(BUILD)/marmot-nats: $(call obj,$(SINKS_NATS) $(SINKS) cdc/rows/line.c base/buf.c) \
                       $(BUILD)/version.o
-	$(CC) $(LDFLAGS) -o $@ $^ $(NATS_LIBS)
+	$(CC) $(LDFLAGS) -o $@ $^ $(NATS_LIBS) -lpthread
 
 $(BUILD)/libmarmot.so: $(call ext,$(GUEST)) vfs/client/libmarmot.map
 	$(CC) $(LDFLAGS) -shared -Wl,--version-script=vfs/client/libmarmot.map \

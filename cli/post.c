@@ -5,14 +5,17 @@
 #include <curl/curl.h>
 #include <inttypes.h>
 #include <openssl/hmac.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
+#include "base/clock.h"
 #include "base/version.h"
 #include "cdc/rows/line.h"
 #include "cdc/sinks/feed.h"
+#include "cdc/sinks/streams.h"
 #include "cdc/sinks/url.h"
 #include "cli/internal.h"
 
@@ -22,6 +25,8 @@
 #define STATUS_TOO_LARGE 413
 
 struct post {
+    struct feed feed;
+    const char *db; /* It is NULL unless this is a node's sender. */
     CURL *curl;
     const char *key;  /* signs the bodies; may be NULL */
     bool strict;      /* gaps go into a header, not into the body */
@@ -29,6 +34,9 @@ struct post {
     unsigned retry_s; /* Retry-After of the last response, or 0 */
     char shown[300];  /* the URL without secrets */
 };
+
+/* The latest Retry-After of any thread ends at this time. */
+static _Atomic uint64_t retry_at_us;
 
 enum result { ACCEPTED, TOO_LARGE, FAILED };
 
@@ -74,6 +82,11 @@ static enum result request(struct post *p, const void *body, size_t len,
     if (header != NULL) {
         headers = curl_slist_append(headers, header);
     }
+    if (p->db != NULL) {
+        char name[DB_NAME_MAX + 32];
+        snprintf(name, sizeof name, "X-Marmot-Database: %s", p->db);
+        headers = curl_slist_append(headers, name);
+    }
     curl_easy_setopt(p->curl, CURLOPT_HTTPHEADER, headers);
     curl_easy_setopt(p->curl, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)len);
     curl_easy_setopt(p->curl, CURLOPT_POSTFIELDS, body);
@@ -86,11 +99,14 @@ static enum result request(struct post *p, const void *body, size_t len,
     }
     retry_s = retry_s < RETRY_AFTER_MAX_S ? retry_s : RETRY_AFTER_MAX_S;
     p->retry_s = retry_s > 0 ? (unsigned)retry_s : 0;
+    if (p->retry_s > 0) {
+        retry_at_us = clock_us() + p->retry_s * 1000000ull;
+    }
     snprintf(text, sizeof text, "answers with status %ld", status);
     if (rv != CURLE_OK && status != STATUS_TOO_LARGE) {
         why = curl_easy_strerror(rv);
     }
-    feed_why(why);
+    feed_why(&p->feed, why);
     cli_fail("%s: %s", p->shown, why);
     return status == STATUS_TOO_LARGE ? TOO_LARGE : FAILED;
 }
@@ -148,14 +164,15 @@ static enum result replace_by_gap(struct post *p, const char *line, size_t len)
 static int forward_gap(struct post *p, const char *range)
 {
     unsigned delay_s = 0;
+    char since[24];
 
     while (request_gap(p, range) != ACCEPTED) {
-        if (feed_pause(&delay_s, p->retry_s, DELAY_MAX_S)) {
+        if (feed_pause(&p->feed, &delay_s, p->retry_s, DELAY_MAX_S)) {
             return 1;
         }
     }
-    printf("%.*s\n", (int)strcspn(range, "-"), range);
-    return fflush(stdout) != 0;
+    snprintf(since, sizeof since, "%.*s", (int)strcspn(range, "-"), range);
+    return !feed_print(&p->feed, since);
 }
 
 /* ---- batches ------------------------------------------------------------- */
@@ -213,7 +230,7 @@ static int send_lines(void *data, const char *lines, size_t len, uint64_t txid)
             lines += n;
             len -= n;
             delay_s = 0;
-        } else if (feed_pause(&delay_s, p->retry_s, DELAY_MAX_S)) {
+        } else if (feed_pause(&p->feed, &delay_s, p->retry_s, DELAY_MAX_S)) {
             return 1;
         }
     }
@@ -256,6 +273,7 @@ static void configure(CURL *curl, const char *url, unsigned timeout_s)
     char agent[VERSION_MAX + 8];
 
     curl_easy_setopt(curl, CURLOPT_URL, url);
+    curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
     curl_easy_setopt(curl, CURLOPT_PROTOCOLS_STR, "http,https");
     curl_easy_setopt(curl, CURLOPT_TIMEOUT, (long)timeout_s);
     curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, on_answer);
@@ -272,12 +290,52 @@ static void configure(CURL *curl, const char *url, unsigned timeout_s)
     }
 }
 
+static bool post_init(struct post *p, const char *url, const char *tables,
+                      unsigned timeout_s)
+{
+    *p =
+        (struct post){.feed = {.data = p, .tables = tables, .send = send_lines},
+                      .curl = curl_easy_init(),
+                      .key = feed_setting("MARMOT_HOOK_KEY"),
+                      .strict = url_is_strict(url),
+                      .body_max = SIZE_MAX};
+    url_show(url, p->shown, sizeof p->shown);
+    if (p->curl != NULL) {
+        configure(p->curl, url_target(url), timeout_s);
+    }
+    return p->curl != NULL;
+}
+
+static int deliver(struct post *p, const char *gap)
+{
+    int rv = p->strict && gap != NULL ? forward_gap(p, gap) : 0;
+
+    return rv != 0 ? rv : feed_run(&p->feed);
+}
+
+/* A stream that begins during a Retry-After waits for its end. */
+static void run_stream(void *data, unsigned worker,
+                       const struct stream_header *header, int fd)
+{
+    struct post *p = (struct post *)data + worker;
+    uint64_t now = clock_us(), until = retry_at_us;
+    unsigned delay_s = 0;
+
+    p->db = header->db;
+    p->feed.socket = fd;
+    if (until <= now ||
+        !feed_pause(&p->feed, &delay_s,
+                    (unsigned)((until - now) / 1000000u) + 1, 1)) {
+        (void)deliver(p, header->gap[0] != '\0' ? header->gap : NULL);
+    }
+}
+
 int post_command(const struct call *c)
 {
-    struct post p = {.key = feed_setting("MARMOT_HOOK_KEY"),
-                     .body_max = SIZE_MAX};
-    struct feed feed = {.data = &p, .send = send_lines};
-    const char *url, *gap = feed_setting("MARMOT_GAP");
+    bool shared = feed_setting(STREAMS_VARIABLE) != NULL, ready = true;
+    unsigned count = shared ? STREAMS_MAX : 1;
+    struct post posts[STREAMS_MAX];
+    const char *url;
     char *tables;
     int rv;
 
@@ -285,21 +343,19 @@ int post_command(const struct call *c)
         cli_fail("usage: marmot post URL <LINES");
         return 2;
     }
-    p.curl = curl_easy_init();
-    if (p.curl == NULL) {
-        return cli_fail("out of memory");
-    }
     url = url_of_program(c->argv[0]);
-    p.strict = url_is_strict(url);
-    url_show(url, p.shown, sizeof p.shown);
     tables = url_tables(url);
-    feed.tables = tables;
-    configure(p.curl, url_target(url), c->timeout_s);
-    rv = p.strict && gap != NULL ? forward_gap(&p, gap) : 0;
-    if (rv == 0) {
-        rv = feed_run(&feed);
+    for (unsigned i = 0; i < count; i++) {
+        ready = post_init(&posts[i], url, tables, c->timeout_s) && ready;
+    }
+    if (ready && shared) {
+        streams_serve(run_stream, posts);
+    }
+    rv = ready ? deliver(&posts[0], feed_setting("MARMOT_GAP"))
+               : cli_fail("out of memory");
+    for (unsigned i = 0; i < count; i++) {
+        curl_easy_cleanup(posts[i].curl);
     }
     free(tables);
-    curl_easy_cleanup(p.curl);
     return rv;
 }

@@ -110,7 +110,8 @@ struct node {
     struct list verifies;
     struct list listeners; /* to rows that change */
     struct list publishers;
-    struct archiver *archiver; /* It is NULL without -archive. */
+    struct publishing *publishing; /* changes/publish_internal.h */
+    struct archiver *archiver;     /* It is NULL without -archive. */
     struct pane_source pane_source;
     struct watch watch;
 };

@@ -63,6 +63,20 @@ static size_t keep_wanted(const char *tables, char *bytes, size_t len)
     return kept;
 }
 
+bool feed_print(const struct feed *f, const char *line)
+{
+    return dprintf(f->socket != 0 ? f->socket : STDOUT_FILENO, "%s\n", line) >
+           0;
+}
+
+static bool is_closed(const struct feed *f, int wait_ms)
+{
+    struct pollfd in = {.fd = f->socket};
+
+    return poll(&in, 1, wait_ms) > 0 &&
+           (in.revents & (POLLHUP | POLLERR | POLLNVAL)) != 0;
+}
+
 static int send_all(struct feed *f, struct buf *in)
 {
     uint64_t txid;
@@ -72,15 +86,18 @@ static int send_all(struct feed *f, struct buf *in)
         char *bytes = (char *)in->data;
         size_t wanted =
             f->tables == NULL ? len : keep_wanted(f->tables, bytes, len);
-        int rv = wanted == 0 ? 0 : f->send(f->data, bytes, wanted, txid);
+        char text[24];
+        int rv;
+        if (f->socket != 0 && is_closed(f, 0)) {
+            return 1; /* Another stream sends these events. */
+        }
+        rv = wanted == 0 ? 0 : f->send(f->data, bytes, wanted, txid);
         if (rv != 0) {
             return rv;
         }
         buf_consume(in, len);
-        if (txid != 0) {
-            printf("%" PRIu64 "\n", txid);
-        }
-        if (fflush(stdout) != 0) {
+        snprintf(text, sizeof text, "%" PRIu64, txid);
+        if (txid != 0 && !feed_print(f, text)) {
             return 1;
         }
     }
@@ -95,11 +112,11 @@ int feed_run(struct feed *f)
 
     buf_init(&in, LINE_BYTES_MAX);
     while (rv == 0 && (room = buf_room(&in, READ_BYTES)) != NULL) {
-        ssize_t n = read(STDIN_FILENO, room, READ_BYTES);
+        ssize_t n = read(f->socket, room, READ_BYTES);
         if (n < 0 && errno == EINTR) {
             continue;
         }
-        if (n < 0) {
+        if (n < 0 && f->socket == 0) {
             fprintf(stderr, "marmot: standard input: %s\n", strerror(errno));
             rv = 1;
         }
@@ -126,21 +143,17 @@ const char *feed_setting(const char *name)
     return value != NULL && *value != '\0' ? value : NULL;
 }
 
-void feed_why(const char *why)
+void feed_why(const struct feed *f, const char *why)
 {
-    printf("%s\n", why);
-    fflush(stdout);
+    (void)feed_print(f, why);
 }
 
-bool feed_pause(unsigned *delay_s, unsigned min_s, unsigned max_s)
+bool feed_pause(const struct feed *f, unsigned *delay_s, unsigned min_s,
+                unsigned max_s)
 {
-    struct pollfd in = {.fd = STDIN_FILENO};
-
     *delay_s = *delay_s == 0 ? 1 : 2 * *delay_s;
     *delay_s = *delay_s < max_s ? *delay_s : max_s;
-    return poll(&in, 1, (int)(*delay_s > min_s ? *delay_s : min_s) * 1000) >
-               0 &&
-           (in.revents & (POLLHUP | POLLERR | POLLNVAL)) != 0;
+    return is_closed(f, (int)(*delay_s > min_s ? *delay_s : min_s) * 1000);
 }
 
 int feed_gap_instead(const char *line, size_t len, const char *why,

@@ -15,6 +15,7 @@
 #include "base/buf.h"
 
 struct feed {
+    int socket; /* This replaces standard input and output, unless it is 0. */
     void *data;
     const char *tables; /* as for rows_line_wanted; NULL: all of them */
     /* Lines, each with its end. `txid` is that of the last one when its
@@ -30,12 +31,16 @@ int feed_run(struct feed *f);
 const char *feed_setting(const char *name);
 
 /* Why nothing gets on, for the node's status. No secrets. */
-void feed_why(const char *why);
+void feed_why(const struct feed *f, const char *why);
+
+/* Prints a line for the node. Returns false if the node has gone. */
+bool feed_print(const struct feed *f, const char *line);
 
 /* Waits before another attempt: twice as long as the last time, up to `max_s`,
  * but at least `min_s`. *delay_s is 0 at first. Returns true if the node has
  * closed standard input. */
-bool feed_pause(unsigned *delay_s, unsigned min_s, unsigned max_s);
+bool feed_pause(const struct feed *f, unsigned *delay_s, unsigned min_s,
+                unsigned max_s);
 
 /* Appends a gap event that takes the place of `line`, which the receiver cannot
  * accept. `why` is JSON string content. Returns 0, ERR_CORRUPT or out->err. */

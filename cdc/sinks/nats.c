@@ -9,12 +9,14 @@
 #include "base/version.h"
 #include "cdc/sinks/feed.h"
 #include "cdc/sinks/nats.h"
+#include "cdc/sinks/streams.h"
 #include "cdc/sinks/url.h"
 
 #define DELAY_MAX_S 5u
 #define SAY_AGAIN_S 60
 
 struct sender {
+    struct feed feed;
     struct nats_target target;
     struct link link; /* link.nc is NULL while there is none */
     struct cursor cursor;
@@ -49,7 +51,7 @@ static int attempt(struct sender *s, struct batch *batch)
         rv = publish_lines(&s->link, &s->cursor, batch);
     }
     if (rv != 0) {
-        feed_why(s->link.why);
+        feed_why(&s->feed, s->link.why);
         say(s);
         link_close(&s->link);
     }
@@ -63,18 +65,53 @@ static int send_lines(void *data, const char *lines, size_t len, uint64_t txid)
     unsigned delay_s = 0;
 
     while (attempt(s, &batch) != 0) {
-        if (feed_pause(&delay_s, 0, DELAY_MAX_S)) {
+        if (feed_pause(&s->feed, &delay_s, 0, DELAY_MAX_S)) {
             return 1;
         }
     }
     return 0;
 }
 
+/* The connection stays open for the next database. */
+static int deliver(struct sender *s, const char *db, bool resumes, int socket)
+{
+    int rv;
+
+    s->target.db = db;
+    s->target.resumes = resumes;
+    s->feed = (struct feed){.socket = socket,
+                            .data = s,
+                            .tables = s->target.tables,
+                            .send = send_lines};
+    cursor_init(&s->cursor);
+    rv = feed_run(&s->feed);
+    cursor_close(&s->cursor);
+    return rv;
+}
+
+static void run_stream(void *data, unsigned worker,
+                       const struct stream_header *header, int fd)
+{
+    struct sender *senders = data;
+
+    (void)deliver(&senders[worker], header->db, header->resumes != 0, fd);
+}
+
+static void serve_streams(const struct nats_target *target)
+{
+    static struct sender senders[STREAMS_MAX];
+
+    (void)nats_Open(-1);
+    for (unsigned i = 0; i < STREAMS_MAX; i++) {
+        senders[i].target = *target;
+    }
+    streams_serve(run_stream, senders);
+}
+
 int main(int argc, char **argv)
 {
     const char *db = getenv("MARMOT_DB");
     struct sender s = {.said_at = 0};
-    struct feed feed = {.data = &s, .send = send_lines};
     int rv;
 
     if (argc == 2 && strcmp(argv[1], "-version") == 0) {
@@ -89,16 +126,15 @@ int main(int argc, char **argv)
                 "Nodes run it for -publish nats://...\n");
         return 2;
     }
+    if (feed_setting(STREAMS_VARIABLE) != NULL) {
+        serve_streams(&s.target);
+    }
     if (db == NULL || *db == '\0') {
         fprintf(stderr, "marmot-nats: MARMOT_DB must name the database\n");
         return 2;
     }
     signal(SIGPIPE, SIG_IGN);
-    s.target.resumes = feed_setting("MARMOT_RESUMES") != NULL;
-    feed.tables = s.target.tables;
-    cursor_init(&s.cursor);
-    rv = feed_run(&feed);
-    cursor_close(&s.cursor);
+    rv = deliver(&s, db, feed_setting("MARMOT_RESUMES") != NULL, 0);
     link_close(&s.link);
     target_free(&s.target);
     nats_Close();

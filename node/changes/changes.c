@@ -14,6 +14,7 @@
 #include "node/changes/capture.h"
 #include "node/changes/changes_internal.h"
 #include "node/changes/follow.h"
+#include "node/changes/publish.h"
 #include "node/core/history.h"
 #include "node/core/job.h"
 #include "node/core/wake.h"
@@ -148,6 +149,7 @@ void changes_show(struct node *n, struct database *db)
         c->shown = c->next;
         c->next = told;
         follow_wake(n, db);
+        publish_wake(n, db);
     }
     if (c->shown.last != told.last && db->copy.state == DB_READY) {
         db->env->wake_after(db->env->data, db, SEEN_US);

@@ -30,7 +30,8 @@ struct pane_lines {
     uint64_t spoke_us;
     uint64_t pass_upto; /* copied to the reader before each fill */
     uv_work_t work;
-    bool working, closed;
+    struct lines_shown end; /* A frozen reader does not go beyond this. */
+    bool working, closed, frozen;
     int rv;
 };
 
@@ -221,6 +222,23 @@ uint64_t follow_hole(const struct pane_lines *l)
                : l->reader.hole;
 }
 
+static struct lines_shown end_of(const struct pane_lines *l)
+{
+    return l->frozen ? l->end : shown_of(l->node, l->name);
+}
+
+void follow_freeze(struct pane_lines *l)
+{
+    l->end = end_of(l);
+    l->frozen = true;
+}
+
+bool follow_is_at_end(const struct pane_lines *l)
+{
+    return !l->working && l->sent == l->reader.out.len &&
+           l->reader.after >= end_of(l).last;
+}
+
 uint64_t follow_after(const struct pane_lines *l)
 {
     return l->reader.after;
@@ -273,7 +291,7 @@ long follow_read(struct pane_lines *l, void *out, size_t max)
     if (is_elsewhere(l)) {
         return ERR_MISMATCH;
     }
-    shown = shown_of(l->node, l->name);
+    shown = end_of(l);
     if (shown.last <= l->reader.after || follow_hole(l) != 0) {
         return 0;
     }

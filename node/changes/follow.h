@@ -25,6 +25,10 @@ void follow_strict(struct pane_lines *l);
 uint64_t follow_skipped(const struct pane_lines *l, uint64_t acknowledged);
 /* All lines up to that txid have been read, or will be with the next calls. */
 uint64_t follow_after(const struct pane_lines *l);
+/* Makes the reader ignore the events that are written from now on. */
+void follow_freeze(struct pane_lines *l);
+/* Returns true if follow_read has returned all that there is. */
+bool follow_is_at_end(const struct pane_lines *l);
 long follow_read(struct pane_lines *l, void *out, size_t max);
 void follow_close(struct pane_lines *l);
 

@@ -66,6 +66,9 @@ void changes_warnings(const struct node *n, changes_warning_cb each, void *arg)
 {
     bool assumed = false;
 
+    if (n->options->changes[0] == '\0') {
+        return;
+    }
     for_each_database (db, n) {
         report_unreadable(db, each, arg);
         assumed |= db->capture != NULL && db->capture->skip.assumed != NULL;
@@ -109,7 +112,7 @@ void changes_take_report(const struct node *n, struct database *db)
     for (unsigned i = 0; !news && i < c->skip.patterns->n; i++) {
         news = old->matched[i] && !c->report->matched[i];
     }
-    if (news && all_have_reports(n)) {
+    if (news && c->skip.patterns->n > 0 && all_have_reports(n)) {
         report_unmatched(n, log_problem, "changes_skip_unmatched");
     }
     free(old);

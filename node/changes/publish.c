@@ -9,16 +9,23 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "base/new_file.h"
+#include "base/out_of_memory.h"
 #include "cdc/sinks/url.h"
 #include "node/changes/capture.h"
 #include "node/changes/publish_internal.h"
 #include "node/core/catalog.h"
 #include "node/core/features.h"
+#include "node/core/members.h"
 #include "node/core/send.h"
 #include "wire/features.h"
 #include "wire/publishers.h"
 
 #define SILENT_US 3000000u
+#define AWAKE_US (SILENT_US + 2000000u) /* This is enough for an election. */
+#define SAVE_TICK_US 20000u   /* The loop writes .sent files for so long, */
+#define SAVE_STOP_US 2000000u /* and a stopping node for so long. */
+#define ROUND_STEP 64u /* Each tick checks so many sleeping publishers. */
+#define TOLD_BYTES_MAX 65536u
 #define UPGRADE_WAIT_US 60000000u /* for a publisher that is being upgraded */
 #define HOLE_WAIT_US                                         \
     10000000u /* for a node that may have the missing events \
@@ -70,11 +77,53 @@ static void write_safe(struct publisher *p)
     }
 }
 
+/* A file that is out of date only makes events be repeated. */
+static void save_for(struct node *n, uint64_t us)
+{
+    uint64_t end_us = n->env.now_us(n) + us;
+    struct list *l;
+
+    while (n->env.now_us(n) < end_us &&
+           (l = list_pop(&n->publishing->unsaved)) != NULL) {
+        write_safe(LIST_ENTRY(l, struct publisher, unsaved));
+    }
+}
+
+static void save_later(struct publisher *p)
+{
+    if (p->noted != p->safe && list_empty(&p->unsaved)) {
+        list_push(&p->node->publishing->unsaved, &p->unsaved);
+    }
+}
+
+/* The silence of the peers while this publisher slept means nothing. */
+static void wake(struct publisher *p)
+{
+    uint64_t now = p->node->env.now_us(p->node);
+
+    if (list_empty(&p->awake)) {
+        list_push(&p->node->publishing->awake, &p->awake);
+        p->lower_us = p->other_us = now;
+        p->peer_us = p->peer_us == 0 ? 0 : now;
+    }
+    p->sleep_us = now + AWAKE_US;
+}
+
+bool publish_has_events(const struct publisher *p)
+{
+    const struct database *db = catalog_find_uuid(p->node, &p->db);
+
+    return db != NULL && db->capture != NULL &&
+           db->capture->shown.last > p->safe;
+}
+
 void publish_is_safe(struct publisher *p, uint64_t txid)
 {
     if (!p->begun || txid > p->safe) {
         p->safe = txid;
         p->begun = true;
+        save_later(p);
+        wake(p);
     }
 }
 
@@ -104,7 +153,7 @@ static bool waits_for_upgrade(const struct publisher *p)
     const struct publish_upgrade *u = &p->upgrade;
     uint64_t now = p->node->env.now_us(p->node);
 
-    if (p->sink != NULL) {
+    if (p->leads) {
         return false;
     }
     if (u->offered_us != 0 && now - u->offered_us <= SILENT_US) {
@@ -147,21 +196,27 @@ static void decide(struct publisher *p, uint64_t oldest)
         publish_stop(p);
         return;
     }
-    if (p->sink == NULL && now - p->lower_us > SILENT_US &&
-        now >= p->not_before_us && !waits_for_upgrade(p)) {
-        publish_start(p);
+    if (!p->leads && now - p->lower_us > SILENT_US && now >= p->not_before_us &&
+        !waits_for_upgrade(p)) {
+        publish_lead(p);
+        wake(p);
     }
+    publish_request(p);
     if (p->sink != NULL && alone && (hole != 0 || sink_hole(p->sink) != 0)) {
         publish_pass(p, hole != 0 ? hole : sink_hole(p->sink));
     }
 }
 
+static uint32_t hash_uuid(const struct uuid *db)
+{
+    return hash_bytes(db->b, sizeof db->b);
+}
+
 static struct publisher *find(struct node *n, const struct uuid *db,
                               uint64_t hash)
 {
-    for (struct list *l = n->publishers.next; l != &n->publishers;
-         l = l->next) {
-        struct publisher *p = LIST_ENTRY(l, struct publisher, link);
+    for_each_hashed (l, &n->publishing->by_database, hash_uuid(db)) {
+        struct publisher *p = LIST_ENTRY(l, struct publisher, by_database);
         if (uuid_equal(&p->db, db) && p->hash == hash) {
             return p;
         }
@@ -169,28 +224,57 @@ static struct publisher *find(struct node *n, const struct uuid *db,
     return NULL;
 }
 
-static void meet(struct node *n, const struct database *db, const char *url)
+static void forget(struct publisher *p)
 {
-    uint64_t hash = XXH3_64bits(url, strlen(url));
-    struct publisher *p = find(n, &db->m->uuid, hash);
+    publish_stop(p);
+    list_remove(&p->link);
+    list_remove(&p->awake);
+    list_remove(&p->unsaved);
+    list_remove(&p->round);
+    hash_table_remove(&p->node->publishing->by_database, &p->by_database);
+    free(p);
+}
+
+static void meet(struct node *n, const struct database *db, struct receiver *r)
+{
+    struct publisher *p = find(n, &db->m->uuid, r->hash);
 
     if (p == NULL) {
-        p = calloc(1, sizeof *p);
-        if (p == NULL) {
-            return;
-        }
+        p = must_alloc(sizeof *p);
         p->node = n;
         p->db = db->m->uuid;
-        p->url = url;
-        url_show(url, p->shown, sizeof p->shown);
-        p->hash = hash;
-        p->lower_us = n->env.now_us(n);
+        p->receiver = r;
+        p->url = r->sender.url;
+        url_show(p->url, p->shown, sizeof p->shown);
+        p->hash = r->hash;
         snprintf(p->name, sizeof p->name, "%s", db->name);
         memcpy(p->history, db->capture->lines.history, sizeof p->history);
         read_safe(p);
+        list_init(&p->awake);
+        list_init(&p->unsaved);
+        list_init(&p->slot);
         list_push(&n->publishers, &p->link);
+        list_push(&n->publishing->round, &p->round);
+        hash_table_put(&n->publishing->by_database, &p->by_database,
+                       hash_uuid(&p->db));
+        wake(p);
     }
     snprintf(p->name, sizeof p->name, "%s", db->name);
+}
+
+void publish_wake(struct node *n, const struct database *db)
+{
+    if (n->publishing == NULL || db->m == NULL || n->stopping) {
+        return;
+    }
+    for (unsigned i = 0; i < n->publishing->n_receivers; i++) {
+        struct publisher *p =
+            find(n, &db->m->uuid, n->publishing->receivers[i].hash);
+        if (p != NULL) {
+            wake(p);
+            publish_request(p);
+        }
+    }
 }
 
 /* How long has what is not sent been waiting? */
@@ -202,25 +286,37 @@ static void set_mark(struct publisher *p, const struct database *db)
     }
 }
 
+static void send_told(struct node *n, struct buf *out)
+{
+    for (unsigned i = 0; out->err == 0 && out->len > 0 && i < n->n_members;
+         i++) {
+        if (n->members[i].id != n->env.node_id) {
+            send_to_node(n, n->members[i].id, MESSAGE_PUBLISHERS, 0, out);
+        }
+    }
+    buf_reset(out);
+}
+
+/* A new publisher speaks once even with a hole, to wake those of its peers. */
 static void tell(struct node *n)
 {
+    struct list *awake = &n->publishing->awake;
     struct buf out;
 
     buf_init(&out, PACKET_BYTES_MAX);
-    for (struct list *l = n->publishers.next; l != &n->publishers;
-         l = l->next) {
-        const struct publisher *p = LIST_ENTRY(l, struct publisher, link);
-        const struct publisher_told told = {
-            p->db, p->hash, p->begun ? p->safe : 0, p->sink != NULL};
-        if (p->hole == 0 && !waits_for_upgrade(p)) {
+    for (struct list *l = awake->next; l != awake; l = l->next) {
+        struct publisher *p = LIST_ENTRY(l, struct publisher, awake);
+        const struct publisher_told told = {p->db, p->hash,
+                                            p->begun ? p->safe : 0, p->leads};
+        if ((p->hole == 0 || !p->announced) && !waits_for_upgrade(p)) {
             (void)publisher_encode(&told, &out);
+            p->announced = true;
+        }
+        if (out.len >= TOLD_BYTES_MAX) {
+            send_told(n, &out);
         }
     }
-    for (unsigned i = 0; out.err == 0 && out.len > 0 && i < n->n_members; i++) {
-        if (n->members[i].id != n->env.node_id) {
-            send_to_node(n, n->members[i].id, MESSAGE_PUBLISHERS, 0, &out);
-        }
-    }
+    send_told(n, &out);
     buf_close(&out);
 }
 
@@ -229,13 +325,16 @@ void publish_heard(struct node *n, uint64_t peer, const void *payload,
 {
     int count = publishers_count(payload, len);
 
-    for (int i = 0; i < count; i++) {
+    for (int i = 0; n->publishing != NULL && i < count; i++) {
         struct publisher_told told;
         struct publisher *p;
         publisher_decode(payload, (unsigned)i, &told);
         p = find(n, &told.db, told.url);
         if (p == NULL) {
             continue;
+        }
+        if (peer > n->env.node_id || told.txid < p->safe) {
+            wake(p); /* The peer must hear from this node. */
         }
         p->peer_us = n->env.now_us(n);
         note_version(p, peer, told.active);
@@ -257,46 +356,137 @@ void publish_heard(struct node *n, uint64_t peer, const void *payload,
     }
 }
 
-void publish_tick(struct node *n)
+static void open_publishing(struct node *n)
 {
     const struct publish_urls *urls = &n->options->publish;
-    struct list *next;
+    struct publishing *all =
+        must_alloc(sizeof *all + urls->n * sizeof *all->receivers);
 
-    if (urls->n == 0 || n->stopping || n->groups == NULL) {
-        return;
+    uv_timer_init(n->loop, &all->timer);
+    all->timer.data = all;
+    list_init(&all->awake);
+    list_init(&all->unsaved);
+    list_init(&all->round);
+    for (; all->n_receivers < urls->n; all->n_receivers++) {
+        struct receiver *r = &all->receivers[all->n_receivers];
+        r->sender =
+            (struct sender){.node = n, .url = urls->list[all->n_receivers]};
+        r->hash = XXH3_64bits(r->sender.url, strlen(r->sender.url));
+        list_init(&r->open);
+        list_init(&r->waiting);
     }
-    for_each_database (db, n) {
-        bool told = db->m != NULL && db->capture != NULL && db->capture->open;
-        for (unsigned i = 0; told && i < urls->n; i++) {
-            meet(n, db, urls->list[i]);
+    n->publishing = all;
+}
+
+/* A released node expects every publisher to speak each second. */
+static bool must_wake_all(struct node *n)
+{
+    uint64_t before = n->publishing->reached, reached = 0;
+    bool released = false;
+
+    for (unsigned i = 0; i < n->n_members; i++) {
+        uint64_t id = n->members[i].id;
+        if (id != n->env.node_id && member_reached(n, id)) {
+            reached |= 1ull << i;
+            released |= !features_of_member(n, id, FEATURE_REPORT_CHANGES);
         }
     }
-    for (struct list *l = n->publishers.next; l != &n->publishers; l = next) {
-        struct publisher *p = LIST_ENTRY(l, struct publisher, link);
+    n->publishing->reached = reached;
+    return released || reached != before;
+}
+
+static void check_sleepers(struct node *n)
+{
+    struct list *round = &n->publishing->round, *l;
+
+    if (must_wake_all(n)) {
+        for (l = round->next; l != round; l = l->next) {
+            wake(LIST_ENTRY(l, struct publisher, round));
+        }
+    }
+    for (unsigned i = 0; i < ROUND_STEP && (l = list_pop(round)) != NULL; i++) {
+        struct publisher *p = LIST_ENTRY(l, struct publisher, round);
+        list_push(round, l);
+        if (catalog_find_uuid(n, &p->db) == NULL) {
+            forget(p);
+        }
+    }
+}
+
+static void step(struct publisher *p, const struct database *db)
+{
+    const struct publish_upgrade *u = &p->upgrade;
+    uint64_t oldest = db->capture == NULL ? 0 : db->capture->shown.oldest;
+    uint64_t now = p->node->env.now_us(p->node);
+
+    set_mark(p, db);
+    decide(p, oldest);
+    publish_watch(p, oldest);
+    save_later(p);
+    if (publish_has_events(p) || now < p->not_before_us + SILENT_US ||
+        (u->node != 0 && waits_for_upgrade(p))) {
+        wake(p);
+    } else if (now >= p->sleep_us && p->sink == NULL) {
+        list_remove(&p->awake);
+    }
+}
+
+void publish_tick(struct node *n)
+{
+    struct publishing *all;
+    struct list *next;
+
+    if (n->options->publish.n == 0 || n->stopping || n->groups == NULL) {
+        return;
+    }
+    if (n->publishing == NULL) {
+        open_publishing(n);
+    }
+    all = n->publishing;
+    for_each_active (db, n) {
+        bool told = db->m != NULL && db->capture != NULL && db->capture->open;
+        for (unsigned i = 0; told && i < all->n_receivers; i++) {
+            meet(n, db, &all->receivers[i]);
+        }
+    }
+    check_sleepers(n);
+    for (struct list *l = all->awake.next; l != &all->awake; l = next) {
+        struct publisher *p = LIST_ENTRY(l, struct publisher, awake);
         const struct database *db = catalog_find_uuid(n, &p->db);
         next = l->next;
         if (db == NULL) {
-            publish_stop(p);
-            list_remove(l);
-            free(p);
-            continue;
+            forget(p);
+        } else {
+            step(p, db);
         }
-        set_mark(p, db);
-        decide(p, db->capture == NULL ? 0 : db->capture->shown.oldest);
-        publish_watch(p, db->capture == NULL ? 0 : db->capture->shown.oldest);
-        write_safe(p);
     }
+    for (unsigned i = 0; i < all->n_receivers; i++) {
+        publish_share_slots(&all->receivers[i]);
+    }
+    save_for(n, SAVE_TICK_US);
     tell(n);
+}
+
+static void on_closed(uv_handle_t *timer)
+{
+    free(timer->data);
 }
 
 void publish_close(struct node *n)
 {
-    struct list *l;
+    struct publishing *all = n->publishing;
 
-    while ((l = list_pop(&n->publishers)) != NULL) {
-        struct publisher *p = LIST_ENTRY(l, struct publisher, link);
-        publish_stop(p);
-        write_safe(p);
-        free(p);
+    if (all == NULL) {
+        return;
     }
+    save_for(n, SAVE_STOP_US);
+    while (!list_empty(&n->publishers)) {
+        forget(LIST_ENTRY(n->publishers.next, struct publisher, link));
+    }
+    for (unsigned i = 0; i < all->n_receivers; i++) {
+        sender_close(&all->receivers[i].sender);
+    }
+    hash_table_close(&all->by_database);
+    uv_close((uv_handle_t *)&all->timer, on_closed);
+    n->publishing = NULL;
 }

@@ -19,9 +19,37 @@ struct publish_upgrade {
     uint64_t upto;       /* and has no old events after this txid */
 };
 
+/* One value of -publish. */
+struct receiver {
+    struct sender sender;
+    uint64_t hash;       /* of the URL */
+    struct list open;    /* These publishers have a sink, */
+    struct list waiting; /* and these wait for a slot. */
+    unsigned n_open;
+};
+
+struct publishing {
+    uv_timer_t timer; /* publish_slots.c */
+    struct hash_table by_database;
+    struct list awake;
+    struct list unsaved; /* The files of these publishers are out of date. */
+    struct list round;   /* All publishers, in the order of their next check. */
+    uint64_t reached;    /* These members were connected at the last tick. */
+    unsigned n_receivers;
+    struct receiver receivers[];
+};
+
 /* One database and one URL. */
 struct publisher {
-    struct list link; /* in node->publishers */
+    struct list link;                  /* in node->publishers */
+    struct list awake, unsaved, round; /* in the lists of struct publishing */
+    struct list slot;                  /* in a list of the receiver */
+    struct hash_link by_database;
+    struct receiver *receiver;
+    bool leads;                  /* This node delivers the events. */
+    bool announced;              /* The peers have been told of it once. */
+    uint64_t sleep_us;           /* It stays awake until this time. */
+    uint64_t opened_us, used_us; /* of the sink */
     struct node *node;
     struct uuid db;
     const char *url;
@@ -33,7 +61,7 @@ struct publisher {
     uint64_t lower_us; /* when a node with a lower number spoke last, or could
                           first have been heard */
     uint64_t other, other_us; /* another node that sends, and when it said so */
-    struct sink *sink;        /* NULL: WAITS */
+    struct sink *sink;        /* It exists only while it has a slot. */
     uint64_t peer_us; /* when another node last offered to publish; 0: never */
     /* This node lacks the events after `safe` up to this txid, and leaves them
      * to the other nodes. It is 0 if the node offers to publish. */
@@ -51,12 +79,30 @@ struct publisher {
 };
 
 void publish_is_safe(struct publisher *p, uint64_t txid);
+/* Returns true if this node has events that the receiver has not acknowledged.
+ */
+bool publish_has_events(const struct publisher *p);
+
+/* ---- publish_slots.c ---- */
+
+/* Asks for a slot, if the publisher leads and has events to deliver now. */
+void publish_request(struct publisher *p);
+void publish_share_slots(struct receiver *r);
+/* Calls publish_share_slots from the loop. */
+void publish_share_soon(struct publisher *p);
 
 /* ---- publish_run.c ---- */
 
+/* Makes this node the one that delivers the events. */
+void publish_lead(struct publisher *p);
+/* Opens the sink, which takes a slot. */
 void publish_start(struct publisher *p);
+void publish_close_sink(struct publisher *p);
+/* Delays the next publish_start, for longer each time. */
+void publish_back_off(struct publisher *p);
 /* Tells the receiver of the hole that ends at `txid`, and continues. */
 void publish_pass(struct publisher *p, uint64_t txid);
+/* Leaves the events to the other nodes. */
 void publish_stop(struct publisher *p);
 /* A program that hangs is ended, and started again. Lines are kept from the
  * txid `oldest` on. */

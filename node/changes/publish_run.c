@@ -20,6 +20,11 @@ static void on_safe(void *data, uint64_t txid)
     publish_is_safe(p, txid);
     p->delay_us = p->patience_us = 0;
     p->why[0] = '\0';
+    p->used_us = p->node->env.now_us(p->node);
+    if (!list_empty(&p->receiver->waiting) ||
+        (p->sink != NULL && sink_drains(p->sink))) {
+        publish_share_soon(p);
+    }
 }
 
 static void on_said(void *data, const char *why)
@@ -29,22 +34,35 @@ static void on_said(void *data, const char *why)
     snprintf(p->why, sizeof p->why, "%s", why);
 }
 
-static void try_later(struct publisher *p, const char *why)
+void publish_back_off(struct publisher *p)
 {
     p->delay_us = p->delay_us == 0                 ? DELAY_MIN_US
                   : p->delay_us < DELAY_MAX_US / 2 ? 2 * p->delay_us
                                                    : DELAY_MAX_US;
     p->not_before_us = p->node->env.now_us(p->node) + p->delay_us;
+}
+
+static void try_later(struct publisher *p, const char *why)
+{
+    p->leads = false;
+    publish_back_off(p);
     snprintf(p->why, sizeof p->why, "%s", why);
     log_warn("publish", "db=%s url=%s why=\"%s\" again_in_s=%" PRIu64, p->name,
              p->shown, why, p->delay_us / 1000000u);
+}
+
+static void free_slot(struct publisher *p)
+{
+    p->sink = NULL;
+    p->receiver->n_open--;
+    list_remove(&p->slot);
 }
 
 static void on_ended(void *data, const char *why)
 {
     struct publisher *p = data;
 
-    p->sink = NULL;
+    free_slot(p);
     try_later(p, why);
 }
 
@@ -64,10 +82,25 @@ static void say_lost(struct publisher *p, uint64_t lost)
     }
 }
 
+void publish_lead(struct publisher *p)
+{
+    char why[PANE_SINK_TEXT] = "";
+
+    if (!url_is_exec(p->url) &&
+        sender_start(&p->receiver->sender, why, sizeof why) != 0) {
+        try_later(p, why);
+        return;
+    }
+    p->leads = true;
+    log_info("publishing", "db=%s url=%s after=%" PRIu64, p->name, p->shown,
+             p->safe);
+}
+
 void publish_start(struct publisher *p)
 {
     const struct sink_wanted wanted = {
         .db = p->name,
+        .sender = &p->receiver->sender,
         .url = p->url,
         .history = p->history,
         .after = p->begun ? p->safe : PANE_LINES_OLDEST,
@@ -81,8 +114,9 @@ void publish_start(struct publisher *p)
         try_later(p, why);
         return;
     }
-    log_info("publishing", "db=%s url=%s after=%" PRIu64, p->name, p->shown,
-             p->safe);
+    list_push(&p->receiver->open, &p->slot);
+    p->receiver->n_open++;
+    p->opened_us = p->used_us = p->node->env.now_us(p->node);
     say_lost(p, lost);
 }
 
@@ -96,17 +130,24 @@ void publish_pass(struct publisher *p, uint64_t txid)
         log_warn("publish_gap", "db=%s url=%s after=%" PRIu64 " upto=%" PRIu64,
                  p->name, p->shown, p->safe, txid);
         p->gap_upto = txid;
-        publish_stop(p);
+        publish_close_sink(p);
         publish_start(p);
+    }
+}
+
+void publish_close_sink(struct publisher *p)
+{
+    if (p->sink != NULL) {
+        sink_close(p->sink);
+        free_slot(p);
     }
 }
 
 void publish_stop(struct publisher *p)
 {
-    if (p->sink != NULL) {
-        sink_close(p->sink);
-        p->sink = NULL;
-    }
+    publish_close_sink(p);
+    list_remove(&p->slot);
+    p->leads = false;
 }
 
 /* One that is only slow gets through in the end: it is given twice as long each
@@ -141,5 +182,7 @@ void publish_watch(struct publisher *p, uint64_t oldest)
     if (sink_given(p->sink) + 1 < oldest && sink_silent_us(p->sink) > AWAY_US) {
         sink_end(p->sink, "what comes next is not kept any more");
     }
-    bound_silence(p);
+    if (p->sink != NULL) {
+        bound_silence(p);
+    }
 }

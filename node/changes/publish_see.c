@@ -3,6 +3,7 @@
 #include "node/changes/publish.h"
 #include "node/changes/publish_internal.h"
 #include "node/core/catalog.h"
+#include "node/core/members.h"
 
 #define TOLD_US 5000000u /* a node that sends says so each second */
 
@@ -23,13 +24,18 @@ void publish_see(struct node *n,
                               .txid = p->safe,
                               .lost = p->lost,
                               .why = p->why};
-        if (p->sink != NULL) {
+        if (db == NULL) {
+            continue; /* publish_tick is going to remove it. */
+        }
+        if (p->leads) {
             s.node = n->env.node_id;
-        } else if (p->other != 0 && now - p->other_us < TOLD_US) {
+        } else if (p->other != 0 &&
+                   (list_empty(&p->awake) ? member_reached(n, p->other)
+                                          : now - p->other_us < TOLD_US)) {
             s.node = p->other;
             s.why = "";
         }
-        if (db != NULL && db->m->position.txid > p->safe) {
+        if (db->m->position.txid > p->safe) {
             s.behind = db->m->position.txid - p->safe;
         }
         if (p->safe < p->mark) {

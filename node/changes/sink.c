@@ -1,6 +1,7 @@
 #include "node/changes/sink.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
@@ -31,6 +32,7 @@ struct sink {
     bool writing, closed;
     bool ending, killed, over; /* it was told to, by force; and it has */
     bool gap_pending;          /* the program has not acknowledged MARMOT_GAP */
+    bool shared, drains;       /* It is a stream of a sender; see sink_drain. */
     pid_t group;
     uint64_t given, said; /* txids: all lines up to it, and the answer */
     uint64_t life_us;     /* when it took lines or said a txid */
@@ -128,7 +130,11 @@ static void end(struct sink *s, const char *why)
 void sink_end(struct sink *s, const char *why)
 {
     snprintf(s->why, sizeof s->why, "%s", why);
-    terminate(s);
+    if (s->shared) {
+        end(s, why);
+    } else {
+        terminate(s);
+    }
 }
 
 static void on_ended(uv_process_t *process, int64_t status, int signal)
@@ -150,6 +156,23 @@ uint64_t sink_silent_us(const struct sink *s)
     return !s->ending && (s->writing || s->gap_pending || s->given > s->said)
                ? s->node->env.now_us(s->node) - s->life_us
                : 0;
+}
+
+void sink_drain(struct sink *s)
+{
+    s->drains = true;
+    follow_freeze(s->lines);
+}
+
+bool sink_drains(const struct sink *s)
+{
+    return s->drains;
+}
+
+bool sink_is_idle(const struct sink *s)
+{
+    return !s->writing && !s->gap_pending && s->said >= s->given &&
+           follow_is_at_end(s->lines);
 }
 
 uint64_t sink_given(const struct sink *s)
@@ -280,6 +303,9 @@ static void on_answer(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
     if (n < 0) {
         uv_read_stop(stream);
     }
+    if (n < 0 && s->shared) {
+        end(s, "the sender process has exited");
+    }
 }
 
 /* ---- its start ----------------------------------------------------------- */
@@ -351,11 +377,38 @@ static uint64_t begin_strict(struct sink *s, const struct sink_wanted *wanted,
     return upto;
 }
 
+static int open_stream(struct sink *s, const struct sink_wanted *wanted,
+                       const struct sink_program *p, char *why, size_t size)
+{
+    struct stream_header header = {.resumes =
+                                       wanted->after != PANE_LINES_OLDEST};
+    int fd, copy;
+
+    snprintf(header.db, sizeof header.db, "%s", p->db);
+    if (p->gap_upto != 0) {
+        snprintf(header.gap, sizeof header.gap, "%" PRIu64 "-%" PRIu64,
+                 p->after, p->gap_upto);
+    }
+    s->shared = true;
+    fd = sender_stream(wanted->sender, &header, why, size);
+    if (fd < 0) {
+        return fd;
+    }
+    (void)uv_pipe_open(&s->in, fd);
+    copy = fcntl(fd, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
+    if (copy < 0) {
+        snprintf(why, size, "the node has no descriptors left");
+        return -EMFILE;
+    }
+    return uv_pipe_open(&s->out, copy);
+}
+
 int sink_open(struct node *n, const struct sink_wanted *wanted,
               struct sink **out, uint64_t *lost, char *why, size_t size)
 {
     struct sink *s = calloc(1, sizeof *s);
     bool strict = url_is_strict(wanted->url);
+    struct sink_program program;
     uint64_t gap_upto;
     int rv;
 
@@ -372,18 +425,16 @@ int sink_open(struct node *n, const struct sink_wanted *wanted,
     }
     gap_upto = strict ? begin_strict(s, wanted, *lost) : 0;
     open_handles(s, n->loop);
-    rv = sink_program_start(
-        n->loop, &s->process,
-        &(struct sink_program){.db = wanted->db,
-                               .url = wanted->url,
-                               .after = strict ? s->said - *lost : s->said,
-                               .gap_upto = gap_upto,
-                               .resumes = wanted->after != PANE_LINES_OLDEST,
-                               .timeout_s = n->options->publish_timeout_s,
-                               .in = &s->in,
-                               .out = &s->out,
-                               .ended = on_ended},
-        why, size);
+    program = (struct sink_program){.db = wanted->db,
+                                    .url = wanted->url,
+                                    .after = strict ? s->said - *lost : s->said,
+                                    .gap_upto = gap_upto,
+                                    .in = &s->in,
+                                    .out = &s->out,
+                                    .ended = on_ended};
+    rv = url_is_exec(wanted->url)
+             ? sink_program_start(n->loop, &s->process, &program, why, size)
+             : open_stream(s, wanted, &program, why, size);
     if (rv != 0) {
         let_go(s);
         return rv;

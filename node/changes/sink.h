@@ -4,18 +4,21 @@
  *   sink_open -> safe, safe, ... -> ended         by itself, or by sink_end
  *                                -> sink_close    no event follows
  *
- * A program that does not end when it is told to is killed 5 s later. */
+ * A program that does not end when it is told to is killed 5 s later.
+ * For a web server or NATS, the "program" is a stream of the shared sender. */
 #ifndef NODE_SINK_H
 #define NODE_SINK_H
 
+#include "node/changes/sender.h"
 #include "node/node.h"
 
 struct sink;
 
 struct sink_wanted {
     const char *db, *history;
-    const char *url;   /* one of -publish */
-    uint64_t after;    /* a txid, or PANE_LINES_OLDEST */
+    struct sender *sender; /* It is not used for exec:. */
+    const char *url;       /* one of -publish */
+    uint64_t after;        /* a txid, or PANE_LINES_OLDEST */
     uint64_t gap_upto; /* A strict program receives a gap up to this txid. */
     struct sink_events {
         void *data;
@@ -39,6 +42,11 @@ uint64_t sink_given(const struct sink *s);
 uint64_t sink_hole(const struct sink *s);
 /* Sends the holes up to `txid` as gaps. */
 void sink_pass(struct sink *s, uint64_t txid);
+/* Gives the program no events beyond those that exist now. */
+void sink_drain(struct sink *s);
+bool sink_drains(const struct sink *s);
+/* Returns true if the program has acknowledged all that it is going to get. */
+bool sink_is_idle(const struct sink *s);
 void sink_end(struct sink *s, const char *why);
 void sink_close(struct sink *s);
 

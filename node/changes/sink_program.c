@@ -10,6 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cdc/sinks/streams.h"
 #include "cdc/sinks/url.h"
 
 #define ARGS_MAX 6
@@ -98,15 +99,16 @@ static void set_environment(const struct sink_program *p, struct command *c)
         c->no_memory = true;
         return;
     }
-    add_variable(c, "MARMOT_DB=%s", p->db);
-    add_variable(c, "MARMOT_AFTER=%" PRIu64, p->after);
+    if (url_is_exec(p->url)) {
+        add_variable(c, "MARMOT_DB=%s", p->db);
+        add_variable(c, "MARMOT_AFTER=%" PRIu64, p->after);
+    } else {
+        add_variable(c, URL_VARIABLE "=%s", p->url);
+        add_variable(c, STREAMS_VARIABLE "=1");
+    }
     if (p->gap_upto != 0) {
         add_variable(c, "MARMOT_GAP=%" PRIu64 "-%" PRIu64, p->after,
                      p->gap_upto);
-    }
-    if (!url_is_exec(p->url)) {
-        add_variable(c, URL_VARIABLE "=%s", p->url);
-        add_variable(c, "MARMOT_RESUMES=%s", p->resumes ? "1" : "");
     }
     memcpy(c->env + c->n_added, environ, n * sizeof *c->env);
 }
@@ -154,10 +156,8 @@ int sink_program_start(uv_loop_t *loop, uv_process_t *process,
 {
     struct command c = {0};
     uv_stdio_container_t stdio[3] = {
-        {.flags = UV_CREATE_PIPE | UV_READABLE_PIPE,
-         .data.stream = (uv_stream_t *)p->in},
-        {.flags = UV_CREATE_PIPE | UV_WRITABLE_PIPE,
-         .data.stream = (uv_stream_t *)p->out},
+        {.flags = UV_IGNORE},
+        {.flags = UV_IGNORE},
         {.flags = UV_INHERIT_FD, .data.fd = STDERR_FILENO}};
     int rv;
 
@@ -167,6 +167,9 @@ int sink_program_start(uv_loop_t *loop, uv_process_t *process,
     if (rv == 0 && url_is_exec(p->url)) {
         rv = use_pipe(p->in, STDIN_FILENO, &stdio[0]);
         rv = rv != 0 ? rv : use_pipe(p->out, STDOUT_FILENO, &stdio[1]);
+    } else if (rv == 0) {
+        stdio[0] = (uv_stdio_container_t){.flags = UV_INHERIT_FD,
+                                          .data.fd = p->control};
     }
     if (rv == 0) {
         uv_process_options_t options = {.exit_cb = p->ended,
@@ -179,7 +182,7 @@ int sink_program_start(uv_loop_t *loop, uv_process_t *process,
 
         rv = uv_spawn(loop, process, &options);
     }
-    for (unsigned i = 0; i < 2; i++) {
+    for (unsigned i = 0; i < 2 && url_is_exec(p->url); i++) {
         if (stdio[i].flags == UV_INHERIT_FD) {
             close(stdio[i].data.fd);
         }

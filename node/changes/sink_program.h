@@ -8,13 +8,16 @@
 #include <uv.h>
 
 struct sink_program {
-    const char *db, *url;
-    uint64_t after;     /* its input begins after this txid */
-    bool resumes;       /* the receiver has acknowledged events before */
-    uint64_t gap_upto;  /* events up to this txid are missing; 0: none are */
-    uint64_t timeout_s; /* for each response of a web server; 0: no limit */
-    uv_pipe_t *in, *out;
+    const char *url;
     uv_exit_cb ended;
+    /* These fields are for a program of exec:. */
+    const char *db;
+    uint64_t after;    /* its input begins after this txid */
+    uint64_t gap_upto; /* events up to this txid are missing; 0: none are */
+    uv_pipe_t *in, *out;
+    /* These fields are for a sender (sender.h). */
+    int control;        /* its standard input */
+    uint64_t timeout_s; /* for each response of a web server; 0: no limit */
 };
 
 /* The program gets its own process group and the node's standard error.

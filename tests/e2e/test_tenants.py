@@ -1,8 +1,11 @@
 """Many databases in -db-dir: what an idle one costs, and the limits."""
 
+import http.server
+import json
 import os
 import re
 import resource
+import threading
 
 import marmot
 import tenants
@@ -98,3 +101,51 @@ class Limits(Tenants):
         self.assertReady(small, 5)
         self.assertEqual(self.insert(small, "t4"), 2)
         self.assertTrue(eventually(lambda: "not replicated" not in warnings(small)))
+
+
+class Publishing(Tenants):
+    def publish(self, count, receiver):
+        cluster = tenants.cluster(1)
+        self.addCleanup(cluster.close)
+        node = cluster[1]
+        tenants.make_files(node, count)
+        node.start("-changes", node.folder / "changes", "-publish", receiver)
+        self.assertReady(node, count)
+        return node
+
+    def test_one_process_serves_a_web_server_and_a_refused_tenant_blocks_none(self):
+        accepted = []
+
+        class Hook(http.server.BaseHTTPRequestHandler):
+            def do_POST(self):
+                body = self.rfile.read(int(self.headers["Content-Length"]))
+                name = self.headers["X-Marmot-Database"]
+                refused = int(name[1:-3]) < 8
+                if not refused:
+                    accepted.extend((name, json.loads(line)["source"]["db"])
+                                    for line in body.splitlines())
+                self.send_response(500 if refused else 204)
+                self.end_headers()
+
+            def log_message(self, *_):
+                pass
+
+        server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Hook)
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        self.addCleanup(server.server_close)
+        self.addCleanup(server.shutdown)
+        node = self.publish(18, f"http://127.0.0.1:{server.server_port}/")
+        for k in range(18):
+            self.insert(node, f"t{k}")
+        expected = {(f"t{k}.db", f"t{k}.db") for k in range(8, 18)}
+        self.assertTrue(eventually(lambda: set(accepted) == expected), accepted)
+        self.assertEqual(len(tenants.children(node)), 1)
+
+    def test_a_program_runs_only_for_a_database_with_events(self):
+        node = self.publish(3, "exec:echo started $MARMOT_DB >&2; exec cat >/dev/null")
+        for k in range(3):
+            node.wait_log(f" publishing db=t{k}.db ")
+        self.assertEqual(tenants.children(node), [])
+        self.insert(node, "t1")
+        node.wait_log("^started t1.db$")
+        self.assertEqual(len(tenants.children(node)), 1)
