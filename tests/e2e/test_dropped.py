@@ -223,7 +223,7 @@ class NameAgain(Case):
         self.assertTrue(eventually(lambda: remove(folder)))
         done = command("drop", "shop", "-yes", node=cluster[1])
         self.assertEqual(done.returncode, 0, done.stdout)
-        said = "database shop is to be kept here and is not: "
+        said = "database shop cannot be attached: "
         self.assertTrue(eventually(
             lambda: said in (status(cluster[3])["health"]["why"] or "")),
             status(cluster[3])["health"])
