@@ -63,6 +63,31 @@ $(CLUSTER) $(BUILD)/tests/sim/sim: $(BUILD)/tests/%: $(TESTS)/obj/tests/%.o $(CL
 
 cluster: $(CLUSTER) $(BUILD)/tests/sim/sim
 
+# The share of the copy's lines that the simulation alone runs, in the directed runs
+# of test_files and in SEEDS random ones. Two of the sources are in switch_ files.
+SEEDS ?= 300
+COVERED_DIRS := replication/copy node/copy
+COVERED_SWITCHES := tests/sim/switch_forgetting.c tests/sim/switch_reports.c
+COVERED := $(patsubst %.c,$(BUILD)/coverage/%.o,$(COVERED_SWITCHES) $(filter-out \
+    %/before_forgetting.c %/durable_reports.c,$(shell find $(COVERED_DIRS) -name '*.c')))
+
+$(BUILD)/coverage/%.o: %.c | $(filter %.a,$(RAFT_LIBS))
+	@mkdir -p $(@D)
+	$(CC) $(CFLAGS) -Og --coverage -c -o $@ $<
+
+$(BUILD)/coverage/sim: $(BUILD)/obj/tests/sim/sim.o
+$(BUILD)/coverage/test_files: $(BUILD)/obj/tests/cluster/test_files.o
+$(BUILD)/coverage/sim $(BUILD)/coverage/test_files: $(COVERED) \
+    $(filter-out $(call obj,$(COVERED_SWITCHES)),$(CLUSTER_WORLD)) $(call archives,node)
+	$(CC) $(LDFLAGS) --coverage $(CLUSTER_WRAP) -o $@ $(filter %.o,$^) \
+	    $(call archives,node) $(LIBS) -lcmocka
+
+sim-coverage: $(BUILD)/coverage/sim $(BUILD)/coverage/test_files
+	find $(BUILD)/coverage -name '*.gcda' -delete
+	$(BUILD)/coverage/test_files
+	$(BUILD)/coverage/sim 1-$(SEEDS) --quiet
+	/usr/bin/python3 tests/sim/coverage.py $(BUILD)/coverage 85 $(COVERED_DIRS)
+
 unit: $(UNIT) $(CLUSTER)
 
 test: all unit failpoint-build

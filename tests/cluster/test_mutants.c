@@ -4,6 +4,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
 #include <cmocka.h>
 #include <signal.h>
@@ -23,13 +24,14 @@
 static void provoke(struct sim_plan *plan)
 {
     enum sim_mutant m = plan->mutant;
-    bool catalog = m == MUTANT_OLD_DROP ||
+    bool catalog = m == MUTANT_OLD_DROP || m == MUTANT_DROPPED_IN_TWO ||
+                   m == MUTANT_FORGET_FIRST || m == MUTANT_FETCHED_STAYS ||
                    (m >= MUTANT_CATALOG_NAME && m <= MUTANT_CATALOG_ONCE);
     bool votes = m == MUTANT_LOST_VOTE ||
                  (m >= MUTANT_CORRUPT_IS_TORN && m <= MUTANT_EARLY_REPAIR);
     bool members = plan->off != 0 || m == MUTANT_ANY_STORE;
 
-    plan->files = false;
+    plan->files = m == MUTANT_HIDDEN_OVERWRITE || m == MUTANT_DROPPED_IN_TWO;
     if (catalog || votes || members) {
         plan->voters = 3;
         plan->readers = plan->crowded = plan->witness = false;
@@ -40,10 +42,13 @@ static void provoke(struct sim_plan *plan)
     }
 }
 
-/* In a process of its own: a mistake may also end in an assertion. */
-static bool is_noticed(uint64_t seed, enum sim_mutant mutant, unsigned off)
+/* In a process of its own: a mistake may also end in an assertion.
+ * A `control` run has the same plan without the mistake. */
+static bool fails(uint64_t seed, enum sim_mutant mutant, unsigned off,
+                  bool control)
 {
     struct sim_plan plan = sim_plan_of(seed);
+
     int status = 0;
     pid_t pid = fork();
 
@@ -52,6 +57,10 @@ static bool is_noticed(uint64_t seed, enum sim_mutant mutant, unsigned off)
         plan.mutant = mutant;
         plan.off = off;
         provoke(&plan);
+        if (control) {
+            plan.mutant = MUTANT_NONE;
+            plan.off = 0;
+        }
         signal(SIGSEGV, SIG_DFL); /* cmocka would go on with its tests */
         signal(SIGABRT, SIG_DFL);
         if (freopen("/dev/null", "w", stderr) == NULL) {
@@ -66,7 +75,8 @@ static bool is_noticed(uint64_t seed, enum sim_mutant mutant, unsigned off)
 static void assert_notice(enum sim_mutant mutant, unsigned off)
 {
     for (uint64_t seed = 1; seed <= MUTANT_SEEDS; seed++) {
-        if (is_noticed(seed, mutant, off)) {
+        if (fails(seed, mutant, off, false) &&
+            !fails(seed, mutant, off, true)) {
             print_message("noticed by seed %llu\n", (unsigned long long)seed);
             return;
         }
@@ -212,6 +222,35 @@ static void mistakes_with_a_corrupt_log_are_noticed(void **state)
     assert_noticed(MUTANT_EARLY_REPAIR);
 }
 
+/* The run must fail for the reason that belongs to the fault. */
+static void assert_reported(enum sim_mutant mutant, const char *why)
+{
+    for (uint64_t seed = 1; seed <= MUTANT_SEEDS; seed++) {
+        struct sim_plan plan = sim_plan_of(seed);
+        struct sim_report r;
+
+        plan.mutant = mutant;
+        provoke(&plan);
+        r = sim_run(&plan);
+        plan.mutant = MUTANT_NONE;
+        if (strstr(r.why, why) != NULL && !sim_run(&plan).violated) {
+            print_message("noticed by seed %llu\n", (unsigned long long)seed);
+            return;
+        }
+    }
+    fail_msg("no run in %d reports \"%s\"", MUTANT_SEEDS, why);
+}
+
+static void earlier_faults_of_the_file_life_cycle_are_noticed(void **state)
+{
+    (void)state;
+    assert_reported(MUTANT_DROPPED_IN_TWO, "without its last commits");
+    assert_reported(MUTANT_ENROLL_UNSYNCED, "a file that is not synced");
+    assert_reported(MUTANT_HIDDEN_OVERWRITE, "without being saved");
+    assert_reported(MUTANT_FORGET_FIRST, "that nobody has brought");
+    assert_reported(MUTANT_FETCHED_STAYS, "that nobody has brought");
+}
+
 static void a_rollback_that_returns_busy_is_noticed(void **state)
 {
     (void)state;
@@ -273,6 +312,7 @@ int main(void)
         cmocka_unit_test(a_turn_in_a_chain_that_was_withdrawn_is_noticed),
         cmocka_unit_test(a_chained_writer_that_misses_pages_is_noticed),
         cmocka_unit_test(mistakes_with_a_corrupt_log_are_noticed),
+        cmocka_unit_test(earlier_faults_of_the_file_life_cycle_are_noticed),
         cmocka_unit_test(a_rollback_that_returns_busy_is_noticed),
         cmocka_unit_test(a_result_that_is_not_held_back_is_noticed),
         cmocka_unit_test(a_place_that_is_not_noted_costs_copies_only),

@@ -30,7 +30,10 @@ static void nothing_is_lost_in_many_runs(void **state)
     uint64_t file_faults[FILE_FAULTS] = {0};
 
     (void)state;
-    for (uint64_t seed = first_seed(); seed < first_seed() + SEEDS; seed++) {
+    for (uint64_t seed = first_seed();
+         seed < first_seed() + SEEDS ||
+         (SEEDS >= 50 && wipes == 0 && seed < first_seed() + 4 * SEEDS);
+         seed++) {
         struct sim_plan plan = sim_plan_of(seed);
         struct sim_report r = sim_run(&plan);
         if (r.violated) {
@@ -68,7 +71,7 @@ static void nothing_is_lost_in_many_runs(void **state)
 }
 
 /* Renames between groups: some databases are dropped by the new one before its
- * log has been read. (Two of a thousand such runs fail: docs/TESTING.md.) */
+ * log has been read.  */
 static void what_came_from_another_group_is_dropped(void **state)
 {
     (void)state;

@@ -13,6 +13,8 @@
 
 #define LOOK_US (100 * MS)
 #define READER_LOOK_US SECOND
+/* The job that copies a dropped file ends within this time. */
+#define COPY_US SECOND
 /* The node's timer finds a deletion within this time, even between jobs. */
 #define NOTICE_US (4 * SECOND)
 
@@ -181,6 +183,36 @@ bool check_is_saved(struct file *f, const struct file_state *content)
         }
     }
     return false;
+}
+
+/* If the node has not opened the file, or lacks disk space or permissions, it
+ * renames the -wal as well. */
+void check_saved_whole(struct file *f)
+{
+    struct sim_node *n = f->node;
+    uint64_t since_us = n->sim->now_us - COPY_US;
+    uint64_t sum = file_now(f)->sum;
+
+    if (node_db(n, f->place)->copy.scanned && !f->tampered && !n->may_exit &&
+        f->writers == 0 && n->data_full_until_us < since_us &&
+        f->forbidden_until_us < since_us &&
+        file_view(file_inode(f, FILE_PART_DB), NULL, NULL)->sum != sum) {
+        violation(
+            n->sim,
+            "node %u db %u: a dropped file is saved without its last commits",
+            n->number + 1, f->place);
+    }
+}
+
+/* No other node may have the content, so it must survive a power cut. */
+void check_enrolling(struct file *f)
+{
+    if (!f->tampered && !f->left_unsynced && f->writers == 0 &&
+        file_now(f)->pages > 0 && file_synced(f)->sum != file_now(f)->sum) {
+        violation(f->node->sim,
+                  "node %u db %u: it enrolls a file that is not synced",
+                  f->node->number + 1, f->place);
+    }
 }
 
 void check_kept_at_end(struct sim *s)

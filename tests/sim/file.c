@@ -67,7 +67,12 @@ void file_put_entry(struct file_state *f, const void *bytes, size_t len)
     entry_pages_begin(&e.txn.pages, &c);
     while (entry_pages_next(&c, &page) == 0) {
         assert(page.number <= SIM_PAGES_MAX);
-        entry_page_unpack(&page, SIM_PAGE, f->images[page.number - 1]);
+        if (page.encoding == PAGE_COPY) {
+            memcpy(f->images[page.number - 1], f->images[page.source - 1],
+                   SIM_PAGE);
+        } else {
+            entry_page_unpack(&page, SIM_PAGE, f->images[page.number - 1]);
+        }
         f->pages = page.number > f->pages ? page.number : f->pages;
     }
     if (e.kind == ENTRY_TXN) {
@@ -387,6 +392,9 @@ void files_note_rename(struct sim_node *n, struct inode *i, const char *to)
         if (strncmp(to, sim_places[k], len) == 0 &&
             strncmp(to + len, ".dropped-", 9) == 0 &&
             strstr(to, "-wal") == NULL) {
+            if (i == file_inode(f, FILE_PART_DB)) {
+                check_saved_whole(f);
+            }
             check_put_aside(n, k,
                             i == file_inode(f, FILE_PART_DB)
                                 ? file_now(f)
@@ -413,7 +421,7 @@ void file_remove(struct file *f)
     f->excused = f->left_unsynced = false;
 }
 
-void file_put(struct file *f, const struct file_state *content)
+void file_put_unsynced(struct file *f, const struct file_state *content)
 {
     struct file_state copy = *content; /* It may be a view of this file. */
     char path[SIM_PATH_BYTES];
@@ -426,9 +434,14 @@ void file_put(struct file *f, const struct file_state *content)
         abort();
     }
     (void)fs_write(&at, i, copy.images, (size_t)copy.pages * SIM_PAGE, 0);
-    (void)fs_sync(&at, i);
     inode_close(i);
     fs_as_program = false;
+}
+
+void file_put(struct file *f, const struct file_state *content)
+{
+    file_put_unsynced(f, content);
+    file_sync(f);
 }
 
 void file_bring_new(struct file *f)

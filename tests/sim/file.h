@@ -39,6 +39,7 @@ struct file {
     struct file_state aside;    /* This was saved last because of a drop. */
     unsigned writers;           /* So many sessions hold the write lock. */
     struct long_reader *reader; /* It never ends its transaction, or is NULL. */
+    uint64_t forbidden_until_us; /* The node lacks permissions until then. */
     uint64_t no_create_until_us; /* No program creates the file until then. */
     /* A fault has changed the file, and the node has not repaired it yet. */
     bool tampered;
@@ -88,7 +89,8 @@ void file_corrupt(struct file *f, uint32_t page, size_t offset);
 void file_remove(struct file *f);
 /* The operator puts a new, synced file with this content at the path. */
 void file_put(struct file *f, const struct file_state *content);
-/* The same with new, random content, which the cluster may enroll. */
+void file_put_unsynced(struct file *f, const struct file_state *content);
+/* As file_put with new, random content, which the cluster may enroll. */
 void file_bring_new(struct file *f);
 void file_sync(struct file *f);
 /* Syncs the file, and lets the cluster enroll its content. */

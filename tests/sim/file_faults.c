@@ -93,6 +93,15 @@ void file_stop_programs(struct file *f)
     reader_end(f);
 }
 
+void file_stop_blocking_programs(struct file *f)
+{
+    const struct inode *i = file_inode(f, FILE_PART_DB);
+
+    if (f->tampered && i != NULL && i->size >= SIM_PAGE && i->bytes[18] == 1) {
+        file_stop_programs(f);
+    }
+}
+
 /* ---- faults that destroy a copy ------------------------------------------ */
 
 void fault_delete(struct file *f, unsigned parts, bool may_recreate)
@@ -218,6 +227,9 @@ void fault_chmod(struct file *f, unsigned parts, mode_t mode, uint64_t us)
 {
     note(f, "fault_chmod", FAULT_CHMOD);
     set_modes(f, parts, mode);
+    if (sim_now->now_us + us > f->forbidden_until_us) {
+        f->forbidden_until_us = sim_now->now_us + us;
+    }
     *(struct file **)sim_after(sim_now, us, on_permitted, sizeof f) = f;
 }
 

@@ -32,6 +32,9 @@ void fault_disk_full(struct file *f, uint64_t us);
 void fault_reader(struct file *f);
 
 void file_stop_programs(struct file *f);
+/* A starting node cannot replace a file in rollback mode while programs have it
+ * open, so the operator stops them. */
+void file_stop_blocking_programs(struct file *f);
 /* Removes the hard link that a fault may have made. */
 void file_remove_link(struct file *f);
 
@@ -46,6 +49,10 @@ void check_discarded(struct file *f);
 /* The node has died. If it has left its -wal beside another file, SQLite mixes
  * the two, and nobody can tell afterwards. */
 void check_crashed(struct file *f);
+/* The node is about to rename the file of a dropped database. */
+void check_saved_whole(struct file *f);
+/* The node proposes to enroll its file. */
+void check_enrolling(struct file *f);
 /* The cluster has enrolled or imported `content`. */
 void check_adopted(struct sim *s, const struct file_state *content);
 /* If the file stays missing, the node's health must say so. */

@@ -344,6 +344,7 @@ static void take(struct sim *s, struct model_db *m, unsigned group,
                  const struct entry_txn *e, const void *bytes, size_t len)
 {
     struct file_state old = m->now;
+    bool by_node = e->token.sequence >= FENCE_SEQUENCE;
 
     for (uint32_t i = 0; i < e->parts; i++) {
         const struct model_part *p = part_of(m, &e->token, i);
@@ -368,10 +369,12 @@ static void take(struct sim *s, struct model_db *m, unsigned group,
                   sim_places[m->place], m->position.txid);
     }
     note_accepted(s, m, &e->token);
-    if (e->token.sequence >= ORDER_SEQUENCE) {
+    /* The node stages a restore behind the last page, and then copies it. */
+    if (e->token.sequence >= ORDER_SEQUENCE ||
+        (by_node && memcmp(old.images[0], m->now.images[0], SIM_PAGE) != 0)) {
         m->imported = m->position.txid;
         check_imported(s, m, &e->token);
-    } else if (e->pages.count > 0) {
+    } else if (!by_node) {
         check_accounts(s, m, &old);
     }
 }

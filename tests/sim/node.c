@@ -16,6 +16,7 @@
 #include "node/cluster/move.h"
 #include "node/copy/control/file_watch.h"
 #include "node/copy/known_positions.h"
+#include "node/copy/staging.h"
 #include "node/core/catalog.h"
 #include "node/events.h"
 #include "node/stop.h"
@@ -139,6 +140,9 @@ static void note_transition(const struct database *db, enum db_state next)
     if (next == DB_FETCHING && db->copy.record.member && !patches &&
         db->copy.kind != FILE_MISSING && db->copy.kind != FILE_EMPTY) {
         check_aside(n, f->place);
+    }
+    if (next == DB_ENROLLING && db->apply != NULL) {
+        check_enrolling(f);
     }
     if (db->copy.state == DB_FETCHING && next != DB_READY) {
         n->sim->report.images++;
@@ -618,6 +622,7 @@ static void bury(struct sim_node *n)
     while ((l = list_first(&n->node.databases)) != NULL) {
         struct database *db = LIST_ENTRY(l, struct database, link);
         catalog_remove(&n->node, db);
+        staging_close(db);
         database_close(db);
         free(db);
     }
@@ -667,6 +672,7 @@ void node_kill(struct sim_node *n, bool power)
     leave_world(n);
     for (unsigned i = 0; i < SIM_DBS; i++) {
         check_crashed(&n->files[i]);
+        file_stop_blocking_programs(&n->files[i]);
     }
     if (power) {
         for (unsigned i = 0; i < SIM_DBS; i++) {

@@ -148,8 +148,11 @@ static void bring_content(struct sim *s, struct sim_node *owner)
     for (unsigned i = 0; i < SIM_DBS; i++) {
         if (chance(s, 1, 2)) {
             pages_fill(s, &content);
+            if (chance(s, 1, 4)) {
+                pages_set_rollback_mode(&content);
+            }
             check_brought(s, &content);
-            file_put(&owner->files[i], &content);
+            file_put_unsynced(&owner->files[i], &content);
             file_put(
                 &s->nodes[draw(s, s->plan.voters - s->plan.witness)].files[i],
                 &content);

@@ -85,6 +85,12 @@ enum sim_mutant {
     MUTANT_SILENT_BOUND, /* the log passes its bound without a warning */
     MUTANT_NO_VISIBILITY, /* A commit waits for no other copy. */
     MUTANT_READ_UNPROVED, /* A leader answers strict reads without proof. */
+    /* mutants_files.c has the following ones. */
+    MUTANT_DROPPED_IN_TWO,   /* A dropped file is saved without its WAL. */
+    MUTANT_FORGET_FIRST,     /* A drop removes the member file first. */
+    MUTANT_FETCHED_STAYS,    /* A drop leaves a file that has just arrived. */
+    MUTANT_ENROLL_UNSYNCED,  /* A file is enrolled before it is synced. */
+    MUTANT_HIDDEN_OVERWRITE, /* The WAL hides that the file was overwritten. */
 };
 
 struct sim_plan {

@@ -1,0 +1,417 @@
+/* One fault of a database file at a time, in an otherwise healthy cluster.
+ * Random runs combine these faults with all others (test_runs.c). */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "base/log.h"
+#include "node/copy/replaced.h"
+#include "node/copy/staging.h"
+#include "replication/copy/health.h"
+#include "tests/sim/file_faults.h"
+#include "tests/sim/guest.h"
+#include "wire/restore.h"
+
+enum { A, B, C };
+
+static void pass(struct sim *s, uint64_t us)
+{
+    if (!sim_pass(s, us)) {
+        fail_msg("%s", s->report.why);
+    }
+}
+
+static struct file *file_of(struct sim *s, unsigned node)
+{
+    return &s->nodes[node].files[0];
+}
+
+static void assert_converges(struct sim *s)
+{
+    pass(s, 2 * SECOND);
+    for (unsigned i = 0; i < 300 && !check_drained(s); i++) {
+        pass(s, 100 * MS);
+    }
+    if (!check_drained(s)) {
+        check_explain(s);
+    }
+    check_kept_at_end(s);
+    pass(s, 0);
+}
+
+static void write_on(struct sim *s, unsigned node, unsigned commits)
+{
+    struct guest *g = s->nodes[node].guests[0];
+
+    for (unsigned i = 0; i < commits; i++) {
+        guest_ask(g);
+    }
+    for (unsigned i = 0; i < 30000 && !guest_is_idle(g); i++) {
+        pass(s, 20 * MS);
+    }
+    assert_true(guest_is_idle(g));
+}
+
+static struct sim *create(unsigned voters, unsigned replicas)
+{
+    struct sim_plan plan = {.seed = 1,
+                            .voters = voters,
+                            .replicas = replicas,
+                            .quiet = true,
+                            .print = getenv("MARMOT_TRACE") != NULL,
+                            .log_entries_keep = 1000,
+                            .log_bytes_keep = 1u << 30};
+    struct sim *s = sim_new(&plan);
+
+    log_set_level(plan.print ? LOG_DEBUG : LOG_ERROR + 1);
+    s->calm = true;
+    s->rest_us = 200;
+    return s;
+}
+
+static struct sim *start(struct sim *s)
+{
+    for (unsigned i = 0; i < s->n_nodes; i++) {
+        node_start(&s->nodes[i]);
+        guests_init(&s->nodes[i]);
+    }
+    pass(s, 5 * SECOND);
+    return s;
+}
+
+/* Node A brings a database, and has committed `commits` transactions to it. */
+static struct sim *cluster(unsigned voters, unsigned commits)
+{
+    struct sim *s = create(voters, 0);
+
+    file_bring_new(file_of(s, A));
+    write_on(start(s), A, commits);
+    assert_converges(s);
+    return s;
+}
+
+/* The node can write again, and all copies agree. */
+static void finish(struct sim *s, unsigned node)
+{
+    assert_converges(s);
+    write_on(s, node, 1);
+    assert_converges(s);
+    sim_free(s);
+}
+
+static bool is_ill(struct sim *s, unsigned node)
+{
+    struct diagnosis d;
+
+    health_look(node_db(&s->nodes[node], 0), &d);
+    if (d.trouble != TROUBLE_NONE && !d.ill) {
+        pass(s, HEALTH_PATIENCE_US + SECOND);
+        health_look(node_db(&s->nodes[node], 0), &d);
+    }
+    return d.ill;
+}
+
+static void assert_all_have(struct sim *s, const struct file_state *content)
+{
+    assert_converges(s);
+    for (unsigned i = 0; i < s->n_nodes; i++) {
+        assert_true(pages_are_same(file_now(file_of(s, i)), content));
+    }
+}
+
+/* ---- in a cluster -------------------------------------------------------- */
+
+static void a_deleted_file_is_recreated_without_a_peer(void **state)
+{
+    struct sim *s = cluster(3, 5);
+    struct file_state before = *file_now(file_of(s, B));
+
+    (void)state;
+    s->no_images = true;
+    fault_delete(file_of(s, B), FILE_ALL_PARTS, false);
+    pass(s, SECOND);
+    assert_true(is_ill(s, B));
+    assert_all_have(s, &before);
+    fault_delete(file_of(s, B), FILE_ALL_PARTS, false);
+    node_stop(&s->nodes[B], SECOND);
+    assert_all_have(s, &before);
+    finish(s, B);
+}
+
+static void a_database_that_a_program_recreates_replaces_the_old(void **state)
+{
+    struct sim *s = cluster(3, 5);
+    struct file_state before = *file_now(file_of(s, B));
+
+    (void)state;
+    fault_delete(file_of(s, B), FILE_ALL_PARTS, true);
+    write_on(s, B, 1);
+    assert_converges(s);
+    assert_int_equal(check_txid(s, 0), 1);
+    for (unsigned i = A; i <= C; i++) {
+        assert_true(check_is_saved(file_of(s, i), &before));
+    }
+    finish(s, A);
+}
+
+static void another_file_is_saved_and_the_database_restored(void **state)
+{
+    struct sim *s = cluster(3, 5);
+    struct file_state before = *file_now(file_of(s, B)), other;
+
+    (void)state;
+    for (unsigned i = 0; i < 2; i++) {
+        pages_fill(s, &other);
+        (i == 0 ? fault_replace : fault_overwrite)(file_of(s, B), &other);
+        assert_all_have(s, &before);
+        assert_true(check_is_saved(file_of(s, B), &other));
+    }
+    finish(s, B);
+}
+
+static void a_verification_repairs_a_corrupt_page(void **state)
+{
+    struct sim *s = cluster(3, 5);
+    struct file_state before = *file_now(file_of(s, B));
+
+    (void)state;
+    fault_corrupt(file_of(s, B), 2);
+    assert_false(pages_are_same(file_now(file_of(s, B)), &before));
+    tools_verify(&s->nodes[A], 0);
+    assert_all_have(s, &before);
+    assert_int_equal(s->report.asides, 0);
+    finish(s, B);
+}
+
+static void health_clears_when_the_permissions_are_back(void **state)
+{
+    struct sim *s = cluster(3, 5);
+
+    (void)state;
+    node_kill(&s->nodes[B], false);
+    fault_chmod(file_of(s, B), FILE_ALL_PARTS, 0600, 10 * SECOND);
+    node_start(&s->nodes[B]);
+    pass(s, 3 * SECOND);
+    assert_true(is_ill(s, B));
+    finish(s, B);
+}
+
+static void a_file_on_a_full_disk_catches_up_later(void **state)
+{
+    struct sim *s = cluster(3, 0);
+
+    (void)state;
+    fault_disk_full(file_of(s, B), 25 * SECOND);
+    write_on(s, A, 5);
+    pass(s, SECOND);
+    (void)is_ill(s, B); /* The first look starts the clock. */
+    pass(s, HEALTH_PATIENCE_US + SECOND);
+    assert_true(is_ill(s, B));
+    finish(s, B);
+}
+
+static void an_import_saves_what_each_node_had(void **state)
+{
+    struct sim *s = cluster(3, 5);
+    struct file_state before = *file_now(file_of(s, B)), other;
+
+    (void)state;
+    pages_fill(s, &other);
+    node_kill(&s->nodes[B], false);
+    fault_import(file_of(s, B), sim_places[0], &other);
+    node_start(&s->nodes[B]);
+    assert_all_have(s, &other);
+    for (unsigned i = A; i <= C; i++) {
+        assert_true(check_is_saved(file_of(s, i), &before));
+    }
+    finish(s, C);
+}
+
+/* Node B has no writer, so it also appends the stream in batches. */
+static void a_reader_that_never_ends_stops_no_writer(void **state)
+{
+    struct sim *s = cluster(3, 5);
+
+    (void)state;
+    fault_reader(file_of(s, A));
+    write_on(s, A, 600);
+    assert_int_equal(s->report.file_faults[FAULT_READER], 1);
+    reader_end(file_of(s, A));
+    write_on(s, A, 600);
+    finish(s, B);
+}
+
+/* `marmot restore` holds the write lock while it asks the node. */
+static void a_staged_restore_replaces_all_copies(void **state)
+{
+    struct sim *s = cluster(3, 0);
+    struct sim_node *n = &s->nodes[A];
+    const char *path = "/0/" RESTORE_FILE_PREFIX "1";
+    struct file_state other;
+    char why[TEXT_MAX];
+    FILE *f = fopen(path, "w");
+
+    (void)state;
+    pages_fill(s, &other);
+    check_brought(s, &other);
+    assert_int_equal(fwrite(other.images, SIM_PAGE, other.pages, f),
+                     other.pages);
+    assert_int_equal(fclose(f), 0);
+    guest_ask(n->guests[0]);
+    for (unsigned i = 0; n->guests[0]->state != GUEST_WRITING; i++) {
+        assert_true(i < 100000);
+        pass(s, 50);
+    }
+    assert_int_not_equal(
+        staging_begin(&n->node, node_db(n, 0), "/0/users", why, sizeof why), 0);
+    assert_int_equal(
+        staging_begin(&n->node, node_db(n, 0), path, why, sizeof why), 0);
+    n->guests[0]->asked = 0;
+    guest_kill(n->guests[0]);
+    assert_all_have(s, &other);
+    finish(s, B);
+}
+
+/* ---- files that arrive at an empty path ---------------------------------- */
+
+static void bring_in_rollback_mode(struct sim *s, unsigned node,
+                                   struct file_state *content)
+{
+    pages_fill(s, content);
+    pages_set_rollback_mode(content);
+    check_tampered(file_of(s, node));
+    check_must_keep(file_of(s, node), content);
+    file_put(file_of(s, node), content);
+}
+
+static void a_file_that_arrives_is_enrolled(void **state)
+{
+    struct sim *s = start(create(3, 0));
+    struct file_state content;
+
+    (void)state;
+    bring_in_rollback_mode(s, B, &content);
+    assert_all_have(s, &content);
+    finish(s, A);
+}
+
+static void a_file_becomes_the_first_commit_of_an_empty_database(void **state)
+{
+    struct sim *s = start(create(3, 0));
+    struct guest *g = s->nodes[A].guests[0];
+    struct file_state content;
+
+    (void)state;
+    guest_ask(g);
+    for (unsigned i = 0; check_name(s, 0, 0) == NULL; i++) {
+        assert_true(i < 100000);
+        pass(s, 50);
+    }
+    g->asked = 0;
+    guest_kill(g);
+    assert_converges(s);
+    bring_in_rollback_mode(s, B, &content);
+    assert_all_have(s, &content);
+    assert_int_equal(s->report.imports, 1);
+    finish(s, A);
+}
+
+static void a_replica_saves_a_file_that_it_cannot_enroll(void **state)
+{
+    struct sim *s = start(create(2, 1));
+    struct file_state content;
+
+    (void)state;
+    bring_in_rollback_mode(s, C, &content);
+    pass(s, 25 * SECOND);
+    assert_true(is_ill(s, C));
+    write_on(s, A, 1);
+    assert_converges(s);
+    assert_true(check_is_saved(file_of(s, C), &content));
+    finish(s, B);
+}
+
+/* ---- a cluster of one node ----------------------------------------------- */
+
+static void alone_a_write_while_the_node_is_down_counts(void **state)
+{
+    struct sim *s = cluster(1, 5);
+    struct file_state after;
+
+    (void)state;
+    node_kill(&s->nodes[A], false);
+    file_stop_programs(file_of(s, A));
+    fault_write_while_down(file_of(s, A));
+    after = *file_now(file_of(s, A));
+    node_start(&s->nodes[A]);
+    assert_all_have(s, &after);
+    assert_int_equal(s->report.imports, 1);
+    finish(s, A);
+}
+
+static void count_warning(void *arg, const char *text)
+{
+    *(unsigned *)arg += strstr(text, ".before-marmot-") != NULL;
+}
+
+static void alone_another_file_becomes_the_database(void **state)
+{
+    struct sim *s = cluster(1, 5);
+    struct file_state before = *file_now(file_of(s, A)), other;
+    unsigned warnings = 0;
+
+    (void)state;
+    pages_fill(s, &other);
+    fault_replace(file_of(s, A), &other);
+    assert_all_have(s, &other);
+    assert_true(check_is_saved(file_of(s, A), &before));
+    replaced_warnings(&s->nodes[A].node, count_warning, &warnings);
+    assert_int_equal(warnings, 1);
+    finish(s, A);
+}
+
+static void alone_a_file_that_is_no_database_waits_for_a_backup(void **state)
+{
+    struct sim *s = cluster(1, 5);
+    struct file_state other;
+
+    (void)state;
+    pages_fill(s, &other);
+    other.images[0][0] = 'X';
+    other.sum = file_sum(&other);
+    fault_overwrite(file_of(s, A), &other);
+    pass(s, 3 * SECOND);
+    assert_true(is_ill(s, A));
+    check_discarded(file_of(s, A));
+    pages_fill(s, &other);
+    fault_overwrite(file_of(s, A), &other);
+    assert_all_have(s, &other);
+    finish(s, A);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_deleted_file_is_recreated_without_a_peer),
+        cmocka_unit_test(a_database_that_a_program_recreates_replaces_the_old),
+        cmocka_unit_test(another_file_is_saved_and_the_database_restored),
+        cmocka_unit_test(a_verification_repairs_a_corrupt_page),
+        cmocka_unit_test(health_clears_when_the_permissions_are_back),
+        cmocka_unit_test(a_file_on_a_full_disk_catches_up_later),
+        cmocka_unit_test(an_import_saves_what_each_node_had),
+        cmocka_unit_test(a_reader_that_never_ends_stops_no_writer),
+        cmocka_unit_test(a_staged_restore_replaces_all_copies),
+        cmocka_unit_test(a_file_that_arrives_is_enrolled),
+        cmocka_unit_test(a_file_becomes_the_first_commit_of_an_empty_database),
+        cmocka_unit_test(a_replica_saves_a_file_that_it_cannot_enroll),
+        cmocka_unit_test(alone_a_write_while_the_node_is_down_counts),
+        cmocka_unit_test(alone_another_file_becomes_the_database),
+        cmocka_unit_test(alone_a_file_that_is_no_database_waits_for_a_backup),
+    };
+
+    cmocka_set_test_filter(getenv("MARMOT_TEST"));
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,58 @@
+/* Earlier faults of a file's life cycle, put back at the link. */
+#include "node/catalog/detach.h"
+#include "node/copy/member_file.h"
+#include "node/copy/put_aside.h"
+
+#include "tests/sim/sim.h"
+#include "tests/sim/wrap.h"
+#include "vfs/file/stamp.h"
+
+WRAP(bool, put_aside_needs_copy, (const struct database *db));
+WRAP(void, put_aside, (const struct node *n, const struct database *db));
+WRAP(void, detach_begin, (struct database *, enum removal, const char *));
+WRAP(int, apply_sync_all, (struct apply * a));
+WRAP(enum foreign_write, stamp_compare, (const struct apply *a));
+
+static bool is(enum sim_mutant mutant)
+{
+    return sim_now->plan.mutant == mutant;
+}
+
+bool sim_put_aside_needs_copy(const struct database *db)
+{
+    return !is(MUTANT_DROPPED_IN_TWO) && real_put_aside_needs_copy(db);
+}
+
+/* The node could die between the two steps, and enroll the file again. */
+void sim_put_aside(const struct node *n, const struct database *db)
+{
+    if (is(MUTANT_FORGET_FIRST)) {
+        member_file_forget(n->options, db->name);
+        faults_rare_moment(sim_node_of(db->env->data));
+    }
+    real_put_aside(n, db);
+}
+
+void sim_detach_begin(struct database *db, enum removal removal,
+                      const char *successor)
+{
+    if (is(MUTANT_FETCHED_STAYS) && removal == REMOVAL_DROP &&
+        !db->copy.record.member && db->copy.state != DB_READY) {
+        removal = REMOVAL_DROP_FOREIGN;
+    }
+    real_detach_begin(db, removal, successor);
+}
+
+int sim_apply_sync_all(struct apply *a)
+{
+    return is(MUTANT_ENROLL_UNSYNCED) ? 0 : real_apply_sync_all(a);
+}
+
+enum foreign_write sim_stamp_compare(const struct apply *a)
+{
+    enum foreign_write found = real_stamp_compare(a);
+
+    return is(MUTANT_HIDDEN_OVERWRITE) && found != FOREIGN_NONE
+               ? FOREIGN_TOUCHED
+               : found;
+}
