@@ -27,7 +27,11 @@ static int preload(const char *library)
     char *all;
     int rv;
 
-    if (own != NULL) { /* keep the chosen copy, at its position */
+    if (own != NULL && (own == before || strchr(": ", own[-1]) != NULL)) {
+        /* The loader of musl could find the bare name, too. */
+        rv = asprintf(&all, "%.*s" GLIBC_ONLY "%s%s", (int)(own - before),
+                      before, library, own + strlen(LIBRARY));
+    } else if (own != NULL) { /* keep the chosen copy, at its position */
         while (own > before && strchr(": ", own[-1]) == NULL) {
             own--;
         }

@@ -300,6 +300,9 @@ class Run(Case):
         for command, preload in ([hello], False), (["sh", "-c", script], True):
             done = marmot.run([marmot.MARMOT, "run", "--", *command], preload)
             self.assertEqual((done.returncode, done.stdout), (0, "hello\n"))
+        by_name = {"LD_PRELOAD": marmot.PRELOAD.name, "LD_LIBRARY_PATH": marmot.BUILD}
+        done = marmot.run([marmot.MARMOT, "run", "sh", "-c", script], env=by_name)
+        self.assertEqual((done.returncode, done.stdout), (0, "hello\n"))
 
     def container(self, *flags):
         """What runs a program under Docker's rules for system calls."""
