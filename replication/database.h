@@ -128,12 +128,29 @@ struct db_scrub {
     bool reading;   /* A step is under way. */
 };
 
+/* Pauses for a large WAL (node/copy/wal_limit.c). */
+struct db_wal_limit {
+    uint64_t until_us;            /* This node's pause ends then; 0: none. */
+    uint64_t peer, peer_until_us; /* That node has asked for a pause. */
+    uint32_t next_frames; /* After a vain pause, the next needs this size. */
+    uint32_t backfilled;  /* So many frames were copied */
+    uint64_t progress_us; /* at this time. */
+    uint32_t reader;      /* This process prevents the reset; 0: none. */
+    uint64_t named_us;    /* It was identified then. */
+};
+
 /* Checkpoints (node/copy/writeback.c). */
 struct db_wal {
-    uint32_t frames;   /* when it was last looked at, */
-    uint64_t grown_us; /* and since when it has so many */
-    bool written_back; /* and now it may start over */
-    bool rested;       /* sessions did, so that it can */
+    uint32_t frames;      /* when it was last looked at, */
+    uint64_t grown_us;    /* and since when it has so many */
+    bool written_back;    /* and now it may start over */
+    bool rested;          /* sessions did, so that it can */
+    uint64_t copied_txid; /* The database file alone has this transaction. */
+    uint32_t requested, served; /* These number the programs' checkpoints. */
+    uint32_t serving, goal;     /* That one is to copy so many frames. */
+    bool complete;              /* The last one has copied the whole WAL. */
+    uint64_t urgent_us;         /* The last copy outside a round began then. */
+    struct db_wal_limit limit;
     uint64_t not_before_us;
 };
 

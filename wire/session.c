@@ -50,6 +50,8 @@ static const struct shape {
     [SESSION_QUEUE] = {true, 0, 0},
     [SESSION_OUTCOME] = {true, LINK_BYTES, 0},
     [SESSION_LOCK_OR_CHAIN] = {true, 0, 0},
+    [SESSION_CHECKPOINT] = {true, 0, 0},
+    [SESSION_CHECKPOINT_LOCK] = {true, 0, 0},
     [SESSION_SINGLETON] = {true, SESSION_SINGLETON_BYTES, 0},
     [SESSION_GENERATION] = {true, SESSION_SINGLETON_BYTES, 0},
     [SESSION_SINGLETON_STATE] = {true, SESSION_SINGLETON_BYTES, 0},

@@ -48,6 +48,13 @@
  *   SINGLETON                ->   SINGLETON_STATE | REFUSED
  *   GENERATION                    (no answer) this session is of that instance
  *
+ * Checkpoints (vfs/client/guest_checkpoint.h), where the slot file says so:
+ *
+ *   CHECKPOINT               ->   TEXT | REFUSED           (may take long)
+ *                                          ok: the whole WAL is copied
+ *   CHECKPOINT_LOCK          ->   GRANT | REFUSED          (at once)
+ *                                          the slot, without a lease
+ *
  * On the socket, the node sends CONFLICT as FAILED or REFUSED
  * (session_failure.h). Nodes of releases b3ea596 and 7e8d81b send it unchanged.
  */
@@ -79,6 +86,8 @@ enum session_kind {
     SESSION_QUEUE,   /* another one writes; I can build on its transaction */
     SESSION_OUTCOME, /* what became of a transaction of a chain? */
     SESSION_LOCK_OR_CHAIN,
+    SESSION_CHECKPOINT = 20,
+    SESSION_CHECKPOINT_LOCK,
     SESSION_SINGLETON = 24,
     SESSION_GENERATION,
     SESSION_WELCOME = 64,

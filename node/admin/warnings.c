@@ -14,6 +14,7 @@
 #include "node/changes/changes.h"
 #include "node/copy/redundancy.h"
 #include "node/copy/replaced.h"
+#include "node/copy/wal_limit.h"
 #include "node/core/catalog.h"
 #include "node/core/members.h"
 #include "node/node.h"
@@ -238,6 +239,7 @@ void warnings_list(struct node *n, warning_told each, void *arg)
     descriptors_warnings(n, each, arg);
     folder_warnings(n, each, arg);
     in_step_warnings(n, each, arg);
+    wal_limit_warnings(n, each, arg);
     if (n->n_members == 1) {
         tell(&t,
              "this cluster has one node, so nothing is replicated. Start other "

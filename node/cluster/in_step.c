@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "node/copy/readers.h"
+#include "node/copy/wal_limit.h"
 #include "node/core/catalog.h"
 #include "node/core/send.h"
 #include "node/node.h"
@@ -243,7 +244,11 @@ static void receive_record(struct node *n, uint64_t peer,
         repeat_joins(n, peer);
     } else if (record->kind == VISIBLE_EAGER) {
         groups_set_eager(n->groups, peer, record->value != 0);
-    } else if ((db = catalog_find_uuid(n, &record->db)) != NULL) {
+    } else if ((db = catalog_find_uuid(n, &record->db)) == NULL) {
+        return;
+    } else if (record->kind == VISIBLE_PAUSE) {
+        wal_limit_pause_for(db, peer, record->value);
+    } else {
         visibility_receive(db, peer, record);
         if (db->reads.visibility.n_peers > 0 && list_empty(&db->reads.active)) {
             list_push(&n->in_step.writers, &db->reads.active);

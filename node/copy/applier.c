@@ -224,8 +224,8 @@ static void write_back(struct node *n, struct database *db)
     enum writeback what =
         chain_is_idle(db) ? writeback_due(db) : WRITEBACK_NOTHING;
 
-    if (what == WRITEBACK_BACKFILL ||
-        (what == WRITEBACK_RESET && slot_claim(db))) {
+    if (what != WRITEBACK_NOTHING &&
+        (what != WRITEBACK_RESET || slot_claim(db))) {
         writeback_start(n, db, what);
     }
 }
@@ -234,6 +234,7 @@ void applier_step(struct node *n, struct database *db)
 {
     uint64_t wait_us;
 
+    writeback_step(n, db);
     if (copy_is_busy(db) || db->copy.stale) {
         return;
     }

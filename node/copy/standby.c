@@ -1,4 +1,5 @@
 #include "node/copy/standby.h"
+#include "node/copy/wal_limit.h"
 #include "replication/copy/file_position.h"
 
 /* A file is not in use when nobody has read it for so long. */
@@ -47,6 +48,9 @@ uint64_t standby_wait_us(const struct node *n, struct database *db)
     uint64_t now = db->env->now_us(db->env->data), until;
 
     note_arrivals(db, now);
+    if (wal_limit_holds_appends(db)) {
+        return PAUSE_US;
+    }
     if (is_used(n, db, now) || db->copy.pending_bytes >= BATCH_BYTES ||
         db->standby.txid - db->standby.stream_txid < STREAM_TXNS) {
         return 0;

@@ -3,7 +3,10 @@
  *   3000 frames                      written back, beside sessions that read
  *   1000, and a quiet moment         and write
  *   files could be smaller, and
- *   a quiet second
+ *   0.7 s without a commit
+ *   a program asks for it
+ *
+ *   0.7 s without a commit           written back, but the WAL goes on
  *
  *   all is written back              the WAL starts over, once nobody reads
  *
@@ -21,12 +24,15 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "node/copy/wal_limit.h"
 #include "node/core/job.h"
+#include "replication/commit/slot_kept.h"
 
 #define QUIET_FRAMES 1000u /* as SQLite's own wal_autocheckpoint */
 #define FULL_FRAMES 3000u
 #define QUIET_US 100000u
-#define QUIET_ROOM_US 1000000u
+#define URGENT_US 10000u /* During a pause, a copy is tried this often. */
+#define IDLE_US 700000u
 #define REST_US 50000u    /* sessions rest for so long at most */
 #define RETRY_US 1000000u /* a reader was in the way, */
 #define BEHIND_US 100000u /* or a writer was faster */
@@ -117,6 +123,69 @@ static void backfill_done(struct job *job)
     free(b);
 }
 
+/* A job that is no part of a round. */
+struct single_copy {
+    struct job job;
+    uint64_t txid; /* The file had at least this one at the start. */
+    uint32_t before;
+    bool complete;
+};
+
+static void run_idle_copy(struct job *job)
+{
+    struct single_copy *c = LIST_ENTRY(job, struct single_copy, job);
+
+    job->rv = apply_checkpoint_keeping_wal(job->db->apply, &c->complete);
+}
+
+static void idle_copy_done(struct job *job)
+{
+    struct single_copy *c = LIST_ENTRY(job, struct single_copy, job);
+
+    job->node->writing_back--;
+    note_failure(job);
+    if (job->rv == 0 && c->complete) {
+        job->db->wal.copied_txid = c->txid;
+    } else {
+        retry_after(job->db, IDLE_US);
+    }
+    free(c);
+}
+
+/* A program's checkpoint ends at its goal, or where a reader stops it. */
+static void urgent_copy_done(struct job *job)
+{
+    struct single_copy *c = LIST_ENTRY(job, struct single_copy, job);
+    struct db_wal *wal = &job->db->wal;
+    uint32_t frames, backfilled;
+
+    job->node->writing_back--;
+    note_failure(job);
+    apply_frames(job->db->apply, &frames, &backfilled);
+    job->db->stats.checkpoints += backfilled > c->before;
+    if (backfilled <= c->before || backfilled >= wal->goal) {
+        wal->served = wal->serving;
+        wal->complete = backfilled == frames;
+    }
+    free(c);
+}
+
+static void start_copy(struct node *n, struct database *db,
+                       void (*run)(struct job *), void (*done)(struct job *))
+{
+    struct single_copy *c = calloc(1, sizeof *c);
+    uint32_t frames;
+
+    if (c == NULL) {
+        db_wake_after(db, RETRY_US);
+        return;
+    }
+    c->txid = db->copy.at.position.txid;
+    apply_frames(db->apply, &frames, &c->before);
+    n->writing_back++;
+    job_start_background(n, db, &c->job, run, done);
+}
+
 /* For how long has nothing been written? */
 static uint64_t quiet_us(struct database *db, uint32_t frames)
 {
@@ -130,7 +199,7 @@ static uint64_t quiet_us(struct database *db, uint32_t frames)
 static bool is_worth_it(struct database *db, uint32_t frames)
 {
     uint64_t quiet = quiet_us(db, frames);
-    uint64_t enough = frames >= QUIET_FRAMES ? QUIET_US : QUIET_ROOM_US;
+    uint64_t enough = frames >= QUIET_FRAMES ? QUIET_US : IDLE_US;
 
     if (frames >= FULL_FRAMES || db->wal.written_back) {
         return true;
@@ -174,9 +243,17 @@ static void wait_for_readers(struct database *db)
     }
 }
 
+static bool is_idle(const struct database *db, uint32_t frames,
+                    uint32_t backfilled)
+{
+    return backfilled < frames && now(db) - db->wal.grown_us >= IDLE_US &&
+           db->wal.copied_txid != db->copy.at.position.txid;
+}
+
 enum writeback writeback_due(struct database *db)
 {
     uint32_t frames, backfilled;
+    bool worth_it;
 
     if (db->apply == NULL) {
         return WRITEBACK_NOTHING;
@@ -185,7 +262,8 @@ enum writeback writeback_due(struct database *db)
     if (db->wal.written_back && backfilled == 0 && frames > 0) {
         end_round(db, 0); /* it has started over with a transaction */
     }
-    if (!is_worth_it(db, frames)) {
+    worth_it = is_worth_it(db, frames);
+    if (!worth_it && !is_idle(db, frames, backfilled)) {
         return WRITEBACK_NOTHING;
     }
     if (now(db) < db->wal.not_before_us) {
@@ -193,7 +271,7 @@ enum writeback writeback_due(struct database *db)
         return WRITEBACK_NOTHING;
     }
     if (backfilled < frames) {
-        return WRITEBACK_BACKFILL;
+        return worth_it ? WRITEBACK_BACKFILL : WRITEBACK_IDLE;
     }
     /* The slot is left alone meanwhile: who reads now may be about to write. */
     if (apply_is_read(db->apply)) {
@@ -246,12 +324,59 @@ static void start_over(struct database *db)
 
 void writeback_start(struct node *n, struct database *db, enum writeback what)
 {
-    if (what != WRITEBACK_BACKFILL) {
+    if (what == WRITEBACK_RESET) {
         start_over(db);
+    } else if (what == WRITEBACK_IDLE && is_its_turn(n, db)) {
+        start_copy(n, db, run_idle_copy, idle_copy_done);
     } else if (is_its_turn(n, db)) {
         start_backfill(n, db);
     } else {
         retry_after(db, BEHIND_US);
         db->env->wake(db->env->data, db);
+    }
+}
+
+uint32_t writeback_request(struct database *db)
+{
+    db_wake(db);
+    return ++db->wal.requested;
+}
+
+bool writeback_is_served(const struct database *db, uint32_t request,
+                         bool *complete)
+{
+    bool ready = db->copy.state == DB_READY && db->apply != NULL;
+
+    *complete = ready && db->wal.complete;
+    return !ready || (int32_t)(db->wal.served - request) >= 0;
+}
+
+void writeback_step(struct node *n, struct database *db)
+{
+    struct db_wal *wal = &db->wal;
+    uint32_t frames, backfilled;
+    bool pausing;
+
+    if (db->apply == NULL || copy_is_busy(db) || db->copy.stale) {
+        return;
+    }
+    apply_frames(db->apply, &frames, &backfilled);
+    if (backfilled > frames && slot_is_free(db)) {
+        apply_forget_backfill(db->apply);
+        backfilled = 0;
+    }
+    (void)quiet_us(db, frames);
+    pausing = wal_limit_step(db, frames, backfilled);
+    if (wal->serving == wal->served && wal->requested != wal->served) {
+        wal->serving = wal->requested;
+        wal->goal = frames;
+    }
+    if (wal->serving != wal->served && backfilled == frames) {
+        wal->served = wal->serving = wal->requested;
+        wal->complete = true;
+    } else if (wal->serving != wal->served ||
+               (pausing && now(db) - wal->urgent_us >= URGENT_US)) {
+        wal->urgent_us = now(db);
+        start_copy(n, db, run_backfill, urgent_copy_done);
     }
 }

@@ -7,10 +7,22 @@
 enum writeback {
     WRITEBACK_NOTHING,
     WRITEBACK_BACKFILL, /* beside sessions */
+    WRITEBACK_IDLE,     /* the same, for a small WAL that is not to be reset */
     WRITEBACK_RESET     /* needs the slot */
 };
 enum writeback writeback_due(struct database *db);
 void writeback_start(struct node *n, struct database *db, enum writeback what);
+
+/* Serves the programs' checkpoints and limits the WAL, even while appends wait.
+ * Call it before the applier's step. */
+void writeback_step(struct node *n, struct database *db);
+/* A program asks for a checkpoint. Returns the number of the request. */
+uint32_t writeback_request(struct database *db);
+/* Returns true if that request can be answered, and then sets *complete if the
+ * database file has the whole WAL. */
+bool writeback_is_served(const struct database *db, uint32_t request,
+                         bool *complete);
+
 /* A sync of the file or its WAL has failed, and is not tried again: the node
  * stops, the next start reads the file and compares it with the log. */
 void writeback_lost(struct node *n, const struct database *db);

@@ -7,6 +7,7 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "node/copy/changed.h"
+#include "node/copy/writeback.h"
 #include "node/sessions/program.h"
 #include "node/sessions/server_internal.h"
 #include "node/sessions/singleton.h"
@@ -121,6 +122,11 @@ static void on_propose(struct session *s, const struct session_propose *p)
         proposal_refuse(s, REASON_READONLY, deposed_text);
         return;
     }
+    if (s->turn == TURN_OWNED && conn_of(s)->has_local_lock) {
+        proposal_refuse(s, REASON_READONLY,
+                        "this lock is for a checkpoint only");
+        return;
+    }
     proposal_part(s, p);
 }
 
@@ -169,6 +175,41 @@ static void on_wait(struct session *s, const struct session_wait *w)
         db->env->now_us(db->env->data) + (uint64_t)w->timeout_ms * 1000 + 1;
     db->env->wake_after(db->env->data, db, (uint64_t)w->timeout_ms * 1000 + 1);
     server_step(db);
+}
+
+static void on_checkpoint(struct session *s)
+{
+    if (!changed_has_file(s, true)) {
+        session_refuse(s, REASON_MOVED, moved_text);
+    } else if (request_may_stay(s)) {
+        conn_of(s)->awaits_checkpoint = true;
+        conn_of(s)->checkpoint = writeback_request(s->db);
+    }
+}
+
+bool request_answer_checkpoint(struct session *s)
+{
+    struct conn *c = conn_of(s);
+    bool complete;
+
+    if (!c->awaits_checkpoint ||
+        !writeback_is_served(s->db, c->checkpoint, &complete)) {
+        return false;
+    }
+    c->awaits_checkpoint = false;
+    send_text(s, complete, "");
+    return true;
+}
+
+static void on_checkpoint_lock(struct session *s)
+{
+    if (!changed_has_file(s, true)) {
+        session_refuse(s, REASON_MOVED, moved_text);
+    } else if (conn_may(conn_of(s)) != MAY_WRITE) {
+        refuse_user(s, "write");
+    } else {
+        conn_of(s)->has_local_lock = slot_lock_locally(s);
+    }
 }
 
 void request_waited(struct session *s, bool reached)
@@ -220,6 +261,7 @@ int request(struct session *s, const struct session_message *m)
         on_propose(s, &m->propose);
         return 0;
     case SESSION_UNLOCK:
+        conn_of(s)->has_local_lock = false;
         slot_unlock(s, &m->unlock);
         return 0;
     case SESSION_CONFIRM:
@@ -228,6 +270,12 @@ int request(struct session *s, const struct session_message *m)
     case SESSION_RESUME:
     case SESSION_OUTCOME:
         on_resume(s, m);
+        return 0;
+    case SESSION_CHECKPOINT:
+        on_checkpoint(s);
+        return 0;
+    case SESSION_CHECKPOINT_LOCK:
+        on_checkpoint_lock(s);
         return 0;
     case SESSION_STATUS:
         on_status(s);

@@ -165,6 +165,9 @@ void server_step(struct database *db)
             end_of_patience(conn_of(s));
             continue;
         }
+        if (request_answer_checkpoint(s)) {
+            continue;
+        }
         freshness_find_txid(db, s);
         reached = db->copy.at.position.txid >= s->wait_txid;
         if (s->wait_until_us != 0 && (reached || t >= s->wait_until_us)) {

@@ -39,7 +39,10 @@ struct conn {
     size_t skip;   /* bytes to come of one that nobody is going to hear */
     bool greeted;  /* it was welcomed once */
     bool closing;
-    uint8_t request; /* The kind of the last message received. */
+    uint8_t request;        /* The kind of the last message received. */
+    bool awaits_checkpoint; /* It waits for this writeback_request(): */
+    uint32_t checkpoint;
+    bool has_local_lock; /* It has the slot for a checkpoint only. */
 };
 
 static inline struct conn *conn_of(struct session *s)
@@ -72,6 +75,9 @@ bool request_may_stay(struct session *s);
 /* A PROPOSE is about to come: will anybody hear it? Only who has the write slot
  * is given memory for one. */
 bool request_is_heard(struct session *s);
+
+/* Answers SESSION_CHECKPOINT if it is time. Returns true if it has. */
+bool request_answer_checkpoint(struct session *s);
 
 /* PRAGMA marmot_wait is over. */
 void request_waited(struct session *s, bool reached);

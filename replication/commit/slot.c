@@ -271,6 +271,26 @@ void slot_lock_or_chain(struct session *s)
     }
 }
 
+bool slot_lock_locally(struct session *s)
+{
+    struct database *db = s->db;
+    struct session_message m = {.kind = SESSION_GRANT};
+
+    if (!slot_claim(db) || !slot_is_free(db) || s->turn != TURN_NONE ||
+        db->copy.state != DB_READY || db->copy.stale ||
+        gate_is_exclusive(&db->copy.gate) || !session_may_begin(db)) {
+        session_refuse(s, REASON_BUSY, "the database file is in use");
+        return false;
+    }
+    session_turn(s, TURN_WAITING);
+    session_turn(s, TURN_OWNED);
+    db->owner = s;
+    slot_grant(db->slot, (uint32_t)s->id);
+    m.position = s->base = db->copy.at.position;
+    db->env->session_send(db->env->data, s, &m);
+    return true;
+}
+
 void slot_queue(struct session *s, bool may_write)
 {
     struct database *db = s->db;

@@ -54,10 +54,6 @@ enum { READ1 = 4, RESET_SLOTS = 4 };
 #define IS_INIT_AT 12
 #define HEADER_LOOKS 1000
 
-/* How long a reader rests at most when the node asks for it. */
-#define REST_NS 200000
-#define RESTS_MAX 100
-
 /* The busy handler's sleeps. */
 #define SLEEP_MAX_US 100000
 #define SLEEP_SOON_US 20000
@@ -320,6 +316,7 @@ int guest_door_unlock_write(struct guest_door *d)
     }
     guest_shm_lock(d->db, DOOR_WRITE, 1,
                    SQLITE_SHM_UNLOCK | SQLITE_SHM_EXCLUSIVE);
+    guest_door_after_write(d);
     return DOOR_DONE;
 }
 
@@ -337,52 +334,44 @@ static bool is(const struct flock *l, short type, off_t start, off_t len)
     return l->l_type == type && l->l_start == start && l->l_len == len;
 }
 
-/* A transaction that began now would keep the node from starting the WAL over.
- * The others wait with this one. */
-static void rest(struct guest_door *d)
+static int lock_exclusive(struct guest_door *d, int fd, const struct flock *l)
 {
-    const struct timespec pause = {.tv_nsec = REST_NS};
-    bool rests = true;
+    bool writes = l->l_start == SHM_WRITE;
+    int answer = writes && d->db->checkpoint.active && !map_index(d, fd)
+                     ? -EAGAIN
+                     : guest_door_checkpoint(d, l);
 
-    for (int i = 0; i < RESTS_MAX && rests; i++) {
-        if (!enter(d, false)) {
-            return;
-        }
-        rests = d->db->client.slot != NULL && slot_rests(d->db->client.slot);
-        pthread_mutex_unlock(&d->mutex);
-        if (rests) {
-            nanosleep(&pause, NULL);
-        }
+    if (answer != DOOR_NOT_CHECKPOINT) {
+        return answer;
     }
+    return writes                                   ? lock_write(d, fd)
+           : is(l, F_WRLCK, SHM_READ1, RESET_SLOTS) ? start_over(d)
+                                                    : DOOR_PASS;
 }
 
 int guest_door_lock_shm(struct guest_door *d, int fd, const struct flock *l)
 {
-    int answer;
+    bool checkpoint = guest_door_may_be_checkpoint(l);
 
     if (!atomic_load_explicit(&d->managed, memory_order_relaxed)) {
         return DOOR_PASS;
     }
     if (l->l_type == F_RDLCK && l->l_start >= SHM_READ0) {
-        rest(d);
         return !adopt(d) || guest_door_admits_reader(d) ? DOOR_PASS : -EAGAIN;
     }
-    if (is(l, F_WRLCK, SHM_CKPT, 1)) {
-        return -EAGAIN; /* only the node checkpoints */
+    if (is(l, F_WRLCK, SHM_READ0, 1) ||
+        (is(l, F_WRLCK, SHM_CKPT, 1) && guest_checkpoint_declines(d->db))) {
+        return -EAGAIN; /* Only the node copies frames, and on its schedule. */
     }
     if (is(l, F_UNLCK, SHM_WRITE, 1)) {
         return enter(d, true) ? leave(d, guest_door_unlock_write(d))
                               : DOOR_PASS;
     }
-    if (!is(l, F_WRLCK, SHM_WRITE, 1) &&
+    if (!checkpoint && !is(l, F_WRLCK, SHM_WRITE, 1) &&
         !is(l, F_WRLCK, SHM_READ1, RESET_SLOTS)) {
         return DOOR_PASS;
     }
-    if (!enter(d, false)) {
-        return -EAGAIN;
-    }
-    answer = l->l_start == SHM_WRITE ? lock_write(d, fd) : start_over(d);
-    return leave(d, answer);
+    return enter(d, checkpoint) ? leave(d, lock_exclusive(d, fd, l)) : -EAGAIN;
 }
 
 /* As guest_vfs.c refuses it: a database that must not be used by itself. */

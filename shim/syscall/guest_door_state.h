@@ -27,6 +27,7 @@ struct guest_door {
     bool refused; /* why not has been said */
     atomic_int connections;
     struct door_wait wait;
+    uint64_t checkpointer;  /* This thread began the current checkpoint. */
     uint64_t refused_us;    /* the write lock, last; 0: it was granted */
     uint64_t held_until_us; /* taken for the program, which does not know it */
     uint32_t lent;          /* the session whose life it has */
@@ -34,6 +35,14 @@ struct guest_door {
 
 /* The thread that asks: this one, or the one that it speaks for. */
 uint64_t guest_door_thread(void);
+
+/* guest_door_checkpoint() returns this for a lock that it does not decide. */
+#define DOOR_NOT_CHECKPOINT 2
+
+/* Returns true for the locks that only a checkpoint or a recovery takes. */
+bool guest_door_may_be_checkpoint(const struct flock *l);
+/* Under the mutex. Returns as guest_door_lock_shm(), or DOOR_NOT_CHECKPOINT. */
+int guest_door_checkpoint(struct guest_door *d, const struct flock *l);
 
 /* Under the mutex. */
 int guest_door_unlock_write(struct guest_door *d);

@@ -1,6 +1,7 @@
 #include "shim/syscall/guest_door_wait.h"
 
 #include <poll.h>
+#include <time.h>
 
 #include "base/clock.h"
 #include "shim/syscall/guest_door_state.h"
@@ -12,6 +13,9 @@
 #define CHECK_MS 5
 /* It repeats its request this often, in case the node has dropped it. */
 #define ASK_AGAIN_US 100000u
+/* A reader rests for 20 ms at most when the node is about to reset the WAL. */
+#define REST_NS 200000
+#define RESTS_MAX 100
 
 void guest_door_wait_init(struct guest_door *d)
 {
@@ -73,10 +77,43 @@ static bool is_writing(struct guest_door *d)
     return writing;
 }
 
+void guest_door_after_write(struct guest_door *d)
+{
+    if (d->db->checkpoint.committed) {
+        guest_checkpoint_after_commit(d->db);
+        atomic_store(&d->wait.paused, guest_checkpoint_pauses_writers(d->db));
+    }
+}
+
+/* Waits while the node is about to reset the WAL. Returns true if the process
+ * has to pause for longer. */
+static bool rest(struct guest_door *d)
+{
+    const struct timespec pause = {.tv_nsec = REST_NS};
+    bool rests = true, pauses = false;
+
+    for (int i = 0; i < RESTS_MAX && rests; i++) {
+        if (pthread_mutex_trylock(&d->mutex) != 0) {
+            return false;
+        }
+        rests = d->db->client.slot != NULL && slot_rests(d->db->client.slot);
+        pauses = atomic_load(&d->wait.paused) && !d->db->writer &&
+                 guest_checkpoint_pauses_writers(d->db);
+        pthread_mutex_unlock(&d->mutex);
+        if (rests) {
+            nanosleep(&pause, NULL);
+        }
+    }
+    return pauses;
+}
+
 bool guest_door_admits_reader(struct guest_door *d)
 {
     bool pool = atomic_load(&d->connections) > 1, fresh;
 
+    if (rest(d)) {
+        return false;
+    }
     /* While this process holds the write lock, the file has every commit. */
     if (!guest_door_checks_reads(d) || is_writing(d)) {
         return true;

@@ -13,6 +13,7 @@
 #define SHIM_SYSCALL_GUEST_DOOR_WAIT_H
 
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -28,6 +29,8 @@ struct door_wait {
      * thread must not hold up. */
     pthread_mutex_t read_mutex;
     bool pool_logged;
+    /* The process has committed while the node asks writers to pause. */
+    atomic_bool paused;
 };
 
 void guest_door_wait_init(struct guest_door *d);
@@ -37,6 +40,9 @@ int guest_door_await_lock(struct guest_door *d, bool first_attempt);
 
 /* Stands in for the busy handler (vfs/client/guest_patience.h). */
 int guest_door_busy(void *door);
+
+/* Call under the door's mutex after the write lock was released. */
+void guest_door_after_write(struct guest_door *d);
 
 /* Returns true if a read mark may be taken now. */
 bool guest_door_admits_reader(struct guest_door *d);

@@ -23,6 +23,7 @@
 #include "shim/lookup.h"
 #include "shim/syscall/files.h"
 #include "shim/syscall/guest_door.h"
+#include "vfs/client/guest_checkpoint.h"
 
 #define EXPORT __attribute__((visibility("default")))
 #define CALLER __builtin_return_address(0)
@@ -85,8 +86,11 @@ static int opened(int fd, const char *name, int flags, const void *caller)
 
     if (fd >= 0 && (flags & O_ACCMODE) == O_RDWR) {
         files_opened(fd, name, caller);
-        errno = error;
+    } else if (fd >= 0 && (flags & (O_ACCMODE | O_NOFOLLOW | O_DIRECTORY |
+                                    O_PATH)) == O_RDONLY) {
+        guest_checkpoint_before_copy(fd); /* SQLite passes O_NOFOLLOW. */
     }
+    errno = error;
     return fd;
 }
 

@@ -36,7 +36,6 @@ KNOWN = {
         "TestWAL",
     ),
     "only the node writes the WAL back": (
-        "Database#pragma('wal_checkpoint(RESTART)')",
         "TestSEHInjectedFault",
     ),
     "where a -shm was cut, the node makes all files anew": ("TestSEHTruncatedShm",),

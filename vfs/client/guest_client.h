@@ -129,6 +129,9 @@ void guest_client_disown(struct guest_client *c);
 int guest_client_lock(struct guest_client *c, const struct session_hello *hello,
                       struct position *position);
 
+/* Asks for the slot without a lease, for a checkpoint. It does not wait. */
+int guest_client_lock_locally(struct guest_client *c);
+
 /* Returns true if another session of this node is writing, or about to. */
 bool guest_client_another_writes(const struct guest_client *c);
 

@@ -298,6 +298,7 @@ static int hook_propose(void *arg, const struct proposal *p, uint32_t frame)
         guest_db_refused(db, "a commit failed", rc);
     }
     db->commit_frame = frame;
+    db->checkpoint.committed = rc == 0;
     return rc;
 }
 

@@ -14,6 +14,7 @@
 
 #include "vfs/capture/guest_capture.h"
 #include "vfs/chain/guest_view.h"
+#include "vfs/client/guest_checkpoint.h"
 #include "vfs/client/guest_client.h"
 #include "vfs/client/guest_new.h"
 #include "vfs/client/guest_patience.h"
@@ -60,6 +61,7 @@ struct guest_db {
     struct guest_new fresh; /* the first transaction of an empty file */
     struct guest_view view;
     struct guest_chain chain;
+    struct guest_checkpoint checkpoint;
 
     struct guest_client client;
     struct guest_busy busy; /* The connection's busy handler. */

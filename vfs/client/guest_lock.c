@@ -8,8 +8,8 @@
  * asked without a READ slot is a recovery, which stays SQLite's own business.
  *
  * READ1 to READ4 together are asked to start the WAL over. A writer may, since
- * its transaction follows; so may the node. CKPT alone is asked by checkpoints,
- * which only the node makes, and SHARED for a moment by sqlite3_snapshot_open.
+ * its transaction follows; so may the node. CKPT alone is asked by checkpoints
+ * (guest_checkpoint.h), and SHARED for a moment by sqlite3_snapshot_open.
  * EXCLUSIVE on the file is asked by the last connection that closes and by
  * changes of the journal mode: it would delete the WAL. */
 #include "vfs/client/guest_lock.h"
@@ -42,6 +42,9 @@ enum { AT_BACKFILLED = 2 * INDEX_HEADER_BYTES };
  * clock says. */
 #define REST_NS 200000
 #define RESTS_MAX 500
+/* The same for the pause after a commit. */
+#define PAUSE_NS 1000000
+#define PAUSES_MAX 2000
 
 static int base_shm_lock(struct guest_db *db, int slot, int count, int flags)
 {
@@ -91,11 +94,12 @@ static bool retake(struct guest_db *db)
 
 /* Our node may have died since it granted the lock, and the next one may have
  * taken the file before the real slot was ours. */
-static int ask(struct guest_db *db)
+static int ask(struct guest_db *db, bool local)
 {
     uint64_t began_us = clock_us();
     struct position position;
-    int err = guest_db_grant(db, &position);
+    int err = local ? guest_client_lock_locally(&db->client)
+                    : guest_db_grant(db, &position);
     int rc;
 
     if (err != 0) {
@@ -124,9 +128,9 @@ static int acquire(struct guest_db *db)
         return SQLITE_OK;
     }
     since_us = clock_us();
-    rc = ask(db);
+    rc = ask(db, false);
     while (rc == SQLITE_BUSY && guest_patience_sleep(db, &since_us)) {
-        rc = retake(db) ? SQLITE_OK : ask(db);
+        rc = retake(db) ? SQLITE_OK : ask(db, false);
     }
     return rc;
 }
@@ -156,6 +160,19 @@ static int lock_write(struct guest_db *db)
     return SQLITE_OK;
 }
 
+int guest_lock_for_checkpoint(struct guest_db *db, bool local)
+{
+    int rc;
+
+    db->client.has_views = false;
+    rc = !local && retake(db) ? SQLITE_OK : ask(db, local);
+    if (rc == SQLITE_OK) {
+        (void)guest_db_index_header(db, db->seen);
+        guest_db_begin_writing(db, index_page_size(db->seen));
+    }
+    return rc;
+}
+
 /* Tell the node what the wal-index shows after an accepted transaction. When
  * that is not the transaction, the connection is dropped instead: the node then
  * looks for itself and completes what is missing. */
@@ -178,12 +195,15 @@ static void tell_published(struct guest_db *db)
     guest_client_unlock(&db->client, UNLOCK_NOTHING, NULL, true);
 }
 
-static int unlock_write(struct guest_db *db)
+int guest_unlock_write(struct guest_db *db)
 {
+    bool keep = !db->checkpoint.local;
+
+    guest_checkpoint_unlock_write(db);
     if (capture_unlock(&db->capture)) {
         tell_published(db);
     } else {
-        guest_client_unlock(&db->client, UNLOCK_NOTHING, NULL, true);
+        guest_client_unlock(&db->client, UNLOCK_NOTHING, NULL, keep);
     }
     db->writer = false;
     guest_attached_end(&db->client);
@@ -215,9 +235,7 @@ static bool may_start_over(const struct guest_db *db)
 static bool is_nodes_own(const struct guest_db *db, int slot, int count,
                          int flags)
 {
-    return (slot == CKPT && count == 1 &&
-            (flags & SQLITE_SHM_EXCLUSIVE) != 0) ||
-           (starts_over(slot, count, flags) && !may_start_over(db));
+    return starts_over(slot, count, flags) && !may_start_over(db);
 }
 
 /* SQLite sets this to 0 after the header. Who died in between would leave an
@@ -286,7 +304,7 @@ static void note_lock(struct guest_db *db, int slot, int count, int flags)
     }
 }
 
-int guest_shm_lock(struct guest_db *db, int slot, int count, int flags)
+static int transaction_lock(struct guest_db *db, int slot, int count, int flags)
 {
     int rc;
 
@@ -301,7 +319,7 @@ int guest_shm_lock(struct guest_db *db, int slot, int count, int flags)
     }
     if ((flags & SQLITE_SHM_UNLOCK) != 0) {
         if (slot == WRITE && db->writer) {
-            return unlock_write(db);
+            return guest_unlock_write(db);
         }
         note_lock(db, slot, count, flags); /* SQLite does not ask how it went */
         return base_shm_lock(db, slot, count, flags);
@@ -329,6 +347,68 @@ int guest_shm_lock(struct guest_db *db, int slot, int count, int flags)
     }
     if (rc == SQLITE_BUSY && is_writer(db, slot, flags) && guest_db_look(db)) {
         return lock_write(db);
+    }
+    return rc;
+}
+
+static int checkpoint_lock(struct guest_db *db, int slot, int count, int flags)
+{
+    struct guest_checkpoint *k = &db->checkpoint;
+    bool locks = (flags & SQLITE_SHM_LOCK) != 0;
+
+    if (slot == CKPT && locks) {
+        return guest_checkpoint_declines(db) ? SQLITE_BUSY
+                                             : guest_checkpoint_begin(db);
+    }
+    if (slot == CKPT) {
+        guest_checkpoint_end(db);
+        return SQLITE_OK;
+    }
+    if (slot == WRITE) {
+        return locks        ? guest_checkpoint_lock_write(db)
+               : db->writer ? guest_unlock_write(db)
+                            : SQLITE_OK;
+    }
+    if (locks && !(k->granted && starts_over(slot, count, flags))) {
+        return SQLITE_BUSY;
+    }
+    k->resets = k->granted;
+    return base_shm_lock(db, slot, count, flags);
+}
+
+/* For a compiled-in SQLite, shim/syscall/ decides what belongs to a checkpoint.
+ */
+static bool is_checkpoint(struct guest_db *db, int slot, int count, int flags)
+{
+    return db->managed && !db->compiled_in &&
+           (db->checkpoint.active ||
+            (slot == CKPT && count == 1 &&
+             flags == (SQLITE_SHM_LOCK | SQLITE_SHM_EXCLUSIVE) &&
+             !db->view.active && !guest_db_forked(db)));
+}
+
+static void end_commit(struct guest_db *db)
+{
+    const struct timespec pause = {.tv_nsec = PAUSE_NS};
+
+    for (int i = 0; i < PAUSES_MAX && guest_checkpoint_pauses_writers(db);
+         i++) {
+        nanosleep(&pause, NULL);
+    }
+    guest_checkpoint_after_commit(db);
+}
+
+int guest_shm_lock(struct guest_db *db, int slot, int count, int flags)
+{
+    int rc;
+
+    if (is_checkpoint(db, slot, count, flags)) {
+        return checkpoint_lock(db, slot, count, flags);
+    }
+    rc = transaction_lock(db, slot, count, flags);
+    if (db->checkpoint.committed && db->read_locks == 0 && !db->writer &&
+        !db->view.active) {
+        end_commit(db);
     }
     return rc;
 }

@@ -129,6 +129,9 @@ int guest_pragma(struct guest_db *db, char **argument)
     if (sqlite3_stricmp(name, "locking_mode") == 0) {
         return result(argument, "normal");
     }
+    if (sqlite3_stricmp(name, "wal_checkpoint") == 0) {
+        db->checkpoint.due_us = 0; /* The next one is not the automatic one. */
+    }
     if (sqlite3_stricmp(name, "marmot_status") == 0) {
         return status(db, argument);
     }

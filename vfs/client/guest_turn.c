@@ -236,6 +236,21 @@ int guest_client_lock(struct guest_client *c, const struct session_hello *hello,
     }
 }
 
+int guest_client_lock_locally(struct guest_client *c)
+{
+    struct session_message m;
+    struct position position;
+    int rc = c->fd < 0 || c->greeting || c->slot == NULL ||
+                     !slot_checkpoints(c->slot, c->token.start)
+                 ? ERR_NOT_FOUND
+                 : send_kind(c, SESSION_CHECKPOINT_LOCK);
+
+    if (rc == 0) {
+        rc = guest_talk_receive(c, guest_talk_in_ms(NODE_WAIT_MS), &m);
+    }
+    return rc == 0 ? lock_answer(c, &m, &position) : guest_talk_broken(c, rc);
+}
+
 bool guest_client_alive(struct guest_client *c)
 {
     return c->granted && look_at_line(c) != LINE_BROKEN;

@@ -64,7 +64,7 @@ static int read_beside_session(struct apply *a)
 
 /* The last frame that no reader forbids to write back. Marks that nobody holds
  * are moved out of the way. */
-static int safe_frame(struct apply *a, uint32_t *safe)
+static int safe_frame(struct apply *a, uint32_t held_back, uint32_t *safe)
 {
     volatile struct wal_index_info *info = wal_index_info(&a->index);
 
@@ -77,7 +77,7 @@ static int safe_frame(struct apply *a, uint32_t *safe)
         }
         err = base_shm_exclusive(a->files.db, SLOT_READ0 + i, 1);
         if (err == 0) {
-            info->read_mark[i] = i == 1 ? *safe : READ_MARK_UNUSED;
+            info->read_mark[i] = i == 1 ? *safe - held_back : READ_MARK_UNUSED;
             base_shm_unlock_exclusive(a->files.db, SLOT_READ0 + i, 1);
         } else if (err == ERR_BUSY) {
             *safe = mark;
@@ -163,7 +163,8 @@ static int finish_file(struct apply *a)
 }
 
 /* Write frames after..safe back; READ0 is held exclusively. */
-static int backfill(struct apply *a, uint32_t after, uint32_t safe)
+static int backfill(struct apply *a, uint32_t after, uint32_t safe,
+                    uint32_t held_back)
 {
     volatile struct wal_index_info *info = wal_index_info(&a->index);
     struct moved_page *pages;
@@ -182,19 +183,21 @@ static int backfill(struct apply *a, uint32_t after, uint32_t safe)
     err = move_pages(a, pages, count);
     FAILPOINT("checkpoint.moved");
     free(pages);
-    if (err == 0 && safe == a->h.frames &&
+    if (err == 0 && safe - held_back == a->h.frames &&
         wal_index_unchanged(&a->index, &a->h)) {
         err = finish_file(a);
     }
     FAILPOINT("checkpoint.done");
     if (err == 0) {
-        __atomic_store_n(&info->backfilled, safe, __ATOMIC_SEQ_CST);
+        __atomic_store_n(&info->backfilled, safe - held_back, __ATOMIC_SEQ_CST);
     }
     return err;
 }
 
-/* READ0 is held exclusively. */
-static int backfill_what_is_safe(struct apply *a)
+/* READ0 is held exclusively. The wal-index counts the last `held_back` frames
+ * as not copied. */
+static int backfill_what_is_safe(struct apply *a, uint32_t held_back,
+                                 bool *complete)
 {
     volatile struct wal_index_info *info = wal_index_info(&a->index);
     uint32_t safe, done = info->backfilled;
@@ -203,19 +206,21 @@ static int backfill_what_is_safe(struct apply *a)
     if (err != 0 || done >= a->h.frames) {
         return err;
     }
-    err = safe_frame(a, &safe);
+    err = safe_frame(a, held_back, &safe);
     if (err != 0 || done >= safe) {
         return err;
     }
-    return backfill(
-        a, done, safe - done > FRAMES_AT_ONCE ? done + FRAMES_AT_ONCE : safe);
+    safe = safe - done > FRAMES_AT_ONCE ? done + FRAMES_AT_ONCE : safe;
+    *complete = safe == a->h.frames;
+    return backfill(a, done, safe, *complete ? held_back : 0);
 }
 
-int apply_checkpoint(struct apply *a)
+static int checkpoint(struct apply *a, uint32_t held_back, bool *complete)
 {
     int err = read_beside_session(a);
 
-    if (err != 0 || wal_index_info(&a->index)->backfilled >= a->h.frames) {
+    *complete = wal_index_info(&a->index)->backfilled >= a->h.frames;
+    if (err != 0 || *complete) {
         return err;
     }
     err = base_shm_exclusive(a->files.db, SLOT_READ0, 1);
@@ -224,11 +229,29 @@ int apply_checkpoint(struct apply *a)
     }
     err = stamp_before_write(a);
     if (err == 0) {
-        err = backfill_what_is_safe(a);
+        err = backfill_what_is_safe(a, held_back, complete);
         stamp_after_write(a);
     }
     base_shm_unlock_exclusive(a->files.db, SLOT_READ0, 1);
     return err;
+}
+
+int apply_checkpoint(struct apply *a)
+{
+    bool complete;
+
+    return checkpoint(a, 0, &complete);
+}
+
+int apply_checkpoint_keeping_wal(struct apply *a, bool *complete)
+{
+    return checkpoint(a, 1, complete);
+}
+
+void apply_forget_backfill(struct apply *a)
+{
+    __atomic_store_n(&wal_index_info(&a->index)->backfilled, 0,
+                     __ATOMIC_SEQ_CST);
 }
 
 /* ---- starting over ------------------------------------------------------- */
@@ -359,6 +382,15 @@ bool apply_is_read(struct apply *a)
         return true;
     }
     base_shm_unlock_exclusive(a->files.db, SLOT_READ0, READ_SLOTS);
+    return false;
+}
+
+bool apply_wal_is_read(struct apply *a)
+{
+    if (base_shm_exclusive(a->files.db, SLOT_READ0 + 1, READ_SLOTS - 1) != 0) {
+        return true;
+    }
+    base_shm_unlock_exclusive(a->files.db, SLOT_READ0 + 1, READ_SLOTS - 1);
     return false;
 }
 

@@ -1,17 +1,16 @@
 #include "vfs/file/other_users.h"
 
 #include <fcntl.h>
-#include <inttypes.h>
+#include <limits.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "vfs/file/apply_internal.h"
 
 /* Every connection to a database in WAL mode holds a shared lock here. */
 #define SHARED_BYTE 0x40000002
 /* The lock slots of the -shm file begin at this byte. */
-#define SHM_LOCKS_AT 120u
+#define SHM_LOCKS_AT 120
 
 enum { IDENTITY_DB = 0, IDENTITY_SHM = 2 };
 
@@ -52,48 +51,41 @@ bool other_users_connected(const struct apply *a)
     return fd >= 0 && fcntl(fd, F_GETLK, &lock) == 0 && lock.l_type != F_UNLCK;
 }
 
-/* Returns the lowest read mark among the locked bytes. The holder of slot 0
- * reads the database file alone, and so prevents any checkpoint. */
-static uint32_t oldest_mark(const struct apply *a, uint64_t first,
-                            uint64_t last)
+/* The descriptor stays open until the node's own locks are gone. */
+static int open_shm(struct apply *a)
 {
-    uint32_t oldest = READ_MARK_UNUSED;
+    const struct file_identity *shm = &a->identity[IDENTITY_SHM];
+    char path[PATH_MAX + 8];
+    struct stat st;
 
-    for (unsigned i = 0; i < READ_SLOTS; i++) {
-        uint64_t byte = SHM_LOCKS_AT + SLOT_READ0 + i;
-        uint32_t mark = wal_index_info(&a->index)->read_mark[i];
-
-        if (first <= byte && byte <= last && mark < oldest) {
-            oldest = mark;
-        }
+    snprintf(path, sizeof path, "%s-shm", a->files.name);
+    if (!a->has_shm_fd && lstat(path, &st) == 0 && st.st_dev == shm->device &&
+        st.st_ino == shm->inode) {
+        a->shm_fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
+        a->has_shm_fd = a->shm_fd >= 0;
     }
-    return oldest;
+    return a->has_shm_fd ? a->shm_fd : -1;
 }
 
-uint32_t other_users_oldest_reader(const struct apply *a)
+/* The mark of slot 0 is always 0. Its holder reads the database file alone, and
+ * so prevents any checkpoint. */
+uint32_t other_users_oldest_reader(struct apply *a)
 {
-    FILE *locks = fopen("/proc/locks", "re");
     uint32_t oldest = READ_MARK_UNUSED, reader = 0;
-    char line[256];
+    int fd = open_shm(a);
 
-    if (locks == NULL) {
-        return 0;
-    }
-    /* Some file systems report another device here than in stat(). */
-    while (fgets(line, sizeof line, locks) != NULL) {
-        uint64_t inode, first, last;
-        int pid;
+    for (int i = 0; fd >= 0 && i < READ_SLOTS; i++) {
+        uint32_t mark = wal_index_info(&a->index)->read_mark[i];
+        struct flock lock = {.l_type = F_WRLCK,
+                             .l_whence = SEEK_SET,
+                             .l_start = SHM_LOCKS_AT + SLOT_READ0 + i,
+                             .l_len = 1};
 
-        if (sscanf(line,
-                   "%*u: POSIX ADVISORY READ %d %*x:%*x:%" SCNu64 " %" SCNu64
-                   " %" SCNu64,
-                   &pid, &inode, &first, &last) == 4 &&
-            inode == a->identity[IDENTITY_SHM].inode && pid > 0 &&
-            pid != getpid() && oldest_mark(a, first, last) < oldest) {
-            oldest = oldest_mark(a, first, last);
-            reader = (uint32_t)pid;
+        if (mark < oldest && fcntl(fd, F_GETLK, &lock) == 0 &&
+            lock.l_type != F_UNLCK && lock.l_pid > 0) {
+            oldest = mark;
+            reader = (uint32_t)lock.l_pid;
         }
     }
-    fclose(locks);
     return reader;
 }

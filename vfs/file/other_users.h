@@ -11,7 +11,7 @@ struct apply;
 bool other_users_connected(const struct apply *a);
 
 /* Returns the process that holds the oldest read mark, or 0 if none is visible.
- * This reads all locks of the system, so call it rarely. */
-uint32_t other_users_oldest_reader(const struct apply *a);
+ */
+uint32_t other_users_oldest_reader(struct apply *a);
 
 #endif

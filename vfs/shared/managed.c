@@ -46,6 +46,11 @@ void managed_unmark(const char *path)
     (void)removexattr(path, MARK);
 }
 
+bool managed_has_mark(int fd)
+{
+    return fgetxattr(fd, MARK, NULL, 0) > 0;
+}
+
 bool managed_is_marked(const char *path)
 {
     char mark[MARK_BYTES + 1];

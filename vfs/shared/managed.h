@@ -18,6 +18,8 @@
 void managed_mark(const char *path);
 void managed_unmark(const char *path);
 bool managed_is_marked(const char *path);
+/* Returns true if the open file has any mark, even that of another file. */
+bool managed_has_mark(int fd);
 
 /* A directory is claimed while it has this regular file. If the file is not
  * empty, the claim includes all subdirectories. */

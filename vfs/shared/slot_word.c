@@ -268,6 +268,8 @@ void slot_reset(struct slot_page *page, uint64_t start)
     slot_be_new(page, 0);
     slot_set_delayed(page, 0);
     slot_set_fresh(page, 0);
+    slot_set_paused(page, 0);
+    __atomic_store_n(&page->checkpoint_start, start, __ATOMIC_SEQ_CST);
     __atomic_store_n(&page->fresh_start, start, __ATOMIC_SEQ_CST);
     slot_set_ticket(page, TICKET_NO_CHAIN);
     slot_clear(page);
@@ -345,6 +347,23 @@ uint64_t slot_take_wanted_age(struct slot_page *page)
     return __atomic_load_n(&page->wanted_age_us, __ATOMIC_RELAXED) == 0
                ? 0
                : __atomic_exchange_n(&page->wanted_age_us, 0, __ATOMIC_SEQ_CST);
+}
+
+/* ---- checkpoints --------------------------------------------------------- */
+
+bool slot_checkpoints(const struct slot_page *page, uint64_t start)
+{
+    return __atomic_load_n(&page->checkpoint_start, __ATOMIC_SEQ_CST) == start;
+}
+
+bool slot_is_paused(const struct slot_page *page)
+{
+    return is_before(&page->paused_until_us);
+}
+
+void slot_set_paused(struct slot_page *page, uint64_t until_us)
+{
+    __atomic_store_n(&page->paused_until_us, until_us, __ATOMIC_SEQ_CST);
 }
 
 /* ---- chains -------------------------------------------------------------- */

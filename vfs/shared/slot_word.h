@@ -76,6 +76,10 @@ struct slot_page {
     uint64_t fresh_start;
     /* The cluster, and no other writer, delays the write lock until then. */
     uint64_t delayed_until_us;
+    /* Equals `start` if the running node takes SESSION_CHECKPOINT. */
+    uint64_t checkpoint_start;
+    /* A writer that has committed begins nothing new until then. */
+    uint64_t paused_until_us;
 };
 
 enum { TICKET_NO_CHAIN, TICKET_GONE };
@@ -164,6 +168,13 @@ void slot_set_fresh(struct slot_page *page, uint64_t boot_us);
 void slot_want_age(struct slot_page *page, uint64_t age_us);
 /* Returns and clears the smallest age that was asked for, or returns 0. */
 uint64_t slot_take_wanted_age(struct slot_page *page);
+
+/* ---- checkpoints --------------------------------------------------------- */
+
+/* Returns true if this start of the node takes SESSION_CHECKPOINT. */
+bool slot_checkpoints(const struct slot_page *page, uint64_t start);
+bool slot_is_paused(const struct slot_page *page);
+void slot_set_paused(struct slot_page *page, uint64_t until_us);
 
 /* ---- chains -------------------------------------------------------------- */
 

@@ -1,0 +1,60 @@
+/* The locks of a checkpoint of a compiled-in SQLite
+ * (vfs/client/guest_checkpoint.h). Other connections of the process read and
+ * write meanwhile, and their locks come here too. */
+#include <errno.h>
+
+#include "shim/syscall/guest_door_state.h"
+
+enum { CKPT = 1, RECOVER, READ0, READ1, RESET_SLOTS = 4 };
+
+static bool is(const struct flock *l, short type, int slot, off_t count)
+{
+    return l->l_type == type && l->l_start == DOOR_SHM_LOCKS + slot &&
+           l->l_len == count;
+}
+
+/* A Go program may move to another thread while its busy handler sleeps. A
+ * writer that is mistaken for the checkpoint gets an ordinary write lock. */
+static int lock_write(struct guest_door *d)
+{
+    const struct guest_checkpoint *k = &d->db->checkpoint;
+
+    if (guest_door_thread() != d->checkpointer && (!k->blocking || k->local)) {
+        return k->holds ? -EAGAIN : DOOR_NOT_CHECKPOINT;
+    }
+    d->held_until_us = 0;
+    d->db->client.hurried = atomic_load(&d->connections) > 1;
+    return guest_checkpoint_lock_write(d->db) == SQLITE_OK ? DOOR_DONE
+                                                           : -EAGAIN;
+}
+
+bool guest_door_may_be_checkpoint(const struct flock *l)
+{
+    return is(l, F_WRLCK, CKPT, 1) || is(l, F_UNLCK, CKPT, 1) ||
+           is(l, F_WRLCK, RECOVER, 1);
+}
+
+int guest_door_checkpoint(struct guest_door *d, const struct flock *l)
+{
+    struct guest_checkpoint *k = &d->db->checkpoint;
+
+    if (is(l, F_WRLCK, CKPT, 1)) {
+        d->checkpointer = guest_door_thread();
+        return guest_checkpoint_begin(d->db) == SQLITE_OK ? DOOR_DONE : -EAGAIN;
+    }
+    if (!k->active) {
+        return DOOR_NOT_CHECKPOINT;
+    }
+    if (is(l, F_UNLCK, CKPT, 1)) {
+        guest_checkpoint_end(d->db);
+        return DOOR_DONE;
+    }
+    if (is(l, F_WRLCK, DOOR_WRITE, 1)) {
+        return lock_write(d);
+    }
+    if (is(l, F_WRLCK, READ1, RESET_SLOTS)) {
+        k->resets = k->granted;
+        return k->granted ? DOOR_PASS : DOOR_NOT_CHECKPOINT;
+    }
+    return -EAGAIN;
+}

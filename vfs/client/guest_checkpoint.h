@@ -1,0 +1,59 @@
+/* A program's own checkpoints. The node copies the pages, and SQLite does the
+ * waiting and reports the result:
+ *
+ *   SQLite asks for          here
+ *   CKPT                     The node copies what no reader prevents.
+ *   WRITE (not PASSIVE)      The write lock is taken, and SQLite is told "busy"
+ *                            until the node has copied everything.
+ *   READ0, in order to copy  This is always refused.
+ *   READ1 to READ4           SQLite waits for the readers, and for TRUNCATE
+ *                            resets the WAL.
+ *
+ * SQLite's automatic checkpoint after a commit is refused at once, because the
+ * node has its own schedule. It is recognized by when it comes. */
+#ifndef VFS_GUEST_CHECKPOINT_H
+#define VFS_GUEST_CHECKPOINT_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct guest_db;
+
+/* Part of struct guest_db. */
+struct guest_checkpoint {
+    bool active;    /* SQLite believes that it holds CKPT. */
+    bool automatic; /* So far it looks like the automatic checkpoint. */
+    bool blocking;  /* SQLite has asked for WRITE. */
+    bool holds;     /* The write lock was taken for it, */
+    bool local;     /* on this node only, so that nothing can be committed. */
+    bool granted;   /* SQLite knows that it has the write lock. */
+    bool resets;    /* SQLite has gone on to reset the WAL. */
+
+    bool committed;     /* The transaction that is ending has committed. */
+    uint64_t due_us;    /* An automatic checkpoint may follow since then. */
+    bool has_automatic; /* This connection was seen to make them. */
+};
+
+/* The functions that return an int return SQLite's code. */
+
+/* Returns true if a request for CKPT now is known to be the automatic one. This
+ * alone may be called while another thread uses `db`. */
+bool guest_checkpoint_declines(struct guest_db *db);
+int guest_checkpoint_begin(struct guest_db *db);
+int guest_checkpoint_lock_write(struct guest_db *db);
+/* Call before the write lock is released, for whatever it was taken. */
+void guest_checkpoint_unlock_write(struct guest_db *db);
+void guest_checkpoint_end(struct guest_db *db);
+
+/* Call when a transaction that has committed has released its locks. */
+void guest_checkpoint_after_commit(struct guest_db *db);
+
+/* Returns true while a node asks writers to pause after their commits, so that
+ * overlapping readers can leave its WAL. */
+bool guest_checkpoint_pauses_writers(const struct guest_db *db);
+
+/* The program has opened `fd` for reading, and not through SQLite. If that is a
+ * replicated database, this checkpoints it, so that a copy is complete. */
+void guest_checkpoint_before_copy(int fd);
+
+#endif
