@@ -1,6 +1,12 @@
 /* What an image is sent from: which pages an asker lacks, and whether they are
  * what was written. */
+#include <glob.h>
+#include <signal.h>
+#include <sys/resource.h>
+#include <sys/wait.h>
+
 #include "tests/unit/vfs/image_pair.h"
+#include "vfs/file/image/image.h"
 
 static const char nothing[] = "";
 
@@ -201,6 +207,34 @@ static void writers_do_not_change_what_is_read(void **state)
     pair_close(&p);
 }
 
+/* The limit on file sizes kills the child in the middle of its copy. */
+static void an_interrupted_copy_does_not_look_like_a_saved_file(void **state)
+{
+    char aside[PATH_MAX], pattern[PATH_MAX + 32];
+    struct image_pair p;
+    glob_t saved;
+    pid_t child;
+    int status;
+
+    (void)state;
+    pair_open(&p, nothing, nothing);
+    child = fork();
+    if (child == 0) {
+        setrlimit(RLIMIT_CORE, &(struct rlimit){0, 0});
+        setrlimit(RLIMIT_FSIZE, &(struct rlimit){65536, 65536});
+        signal(SIGXFSZ, SIG_DFL);
+        _exit(image_keep_aside(p.here.path, p.here.a, aside) != 0);
+    }
+    assert_int_equal(waitpid(child, &status, 0), child);
+    assert_true(WIFSIGNALED(status) && WTERMSIG(status) == SIGXFSZ);
+    snprintf(pattern, sizeof pattern, "%s" IMAGE_ASIDE "*", p.here.path);
+    assert_int_equal(glob(pattern, 0, NULL, &saved), GLOB_NOMATCH);
+    assert_int_equal(image_keep_aside(p.here.path, p.here.a, aside), 0);
+    assert_false(file_exists(p.here.path, "-marmot.marmot-image"));
+    assert_int_equal(unlink(aside), 0);
+    pair_close(&p);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -210,6 +244,7 @@ int main(void)
         cmocka_unit_test(a_range_that_is_not_there_is_refused),
         cmocka_unit_test(the_walk_finds_all_damage),
         cmocka_unit_test(writers_do_not_change_what_is_read),
+        cmocka_unit_test(an_interrupted_copy_does_not_look_like_a_saved_file),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

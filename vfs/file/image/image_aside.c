@@ -15,6 +15,8 @@
 #include "vfs/shared/managed.h"
 
 #define ASIDE_NAMES_MAX 100
+/* No database is named "*-marmot", so this is not the image of another one. */
+#define SAVING_SUFFIX "-marmot" IMAGE_SUFFIX
 
 /* The n-th name to try. */
 static int aside_name(const struct image_writer *w, int n, char out[PATH_MAX])
@@ -67,20 +69,17 @@ int aside_take(const struct image_writer *w, char aside[PATH_MAX])
     return link_aside(w, w->temp, aside);
 }
 
-static int create_aside(const struct image_writer *w, char aside[PATH_MAX],
-                        int *fd)
+/* Only this node creates such names, so a free one stays free. */
+static int rename_aside(const struct image_writer *w, const char *file,
+                        char aside[PATH_MAX])
 {
     for (int n = 0; n < ASIDE_NAMES_MAX; n++) {
         int err = aside_name(w, n, aside);
         if (err != 0) {
             return err;
         }
-        *fd = open(aside, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-        if (*fd >= 0) {
-            return 0;
-        }
-        if (errno != EEXIST) {
-            return -errno;
+        if (access(aside, F_OK) != 0) {
+            return rename(file, aside) == 0 ? 0 : -errno;
         }
     }
     return -EEXIST;
@@ -107,13 +106,18 @@ static int copy_pages(struct page_reader *r, uint32_t page_size, int fd)
     return err;
 }
 
+/* The copy gets its name only when it is complete. */
 int aside_by_copy(const struct image_writer *w, struct page_reader *r,
                   char aside[PATH_MAX])
 {
-    int fd, err = create_aside(w, aside, &fd);
+    char temp[PATH_MAX + sizeof SAVING_SUFFIX];
+    int fd, err;
 
-    if (err != 0) {
-        return err;
+    snprintf(temp, sizeof temp, "%s" SAVING_SUFFIX, w->path);
+    unlink(temp);
+    fd = open(temp, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (fd < 0) {
+        return -errno;
     }
     err = image_take_owner(fd, w->path, NULL);
     if (err == 0) {
@@ -121,8 +125,13 @@ int aside_by_copy(const struct image_writer *w, struct page_reader *r,
     }
     close(fd);
     if (err == 0) {
-        err = image_sync_folder(aside);
+        err = rename_aside(w, temp, aside);
     }
+    if (err != 0) {
+        unlink(temp);
+        return err;
+    }
+    err = image_sync_folder(aside);
     if (err != 0) {
         unlink(aside);
     }
