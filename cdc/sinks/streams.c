@@ -87,7 +87,7 @@ static void take(struct worker *w, const char *db)
 static void *work(void *arg)
 {
     struct worker *w = arg;
-    struct stream_header header;
+    struct stream_header header = {0};
     int fd;
 
     while ((fd = receive(&header)) >= 0) {

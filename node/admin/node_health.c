@@ -18,6 +18,7 @@
 #include "node/core/notify.h"
 #include "node/node.h"
 #include "node/transfer/copies.h"
+#include "replication/lease/lease.h"
 
 #define LOOK_MS 1000u
 
@@ -72,9 +73,18 @@ static bool is_its_own(const struct node *n, const struct database *db)
            !groups_disk_full(n->groups, text, sizeof text);
 }
 
+/* The distance to the voters concerns all databases, so the log names only one.
+ * `*far_said` is true once this look has passed that database. */
 static void say(const struct node *n, struct database *db,
-                const struct diagnosis *d)
+                const struct diagnosis *d, bool *far_said)
 {
+    char why[TEXT_MAX];
+    bool far = d->ill && lease_is_too_far(db, why, sizeof why);
+
+    if (far && *far_said) {
+        return;
+    }
+    *far_said = *far_said || far;
     if (d->ill && !db->health.said && is_its_own(n, db)) {
         db->health.said = true;
         log_warn("not_healthy", "db=%s why=\"%s\"", db->name, d->why);
@@ -96,6 +106,7 @@ struct finding {
 static void look_at_databases(struct node *n, struct finding *out)
 {
     struct diagnosis d;
+    bool far_said = false;
 
     out->db = NULL;
     out->unreadable = NULL;
@@ -107,7 +118,7 @@ static void look_at_databases(struct node *n, struct finding *out)
             db->health.since_us = db->health.behind_us = 0;
         }
         health_look(db, &d);
-        say(n, db, &d);
+        say(n, db, &d, &far_said);
         out->settled = out->settled && db->health.settled;
         if (d.trouble == TROUBLE_NONE) {
             continue;

@@ -20,12 +20,12 @@
 #define RESERVE_PARTS 16u
 /* A database in use has up to three more descriptors, so these databases take
  * at most half of the first reserve. */
-#define OPEN_PARTS (6u * RESERVE_PARTS)
+#define OPEN_PARTS (6ull * RESERVE_PARTS)
 #define OPEN_MIN 2u
 #define REST_TICKS 2u
 /* An idle database maps its -shm and its -wal. */
 #define MAPPINGS_IDLE 2u
-#define MAPPINGS_OWN (2u * SESSIONS_MAX)
+#define MAPPINGS_OWN (2ull * SESSIONS_MAX)
 
 static void read_limits(struct descriptors *d)
 {
@@ -144,7 +144,7 @@ static uint64_t most_databases(const struct descriptors *d, bool exists,
                  d->mappings, by_mappings);
         return by_mappings;
     }
-    snprintf(why, size, "the maximum is %u. Drop some, or use a second cluster",
+    snprintf(why, size, "the maximum is %d. Drop some, or use a second cluster",
              DATABASES_MAX);
     return DATABASES_MAX;
 }

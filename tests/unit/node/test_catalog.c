@@ -28,6 +28,7 @@ static int setup(void **state)
         char name[16];
         snprintf(name, sizeof name, "t%u", i);
         database_init(&all[i], &node.env, name, i % SHARDS);
+        free(all[i].path);
         all[i].path = all[i].name;
         all[i].health.settled = true;
         put_le32(all[i].follows.b, i + 1);
