@@ -716,7 +716,7 @@ class Found(Rows):
         """With the message that is promised, and what was in it."""
         aside = self.aside()
         self.assertEqual(len(aside), 1)
-        self.assertRegex(self.node.log(), r"W unknown_state db=main .*aside")
+        self.assertRegex(self.node.log(), r"W unknown_state db=main .*saved as")
         self.assertIn(f"aside={aside[0]}", self.node.log())
         if readable:
             self.assertEqual(marmot.read_plain(

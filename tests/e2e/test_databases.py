@@ -99,7 +99,7 @@ class ByHand(Case):
         cluster[2].start().wait_log("not_attached db=more")
         cluster[2].wait_log("ready node=2")
         self.assertSees(cluster[2], [("a", 1)], "SELECT * FROM rows", "extra")
-        self.assertIn("database more is to be kept here and is not",
+        self.assertIn("database more cannot be attached",
                       ask(cluster[2], "/health").json()["why"])
         cluster[2].stop()  # it is remembered also after another one
         cluster[2].start().wait_log("not_attached db=more")
@@ -231,7 +231,7 @@ class ByHand(Case):
         node = cluster[1]
         attach(node)
         for path, status, text in (
-                ("/attach/extra?path=/tmp/other.db", 409, "there is a database"),
+                ("/attach/extra?path=/tmp/other.db", 409, "is already attached"),
                 ("/attach/second?path=" + node.path("extra"), 409, "already"),
                 ("/attach/second?path=relative.db", 400, "must be absolute"),
                 ("/attach/second?path=/nowhere/at/all.db", 400, "/nowhere"),
