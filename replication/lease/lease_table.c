@@ -364,6 +364,7 @@ void lease_table_drop(struct lease_table *t, uint64_t node)
         unqueue(lease, node);
         if (lease->holder == node) {
             lease->gone = true;
+            lease->ask.request = 0; /* Its request is not answered now. */
             lease->asks = lease->anew = false;
         }
     }

@@ -114,6 +114,22 @@ static void another_who_asks_waits_for_the_release(void **state)
     assert_string_equal(heard(), "G2 ");
 }
 
+/* The release is lost, and the connection breaks before the next grant. */
+static void a_released_epoch_is_not_granted_again_after_a_break(void **state)
+{
+    struct lease_table *t = *state;
+    struct lease_message again = {.db = db, .index = 42};
+    uint64_t released;
+
+    ask(t, 1);
+    released = granted.epoch;
+    assert_int_equal(lease_table_ask(t, 1, &again, now), 0);
+    lease_table_drop(t, 1);
+    assert_int_equal(lease_table_ask(t, 1, &again, now), 0);
+    step(t);
+    assert_true(granted.epoch > released);
+}
+
 static void the_queue_is_first_in_first_out(void **state)
 {
     struct lease_table *t = *state;
@@ -633,6 +649,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         T(the_first_who_asks_gets_it),
         T(another_who_asks_waits_for_the_release),
+        T(a_released_epoch_is_not_granted_again_after_a_break),
         T(the_queue_is_first_in_first_out),
         T(a_release_of_an_older_grant_changes_nothing),
         T(a_holder_that_asks_again_keeps_it_as_the_same),
