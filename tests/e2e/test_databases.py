@@ -381,15 +381,15 @@ class Refused(Case):
         node.wait_ready(120)
         self.assertNotIn("not_enrolled", node.log())
         (folder / "more").write_bytes(content)
-        said = node.wait_log("E not_enrolled db=more .*", 30).group()
+        said = node.wait_log("W not_attached path=.*/more .*", 30).group()
         self.assertIn("shard 0 has 1024 databases", said)
-        state, why, said = self.listed(node, "more")
-        self.assertEqual(state, "not-enrolled")
-        self.assertIn("begin a cluster with more -shards", why)
-        self.assertRegex(said, "(?m)^more +not-enrolled ")
-        self.assertIn(f"\nmore: {why}\n", said)
+        self.assertIn("marmot shards 2", said)
+        said = command("status", node=node).stdout
+        self.assertIn("more is not replicated: shard 0 has 1024", said)
+        self.assertIn("some new databases are refused", said)
         with marmot.Session(str(folder / "more")) as session:
-            self.assertRefused(session, "INSERT INTO t VALUES(1)")
+            self.assertRefused(session, "INSERT INTO t VALUES(1)",
+                               "SQLITE_READONLY")
         # Room is made: it comes in by itself.
         done = command("drop", "-yes", "d7", node=node)
         self.assertEqual(done.returncode, 0, done.stdout)

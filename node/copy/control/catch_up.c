@@ -210,10 +210,9 @@ void catch_up_report_shard_full(struct node *n, struct database *db)
 
     (void)n;
     snprintf(why, sizeof why,
-             "shard %u has %u databases, which is the most, and the name of "
-             "this one decides that it belongs there: drop others of that "
-             "shard (marmot status shows them), give this one another name, "
-             "or begin a cluster with more -shards",
+             "its name places it in shard %u, which has the maximum of %u "
+             "databases. Add shards with marmot shards, or drop databases of "
+             "that shard",
              db->group, GROUP_DATABASES_MAX);
     cannot_enroll(db, why);
 }
