@@ -200,7 +200,7 @@ class Starting(MemberCase):
         self.assertEqual(node.stop(), 0)
         (node.raft / "members").unlink()
         node.start()
-        self.assertExits(node, r"store\.db .* without .*members")
+        self.assertExits(node, r"store\.db but no file named members")
 
     def test_a_join_that_nobody_answers_goes_on(self):
         cluster = self.begin(1)
