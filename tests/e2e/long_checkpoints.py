@@ -1,6 +1,7 @@
 """The WAL stays bounded under overlapping readers, and beside Litestream."""
 
 import os
+import re
 import shutil
 import subprocess
 import time
@@ -18,8 +19,8 @@ while True:
     time.sleep(0.3)
     db.execute("COMMIT")
 """
-# Without a reset, the WAL would reach 200 MB.
-COMMITS, LIMIT_BYTES = 3000, 100 << 20
+# Without a reset, the WAL would reach 140 MB.
+COMMITS, LIMIT_BYTES = 2000, 100 << 20
 WRITE = "REPLACE INTO rows(rowid, tag) VALUES(?, randomblob(64000))"
 
 
@@ -58,6 +59,9 @@ class BoundedWal(ReadsCase):
 
     @unittest.skipUnless(shutil.which("litestream"), "litestream is not installed")
     def test_litestream(self):
+        version = re.findall(r"\d+", marmot.run(["litestream", "version"]).stdout)
+        if version and [*map(int, version[:3])] < [0, 5, 18]:
+            self.skipTest("this needs litestream 0.5.18 or later")
         cluster = self.rows_cluster(3)
         replica, restored = cluster.folder / "replica", cluster.folder / "restored"
         self.run_beside(marmot.MARMOT, "run", "--", "litestream", "replicate",

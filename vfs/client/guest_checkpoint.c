@@ -166,19 +166,19 @@ bool guest_checkpoint_pauses_writers(const struct guest_db *db)
 
 static void checkpoint_file(int fd)
 {
-    char link[32], path[PATH_MAX], *marker;
+    char self[32], target[PATH_MAX], *marker;
     struct guest_client c;
     struct stat st;
     bool complete;
     ssize_t len;
 
-    snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
-    len = readlink(link, path, sizeof path - 1);
+    snprintf(self, sizeof self, "/proc/self/fd/%d", fd);
+    len = readlink(self, target, sizeof target - 1);
     if (len <= 0 || fstat(fd, &st) != 0 || st.st_size == 0) {
         return;
     }
-    path[len] = '\0';
-    marker = guest_path_marker(path);
+    target[len] = '\0';
+    marker = guest_path_marker(target);
     if (marker != NULL && guest_path_managed(marker)) {
         struct session_hello hello = {
             .dev = st.st_dev, .inode = st.st_ino, .pid = (uint32_t)getpid()};
