@@ -250,6 +250,7 @@ void group_flush(struct group *g)
         return;
     }
     append_pending(g);
+    early_commit_announce(g);
     push_commit(g);
 }
 

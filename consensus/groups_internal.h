@@ -7,6 +7,7 @@
  *   membership.c     the members of the groups follow the registry
  *   members.c        who may connect, and from which store
  *   group.c          one group: proposals, what it tells node/
+ *   early_commit.c   the leader announces what is on its disk
  *   leadership.c     where leaders should be, transfers, handing over at stop
  *   follow_writer.c  leadership goes where a group is written
  *   compaction.c     snapshots: when, and how much of the log stays
@@ -87,6 +88,7 @@ struct group {
     /* commit index that each member has been sent, by slot */
     raft_index commit_sent[NODES_MAX];
     raft_index commit_pushed; /* all have it */
+    raft_index announced;     /* early_commit.c sent this index last. */
     /* last entry that each member proposed: its session waits for the commit */
     raft_index proposed[NODES_MAX];
     uint64_t proposers; /* of the pending proposals, a bit a slot */
@@ -192,6 +194,14 @@ void group_propose(struct group *g, unsigned slot, struct payload *entry);
 void group_peer_is_new(struct group *g, unsigned slot);
 void group_note_sent(struct group *g, unsigned slot,
                      const struct raft_message *m);
+
+/* ---- early_commit.c ---- */
+
+/* Tells the other voters if more of the leader's log is on its disk. */
+void early_commit_announce(struct group *g);
+/* Takes a PACKET_STORED. */
+void early_commit_receive(struct group *g, uint64_t peer, const void *bytes,
+                          size_t len);
 
 /* ---- member_list.c ---- */
 

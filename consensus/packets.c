@@ -97,6 +97,8 @@ void packets_take(void *data, uint64_t peer, const struct packet *p)
         unanimous_told(g, p->payload, p->len);
     } else if (p->kind == PACKET_LINK) {
         links_receive(m, p->payload, p->len);
+    } else if (p->kind == PACKET_STORED) {
+        early_commit_receive(g->groups[p->group], peer, p->payload, p->len);
     } else if (p->kind == PACKET_RAFT) {
         take_raft(g, peer, p);
     } else if (p->kind == PACKET_PROPOSE) {

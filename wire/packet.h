@@ -31,6 +31,7 @@ enum packet_kind {
     PACKET_MEET,      /* the same without a number of its own (wire/meet.h) */
     PACKET_STANDING,  /* before a hello or a refusal (wire/standing.h) */
     PACKET_LINK,      /* the sender's links (wire/link_report.h) */
+    PACKET_STORED,    /* the leader's disk (wire/stored.h) */
     PACKET_NODE = 32, /* first of the kinds opaque to consensus/: node/ */
     PACKET_KIND_MAX = 63
 };

@@ -277,3 +277,48 @@ void core_tick(struct core *c)
     lead_hand_over(c);
     core_turn(c);
 }
+
+/* ---- early commit -------------------------------------------------------- */
+
+/* Early commit, the follower's side (tests/model/early.pml).
+ *
+ * If two voters are a majority, an entry is committed once it is on the disks
+ * of the leader and of one follower. The leader announces its own disk, so the
+ * follower need not wait a round trip to be told. Both must be in the term of
+ * the entry: an entry of an earlier term can be overwritten even after a
+ * majority has stored it (Raft paper, figure 8).
+ *
+ * The library learns of the commit from an empty AppendEntries, as if the
+ * leader had sent it. persist.c asserts that no applied entry is ever
+ * truncated. */
+void core_commit_early(struct core *c)
+{
+    raft_index index = c->early.index < c->stored ? c->early.index : c->stored;
+    raft_term term = c->early.term;
+    struct raft_message m = {.type = RAFT_APPEND_ENTRIES,
+                             .server_id = c->early.leader};
+
+    if (index <= core_commit(c) || term != core_term(c) ||
+        core_term_of(c, index) != term || !core_follows(c) ||
+        core_leader(c) != c->early.leader || c->installing || c->needs_repair ||
+        !core_commits_in_pairs(c, c->early.leader)) {
+        return;
+    }
+    m.append_entries = (struct raft_append_entries){.term = term,
+                                                    .prev_log_index = index,
+                                                    .prev_log_term = term,
+                                                    .leader_commit = index};
+    core_receive(c, &m);
+}
+
+void core_leader_stored(struct core *c, raft_id leader, raft_term term,
+                        raft_index index)
+{
+    if (term == core_term(c) &&
+        (term > c->early.term || index > c->early.index)) {
+        c->early.leader = leader;
+        c->early.term = term;
+        c->early.index = index;
+        core_commit_early(c);
+    }
+}

@@ -83,6 +83,9 @@ void core_free(struct core *c);
 void core_tick(struct core *c);
 /* Takes what the message owns. */
 void core_receive(struct core *c, struct raft_message *m);
+/* The leader of `term` has its log on its disk up to `index`. */
+void core_leader_stored(struct core *c, raft_id leader, raft_term term,
+                        raft_index index);
 /* See core_options.settle. */
 void core_settled(struct core *c);
 /* One that was taken here and is not settled yet, if there is one. */
@@ -161,6 +164,9 @@ unsigned core_entries_within(const struct core *c, raft_index last,
 bool core_progress(const struct core *c, raft_id id, struct core_progress *p);
 bool core_is_transferring(const struct core *c);
 bool core_is_changing(const struct core *c);
+/* Returns true if this server and `peer` are a majority of a configuration that
+ * is committed. */
+bool core_commits_in_pairs(const struct core *c, raft_id peer);
 /* By the newest configuration in the log. Returns how many. */
 unsigned core_servers(const struct core *c, uint64_t *ids, unsigned max);
 unsigned core_voters(const struct core *c, uint64_t *ids, unsigned max);

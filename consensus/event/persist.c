@@ -101,6 +101,7 @@ static void append_done(struct store_write *write)
     if (!c->closing && !c->failed && !c->installing && last > c->stored) {
         c->stored = last;
         core_step(c, &event);
+        core_commit_early(c);
         rules_accept(c);
     }
     core_written(c);

@@ -93,6 +93,12 @@ struct core {
     bool leader_gone;
     raft_time timed_out;
 
+    struct {
+        raft_id leader;
+        raft_term term;
+        raft_index index;
+    } early; /* This is the leader's last announcement; core.c owns it. */
+
     /* lead.c */
     raft_id heir; /* to whom leadership goes once it has everything; 0: none */
     raft_time heir_until;
@@ -111,6 +117,9 @@ struct core {
 int core_step(struct core *c, struct raft_event *event);
 /* The end of whatever happened. */
 void core_turn(struct core *c);
+/* Commits what the leader and this follower have both stored, if that is safe.
+ */
+void core_commit_early(struct core *c);
 void core_fail(struct core *c, int code);
 /* The members by the log or the snapshot, after a change of those. */
 void core_read_members(struct core *c);

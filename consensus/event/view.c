@@ -219,3 +219,12 @@ const struct raft_buffer *core_conf_before(const struct core *c,
 
     return e == NULL ? NULL : &e->buf;
 }
+
+bool core_commits_in_pairs(const struct core *c, raft_id peer)
+{
+    uint64_t ids[NODES_MAX];
+
+    return !core_is_changing(c) && core_voters(c, ids, NODES_MAX) <= 3 &&
+           core_role(c, c->host->options.node_id) == RAFT_VOTER &&
+           core_role(c, peer) == RAFT_VOTER;
+}

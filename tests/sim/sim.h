@@ -91,6 +91,9 @@ enum sim_mutant {
     MUTANT_FETCHED_STAYS,    /* A drop leaves a file that has just arrived. */
     MUTANT_ENROLL_UNSYNCED,  /* A file is enrolled before it is synced. */
     MUTANT_HIDDEN_OVERWRITE, /* The WAL hides that the file was overwritten. */
+    MUTANT_EARLY_ANNOUNCE, /* The leader announces an unsynced entry. */
+    MUTANT_NO_BOUND, /* A lease that comes back with a commit is not in doubt.
+                      */
 };
 
 struct sim_plan {
