@@ -42,6 +42,12 @@ unsigned groups_voters(const struct groups *g, unsigned group, uint64_t *ids)
     return core_voters(g->groups[group]->core, ids, NODES_MAX);
 }
 
+bool groups_is_majority_with(const struct groups *g, unsigned group,
+                             uint64_t peer)
+{
+    return core_commits_in_pairs(g->groups[group]->core, peer);
+}
+
 bool groups_is_connected(const struct groups *g, uint64_t id)
 {
     for (unsigned i = 0; i < g->n_members; i++) {

@@ -7,7 +7,8 @@
  *   members -> leader  ALIVE    still in that term; before it, an ASK for each
  *                               lease that is in use there and should be
  *                               renewed: what was not asked for is free
- *   leader -> holder   GRANT    counted from the ASK, ends with the proof
+ *   leader -> holder   GRANT    counted from the ASK, ends with the proof; with
+ *                               three voters, a voter's ASK is a proof itself
  *   leader -> holder   RECALL   another node asks
  *   holder -> leader   RELEASE
  *   new leader -> old  TAKE     once elected
@@ -114,9 +115,8 @@ static void step(struct group_state *g)
     }
     g->leases.known = g->leases.known || all_have_spoken(g);
     end = proved_until(g, now);
-    if (end > now + lease_us(g) / 4) {
-        lease_table_step(&g->leases, now, end - now);
-    }
+    lease_table_step(&g->leases, now,
+                     end > now + lease_us(g) / 4 ? end - now : 0);
     if (end < now + lease_us(g) / 2 || lease_table_waits(&g->leases, now)) {
         probe(g, now);
     }
@@ -223,18 +223,32 @@ static void take_over(struct group_state *g, const void *payload, size_t len)
 
 /* ---- packets ------------------------------------------------------------- */
 
+/* Returns true if a request from `peer` in `term` proves that no later leader
+ * had been elected when it left: neither this node nor that voter had voted for
+ * one, and every majority contains one of the two (tests/model/proof.pml). */
+static bool proves_leadership(const struct group_state *g, uint64_t peer,
+                              uint64_t term)
+{
+    const struct node *n = g->node;
+
+    return term == g->proof.term && peer != n->env.node_id &&
+           groups_is_majority_with(n->groups, g->group, peer);
+}
+
 static void on_ask(struct group_state *g, uint64_t peer,
                    const struct lease_message *l)
 {
+    struct lease_message ask = *l;
     uint64_t now = now_of(g);
 
     if (!leads(g)) {
         return;
     }
+    ask.us = proves_leadership(g, peer, l->term) ? lease_us(g) : 0;
     if (!lease_table_is_open(&g->leases, now)) {
         ask_former(g, now);
     }
-    (void)lease_table_ask(&g->leases, peer, l, now); /* it asks again */
+    (void)lease_table_ask(&g->leases, peer, &ask, now); /* it asks again */
     step(g);
     /* A far node needs nearly the whole lease, and so a recent proof. */
     if (groups_round_trip_us(g->node->groups, peer) > lease_us(g) / 4) {

@@ -13,7 +13,8 @@
 /* The latest request of a node. */
 struct ask {
     uint64_t node, stamp;
-    uint64_t request; /* It changes when the node releases or restarts. */
+    uint64_t request;   /* It changes when the node releases or restarts. */
+    uint64_t proved_us; /* The request alone justifies a lease this long. */
 };
 
 struct lease {
@@ -211,12 +212,14 @@ static bool is_due(const struct lease_table *t, const struct lease *lease,
 
 void lease_table_step(struct lease_table *t, uint64_t now_us, uint64_t valid_us)
 {
-    if (!lease_table_is_open(t, now_us) || valid_us == 0) {
+    if (!lease_table_is_open(t, now_us)) {
         return;
     }
     for (struct list *l = t->leases.next; l != &t->leases; l = l->next) {
         struct lease *lease = LIST_ENTRY(l, struct lease, link);
-        if (!is_due(t, lease, now_us)) {
+        const struct ask *ask = lease->asks ? &lease->ask : &lease->queue[0];
+        uint64_t us = ask->proved_us > valid_us ? ask->proved_us : valid_us;
+        if (us == 0 || !is_due(t, lease, now_us)) {
             continue;
         }
         if (!lease->asks) {
@@ -229,7 +232,7 @@ void lease_table_step(struct lease_table *t, uint64_t now_us, uint64_t valid_us)
             lease->anew = true;
             unqueue(lease, lease->holder);
         }
-        grant(t, lease, now_us, valid_us);
+        grant(t, lease, now_us, us);
     }
 }
 
@@ -289,7 +292,10 @@ int lease_table_ask(struct lease_table *t, uint64_t node,
                     const struct lease_message *l, uint64_t now_us)
 {
     struct lease *lease = find_or_make(t, &l->db);
-    struct ask ask = {.node = node, .stamp = l->stamp, .request = l->index};
+    struct ask ask = {.node = node,
+                      .stamp = l->stamp,
+                      .request = l->index,
+                      .proved_us = l->us};
 
     if (lease == NULL) {
         return -ENOMEM;

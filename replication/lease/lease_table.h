@@ -83,7 +83,8 @@ void lease_table_reopen(struct lease_table *t);
 bool lease_table_is_open(const struct lease_table *t, uint64_t now_us);
 
 /* A node wants the lease of l->db, or wants to keep it: l->epoch is that of its
- * lease, if it has one, perhaps from a leader before. Returns 0 or -ENOMEM. */
+ * lease, if it has one, perhaps from a leader before. The caller sets l->us:
+ * how long a lease the request itself justifies, or 0. Returns 0 or -ENOMEM. */
 int lease_table_ask(struct lease_table *t, uint64_t node,
                     const struct lease_message *l, uint64_t now_us);
 
@@ -114,7 +115,7 @@ void lease_table_drop_absent(struct lease_table *t,
  * leave? */
 bool lease_table_waits(const struct lease_table *t, uint64_t now_us);
 
-/* Grant what can be granted, for `valid_us` at most. */
+/* Grants what can be granted, for `valid_us` or what the request justifies. */
 void lease_table_step(struct lease_table *t, uint64_t now_us,
                       uint64_t valid_us);
 
