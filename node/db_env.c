@@ -9,11 +9,13 @@
 #include "node/cluster/in_step.h"
 #include "node/copy/applier.h"
 #include "node/copy/scrub.h"
+#include "node/core/features.h"
 #include "node/core/send.h"
 #include "node/sessions/drain.h"
 #include "node/sessions/outcome_query.h"
 #include "node/sessions/program.h"
 #include "node/sessions/server.h"
+#include "wire/features.h"
 
 static uint64_t env_now(void *data)
 {
@@ -125,6 +127,11 @@ static unsigned env_voters(void *data, unsigned group, uint64_t *ids)
     return hosts;
 }
 
+static bool env_may_return_early(void *data)
+{
+    return features_enabled(data, FEATURE_EARLY_RETURN);
+}
+
 static uint64_t env_distance(void *data, unsigned group)
 {
     struct node *n = data;
@@ -173,6 +180,7 @@ int db_env_fill(struct node *n)
                              .replica = o->replica,
                              .write_through = o->write_through,
                              .distance_us = env_distance,
+                             .may_return_early = env_may_return_early,
                              .voter_ids = n->voter_ids,
                              .times = db_times_default,
                              .now_us = env_now,

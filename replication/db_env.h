@@ -55,6 +55,9 @@ struct db_env {
     uint64_t (*applied)(void *data, unsigned group);
     /* See groups_distance_us(). NULL stands for an unknown distance. */
     uint64_t (*distance_us)(void *data, unsigned group);
+    /* Returns true if all members have FEATURE_EARLY_RETURN. NULL: they do not.
+     */
+    bool (*may_return_early)(void *data);
     bool (*quorum_fresh)(void *data, unsigned group);
     void (*why_no_quorum)(void *data, unsigned group, char *out, size_t size);
     /* Is there no room for the log? NULL: there always is. */

@@ -6,6 +6,9 @@
 #ifndef WIRE_FEATURES_H
 #define WIRE_FEATURES_H
 
+/* The node understands a lease that is returned together with a commit. */
+#define FEATURE_EARLY_RETURN (1u << 3)
+
 /* The node reads ENTRY_FEATURES, ENTRY_CHANGE and snapshots of version 3. */
 #define FEATURE_CATALOG (1u << 4)
 
@@ -34,6 +37,6 @@
 #define FEATURES_SUPPORTED                                           \
     (FEATURE_CATALOG | FEATURE_REPORT_CHANGES | FEATURE_DURABLE |    \
      FEATURE_FILE_NAMES | FEATURE_KEYED_EVENTS | FEATURE_PAGE_COPY | \
-     FEATURE_APPLICATIONS)
+     FEATURE_APPLICATIONS | FEATURE_EARLY_RETURN)
 
 #endif

@@ -69,10 +69,14 @@ struct lease_message {
     union {
         uint64_t node; /* TABLE: who holds it */
         /* GRANT, RELEASE: not 0 if an earlier transaction can still commit
-         * (replication/lease/handover.h). A TABLE carries this in `index`. */
+         * (replication/lease/handover.h). Above DOUBT_UNBOUNDED, none can once
+         * the database is at txid `in_doubt` - 1. A TABLE carries this in
+         * `index`. */
         uint64_t in_doubt;
     };
 };
+
+#define DOUBT_UNBOUNDED 1u
 
 #define MESSAGE_LEASE_BYTES 64u
 

@@ -2,9 +2,46 @@
 
 #include "replication/commit/fence.h"
 
-void handover_begin(struct database *db)
+/* A node that is silent for this long loses its connection, and its lock. */
+#define AWAIT_US 3000000u
+
+void handover_begin(struct database *db, uint64_t doubt)
 {
-    db->handover = (struct handover){.in_doubt = true};
+    struct handover *h = &db->handover;
+
+    *h = (struct handover){.in_doubt = true,
+                           .bounded = doubt > DOUBT_UNBOUNDED,
+                           .awaited_txid = h->awaited_txid,
+                           .awaited_until_us = h->awaited_until_us};
+    if (h->bounded && h->awaited_txid != doubt - 1) {
+        h->awaited_txid = doubt - 1;
+        h->awaited_until_us = db_now(db) + AWAIT_US;
+    }
+}
+
+uint64_t handover_doubt(const struct database *db)
+{
+    const struct handover *h = &db->handover;
+
+    if (h->in_doubt && h->bounded && h->leader == 0) {
+        return h->awaited_txid + 1;
+    }
+    return h->in_doubt ? DOUBT_UNBOUNDED : 0;
+}
+
+bool handover_is_waiting(struct database *db)
+{
+    const struct handover *h = &db->handover;
+    uint64_t now;
+
+    if (!handover_blocks_lock(db) || db->m->position.txid >= h->awaited_txid) {
+        return false;
+    }
+    now = db_now(db);
+    if (now < h->awaited_until_us) {
+        db_wake_after(db, h->awaited_until_us - now);
+    }
+    return now < h->awaited_until_us;
 }
 
 static bool newest_is_ours(const struct database *db)
@@ -22,6 +59,12 @@ bool handover_advance(struct database *db)
 
     if (!h->in_doubt || db->m == NULL) {
         return false;
+    }
+    /* A fence of this node must not stay in flight beside its transactions. */
+    if (h->bounded && h->leader == 0 &&
+        db->m->position.txid >= h->awaited_txid) {
+        h->in_doubt = false;
+        return true;
     }
     if (!h->marked) {
         h->marked = true;
@@ -62,7 +105,7 @@ void handover_fence(struct database *db)
     struct handover *h = &db->handover;
     uint64_t leader = env->leader(env->data, db->group);
 
-    if (!handover_blocks_lock(db)) {
+    if (!handover_blocks_lock(db) || handover_is_waiting(db)) {
         return;
     }
     if (leader != 0 && !is_on_its_way(db, leader) &&

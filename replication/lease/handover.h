@@ -10,7 +10,13 @@
  * released the lease with nothing outstanding (lease_table.h). The new holder
  * then grants no lock until the log has accepted one of its own transactions
  * after the grant. No earlier holder can have built on that transaction. If the
- * node has none of its own, it proposes an empty one (fence.h). */
+ * node has none of its own, it proposes an empty one (fence.h).
+ *
+ * A holder may also return the lease together with its last proposal, and name
+ * the txid that this leads to. The doubt then ends when the database reaches
+ * that txid, without a fence. The new holder fences only after it has waited in
+ * vain, because the fence would roll back the transaction of a node that may be
+ * alive and proposing it again (tests/model/return.pml). */
 #ifndef REPLICATION_HANDOVER_H
 #define REPLICATION_HANDOVER_H
 
@@ -22,6 +28,9 @@ struct database;
 /* Only handover.c uses these fields. */
 struct handover {
     bool in_doubt;
+    bool bounded; /* The doubt ends at `awaited_txid`. */
+    /* No fence is sent before that txid or before `awaited_until_us`. */
+    uint64_t awaited_txid, awaited_until_us;
     /* The log has been read up to the grant, and the database was at `txid`. */
     bool marked;
     uint64_t txid;
@@ -30,8 +39,16 @@ struct handover {
     uint64_t leader, sent_us, sent_txid;
 };
 
-/* Records that the node has received a grant that is in doubt. */
-void handover_begin(struct database *db);
+/* Records that the node has received a grant that is in doubt. `doubt` is the
+ * grant's `in_doubt`. */
+void handover_begin(struct database *db, uint64_t doubt);
+
+/* Returns the doubt that a release passes on, as in struct lease_message. */
+uint64_t handover_doubt(const struct database *db);
+
+/* Returns true while the previous holder's last transaction is waited for. The
+ * database is woken when that wait ends. */
+bool handover_is_waiting(struct database *db);
 
 /* Ends the doubt if the log allows it. Call this only while lease_is_good().
  * Returns true if this call ended it. */

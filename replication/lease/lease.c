@@ -13,6 +13,9 @@
  *   other case (the lease ran out or was given away in the middle, the leader
  *   changed) it is told when every grant made before has run out.
  *
+ *   The exception is a lease that went back with the proposal: its next holder
+ *   grants no lock before that transaction is decided.
+ *
  * handover.h adds a third rule: a transaction that was begun under an earlier
  * lease does not commit after this node has granted a lock.
  *
@@ -29,6 +32,7 @@
 #include "replication/commit/proposals.h"
 #include "replication/commit/slot_kept.h"
 #include "replication/copy/health.h"
+#include "replication/lease/lease_internal.h"
 #include "replication/lease/lease_table.h"
 
 /* A new lease is kept so long for the session that asked for it. If that was in
@@ -37,21 +41,10 @@
 #define OWE_US 1000000u
 #define OWE_PAUSE_US 10000000u
 
-static uint64_t now(const struct database *db)
-{
-    return lease_clock_us(db->env);
-}
-
-static void wake_after(struct database *db, uint64_t us)
-{
-    db->env->wake_after(db->env->data, db, us);
-}
-
-/* An import builds and proposes its transaction under the lease. */
-static bool is_importing(const struct database *db)
-{
-    return db->copy.import.phase == IMPORT_PROPOSING;
-}
+/* Nodes take turns if another one has written within TURNS_US. After a wrong
+ * guess, the node waits for recalls for TURNS_PAUSE_US. */
+#define TURNS_US 1000000u
+#define TURNS_PAUSE_US 10000000u
 
 static uint64_t distance_us(const struct database *db)
 {
@@ -73,18 +66,6 @@ bool lease_is_too_far(const struct database *db, char *why, size_t size)
              "less than %u ms. Write on a nearer node, or check the network",
              (unsigned)(us / 1000), (unsigned)(lease / 6 * 5 / 1000));
     return true;
-}
-
-static bool is_valid(const struct database *db)
-{
-    return db->lease.held && now(db) < db->lease.until_us;
-}
-
-/* Valid, and from the leader through whom commits are learned. */
-static bool is_current(const struct database *db)
-{
-    return is_valid(db) &&
-           db->lease.term == db->env->term(db->env->data, db->group);
 }
 
 bool lease_is_good(struct database *db)
@@ -133,7 +114,7 @@ uint64_t lease_answer_wait(struct database *db, uint64_t since_us)
     uint64_t wait = lease_outlived_us(db->env->times.lease_us);
     uint64_t age = db->env->now_us(db->env->data) - since_us;
 
-    if (is_current(db) || age >= wait) {
+    if (is_current(db) || db->lease.returned || age >= wait) {
         return 0;
     }
     wake_after(db, wait - age);
@@ -141,12 +122,6 @@ uint64_t lease_answer_wait(struct database *db, uint64_t since_us)
 }
 
 /* ---- what the leader says ------------------------------------------------ */
-
-/* Times in questions are ours alone, also after a start. */
-static uint64_t stamp_of(const struct database *db, uint64_t us)
-{
-    return us + db->env->start;
-}
 
 bool lease_is_first(const struct database *db)
 {
@@ -169,7 +144,7 @@ static void begin_epoch(struct database *db)
                 now(db) >= db->lease.owe_not_before_us;
 
     db->lease.granted_us = db->lease.since_us = now(db);
-    db->lease.recalled = false;
+    db->lease.recalled = db->lease.returned = db->lease.turns.decided = false;
     db->lease.owed = owes ? first->id : 0;
 }
 
@@ -187,7 +162,7 @@ void lease_granted(struct database *db, const struct lease_message *l)
         return; /* late, or not to us as we are now */
     }
     if (l->in_doubt != 0 && !is_uninterrupted(db, l)) {
-        handover_begin(db);
+        handover_begin(db, l->in_doubt);
     }
     if (!same) {
         begin_epoch(db);
@@ -205,6 +180,7 @@ void lease_recalled(struct database *db, uint64_t epoch)
 {
     if (db->lease.held && db->lease.epoch == epoch) {
         db->lease.recalled = true;
+        db->lease.turns.expected = false;
         db->env->wake(db->env->data, db);
     }
 }
@@ -223,22 +199,31 @@ static void forget(struct database *db, uint64_t released)
     db->lease =
         (struct lease_state){.released = released,
                              .used_us = db->lease.used_us,
+                             .turns = db->lease.turns,
                              .owe_not_before_us = db->lease.owe_not_before_us};
 }
 
-/* `outstanding` is true if a transaction of this node can still commit. */
-static void release(struct database *db, bool outstanding)
+/* `doubt` is as in struct lease_message. */
+static void send_release(struct database *db, uint64_t doubt)
 {
-    struct lease_message l = {.epoch = db->lease.epoch,
-                              .in_doubt = outstanding || handover_in_doubt(db)};
+    struct lease_message l = {.epoch = db->lease.epoch, .in_doubt = doubt};
 
     ASSERT(db->lease.held);
     forget(db, l.epoch);
     if (db->m == NULL) {
         return; /* the database was dropped, and its lease with it */
     }
+    db->lease.turns.txid =
+        doubt > DOUBT_UNBOUNDED ? doubt - 1 : db->m->position.txid;
+    db->lease.turns.released_us = now(db);
     l.db = db->m->uuid;
     db->env->lease_send(db->env->data, db, MESSAGE_LEASE_RELEASE, &l);
+}
+
+/* `outstanding` is true if a transaction of this node can still commit. */
+static void release(struct database *db, bool outstanding)
+{
+    send_release(db, outstanding ? DOUBT_UNBOUNDED : handover_doubt(db));
 }
 
 void lease_moved(struct database *db)
@@ -247,7 +232,7 @@ void lease_moved(struct database *db)
 }
 
 /* Is the lease in use, or was it lately? */
-static bool is_used(struct database *db)
+bool lease_is_used(struct database *db)
 {
     if (db->owner != NULL || db->keeper != NULL || db->proposal != NULL ||
         !chain_is_idle(db) || is_importing(db) ||
@@ -307,6 +292,89 @@ static void release_if_idle(struct database *db)
     release(db, true);
 }
 
+static bool may_return_early(const struct database *db)
+{
+    const struct db_env *env = db->env;
+
+    return env->may_return_early != NULL && env->may_return_early(env->data);
+}
+
+/* Returns the txid that this node's proposals lead to, if all of them have left
+ * for the leader and no session can add another. Otherwise returns 0. */
+static uint64_t last_proposed_txid(const struct database *db)
+{
+    uint64_t leader = db->env->leader(db->env->data, db->group), txid = 0;
+
+    if (db->chain.writer != NULL || db->keeper != NULL || db->orphan != 0 ||
+        (db->owner != NULL && db->owner->turn == TURN_OWNED)) {
+        return 0;
+    }
+    for (const struct proposal *p = proposal_next(db, NULL); p != NULL;
+         p = proposal_next(db, p)) {
+        if (!p->complete || p->bad || p->n_entries != 1 ||
+            (!p->accepted && (p->n_sent != 1 || p->sent_leader != leader))) {
+            return 0;
+        }
+        txid = p->base.txid + 1;
+    }
+    return txid;
+}
+
+/* Releases the lease behind the last proposal, without waiting for its commit.
+ * The slot has been claimed. */
+static void return_with_commit(struct database *db)
+{
+    uint64_t txid = last_proposed_txid(db);
+
+    if (txid != 0 && may_return_early(db) && is_current(db) &&
+        !handover_in_doubt(db) && !is_importing(db) && db->m != NULL &&
+        db->m->page_size != 0 && !db->m->frozen) {
+        uint64_t term = db->lease.term;
+
+        send_release(db, txid + 1);
+        db->lease.term = term;
+        db->lease.returned = true;
+    }
+}
+
+/* If another node has written since this one's recent release, it probably will
+ * again. Returning the lease unasked then saves it the recall. */
+static void expect_recall(struct database *db)
+{
+    struct lease_turns *turns = &db->lease.turns;
+    bool alone;
+
+    if (turns->decided || !is_writing(db) || db->m == NULL) {
+        return;
+    }
+    turns->decided = true;
+    alone = db->m->position.txid <= turns->txid;
+    if (now(db) - turns->released_us >= TURNS_US) {
+        turns->expected = false;
+        return;
+    }
+    if (alone && turns->expected) {
+        turns->not_before_us = now(db) + TURNS_PAUSE_US;
+    }
+    turns->expected = !alone && !db->lease.recalled &&
+                      now(db) >= turns->not_before_us && may_return_early(db);
+    db->lease.recalled = db->lease.recalled || turns->expected;
+}
+
+/* Returns how long a recalled lease is kept. A handover takes about one round
+ * trip, so writers that can share a commit get half of that. If none waits, the
+ * time that the last commit will take counts as spent. */
+static uint64_t quantum_us(const struct database *db)
+{
+    const struct session *next = session_first_waiting(db);
+    uint64_t quantum = db->env->times.quantum_us, trip = distance_us(db);
+
+    if (next != NULL) {
+        return next->chains && trip / 2 > quantum ? trip / 2 : quantum;
+    }
+    return trip >= quantum && proposal_next(db, NULL) != NULL ? 0 : quantum;
+}
+
 /* On a slow link, a new lease is usable only after the log has arrived, which
  * takes longer than a quantum. So the quantum begins with the turn of the
  * session that waited for the lease. A session that is granted the slot may
@@ -337,7 +405,7 @@ static void track_owed_turn(struct database *db)
 static void release_if_free(struct database *db)
 {
     uint64_t held = now(db) - db->lease.since_us;
-    uint64_t quantum = db->env->times.quantum_us;
+    uint64_t quantum = quantum_us(db);
 
     if (db->lease.owed != 0) {
         return;
@@ -353,18 +421,24 @@ static void release_if_free(struct database *db)
     }
     if (slot_claim(db) ? slot_is_free(db) : is_only_publishing(db)) {
         release(db, is_importing(db));
+    } else {
+        return_with_commit(db);
     }
 }
 
-static void maybe_release(struct database *db)
+void lease_release_if_due(struct database *db)
 {
     if (!db->lease.held) {
         return;
     }
     advance_handover(db);
     track_owed_turn(db);
+    expect_recall(db);
+    if (handover_doubt(db) == DOUBT_UNBOUNDED && handover_is_waiting(db)) {
+        return; /* The next holder would fence without waiting. */
+    }
     if (!db->lease.recalled) {
-        if (!is_valid(db) && !is_used(db)) {
+        if (!is_valid(db) && !lease_is_used(db)) {
             release(db, false); /* or the others had to ask whether we live */
         }
     } else if (is_writing(db)) {
@@ -377,104 +451,13 @@ static void maybe_release(struct database *db)
 bool lease_is_due_back(const struct database *db)
 {
     return db->lease.recalled && db->lease.owed == 0 &&
-           now(db) - db->lease.since_us >= db->env->times.quantum_us;
+           now(db) - db->lease.since_us >= quantum_us(db);
 }
 
 void lease_yield(struct database *db)
 {
     track_owed_turn(db);
     if (lease_is_due_back(db)) {
-        maybe_release(db);
+        lease_release_if_due(db);
     }
-}
-
-/* ---- asking -------------------------------------------------------------- */
-
-/* Is it time to ask? A lease that is in use is renewed in good time. */
-static bool is_due(struct database *db)
-{
-    const struct session *writer = session_writing(db);
-    uint64_t half = db->env->times.lease_us / 2;
-    uint64_t left = is_valid(db) ? db->lease.until_us - now(db) : 0;
-
-    if (!db->lease.held) {
-        return !list_empty(&db->waiters) || proposal_waits(db) ||
-               is_importing(db) || restore_is_running(db->restore) ||
-               (writer != NULL && writer->confirm_us != 0);
-    }
-    if (!is_used(db)) {
-        if (left > 0) {
-            wake_after(db, left); /* to give it back */
-        }
-        return false;
-    }
-    if (is_current(db) && left > half) {
-        wake_after(db, left - half);
-        return false;
-    }
-    return true;
-}
-
-static void ask(struct database *db, uint64_t leader)
-{
-    struct lease_message l = {
-        .db = db->m->uuid,
-        .epoch = db->lease.held ? db->lease.epoch : 0,
-        .term = db->env->term(db->env->data, db->group),
-    };
-
-    ASSERT(leader != 0 && !db->m->frozen);
-    db->lease.asked = true;
-    db->lease.asked_us = now(db);
-    db->lease.asked_leader = leader;
-    l.stamp = stamp_of(db, db->lease.asked_us);
-    if (db->lease.request == 0) {
-        db->lease.request = l.stamp;
-    }
-    l.index = db->lease.request;
-    db->env->lease_send(db->env->data, db, MESSAGE_LEASE_ASK, &l);
-}
-
-/* How long the same leader is not asked again. */
-static uint64_t pause_us(const struct database *db)
-{
-    uint64_t again = db->env->times.ask_again_us;
-
-    return db->lease.asked ? again : db->lease.held ? again / 2 : 0;
-}
-
-static bool may_ask(struct database *db, uint64_t leader)
-{
-    return db->m != NULL && !db->m->frozen && leader != 0 && is_due(db);
-}
-
-static void maybe_ask(struct database *db)
-{
-    uint64_t leader = db->env->leader(db->env->data, db->group);
-    uint64_t age = now(db) - db->lease.asked_us;
-
-    if (!may_ask(db, leader)) {
-        return;
-    }
-    if (leader != db->lease.asked_leader || age >= pause_us(db)) {
-        ask(db, leader);
-        age = 0;
-    }
-    wake_after(db, pause_us(db) - age);
-}
-
-/* What was asked lately may not have been heard. */
-void lease_claim(struct database *db)
-{
-    uint64_t leader = db->env->leader(db->env->data, db->group);
-
-    if (db->lease.held && may_ask(db, leader)) {
-        ask(db, leader);
-    }
-}
-
-void lease_step(struct database *db)
-{
-    maybe_release(db);
-    maybe_ask(db);
 }

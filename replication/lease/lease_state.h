@@ -18,6 +18,10 @@ struct lease_state {
      * yet. The value is its id, or 0. */
     uint64_t owed;
 
+    /* The lease went back with a proposal, and has not been granted again.
+     * `term` is then the last one in which the proposal was sent. */
+    bool returned;
+
     /* All requests up to the next release carry this number. */
     uint64_t request;
     bool asked; /* The last request has not been answered. */
@@ -27,6 +31,13 @@ struct lease_state {
     uint64_t released; /* This epoch and all before it were released. */
     uint64_t used_us;  /* The lease was last in use. */
     uint64_t owe_not_before_us; /* An owed turn was not taken in time. */
+    /* These tell whether nodes take turns; see expect_recall() in lease.c. */
+    struct lease_turns {
+        uint64_t txid, released_us; /* The last release left this txid. */
+        uint64_t not_before_us;     /* A recall was expected in vain. */
+        bool expected; /* This lease, or the last, had no recall. */
+        bool decided;  /* This lease has been looked at. */
+    } turns;
 };
 
 #endif

@@ -24,11 +24,11 @@ struct lease {
     uint64_t last;   /* that was granted it */
     uint64_t epoch;  /* of the holder's grant */
     uint64_t until_us;
-    bool gone;      /* the holder's connection is closed */
-    bool asks;      /* the holder wants to be granted again, */
-    bool anew;      /* having forgotten that it holds it */
-    bool in_doubt;  /* A transaction of an earlier grant can still commit. */
-    struct ask ask; /* This is the holder's. */
+    bool gone;         /* the holder's connection is closed */
+    bool asks;         /* the holder wants to be granted again, */
+    bool anew;         /* having forgotten that it holds it */
+    uint64_t in_doubt; /* See struct lease_message. */
+    struct ask ask;    /* This is the holder's. */
     struct ask queue[NODES_MAX];
     unsigned queued;
 };
@@ -103,6 +103,13 @@ static struct lease *find_or_make(struct lease_table *t, const struct uuid *db)
         list_push(&t->leases, &lease->link);
     }
     return lease;
+}
+
+static void doubt_if(struct lease *lease, bool condition)
+{
+    if (condition) {
+        lease->in_doubt = DOUBT_UNBOUNDED;
+    }
 }
 
 static bool is_valid(const struct lease *lease, uint64_t now_us)
@@ -225,7 +232,7 @@ void lease_table_step(struct lease_table *t, uint64_t now_us, uint64_t valid_us)
         if (!lease->asks) {
             ASSERT(
                 !is_valid(lease, now_us)); /* There is one holder at a time. */
-            lease->in_doubt = lease->in_doubt || lease->holder != 0;
+            doubt_if(lease, lease->holder != 0);
             lease->holder = lease->queue[0].node;
             lease->ask = lease->queue[0];
             lease->gone = false;
@@ -263,7 +270,7 @@ static void held_by(struct lease *lease, uint64_t node, uint64_t epoch,
         place = place_of(lease, node);
         lease->asks = place < lease->queued; /* it has found us already */
         if (lease->asks) {
-            lease->in_doubt = true; /* It may have restarted. */
+            lease->in_doubt = DOUBT_UNBOUNDED; /* It may have restarted. */
             lease->ask = lease->queue[place];
             unqueue(lease, node);
         }
@@ -302,13 +309,13 @@ int lease_table_ask(struct lease_table *t, uint64_t node,
     }
     if (lease->holder != node && is_claim(t, lease, l->epoch, now_us)) {
         held_by(lease, node, l->epoch, 0);
-        lease->in_doubt = true;
+        lease->in_doubt = DOUBT_UNBOUNDED;
     }
     if (lease->holder == node) {
         lease->gone = false;
         lease->asks = true;
         lease->anew = lease->anew || has_forgotten(lease, l);
-        lease->in_doubt = lease->in_doubt || lease->anew;
+        doubt_if(lease, lease->anew);
         lease->ask = ask;
         return 0;
     }
@@ -329,7 +336,7 @@ void lease_table_release(struct lease_table *t, uint64_t node,
 
     if (lease != NULL && lease->holder == node && lease->epoch == l->epoch) {
         lease->holder = 0;
-        lease->in_doubt = l->in_doubt != 0;
+        lease->in_doubt = l->in_doubt;
         lease->asks = lease->anew = false;
     }
 }
@@ -341,7 +348,7 @@ void lease_table_alive(struct lease_table *t, uint64_t node, uint64_t since_us)
         if (lease->holder == node && !lease->asks &&
             !is_valid(lease, since_us)) {
             lease->holder = 0;
-            lease->in_doubt = true;
+            lease->in_doubt = DOUBT_UNBOUNDED;
         }
     }
 }
@@ -399,7 +406,7 @@ static struct lease_message describe(const struct lease *lease, uint64_t now_us)
         l.node = lease->holder;
         l.us = is_valid(lease, now_us) ? lease->until_us - now_us : 0;
     } else if (lease->holder != 0) {
-        l.index = true;
+        l.index = DOUBT_UNBOUNDED;
     }
     return l;
 }
@@ -422,7 +429,8 @@ int lease_table_hand_over(struct lease_table *t, uint64_t term, uint64_t now_us,
          l = l->next) {
         const struct lease *lease = LIST_ENTRY(l, struct lease, link);
         struct lease_message record = describe(lease, now_us);
-        if (record.node != 0 || (record.index != 0 && !t->in_doubt)) {
+        if (record.node != 0 ||
+            record.index > (t->in_doubt ? DOUBT_UNBOUNDED : 0)) {
             rv = lease_message_encode(&record, out);
         }
     }
@@ -441,7 +449,7 @@ static int take_one(struct lease_table *t, const struct lease_message *l,
     if (lease == NULL) {
         return -ENOMEM;
     }
-    lease->in_doubt = l->index != 0;
+    lease->in_doubt = l->index;
     if (l->node != 0) {
         held_by(lease, l->node, l->epoch, now_us + lease_outlived_us(l->us));
     }

@@ -22,7 +22,9 @@
  *    +--release----+----- release, or lost ---+--> next in the queue: HELD
  *
  * A grant is marked "in doubt" (handover.h) unless the table knows that every
- * earlier holder released the lease with no transaction outstanding.
+ * earlier holder released the lease with no transaction outstanding. If the
+ * last holder named the txid of its outstanding transaction, the grant names it
+ * too.
  *
  * Pure: messages leave through `send`, which may not call back in. */
 #ifndef REPLICATION_LEASE_TABLE_H

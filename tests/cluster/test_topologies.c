@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "base/err.h"
-#include "tests/seeds.h"
 
 enum { A, B, WITNESS, REPLICA };
 
@@ -12,13 +11,6 @@ static void cut(struct sim *s, unsigned a, unsigned b, bool blocked)
 {
     net_block(s, a, b, blocked);
     net_block(s, b, a, blocked);
-}
-
-static void isolate(struct sim *s, unsigned node, bool blocked)
-{
-    for (unsigned i = 0; i < s->n_nodes; i++) {
-        cut(s, node, i, blocked && i != node);
-    }
 }
 
 static void assert_all_led_by(const struct sim *s, unsigned node)
@@ -95,9 +87,9 @@ static void a_flapping_node_leads_again_only_when_it_is_stable(void **state)
     (void)state;
     for (unsigned flap = 0; flap < 6; flap++) {
         assert_int_equal(timing_leader(s, 0) == A, flap < 2);
-        isolate(s, A, true);
+        timing_isolate(s, A, true);
         pass(s, 4 * SECOND);
-        isolate(s, A, false);
+        timing_isolate(s, A, false);
         pass(s, 4 * SECOND);
     }
     pass(s, 10 * SECOND);
@@ -205,11 +197,11 @@ static void a_new_leader_waits_for_the_claim_of_a_replica(void **state)
         assert_true(i < 200000);
         pass(s, 10);
     }
-    isolate(s, REPLICA, true);
+    timing_isolate(s, REPLICA, true);
     node_kill(&s->nodes[leader], false);
     guest_ask(s->nodes[(leader + 1) % 3].guests[0]);
     pass(s, 2 * SECOND);
-    isolate(s, REPLICA, false);
+    timing_isolate(s, REPLICA, false);
     pass(s, 4 * SECOND);
     assert_int_equal(guest_commits(g), 1);
     assert_int_equal(s->report.conflicts, 0);
@@ -225,9 +217,9 @@ static void the_link_of_a_replica_may_break_at_any_step(void **state)
     for (uint64_t us = 0; us < 300 * MS; us += 20 * MS) {
         guest_ask(s->nodes[REPLICA].guests[0]);
         pass(s, us);
-        isolate(s, REPLICA, true);
+        timing_isolate(s, REPLICA, true);
         assert_in_range(timing_write(s, A), 0, 4 * SECOND);
-        isolate(s, REPLICA, false);
+        timing_isolate(s, REPLICA, false);
         (void)timing_write(s, REPLICA);
         pass(s, 2 * SECOND);
     }

@@ -12,6 +12,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "tests/seeds.h"
 #include "tests/sim/guest.h"
 
 static inline void pass(struct sim *s, uint64_t us)
@@ -40,6 +41,15 @@ static inline struct sim *timing_start(struct sim_plan plan)
     }
     pass(s, 10 * SECOND);
     return s;
+}
+
+/* Blocks or opens all links of `node`, in both directions. */
+static inline void timing_isolate(struct sim *s, unsigned node, bool blocked)
+{
+    for (unsigned i = 0; i < s->n_nodes; i++) {
+        net_block(s, node, i, blocked && i != node);
+        net_block(s, i, node, blocked && i != node);
+    }
 }
 
 /* Returns the shard of database 0. */

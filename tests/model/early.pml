@@ -8,7 +8,7 @@
  * | here     | in the code                                     |
  * |----------|-------------------------------------------------|
  * | announce | consensus/early_commit.c early_commit_announce  |
- * | commit   | consensus/event/early.c early_check             |
+ * | commit   | consensus/event/core.c core_commit_early        |
  *
  * Checked:
  *   E1 two nodes never commit different entries at one index
@@ -43,8 +43,9 @@ hidden byte k;
 
 #define AT(n, i) log[(n) * ENTRIES + (i) - 1]
 #define LAST(n) (length[n] == 0 -> 0 : AT(n, length[n]))
-#define VOTES(v, c) (term[v] <= term[c] && (LAST(c) > LAST(v) || \
+#define VOTES(v, c) (term[v] < TERMS && (LAST(c) > LAST(v) || \
     (LAST(c) == LAST(v) && length[c] >= length[v])))
+#define MAX(a, b) ((a) > (b) -> (a) : (b))
 #define MIN(a, b) ((a) < (b) -> (a) : (b))
 #ifdef NO_LEADER_SYNC
 #define ANNOUNCED(n) length[n]
@@ -106,7 +107,8 @@ inline commit(n)
         chosen[k] = AT(n, k + 1);
         committed[n]++
     :: else -> break
-    od
+    od;
+    skip
 }
 
 /* Each process is what one node does by itself or with one peer. */
@@ -114,16 +116,23 @@ inline commit(n)
 #define B ((A + 1 + _pid % (N - 1)) % N)
 #define C ((B + 1) % N)
 #define ALONE (_pid % (N - 1) == 0)
+#ifdef NO_MAJORITY /* Two candidates are enough. */
+#define THIRD_VOTE ((A == 0 || A == 2) && B == A + 1 && VOTES(C, A))
+#else
+#define THIRD_VOTE true
+#endif
 
 active [N * (N - 1)] proctype pair()
 {
 end:
     do
-    :: d_step { term[A] < TERMS && VOTES(B, A)
+    :: d_step { term[A] < TERMS && VOTES(B, A) && THIRD_VOTE ->
 #ifdef NO_MAJORITY
-            && C != A && VOTES(C, A) -> term[C] = term[A] + 1; leads[C] = false
+        term[A] = MAX(term[A], term[C]);
+        term[C] = MAX(term[A], term[B]) + 1; leads[C] = false;
 #endif
-        ; term[A]++; term[B] = term[A]; leads[A] = true; leads[B] = false }
+        term[A] = MAX(term[A], term[B]) + 1; term[B] = term[A];
+        leads[A] = true; leads[B] = false }
     :: d_step { leads[A] && term[B] <= term[A] -> replicate(A, B) }
     :: d_step { leads[A] && ANNOUNCED(A) > 0 ->
         told_term[B] = term[A]; told_index[B] = ANNOUNCED(A)

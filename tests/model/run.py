@@ -48,6 +48,10 @@ ALL_RULES = [
     ("chain", "and the node dies", "", False),
     ("restart", "a power loss", "-DDEATHS=0", True),
     ("restart", "a power loss and a death", "", False),
+    ("early", "one entry, four terms", "-DENTRIES=1", False),
+    ("early", "two entries, three terms", "-DTERMS=3", False),
+    ("proof", "three terms", "", False),
+    ("return", "four transactions, a death", "", True),
 ]
 
 # model, the macro that is the name, the other macros, short?
@@ -94,6 +98,19 @@ WITHOUT = [
     ("restart", "NO_X_SYNC", "-DDEATHS=0", False),
     ("restart", "NO_X_START", "-DDEATHS=0", False),
     ("restart", "NO_CHECKSUM", "-DDEATHS=0", False),
+    ("early", "NO_LEADER_SYNC", "-DENTRIES=1", False),
+    ("early", "NO_FOLLOWER_SYNC", "-DENTRIES=1", False),
+    ("early", "NO_ENTRY_TERM", "-DENTRIES=1", False),
+    ("early", "NO_OWN_TERM", "-DENTRIES=1", False),
+    ("early", "NO_MAJORITY", "-DENTRIES=1 -DTERMS=2", False),
+    ("proof", "NO_ASK_TERM", "", False),
+    ("proof", "NO_OTHER", "", False),
+    ("proof", "NO_VOTER", "", False),
+    ("proof", "NO_ASK_CLOCK", "", False),
+    ("return", "NO_BOUND", "", False),
+    ("return", "NO_LAST", "", False),
+    ("return", "NO_PATIENCE", "", False),
+    ("return", "NO_RESOLVED", "", False),
 ]
 
 

@@ -29,7 +29,8 @@ bool guest_chain_take(struct guest *g)
 
     g->offer.ticket = 0;
     g->declined = g->declined || ticket != 0;
-    if (ticket == 0 || g->conn == NULL || chance(s, 1, 20) ||
+    if (ticket == 0 || g->conn == NULL ||
+        (!s->plan.steady && chance(s, 1, 20)) ||
         s->now_us >= g->offer.until_us ||
         (!slot_take_ticket(&g->node->slots[g->db], ticket) &&
          s->plan.mutant != MUTANT_OLD_TICKET)) {

@@ -425,7 +425,7 @@ static void fill_options(struct sim_node *n)
                               : 64u << 20;
     /* Directed runs choose for themselves. */
     o->read_your_writes =
-        n->sim->plan.quiet
+        n->sim->plan.quiet || n->sim->plan.steady
             ? READ_YOUR_WRITES_NEVER
             : (enum read_your_writes)((n->sim->plan.seed + n->number) % 3);
     correct_flags(n);

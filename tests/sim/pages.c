@@ -179,12 +179,14 @@ void guest_write(struct guest *g)
     put_le64(f->images[1] + AT_STAMP, (uint64_t)(g->node->number + 1) << 32 |
                                           g->number << 24 | ++g->attempts);
     transfer(g);
-    change_others(g);
+    if (!g->node->sim->plan.steady) {
+        change_others(g);
+    }
 }
 
 unsigned guest_parts(struct guest *g)
 {
-    return chance(g->node->sim, 1, 4)
+    return !g->node->sim->plan.steady && chance(g->node->sim, 1, 4)
                ? (unsigned)draw_between(g->node->sim, 1, g->n_changed)
                : 1;
 }

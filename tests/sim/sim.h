@@ -92,8 +92,7 @@ enum sim_mutant {
     MUTANT_ENROLL_UNSYNCED,  /* A file is enrolled before it is synced. */
     MUTANT_HIDDEN_OVERWRITE, /* The WAL hides that the file was overwritten. */
     MUTANT_EARLY_ANNOUNCE, /* The leader announces an unsynced entry. */
-    MUTANT_NO_BOUND, /* A lease that comes back with a commit is not in doubt.
-                      */
+    MUTANT_NO_BOUND, /* A returned commit is not waited for. */
 };
 
 struct sim_plan {
@@ -116,7 +115,7 @@ struct sim_plan {
     unsigned log_entries_keep;
     uint64_t log_bytes_keep;
     uint64_t absent_log_bytes; /* 0 stands for a bound that is never passed. */
-    /* Sessions write as soon as they are asked to, and never stall. */
+    /* Sessions make small transactions when asked to, and never stall. */
     bool steady;
     bool witness;         /* The last voter hosts no database. */
     bool write_through;   /* Replicas accept writes. */

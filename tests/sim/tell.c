@@ -59,10 +59,13 @@ void tell_packet(struct sim *s, unsigned from, unsigned to, bool lost,
             "take", "table", "read_ask", "read_index"};
         struct lease_message l;
         lease_message_decode(p->payload, p->len, &l);
-        printf("lease %s db=%02x%02x epoch=%llx term=%llu index=%llu us=%llu\n",
-               names[p->kind - MESSAGE_LEASE_ASK], l.db.b[0], l.db.b[1],
-               (unsigned long long)l.epoch, (unsigned long long)l.term,
-               (unsigned long long)l.index, (unsigned long long)l.us);
+        printf(
+            "lease %s db=%02x%02x epoch=%llx term=%llu index=%llu us=%llu "
+            "doubt=%llu\n",
+            names[p->kind - MESSAGE_LEASE_ASK], l.db.b[0], l.db.b[1],
+            (unsigned long long)l.epoch, (unsigned long long)l.term,
+            (unsigned long long)l.index, (unsigned long long)l.us,
+            (unsigned long long)l.in_doubt);
     } else {
         printf("kind %u, %zu bytes\n", p->kind, p->len);
     }

@@ -1,0 +1,226 @@
+/* What a write costs in round trips, with three voters that are 20 ms apart
+ * each way, and mistakes in the protocols that save them. The figures are
+ * printed. */
+#include "tests/cluster/timing.h"
+#include "wire/raft_message.h"
+
+#define ONE_WAY_US (20 * MS)
+#define WRITES 15u
+
+static struct sim *start(bool crowded, enum sim_mutant mutant)
+{
+    struct sim *s = timing_start(
+        (struct sim_plan){.seed = 1, .voters = 3, .crowded = crowded});
+
+    s->plan.mutant = mutant;
+    for (unsigned i = 0; i < s->n_nodes; i++) {
+        net_distance(s, i, ONE_WAY_US - MS / 2); /* Packets add this much. */
+        s->nodes[i].disk.high_us = MS;
+    }
+    pass(s, 5 * SECOND);
+    return s;
+}
+
+static double round_trips(uint64_t us)
+{
+    return (double)us / (2 * ONE_WAY_US);
+}
+
+static int by_value(const void *a, const void *b)
+{
+    const uint64_t *x = a, *y = b;
+
+    return (*x > *y) - (*x < *y);
+}
+
+/* The writes begin `first` nodes after the leader, and advance by `step`. */
+static void assert_median(struct sim *s, const char *name, unsigned first,
+                          unsigned step, uint64_t pause_us, double limit)
+{
+    unsigned leader = timing_leader(s, timing_shard());
+    uint64_t us[WRITES];
+
+    for (unsigned i = 0; i < WRITES; i++) {
+        pass(s, pause_us);
+        us[i] = timing_write(s, (leader + first + i * step) % 3);
+    }
+    qsort(us, WRITES, sizeof us[0], by_value);
+    print_message("%-44s %.2f round trips\n", name,
+                  round_trips(us[WRITES / 2]));
+    assert_true(round_trips(us[WRITES / 2]) <= limit);
+}
+
+static void single_writes_take_one_or_two_round_trips(void **state)
+{
+    struct sim *s = start(false, MUTANT_NONE);
+
+    (void)state;
+    assert_median(s, "at the leader, every 0.1 s", 0, 0, 100 * MS, 1.2);
+    assert_median(s, "at a follower, every 0.1 s", 1, 0, 100 * MS, 1.3);
+    assert_median(s, "at a follower, every 1.5 s", 1, 0, 1500 * MS, 2.4);
+    assert_median(s, "on each node in turn, every 0.1 s", 0, 1, 100 * MS, 2.5);
+    assert_median(s, "on each node in turn, every 1.5 s", 0, 1, 1500 * MS, 2.5);
+    sim_free(s);
+}
+
+static void assert_rate(unsigned per_node, enum read_your_writes mode,
+                        double least)
+{
+    static const unsigned guests[] = {0, 3, 4, 5}; /* These use database 0. */
+    struct sim *s = start(true, MUTANT_NONE);
+    struct timing_writer w[12];
+    uint64_t commits = 0, longest_us = 0;
+    double rate;
+
+    for (unsigned i = 0; i < 3; i++) {
+        s->nodes[i].node.own_options.read_your_writes = mode;
+    }
+    pass(s, 3 * SECOND);
+    for (unsigned i = 0; i < 3 * per_node; i++) {
+        w[i].guest = s->nodes[i % 3].guests[guests[i / 3]];
+    }
+    timing_run(s, w, 3 * per_node, 4 * SECOND);
+    for (unsigned i = 0; i < 3 * per_node; i++) {
+        commits += w[i].commits;
+        longest_us =
+            w[i].longest_us > longest_us ? w[i].longest_us : longest_us;
+    }
+    rate = (double)commits / round_trips(4 * SECOND);
+    print_message(
+        "%u busy on each node: %.2f commits per round trip, longest wait "
+        "%.1f\n",
+        per_node, rate, round_trips(longest_us));
+    assert_true(rate >= least && round_trips(longest_us) <= 15);
+    assert_int_equal(s->report.conflicts, 0);
+    sim_free(s);
+}
+
+static void busy_writers_on_all_nodes_share_round_trips(void **state)
+{
+    (void)state;
+    assert_rate(1, READ_YOUR_WRITES_NEVER, 0.7);
+    assert_rate(4, READ_YOUR_WRITES_NEVER, 2.5);
+    print_message("with -read-your-writes always:\n");
+    assert_rate(1, READ_YOUR_WRITES_ALWAYS, 0.4);
+    assert_rate(4, READ_YOUR_WRITES_ALWAYS, 1.4);
+}
+
+/* A node falls silent, or the leader moves, while leases go round with their
+ * commits. No transaction may be rolled back, since no node has died. */
+static void no_returned_commit_is_lost_to_a_new_leader(void **state)
+{
+    struct sim *s = start(false, MUTANT_NONE);
+    struct timing_writer w[3];
+
+    (void)state;
+    for (unsigned i = 0; i < 3; i++) {
+        w[i].guest = s->nodes[i].guests[0];
+    }
+    for (unsigned round = 0; round < seeds(40); round++) {
+        unsigned node = (unsigned)draw(s, 3), leader;
+        timing_run(s, w, 3, SECOND + draw(s, 200 * MS));
+        leader = timing_leader(s, timing_shard());
+        if (leader < 3 && round % 2 == 0) {
+            (void)groups_transfer(s->nodes[leader].node.groups, timing_shard(),
+                                  (leader + 1) % 3 + 1);
+        }
+        timing_isolate(s, node, true);
+        timing_run(s, w, 3, draw(s, 2 * SECOND));
+        timing_isolate(s, node, false);
+    }
+    assert_int_equal(s->report.conflicts, 0);
+    sim_free(s);
+}
+
+static bool only_node_1_stands(struct sim *s, unsigned from, unsigned to,
+                               const struct packet *p)
+{
+    struct raft_message m = {.type = RAFT_APPEND_ENTRIES};
+    bool stands;
+
+    (void)s;
+    (void)to;
+    if (from == 0 || p->kind != PACKET_RAFT ||
+        raft_message_decode(p->payload, p->len, &m) != 0) {
+        return true;
+    }
+    stands = m.type == RAFT_REQUEST_VOTE;
+    raft_message_close(&m);
+    return !stands;
+}
+
+/* The leader steps down, drops the proposals that arrive, and is elected again.
+ * The other nodes see the same leader in a new term. */
+static void no_returned_commit_is_lost_to_a_reelected_leader(void **state)
+{
+    struct sim *s = start(false, MUTANT_NONE);
+    struct timing_writer w[3];
+
+    (void)state;
+    for (unsigned i = 0; i < 3; i++) {
+        w[i].guest = s->nodes[i].guests[0];
+    }
+    s->net.gate = only_node_1_stands;
+    for (unsigned round = 0; round < seeds(20); round++) {
+        timing_run(s, w, 3, 3 * SECOND + draw(s, 200 * MS));
+        timing_isolate(s, 0, true);
+        timing_run(s, w, 3, 2 * SECOND + draw(s, 500 * MS));
+        timing_isolate(s, 0, false);
+    }
+    assert_int_equal(s->report.conflicts, 0);
+    sim_free(s);
+}
+
+/* Returns true if a follower's write commits
+ * while the leader's disk is stopped and the third voter is cut off. */
+static bool is_committed_on_one_disk(enum sim_mutant mutant)
+{
+    struct sim *s = start(false, mutant);
+    unsigned leader = timing_leader(s, timing_shard());
+    struct guest *g = s->nodes[(leader + 1) % 3].guests[0];
+    uint64_t commits;
+    bool committed;
+
+    (void)timing_write(s, (leader + 1) % 3);
+    commits = guest_commits(g);
+    s->nodes[leader].disk.stopped = true;
+    timing_isolate(s, (leader + 2) % 3, true);
+    guest_ask(g);
+    committed = !sim_pass(s, 500 * MS) || guest_commits(g) > commits;
+    sim_free(s);
+    return committed;
+}
+
+static void a_follower_waits_for_the_disk_of_the_leader(void **state)
+{
+    (void)state;
+    assert_false(is_committed_on_one_disk(MUTANT_NONE));
+    assert_true(is_committed_on_one_disk(MUTANT_EARLY_ANNOUNCE));
+}
+
+static void ignoring_the_returned_commit_is_detected(void **state)
+{
+    struct sim *s = start(false, MUTANT_NO_BOUND);
+
+    (void)state;
+    for (unsigned i = 0; i < 3 * 50; i++) {
+        guest_ask(s->nodes[i % 3].guests[0]);
+    }
+    assert_true(!sim_pass(s, 4 * SECOND) || s->report.conflicts > 0);
+    sim_free(s);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(single_writes_take_one_or_two_round_trips),
+        cmocka_unit_test(busy_writers_on_all_nodes_share_round_trips),
+        cmocka_unit_test(no_returned_commit_is_lost_to_a_new_leader),
+        cmocka_unit_test(no_returned_commit_is_lost_to_a_reelected_leader),
+        cmocka_unit_test(a_follower_waits_for_the_disk_of_the_leader),
+        cmocka_unit_test(ignoring_the_returned_commit_is_detected),
+    };
+
+    cmocka_set_test_filter(getenv("MARMOT_TEST"));
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
