@@ -96,6 +96,18 @@ static uint64_t proved_since(const struct group_state *g, uint64_t now)
     return leader_proof_since(&g->proof, voters, n_voters, n->env.node_id, now);
 }
 
+/* Returns true if a request from `peer` in `term` proves that no later leader
+ * had been elected when it left: neither this node nor that voter had voted for
+ * one, and every majority contains one of the two (tests/model/proof.pml). */
+static bool proves_leadership(const struct group_state *g, uint64_t peer,
+                              uint64_t term)
+{
+    const struct node *n = g->node;
+
+    return term == g->proof.term && peer != n->env.node_id &&
+           groups_is_majority_with(n->groups, g->group, peer);
+}
+
 /* Until when this node may promise anything. */
 static uint64_t proved_until(const struct group_state *g, uint64_t now)
 {
@@ -200,7 +212,16 @@ static void answer_reads(struct group_state *g)
 static void on_read_ask(struct group_state *g, uint64_t peer,
                         const struct lease_message *l)
 {
-    if (leads(g)) {
+    struct lease_message answer = {.stamp = l->stamp, .term = l->term};
+
+    if (!leads(g)) {
+        return;
+    }
+    if (proves_leadership(g, peer, l->term)) {
+        answer.index = groups_last_index(g->node->groups, g->group);
+        send_lease_message(g->node, peer, MESSAGE_READ_INDEX, g->group,
+                           &answer);
+    } else {
         read_index_question(g, peer, l);
         answer_reads(g);
     }
@@ -222,18 +243,6 @@ static void take_over(struct group_state *g, const void *payload, size_t len)
 }
 
 /* ---- packets ------------------------------------------------------------- */
-
-/* Returns true if a request from `peer` in `term` proves that no later leader
- * had been elected when it left: neither this node nor that voter had voted for
- * one, and every majority contains one of the two (tests/model/proof.pml). */
-static bool proves_leadership(const struct group_state *g, uint64_t peer,
-                              uint64_t term)
-{
-    const struct node *n = g->node;
-
-    return term == g->proof.term && peer != n->env.node_id &&
-           groups_is_majority_with(n->groups, g->group, peer);
-}
 
 static void on_ask(struct group_state *g, uint64_t peer,
                    const struct lease_message *l)

@@ -43,6 +43,7 @@ bool read_index_confirm(struct group_state *g, uint64_t moment_us,
         return true;
     }
     if (l.stamp >= r->next_ask_us) {
+        l.term = n->env.term(n, g->group);
         r->asked_us = l.stamp;
         r->next_ask_us = l.stamp + RETRY_US;
         send_lease_message(n, n->env.leader(n, g->group), MESSAGE_READ_ASK,
