@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/file_system.h"
 #include "base/log.h"
 #include "node/copy/socket_path.h"
 #include "vfs/shared/slot_word.h"
@@ -94,10 +95,12 @@ void folder_news_open(struct folder_news *news, uv_loop_t *loop)
     socket_name(news, path);
     news->fd = socket_listen(path, SOCK_DGRAM, "");
     if (news->fd < 0) {
-        log_warn("db_dir",
-                 "path=%s why=\"%s: programs cannot create databases in this "
-                 "directory\"",
-                 path, err_str(news->fd));
+        char why[512];
+        snprintf(why, sizeof why,
+                 "%s: programs cannot create databases in this directory",
+                 err_str(news->fd));
+        file_system_blame(path, why, sizeof why);
+        log_warn("db_dir", "path=%s why=\"%s\"", path, why);
         return;
     }
     news->identity = socket_identity(path);

@@ -83,16 +83,16 @@ enum sim_mutant {
     MUTANT_UNSYNCED_REPORT,  /* a file is reported before it is synced */
     MUTANT_ONE_FILE,     /* a host compacts once its own file has the entries */
     MUTANT_SILENT_BOUND, /* the log passes its bound without a warning */
-    MUTANT_NO_VISIBILITY, /* A commit waits for no other copy. */
-    MUTANT_READ_UNPROVED, /* A leader answers strict reads without proof. */
+    MUTANT_NO_VISIBILITY,  /* A commit waits for no other copy. */
+    MUTANT_READ_UNPROVED,  /* A leader answers strict reads without proof. */
+    MUTANT_EARLY_ANNOUNCE, /* The leader announces an unsynced entry. */
+    MUTANT_NO_BOUND,       /* A returned commit is not waited for. */
     /* mutants_files.c has the following ones. */
     MUTANT_DROPPED_IN_TWO,   /* A dropped file is saved without its WAL. */
     MUTANT_FORGET_FIRST,     /* A drop removes the member file first. */
     MUTANT_FETCHED_STAYS,    /* A drop leaves a file that has just arrived. */
     MUTANT_ENROLL_UNSYNCED,  /* A file is enrolled before it is synced. */
     MUTANT_HIDDEN_OVERWRITE, /* The WAL hides that the file was overwritten. */
-    MUTANT_EARLY_ANNOUNCE, /* The leader announces an unsynced entry. */
-    MUTANT_NO_BOUND, /* A returned commit is not waited for. */
 };
 
 struct sim_plan {
