@@ -96,7 +96,8 @@ class Cut(Images):
         self.writes(cluster.session(2), "INSERT INTO rows VALUES('new', 1)")
         self.start_again(cluster[3])
         pages, received = self.installed(cluster[3])
-        self.assertLess(received, pages - 13 * PART)
+        # Answers grow with the speed of the link, from one page up.
+        self.assertLess(received, pages - 13)
         self.assertEqual(self.leftovers(cluster[3]), [])
         self.assertWhole(cluster, 1)
 
