@@ -68,8 +68,7 @@ class Returning(MemberCase):
         command = node.command()
         command[command.index("-bootstrap") + 1] = named
         node.start_command(command).wait_ready()
-        reason = ("-bootstrap names node 3 as a voter, and it is a replica of "
-                  "this cluster")
+        reason = "-bootstrap names node 3 as a voter, but it is a replica"
         node.wait_log(f"W flags why=.*{reason}")
         self.assertRegex("\n".join(pane.status(node)["health"]["warnings"]),
                          reason)

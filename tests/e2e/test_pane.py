@@ -570,7 +570,7 @@ class Copies(Case):
             self.skipTest("this host has no address but loopback")
         node = self.cluster(1, start=False)[1]
         node.start("-bootstrap", f"2@{address}:{marmot.free_port()}")
-        node.wait_log("W flags why=\"this node tells the others that it is at "
+        node.wait_log("W flags why=\"this node advertises the loopback address "
                       f"{node.address()}, .*node 2 is at {address}")
 
 

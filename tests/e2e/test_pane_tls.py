@@ -129,7 +129,7 @@ class Https(Case):
         node.stop()
         node.start()
         self.assertEqual(node.wait_exit(), 1)
-        self.assertRegex(node.log(), r"pane\.key can be read by others.*chmod 600")
+        self.assertRegex(node.log(), r"pane\.key is readable by other users.*chmod 600")
 
     def test_commands_ask_over_https(self):
         """With -ca; without, the certificate is not believed."""

@@ -126,7 +126,7 @@ class Peers(MemberCase):
         lost.kill()
         lost.wipe()
         self.launch(lost)  # with the -shards of the beginning
-        lost.wait_log(rf"waiting why=\".* is node {old}, which was running")
+        lost.wait_log(rf"waiting why=\".* belongs to node {old}, which was running")
         self.assertEqual(self.number(lost), 4)
         self.assertTrue(
             any(f"replacing node={old} " in node.log() for node in cluster.nodes)

@@ -16,7 +16,7 @@ import time
 import unittest
 
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / "e2e" / "lib"))
+sys.path.insert(0, str(HERE.parent / "e2e"))
 from run import Result, tests_in  # noqa: E402
 
 STORM = 25  # seconds; start, healing and checks take as long again
