@@ -248,6 +248,7 @@ static void run_install(struct job *job)
               (job->node->options->accept_cluster_copy || db->copy.foreign))) {
             return;
         }
+        i->differs = false; /* A failed install is repeated, not refused. */
     }
     applier_abandon(db);
     job->rv =

@@ -257,6 +257,15 @@ bool file_wal_is_valid(struct file *f)
            recover(wal) >= file_inode(f, FILE_PART_DB)->view->frames.count;
 }
 
+bool file_is_malformed(struct file *f)
+{
+    const struct inode *db = file_inode(f, FILE_PART_DB);
+    uint32_t pages = file_now(f)->pages;
+
+    return pages > 0 && !page_growth_valid((uint32_t)(db->size / SIM_PAGE),
+                                           db->view->frames.count, pages);
+}
+
 bool file_is_open_by_node(struct file *f)
 {
     const struct database *db = node_db(f->node, f->place);

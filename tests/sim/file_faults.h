@@ -35,8 +35,8 @@ void file_stop_programs(struct file *f);
 /* A starting node cannot replace a file in rollback mode while programs have it
  * open, so the operator stops them. */
 void file_stop_blocking_programs(struct file *f);
-/* Removes the hard link that a fault may have made. */
-void file_remove_link(struct file *f);
+/* The operator removes what the node would refuse at its start. */
+void file_prepare_start(struct file *f);
 
 /* ---- check_files.c ------------------------------------------------------- */
 

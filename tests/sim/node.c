@@ -527,8 +527,7 @@ void node_boot(struct sim_node *n)
         return;
     }
     for (unsigned i = 0; i < SIM_DBS; i++) {
-        file_remove_link(
-            &n->files[i]); /* A new database may have only one name. */
+        file_prepare_start(&n->files[i]);
     }
     n->alive = true;
     n->stopped = n->ended = false;

@@ -190,6 +190,9 @@ static bool may_corrupt(const struct sim_node *n)
     for (unsigned i = 0; i < s->plan.voters; i++) {
         intact += i != n->number && s->nodes[i].disk.id.repair_term == 0;
     }
+    if (s->plan.absent_log_bytes != 0 && !n->witness) {
+        return false; /* A database may be on this disk alone. */
+    }
     return s->faulty && !s->plan.quiet && !s->plan.members &&
            files_are_intact(s) && intact > s->plan.voters / 2;
 }
