@@ -31,7 +31,6 @@ const struct arm_spec arm_specs[] = {
     {"marmot3_changes", KIND_MARMOT, "FULL", 3, false, false, 3, AS_IT_IS},
     {"marmot3_changes1", KIND_MARMOT, "FULL", 3, false, false, 1, AS_IT_IS},
     {"postgres", KIND_POSTGRES, "", 3, false, false, 0, AS_IT_IS},
-    {"rqlite", KIND_RQLITE, "", 3, false, true, 0, AS_IT_IS},
     {"floor", KIND_FLOOR, "", 3, false, true, 0, AS_IT_IS},
     {"dqlite", KIND_DQLITE, "", 3, false, false, 0, AS_IT_IS},
 };
@@ -62,9 +61,6 @@ const char *arm_missing(const struct arm_spec *spec, const struct options *o)
     }
     if (spec->kind == KIND_POSTGRES && client_postgres.open == NULL) {
         return "libpq-dev is not installed";
-    }
-    if (spec->kind == KIND_RQLITE && o->rqlite == NULL) {
-        return "-rqlite names no program";
     }
     if (spec->variant == AS_BEFORE && o->before == NULL) {
         return "-before names no folder";
@@ -155,9 +151,8 @@ int arm_start(struct arm *a, const char **why)
                                     a->spec->nodelay, a->cluster.databases,
                                     a->options->rows, why);
     case KIND_POSTGRES:
-    case KIND_RQLITE:
         *why = "its servers do not start";
-        return peer_start(&a->peer, a->spec->name, a->options, a->folder,
+        return peer_start(&a->peer, a->options, a->folder,
                           a->cluster.databases);
     case KIND_FLOOR:
         *why = "the floor does not start";
@@ -251,9 +246,7 @@ struct seat *arm_add(struct arm *a, struct crew *crew, int database, int node)
         snprintf(t->address, sizeof t->address, "%s", a->dqlite.address[0]);
         break;
     case KIND_POSTGRES:
-    case KIND_RQLITE:
-        t->driver =
-            a->spec->kind == KIND_RQLITE ? DRIVER_RQLITE : DRIVER_POSTGRES;
+        t->driver = DRIVER_POSTGRES;
         snprintf(t->address, sizeof t->address, "127.0.0.1:%u",
                  a->peer.port[0]);
         break;

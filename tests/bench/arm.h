@@ -17,8 +17,7 @@ enum arm_kind {
     KIND_MARMOT,
     KIND_DQLITE,
     KIND_FLOOR,
-    KIND_POSTGRES,
-    KIND_RQLITE
+    KIND_POSTGRES
 };
 
 enum arm_variant {

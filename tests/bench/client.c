@@ -5,9 +5,10 @@
 int client_open(struct client *c, const struct target *target)
 {
     static const struct client_driver *const drivers[] = {
-        [DRIVER_SQLITE] = &client_sqlite, [DRIVER_DQLITE] = &client_dqlite,
-        [DRIVER_FLOOR] = &client_floor,   [DRIVER_POSTGRES] = &client_postgres,
-        [DRIVER_RQLITE] = &client_rqlite,
+        [DRIVER_SQLITE] = &client_sqlite,
+        [DRIVER_DQLITE] = &client_dqlite,
+        [DRIVER_FLOOR] = &client_floor,
+        [DRIVER_POSTGRES] = &client_postgres,
     };
 
     memset(c, 0, sizeof *c);

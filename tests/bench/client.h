@@ -1,7 +1,7 @@
 /* A connection of a worker to the database of an arm.
  *
  * Drivers: SQLite (plain, or managed when the library was preloaded),
- * dqlite, PostgreSQL, rqlite, and the quorum floor, which knows OP_INSERT only.
+ * dqlite, PostgreSQL and the quorum floor, which knows OP_INSERT only.
  */
 #ifndef BENCH_CLIENT_H
 #define BENCH_CLIENT_H
@@ -11,13 +11,7 @@
 
 #include "tests/bench/statement.h"
 
-enum driver {
-    DRIVER_SQLITE,
-    DRIVER_DQLITE,
-    DRIVER_FLOOR,
-    DRIVER_POSTGRES,
-    DRIVER_RQLITE
-};
+enum driver { DRIVER_SQLITE, DRIVER_DQLITE, DRIVER_FLOOR, DRIVER_POSTGRES };
 
 #define CLIENT_WHY_MAX 200
 
@@ -49,7 +43,7 @@ struct client_driver {
 };
 
 extern const struct client_driver client_sqlite, client_dqlite, client_floor,
-    client_postgres, client_rqlite;
+    client_postgres;
 
 int client_open(struct client *c, const struct target *target);
 int client_run(struct client *c, enum op op, int64_t number, const char *text,

@@ -13,14 +13,13 @@ const char options_help[] =
     "  -rounds N        (3)\n"
     "  -seconds S       of a workload in an arm and round (0.5)\n"
     "  -peers           PostgreSQL as well\n"
-    "  -rqlite PROGRAM  and this rqlited\n"
     "  -before FOLDER   and marmot as it was built there\n"
     "  -delay MS        between marmot's nodes, each way (0)\n"
     "  -arms A,B        sqlite sqlite_again sqlite_off marmot1 marmot3\n"
     "                   marmot3_secret marmot3_single marmot3_before\n"
     "                   marmot3_never\n"
     "                   marmot3_changes marmot3_changes1 dqlite\n"
-    "                   dqlite_nodelay postgres rqlite floor\n"
+    "                   dqlite_nodelay postgres floor\n"
     "  -workloads W,... W1 W2-4 W2-16 W2-64 W3 W4 W5-update W5-delete V\n"
     "                   W1-read W2-16-read R1 R2 R2-16 R3 R4\n"
     "                   L C-10k C-100k C-100k-nosync C-far C-image F M-1 M-16 "
@@ -71,8 +70,6 @@ static int setting(struct options *o, const char *name, const char *value)
         o->folder = value;
     } else if (strcmp(name, "-before") == 0) {
         o->before = value;
-    } else if (strcmp(name, "-rqlite") == 0) {
-        o->rqlite = value;
     } else if (strcmp(name, "-delay") == 0) {
         o->delay_ms = atof(value);
     } else if (strcmp(name, "-build") == 0) {

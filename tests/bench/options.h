@@ -15,7 +15,6 @@ struct options {
     const char *folder;    /* where databases are made */
     const char *build;     /* where the products are */
     const char *before;    /* those of another state, or NULL */
-    const char *rqlite;    /* its server, or NULL */
     bool peers;            /* PostgreSQL takes part in a short run, too */
     double delay_ms;       /* between marmot's nodes, each way */
     bool realtime;

@@ -11,14 +11,12 @@
 
 #define WAIT_MS 60000
 
-int peer_start(struct peer *p, const char *name, const struct options *o,
-               const char *folder, int databases)
+int peer_start(struct peer *p, const struct options *o, const char *folder,
+               int databases)
 {
     char numbers[2 + PEER_PORTS][16], ready[300];
-    const char *argv[6 + PEER_PORTS] = {"scripts/bench-peer", name, folder};
-    struct command command = {.argv = argv,
-                              .env = {o->rqlite ? "RQLITED" : NULL, o->rqlite},
-                              .keep_fd = -1};
+    const char *argv[5 + PEER_PORTS] = {"scripts/bench-postgres", folder};
+    struct command command = {.argv = argv, .keep_fd = -1};
     uint64_t end = clock_ms() + WAIT_MS;
 
     if (free_ports(p->port, PEER_PORTS) != 0) {
@@ -29,7 +27,7 @@ int peer_start(struct peer *p, const char *name, const struct options *o,
                  i == 0   ? databases
                  : i == 1 ? o->rows
                           : (int)p->port[i - 2]);
-        argv[3 + i] = numbers[i];
+        argv[2 + i] = numbers[i];
     }
     snprintf(ready, sizeof ready, "%s/ready", folder);
     p->pid = process_start(&command);

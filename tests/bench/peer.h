@@ -1,4 +1,4 @@
-/* Three servers of PostgreSQL or rqlite, as scripts/bench-peer starts them. */
+/* Three servers of PostgreSQL, as scripts/bench-postgres starts them. */
 #ifndef BENCH_PEER_H
 #define BENCH_PEER_H
 
@@ -6,7 +6,7 @@
 
 #include "tests/bench/options.h"
 
-#define PEER_PORTS 6
+#define PEER_PORTS 3
 
 struct peer {
     pid_t pid;
@@ -14,8 +14,8 @@ struct peer {
 };
 
 /* Returns 0 when the tables are there, or -EIO. `stop` is due in both cases. */
-int peer_start(struct peer *p, const char *name, const struct options *o,
-               const char *folder, int databases);
+int peer_start(struct peer *p, const struct options *o, const char *folder,
+               int databases);
 void peer_stop(struct peer *p);
 
 #endif

@@ -24,7 +24,6 @@ static bool can_do(const struct arm_spec *spec, const struct workload *w,
 {
     return rounds_arm_chosen(spec, o) &&
            (spec->kind != KIND_FLOOR || w->on_floor) &&
-           (spec->kind != KIND_RQLITE || w->databases == 1) &&
            (spec->kind <= KIND_MARMOT || w->threads + w->connections == 0);
 }
 
