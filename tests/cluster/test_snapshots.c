@@ -384,6 +384,7 @@ static void lose_the_end_of_the_only_file(bool beyond_bound)
          core_first(core(t, A)) == first; i++) {
         assert_true(i < 4 * KEEP);
         put_many(t, A, 100 + i, 1);
+        stage_pass(t, 2 * SECOND); /* No entry follows while it is stored. */
     }
     stage_pass(t, 2 * SECOND); /* a snapshot waits for the file */
     synced = *file_now(f);
