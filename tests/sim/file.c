@@ -249,12 +249,15 @@ const struct file_state *file_now(struct file *f)
                      file_inode(f, FILE_PART_SHM));
 }
 
+/* After a reset of the index, the old frames stay in the file for a while. */
 bool file_wal_is_valid(struct file *f)
 {
+    const struct inode *db = file_inode(f, FILE_PART_DB);
     const struct inode *wal = file_inode(f, FILE_PART_WAL);
 
     return file_now(f)->pages == 0 || wal == NULL ||
-           recover(wal) >= file_inode(f, FILE_PART_DB)->view->frames.count;
+           (recover(wal) >= db->view->frames.count &&
+            file_sum_at(db, wal, recover(wal)) == file_now(f)->sum);
 }
 
 bool file_is_malformed(struct file *f)

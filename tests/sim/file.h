@@ -78,7 +78,7 @@ const struct file_state *file_synced(struct file *f);
 /* Returns the checksum that a reader of the first `frames` frames sees. */
 uint64_t file_sum_at(const struct inode *db, const struct inode *wal,
                      uint32_t frames);
-/* Returns true if a recovery would find all frames that readers see. */
+/* Returns true if a recovery would give the state that readers see. */
 bool file_wal_is_valid(struct file *f);
 /* Returns true if the WAL names more pages than it and the file can hold. */
 bool file_is_malformed(struct file *f);
