@@ -93,7 +93,9 @@ void file_stop_programs(struct file *f)
     reader_end(f);
 }
 
-void file_stop_blocking_programs(struct file *f)
+/* A starting node cannot replace a file in rollback mode while programs have it
+ * open, so the operator stops them. */
+static void stop_blocking_programs(struct file *f)
 {
     const struct inode *i = file_inode(f, FILE_PART_DB);
 
@@ -249,6 +251,7 @@ void fault_reader(struct file *f)
 void file_prepare_start(struct file *f)
 {
     delete_part(f, ".link"); /* A new database may have only one name. */
+    stop_blocking_programs(f);
     if (f->tampered && file_is_malformed(f)) {
         file_stop_programs(f);
         file_remove(f);

@@ -32,9 +32,6 @@ void fault_disk_full(struct file *f, uint64_t us);
 void fault_reader(struct file *f);
 
 void file_stop_programs(struct file *f);
-/* A starting node cannot replace a file in rollback mode while programs have it
- * open, so the operator stops them. */
-void file_stop_blocking_programs(struct file *f);
 /* The operator removes what the node would refuse at its start. */
 void file_prepare_start(struct file *f);
 

@@ -671,7 +671,6 @@ void node_kill(struct sim_node *n, bool power)
     leave_world(n);
     for (unsigned i = 0; i < SIM_DBS; i++) {
         check_crashed(&n->files[i]);
-        file_stop_blocking_programs(&n->files[i]);
     }
     if (power) {
         for (unsigned i = 0; i < SIM_DBS; i++) {
