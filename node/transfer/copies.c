@@ -340,21 +340,29 @@ static void look_at_peer(struct node *n, const struct database *db,
 unsigned copies_list(struct node *n, struct database *db,
                      struct pane_copy out[NODES_MAX])
 {
+    unsigned count = 0;
+
     for (unsigned i = 0; db->m != NULL && i < n->n_members; i++) {
-        out[i] = (struct pane_copy){.node = n->members[i].id,
-                                    .state = PANE_COPY_NONE};
-        out[i].connected = member_reached(n, out[i].node);
-        out[i].in_step = visibility_in_step(db, out[i].node);
-        if (out[i].node == n->env.node_id) {
+        uint64_t id = n->members[i].id;
+        struct pane_copy *copy = &out[count];
+
+        if (n->groups != NULL && groups_is_witness(n->groups, id)) {
+            continue;
+        }
+        count++;
+        *copy = (struct pane_copy){.node = id, .state = PANE_COPY_NONE};
+        copy->connected = member_reached(n, id);
+        copy->in_step = visibility_in_step(db, id);
+        if (id == n->env.node_id) {
             struct copy_report c = copy_here(db);
             uint64_t known = db->m->position.txid;
-            fill(&out[i], &c,
+            fill(copy, &c,
                  known > c.position.txid ? known - c.position.txid : 0);
         } else {
-            look_at_peer(n, db, &out[i]);
+            look_at_peer(n, db, copy);
         }
     }
-    return db->m == NULL ? 0 : n->n_members;
+    return count;
 }
 
 unsigned copies_whole(const struct pane_copy *copies, unsigned n, bool in_reach)

@@ -36,7 +36,8 @@ struct copy_told {
 bool copies_told(struct node *n, unsigned group, uint64_t node,
                  const struct uuid *db, struct copy_told *out);
 
-/* One for each member; none while the cluster does not know the database. */
+/* One for each member that is not a witness; none while the cluster does not
+ * know the database. */
 unsigned copies_list(struct node *n, struct database *db,
                      struct pane_copy out[NODES_MAX]);
 

@@ -28,6 +28,8 @@ class Topologies(Case):
         self.assertTrue(eventually(
             lambda: "witness" in command("status", node=cluster[1]).stdout))
         self.assertEqual(pane.status(cluster[1])["health"]["warnings"], [])
+        self.assertTrue(eventually(
+            lambda: "2 of 2" in command("status", node=cluster[1]).stdout))
         for words, node in ((("attach", f"main={cluster[3].path()}"), 3),
                             (("move", "0", "3"), 1)):
             refused = command(*words, node=cluster[node])
