@@ -35,8 +35,8 @@ static int fail(struct storage *s, const char *verb, const char *path, int rv)
     }
     if (stat(s->url, &st) != 0 || !S_ISDIR(st.st_mode)) {
         return storage_fail(s, ERR_IO,
-                            "the directory %s does not exist. Check the path, "
-                            "or mount or create the directory",
+                            "the directory %s does not exist. Check the path "
+                            "and the database name, or mount or create it",
                             s->url);
     }
     return storage_fail(s, ERR_NOT_FOUND, "%s does not exist", path);

@@ -188,6 +188,12 @@ static int rebuild_beside(struct source *s, const char *beside, bool durable)
             "warning: %s/%s is corrupt or missing; other files replaced it",
             s->storage->url, s->result.skipped);
     }
+    if (rv == 0 && s->target.kind == REBUILD_TXID && s->chain.is_ours &&
+        s->result.txid < s->target.txid) {
+        cli_fail("warning: the archive has no state at txid %" PRIu64
+                 "; using the last one before it, txid %" PRIu64,
+                 s->target.txid, s->result.txid);
+    }
     return rv == 0 && !s->chain.is_ours ? check_integrity(s) : rv;
 }
 

@@ -42,6 +42,10 @@ class Archive(ArchiveCase):
         self.assertIn("+02:00, assuming the local time zone EET", said)
         self.assertIn(f"(txid {txid})", said)
         self.assertSees(cluster[1], [(30,)], COUNT)
+        between = self.command("restore", "-o", self.output(), f"{self.url}/main",
+                               "-txid", txid - 1)
+        self.assertEqual("has no state at txid" in between,
+                         f"(txid {txid - 1})" not in between)
         undo = said.split("to undo this, run: marmot ")[1].split()
         self.command(*undo, node=cluster[2])
         self.assertSees(cluster[1], [(5,)], COUNT)
