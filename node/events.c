@@ -21,6 +21,7 @@
 #include "node/cluster/welcome.h"
 #include "node/copy/before_forgetting.h"
 #include "node/copy/known_positions.h"
+#include "node/copy/recover_order.h"
 #include "node/core/catalog.h"
 #include "node/core/catalog_change.h"
 #include "node/core/features.h"
@@ -140,6 +141,7 @@ static void on_accepted(void *data, struct machine_db *m,
     }
     archiver_accepted(g->node, db, a);
     visibility_accepted(db, a->position.txid, a->txn->token.node);
+    order_saw(db, a);
     file_position_accepted(db, a);
     proposal_judge(db);
 }

@@ -212,6 +212,18 @@ static bool is_installed(const struct database *db)
 
 /* ---- the cluster --------------------------------------------------------- */
 
+/* The state machine forgets the token after TOKEN_RING more transactions, which
+ * a node that is catching up can apply in one step. */
+void order_saw(struct database *db, const struct machine_accept *a)
+{
+    struct order *o = db->order;
+
+    if (o != NULL && a->position.txid == o->base.txid + 1) {
+        o->outrun =
+            !token_of_order(&a->txn->token, db->env->node_id, o->number);
+    }
+}
+
 /* An attempt may have been in flight when the node died, or when a snapshot
  * replaced the entries. */
 static enum attempt last_attempt(const struct node *n,
@@ -221,7 +233,7 @@ static enum attempt last_attempt(const struct node *n,
     struct token token;
     uint64_t hash;
 
-    if (db->m == NULL || o->tried == 0 ||
+    if (db->m == NULL || o->tried == 0 || o->outrun ||
         db->m->position.txid <= o->base.txid) {
         return ATTEMPT_NOT_ACCEPTED;
     }
@@ -266,6 +278,7 @@ void order_try(struct node *n, struct database *db)
         o->tried--;
         return;
     }
+    o->outrun = false;
     FAILPOINT("order.tried");
     order_propose(n, db);
 }

@@ -36,6 +36,7 @@ struct order {
     /* Not in the file: */
     unsigned installed; /* times, since the start */
     uint64_t not_before_us;
+    bool outrun; /* Another transaction has followed the last attempt's base. */
 };
 
 /* ---- recover_order_file.c ---- */
@@ -68,6 +69,8 @@ int order_make_of(const char *folder, const char *name, struct apply *a,
 void order_begin(struct database *db, const struct order *o);
 /* Is there an order for a database that is kept from now on? */
 void order_load(struct node *n, struct database *db);
+/* Call for each transaction that the log accepts for the database. */
+void order_saw(struct database *db, const struct machine_accept *a);
 /* Describes the order for copy_plan(). */
 struct import_facts order_facts(const struct node *n,
                                 const struct database *db);
