@@ -48,9 +48,9 @@ static void make_absolute(const char *path, char *out)
     char here[PATH_MAX];
 
     if (path[0] != '/' && getcwd(here, sizeof here) != NULL) {
-        snprintf(out, 2 * PATH_MAX, "%s/%s", here, path);
+        snprintf(out, 2UL * PATH_MAX, "%s/%s", here, path);
     } else {
-        snprintf(out, 2 * PATH_MAX, "%s", path);
+        snprintf(out, 2UL * PATH_MAX, "%s", path);
     }
 }
 

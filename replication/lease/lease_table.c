@@ -217,6 +217,17 @@ static bool is_due(const struct lease_table *t, const struct lease *lease,
            (lease->queued > 0 && t->known && !is_held(lease, now_us));
 }
 
+static void pass_to_next(struct lease *lease, uint64_t now_us)
+{
+    ASSERT(!is_valid(lease, now_us)); /* There is one holder at a time. */
+    doubt_if(lease, lease->holder != 0);
+    lease->holder = lease->queue[0].node;
+    lease->ask = lease->queue[0];
+    lease->gone = false;
+    lease->anew = true;
+    unqueue(lease, lease->holder);
+}
+
 void lease_table_step(struct lease_table *t, uint64_t now_us, uint64_t valid_us)
 {
     if (!lease_table_is_open(t, now_us)) {
@@ -230,14 +241,7 @@ void lease_table_step(struct lease_table *t, uint64_t now_us, uint64_t valid_us)
             continue;
         }
         if (!lease->asks) {
-            ASSERT(
-                !is_valid(lease, now_us)); /* There is one holder at a time. */
-            doubt_if(lease, lease->holder != 0);
-            lease->holder = lease->queue[0].node;
-            lease->ask = lease->queue[0];
-            lease->gone = false;
-            lease->anew = true;
-            unqueue(lease, lease->holder);
+            pass_to_next(lease, now_us);
         }
         grant(t, lease, now_us, us);
     }

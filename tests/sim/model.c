@@ -124,22 +124,25 @@ static const struct file_state *content(struct sim *s,
     return &none;
 }
 
+static void add_brought(struct check *c, const struct file_state *f)
+{
+    c->brought = must_grow(c->brought, (c->n_brought + 1) * sizeof *c->brought);
+    c->brought[c->n_brought++] = *f;
+}
+
 void check_brought(struct sim *s, const struct file_state *f)
 {
-    struct check *c = s->check;
-
     if (f->pages == 0) {
         return;
     }
-    c->brought = must_grow(c->brought, (c->n_brought + 1) * sizeof *c->brought);
-    c->brought[c->n_brought++] = *f;
+    add_brought(s->check, f);
     if (f->images[0][18] == 1) { /* The node switches it to WAL mode. */
         struct file_state switched = *f;
 
         switched.images[0][18] = switched.images[0][19] = 2;
         db_header_count_change(switched.images[0]);
         switched.sum = file_sum(&switched);
-        check_brought(s, &switched);
+        add_brought(s->check, &switched);
     }
 }
 

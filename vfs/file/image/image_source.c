@@ -96,6 +96,7 @@ static int read_run(struct image_source *s, uint32_t first, uint32_t count,
     return err;
 }
 
+/* NOLINTNEXTLINE(readability-function-size): eight parameters */
 int image_source_read(struct image_source *s, uint32_t first, uint32_t count,
                       const uint8_t *have, uint32_t max, uint32_t *numbers,
                       uint8_t *images, struct image_found *found)
@@ -107,7 +108,7 @@ int image_source_read(struct image_source *s, uint32_t first, uint32_t count,
         return ERR_NOT_FOUND;
     }
     for (; i < count && got < max; i++) {
-        if (is_lacking(s, first + i, have == NULL ? NULL : have + 8u * i)) {
+        if (is_lacking(s, first + i, have == NULL ? NULL : have + 8UL * i)) {
             numbers[got++] = first + i;
         }
     }
