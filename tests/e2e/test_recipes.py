@@ -61,10 +61,11 @@ class Recipes(Case):
     def test_an_audit_a_cache_and_a_search_index(self):
         cluster = self.start()
         node, folder, session = cluster[1], cluster.folder, cluster.session(1)
-        self.assertTrue(
-            marmot.eventually(lambda: self.found(cluster, "they") == [1, 2])
-        )
+        # The programs start with the first event.
         session.sql("INSERT INTO articles VALUES(3, 'Moles', 'They dig')")
+        self.assertTrue(
+            marmot.eventually(lambda: self.found(cluster, "they") == [1, 2, 3])
+        )
         self.wait_sent(node)
         pages = [folder / "cache" / f"{i}.html" for i in (1, 2, 3)]
         for page in pages:

@@ -266,17 +266,17 @@ class FailingSync(Directed):
         cluster.close_sessions()
 
     def test_of_the_log(self):
-        self.survives(7, "fatal the log store cannot write: disk I/O error",
+        self.survives(7, "fatal the Raft log cannot write: disk I/O error",
                       "raft/store.db", "raft/store.db-wal", "raft/store.ring")
 
     def test_of_a_checkpoint_of_the_log(self):
-        self.survives(1, "fatal the log store cannot checkpoint: disk I/O",
+        self.survives(1, "fatal the Raft log cannot checkpoint: disk I/O",
                       "raft/store.db")
 
     def test_of_the_wal_before_it_is_written_back(self):
-        self.survives(1, r"fatal the database \S+ cannot be written to its",
+        self.survives(1, r"fatal database \S+ cannot be written to its",
                       "main.db-wal")
 
     def test_of_a_database_that_was_written_back(self):
-        self.survives(1, r"fatal the database \S+ cannot be written to its",
+        self.survives(1, r"fatal database \S+ cannot be written to its",
                       "main.db")

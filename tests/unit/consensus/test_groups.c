@@ -304,7 +304,7 @@ static void a_failing_store_stops_the_node(void **state)
     assert_true(propose(node, 1, 4096) != 0);
     assert_true(run_until(c, first_has_failed, 5000));
     assert_int_equal(setrlimit(RLIMIT_FSIZE, &before), 0);
-    assert_non_null(strstr(node->fatal, "the log store cannot write"));
+    assert_non_null(strstr(node->fatal, "the Raft log cannot write"));
     wait_ms(c, 50);
     assert_int_equal(node->n[0] + node->n[1], 0); /* never committed */
     stop(node, 1000);

@@ -24,7 +24,8 @@ static void the_third_is_refused(struct cluster *c, const char *text)
     assert_int_equal(third->fatal[0], 0); /* it goes on trying */
     assert_false(groups_quorum_fresh(third->g, 0));
     stop(third, 0);
-    awaited = propose(&c->nodes[0], 0, 10);
+    must(c, all_agree_on_leaders, "a leader among the other two");
+    awaited = propose(leader_of(c, 0), 0, 10);
     assert_true(awaited != 0);
     must(c, all_have_awaited, "an entry of the other two");
 }

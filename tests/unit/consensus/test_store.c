@@ -365,7 +365,7 @@ static void a_write_that_fails_stops_the_store_and_completes_nothing(void **s)
     push_append(f, 0, 4, 1, 10);
     store_submit(f->store);
     uv_run(&f->loop, UV_RUN_NOWAIT);
-    assert_non_null(strstr(f->fatal, "the log store cannot write"));
+    assert_non_null(strstr(f->fatal, "the Raft log cannot write"));
     assert_true(store_failed(f->store));
     assert_int_equal(f->done, 1);
     assert_int_equal(store_durable(f->store), 1);

@@ -158,7 +158,7 @@ static void the_line_that_is_wrong_is_named(void **state)
         ":2: -db-path: two databases are called");
     bad(f, "node-id 1\ncleanup\n", ":2: cleanup: only on the command line");
     bad(f, "config /etc/other\n", ":1: config: only on the command line");
-    bad(f, "db-path \"/srv/a.db\"\n", ":1: no quotes");
+    bad(f, "db-path \"/srv/a.db\"\n", ":1: remove the quotes");
     bad(f, "db-path /a.db\xc2\xa0\n", ":1: holds a no-break space");
     bad(f, "node-id 1\x1b\n", ":1: holds a control character");
     bad(f, "node-id 1\n\xef\xbb\xbfshards 4\n", ":2: holds a byte-order mark");
