@@ -25,6 +25,7 @@
 struct apply;
 struct node;
 struct database;
+struct machine_accept;
 
 struct order {
     uint64_t number; /* random; `start` of its tokens */

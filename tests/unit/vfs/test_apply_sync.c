@@ -137,6 +137,7 @@ static void a_wal_that_a_reader_keeps_is_synced_at_the_close(void **state)
     assert_int_equal(syncs, 1);
     sqlite3_close(reader);
     pair_open(&p);
+    assert_int_equal(apply_close(p.a, true), 0);
     pair_end(&p);
     sqlite3_vfs_unregister(&vfs);
 }
