@@ -16,6 +16,7 @@
  * where the file stands, or it could not be told from a file that somebody else
  * wrote to. */
 #include "node/copy/before_forgetting.h"
+#include "node/copy/changed.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -94,7 +95,7 @@ static void start_sync(struct node *n, struct database *db)
     s->upto = db->copy.at.position;
     s->group = db->group;
     n->watch.group[s->group].syncing++;
-    job_start_background(n, db, &s->job, run_sync, sync_done);
+    changed_start_background(n, db, &s->job, run_sync, sync_done);
 }
 
 /* Is the file one that the next start must find in the log? Others are fetched

@@ -1,5 +1,4 @@
 #include "node/copy/changed.h"
-#include "vfs/file/stamp.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -7,7 +6,9 @@
 
 #include "base/bytes.h"
 #include "base/log.h"
+#include "replication/commit/proposals.h"
 #include "vfs/file/base_files.h"
+#include "vfs/file/stamp.h"
 
 enum paths_are changed_paths(const struct database *db)
 {
@@ -71,6 +72,14 @@ void changed_look(struct database *db)
     }
 }
 
+void changed_start_background(struct node *n, struct database *db,
+                              struct job *job, void (*run)(struct job *),
+                              void (*done)(struct job *))
+{
+    changed_look(db);
+    job_start_background(n, db, job, run, done);
+}
+
 bool changed_has_file(const struct session *s, bool lately)
 {
     struct database *db = s->db;
@@ -91,6 +100,19 @@ bool changed_has_file(const struct session *s, bool lately)
         db->files.inode = s->inode;
     }
     return true;
+}
+
+bool changed_refuses_commit(struct session *s)
+{
+    if (!changed_has_file(s, false)) {
+        proposal_refuse(s, REASON_MOVED, CHANGED_MOVED_TEXT);
+        return true;
+    }
+    if (s->db->copy.state == DB_RESTORING) {
+        proposal_refuse(s, REASON_BUSY, copy_blocked_text(&s->db->copy));
+        return true;
+    }
+    return false;
 }
 
 /* ---- files that programs make -------------------------------------------- */

@@ -8,14 +8,23 @@
 #ifndef NODE_FILES_CHANGED_H
 #define NODE_FILES_CHANGED_H
 
+#include "node/core/job.h"
 #include "replication/database.h"
 #include "vfs/file/rescue.h"
+
+#define CHANGED_MOVED_TEXT "the database file at this path was replaced"
 
 /* What is at the path now? */
 enum paths_are changed_paths(const struct database *db);
 
 /* Look at the files of `db` now. */
 void changed_look(struct database *db);
+
+/* Starts a job that runs beside commits. A foreign write is invisible while a
+ * job has the file, so this looks for one first. */
+void changed_start_background(struct node *n, struct database *db,
+                              struct job *job, void (*run)(struct job *),
+                              void (*done)(struct job *));
 
 /* Reports a change to the copy, and logs it if it interrupts the service. */
 void changed_report(struct database *db, enum path_change change);
@@ -24,6 +33,11 @@ void changed_report(struct database *db, enum path_change change);
  * may wait for the write lock with it. `lately`: the session has been asked
  * about before. */
 bool changed_has_file(const struct session *s, bool lately);
+
+/* Call before the first part of a commit. A transaction that has read from
+ * changed files must not be replicated: its pages would corrupt every copy.
+ * Returns true if the session has been refused. */
+bool changed_refuses_commit(struct session *s);
 
 /* ---- files that programs make ---- */
 

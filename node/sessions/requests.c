@@ -18,7 +18,6 @@
 #include "replication/lease/lease.h"
 #include "vfs/file/restricted.h"
 
-static const char moved_text[] = "the database file at this path was replaced";
 static const char deposed_text[] =
     "this instance of the program has lost the singleton role, and must exit";
 
@@ -74,7 +73,7 @@ static void on_hello(struct session *s, const struct session_hello *h)
                      "cannot write until it reopens the database\"",
                      db->name, db->path, h->pid);
         }
-        session_refuse(s, REASON_MOVED, moved_text);
+        session_refuse(s, REASON_MOVED, CHANGED_MOVED_TEXT);
         return;
     }
     if (!request_may_stay(s)) {
@@ -95,7 +94,7 @@ static void on_hello(struct session *s, const struct session_hello *h)
 static void on_lock(struct session *s, void (*lock)(struct session *s))
 {
     if (!changed_has_file(s, true)) {
-        session_refuse(s, REASON_MOVED, moved_text);
+        session_refuse(s, REASON_MOVED, CHANGED_MOVED_TEXT);
     } else if (conn_may(conn_of(s)) != MAY_WRITE) {
         refuse_user(s, "write");
     } else if (session_is_deposed(s)) {
@@ -114,8 +113,7 @@ static void on_lock(struct session *s, void (*lock)(struct session *s))
 static void on_propose(struct session *s, const struct session_propose *p)
 {
     slot_look(s->db);
-    if (s->turn == TURN_OWNED && !changed_has_file(s, true)) {
-        proposal_refuse(s, REASON_MOVED, moved_text);
+    if (s->turn == TURN_OWNED && changed_refuses_commit(s)) {
         return;
     }
     if (s->turn == TURN_OWNED && session_is_deposed(s)) {
@@ -180,7 +178,7 @@ static void on_wait(struct session *s, const struct session_wait *w)
 static void on_checkpoint(struct session *s)
 {
     if (!changed_has_file(s, true)) {
-        session_refuse(s, REASON_MOVED, moved_text);
+        session_refuse(s, REASON_MOVED, CHANGED_MOVED_TEXT);
     } else if (request_may_stay(s)) {
         conn_of(s)->awaits_checkpoint = true;
         conn_of(s)->checkpoint = writeback_request(s->db);
@@ -204,7 +202,7 @@ bool request_answer_checkpoint(struct session *s)
 static void on_checkpoint_lock(struct session *s)
 {
     if (!changed_has_file(s, true)) {
-        session_refuse(s, REASON_MOVED, moved_text);
+        session_refuse(s, REASON_MOVED, CHANGED_MOVED_TEXT);
     } else if (conn_may(conn_of(s)) != MAY_WRITE) {
         refuse_user(s, "write");
     } else {

@@ -188,6 +188,24 @@ class Named(Case):
             self.assertHeals(cluster)
             self.assertEqual(asides(cluster[1]), [[("copied",)]])
 
+    def test_a_commit_that_has_read_a_foreign_write_is_not_replicated(self):
+        cluster = self.begin()
+        node = cluster[1]
+        with marmot.Session(node.path()) as session:
+            self.writes(session, "CREATE TABLE seen(tag)")
+            self.assertTrue(eventually(
+                lambda: session.value("PRAGMA wal_checkpoint(TRUNCATE)") == 0))
+        with marmot.Session(node.path()) as session:
+            session.sql("BEGIN IMMEDIATE")
+            with open(node.path(), "r+b") as file:
+                file.seek(file.read().index(b"first"))
+                file.write(b"wrong")
+            session.sql("INSERT INTO seen SELECT tag FROM rows")
+            self.assertRefused(session, "COMMIT", "SQLITE_ABORT_ROLLBACK")
+        node.wait_log("W kept_aside")
+        self.assertHeals(cluster)
+        self.assertSees(cluster[2], [], "SELECT tag FROM seen")
+
     def test_a_wal_that_is_deleted_while_the_node_is_down(self):
         """A connection that still has the old one open must not write."""
         for suffixes in (["-wal"], ["-wal", "-shm"]):

@@ -204,8 +204,7 @@ static void take_part(struct conn *c, const struct letter *l)
                                 .images = p->images};
 
     slot_look(c->session.db);
-    if (c->session.turn == TURN_OWNED && !changed_has_file(&c->session, true)) {
-        proposal_refuse(&c->session, REASON_MOVED, "moved");
+    if (c->session.turn == TURN_OWNED && changed_refuses_commit(&c->session)) {
         return;
     }
     proposal_part(&c->session, &m);
