@@ -4,6 +4,7 @@ running node finds."""
 
 import os
 import re
+import signal
 import sqlite3
 import time
 
@@ -300,9 +301,14 @@ class Damage(Images):
         armed = self.restart_with(node, "scrub.due:1:error")
         session = cluster.session(3, busy_ms=20000)
         session.sql("INSERT INTO rows VALUES('kept', 1)")
+        times = os.stat(node.path())
+        node.process.send_signal(signal.SIGSTOP)
         for page in 900, 2000:
             self.flip(node, page)
-        before = os.stat(node.path()).st_ino
+        # A failing disk, unlike a program, leaves the modification time alone.
+        os.utime(node.path(), ns=(times.st_atime_ns, times.st_mtime_ns))
+        node.process.send_signal(signal.SIGCONT)
+        before = times.st_ino
         armed.on()
         session.sql("INSERT INTO rows VALUES('kept', 2)")
         for page in 900, 2000:
