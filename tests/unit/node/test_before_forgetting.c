@@ -8,6 +8,7 @@
 
 #include "base/err.h"
 #include "node/copy/before_forgetting.h"
+#include "node/copy/changed.h"
 #include "node/copy/member_file.h"
 #include "node/copy/writeback.h"
 #include "node/core/catalog.h"
@@ -89,8 +90,9 @@ int groups_send(struct groups *g, uint64_t peer, uint8_t kind, unsigned group,
     return 0;
 }
 
-void job_start_background(struct node *n, struct database *db, struct job *job,
-                          void (*run)(struct job *), void (*done)(struct job *))
+void changed_start_background(struct node *n, struct database *db,
+                              struct job *job, void (*run)(struct job *),
+                              void (*done)(struct job *))
 {
     assert_null(it->job);
     job->node = n;
