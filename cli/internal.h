@@ -9,7 +9,7 @@
  *   status.c   status, info, list
  *   overview.c what is asked first
  *   copies.c   on which nodes each database is
- *   sinks.c    who gets the rows that change
+ *   sinks.c    receivers of change events
  *   lead.c     move, shuffle
  *   members.c  remove, promote, demote
  *   databases.c attach, detach, drop

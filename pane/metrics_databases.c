@@ -259,7 +259,7 @@ static void put_databases(const struct rows *r, struct buf *out)
     put_health_of_databases(r, out);
 }
 
-/* ---- who gets the rows that change --------------------------------------- */
+/* ---- receivers of change events ------------------------------------------ */
 
 struct sink_column {
     const char *name, *type, *help;

@@ -19,7 +19,7 @@ struct pace_ticket {
     enum pace_kind kind;
     struct list link;
     uint64_t since_us; /* It began to run at this time. */
-    bool refused;      /* It has asked in vain during this step. */
+    bool refused;      /* Its request was refused in this step. */
 };
 
 struct catalog_entry {

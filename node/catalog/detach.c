@@ -1,5 +1,5 @@
 /* How a database is let go: once nobody uses its files any more, they are
- * written back and closed, and stay as a plain database; or they are put aside,
+ * written back and closed, and stay as a plain database; or they are saved,
  * where the cluster has dropped it. Then another one may follow (kept_list.h).
  */
 #include "node/catalog/detach.h"

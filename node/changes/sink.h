@@ -4,7 +4,7 @@
  *   sink_open -> safe, safe, ... -> ended         by itself, or by sink_end
  *                                -> sink_close    no event follows
  *
- * A program that does not end when it is told to is killed 5 s later.
+ * A program that ignores the request to stop is killed 5 s later.
  * For a web server or NATS, the "program" is a stream of the shared sender. */
 #ifndef NODE_SINK_H
 #define NODE_SINK_H

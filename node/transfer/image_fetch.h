@@ -53,7 +53,7 @@ struct image_fetch {
     struct image_progress progress;
 };
 
-/* Is there nobody who has it? Then the status and the log say what to do. */
+/* If no node has the database, the status and the log say what to do. */
 void image_look_in_vain(struct node *n, struct database *db);
 
 /* The hashes of what is here. */

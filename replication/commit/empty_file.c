@@ -3,7 +3,7 @@
  * file may be read only where the cluster has nothing either.
  *
  * Where a file was deleted while the node runs, a program may be making the
- * database anew (copy/control/restore.c), and begins with an empty file. */
+ * database again (copy/control/restore.c), and begins with an empty file. */
 #include "replication/commit/empty_file.h"
 
 #include <stdio.h>

@@ -84,7 +84,7 @@ bool visibility_reached(struct database *db, uint64_t txid, uint64_t since_us,
  * node, if writers elsewhere have been asked to. */
 bool visibility_in_step(const struct database *db, uint64_t node);
 
-/* Stops waiting for `node`. With `expel`, that node is told so. */
+/* Stops waiting for `node`. With `expel`, that node is notified. */
 void visibility_forget(struct database *db, uint64_t node, bool expel);
 
 void visibility_close(struct visibility *v);

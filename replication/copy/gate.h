@@ -4,7 +4,7 @@
  * At any time the file has at most one job, which owns db->apply and
  * db->checksum, and any number of readers, each on a snapshot of its own.
  *
- * Code that decides anew in every step calls copy_claim() and, if that
+ * Code that decides again in every step calls copy_claim() and, if that
  * succeeds, copy_hold(). Neither allocates. Code that serves an outside request
  * calls copy_acquire() and is called back. */
 #ifndef REPLICATION_COPY_GATE_H

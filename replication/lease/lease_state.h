@@ -34,7 +34,7 @@ struct lease_state {
     /* These tell whether nodes take turns; see expect_recall() in lease.c. */
     struct lease_turns {
         uint64_t txid, released_us; /* The last release left this txid. */
-        uint64_t not_before_us;     /* A recall was expected in vain. */
+        uint64_t not_before_us;     /* An expected recall never came. */
         bool expected; /* This lease, or the last, had no recall. */
         bool decided;  /* This lease has been looked at. */
     } turns;
