@@ -183,14 +183,15 @@ fuzz: $(FUZZ)
 BENCH_PARTS := tests/bench/dqlite_node.c tests/bench/probe.c
 BENCH_MAIN  := $(filter-out $(BENCH_PARTS),$(wildcard tests/bench/*.c))
 # What its unit test looks at.
-BENCH_PURE  := $(addprefix tests/bench/,stats.c results.c goals.c options.c)
+BENCH_PURE  := $(addprefix tests/bench/,stats.c results.c summary.c options.c)
 # dqlite is a peer to compare with, where libdqlite-dev is installed.
 BENCH_DQLITE := $(if $(shell pkg-config --exists dqlite && echo y),$(BUILD)/bench/dqlite_node)
-BENCH := $(BUILD)/bench/marmot-bench $(BUILD)/bench/libprobe.so $(BENCH_DQLITE)
+BENCH := $(BUILD)/bench/marmot-bench
 
 $(BUILD)/bench.a: $(call obj,$(BENCH_PURE))
 
-$(BUILD)/bench/marmot-bench: $(call obj,$(BENCH_MAIN)) $(BUILD)/base.a
+$(BENCH): $(call obj,$(BENCH_MAIN)) $(BUILD)/base.a \
+    | $(BUILD)/bench/libprobe.so $(BENCH_DQLITE)
 	@mkdir -p $(@D)
 	$(CC) $(LDFLAGS) -o $@ $^ $(shell pkg-config --libs sqlite3 libcurl) \
 	    $(shell pkg-config --silence-errors --libs libpq)
@@ -212,6 +213,10 @@ TENANTS ?= 500 5000
 .PHONY: bench-tenants
 bench-tenants: all
 	tests/bench/bench_tenants.py $(TENANTS)
+
+.PHONY: bench-compare
+bench-compare: all $(BENCH)
+	scripts/bench -compare
 
 bench-full: all $(BENCH)
 	scripts/bench -full

@@ -10,7 +10,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "tests/bench/goals.h"
 #include "tests/bench/process.h"
 
 #define ARM_PREFIX "arm-"
@@ -21,16 +20,17 @@ const struct arm_spec arm_specs[] = {
     {ARM_SQLITE, KIND_SQLITE, "FULL", 1, false, true, 0, AS_IT_IS},
     {ARM_MARMOT, KIND_MARMOT, "FULL", 3, false, true, 0, AS_IT_IS},
     {"marmot3_secret", KIND_MARMOT, "FULL", 3, false, false, 0, WITH_SECRET},
-    {"marmot3_before", KIND_MARMOT, "FULL", 3, false, true, 0, AS_BEFORE},
+    {ARM_BEFORE, KIND_MARMOT, "FULL", 3, false, true, 0, AS_BEFORE},
     {"marmot3_single", KIND_MARMOT, "FULL", 3, false, false, 0, SINGLE_COMMITS},
-    {"marmot3_never", KIND_MARMOT, "FULL", 3, false, false, 0, NO_READ_WAITS},
+    {ARM_NEVER, KIND_MARMOT, "FULL", 3, false, false, 0, NO_READ_WAITS},
+    {ARM_ALWAYS, KIND_MARMOT, "FULL", 3, false, false, 0, ALL_READ_WAITS},
     {ARM_DQLITE, KIND_DQLITE, "", 3, true, true, 0, AS_IT_IS},
     {"sqlite_off", KIND_SQLITE, "OFF", 1, false, false, 0, AS_IT_IS},
     {ARM_CONTROL, KIND_SQLITE, "FULL", 1, false, true, 0, AS_IT_IS},
     {"marmot1", KIND_MARMOT, "FULL", 1, false, false, 0, AS_IT_IS},
     {"marmot3_changes", KIND_MARMOT, "FULL", 3, false, false, 3, AS_IT_IS},
     {"marmot3_changes1", KIND_MARMOT, "FULL", 3, false, false, 1, AS_IT_IS},
-    {"postgres", KIND_POSTGRES, "", 3, false, false, 0, AS_IT_IS},
+    {ARM_POSTGRES, KIND_POSTGRES, "", 3, false, false, 0, AS_IT_IS},
     {"floor", KIND_FLOOR, "", 3, false, true, 0, AS_IT_IS},
     {"dqlite", KIND_DQLITE, "", 3, false, false, 0, AS_IT_IS},
 };
@@ -57,7 +57,7 @@ const char *arm_missing(const struct arm_spec *spec, const struct options *o)
     char path[512];
 
     if (spec->kind == KIND_DQLITE && !dqlite_available(o->build)) {
-        return "libdqlite-dev is not installed";
+        return "bench/dqlite_node is not built; it needs libdqlite-dev";
     }
     if (spec->kind == KIND_POSTGRES && client_postgres.open == NULL) {
         return "libpq-dev is not installed";
@@ -114,7 +114,9 @@ int arm_init(struct arm *a, const struct arm_spec *spec,
     a->cluster.build = build_of(spec, o);
     a->cluster.secret = spec->variant == WITH_SECRET;
     a->cluster.single = spec->variant == SINGLE_COMMITS;
-    a->cluster.never = spec->variant == NO_READ_WAITS;
+    a->cluster.read_your_writes = spec->variant == NO_READ_WAITS    ? "never"
+                                  : spec->variant == ALL_READ_WAITS ? "always"
+                                                                    : NULL;
     a->cluster.delay_us = (unsigned)(o->delay_ms * 1000);
     a->cluster.nodes = spec->kind == KIND_MARMOT ? spec->nodes : 0;
     a->cluster.databases = databases;
@@ -243,7 +245,9 @@ struct seat *arm_add(struct arm *a, struct crew *crew, int database, int node)
     switch (a->spec->kind) {
     case KIND_DQLITE:
         t->driver = DRIVER_DQLITE;
-        snprintf(t->address, sizeof t->address, "%s", a->dqlite.address[0]);
+        snprintf(t->address, sizeof t->address, "%s,%s,%s",
+                 a->dqlite.address[0], a->dqlite.address[1],
+                 a->dqlite.address[2]);
         break;
     case KIND_POSTGRES:
         t->driver = DRIVER_POSTGRES;

@@ -5,6 +5,7 @@
 #ifndef BENCH_ARM_H
 #define BENCH_ARM_H
 
+#include "tests/bench/arm_names.h"
 #include "tests/bench/cluster.h"
 #include "tests/bench/crew.h"
 #include "tests/bench/dqlite_cluster.h"
@@ -25,6 +26,7 @@ enum arm_variant {
     WITH_SECRET,
     SINGLE_COMMITS,
     NO_READ_WAITS,
+    ALL_READ_WAITS,
     AS_BEFORE
 };
 

@@ -13,6 +13,7 @@ int client_open(struct client *c, const struct target *target)
 
     memset(c, 0, sizeof *c);
     c->fd = -1;
+    c->target = target;
     c->call = drivers[target->driver];
     return c->call->open(c, target);
 }

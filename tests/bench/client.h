@@ -17,7 +17,7 @@ enum driver { DRIVER_SQLITE, DRIVER_DQLITE, DRIVER_FLOOR, DRIVER_POSTGRES };
 
 struct target {
     enum driver driver;
-    char address[512]; /* a file; HOST:PORT; a Unix socket */
+    char address[512]; /* a file; HOST:PORT,...; a Unix socket */
     char database[32]; /* dqlite's name of it */
     char synchronous[8];
 };
@@ -27,7 +27,9 @@ struct client {
     char why[CLIENT_WHY_MAX]; /* the last error, for people */
     sqlite3 *db;
     sqlite3_stmt *prepared[OPS];
-    void *connection; /* libpq's or libcurl's */
+    void *connection;            /* libpq's or libcurl's */
+    const struct target *target; /* Borrowed from the caller of open. */
+    unsigned node; /* dqlite: the index of the address to try next. */
     int fd;
     uint32_t db_id, prepared_id[OPS];
     uint8_t *bytes; /* one message of dqlite's or the floor's */

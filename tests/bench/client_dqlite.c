@@ -1,11 +1,14 @@
-/* A client of the leader of a dqlite cluster. */
+/* A client of the leader of a dqlite cluster. After a failure it tries the
+ * nodes in turn until one accepts its statements. */
 #include <errno.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "tests/bench/client.h"
+#include "tests/bench/dqlite_cluster.h"
 #include "tests/bench/dqlite_wire.h"
 
 #define TYPE_INTEGER 1
@@ -48,15 +51,21 @@ static int prepare(struct client *c, enum op op)
     return 0;
 }
 
-static int dqlite_client_open(struct client *c, const struct target *target)
+static int connect_next(struct client *c)
 {
+    const struct target *target = c->target;
+    const char *at = target->address;
     struct dqlite_message m;
+    char address[32];
     int err;
 
-    c->bytes = malloc(DQLITE_BYTES_MAX);
-    c->fd = dqlite_connect(target->address);
-    if (c->bytes == NULL || c->fd < 0) {
-        snprintf(c->why, sizeof c->why, "no dqlite at %.100s", target->address);
+    for (unsigned i = c->node++ % DQLITE_NODES; i > 0; i--) {
+        at += strcspn(at, ",") + 1;
+    }
+    snprintf(address, sizeof address, "%.*s", (int)strcspn(at, ","), at);
+    c->fd = dqlite_connect(address);
+    if (c->fd < 0) {
+        snprintf(c->why, sizeof c->why, "no dqlite at %s", address);
         return -EIO;
     }
     m = message(c);
@@ -77,6 +86,18 @@ static int dqlite_client_open(struct client *c, const struct target *target)
         err = prepare(c, (enum op)op);
     }
     return err;
+}
+
+static int dqlite_client_open(struct client *c, const struct target *target)
+{
+    (void)target;
+    (void)signal(SIGPIPE, SIG_IGN);
+    c->bytes = malloc(DQLITE_BYTES_MAX);
+    if (c->bytes == NULL) {
+        snprintf(c->why, sizeof c->why, "out of memory");
+        return -EIO;
+    }
+    return connect_next(c);
 }
 
 static void put_parameters(struct dqlite_message *m, const struct statement *s,
@@ -113,8 +134,8 @@ static void first_value(const struct dqlite_message *m, int64_t *answer)
     *answer = (int64_t)dqlite_word(m, at + 2);
 }
 
-static int dqlite_client_run(struct client *c, enum op op, int64_t number,
-                             const char *text, int64_t *answer)
+static int execute(struct client *c, enum op op, int64_t number,
+                   const char *text, int64_t *answer)
 {
     const struct statement *s = &statements[op];
     struct dqlite_message m = message(c);
@@ -134,6 +155,20 @@ static int dqlite_client_run(struct client *c, enum op op, int64_t number,
         first_value(&m, answer);
     }
     return 0;
+}
+
+static int dqlite_client_run(struct client *c, enum op op, int64_t number,
+                             const char *text, int64_t *answer)
+{
+    int err = c->fd < 0 && connect_next(c) != 0
+                  ? -EIO
+                  : execute(c, op, number, text, answer);
+
+    if (err == -EIO && c->fd >= 0) {
+        close(c->fd);
+        c->fd = -1;
+    }
+    return err;
 }
 
 static void dqlite_client_close(struct client *c)

@@ -104,8 +104,11 @@ static void command_line(const struct cluster *c, int node, struct arguments *a)
     if (c->single) {
         add(a, "-group-commit=off");
     }
-    if (c->never) {
-        add(a, "-read-your-writes=never");
+    if (c->first_leads && node > 0) {
+        add(a, "-lead=never");
+    }
+    if (c->read_your_writes != NULL) {
+        add(a, "-read-your-writes=%s", c->read_your_writes);
     }
     for (int d = 0; d < c->databases; d++) {
         add(a, "-db-path");
@@ -181,7 +184,7 @@ static int make_secret(const struct cluster *c)
     return process_end(&pid, 0, STOP_MS) ? 0 : -EIO;
 }
 
-int cluster_start(struct cluster *c, const char *seed, const char **why)
+int cluster_launch(struct cluster *c, const char *seed)
 {
     int err = free_ports(c->port, 2 * c->nodes);
 
@@ -197,13 +200,35 @@ int cluster_start(struct cluster *c, const char *seed, const char **why)
     for (int i = 0; i < c->nodes && err == 0; i++) {
         err = cluster_start_node(c, i);
     }
-    for (int i = 0; i < c->nodes && err == 0; i++) {
-        err = cluster_wait_ready(c, i, why);
-    }
-    if (err != 0 && *why == NULL) {
-        *why = "cannot make the files of a node";
-    }
     return err;
+}
+
+int cluster_wait(struct cluster *c, const char **why)
+{
+    uint64_t end = clock_ms() + READY_MS;
+
+    for (int i = 0; i < c->nodes; i++) {
+        if (cluster_wait_ready(c, i, why) != 0) {
+            return -EIO;
+        }
+    }
+    while (c->first_leads && cluster_leader(c, 0, 0) != 0) {
+        if (clock_ms() > end) {
+            *why = "the first node does not become the leader";
+            return -EIO;
+        }
+        sleep_us(5000);
+    }
+    return 0;
+}
+
+int cluster_start(struct cluster *c, const char *seed, const char **why)
+{
+    if (cluster_launch(c, seed) != 0) {
+        *why = "cannot make the files of a node";
+        return -EIO;
+    }
+    return cluster_wait(c, why);
 }
 
 /* The last number that follows `what` in the lines since the node's start that

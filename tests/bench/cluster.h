@@ -23,8 +23,9 @@ struct cluster {
     int changes;   /* so many of them, the last ones, have -changes */
     bool secret;   /* they have a -secret-file */
     bool single;   /* -group-commit off */
-    bool never;    /* -read-your-writes never */
-    unsigned delay_us; /* from one to another */
+    bool first_leads;             /* The other nodes have -lead never. */
+    const char *read_your_writes; /* The flag's value; NULL for the default. */
+    unsigned delay_us;            /* from one to another */
     /* Where they listen; behind those, where their delays do. */
     unsigned port[2 * CLUSTER_NODES_MAX];
     pid_t delay[CLUSTER_NODES_MAX];
@@ -34,6 +35,10 @@ struct cluster {
 
 /* Start all, with `seed` (a database) as the content of every database. */
 int cluster_start(struct cluster *c, const char *seed, const char **why);
+
+/* The two halves of cluster_start(), to start several clusters at once. */
+int cluster_launch(struct cluster *c, const char *seed);
+int cluster_wait(struct cluster *c, const char **why);
 
 /* Start one that is down. Does not wait. */
 int cluster_start_node(struct cluster *c, int node);

@@ -75,14 +75,18 @@ static const char *reason(const struct crew *crew, int i)
     return why[0] != '\0' ? why : "a worker died";
 }
 
-int crew_start(struct crew *crew, const char **why)
+void crew_spawn(struct crew *crew)
+{
+    for (int i = 0; i < crew->n; i++) {
+        crew->pid[i] = start_worker(crew, i);
+    }
+}
+
+int crew_wait_ready(struct crew *crew, const char **why)
 {
     uint64_t end = clock_ms() + READY_MS;
     bool failed = false;
 
-    for (int i = 0; i < crew->n; i++) {
-        crew->pid[i] = start_worker(crew, i);
-    }
     for (int i = 0; i < crew->n; i++) {
         while (!crew->memory->seat[i].ready) {
             if (ended(crew, i, &failed) || clock_ms() > end) {
@@ -95,9 +99,15 @@ int crew_start(struct crew *crew, const char **why)
     return 0;
 }
 
+int crew_start(struct crew *crew, const char **why)
+{
+    crew_spawn(crew);
+    return crew_wait_ready(crew, why);
+}
+
 void crew_go(struct crew *crew)
 {
-    crew->memory->start_us = clock_us() + 2000;
+    crew->memory->start_us = clock_us() + CREW_POLL_US + 2000;
 }
 
 int crew_wait(struct crew *crew, int n, unsigned ms, const char **why)

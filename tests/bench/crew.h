@@ -14,6 +14,9 @@
 #include "tests/bench/client.h"
 
 #define CREW_MAX 64
+#define CREW_POLL_US                                         \
+    10000 /* A waiting worker checks so often whether to go. \
+           */
 #define SAMPLES_MAX (1u << 20) /* per worker; later ones are counted only */
 
 enum task {
@@ -29,6 +32,7 @@ enum task {
     TASK_WATCH,  /* look for the last row for ever */
     TASK_WRITES, /* insert `rows` times, whatever the time */
     TASK_BATCHES, /* the same with 1000 rows each */
+    TASK_PACED,   /* Insert `rows` times in turn, each time after a pause. */
 };
 
 /* One worker: what it shall do and what came of it. */
@@ -39,6 +43,7 @@ struct seat {
     uint64_t us;              /* how long */
     unsigned pause_us;        /* between two transactions */
     int threads, connections; /* more than its own one, which do the same */
+    int turn, turns; /* TASK_PACED: this is worker `turn` of `turns`. */
 
     volatile int ready;
     uint64_t ops;        /* acknowledged transactions */
@@ -56,6 +61,8 @@ struct crew_memory {
     volatile int64_t committed; /* TASK_LAG: the last row */
     volatile int64_t seen;      /* TASK_WATCH: the last row, and when */
     volatile uint64_t seen_us;
+    volatile uint64_t paced_us; /* TASK_PACED: when the last write ended. */
+    volatile int paced;         /* TASK_PACED: the number of writes so far. */
     struct seat seat[CREW_MAX];
     float sample[CREW_MAX][SAMPLES_MAX];
 };
@@ -77,6 +84,10 @@ struct seat *crew_add(struct crew *crew, const char *preload);
 /* Returns when all are connected and wait; -EIO when one cannot, with its
  * reason in *why, which belongs to the crew. */
 int crew_start(struct crew *crew, const char **why);
+
+/* The two halves of crew_start(), to start several crews at once. */
+void crew_spawn(struct crew *crew);
+int crew_wait_ready(struct crew *crew, const char **why);
 
 void crew_go(struct crew *crew);
 

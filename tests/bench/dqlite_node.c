@@ -4,6 +4,7 @@
  * the connections that it makes are opened here, with TCP_NODELAY. Runs until
  * it is killed. */
 #include <dqlite.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -28,6 +29,7 @@ int main(int argc, char **argv)
                 "nodelay|stock\n");
         return 2;
     }
+    (void)signal(SIGPIPE, SIG_IGN); /* A peer may be killed. */
     if (dqlite_node_create((dqlite_node_id)atoll(argv[1]), argv[2], argv[3],
                            &node) != 0) {
         fprintf(stderr, "dqlite_node: cannot create a node in %s\n", argv[3]);

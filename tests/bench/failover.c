@@ -1,6 +1,7 @@
 /* F: the leader is killed while an application on another node writes. How
  * long until the next commit, and is every acknowledged one still there, on the
- * node that was killed too? */
+ * node that was killed too? The client of dqlite reconnects to the new leader,
+ * and only its pause is measured. */
 #include <errno.h>
 #include <signal.h>
 #include <sqlite3.h>
@@ -10,7 +11,7 @@
 #include "tests/bench/process.h"
 #include "tests/bench/special.h"
 
-#define RUN_US 5000000
+#define RUN_US 3000000
 #define KILL_AFTER_US 1000000
 #define GRACE_MS 60000
 #define CATCH_UP_US 30000000u
@@ -59,7 +60,8 @@ static int64_t lost(const struct cluster *c, int writer, const float *acks,
     return worst;
 }
 
-static int kill_and_wait(struct special_run *run, struct crew *crew, int leader)
+static int kill_and_wait(struct special_run *run, struct crew *crew,
+                         pid_t *leader)
 {
     int err = crew_start(crew, &run->why);
 
@@ -68,41 +70,46 @@ static int kill_and_wait(struct special_run *run, struct crew *crew, int leader)
     }
     crew_go(crew);
     sleep_us(KILL_AFTER_US);
-    cluster_end_node(&run->arm->cluster, leader, SIGKILL);
-    err = crew_wait(crew, 1, RUN_US / 1000 + GRACE_MS, &run->why);
-    if (err == 0) {
-        err = cluster_start_node(&run->arm->cluster, leader);
-    }
-    return err;
+    (void)process_end(leader, SIGKILL, GRACE_MS);
+    return crew_wait(crew, 1, RUN_US / 1000 + GRACE_MS, &run->why);
 }
 
 int special_failover(struct special_run *run)
 {
     struct arm *a = run->arm;
-    int leader = cluster_leader(&a->cluster, 0, 0), writer;
+    bool marmot = a->spec->kind == KIND_MARMOT;
+    int leader = marmot ? cluster_leader(&a->cluster, 0, 0) : 0;
+    int writer = (leader + 1) % a->spec->nodes;
     struct seat *seat;
     struct crew crew;
-    int err = crew_init(&crew);
+    int err;
 
-    if (err != 0 || leader < 0) {
-        run->why = "no leader is known";
+    if (leader < 0 || crew_init(&crew) != 0) {
+        run->why = leader < 0 ? "no leader is known" : "no shared memory";
         return -EIO;
     }
-    writer = (leader + 1) % a->cluster.nodes;
     seat = arm_add(a, &crew, 0, writer);
     seat->task = TASK_ACKS;
     seat->us = RUN_US;
-    err = kill_and_wait(run, &crew, leader);
-    if (err == 0) {
+    err = kill_and_wait(
+        run, &crew, marmot ? &a->cluster.pid[leader] : &a->dqlite.pid[leader]);
+    if (err != 0) {
+        run->why = "the writer failed";
+    } else if (!marmot && seat->errors == 0) {
+        run->why = "the killed node was not the leader";
+        err = -EIO;
+    } else if (marmot && (err = cluster_start_node(&a->cluster, leader)) != 0) {
+        run->why = "cannot restart the killed node";
+    } else {
         results_put(run->results, "gap_ms", (double)seat->gap_us / 1000);
         results_put(run->results, "acknowledged", (double)seat->ops);
+        results_put(run->results, "errors", (double)seat->errors);
+        results_put(run->results, "busy", (double)seat->busy);
+    }
+    if (err == 0 && marmot) {
         results_put(run->results, "lost",
                     (double)lost(&a->cluster, writer, crew.memory->sample[0],
                                  seat->samples));
-        results_put(run->results, "errors", (double)seat->errors);
-        results_put(run->results, "busy", (double)seat->busy);
-    } else {
-        run->why = "the writer failed";
     }
     crew_close(&crew);
     return err;

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "tests/bench/crew.h"
+#include "tests/bench/distant.h"
 #include "tests/bench/process.h"
 #include "tests/bench/report.h"
 #include "tests/bench/rounds.h"
@@ -27,7 +28,8 @@ static void note_arms(const struct options *o, struct results *r)
 {
     for (int i = 0; i < arm_specs_n; i++) {
         const char *missing = arm_missing(&arm_specs[i], o);
-        if (missing != NULL) {
+        if (missing != NULL &&
+            (arm_specs[i].variant != AS_BEFORE || o->before != NULL)) {
             fprintf(stderr, "without %s: %s\n", arm_specs[i].name, missing);
             results_note(r, "skip", "\"arm\":\"%s\",\"why\":\"%s\"",
                          arm_specs[i].name, missing);
@@ -50,6 +52,7 @@ static int measure(struct options *o, struct results *r)
     }
     rounds_run(o, r);
     specials_run(o, r);
+    distant_run(o, r);
     report_end(r, stdout);
     return 0;
 }

@@ -9,19 +9,25 @@
 
 const char options_help[] =
     "usage: marmot-bench [flags]\n"
+    "  -compare         the main workloads beside PostgreSQL and dqlite, and "
+    "the\n"
+    "                   round trips between distant nodes; 7 rounds\n"
     "  -full            all arms and workloads; 7 rounds of 2 s\n"
     "  -rounds N        (3)\n"
     "  -seconds S       of a workload in an arm and round (0.5)\n"
     "  -peers           PostgreSQL as well\n"
     "  -before FOLDER   and marmot as it was built there\n"
-    "  -delay MS        between marmot's nodes, each way (0)\n"
+    "  -delay MS        between marmot's nodes, each way (0; 20 for D)\n"
     "  -arms A,B        sqlite sqlite_again sqlite_off marmot1 marmot3\n"
     "                   marmot3_secret marmot3_single marmot3_before\n"
-    "                   marmot3_never\n"
+    "                   marmot3_never marmot3_always\n"
     "                   marmot3_changes marmot3_changes1 dqlite\n"
     "                   dqlite_nodelay postgres floor\n"
     "  -workloads W,... W1 W2-4 W2-16 W2-64 W3 W4 W5-update W5-delete V\n"
-    "                   W1-read W2-16-read R1 R2 R2-16 R3 R4\n"
+    "                   W1-read W2-16-read W2-16-all W3-4 W3-all\n"
+    "                   R1 R2 R2-16 R2-follower R3 R4\n"
+    "                   D-leader D-follower D-follower-idle D-turns\n"
+    "                   D-turns-idle D-3 D-12 (D: all seven)\n"
     "                   L C-10k C-100k C-100k-nosync C-far C-image F M-1 M-16 "
     "M-64\n"
     "                   I G6 G9 T (T: where the time of a commit goes)\n"
@@ -36,8 +42,9 @@ const char options_help[] =
 
 static int flag(struct options *o, const char *name)
 {
-    if (strcmp(name, "-full") == 0) {
-        o->full = true;
+    if (strcmp(name, "-full") == 0 || strcmp(name, "-compare") == 0) {
+        o->full = strcmp(name, "-full") == 0;
+        o->compare = !o->full;
         o->rounds = 7;
         o->seconds = 2;
     } else if (strcmp(name, "-no-realtime") == 0) {
@@ -58,6 +65,7 @@ static int setting(struct options *o, const char *name, const char *value)
         o->rounds = atoi(value);
     } else if (strcmp(name, "-seconds") == 0) {
         o->seconds = atof(value);
+        o->seconds_given = true;
     } else if (strcmp(name, "-arms") == 0) {
         o->arms = value;
     } else if (strcmp(name, "-workloads") == 0) {

@@ -9,6 +9,8 @@ struct options {
     double seconds;        /* of one workload in one arm and round */
     int rows;              /* in a database when a workload begins */
     bool full;             /* all arms and workloads, not the short choice */
+    bool compare;          /* The run measures the rows of the summary. */
+    bool seconds_given;    /* -seconds overrides each workload's own length. */
     const char *arms;      /* a choice of the user's, "a,b,c", or NULL */
     const char *workloads; /* likewise */
     const char *output;    /* JSON lines go here too, or NULL */

@@ -17,6 +17,8 @@
 
 #include "base/clock.h"
 
+#define RECENT_PORTS 512u
+
 void sleep_us(uint64_t us)
 {
     struct timespec t = {(time_t)(us / 1000000), (long)(us % 1000000) * 1000};
@@ -146,23 +148,33 @@ uint64_t process_waits(pid_t pid)
     return sum_of_threads(pid, "status", "voluntary_ctxt_switches:");
 }
 
+static int free_port(unsigned *port)
+{
+    struct sockaddr_in at = {.sin_family = AF_INET,
+                             .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    socklen_t len = sizeof at;
+    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0), err = 0;
+
+    if (bind(fd, (struct sockaddr *)&at, sizeof at) != 0 ||
+        getsockname(fd, (struct sockaddr *)&at, &len) != 0) {
+        err = -errno;
+    }
+    close(fd);
+    *port = ntohs(at.sin_port);
+    return err;
+}
+
+/* A recent port is not returned again: its server may not listen yet. */
 int free_ports(unsigned *ports, int n)
 {
-    int fds[8], err = 0;
+    static unsigned given = RECENT_PORTS, given_at[UINT16_MAX + 1];
+    int err = 0;
 
-    for (int i = 0; i < n; i++) {
-        struct sockaddr_in at = {.sin_family = AF_INET};
-        socklen_t len = sizeof at;
-        at.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-        fds[i] = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-        if (bind(fds[i], (struct sockaddr *)&at, sizeof at) != 0 ||
-            getsockname(fds[i], (struct sockaddr *)&at, &len) != 0) {
-            err = -errno;
+    for (int i = 0; i < n && err == 0;) {
+        err = free_port(&ports[i]);
+        if (given - given_at[ports[i]] >= RECENT_PORTS) {
+            given_at[ports[i++]] = ++given;
         }
-        ports[i] = ntohs(at.sin_port);
-    }
-    for (int i = 0; i < n; i++) {
-        close(fds[i]);
     }
     return err;
 }

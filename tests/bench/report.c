@@ -9,8 +9,9 @@
 #include <unistd.h>
 
 #include "tests/bench/arm.h"
-#include "tests/bench/goals.h"
+#include "tests/bench/distant.h"
 #include "tests/bench/special.h"
+#include "tests/bench/summary.h"
 #include "tests/bench/workload.h"
 
 static void cpu_name(char *name, size_t size)
@@ -107,7 +108,7 @@ static void workload_row(struct results *r, const char *workload,
 static void workload_table(struct results *r, const struct workload *w,
                            FILE *out)
 {
-    struct control control = goals_control(r, w->name);
+    struct control control = summary_control(r, w->name);
     bool any = false;
 
     for (int i = 0; i < arm_specs_n; i++) {
@@ -116,7 +117,7 @@ static void workload_table(struct results *r, const struct workload *w,
     if (!any) {
         return;
     }
-    fprintf(out, "\n%s  %s", w->name, w->what);
+    fprintf(out, "\n%s (-workloads %s)", w->what, w->name);
     if (control.ratio.n > 0) {
         fprintf(out, "  (control %.2f, %.2f-%.2f%s)", control.ratio.median,
                 control.ratio.low, control.ratio.high,
@@ -134,54 +135,32 @@ static void workload_table(struct results *r, const struct workload *w,
     }
 }
 
-/* Figures of one arm that are no ratios. */
-static void special_table(struct results *r, const struct special *s, FILE *out)
+void report_figures(struct results *r, const char *workload, const char *what,
+                    const char *const *metrics, FILE *out)
 {
     bool said = false;
 
     for (int i = 0; i < arm_specs_n; i++) {
         const char *arm = arm_specs[i].name;
-        for (int m = 0; m < SPECIAL_METRICS_MAX && s->metric[m] != NULL; m++) {
-            struct spread v = results_spread(r, s->name, arm, s->metric[m]);
+        for (int m = 0; metrics[m] != NULL; m++) {
+            struct spread v = results_spread(r, workload, arm, metrics[m]);
             if (v.n == 0) {
                 continue;
             }
             if (!said) {
-                fprintf(out, "\n%s  %s\n", s->name, s->what);
+                fprintf(out, "\n%s (-workloads %s)\n", what, workload);
                 said = true;
             }
-            fprintf(out, "  %-14s %-24s %10.4g  (%.4g-%.4g)\n", arm,
-                    s->metric[m], v.median, v.low, v.high);
+            fprintf(out, "  %-14s %-24s %10.4g  (%.4g-%.4g)\n", arm, metrics[m],
+                    v.median, v.low, v.high);
             results_note(r, "figure",
                          "\"workload\":\"%s\",\"what\":\"%s\",\"arm\":\"%s\","
                          "\"metric\":\"%s\",\"rounds\":%zu,\"median\":%.6g,"
                          "\"low\":%.6g,\"high\":%.6g",
-                         s->name, s->what, arm, s->metric[m], v.n, v.median,
-                         v.low, v.high);
+                         workload, what, arm, metrics[m], v.n, v.median, v.low,
+                         v.high);
         }
     }
-}
-
-static void goal_row(struct results *r, const struct goal *g, FILE *out)
-{
-    struct verdict v = goal_verdict(g, r);
-
-    fprintf(out, "  %-4s %-48s", g->name, g->what);
-    if (v.value.n > 0) {
-        fprintf(out, " %8.3g (%.3g-%.3g)", v.value.median, v.value.low,
-                v.value.high);
-    }
-    fprintf(out, "  %s  [must %g, target %g, moonshot %g]\n", v.text, g->must,
-            g->target, g->moonshot);
-    results_note(
-        r, "goal",
-        "\"goal\":\"%s\",\"what\":\"%s\",\"rounds\":%zu,"
-        "\"median\":%.4g,\"low\":%.4g,\"high\":%.4g,"
-        "\"control\":%.4g,\"verdict\":\"%s\",\"must\":%g,"
-        "\"target\":%g,\"moonshot\":%g",
-        g->name, g->what, v.value.n, v.value.median, v.value.low, v.value.high,
-        g->control != NULL ? goals_control(r, g->control).ratio.median : 0.0,
-        v.text, g->must, g->target, g->moonshot);
 }
 
 static void tables(struct results *r, FILE *out)
@@ -190,12 +169,11 @@ static void tables(struct results *r, FILE *out)
         workload_table(r, &workloads[i], out);
     }
     for (int i = 0; i < specials_n; i++) {
-        special_table(r, &specials[i], out);
+        const struct special *s = &specials[i];
+        report_figures(r, s->name, s->what, s->metric, out);
     }
-    fprintf(out, "\nGoals (medians; lowest and highest round)\n");
-    for (size_t i = 0; i < goals_n; i++) {
-        goal_row(r, &goals[i], out);
-    }
+    distant_report(r, out);
+    summary_print(r, out);
 }
 
 void report_end(struct results *r, FILE *out)

@@ -8,7 +8,12 @@
 /* What was measured on what, as the first line. */
 void report_machine(const struct options *o, bool realtime, struct results *r);
 
-/* Medians and verdicts: into the lines, and as a table on `out`. */
+/* Reports the `metrics`, a list that ends with NULL, of each arm that has them.
+ */
+void report_figures(struct results *r, const char *workload, const char *what,
+                    const char *const *metrics, FILE *out);
+
+/* Medians and ratios: into the lines, and as a table on `out`. */
 void report_end(struct results *r, FILE *out);
 
 #endif

@@ -2,27 +2,50 @@
 
 #include <stdio.h>
 
-bool rounds_arm_chosen(const struct arm_spec *spec, const struct options *o)
+#include "base/clock.h"
+
+bool rounds_arm_chosen(const struct arm_spec *spec, const char *compared,
+                       const struct options *o)
 {
     if (arm_missing(spec, o) != NULL) {
         return false;
     }
-    return o->arms != NULL ? options_listed(o->arms, spec->name)
-                           : o->full || spec->in_short ||
-                                 (o->peers && spec->kind == KIND_POSTGRES);
+    if (o->arms != NULL) {
+        return options_listed(o->arms, spec->name);
+    }
+    if (o->compare && compared != NULL) {
+        return options_listed(compared, spec->name);
+    }
+    return o->full || spec->in_short ||
+           (o->peers && spec->kind == KIND_POSTGRES);
 }
 
 bool rounds_workload_chosen(const char *name, bool in_short,
-                            const struct options *o)
+                            const char *compared, const struct options *o)
 {
-    return o->workloads != NULL ? options_listed(o->workloads, name)
-                                : o->full || in_short;
+    if (o->workloads != NULL) {
+        return options_listed(o->workloads, name);
+    }
+    return o->compare ? compared != NULL : o->full || in_short;
+}
+
+void rounds_progress(const char *what, int round, int rounds)
+{
+    static uint64_t start_ms;
+    unsigned seconds;
+
+    if (start_ms == 0) {
+        start_ms = clock_ms();
+    }
+    seconds = (unsigned)((clock_ms() - start_ms) / 1000);
+    fprintf(stderr, "%2u:%02u  %s: round %d of %d\n", seconds / 60,
+            seconds % 60, what, round + 1, rounds);
 }
 
 static bool can_do(const struct arm_spec *spec, const struct workload *w,
                    const struct options *o)
 {
-    return rounds_arm_chosen(spec, o) &&
+    return rounds_arm_chosen(spec, w->compared, o) &&
            (spec->kind != KIND_FLOOR || w->on_floor) &&
            (spec->kind <= KIND_MARMOT || w->threads + w->connections == 0);
 }
@@ -44,12 +67,16 @@ void rounds_run(const struct options *o, struct results *r)
 {
     for (int i = 0; i < workloads_n; i++) {
         const struct workload *w = &workloads[i];
-        if (!rounds_workload_chosen(w->name, w->in_short, o)) {
+        struct options own = *o;
+        if (!rounds_workload_chosen(w->name, w->in_short, w->compared, o)) {
             continue;
         }
-        fprintf(stderr, "%s: %s\n", w->name, w->what);
+        if (o->compare && !o->seconds_given && w->compared_seconds > 0) {
+            own.seconds = w->compared_seconds;
+        }
         for (int round = 0; round < o->rounds; round++) {
-            one_round(w, o, round, r);
+            rounds_progress(w->what, round, o->rounds);
+            one_round(w, &own, round, r);
         }
     }
 }

@@ -5,10 +5,15 @@
 
 #include "tests/bench/workload.h"
 
-/* Is this arm part of the run? */
-bool rounds_arm_chosen(const struct arm_spec *spec, const struct options *o);
+/* Is this arm, or this workload, part of the run? `compared` lists the arms in
+ * which -compare runs the workload, and is NULL if -compare leaves it out. */
+bool rounds_arm_chosen(const struct arm_spec *spec, const char *compared,
+                       const struct options *o);
 bool rounds_workload_chosen(const char *name, bool in_short,
-                            const struct options *o);
+                            const char *compared, const struct options *o);
+
+/* Reports on stderr that a round, counted from 0, begins. */
+void rounds_progress(const char *what, int round, int rounds);
 
 /* Failures are notes in the results; the rest goes on. */
 void rounds_run(const struct options *o, struct results *r);

@@ -3,7 +3,6 @@
 #include <errno.h>
 #include <stdio.h>
 
-#include "tests/bench/goals.h"
 #include "tests/bench/rounds.h"
 
 #define WRITE_MS 600000
@@ -67,7 +66,8 @@ const struct special specials[] = {
     {.name = "F",
      .what = "the leader is killed under a writer on another node",
      .run = special_failover,
-     .arms = ARM_MARMOT,
+     .arms = ARM_MARMOT "," ARM_BEFORE "," ARM_DQLITE,
+     .compared = true,
      .databases = 1,
      .size = 1,
      .size_short = 1,
@@ -223,8 +223,9 @@ static void run_arms(const struct special *s, const struct options *o,
                      int round, struct results *r)
 {
     for (int k = 0; k < arm_specs_n; k++) {
-        const struct arm_spec *spec = &arm_specs[k];
-        if (rounds_arm_chosen(spec, o) && options_listed(s->arms, spec->name)) {
+        const struct arm_spec *spec = &arm_specs[(round + k) % arm_specs_n];
+        if (rounds_arm_chosen(spec, s->arms, o) &&
+            options_listed(s->arms, spec->name)) {
             run_once(s, spec, o, round, r);
         }
     }
@@ -237,14 +238,15 @@ void specials_run(const struct options *o, struct results *r)
         int rounds = s->rounds_max > 0 && o->rounds > s->rounds_max
                          ? s->rounds_max
                          : o->rounds;
-        if (!rounds_workload_chosen(s->name, s->size_short > 0, o)) {
+        if (!rounds_workload_chosen(s->name, s->size_short > 0,
+                                    s->compared ? s->arms : NULL, o)) {
             continue;
         }
-        fprintf(stderr, "%s: %s\n", s->name, s->what);
         if (s->large && arm_make_seed(o, LARGE_SEED, s->size) != 0) {
             continue;
         }
         for (int round = 0; round < rounds; round++) {
+            rounds_progress(s->what, round, rounds);
             run_arms(s, o, round, r);
         }
     }

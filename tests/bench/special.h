@@ -23,6 +23,7 @@ struct special {
     /* 0, or an error with run->why filled. */
     int (*run)(struct special_run *run);
     const char *arms; /* "a,b": those that can do it */
+    bool compared;    /* -compare runs it in those arms. */
     int databases;
     int shards;         /* 0: the default */
     bool long_log;      /* the nodes shorten their logs late */
@@ -32,7 +33,7 @@ struct special {
     int64_t size;       /* how much: frames, rows, as the case may be */
     int64_t size_short; /* the same in the short run; 0: not part of it */
     int rounds_max;     /* few are enough where time or spread is small */
-    const char *metric[SPECIAL_METRICS_MAX]; /* for the table */
+    const char *metric[SPECIAL_METRICS_MAX]; /* for the table; ends with NULL */
 };
 
 extern const struct special specials[];

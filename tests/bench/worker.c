@@ -112,6 +112,7 @@ static int one_op(struct worker *w)
     switch (w->seat->task) {
     case TASK_INSERT:
     case TASK_WRITES:
+    case TASK_PACED:
         return run(w, OP_INSERT, (int64_t)(next_random(w) % 1000000000), NULL);
     case TASK_FILL:
         return run(w, OP_FILL, w->seat->rows, NULL);
@@ -178,11 +179,45 @@ static int stream(struct worker *w)
             break;
         }
     }
+    if (now - ack > s->gap_us) { /* The commits did not resume. */
+        s->gap_us = now - ack;
+    }
     s->elapsed_us = now - begin - w->excluded_us;
     if (s->task == TASK_ACKS || (s->ops > 0 && s->errors < ERRORS_MAX)) {
         return 0; /* the errors are counted */
     }
     return err;
+}
+
+static void sleep_until(uint64_t us)
+{
+    uint64_t now = clock_us();
+
+    if (now < us) {
+        sleep_us(us - now);
+    }
+}
+
+static int paced(struct worker *w)
+{
+    struct crew_memory *m = w->memory;
+    struct seat *s = w->seat;
+
+    for (; s->ops < (uint64_t)s->rows; s->ops++) {
+        while (m->paced % s->turns != s->turn) {
+            sleep_us(s->pause_us / 2);
+        }
+        sleep_until((m->paced > 0 ? m->paced_us : m->start_us) + s->pause_us);
+        uint64_t from = clock_us();
+        int err = one_op(w);
+        if (err != 0) {
+            return err;
+        }
+        m->paced_us = clock_us();
+        note(w, (double)(m->paced_us - from));
+        m->paced++;
+    }
+    return 0;
 }
 
 static int lag(struct worker *w)
@@ -237,6 +272,8 @@ static int work(struct worker *w)
         return lag(w);
     case TASK_WATCH:
         return watch(w);
+    case TASK_PACED:
+        return paced(w);
     default:
         return stream(w);
     }
@@ -304,9 +341,10 @@ int worker_main(const char *seat)
     err = prepare(&w);
     if (err == 0) {
         w.seat->ready = 1;
-        while (w.memory->start_us == 0 || clock_us() < w.memory->start_us) {
-            sleep_us(200);
+        while (w.memory->start_us == 0) {
+            sleep_us(CREW_POLL_US);
         }
+        sleep_until(w.memory->start_us);
         for (int k = 0; k < w.seat->threads; k++) {
             pthread_t thread;
             if (pthread_create(&thread, NULL, work_beside, w.seat) != 0) {

@@ -10,76 +10,108 @@
 #define GRACE_MS 60000
 #define READ_PAUSE_US 10000
 
+#define WITH_SQLITE ARM_MARMOT "," ARM_BEFORE "," ARM_SQLITE
+#define WITH_POSTGRES ARM_MARMOT "," ARM_BEFORE "," ARM_POSTGRES
+#define WITH_BOTH WITH_POSTGRES "," ARM_SQLITE
+
 const struct workload workloads[] = {
-    {"W1", "serial insert", TASK_INSERT, 0, 1, 1, .on_floor = true,
-     .in_short = true},
-    {"W1-read", "serial insert while the other nodes are read", TASK_INSERT, 0,
-     1, 1, .readers = 2},
-    {"W2-16-read", "16 writers while the other nodes are read", TASK_INSERT, 0,
-     16, 1, .readers = 2},
-    {"W2-4", "4 writers on 1 database", TASK_INSERT, 0, 4, 1, .on_floor = true},
-    {"W2-16", "16 writers on 1 database", TASK_INSERT, 0, 16, 1,
-     .on_floor = true, .in_short = true},
-    {"W2-64", "64 writers on 1 database", TASK_INSERT, 0, 64, .databases = 1},
+    {"W1", "one writer", TASK_INSERT, 0, 1, 1, .on_floor = true,
+     .in_short = true, .compared = WITH_BOTH},
+    {"W1-read", "one writer, readers on the followers", TASK_INSERT, 0, 1, 1,
+     .readers = 2, .compared = WITH_SQLITE, .compared_seconds = 1},
+    {"W2-16-read", "16 writers, readers on the followers", TASK_INSERT, 0, 16,
+     1, .readers = 2},
+    {"W2-4", "4 writers on one database", TASK_INSERT, 0, 4, 1,
+     .on_floor = true},
+    {"W2-16", "16 writers on one database", TASK_INSERT, 0, 16, 1,
+     .on_floor = true, .in_short = true, .compared = WITH_BOTH},
+    {"W2-16-all", "16 writers on one database, spread over all nodes",
+     TASK_INSERT, 0, 16, 1, .placement = ON_ALL_NODES, .compared = WITH_SQLITE,
+     .compared_seconds = 1},
+    {"W2-64", "64 writers on one database", TASK_INSERT, 0, 64, .databases = 1},
     {"W3-4", "4 writers on 4 databases", TASK_INSERT, 0, 4, 4,
      .on_floor = true},
     {"W3", "16 writers on 16 databases", TASK_INSERT, 0, 16, 16,
-     .on_floor = true, .in_short = true},
-    {"W4", "1000-row batch", TASK_FILL, 1000, 1, 1, .in_short = true},
+     .on_floor = true, .in_short = true, .compared = WITH_POSTGRES,
+     .compared_seconds = 10},
+    {"W3-all", "16 writers on 16 databases, spread over all nodes", TASK_INSERT,
+     0, 16, 16, .placement = ON_ALL_NODES},
+    {"W4", "batches of 1,000 rows", TASK_FILL, 1000, 1, 1, .in_short = true,
+     .compared = WITH_BOTH},
     {"W5-update", "update of a row", TASK_UPDATE, 0, 1, .databases = 1},
     {"W5-delete", "deletion of a row", TASK_DELETE, 0, 1, .databases = 1},
     {"V", "VACUUM", TASK_VACUUM, 0, 1, .databases = 1},
-    {"R1", "point SELECT", TASK_READ, 0, 1, 1, .in_short = true},
-    {"R2", "point SELECT during W1", TASK_READ, 0, 1, 1, .beside = 1},
-    {"R2-16", "point SELECT during W2-16", TASK_READ, 0, 1, 1, .beside = 16},
-    {"R3", "point SELECT in one of 2 threads", TASK_READ, 0, 1, 1,
-     .threads = 1},
-    {"R4", "point SELECT by 200 connections", TASK_READ, 0, 1, 1,
+    {"R1", "point reads", TASK_READ, 0, 1, 1, .in_short = true,
+     .compared = WITH_SQLITE "," ARM_CONTROL, .compared_seconds = 0.5},
+    {"R2", "point reads beside one writer", TASK_READ, 0, 1, 1, .beside = 1},
+    {"R2-16", "point reads beside 16 writers", TASK_READ, 0, 1, 1,
+     .beside = 16},
+    {"R2-follower", "point reads on a follower during writes", TASK_READ, 0, 1,
+     1, .beside = 1, .placement = AT_FOLLOWER, .compared = WITH_SQLITE,
+     .compared_seconds = 0.5},
+    {"R3", "point reads in one of 2 threads", TASK_READ, 0, 1, 1, .threads = 1},
+    {"R4", "point reads by 200 connections", TASK_READ, 0, 1, 1,
      .connections = 199},
 };
 const int workloads_n = sizeof workloads / sizeof *workloads;
+
+int workload_totals(const struct crew *crew, int workers, struct totals *t)
+{
+    float *all = malloc(sizeof *all * SAMPLES_MAX * (size_t)workers);
+    size_t n = 0;
+
+    if (all == NULL) {
+        return -ENOMEM;
+    }
+    *t = (struct totals){0};
+    for (int i = 0; i < workers; i++) {
+        const struct seat *s = &crew->memory->seat[i];
+        for (size_t k = 0; k < s->samples; k++) {
+            all[n++] = crew->memory->sample[i][k];
+        }
+        t->rate += s->elapsed_us == 0
+                       ? 0
+                       : (double)s->ops * 1e6 / (double)s->elapsed_us;
+        t->ops += (double)s->ops;
+        t->cpu_us += (double)s->cpu_us;
+        t->busy += (double)s->busy;
+        t->errors += (double)s->errors;
+    }
+    stats_sort(all, n);
+    t->p50_us = stats_percentile(all, n, 50);
+    t->p90_us = stats_percentile(all, n, 90);
+    t->p99_us = stats_percentile(all, n, 99);
+    t->p999_us = stats_percentile(all, n, 99.9);
+    t->max_us = stats_percentile(all, n, 100);
+    free(all);
+    return 0;
+}
 
 /* What all measured workers did, as one line. */
 static int put_line(const struct workload *w, const struct arm *a,
                     const struct crew *crew, double nodes_us, int round,
                     struct results *r)
 {
-    double rate = 0, busy = 0, errors = 0, ops = 0, client_us = 0;
-    size_t n = 0;
-    float *all = malloc(sizeof *all * SAMPLES_MAX * (size_t)w->writers);
+    struct totals t;
+    int err = workload_totals(crew, w->writers, &t);
 
-    if (all == NULL) {
-        return -ENOMEM;
+    if (err != 0) {
+        return err;
     }
-    for (int i = 0; i < w->writers; i++) {
-        const struct seat *s = &crew->memory->seat[i];
-        for (size_t k = 0; k < s->samples; k++) {
-            all[n++] = crew->memory->sample[i][k];
-        }
-        rate += s->elapsed_us == 0
-                    ? 0
-                    : (double)s->ops * 1e6 / (double)s->elapsed_us;
-        ops += (double)s->ops;
-        client_us += (double)s->cpu_us;
-        busy += (double)s->busy;
-        errors += (double)s->errors;
-    }
-    stats_sort(all, n);
     results_open_line(r, w->name, a->spec->name, round);
-    results_put(r, "rate", rate);
-    results_put(r, "ops", ops);
-    results_put(r, "p50_us", stats_percentile(all, n, 50));
-    results_put(r, "p90_us", stats_percentile(all, n, 90));
-    results_put(r, "p99_us", stats_percentile(all, n, 99));
-    results_put(r, "p999_us", stats_percentile(all, n, 99.9));
-    results_put(r, "max_us", stats_percentile(all, n, 100));
-    results_put(r, "client_cpu_us", ops > 0 ? client_us / ops : 0);
-    results_put(r, "nodes_cpu_us", ops > 0 ? nodes_us / ops : 0);
+    results_put(r, "rate", t.rate);
+    results_put(r, "ops", t.ops);
+    results_put(r, "p50_us", t.p50_us);
+    results_put(r, "p90_us", t.p90_us);
+    results_put(r, "p99_us", t.p99_us);
+    results_put(r, "p999_us", t.p999_us);
+    results_put(r, "max_us", t.max_us);
+    results_put(r, "client_cpu_us", t.ops > 0 ? t.cpu_us / t.ops : 0);
+    results_put(r, "nodes_cpu_us", t.ops > 0 ? nodes_us / t.ops : 0);
     results_put(r, "rss_mb", arm_largest_mb(a));
-    results_put(r, "busy", busy);
-    results_put(r, "errors", errors);
+    results_put(r, "busy", t.busy);
+    results_put(r, "errors", t.errors);
     results_close_line(r);
-    free(all);
     return 0;
 }
 
@@ -96,11 +128,25 @@ static double nodes_cpu_us(const struct arm *a)
     return sum;
 }
 
-static void fill_seats(const struct workload *w, struct arm *a,
-                       struct crew *crew)
+/* Returns the node of a measured worker, or -1 for the writers' usual node. */
+static int node_of(const struct workload *w, const struct arm *a, int worker)
+{
+    int nodes = a->cluster.nodes;
+
+    if (nodes == 0 || w->placement == AT_LEADER) {
+        return -1;
+    }
+    return w->placement == ON_ALL_NODES
+               ? worker % nodes
+               : (arm_writer_node(a, worker % w->databases) + 1) % nodes;
+}
+
+void workload_add_workers(const struct workload *w, struct arm *a,
+                          struct crew *crew)
 {
     for (int i = 0; i < w->writers; i++) {
-        struct seat *s = arm_add(a, crew, i % w->databases, -1);
+        struct seat *s = arm_add(a, crew, i % w->databases, node_of(w, a, i));
+        s->pause_us = w->pause_us;
         s->task = w->task;
         s->threads = w->threads;
         s->connections = w->connections;
@@ -119,10 +165,17 @@ static void fill_seats(const struct workload *w, struct arm *a,
     }
 }
 
+int workload_wait(const struct workload *w, const struct arm *a,
+                  struct crew *crew, const char **why)
+{
+    unsigned ms = (unsigned)(a->options->seconds * 1000) + GRACE_MS;
+
+    return crew_wait(crew, w->writers, ms, why);
+}
+
 static int with_crew(const struct workload *w, struct arm *a, int round,
                      struct results *r, const char **why)
 {
-    unsigned ms = (unsigned)(a->options->seconds * 1000) + GRACE_MS;
     double nodes_us = 0;
     struct crew crew;
     int err = crew_init(&crew);
@@ -131,13 +184,13 @@ static int with_crew(const struct workload *w, struct arm *a, int round,
         *why = "no shared memory";
         return err;
     }
-    fill_seats(w, a, &crew);
+    workload_add_workers(w, a, &crew);
     err = crew_start(&crew, why);
     if (err == 0) {
         sync(); /* what was copied does not disturb */
         nodes_us = nodes_cpu_us(a);
         crew_go(&crew);
-        err = crew_wait(&crew, w->writers, ms, why);
+        err = workload_wait(w, a, &crew, why);
     }
     if (err == 0) {
         err = put_line(w, a, &crew, nodes_cpu_us(a) - nodes_us, round, r);

@@ -5,6 +5,9 @@
 #include "tests/bench/arm.h"
 #include "tests/bench/results.h"
 
+/* The nodes of Marmot on which the measured workers run. */
+enum placement { AT_LEADER, AT_FOLLOWER, ON_ALL_NODES };
+
 struct workload {
     const char *name;
     const char *what;
@@ -17,10 +20,30 @@ struct workload {
     bool in_short;
     int threads, connections; /* as in struct seat */
     int readers; /* So many other nodes are read now and then, unmeasured. */
+    enum placement placement;
+    unsigned pause_us;    /* The pause before each write of TASK_PACED. */
+    const char *compared; /* The arms that -compare runs, as "a,b", or NULL. */
+    double compared_seconds; /* The length of a round there, if it is not 0. */
+};
+
+/* What the measured workers of one round did together. */
+struct totals {
+    double rate, ops, busy, errors, cpu_us;
+    double p50_us, p90_us, p99_us, p999_us, max_us;
 };
 
 extern const struct workload workloads[];
 extern const int workloads_n;
+
+void workload_add_workers(const struct workload *w, struct arm *a,
+                          struct crew *crew);
+
+/* Waits for the measured workers, and returns as crew_wait() does. */
+int workload_wait(const struct workload *w, const struct arm *a,
+                  struct crew *crew, const char **why);
+
+/* Adds up the first `workers` of the crew. Returns 0 or -ENOMEM. */
+int workload_totals(const struct crew *crew, int workers, struct totals *t);
 
 /* One arm in one round: start, run, put a line into the results, stop.
  * Returns 0, or an error after a message; then there is no line. */

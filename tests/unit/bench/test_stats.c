@@ -2,13 +2,15 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
 #include <cmocka.h>
 
-#include "tests/bench/goals.h"
+#include "tests/bench/arm_names.h"
 #include "tests/bench/options.h"
 #include "tests/bench/results.h"
 #include "tests/bench/stats.h"
+#include "tests/bench/summary.h"
 
 static bool near(double a, double b)
 {
@@ -118,66 +120,43 @@ static void ratios_are_taken_within_a_round(void **state)
     results_close(&r);
 }
 
-static void a_goal_is_judged_only_when_the_control_is_quiet(void **state)
+static const char *summary(const struct results *r)
+{
+    static char text[1024];
+    FILE *out = fmemopen(text, sizeof text, "w");
+
+    text[0] = '\0';
+    summary_print(r, out);
+    fclose(out);
+    return text;
+}
+
+static void the_summary_shows_only_what_was_compared(void **state)
 {
     struct results r = {0};
 
     (void)state;
-    assert_string_equal(goal_verdict(&goals[0], &r).text, "not measured");
-    for (int round = 0; round < GOAL_ROUNDS_MIN; round++) {
-        put(&r, ARM_SQLITE, round, 100);
-        put(&r, ARM_MARMOT, round, 45);
-    }
-    assert_string_equal(goal_verdict(&goals[0], &r).text, "noisy");
+    put(&r, ARM_MARMOT, 0, 45);
+    assert_string_equal(summary(&r), "");
+    put(&r, ARM_POSTGRES, 0, 30);
+    assert_non_null(strstr(summary(&r), "PostgreSQL  1.50 (1.50-1.50)\n"));
+    assert_null(strstr(summary(&r), "SQLite"));
+    results_close(&r);
+}
+
+static void the_summary_marks_a_noisy_control(void **state)
+{
+    struct results r = {0};
+
+    (void)state;
+    put(&r, ARM_MARMOT, 0, 45);
+    put(&r, ARM_SQLITE, 0, 100);
     put(&r, ARM_CONTROL, 0, 105);
-    put(&r, ARM_CONTROL, 1, 95);
-    assert_string_equal(goal_verdict(&goals[0], &r).text, "target");
-    put(&r, ARM_CONTROL, 2, 150);
-    assert_string_equal(goal_verdict(&goals[0], &r).text, "target");
-    put(&r, ARM_SQLITE, 3, 100);
-    put(&r, ARM_CONTROL, 3, 150);
-    assert_string_equal(goal_verdict(&goals[0], &r).text, "noisy");
+    assert_null(strstr(summary(&r), "noisy"));
+    put(&r, ARM_SQLITE, 1, 100);
+    put(&r, ARM_CONTROL, 1, 150);
+    assert_non_null(strstr(summary(&r), "0.45 (0.45-0.45) noisy\n"));
     results_close(&r);
-}
-
-static void two_rounds_are_too_few_for_a_verdict(void **state)
-{
-    struct results r = {0};
-
-    (void)state;
-    for (int round = 0; round < GOAL_ROUNDS_MIN - 1; round++) {
-        put(&r, ARM_SQLITE, round, 100);
-        put(&r, ARM_MARMOT, round, 45);
-        put(&r, ARM_CONTROL, round, 100);
-    }
-    assert_string_equal(goal_verdict(&goals[0], &r).text, "too few rounds");
-    results_close(&r);
-}
-
-static const struct goal *goal_named(const char *name)
-{
-    for (size_t i = 0; i < goals_n; i++) {
-        if (goals[i].name[1] == name[1] && goals[i].name[2] == name[2]) {
-            return &goals[i];
-        }
-    }
-    fail();
-    return NULL;
-}
-
-static void some_goals_want_more_and_some_want_less(void **state)
-{
-    const struct goal *commits = goal_named("G1"), *syncs = goal_named("G9");
-
-    (void)state;
-    assert_string_equal(goal_level(commits, 0.24), "missed");
-    assert_string_equal(goal_level(commits, 0.25), "must");
-    assert_string_equal(goal_level(commits, 0.40), "target");
-    assert_string_equal(goal_level(commits, 0.60), "moonshot");
-    assert_string_equal(goal_level(syncs, 0.51), "missed");
-    assert_string_equal(goal_level(syncs, 0.50), "must");
-    assert_string_equal(goal_level(syncs, 0.15), "target");
-    assert_string_equal(goal_level(syncs, 0.06), "moonshot");
 }
 
 static void a_name_is_listed_only_as_a_whole(void **state)
@@ -201,9 +180,8 @@ int main(void)
         cmocka_unit_test(a_control_outside_a_tenth_is_noise),
         cmocka_unit_test(a_control_that_is_right_on_average_only_is_noise),
         cmocka_unit_test(ratios_are_taken_within_a_round),
-        cmocka_unit_test(a_goal_is_judged_only_when_the_control_is_quiet),
-        cmocka_unit_test(two_rounds_are_too_few_for_a_verdict),
-        cmocka_unit_test(some_goals_want_more_and_some_want_less),
+        cmocka_unit_test(the_summary_shows_only_what_was_compared),
+        cmocka_unit_test(the_summary_marks_a_noisy_control),
         cmocka_unit_test(a_name_is_listed_only_as_a_whole),
     };
 
