@@ -76,7 +76,17 @@ struct model_moves {
     uint64_t decided[SIM_SHARDS];
 };
 
+#define LOG_SEEN_KEYS 6
+
+/* What check_members.c last found in one log of a node. */
+struct log_seen {
+    uint64_t key[LOG_SEEN_KEYS]; /* The log is unchanged while these are. */
+    bool is_stored; /* The whole log is on the disk, and `last` is valid. */
+    struct conf last;
+};
+
 struct check {
+    struct log_seen seen[SIM_NODES_MAX][SIM_SHARDS];
     struct map leaders;  /* of a group's term: node id */
     struct map written;  /* of a group's index and term: hash of the entry */
     struct map accepted; /* of a database's token: txid */

@@ -199,21 +199,40 @@ static void check_in_effect(struct sim_node *n, unsigned group,
     }
 }
 
+/* Searches the log only if it has changed since the last turn. */
+static const struct log_seen *look_at_log(struct sim_node *n, unsigned group)
+{
+    const struct core *r = sim_core(n, group);
+    struct log_seen *seen = &n->sim->check->seen[n->number][group];
+    const uint64_t key[LOG_SEEN_KEYS] = {
+        n->life,        core_snapshot(r)->index,
+        core_commit(r), core_stored(r),
+        core_last(r),   core_term_of(r, core_last(r))};
+    struct conf committed;
+
+    if (memcmp(key, seen->key, sizeof key) != 0) {
+        memcpy(seen->key, key, sizeof key);
+        if (conf_before(n, group, core_commit(r) + 1, &committed)) {
+            note_committed(n->sim, group, &committed);
+        }
+        seen->is_stored = core_stored(r) == core_last(r) &&
+                          conf_before(n, group, core_last(r) + 1, &seen->last);
+    }
+    return seen;
+}
+
 void check_members(struct sim_node *n)
 {
     for (unsigned i = 0; i < SIM_SHARDS && n->node.groups != NULL; i++) {
         const struct core *r = sim_core(n, i);
-        struct conf c;
+        const struct log_seen *seen;
         if (!n->node.groups->booted || core_is_installing(r) ||
             n->node.groups->state > GROUPS_DRAINING) {
             continue;
         }
-        if (conf_before(n, i, core_commit(r) + 1, &c)) {
-            note_committed(n->sim, i, &c);
-        }
-        if (conf_before(n, i, core_stored(r) + 1, &c) &&
-            core_stored(r) == core_last(r)) {
-            check_in_effect(n, i, &c);
+        seen = look_at_log(n, i);
+        if (seen->is_stored) {
+            check_in_effect(n, i, &seen->last);
         }
     }
 }

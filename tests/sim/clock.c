@@ -7,6 +7,26 @@
 
 #include "base/out_of_memory.h"
 #include "tests/sim/sim.h"
+#include "tests/sim/wrap.h"
+
+/* The largest block that glibc keeps in its per-thread cache. */
+#define CACHED_BYTES_MAX 1024u
+
+WRAP(void *, calloc, (size_t count, size_t size));
+
+/* glibc's calloc bypasses that cache, and every event and packet is allocated.
+ */
+void *sim_calloc(size_t count, size_t size)
+{
+    /* The compiler would otherwise turn malloc and memset into calloc again. */
+    void *volatile block;
+
+    if (count != 1 || size > CACHED_BYTES_MAX) {
+        return real_calloc(count, size);
+    }
+    block = malloc(size);
+    return block == NULL ? NULL : memset(block, 0, size);
+}
 
 /* ---- events -------------------------------------------------------------- */
 

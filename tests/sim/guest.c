@@ -24,6 +24,7 @@
 #define LOCK_WAIT_US (10 * MS)
 #define PARK_WAIT_US (3 * SECOND)
 #define BUSY_WAIT_US (5 * SECOND)
+#define BACK_OFF_MAX_US (100 * MS)
 #define RESUME_PAUSE_US (20 * MS)
 
 /* A session of its own: from now on its number is its life. */
@@ -85,6 +86,18 @@ static void rest(struct guest *g)
     step_after(g, pause_us(s, 4, 50 * s->rest_us, s->rest_us));
 }
 
+/* As SQLite's busy handler, a program waits longer after each refusal. */
+static void back_off(struct guest *g)
+{
+    let_go(g);
+    become(g, GUEST_IDLE);
+    g->back_off_us += g->back_off_us / 2 + MS;
+    if (g->back_off_us > BACK_OFF_MAX_US) {
+        g->back_off_us = BACK_OFF_MAX_US;
+    }
+    step_after(g, draw(g->node->sim, 2 * g->back_off_us));
+}
+
 static struct slot_page *slot_of(const struct guest *g)
 {
     return &g->node->slots[g->db];
@@ -130,6 +143,7 @@ static void go_on(struct guest *g)
     answers_locked(g, g->chained ? g->link.txid : g->base.txid);
     become(g, GUEST_WRITING);
     g->has_asked = g->declined = false;
+    g->back_off_us = 0;
     g->holding = !g->holding && guest_chain_hold(g);
     if (g->holding) {
         step_after(g, s->answer_us);
@@ -510,7 +524,7 @@ static void while_locking(struct guest *g, const struct letter *l)
         become(g, GUEST_IDLE);
         step_after(g, LOCK_WAIT_US);
     } else if (kind == SESSION_REFUSED) {
-        rest(g);
+        back_off(g);
     } else if (kind == SESSION_CHAIN && g->state == GUEST_LOCKING) {
         park(g);
     } else if (kind == SESSION_PARKED && g->state == GUEST_PARKING) {

@@ -60,6 +60,7 @@ struct guest {
     bool dies;         /* after publishing */
     unsigned asked;    /* transactions to be made while all is calm */
     uint64_t commits, attempts;
+    uint64_t back_off_us; /* It grows with each refusal of the write lock. */
     uint64_t deadline_us; /* for the answer to its commit */
     struct token token;
     struct position base;

@@ -373,6 +373,10 @@ FILE *sim_fopen(const char *path, const char *mode)
     struct descriptor *d;
     struct location at;
 
+    if (sim_now != NULL && strncmp(path, "/proc/", 6) == 0) {
+        errno = ENOENT; /* A run does not depend on the machine's limits. */
+        return NULL;
+    }
     if (!fs_locate(path, &at)) {
         return real_fopen(path, mode);
     }
