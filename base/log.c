@@ -229,9 +229,10 @@ static void say(const char *line, size_t len)
     }
     if (out.lost > 0) {
         n = prefix(note, sizeof note, LOG_WARN);
-        n +=
-            snprintf(note + n, sizeof note - (size_t)n,
-                     "log_lost lines=%lu why=\"nobody took them\"\n", out.lost);
+        n += snprintf(
+            note + n, sizeof note - (size_t)n,
+            "log_lost lines=%lu why=\"the reader of the log was too slow\"\n",
+            out.lost);
         if (!put(note, (size_t)n)) {
             out.lost += len > 0;
             return;

@@ -116,14 +116,14 @@ const char *text_fault(const char *line)
         const char *bytes, *name;
     } signs[] = {{"\xc2\xa0", "a no-break space"},
                  {"\xe2\x80\xaf", "a no-break space"},
-                 {"\xe2\x80\x8b", "a space without width"},
+                 {"\xe2\x80\x8b", "a zero-width space"},
                  {"\xef\xbb\xbf", "a byte-order mark"}};
     size_t len;
 
     for (const char *at = line; *at != '\0'; at += len) {
         len = letter(at);
         if (len == 0) {
-            return "a letter that is not UTF-8";
+            return "a byte that is not UTF-8";
         }
         if (((unsigned char)*at < ' ' && *at != '\t') || *at == 0x7f) {
             return "a control character";

@@ -137,30 +137,29 @@ static int add_everything(struct storage *s, json_t *list)
     return rv;
 }
 
-static void add_time(struct table *t, const json_t *point)
+static void add_point(struct table *t, const json_t *point)
 {
-    char text[TIMESTAMP_BYTES] = "-", room[32];
+    char time[TIMESTAMP_BYTES], text[TIMESTAMP_BYTES + 48] = "-", room[32];
     int64_t ms;
 
     if (timestamp_parse(show_text(point, "time", room), 0, &ms, NULL)) {
-        timestamp_local(ms, text);
+        timestamp_local(ms, time);
+        snprintf(text, sizeof text, "%s (txid %s)", time,
+                 show_text(point, "txid", room));
+    } else if (point != NULL) {
+        snprintf(text, sizeof text, "txid %s", show_text(point, "txid", room));
     }
     table_add(t, text);
 }
 
 static void add_row(struct table *t, const json_t *history, const json_t *range)
 {
-    const json_t *from = json_object_get(range, "from");
-    const json_t *to = json_object_get(range, "to");
-    char text[80], room[32], other[32];
+    char text[80], room[32];
 
     table_add(t, show_text(history, "database", room));
     table_add(t, show_text(history, "history", room));
-    add_time(t, from);
-    add_time(t, to);
-    snprintf(text, sizeof text, "%s-%s", show_text(from, "txid", room),
-             show_text(to, "txid", other));
-    table_add(t, range != NULL ? text : "-");
+    add_point(t, json_object_get(range, "from"));
+    add_point(t, json_object_get(range, "to"));
     table_add(t, progress_bytes(show_number(history, "bytes"), room));
     snprintf(text, sizeof text, "%s%s", show_text(history, "state", room),
              json_is_true(json_object_get(history, "gaps"))
@@ -175,7 +174,7 @@ static void print_table(const json_t *list)
     json_t *history;
     size_t i;
 
-    table_init(&t, "DATABASE HISTORY FROM TO TXIDS SIZE STATE");
+    table_init(&t, "DATABASE HISTORY OLDEST NEWEST SIZE STATE");
     json_array_foreach(list, i, history)
     {
         const json_t *ranges = json_object_get(history, "ranges");
@@ -184,6 +183,7 @@ static void print_table(const json_t *list)
         }
     }
     table_print(&t, stdout);
+    puts("The archive has one state for each interval, not for each txid.");
 }
 
 int history_command(const struct call *c)

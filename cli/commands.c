@@ -79,7 +79,9 @@ const struct command commands[] = {
      "marmot restore -o FILE URL/DB writes a file and needs no node.",
      restore_command, -1},
     {"history", "URL [DB]", "list what an archive can restore",
-     "Shows the range of times and txids of each database. It needs no node.",
+     "Shows the oldest and the newest state of each database. Between them, "
+     "the archive has one state for each -archive-every interval. It needs no "
+     "node.",
      history_command, -1},
     {"changes", "DB", "print the change events of a database",
      "The node must run with -changes. Use -after, -tables and -follow to "

@@ -54,7 +54,7 @@ static void python(struct doctor *d)
 
     if (doctor_run(argv, said, sizeof said) != 0) {
         doctor_say(d, FINDING_UNKNOWN, d->program, NULL,
-                   "does not say which modules it has");
+                   "does not report its modules");
         return;
     }
     while ((line = strsep(&rest, "\n")) != NULL) {

@@ -197,7 +197,7 @@ static bool can_be_preloaded(struct doctor *d, const struct elf_look *e)
                    e->interp[0] == '\0' ? "is static"
                                         : "is made for another C library, musl",
                    e->holds ? ", and SQLite is compiled in"
-                            : "; no SQLite is seen in it");
+                            : "; no SQLite was found in it");
         if (e->holds) {
             doctor_settings_compiled_in(d, d->program, e);
         }
@@ -319,7 +319,7 @@ void doctor_module(struct doctor *d, const char *path, const char *what)
 {
     doctor_say(d, FINDING_NOTE, path, NULL, "%s", what);
     if (!look_at(d, path) && look_at_libraries(d, path, own_loader()) == 0) {
-        doctor_say(d, FINDING_UNKNOWN, path, NULL, "no SQLite is seen in it");
+        doctor_say(d, FINDING_UNKNOWN, path, NULL, "no SQLite was found in it");
     }
 }
 
@@ -348,7 +348,7 @@ void doctor_program(struct doctor *d)
         doctor_settings_shared(d, d->program);
     } else {
         doctor_say(d, FINDING_UNKNOWN, d->program, NULL,
-                   "no SQLite is seen in it or its libraries; it may load a "
+                   "no SQLite was found in it or its libraries; it may load a "
                    "module or start another program that has one");
     }
 }

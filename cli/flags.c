@@ -94,11 +94,11 @@ const struct flag node_flags[] = {
     [F_MAX_LOG_ENTRIES] = {"max-log-entries", "N", "16384",
                            "compact the log of each shard to this many entries",
                            "The minimum is 16."},
-    [F_ABSENT_LOG_BYTES] =
-        {"absent-log-bytes", "SIZE", "256 MiB",
-         "extra log kept for a host that is down or behind",
-         "In memory and in the store; from 1 MiB to 512 MiB. Beyond it, "
-         "see -single-copy. Use the same value on all nodes."},
+    [F_ABSENT_LOG_BYTES] = {"absent-log-bytes", "SIZE", "256 MiB",
+                            "extra log kept for a host that is down or behind",
+                            "It takes memory and disk space, and can be 1 MiB "
+                            "to 512 MiB. -single-copy decides what happens "
+                            "beyond it. Use the same value on all nodes."},
     [F_SINGLE_COPY] =
         {"single-copy", "warn|refuse", "warn",
          "what to do when commits would be on one disk only",
@@ -120,14 +120,14 @@ const struct flag node_flags[] = {
                         "A program is idle if it uses no processor time. It "
                         "then loses the write lock, and its COMMIT fails."},
     [F_GROUP_COMMIT] =
-        {"group-commit", "WORD", "on",
-         "on or off: let the writers of one database share round trips and "
+        {"group-commit", "on|off", "on",
+         "let the writers of one database share round trips and "
          "syncs",
          "With on, a write transaction can read a commit that is still in "
          "progress, and fails if that commit fails."},
     [F_READ_YOUR_WRITES] =
-        {"read-your-writes", "WORD", "auto",
-         "auto, always or never: let commits on other nodes wait until this "
+        {"read-your-writes", "auto|always|never", "auto",
+         "let commits on other nodes wait until this "
          "node's files show them",
          "With auto, commits wait for a database that a program has used here "
          "within the last minute, if this node is a voter with a round trip of "
@@ -239,32 +239,31 @@ const struct flag command_flags[] = {
                    ""},
     [C_YES] = {"yes", "", "", "do not ask for confirmation", ""},
     [C_AFTER] = {"after", "TXID", "the oldest event",
-                 "marmot changes: start after this transaction", ""},
-    [C_FOLLOW] = {"follow", "", "", "marmot changes: wait for new events", ""},
+                 "for changes: start after this transaction", ""},
+    [C_FOLLOW] = {"follow", "", "", "for changes: wait for new events", ""},
     [C_TABLES] = {"tables", "NAME,...", "all",
-                  "marmot changes: show only these tables",
-                  "* matches any text."},
-    [C_ALL] = {"all", "", "",
-               "marmot status, marmot backup: include every database", ""},
+                  "for changes: show only these tables", "* matches any text."},
+    [C_ALL] = {"all", "", "", "for status and backup: include every database",
+               ""},
     [C_SINGLETON] =
         {"singleton", "DB", "",
-         "marmot run: run the program on one host at a time",
+         "for run: run the program on one host at a time",
          "DB is the name of a database, or its path if it contains a slash. "
          "-timeout is how long the program may take to exit after SIGTERM."},
     [C_AT] = {"at", "TIME", "the newest state",
-              "marmot restore: the last archived state up to this time",
+              "for restore: the last archived state up to this time",
               "Write 2026-12-15T14:05:00Z, '2026-12-15 14:05' for the local "
               "time zone, or '10 minutes ago'."},
-    [C_TXID] =
-        {"txid", "N", "",
-         "marmot restore: the last archived state up to this transaction", ""},
+    [C_TXID] = {"txid", "N", "",
+                "for restore: the last archived state up to this transaction",
+                ""},
     [C_HISTORY] = {"history", "ID", "the newest that covers the time",
-                   "marmot restore: the history to restore from", ""},
+                   "for restore: the history to restore from", ""},
     [C_OUTPUT] = {"o", "FILE", "",
-                  "marmot restore: write a new file, without any node", ""},
-    [C_ARCHIVE] =
-        {"archive", "", "",
-         "marmot verify: check the archive instead of the nodes' copies", ""},
+                  "for restore: write a new file, without any node", ""},
+    [C_ARCHIVE] = {"archive", "", "",
+                   "for verify: check the archive instead of the nodes' copies",
+                   ""},
     [C_ARCHIVE_KEYS] =
         {"archive-keys", "FILE", "the environment, then the configuration",
          "a file that sets AWS_ACCESS_KEY_ID and the other S3 variables", ""},

@@ -162,7 +162,8 @@ static void out_of_reach(const struct call *c, CURLcode rv)
                  c->pane, curl_easy_strerror(rv));
     } else {
         cli_fail(
-            "cannot reach the pane of a node at %s: %s; name another one with "
+            "cannot reach the pane of a node at %s: %s; start the node, or "
+            "name another one with "
             "-pane HOST:PORT%s",
             c->pane, curl_easy_strerror(rv),
             rv == CURLE_GOT_NOTHING ? ", or https://HOST:PORT" : "");

@@ -103,10 +103,12 @@ static int get_role(const struct call *c, struct role *out)
     const json_t *role = json_object_get(health, "singleton");
     char room[32];
     const char *state = show_text(role, "state", room);
-    int rv = health == NULL ? 1
-             : role == NULL
-                 ? cli_fail("the node at %s is too old for switchover", c->pane)
-                 : 0;
+    int rv =
+        health == NULL ? 1
+        : role == NULL
+            ? cli_fail("the node at %s is too old for switchover. Upgrade it",
+                       c->pane)
+            : 0;
 
     *out = (struct role){.node = show_number(role, "node"),
                          .generation = show_number(role, "generation"),

@@ -51,11 +51,28 @@ static void print_warnings(const json_t *health)
     }
 }
 
+/* A healthy node's status only repeats its role, and the reason for no-quorum
+ * begins with that status. */
+static void print_health(const json_t *health)
+{
+    char room[32];
+    const char *status = show_text(health, "status", room);
+    const char *why = json_string_value(json_object_get(health, "why"));
+
+    if (strcmp(status, "leader") == 0 || strcmp(status, "replica") == 0) {
+        status = "ok";
+    }
+    if (why == NULL || strcmp(status, "no-quorum") == 0) {
+        printf("health: %s\n", why == NULL ? status : why);
+    } else {
+        printf("health: %s: %s\n", status, why);
+    }
+}
+
 static void print_node(const json_t *document)
 {
     const json_t *node = json_object_get(document, "node");
     const json_t *health = json_object_get(document, "health");
-    const json_t *why = json_object_get(health, "why");
     char room[32];
 
     overview_verdict(document);
@@ -64,9 +81,7 @@ static void print_node(const json_t *document)
     printf("version %s, up ", show_text(node, "version", room));
     print_time(json_number_value(json_object_get(node, "uptime_seconds")));
     printf(", cluster %s\n", show_text(node, "cluster", room));
-    printf("health: %s%s%s\n", show_text(health, "status", room),
-           json_is_string(why) ? ": " : "",
-           json_is_string(why) ? json_string_value(why) : "");
+    print_health(health);
     overview_print(document);
     singletons_print(json_object_get(document, "databases"));
     print_warnings(health);
@@ -114,7 +129,7 @@ static void print_peers(const json_t *peers)
                       : json_is_true(json_object_get(p, "connected"))
                           ? json_is_true(json_object_get(p, "leaving"))
                                 ? "leaving"
-                            : is_plain(p) ? "connected, plain"
+                            : is_plain(p) ? "connected, not encrypted"
                                           : "connected"
                           : "down");
         add_lag(&t, p);

@@ -21,7 +21,7 @@ static void print_pages(const json_t *node)
     if (damaged == 0) {
         return;
     }
-    printf("node %s, damaged pages:", show_text(node, "node", room));
+    printf("node %s, corrupt pages:", show_text(node, "node", room));
     json_array_foreach(pages, i, page)
     {
         printf(" %lld", (long long)json_integer_value(page));

@@ -22,6 +22,8 @@
 #include "wire/features.h"
 
 #define REFUSED_PAUSE_MS 10000u
+/* Released nodes search refusals for these three texts, so they cannot change.
+ */
 #define OLD_COPY                                                               \
     "joined with an old copy of its store; its latest votes are gone: remove " \
     "and add it again"

@@ -1,6 +1,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/addresses.h"
 #include "base/err.h"
 #include "consensus/groups_internal.h"
 
@@ -95,22 +96,27 @@ bool groups_quorum_fresh(const struct groups *g, unsigned group)
     return false;
 }
 
+static const char *label(const struct groups *g, uint64_t id,
+                         char out[NODE_LABEL_BYTES])
+{
+    return address_label(id, transport_address(g->transport, id), out);
+}
+
 static size_t describe(const struct groups *g, const struct member *m,
                        char *out, size_t size)
 {
     uint64_t silent = transport_silent_ms(g->transport, m->id);
+    char name[NODE_LABEL_BYTES];
     int n;
 
+    label(g, m->id, name);
     if (m->refused[0] != '\0' && !m->ready) {
-        n = snprintf(out, size, ", node %" PRIu64 " refuses us: %s", m->id,
-                     m->refused);
+        n = snprintf(out, size, ", %s refuses this node: %s", name, m->refused);
     } else if (silent == UINT64_MAX) {
-        n = snprintf(out, size, ", node %" PRIu64 " has never connected",
-                     m->id);
+        n = snprintf(out, size, ", %s has never connected", name);
     } else {
-        n = snprintf(out, size,
-                     ", node %" PRIu64 " silent for %" PRIu64 ".%" PRIu64 " s",
-                     m->id, silent / 1000, silent % 1000 / 100);
+        n = snprintf(out, size, ", %s silent for %" PRIu64 ".%" PRIu64 " s",
+                     name, silent / 1000, silent % 1000 / 100);
     }
     return n < 0 ? 0 : (size_t)n;
 }
@@ -152,12 +158,12 @@ int groups_check_quorum(const struct groups *g, unsigned group, char *why,
 static void say_lost(const struct groups *g, unsigned group, uint64_t id,
                      unsigned heard, unsigned all, char *why, size_t size)
 {
+    char name[NODE_LABEL_BYTES];
     size_t used;
     int n = snprintf(why, size,
-                     "without node %" PRIu64
-                     " there is no majority: %u of %u voters of shard %u "
-                     "reachable",
-                     id, heard, all, group);
+                     "without %s there is no majority: %u of %u voters of "
+                     "shard %u reachable",
+                     label(g, id, name), heard, all, group);
 
     used = n < 0 ? 0 : (size_t)n;
     for (unsigned i = 0; i < g->n_members && used < size; i++) {
@@ -174,14 +180,14 @@ static bool can_change(const struct groups *g, unsigned group, uint64_t id,
                        char *why, size_t size)
 {
     unsigned heard = voters_heard(g, group), all = voters(g, group);
+    char name[NODE_LABEL_BYTES];
 
     if (heard <= all / 2) {
-        snprintf(
-            why, size,
-            "only %u of %u voters are reachable, and a removal needs a "
-            "majority. Start another voter first, which may be node %" PRIu64
-            " itself. If they are lost permanently, use marmot recover",
-            heard, all, id);
+        snprintf(why, size,
+                 "only %u of %u voters are reachable, and a removal needs a "
+                 "majority. Start another voter first, which may be %s itself. "
+                 "If they are lost permanently, use marmot recover",
+                 heard, all, label(g, id, name));
     }
     return heard > all / 2;
 }

@@ -28,7 +28,7 @@ static const struct column database_columns[] = {
      "How many more nodes can fail before the database cannot be written.",
      DB(may_lose), UNSIGNED},
     {"marmot_database_single_copy", "gauge",
-     "Are commits that left the log on one disk only?", DB(single_copy), BOOL},
+     "1 if some commits are on one disk only.", DB(single_copy), BOOL},
     {"marmot_database_sessions", "gauge", "Connections of applications.",
      DB(sessions), UNSIGNED},
     {"marmot_database_waiting_sessions", "gauge",

@@ -17,7 +17,7 @@ void core_fail(struct core *c, int code)
 
     if (!c->failed) {
         c->failed = true;
-        snprintf(why, sizeof why, "shard %u stopped: %s; start again",
+        snprintf(why, sizeof why, "shard %u stopped: %s; restart the node",
                  c->options.group, raft_strerror(code));
         o->fatal(o->data, why);
     }

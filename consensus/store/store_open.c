@@ -61,15 +61,15 @@ int store_db_error(struct store_db *s, const char *path, int rv, char *why,
         return ERR_BUSY;
     case SQLITE_NOTADB:
         snprintf(why, why_size,
-                 "%s is not a store of marmot, or its header is corrupt. "
+                 "%s is not a Raft log of marmot, or its header is corrupt. "
                  "Correct -raft-path, or " STORE_REPLACE_NODE,
                  path);
         return ERR_CORRUPT;
     case SQLITE_CORRUPT:
-        snprintf(
-            why, why_size,
-            "%s is too damaged for its peers to repair it; " STORE_REPLACE_NODE,
-            path);
+        snprintf(why, why_size,
+                 "%s is corrupt, and its peers cannot repair "
+                 "it; " STORE_REPLACE_NODE,
+                 path);
         return ERR_CORRUPT;
     case SQLITE_FULL:
         snprintf(why, why_size,

@@ -56,7 +56,7 @@ int secret_file_check(const struct stat *st, const char *path, char *why,
                       size_t size)
 {
     if (!S_ISREG(st->st_mode)) {
-        snprintf(why, size, "%s is no file", path);
+        snprintf(why, size, "%s is not a regular file", path);
         return ERR_MISMATCH;
     }
     if (st->st_uid != geteuid() && st->st_uid != 0) {

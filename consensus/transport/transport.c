@@ -384,7 +384,7 @@ void transport_drop(struct transport *t, uint64_t id)
     const struct peer *p = transport_find(t, id);
 
     if (p != NULL && p->conn != NULL) {
-        conn_fail(p->conn, ERR_CLOSED, "this node connects to nobody now");
+        conn_fail(p->conn, ERR_CLOSED, "this node accepts no connections now");
     }
 }
 
@@ -488,6 +488,13 @@ const char *transport_secured(const struct transport *t, uint64_t peer)
         return "";
     }
     return p->conn->secure == NULL ? "no" : secrets_kind(t->options.secrets);
+}
+
+const char *transport_address(const struct transport *t, uint64_t peer)
+{
+    const struct peer *p = transport_find(t, peer);
+
+    return p == NULL ? NULL : p->text;
 }
 
 uint64_t transport_silent_ms(const struct transport *t, uint64_t peer)

@@ -111,6 +111,9 @@ void transport_flush(struct transport *t);
 
 bool transport_is_up(const struct transport *t, uint64_t peer);
 
+/* Returns the peer's configured address, borrowed, or NULL if it is unknown. */
+const char *transport_address(const struct transport *t, uint64_t peer);
+
 /* Milliseconds since anything was heard from the peer; UINT64_MAX: never. */
 uint64_t transport_silent_ms(const struct transport *t, uint64_t peer);
 

@@ -116,22 +116,24 @@ static void look_at_address(const struct node *n, const struct teller *t)
 
 struct voters {
     unsigned all, here;
-    char away[256]; /* " 3 5" */
+    char away[1024]; /* The labels of the voters that are not connected. */
 };
 
 static void look_at_group(const struct node *n, unsigned group,
                           struct voters *v)
 {
     uint64_t ids[NODES_MAX];
+    char label[NODE_LABEL_BYTES];
     size_t used = 0;
 
     *v = (struct voters){.all = groups_voters(n->groups, group, ids)};
     for (unsigned i = 0; i < v->all; i++) {
         if (member_reached(n, ids[i])) {
             v->here++;
-        } else if (used + 22 < sizeof v->away) {
+        } else if (used < sizeof v->away) {
             used += (size_t)snprintf(v->away + used, sizeof v->away - used,
-                                     " %" PRIu64, ids[i]);
+                                     "%s%s", used > 0 ? ", " : "",
+                                     member_label(n, ids[i], label));
         }
     }
 }
@@ -146,8 +148,7 @@ static void look_at_majority(const struct node *n, const struct teller *t)
             continue;
         }
         if (v.here < v.all) {
-            tell(t,
-                 "not connected: node%s. If one more voter fails, writes stop",
+            tell(t, "not connected: %s. If one more voter fails, writes stop",
                  v.away);
         } else {
             tell(t,

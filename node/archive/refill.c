@@ -292,10 +292,11 @@ static void follow_rename(struct refill *r, struct tracked *t)
     }
     memcpy(name->text, r->history.name, size);
     list_push(&a->refills.new_names, &name->link);
-    log_warn("renamed",
-             "db=%s to=%s path=%s why=\"by the cluster that wrote the archive; "
-             "the file stays, a flag that names it should be changed\"",
-             r->name, name->text, t->db->path);
+    log_warn(
+        "renamed",
+        "db=%s to=%s path=%s why=\"the cluster that wrote the archive renamed "
+        "it. The file keeps its path; update any flag that uses the old name\"",
+        r->name, name->text, t->db->path);
     detach_begin(t->db, REMOVAL_DROP_FOREIGN, name->text);
 }
 

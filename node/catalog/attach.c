@@ -94,7 +94,7 @@ static int look_at_file(const struct node *n, struct database *db,
     }
     if (kind == FILE_NOT_SQLITE) {
         snprintf(why, size,
-                 "%s is not an SQLite database (or its header is damaged or "
+                 "%s is not an SQLite database (or its header is corrupt or "
                  "encrypted): "
                  "name another path, or move the file away to fetch the "
                  "cluster's copy",

@@ -61,8 +61,8 @@ void dropped_part(struct node *n, struct database *db)
 /* `again`: another one of its name follows. */
 static void let_go(struct database *db, enum removal removal, bool again)
 {
-    log_warn("dropped", "db=%s path=%s why=\"by the cluster\"", db->name,
-             db->path);
+    log_warn("dropped", "db=%s path=%s why=\"the cluster has dropped it\"",
+             db->name, db->path);
     detach_begin(db, removal, again ? db->name : db->flag);
     db->m = NULL;
 }

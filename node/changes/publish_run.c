@@ -165,7 +165,7 @@ static void bound_silence(struct publisher *p)
     }
     if (sink_silent_us(p->sink) > p->patience_us) {
         snprintf(why, sizeof why,
-                 "it has lines, and has printed no txid for %" PRIu64 " s",
+                 "it has events, and has printed no txid for %" PRIu64 " s",
                  p->patience_us / 1000000u);
         sink_end(p->sink, why);
         p->patience_us = p->patience_us < PATIENCE_MAX_US / 2
@@ -180,7 +180,7 @@ void publish_watch(struct publisher *p, uint64_t oldest)
         return;
     }
     if (sink_given(p->sink) + 1 < oldest && sink_silent_us(p->sink) > AWAY_US) {
-        sink_end(p->sink, "what comes next is not kept any more");
+        sink_end(p->sink, "the next events are no longer stored");
     }
     if (p->sink != NULL) {
         bound_silence(p);

@@ -142,7 +142,7 @@ static void on_ended(uv_process_t *process, int64_t status, int signal)
     struct sink *s = process->data;
     char why[60];
 
-    snprintf(why, sizeof why, "it has ended with status %d",
+    snprintf(why, sizeof why, "it has exited with status %d",
              signal != 0 ? 128 + signal : (int)status);
     process->pid = 0;
     if (s->closed) {
@@ -237,8 +237,8 @@ static void pump(void *arg)
         write_block(s, (size_t)n);
     }
     if (n < 0) {
-        end(s, n == ERR_NOT_FOUND ? "what comes next is not kept any more"
-                                  : "its lines cannot be read");
+        end(s, n == ERR_NOT_FOUND ? "the next events are no longer stored"
+                                  : "its events cannot be read");
     }
 }
 

@@ -144,7 +144,7 @@ static bool find_place(struct node *n, const struct meet *who,
     m->id = next_id(r);
     m->replica = will_follow(r, who);
     if (m->id > INT64_MAX) {
-        snprintf(why, size, "no number is left: remove node %" PRIu64,
+        snprintf(why, size, "no node id is left: remove node %" PRIu64,
                  INT64_MAX);
         return false;
     }

@@ -261,7 +261,8 @@ void applier_close(struct database *db)
     rv = apply_close(db->apply, true);
     if (rv != 0) {
         log_warn("checkpoint_left",
-                 "db=%s path=%s why=\"%s\": the -wal stays, nothing is lost",
+                 "db=%s path=%s why=\"%s\": the -wal file remains, and nothing "
+                 "is lost",
                  db->name, db->path, err_str(rv));
     }
     db->apply = NULL;

@@ -172,7 +172,7 @@ static void report_unreadable(struct node *n, struct database *db, int rv)
         snprintf(why, sizeof why, "cannot open %s: %s", db->path, err_str(rv));
     } else {
         snprintf(why, sizeof why,
-                 "%s is not an SQLite database (or its header is damaged): "
+                 "%s is not an SQLite database (or its header is corrupt): "
                  "name another -db-path, or move the file away to fetch the "
                  "cluster's copy",
                  db->path);

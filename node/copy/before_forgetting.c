@@ -77,8 +77,10 @@ static void sync_done(struct job *job)
     } else if (job->rv == ERR_BUSY) { /* The -wal cannot be opened now. */
         db->forgetting.retry_us = now(db) + RETRY_US;
     } else {
-        log_error("sync_failed", "db=%s path=%s why=\"%s\": the log is kept",
-                  db->name, db->path, err_str(job->rv));
+        log_error(
+            "sync_failed",
+            "db=%s path=%s why=\"%s\": the Raft log cannot be compacted yet",
+            db->name, db->path, err_str(job->rv));
         db->forgetting.retry_us = now(db) + RETRY_US;
         writeback_lost(job->node, db);
     }
@@ -318,7 +320,8 @@ void forgetting_step(struct node *n, struct database *db)
         return;
     }
     if (db->forgetting.note && db->copy.located) {
-        if (!member_file_note(n, db)) { /* no room: the log is kept */
+        if (!member_file_note(
+                n, db)) { /* no room: the Raft log cannot be compacted yet */
             db->env->wake_after(db->env->data, db, RETRY_US);
             return;
         }

@@ -102,7 +102,7 @@ void order_end(struct node *n, struct database *db, enum import_outcome outcome)
     case IMPORT_DONE:
         FAILPOINT("order.accepted");
         log_info("order_done",
-                 "db=%s why=\"%s: the content is the cluster's now\"", db->name,
+                 "db=%s why=\"%s: the cluster now has this content\"", db->name,
                  whose(db->order));
         end(n, db);
         break;

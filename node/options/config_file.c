@@ -42,7 +42,7 @@ static int take_line(struct parse *p, char *line, uint64_t *seen)
                                               : "only on the command line");
     }
     if ((*seen & BIT(flag) & ~REPEATABLE) != 0) {
-        return options_bad(p, "%s is there twice", node_flags[flag].name);
+        return options_bad(p, "%s is given twice", node_flags[flag].name);
     }
     *seen |= BIT(flag);
     if (options_is_list(flag)) {

@@ -156,6 +156,13 @@ void server_step(struct database *db)
     if (server != NULL && server->shared.apply != db->apply) {
         server_share(db);
     }
+    if (db->slot != NULL && slot_take_too_large(db->slot)) {
+        log_warn("transaction_too_large",
+                 "db=%s why=\"a program's transaction changed more than 1 GiB "
+                 "of pages, which is the limit, and has failed. Split it into "
+                 "smaller transactions\"",
+                 db->name);
+    }
     for (struct list *l = db->sessions.next, *next; l != &db->sessions;
          l = next) {
         struct session *s = LIST_ENTRY(l, struct session, link);

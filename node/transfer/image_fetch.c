@@ -111,7 +111,7 @@ static bool gives_up(struct database *db)
     }
     log_error("not_repaired",
               "db=%s path=%s pages=%u why=\"no other node has the database at "
-              "this position\": it is tried again",
+              "this position\": the node retries",
               db->name, db->path, db->copy.n_corrupt);
     image_fetch_cancel(db);
     copy_not_repaired(db);
@@ -372,8 +372,8 @@ void image_fetch_failed(struct node *n, struct database *db, int rv,
     if (rv == ERR_FULL || rv == -ENOSPC) {
         (void)copy_blocked(db, BLOCKED_DISK_FULL, "its disk is full");
         log_error("image_no_room",
-                  "db=%s pages=%u why=\"%s\": the database is as it was; it is "
-                  "tried again",
+                  "db=%s pages=%u why=\"%s\": the database is unchanged, and "
+                  "the node retries",
                   db->name, f->version.pages, err_str(rv));
     } else {
         log_error("image_failed", "db=%s node=%" PRIu64 " why=\"%s\" %s",

@@ -246,7 +246,8 @@ static int take_part(struct proposal *p, const struct session_propose *m)
 
 static const char *text_of(uint8_t reason)
 {
-    return reason == REASON_FULL ? "the transaction is too large"
+    return reason == REASON_FULL
+               ? "the transaction is too large; the limit is 1 GiB of pages"
            : reason == REASON_BUSY
                ? "another transaction came first, or a page is repaired"
                : "the transaction is malformed";

@@ -35,6 +35,7 @@
 #include "shim/syscall/guest_door_file.h"
 #include "vfs/client/guest_create.h"
 #include "vfs/client/guest_log.h"
+#include "vfs/client/guest_wal.h"
 #include "vfs/shared/db_header.h"
 
 /* Where SQLite locks (os.h). */
@@ -170,6 +171,10 @@ static int commit_first(struct guest_db *db)
     guest_new_begin(&db->fresh);
     err = take_pages(db, bytes);
     rc = db->main->pMethods->xTruncate(db->main, 0);
+    if (err == ERR_FULL) {
+        guest_wal_too_large(db);
+        return SQLITE_IOERR;
+    }
     if (err != 0) {
         guest_log(SQLITE_IOERR, "%s: its first transaction cannot be read: %s",
                   db->path, err_str(err));

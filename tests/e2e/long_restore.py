@@ -88,6 +88,7 @@ class LongRestore(RestoreCase):
             for _ in range(120):
                 session.sql("INSERT INTO rows VALUES('a', zeroblob(10000000))")
         self.assertIn("more than 1 GiB", log.read_text())
+        cluster[1].wait_log(r"transaction_too_large db=main .*more than 1 GiB")
         session.close()
         self.writes(cluster.session(1), "INSERT INTO rows VALUES('a', 1)")
         self.assertSees(cluster[1], [(1,)], "SELECT count(*) FROM rows")

@@ -193,7 +193,7 @@ class Doctor(Case):
         self.assertSays(["/etc/passwd"], "not replicated", "no such program")
         odd = self.script("odd", "just text\n")
         self.assertSays([odd], "cannot tell", "neither a program")
-        self.assertSays(["/bin/true"], "cannot tell", "no SQLite is seen")
+        self.assertSays(["/bin/true"], "cannot tell", "no SQLite was found")
 
     def test_usage_and_words(self):
         none = subprocess.run([marmot.MARMOT, "doctor"], capture_output=True,

@@ -338,7 +338,7 @@ class Telling(SharedCase):
         """For people; -json gives the documents."""
         done = command("status", node=self.shared[1])
         self.assertEqual(done.returncode, 0, done.stdout)
-        self.assertRegex(done.stdout, r"(?m)^health: leader$")
+        self.assertRegex(done.stdout, r"(?m)^health: ok$")
         self.assertRegex(done.stdout, r"(?m)^main +\d+ +ready +0 ")
         self.assertRegex(done.stdout, r"(?m)^2 +127.0.0.1:\d+ +voter +connected")
         self.assertRegex(done.stdout,
@@ -536,7 +536,7 @@ class Copies(Case):
                          int(position.split(":")[0]))
         said = command("status", node=cluster[2]).stdout
         self.assertRegex(said, r"(?m)^main +2 of 3 +0 +1, 2, 3 \(down\)$")
-        self.assertRegex(said, "(?m)^warning: not connected: node 3")
+        self.assertRegex(said, r"(?m)^warning: not connected: node 3 \(127")
         cluster[3].start().wait_ready()
         self.assertSeen(cluster[2], "ready ready ready", 1)
         self.assertTrue(eventually(lambda: {

@@ -132,7 +132,7 @@ class Publish(Case):
         node.start("-changes", changes, "-publish", command, "-publish-timeout", 1)
         node.wait_ready()
         cluster.session(1).sql("CREATE TABLE t(a)")
-        node.wait_log("publish .*it has lines, and has printed no txid for 1 s")
+        node.wait_log("publish .*it has events, and has printed no txid for 1 s")
         self.assertTrue(marmot.eventually(out.exists))
         sink = self.sink(node)
         self.assertEqual((sink["database"], sink["url"]), ("main", command))

@@ -90,7 +90,7 @@ class Verify(Case):
             done = command("verify", node=cluster[1])
             self.assertEqual(done.returncode, 1)
             self.assertRegex(done.stdout, r"(?m)^main +1 +damaged ")
-            self.assertIn("node 1, damaged pages: 9\n", done.stdout)
+            self.assertIn("node 1, corrupt pages: 9\n", done.stdout)
 
     def test_a_node_that_is_away_is_said(self):
         """The others are verified all the same."""

@@ -233,6 +233,13 @@ bool transport_is_up(const struct transport *t, uint64_t peer)
     return t->sides[peer - 1].up;
 }
 
+const char *transport_address(const struct transport *t, uint64_t peer)
+{
+    (void)t;
+    (void)peer;
+    return NULL;
+}
+
 uint64_t transport_silent_ms(const struct transport *t, uint64_t peer)
 {
     const struct side *side = &t->sides[peer - 1];

@@ -99,6 +99,9 @@ static int main_write(struct guest_file *f, const void *bytes, int len,
         return f->db->fresh.active ? SQLITE_OK : SQLITE_IOERR_WRITE;
     }
     err = guest_new_write(&f->db->fresh, bytes, (size_t)len, offset);
+    if (err == ERR_FULL) {
+        guest_wal_too_large(f->db);
+    }
     return err == 0 ? SQLITE_OK : guest_code_frame(err);
 }
 

@@ -74,6 +74,17 @@ static int write_frame(struct guest_db *db, const struct capture_answer *a)
     return SQLITE_OK;
 }
 
+void guest_wal_too_large(struct guest_db *db)
+{
+    guest_log(SQLITE_FULL,
+              "%s: the transaction changes more than 1 GiB of pages, which is "
+              "the limit. Split it into smaller transactions",
+              db->path);
+    if (db->client.slot != NULL) {
+        slot_report_too_large(db->client.slot);
+    }
+}
+
 int guest_wal_write(struct guest_db *db, const uint8_t *bytes, size_t len,
                     int64_t offset)
 {
@@ -97,10 +108,7 @@ int guest_wal_write(struct guest_db *db, const uint8_t *bytes, size_t len,
                       "%s: SQLite %s writes its log in an unknown order",
                       db->path, sqlite3_libversion());
         } else if (capture_is_too_large(&db->capture)) {
-            guest_log(SQLITE_FULL,
-                      "%s: the transaction changes more than 1 GiB of pages, "
-                      "which is the limit. Split it into smaller transactions",
-                      db->path);
+            guest_wal_too_large(db);
         }
         return answer.commit ? guest_code_commit(answer.err)
                              : guest_code_frame(answer.err);

@@ -7,6 +7,9 @@
 int guest_wal_write(struct guest_db *db, const uint8_t *bytes, size_t len,
                     int64_t offset);
 
+/* Reports a transaction above TXN_BYTES_MAX to SQLite's log and to the node. */
+void guest_wal_too_large(struct guest_db *db);
+
 /* A sync failed with `rc`: what SQLite may be told. */
 int guest_wal_sync_failed(struct guest_db *db, int rc);
 

@@ -349,6 +349,17 @@ uint64_t slot_take_wanted_age(struct slot_page *page)
                : __atomic_exchange_n(&page->wanted_age_us, 0, __ATOMIC_SEQ_CST);
 }
 
+void slot_report_too_large(struct slot_page *page)
+{
+    __atomic_store_n(&page->too_large, 1, __ATOMIC_SEQ_CST);
+}
+
+bool slot_take_too_large(struct slot_page *page)
+{
+    return __atomic_load_n(&page->too_large, __ATOMIC_RELAXED) != 0 &&
+           __atomic_exchange_n(&page->too_large, 0, __ATOMIC_SEQ_CST) != 0;
+}
+
 /* ---- checkpoints --------------------------------------------------------- */
 
 bool slot_checkpoints(const struct slot_page *page, uint64_t start)

@@ -71,7 +71,9 @@ struct slot_page {
     uint64_t fresh_us;
     /* The smallest age that a reader has asked for since the node looked. */
     uint64_t wanted_age_us;
-    uint64_t unused[2];
+    /* A session has refused a transaction above TXN_BYTES_MAX. */
+    uint64_t too_large;
+    uint64_t unused;
     /* Equals `start` if the running node maintains `fresh_us`. */
     uint64_t fresh_start;
     /* The cluster, and no other writer, delays the write lock until then. */
@@ -168,6 +170,11 @@ void slot_set_fresh(struct slot_page *page, uint64_t boot_us);
 void slot_want_age(struct slot_page *page, uint64_t age_us);
 /* Returns and clears the smallest age that was asked for, or returns 0. */
 uint64_t slot_take_wanted_age(struct slot_page *page);
+
+/* A session reports that it has refused a transaction for its size. */
+void slot_report_too_large(struct slot_page *page);
+/* Returns true once for the reports since the last call. */
+bool slot_take_too_large(struct slot_page *page);
 
 /* ---- checkpoints --------------------------------------------------------- */
 

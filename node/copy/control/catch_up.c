@@ -154,9 +154,11 @@ void catch_up_follow(struct node *n, struct database *db)
     }
     image_forget(db->path);
     managed_mark(db->path);
-    log_info("ready", "db=%s shard=%u txid=%" PRIu64 " pages=%u to_apply=%s",
-             db->name, db->group, db->copy.at.position.txid, db->checksum.pages,
-             list_empty(&db->copy.pending) ? "none" : "some");
+    log_info("ready", "db=%s shard=%u txid=%" PRIu64 " pages=%u%s", db->name,
+             db->group, db->copy.at.position.txid, db->checksum.pages,
+             list_empty(&db->copy.pending)
+                 ? ""
+                 : " why=\"the later commits now follow from the log\"");
 }
 
 /* ---- fetching ------------------------------------------------------------ */

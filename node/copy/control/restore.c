@@ -50,7 +50,7 @@ static void try_later(struct database *db, int rv)
     if (!db->files.failure_said) {
         db->files.failure_said = true;
         log_error("restore_failed",
-                  "db=%s path=%s why=\"%s\": it is tried again", db->name,
+                  "db=%s path=%s why=\"%s\": the node retries", db->name,
                   db->path, err_str(rv));
     }
     copy_job_failed(db, AGAIN_US);

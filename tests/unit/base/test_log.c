@@ -106,7 +106,7 @@ static void nobody_waits_for_a_reader_who_does_not_read(void **state)
     }
     assert_true(clock_us() - started < 5000000);
     read_until(r, "log_lost lines=");
-    read_until(r, "nobody took them\"\n");
+    read_until(r, "the reader of the log was too slow\"\n");
     note = strstr(r->text, "log_lost lines=");
     assert_int_equal(sscanf(note, "log_lost lines=%u", &lost), 1);
     there = count(r->text, "flood");

@@ -66,8 +66,8 @@ static void what_nobody_means_is_named(void **state)
     assert_null(text_fault("a\tb \xc3\xa9"));
     assert_string_equal(text_fault("a\xc2\xa0"), "a no-break space");
     assert_string_equal(text_fault("a\x1b"), "a control character");
-    assert_string_equal(text_fault("\xc4pfel"), "a letter that is not UTF-8");
-    assert_string_equal(text_fault("\xe2\x80"), "a letter that is not UTF-8");
+    assert_string_equal(text_fault("\xc4pfel"), "a byte that is not UTF-8");
+    assert_string_equal(text_fault("\xe2\x80"), "a byte that is not UTF-8");
 }
 
 int main(void)

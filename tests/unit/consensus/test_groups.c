@@ -146,7 +146,8 @@ static void a_node_knows_when_its_group_cannot_commit(void **state)
     groups_why_no_quorum(c->nodes[0].g, 0, why, sizeof why);
     print_message("%s\n", why);
     assert_non_null(strstr(why, "no quorum: 1 of 3 reachable"));
-    assert_non_null(strstr(why, "node 2 silent for 1."));
+    assert_non_null(strstr(why, ", node 2 (127.0.0.1:"));
+    assert_non_null(strstr(why, ") silent for 1."));
     wait_ms(c, 1500);
     assert_int_equal(
         groups_propose(c->nodes[0].g, 0, payload_new(malloc(8), 8)),

@@ -244,7 +244,8 @@ static void who_may_go_depends_on_who_is_there(void **state)
     assert_true(groups_may_lose(c->nodes[0].g, 3, why, sizeof why));
     assert_false(groups_may_lose(c->nodes[0].g, 2, why, sizeof why));
     assert_non_null(strstr(why, "1 of 2 voters of shard 0"));
-    assert_non_null(strstr(why, "node 3 silent for"));
+    assert_non_null(strstr(why, ", node 3 (127.0.0.1:"));
+    assert_non_null(strstr(why, ") silent for"));
 }
 
 static void a_node_comes_back_with_another_store_once_it_was_gone(void **state)

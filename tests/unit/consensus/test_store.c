@@ -252,7 +252,7 @@ static void a_foreign_database_is_left_as_it_is(void **s)
     run_sql(f, "CREATE TABLE mine(x)");
     assert_int_equal(store_open(&f->options, &store, why, sizeof why),
                      ERR_CORRUPT);
-    assert_non_null(strstr(why, "not a store of marmot"));
+    assert_non_null(strstr(why, "not a Raft log of marmot"));
     run_sql(f, "INSERT INTO mine VALUES(1)");
 }
 
@@ -271,7 +271,7 @@ static void a_file_that_is_no_database_is_refused(void **s)
     fclose(file);
     assert_int_equal(store_open(&f->options, &store, why, sizeof why),
                      ERR_CORRUPT);
-    assert_non_null(strstr(why, "not a store of marmot"));
+    assert_non_null(strstr(why, "not a Raft log of marmot"));
 }
 
 /* A cluster lives for years, and its nodes come and go. */
@@ -312,7 +312,7 @@ static void a_store_without_its_id_is_refused(void **s)
         run_sql(f, damages[i]);
         assert_int_equal(store_open(&f->options, &store, why, sizeof why),
                          ERR_CORRUPT);
-        assert_non_null(strstr(why, "damaged"));
+        assert_non_null(strstr(why, "peers cannot repair it"));
     }
 }
 

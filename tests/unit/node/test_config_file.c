@@ -150,7 +150,7 @@ static void the_line_that_is_wrong_is_named(void **state)
     bad(f, "node-id 1\n\nshard 4\n", ":3: shard: unknown flag");
     bad(f, "node-id 1\r\n\r\nshards\r\n", ":3: shards needs a value");
     bad(f, "node-id 1\rshards many\r", ":2: -shards many: must be a number");
-    bad(f, "node-id 1\nshards 4\nshards 5\n", ":3: shards is there twice");
+    bad(f, "node-id 1\nshards 4\nshards 5\n", ":3: shards is given twice");
     bad(f, "node-id 1 shards 4\n", ":1: -node-id 1 shards 4: must be a number");
     bad(f, "node-id 1\ndb-path a=/a\ndb-path b*=/b\ndb-path c=/c\n",
         ":3: -db-path b*=/b: a name has");
