@@ -86,13 +86,10 @@ class Typed(unittest.TestCase):
         self.follow("APPLICATIONS.md#ld_preload")
         self.follow("APPLICATIONS.md#marmot-run")
         self.follow("APPLICATIONS.md#the-loadable-extension")
-        self.assertComes("app.db", "SELECT a FROM t", ["1", "2", "3", "4", "5"])
+        self.follow("APPLICATIONS.md#schema-migrations")
+        self.assertComes("app.db", "SELECT a, b FROM t", ["1|", "2|", "3|"])
         position = self.type(f"{SQLITE} app.db 'PRAGMA marmot_position'")
-        self.assertRegex(position, r"^5:")  # none went past the node
-
-    def test_a_singleton(self):
-        self.follow("SINGLETON.md#start-the-program-on-every-host")
-        self.assertComes("app.db", "SELECT a FROM t", ["1"])
+        self.assertRegex(position, r"^4:")  # none went past the node
 
     def test_a_secret(self):
         self.follow("PEERS.md#one-secret-for-all-nodes")
@@ -111,11 +108,11 @@ class Typed(unittest.TestCase):
         self.follow("OPERATING.md#saved-copies")
         self.assertEqual(self.type("ls *.dropped-*"), "app.db.dropped-2\n")
 
-    def test_three_nodes_on_one_machine(self):
-        *_, printed = self.follow("GETTING-STARTED.md#one-machine")
-        self.assertEqual(
-            [printed], manual.blocks("text")["GETTING-STARTED.md#one-machine"]
-        )
+    def test_three_nodes_on_one_machine_and_a_singleton(self):
+        self.follow("GETTING-STARTED.md#one-machine")
+        _, standby = self.follow("SINGLETON.md#start-the-program-on-every-host")
+        self.follow("SINGLETON.md#move-the-role")
+        standby.wait_for("active, generation 2")
 
     def test_two_hosts_and_a_witness(self):
         self.follow("TOPOLOGIES.md#two-hosts-and-a-witness")
@@ -160,25 +157,65 @@ class Typed(unittest.TestCase):
         self.assertIn("blog", [database["name"] for database in status["databases"]])
         self.assertComes("/tmp/one.db.dropped-*[0-9Z]", "SELECT a FROM t", ["1"])
 
-    def make_shop(self):
-        self.type("sqlite3 /srv/shop.db 'CREATE TABLE orders(a); CREATE TABLE log(a)'")
+    def start_host(self, number, *flags):
+        directory = "/var/lib/marmot" if number == 1 else f"/srv/db{number}"
+        self.type(f"mkdir -p -m 777 {directory}/databases")
+        return self.reader.start(
+            "marmot -insecure -peers db1.example,db2.example,db3.example "
+            f"-bind db{number}.example -bind-pane localhost:{6010 * number} "
+            f"-db-dir {directory}/databases -raft-path {directory}/raft {' '.join(flags)}"
+        )
+
+    def test_the_output_of_the_procedures_for_three_hosts(self):
+        """Runs the steps that show output. `make hosts` runs all, with systemd."""
+
+        def check(place):
+            for step in manual.steps(place):
+                if step.shown is not None:
+                    step.run_with(self.type)
+
+        for n in range(1, 6):
+            self.type(f"echo 127.0.0.1{n} db{n}.example db{n} >> /etc/hosts")
+        self.type("rm -rf /var/lib/marmot /etc/marmot; mkdir /etc/marmot /srv/shop")
+        self.type("echo raft-path /var/lib/marmot/raft > /etc/marmot/marmot.conf")
+        self.type("systemctl() { :; }; umask 0")
+        self.type("sqlite3 /srv/shop/shop.db 'CREATE TABLE a(x); CREATE TABLE b(x)'")
+        first = self.start_host(1, "-bind-monitor db1:6011")
+        self.start_host(2)
+        self.start_host(3)
+        self.reader.wait_for_nodes()
+        check("GETTING-STARTED.md#three-hosts")
+        check("GETTING-STARTED.md#import-an-existing-database")
+        self.type("chmod -R a+rw /var/lib/marmot/databases")
+        check("GETTING-STARTED.md#connect-an-application")
+        check("OPERATING.md#check-the-cluster")
+        check("OPERATING.md#ports-and-firewalls")
+        check("OPERATING.md#upgrade")
+        check("OPERATING.md#backups")
+        check("OPERATING.md#restore-a-backup")
+
+        self.start_host(5).wait_for(r"\bready node=")
+        self.type("export MARMOT_PANE=localhost:30050")
+        check("OPERATING.md#add-a-replica")
+        self.type("unset MARMOT_PANE")
+        check("OPERATING.md#promote-and-demote")
+        self.type("marmot promote db2")
+        check("OPERATING.md#replace-a-host")
+
+        first.terminate()
+        check("OPERATING.md#lose-the-majority")
 
     def test_following_changes(self):
-        self.make_shop()
-        _, follower = self.follow("CHANGE-EVENTS.md#change-events")
-        self.type(
-            "yes 'INSERT INTO log VALUES(1); INSERT INTO orders VALUES(1);' "
-            f"| head -n 522 | {SQLITE} /srv/shop.db"
-        )
-        follower.wait_for('"txid":1044,')
-        kept, later, chosen = self.follow("CHANGE-EVENTS.md#reading-events")
-        self.assertEqual(txids(kept)[-1044:], list(range(1, 1045)))
-        self.assertEqual(txids(chosen)[-522:], list(range(2, 1045, 2)))
-        later.wait_for('"txid":1044,.*\n')
-        self.assertEqual(txids(later.said()), [1043, 1044])
+        self.follow("CHANGE-EVENTS.md#change-events")
+        self.type(f"{SQLITE} /srv/shop.db 'CREATE TABLE log(a)'")
+        chosen, later = self.follow("CHANGE-EVENTS.md#reading-events")
+        self.assertEqual(txids(chosen), [1, 2])
+        self.type(f"{SQLITE} /srv/shop.db 'INSERT INTO log VALUES(1)'")
+        later.wait_for('"txid":4,.*\n')
+        self.assertEqual(txids(later.said()), [2, 3, 4])
 
     def test_sending_changes(self):
-        self.make_shop()
+        self.type("sqlite3 /srv/shop.db 'CREATE TABLE orders(a)'")
         audit = manual.blocks("python")["CHANGE-EVENTS.md#example-programs"][0]
         self.type(f"printf %s {shlex.quote(audit)} > /srv/audit.py")
         hook = self.reader.start(f"python3 -c {shlex.quote(HOOK)}")
@@ -191,28 +228,99 @@ class Typed(unittest.TestCase):
         )
 
 
+class Output(unittest.TestCase):
+    def test_only_ids_times_widths_and_marked_omissions_may_differ(self):
+        shown = "node 1 has 3 pages at 2026-01-02 03:04:05.678 +00:00\n...\nin ... s\n"
+        printed = "node 2  has 3 pages at 2027-11-12 13:14:15.000 +01:00\na\nin 7 s\n"
+        self.assertTrue(manual.shows(shown, printed))
+        for wrong in (
+            printed.replace("3 pages", "4 pages"),
+            printed.replace("has", "had"),
+            printed.replace("in 7 s\n", ""),
+            "warning\n" + printed,
+            printed + "warning\n",
+        ):
+            self.assertFalse(manual.shows(shown, wrong), wrong)
+
+
 class Complete(unittest.TestCase):
-    """What runs tests and benchmarks for minutes or hours is not run by one."""
+    """Every block of the user manual is used by a test, or is listed here."""
+
+    DEVELOPERS = ("ARCHITECTURE.md", "DEVELOPMENT.md", "FORMATS.md", "TESTING.md")
+    # The commands on these pages take minutes or hours.
+    LONG = ("TESTING.md", "PERFORMANCE.md")
+    NOT_RUN = frozenset(
+        {
+            ("text", "README.md#how-it-works"),  # a diagram
+            ("ini", "ARCHIVE.md#set-up-an-s3-bucket"),  # It needs an S3 account.
+            ("conf", "ARCHIVE.md#set-up-an-s3-bucket"),
+            ("ini", "SINGLETON.md#start-the-program-on-every-host"),  # a sample unit
+            ("js", "CHANGE-EVENTS.md#reading-events"),  # It needs a browser.
+        }
+    )
+
+    def user_pages(self):
+        pages = (page for page in manual.PAGES if page.name not in self.DEVELOPERS)
+        return {page.name: page.read_text("utf-8") for page in pages}
 
     def long_ones(self):
-        return {
-            place: manual.commands(place)
-            for place in manual.blocks("sh")
-            if place.startswith(("TESTING.md", "PERFORMANCE.md"))
-            or place == "CHANGE-EVENTS.md#cost"
-        }
+        places = (p for p in manual.blocks("sh") if p.startswith(self.LONG))
+        return {place: manual.commands(place) for place in places}
 
-    def test_all_other_commands_are_typed_by_a_test(self):
-        files = [*marmot.ROOT.glob("tests/e2e/test_*.py")]
-        files += marmot.ROOT.glob("tests/hosts/test_*.py")
-        tests = "".join(file.read_text("utf-8") for file in files)
-        typed = re.findall(r'(?:follow|commands)\(\s*"([\w-]+\.md#[\w-]+)"', tests)
-        self.assertEqual({*manual.blocks("sh")} - {*self.long_ones()}, {*typed})
+    def used_blocks(self):
+        """Returns the languages and places that the source of the tests names."""
+        files = marmot.ROOT.glob("tests/*/*.py")
+        source = "".join(file.read_text("utf-8") for file in files)
+        place = r'\s*"([\w-]+\.md#[\w-]+)"'
+        used = {("sh", p) for p in re.findall(rf"(?:follow|steps)\({place}", source)}
+        used.add(("sh", "README.md#install-run-test"))  # test_quick_start.Demo
+        used.update(re.findall(rf'blocks\("(\w+)"\)\[{place}', source))
+        for section in re.findall(r'command_of\("(\w+)"', source):
+            used.add(("console", f"RECIPES.md#{section}"))
+        used.add(("python", "CHANGE-EVENTS.md#example-programs"))  # test_recipes
+        for section, language in re.findall(r'recipe\(\s*"([\w-]+)", "(\w+)"', source):
+            used.add((language, f"RECIPES.md#{section}"))
+        return used
 
-    def test_no_command_stands_outside_their_blocks(self):
-        stray = re.compile(r"^    (?:marmot |make |build/|scripts/).*", re.MULTILINE)
-        for page in manual.PAGES:
-            self.assertEqual(stray.findall(page.read_text("utf-8")), [], page.name)
+    def test_every_block_is_used_by_a_test(self):
+        found = set()
+        for name, text in self.user_pages().items():
+            place = previous = None
+            for language, _, heading in manual.PARTS.findall(text):
+                if heading:
+                    place = f"{name}#{manual.anchor_of(heading)}"
+                elif (previous, language) != ("sh", "text"):  # Step checks output.
+                    found.add((language, place))
+                previous = language
+        found -= {("sh", place) for place in self.long_ones()}
+        self.assertEqual(found - self.used_blocks(), set(self.NOT_RUN))
+
+    def test_no_command_stands_outside_the_blocks(self):
+        for name, text in self.user_pages().items():
+            prose = manual.PARTS.sub("", text)
+            stray = re.findall(r"\n\n    .*|.*```.*", prose)
+            self.assertEqual(stray, [], name)
+
+    def test_commands_and_flags_in_the_text_exist(self):
+        known = json.loads(marmot.run([marmot.MARMOT, "help", "-json"]).stdout)
+        commands = {one["name"] for one in known["commands"]}
+        flags = {one["name"] for one in known["flags"] + known["command_flags"]}
+        flags |= {"from", "db"}  # of recover
+        suffixes = {"wal", "shm", "journal", "marmot", "marmot-slot", "raft"}
+        others = {"timestamp", "w"}  # of Litestream and Puma
+        for name, text in self.user_pages().items():
+            if name.startswith(self.LONG):
+                continue
+            for code in re.findall(r"`([^`]+)`", manual.PARTS.sub("", text)):
+                if command := re.match(r"marmot ([a-z]+)", code):
+                    self.assertIn(command[1], commands, name)
+                if command or re.match(r"(marmot )?-(?!rw-)[a-z]", code):
+                    own = code.split(" -- ")[0].removesuffix(" -t 1:1")
+                    named = set(re.findall(r"(?:^|\s)-([a-z][a-z-]*)", own))
+                    self.assertEqual(named - flags - suffixes - others, set(), name)
+        for place, texts in manual.blocks("conf").items():
+            named = {line.split()[0] for line in "".join(texts).splitlines()}
+            self.assertEqual(named - flags, set(), place)
 
     def test_the_long_ones_name_programs_and_targets_that_exist(self):
         targets = set()

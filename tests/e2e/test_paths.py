@@ -8,6 +8,7 @@ import shutil
 import sqlite3
 import unittest
 
+import manual
 import marmot
 from case import ROWS, Case
 from marmot import eventually
@@ -18,7 +19,8 @@ WRITE = f"{ROWS}; INSERT INTO rows VALUES('x', 1)"
 CIPHER = """
 import sqlcipher3, sys
 db = sqlcipher3.connect(sys.argv[1], isolation_level=None)
-db.execute("PRAGMA key = \\"x'" + "ab" * 48 + "'\\"")
+if "PRAGMA key" not in sys.argv[2]:
+    db.execute("PRAGMA key = \\"x'" + "ab" * 48 + "'\\"")
 for statement in sys.argv[2].split(";"):
     rows = db.execute(statement).fetchall()
 print(rows)
@@ -273,6 +275,21 @@ class Paths(PathsCase):
             env={"MARMOT_REQUIRE": 1, "MARMOT_LOG": folder / "library.log"})
         self.assertNotEqual(done.returncode, 0)
         self.assertIn("MARMOT_REQUIRE=1", (folder / "library.log").read_text())
+
+    @unittest.skipUnless(importlib.util.find_spec("sqlcipher3"), "no sqlcipher3")
+    def test_the_sqlcipher_statements_of_the_manual(self):
+        (setup,) = manual.blocks("sql")["PATHS.md#encrypted-databases"]
+        cluster = self.directories()
+        self.start(cluster.nodes)
+
+        def run(node, script):
+            command = [marmot.PYTHON, "-c", CIPHER, node.dbs / "a.db", setup + script]
+            return marmot.run(command, True).stdout
+
+        self.assertEqual(run(cluster[1], WRITE), "[]\n")
+        cluster[2].wait_log(r"\bready db=a\.db\b")
+        self.assertTrue(
+            eventually(lambda: run(cluster[2], "SELECT count(*) FROM rows") == "[(1,)]\n"))
 
     @unittest.skipUnless(importlib.util.find_spec("sqlcipher3"), "no sqlcipher3")
     def test_sqlcipher_is_replicated_only_with_a_plain_header(self):

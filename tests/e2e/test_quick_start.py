@@ -68,9 +68,6 @@ class QuickStart(Case):
         reader = manual.Reader(cwd=marmot.ROOT, env=marmot.environment(False))
         self.addCleanup(reader.close)
         reader.follow("README.md#a-first-replicated-write")
-        read = manual.commands("README.md#a-first-replicated-write")[-1]
-        self.assertTrue(marmot.eventually(  # nobody types so fast
-            lambda: reader.type(read).split("\n") == ["from 1", "from 2", ""]))
 
 
 class Demo(Case):

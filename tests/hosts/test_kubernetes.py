@@ -11,7 +11,7 @@ import shutil
 import subprocess
 
 import hosts
-import steps
+import manual
 import test_hosts
 import yaml
 from hosts import SHOP, do, eventually
@@ -203,7 +203,7 @@ class Kubernetes(test_hosts.Case):
         for node in self.nodes:  # as in the image
             node.path("/etc/marmot/secret").unlink()
         self.secrets, self.pods, self.notes = {}, {}, {}
-        deploy, status = steps.commands("KUBERNETES.md#deploy-on-kubernetes")
+        deploy, status = manual.steps("KUBERNETES.md#deploy-on-kubernetes")
         deploy.run_with(self.kubectl)
         first, second, third = self.pods.values()
 

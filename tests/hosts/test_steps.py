@@ -10,7 +10,6 @@ import sqlite3
 import booted
 import hosts
 import manual
-import steps
 import test_hosts
 from hosts import SHOP, eventually, notes_of
 from test_hosts import say
@@ -96,11 +95,10 @@ class Steps(test_hosts.Case):
     # ---- procedures
 
     def install(self, package, released=False):
-        place = "GETTING-STARTED.md#three-hosts"
-        install, copy, first, others = steps.commands("GETTING-STARTED.md#three-hosts")
+        install, copy, start, status = manual.steps("GETTING-STARTED.md#three-hosts")
         three = [self.boot(package) for _ in range(3)]
         install.on(*three)
-        (config,) = manual.blocks("conf")[place]
+        (config,) = manual.blocks("conf")["GETTING-STARTED.md#three-hosts"]
         # The old release takes no blanks in a list, and starts all hosts at once.
         three[0].write(
             "/etc/marmot/marmot.conf", config.replace(", ", ",") if released else config
@@ -108,29 +106,30 @@ class Steps(test_hosts.Case):
         copy.on(three[0])
         if released:
             for host in three:
-                host.reader.begin(first.commands[0])
+                host.reader.begin(start.commands[0])
             for host in three:
                 host.reader.end()
         else:
-            first.on(three[0])
-            status = three[0].type("systemctl status marmot")
-            self.assertIn('Status: "waiting: 1 of 3 hosts', status)
-            three[1].type(others.commands[0])
-            others.on(three[2], three[1], three[0])
+            start.on(three[0])
+            waiting = three[0].type("systemctl status marmot")
+            self.assertIn('Status: "waiting: 1 of 3 hosts', waiting)
+            self.assertIn("missing: db3.example", three[0].type("marmot status"))
+            start.on(three[1], three[2])
+            status.on(*three)
         say("installed " + three[0].type("marmot version").strip())
         return three
 
     def connect(self, *these):
-        place = "GETTING-STARTED.md#connect-an-application"
-        group, doctor, restart = steps.commands(
+        group, doctor, restart = manual.steps(
             "GETTING-STARTED.md#connect-an-application"
         )
+        (unit,) = manual.blocks("ini")["GETTING-STARTED.md#connect-an-application"]
         for host in these:
             group.on(host)
             host.path("/etc/systemd/system/shop.service.d").mkdir()
             host.write(  # as `systemctl edit` does
                 "/etc/systemd/system/shop.service.d/override.conf",
-                manual.blocks("ini")[place][0],
+                unit,
             )
             host.type("systemctl daemon-reload")
             doctor.on(host)
@@ -138,7 +137,7 @@ class Steps(test_hosts.Case):
 
     def import_orders(self, db1, db2, db3):
         db2.type(f'mkdir /srv/shop && sqlite3 /srv/shop/shop.db "{ORDERS}"')
-        bring, check = steps.commands("GETTING-STARTED.md#import-an-existing-database")
+        bring, check = manual.steps("GETTING-STARTED.md#import-an-existing-database")
         bring.on(db2)
         check.on(db1, db3)
         for host in db1, db2, db3:
@@ -146,7 +145,7 @@ class Steps(test_hosts.Case):
         say("imported")
 
     def upgrade(self, *three):
-        install, status = steps.commands("OPERATING.md#upgrade")
+        install, status = manual.steps("OPERATING.md#upgrade")
         for host in three:
             before = host.type("marmot version")
             shutil.copy(test_hosts.package, host.path("/root/marmot_1.deb"))
@@ -161,7 +160,7 @@ class Steps(test_hosts.Case):
         """Returns the hosts that are left: three voters and a replica."""
         db3.pull_the_plug()
         self.assertWrite(db1, db2)
-        remove, install, status = steps.commands("OPERATING.md#replace-a-host")
+        remove, install, status = manual.steps("OPERATING.md#replace-a-host")
         remove.on(db1)
         db4 = self.boot(test_hosts.package)
         install.on(db4)
@@ -171,7 +170,7 @@ class Steps(test_hosts.Case):
         say("db4 has replaced db3")
 
         db5 = self.boot(test_hosts.package)
-        for step in steps.commands("OPERATING.md#add-a-replica"):
+        for step in manual.steps("OPERATING.md#add-a-replica"):
             step.on(db5)
         self.connect(db5)
         self.assertTrue(
@@ -179,7 +178,7 @@ class Steps(test_hosts.Case):
                 lambda: any("readonly" in p.read_text() for p in self.notes(db5))
             )
         )
-        promote, demote = steps.commands("OPERATING.md#promote-and-demote")
+        promote, demote = manual.steps("OPERATING.md#promote-and-demote")
         promote.on(db4)
         self.assertWrite(db5)
         self.stop_writers(db2)
@@ -189,8 +188,8 @@ class Steps(test_hosts.Case):
         return db1, db4, db5, db2
 
     def back_up_and_restore(self, *voters):
-        one, others = steps.commands("OPERATING.md#backups")
-        (restore,) = steps.commands("OPERATING.md#restore-a-backup")
+        one, others = manual.steps("OPERATING.md#backups")
+        (restore,) = manual.steps("OPERATING.md#restore-a-backup")
         host = voters[0]
         one.on(host)
         others.on(host)
@@ -213,10 +212,10 @@ class Steps(test_hosts.Case):
         say(f"restored; {len(self.saved)} later rows are in the saved copy")
 
     def secure(self, db1, db2, db3):
-        monitor, firewall, check = steps.commands("OPERATING.md#ports-and-firewalls")
-        (status,) = steps.commands("OPERATING.md#check-the-cluster")
+        monitor, firewall, check = manual.steps("OPERATING.md#ports-and-firewalls")
+        (status,) = manual.steps("OPERATING.md#check-the-cluster")
         count = "journalctl -u marmot | grep -c secrets_read || :"
-        for step in steps.commands("PEERS.md#change-the-secret"):
+        for step in manual.steps("PEERS.md#change-the-secret"):
             before = {host: host.type(count) for host in (db1, db2, db3)}
             step.on(db1)
             for host, n in before.items():
@@ -232,18 +231,18 @@ class Steps(test_hosts.Case):
     def recover_and_leave(self, survivor, replica, *lost):
         for host in lost:
             host.pull_the_plug()
-        (recover,) = steps.commands("OPERATING.md#lose-the-majority")
+        (recover,) = manual.steps("OPERATING.md#lose-the-majority")
         self.assertNotIn("-join", recover.on(survivor))
         survivor.type("systemctl start shop")
         self.assertWrite(survivor)
-        (reset,) = steps.commands("OPERATING.md#reset-a-node")
+        (reset,) = manual.steps("OPERATING.md#reset-a-node")
         reset.on(replica)
         self.assertTrue(eventually(lambda: "ready" in replica.type("marmot list"), 90))
         replica.type("systemctl start shop")
         self.assertWrite(survivor, replica)
         self.stop_writers(survivor, replica)
         self.assertAllRows(survivor, replica)
-        for step in steps.commands("OPERATING.md#leave-marmot"):
+        for step in manual.steps("OPERATING.md#leave-marmot"):
             step.on(survivor)
         survivor.type(f"sqlite3 {SHOP} \"INSERT INTO orders VALUES('plain')\"")
         self.assertAllRows(survivor)

@@ -1,13 +1,16 @@
-"""The commands of README.md and docs/, and somebody who types them.
+"""Runs the commands of README.md and docs/, and compares their output.
 
 A place is a page and the anchor of a section, as in a link: "PEERS.md#certificates".
-Its commands are what stands in its blocks of the language sh.
+A step is one of its `sh` blocks. A `text` block directly after a step shows all its
+output. There, a line "..." stands for any lines, and "..." within a line for any
+text. Ids, times and the widths of columns may differ.
 """
 
 import os
 import re
 import select
 import shlex
+import signal
 import subprocess
 import tempfile
 
@@ -16,6 +19,17 @@ import marmot
 PAGES = [marmot.ROOT / "README.md", *sorted((marmot.ROOT / "docs").glob("*.md"))]
 PARTS = re.compile(r"^```(\w*)\n(.*?)^```$|^#+ ([^\n]*)", re.DOTALL | re.MULTILINE)
 NODE = re.compile(r"(^|/|-- )marmot -(?!cleanup|claim)")
+STAYS = re.compile(rf"{NODE.pattern}| -follow| -singleton ")
+# The manual tells the reader to repeat these commands until they show the output.
+REPEATED = re.compile(r"marmot (status|list)$|^curl ")
+# Each pattern matches an id or a time, both in the manual and in the real output.
+VARIABLE = [
+    r"\d{4}-\d\d-\d\d(?: \d\d:\d\d:[\d.]+(?: [+-]\d\d:\d\d)?)?",
+    r"\d{8}-\d{6}",
+    r'(?<="ts_ms":)\d+',
+    r"(?:\d+:)?\b[0-9a-f]{16}\b",
+    r"(?:(?<=node )|(?<=txid ))\d+",
+]
 END = b"\0status "
 
 
@@ -54,7 +68,78 @@ def blocks(language):
 
 
 def commands(place):
-    return [command for block in blocks("sh")[place] for command in split(block)]
+    return [command for step in steps(place) for command in step.commands]
+
+
+def steps(place):
+    name, wanted = place.split("#")
+    page = next(page for page in PAGES if page.name == name)
+    found, anchor = [], None
+    for kind, block, heading in PARTS.findall(page.read_text("utf-8")):
+        if heading:
+            anchor = anchor_of(heading)
+        elif anchor == wanted and kind == "sh":
+            found.append(Step(block))
+        elif anchor == wanted and kind == "text":
+            found[-1].shown = block
+    if not found:
+        raise AssertionError(f"{place} has no commands")
+    return found
+
+
+def squeeze(text):
+    return [" ".join(line.split()) for line in text.splitlines() if line.strip()]
+
+
+def pattern_of(line):
+    if line == "...":
+        return r"(?:.*\n)*"
+    pattern, end = "", 0
+    variables = "|".join(f"({one})" for one in VARIABLE)
+    for match in re.finditer(rf"{variables}|\.\.\.", line):
+        pattern += re.escape(line[end : match.start()])
+        pattern += VARIABLE[match.lastindex - 1] if match.lastindex else ".*"
+        end = match.end()
+    return pattern + re.escape(line[end:]) + r"\n"
+
+
+def shows(shown, printed):
+    pattern = "".join(map(pattern_of, squeeze(shown)))
+    return bool(re.fullmatch(pattern, "".join(f"{x}\n" for x in squeeze(printed))))
+
+
+class Step:
+    def __init__(self, block):
+        self.commands, self.shown = list(split(block)), None
+
+    def run_with(self, execute):
+        """`execute` runs one command, and returns its output or its Running.
+        Returns these results, and fails if they differ from the shown output."""
+        results = [execute(command) for command in self.commands]
+
+        def printed():
+            return "".join(r if isinstance(r, str) else r.said() for r in results)
+
+        def matches():
+            return self.shown is None or shows(self.shown, printed())
+
+        def repeat():
+            results[-1] = execute(self.commands[-1])
+            return matches()
+
+        if isinstance(results[-1], Running):
+            marmot.eventually(matches)
+        elif not matches() and REPEATED.search(self.commands[-1]):
+            marmot.eventually(repeat, 3 * marmot.DEADLINE, 1)
+        if not matches():
+            raise AssertionError(
+                f"{self.commands} printed:\n{printed()}\nThe manual shows:\n{self.shown}"
+            )
+        return results
+
+    def on(self, *hosts):
+        """Runs the step on each host in turn, and returns the last output."""
+        return ["".join(self.run_with(host.type)) for host in hosts][-1]
 
 
 class Running:
@@ -81,6 +166,13 @@ class Running:
         )
         if not re.search(pattern, self.said()):
             raise AssertionError(f"{self.command}: no {pattern!r} in\n{self.said()}")
+
+    def terminate(self):
+        """Stops the command, which nsenter runs as its child."""
+        pid = self.process.pid
+        with open(f"/proc/{pid}/task/{pid}/children", encoding="ascii") as children:
+            os.kill(int(children.read()), signal.SIGTERM)
+        self.process.wait()
 
     def close(self):
         self.process.kill()
@@ -142,13 +234,12 @@ class Reader:
             raise AssertionError(f"{command}: status {int(status)}\n{text.decode()}")
         return text.decode()
 
+    def execute(self, command):
+        """Waits for the nodes as a person would, unless it starts another one."""
+        if not NODE.search(command):
+            self.wait_for_nodes()
+        return self.start(command) if STAYS.search(command) else self.type(command)
+
     def follow(self, place):
-        """All its commands, in order. Returns what each one has printed, or its
-        Running. Like a person, it goes on when the nodes are ready."""
-        results = []
-        for command in commands(place):
-            if not NODE.search(command):
-                self.wait_for_nodes()
-            stays = NODE.search(command) or " -follow" in command
-            results.append(self.start(command) if stays else self.type(command))
-        return results
+        """Runs all steps in order. Returns each command's output, or its Running."""
+        return [r for step in steps(place) for r in step.run_with(self.execute)]
