@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "node/cluster/move.h"
+#include "tests/cluster/script.h"
 #include "tests/sim/check_answers.h"
 #include "tests/sim/stage.h"
 #include "wire/placement.h"
@@ -116,23 +117,15 @@ static void read_after_move(struct stage *t)
 static struct sim_report play(void (*script)(struct stage *t),
                               enum sim_mutant mutant)
 {
-    struct stage *t = stage_open(3, A);
-    struct sim_report report;
+    struct stage *t = script_stage(mutant);
 
-    t->sim->plan.mutant = mutant;
-    t->sim->calm = true;
     t->sim->net.orderly = true;
-    t->sim->rest_us = 200;
     t->sim->answer_us = t->sim->times.deadline_us = DEADLINE_US;
     for (unsigned i = A; i <= C; i++) {
         t->sim->nodes[i].node.env.times.deadline_us = DEADLINE_US;
-        guests_init(&t->sim->nodes[i]);
     }
     commit_many(t, A, 3);
-    script(t);
-    report = t->sim->report;
-    stage_close(t);
-    return report;
+    return script_run(t, script);
 }
 
 static void assert_rule(void (*script)(struct stage *t), enum sim_mutant mutant,

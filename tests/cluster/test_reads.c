@@ -7,6 +7,7 @@
 #include <cmocka.h>
 #include <string.h>
 
+#include "tests/cluster/script.h"
 #include "tests/sim/check.h"
 #include "tests/sim/stage.h"
 
@@ -85,19 +86,7 @@ static void read_at_a_deposed_leader(struct stage *t)
 static struct sim_report play(void (*script)(struct stage *t),
                               enum sim_mutant mutant)
 {
-    struct stage *t = stage_open(3, A);
-    struct sim_report report;
-
-    t->sim->plan.mutant = mutant;
-    t->sim->calm = true;
-    t->sim->rest_us = 200;
-    for (unsigned i = A; i <= C; i++) {
-        guests_init(&t->sim->nodes[i]);
-    }
-    script(t);
-    report = t->sim->report;
-    stage_close(t);
-    return report;
+    return script_run(script_stage(mutant), script);
 }
 
 static void a_lost_reader_delays_one_commit(void **state)

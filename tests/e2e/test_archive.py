@@ -27,6 +27,28 @@ class Archive(ArchiveCase):
     def files(self, level):
         return sorted(pathlib.Path(self.url).glob(f"main/*/ltx/{level}/*.ltx"))
 
+    def test_a_txid_between_two_states_gives_the_earlier_one_and_a_warning(self):
+        cluster = self.started(1, flags=["-archive-every", "1h"])
+        first = self.archived(cluster[1])
+        cluster.session(1).script(f"{INSERT}; {INSERT}")
+        self.command("verify", "-archive", node=cluster[1])  # It archives at once.
+        self.assertEqual(self.archived(cluster[1]), first + 2)
+
+        def restore(txid):
+            out = self.output()
+            said = self.command("restore", "-o", out, f"{self.url}/main", "-txid", txid)
+            return said, marmot.read_plain(out, COUNT)
+
+        said, rows = restore(first + 1)
+        self.assertIn(
+            f"no state at txid {first + 1}; using the last one before it, txid {first}",
+            said,
+        )
+        self.assertEqual(rows, [(0,)])
+        said, rows = restore(first + 2)
+        self.assertNotIn("warning", said)
+        self.assertEqual(rows, [(2,)])
+
     def test_a_delete_is_undone_and_so_is_the_restore(self):
         cluster = self.started()
         app = cluster.session(2)
@@ -42,10 +64,6 @@ class Archive(ArchiveCase):
         self.assertIn("+02:00, assuming the local time zone EET", said)
         self.assertIn(f"(txid {txid})", said)
         self.assertSees(cluster[1], [(30,)], COUNT)
-        between = self.command("restore", "-o", self.output(), f"{self.url}/main",
-                               "-txid", txid - 1)
-        self.assertEqual("has no state at txid" in between,
-                         f"(txid {txid - 1})" not in between)
         undo = said.split("to undo this, run: marmot ")[1].split()
         self.command(*undo, node=cluster[2])
         self.assertSees(cluster[1], [(5,)], COUNT)

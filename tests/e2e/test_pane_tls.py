@@ -6,19 +6,18 @@ import http.client
 import json
 import os
 import ssl
-import subprocess
 import time
 import unittest
 
 import marmot
 from case import ROWS, Case
+from certificates import self_signed
 from marmot import eventually
 from test_secure import put, secret
 
 import pane
 
 NAMES = "subjectAltName=IP:127.0.0.1,DNS:localhost"
-KEY = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
 
 
 class Https(Case):
@@ -26,23 +25,7 @@ class Https(Case):
         """A certificate that vouches for itself."""
         folder.mkdir(exist_ok=True)
         key, crt = folder / "pane.key", folder / "pane.crt.new"
-        made = [
-            "openssl",
-            "req",
-            "-x509",
-            *KEY,
-            "-subj",
-            "/CN=pane",
-            "-addext",
-            NAMES,
-            "-days",
-            90,
-            "-keyout",
-            key,
-            "-out",
-            crt,
-        ]
-        subprocess.run([str(word) for word in made], check=True, capture_output=True)
+        self_signed("pane", key, crt, "-addext", NAMES, "-days", 90)
         key.chmod(0o600)
         crt.rename(folder / "pane.crt")
         return folder / "pane.crt"

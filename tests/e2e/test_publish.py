@@ -5,6 +5,7 @@ import hmac
 import http.server
 import json
 import os
+import pathlib
 import shutil
 import threading
 import time
@@ -43,7 +44,8 @@ if "MARMOT_GAP" in os.environ:
 HANGS = """\
 import os, signal, sys, time
 if not os.path.exists(sys.argv[1]):
-    open(sys.argv[1], "w").close()
+    with open(sys.argv[1], "w") as mark:
+        mark.write(str(os.getpid()))
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
     time.sleep(1000)
 """
@@ -138,6 +140,16 @@ class Publish(Case):
         self.assertEqual((sink["database"], sink["url"]), ("main", command))
         self.assertTrue(marmot.eventually(lambda: self.sink(node)["txid"] == 1))
         self.assertEqual(self.sink(node)["why"], None)
+        # The first program ignores SIGTERM, so the node must kill it.
+        command_line = pathlib.Path(f"/proc/{mark.read_text()}/cmdline")
+
+        def is_gone():
+            try:
+                return command_line.read_bytes() == b""  # a zombie
+            except (FileNotFoundError, ProcessLookupError):
+                return True
+
+        self.assertTrue(marmot.eventually(is_gone))
 
     def test_only_a_number_alone_is_a_txid(self):
         """All else is shown as the reason why nothing gets on."""

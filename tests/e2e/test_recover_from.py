@@ -412,6 +412,23 @@ class Dies(Orders, FailCase):
         self.assertRegex(self.forgotten(200),
                          "order_given_up.*it is unknown whether")
 
+    def test_an_attempt_that_was_seen_to_lose_is_repeated(self):
+        """The node applies the winner and more transactions than the state
+        machine remembers, before it looks at its attempt again."""
+        cluster, made = self.begin()
+        self.order(cluster[2], made)
+        for node in cluster[1], cluster[3]:
+            node.start()
+        self.dies_starting(cluster[2], "order.tried:1:kill")
+        session = cluster.session(1)
+        for i in range(200):
+            self.writes(session, f"INSERT INTO rows VALUES('lost', {i})")
+        cluster[2].env = {}
+        cluster[2].start().wait_log("order_done|order_given_up")
+        self.assertNotIn("order_given_up", cluster[2].log())
+        for node in cluster.nodes:
+            self.assertSees(node, rows("new", 3000), ALL)
+
     def test_another_node_with_the_old_content_aside(self):
         self.dies_at("file.aside", 1)
 

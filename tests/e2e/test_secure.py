@@ -3,12 +3,12 @@ while the cluster writes."""
 
 import pathlib
 import socket
-import subprocess
 import time
 import unittest
 
 import marmot
 from case import ROWS
+from certificates import NEW_KEY, openssl, self_signed
 from marmot import eventually
 from members import FEW, MemberCase
 
@@ -132,46 +132,17 @@ class Secret(SecureCase):
 
 
 class Certificate(SecureCase):
-    def openssl(self, *args):
-        subprocess.run(
-            ["openssl", *map(str, args)],
-            check=True,
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.DEVNULL,
-            stderr=subprocess.DEVNULL,
-        )
-
     def authority(self, folder):
         folder.mkdir(exist_ok=True)
-        self.openssl(
-            "req",
-            "-x509",
-            "-newkey",
-            "ec",
-            "-pkeyopt",
-            "ec_paramgen_curve:P-256",
-            "-nodes",
-            "-days",
-            100,
-            "-subj",
-            "/CN=ca",
-            "-keyout",
-            folder / "ca.key",
-            "-out",
-            folder / "ca.crt",
-        )
+        self_signed("ca", folder / "ca.key", folder / "ca.crt", "-days", 100)
         return folder
 
     def certify(self, authority, folder):
         """node.crt, node.key and ca.crt, as an operator makes them."""
         folder.mkdir(exist_ok=True)
-        self.openssl(
+        openssl(
             "req",
-            "-newkey",
-            "ec",
-            "-pkeyopt",
-            "ec_paramgen_curve:P-256",
-            "-nodes",
+            *NEW_KEY,
             "-subj",
             "/CN=node",
             "-keyout",
@@ -179,7 +150,7 @@ class Certificate(SecureCase):
             "-out",
             folder / "csr",
         )
-        self.openssl(
+        openssl(
             "x509",
             "-req",
             "-in",
@@ -216,7 +187,7 @@ class Certificate(SecureCase):
 
     def intermediate(self, root, folder, days):
         folder.mkdir()
-        self.openssl(
+        openssl(
             *("req", "-x509", "-newkey", "ec", "-nodes"),
             *("-pkeyopt", "ec_paramgen_curve:P-256"),
             *("-days", days, "-subj", f"/CN={folder.name}"),

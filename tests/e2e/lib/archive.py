@@ -17,6 +17,7 @@ import urllib.parse
 
 import marmot
 from case import Case
+from certificates import self_signed
 from marmot import eventually
 
 import pane
@@ -175,25 +176,8 @@ class S3:
         self.requests, self.fault = [], lambda kind, path: None
         self.certificate, self.key = folder / "tls.crt", folder / "tls.key"
         if https:
-            subprocess.run(
-                [
-                    "openssl",
-                    "req",
-                    "-x509",
-                    "-newkey",
-                    "ec",
-                    "-pkeyopt",
-                    "ec_paramgen_curve:P-256",
-                    "-nodes",
-                    "-subj",
-                    "/CN=test",
-                    "-addext",
-                    "subjectAltName=IP:127.0.0.1",
-                ]
-                + ["-out", self.certificate, "-keyout", self.key],
-                check=True,
-                capture_output=True,
-            )
+            names = "subjectAltName=IP:127.0.0.1"
+            self_signed("test", self.key, self.certificate, "-addext", names)
         self.start()
         if relayed:
             self.relay = RelayServer(("127.0.0.1", marmot.free_port()), Relay)
