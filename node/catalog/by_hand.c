@@ -46,13 +46,17 @@ int by_hand_attach(struct node *n, const char *name, const char *path,
         return rv;
     }
     db->attached = db->optional = true;
-    log_info("attached", "db=%s path=%s", name, db->path);
-    if (kept_write(n) != 0) {
-        log_warn("databases_file",
-                 "why=\"cannot be written: the next start needs -db-path "
-                 "%s=%s\"",
-                 name, db->path);
+    rv = kept_write(n);
+    if (rv != 0) { /* A restart would forget the database. */
+        snprintf(why, size,
+                 "cannot record the database in %s/databases: %s. Nothing was "
+                 "attached. Check that directory's disk space and permissions, "
+                 "then try again",
+                 n->options->raft_path, err_str(rv));
+        detach_begin(db, REMOVAL_DETACH, NULL);
+        return rv;
     }
+    log_info("attached", "db=%s path=%s", name, db->path);
     return 0;
 }
 
@@ -61,7 +65,8 @@ int by_hand_detach(struct node *n, const char *name, char *why, size_t size)
     struct database *db = catalog_find(n, name);
 
     if (db == NULL && kept_give_up(n, name)) {
-        return kept_write(n);
+        (void)kept_write(n);
+        return 0;
     }
     if (db == NULL) {
         snprintf(why, size, "this node has no database %s", name);

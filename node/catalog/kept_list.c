@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/err.h"
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "base/new_file.h"
@@ -66,6 +67,9 @@ void kept_try_again(struct node *n)
 {
     struct list *next;
 
+    if (n->watch.list_outdated) {
+        (void)kept_write(n);
+    }
     for (struct list *l = n->watch.missing.next;
          !n->stopping && l != &n->watch.missing; l = next) {
         struct former *f = LIST_ENTRY(l, struct former, link);
@@ -132,7 +136,7 @@ static void list_path(const struct node *n, char *out)
     snprintf(out, LIST_PATH_BYTES, "%s/databases", n->options->raft_path);
 }
 
-int kept_write(struct node *n)
+static int write_list(struct node *n)
 {
     char path[LIST_PATH_BYTES];
     FILE *f;
@@ -150,6 +154,21 @@ int kept_write(struct node *n)
     write_missing(n, f);
     FAILPOINT("file.databases");
     return new_file_end(f, path);
+}
+
+int kept_write(struct node *n)
+{
+    int rv = write_list(n);
+
+    if (rv != 0 && !n->watch.list_outdated) {
+        log_warn("databases_file",
+                 "why=\"cannot write %s/databases: %s. The node tries again "
+                 "every second; a restart before that uses the old list of "
+                 "attached databases\"",
+                 n->options->raft_path, err_str(rv));
+    }
+    n->watch.list_outdated = rv != 0;
+    return rv;
 }
 
 /* One that cannot be kept any more stops none of the others. */

@@ -7,7 +7,8 @@
 
 /* Add what was attached before the last stop. */
 void kept_load(struct node *n);
-/* Write down what is attached now. */
+/* Writes the list of attached databases. After a failure, which is logged,
+ * kept_try_again repeats the write. */
 int kept_write(struct node *n);
 
 /* One is gone: whatever is to be at that path next. */

@@ -34,8 +34,8 @@ static bool call(struct node *n, struct database *db, const char *name)
         return false;
     }
     catalog_reindex(n, db);
-    if (db->attached && kept_write(n) != 0) {
-        log_warn("databases_file", "why=\"cannot be written\"");
+    if (db->attached) {
+        (void)kept_write(n);
     }
     return true;
 }

@@ -16,7 +16,6 @@
  * where the file stands, or it could not be told from a file that somebody else
  * wrote to. */
 #include "node/copy/before_forgetting.h"
-#include "node/copy/changed.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -97,7 +96,7 @@ static void start_sync(struct node *n, struct database *db)
     s->upto = db->copy.at.position;
     s->group = db->group;
     n->watch.group[s->group].syncing++;
-    changed_start_background(n, db, &s->job, run_sync, sync_done);
+    job_start_background(n, db, &s->job, run_sync, sync_done);
 }
 
 /* Is the file one that the next start must find in the log? Others are fetched

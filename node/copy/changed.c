@@ -46,9 +46,10 @@ void changed_report(struct database *db, enum path_change change)
 /* The hashes of a stale copy cannot tell whether pages have changed. */
 static bool is_written(const struct database *db)
 {
-    enum foreign_write found = db->apply == NULL || copy_is_busy(db)
-                                   ? FOREIGN_NONE
-                                   : stamp_compare(db->apply);
+    enum foreign_write found =
+        gate_is_exclusive(&db->copy.gate) || db->apply == NULL
+            ? FOREIGN_NONE
+            : stamp_compare(db->apply);
 
     return found == FOREIGN_OVERWRITTEN ||
            (found == FOREIGN_TOUCHED && db->copy.state == DB_READY &&
@@ -70,14 +71,6 @@ void changed_look(struct database *db)
     } else if (copy_is_watched(db) && is_written(db)) {
         changed_report(db, PATH_WRITTEN);
     }
-}
-
-void changed_start_background(struct node *n, struct database *db,
-                              struct job *job, void (*run)(struct job *),
-                              void (*done)(struct job *))
-{
-    changed_look(db);
-    job_start_background(n, db, job, run, done);
 }
 
 bool changed_has_file(const struct session *s, bool lately)

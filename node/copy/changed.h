@@ -20,12 +20,6 @@ enum paths_are changed_paths(const struct database *db);
 /* Look at the files of `db` now. */
 void changed_look(struct database *db);
 
-/* Starts a job that runs beside commits. A foreign write is invisible while a
- * job has the file, so this looks for one first. */
-void changed_start_background(struct node *n, struct database *db,
-                              struct job *job, void (*run)(struct job *),
-                              void (*done)(struct job *));
-
 /* Reports a change to the copy, and logs it if it interrupts the service. */
 void changed_report(struct database *db, enum path_change change);
 

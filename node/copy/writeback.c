@@ -17,7 +17,6 @@
  * of this is ever in the way of a transaction that has begun: who reads, and
  * then writes, has no busy handler, and would fail. */
 #include "node/copy/writeback.h"
-#include "node/copy/changed.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -184,7 +183,7 @@ static void start_copy(struct node *n, struct database *db,
     c->txid = db->copy.at.position.txid;
     apply_frames(db->apply, &frames, &c->before);
     n->writing_back++;
-    changed_start_background(n, db, &c->job, run, done);
+    job_start_background(n, db, &c->job, run, done);
 }
 
 /* For how long has nothing been written? */
@@ -302,7 +301,7 @@ static void start_backfill(struct node *n, struct database *db)
         let_rest(db);
     }
     n->writing_back++;
-    changed_start_background(n, db, &b->job, run_backfill, backfill_done);
+    job_start_background(n, db, &b->job, run_backfill, backfill_done);
 }
 
 static void start_over(struct database *db)

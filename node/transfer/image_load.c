@@ -17,6 +17,8 @@
 #include "node/core/job.h"
 #include "node/transfer/image_fetch.h"
 #include "node/transfer/images.h"
+#include "replication/copy/health.h"
+#include "vfs/file/other_users.h"
 
 const struct checksum *image_load_sum(const struct image_fetch *f)
 {
@@ -227,8 +229,9 @@ static void run_install(struct job *job)
     struct database *db = job->db;
     struct image_fetch *f = db->fetch;
     /* Once: should an image not do, there is no more to be kept. */
-    enum image_over over =
-        db->copy.fetch.installed_us == 0 ? IMAGE_KEEP : IMAGE_REPLACE;
+    enum image_over over = db->copy.fetch.installed_us != 0 ? IMAGE_REPLACE
+                           : db->copy.record.member         ? IMAGE_EVICT
+                                                            : IMAGE_KEEP;
 
     if (f->patch != NULL) {
         job->rv = commit_patch(db);
@@ -342,6 +345,22 @@ static void installed(struct node *n, struct database *db, const char *aside)
     }
 }
 
+static void report_locked(struct job *job)
+{
+    uint32_t pid = other_users_lock_holder(job->db->path);
+    char program[64] = "another program";
+
+    if (pid != 0) {
+        health_program(pid, program, sizeof program);
+    }
+    snprintf(job->text, sizeof job->text,
+             "cannot replace %.280s with the cluster's copy: %s holds a lock "
+             "on it. Stop that program or let it close the file; the node then "
+             "continues automatically",
+             job->db->path, program);
+    (void)copy_blocked(job->db, BLOCKED_LOCKED, job->text);
+}
+
 static void install_done(struct job *job)
 {
     struct install_job *i = LIST_ENTRY(job, struct install_job, job);
@@ -351,6 +370,9 @@ static void install_done(struct job *job)
     } else if (i->differs) {
         refuse(job->node, job->db, job->text);
     } else {
+        if (job->rv == ERR_BUSY && !job->db->fetch->in_place) {
+            report_locked(job);
+        }
         image_fetch_failed(job->node, job->db, job->rv, job->text);
     }
     free(i);

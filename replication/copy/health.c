@@ -162,7 +162,8 @@ static const char *phase(const struct database *db)
     case DB_ENROLLING:
         return "it is being added to the cluster";
     case DB_FETCHING:
-        return db->copy.blocked == BLOCKED_NO_SOURCE
+        return db->copy.blocked == BLOCKED_NO_SOURCE ||
+                       db->copy.blocked == BLOCKED_LOCKED
                    ? copy_blocked_text(&db->copy)
                    : "its content is being fetched from another node";
     default:

@@ -29,7 +29,9 @@ static const struct {
 } obstacles[] = {
     [BLOCKED_NONE] = {~(STATE(RESTORING) | STATE(REFUSED)), 0},
     [BLOCKED_PERMISSION] = {STATE(OPENING), 1000000},
-    [BLOCKED_LOCKED] = {STATE(OPENING) | STATE(PLACING) | STATE(READY), 100000},
+    [BLOCKED_LOCKED] = {STATE(OPENING) | STATE(PLACING) | STATE(FETCHING) |
+                            STATE(READY),
+                        100000},
     [BLOCKED_DISK_FULL] = {STATE(OPENING) | STATE(PLACING) | STATE(FETCHING) |
                                STATE(READY),
                            1000000},

@@ -8,6 +8,8 @@
 #include <cmocka.h>
 
 #include "base/log.h"
+#include "node/catalog/by_hand.h"
+#include "node/copy/changed.h"
 #include "node/copy/replaced.h"
 #include "node/copy/staging.h"
 #include "replication/copy/health.h"
@@ -169,6 +171,72 @@ static void another_file_is_saved_and_the_database_restored(void **state)
         assert_all_have(s, &before);
         assert_true(check_is_saved(file_of(s, B), &other));
     }
+    finish(s, B);
+}
+
+static void an_overwrite_is_noticed_while_a_checkpoint_runs(void **state)
+{
+    struct sim *s = cluster(3, 0);
+    struct database *db = node_db(&s->nodes[A], 0);
+    struct file_state other;
+
+    (void)state;
+    write_on(s, A, 1);
+    for (unsigned i = 0; !copy_is_busy(db); i++) {
+        assert_true(i < 100000);
+        pass(s, 50);
+    }
+    assert_false(gate_is_exclusive(&db->copy.gate));
+    pages_fill(s, &other);
+    fault_overwrite(file_of(s, A), &other);
+    changed_look(db); /* This precedes every commit. */
+    assert_int_equal(db->copy.state, DB_RESTORING);
+    finish(s, A);
+}
+
+/* The program's connection keeps its lock on the overwritten file. */
+static void an_idle_program_does_not_block_the_restore_at_a_start(void **state)
+{
+    struct sim *s = cluster(3, 5);
+    struct file_state before = *file_now(file_of(s, A)), other;
+
+    (void)state;
+    pages_fill(s, &other);
+    pages_set_rollback_mode(&other);
+    node_stop(&s->nodes[A], SECOND);
+    fault_overwrite(file_of(s, A), &other);
+    assert_all_have(s, &before);
+    assert_true(check_is_saved(file_of(s, A), &other));
+    finish(s, A);
+}
+
+static void the_list_of_attached_databases_survives_a_full_disk(void **state)
+{
+    struct sim *s = create(3, 0);
+    struct sim_node *n = &s->nodes[B];
+    char why[TEXT_MAX];
+
+    (void)state;
+    path_list_attached(n, 0);
+    memset(n->flags, 0, sizeof n->flags);
+    start(s);
+    n->disk.full_until_us = s->now_us + 3 * SECOND;
+    assert_int_equal(by_hand_detach(&n->node, "shops", why, sizeof why), 0);
+    node_turn_soon(n);
+    pass(s, 5 * SECOND);
+    node_kill(n, true);
+    node_start(n);
+    assert_null(node_db(n, 0));
+
+    pass(s, 3 * SECOND);
+    n->disk.full_until_us = s->now_us + SECOND;
+    assert_int_not_equal(
+        by_hand_attach(&n->node, "shops", "/1/shops", why, sizeof why), 0);
+    assert_non_null(strstr(why, "Nothing was attached"));
+    pass(s, 3 * SECOND);
+    assert_null(node_db(n, 0));
+    assert_int_equal(
+        by_hand_attach(&n->node, "shops", "/1/shops", why, sizeof why), 0);
     finish(s, B);
 }
 
@@ -398,6 +466,9 @@ int main(void)
         cmocka_unit_test(a_deleted_file_is_recreated_without_a_peer),
         cmocka_unit_test(a_database_that_a_program_recreates_replaces_the_old),
         cmocka_unit_test(another_file_is_saved_and_the_database_restored),
+        cmocka_unit_test(an_overwrite_is_noticed_while_a_checkpoint_runs),
+        cmocka_unit_test(an_idle_program_does_not_block_the_restore_at_a_start),
+        cmocka_unit_test(the_list_of_attached_databases_survives_a_full_disk),
         cmocka_unit_test(a_verification_repairs_a_corrupt_page),
         cmocka_unit_test(health_clears_when_the_permissions_are_back),
         cmocka_unit_test(a_file_on_a_full_disk_catches_up_later),

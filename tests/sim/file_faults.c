@@ -93,17 +93,6 @@ void file_stop_programs(struct file *f)
     reader_end(f);
 }
 
-/* A starting node cannot replace a file in rollback mode while programs have it
- * open, so the operator stops them. */
-static void stop_blocking_programs(struct file *f)
-{
-    const struct inode *i = file_inode(f, FILE_PART_DB);
-
-    if (f->tampered && i != NULL && i->size >= SIM_PAGE && i->bytes[18] == 1) {
-        file_stop_programs(f);
-    }
-}
-
 /* ---- faults that destroy a copy ------------------------------------------ */
 
 void fault_delete(struct file *f, unsigned parts, bool may_recreate)
@@ -251,7 +240,6 @@ void fault_reader(struct file *f)
 void file_prepare_start(struct file *f)
 {
     delete_part(f, ".link"); /* A new database may have only one name. */
-    stop_blocking_programs(f);
     if (f->tampered && file_is_malformed(f)) {
         file_stop_programs(f);
         file_remove(f);

@@ -152,14 +152,54 @@ static int move_pages(struct apply *a, const struct moved_page *pages,
     return sqlite_code_err(rc);
 }
 
+/* Tells the stamp how these pages change the size and the header. */
+static int announce_pages(struct apply *a, const struct moved_page *pages,
+                          uint32_t count)
+{
+    uint32_t page_size = a->files.page_size;
+    int64_t size = (int64_t)pages[count - 1].page * page_size;
+    uint8_t header[DB_HEADER_BYTES];
+    int rc;
+
+    size = size > a->stamp.shape.size ? size : a->stamp.shape.size;
+    if (pages[0].page != 1) {
+        return stamp_before_write(a, size, NULL);
+    }
+    rc = a->files.wal->pMethods->xRead(
+        a->files.wal, header, sizeof header,
+        (sqlite3_int64)(wal_frame_offset(page_size, pages[0].frame) +
+                        WAL_FRAME_HEADER_BYTES));
+    return rc != SQLITE_OK ? sqlite_code_err(rc)
+                           : stamp_before_write(a, size, header);
+}
+
+static int move_stamped(struct apply *a, const struct moved_page *pages,
+                        uint32_t count)
+{
+    int err = announce_pages(a, pages, count);
+
+    if (err != 0) {
+        return err;
+    }
+    err = move_pages(a, pages, count);
+    return stamp_after_write(a) != 0 ? ERR_FOREIGN : err;
+}
+
 /* The file now holds the whole database: its size, and safely so. */
 static int finish_file(struct apply *a)
 {
     sqlite3_file *db = a->files.db;
-    int rc = db->pMethods->xTruncate(
-        db, (sqlite3_int64)a->h.db_pages * a->files.page_size);
+    int64_t size = (int64_t)a->h.db_pages * a->files.page_size;
+    int err = 0;
 
-    return rc != SQLITE_OK ? sqlite_code_err(rc) : apply_sync_file(a, db);
+    if (size != a->stamp.shape.size) {
+        err = stamp_before_write(a, size, NULL);
+    }
+    if (a->stamp.writing) {
+        err = sqlite_code_err(db->pMethods->xTruncate(db, size));
+        err = stamp_after_write(a) != 0 ? ERR_FOREIGN : err;
+    }
+    return err != 0 ? err : apply_sync_file(a, db);
 }
 
 /* Write frames after..safe back; READ0 is held exclusively. */
@@ -180,7 +220,7 @@ static int backfill(struct apply *a, uint32_t after, uint32_t safe,
     }
     FAILPOINT("checkpoint.synced");
     info->backfill_attempted = safe;
-    err = move_pages(a, pages, count);
+    err = count > 0 ? move_stamped(a, pages, count) : 0;
     FAILPOINT("checkpoint.moved");
     free(pages);
     if (err == 0 && safe - held_back == a->h.frames &&
@@ -227,11 +267,7 @@ static int checkpoint(struct apply *a, uint32_t held_back, bool *complete)
     if (err != 0) {
         return err == ERR_BUSY ? 0 : err;
     }
-    err = stamp_before_write(a);
-    if (err == 0) {
-        err = backfill_what_is_safe(a, held_back, complete);
-        stamp_after_write(a);
-    }
+    err = backfill_what_is_safe(a, held_back, complete);
     base_shm_unlock_exclusive(a->files.db, SLOT_READ0, 1);
     return err;
 }

@@ -4,8 +4,10 @@
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "vfs/file/apply_internal.h"
+#include "vfs/file/locked_files.h"
 
 /* Every connection to a database in WAL mode holds a shared lock here. */
 #define SHARED_BYTE 0x40000002
@@ -88,4 +90,34 @@ uint32_t other_users_oldest_reader(struct apply *a)
         }
     }
     return reader;
+}
+
+/* A length of 0 stands for all bytes from `start` on. */
+static uint32_t holder_of(const char *path, off_t start, off_t len)
+{
+    struct flock lock = {.l_type = F_WRLCK,
+                         .l_whence = SEEK_SET,
+                         .l_start = start,
+                         .l_len = len};
+    int fd = unlocked_file_open(path, O_RDONLY);
+    bool held = fd >= 0 && fcntl(fd, F_GETLK, &lock) == 0 &&
+                lock.l_type != F_UNLCK && lock.l_pid > 0;
+
+    if (fd >= 0) {
+        close(fd);
+    }
+    return held ? (uint32_t)lock.l_pid : 0;
+}
+
+uint32_t other_users_lock_holder(const char *path)
+{
+    char shm[PATH_MAX + 8];
+    uint32_t writer;
+
+    if (locked_file_is(path)) {
+        return 0; /* Closing the -shm would drop the node's locks on it. */
+    }
+    snprintf(shm, sizeof shm, "%s-shm", path);
+    writer = holder_of(shm, SHM_LOCKS_AT + SLOT_WRITE, 1);
+    return writer != 0 ? writer : holder_of(path, 0, 0);
 }

@@ -14,4 +14,8 @@ bool other_users_connected(const struct apply *a);
  */
 uint32_t other_users_oldest_reader(struct apply *a);
 
+/* Returns a process that holds a lock on the database at `path`, preferably the
+ * writer, or 0 if none is visible or this process has the database open. */
+uint32_t other_users_lock_holder(const char *path);
+
 #endif

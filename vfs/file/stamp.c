@@ -1,10 +1,14 @@
 #include "vfs/file/stamp.h"
 
+#include <pthread.h>
 #include <string.h>
 #include <sys/stat.h>
 
 #include "base/err.h"
 #include "vfs/file/apply_internal.h"
+
+/* Guards all stamps. It is never held during a write or a sync. */
+static pthread_mutex_t stamps = PTHREAD_MUTEX_INITIALIZER;
 
 /* Returns 0 if the path names another file, or none. */
 static int64_t modified_ns(const struct apply *a)
@@ -19,7 +23,7 @@ static int64_t modified_ns(const struct apply *a)
 }
 
 /* A short read leaves zeros. Returns false if the disk fails. */
-static bool read_size_and_header(const struct apply *a, struct stamp *out)
+static bool read_shape(const struct apply *a, struct stamp_shape *out)
 {
     sqlite3_file *db = a->files.db;
     sqlite3_int64 size = 0;
@@ -32,38 +36,97 @@ static bool read_size_and_header(const struct apply *a, struct stamp *out)
     return rc == SQLITE_OK || rc == SQLITE_IOERR_SHORT_READ;
 }
 
-enum foreign_write stamp_compare(const struct apply *a)
+/* A read beside a write of the header can see a mixture of both versions. */
+static bool is_between(const struct stamp_shape *found,
+                       const struct stamp_shape *from,
+                       const struct stamp_shape *to)
 {
-    int64_t now_ns = modified_ns(a);
-    struct stamp found;
-
-    if (now_ns == 0 || (now_ns == a->stamp.modified_ns && !a->stamp.touched)) {
-        return FOREIGN_NONE;
+    for (size_t i = 0; i < DB_HEADER_BYTES; i++) {
+        if (found->header[i] != from->header[i] &&
+            found->header[i] != to->header[i]) {
+            return false;
+        }
     }
-    return read_size_and_header(a, &found) &&
-                   (found.size != a->stamp.size ||
-                    memcmp(found.header, a->stamp.header,
-                           sizeof found.header) != 0)
-               ? FOREIGN_OVERWRITTEN
-               : FOREIGN_TOUCHED;
+    return (found->size >= from->size || found->size >= to->size) &&
+           (found->size <= from->size || found->size <= to->size);
 }
 
-void stamp_after_write(struct apply *a)
+static enum foreign_write compare(const struct apply *a)
 {
-    a->stamp.modified_ns = modified_ns(a);
-    (void)read_size_and_header(a, &a->stamp);
+    const struct stamp *s = &a->stamp;
+    int64_t now_ns = modified_ns(a);
+    struct stamp_shape found;
+
+    if (now_ns == 0 || (now_ns == s->modified_ns && !s->touched)) {
+        return FOREIGN_NONE;
+    }
+    if (read_shape(a, &found) &&
+        !is_between(&found, &s->shape, s->writing ? &s->planned : &s->shape)) {
+        return FOREIGN_OVERWRITTEN;
+    }
+    return s->writing && !s->touched ? FOREIGN_NONE : FOREIGN_TOUCHED;
+}
+
+enum foreign_write stamp_compare(const struct apply *a)
+{
+    enum foreign_write found;
+
+    pthread_mutex_lock(&stamps);
+    found = compare(a);
+    pthread_mutex_unlock(&stamps);
+    return found;
 }
 
 void stamp_take(struct apply *a)
 {
-    stamp_after_write(a);
-    a->stamp.touched = false;
+    struct stamp taken = {.modified_ns = modified_ns(a)};
+
+    (void)read_shape(a, &taken.shape);
+    pthread_mutex_lock(&stamps);
+    a->stamp = taken;
+    pthread_mutex_unlock(&stamps);
 }
 
-int stamp_before_write(struct apply *a)
+int stamp_before_write(struct apply *a, int64_t size, const uint8_t *header)
 {
-    enum foreign_write found = stamp_compare(a);
+    struct stamp *s = &a->stamp;
+    struct stamp_shape before;
+    bool readable = read_shape(a, &before);
+    enum foreign_write found;
 
-    a->stamp.touched = found != FOREIGN_NONE;
+    pthread_mutex_lock(&stamps);
+    found = compare(a);
+    if (found == FOREIGN_NONE && readable) {
+        s->shape = before; /* A failing disk is not a foreign write. */
+    }
+    s->touched = found != FOREIGN_NONE;
+    s->writing = found != FOREIGN_OVERWRITTEN;
+    s->planned.size = size;
+    memcpy(s->planned.header, header != NULL ? header : s->shape.header,
+           DB_HEADER_BYTES);
+    pthread_mutex_unlock(&stamps);
     return found == FOREIGN_OVERWRITTEN ? ERR_FOREIGN : 0;
+}
+
+/* An overwritten file keeps the old shape, so every later look notices it. */
+int stamp_after_write(struct apply *a)
+{
+    struct stamp *s = &a->stamp;
+    int64_t now_ns = modified_ns(a);
+    struct stamp_shape found;
+    bool ours;
+
+    if (!read_shape(a, &found)) {
+        found = s->planned;
+    }
+    ours = is_between(&found, &s->shape, &s->planned);
+    pthread_mutex_lock(&stamps);
+    if (ours) {
+        s->shape = found;
+        s->modified_ns = now_ns;
+    }
+    s->touched = s->touched || !ours;
+    s->writing = false;
+    pthread_mutex_unlock(&stamps);
+    return ours ? 0 : ERR_FOREIGN;
 }

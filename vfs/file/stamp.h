@@ -13,10 +13,18 @@
 
 struct apply;
 
+struct stamp_shape {
+    int64_t size;
+    uint8_t header[DB_HEADER_BYTES];
+};
+
 /* The database file as the node left it. It is part of struct apply. */
 struct stamp {
-    int64_t size, modified_ns;
-    uint8_t header[DB_HEADER_BYTES];
+    struct stamp_shape shape;
+    /* While a checkpoint writes, the file is between `shape` and `planned`. */
+    struct stamp_shape planned;
+    int64_t modified_ns;
+    bool writing;
     bool touched; /* The time had changed before the last checkpoint. */
 };
 
@@ -26,14 +34,15 @@ enum foreign_write {
     FOREIGN_OVERWRITTEN /* The size or the header differs. */
 };
 
-/* No job may use `a` during any of these calls. */
+/* Another thread may checkpoint or sync `a` during this call. */
 enum foreign_write stamp_compare(const struct apply *a);
 /* Accepts the file as it is now. */
 void stamp_take(struct apply *a);
 
-/* A checkpoint writes between these two calls. The first returns ERR_FOREIGN if
- * the file was overwritten, and otherwise 0. */
-int stamp_before_write(struct apply *a);
-void stamp_after_write(struct apply *a);
+/* A checkpoint changes the file only between these two calls. It may extend or
+ * truncate the file to `size`, and write `header` unless that is NULL. Both
+ * return ERR_FOREIGN if the file was overwritten, and otherwise 0. */
+int stamp_before_write(struct apply *a, int64_t size, const uint8_t *header);
+int stamp_after_write(struct apply *a);
 
 #endif

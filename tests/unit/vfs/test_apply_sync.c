@@ -5,6 +5,7 @@
 #include "tests/unit/vfs/write_back.h"
 
 #include "base/err.h"
+#include "vfs/file/apply_internal.h"
 
 static int syncs;
 static int writes_to_db;
@@ -142,9 +143,80 @@ static void a_wal_that_a_reader_keeps_is_synced_at_the_close(void **state)
     sqlite3_vfs_unregister(&vfs);
 }
 
+/* ---- foreign writes beside a checkpoint ---------------------------------- */
+
+static struct {
+    struct pair *pair;
+    int steps, overwrite_at;
+    bool overwritten;
+} beside;
+
+/* Runs before each write and sync, as the node's loop may. Step `overwrite_at`
+ * copies a larger file over the database. */
+static void look_beside(void)
+{
+    sqlite3_file *db = real(beside.pair->a->files.db);
+
+    if (++beside.steps == beside.overwrite_at) {
+        const struct timespec long_ago[2] = {{1, 0}, {1, 0}};
+
+        assert_int_equal(db->pMethods->xTruncate(db, 16 << 20), SQLITE_OK);
+        assert_int_equal(
+            utimensat(AT_FDCWD, beside.pair->follower, long_ago, 0), 0);
+        beside.overwritten = true;
+    }
+    assert_int_equal(stamp_compare(beside.pair->a),
+                     beside.overwritten ? FOREIGN_OVERWRITTEN : FOREIGN_NONE);
+}
+
+static void look_at_sync(int which)
+{
+    (void)which;
+    look_beside();
+}
+
+static void look_at_write(int which, const void *bytes, size_t len, uint64_t at)
+{
+    (void)bytes;
+    (void)len;
+    (void)at;
+    look_at_sync(which);
+}
+
+static void a_foreign_write_is_seen_at_every_step_of_a_checkpoint(void **state)
+{
+    int step = 0;
+
+    (void)state;
+    do {
+        struct pair p;
+        sqlite3_vfs vfs;
+
+        stand_there(&p, &vfs);
+        beside.pair = &p;
+        beside.steps = 0;
+        beside.overwrite_at = ++step;
+        beside.overwritten = false;
+        front.sync = look_at_sync;
+        front.write = look_at_write;
+        (void)apply_checkpoint(p.a);
+        front.sync = NULL;
+        front.write = NULL;
+        assert_int_equal(stamp_compare(p.a), beside.overwritten
+                                                 ? FOREIGN_OVERWRITTEN
+                                                 : FOREIGN_NONE);
+        assert_int_equal(apply_close(p.a, false), 0);
+        p.a = NULL;
+        pair_end(&p);
+        sqlite3_vfs_unregister(&vfs);
+    } while (beside.overwritten);
+    assert_true(step > 3);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_foreign_write_is_seen_at_every_step_of_a_checkpoint),
         cmocka_unit_test(a_wal_that_a_reader_keeps_is_synced_at_the_close),
         cmocka_unit_test(
             after_a_failed_sync_of_the_wal_no_page_is_written_back),

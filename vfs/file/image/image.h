@@ -52,7 +52,10 @@ uint32_t image_writer_page_size(const struct image_writer *w);
 enum image_over {
     IMAGE_REPLACE, /* it is not needed any more */
     IMAGE_KEEP,    /* it is kept aside */
-    IMAGE_NEW      /* there was none: one that has come since stays, -EEXIST */
+    /* As IMAGE_KEEP, but programs that merely have the file open do not delay a
+     * rename. They keep the saved file, and cannot write to it. */
+    IMAGE_EVICT,
+    IMAGE_NEW /* there was none: one that has come since stays, -EEXIST */
 };
 
 /* Verify against `checksum` (ERR_MISMATCH), sync, and put the image in place:

@@ -19,6 +19,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/err.h"
@@ -351,6 +352,31 @@ static int replace_by_rename(struct image_writer *w, bool was_wal,
     return err != 0 ? err : image_sync_folder(w->path);
 }
 
+/* A connection in WAL mode holds its lock until it is closed, which may be
+ * never. The path is vacated first, so that no program can pair the old file's
+ * -wal with the new file. */
+static int evict(struct image_writer *w, char aside[PATH_MAX])
+{
+    char from[PATH_MAX + 16], to[PATH_MAX + 16];
+    struct stat st;
+    int err;
+
+    snprintf(from, sizeof from, "%s-journal", w->path);
+    if (stat(from, &st) == 0 && st.st_size > 0) {
+        return ERR_BUSY; /* A program is in the middle of a transaction. */
+    }
+    err = aside_by_link(w, aside);
+    if (err != 0) {
+        return err;
+    }
+    snprintf(from, sizeof from, "%s-wal", w->path);
+    snprintf(to, sizeof to, "%s-wal", aside);
+    if ((rename(from, to) != 0 && errno != ENOENT) || unlink(w->path) != 0) {
+        return -errno;
+    }
+    return place_new(w);
+}
+
 /* ---- all together -------------------------------------------------------- */
 
 /* Is it whole, a WAL-mode database, and safely on disk? */
@@ -398,6 +424,7 @@ static int install(struct image_writer *w, enum image_over over,
 {
     enum file_kind kind;
     uint32_t page_size = 0;
+    bool keep = over != IMAGE_REPLACE;
     int err = look(w, &kind, &page_size);
 
     if (err != 0) {
@@ -414,10 +441,10 @@ static int install(struct image_writer *w, enum image_over over,
             return -EEXIST;
         }
         if (kind == FILE_WAL && page_size == w->page_size) {
-            return replace_in_place(w, over == IMAGE_KEEP, aside);
+            return replace_in_place(w, keep, aside);
         }
-        return replace_by_rename(w, kind == FILE_WAL, over == IMAGE_KEEP,
-                                 aside);
+        err = replace_by_rename(w, kind == FILE_WAL, keep, aside);
+        return err == ERR_BUSY && over == IMAGE_EVICT ? evict(w, aside) : err;
     case FILE_NOT_SQLITE:
         break;
     }
