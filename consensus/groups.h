@@ -167,6 +167,11 @@ unsigned groups_voters(const struct groups *g, unsigned group, uint64_t *ids);
  * its members are not changing. */
 bool groups_is_majority_with(const struct groups *g, unsigned group,
                              uint64_t peer);
+/* Returns the time since this node started the group, or saw its members
+ * change. */
+uint64_t groups_members_age_us(const struct groups *g, unsigned group);
+/* Returns true if no restart can take this node back to an earlier term. */
+bool groups_term_is_stored(const struct groups *g, unsigned group);
 /* Is there a connection to this member, or is it this node? */
 bool groups_is_connected(const struct groups *g, uint64_t id);
 /* Returns how long a connected peer has been silent, and 0 for any other. */

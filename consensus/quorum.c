@@ -49,6 +49,16 @@ bool groups_is_majority_with(const struct groups *g, unsigned group,
     return core_commits_in_pairs(g->groups[group]->core, peer);
 }
 
+uint64_t groups_members_age_us(const struct groups *g, unsigned group)
+{
+    return core_members_age_us(g->groups[group]->core);
+}
+
+bool groups_term_is_stored(const struct groups *g, unsigned group)
+{
+    return core_term_is_stored(g->groups[group]->core);
+}
+
 bool groups_is_connected(const struct groups *g, uint64_t id)
 {
     for (unsigned i = 0; i < g->n_members; i++) {

@@ -25,6 +25,7 @@
 #include "replication/fsm/state_machine.h"
 #include "replication/lease/leader_proof.h"
 #include "replication/lease/lease_table.h"
+#include "replication/lease/promises.h"
 #include "wire/node_message.h"
 
 struct group_state {
@@ -34,6 +35,7 @@ struct group_state {
     struct machine_events events;
     struct lease_table leases; /* used while this node leads */
     struct leader_proof proof;
+    struct promises promises;
     struct read_index read;
     uint64_t former;    /* the last leader but this node; 0: none known */
     uint64_t taking_us; /* when it was last asked for its leases */

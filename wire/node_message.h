@@ -61,11 +61,14 @@ struct lease_message {
     struct uuid db;
     uint64_t epoch; /* counts grants, over all leaders; 0 in a first ask */
     /* GRANT: the leader's last log index. ASK: a number that stays the same
-     * until the node releases the lease or restarts. */
+     * until the node releases the lease or restarts. PROBE: 1 asks for a
+     * report (replication/lease/promises.h). */
     uint64_t index;
     uint64_t term;  /* of the leader; TAKE: of the new one */
     uint64_t stamp; /* when it was asked or probed */
-    uint64_t us;    /* GRANT: valid so long after `stamp`; TABLE: from now on */
+    /* GRANT: valid so long after `stamp`; TABLE: from now on. ALIVE: 0, or 1
+     * more than the time for which the sender's earlier promises last. */
+    uint64_t us;
     union {
         uint64_t node; /* TABLE: who holds it */
         /* GRANT, RELEASE: not 0 if an earlier transaction can still commit

@@ -6,6 +6,7 @@
  * event. */
 #include <stdio.h>
 
+#include "base/clock.h"
 #include "base/out_of_memory.h"
 #include "consensus/event/server.h"
 #include "wire/raft_message.h"
@@ -55,6 +56,7 @@ void core_read_members(struct core *c)
     raft_configuration_close(&c->members);
     raft_configuration_init(&c->members);
     c->members_index = 0;
+    c->members_read_us = clock_us();
     if (len > 0 && raft_conf_decode(bytes, len, &c->members) != 0) {
         core_fail(c, RAFT_MALFORMED); /* it was looked at when it came */
         return;

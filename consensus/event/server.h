@@ -60,7 +60,8 @@ struct core {
     /* The newest members by the log; 0: none yet. */
     struct raft_configuration members;
     raft_index members_index;
-    raft_index members_told; /* the last that the library knows as committed */
+    uint64_t members_read_us; /* The start or the last change was then. */
+    raft_index members_told;  /* the last that the library knows as committed */
 
     /* As written. The library may forget a vote, this one stays (rules.c). */
     raft_term term;

@@ -1,6 +1,7 @@
 /* What can be asked. */
 #include <string.h>
 
+#include "base/clock.h"
 #include "consensus/event/server.h"
 
 /* Configurations and barriers of a few elections. */
@@ -163,6 +164,16 @@ bool core_is_transferring(const struct core *c)
 bool core_is_changing(const struct core *c)
 {
     return c->members_index > c->applied;
+}
+
+uint64_t core_members_age_us(const struct core *c)
+{
+    return clock_us() - c->members_read_us;
+}
+
+bool core_term_is_stored(const struct core *c)
+{
+    return c->meta_write <= store_durable(c->host->options.store);
 }
 
 unsigned core_servers(const struct core *c, uint64_t *ids, unsigned max)

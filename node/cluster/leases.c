@@ -17,7 +17,8 @@
  * All of them may be lost: whoever waits asks again. A new leader that gets no
  * TABLE waits until whatever was granted before has run out, if anything was,
  * and grants nothing to who did not hold it before every connected member
- * that may write has said ALIVE. */
+ * that may write has said ALIVE. If the old leader is gone, the PROBE also asks
+ * how long that wait has to be (replication/lease/promises.h). */
 #include "node/cluster/leases.h"
 #include "node/core/catalog.h"
 #include "node/core/send.h"
@@ -48,7 +49,8 @@ static bool leads(const struct group_state *g)
 static void probe(struct group_state *g, uint64_t now)
 {
     struct node *n = g->node;
-    struct lease_message l = {.term = g->proof.term, .stamp = now};
+    struct lease_message l = {
+        .term = g->proof.term, .stamp = now, .index = now < g->leases.opens_us};
 
     if (now - g->proof.probed_us < AGAIN_US) {
         return;
@@ -114,6 +116,79 @@ static uint64_t proved_until(const struct group_state *g, uint64_t now)
     return lease_us(g) + proved_since(g, now);
 }
 
+/* Keeps the proof fresh while requests depend on it. An unused proof would only
+ * prolong the wait of the next leader. */
+static void refresh_proof(struct group_state *g, uint64_t now)
+{
+    if (now - g->proof.needed_us < g->node->env.times.unused_us &&
+        proved_until(g, now) < now + lease_us(g) / 2) {
+        probe(g, now);
+    }
+}
+
+/* ---- the leases of earlier terms ----------------------------------------- */
+
+static void promise(struct group_state *g, uint64_t term)
+{
+    promises_note(&g->promises, term,
+                  now_of(g) + lease_outlived_us(lease_us(g)));
+}
+
+/* A node forgets its promises when it restarts, and the majorities of old and
+ * new members need not overlap. Returns when neither matters any more. */
+static uint64_t unsettled_until(const struct group_state *g, uint64_t now)
+{
+    uint64_t age = groups_members_age_us(g->node->groups, g->group);
+    uint64_t wait = lease_outlived_us(lease_us(g));
+
+    return age < wait ? now + wait - age : now;
+}
+
+/* Ends this node's leases of the terms before `term`. Returns the report for
+ * the leader of that term, as in struct lease_message. */
+static uint64_t report_promises(struct group_state *g, uint64_t term)
+{
+    uint64_t now = now_of(g), until = unsettled_until(g, now);
+    uint64_t promised = promises_before(&g->promises, term);
+
+    if (!groups_term_is_stored(g->node->groups, g->group)) {
+        return 0;
+    }
+    for_each_in_shard (db, g->node, g->group) {
+        lease_end_earlier(db, term);
+    }
+    return 1 + (promised > until ? promised : until) - now;
+}
+
+/* A former leader that responds will send its table, which also saves fences.
+ */
+static bool expects_table(const struct group_state *g)
+{
+    const struct groups *groups = g->node->groups;
+
+    return g->former != 0 && groups_is_connected(groups, g->former) &&
+           groups_silent_ms(groups, g->former) < lease_us(g) / 1000;
+}
+
+/* Shortens the wait of a new leader to what the voters have reported. */
+static void open_early(struct group_state *g, uint64_t now)
+{
+    uint64_t voters[NODES_MAX];
+    unsigned n = groups_voters(g->node->groups, g->group, voters);
+    uint64_t end = promises_end(&g->promises, voters, n);
+    uint64_t settled = unsettled_until(g, now);
+
+    if (end == UINT64_MAX) {
+        probe(g, now);
+    }
+    end = end > settled ? end : settled;
+    if (end < g->leases.opens_us) {
+        g->leases.opens_us = end;
+    }
+}
+
+/* ---- granting ------------------------------------------------------------ */
+
 /* A grant of little use is made only when a better one may not come. Who still
  * waits then waits for somebody silent. */
 static void step(struct group_state *g)
@@ -121,7 +196,13 @@ static void step(struct group_state *g)
     uint64_t now = now_of(g);
     uint64_t end;
 
-    if (!leads(g) || !lease_table_is_open(&g->leases, now) ||
+    if (!leads(g)) {
+        return;
+    }
+    if (now < g->leases.opens_us && !expects_table(g)) {
+        open_early(g, now);
+    }
+    if (!lease_table_is_open(&g->leases, now) ||
         !lease_table_waits(&g->leases, now)) {
         return;
     }
@@ -129,9 +210,10 @@ static void step(struct group_state *g)
     end = proved_until(g, now);
     lease_table_step(&g->leases, now,
                      end > now + lease_us(g) / 4 ? end - now : 0);
-    if (end < now + lease_us(g) / 2 || lease_table_waits(&g->leases, now)) {
+    if (lease_table_waits(&g->leases, now)) {
         probe(g, now);
     }
+    refresh_proof(g, now);
 }
 
 /* ---- from leader to leader ----------------------------------------------- */
@@ -175,6 +257,7 @@ void leases_leader_changed(struct group_state *g, uint64_t leader,
         opens += lease_outlived_us(lease_us(g));
     }
     leader_proof_begin(&g->proof, term);
+    promises_forget_reports(&g->promises);
     lease_table_begin(&g->leases, term, opens);
     g->leases.known = opens == now;
     g->leases.in_doubt = opens > now;
@@ -254,7 +337,12 @@ static void on_ask(struct group_state *g, uint64_t peer,
         return;
     }
     ask.us = proves_leadership(g, peer, l->term) ? lease_us(g) : 0;
-    if (!lease_table_is_open(&g->leases, now)) {
+    if (ask.us == 0) {
+        g->proof.needed_us = now;
+    }
+    if (lease_table_is_open(&g->leases, now)) {
+        refresh_proof(g, now); /* The probe travels beside a recall. */
+    } else {
         ask_former(g, now);
     }
     (void)lease_table_ask(&g->leases, peer, &ask, now); /* it asks again */
@@ -269,15 +357,20 @@ static void on_probe(struct group_state *g, uint64_t peer,
                      const struct lease_message *l)
 {
     struct node *n = g->node;
+    struct lease_message alive = {.term = l->term, .stamp = l->stamp};
 
     if (n->groups == NULL || groups_term(n->groups, g->group) != l->term ||
         groups_leader(n->groups, g->group) != peer) {
         return;
     }
+    if (l->index != 0) {
+        alive.us = report_promises(g, l->term);
+    }
     for_each_in_shard (db, n, g->group) {
         lease_claim(db);
     }
-    send_lease_message(n, peer, MESSAGE_LEASE_ALIVE, g->group, l);
+    promise(g, l->term);
+    send_lease_message(n, peer, MESSAGE_LEASE_ALIVE, g->group, &alive);
 }
 
 /* Who does not lead has not listened to what was asked for before. */
@@ -288,6 +381,9 @@ static void on_alive(struct group_state *g, uint64_t peer,
 
     if (leads(g) && l->term == g->proof.term && l->stamp <= now) {
         leader_proof_heard(&g->proof, peer, l->term, l->stamp, now);
+        if (l->us != 0 && l->us <= 2 * lease_us(g)) {
+            promises_reported(&g->promises, peer, now + l->us - 1);
+        }
         lease_table_alive(&g->leases, peer, l->stamp);
         step(g);
         answer_reads(g);
@@ -385,6 +481,9 @@ static void send_word(void *data, uint64_t to, enum message_kind kind,
 {
     struct group_state *g = data;
 
+    if (kind == MESSAGE_LEASE_GRANT) {
+        promise(g, g->proof.term);
+    }
     l->term = g->proof.term;
     l->index = groups_last_index(g->node->groups, g->group);
     send_lease_message(g->node, to, (uint8_t)kind, g->group, l);

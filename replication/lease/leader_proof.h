@@ -17,6 +17,7 @@
 struct leader_proof {
     uint64_t term;
     uint64_t probed_us; /* when the last questions left */
+    uint64_t needed_us; /* A request last depended on this proof then. */
     struct {
         uint64_t node, us; /* when the last question left that it answered */
     } heard[NODES_MAX];

@@ -191,6 +191,23 @@ void lease_leader_changed(struct database *db)
     db->env->wake(db->env->data, db);
 }
 
+void lease_end_earlier(struct database *db, uint64_t term)
+{
+    const struct session *invited = db->chain.writer;
+
+    if (!is_valid(db) || db->lease.term >= term) {
+        return;
+    }
+    db->lease.until_us = now(db);
+    slot_set_lease(db->slot, db->lease.until_us);
+    slot_allow(db->slot, 0);
+    /* Older libraries know only the end that came with the invitation. */
+    if (invited != NULL && invited->turn == TURN_INVITED) {
+        (void)chain_withdraw(db);
+    }
+    db->env->wake(db->env->data, db);
+}
+
 /* ---- giving back --------------------------------------------------------- */
 
 static void forget(struct database *db, uint64_t released)

@@ -25,6 +25,9 @@ void lease_granted(struct database *db, const struct lease_message *l);
 void lease_recalled(struct database *db, uint64_t epoch);
 /* What the old leader has granted stays good as long as it is valid. */
 void lease_leader_changed(struct database *db);
+/* Ends the validity of a lease that was granted before `term`. The node still
+ * holds the lease, and an open transaction goes on. */
+void lease_end_earlier(struct database *db, uint64_t term);
 /* Does this node hold the lease now, and has it read the log as far as that
  * demands? Then what its state machine shows is all that anybody was told. */
 bool lease_is_good(struct database *db);

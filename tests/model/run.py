@@ -51,6 +51,7 @@ ALL_RULES = [
     ("early", "one entry, four terms", "-DENTRIES=1", False),
     ("early", "two entries, three terms", "-DTERMS=3", False),
     ("proof", "three terms", "", False),
+    ("promise", "three terms", "", False),
     ("return", "four transactions, a death", "", True),
 ]
 
@@ -107,6 +108,11 @@ WITHOUT = [
     ("proof", "NO_OTHER", "", False),
     ("proof", "NO_VOTER", "", False),
     ("proof", "NO_ASK_CLOCK", "", False),
+    ("promise", "NO_ANSWER", "", False),
+    ("promise", "NO_GRANT", "", False),
+    ("promise", "NO_END", "", False),
+    ("promise", "NO_RESTART", "", False),
+    ("promise", "NO_MAJORITY", "", False),
     ("return", "NO_BOUND", "", False),
     ("return", "NO_LAST", "", False),
     ("return", "NO_PATIENCE", "", False),

@@ -1,0 +1,150 @@
+/* How soon a new leader grants leases after its predecessor has gone, and that
+ * no lease of an earlier term is still valid by then. */
+#include "replication/lease/lease.h"
+#include "tests/cluster/timing.h"
+
+/* The election takes up to 0.12 s in the simulation, or 0.22 s if the first
+ * candidate lacks an entry. Waiting for a whole lease would add 0.34 s. */
+#define SOON_US (300 * MS)
+
+struct scene {
+    struct sim *sim;
+    unsigned leader;
+};
+
+static struct scene start(unsigned seed, unsigned voters)
+{
+    struct sim *s =
+        timing_start((struct sim_plan){.seed = seed, .voters = voters});
+
+    for (unsigned i = 0; i < s->n_nodes; i++) {
+        s->nodes[i].disk.high_us = MS;
+    }
+    pass(s, 3 * SECOND);
+    return (struct scene){s, timing_leader(s, timing_shard())};
+}
+
+static void write_for_a_while(struct sim *s, unsigned node)
+{
+    struct timing_writer w = {.guest = s->nodes[node].guests[0]};
+
+    timing_run(s, &w, 1, SECOND + draw(s, 200 * MS));
+    pass(s, 20 * MS);
+}
+
+static bool has_valid_lease(struct sim *s, unsigned node)
+{
+    const struct database *db = node_db(&s->nodes[node], 0);
+
+    return db->lease.held && lease_clock_us(db->env) < db->lease.until_us;
+}
+
+/* The node lives on, but the others see its connections close. */
+static void cut_off(struct sim *s, unsigned node)
+{
+    timing_isolate(s, node, true);
+    for (unsigned i = 0; i < s->n_nodes; i++) {
+        if (i != node) {
+            net_break(s, node, i);
+        }
+    }
+}
+
+/* Lets `next` write, and checks that its lease does not overlap `holder`'s. */
+static void take_over(struct sim *s, unsigned holder, unsigned next)
+{
+    uint64_t begun = s->now_us;
+
+    assert_true(has_valid_lease(s, holder));
+    guest_ask(s->nodes[next].guests[0]);
+    while (!has_valid_lease(s, next)) {
+        assert_true(s->now_us - begun < 5 * SECOND);
+        pass(s, 200);
+    }
+    assert_false(has_valid_lease(s, holder));
+    (void)timing_write(s, next);
+}
+
+static void a_surviving_writer_does_not_wait_for_its_own_lease(void **state)
+{
+    (void)state;
+    for (unsigned seed = 1; seed <= seeds(6); seed++) {
+        struct scene c = start(seed, 3);
+        unsigned writer = (c.leader + 1 + seed % 2) % 3;
+
+        write_for_a_while(c.sim, writer);
+        node_kill(&c.sim->nodes[c.leader], false);
+        assert_in_range(timing_write(c.sim, writer), 0, SOON_US);
+        sim_free(c.sim);
+    }
+}
+
+static void the_lease_of_a_cut_off_leader_runs_out_first(void **state)
+{
+    (void)state;
+    for (unsigned seed = 1; seed <= seeds(6); seed++) {
+        unsigned voters = seed % 2 == 0 ? 5 : 3;
+        struct scene c = start(seed, voters);
+
+        write_for_a_while(c.sim, c.leader);
+        cut_off(c.sim, c.leader);
+        take_over(c.sim, c.leader, (c.leader + 1) % voters);
+        sim_free(c.sim);
+    }
+}
+
+static void the_lease_of_a_cut_off_follower_runs_out_first(void **state)
+{
+    (void)state;
+    for (unsigned seed = 1; seed <= seeds(4); seed++) {
+        struct scene c = start(seed, 5);
+        unsigned holder = (c.leader + 1) % 5;
+
+        write_for_a_while(c.sim, holder);
+        cut_off(c.sim, holder);
+        node_kill(&c.sim->nodes[c.leader], false);
+        take_over(c.sim, holder, (c.leader + 2) % 5);
+        sim_free(c.sim);
+    }
+}
+
+static bool loses_requests(struct sim *s, unsigned from, unsigned to,
+                           const struct packet *p)
+{
+    struct lease_message l;
+
+    (void)s;
+    (void)from;
+    (void)to;
+    return p->kind != MESSAGE_LEASE_ASK ||
+           lease_message_decode(p->payload, p->len, &l) != 0 || l.epoch == 0;
+}
+
+/* The holder's claim is lost, so the new leader takes the lease for free. */
+static void a_voter_ends_its_lease_when_it_reports(void **state)
+{
+    (void)state;
+    for (unsigned seed = 1; seed <= seeds(6); seed++) {
+        struct scene c = start(seed, 3);
+        unsigned holder = (c.leader + 1 + seed % 2) % 3;
+
+        write_for_a_while(c.sim, holder);
+        c.sim->net.gate = loses_requests;
+        node_kill(&c.sim->nodes[c.leader], false);
+        take_over(c.sim, holder, 3 - c.leader - holder);
+        sim_free(c.sim);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_surviving_writer_does_not_wait_for_its_own_lease),
+        cmocka_unit_test(the_lease_of_a_cut_off_leader_runs_out_first),
+        cmocka_unit_test(the_lease_of_a_cut_off_follower_runs_out_first),
+        cmocka_unit_test(a_voter_ends_its_lease_when_it_reports),
+    };
+
+    cmocka_set_test_filter(getenv("MARMOT_TEST"));
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
