@@ -13,18 +13,18 @@
 #include "base/new_file.h"
 #include "node/cluster/waiting.h"
 
+#define PATIENCE_MS 2000u
 #define SAY_NEWS_US 2000000u
 #define SAY_AGAIN_US 20000000u
 
 static void end(struct asker *a, int status, const char *why)
 {
-    a->done = true;
     a->status = status;
     if (status != 0) {
         snprintf(a->why, a->why_size, "cannot write into %s: %s",
                  a->options->raft_path, why);
     }
-    uv_stop(&a->loop);
+    survey_stop(&a->survey);
 }
 
 /* ---- what is decided ----------------------------------------------------- */
@@ -103,7 +103,7 @@ void meet_step(struct asker *a)
 {
     enum meeting_next next;
 
-    if (a->done) {
+    if (a->survey.stopped) {
         return;
     }
     next = meeting_step(&a->meeting, clock_us());
@@ -154,11 +154,12 @@ void meet_enter(struct asker *a, const struct join_answer *answer)
 void meet_say(struct asker *a)
 {
     uint64_t now = clock_us();
+    const struct places *places = &a->survey.places;
     char line[sizeof a->said], missing[TEXT_MAX];
     bool same;
 
-    if (a->places.n == 0 && a->places.why[0] != '\0') {
-        snprintf(line, sizeof line, "%s", a->places.why);
+    if (places->n == 0 && places->why[0] != '\0') {
+        snprintf(line, sizeof line, "%s", places->why);
     } else if (a->joins && a->refused[0] != '\0') {
         snprintf(line, sizeof line, "%s", a->refused);
     } else if (a->promise.joining && !a->joins) {
@@ -170,7 +171,7 @@ void meet_say(struct asker *a)
     } else {
         meeting_why(&a->meeting, now, a->options->peers, line, sizeof line);
     }
-    places_missing(&a->places, a->answered, missing, sizeof missing);
+    places_missing(places, a->survey.reached, missing, sizeof missing);
     if (missing[0] != '\0' && !a->joins) {
         size_t len = strlen(line);
         snprintf(line + len, sizeof line - len, "; no answer from %.400s",
@@ -260,20 +261,28 @@ int meet_cluster(const struct options *o, struct roster *r, char *why,
     a.why_size = size;
     rv = name_store(&a);
     if (rv == 0 && (with.secret_file != NULL || with.tls_dir != NULL)) {
-        rv = secrets_open(&with, &a.secrets, why, size);
+        rv = secrets_open(&with, &a.survey.secrets, why, size);
     }
     if (rv != 0) {
         return rv;
     }
     introduce(&a);
-    rv = talk_open(&a);
+    a.survey.events = &meet_events;
+    a.survey.data = &a;
+    a.survey.names = o->peers;
+    a.survey.patience_ms = PATIENCE_MS;
+    survey_open(&a.survey);
+    rv = survey_listen(&a.survey, o->bind);
     if (rv == 0) {
         log_info("meeting", "at=%s expect=%u", o->peers, o->expect);
         a.said_us = clock_us();
-        talk_run(&a);
+        survey_run(&a.survey);
         rv = a.status;
+    } else {
+        snprintf(why, size, "cannot listen at -bind %s: %s", o->bind,
+                 uv_strerror(rv));
     }
-    talk_close(&a);
-    secrets_close(a.secrets);
+    survey_close(&a.survey);
+    secrets_close(a.survey.secrets);
     return rv;
 }

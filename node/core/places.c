@@ -25,8 +25,7 @@ static bool parse(const char *element, struct address *out)
 {
     char with_port[ADDRESS_MAX];
 
-    return !(is_service(element) && strchr(element, ':') != NULL) &&
-           address_with_port(element, PEER_PORT, with_port) &&
+    return address_with_port(element, PEER_PORT, with_port) &&
            address_parse(with_port, out) == 0;
 }
 
@@ -38,7 +37,8 @@ bool places_valid(const char *list, char *wrong, size_t size)
 
     snprintf(copy, sizeof copy, "%s", list);
     while ((one = strsep(&rest, ",")) != NULL) {
-        if (*one != '\0' && !parse(one, &ignored)) {
+        if (*one != '\0' && (!parse(one, &ignored) ||
+                             (is_service(one) && strchr(one, ':') != NULL))) {
             snprintf(wrong, size, "%s", one);
             return false;
         }
@@ -189,7 +189,7 @@ void places_find(const char *list, const struct sockaddr_in *dns,
     out->all = true;
     snprintf(copy, sizeof copy, "%s", list);
     while ((one = strsep(&rest, ",")) != NULL) {
-        if (is_service(one)) {
+        if (is_service(one) && strchr(one, ':') == NULL) {
             find_service(one, dns, out);
         } else if (parse(one, &a)) {
             find_addresses(&a, out);

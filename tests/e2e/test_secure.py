@@ -106,6 +106,13 @@ class Secret(SecureCase):
         cluster[3].start("-secret-file", paths[2]).wait_ready()
         self.assertSecured(cluster, "psk")
 
+    def test_a_node_with_an_optional_secret_joins_a_plain_cluster(self):
+        cluster = self.prepare(1)
+        cluster.start()
+        path = put(cluster.folder / "secret", secret())
+        cluster.flags += ["-secret-file", path, "-insecure"]
+        self.join(cluster, 2).wait_ready()
+
     def test_from_plain_to_a_secret_while_it_runs(self):
         """Each node is restarted twice: with both, then with the secret."""
         cluster = self.prepare()
