@@ -12,9 +12,9 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
+#include "base/saved_file.h"
 #include "cli/check_file.h"
 
 #define STEP_PAGES 256
@@ -188,16 +188,15 @@ static int check_name(const struct call *c, const struct restore *r)
  * or -1 with errno. */
 static int create_saved(struct restore *r, const struct stat *like)
 {
-    time_t now = time(NULL);
-    char stamp[32];
-    struct tm tm;
     int fd = -1;
 
     errno = EEXIST;
-    for (time_t t = now; fd < 0 && errno == EEXIST && t < now + 1000; t++) {
-        strftime(stamp, sizeof stamp, "%Y%m%d-%H%M%S", localtime_r(&t, &tm));
-        snprintf(r->saved, sizeof r->saved, "%s.before-marmot-%s", r->path,
-                 stamp);
+    for (unsigned i = 1; fd < 0 && errno == EEXIST && i <= SAVED_ATTEMPTS_MAX;
+         i++) {
+        if (saved_file_name(r->path, SAVED_REPLACED, i, r->saved) != 0) {
+            errno = ENAMETOOLONG;
+            return -1;
+        }
         fd = open(r->saved, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     }
     /* If the owner cannot be set, the copy stays private to the caller. */

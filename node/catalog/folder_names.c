@@ -3,18 +3,16 @@
  * names, instead of creating a file that has the escaped name. */
 #include "node/catalog/folder_names.h"
 
-#include <ctype.h>
 #include <limits.h>
 #include <openssl/sha.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "vfs/file/image/image.h"
+#include "base/saved_file.h"
 #include "vfs/shared/slot_word.h"
 #include "wire/ids.h"
 
 #define ESCAPED "-marmot"
-#define DROPPED ".dropped-"
 #define HASHED "__" /* escaping never produces two underscores in a row */
 #define HASH_BYTES 16
 #define PREFIX_CHARS 80
@@ -49,16 +47,6 @@ static bool is_valid(const char *file)
     }
 }
 
-static bool is_saved(const char *base)
-{
-    for (const char *at = base; (at = strstr(at, DROPPED)) != NULL; at++) {
-        if (isdigit((unsigned char)at[strlen(DROPPED)])) {
-            return true;
-        }
-    }
-    return strstr(base, IMAGE_ASIDE) != NULL;
-}
-
 enum folder_file folder_names_classify(const char *file)
 {
     const char *slash = strrchr(file, '/');
@@ -76,7 +64,7 @@ enum folder_file folder_names_classify(const char *file)
         ends_with(base, "-journal")) {
         return FOLDER_FILE_SQLITE;
     }
-    if (is_saved(base)) {
+    if (saved_file_matches(base)) {
         return FOLDER_FILE_SAVED;
     }
     return strlen(base) > BASE_NAME_MAX || strlen(file) >= FOLDER_FILE_BYTES
@@ -88,7 +76,8 @@ enum folder_file folder_names_classify(const char *file)
 static bool is_plain(const char *file)
 {
     return file[0] != '.' && db_name_valid(file) &&
-           strlen(file) <= DB_NAME_MAX && strstr(file, DROPPED) == NULL &&
+           strlen(file) <= DB_NAME_MAX &&
+           strstr(file, SAVED_DROPPED_INFIX) == NULL &&
            !ends_with(file, SLOT_SUFFIX);
 }
 

@@ -10,8 +10,8 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "base/saved_file.h"
 #include "node/core/catalog.h"
-#include "vfs/file/image/image.h"
 #include "vfs/shared/rights.h"
 
 /* The eight locks of a -shm, and behind them the one that says that it is in
@@ -108,7 +108,7 @@ void other_names_meet(struct node *n, const char *path)
     struct stat st;
 
     /* A copy that the node is saving has two names for a moment. */
-    if (strstr(strrchr(path, '/'), IMAGE_ASIDE) != NULL ||
+    if (strstr(strrchr(path, '/'), SAVED_REPLACED_INFIX) != NULL ||
         lstat(path, &st) != 0 || !S_ISREG(st.st_mode) || st.st_nlink < 2) {
         return;
     }

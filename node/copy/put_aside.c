@@ -7,13 +7,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "base/err.h"
 #include "base/log.h"
 #include "base/new_file.h"
 #include "base/out_of_memory.h"
+#include "base/saved_file.h"
 #include "node/copy/replaced.h"
 #include "node/core/job.h"
 #include "vfs/file/image/image.h"
@@ -93,17 +93,6 @@ void put_aside_copy(struct node *n, struct database *db)
 
 /* ---- the names ----------------------------------------------------------- */
 
-/* One that is not in use: databases may be made anew many times a second. */
-static void name_aside(const struct database *db, char *out, size_t size)
-{
-    long long t = (long long)time(NULL);
-
-    snprintf(out, size, "%s.dropped-%lld", db->path, t);
-    for (unsigned i = 2; access(out, F_OK) == 0; i++) {
-        snprintf(out, size, "%s.dropped-%lld-%u", db->path, t, i);
-    }
-}
-
 /* What stays would be taken for the next database's. */
 static void clear_beside(const struct database *db, const char *aside)
 {
@@ -124,10 +113,10 @@ void put_aside(const struct node *n, const struct database *db)
 {
     const char *copy = db->catalog.whole_copy;
     bool copied = copy != NULL && copy[0] != '\0';
-    char aside[PATH_MAX + 64];
+    char aside[PATH_MAX];
 
-    name_aside(db, aside, sizeof aside);
-    if (rename(copied ? copy : db->path, aside) != 0) {
+    if (saved_file_make(copied ? copy : db->path, db->path, SAVED_DROPPED,
+                        SAVED_BY_RENAME, aside) != 0) {
         return;
     }
     if (copied) {

@@ -227,7 +227,11 @@ static void an_interrupted_copy_does_not_look_like_a_saved_file(void **state)
     }
     assert_int_equal(waitpid(child, &status, 0), child);
     assert_true(WIFSIGNALED(status) && WTERMSIG(status) == SIGXFSZ);
-    snprintf(pattern, sizeof pattern, "%s" IMAGE_ASIDE "*", p.here.path);
+    snprintf(pattern, sizeof pattern,
+             "%s"
+             ".before-marmot-"
+             "*",
+             p.here.path);
     assert_int_equal(glob(pattern, 0, NULL, &saved), GLOB_NOMATCH);
     assert_int_equal(image_keep_aside(p.here.path, p.here.a, aside), 0);
     assert_false(file_exists(p.here.path, "-marmot.marmot-image"));

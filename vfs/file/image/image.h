@@ -13,8 +13,6 @@
 #include "wire/file_access.h"
 
 struct apply;
-/* In the name of what was there before, and is kept. */
-#define IMAGE_ASIDE ".before-marmot-"
 
 struct image_writer;
 

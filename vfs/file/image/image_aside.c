@@ -6,57 +6,21 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
+#include "base/saved_file.h"
 #include "vfs/file/apply.h"
 #include "vfs/file/image/image.h"
 #include "vfs/file/image/image_internal.h"
 #include "vfs/shared/managed.h"
 
-#define ASIDE_NAMES_MAX 100
 /* No database is named "*-marmot", so this is not the image of another one. */
 #define SAVING_SUFFIX "-marmot" IMAGE_SUFFIX
 
-/* The n-th name to try. */
-static int aside_name(const struct image_writer *w, int n, char out[PATH_MAX])
-{
-    time_t now = time(NULL);
-    char stamp[32], again[16] = "";
-    struct tm tm;
-    int len;
-
-    localtime_r(&now, &tm);
-    strftime(stamp, sizeof stamp, "%Y%m%d-%H%M%S", &tm);
-    if (n > 0) {
-        sqlite3_snprintf(sizeof again, again, "-%d", n + 1);
-    }
-    len =
-        snprintf(out, PATH_MAX, "%s" IMAGE_ASIDE "%s%s", w->path, stamp, again);
-    return len < PATH_MAX ? 0 : -ENAMETOOLONG;
-}
-
-static int link_aside(const struct image_writer *w, const char *file,
-                      char aside[PATH_MAX])
-{
-    for (int n = 0; n < ASIDE_NAMES_MAX; n++) {
-        int err = aside_name(w, n, aside);
-        if (err != 0) {
-            return err;
-        }
-        if (link(file, aside) == 0) {
-            return 0;
-        }
-        if (errno != EEXIST) {
-            return -errno;
-        }
-    }
-    return -EEXIST;
-}
-
 int aside_by_link(const struct image_writer *w, char aside[PATH_MAX])
 {
-    int err = link_aside(w, w->path, aside);
+    int err =
+        saved_file_make(w->path, w->path, SAVED_REPLACED, SAVED_BY_LINK, aside);
 
     if (err == 0) {
         managed_unmark(aside); /* it is an ordinary file from now on */
@@ -66,23 +30,8 @@ int aside_by_link(const struct image_writer *w, char aside[PATH_MAX])
 
 int aside_take(const struct image_writer *w, char aside[PATH_MAX])
 {
-    return link_aside(w, w->temp, aside);
-}
-
-/* Only this node creates such names, so a free one stays free. */
-static int rename_aside(const struct image_writer *w, const char *file,
-                        char aside[PATH_MAX])
-{
-    for (int n = 0; n < ASIDE_NAMES_MAX; n++) {
-        int err = aside_name(w, n, aside);
-        if (err != 0) {
-            return err;
-        }
-        if (access(aside, F_OK) != 0) {
-            return rename(file, aside) == 0 ? 0 : -errno;
-        }
-    }
-    return -EEXIST;
+    return saved_file_make(w->temp, w->path, SAVED_REPLACED, SAVED_BY_LINK,
+                           aside);
 }
 
 static int copy_pages(struct page_reader *r, uint32_t page_size, int fd)
@@ -125,7 +74,8 @@ int aside_by_copy(const struct image_writer *w, struct page_reader *r,
     }
     close(fd);
     if (err == 0) {
-        err = rename_aside(w, temp, aside);
+        err = saved_file_make(temp, w->path, SAVED_REPLACED, SAVED_BY_RENAME,
+                              aside);
     }
     if (err != 0) {
         unlink(temp);

@@ -1,0 +1,69 @@
+#include "base/saved_file.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+int saved_file_name(const char *path, enum saved_reason reason,
+                    unsigned attempt, char name[PATH_MAX])
+{
+    time_t now = time(NULL);
+    char suffix[64], number[16] = "";
+    struct tm tm;
+
+    if (reason == SAVED_DROPPED) {
+        snprintf(suffix, sizeof suffix, SAVED_DROPPED_INFIX "%lld",
+                 (long long)now);
+    } else {
+        strftime(suffix, sizeof suffix, SAVED_REPLACED_INFIX "%Y%m%d-%H%M%S",
+                 localtime_r(&now, &tm));
+    }
+    if (attempt > 1) {
+        snprintf(number, sizeof number, "-%u", attempt);
+    }
+    return snprintf(name, PATH_MAX, "%s%s%s", path, suffix, number) < PATH_MAX
+               ? 0
+               : -ENAMETOOLONG;
+}
+
+/* Only one job at a time saves a database, so a free name stays free. */
+static int take_name(const char *from, const char *name,
+                     enum saved_method method)
+{
+    if (method == SAVED_BY_LINK) {
+        return link(from, name) == 0 ? 0 : -errno;
+    }
+    if (access(name, F_OK) == 0) {
+        return -EEXIST;
+    }
+    return rename(from, name) == 0 ? 0 : -errno;
+}
+
+int saved_file_make(const char *from, const char *path,
+                    enum saved_reason reason, enum saved_method method,
+                    char name[PATH_MAX])
+{
+    int err = -EEXIST;
+
+    for (unsigned i = 1; err == -EEXIST && i <= SAVED_ATTEMPTS_MAX; i++) {
+        err = saved_file_name(path, reason, i, name);
+        if (err == 0) {
+            err = take_name(from, name, method);
+        }
+    }
+    return err;
+}
+
+bool saved_file_matches(const char *base_name)
+{
+    for (const char *at = base_name;
+         (at = strstr(at, SAVED_DROPPED_INFIX)) != NULL; at++) {
+        if (isdigit((unsigned char)at[strlen(SAVED_DROPPED_INFIX)])) {
+            return true;
+        }
+    }
+    return strstr(base_name, SAVED_REPLACED_INFIX) != NULL;
+}
