@@ -76,6 +76,12 @@ struct db_files {
     uint64_t names, names_met; /* more than one: hard links */
     uint64_t socket, slot;     /* st_ino */
     int folder;                /* as inotify numbers it */
+    /* Sessions have connected beside this -wal and -shm before the node opened
+     * them. changed.c owns these fields. */
+    struct db_sidecars {
+        uint64_t inodes[2]; /* An inode is 0 if no session has met that file. */
+        bool moved;         /* One of the files has been replaced since. */
+    } sidecars;
 };
 
 /* The database's dealings with the catalog (node/catalog/). */

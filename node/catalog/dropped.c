@@ -96,6 +96,9 @@ bool dropped_meanwhile(struct node *n, struct database *db)
         !member_file_is_of_cluster(n, db)) {
         return false;
     }
-    let_go(db, REMOVAL_DROP, catalog_group(n, db->name) != NULL);
+    let_go(db,
+           member_file_was_not_replaced(n->options, db) ? REMOVAL_DROP_FOREIGN
+                                                        : REMOVAL_DROP,
+           catalog_group(n, db->name) != NULL);
     return true;
 }

@@ -73,6 +73,35 @@ void changed_look(struct database *db)
     }
 }
 
+static void note_sidecars(struct database *db)
+{
+    static const char *const suffixes[] = {"-wal", "-shm"};
+    struct db_sidecars *seen = &db->files.sidecars;
+    char path[PATH_MAX + 8];
+    struct stat st;
+
+    for (unsigned i = 0; i < 2; i++) {
+        uint64_t inode;
+
+        snprintf(path, sizeof path, "%s%s", db->path, suffixes[i]);
+        inode = stat(path, &st) == 0 ? st.st_ino : 0;
+        seen->moved |= seen->inodes[i] != 0 && seen->inodes[i] != inode;
+        seen->inodes[i] = inode;
+    }
+}
+
+bool changed_sidecars_moved(struct database *db)
+{
+    bool moved;
+
+    if (!list_empty(&db->sessions)) {
+        note_sidecars(db);
+    }
+    moved = db->files.sidecars.moved;
+    db->files.sidecars = (struct db_sidecars){0};
+    return moved;
+}
+
 bool changed_has_file(const struct session *s, bool lately)
 {
     struct database *db = s->db;
@@ -91,6 +120,7 @@ bool changed_has_file(const struct session *s, bool lately)
     if (db->apply == NULL && db->copy.state != DB_RESTORING) {
         db->files.device = s->dev;
         db->files.inode = s->inode;
+        note_sidecars(db);
     }
     return true;
 }

@@ -28,6 +28,11 @@ void changed_report(struct database *db, enum path_change change);
  * about before. */
 bool changed_has_file(const struct session *s, bool lately);
 
+/* Call when the copy becomes ready. Returns true if the -wal or the -shm has
+ * been replaced since a session connected, while the node did not have them
+ * open. Such a session must connect again, and then checks its own files. */
+bool changed_sidecars_moved(struct database *db);
+
 /* Call before the first part of a commit. A transaction that has read from
  * changed files must not be replicated: its pages would corrupt every copy.
  * Returns true if the session has been refused. */

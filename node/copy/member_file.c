@@ -10,6 +10,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -98,6 +99,10 @@ static void print_member(FILE *f, const struct uuid *of,
     }
     print_state(f, "state", &r->noted);
     print_state(f, "coming", &r->coming);
+    if (!r->member && db->copy.fetch.installed_us == 0 &&
+        copy_has_content(&db->copy)) {
+        fprintf(f, "replaces %016" PRIx64 "\n", db->checksum.sum);
+    }
 }
 
 /* The copy learns of the record only once it is on the disk. */
@@ -176,6 +181,7 @@ struct said {
     char cluster[UUID_TEXT_BYTES];
     char uuid[UUID_TEXT_BYTES];
     char path[PATH_MAX];
+    uint64_t replaces; /* It is 0 if the file does not have that line. */
 };
 
 static void read_said(FILE *f, struct said *out)
@@ -190,6 +196,8 @@ static void read_said(FILE *f, struct said *out)
         } else if (strncmp(line, "database ", 9) == 0 ||
                    strncmp(line, "expects ", 8) == 0) {
             snprintf(out->uuid, sizeof out->uuid, "%s", strchr(line, ' ') + 1);
+        } else if (strncmp(line, "replaces ", 9) == 0) {
+            out->replaces = strtoull(line + 9, NULL, 16);
         } else if (strncmp(line, "path ", 5) == 0) {
             snprintf(out->path, sizeof out->path, "%.*s", PATH_MAX - 1,
                      line + 5);
@@ -293,6 +301,15 @@ bool member_file_is_of_cluster(struct node *n, const struct database *db)
            uuid_parse(said.cluster, &said_of) &&
            (uuid_is_none(&said_of) || uuid_equal(&said_of, &known) ||
             groups_was_cluster(n->groups, &said_of));
+}
+
+bool member_file_was_not_replaced(const struct options *o,
+                                  const struct database *db)
+{
+    struct said said;
+
+    return read_file(o, db->name, &said) && said.replaces != 0 &&
+           said.replaces == db->checksum.sum;
 }
 
 void member_file_look_up(struct node *n, struct database *db)

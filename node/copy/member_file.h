@@ -34,4 +34,9 @@ bool member_file_is_of_cluster(struct node *n, const struct database *db);
  * not take the file for that one, which may have been dropped by then. */
 void member_file_claim_path(struct node *n, struct database *db);
 
+/* Returns true if the scanned file is still the foreign one that an image was
+ * about to replace, and so has never held the database. */
+bool member_file_was_not_replaced(const struct options *o,
+                                  const struct database *db);
+
 #endif

@@ -14,6 +14,7 @@
 #include "node/changes/image.h"
 #include "node/copy/applier.h"
 #include "node/copy/member_file.h"
+#include "node/copy/writeback.h"
 #include "node/core/job.h"
 #include "node/transfer/image_fetch.h"
 #include "node/transfer/images.h"
@@ -199,6 +200,7 @@ void image_load_write(struct node *n, struct database *db)
 
 struct install_job {
     struct job job;
+    bool unsynced; /* The image is in place, but its sync has failed. */
     char aside[PATH_MAX];
     char other[PATH_MAX + 16];
     bool differs;
@@ -256,7 +258,11 @@ static void run_install(struct job *job)
     applier_abandon(db);
     job->rv =
         image_writer_install(f->writer, f->version.checksum, over, i->aside);
-    if (job->rv == 0) {
+    i->unsynced = job->rv != 0 && image_writer_is_placed(f->writer);
+    if (i->unsynced) {
+        image_writer_cancel(f->writer);
+    }
+    if (job->rv == 0 || i->unsynced) {
         f->writer = NULL;
     }
 }
@@ -365,8 +371,11 @@ static void install_done(struct job *job)
 {
     struct install_job *i = LIST_ENTRY(job, struct install_job, job);
 
-    if (job->rv == 0) {
+    if (job->rv == 0 || i->unsynced) {
         installed(job->node, job->db, i->aside);
+        if (i->unsynced) {
+            writeback_lost(job->node, job->db);
+        }
     } else if (i->differs) {
         refuse(job->node, job->db, job->text);
     } else {

@@ -155,6 +155,12 @@ void lease_granted(struct database *db, const struct lease_message *l)
     uint64_t until = asked + (l->us < most ? l->us : most);
     bool same = db->lease.held && db->lease.epoch == l->epoch;
 
+    /* The leader takes the request for one that crossed this grant, and would
+     * repeat the grant permanently. Another request begins a new epoch. */
+    if (l->epoch <= db->lease.released && asked <= now(db) &&
+        asked >= db->lease.request - db->env->start) {
+        db->lease.request = 0;
+    }
     if (asked > now(db) || l->epoch <= db->lease.released ||
         l->term != db->env->term(db->env->data, db->group) ||
         (db->lease.held && l->epoch < db->lease.epoch) ||

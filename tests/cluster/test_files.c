@@ -210,6 +210,32 @@ static void an_idle_program_does_not_block_the_restore_at_a_start(void **state)
     finish(s, A);
 }
 
+/* The first program keeps the -shm alive. The second one pairs it with a new
+ * -wal, and connects before the node can open the file and replace that -shm.
+ */
+static void a_session_loses_a_shm_that_the_node_replaces(void **state)
+{
+    struct sim *s = cluster(3, 5);
+    struct guest *second = s->nodes[A].guests[SIM_DBS];
+
+    (void)state;
+    write_on(s, A, 1);
+    node_kill(&s->nodes[A], false);
+    delete_part(file_of(s, A), "-wal");
+    check_tampered(file_of(s, A));
+    fault_chmod(file_of(s, A), 1u << FILE_PART_DB, 0600, 3 * SECOND);
+    node_start(&s->nodes[A]);
+    guest_ask(second);
+    pass(s, 2 * SECOND);
+    assert_non_null(second->conn);
+    for (unsigned i = 0; !node_is_ready(&s->nodes[A], 0); i++) {
+        assert_true(i < 100000);
+        pass(s, 100);
+    }
+    assert_true(list_empty(&node_db(&s->nodes[A], 0)->sessions));
+    finish(s, A);
+}
+
 static void the_list_of_attached_databases_survives_a_full_disk(void **state)
 {
     struct sim *s = create(3, 0);
@@ -402,6 +428,52 @@ static void a_replica_saves_a_file_that_it_cannot_enroll(void **state)
     finish(s, B);
 }
 
+/* Node B has a foreign file, and the install of the cluster's copy fails at its
+ * Nth sync. The checks fail if the drop that follows takes the foreign file, or
+ * if B enrolls the dropped content. Returns false if there is no Nth sync. */
+static bool drop_after_a_failed_install(unsigned nth, bool crash)
+{
+    struct sim *s = create(3, 0);
+    struct sim_node *b = &s->nodes[B];
+    char why[TEXT_MAX];
+    bool failed;
+
+    file_bring_new(file_of(s, A));
+    b->out = true;
+    write_on(start(s), A, 2);
+    file_bring_new(file_of(s, B));
+    b->out = false;
+    b->failing_sync = nth;
+    node_start(b);
+    while (b->failing_sync != 0 && !node_is_ready(b, 0)) {
+        pass(s, MS);
+    }
+    failed = b->failing_sync == 0;
+    b->failing_sync = 0;
+    if (crash && b->alive) {
+        node_kill(b, false);
+        node_start_after(b, SECOND);
+    }
+    assert_int_equal(
+        by_hand_drop(&s->nodes[A].node, "shops", NULL, why, sizeof why), 0);
+    node_turn_soon(&s->nodes[A]);
+    pass(s, 8 * SECOND);
+    finish(s, B);
+    return failed;
+}
+
+static void a_drop_tells_a_foreign_file_from_an_installed_one(void **state)
+{
+    unsigned nth = 1;
+
+    (void)state;
+    while (drop_after_a_failed_install(nth, false) &&
+           drop_after_a_failed_install(nth, true)) {
+        nth++;
+    }
+    assert_true(nth > 4);
+}
+
 /* ---- a cluster of one node ----------------------------------------------- */
 
 static void alone_a_write_while_the_node_is_down_counts(void **state)
@@ -468,6 +540,7 @@ int main(void)
         cmocka_unit_test(another_file_is_saved_and_the_database_restored),
         cmocka_unit_test(an_overwrite_is_noticed_while_a_checkpoint_runs),
         cmocka_unit_test(an_idle_program_does_not_block_the_restore_at_a_start),
+        cmocka_unit_test(a_session_loses_a_shm_that_the_node_replaces),
         cmocka_unit_test(the_list_of_attached_databases_survives_a_full_disk),
         cmocka_unit_test(a_verification_repairs_a_corrupt_page),
         cmocka_unit_test(health_clears_when_the_permissions_are_back),
@@ -478,6 +551,7 @@ int main(void)
         cmocka_unit_test(a_file_that_arrives_is_enrolled),
         cmocka_unit_test(a_file_becomes_the_first_commit_of_an_empty_database),
         cmocka_unit_test(a_replica_saves_a_file_that_it_cannot_enroll),
+        cmocka_unit_test(a_drop_tells_a_foreign_file_from_an_installed_one),
         cmocka_unit_test(alone_a_write_while_the_node_is_down_counts),
         cmocka_unit_test(alone_another_file_becomes_the_database),
         cmocka_unit_test(alone_a_file_that_is_no_database_waits_for_a_backup),

@@ -41,7 +41,7 @@ static struct inode *open_part(struct file *f, const char *suffix, int flags,
     return i;
 }
 
-static void delete_part(struct file *f, const char *suffix)
+void delete_part(struct file *f, const char *suffix)
 {
     char path[SIM_PATH_BYTES];
     struct location at = file_location(f, suffix, path);
@@ -284,6 +284,16 @@ bool files_are_intact(const struct sim *s)
     return true;
 }
 
+/* A node that is cut off may still have a database that has been dropped. */
+static bool has_current_database(struct sim_node *n, unsigned place)
+{
+    unsigned current;
+
+    (void)check_acknowledged(n->sim, place, &current);
+    return node_has_copy(n, place) &&
+           check_content(n->sim, node_db(n, place)) == current;
+}
+
 /* In runs with a small -absent-log-bytes, a database is often on one disk. */
 static bool is_expendable(struct file *f)
 {
@@ -304,7 +314,7 @@ static bool is_expendable(struct file *f)
             return false;
         }
         others += n != f->node && hosts_databases(n) && !n->replica &&
-                  node_has_copy(n, f->place) &&
+                  has_current_database(n, f->place) &&
                   file_synced(&n->files[f->place])->pages > 0;
     }
     return others > 0;

@@ -31,6 +31,8 @@ void fault_chmod(struct file *f, unsigned parts, mode_t mode, uint64_t us);
 void fault_disk_full(struct file *f, uint64_t us);
 void fault_reader(struct file *f);
 
+/* Unlinks one file, and leaves the programs running. */
+void delete_part(struct file *f, const char *suffix);
 void file_stop_programs(struct file *f);
 /* The operator removes what the node would refuse at its start. */
 void file_prepare_start(struct file *f);

@@ -229,7 +229,8 @@ int fs_sync(const struct location *at, struct inode *i)
     }
     if (!fs_as_program && is_data(at)) {
         s->report.syncs++;
-        if (s->faulty && chance(s, 1, SYNCS_PER_FAILURE)) {
+        if ((s->faulty && chance(s, 1, SYNCS_PER_FAILURE)) ||
+            (at->node->failing_sync != 0 && --at->node->failing_sync == 0)) {
             files_note_failed_sync(at->node, i);
             return -EIO;
         }

@@ -303,6 +303,7 @@ struct sim_node {
     struct disk disk;
     struct directory data;       /* The directory of its databases. */
     uint64_t data_full_until_us; /* No file can grow there until then. */
+    unsigned failing_sync; /* The Nth next sync there fails; 0 means none. */
     struct file files[SIM_DBS];
     struct slot_page slots[SIM_DBS]; /* mapped by node and sessions */
     struct option_db flags[SIM_DBS]; /* that it is started with */

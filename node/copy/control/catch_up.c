@@ -13,6 +13,7 @@
 #include "node/core/catalog_change.h"
 #include "node/core/features.h"
 #include "node/node.h"
+#include "node/sessions/server.h"
 #include "node/transfer/images.h"
 #include "vfs/file/image/image.h"
 #include "vfs/file/restricted.h"
@@ -143,6 +144,9 @@ void catch_up_serve(struct node *n, struct database *db)
 
 void catch_up_follow(struct node *n, struct database *db)
 {
+    if (changed_sidecars_moved(db)) {
+        server_drop_sessions(db);
+    }
     db->catalog.entry_sent_us = 0;
     if (db->copy.fetch.installed_us != 0) {
         (void)member_file_note(n, db); /* It may be ahead of the own log. */

@@ -62,6 +62,21 @@ static void a_lease_that_was_asked_for_in_vain_is_asked_for_again(void **state)
     guest_told(g, SESSION_GRANT);
 }
 
+static void a_grant_of_a_released_epoch_ends_the_request(void **state)
+{
+    struct world *w = *state;
+    struct guest *g = guest_open(w);
+    uint64_t first;
+
+    w->db.lease.released = 7;
+    guest_lock(w, g);
+    first = w->ask.index;
+    world_answer(w, 7, 0);
+    w->woken = true;
+    world_pass(w, 2 * w->env.times.ask_again_us);
+    assert_true(w->n_asked > 1 && w->ask.index != first);
+}
+
 static void nobody_is_asked_while_there_is_no_leader(void **state)
 {
     struct world *w = *state;
@@ -617,6 +632,7 @@ int main(void)
 {
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
+        T(a_grant_of_a_released_epoch_ends_the_request),
         T(a_lease_is_asked_for_only_when_somebody_waits),
         T(a_lease_that_was_asked_for_in_vain_is_asked_for_again),
         T(nobody_is_asked_while_there_is_no_leader),

@@ -70,6 +70,9 @@ enum image_over {
  * database lies at `path`. Frees `w` on success. */
 int image_writer_install(struct image_writer *w, uint64_t checksum,
                          enum image_over over, char *aside);
+/* Returns true if a failed install has replaced the database nevertheless: only
+ * the last sync has failed. `aside` is then valid. */
+bool image_writer_is_placed(const struct image_writer *w);
 /* Remove the temporary file and free. */
 void image_writer_cancel(struct image_writer *w);
 /* Free, and leave what was received for image_writer_resume. */

@@ -176,6 +176,7 @@ static int place_new(struct image_writer *w)
         return errno == EEXIST ? ERR_BUSY : fill_empty(w);
     }
     FAILPOINT("image.linked");
+    w->placed = true;
     close_image(w);
     return image_sync_folder(w->path);
 }
@@ -280,6 +281,7 @@ static int replace_in_place(struct image_writer *w, bool keep_aside,
     err = replace_opened(w, a, keep_aside, aside);
     FAILPOINT("image.applied");
     if (err == 0) {
+        w->placed = true;
         err = apply_sync(a);
     }
     /* The image is in force once it is in the WAL: a checkpoint that does not
@@ -306,6 +308,7 @@ static int rename_over(struct image_writer *w, bool keep_aside,
         close_image(w);
         FAILPOINT("image.rename");
         err = rename(w->temp, w->path) != 0 ? -errno : 0;
+        w->placed = err == 0;
         FAILPOINT("image.renamed");
     }
     if (err != 0 && keep_aside) {
@@ -477,12 +480,16 @@ int image_writer_install(struct image_writer *w, uint64_t checksum,
     if (err == 0) {
         err = install(w, over, name);
     }
-    if (err != 0) {
-        return err;
-    }
-    if (aside != NULL) {
+    if (aside != NULL && (err == 0 || w->placed)) {
         snprintf(aside, PATH_MAX, "%s", name);
     }
-    image_writer_cancel(w);
-    return 0;
+    if (err == 0) {
+        image_writer_cancel(w);
+    }
+    return err;
+}
+
+bool image_writer_is_placed(const struct image_writer *w)
+{
+    return w->placed;
 }

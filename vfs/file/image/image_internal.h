@@ -22,6 +22,7 @@ struct image_writer {
     int fd;           /* of `temp`, -1 once closed */
     uint32_t page_size, pages;
     struct checksum sum;
+    bool placed; /* The database has the content of the image. */
 };
 
 /* Is there room for `bytes` more beside `path`? 0, ERR_FULL or -errno. */
