@@ -67,7 +67,9 @@ bool applier_owns_path(const struct database *db)
 struct open_job {
     struct job job;
     bool convert;
-    bool brought; /* a program's file, that the cluster may get */
+    bool brought;         /* a program's file, that the cluster may get */
+    bool expendable;      /* A malformed file may be saved and fetched again. */
+    char aside[PATH_MAX]; /* It was saved under this name, or this is empty. */
     enum file_kind kind;
     uint32_t page_size;
     struct apply *apply; /* found open, or opened by the job */
@@ -116,6 +118,27 @@ static void let_writers_connect(const char *like)
     socket_like(path, like);
 }
 
+/* The -wal belongs to another file, or the file has lost its end. */
+static int save_malformed(struct open_job *o)
+{
+    int rv;
+
+    checksum_close(&o->checksum);
+    checksum_init(&o->checksum);
+    if (o->apply != NULL) {
+        apply_close(o->apply, false);
+        o->apply = NULL;
+    }
+    rv = image_vacate(o->job.db->path, o->aside);
+    if (rv != 0) {
+        o->aside[0] = '\0';
+        return rv;
+    }
+    o->kind = FILE_MISSING;
+    o->page_size = 0;
+    return 0;
+}
+
 static void run_open(struct job *job)
 {
     struct open_job *o = LIST_ENTRY(job, struct open_job, job);
@@ -134,6 +157,9 @@ static void run_open(struct job *job)
     if (job->rv == 0 && o->apply != NULL) {
         let_writers_connect(job->db->path);
         job->rv = checksum_scan(&o->checksum, o->apply);
+    }
+    if (job->rv == ERR_CORRUPT && o->expendable) {
+        job->rv = save_malformed(o);
     }
 }
 
@@ -217,6 +243,14 @@ static void open_done(struct job *job)
         free(o);
         return;
     }
+    if (o->aside[0] != '\0') {
+        log_warn(
+            "kept_aside",
+            "db=%s path=%s why=\"the file is truncated, or its -wal belongs "
+            "to another file. It was saved under this name, and the "
+            "cluster's copy is fetched\"",
+            db->name, o->aside);
+    }
     FAILPOINT("file.scanned");
     db->apply = o->apply;
     checksum_close(&db->checksum);
@@ -237,6 +271,10 @@ void applier_open(struct node *n, struct database *db, bool convert)
 
     o->convert = convert;
     o->brought = !db->copy.record.member;
+    /* A program that is creating the file can make the first attempts fail. */
+    o->expendable = n->n_members > 1 && db->apply == NULL &&
+                    db->copy.open_failures > 1 &&
+                    (db->copy.record.member || !uuid_is_none(&db->follows));
     o->apply = db->apply;
     o->kind = db->copy.kind;
     checksum_init(&o->checksum);

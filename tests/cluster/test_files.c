@@ -236,6 +236,34 @@ static void a_session_loses_a_shm_that_the_node_replaces(void **state)
     finish(s, A);
 }
 
+static void a_truncated_copy_is_saved_and_fetched_at_a_start(void **state)
+{
+    struct sim *s = create(3, 0);
+    struct file *f = file_of(s, B);
+    struct file_state content;
+    char path[SIM_PATH_BYTES];
+    struct location at = file_location(f, "", path);
+
+    (void)state;
+    do {
+        pages_fill(s, &content);
+    } while (content.pages < 8);
+    check_brought(s, &content);
+    file_put(file_of(s, A), &content);
+    s->plan.steady = true; /* The commit leaves the last pages alone. */
+    write_on(start(s), A, 1);
+    assert_converges(s);
+    content = *file_now(f);
+    node_kill(&s->nodes[B], false);
+    check_tampered(f);
+    fs_as_program = true;
+    assert_int_equal(fs_resize(&at, file_inode(f, FILE_PART_DB), SIM_PAGE), 0);
+    fs_as_program = false;
+    node_start(&s->nodes[B]);
+    assert_all_have(s, &content);
+    finish(s, B);
+}
+
 static void the_list_of_attached_databases_survives_a_full_disk(void **state)
 {
     struct sim *s = create(3, 0);
@@ -541,6 +569,7 @@ int main(void)
         cmocka_unit_test(an_overwrite_is_noticed_while_a_checkpoint_runs),
         cmocka_unit_test(an_idle_program_does_not_block_the_restore_at_a_start),
         cmocka_unit_test(a_session_loses_a_shm_that_the_node_replaces),
+        cmocka_unit_test(a_truncated_copy_is_saved_and_fetched_at_a_start),
         cmocka_unit_test(the_list_of_attached_databases_survives_a_full_disk),
         cmocka_unit_test(a_verification_repairs_a_corrupt_page),
         cmocka_unit_test(health_clears_when_the_permissions_are_back),

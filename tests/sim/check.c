@@ -468,8 +468,10 @@ static void check_db(struct sim_node *n, unsigned i)
         db->m == NULL || !slot_is_free(db) || f->writers > 0) {
         return; /* somebody may be writing */
     }
-    if (db->apply == NULL && !list_empty(&db->copy.pending)) {
-        return; /* A session of an earlier life may have created the file. */
+    if (db->apply == NULL &&
+        is_since(model_find(n->sim->check, &db->m->uuid), file_now(f),
+                 db->copy.at.position.txid + 1)) {
+        return; /* A session of an earlier life has created the file. */
     }
     state = model_state(model_find(n->sim->check, &db->m->uuid),
                         db->copy.at.position.txid);

@@ -27,7 +27,7 @@ static bool is_intact(struct file *f, const struct model_db *m,
                       const struct database *db)
 {
     return db->copy.state == DB_READY && !f->tampered && file_shows(f, m, 0) &&
-           file_now(f)->pages > 0 && !f->node->sim->plan.names;
+           file_now(f)->pages > 0;
 }
 
 static void check_report(struct sim_node *n, const struct visible *r)

@@ -260,15 +260,6 @@ bool file_wal_is_valid(struct file *f)
             file_sum_at(db, wal, recover(wal)) == file_now(f)->sum);
 }
 
-bool file_is_malformed(struct file *f)
-{
-    const struct inode *db = file_inode(f, FILE_PART_DB);
-    uint32_t pages = file_now(f)->pages;
-
-    return pages > 0 && !page_growth_valid((uint32_t)(db->size / SIM_PAGE),
-                                           db->view->frames.count, pages);
-}
-
 bool file_is_open_by_node(struct file *f)
 {
     const struct database *db = node_db(f->node, f->place);

@@ -80,8 +80,6 @@ uint64_t file_sum_at(const struct inode *db, const struct inode *wal,
                      uint32_t frames);
 /* Returns true if a recovery would give the state that readers see. */
 bool file_wal_is_valid(struct file *f);
-/* Returns true if the WAL names more pages than it and the file can hold. */
-bool file_is_malformed(struct file *f);
 /* Returns true if the node has open the three files that are at the paths. */
 bool file_is_open_by_node(struct file *f);
 /* Flips a bit at `offset` of the page, wherever readers find that page. */

@@ -240,10 +240,6 @@ void fault_reader(struct file *f)
 void file_prepare_start(struct file *f)
 {
     delete_part(f, ".link"); /* A new database may have only one name. */
-    if (f->tampered && file_is_malformed(f)) {
-        file_stop_programs(f);
-        file_remove(f);
-    }
 }
 
 static void on_unlink(struct sim *s, void *data)

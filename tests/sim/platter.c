@@ -180,6 +180,28 @@ void platter_write(struct sim_node *n, const struct store_write *w)
     }
 }
 
+/* Returns true if the logs may drop commits that only this node's file has. A
+ * node that loses its log may not recognize that file (docs/GUARANTEES.md). */
+static bool has_the_only_copy(const struct sim_node *n)
+{
+    const struct sim *s = n->sim;
+
+    for (unsigned i = 0; s->plan.absent_log_bytes != 0 && i < s->check->n_dbs;
+         i++) {
+        const struct model_db *m = s->check->dbs[i];
+        bool elsewhere = m->dropped || n->witness;
+
+        for (unsigned k = 0; k < s->n_nodes; k++) {
+            elsewhere = elsewhere || (k != n->number && !s->nodes[k].witness &&
+                                      m->synced[k] >= m->synced[n->number]);
+        }
+        if (!elsewhere) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Repair needs a majority of intact voters. A change of members could take that
  * majority away, so runs with such changes have no corruption. */
 static bool may_corrupt(const struct sim_node *n)
@@ -190,11 +212,9 @@ static bool may_corrupt(const struct sim_node *n)
     for (unsigned i = 0; i < s->plan.voters; i++) {
         intact += i != n->number && s->nodes[i].disk.id.repair_term == 0;
     }
-    if (s->plan.absent_log_bytes != 0 && !n->witness) {
-        return false; /* A database may be on this disk alone. */
-    }
     return s->faulty && !s->plan.quiet && !s->plan.members &&
-           files_are_intact(s) && intact > s->plan.voters / 2;
+           files_are_intact(s) && !has_the_only_copy(n) &&
+           intact > s->plan.voters / 2;
 }
 
 /* The group loses a bad record and all later ones: entries, terms and votes. */

@@ -82,6 +82,9 @@ void image_writer_keep(struct image_writer *w);
  * `path.before-marmot-<time>`, the name written to `aside` (PATH_MAX bytes).
  * Call while nothing is being written. ERR_FULL when there is no room. */
 int image_keep_aside(const char *path, struct apply *a, char *aside);
+/* Renames the database at `path` with its -wal to such a name, whichever
+ * programs have it open. Returns ERR_BUSY while it has a rollback journal. */
+int image_vacate(const char *path, char *aside);
 /* Write it to `path`, where nothing is, as one whole file. */
 int image_copy(struct apply *a, const char *path);
 

@@ -6,8 +6,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/err.h"
 #include "base/saved_file.h"
 #include "vfs/file/apply.h"
 #include "vfs/file/image/image.h"
@@ -26,6 +28,31 @@ int aside_by_link(const struct image_writer *w, char aside[PATH_MAX])
         managed_unmark(aside); /* it is an ordinary file from now on */
     }
     return err;
+}
+
+int image_vacate(const char *path, char *aside)
+{
+    struct image_writer w = {.path = path};
+    char from[PATH_MAX + 16], to[PATH_MAX + 16];
+    struct stat st;
+    int err;
+
+    snprintf(from, sizeof from, "%s-journal", path);
+    if (stat(from, &st) == 0 && st.st_size > 0) {
+        return ERR_BUSY;
+    }
+    err = aside_by_link(&w, aside);
+    if (err != 0) {
+        return err;
+    }
+    snprintf(from, sizeof from, "%s-wal", path);
+    snprintf(to, sizeof to, "%s-wal", aside);
+    if (rename(from, to) != 0 && errno != ENOENT) {
+        return -errno;
+    }
+    snprintf(from, sizeof from, "%s-shm", path);
+    (void)unlink(from);
+    return unlink(path) != 0 ? -errno : 0;
 }
 
 int aside_take(const struct image_writer *w, char aside[PATH_MAX])

@@ -19,7 +19,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/err.h"
@@ -360,24 +359,9 @@ static int replace_by_rename(struct image_writer *w, bool was_wal,
  * -wal with the new file. */
 static int evict(struct image_writer *w, char aside[PATH_MAX])
 {
-    char from[PATH_MAX + 16], to[PATH_MAX + 16];
-    struct stat st;
-    int err;
+    int err = image_vacate(w->path, aside);
 
-    snprintf(from, sizeof from, "%s-journal", w->path);
-    if (stat(from, &st) == 0 && st.st_size > 0) {
-        return ERR_BUSY; /* A program is in the middle of a transaction. */
-    }
-    err = aside_by_link(w, aside);
-    if (err != 0) {
-        return err;
-    }
-    snprintf(from, sizeof from, "%s-wal", w->path);
-    snprintf(to, sizeof to, "%s-wal", aside);
-    if ((rename(from, to) != 0 && errno != ENOENT) || unlink(w->path) != 0) {
-        return -errno;
-    }
-    return place_new(w);
+    return err != 0 ? err : place_new(w);
 }
 
 /* ---- all together -------------------------------------------------------- */
