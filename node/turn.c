@@ -70,6 +70,7 @@ static void database_step(struct node *n, struct database *db)
     freshness_step(n, db);
     lock_delay_step(n, db);
     database_check(db);
+    catalog_note_lease(n, db);
     descriptors_step(n, db);
     pace_step(n, db);
 }

@@ -29,6 +29,7 @@ struct catalog_entry {
     struct list unchecked; /* It waits for a look at its files. */
     struct list in_shard;
     unsigned shard;        /* `in_shard` is in the list of this shard. */
+    struct list leased;    /* See catalog_note_lease. */
     struct list active;    /* An idle database is in no such list. */
     bool woken;            /* It was woken since the last activity_tick. */
     struct deadline timer; /* node_wake_after sets it. */

@@ -366,7 +366,7 @@ static void on_probe(struct group_state *g, uint64_t peer,
     if (l->index != 0) {
         alive.us = report_promises(g, l->term);
     }
-    for_each_in_shard (db, n, g->group) {
+    for_each_leased (db, n, g->group) {
         lease_claim(db);
     }
     promise(g, l->term);
@@ -409,6 +409,7 @@ static void on_grant_or_recall(struct group_state *g, uint64_t peer,
             grant.in_doubt = true;
         }
         lease_granted(m->local, &grant);
+        catalog_note_lease(g->node, m->local);
     } else {
         lease_recalled(m->local, l->epoch);
     }

@@ -3,6 +3,7 @@
  * reindexed, because every lookup compares the present value. */
 #include "node/core/catalog.h"
 #include "base/invariant.h"
+#include "replication/commit/slot_kept.h"
 
 #include <string.h>
 #include <sys/stat.h>
@@ -22,6 +23,7 @@ void catalog_init(struct node *n)
     list_init(&c->unchecked);
     for (unsigned i = 0; i < SHARDS_MAX; i++) {
         list_init(&c->shards[i]);
+        list_init(&c->leased[i]);
     }
     for (unsigned i = 0; i < CURSORS; i++) {
         c->cursors[i] = &n->databases;
@@ -41,6 +43,7 @@ static void leave_shard(struct catalog_index *c, struct database *db)
 {
     if (!list_empty(&db->entry.in_shard)) {
         list_remove(&db->entry.in_shard);
+        list_remove(&db->entry.leased);
         c->shard_counts[db->entry.shard]--;
     }
 }
@@ -60,6 +63,16 @@ void catalog_reindex(struct node *n, struct database *db)
     db->entry.shard = db->group;
     list_push(&c->shards[db->group], &db->entry.in_shard);
     c->shard_counts[db->group]++;
+    catalog_note_lease(n, db);
+}
+
+void catalog_note_lease(struct node *n, struct database *db)
+{
+    if (!db->lease.held && (!db->lease.returned || slot_is_free(db))) {
+        list_remove(&db->entry.leased);
+    } else if (list_empty(&db->entry.leased)) {
+        list_push(&n->catalog.leased[db->entry.shard], &db->entry.leased);
+    }
 }
 
 void catalog_add(struct node *n, struct database *db)
@@ -67,6 +80,7 @@ void catalog_add(struct node *n, struct database *db)
     ASSERT(!db->entry.listed);
     ASSERT(catalog_find(n, db->name) == NULL);
     list_init(&db->entry.in_shard);
+    list_init(&db->entry.leased);
     list_init(&db->entry.active);
     list_init(&db->entry.open);
     list_push(&n->catalog.unchecked, &db->entry.unchecked);

@@ -18,6 +18,10 @@ void catalog_add(struct node *n, struct database *db);
 void catalog_remove(struct node *n, struct database *db);
 /* Call this after the name, the shard or the uuid of `db` has changed. */
 void catalog_reindex(struct node *n, struct database *db);
+/* Lists `db` for for_each_leased while this node holds its lease, or has
+ * returned it ahead of a commit. Call this after a grant and after each step.
+ */
+void catalog_note_lease(struct node *n, struct database *db);
 /* Records the inode that was last seen at the path of `db`. */
 void catalog_set_inode(struct node *n, struct database *db, uint64_t inode);
 
@@ -55,7 +59,7 @@ static inline void catalog_activate(struct node *n, struct database *db)
     }
 }
 
-/* Both loops declare `db`, which must stay in the list during its iteration.
+/* The loops declare `db`, which must stay in the list during its iteration.
  * NOLINTBEGIN(bugprone-macro-parentheses) */
 #define CATALOG_AFTER(head, link, member) \
     ((link)->next == (head)               \
@@ -67,6 +71,8 @@ static inline void catalog_activate(struct node *n, struct database *db)
 
 #define for_each_in_shard(db, n, shard) \
     CATALOG_LOOP(db, &(n)->catalog.shards[shard], in_shard)
+#define for_each_leased(db, n, shard) \
+    CATALOG_LOOP(db, &(n)->catalog.leased[shard], leased)
 #define for_each_active(db, n) CATALOG_LOOP(db, &(n)->catalog.active, active)
 /* NOLINTEND(bugprone-macro-parentheses) */
 

@@ -13,6 +13,7 @@ struct catalog_index {
     unsigned count;
     struct hash_table by_name, by_path, by_uuid, by_inode;
     struct list shards[SHARDS_MAX];
+    struct list leased[SHARDS_MAX];
     unsigned shard_counts[SHARDS_MAX];
     struct list active;
     struct list unchecked; /* copy/control/file_watch.c looks at these soon. */

@@ -6,37 +6,16 @@
 
 #include "base/err.h"
 #include "base/invariant.h"
+#include "replication/lease/lease_table_entry.h"
 
 #define LEAVES_US 1000000u
 #define LEASE_US_MAX 60000000u /* whatever a peer says */
-
-/* The latest request of a node. */
-struct ask {
-    uint64_t node, stamp;
-    uint64_t request;   /* It changes when the node releases or restarts. */
-    uint64_t proved_us; /* The request alone justifies a lease this long. */
-};
-
-struct lease {
-    struct list link;
-    struct uuid db;
-    uint64_t holder; /* 0 = free */
-    uint64_t last;   /* that was granted it */
-    uint64_t epoch;  /* of the holder's grant */
-    uint64_t until_us;
-    bool gone;         /* the holder's connection is closed */
-    bool asks;         /* the holder wants to be granted again, */
-    bool anew;         /* having forgotten that it holds it */
-    uint64_t in_doubt; /* See struct lease_message. */
-    struct ask ask;    /* This is the holder's. */
-    struct ask queue[NODES_MAX];
-    unsigned queued;
-};
 
 void lease_table_init(struct lease_table *t, void *data, lease_send send)
 {
     memset(t, 0, sizeof *t);
     list_init(&t->leases);
+    list_init(&t->busy);
     t->closed = true;
     t->data = data;
     t->send = send;
@@ -49,6 +28,8 @@ void lease_table_clear(struct lease_table *t)
     while ((l = list_pop(&t->leases)) != NULL) {
         free(LIST_ENTRY(l, struct lease, link));
     }
+    list_init(&t->busy);
+    hash_table_close(&t->by_db);
 }
 
 void lease_table_begin(struct lease_table *t, uint64_t term, uint64_t opens_us)
@@ -80,8 +61,8 @@ bool lease_table_is_open(const struct lease_table *t, uint64_t now_us)
 
 static struct lease *find(const struct lease_table *t, const struct uuid *db)
 {
-    for (struct list *l = t->leases.next; l != &t->leases; l = l->next) {
-        struct lease *lease = LIST_ENTRY(l, struct lease, link);
+    for_each_hashed (l, &t->by_db, hash_bytes(db->b, sizeof db->b)) {
+        struct lease *lease = LIST_ENTRY(l, struct lease, by_db);
         if (uuid_equal(&lease->db, db)) {
             return lease;
         }
@@ -89,6 +70,7 @@ static struct lease *find(const struct lease_table *t, const struct uuid *db)
     return NULL;
 }
 
+/* Also lists the lease as busy. */
 static struct lease *find_or_make(struct lease_table *t, const struct uuid *db)
 {
     struct lease *lease = find(t, db);
@@ -101,8 +83,21 @@ static struct lease *find_or_make(struct lease_table *t, const struct uuid *db)
         lease->db = *db;
         lease->in_doubt = t->in_doubt;
         list_push(&t->leases, &lease->link);
+        list_init(&lease->busy);
+        hash_table_put(&t->by_db, &lease->by_db,
+                       hash_bytes(db->b, sizeof db->b));
+    }
+    if (list_empty(&lease->busy)) {
+        list_push(&t->busy, &lease->busy);
     }
     return lease;
+}
+
+static void unlist_if_free(struct lease *lease)
+{
+    if (lease->holder == 0 && lease->queued == 0 && !lease->asks) {
+        list_remove(&lease->busy);
+    }
 }
 
 static void doubt_if(struct lease *lease, bool condition)
@@ -199,8 +194,8 @@ static bool is_leaving(const struct lease_table *t, uint64_t node,
 
 bool lease_table_waits(const struct lease_table *t, uint64_t now_us)
 {
-    for (struct list *l = t->leases.next; l != &t->leases; l = l->next) {
-        const struct lease *lease = LIST_ENTRY(l, struct lease, link);
+    for (struct list *l = t->busy.next; l != &t->busy; l = l->next) {
+        const struct lease *lease = LIST_ENTRY(l, struct lease, busy);
         bool wanted = lease->queued > 0 || is_leaving(t, lease->holder, now_us);
         if (lease->asks || (wanted && !is_valid(lease, now_us))) {
             return true;
@@ -233,8 +228,8 @@ void lease_table_step(struct lease_table *t, uint64_t now_us, uint64_t valid_us)
     if (!lease_table_is_open(t, now_us)) {
         return;
     }
-    for (struct list *l = t->leases.next; l != &t->leases; l = l->next) {
-        struct lease *lease = LIST_ENTRY(l, struct lease, link);
+    for (struct list *l = t->busy.next; l != &t->busy; l = l->next) {
+        struct lease *lease = LIST_ENTRY(l, struct lease, busy);
         const struct ask *ask = lease->asks ? &lease->ask : &lease->queue[0];
         uint64_t us = ask->proved_us > valid_us ? ask->proved_us : valid_us;
         if (us == 0 || !is_due(t, lease, now_us)) {
@@ -342,18 +337,23 @@ void lease_table_release(struct lease_table *t, uint64_t node,
         lease->holder = 0;
         lease->in_doubt = l->in_doubt;
         lease->asks = lease->anew = false;
+        unlist_if_free(lease);
     }
 }
 
 void lease_table_alive(struct lease_table *t, uint64_t node, uint64_t since_us)
 {
-    for (struct list *l = t->leases.next; l != &t->leases; l = l->next) {
-        struct lease *lease = LIST_ENTRY(l, struct lease, link);
+    struct list *next;
+
+    for (struct list *l = t->busy.next; l != &t->busy; l = next) {
+        struct lease *lease = LIST_ENTRY(l, struct lease, busy);
+        next = l->next;
         if (lease->holder == node && !lease->asks &&
             !is_valid(lease, since_us)) {
             lease->holder = 0;
             lease->in_doubt = DOUBT_UNBOUNDED;
         }
+        unlist_if_free(lease);
     }
 }
 
@@ -363,8 +363,8 @@ bool lease_table_leaves(struct lease_table *t, uint64_t node, uint64_t now_us)
 
     t->leaving = node;
     t->leaving_until_us = now_us + LEAVES_US;
-    for (struct list *l = t->leases.next; l != &t->leases; l = l->next) {
-        struct lease *lease = LIST_ENTRY(l, struct lease, link);
+    for (struct list *l = t->busy.next; l != &t->busy; l = l->next) {
+        struct lease *lease = LIST_ENTRY(l, struct lease, busy);
         unqueue(lease, node);
         if (lease->holder == node && is_held(lease, now_us)) {
             recall(t, lease);
@@ -376,8 +376,8 @@ bool lease_table_leaves(struct lease_table *t, uint64_t node, uint64_t now_us)
 
 void lease_table_drop(struct lease_table *t, uint64_t node)
 {
-    for (struct list *l = t->leases.next; l != &t->leases; l = l->next) {
-        struct lease *lease = LIST_ENTRY(l, struct lease, link);
+    for (struct list *l = t->busy.next; l != &t->busy; l = l->next) {
+        struct lease *lease = LIST_ENTRY(l, struct lease, busy);
         unqueue(lease, node);
         if (lease->holder == node) {
             lease->gone = true;
@@ -390,8 +390,8 @@ void lease_table_drop(struct lease_table *t, uint64_t node)
 void lease_table_drop_absent(struct lease_table *t,
                              bool (*is_there)(void *data, uint64_t node))
 {
-    for (struct list *l = t->leases.next; l != &t->leases; l = l->next) {
-        const struct lease *lease = LIST_ENTRY(l, struct lease, link);
+    for (struct list *l = t->busy.next; l != &t->busy; l = l->next) {
+        const struct lease *lease = LIST_ENTRY(l, struct lease, busy);
         if (lease->holder != 0 && !is_there(t->data, lease->holder)) {
             lease_table_drop(t, lease->holder);
         }
@@ -457,6 +457,7 @@ static int take_one(struct lease_table *t, const struct lease_message *l,
     if (l->node != 0) {
         held_by(lease, l->node, l->epoch, now_us + lease_outlived_us(l->us));
     }
+    unlist_if_free(lease);
     return 0;
 }
 

@@ -35,6 +35,7 @@
 #include <stdint.h>
 
 #include "base/buf.h"
+#include "base/hash_table.h"
 #include "base/limits.h"
 #include "base/list.h"
 #include "wire/node_message.h"
@@ -53,6 +54,8 @@ typedef void (*lease_send)(void *data, uint64_t node, enum message_kind kind,
 
 struct lease_table {
     struct list leases;
+    struct hash_table by_db;
+    struct list busy; /* Every lease that is held or wanted is in this list. */
     uint64_t term;
     uint64_t opens_us;  /* nothing is granted before */
     bool closed;        /* nothing is granted any more in this term */

@@ -567,7 +567,7 @@ class Folder(Case):
 
     @staticmethod
     def locks(node, path):
-        """The node's POSIX locks on a file: kind, first and last byte. Not from
+        """The node's locks on a file: kind, first and last byte. Not from
         /proc/locks, which repeats and skips lines while others lock."""
         found = set()
         process = pathlib.Path(f"/proc/{node.process.pid}")
@@ -575,6 +575,6 @@ class Folder(Case):
             with contextlib.suppress(FileNotFoundError):
                 if descriptor.samefile(path):
                     found.update(re.findall(
-                        r"POSIX +ADVISORY +(\w+) .* (\d+) (\w+)$",
+                        r"OFDLCK +ADVISORY +(\w+) .* (\d+) (\w+)$",
                         (process / "fdinfo" / descriptor.name).read_text(), re.M))
         return found

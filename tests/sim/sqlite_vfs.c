@@ -425,6 +425,14 @@ static int vfs_time(sqlite3_vfs *vfs, double *julian_day)
     return SQLITE_OK;
 }
 
+/* Linked with --wrap. The node's own handles are those of this VFS too. */
+sqlite3_vfs *vfs_of_handles(void) __asm__("__wrap_db_handle_vfs");
+
+sqlite3_vfs *vfs_of_handles(void)
+{
+    return sqlite3_vfs_find("unix");
+}
+
 void sqlite_vfs_register(void)
 {
     static sqlite3_vfs vfs = {.iVersion = 1,

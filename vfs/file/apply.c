@@ -220,9 +220,6 @@ static void release(struct apply *a)
         wal_index_close(&a->index);
         base_files_close(&a->files);
     }
-    if (a->has_shm_fd) {
-        close(a->shm_fd);
-    }
     free(a->txn.buffer);
     free(a->txn.pages);
     free(a);

@@ -1,9 +1,8 @@
 /* Node side: one managed database file, and committed pages appended to its
  * live WAL beside stock readers (algorithm and evidence on top of apply.c).
  *
- * Works through the base VFS ("unix") only; the files are never opened by hand,
- * since closing any descriptor drops the process's POSIX locks. Not
- * thread-safe: one thread at a time uses a given object (the caller's queue).
+ * It reaches the files through base_files.h only. Not thread-safe: one thread
+ * at a time uses a given object (the caller's queue).
  * Return values are ours (base/err.h): ERR_BUSY, ERR_IO, ERR_FULL, ... */
 #ifndef VFS_APPLY_H
 #define VFS_APPLY_H

@@ -47,8 +47,6 @@ struct apply {
     apply_record_cb record;
     void *record_arg;
     struct apply_txn txn;
-    int shm_fd;      /* other_users.c asks about locks through it, */
-    bool has_shm_fd; /* if it has opened one. */
     bool holds_write, holds_ckpt; /* SHARED */
     bool sync_failed;             /* nobody knows what the disk holds */
 };

@@ -13,6 +13,7 @@
 #include "base/bytes.h"
 #include "base/err.h"
 #include "base/list.h"
+#include "vfs/file/db_handle.h"
 #include "vfs/file/wal_file.h"
 #include "vfs/shared/rights.h"
 #include "vfs/shared/sqlite_code.h"
@@ -147,10 +148,11 @@ static void make_beside(const char *path, const char *suffix)
 
 static int open_files(struct base_files *f)
 {
+    sqlite3_vfs *vfs = db_handle_vfs();
     int flags, rc, err;
 
-    rc = f->vfs->xOpen(f->vfs, f->name, f->db,
-                       SQLITE_OPEN_READWRITE | SQLITE_OPEN_MAIN_DB, &flags);
+    rc = vfs->xOpen(vfs, f->name, f->db,
+                    SQLITE_OPEN_READWRITE | SQLITE_OPEN_MAIN_DB, &flags);
     if (rc != SQLITE_OK) {
         return is_forbidden(f->name) ? ERR_READONLY : sqlite_code_err(rc);
     }
@@ -189,7 +191,7 @@ int base_files_open(const char *path, struct base_files *f)
     if (err != 0) {
         return err;
     }
-    shared = calloc(1, sizeof *shared + (size_t)f->vfs->szOsFile);
+    shared = calloc(1, sizeof *shared + (size_t)db_handle_vfs()->szOsFile);
     if (shared == NULL) {
         sqlite3_free_filename(f->name);
         f->name = NULL;
@@ -207,7 +209,7 @@ int base_files_open(const char *path, struct base_files *f)
 }
 
 /* Some builds of SQLite seek before each read, so two threads cannot use one of
- * their handles. */
+ * their handles on a -wal. */
 static bool has_positioned_reads(sqlite3_vfs *vfs)
 {
     return vfs->iVersion < 3 || vfs->xGetSystemCall == NULL ||

@@ -1,8 +1,5 @@
-/* The three files of a WAL-mode database, through SQLite's own unix VFS.
- *
- * They are never opened by hand: closing any descriptor of a file drops all
- * POSIX locks that the process has on it, and only the VFS knows how to put
- * that off. */
+/* The three files of a WAL-mode database: the database file and the -shm
+ * through db_handle.h, and the -wal through SQLite's unix VFS. */
 #ifndef VFS_BASE_FILES_H
 #define VFS_BASE_FILES_H
 

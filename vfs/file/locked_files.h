@@ -1,9 +1,8 @@
-/* The files on which this process holds POSIX locks, and how others are opened.
+/* The files on which this process holds locks, and how other files are opened.
  *
- * Closing any descriptor of a file drops all POSIX locks that the process has
- * on it, also when it was opened under another name. So whatever opens a file
- * by hand, at a path that somebody else may have given a database, does it
- * here. Thread-safe. */
+ * A path may be another name of a hosted database, which must not be read or
+ * changed as if it were a separate file. Code that opens a path that a user
+ * controls therefore does it here. Thread-safe. */
 #ifndef VFS_LOCKED_FILES_H
 #define VFS_LOCKED_FILES_H
 

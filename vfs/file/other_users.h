@@ -7,7 +7,7 @@
 
 struct apply;
 
-/* Returns true if another process has a connection to the database. */
+/* Returns true if the database has another connection. */
 bool other_users_connected(const struct apply *a);
 
 /* Returns the process that holds the oldest read mark, or 0 if none is visible.

@@ -360,7 +360,7 @@ static void power_world_run(struct power_world *w, int steps)
     make_folder(w->folder);
     make_base(w);
     disk_watch();
-    stand_in_front(&w->vfs, "unix");
+    stand_in_front_of_node(&w->vfs);
     assert_int_equal(marmot_register(0), SQLITE_OK);
     side_open(w, &w->here, "follower.db");
     side_open(w, &w->there, "other.db");

@@ -643,10 +643,24 @@ static void a_table_with_impossible_times_is_refused(void **state)
     lease_table_clear(t);
 }
 
+static void free_leases_leave_the_list_that_requests_walk(void **state)
+{
+    struct lease_table *t = *state;
+
+    ask(t, 1);
+    assert_int_equal(list_length(&t->busy), 1);
+    give_back(t, 1);
+    assert_true(list_empty(&t->busy));
+    ask(t, 1);
+    lease_table_alive(t, 1, now + OUTLIVED);
+    assert_true(list_empty(&t->busy));
+}
+
 int main(void)
 {
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
+        T(free_leases_leave_the_list_that_requests_walk),
         T(the_first_who_asks_gets_it),
         T(another_who_asks_waits_for_the_release),
         T(a_released_epoch_is_not_granted_again_after_a_break),

@@ -5,6 +5,7 @@
 #define TESTS_VFS_FRONT_VFS_H
 
 #include "tests/unit/vfs/databases.h"
+#include "vfs/file/db_handle.h"
 
 enum { ON_DB, ON_WAL, ON_RING, ON_NONE };
 
@@ -137,21 +138,27 @@ static const sqlite3_io_methods w_methods = {
     .xShmUnmap = w_shm_unmap,
 };
 
-static int w_open(sqlite3_vfs *vfs, const char *name, sqlite3_file *f,
-                  int flags, int *out)
+static int open_watched(sqlite3_vfs *vfs, const char *name, sqlite3_file *f,
+                        int flags, int *out)
 {
     struct watched *w = (struct watched *)f;
     int rc;
 
-    (void)vfs;
     if (name == NULL || strstr(name, "follower") == NULL) {
-        return real_vfs->xOpen(real_vfs, name, f, flags, out);
+        return vfs->xOpen(vfs, name, f, flags, out);
     }
     w->which = (flags & SQLITE_OPEN_WAL) != 0 ? ON_WAL : ON_DB;
     w->real = (sqlite3_file *)(w + 1);
-    rc = real_vfs->xOpen(real_vfs, name, w->real, flags, out);
+    rc = vfs->xOpen(vfs, name, w->real, flags, out);
     w->base.pMethods = rc == SQLITE_OK ? &w_methods : NULL;
     return rc;
+}
+
+static int w_open(sqlite3_vfs *vfs, const char *name, sqlite3_file *f,
+                  int flags, int *out)
+{
+    (void)vfs;
+    return open_watched(real_vfs, name, f, flags, out);
 }
 
 /* As the default, or only under `name`. */
@@ -164,6 +171,31 @@ UNUSED static void stand_in_front(sqlite3_vfs *vfs, const char *name)
     vfs->zName = name;
     assert_int_equal(sqlite3_vfs_register(vfs, strcmp(name, "unix") == 0),
                      SQLITE_OK);
+}
+
+static sqlite3_vfs real_handles;
+
+static int w_open_handle(sqlite3_vfs *vfs, const char *name, sqlite3_file *f,
+                         int flags, int *out)
+{
+    (void)vfs;
+    return sqlite3_vfs_find("unix")->xOpen == w_open
+               ? open_watched(&real_handles, name, f, flags, out)
+               : real_handles.xOpen(&real_handles, name, f, flags, out);
+}
+
+/* Stands in front of "unix" and of the node's own handles, until `vfs` is
+ * unregistered. */
+UNUSED static void stand_in_front_of_node(sqlite3_vfs *vfs)
+{
+    sqlite3_vfs *handles = db_handle_vfs();
+
+    stand_in_front(vfs, "unix");
+    if (handles->xOpen != w_open_handle) {
+        real_handles = *handles;
+        handles->szOsFile += (int)sizeof(struct watched);
+        handles->xOpen = w_open_handle;
+    }
 }
 
 #endif

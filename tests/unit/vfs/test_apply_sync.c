@@ -28,7 +28,7 @@ static void stand_there(struct pair *p, sqlite3_vfs *vfs)
 {
     front.sync = count_sync;
     front.write = count_write;
-    stand_in_front(vfs, "unix");
+    stand_in_front_of_node(vfs);
     pair_start(p, 1024, 0);
     run(p->source.db, workload[1]);
     pair_open(p);

@@ -248,7 +248,7 @@ static void any_cut_leaves_a_prefix(void **state)
     front.truncate = note_truncate;
     front.sync = note_sync;
     front.barrier = check_index;
-    stand_in_front(&vfs, "unix");
+    stand_in_front_of_node(&vfs);
     recording = true;
     assert_int_equal(apply_open(follower, &a), 0);
     apply_all(&s, a, 60);

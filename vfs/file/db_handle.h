@@ -1,0 +1,35 @@
+/* The node's handle on a database file and its -shm.
+ *
+ * It takes the same locks as SQLite's unix VFS, so other programs see one more
+ * SQLite connection. That VFS searches a list of all open databases whenever it
+ * opens one, which is too slow for thousands of them.
+ *
+ * The locks belong to the open file descriptions and not to the process. Two
+ * handles therefore conflict as two processes do, and so do a handle and an
+ * SQLite connection of this process. Closing a handle drops the locks of such a
+ * connection, so the two must not use one file at the same time.
+ *
+ * The handle has xRead, xWrite, xTruncate, xSync, xFileSize, the methods for
+ * shared memory, and xLock and xUnlock for SQLITE_LOCK_SHARED. Several threads
+ * may use it, but they share its locks. */
+#ifndef VFS_DB_HANDLE_H
+#define VFS_DB_HANDLE_H
+
+#include <sqlite3.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+/* The lock slots of the -shm begin at this byte. */
+#define SHM_LOCKS_AT 120
+
+/* Returns a VFS that has only szOsFile and xOpen. It opens existing files, and
+ * the name must outlive the handle. */
+sqlite3_vfs *db_handle_vfs(void);
+
+/* Returns true if any other connection has a lock on the database file. */
+bool db_handle_has_others(sqlite3_file *file);
+
+/* Returns the id of a process that has this lock of the -shm, or 0. */
+uint32_t db_handle_shm_holder(sqlite3_file *file, int slot);
+
+#endif
