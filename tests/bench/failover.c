@@ -1,7 +1,8 @@
 /* F: the leader is killed while an application on another node writes. How
  * long until the next commit, and is every acknowledged one still there, on the
  * node that was killed too? The client of dqlite reconnects to the new leader,
- * and only its pause is measured. */
+ * and only its pause is measured. With size 2, another application writes on
+ * the leader, which may then die with the lease. */
 #include <errno.h>
 #include <signal.h>
 #include <sqlite3.h>
@@ -13,6 +14,9 @@
 
 #define RUN_US 3000000
 #define KILL_AFTER_US 1000000
+/* Each round kills later, to meet other phases of the nodes' timers. */
+#define KILL_STEP_US 22000u
+#define KILL_STEPS 7u
 #define GRACE_MS 60000
 #define CATCH_UP_US 30000000u
 
@@ -69,7 +73,7 @@ static int kill_and_wait(struct special_run *run, struct crew *crew,
         return err;
     }
     crew_go(crew);
-    sleep_us(KILL_AFTER_US);
+    sleep_us(KILL_AFTER_US + (unsigned)run->round % KILL_STEPS * KILL_STEP_US);
     (void)process_end(leader, SIGKILL, GRACE_MS);
     return crew_wait(crew, 1, RUN_US / 1000 + GRACE_MS, &run->why);
 }
@@ -91,6 +95,9 @@ int special_failover(struct special_run *run)
     seat = arm_add(a, &crew, 0, writer);
     seat->task = TASK_ACKS;
     seat->us = RUN_US;
+    if (run->size > 1) {
+        arm_add(a, &crew, 0, leader)->us = RUN_US;
+    }
     err = kill_and_wait(
         run, &crew, marmot ? &a->cluster.pid[leader] : &a->dqlite.pid[leader]);
     if (err != 0) {

@@ -30,6 +30,7 @@ static const struct row local_rows[] = {
     {"point reads per second", "R1", "rate", SQLITE},
     {"point reads on a follower during writes", "R2-follower", "rate", SQLITE},
     {"pause after kill -9 of the leader, ms", "F", "gap_ms", DQLITE},
+    {"the same with a writer on the leader too", "F-both", "gap_ms", DQLITE},
 };
 
 static const struct row distant_rows[] = {
