@@ -250,6 +250,24 @@ static void another_page_size_is_replaced_by_rename(void **state)
     place_close(&p);
 }
 
+static void a_chmod_during_the_transfer_is_kept(void **state)
+{
+    struct place p;
+    struct image_writer *w;
+    uint64_t checksum;
+    struct stat st;
+
+    (void)state;
+    place_open(&p, 4096);
+    make_database(p.path, 1024, old_sql);
+    w = make_image(&p, &checksum);
+    assert_int_equal(chmod(p.path, 0660), 0);
+    assert_int_equal(image_writer_install(w, checksum, IMAGE_KEEP, NULL), 0);
+    assert_int_equal(stat(p.path, &st), 0);
+    assert_int_equal(st.st_mode & 0777, 0660);
+    place_close(&p);
+}
+
 static void a_rollback_mode_database_is_replaced_by_rename(void **state)
 {
     struct place p;
@@ -536,6 +554,7 @@ static void the_database_itself_is_not_taken_for_a_leftover(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_chmod_during_the_transfer_is_kept),
         cmocka_unit_test(a_former_copy_is_replaced_beside_an_idle_connection),
         cmocka_unit_test(an_image_appears_where_nothing_was),
         cmocka_unit_test(an_image_fills_an_empty_file),

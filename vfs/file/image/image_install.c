@@ -430,7 +430,11 @@ static int install(struct image_writer *w, enum image_over over,
         if (kind == FILE_WAL && page_size == w->page_size) {
             return replace_in_place(w, keep, aside);
         }
-        err = replace_by_rename(w, kind == FILE_WAL, keep, aside);
+        /* The permissions may have changed since the transfer began. */
+        err = image_take_owner(w->fd, w->path, NULL);
+        if (err == 0) {
+            err = replace_by_rename(w, kind == FILE_WAL, keep, aside);
+        }
         return err == ERR_BUSY && over == IMAGE_EVICT ? evict(w, aside) : err;
     case FILE_NOT_SQLITE:
         break;
