@@ -231,9 +231,8 @@ static void run_install(struct job *job)
     struct database *db = job->db;
     struct image_fetch *f = db->fetch;
     /* Once: should an image not do, there is no more to be kept. */
-    enum image_over over = db->copy.fetch.installed_us != 0 ? IMAGE_REPLACE
-                           : db->copy.record.member         ? IMAGE_EVICT
-                                                            : IMAGE_KEEP;
+    enum image_over over =
+        db->copy.fetch.installed_us == 0 ? IMAGE_KEEP : IMAGE_REPLACE;
 
     if (f->patch != NULL) {
         job->rv = commit_patch(db);

@@ -286,8 +286,7 @@ static void a_rollback_mode_database_is_replaced_by_rename(void **state)
 }
 
 /* In a process of its own: hold the database with `sql` while `p` is tried. */
-static void install_beside(const struct place *p, const char *sql,
-                           enum image_over over, int want)
+static void install_beside(const struct place *p, const char *sql, int want)
 {
     char aside[PATH_MAX];
     int ready[2], done[2], status;
@@ -308,11 +307,11 @@ static void install_beside(const struct place *p, const char *sql,
     assert_int_equal(read(ready[0], &c, 1), 1);
     assert_int_equal(c, 1);
     assert_int_equal(other_users_lock_holder(p->path), child);
-    assert_int_equal(install(p, over, aside), want);
+    assert_int_equal(install(p, IMAGE_KEEP, aside), want);
     assert_int_equal(write(done[1], &c, 1), 1);
     assert_int_equal(waitpid(child, &status, 0), child);
     if (want == 0) {
-        assert_other_process(aside, "SELECT count(*) FROM old", "2001");
+        assert_other_process(aside, "SELECT count(*) FROM old", "2000");
     }
     for (int i = 0; i < 2; i++) {
         close(ready[i]);
@@ -328,37 +327,34 @@ static void a_database_in_use_is_left_alone(void **state)
     (void)state;
     place_open(&p, 4096);
     make_database(p.path, 4096, old_sql);
-    install_beside(&p, "BEGIN IMMEDIATE", IMAGE_KEEP, ERR_BUSY);
+    install_beside(&p, "BEGIN IMMEDIATE", ERR_BUSY);
     assert_other_process(p.path, "SELECT count(*) FROM old", "2000");
     assert_int_equal(unlink(p.path), 0);
     /* Another page size needs the file for itself. */
     make_database(p.path, 1024, old_sql);
-    install_beside(&p, "BEGIN; SELECT * FROM old LIMIT 1", IMAGE_KEEP,
-                   ERR_BUSY);
+    install_beside(&p, "BEGIN; SELECT * FROM old LIMIT 1", ERR_BUSY);
     assert_other_process(p.path, "SELECT count(*) FROM old", "2000");
     ask_other_process(p.path, "PRAGMA journal_mode", mode);
     assert_string_equal(mode, "wal");
     /* An empty file that somebody is about to write. */
     assert_int_equal(unlink(p.path), 0);
     spill(p.path, NULL, 0);
-    install_beside(&p, "BEGIN IMMEDIATE", IMAGE_KEEP, ERR_BUSY);
+    install_beside(&p, "BEGIN IMMEDIATE", ERR_BUSY);
     assert_int_equal(count_files(p.folder, "before-marmot"), 0);
     assert_int_equal(install(&p, IMAGE_KEEP, NULL), 0);
     place_close(&p);
 }
 
-static void a_former_copy_is_replaced_beside_an_idle_connection(void **state)
+static void only_a_writer_delays_the_install_over_a_rollback_file(void **state)
 {
     struct place p;
 
     (void)state;
     place_open(&p, 4096);
     make_database(p.path, 1024, old_sql);
-    install_beside(&p, "PRAGMA journal_mode=DELETE; BEGIN; DELETE FROM old",
-                   IMAGE_EVICT, ERR_BUSY);
-    install_beside(&p,
-                   "PRAGMA journal_mode=WAL; INSERT INTO old DEFAULT VALUES",
-                   IMAGE_EVICT, 0);
+    install_beside(&p, "PRAGMA journal_mode=MEMORY; BEGIN; DELETE FROM old",
+                   ERR_BUSY);
+    install_beside(&p, "BEGIN; SELECT * FROM old LIMIT 1", 0);
     assert_other_process(p.path, "SELECT count(*) FROM t", "500");
     place_close(&p);
 }
@@ -555,7 +551,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_chmod_during_the_transfer_is_kept),
-        cmocka_unit_test(a_former_copy_is_replaced_beside_an_idle_connection),
+        cmocka_unit_test(only_a_writer_delays_the_install_over_a_rollback_file),
         cmocka_unit_test(an_image_appears_where_nothing_was),
         cmocka_unit_test(an_image_fills_an_empty_file),
         cmocka_unit_test(an_install_that_was_cut_short_counts_as_empty),

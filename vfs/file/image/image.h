@@ -50,10 +50,7 @@ uint32_t image_writer_page_size(const struct image_writer *w);
 enum image_over {
     IMAGE_REPLACE, /* it is not needed any more */
     IMAGE_KEEP,    /* it is kept aside */
-    /* As IMAGE_KEEP, but programs that merely have the file open do not delay a
-     * rename. They keep the saved file, and cannot write to it. */
-    IMAGE_EVICT,
-    IMAGE_NEW /* there was none: one that has come since stays, -EEXIST */
+    IMAGE_NEW      /* there was none: one that has come since stays, -EEXIST */
 };
 
 /* Verify against `checksum` (ERR_MISMATCH), sync, and put the image in place:
@@ -83,7 +80,7 @@ void image_writer_keep(struct image_writer *w);
  * Call while nothing is being written. ERR_FULL when there is no room. */
 int image_keep_aside(const char *path, struct apply *a, char *aside);
 /* Renames the database at `path` with its -wal to such a name, whichever
- * programs have it open. Returns ERR_BUSY while it has a rollback journal. */
+ * programs have it open. */
 int image_vacate(const char *path, char *aside);
 /* Write it to `path`, where nothing is, as one whole file. */
 int image_copy(struct apply *a, const char *path);

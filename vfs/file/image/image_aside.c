@@ -6,10 +6,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/err.h"
 #include "base/saved_file.h"
 #include "vfs/file/apply.h"
 #include "vfs/file/image/image.h"
@@ -34,14 +32,8 @@ int image_vacate(const char *path, char *aside)
 {
     struct image_writer w = {.path = path};
     char from[PATH_MAX + 16], to[PATH_MAX + 16];
-    struct stat st;
-    int err;
+    int err = aside_by_link(&w, aside);
 
-    snprintf(from, sizeof from, "%s-journal", path);
-    if (stat(from, &st) == 0 && st.st_size > 0) {
-        return ERR_BUSY;
-    }
-    err = aside_by_link(&w, aside);
     if (err != 0) {
         return err;
     }

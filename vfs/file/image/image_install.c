@@ -354,13 +354,26 @@ static int replace_by_rename(struct image_writer *w, bool was_wal,
     return err != 0 ? err : image_sync_folder(w->path);
 }
 
-/* A connection in WAL mode holds its lock until it is closed, which may be
- * never. The path is vacated first, so that no program can pair the old file's
- * -wal with the new file. */
+/* If a file in rollback mode was copied over a database, the connections to
+ * that database hold a shared lock until they are closed, which may be never.
+ * So only a writer delays this. SQLite refuses later writes to the saved file.
+ *
+ * The path is vacated first, so that no program can pair the old file's -wal
+ * with the new file. */
 static int evict(struct image_writer *w, char aside[PATH_MAX])
 {
-    int err = image_vacate(w->path, aside);
+    sqlite3 *db = NULL;
+    int err = sqlite_code_err(sqlite3_open_v2(
+        w->path, &db, SQLITE_OPEN_READWRITE, base_vfs()->zName));
 
+    if (err == 0) {
+        err = sqlite_code_err(
+            sqlite3_exec(db, "BEGIN IMMEDIATE", NULL, NULL, NULL));
+    }
+    if (err == 0) {
+        err = image_vacate(w->path, aside);
+    }
+    sqlite3_close(db);
     return err != 0 ? err : place_new(w);
 }
 
@@ -411,7 +424,7 @@ static int install(struct image_writer *w, enum image_over over,
 {
     enum file_kind kind;
     uint32_t page_size = 0;
-    bool keep = over != IMAGE_REPLACE;
+    bool keep = over == IMAGE_KEEP;
     int err = look(w, &kind, &page_size);
 
     if (err != 0) {
@@ -435,7 +448,7 @@ static int install(struct image_writer *w, enum image_over over,
         if (err == 0) {
             err = replace_by_rename(w, kind == FILE_WAL, keep, aside);
         }
-        return err == ERR_BUSY && over == IMAGE_EVICT ? evict(w, aside) : err;
+        return err == ERR_BUSY && kind == FILE_ROLLBACK ? evict(w, aside) : err;
     case FILE_NOT_SQLITE:
         break;
     }
