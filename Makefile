@@ -195,6 +195,7 @@ help:
 	@echo "singleton  MINUTES=10 of faults under marmot run -singleton, and takeover times"
 	@echo "cluster    build/tests/sim/sim: whole clusters in one process"
 	@echo "sim-coverage  the lines of the file life cycle that SEEDS=300 simulated runs cover"
+	@echo "sim-tenants  DATABASES=50000 on three simulated nodes"
 	@echo "power      CUTS=500 power cuts in one process, 20 on real file systems"
 	@echo "hosts      three hosts with the package: cut links, lost disks, upgrades"
 	@echo "asan tsan  unit and cluster tests under sanitizers"
@@ -210,5 +211,5 @@ help:
 	@echo "format lint install uninstall clean"
 
 -include $(shell find $(BUILD) -name '*.d' 2>/dev/null)
-.PHONY: FORCE all unit cluster sim-coverage test long read-your-writes recipes singleton soak power hosts asan-build asan-faults model failpoint-build failpoints asan tsan fuzz bench bench-full format lint install uninstall deb clean help
+.PHONY: FORCE all unit cluster sim-coverage sim-tenants test long read-your-writes recipes singleton soak power hosts asan-build asan-faults model failpoint-build failpoints asan tsan fuzz bench bench-full format lint install uninstall deb clean help
 .SECONDARY:

@@ -194,6 +194,7 @@ static void free_all(struct node *n)
     while ((l = list_pop(&n->growths)) != NULL) {
         free(l); /* the link is its first member */
     }
+    free(n->changes_problems.matches);
     events_close(n);
 }
 

@@ -8,6 +8,7 @@
 #include "consensus/groups.h"
 #include "node/admin/node_health.h"
 #include "node/catalog/descriptors.h"
+#include "node/changes/problems.h"
 #include "node/cluster/in_step.h"
 #include "node/cluster/roster.h"
 #include "node/copy/member_paths.h"
@@ -112,6 +113,7 @@ struct node {
     struct list verifies;
     struct list listeners; /* to rows that change */
     struct list publishers;
+    struct changes_problems changes_problems;
     struct publishing *publishing; /* changes/publish_internal.h */
     struct archiver *archiver;     /* It is NULL without -archive. */
     struct pane_source pane_source;

@@ -18,6 +18,7 @@
 #include "node/copy/control/step.h"
 #include "node/copy/scrub.h"
 #include "node/copy/staging.h"
+#include "node/copy/writeback.h"
 #include "node/core/activity.h"
 #include "node/core/catalog.h"
 #include "node/core/catalog_change.h"
@@ -166,6 +167,7 @@ void node_turn(struct node *n)
     if (!list_empty(&n->backlog)) {
         step_awake(n, &n->backlog);
     }
+    writeback_wake_next(n);
     in_step_flush(n);
     say_ready(n);
     if (n->stopping) {

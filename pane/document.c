@@ -263,13 +263,12 @@ static json_t *restore_of(const struct pane_database *d)
                            integer(d->restore.done));
 }
 
-static void add_database(void *arg, const struct pane_database *d)
+static void list_database(void *arg, const struct pane_database *d)
 {
     struct status *status = arg;
     json_t *rows =
         listing_admit(&status->databases, d->name, database_condition(d));
 
-    summary_add_database(&status->summary, d);
     if (rows == NULL) {
         return;
     }
@@ -292,6 +291,29 @@ static void add_database(void *arg, const struct pane_database *d)
             "single_copy", d->single_copy, "changes", changes_of(d), "restore",
             restore_of(d), "singleton", singleton_json(&d->singleton),
             "archive", archive_database_document(&d->archived)));
+}
+
+static void add_database(void *arg, const struct pane_database *d)
+{
+    struct status *status = arg;
+
+    summary_add_database(&status->summary, d);
+    list_database(status, d);
+}
+
+static void add_databases(const struct pane_source *s,
+                          const struct selection *selection,
+                          struct status *status)
+{
+    if (selection->name[0] != '\0' || selection->limit == SELECTION_ALL) {
+        s->databases(s->of, selection->name, add_database, status);
+    } else {
+        unsigned matching =
+            s->overview(s->of, selection->match, selection->limit,
+                        &status->summary, list_database, status);
+
+        status->databases.matching = matching;
+    }
 }
 
 static void add_sink(void *arg, const struct pane_sink *k)
@@ -398,10 +420,12 @@ json_t *document_status(const struct pane_source *s,
     listing_init(&status.sinks, selection);
     s->node(s->of, &n);
     /* Peers and shards show totals over the databases, so these come first. */
-    s->databases(s->of, selection->name, add_database, &status);
+    add_databases(s, selection, &status);
     s->peers(s->of, add_peer, &status);
     s->groups(s->of, add_group, &status);
-    s->sinks(s->of, add_sink, &status);
+    s->sinks(s->of, selection->name,
+             selection->match[0] == '\0' ? selection->limit : SELECTION_ALL,
+             add_sink, &status);
     return json_pack(
         "{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "node", node_of(&n),
         "health", health_of_node(s, &n), "overview",

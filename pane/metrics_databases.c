@@ -70,38 +70,14 @@ struct database_row {
 struct rows {
     struct database_row *databases;
     unsigned n_databases, cap_databases;
-    unsigned quota[CONDITIONS]; /* So many more of each condition are listed. */
     struct summary summary;
 };
-
-static void count_database(void *arg, const struct pane_database *d)
-{
-    summary_add_database(arg, d);
-}
-
-static void set_quotas(struct rows *r, uint32_t room)
-{
-    for (unsigned i = 0; i < CONDITIONS; i++) {
-        unsigned count = r->summary.by_condition[i];
-        r->quota[i] = count < room ? count : room;
-        room -= r->quota[i];
-    }
-    /* A condition may change before the second pass. */
-    for (unsigned i = 0; i < CONDITIONS; i++) {
-        r->quota[i] += room;
-    }
-}
 
 static void keep_database(void *arg, const struct pane_database *d)
 {
     struct rows *r = arg;
-    unsigned *quota = &r->quota[database_condition(d)];
     struct database_row *row;
 
-    if (*quota == 0) {
-        return;
-    }
-    --*quota;
     if (r->n_databases == r->cap_databases) {
         unsigned cap = r->cap_databases == 0 ? 16 : 2 * r->cap_databases;
         row = realloc(r->databases, cap * sizeof *row);
@@ -322,16 +298,16 @@ static void put_sink(void *arg, const struct pane_sink *k)
         l->column->name, k->db, k->id, url, l->column->of(k));
 }
 
-static void put_sinks(const struct pane_source *s, uint64_t room,
+static void put_sinks(const struct pane_source *s, uint32_t room,
                       struct buf *out)
 {
     for (size_t i = 0; i < sizeof sink_columns / sizeof *sink_columns; i++) {
         const struct sink_column *c = &sink_columns[i];
         struct sink_line line = {c, out, true, room};
         head(out, c->name, c->type, c->help);
-        s->sinks(s->of, put_sink, &line);
+        s->sinks(s->of, "", room, put_sink, &line);
         line.problems = false;
-        s->sinks(s->of, put_sink, &line);
+        s->sinks(s->of, "", room, put_sink, &line);
     }
 }
 
@@ -340,15 +316,12 @@ void metrics_put_databases(const struct pane_source *s, uint32_t databases_max,
 {
     struct rows rows = {.databases = NULL};
 
-    s->databases(s->of, "", count_database, &rows.summary);
-    set_quotas(&rows, databases_max);
-    if (databases_max > 0) {
-        s->databases(s->of, "", keep_database, &rows);
-    }
+    (void)s->overview(s->of, "", databases_max, &rows.summary, keep_database,
+                      &rows);
     put_totals(&rows.summary, single_copies, out);
     put_databases(&rows, out);
     put_sinks(s,
-              rows.summary.total <= databases_max ? UINT64_MAX : databases_max,
+              rows.summary.total <= databases_max ? UINT32_MAX : databases_max,
               out);
     free(rows.databases);
 }

@@ -19,6 +19,7 @@
 #include "base/limits.h"
 #include "base/status.h"
 
+struct summary;
 struct node; /* what is shown; never looked into here */
 struct pane;
 
@@ -281,7 +282,17 @@ struct pane_source {
     void (*databases)(struct node *n, const char *name,
                       void (*each)(void *arg, const struct pane_database *db),
                       void *arg);
-    void (*sinks)(struct node *n,
+    /* Fills the totals over all databases, and calls `each` for at most `limit`
+     * whose names contain `match`, those with a problem first. Returns how many
+     * names contain `match`. */
+    unsigned (*overview)(struct node *n, const char *match, uint32_t limit,
+                         struct summary *totals,
+                         void (*each)(void *arg,
+                                      const struct pane_database *db),
+                         void *arg);
+    /* Calls `each` for the receivers of database `name`. If `name` is "", it is
+     * called for all that have a problem and for at least `limit` others. */
+    void (*sinks)(struct node *n, const char *name, uint32_t limit,
                   void (*each)(void *arg, const struct pane_sink *sink),
                   void *arg);
     /* Returns false if the node has no -archive. */

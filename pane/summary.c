@@ -51,15 +51,28 @@ static unsigned lag_index(const struct summary *s, uint64_t node)
     return i;
 }
 
-static void add_copy(struct summary *s, const struct pane_copy *c)
+void summary_add_lag(struct summary *s, const struct member_lag *lag)
 {
-    unsigned i = lag_index(s, c->node);
+    unsigned i = lag_index(s, lag->node);
 
-    if (c->told && i < NODES_MAX) {
+    if (i < NODES_MAX) {
         s->n_lags += i == s->n_lags;
         s->lags[i] =
-            (struct member_lag){c->node, larger(s->lags[i].txns, c->lag),
-                                larger(s->lags[i].ms, c->lag_ms)};
+            (struct member_lag){lag->node, larger(s->lags[i].txns, lag->txns),
+                                larger(s->lags[i].ms, lag->ms)};
+    }
+}
+
+void summary_add_lags(struct summary *s, const struct pane_database *d)
+{
+    s->lag_ms = larger(s->lag_ms, d->lag_ms);
+    for (unsigned i = 0; i < d->n_copies; i++) {
+        const struct pane_copy *c = &d->copies[i];
+
+        if (c->told) {
+            summary_add_lag(s,
+                            &(struct member_lag){c->node, c->lag, c->lag_ms});
+        }
     }
 }
 
@@ -69,15 +82,12 @@ void summary_add_database(struct summary *s, const struct pane_database *d)
     s->by_condition[database_condition(d)]++;
     s->by_shard[d->group]++;
     s->bytes += (uint64_t)d->pages * d->page_size;
-    s->lag_ms = larger(s->lag_ms, d->lag_ms);
     s->lag_unknown = s->lag_unknown || d->freshness_unknown;
     if (d->known && (!s->limits_losses || d->may_lose < s->may_lose)) {
         s->limits_losses = true;
         s->may_lose = d->may_lose;
     }
-    for (unsigned i = 0; i < d->n_copies; i++) {
-        add_copy(s, &d->copies[i]);
-    }
+    summary_add_lags(s, d);
 }
 
 void summary_add_peer(struct summary *s, const struct peer_status *p)

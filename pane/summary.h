@@ -40,6 +40,9 @@ enum condition database_condition(const struct pane_database *d);
 bool sink_has_problem(const struct pane_sink *sink);
 
 void summary_add_database(struct summary *s, const struct pane_database *d);
+/* These two only raise the worst lags, which summary_add_database includes. */
+void summary_add_lags(struct summary *s, const struct pane_database *d);
+void summary_add_lag(struct summary *s, const struct member_lag *lag);
 void summary_add_peer(struct summary *s, const struct peer_status *p);
 void summary_add_shard(struct summary *s, const struct group_status *g);
 

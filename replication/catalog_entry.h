@@ -22,6 +22,20 @@ struct pace_ticket {
     bool refused;      /* Its request was refused in this step. */
 };
 
+/* What one database contributes to the sums of node/core/totals.h. */
+struct totals_share {
+    uint64_t bytes;
+    uint64_t reported; /* Bit i is set if member i has reported its copy. */
+    uint32_t shard;
+    uint8_t condition, may_lose;
+    bool known, freshness_unknown;
+};
+
+struct totals_entry {
+    struct totals_share share;
+    struct list changed, in_condition;
+};
+
 struct catalog_entry {
     bool listed; /* Only a database in the catalog can be woken. */
     struct hash_link by_name, by_path, by_uuid, by_inode;
@@ -35,11 +49,13 @@ struct catalog_entry {
     struct deadline timer; /* node_wake_after sets it. */
     struct list open;      /* node/catalog/descriptors.c owns this link */
     uint32_t used_tick;    /* and the time of the last use. */
-    /* node/admin/recent.c has counted the commits up to here. `next_txid` is 0
-     * before its first look. */
-    struct {
-        uint64_t next_txid, commits, sum_us;
-    } counted;
+    struct totals_entry totals;
+    /* node/copy/writeback.c owns the place in its queues. */
+    enum { QUEUED_NOT, QUEUED_SMALL, QUEUED_LARGE } checkpoint_queue;
+    struct list checkpoint;
+    /* node/admin/recent.c has counted the transactions before this txid. It is
+     * 0 before the first look. */
+    uint64_t uncounted_txid;
 };
 
 #endif

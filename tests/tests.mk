@@ -57,9 +57,29 @@ WRAPPED := s/^WRAP([^,]*, *\([a-z0-9_]*\).*/\1/p; s/.*"__wrap_\([a-z0-9_]\+\)".*
 CLUSTER_WRAP = $(addprefix -Wl$(COMMA)--wrap=,$(shell sed -n '$(WRAPPED)' tests/sim/*.c))
 COMMA := ,
 
-$(CLUSTER) $(BUILD)/tests/sim/sim: $(BUILD)/tests/%: $(TESTS)/obj/tests/%.o $(CLUSTER_WORLD) $(call archives,node)
+SCALE := $(BUILD)/tests/cluster/test_many_databases
+
+$(filter-out $(SCALE),$(CLUSTER)) $(BUILD)/tests/sim/sim: $(BUILD)/tests/%: $(TESTS)/obj/tests/%.o $(CLUSTER_WORLD) $(call archives,node)
 	@mkdir -p $(@D)
 	$(CC) $(LDFLAGS) $(CLUSTER_WRAP) -o $@ $^ $(LIBS) -lcmocka
+
+# tests/scale/ runs nodes with many databases on the lower half of the simulator,
+# which is compiled again with enough shards and descriptors for them.
+SCALE_SOURCES := $(wildcard tests/scale/*.c) tests/cluster/test_many_databases.c \
+    $(patsubst %,tests/sim/%.c,changes clock disk fs loop members net notifications \
+    pins platter sqlite_vfs syscalls syscalls_names tell)
+
+$(TESTS)/obj/scale/%.o: %.c | $(filter %.a,$(RAFT_LIBS))
+	@mkdir -p $(@D)
+	$(CC) $(CFLAGS) -Og -DSIM_SHARDS=64 -DDESCRIPTORS_MAX=200000 -c -o $@ $<
+
+$(SCALE): $(SCALE_SOURCES:%.c=$(TESTS)/obj/scale/%.o) $(call archives,node)
+	@mkdir -p $(@D)
+	$(CC) $(LDFLAGS) $(addprefix -Wl$(COMMA)--wrap=,$(shell sed -n '$(WRAPPED)' \
+	    $(SCALE_SOURCES))) -o $@ $^ $(LIBS) -lcmocka
+
+sim-tenants: $(SCALE)
+	MARMOT_DATABASES=$(or $(DATABASES),50000) $(SCALE)
 
 cluster: $(CLUSTER) $(BUILD)/tests/sim/sim
 

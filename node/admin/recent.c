@@ -38,15 +38,14 @@ static void count_commits(struct node *n)
 
     for_each_active (db, n) {
         uint64_t next = db->m == NULL ? 0 : db->m->position.txid + 1;
-        uint64_t counted = db->entry.counted.next_txid;
-        uint64_t local = total(&db->stats.commit_times);
+        uint64_t counted = db->entry.uncounted_txid;
+        struct histogram *times = &db->stats.commit_times;
         sums->commits += counted != 0 && next > counted ? next - counted : 0;
-        sums->local += local - db->entry.counted.commits;
-        sums->local_us +=
-            db->stats.commit_times.sum_us - db->entry.counted.sum_us;
-        db->entry.counted.next_txid = next;
-        db->entry.counted.commits = local;
-        db->entry.counted.sum_us = db->stats.commit_times.sum_us;
+        sums->local += total(times);
+        sums->local_us += times->sum_us;
+        db->entry.uncounted_txid = next;
+        histogram_merge(&n->watch.recent.commit_times, times);
+        *times = (struct histogram){.sum_us = 0};
     }
 }
 

@@ -16,6 +16,8 @@ struct node;
 /* Part of struct watch. */
 struct recent {
     struct pane_recent shown;
+    /* The commit times of the active databases move here once a second. */
+    struct histogram commit_times;
     struct recent_sums {
         uint64_t commits;         /* These were made on any node. */
         uint64_t local, local_us; /* These were made here, in so much time. */

@@ -13,12 +13,13 @@
 #include "base/log.h"
 #include "consensus/view.h"
 #include "node/admin/actions.h"
+#include "node/admin/database_status.h"
 #include "node/admin/news.h"
+#include "node/admin/overview.h"
 #include "node/admin/recent.h"
 #include "node/admin/verify.h"
 #include "node/admin/warnings.h"
 #include "node/archive/archiver.h"
-#include "node/changes/changes.h"
 #include "node/changes/follow.h"
 #include "node/changes/publish.h"
 #include "node/cluster/role.h"
@@ -32,10 +33,6 @@
 #include "node/sessions/freshness.h"
 #include "node/sessions/singleton.h"
 #include "node/transfer/backup.h"
-#include "node/transfer/copies.h"
-#include "node/transfer/images.h"
-#include "replication/commit/slot_kept.h"
-#include "replication/lease/lease.h"
 #include "wire/features.h"
 
 /* ---- the node and its peers ---------------------------------------------- */
@@ -81,7 +78,8 @@ static void see_counters(struct node *n, struct pane_counters *out)
     if (n->groups != NULL) {
         histogram_merge(&out->store_syncs, groups_view_syncs(n->groups));
     }
-    for_each_database (db, n) {
+    histogram_merge(&out->commits, &n->watch.recent.commit_times);
+    for_each_active (db, n) {
         histogram_merge(&out->commits, &db->stats.commit_times);
     }
 }
@@ -120,159 +118,6 @@ static void see_groups(struct node *n,
 
 /* ---- databases ----------------------------------------------------------- */
 
-static const char *slot_of(const struct database *db)
-{
-    if (db->orphan != 0) {
-        return "orphaned";
-    }
-    if (!chain_is_idle(db)) {
-        return db->chain.writer != NULL ? "writing" : "proposing";
-    }
-    if (db->owner == NULL) {
-        return db->keeper != NULL                        ? "kept"
-               : slot_is_free(db) || slot_is_offered(db) ? "free"
-               : db->proposal != NULL                    ? "in-doubt"
-                                                         : "node";
-    }
-    switch (db->owner->turn) {
-    case TURN_PROPOSING:
-        return "proposing";
-    case TURN_COMMITTING:
-        return "committing";
-    default:
-        return "writing";
-    }
-}
-
-static uint32_t slot_pid(const struct database *db)
-{
-    const struct session *writer = session_writing(db);
-
-    return writer != NULL       ? writer->pid
-           : db->keeper != NULL ? db->keeper->pid
-                                : 0;
-}
-
-/* A job on the pool has the file for itself. */
-static void look_at_wal(struct database *db)
-{
-    if (!copy_is_busy(db) && db->apply != NULL) {
-        apply_frames(db->apply, &db->stats.wal_frames,
-                     &db->stats.wal_written_back);
-    }
-}
-
-static uint32_t page_size_of(const struct database *db)
-{
-    return db->m != NULL && db->m->page_size != 0 ? db->m->page_size
-                                                  : db->copy.page_size;
-}
-
-static void fill_known(const struct node *n, const struct database *db,
-                       struct pane_database *out)
-{
-    const struct machine_db *m = db->m;
-
-    if (m == NULL) {
-        return;
-    }
-    out->known = true;
-    out->single_copy = m->filed.single_copy;
-    text_of(m->uuid, out->uuid);
-    out->txid = m->position.txid;
-    out->lag = out->txid > db->copy.at.position.txid
-                   ? out->txid - db->copy.at.position.txid
-                   : 0;
-    out->hash = m->position.hash;
-    if (n->groups != NULL &&
-        groups_leader(n->groups, db->group) == n->env.node_id) {
-        out->lease_holder = lease_table_holder(
-            &n->group[db->group].leases, &m->uuid, n->env.now_us(n->env.data));
-    }
-}
-
-static void fill_restore(const struct staged_restore *r,
-                         struct pane_database *out)
-{
-    static const char *const states[] = {[RESTORE_RUNNING] = "running",
-                                         [RESTORE_DONE] = "done",
-                                         [RESTORE_FAILED] = "failed",
-                                         [RESTORE_UNKNOWN] = "unknown"};
-
-    if (r != NULL) {
-        out->restore.id = r->id;
-        out->restore.state = states[r->state];
-        out->restore.why = r->why;
-        out->restore.pages = r->pages;
-        out->restore.done = r->accepted.read;
-    }
-}
-
-static void see_database(struct node *n, struct database *db,
-                         struct pane_database *out)
-{
-    slot_look(db);
-    look_at_wal(db);
-    *out = (struct pane_database){
-        .name = db->name,
-        .path = db->path,
-        .state = db->m != NULL && db->m->frozen ? "moving" : database_state(db),
-        .group = db->group,
-        .applied_txid = db->copy.at.position.txid,
-        .applied_hash = db->copy.at.position.hash,
-        .checksum = db->copy.at.checksum,
-        .page_size = page_size_of(db),
-        .pages = db->copy.at.pages,
-        .waiting_txns = list_length(&db->copy.pending),
-        .freshness_unknown = !n->env.quorum_fresh(n, db->group),
-        .lease_here = lease_is_good(db),
-        .slot = slot_of(db),
-        .slot_pid = slot_pid(db),
-        .sessions = list_length(&db->sessions),
-        .waiters = list_length(&db->waiters),
-        .wal_frames = db->stats.wal_frames,
-        .wal_written_back = db->stats.wal_written_back,
-        .commits = db->stats.commits,
-        .conflicts = db->stats.conflicts,
-        .visibility_timeouts = db->reads.visibility.timeouts,
-        .images_sent = db->stats.images_sent,
-        .images_received = db->stats.images_received,
-        .checkpoints = db->stats.checkpoints,
-        .image_percent = image_fetch_percent(db)};
-    fill_known(n, db, out);
-    fill_restore(db->restore, out);
-    changes_see(db, out);
-    singleton_describe(db, &out->singleton);
-    archiver_see_database(n, db, &out->archived);
-    verify_progress(n, db, &out->verify_read, &out->verify_pages);
-}
-
-static void report_database(struct node *n, struct database *db,
-                            void (*each)(void *arg,
-                                         const struct pane_database *db),
-                            void *arg)
-{
-    struct pane_database out;
-    struct pane_copy copies[NODES_MAX];
-    struct diagnosis health;
-    char why[TEXT_MAX];
-
-    see_database(n, db, &out);
-    health_look(db, &health);
-    out.health = !health.ill                        ? PANE_OK
-                 : health.trouble == TROUBLE_LOCKED ? PANE_LOCKED
-                                                    : PANE_LAGGING;
-    out.health_why = health.ill ? health.why : "";
-    out.lag_ms = health.lag_us / 1000;
-    out.copies = copies;
-    out.n_copies = copies_list(n, db, copies);
-    out.whole = copies_whole(copies, out.n_copies, true);
-    out.may_lose = copies_may_lose(n, db, out.whole);
-    database_why_locked(db, why, sizeof why);
-    out.why = why;
-    each(arg, &out);
-}
-
 static void see_databases(struct node *n, const char *name,
                           void (*each)(void *arg,
                                        const struct pane_database *db),
@@ -280,10 +125,10 @@ static void see_databases(struct node *n, const char *name,
 {
     if (name[0] == '\0') {
         for_each_database (db, n) {
-            report_database(n, db, each, arg);
+            status_describe(n, db, each, arg);
         }
     } else if (catalog_find(n, name) != NULL) {
-        report_database(n, catalog_find(n, name), each, arg);
+        status_describe(n, catalog_find(n, name), each, arg);
     }
 }
 
@@ -344,6 +189,7 @@ static void fill_source(struct node *n)
         .peers = see_peers,
         .groups = see_groups,
         .databases = see_databases,
+        .overview = overview_see,
         .sinks = publish_see,
         .archive = archiver_see,
         .archive_now = archiver_now,

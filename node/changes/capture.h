@@ -28,6 +28,8 @@ struct capture {
     struct skip skip;
     struct schema_report *new_report; /* A job leaves its report here. */
     struct schema_report *report;     /* The loop owns this report. */
+    struct list unreadable;           /* problems.c owns this link */
+    bool assumed_counted;             /* and this flag. */
     struct rows_reader reader;
     struct rows_diff *rows;
     bool learnt; /* `rows` knows the database as it is after this txid: */

@@ -36,6 +36,9 @@ int changes_init(struct node *n, char *why, size_t size)
     const char *dir = n->options->changes;
     int rv = is_on(n) ? folder_make(dir) : 0;
 
+    if (is_on(n)) {
+        changes_problems_init(n);
+    }
     if (rv == 0 && is_on(n) && access(dir, R_OK | W_OK | X_OK) != 0) {
         rv = -errno;
     }
@@ -74,6 +77,9 @@ void changes_rest(struct database *db)
 
 void changes_close(struct database *db)
 {
+    if (db->capture != NULL) {
+        changes_problems_forget(db->env->data, db->capture);
+    }
     capture_free(db->capture);
     db->capture = NULL;
 }

@@ -38,14 +38,19 @@ void changes_show(struct node *n, struct database *db);
 int changes_skip_open(const struct node *n, const struct database *db);
 /* Applies the patterns that may name a database whose rename this node has
  * missed. No job may be running. Returns 0 or -ENOMEM. */
-int changes_skip_update(const struct node *n, struct capture *c);
+int changes_skip_update(struct node *n, struct capture *c);
 
 /* ---- problems.c ---- */
 
-/* Logs that changes_skip_update() has applied a pattern to this database. */
-void changes_log_assumed(const struct capture *c, const char *pattern);
+void changes_problems_init(struct node *n);
+/* Call this before a capture is freed. */
+void changes_problems_forget(struct node *n, struct capture *c);
+
+/* Reports that changes_skip_update() has applied a pattern to this database. */
+void changes_note_assumed(struct node *n, struct capture *c,
+                          const char *pattern);
 
 /* Takes over the report of a finished job and logs the new problems. */
-void changes_take_report(const struct node *n, struct database *db);
+void changes_take_report(struct node *n, struct database *db);
 
 #endif

@@ -4,18 +4,19 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "base/out_of_memory.h"
 #include "node/changes/capture.h"
 #include "node/changes/changes.h"
 #include "node/changes/changes_internal.h"
+#include "node/core/catalog.h"
 
-static void report_unreadable(const struct database *db,
-                              changes_warning_cb each, void *arg)
+static void report_unreadable(const struct capture *c, changes_warning_cb each,
+                              void *arg)
 {
-    const struct schema_report *r =
-        db->capture == NULL ? NULL : db->capture->report;
+    const struct schema_report *r = c->report;
     char text[1024];
 
-    if (r == NULL || r->n_unreadable == 0) {
+    if (r->n_unreadable == 0) {
         return;
     }
     snprintf(text, sizeof text,
@@ -23,7 +24,7 @@ static void report_unreadable(const struct database *db,
              "this node's SQLite cannot parse the CREATE statement: %s. "
              "Upgrade SQLite on this host, or exclude the table with "
              "-changes-skip",
-             r->n_unreadable, db->name, r->unreadable);
+             r->n_unreadable, c->name, r->unreadable);
     each(arg, text);
 }
 
@@ -34,13 +35,7 @@ static void report_unmatched(const struct node *n, changes_warning_cb each,
     char text[1024];
 
     for (unsigned i = 0; i < patterns->n; i++) {
-        bool matched = false;
-        for_each_database (db, n) {
-            const struct schema_report *r =
-                db->capture == NULL ? NULL : db->capture->report;
-            matched = matched || (r != NULL && r->matched[i]);
-        }
-        if (!matched) {
+        if (n->changes_problems.matches[i] == 0) {
             snprintf(text, sizeof text,
                      "-changes-skip %s matches no table or column on this "
                      "node, so it excludes nothing. Use DB.TABLE or "
@@ -56,24 +51,26 @@ static void report_unmatched(const struct node *n, changes_warning_cb each,
     "node hosted it, so the pattern applies to all databases. Use the name "  \
     "that marmot status shows"
 
-void changes_log_assumed(const struct capture *c, const char *pattern)
+void changes_note_assumed(struct node *n, struct capture *c,
+                          const char *pattern)
 {
+    n->changes_problems.assumed += !c->assumed_counted;
+    c->assumed_counted = true;
     log_warn("changes_skip_assumed", "db=%s pattern=\"%s\" why=\"%s\"", c->name,
              pattern, ASSUMED_TEXT);
 }
 
 void changes_warnings(const struct node *n, changes_warning_cb each, void *arg)
 {
-    bool assumed = false;
+    const struct list *unreadable = &n->changes_problems.unreadable;
 
-    if (n->options->changes[0] == '\0') {
+    if (n->changes_problems.matches == NULL) {
         return;
     }
-    for_each_database (db, n) {
-        report_unreadable(db, each, arg);
-        assumed |= db->capture != NULL && db->capture->skip.assumed != NULL;
+    for (struct list *l = unreadable->next; l != unreadable; l = l->next) {
+        report_unreadable(LIST_ENTRY(l, struct capture, unreadable), each, arg);
     }
-    if (assumed) {
+    if (n->changes_problems.assumed > 0) {
         each(arg, ASSUMED_TEXT);
     }
     report_unmatched(n, each, arg);
@@ -84,9 +81,20 @@ static void log_problem(void *arg, const char *text)
     log_warn(arg, "why=\"%s\"", text);
 }
 
+static bool any_unmatched(const struct node *n)
+{
+    for (unsigned i = 0; i < n->options->changes_skip.n; i++) {
+        if (n->changes_problems.matches[i] == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A database is active until it has been read. */
 static bool all_have_reports(const struct node *n)
 {
-    for_each_database (db, n) {
+    for_each_active (db, n) {
         if (db->m != NULL &&
             (db->capture == NULL || db->capture->report == NULL)) {
             return false;
@@ -95,7 +103,44 @@ static bool all_have_reports(const struct node *n)
     return true;
 }
 
-void changes_take_report(const struct node *n, struct database *db)
+void changes_problems_init(struct node *n)
+{
+    struct changes_problems *p = &n->changes_problems;
+
+    list_init(&p->unreadable);
+    p->matches =
+        must_alloc((n->options->changes_skip.n + 1) * sizeof *p->matches);
+}
+
+static void count_report(struct changes_problems *p, struct capture *c)
+{
+    for (unsigned i = 0; i < c->skip.patterns->n; i++) {
+        p->matches[i] += c->report->matched[i];
+    }
+    list_init(&c->unreadable);
+    if (c->report->n_unreadable > 0) {
+        list_push(&p->unreadable, &c->unreadable);
+    }
+}
+
+static void uncount_report(struct changes_problems *p, struct capture *c)
+{
+    if (c->report == NULL) {
+        return;
+    }
+    for (unsigned i = 0; i < c->skip.patterns->n; i++) {
+        p->matches[i] -= c->report->matched[i];
+    }
+    list_remove(&c->unreadable);
+}
+
+void changes_problems_forget(struct node *n, struct capture *c)
+{
+    uncount_report(&n->changes_problems, c);
+    n->changes_problems.assumed -= c->assumed_counted;
+}
+
+void changes_take_report(struct node *n, struct database *db)
 {
     struct capture *c = db->capture;
     struct schema_report *old = c->report;
@@ -104,15 +149,17 @@ void changes_take_report(const struct node *n, struct database *db)
     if (c->new_report == NULL) {
         return;
     }
+    uncount_report(&n->changes_problems, c);
     c->report = c->new_report;
     c->new_report = NULL;
+    count_report(&n->changes_problems, c);
     if (old == NULL || old->n_unreadable != c->report->n_unreadable) {
-        report_unreadable(db, log_problem, "changes_table_unreadable");
+        report_unreadable(c, log_problem, "changes_table_unreadable");
     }
     for (unsigned i = 0; !news && i < c->skip.patterns->n; i++) {
         news = old->matched[i] && !c->report->matched[i];
     }
-    if (news && c->skip.patterns->n > 0 && all_have_reports(n)) {
+    if (news && any_unmatched(n) && all_have_reports(n)) {
         report_unmatched(n, log_problem, "changes_skip_unmatched");
     }
     free(old);

@@ -212,8 +212,8 @@ static uint32_t hash_uuid(const struct uuid *db)
     return hash_bytes(db->b, sizeof db->b);
 }
 
-static struct publisher *find(struct node *n, const struct uuid *db,
-                              uint64_t hash)
+struct publisher *publish_find(struct node *n, const struct uuid *db,
+                               uint64_t hash)
 {
     for_each_hashed (l, &n->publishing->by_database, hash_uuid(db)) {
         struct publisher *p = LIST_ENTRY(l, struct publisher, by_database);
@@ -229,6 +229,7 @@ static void forget(struct publisher *p)
     publish_stop(p);
     list_remove(&p->link);
     list_remove(&p->awake);
+    list_remove(&p->failed);
     list_remove(&p->unsaved);
     list_remove(&p->round);
     hash_table_remove(&p->node->publishing->by_database, &p->by_database);
@@ -237,7 +238,7 @@ static void forget(struct publisher *p)
 
 static void meet(struct node *n, const struct database *db, struct receiver *r)
 {
-    struct publisher *p = find(n, &db->m->uuid, r->hash);
+    struct publisher *p = publish_find(n, &db->m->uuid, r->hash);
 
     if (p == NULL) {
         p = must_alloc(sizeof *p);
@@ -251,6 +252,7 @@ static void meet(struct node *n, const struct database *db, struct receiver *r)
         memcpy(p->history, db->capture->lines.history, sizeof p->history);
         read_safe(p);
         list_init(&p->awake);
+        list_init(&p->failed);
         list_init(&p->unsaved);
         list_init(&p->slot);
         list_push(&n->publishers, &p->link);
@@ -269,7 +271,7 @@ void publish_wake(struct node *n, const struct database *db)
     }
     for (unsigned i = 0; i < n->publishing->n_receivers; i++) {
         struct publisher *p =
-            find(n, &db->m->uuid, n->publishing->receivers[i].hash);
+            publish_find(n, &db->m->uuid, n->publishing->receivers[i].hash);
         if (p != NULL) {
             wake(p);
             publish_request(p);
@@ -329,7 +331,7 @@ void publish_heard(struct node *n, uint64_t peer, const void *payload,
         struct publisher_told told;
         struct publisher *p;
         publisher_decode(payload, (unsigned)i, &told);
-        p = find(n, &told.db, told.url);
+        p = publish_find(n, &told.db, told.url);
         if (p == NULL) {
             continue;
         }
@@ -365,6 +367,7 @@ static void open_publishing(struct node *n)
     uv_timer_init(n->loop, &all->timer);
     all->timer.data = all;
     list_init(&all->awake);
+    list_init(&all->failed);
     list_init(&all->unsaved);
     list_init(&all->round);
     for (; all->n_receivers < urls->n; all->n_receivers++) {

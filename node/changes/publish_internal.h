@@ -32,6 +32,7 @@ struct publishing {
     uv_timer_t timer; /* publish_slots.c */
     struct hash_table by_database;
     struct list awake;
+    struct list failed;  /* Every publisher with `why` or `lost` is here. */
     struct list unsaved; /* The files of these publishers are out of date. */
     struct list round;   /* All publishers, in the order of their next check. */
     uint64_t reached;    /* These members were connected at the last tick. */
@@ -41,9 +42,10 @@ struct publishing {
 
 /* One database and one URL. */
 struct publisher {
-    struct list link;                  /* in node->publishers */
-    struct list awake, unsaved, round; /* in the lists of struct publishing */
-    struct list slot;                  /* in a list of the receiver */
+    struct list link; /* in node->publishers */
+    struct list awake, failed, unsaved,
+        round;        /* in the lists of struct publishing */
+    struct list slot; /* in a list of the receiver */
     struct hash_link by_database;
     struct receiver *receiver;
     bool leads;                  /* This node delivers the events. */
@@ -78,6 +80,9 @@ struct publisher {
     char history[ROWS_HISTORY_BYTES];
 };
 
+/* Returns NULL if there is none. `hash` is that of the URL. */
+struct publisher *publish_find(struct node *n, const struct uuid *db,
+                               uint64_t hash);
 void publish_is_safe(struct publisher *p, uint64_t txid);
 /* Returns true if this node has events that the receiver has not acknowledged.
  */

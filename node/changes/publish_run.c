@@ -13,6 +13,12 @@
 #define AWAY_US 10000000u /* while what it lacks is deleted */
 #define PATIENCE_MAX_US 3600000000u
 
+static void list_as_failed(struct publisher *p)
+{
+    list_remove(&p->failed);
+    list_push(&p->node->publishing->failed, &p->failed);
+}
+
 static void on_safe(void *data, uint64_t txid)
 {
     struct publisher *p = data;
@@ -32,6 +38,7 @@ static void on_said(void *data, const char *why)
     struct publisher *p = data;
 
     snprintf(p->why, sizeof p->why, "%s", why);
+    list_as_failed(p);
 }
 
 void publish_back_off(struct publisher *p)
@@ -47,6 +54,7 @@ static void try_later(struct publisher *p, const char *why)
     p->leads = false;
     publish_back_off(p);
     snprintf(p->why, sizeof p->why, "%s", why);
+    list_as_failed(p);
     log_warn("publish", "db=%s url=%s why=\"%s\" again_in_s=%" PRIu64, p->name,
              p->shown, why, p->delay_us / 1000000u);
 }
@@ -75,6 +83,7 @@ static void say_lost(struct publisher *p, uint64_t lost)
     if (lost > 0 && upto > from) {
         p->lost += upto - from;
         p->lost_upto = upto;
+        list_as_failed(p);
         log_error("changes_lost",
                   "db=%s url=%s after=%" PRIu64 " upto=%" PRIu64
                   " why=\"this was not sent before -changes-keep was reached\"",

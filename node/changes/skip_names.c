@@ -105,7 +105,7 @@ static uint64_t count_renames(const struct node *n)
     return count;
 }
 
-static int assume_names(const struct node *n, struct capture *c, unsigned i)
+static int assume_names(struct node *n, struct capture *c, unsigned i)
 {
     const char *pattern = c->skip.patterns->list[i], *dot = NULL;
     char name[DB_NAME_MAX + 1];
@@ -121,12 +121,12 @@ static int assume_names(const struct node *n, struct capture *c, unsigned i)
     }
     if (added) {
         c->learnt = false;
-        changes_log_assumed(c, pattern);
+        changes_note_assumed(n, c, pattern);
     }
     return rv;
 }
 
-int changes_skip_update(const struct node *n, struct capture *c)
+int changes_skip_update(struct node *n, struct capture *c)
 {
     uint64_t renames = c->skip.patterns->n == 0 ? 0 : count_renames(n);
     int rv = 0;

@@ -118,9 +118,10 @@ bool shards_active(const struct node *n)
 
 unsigned shards_to_move(const struct node *n)
 {
+    bool active = shards_active(n);
     unsigned count = 0;
 
-    for (unsigned i = 0; was_changed(n) && i < n->options->shards; i++) {
+    for (unsigned i = 0; active && i < n->options->shards; i++) {
         const struct machine *m = &n->group[i].machine;
         for (const struct list *l = m->dbs.next; l != &m->dbs; l = l->next) {
             const struct machine_db *db =

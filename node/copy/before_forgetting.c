@@ -300,11 +300,19 @@ static void report_syncs(struct node *n, unsigned group)
     finish_group(n, group);
 }
 
+/* The end of a job wakes its database, and a shard may have a thousand jobs. */
+static void look_again(struct database *db)
+{
+    if (!copy_is_busy(db)) {
+        db->env->wake_after(db->env->data, db, LOOK_US);
+    }
+}
+
 void forgetting_step(struct node *n, struct database *db)
 {
     db->health.writes_refused = redundancy_refuses_writes(n, db);
     if (sync_for_peers(n, db)) {
-        db->env->wake_after(db->env->data, db, LOOK_US);
+        look_again(db);
     }
     report_syncs(n, db->group);
     if (!db->forgetting.wanted) {
@@ -315,7 +323,7 @@ void forgetting_step(struct node *n, struct database *db)
         look_at(n, db);
     }
     if (!is_durable(db)) {
-        db->env->wake_after(db->env->data, db, LOOK_US);
+        look_again(db);
         return;
     }
     if (db->forgetting.note && db->copy.located) {

@@ -250,6 +250,17 @@ static bool is_idle(const struct database *db, uint32_t frames,
            db->wal.copied_txid != db->copy.at.position.txid;
 }
 
+/* A database keeps its place in a queue until it needs a better one. */
+static bool is_queued(const struct database *db, uint32_t frames)
+{
+    uint32_t enough = db->entry.checkpoint_queue == QUEUED_LARGE
+                          ? 2 * FULL_FRAMES
+                          : QUIET_FRAMES;
+
+    return db->entry.checkpoint_queue != QUEUED_NOT && frames < enough &&
+           !db->wal.written_back;
+}
+
 enum writeback writeback_due(struct database *db)
 {
     uint32_t frames, backfilled;
@@ -268,6 +279,9 @@ enum writeback writeback_due(struct database *db)
     }
     if (now(db) < db->wal.not_before_us) {
         db->env->wake_after(db->env->data, db, db->wal.not_before_us - now(db));
+        return WRITEBACK_NOTHING;
+    }
+    if (backfilled < frames && is_queued(db, frames)) {
         return WRITEBACK_NOTHING;
     }
     if (backfilled < frames) {
@@ -322,8 +336,39 @@ static void start_over(struct database *db)
     db->env->wake(db->env->data, db);
 }
 
+static void dequeue(struct database *db)
+{
+    list_remove(&db->entry.checkpoint);
+    db->entry.checkpoint_queue = QUEUED_NOT;
+}
+
+/* Thousands of databases may wait, so they have no timers. */
+static void enqueue(struct node *n, struct database *db)
+{
+    bool large = db->wal.frames >= QUIET_FRAMES;
+
+    db->entry.checkpoint_queue = large ? QUEUED_LARGE : QUEUED_SMALL;
+    list_push(
+        large ? &n->catalog.large_checkpoints : &n->catalog.small_checkpoints,
+        &db->entry.checkpoint);
+}
+
+void writeback_wake_next(struct node *n)
+{
+    struct list *l = list_first(&n->catalog.large_checkpoints);
+
+    l = l != NULL ? l : list_first(&n->catalog.small_checkpoints);
+    if (l != NULL && n->writing_back == 0 && !n->stopping) {
+        struct database *db = LIST_ENTRY(l, struct database, entry.checkpoint);
+
+        dequeue(db);
+        node_wake(n, db);
+    }
+}
+
 void writeback_start(struct node *n, struct database *db, enum writeback what)
 {
+    dequeue(db);
     if (what == WRITEBACK_RESET) {
         start_over(db);
     } else if (what == WRITEBACK_IDLE && is_its_turn(n, db)) {
@@ -331,7 +376,7 @@ void writeback_start(struct node *n, struct database *db, enum writeback what)
     } else if (is_its_turn(n, db)) {
         start_backfill(n, db);
     } else {
-        retry_after(db, BEHIND_US);
+        enqueue(n, db);
         db->env->wake(db->env->data, db);
     }
 }

@@ -27,4 +27,8 @@ bool writeback_is_served(const struct database *db, uint32_t request,
  * stops, the next start reads the file and compares it with the log. */
 void writeback_lost(struct node *n, const struct database *db);
 
+/* Call this at the end of each turn of the loop. If no checkpoint is running,
+ * it wakes the database that is next in line for one. */
+void writeback_wake_next(struct node *n);
+
 #endif

@@ -28,6 +28,7 @@ void activity_tick(struct node *n)
         next = l->next;
         if (!db->entry.woken && !has_work(db) && is_healthy(db)) {
             list_remove(l);
+            catalog_note_change(n, db);
         }
         db->entry.woken = false;
     }

@@ -21,6 +21,9 @@ void catalog_init(struct node *n)
     list_init(&n->databases);
     list_init(&c->active);
     list_init(&c->unchecked);
+    list_init(&c->small_checkpoints);
+    list_init(&c->large_checkpoints);
+    totals_init(&c->totals);
     for (unsigned i = 0; i < SHARDS_MAX; i++) {
         list_init(&c->shards[i]);
         list_init(&c->leased[i]);
@@ -63,6 +66,7 @@ void catalog_reindex(struct node *n, struct database *db)
     db->entry.shard = db->group;
     list_push(&c->shards[db->group], &db->entry.in_shard);
     c->shard_counts[db->group]++;
+    catalog_note_change(n, db);
     catalog_note_lease(n, db);
 }
 
@@ -83,8 +87,10 @@ void catalog_add(struct node *n, struct database *db)
     list_init(&db->entry.leased);
     list_init(&db->entry.active);
     list_init(&db->entry.open);
+    list_init(&db->entry.checkpoint);
     list_push(&n->catalog.unchecked, &db->entry.unchecked);
     list_push(&n->databases, &db->link);
+    totals_enter(&n->catalog.totals, &db->entry.totals);
     db->entry.listed = true;
     n->catalog.count++;
     hash_table_put(&n->catalog.by_path, &db->entry.by_path,
@@ -107,6 +113,8 @@ void catalog_remove(struct node *n, struct database *db)
     leave_shard(c, db);
     list_remove(&db->entry.active);
     list_remove(&db->entry.unchecked);
+    list_remove(&db->entry.checkpoint);
+    totals_leave(&c->totals, &db->entry.totals);
     hash_table_remove(&c->by_inode, &db->entry.by_inode);
     hash_table_remove(&c->by_name, &db->entry.by_name);
     hash_table_remove(&c->by_path, &db->entry.by_path);

@@ -59,6 +59,12 @@ static inline void catalog_activate(struct node *n, struct database *db)
     }
 }
 
+/* Call this when the status of a database that may be idle has changed. */
+static inline void catalog_note_change(struct node *n, struct database *db)
+{
+    totals_note_change(&n->catalog.totals, &db->entry.totals);
+}
+
 /* The loops declare `db`, which must stay in the list during its iteration.
  * NOLINTBEGIN(bugprone-macro-parentheses) */
 #define CATALOG_AFTER(head, link, member) \

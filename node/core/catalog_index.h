@@ -5,6 +5,7 @@
 #include "base/hash_table.h"
 #include "base/limits.h"
 #include "base/list.h"
+#include "node/core/totals.h"
 
 /* Each user of catalog_next has its own position in the list. */
 enum catalog_cursor { CURSOR_ACTIVITY, CURSOR_FILES, CURSOR_READY, CURSORS };
@@ -16,6 +17,9 @@ struct catalog_index {
     struct list leased[SHARDS_MAX];
     unsigned shard_counts[SHARDS_MAX];
     struct list active;
+    struct totals totals;
+    /* These wait for their turn in copy/writeback.c, by the size of the WAL. */
+    struct list small_checkpoints, large_checkpoints;
     struct list unchecked; /* copy/control/file_watch.c looks at these soon. */
     uint64_t next_scan_us; /* copy/other_names.c reads no directory before. */
     struct list *cursors[CURSORS]; /* These point into node.databases. */

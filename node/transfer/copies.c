@@ -110,6 +110,7 @@ static void review(struct node *n, unsigned group,
         struct database *db = hosted(n, group, &databases->reports[i].db);
         if (db != NULL) {
             compare_with_peers(n, db);
+            catalog_note_change(n, db);
         }
         count_copies(n, group, &databases->reports[i].db);
     }

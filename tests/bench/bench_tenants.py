@@ -3,11 +3,13 @@
 
     make bench-tenants [TENANTS="500 5000"]
     tests/bench/bench_tenants.py [SMALL LARGE] [--seconds N] [--folder DIR]
+                                 [--phases NAME,...]
 
 Processor time is that of the three nodes together, read from /proc, so it also
 means something on a busy machine. Elapsed times and rates need a quiet one.
 The exit status is 1 if a limit is missed. A size of N needs a hard limit of
-about 3.5 * N open files.
+about 3.5 * N open files. The import always runs; --phases selects among idle,
+restart, create, writers and failover, which includes the replacement of a node.
 """
 
 import argparse
@@ -29,6 +31,7 @@ import pane
 
 WRITERS = 16
 NEW_DATABASES = 40
+PHASES = ["idle", "restart", "create", "writers", "failover"]
 
 # Each transaction has its own connection, as in a server that opens a tenant's
 # database for one request. The program prints the time of every commit.
@@ -165,7 +168,7 @@ def stop(cluster):
         list(pool.map(lambda node: node.stop(600), cluster.nodes))
 
 
-def measure(cluster, count, seconds):
+def measure(cluster, count, seconds, phases):
     """Yields pairs of a name and a value."""
     tenants.make_files(cluster[1], count)
     os.sync()
@@ -175,25 +178,31 @@ def measure(cluster, count, seconds):
     yield "enrollments per database", logs[0].count(" enrolling ") / count
     yield "false alarms", sum(log.count(" nobody_has_it ")
                               + log.count(" not_healthy ") for log in logs)
-    yield from measure_idle(cluster, seconds).items()
-    stop(cluster)
-    yield from zip(("restart, s", "restart, CPU ms per database"),
-                   timed_start(cluster, cluster.nodes, count))
-    time.sleep(4)
-    yield "one more database, CPU ms", measure_creation(cluster, count)
-    yield from measure_rates(cluster, count, seconds).items()
-    yield "failover, s", measure_failover(cluster, count)
-    yield from zip(("replacement, s", "replacement, CPU ms per database"),
-                   measure_replacement(cluster, count + NEW_DATABASES))
+    if "idle" in phases:
+        yield from measure_idle(cluster, seconds).items()
+    if "restart" in phases:
+        stop(cluster)
+        yield from zip(("restart, s", "restart, CPU ms per database"),
+                       timed_start(cluster, cluster.nodes, count))
+    if "create" in phases:
+        time.sleep(4)
+        yield "one more database, CPU ms", measure_creation(cluster, count)
+    if "writers" in phases:
+        yield from measure_rates(cluster, count, seconds).items()
+    if "failover" in phases:
+        yield "failover, s", measure_failover(cluster, count)
+        hosted = count + NEW_DATABASES * ("create" in phases)
+        yield from zip(("replacement, s", "replacement, CPU ms per database"),
+                       measure_replacement(cluster, hosted))
 
 
-def run(count, seconds):
+def run(count, seconds, phases):
     print(f"{count} databases", flush=True)
     shards = max(16, -(-count // 800))
     cluster = tenants.cluster(3, flags=["-shards", shards])
     results = {}
     try:
-        for name, value in measure(cluster, count, seconds):
+        for name, value in measure(cluster, count, seconds, phases):
             print(f"  {name:36}{value:10.2f}", flush=True)
             results[name] = value
     except BaseException:
@@ -213,13 +222,17 @@ def verdicts(small, large, databases):
                        ("enrollments per database", 1.01), ("false alarms", 0),
                        ("idle, % of a core", 3), ("idle, MB", 150),
                        ("failover, s", 1.5)):
-        yield name, large[name], 0, most
+        if name in large:
+            yield name, large[name], 0, most
     for name, scale, most in (("MB", 1000, 20), ("descriptors", 1, 3.01)):
-        more = large[f"idle, {name}"] - small[f"idle, {name}"]
-        yield (f"idle, {name.replace('MB', 'KB')} per database",
-               more * scale / databases, 0, most)
-    yield ("commits/s: all / 16 databases", large["commits/s on all databases"]
-           / large["commits/s on 16 databases"], 0.6, float("inf"))
+        if f"idle, {name}" in large:
+            more = large[f"idle, {name}"] - small[f"idle, {name}"]
+            yield (f"idle, {name.replace('MB', 'KB')} per database",
+                   more * scale / databases, 0, most)
+    if "commits/s on all databases" in large:
+        yield ("commits/s: all / 16 databases",
+               large["commits/s on all databases"]
+               / large["commits/s on 16 databases"], 0.6, float("inf"))
 
 
 def main():
@@ -227,10 +240,15 @@ def main():
     parser.add_argument("sizes", nargs="*", type=int, default=[500, 5000])
     parser.add_argument("--seconds", type=float, default=10)
     parser.add_argument("--folder", default=tempfile.gettempdir())
+    parser.add_argument("--phases", type=lambda text: text.split(","),
+                        default=PHASES)
     options = parser.parse_args()
+    if not set(options.phases) <= set(PHASES):
+        parser.error(f"--phases takes {', '.join(PHASES)}")
     marmot.FAST_FOLDER = None
     tempfile.tempdir = tempfile.mkdtemp(prefix="tenants-", dir=options.folder)
-    results = [run(count, options.seconds) for count in options.sizes]
+    results = [run(count, options.seconds, options.phases)
+               for count in options.sizes]
     shutil.rmtree(tempfile.tempdir)
     if len(results) < 2:
         return False

@@ -87,7 +87,7 @@ class Monitoring(Case):
         reads = ask(node, "/health?check=reads")
         self.assertEqual([d["name"] for d in first], ["t24"])
         self.assertEqual(
-            re.findall(r'marmot_database_healthy\{db="(\w+)"', metrics), ["t00", "t24"]
+            re.findall(r'marmot_database_healthy\{db="(\w+)"', metrics), ["t24", "t00"]
         )
         self.assertIn('marmot_databases{state="healthy"} 24\n', metrics)
         self.assertEqual(reads.status, 503)

@@ -298,13 +298,41 @@ static uint64_t hash_of(const char *text)
 static struct name *find(const struct directory *d, const char *text)
 {
     uint64_t hash = hash_of(text);
+    unsigned link = d->capacity == 0 ? 0 : d->buckets[hash % d->capacity];
 
-    for (unsigned k = 0; k < d->n_names; k++) {
-        if (d->names[k].hash == hash) {
-            return &d->names[k];
-        }
+    while (link != 0 && d->names[link - 1].hash != hash) {
+        link = d->names[link - 1].next;
     }
-    return NULL;
+    return link == 0 ? NULL : &d->names[link - 1];
+}
+
+static void chain(struct directory *d, struct name *name)
+{
+    unsigned *bucket = &d->buckets[name->hash % d->capacity];
+
+    name->next = *bucket;
+    *bucket = (unsigned)(name - d->names) + 1;
+}
+
+static void unchain(struct directory *d, const struct name *name)
+{
+    unsigned *link = &d->buckets[name->hash % d->capacity];
+
+    while (&d->names[*link - 1] != name) {
+        link = &d->names[*link - 1].next;
+    }
+    *link = name->next;
+}
+
+static void grow(struct directory *d)
+{
+    d->capacity = 2 * d->capacity + 16;
+    d->names = must_grow(d->names, d->capacity * sizeof *d->names);
+    free(d->buckets);
+    d->buckets = must_alloc(d->capacity * sizeof *d->buckets);
+    for (unsigned k = 0; k < d->n_names; k++) {
+        chain(d, &d->names[k]);
+    }
 }
 
 struct inode *fs_find(const struct directory *d, const char *name)
@@ -318,11 +346,14 @@ static void add_name(struct directory *d, const char *text, struct inode *i)
 {
     struct name *added;
 
-    d->names = must_grow(d->names, (d->n_names + 1) * sizeof *d->names);
+    if (d->n_names == d->capacity) {
+        grow(d);
+    }
     added = &d->names[d->n_names++];
     snprintf(added->text, sizeof added->text, "%s", text);
     added->hash = hash_of(text);
     added->inode = i;
+    chain(d, added);
     i->links++;
     d->version++;
 }
@@ -330,8 +361,14 @@ static void add_name(struct directory *d, const char *text, struct inode *i)
 static void remove_name(struct directory *d, struct name *name)
 {
     struct inode *i = name->inode;
+    const struct name *last = &d->names[--d->n_names];
 
-    *name = d->names[--d->n_names];
+    unchain(d, name);
+    if (name != last) {
+        unchain(d, last);
+        *name = *last;
+        chain(d, name);
+    }
     d->version++;
     i->links--;
     free_if_unused(i);
@@ -475,5 +512,6 @@ void directory_clear(struct directory *d)
         remove_name(d, &d->names[0]);
     }
     free(d->names);
-    d->names = NULL;
+    free(d->buckets);
+    *d = (struct directory){.version = d->version};
 }

@@ -50,12 +50,15 @@ struct inode {
 struct name {
     char text[NAME_MAX + 1];
     uint64_t hash;
+    unsigned next; /* This continues the chain of its bucket. */
     struct inode *inode;
 };
 
 struct directory {
     struct name *names;
-    unsigned n_names;
+    unsigned n_names, capacity;
+    /* There are `capacity` chains. A link is an index plus one, or else 0. */
+    unsigned *buckets;
     uint64_t version; /* It counts the changes of names. */
 };
 

@@ -138,9 +138,8 @@ int uv_timer_init(uv_loop_t *loop, uv_timer_t *handle)
 {
     struct sim_node *n = loop_node(loop);
 
-    memset(handle, 0, sizeof *handle);
-    handle->loop = loop;
-    handle->type = UV_TIMER;
+    *handle =
+        (uv_timer_t){.data = handle->data, .loop = loop, .type = UV_TIMER};
     for (unsigned i = 0; i < SIM_TIMERS; i++) {
         if (n->timers[i].handle == NULL) {
             n->timers[i].handle = handle;

@@ -24,7 +24,9 @@
 #include "tests/sim/file.h"
 
 #define SIM_NODES_MAX 8
+#ifndef SIM_SHARDS /* tests/scale/ has more. */
 #define SIM_SHARDS 2
+#endif
 #define SIM_GUESTS 2 /* per database and node */
 #define SIM_TIMERS 24
 #define SIM_CLOSING_MAX 32

@@ -21,22 +21,26 @@
 
 /* A call that is not simulated fails with EBADF for such a number. */
 #define FIRST_FD 2000000
+#ifndef DESCRIPTORS_MAX /* tests/scale/ has more. */
 #define DESCRIPTORS_MAX 512
+#endif
 #define FD_PATH "/proc/self/fd/"
 /* A refused lock takes this long, so that a loop that waits for it ends. */
 #define REFUSED_LOCK_US (20 * MS)
 
 static struct descriptor descriptors[DESCRIPTORS_MAX];
+static int first_free; /* All descriptors before this one are in use. */
 
 int descriptor_new(void)
 {
-    int k = 0;
+    int k = first_free;
 
     while (descriptors[k].used) {
         k++;
         assert(k < DESCRIPTORS_MAX);
     }
     descriptors[k] = (struct descriptor){.used = true};
+    first_free = k;
     return FIRST_FD + k;
 }
 
@@ -153,6 +157,7 @@ int sim_close(int fd)
     }
     watcher_free(d->watcher);
     d->used = false;
+    first_free = fd - FIRST_FD < first_free ? fd - FIRST_FD : first_free;
     sim_now->spin_us = 0;
     return 0;
 }

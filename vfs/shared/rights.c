@@ -191,6 +191,23 @@ static void name_all(const struct access *a, const struct stat *own,
     add(out, OTHERS, may_of(a, OTHERS), NOBODY_NAMED);
 }
 
+/* Most calls change nothing, and to find that out is cheaper than to write. */
+static bool has_already(int fd, const struct access *a)
+{
+    mode_t mode = may_of(a, THE_OWNER) << 6 | may_of(a, THE_GROUP) << 3 |
+                  may_of(a, OTHERS);
+    struct stat own;
+    char path[32];
+
+    if (a->n != 3 || fstat(fd, &own) != 0 || own.st_uid != a->uid ||
+        own.st_gid != a->gid || (own.st_mode & 07777) != mode) {
+        return false;
+    }
+    path_of(fd, path);
+    return getxattr(path, ACCESS_LIST, NULL, 0) < 0 &&
+           (errno == ENODATA || errno == ENOTSUP);
+}
+
 static int give(int fd, const struct access *a)
 {
     unsigned owner = may_of(a, THE_OWNER), others = may_of(a, OTHERS), group;
@@ -199,6 +216,9 @@ static int give(int fd, const struct access *a)
     char path[32];
     bool is_group;
 
+    if (has_already(fd, a)) {
+        return 0;
+    }
     /* Only root can give files away; a member can give them to a group. */
     if (fchownat(fd, "", a->uid, a->gid, AT_EMPTY_PATH) != 0) {
         (void)!fchownat(fd, "", (uid_t)-1, a->gid, AT_EMPTY_PATH);

@@ -1,0 +1,12 @@
+/* What the control pane shows of one database. */
+#ifndef NODE_ADMIN_DATABASE_STATUS_H
+#define NODE_ADMIN_DATABASE_STATUS_H
+
+#include "node/node.h"
+
+/* Calls `each` once, with the present state of `db`. */
+void status_describe(struct node *n, struct database *db,
+                     void (*each)(void *arg, const struct pane_database *db),
+                     void *arg);
+
+#endif

@@ -1,0 +1,203 @@
+#include "node/admin/overview.h"
+
+#include <string.h>
+#include <xxhash.h>
+
+#include "node/admin/database_status.h"
+#include "node/core/catalog.h"
+#include "node/core/members.h"
+
+/* ---- the totals ---------------------------------------------------------- */
+
+/* Returns a hash of everything outside a database that its share depends on. */
+static uint64_t cluster_state(struct node *n, unsigned shard)
+{
+    uint64_t facts[3 * NODES_MAX + 1];
+    unsigned count =
+        n->groups == NULL ? 0 : groups_voters(n->groups, shard, facts);
+
+    for (unsigned i = 0; i < n->n_members; i++) {
+        uint64_t id = n->members[i].id;
+        bool witness = n->groups != NULL && groups_is_witness(n->groups, id);
+
+        facts[count++] = id;
+        facts[count++] = 2u * witness + member_reached(n, id);
+    }
+    facts[count++] = n->env.quorum_fresh(n, shard);
+    return XXH3_64bits(facts, count * sizeof *facts);
+}
+
+static void note_changes(struct node *n)
+{
+    struct totals *t = &n->catalog.totals;
+
+    for (unsigned shard = 0; shard < n->options->shards; shard++) {
+        uint64_t state = cluster_state(n, shard);
+
+        if (state == t->cluster_states[shard]) {
+            continue;
+        }
+        t->cluster_states[shard] = state;
+        for_each_in_shard (db, n, shard) {
+            catalog_note_change(n, db);
+        }
+    }
+    for_each_active (db, n) {
+        catalog_note_change(n, db);
+    }
+}
+
+struct recording {
+    const struct node *node;
+    struct summary *summary;
+    struct totals_share share;
+    bool lags;
+};
+
+static uint64_t bit_of_member(const struct node *n, uint64_t id)
+{
+    for (unsigned i = 0; i < n->n_members; i++) {
+        if (n->members[i].id == id) {
+            return 1ull << i;
+        }
+    }
+    return 0;
+}
+
+static void take_share(void *arg, const struct pane_database *d)
+{
+    struct recording *r = arg;
+
+    r->share =
+        (struct totals_share){.bytes = (uint64_t)d->pages * d->page_size,
+                              .shard = d->group,
+                              .condition = (uint8_t)database_condition(d),
+                              .may_lose = (uint8_t)d->may_lose,
+                              .known = d->known,
+                              .freshness_unknown = d->freshness_unknown};
+    r->lags = d->lag_ms > 0;
+    for (unsigned i = 0; i < d->n_copies; i++) {
+        const struct pane_copy *c = &d->copies[i];
+
+        r->share.reported |= c->told ? bit_of_member(r->node, c->node) : 0;
+        r->lags = r->lags || (c->told && (c->lag > 0 || c->lag_ms > 0));
+    }
+    summary_add_lags(r->summary, d);
+}
+
+/* A maximum cannot be updated like a sum, so a database with a lag stays in the
+ * list, and is looked at by every call. */
+static void record_changes(struct node *n, struct summary *s)
+{
+    struct totals *t = &n->catalog.totals;
+    struct recording r = {.node = n, .summary = s};
+    struct list *next;
+
+    for (struct list *l = t->changed.next; l != &t->changed; l = next) {
+        struct database *db =
+            LIST_ENTRY(l, struct database, entry.totals.changed);
+
+        status_describe(n, db, take_share, &r);
+        totals_record(t, &db->entry.totals, &r.share);
+        next = l->next;
+        if (!r.lags) {
+            list_remove(l);
+        }
+    }
+}
+
+static void read_totals(const struct node *n, struct summary *s)
+{
+    const struct totals *t = &n->catalog.totals;
+
+    s->total = catalog_count(n);
+    memcpy(s->by_condition, t->conditions, sizeof s->by_condition);
+    memcpy(s->by_shard, t->shards, sizeof s->by_shard);
+    s->bytes = t->bytes;
+    s->lag_unknown = t->freshness_unknown > 0;
+    for (unsigned i = 0; i < NODES_MAX && !s->limits_losses; i++) {
+        s->limits_losses = t->may_lose[i] > 0;
+        s->may_lose = i;
+    }
+    for (unsigned i = 0; i < n->n_members; i++) {
+        if (t->reported[i] > 0) {
+            summary_add_lag(s, &(struct member_lag){.node = n->members[i].id});
+        }
+    }
+}
+
+/* ---- the listing --------------------------------------------------------- */
+
+struct lister {
+    struct node *node;
+    const char *match;
+    uint32_t left; /* So many more databases may be listed. */
+    void (*each)(void *arg, const struct pane_database *db);
+    void *arg;
+};
+
+static bool matches(const struct database *db, const char *match)
+{
+    return strcasestr(db->name, match) != NULL;
+}
+
+/* The catalog's order keeps the rows in their places. */
+static void list_in_order(struct lister *l, enum condition c)
+{
+    for_each_database (db, l->node) {
+        if (l->left == 0) {
+            return;
+        }
+        if (db->entry.totals.share.condition == c && matches(db, l->match)) {
+            l->left--;
+            status_describe(l->node, db, l->each, l->arg);
+        }
+    }
+}
+
+static void list_problems(struct lister *l, enum condition c)
+{
+    const struct list *all = &l->node->catalog.totals.by_condition[c];
+
+    for (struct list *at = all->next; at != all && l->left > 0; at = at->next) {
+        l->left--;
+        status_describe(
+            l->node, LIST_ENTRY(at, struct database, entry.totals.in_condition),
+            l->each, l->arg);
+    }
+}
+
+static unsigned count_matches(const struct node *n, const char *match)
+{
+    unsigned count = 0;
+
+    for_each_database (db, n) {
+        count += matches(db, match);
+    }
+    return count;
+}
+
+unsigned overview_see(struct node *n, const char *match, uint32_t limit,
+                      struct summary *totals,
+                      void (*each)(void *arg, const struct pane_database *db),
+                      void *arg)
+{
+    struct lister l = {n, match, limit, each, arg};
+    bool visits_all = match[0] != '\0' || catalog_count(n) <= limit;
+
+    if (catalog_count(n) == 0) {
+        return 0; /* The shards may not exist yet. */
+    }
+    note_changes(n);
+    record_changes(n, totals);
+    read_totals(n, totals);
+    for (enum condition c = 0; c < CONDITIONS; c++) {
+        /* Healthy ones are only reached if fewer than `limit` are not. */
+        if (visits_all || c == CONDITION_HEALTHY) {
+            list_in_order(&l, c);
+        } else {
+            list_problems(&l, c);
+        }
+    }
+    return match[0] != '\0' ? count_matches(n, match) : catalog_count(n);
+}

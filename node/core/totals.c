@@ -1,0 +1,61 @@
+#include "node/core/totals.h"
+
+#include "base/invariant.h"
+
+void totals_init(struct totals *t)
+{
+    list_init(&t->changed);
+    for (unsigned i = 0; i < CONDITIONS; i++) {
+        list_init(&t->by_condition[i]);
+    }
+}
+
+void totals_note_change(struct totals *t, struct totals_entry *e)
+{
+    if (list_empty(&e->changed)) {
+        list_push(&t->changed, &e->changed);
+    }
+}
+
+/* `sign` is 1 or -1. */
+static void add(struct totals *t, const struct totals_share *s, int sign)
+{
+    unsigned one = (unsigned)sign;
+
+    ASSERT(s->condition < CONDITIONS && s->may_lose < NODES_MAX);
+    t->conditions[s->condition] += one;
+    t->shards[s->shard] += one;
+    t->may_lose[s->may_lose] += s->known ? one : 0;
+    t->freshness_unknown += s->freshness_unknown ? one : 0;
+    t->bytes += sign > 0 ? s->bytes : -s->bytes;
+    for (unsigned i = 0; i < NODES_MAX && s->reported >> i != 0; i++) {
+        t->reported[i] += (s->reported >> i & 1) != 0 ? one : 0;
+    }
+}
+
+void totals_enter(struct totals *t, struct totals_entry *e)
+{
+    e->share = (struct totals_share){.condition = CONDITION_HEALTHY};
+    add(t, &e->share, 1);
+    list_push(&t->by_condition[CONDITION_HEALTHY], &e->in_condition);
+    list_push(&t->changed, &e->changed);
+}
+
+void totals_leave(struct totals *t, struct totals_entry *e)
+{
+    add(t, &e->share, -1);
+    list_remove(&e->in_condition);
+    list_remove(&e->changed);
+}
+
+void totals_record(struct totals *t, struct totals_entry *e,
+                   const struct totals_share *share)
+{
+    if (share->condition != e->share.condition) {
+        list_remove(&e->in_condition);
+        list_push(&t->by_condition[share->condition], &e->in_condition);
+    }
+    add(t, &e->share, -1);
+    e->share = *share;
+    add(t, share, 1);
+}

@@ -1,0 +1,152 @@
+/* The sockets of the databases and the writers, in place of
+ * node/sessions/server.c. */
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/bytes.h"
+#include "base/out_of_memory.h"
+#include "node/copy/socket_path.h"
+#include "node/sessions/program.h"
+#include "node/sessions/server.h"
+#include "replication/commit/proposals.h"
+#include "replication/commit/slot.h"
+#include "replication/commit/slot_kept.h"
+#include "tests/scale/hosts.h"
+
+struct server {
+    int fd;
+};
+
+int server_start(struct node *n, struct database *db, char *why, size_t size)
+{
+    char path[PATH_MAX + 32];
+    int fd;
+
+    (void)n;
+    snprintf(path, sizeof path, "%s-marmot" SLOT_SUFFIX, db->path);
+    fd = open(path, O_RDWR | O_CREAT, 0660);
+    (void)!ftruncate(fd, sizeof *db->slot);
+    close(fd);
+    snprintf(path, sizeof path, "%s-marmot", db->path);
+    fd = socket_listen(path, SOCK_STREAM, db->path);
+    if (fd < 0) {
+        snprintf(why, size, "cannot listen at %.200s", path);
+        return fd;
+    }
+    db->server = must_alloc(sizeof(struct server));
+    *(struct server *)db->server = (struct server){fd};
+    slot_reset(db->slot, db->env->start);
+    return 0;
+}
+
+void server_stop(struct database *db)
+{
+    struct server *server = db->server;
+
+    if (server != NULL) {
+        db->server = NULL;
+        close(server->fd);
+        free(server);
+    }
+}
+
+void server_drop_sessions(struct database *db)
+{
+    if (!list_empty(&db->sessions)) {
+        violation(sim_now, "the node disconnects a writer of %s", db->name);
+    }
+}
+
+void server_share(struct database *db)
+{
+    (void)db;
+}
+
+void server_rest(struct database *db)
+{
+    (void)db;
+}
+
+void server_step(struct database *db)
+{
+    (void)db;
+}
+
+uint64_t program_cpu_us(void *data, const struct session *s)
+{
+    (void)data;
+    (void)s;
+    return 0;
+}
+
+/* ---- writers ------------------------------------------------------------- */
+
+struct message {
+    struct writer *to;
+    uint8_t kind;
+};
+
+static void propose(struct writer *w)
+{
+    uint8_t number[4];
+    struct session_propose m = {.page_size = SIM_PAGE,
+                                .db_pages = w->db_pages,
+                                .count = 1,
+                                .sequence = 1,
+                                .last = true,
+                                .numbers = number,
+                                .images = w->image};
+
+    put_le32(number, w->page);
+    slot_look(w->session.db);
+    proposal_part(&w->session, &m);
+}
+
+static void on_message(struct sim *s, void *data)
+{
+    const struct message *m = data;
+    struct writer *w = m->to;
+
+    (void)s;
+    if (m->kind == SESSION_GRANT) {
+        propose(w);
+    } else {
+        w->answer = m->kind;
+        w->done = true;
+        list_remove(&w->session.link);
+        slot_gone(&w->session);
+    }
+    node_turn_soon(w->node);
+}
+
+void server_send(void *data, struct session *session,
+                 const struct session_message *m)
+{
+    struct message *sent = sim_after(sim_now, 100, on_message, sizeof *sent);
+
+    (void)data;
+    *sent =
+        (struct message){LIST_ENTRY(session, struct writer, session), m->kind};
+}
+
+void writer_start(struct writer *w, struct sim_node *n, struct database *db)
+{
+    struct stat st = {.st_ino = 0};
+
+    (void)stat(db->path, &st);
+    w->node = n;
+    w->done = false;
+    w->session = (struct session){.db = db,
+                                  .id = (uint32_t)++db->next_session,
+                                  .welcomed = true,
+                                  .dev = st.st_dev,
+                                  .inode = st.st_ino};
+    list_init(&w->session.wait);
+    list_push(&db->sessions, &w->session.link);
+    slot_lock(&w->session);
+    node_turn_soon(n);
+}
