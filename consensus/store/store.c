@@ -1,15 +1,11 @@
-/* Who has store.db:
+/* Decides who writes what. There is one batch of writes at a time. Log entries
+ * go to the ring if they fit, whatever happens to store.db meanwhile, which
+ * gets them later.
  *
- *   the loop --store_submit: large or slow writes, housekeeping--> the thread
- *      ^                                                               |
- *      +-------------------------- woken() <---------------------------+
- *
- * `busy` says that the thread has it, and with WORK_WRITE also `batch` and the
- * end of the ring. Small writes are made by the loop itself: two switches
- * between threads cost as much as the sync. Those of the log go to the ring,
- * whatever the thread does with store.db meanwhile, which gets them later. A
- * disk that has become slow is left to the thread for a while, so that
- * heartbeats go on. */
+ * The loop writes a small batch itself, because two thread switches would add
+ * to the latency of a sole writer. It hands the batch to a worker
+ * (store_thread.c) if the batch is large, if the disk has become slow, or if
+ * several writers are active, whom the loop can serve during the sync. */
 #include "consensus/store/store.h"
 
 #include <assert.h>
@@ -40,6 +36,10 @@
  * took longer than this, not for twice as long. */
 #define SMALL_BYTES (128u << 10)
 #define SLOW_US 20000u
+
+/* Several writers count as active for this long after a batch with several
+ * entries. */
+#define CONCURRENT_MS 10u
 
 /* A disk that takes longer than this for a write, or for so many bytes of one,
  * does not answer. */
@@ -137,17 +137,17 @@ bool store_full(const struct store *s, char *why, size_t size)
 bool store_hangs(const struct store *s)
 {
     uint64_t patience = HANG_US + s->batch_bytes / SLOWEST_BYTES_PER_US;
+    uint64_t now = clock_us();
 
-    return s->busy && clock_us() - s->begun_us > patience;
+    return (s->file_worker.busy && now - s->file_worker.begun_us > patience) ||
+           (s->ring_worker.busy && now - s->ring_worker.begun_us > patience);
 }
 
 /* ---- whose turn it is --------------------------------------------------- */
 
-/* Into the ring, while the thread has the file? Not past a batch of its own. */
 static bool fits_ring(const struct store *s)
 {
-    return !(s->busy && s->kind == WORK_WRITE) && s->queued_others == 0 &&
-           ring_has_room(&s->db.ring, s->queued_bytes);
+    return s->queued_others == 0 && ring_has_room(&s->db.ring, s->queued_bytes);
 }
 
 /* Nobody waits for any of it; each is short, so that what is queued meanwhile
@@ -172,7 +172,7 @@ static void plan_housekeeping(struct store *s, bool idle)
 
 static bool may_use_file(const struct store *s)
 {
-    return !s->busy && !s->failed &&
+    return !s->file_worker.busy && !s->failed &&
            uv_now(s->options.loop) >= s->full_until_ms;
 }
 
@@ -198,14 +198,16 @@ static void say_failure(struct store *s)
 }
 
 /* The batch goes back to the front of the queue. */
+static void requeue_batch(struct store *s)
+{
+    move_all(&s->queued, &s->batch);
+    move_all(&s->batch, &s->queued);
+    s->queued_bytes += SMALL_BYTES + 1; /* the next try is the thread's */
+    s->queued_others++;                 /* with the file */
+}
+
 static void not_written(struct store *s, int rv)
 {
-    if (!list_empty(&s->batch)) {
-        move_all(&s->queued, &s->batch);
-        move_all(&s->batch, &s->queued);
-        s->queued_bytes += SMALL_BYTES + 1; /* the next try is the thread's */
-        s->queued_others++;                 /* with the file */
-    }
     if ((rv & 0xff) == SQLITE_FULL) {
         now_full(s);
     } else {
@@ -213,32 +215,50 @@ static void not_written(struct store *s, int rv)
     }
 }
 
-static void woken(uv_async_t *handle)
+/* A failure lets the node abandon the batch, so it is not reported while the
+ * ring's worker still reads that. */
+static bool take_result(struct store *s, struct store_worker *w)
 {
-    struct store *s = handle->data;
-    enum store_work kind;
     bool done;
-    int rv;
 
     uv_mutex_lock(&s->mutex);
-    done = s->work_done;
-    s->work_done = false;
-    kind = s->kind;
-    rv = s->rv;
+    done = w->work_done &&
+           (w == &s->ring_worker || w->rv == SQLITE_OK || !s->ring_worker.busy);
+    w->work_done = w->work_done && !done;
     uv_mutex_unlock(&s->mutex);
-    if (!done) {
+    w->busy = w->busy && !done;
+    return done;
+}
+
+static void finish_work(struct store *s, const struct store_worker *w)
+{
+    enum store_work kind = w->kind;
+    bool had_batch = kind == WORK_APPEND || kind == WORK_WRITE;
+
+    if (w->rv != SQLITE_OK) {
+        if (had_batch) {
+            requeue_batch(s);
+        }
+        not_written(s, w->rv);
         return;
     }
-    s->busy = false;
-    if (rv != SQLITE_OK) {
-        not_written(s, rv);
-        return;
-    }
-    if (kind == WORK_WRITE) {
-        finish_batch(s, s->begun_us);
+    if (had_batch) {
+        finish_batch(s, w->begun_us);
     }
     if (may_use_file(s) && (kind != WORK_CHECKPOINT || s->db.wal_frames == 0)) {
         plan_housekeeping(s, false);
+    }
+}
+
+static void woken(uv_async_t *handle)
+{
+    struct store *s = handle->data;
+
+    if (take_result(s, &s->ring_worker)) {
+        finish_work(s, &s->ring_worker);
+    }
+    if (take_result(s, &s->file_worker)) {
+        finish_work(s, &s->file_worker);
     }
 }
 
@@ -246,10 +266,14 @@ static void woken(uv_async_t *handle)
 
 static void take_queued(struct store *s)
 {
+    if (s->queued_entries > 1) {
+        s->concurrent_until_ms = uv_now(s->options.loop) + CONCURRENT_MS;
+    }
+    s->to_ring = fits_ring(s);
     s->batch_last = s->pushed;
     s->batch_bytes = s->queued_bytes;
     s->queued_bytes = 0;
-    s->queued_others = 0;
+    s->queued_others = s->queued_entries = 0;
     move_all(&s->queued, &s->batch);
 }
 
@@ -257,9 +281,10 @@ static void take_queued(struct store *s)
 static bool is_small(const struct store *s, bool to_ring)
 {
     size_t more = to_ring ? 0 : ring_waiting(&s->db.ring) * RING_BLOCK;
+    uint64_t now = uv_now(s->options.loop);
 
-    return s->queued_bytes + more <= SMALL_BYTES &&
-           uv_now(s->options.loop) >= s->slow_until_ms;
+    return s->queued_bytes + more <= SMALL_BYTES && now >= s->slow_until_ms &&
+           (!to_ring || now >= s->concurrent_until_ms);
 }
 
 static void write_here(struct store *s)
@@ -273,6 +298,7 @@ static void write_here(struct store *s)
         uv_mutex_lock(&s->mutex);
         store_note_failure(s, "write", rv);
         uv_mutex_unlock(&s->mutex);
+        requeue_batch(s);
         not_written(s, rv);
         return;
     }
@@ -282,25 +308,31 @@ static void write_here(struct store *s)
     }
 }
 
+static bool may_submit(const struct store *s)
+{
+    return !s->failed && !list_empty(&s->queued) && list_empty(&s->batch) &&
+           (fits_ring(s) || may_use_file(s));
+}
+
 bool store_submits_here(const struct store *s)
 {
-    bool to_ring = fits_ring(s);
+    return may_submit(s) && is_small(s, fits_ring(s));
+}
 
-    return !s->failed && !list_empty(&s->queued) &&
-           (to_ring || may_use_file(s)) && is_small(s, to_ring);
+bool store_is_syncing(const struct store *s, uint64_t us)
+{
+    return s->ring_worker.busy && clock_us() - s->ring_worker.begun_us < us;
 }
 
 bool store_submit(struct store *s)
 {
     if (store_submits_here(s)) {
-        s->to_ring = fits_ring(s);
         write_here(s);
         return s->durable == s->batch_last;
     }
-    if (may_use_file(s) && !list_empty(&s->queued)) {
-        s->to_ring = fits_ring(s);
+    if (may_submit(s)) {
         take_queued(s);
-        store_give(s, WORK_WRITE);
+        store_give(s, s->to_ring ? WORK_APPEND : WORK_WRITE);
     }
     return false;
 }
@@ -310,9 +342,6 @@ int store_start(struct store *s)
     int rv = uv_mutex_init(&s->mutex);
 
     store_forget_loaded(s);
-    if (rv == 0) {
-        rv = uv_cond_init(&s->work);
-    }
     if (rv == 0) {
         rv = uv_async_init(s->options.loop, &s->wake, woken);
     }
@@ -328,7 +357,7 @@ int store_start(struct store *s)
                  "path=%s/store.ring why=\"%s: commits take longer\"",
                  s->folder, err_str(rv));
     }
-    rv = uv_thread_create(&s->thread, store_work, s);
+    rv = store_start_workers(s);
     if (rv != 0) {
         uv_close((uv_handle_t *)&s->wake, NULL);
         uv_close((uv_handle_t *)&s->idle, NULL);
@@ -350,6 +379,9 @@ uint64_t store_push(struct store *s, struct store_write *write)
         s->queued_bytes += record_bytes(write);
     } else {
         s->queued_others++;
+    }
+    if (write->kind == STORE_APPEND) {
+        s->queued_entries += write->n;
     }
     if (write->kind == STORE_SNAPSHOT) {
         s->queued_bytes += write->snapshot->data_len;
@@ -388,7 +420,7 @@ bool store_failed(const struct store *s)
 
 void store_give_up(struct store *s)
 {
-    s->failed = !s->busy;
+    s->failed = !s->file_worker.busy && !s->ring_worker.busy;
 }
 
 void store_abandon(struct store *s)
@@ -412,7 +444,6 @@ static void handle_closed(uv_handle_t *handle)
         return;
     }
     uv_mutex_destroy(&s->mutex);
-    uv_cond_destroy(&s->work);
     free(s->folder);
     free(s);
     closed(data);
@@ -423,11 +454,7 @@ void store_close(struct store *s, void (*closed)(void *data), void *data)
     assert(s->failed || (list_empty(&s->batch) && list_empty(&s->queued)));
     s->closed = closed;
     s->closed_data = data;
-    uv_mutex_lock(&s->mutex);
-    s->stop = true;
-    uv_cond_signal(&s->work);
-    uv_mutex_unlock(&s->mutex);
-    uv_thread_join(&s->thread);
+    store_stop_workers(s);
     if (s->failed) {
         /* Nothing may sync again what a failed sync may have lost. */
         sqlite3_db_config(s->db.db, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, NULL);

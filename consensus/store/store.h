@@ -183,6 +183,9 @@ uint64_t store_push(struct store *s, struct store_write *write);
 /* Write what is queued, or hand it to the thread; while the thread is busy it
  * waits for the next call. Returns true when writes were completed. */
 bool store_submit(struct store *s);
+/* Returns true if a thread has been syncing a small batch for less than `us`.
+ */
+bool store_is_syncing(const struct store *s, uint64_t us);
 /* Would it write and sync now, and return after that? */
 bool store_submits_here(const struct store *s);
 

@@ -5,6 +5,27 @@
 
 #include "consensus/store/store_db.h"
 
+enum store_work {
+    WORK_APPEND, /* Writes `batch` to the ring. */
+    WORK_WRITE,  /* Writes `batch` to store.db. */
+    WORK_RING,   /* Copies the ring to store.db. */
+    WORK_SWEEP,
+    WORK_CHECKPOINT
+};
+
+/* A thread that does one piece of work at a time. */
+struct store_worker {
+    struct store *store;
+    uv_thread_t thread;
+    uv_cond_t work;
+    bool busy; /* The loop has given it work, and has not seen the result. */
+    uint64_t begun_us;
+    /* The store's mutex protects the rest. */
+    bool have_work, work_done;
+    enum store_work kind;
+    int rv; /* An SQLite code. */
+};
+
 struct store {
     struct store_db db;
     struct store_options options;
@@ -13,28 +34,26 @@ struct store {
     uv_async_t wake;
     uv_timer_t idle; /* nothing was written for a while: a checkpoint is free */
     unsigned handles;
-    uv_thread_t thread;
     uv_mutex_t mutex;
-    uv_cond_t work;
+    struct store_worker ring_worker; /* Does WORK_APPEND. */
+    struct store_worker file_worker; /* Does all other work. */
     struct list queued, batch;
     size_t queued_bytes, batch_bytes;
     unsigned queued_others; /* writes that are not for the ring */
-    bool to_ring;           /* `batch` is */
+    unsigned queued_entries;
+    bool to_ring; /* `batch` is */
     uint64_t pushed, durable, syncs;
-    uint64_t begun_us; /* the thread's work */
     struct histogram times;
     uint64_t batch_last;    /* sequence number of the last write in `batch` */
     uint64_t slow_until_ms; /* the thread writes until then */
-    uint64_t full_until_ms; /* nothing is written until then */
-    bool full;              /* the reserve is used up */
-    bool busy;              /* the thread has the file */
+    uint64_t concurrent_until_ms; /* Several writers are active until then. */
+    uint64_t full_until_ms;       /* nothing is written until then */
+    bool full;                    /* the reserve is used up */
     bool started, failed, said_so;
     void (*closed)(void *data);
     void *closed_data;
     /* under mutex */
-    bool have_work, work_done, stop;
-    enum store_work { WORK_WRITE, WORK_RING, WORK_SWEEP, WORK_CHECKPOINT } kind;
-    int rv;        /* of the work: an SQLite code */
+    bool stop;
     char why[256]; /* what SQLite said */
 };
 
@@ -42,8 +61,11 @@ struct store {
 void store_forget_loaded(struct store *s);
 
 /* ---- store_thread.c ---- */
-void store_work(void *arg);
-/* From now on the thread is `busy`. */
+/* Returns 0 or a libuv error. */
+int store_start_workers(struct store *s);
+/* Waits until they have finished their work. */
+void store_stop_workers(struct store *s);
+/* The worker for `kind` must be idle, and is busy afterwards. */
 void store_give(struct store *s, enum store_work kind);
 /* `batch`, to where it goes, by whoever has that. An SQLite code. */
 int store_write_batch(struct store *s);

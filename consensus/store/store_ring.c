@@ -49,10 +49,11 @@ static int open_file(struct ring *r, const char *folder, int flags)
     return (flags & O_CREAT) != 0 ? folder_sync_of(path) : 0;
 }
 
-/* Blocks that were never written cost more than those that were. */
+/* Blocks that were never written cost more than those that were. Large writes
+ * would give the file large folios, which slow down every small write. */
 static int fill(int fd)
 {
-    enum { BYTES = 1 << 20 };
+    enum { BYTES = 4 * RING_BLOCK };
     struct stat st;
     char *nothing;
     int rv = 0;
@@ -111,9 +112,6 @@ static int write_out(const struct ring *r, size_t len)
     size_t all = (len + RING_BLOCK - 1) / RING_BLOCK * RING_BLOCK;
     ssize_t n = pwrite(r->fd, r->out, all, place_of(r->next));
 
-    if (n < 0 && errno == EINVAL && fcntl(r->fd, F_SETFL, 0) == 0) {
-        n = pwrite(r->fd, r->out, all, place_of(r->next)); /* not directly */
-    }
     FAILPOINT("store.ring");
     if (n != (ssize_t)all) {
         return n >= 0 ? -ENOSPC : -errno;
@@ -145,9 +143,7 @@ int ring_begin(struct ring *r, const char *folder, uint64_t starts)
         rv = fill(r->fd);
     }
     if (rv == 0) {
-        /* Past the system's memory, where the file system can do that. */
-        (void)fcntl(r->fd, F_SETFL, O_DIRECT);
-        r->out = aligned_alloc(RING_BLOCK, RING_RECORD_BYTES);
+        r->out = malloc(RING_RECORD_BYTES);
         rv = r->out == NULL ? -ENOMEM : 0;
     }
     if (rv == 0) {
@@ -248,7 +244,7 @@ static int check_nothing_follows(const struct ring *r, struct piece_of_ring *p,
 
 int ring_verify(struct ring *r, uint64_t synced, uint64_t *bad_block)
 {
-    struct piece_of_ring p = {.bytes = aligned_alloc(RING_BLOCK, PIECE_BYTES)};
+    struct piece_of_ring p = {.bytes = malloc(PIECE_BYTES)};
     uint64_t block = r->kept;
     const uint8_t *record;
     size_t len = 0;
@@ -275,7 +271,7 @@ int ring_replay(const struct ring *r,
                 int (*take)(void *data, const struct store_write *w),
                 void *data, uint64_t *last)
 {
-    struct piece_of_ring p = {.bytes = aligned_alloc(RING_BLOCK, PIECE_BYTES)};
+    struct piece_of_ring p = {.bytes = malloc(PIECE_BYTES)};
     uint64_t end = r->last, block = r->kept;
     const uint8_t *record;
     size_t len = 0;

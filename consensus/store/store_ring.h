@@ -20,7 +20,7 @@ struct ring {
     _Atomic bool over; /* it takes nothing more */
     int fd;
     uint64_t starts;       /* of the store, at this opening */
-    uint64_t next;         /* block of the next record */
+    _Atomic uint64_t next; /* block of the next record */
     _Atomic uint64_t last; /* of the last one */
     _Atomic uint64_t kept; /* of the last one whose writes store.db has */
     uint8_t *out;

@@ -1,4 +1,5 @@
-/* The store's thread: one piece of work after the other. */
+/* The store's two threads. The ring has its own, so that an append never waits
+ * for the housekeeping of store.db. */
 #include <stdio.h>
 
 #include "base/clock.h"
@@ -15,15 +16,16 @@ void store_note_failure(struct store *s, const char *doing, int rv)
 }
 
 /* Returns false when the thread must end. */
-static bool wait_for_work(struct store *s)
+static bool wait_for_work(struct store_worker *w)
 {
+    struct store *s = w->store;
     bool have;
 
     uv_mutex_lock(&s->mutex);
-    while (!s->stop && !s->have_work) {
-        uv_cond_wait(&s->work, &s->mutex);
+    while (!s->stop && !w->have_work) {
+        uv_cond_wait(&w->work, &s->mutex);
     }
-    have = s->have_work;
+    have = w->have_work;
     uv_mutex_unlock(&s->mutex);
     return have;
 }
@@ -81,9 +83,10 @@ static int empty_ring(struct store *s)
     return store_db_write(&s->db, &nothing);
 }
 
-static int do_work(struct store *s)
+static int do_work(struct store *s, enum store_work kind)
 {
-    switch (s->kind) {
+    switch (kind) {
+    case WORK_APPEND:
     case WORK_WRITE:
         return write_large(s);
     case WORK_RING:
@@ -96,32 +99,81 @@ static int do_work(struct store *s)
     return SQLITE_MISUSE;
 }
 
-void store_work(void *arg)
+static void work(void *arg)
 {
-    struct store *s = arg;
+    struct store_worker *w = arg;
+    struct store *s = w->store;
 
-    while (wait_for_work(s)) {
-        int rv = do_work(s);
+    while (wait_for_work(w)) {
+        int rv = do_work(s, w->kind);
         uv_mutex_lock(&s->mutex);
         if (rv != SQLITE_OK) {
             store_note_failure(
-                s, s->kind == WORK_CHECKPOINT ? "checkpoint" : "write", rv);
+                s, w->kind == WORK_CHECKPOINT ? "checkpoint" : "write", rv);
         }
-        s->rv = rv;
-        s->have_work = false;
-        s->work_done = true;
+        w->rv = rv;
+        w->have_work = false;
+        w->work_done = true;
         uv_mutex_unlock(&s->mutex);
         uv_async_send(&s->wake);
     }
 }
 
+static int start_worker(struct store *s, struct store_worker *w)
+{
+    int rv = uv_cond_init(&w->work);
+
+    if (rv != 0) {
+        return rv;
+    }
+    w->store = s;
+    rv = uv_thread_create(&w->thread, work, w);
+    if (rv != 0) {
+        uv_cond_destroy(&w->work);
+    }
+    return rv;
+}
+
+static void stop_worker(struct store *s, struct store_worker *w)
+{
+    uv_mutex_lock(&s->mutex);
+    s->stop = true;
+    uv_cond_signal(&w->work);
+    uv_mutex_unlock(&s->mutex);
+    uv_thread_join(&w->thread);
+    uv_cond_destroy(&w->work);
+}
+
+int store_start_workers(struct store *s)
+{
+    int rv = start_worker(s, &s->file_worker);
+
+    if (rv != 0) {
+        return rv;
+    }
+    rv = start_worker(s, &s->ring_worker);
+    if (rv != 0) {
+        stop_worker(s, &s->file_worker);
+    }
+    return rv;
+}
+
+void store_stop_workers(struct store *s)
+{
+    stop_worker(s, &s->ring_worker);
+    stop_worker(s, &s->file_worker);
+}
+
 void store_give(struct store *s, enum store_work kind)
 {
-    s->busy = true;
-    s->begun_us = clock_us();
+    struct store_worker *w =
+        kind == WORK_APPEND ? &s->ring_worker : &s->file_worker;
+
+    w->busy = true;
+    w->begun_us = clock_us();
     uv_mutex_lock(&s->mutex);
-    s->kind = kind;
-    s->have_work = true;
-    uv_cond_signal(&s->work);
+    w->kind = kind;
+    w->have_work = true;
     uv_mutex_unlock(&s->mutex);
+    uv_cond_signal(&w->work);
 }

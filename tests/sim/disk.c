@@ -447,6 +447,11 @@ bool store_submits_here(const struct store *s)
     return false; /* all writes take their time */
 }
 
+bool store_is_syncing(const struct store *st, uint64_t us)
+{
+    return st->busy && st->node->sim->now_us - st->begun_us < us;
+}
+
 bool store_full(const struct store *st, char *why, size_t size)
 {
     bool full = st->node->sim->now_us < st->node->disk.full_until_us;

@@ -259,7 +259,7 @@ static void a_torn_last_record_is_the_end_of_the_log(void **state)
 static void write_past_the_wrap(struct fixture *f)
 {
     for (uint64_t i = 2; f->store->db.ring.last < RING_BLOCKS; i++) {
-        while (f->store->busy) {
+        while (f->store->file_worker.busy) {
             uv_run(&f->loop, UV_RUN_ONCE);
         }
         push_append(f, 1, i, 1, 15 * RING_BLOCK);
@@ -491,7 +491,7 @@ static void what_waits_in_the_ring_comes_into_the_file(void **state)
         sync_all(f);
         uv_run(&f->loop, UV_RUN_NOWAIT);
     }
-    while (s->busy || ring_waiting(&s->db.ring) >= 64) {
+    while (s->file_worker.busy || ring_waiting(&s->db.ring) >= 64) {
         uv_run(&f->loop, UV_RUN_ONCE); /* when it is idle */
     }
     close_store(f);
@@ -520,13 +520,38 @@ static void appends_go_on_while_the_thread_has_the_file(void **state)
     assert_int_equal(ask(f, "SELECT count(*) FROM log WHERE grp = 0"), 5);
 }
 
+/* Housekeeping has the file, and the loop must stay free for other writers. */
+static void concurrent_appends_have_a_thread_of_their_own(void **state)
+{
+    struct fixture *f = *state;
+
+    open_store(f);
+    push_append(f, 0, 2, 1, 10);
+    push_append(f, 0, 3, 1, 10);
+    sync_all(f);
+    assert_int_not_equal(f->store->concurrent_until_ms, 0);
+    f->store->file_worker.busy = true;
+    f->store->concurrent_until_ms += 60000; /* whatever the disk does */
+    push_append(f, 0, 4, 1, 10);
+    assert_false(store_submit(f->store));
+    assert_true(store_is_syncing(f->store, UINT64_MAX));
+    push_append(f, 0, 5, 1, 10);
+    assert_false(store_submit(f->store)); /* One batch at a time. */
+    sync_all(f);
+    assert_int_equal(f->done, 4);
+    assert_int_equal(store_syncs(f->store), 3);
+    f->store->file_worker.busy = false;
+    close_store(f);
+    assert_int_equal(ask(f, "SELECT count(*) FROM log WHERE grp = 0"), 5);
+}
+
 /* The thread is busy for so long that the ring fills up. */
 static void fill_the_ring(struct fixture *f)
 {
     uint64_t next = 2;
 
-    f->store->busy = true;
-    f->store->kind = WORK_SWEEP;
+    f->store->file_worker.busy = true;
+    f->store->file_worker.kind = WORK_SWEEP;
     do {
         f->store->slow_until_ms = 0; /* whatever the disk does */
         push_append(f, 0, next++, 1, 5000);
@@ -572,6 +597,7 @@ int main(void)
         TEST(where_no_ring_can_be_the_file_has_it_all),
         TEST(what_waits_in_the_ring_comes_into_the_file),
         TEST(appends_go_on_while_the_thread_has_the_file),
+        TEST(concurrent_appends_have_a_thread_of_their_own),
         TEST(a_full_ring_waits_for_the_file),
     };
 

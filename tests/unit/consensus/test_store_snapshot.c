@@ -84,7 +84,7 @@ static void let_it_sweep(struct fixture *f)
 
     do {
         run_for_a_while(f);
-    } while ((s->busy || s->db.sweep_from != 0) && ++rounds < 100);
+    } while ((s->file_worker.busy || s->db.sweep_from != 0) && ++rounds < 100);
 }
 
 static int64_t ask(const struct fixture *f, const char *sql)
