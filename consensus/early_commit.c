@@ -23,7 +23,7 @@ void early_commit_announce(struct group *g)
     for (unsigned i = 0; i < all->n_members; i++) {
         const struct member *m = &all->members[i];
         if (m->ready && links_round_trip_us(m) >= ROUND_TRIP_MIN_US &&
-            core_commits_in_pairs(g->core, m->id)) {
+            core_commits_in_pairs(g->core, m->id) && !pacing_is_spare(g, m)) {
             (void)transport_send(all->transport, m->id, PACKET_STORED,
                                  g->number, bytes, sizeof bytes);
         }

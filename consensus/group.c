@@ -104,6 +104,7 @@ void group_propose(struct group *g, unsigned slot, struct payload *entry)
 {
     g->proposers |= 1ull << slot;
     g->written_by[slot]++;
+    g->all->members[slot].proposed_us = clock_us();
     if (g->n_pending == g->pending_cap) {
         g->pending_cap = g->pending_cap == 0 ? 16 : g->pending_cap * 2;
         g->pending = must_grow(g->pending, g->pending_cap * sizeof *g->pending);
@@ -132,8 +133,8 @@ static void note_appended(struct group *g)
         }
     }
     g->proposers = 0;
-    g->steady = now - g->appended_us < PUSH_US;
-    g->appended_us = now;
+    g->steady = now - g->all->appended_us < PUSH_US;
+    g->appended_us = g->all->appended_us = now;
 }
 
 /* All proposals of a turn in one append and one message per follower. */
@@ -143,6 +144,11 @@ static void append_pending(struct group *g)
 
     if (n == 0 || core_is_transferring(g->core)) {
         return; /* a transfer ends soon: then they go, or we no longer lead */
+    }
+    /* They would wait for the next sync anyway, and can share a packet. */
+    if (store_is_syncing(g->all->store, PUSH_US)) {
+        groups_push_soon(g->all);
+        return;
     }
     g->n_pending = 0; /* others may come meanwhile */
     g->pending_bytes = 0;
@@ -188,7 +194,7 @@ static void on_push(uv_timer_t *timer)
     (void)timer;
 }
 
-static void push_soon(struct groups *g)
+void groups_push_soon(struct groups *g)
 {
     if (!uv_is_active((uv_handle_t *)&g->push)) {
         uv_timer_start(&g->push, on_push, PUSH_MS, 0);
@@ -231,7 +237,7 @@ static void push_commit(struct group *g)
             continue;
         }
         if (can_wait(g, i)) {
-            push_soon(all);
+            groups_push_soon(all);
         } else if (!p.probing && !p.snapshot && p.match > g->commit_sent[i]) {
             core_tell_commit(g->core, m->id, p.match);
         }
@@ -250,6 +256,7 @@ void group_flush(struct group *g)
         return;
     }
     append_pending(g);
+    pacing_step(g);
     early_commit_announce(g);
     push_commit(g);
 }
@@ -288,6 +295,7 @@ void group_recv(struct group *g, struct raft_message *m)
             groups_never_leads(g->all, m->server_id) ? 0 : groups_now(g->all);
     }
     FAILPOINT("raft.received");
+    pacing_note_answer(g, m);
     core_receive(g->core, m);
 }
 
@@ -340,6 +348,7 @@ struct group *group_new(struct groups *all, unsigned number)
                                    .restore = compaction_restore,
                                    .unread = compaction_unread,
                                    .settle = compaction_settle,
+                                   .may_send = pacing_may_send,
                                    .changed = changed,
                                    .closed = closed};
 

@@ -61,6 +61,10 @@ struct member {
     bool knows_other_store; /* It has met another store under our node id. */
     bool never_leads, write_through; /* Its last hello said so. */
     struct link link;
+    /* These belong to pacing.c. */
+    uint64_t needed_us;          /* A commit last waited for its answer. */
+    uint64_t proposed_us;        /* It last sent a proposal. */
+    uint64_t sent_us, sent_turn; /* It was last sent entries. */
 };
 
 struct group {
@@ -93,7 +97,8 @@ struct group {
     raft_index proposed[NODES_MAX];
     uint64_t proposers; /* of the pending proposals, a bit a slot */
     uint64_t appended_us;
-    bool steady; /* the last two appends came one soon after the other */
+    bool steady;    /* Its last append came soon after one of any shard. */
+    bool held_back; /* pacing.c has kept entries from a follower. */
 
     /* membership.c */
     uint64_t change_ms; /* the last one that failed */
@@ -149,6 +154,8 @@ struct groups {
     struct core_host *host;
     struct group **groups; /* options.shards of them */
     unsigned open_groups;
+    uint64_t appended_us; /* The last append of any shard that it leads. */
+    uint64_t turns;       /* The number of turns of the loop so far. */
     uv_timer_t timer, push;
     uv_prepare_t prepare;
     uv_check_t check;
@@ -194,6 +201,20 @@ void group_propose(struct group *g, unsigned slot, struct payload *entry);
 void group_peer_is_new(struct group *g, unsigned slot);
 void group_note_sent(struct group *g, unsigned slot,
                      const struct raft_message *m);
+
+/* Makes sure that the loop has a turn within PUSH_MS. */
+void groups_push_soon(struct groups *g);
+
+/* ---- pacing.c ---- */
+
+/* Returns true if the leader may batch what it sends to this follower. */
+bool pacing_is_spare(const struct group *g, const struct member *m);
+/* This is core_options.may_send; `data` is a struct group. */
+bool pacing_may_send(void *data, raft_id id);
+/* Call it before the core gets a message. */
+void pacing_note_answer(struct group *g, const struct raft_message *m);
+/* Sends what was held back, if it is time. */
+void pacing_step(struct group *g);
 
 /* ---- early_commit.c ---- */
 

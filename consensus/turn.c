@@ -28,6 +28,7 @@ static void turn(struct groups *g)
         for (unsigned i = 0; g->booted && i < g->options.shards; i++) {
             group_flush(g->groups[i]);
         }
+        g->turns++;
         flush(g);
         again = g->store != NULL && store_submit(g->store);
         if (again) {

@@ -52,6 +52,9 @@ struct core_options {
     /* A snapshot is to take the place of the entries before it: core_settled
      * once nobody needs those any more. */
     void (*settle)(void *data, bool received);
+    /* New entries are ready for a follower. If this returns false, they wait
+     * for core_send_waiting(). It may be NULL. */
+    bool (*may_send)(void *data, raft_id id);
     /* Term, leader, log or members may have changed. */
     void (*changed)(void *data);
     /* After core_close: nothing is on its way any more. */
@@ -115,6 +118,8 @@ int core_transfer(struct core *c, raft_id id);
 /* Tell a server what is committed of that which it has; false when its place in
  * the log is not known. */
 void core_tell_commit(struct core *c, raft_id id, raft_index match);
+/* Offers the entries that options.may_send has held back again. */
+void core_send_waiting(struct core *c);
 /* Take a snapshot of what was applied, if there is anything new and
  * core_options.snapshot can. */
 void core_take_snapshot(struct core *c);

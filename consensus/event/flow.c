@@ -147,6 +147,10 @@ static void pump(struct core *c, struct flow *f)
         f->lost = true; /* the log has been shortened beyond it */
         return;
     }
+    if (!f->probing && f->next <= f->end && c->options.may_send != NULL &&
+        !c->options.may_send(c->options.data, f->id)) {
+        return;
+    }
     while (!(f->probing && (sent || f->acked + 1 < f->next)) &&
            f->bytes < WINDOW_BYTES && (n = next_message(c, f, &bytes)) > 0) {
         emit(c, f, f->next - 1, n);
@@ -171,6 +175,11 @@ void flow_pump(struct core *c)
             pump(c, &c->flows[i]);
         }
     }
+}
+
+void core_send_waiting(struct core *c)
+{
+    flow_pump(c);
 }
 
 void core_tell_commit(struct core *c, raft_id id, raft_index match)

@@ -1,0 +1,85 @@
+/* A follower that the majority does not need is sent entries in batches. */
+#include "tests/cluster/timing.h"
+
+struct scene {
+    struct sim *sim;
+    unsigned leader, needed, spare;
+    struct timing_writer writer;
+    uint64_t syncs[3]; /* Each node made so many during the last run. */
+};
+
+static void run(struct scene *c, uint64_t us)
+{
+    struct sim *s = c->sim;
+
+    for (unsigned i = 0; i < 3; i++) {
+        c->syncs[i] = store_syncs(s->nodes[i].store);
+    }
+    timing_run(s, &c->writer, 1, us);
+    for (unsigned i = 0; i < 3; i++) {
+        c->syncs[i] = store_syncs(s->nodes[i].store) - c->syncs[i];
+    }
+}
+
+/* One writer commits at the leader, about once a millisecond. */
+static struct scene start(void)
+{
+    struct scene c = {
+        .sim = timing_start((struct sim_plan){.seed = 1, .voters = 3})};
+    struct sim *s = c.sim;
+
+    s->net.low_us = s->net.high_us = 50;
+    for (unsigned i = 0; i < 3; i++) {
+        s->nodes[i].disk.low_us = s->nodes[i].disk.high_us = 100;
+    }
+    pass(s, 5 * SECOND);
+    c.leader = timing_leader(s, timing_shard());
+    c.writer.guest = s->nodes[c.leader].guests[0];
+    run(&c, 300 * MS);
+    c.needed = (c.leader + 1) % 3;
+    c.spare = (c.leader + 2) % 3;
+    if (c.syncs[c.spare] > c.syncs[c.needed]) {
+        c.spare = c.needed;
+        c.needed = (c.leader + 2) % 3;
+    }
+    return c;
+}
+
+static void the_spare_follower_syncs_less_and_gets_everything(void **state)
+{
+    struct scene c = start();
+    struct sim *s = c.sim;
+
+    (void)state;
+    assert_true(c.writer.commits > 200);
+    assert_true(c.syncs[c.needed] + c.syncs[c.spare] <
+                c.writer.commits * 7 / 4);
+    pass(s, 10 * MS);
+    assert_int_equal(node_db(&s->nodes[c.spare], 0)->m->position.txid,
+                     node_db(&s->nodes[c.leader], 0)->m->position.txid);
+    sim_free(s);
+}
+
+static void the_spare_follower_takes_over_from_a_stalled_one(void **state)
+{
+    struct scene c = start();
+    uint64_t before = c.writer.commits;
+
+    (void)state;
+    c.sim->nodes[c.needed].disk.stalled_until_us = c.sim->now_us + SECOND;
+    run(&c, 300 * MS);
+    assert_true(c.writer.longest_us <= 5 * MS);
+    assert_true(c.writer.commits >= before * 9 / 10);
+    sim_free(c.sim);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_spare_follower_syncs_less_and_gets_everything),
+        cmocka_unit_test(the_spare_follower_takes_over_from_a_stalled_one),
+    };
+
+    cmocka_set_test_filter(getenv("MARMOT_TEST"));
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
