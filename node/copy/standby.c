@@ -4,13 +4,14 @@
 
 /* A file is not in use when nobody has read it for so long. */
 #define UNREAD_US 60000000u
-/* A stream has so many transactions at least, each within BATCH_US. */
+/* Commits form a stream if each follows within BATCH_US. Batching starts after
+ * this many, or as soon as this many bytes of a stream are pending. */
 #define STREAM_TXNS 64u
-/* A batch ends with a pause, at this age, or while the loop may still write it
- * itself (applier.c). */
-#define PAUSE_US 10000u
+#define STREAM_BYTES (64u << 10)
+/* A batch ends with a pause, at this age, or at this size. */
+#define PAUSE_US 30000u
 #define BATCH_US 100000u
-#define BATCH_BYTES (48u << 10)
+#define BATCH_BYTES (4u << 20)
 
 static bool is_used(const struct node *n, struct database *db, uint64_t now)
 {
@@ -43,6 +44,14 @@ static void note_arrivals(struct database *db, uint64_t now)
     db->standby.came_us = now;
 }
 
+static bool is_stream(const struct database *db)
+{
+    uint64_t txns = db->standby.txid - db->standby.stream_txid;
+
+    return txns >= STREAM_TXNS ||
+           (txns > 0 && db->copy.pending_bytes >= STREAM_BYTES);
+}
+
 uint64_t standby_wait_us(const struct node *n, struct database *db)
 {
     uint64_t now = db->env->now_us(db->env->data), until;
@@ -52,7 +61,7 @@ uint64_t standby_wait_us(const struct node *n, struct database *db)
         return PAUSE_US;
     }
     if (is_used(n, db, now) || db->copy.pending_bytes >= BATCH_BYTES ||
-        db->standby.txid - db->standby.stream_txid < STREAM_TXNS) {
+        !is_stream(db)) {
         return 0;
     }
     until = db->standby.oldest_us + BATCH_US;
