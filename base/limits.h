@@ -27,10 +27,12 @@
 /* One message on a session's socket: a part, its page numbers, a header. */
 #define SESSION_BYTES_MAX (2u << 20)
 
-/* Group commit. Transactions of one chain: fewer than TOKEN_RING, so that the
- * log can tell of each, and few enough for whoever waits for its end. */
+/* Group commit. Transactions of a chain that the file lacks: fewer than
+ * TOKEN_RING, so that the log can tell the outcome of each. */
 #define CHAIN_LENGTH_MAX 48u
-/* Pages that they have changed and the file lacks. Each writer is sent all of
+/* All transactions of a chain. A checkpoint can start only between chains. */
+#define CHAIN_TOTAL_MAX 512u
+/* Pages that they have changed and the file lacks. Each writer is given all of
  * them: more would cost what the chain saves. */
 #define CHAIN_PAGES_MAX 64u
 #define CHAIN_BYTES_MAX (256u << 10)

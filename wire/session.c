@@ -50,6 +50,7 @@ static const struct shape {
     [SESSION_QUEUE] = {true, 0, 0},
     [SESSION_OUTCOME] = {true, LINK_BYTES, 0},
     [SESSION_LOCK_OR_CHAIN] = {true, 0, 0},
+    [SESSION_QUEUE_SHARED] = {true, 0, 0},
     [SESSION_CHECKPOINT] = {true, 0, 0},
     [SESSION_CHECKPOINT_LOCK] = {true, 0, 0},
     [SESSION_SINGLETON] = {true, SESSION_SINGLETON_BYTES, 0},
@@ -67,6 +68,7 @@ static const struct shape {
     [SESSION_TEXT] = {true, TEXT_HEAD_BYTES, TEXT_MAX},
     [SESSION_CHAIN] = {true, CHAIN_BYTES,
                        4 * CHAIN_PAGES_MAX + CHAIN_BYTES_MAX},
+    [SESSION_CHAIN_SHARED] = {true, CHAIN_BYTES, 4 * CHAIN_PAGES_MAX},
 };
 
 /* NULL when there is no such message. */
@@ -175,6 +177,7 @@ static void put_fixed(uint8_t *p, const struct session_message *m)
         put_link(p, &m->link);
         break;
     case SESSION_CHAIN:
+    case SESSION_CHAIN_SHARED:
         put_chain(p, &m->chain);
         break;
     case SESSION_SINGLETON:
@@ -213,6 +216,9 @@ static size_t tail_of(const struct session_message *m, const char **tail)
     if (m->kind == SESSION_CHAIN) {
         return (size_t)m->chain.count * (4u + (size_t)m->chain.page_size);
     }
+    if (m->kind == SESSION_CHAIN_SHARED) {
+        return (size_t)m->chain.count * 4u;
+    }
     if (!is_text(m->kind)) {
         return 0;
     }
@@ -246,7 +252,7 @@ int session_encode(const struct session_message *m, struct buf *out)
     buf_append(out, head, SESSION_HEADER_BYTES + shape->fixed);
     if (text != NULL) {
         buf_append(out, text, tail);
-    } else if (m->kind == SESSION_CHAIN) {
+    } else if (m->kind == SESSION_CHAIN || m->kind == SESSION_CHAIN_SHARED) {
         size_t numbers = 4u * (size_t)m->chain.count;
         buf_append(out, m->chain.numbers, numbers);
         buf_append(out, m->chain.images, tail - numbers);
@@ -363,7 +369,8 @@ static int get_link(const uint8_t *p, struct session_link *l)
                : ERR_CORRUPT;
 }
 
-static int get_chain(const uint8_t *p, size_t tail, struct session_chain *c)
+static int get_chain(const uint8_t *p, size_t tail, bool with_images,
+                     struct session_chain *c)
 {
     c->ticket = get_le64(p + 64);
     c->until_us = get_le64(p + 72);
@@ -371,11 +378,12 @@ static int get_chain(const uint8_t *p, size_t tail, struct session_chain *c)
     c->db_pages = get_le32(p + 84);
     c->count = get_le32(p + 88);
     if (!page_size_valid(c->page_size) || !page_number_valid(c->db_pages) ||
-        tail != c->count * (4u + (uint64_t)c->page_size)) {
+        c->count * (uint64_t)c->page_size > CHAIN_BYTES_MAX ||
+        tail != c->count * (4u + (with_images ? (uint64_t)c->page_size : 0))) {
         return ERR_CORRUPT;
     }
     c->numbers = p + CHAIN_BYTES;
-    c->images = c->numbers + 4u * (size_t)c->count;
+    c->images = with_images ? c->numbers + 4u * (size_t)c->count : NULL;
     return get_link(p, &c->link);
 }
 
@@ -396,7 +404,9 @@ static int get_payload(const uint8_t *p, size_t tail, struct session_message *m)
     case SESSION_OUTCOME:
         return get_link(p, &m->link);
     case SESSION_CHAIN:
-        return get_chain(p, tail, &m->chain);
+        return get_chain(p, tail, true, &m->chain);
+    case SESSION_CHAIN_SHARED:
+        return get_chain(p, tail, false, &m->chain);
     case SESSION_SINGLETON:
     case SESSION_SINGLETON_STATE:
     case SESSION_GENERATION:

@@ -36,10 +36,15 @@
  *
  *   QUEUE                         (no answer) as LOCK and PARK; an OFFER also
  *                                          comes where LOCK would be refused
+ *   QUEUE_SHARED                  as QUEUE; the next CHAIN may be CHAIN_SHARED
  *   LOCK_OR_CHAIN                 as LOCK; after a CHAIN the session PARKs
  *                            <-   CHAIN    your turn, upon these pages. Then
  *                                          PROPOSE or UNLOCK, not both; a LOCK
  *                                          declines
+ *                            <-   CHAIN_SHARED
+ *                                          as CHAIN, with the images in memory
+ *                                          whose descriptor comes with the
+ *                                          connection's first such message
  *   OUTCOME                  ->   COMMITTED | CONFLICT | UNKNOWN
  *                                          (may take long)
  *
@@ -86,6 +91,7 @@ enum session_kind {
     SESSION_QUEUE,   /* another one writes; I can build on its transaction */
     SESSION_OUTCOME, /* what became of a transaction of a chain? */
     SESSION_LOCK_OR_CHAIN,
+    SESSION_QUEUE_SHARED,
     SESSION_CHECKPOINT = 20,
     SESSION_CHECKPOINT_LOCK,
     SESSION_SINGLETON = 24,
@@ -101,6 +107,7 @@ enum session_kind {
     SESSION_FAILED,
     SESSION_TEXT,
     SESSION_CHAIN,
+    SESSION_CHAIN_SHARED,
     SESSION_SINGLETON_STATE = 84
 };
 
@@ -200,7 +207,7 @@ struct session_chain {
     uint32_t page_size, db_pages;
     uint32_t count;
     const uint8_t *numbers; /* count little-endian u32, in any order */
-    const uint8_t *images;  /* count * page_size bytes */
+    const uint8_t *images;  /* count * page_size bytes; NULL in CHAIN_SHARED */
 };
 
 struct session_text {

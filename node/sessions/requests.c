@@ -248,6 +248,8 @@ int request(struct session *s, const struct session_message *m)
         on_lock(s, slot_lock_or_chain);
         return 0;
     case SESSION_QUEUE:
+    case SESSION_QUEUE_SHARED:
+        conn_of(s)->may_share = m->kind == SESSION_QUEUE_SHARED;
         slot_queue(s, changed_has_file(s, true) &&
                           conn_may(conn_of(s)) == MAY_WRITE &&
                           !session_is_deposed(s));

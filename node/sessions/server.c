@@ -39,6 +39,7 @@ static void on_conn_closed(uv_handle_t *h)
     struct conn *c = h->data;
 
     buf_close(&c->in);
+    shared_offer_close(c);
     free(c);
 }
 
@@ -111,26 +112,31 @@ static void write_later(struct conn *c, const uint8_t *bytes, size_t len)
     }
 }
 
+void conn_write(struct conn *c, uint8_t *bytes, size_t len)
+{
+    uv_buf_t b = uv_buf_init((char *)bytes, (unsigned)len);
+    int n = uv_try_write((uv_stream_t *)&c->pipe, &b, 1);
+    size_t sent = n < 0 ? 0 : (size_t)n;
+
+    if (sent < len) {
+        write_later(c, bytes + sent, len - sent);
+    }
+}
+
 void server_send(void *data, struct session *s, const struct session_message *m)
 {
     struct conn *c = conn_of(s);
     struct session_message reworded = session_failure_reword(c->request, m);
     struct buf out;
-    uv_buf_t b;
-    int n;
 
     (void)data;
-    if (c->closing) {
+    if (c->closing ||
+        (m->kind == SESSION_CHAIN && shared_offer_send(c, &m->chain))) {
         return;
     }
     buf_init(&out, SESSION_BYTES_MAX);
     if (session_encode(&reworded, &out) == 0) {
-        b = uv_buf_init((char *)out.data, (unsigned)out.len);
-        n = uv_try_write((uv_stream_t *)&c->pipe, &b, 1);
-        n = n < 0 ? 0 : n;
-        if ((size_t)n < out.len) {
-            write_later(c, out.data + n, out.len - (size_t)n);
-        }
+        conn_write(c, out.data, out.len);
     }
     buf_close(&out);
 }

@@ -2,6 +2,7 @@
  *
  *   server.c     sockets: listening, connections, bytes in and out
  *   requests.c   what a session asks for, and whether it may
+ *   shared_offer.c  the pages of a turn in a chain, without the socket
  *   admission.c  how many connections there may be
  *   visitors.c   whose they are */
 #ifndef NODE_SESSIONS_SERVER_INTERNAL_H
@@ -43,12 +44,17 @@ struct conn {
     bool awaits_checkpoint; /* It waits for this writeback_request(): */
     uint32_t checkpoint;
     bool has_local_lock; /* It has the slot for a checkpoint only. */
+    void *offer_memory;  /* The program has mapped it too; or NULL. */
+    bool may_share;      /* The next offer may overwrite that memory. */
 };
 
 static inline struct conn *conn_of(struct session *s)
 {
     return LIST_ENTRY(s, struct conn, session);
 }
+
+/* Sends the bytes now, or when the socket has room. */
+void conn_write(struct conn *c, uint8_t *bytes, size_t len);
 
 /* Is it to be said in the log? */
 bool conn_complains(struct conn *c, enum complaint what);
@@ -63,6 +69,13 @@ int slot_file_create(struct database *db, char *why, size_t size);
 /* Opens again what an idle database has closed. If that fails, it refuses the
  * session and returns false. */
 bool slot_file_wake(struct conn *c);
+
+/* ---- shared_offer.c ---- */
+
+/* Sends a SESSION_CHAIN as SESSION_CHAIN_SHARED. Returns false, and has sent
+ * nothing, if that is not possible. */
+bool shared_offer_send(struct conn *c, const struct session_chain *chain);
+void shared_offer_close(struct conn *c);
 
 /* ---- requests.c ---- */
 

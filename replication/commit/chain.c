@@ -24,7 +24,7 @@ void chain_extend(struct database *db, const struct proposal *p,
 {
     struct chain *c = &db->chain;
 
-    c->open = ++c->length < CHAIN_LENGTH_MAX && p->db_pages >= c->db_pages &&
+    c->open = ++c->length < CHAIN_TOTAL_MAX && p->db_pages >= c->db_pages &&
               overlay_add(&c->pages, m, p->hashes, p->position.txid);
     c->token = p->token;
     c->position = p->position;

@@ -16,7 +16,9 @@
  * That position is a hash over its token: compare-and-swap accepts a
  * transaction only behind the very one that it has read.
  *
- * A chain ends at CHAIN_LENGTH_MAX, when another node wants the lease, when the
+ * It is at most CHAIN_LENGTH_MAX transactions ahead of the file.
+ *
+ * A chain ends at CHAIN_TOTAL_MAX, when another node wants the lease, when the
  * next in the queue cannot take part, and with a transaction that is large,
  * makes the database smaller or changes its schema. */
 #ifndef REPLICATION_CHAIN_H

@@ -19,8 +19,10 @@ static bool may_offer(struct database *db)
 
     return c->open && c->writer == NULL && is_on_its_way(db) &&
            db->copy.state == DB_READY && !copy_is_busy(db) && !db->copy.stale &&
+           gate_admits_writers(&db->copy.gate) &&
            db->copy.at.position.txid >= c->sure_txid &&
            db->copy.at.position.txid < c->position.txid &&
+           c->position.txid - db->copy.at.position.txid < CHAIN_LENGTH_MAX &&
            chain_leads_to(db, &c->position) && lease_allows_lock(db) &&
            !lease_is_due_back(db) && !slot_rests(db->slot) &&
            !database_disk_full(db, NULL, 0) && session_may_begin(db) &&
@@ -34,7 +36,6 @@ static void offer(struct database *db, struct session *s)
     struct session_message m = {.kind = SESSION_CHAIN};
 
     ASSERT(c->open && c->writer == NULL);
-    ASSERT(c->length < CHAIN_LENGTH_MAX);
     (void)slot_claim(db); /* its owner must not keep it */
     c->sure_txid = db->copy.at.position.txid;
     overlay_forget(&c->pages, c->sure_txid);

@@ -152,6 +152,7 @@ static void give_up(struct database *db, struct proposal *p, uint8_t kind)
 #define AHEAD_BYTES ((size_t)8 * PART_BYTES_MAX)
 #define LOOK_AGAIN_US 2000u
 #define GATHER_TURNS 4u /* so many times gather_us in all */
+#define GATHER_COUNT 8u
 
 /* How many parts the state machine has, from the first one on: they are in the
  * log, whoever leads now. */
@@ -260,8 +261,9 @@ static uint64_t ahead_us(const struct proposal *p)
     return bytes / COMMIT_BYTES_PER_MS * 1000u;
 }
 
-/* While the next of its chain is being written it waits a little: the loop is
- * not held up by a sync meanwhile, and one sync does for all. */
+/* While the next transaction of its chain is being written, a proposal waits a
+ * little, so that one sync serves several. The writers after GATHER_COUNT work
+ * during that sync. */
 static bool gathers(struct database *db, const struct proposal *p)
 {
     const struct session *next = db->chain.writer;
@@ -269,7 +271,8 @@ static bool gathers(struct database *db, const struct proposal *p)
     uint64_t until = p->since_us + GATHER_TURNS * turn;
 
     if (p->sent || next == NULL || next->turn == TURN_PROPOSING ||
-        next->confirm_us != 0) {
+        next->confirm_us != 0 ||
+        db->chain.position.txid - p->base.txid >= GATHER_COUNT) {
         return false;
     }
     if (next->since_us + turn < until) {

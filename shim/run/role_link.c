@@ -95,7 +95,7 @@ int role_link_ask(struct role_link *l, const struct session_singleton *request)
 
 int role_link_receive(struct role_link *l, struct session_singleton *answer)
 {
-    int rv = guest_socket_receive(l->fd, &l->in, 0);
+    int rv = guest_socket_receive(l->fd, &l->in, 0, NULL);
     struct session_message m;
     size_t used;
 

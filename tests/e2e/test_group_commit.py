@@ -3,6 +3,7 @@ while those are on their way."""
 
 import re
 import signal
+import subprocess
 import unittest
 
 import marmot
@@ -31,6 +32,32 @@ for i in range(100):
         assert rc == 5 and sys.argv[2] == "sleep", rc
         c.sqlite3_sleep(1)
         assert i % 4 or not c.sqlite3_exec(db, b"SELECT * FROM rows", None, None, None)
+"""
+
+# Four threads count up without a pause, and sometimes read or checkpoint. The
+# program prints how many of them got their turns through shared memory.
+BUSY_THREADS = """
+import os, resource, sqlite3, sys
+from concurrent.futures import ThreadPoolExecutor
+def connect():
+    db = sqlite3.connect(sys.argv[1], 30, isolation_level=None, check_same_thread=False)
+    db.execute("UPDATE counter SET n = n + 1")
+    return db
+def count(db):
+    for i in range(300):
+        [(n,)] = db.execute("UPDATE counter SET n = n + 1 RETURNING n")
+        if i % 7 == 0:
+            assert db.execute("SELECT n FROM counter").fetchall()[0][0] >= n
+        if i % 100 == 50:
+            db.execute("PRAGMA wal_checkpoint").fetchall()
+maps, connections = open("/proc/self/maps"), [connect() for _ in range(4)]
+if sys.argv[2] == "no descriptors":
+    free = os.dup(0)
+    os.close(free)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (free, free))
+with ThreadPoolExecutor(4) as pool:
+    list(pool.map(count, connections))
+print(maps.read().count("marmot-offer"))
 """
 
 
@@ -88,6 +115,25 @@ class Crowds(LinesCase):
         self.assertEqual([other.wait(120) for other in others], [0, 0])
         self.assertEqual(len(set(crowd.receive())), 360)
         self.assertSees(cluster[2], [(560,)], "SELECT n FROM counter")
+
+    def count_busily(self, way):
+        cluster = self.cluster(3, start=False)
+        marmot.make_database(cluster[1].path(), COUNTER)
+        cluster.start()
+        program = marmot.spawn(
+            [marmot.PYTHON, "-c", BUSY_THREADS, cluster[1].path(), way],
+            env=marmot.environment(True), stdout=subprocess.PIPE)
+        shared, _ = program.communicate(timeout=120)
+        self.assertEqual(program.returncode, 0)
+        self.assertSees(cluster[2], [(1204,)], "SELECT n FROM counter")
+        self.assertSamePages(cluster)
+        return int(shared)
+
+    def test_busy_writers_get_their_pages_through_shared_memory(self):
+        self.assertGreater(self.count_busily("plain"), 0)
+
+    def test_a_program_without_a_free_descriptor_uses_the_socket(self):
+        self.assertEqual(self.count_busily("no descriptors"), 0)
 
     def test_transactions_over_two_databases(self):
         cluster = self.cluster(3, start=False, databases=("main", "more"))

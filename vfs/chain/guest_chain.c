@@ -9,6 +9,9 @@
  *   writes the commit frame             PROPOSE, and the wait for the answer
  *   unlocks, the read mark last         the view ends, the real lock goes
  *
+ * A connection whose last transaction was chained skips the failed attempt on
+ * the real file, if its statement is known to write (guest_chain_rejoin).
+ *
  * What the view shows may never be committed. A transaction that proposes fails
  * with it; any other result waits for the outcome (guest_results.h). */
 #include "vfs/chain/guest_chain.h"
@@ -24,35 +27,85 @@
 
 enum { WRITE = 0, READ0 = 3 };
 
-void guest_chain_begin(struct guest_db *db, int slot)
+/* The snapshot is taken, under the real lock `slot`. */
+static bool begin_view(struct guest_db *db, int slot)
 {
     struct guest_client *c = &db->client;
 
-    c->retries = c->retries || guest_wait_was_for(c->fd);
-    if (!c->retries || !guest_results_can_hold(db) ||
-        !guest_client_has_offer(c) ||
-        !guest_view_snapshot(&db->view, slot - READ0)) {
-        return;
-    }
     c->parked = c->retries = false;
     c->declined = true; /* unless it gets the lock now */
     /* The ticket goes before the file gets anything that is not the chain's. */
     if (slot_ticket(c->slot) != c->offer.chain.ticket ||
         guest_view_begin(&db->view, &c->offer, db->wal) != SQLITE_OK) {
         guest_offer_clear(&c->offer);
-        return;
+        return false;
     }
     db->wal = &db->view.scratch.base;
     db->chain = (struct guest_chain){.read_slot = slot};
+    return true;
+}
+
+void guest_chain_begin(struct guest_db *db, int slot)
+{
+    struct guest_client *c = &db->client;
+
+    c->retries = c->retries || guest_wait_was_for(c->fd);
+    if (c->retries && guest_results_can_hold(db) && guest_client_has_offer(c) &&
+        guest_view_snapshot(&db->view, slot - READ0)) {
+        (void)begin_view(db, slot);
+    }
+}
+
+static int unlock_read(struct guest_db *db, int slot)
+{
+    return db->main->pMethods->xShmLock(db->main, slot, 1,
+                                        SQLITE_SHM_UNLOCK | SQLITE_SHM_SHARED);
+}
+
+/* Returns false if the wait ends without an offer. SQLite's own attempt then
+ * continues it, with the same place in the queue and the same busy timeout. */
+static bool await_offer(struct guest_db *db)
+{
+    struct guest_client *c = &db->client;
+
+    guest_wait_refused(c->asked_us);
+    do {
+        guest_wait_for(c->fd);
+        c->retries =
+            db->busy.sleep(db->busy.arg) != 0 && guest_wait_was_for(c->fd);
+        if (c->retries && guest_client_has_offer(c)) {
+            return true;
+        }
+    } while (c->retries && guest_client_still_waits(c));
+    return false;
+}
+
+bool guest_chain_rejoin(struct guest_db *db)
+{
+    int mark;
+
+    if (db->busy.sleep == NULL || db->read_setting.level != READ_LOCAL ||
+        !guest_results_can_hold(db) || !guest_results_step_writes() ||
+        !guest_client_queue(&db->client) || !await_offer(db)) {
+        return false;
+    }
+    mark = guest_view_lock_snapshot(&db->view);
+    if (mark < 0) {
+        return false;
+    }
+    if (!begin_view(db, READ0 + mark)) {
+        (void)unlock_read(db, READ0 + mark);
+        return false;
+    }
+    return true;
 }
 
 static int end(struct guest_db *db)
 {
-    (void)guest_view_end(&db->view); /* or before the next lock */
+    guest_view_end(&db->view);
     db->wal = db->view.wal;
     db->read_locks = 0;
-    return db->main->pMethods->xShmLock(db->main, db->chain.read_slot, 1,
-                                        SQLITE_SHM_UNLOCK | SQLITE_SHM_SHARED);
+    return unlock_read(db, db->chain.read_slot);
 }
 
 /* Wait until what the view shows is committed, or lost. */

@@ -10,6 +10,11 @@
  * and has been offered a turn, a view begins. */
 void guest_chain_begin(struct guest_db *db, int slot);
 
+/* SQLite asks for a read lock, and the last transaction has left its private
+ * index. If the statement is going to write while others do, this waits for a
+ * turn through the busy handler. Returns true if a view has begun. */
+bool guest_chain_rejoin(struct guest_db *db);
+
 /* While db->view.active: xShmLock, and xRead of the main file. */
 int guest_chain_lock(struct guest_db *db, int slot, int flags);
 int guest_chain_read(struct guest_db *db, void *bytes, int len, int64_t offset);

@@ -29,6 +29,7 @@
 /* The outermost sqlite3_step of a connection in this thread. */
 struct call {
     sqlite3 *connection; /* NULL outside of sqlite3_step. */
+    sqlite3_stmt *statement;
     /* The step ended a transaction whose predecessor has failed. */
     bool lost;
 };
@@ -78,6 +79,11 @@ bool guest_results_can_hold(const struct guest_db *db)
 bool guest_results_in_step(const struct guest_db *db)
 {
     return call.connection == *db->client.user;
+}
+
+bool guest_results_step_writes(void)
+{
+    return !sqlite3_stmt_readonly(call.statement);
 }
 
 void guest_results_begin(struct guest_db *db)
@@ -202,7 +208,7 @@ static int results_step(step_fn *step, sqlite3_stmt *statement)
     if (outer.connection == connection) {
         return step(statement); /* part of another statement, as in FTS5 */
     }
-    call = (struct call){.connection = connection};
+    call = (struct call){.connection = connection, .statement = statement};
     rc = step(statement);
     lost = call.lost;
     call = outer;

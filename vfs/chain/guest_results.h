@@ -53,6 +53,9 @@ bool guest_results_can_hold(const struct guest_db *db);
 /* Is SQLite working for a call of guest_results.step on this connection? */
 bool guest_results_in_step(const struct guest_db *db);
 
+/* Returns true if the statement of that call may write. */
+bool guest_results_step_writes(void);
+
 /* The connection has taken the write lock in a chain. */
 void guest_results_begin(struct guest_db *db);
 /* The connection has released that lock, and db->chain.shows is decided.

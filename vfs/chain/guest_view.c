@@ -9,6 +9,8 @@
 #include "vfs/shared/wal_format.h"
 #include "vfs/shared/wal_index_block.h"
 
+enum { SLOT_READ0 = 3, READ_MARKS = 5 };
+
 void guest_view_init(struct guest_view *v, sqlite3_vfs *vfs, sqlite3_file *main)
 {
     *v = (struct guest_view){.vfs = vfs};
@@ -67,7 +69,7 @@ int guest_view_map(struct guest_view *v, uint32_t number,
 
 void guest_view_unmap(struct guest_view *v)
 {
-    (void)guest_view_end(v);
+    guest_view_end(v);
     for (uint32_t i = 0; i < v->n_blocks; i++) {
         if (v->blocks[i].own != NULL) {
             munmap(v->blocks[i].own, BLOCK_BYTES);
@@ -116,21 +118,83 @@ bool guest_view_snapshot(struct guest_view *v, int mark)
            wal_index_unchanged(&v->index, &h);
 }
 
-/* A header that SQLite has never seen makes it forget its cache. */
-int guest_view_begin(struct guest_view *v, struct guest_offer *offer,
-                     sqlite3_file *wal)
+static bool lock_mark(const struct guest_view *v, int mark, int flags)
+{
+    sqlite3_file *db = v->index.db;
+
+    return db->pMethods->xShmLock(db, SLOT_READ0 + mark, 1, flags) == SQLITE_OK;
+}
+
+/* An old mark would hold back the next checkpoint, so a free one is moved up.
+ * Returns -1 if no mark protects `frames`. */
+static int choose_mark(const struct guest_view *v, uint32_t frames)
+{
+    volatile struct wal_index_info *info = wal_index_info(&v->index);
+    uint32_t newest = 0;
+    int best = -1;
+
+    if (info->backfilled == frames) {
+        return 0;
+    }
+    for (int i = 1; i < READ_MARKS; i++) {
+        uint32_t mark = info->read_mark[i];
+        if (newest <= mark && mark <= frames) {
+            newest = mark;
+            best = i;
+        }
+    }
+    for (int i = 1; newest < frames && i < READ_MARKS; i++) {
+        if (lock_mark(v, i, SQLITE_SHM_LOCK | SQLITE_SHM_EXCLUSIVE)) {
+            info->read_mark[i] = frames;
+            (void)lock_mark(v, i, SQLITE_SHM_UNLOCK | SQLITE_SHM_EXCLUSIVE);
+            return i;
+        }
+    }
+    return best;
+}
+
+int guest_view_lock_snapshot(struct guest_view *v)
+{
+    struct wal_index_header h;
+    int mark;
+
+    if (wal_index_map(&v->index) != 0 || wal_index_read(&v->index, &h) != 0) {
+        return -1;
+    }
+    mark = choose_mark(v, h.frames);
+    if (mark < 0 || !lock_mark(v, mark, SQLITE_SHM_LOCK | SQLITE_SHM_SHARED)) {
+        return -1;
+    }
+    if (!guest_view_snapshot(v, mark)) {
+        (void)lock_mark(v, mark, SQLITE_SHM_UNLOCK | SQLITE_SHM_SHARED);
+        return -1;
+    }
+    return mark;
+}
+
+/* A header that SQLite has never seen makes it forget its cache. SQLite clears
+ * each block of the index before it enters the block's first frame. */
+static void publish_empty(struct guest_view *v, const struct session_chain *c)
 {
     struct wal_index own = {.db = v->index.db, .first = v->blocks[0].own};
     struct wal_index_header h = {
         .unused = ++v->views | 1u << 31,
-        .page_size = wal_index_stored_page_size(offer->chain.page_size),
-        .db_pages = offer->chain.db_pages};
-    int rc = make_private(v);
+        .page_size = wal_index_stored_page_size(c->page_size),
+        .db_pages = c->db_pages};
+
+    *wal_index_info(&own) = (struct wal_index_info){0};
+    wal_index_publish(&own, &h);
+}
+
+int guest_view_begin(struct guest_view *v, struct guest_offer *offer,
+                     sqlite3_file *wal)
+{
+    int rc = v->n_private > 0 ? SQLITE_OK : make_private(v);
 
     if (rc != SQLITE_OK) {
         return rc;
     }
-    wal_index_publish(&own, &h);
+    publish_empty(v, &offer->chain);
     v->active = true;
     v->read_uncommitted = v->confirmed = false;
     v->wal = wal;
@@ -181,13 +245,18 @@ int guest_view_read(struct guest_view *v, void *bytes, int len, int64_t offset)
     return file->pMethods->xRead(file, bytes, len, offset);
 }
 
-int guest_view_end(struct guest_view *v)
+void guest_view_end(struct guest_view *v)
 {
     if (v->active) {
         v->active = false;
         v->scratch.base.pMethods->xClose(&v->scratch.base);
+        publish_empty(v, &v->offer.chain);
         guest_offer_clear(&v->offer);
     }
+}
+
+int guest_view_share(struct guest_view *v)
+{
     for (; v->n_private > 0; v->n_private--) {
         const struct view_block *b = &v->blocks[v->n_private - 1];
         if (mremap(b->shared, 0, BLOCK_BYTES, MREMAP_MAYMOVE | MREMAP_FIXED,

@@ -6,7 +6,8 @@
  * file for every page, by its number, and writes frames from the first one on,
  * into a scratch file. For that it must find another wal-index at the address
  * that it was given once: each connection gets a mapping of its own of the
- * shared one, and private memory takes its place for the time of a view.
+ * shared one, and private memory takes its place for a view. Exchanging them is
+ * slow, so the private memory stays until SQLite needs the shared index again.
  *
  * Results are SQLite's codes. */
 #ifndef VFS_GUEST_VIEW_H
@@ -57,6 +58,9 @@ void guest_view_unmap(struct guest_view *v);
 /* Take a snapshot under read mark `mark`, 0 to 4, whose lock is held and must
  * be until the view ends. False: the mark does not protect the newest one. */
 bool guest_view_snapshot(struct guest_view *v, int mark);
+/* Takes the lock of a read mark as SQLite would, and a snapshot under it.
+ * Returns the mark, or -1 without a lock if something is in the way. */
+int guest_view_lock_snapshot(struct guest_view *v);
 /* Lay `offer` over it, which is taken on success. */
 int guest_view_begin(struct guest_view *v, struct guest_offer *offer,
                      sqlite3_file *wal);
@@ -64,8 +68,10 @@ int guest_view_begin(struct guest_view *v, struct guest_offer *offer,
 int guest_view_write(struct guest_view *v, int64_t offset);
 /* Bytes of one page. */
 int guest_view_read(struct guest_view *v, void *bytes, int len, int64_t offset);
-/* After a failure n_private is not 0, and SQLite must not be given a lock
- * before another call has succeeded. */
-int guest_view_end(struct guest_view *v);
+/* Leaves an empty private index, for which SQLite asks for read mark 0. */
+void guest_view_end(struct guest_view *v);
+/* While n_private is not 0, SQLite must not be given a lock outside of a view.
+ * This call brings the shared index back. */
+int guest_view_share(struct guest_view *v);
 
 #endif

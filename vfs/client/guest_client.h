@@ -80,6 +80,13 @@ struct guest_client {
     bool declined;        /* and has not used a turn in a chain since */
     bool retries;         /* SQLite has come from its busy handler */
     struct guest_offer offer;
+    /* The images of SESSION_CHAIN_SHARED. A view may read them for longer than
+     * the connection lasts. */
+    struct {
+        void *memory; /* CHAIN_BYTES_MAX bytes, or NULL. */
+        bool current; /* It came with the present connection. */
+        bool failed;  /* It could not be mapped, and is not asked for again. */
+    } shared;
     bool chained;             /* what is `granted` is a turn in a chain, */
     struct session_link link; /* behind this transaction */
 
@@ -171,6 +178,11 @@ void guest_client_unlock(struct guest_client *c, enum unlock_kind kind,
 bool guest_client_chains(const struct guest_client *c);
 /* Has an offer been read together with an answer? No poll tells of that. */
 bool guest_client_has_news(const struct guest_client *c);
+/* Joins the node's queue without waiting, if another session is writing and
+ * this one has not asked yet. Returns true if it is parked now. */
+bool guest_client_queue(struct guest_client *c);
+/* Returns true if it is parked, and has no reason to ask again yet. */
+bool guest_client_still_waits(struct guest_client *c);
 /* While c->parked: has c->offer come? */
 bool guest_client_has_offer(struct guest_client *c);
 /* In the place of guest_client_unlock, while c->chained. */

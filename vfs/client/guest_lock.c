@@ -314,7 +314,12 @@ static int transaction_lock(struct guest_db *db, int slot, int count, int flags)
     if (db->view.active) {
         return guest_chain_lock(db, slot, flags);
     }
-    if (db->view.n_private > 0 && guest_view_end(&db->view) != SQLITE_OK) {
+    if (db->view.n_private > 0 && slot == READ0 &&
+        flags == (SQLITE_SHM_LOCK | SQLITE_SHM_SHARED) &&
+        guest_chain_rejoin(db)) {
+        return SQLITE_OK;
+    }
+    if (guest_view_share(&db->view) != SQLITE_OK) {
         return SQLITE_IOERR_SHMMAP;
     }
     if ((flags & SQLITE_SHM_UNLOCK) != 0) {
@@ -403,7 +408,8 @@ int guest_shm_lock(struct guest_db *db, int slot, int count, int flags)
     int rc;
 
     if (is_checkpoint(db, slot, count, flags)) {
-        return checkpoint_lock(db, slot, count, flags);
+        rc = guest_view_share(&db->view);
+        return rc == SQLITE_OK ? checkpoint_lock(db, slot, count, flags) : rc;
     }
     rc = transaction_lock(db, slot, count, flags);
     if (db->checkpoint.committed && db->read_locks == 0 && !db->writer &&

@@ -173,7 +173,28 @@ int guest_socket_send(int fd, struct iovec *iov, int count,
     return rc;
 }
 
-int guest_socket_receive(int fd, struct buf *in, uint64_t deadline_us)
+static ssize_t receive(int fd, struct iovec room, int *passed)
+{
+    _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(int))];
+    struct msghdr m = {.msg_iov = &room, .msg_iovlen = 1};
+    const struct cmsghdr *header;
+    ssize_t n;
+
+    if (passed != NULL) {
+        m.msg_control = control;
+        m.msg_controllen = CMSG_LEN(sizeof(int)); /* room for only one */
+    }
+    n = recvmsg(fd, &m, MSG_DONTWAIT | MSG_CMSG_CLOEXEC);
+    header = n > 0 && passed != NULL ? CMSG_FIRSTHDR(&m) : NULL;
+    if (header != NULL && header->cmsg_type == SCM_RIGHTS &&
+        header->cmsg_len == CMSG_LEN(sizeof(int))) {
+        memcpy(passed, CMSG_DATA(header), sizeof(int));
+    }
+    return n;
+}
+
+int guest_socket_receive(int fd, struct buf *in, uint64_t deadline_us,
+                         int *passed)
 {
     size_t spare = (in->cap < in->max ? in->cap : in->max) - in->len;
     size_t most = spare > RECEIVE_BYTES ? spare : RECEIVE_BYTES;
@@ -189,7 +210,7 @@ int guest_socket_receive(int fd, struct buf *in, uint64_t deadline_us)
         if (rc != 0) {
             return rc;
         }
-        n = recv(fd, room, most, MSG_DONTWAIT);
+        n = receive(fd, (struct iovec){room, most}, passed);
         if (n > 0) {
             buf_added(in, (size_t)n);
             return 0;

@@ -31,7 +31,10 @@ int guest_socket_send(int fd, struct iovec *iov, int count,
                       uint64_t deadline_us, size_t *left);
 
 /* Append what has arrived to `in`, waiting for at least one byte. ERR_CLOSED
- * at the end of the stream, -ETIMEDOUT at the deadline (0: do not wait). */
-int guest_socket_receive(int fd, struct buf *in, uint64_t deadline_us);
+ * at the end of the stream, -ETIMEDOUT at the deadline (0: do not wait). If a
+ * descriptor comes with the bytes and `passed` is not NULL, it is stored there
+ * and the caller must close it. */
+int guest_socket_receive(int fd, struct buf *in, uint64_t deadline_us,
+                         int *passed);
 
 #endif

@@ -4,10 +4,13 @@
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/err.h"
+#include "base/limits.h"
 #include "vfs/client/guest_folder.h"
 #include "vfs/client/guest_private.h"
 #include "vfs/client/guest_singleton.h"
@@ -52,12 +55,47 @@ int guest_talk_send(struct guest_client *c, const struct session_message *m)
 static int keep_offer(struct guest_client *c, const struct session_chain *chain)
 {
     size_t used = c->used, len;
-    uint8_t *memory = buf_take(&c->in, &len);
+    uint8_t *memory;
 
+    if (chain->images == NULL && !c->shared.current) {
+        c->shared.failed = true;
+        guest_client_drop(c);
+        return ERR_CLOSED;
+    }
+    memory = buf_take(&c->in, &len);
     guest_offer_clear(&c->offer);
     c->offer = (struct guest_offer){*chain, memory};
+    if (chain->images == NULL) {
+        c->offer.chain.images = c->shared.memory;
+    }
     c->used = 0;
     return buf_append(&c->in, memory + used, len - used);
+}
+
+static void map_shared(struct guest_client *c, int fd)
+{
+    void *memory = mmap(NULL, CHAIN_BYTES_MAX, PROT_READ, MAP_SHARED, fd, 0);
+
+    close(fd);
+    if (memory == MAP_FAILED) {
+        return;
+    }
+    if (c->shared.memory != NULL) {
+        munmap(c->shared.memory, CHAIN_BYTES_MAX);
+    }
+    c->shared.memory = memory;
+    c->shared.current = true;
+}
+
+static int receive(struct guest_client *c, uint64_t deadline_us)
+{
+    int passed = -1;
+    int rc = guest_socket_receive(c->fd, &c->in, deadline_us, &passed);
+
+    if (passed >= 0) {
+        map_shared(c, passed);
+    }
+    return rc;
 }
 
 /* The rest of a message that has begun is on its way. */
@@ -66,16 +104,15 @@ static int receive_more(struct guest_client *c, uint64_t deadline_us)
     int rc;
 
     if (c->in.len < SESSION_HEADER_BYTES) {
-        return guest_socket_receive(c->fd, &c->in, deadline_us);
+        return receive(c, deadline_us);
     }
     (void)buf_room(&c->in, session_length(c->in.data));
-    rc = guest_socket_receive(c->fd, &c->in, 0);
-    return rc != -ETIMEDOUT
-               ? rc
-               : guest_socket_receive(c->fd, &c->in,
-                                      deadline_us != 0
-                                          ? deadline_us
-                                          : guest_talk_in_ms(REST_WAIT_MS));
+    rc = receive(c, 0);
+    if (rc != -ETIMEDOUT) {
+        return rc;
+    }
+    return receive(
+        c, deadline_us != 0 ? deadline_us : guest_talk_in_ms(REST_WAIT_MS));
 }
 
 int guest_talk_next(struct guest_client *c, uint64_t deadline_us,
@@ -91,6 +128,9 @@ int guest_talk_next(struct guest_client *c, uint64_t deadline_us,
         rc = c->in.len == 0
                  ? ERR_SHORT
                  : session_decode(c->in.data, c->in.len, m, &c->used);
+        if (rc == 0 && m->kind == SESSION_CHAIN_SHARED) {
+            m->kind = SESSION_CHAIN;
+        }
         if (rc == 0) {
             return m->kind == SESSION_CHAIN ? keep_offer(c, &m->chain) : 0;
         }

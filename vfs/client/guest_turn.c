@@ -158,7 +158,7 @@ bool guest_client_has_news(const struct guest_client *c)
 
 /* A place in the queue is kept without a word until it is our turn. Now and
  * then we ask all the same: the node may have another reason by now. */
-static bool still_waits(struct guest_client *c)
+bool guest_client_still_waits(struct guest_client *c)
 {
     bool goes_on = c->hurried || (guest_wait_goes_on() &&
                                   clock_us() - c->asked_us < ASK_AGAIN_US);
@@ -180,6 +180,28 @@ bool guest_client_has_offer(struct guest_client *c)
         c->asked_us = 0; /* whatever it was, it is told again */
     }
     return c->offer.memory != NULL;
+}
+
+/* No view is active, so the node may overwrite the shared images. */
+bool guest_client_queue(struct guest_client *c)
+{
+    bool shares;
+
+    if (c->asked || c->fd < 0 || c->greeting || !guest_client_chains(c) ||
+        !guest_client_another_writes(c) || c->in.len > c->used ||
+        look_at_line(c) != LINE_QUIET) {
+        return false;
+    }
+    c->asked = true;
+    c->asked_us = clock_us();
+    shares = !c->shared.failed && slot_shares_offers(c->slot, c->token.start);
+    guest_offer_clear(&c->offer);
+    c->parked =
+        send_kind(c, shares ? SESSION_QUEUE_SHARED : SESSION_QUEUE) == 0;
+    if (!c->parked) {
+        guest_client_drop(c);
+    }
+    return c->parked;
 }
 
 /* A turn in a chain is taken at SQLite's next attempt (guest_chain.c). With a
@@ -219,7 +241,7 @@ int guest_client_lock(struct guest_client *c, const struct session_hello *hello,
     bool asked = false, retries = c->retries;
 
     c->retries = false;
-    if (still_waits(c)) {
+    if (guest_client_still_waits(c)) {
         return parked(c);
     }
     for (;;) {

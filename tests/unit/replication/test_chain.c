@@ -136,7 +136,7 @@ static void a_park_that_crosses_the_offer_is_no_refusal(void **state)
     guest_told(second, SESSION_PARKED);
 }
 
-static void a_chain_has_an_end(void **state)
+static void a_chain_stays_near_the_file(void **state)
 {
     struct world *w = *state;
     struct guest *first, *g = behind(w, &first);
@@ -147,6 +147,52 @@ static void a_chain_has_an_end(void **state)
         g = queued(w);
     }
     guest_not_told(g);
+}
+
+static void a_batch_leaves_while_the_next_writer_works(void **state)
+{
+    struct world *w = *state;
+    struct guest *first, *g = behind(w, &first);
+
+    for (unsigned i = 1; i < 8; i++) {
+        struct guest *next = queued(w);
+        assert_int_equal(world_in_flight(w), 0);
+        take_turn(w, g);
+        guest_last(w, g, 2 + i);
+        g = next;
+    }
+    take_turn(w, g);
+    assert_int_equal(world_in_flight(w), 8);
+}
+
+/* Two writers take turns, and one of them is always waiting for the quorum. */
+static void a_chain_follows_the_file_until_its_end(void **state)
+{
+    struct world *w = *state;
+    struct guest *waiting, *writing = behind(w, &waiting);
+
+    take_turn(w, writing);
+    guest_last(w, writing, 3);
+    world_deliver(w);
+    guest_told(waiting, SESSION_COMMITTED);
+    guest_unlock(w, waiting, UNLOCK_PUBLISHED);
+    for (unsigned i = 2; i < CHAIN_TOTAL_MAX; i++) {
+        struct guest *next = waiting;
+        waiting = writing;
+        writing = next;
+        slot_queue(&writing->session, true);
+        world_settle(w);
+        take_turn(w, writing);
+        guest_last(w, writing, 2 + i % 50);
+        world_deliver(w);
+        guest_told(waiting, SESSION_COMMITTED);
+    }
+    slot_queue(&waiting->session, true);
+    world_settle(w);
+    guest_not_told(waiting);
+    world_deliver_all(w);
+    guest_told(waiting, SESSION_OFFER);
+    assert_int_equal(w->file.sum, w->log.sum);
 }
 
 static void one_page_too_many_ends_it(void **state)
@@ -252,7 +298,9 @@ int main(void)
         TEST(all_fail_with_the_first_and_the_offer_is_withdrawn),
         TEST(nobody_passes_one_that_cannot_take_part),
         TEST(a_park_that_crosses_the_offer_is_no_refusal),
-        TEST(a_chain_has_an_end),
+        TEST(a_chain_stays_near_the_file),
+        TEST(a_batch_leaves_while_the_next_writer_works),
+        TEST(a_chain_follows_the_file_until_its_end),
         TEST(one_page_too_many_ends_it),
         TEST(a_lease_that_is_wanted_ends_it_and_goes_afterwards),
         TEST(sessions_that_say_anything_at_any_time_do_no_harm),

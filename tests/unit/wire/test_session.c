@@ -131,6 +131,24 @@ static void a_chain_comes_back_with_its_pages(void **state)
     assert_int_equal(decode(out->data, out->len), ERR_CORRUPT);
 }
 
+static void a_shared_chain_has_no_images_and_fits_the_memory(void **state)
+{
+    static const uint8_t numbers[4 * 5] = {7};
+    struct session_message m = {
+        .kind = SESSION_CHAIN_SHARED,
+        .chain = {{{{5}}, {1, 2, 3, 4}, 20, 18}, 6, 7, 65536, 9, 4, numbers}};
+    struct session_chain back = pass(*state, &m).chain;
+    struct buf *out = *state;
+
+    assert_int_equal(back.count, 4);
+    assert_memory_equal(back.numbers, numbers, 16);
+    assert_null(back.images);
+    buf_reset(out);
+    m.chain.count++;
+    session_encode(&m, out);
+    assert_int_equal(decode(out->data, out->len), ERR_CORRUPT);
+}
+
 static void an_outcome_is_asked_within_one_chain_only(void **state)
 {
     struct session_message m = {
@@ -148,9 +166,10 @@ static void an_outcome_is_asked_within_one_chain_only(void **state)
 static void messages_without_content_come_back(void **state)
 {
     static const uint8_t kinds[] = {
-        SESSION_LOCK,    SESSION_PARK,  SESSION_STATUS,       SESSION_POSITION,
-        SESSION_PARKED,  SESSION_OFFER, SESSION_CONFLICT,     SESSION_UNKNOWN,
-        SESSION_CONFIRM, SESSION_QUEUE, SESSION_LOCK_OR_CHAIN};
+        SESSION_LOCK,     SESSION_PARK,          SESSION_STATUS,
+        SESSION_POSITION, SESSION_PARKED,        SESSION_OFFER,
+        SESSION_CONFLICT, SESSION_UNKNOWN,       SESSION_CONFIRM,
+        SESSION_QUEUE,    SESSION_LOCK_OR_CHAIN, SESSION_QUEUE_SHARED};
 
     for (size_t i = 0; i < sizeof kinds; i++) {
         struct session_message m = {.kind = kinds[i]};
@@ -338,7 +357,7 @@ static void a_message_above_the_maximum_is_not_encoded(void **state)
 
 static void an_unknown_kind_is_not_encoded(void **state)
 {
-    struct session_message m = {.kind = SESSION_CHAIN + 1};
+    struct session_message m = {.kind = SESSION_CHAIN_SHARED + 1};
 
     assert_int_equal(session_encode(&m, *state), ERR_CORRUPT);
 }
@@ -478,6 +497,7 @@ int main(void)
         TEST(a_welcome_comes_back),
         TEST(a_resume_comes_back),
         TEST(a_chain_comes_back_with_its_pages),
+        TEST(a_shared_chain_has_no_images_and_fits_the_memory),
         TEST(an_outcome_is_asked_within_one_chain_only),
         TEST(messages_without_content_come_back),
         TEST(positions_come_back),
