@@ -11,6 +11,15 @@ void proposal_part(struct session *s, const struct session_propose *m);
 /* Its first part is not even looked at. */
 void proposal_refuse(struct session *s, uint8_t reason, const char *text);
 
+/* ---- proposal_send.c ---- */
+/* Sends the proposals that are due, in their order. */
+void proposal_send_due(struct database *db);
+/* Makes `p` and all proposals behind it due again. */
+void proposal_send_from(struct database *db, struct proposal *p);
+/* What was sent may be lost, or the database is in another group. */
+void proposal_send_again(struct database *db);
+void proposal_leader_changed(struct database *db);
+
 /* ---- proposals.c ---- */
 /* The session is told, and `p` is gone. */
 void proposal_fail(struct database *db, struct proposal *p, uint8_t reason,
@@ -20,11 +29,8 @@ void proposal_judge(struct database *db);
 /* It has not accepted a transaction. */
 void proposal_decided(struct database *db, const struct token *token,
                       enum machine_verdict verdict);
-/* What was sent may be lost, or the database is in another group. */
-void proposal_send_again(struct database *db);
 /* The session has published its transaction: the local file has it now. */
 void proposal_published(struct database *db, const struct wal_state *state);
-void proposal_leader_changed(struct database *db);
 /* Its session has left the slot and waits for no answer. */
 void proposal_left(struct database *db);
 /* db_env.may_show */

@@ -1,0 +1,176 @@
+/* Decides when the entries of proposals leave for the leader.
+ *
+ * The parts of a large transaction are proposed as the log takes them: what is
+ * queued for a peer holds up what is said to it otherwise, and is lost with the
+ * connection. */
+#include "base/err.h"
+#include "base/failpoint.h"
+#include "base/invariant.h"
+#include "replication/commit/proposals.h"
+
+#define AHEAD_BYTES ((size_t)8 * PART_BYTES_MAX)
+#define LOOK_AGAIN_US 2000u
+#define GATHER_TURNS 4u /* so many times gather_us in all */
+#define GATHER_COUNT 8u
+
+static uint64_t now(const struct database *db)
+{
+    return db->env->now_us(db->env->data);
+}
+
+/* How many parts the state machine has, from the first one on: they are in the
+ * log, whoever leads now. */
+static uint32_t count_staged(const struct database *db,
+                             const struct proposal *p)
+{
+    const struct list *parts = &db->m->parts;
+    uint32_t n = 0;
+
+    for (const struct list *l = parts->next; p->n_entries > 1 && l != parts;
+         l = l->next) {
+        const struct machine_part *part =
+            LIST_ENTRY(l, struct machine_part, link);
+        n += part->number == n && token_equal(&part->token, &p->token);
+    }
+    return n;
+}
+
+/* Of entries that the state machine does not have yet. */
+static size_t bytes_ahead(const struct proposal *p, uint32_t staged)
+{
+    size_t bytes = 0;
+
+    for (uint32_t i = staged; i < p->n_sent; i++) {
+        bytes += p->entries[i]->len;
+    }
+    return bytes;
+}
+
+/* Propose what has not been proposed to this leader yet. Surely failed only
+ * while no copy of the ENTRY_TXN has left: parts alone do nothing. False: it
+ * has failed so. */
+static bool send_all(struct database *db, struct proposal *p)
+{
+    uint32_t staged = count_staged(db, p);
+    size_t ahead;
+    int rv = 0;
+
+    ASSERT(!p->accepted && !p->bad);
+    FAILPOINT_IF(!p->sent, "node.proposal");
+    if (p->n_sent < staged) {
+        p->n_sent = staged;
+    }
+    ahead = bytes_ahead(p, staged);
+    while (p->n_sent < p->n_entries && ahead < AHEAD_BYTES) {
+        bool last = p->complete && p->n_sent == p->n_entries - 1;
+        rv = db->env->propose(db->env->data, db->group,
+                              payload_ref(p->entries[p->n_sent]));
+        if (rv != 0) {
+            break;
+        }
+        ahead += p->entries[p->n_sent++]->len;
+        p->sent_us = now(db);
+        p->sent = p->sent || last;
+        FAILPOINT_IF(last, "node.proposed");
+    }
+    if (rv == 0 && p->n_sent < p->n_entries) {
+        db->env->wake_after(db->env->data, db, LOOK_AGAIN_US);
+    }
+    if (rv == ERR_FULL && !p->sent) {
+        p->bad = true;
+        p->bad_reason = REASON_FULL;
+        if (p->complete) {
+            proposal_fail(
+                db, p, REASON_FULL,
+                "the log of this node is full and cannot be compacted yet");
+        }
+        return false;
+    }
+    return true;
+}
+
+/* What is behind it was of no use without it. */
+void proposal_send_from(struct database *db, struct proposal *p)
+{
+    for (; p != NULL; p = proposal_next(db, p)) {
+        p->n_sent = 0;
+    }
+}
+
+void proposal_send_again(struct database *db)
+{
+    proposal_send_from(db, proposal_next(db, NULL));
+    proposal_leader_changed(db);
+}
+
+void proposal_leader_changed(struct database *db)
+{
+    if (proposal_next(db, NULL) != NULL) {
+        db->env->wake(db->env->data, db);
+    }
+}
+
+/* The time for what is on its way at once: proposing it again too early would
+ * only queue the same bytes twice. */
+static uint64_t ahead_us(const struct proposal *p)
+{
+    uint64_t bytes = p->raw_bytes < AHEAD_BYTES ? p->raw_bytes : AHEAD_BYTES;
+
+    return bytes / COMMIT_BYTES_PER_MS * 1000u;
+}
+
+/* While the next transaction of its chain is being written, a proposal waits a
+ * little, so that one sync serves several. The writers after GATHER_COUNT work
+ * during that sync. */
+static bool gathers(struct database *db, const struct proposal *p)
+{
+    const struct session *next = db->chain.writer;
+    uint64_t turn = db->env->times.gather_us, t = now(db);
+    uint64_t until = p->since_us + GATHER_TURNS * turn;
+
+    if (p->sent || next == NULL || next->turn == TURN_PROPOSING ||
+        next->confirm_us != 0 ||
+        db->chain.position.txid - p->base.txid >= GATHER_COUNT) {
+        return false;
+    }
+    if (next->since_us + turn < until) {
+        until = next->since_us + turn;
+    }
+    if (t < until) {
+        db->env->wake_after(db->env->data, db, until - t);
+    }
+    return t < until;
+}
+
+/* The state machine keeps no parts upon a base that it has not reached. */
+static bool is_too_early(const struct database *db, const struct proposal *p)
+{
+    return (!p->complete || p->n_entries > 1) &&
+           !position_equal(&p->base, &db->m->position);
+}
+
+/* In their order, each when all before it have left. */
+void proposal_send_due(struct database *db)
+{
+    uint64_t leader = db->env->leader(db->env->data, db->group), t = now(db);
+    uint64_t again = db->env->times.propose_again_us;
+    bool leaving = false;
+
+    for (struct proposal *p = proposal_next(db, NULL); p != NULL && leader != 0;
+         p = proposal_next(db, p)) {
+        if (p->accepted) {
+            continue;
+        }
+        if (p->bad || is_too_early(db, p) || (!leaving && gathers(db, p))) {
+            return;
+        }
+        if (leader != p->sent_leader || t >= p->sent_us + again + ahead_us(p)) {
+            p->sent_leader = leader;
+            proposal_send_from(db, p);
+        }
+        leaving = leaving || !p->sent;
+        if (!send_all(db, p) || p->n_sent < p->n_entries) {
+            return;
+        }
+    }
+}
