@@ -98,6 +98,12 @@ bool groups_quorum_fresh(const struct groups *g, unsigned group)
     if (leader == g->options.node_id) {
         return voters_heard(g, group) > voters(g, group) / 2;
     }
+    /* A replica starts no election, so it still names a leader that has stepped
+     * down. Silence alone proves nothing, because its link may be slow. */
+    if (core_leader_is_overdue(g->groups[group]->core) &&
+        voters_heard(g, group) <= voters(g, group) / 2) {
+        return false;
+    }
     for (unsigned i = 0; i < g->n_members; i++) {
         if (g->members[i].id == leader) {
             return heard_lately(g, &g->members[i]);

@@ -41,10 +41,15 @@ void clock_heard_leader(struct core *c)
     c->leader_gone = false;
 }
 
+bool core_leader_is_overdue(const struct core *c)
+{
+    return c->clock - c->heard >= c->host->options.election_ms;
+}
+
 bool clock_leader_is_silent(struct core *c)
 {
-    return c->leader_gone ||
-           clock_now(c) - c->heard >= c->host->options.election_ms;
+    (void)clock_now(c);
+    return c->leader_gone || core_leader_is_overdue(c);
 }
 
 unsigned clock_random(struct core_host *host, unsigned min, unsigned max)

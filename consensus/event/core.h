@@ -138,6 +138,9 @@ bool core_follows(const struct core *c);
 bool core_needs_repair(const struct core *c);
 /* 0: none. */
 raft_id core_leader(const struct core *c);
+/* Returns true if, as of the last event or tick, no leader has sent anything
+ * for an election timeout. */
+bool core_leader_is_overdue(const struct core *c);
 raft_term core_term(const struct core *c);
 raft_index core_commit(const struct core *c);
 raft_index core_applied(const struct core *c);

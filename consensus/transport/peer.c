@@ -233,7 +233,7 @@ void peer_up(struct peer *p, struct conn *conn)
     p->heard = true;
     uv_timer_stop(&p->redial);
     conn_become(conn, CONN_UP);
-    log_info("peer_up", "node=%" PRIu64 " address=%s", p->id, conn->remote);
+    log_info("peer_up", "node=%" PRIu64 " address=%s", p->id, peer_address(p));
     t->options.up(t->options.data, p->id, &conn->hello);
 }
 

@@ -1,6 +1,9 @@
 """A node that follows without voting."""
 
 from case import Case
+from marmot import eventually
+
+import pane
 
 
 class Replica(Case):
@@ -17,6 +20,23 @@ class Replica(Case):
         self.assertIn("attempt to write a readonly database", str(refused))
         self.assertRegex(session.value("PRAGMA marmot_status"), "replica")
         self.assertSamePages(cluster)
+
+    def test_a_replica_notices_that_its_leader_has_lost_the_majority(self):
+        """The former leader stays connected, and a replica starts no election."""
+        cluster = self.rows_cluster(3, replicas=1)
+        self.assertSees(cluster[4], [], "SELECT * FROM rows")
+
+        def leader():
+            status = pane.status(cluster[4])
+            shard = status["groups"][status["databases"][0]["shard"]]
+            return shard["leader"] == shard["preferred"] and shard["leader"]
+
+        survivor = eventually(leader)
+        for voter in {1, 2, 3} - {survivor}:
+            cluster[voter].kill()
+        self.assertTrue(eventually(
+            lambda: pane.status(cluster[4])["databases"][0]["lag"] is None))
+        self.assertIn("lag=unknown", cluster.session(4).value("PRAGMA marmot_status"))
 
     def test_a_replica_does_not_count_for_the_majority(self):
         """With one of two voters gone, the replica is no substitute; without

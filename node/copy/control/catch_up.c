@@ -160,7 +160,9 @@ void catch_up_follow(struct node *n, struct database *db)
     managed_mark(db->path);
     log_info("ready", "db=%s shard=%u txid=%" PRIu64 " pages=%u%s", db->name,
              db->group, db->copy.at.position.txid, db->checksum.pages,
-             list_empty(&db->copy.pending)
+             db->checksum.pages == 0 ? " why=\"the file is still empty; any "
+                                       "content now follows from the log\""
+             : list_empty(&db->copy.pending)
                  ? ""
                  : " why=\"the later commits now follow from the log\"");
 }
