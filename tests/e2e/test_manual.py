@@ -227,6 +227,15 @@ class Typed(unittest.TestCase):
             eventually(lambda: '"a":7' in self.type("cat /srv/audit.jsonl || :"))
         )
 
+    def test_sending_changes_with_a_configuration_file(self):
+        (line,) = manual.blocks("conf")["CHANGE-EVENTS.md#publishing-events"]
+        self.type('echo \'print(input(), file=open("/srv/got", "w"))\' > /srv/audit.py')
+        self.type(f"printf %s {shlex.quote(line)} > conf")
+        self.reader.start("marmot -node-id 1 -db-path a.db -changes out -config conf")
+        self.reader.wait_for_nodes()
+        self.type(f"{SQLITE} a.db 'CREATE TABLE t(a)'")
+        self.assertTrue(eventually(lambda: "schema" in self.type("cat /srv/got || :")))
+
 
 class Output(unittest.TestCase):
     def test_only_ids_times_widths_and_marked_omissions_may_differ(self):
