@@ -4,6 +4,10 @@
  *   leadership is handed over, groups are closed -> what was accepted is
  *   applied, jobs end -> files are written back and let go -> the loop ends */
 #include "node/stop.h"
+
+#include <stdio.h>
+#include <sys/stat.h>
+
 #include "node/archive/archiver.h"
 #include "node/copy/applier.h"
 #include "node/copy/control/restore.h"
@@ -14,6 +18,7 @@
 #include "node/transfer/images.h"
 
 #define DRAIN_MS 3000u
+#define TIDY_DATABASES_MAX 256u
 
 static void on_groups_stopped(void *data)
 {
@@ -52,13 +57,31 @@ static bool busy(const struct node *n)
     return any;
 }
 
+static bool has_empty_wal(const struct database *db)
+{
+    char path[PATH_MAX + 8];
+    struct stat st;
+
+    snprintf(path, sizeof path, "%s-wal", db->path);
+    return stat(path, &st) == 0 && st.st_size == 0;
+}
+
+/* To remove the -wal and -shm of thousands of databases, and to create them
+ * again, would be a large part of a restart. An empty -wal does no harm, so it
+ * stays on such a node. */
 static void close_files(struct node *n)
 {
+    bool many = catalog_count(n) > TIDY_DATABASES_MAX;
+
     for_each_database (db, n) {
         /* A transaction of an image must not outlive the file. */
         image_fetch_cancel(db);
         restore_at_stop(db);
-        applier_close(db);
+        if (many && has_empty_wal(db)) {
+            applier_release(db);
+        } else {
+            applier_close(db);
+        }
     }
 }
 

@@ -51,7 +51,12 @@ struct catalog_entry {
     uint32_t used_tick;    /* and the time of the last use. */
     struct totals_entry totals;
     /* node/copy/writeback.c owns the place in its queues. */
-    enum { QUEUED_NOT, QUEUED_SMALL, QUEUED_LARGE } checkpoint_queue;
+    enum {
+        QUEUED_NOT,
+        QUEUED_SMALL,
+        QUEUED_LARGE,
+        QUEUED_CALLED
+    } checkpoint_queue;
     struct list checkpoint;
     /* node/admin/recent.c has counted the transactions before this txid. It is
      * 0 before the first look. */

@@ -36,7 +36,10 @@
 #define REST_US 50000u    /* sessions rest for so long at most */
 #define RETRY_US 1000000u /* a reader was in the way, */
 #define BEHIND_US 100000u /* or a writer was faster */
-#define LOOK_US 2000u     /* a session is in the middle of a transaction */
+/* While other databases commit, small checkpoints are at least this far apart.
+ * Otherwise one commit to each of many databases costs two more syncs. */
+#define SMALL_EVERY_US 25000u
+#define LOOK_US 2000u /* a session is in the middle of a transaction */
 
 static uint64_t now(const struct database *db)
 {
@@ -257,8 +260,9 @@ static bool is_queued(const struct database *db, uint32_t frames)
                           ? 2 * FULL_FRAMES
                           : QUIET_FRAMES;
 
-    return db->entry.checkpoint_queue != QUEUED_NOT && frames < enough &&
-           !db->wal.written_back;
+    return (db->entry.checkpoint_queue == QUEUED_SMALL ||
+            db->entry.checkpoint_queue == QUEUED_LARGE) &&
+           frames < enough && !db->wal.written_back;
 }
 
 enum writeback writeback_due(struct database *db)
@@ -295,12 +299,35 @@ enum writeback writeback_due(struct database *db)
     return WRITEBACK_RESET;
 }
 
+static bool is_small(const struct database *db)
+{
+    return db->wal.frames < QUIET_FRAMES;
+}
+
+/* Returns how long a small checkpoint has to wait for commits. */
+static uint64_t small_wait_us(const struct node *n, uint64_t now_us)
+{
+    uint64_t since_us = now_us - n->catalog.small_checkpoint_us;
+
+    return now_us - n->catalog.wal_grown_us < QUIET_US &&
+                   since_us < SMALL_EVERY_US
+               ? SMALL_EVERY_US - since_us
+               : 0;
+}
+
 /* The syncs of the log wait behind what is written back, so one file is at a
  * time, unless it cannot wait. */
 static bool is_its_turn(const struct node *n, const struct database *db)
 {
-    return n->writing_back == 0 || db->wal.written_back ||
-           db->wal.frames >= 2 * FULL_FRAMES;
+    if (db->wal.written_back || db->wal.frames >= 2 * FULL_FRAMES) {
+        return true;
+    }
+    if (n->writing_back > 0 || !is_small(db)) {
+        return n->writing_back == 0;
+    }
+    return db->entry.checkpoint_queue == QUEUED_CALLED ||
+           (list_empty(&n->catalog.small_checkpoints) &&
+            small_wait_us(n, now(db)) == 0);
 }
 
 static void start_backfill(struct node *n, struct database *db)
@@ -345,7 +372,7 @@ static void dequeue(struct database *db)
 /* Thousands of databases may wait, so they have no timers. */
 static void enqueue(struct node *n, struct database *db)
 {
-    bool large = db->wal.frames >= QUIET_FRAMES;
+    bool large = !is_small(db);
 
     db->entry.checkpoint_queue = large ? QUEUED_LARGE : QUEUED_SMALL;
     list_push(
@@ -356,28 +383,45 @@ static void enqueue(struct node *n, struct database *db)
 void writeback_wake_next(struct node *n)
 {
     struct list *l = list_first(&n->catalog.large_checkpoints);
+    struct database *db;
+    uint64_t wait_us;
 
     l = l != NULL ? l : list_first(&n->catalog.small_checkpoints);
-    if (l != NULL && n->writing_back == 0 && !n->stopping) {
-        struct database *db = LIST_ENTRY(l, struct database, entry.checkpoint);
-
-        dequeue(db);
-        node_wake(n, db);
+    if (l == NULL || n->writing_back > 0 || n->stopping) {
+        return;
     }
+    db = LIST_ENTRY(l, struct database, entry.checkpoint);
+    wait_us = is_small(db) ? small_wait_us(n, now(db)) : 0;
+    if (wait_us > 0) {
+        node_wake_after(n, db, wait_us);
+        return;
+    }
+    list_remove(l);
+    db->entry.checkpoint_queue = QUEUED_CALLED;
+    node_wake(n, db);
 }
 
 void writeback_start(struct node *n, struct database *db, enum writeback what)
 {
+    bool may_start = is_its_turn(n, db);
+
     dequeue(db);
     if (what == WRITEBACK_RESET) {
         start_over(db);
-    } else if (what == WRITEBACK_IDLE && is_its_turn(n, db)) {
-        start_copy(n, db, run_idle_copy, idle_copy_done);
-    } else if (is_its_turn(n, db)) {
-        start_backfill(n, db);
-    } else {
+        return;
+    }
+    if (!may_start) {
         enqueue(n, db);
         db->env->wake(db->env->data, db);
+        return;
+    }
+    if (is_small(db)) {
+        n->catalog.small_checkpoint_us = now(db);
+    }
+    if (what == WRITEBACK_IDLE) {
+        start_copy(n, db, run_idle_copy, idle_copy_done);
+    } else {
+        start_backfill(n, db);
     }
 }
 
@@ -411,6 +455,9 @@ void writeback_step(struct node *n, struct database *db)
         backfilled = 0;
     }
     (void)quiet_us(db, frames);
+    if (wal->grown_us > n->catalog.wal_grown_us) {
+        n->catalog.wal_grown_us = wal->grown_us;
+    }
     pausing = wal_limit_step(db, frames, backfilled);
     if (wal->serving == wal->served && wal->requested != wal->served) {
         wal->serving = wal->requested;

@@ -51,6 +51,16 @@ while time.time() < end:
 print(*times)
 """
 
+# The first commit to a database also creates and syncs the header of its WAL.
+FIRST_WRITER = """
+import sqlite3, sys
+for k in range(*map(int, sys.argv[2:])):
+    c = sqlite3.connect(f"{sys.argv[1]}/t{k}.db", timeout=30,
+                        isolation_level=None)
+    c.execute("INSERT INTO t VALUES(1)")
+    c.close()
+"""
+
 CREATOR = """
 import sqlite3, sys
 for k in range(int(sys.argv[2])):
@@ -128,7 +138,11 @@ def write(node, count, seconds, meanwhile=lambda: None):
 def measure_rates(cluster, count, seconds):
     """The two workloads alternate, so that other load affects both alike."""
     commits = {WRITERS: 0, count: 0}
-    write(cluster[1], count, seconds)  # The first commit creates each WAL.
+    first = [marmot.spawn([marmot.PYTHON, "-S", "-c", FIRST_WRITER,
+                           tenants.folder(cluster[1]), k, count, WRITERS],
+                          env=marmot.environment(True)) for k in range(WRITERS)]
+    if any(writer.wait() for writer in first):
+        sys.exit("a first commit failed")
     for among in [WRITERS, count] * 3:
         commits[among] += sum(map(len, write(cluster[1], among, seconds / 2)))
     return {"commits/s on 16 databases": commits[WRITERS] / (1.5 * seconds),

@@ -316,6 +316,12 @@ static void every_copy_has_every_commit_after_each_phase(void **state)
     stop_all();
     start_all();
     check_cluster("restart");
+    stop_all();
+    /* The WALs are empty this time, and a node with many databases keeps them.
+     */
+    assert_int_equal(access("/0/t0.db-wal", F_OK) == 0, count > 256);
+    start_all();
+    check_cluster("restart");
     host_kill(&sim->nodes[HOSTS - 1]);
     commit(3, HOSTS - 1, 1500 * MS);
     check_cluster("failover");
