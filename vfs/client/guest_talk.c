@@ -55,21 +55,26 @@ int guest_talk_send(struct guest_client *c, const struct session_message *m)
 static int keep_offer(struct guest_client *c, const struct session_chain *chain)
 {
     size_t used = c->used, len;
-    uint8_t *memory;
+    uint8_t *memory = buf_take(&c->in, &len);
 
-    if (chain->images == NULL && !c->shared.current) {
-        c->shared.failed = true;
-        guest_client_drop(c);
-        return ERR_CLOSED;
-    }
-    memory = buf_take(&c->in, &len);
     guest_offer_clear(&c->offer);
     c->offer = (struct guest_offer){*chain, memory};
-    if (chain->images == NULL) {
-        c->offer.chain.images = c->shared.memory;
-    }
     c->used = 0;
     return buf_append(&c->in, memory + used, len - used);
+}
+
+/* Callers see a shared offer as SESSION_CHAIN. If its memory could not be
+ * mapped, they see SESSION_OFFER, and the next request declines the turn. */
+static int take_message(struct guest_client *c, struct session_message *m)
+{
+    if (m->kind == SESSION_CHAIN_SHARED && c->shared.current) {
+        m->kind = SESSION_CHAIN;
+        m->chain.images = c->shared.memory;
+    } else if (m->kind == SESSION_CHAIN_SHARED) {
+        m->kind = SESSION_OFFER;
+        c->shared.failed = c->declined = true;
+    }
+    return m->kind == SESSION_CHAIN ? keep_offer(c, &m->chain) : 0;
 }
 
 static void map_shared(struct guest_client *c, int fd)
@@ -128,11 +133,8 @@ int guest_talk_next(struct guest_client *c, uint64_t deadline_us,
         rc = c->in.len == 0
                  ? ERR_SHORT
                  : session_decode(c->in.data, c->in.len, m, &c->used);
-        if (rc == 0 && m->kind == SESSION_CHAIN_SHARED) {
-            m->kind = SESSION_CHAIN;
-        }
         if (rc == 0) {
-            return m->kind == SESSION_CHAIN ? keep_offer(c, &m->chain) : 0;
+            return take_message(c, m);
         }
         rc = rc == ERR_SHORT ? receive_more(c, deadline_us) : rc;
     }
