@@ -558,7 +558,12 @@ void guest_told(struct guest *g, const struct letter *l)
         guest_chain_told(g, l);
         unlock(g, UNLOCK_NOTHING);
     } else if (g->state == GUEST_WAITING && kind == SESSION_COMMITTED) {
-        committed(g, &l->position);
+        /* As await in vfs/client/guest_commit.c. */
+        if (g->resumed && program_has_only_the_wal(&g->program)) {
+            in_doubt(g);
+        } else {
+            committed(g, &l->position);
+        }
     } else if (g->state == GUEST_WAITING && kind == SESSION_UNKNOWN) {
         answers_unknown(g);
         in_doubt(g);

@@ -107,6 +107,13 @@ bool program_has_sidecars(const struct program *p)
                 file_inode(p->file, FILE_PART_SHM));
 }
 
+bool program_has_only_the_wal(const struct program *p)
+{
+    return !program_has_sidecars(p) &&
+           sqlite_vfs_inode(wal_file_inner(p->apply->files.wal)) ==
+               file_inode(p->file, FILE_PART_WAL);
+}
+
 const struct file_state *program_sees(const struct program *p)
 {
     return p->apply == NULL

@@ -27,6 +27,8 @@ struct inode *program_inode(const struct program *p);
 bool program_is_at_path(const struct program *p);
 /* The same for its -wal and -shm, as vfs/client/guest_sidecars.h asks. */
 bool program_has_sidecars(const struct program *p);
+/* Returns true if its -wal is at the path, but its -shm is not. */
+bool program_has_only_the_wal(const struct program *p);
 const struct file_state *program_sees(const struct program *p);
 
 /* Returns the number of frames of the WAL that its snapshot uses. */

@@ -26,3 +26,9 @@ bool guest_sidecars_moved(const struct guest_sidecars *open, const char *marker)
     return (open->wal != 0 && open->wal != inode_of(marker, "-wal")) ||
            (open->shm != 0 && open->shm != inode_of(marker, "-shm"));
 }
+
+bool guest_sidecars_split(const struct guest_sidecars *open, const char *marker)
+{
+    return open->wal != 0 && open->wal == inode_of(marker, "-wal") &&
+           guest_sidecars_moved(open, marker);
+}

@@ -19,5 +19,9 @@ struct guest_sidecars guest_sidecars_find(const char *marker);
 /* Returns true if the files `open` are no longer at their paths. */
 bool guest_sidecars_moved(const struct guest_sidecars *open,
                           const char *marker);
+/* Returns true if the -wal is still in place, but other connections find it
+ * through another -shm. A write to that -wal would overwrite their frames. */
+bool guest_sidecars_split(const struct guest_sidecars *open,
+                          const char *marker);
 
 #endif
