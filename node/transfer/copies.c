@@ -281,6 +281,15 @@ static void tell_shard(struct node *n, struct group_state *g, bool new_peer)
     report_list_close(&marked);
 }
 
+/* After a start, all databases are active while they wait to be opened. Their
+ * reports were made when the log had been read, and have no news until then. */
+static bool waits_for_first_open(const struct database *db)
+{
+    return !db->health.settled && !db->copy.scanned &&
+           db->entry.pace.kind == PACE_OPEN &&
+           db->entry.pace.state == PACE_WAITING;
+}
+
 void copies_tell(struct node *n)
 {
     bool new_peer;
@@ -289,10 +298,14 @@ void copies_tell(struct node *n)
         return;
     }
     for_each_active (db, n) {
-        const struct machine_db *m =
-            db->m != NULL
-                ? db->m
-                : machine_find(&n->group[db->group].machine, db->name);
+        const struct machine_db *m = db->m;
+
+        if (waits_for_first_open(db)) {
+            continue;
+        }
+        if (m == NULL) {
+            m = machine_find(&n->group[db->group].machine, db->name);
+        }
         if (m != NULL) {
             reports_mark(n, db->group, &m->uuid);
         }

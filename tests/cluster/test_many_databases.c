@@ -216,11 +216,7 @@ static void wait_until(bool (*holds)(const struct node *n), uint64_t us)
 
     for (unsigned i = 0; i < HOSTS; i++) {
         while (sim->nodes[i].alive && !holds(&sim->nodes[i].node)) {
-            if (sim->now_us > until) {
-                fail_msg("node %u does not finish, and has %u active databases",
-                         i + 1,
-                         list_length(&sim->nodes[i].node.catalog.active));
-            }
+            assert_true(sim->now_us <= until);
             pass(SECOND);
         }
     }
