@@ -319,7 +319,7 @@ static void a_resumed_commit_is_not_written_without_its_shm(void **state)
 
     (void)state;
     snprintf(wal, sizeof wal, "%s-wal", t->f->path);
-    spill(wal, NULL, 0);
+    assert_int_equal(close(creat(wal, 0600)), 0);
     assert_int_equal(lock(t), 0);
     t->c.sidecars = guest_sidecars_find(t->f->node.path);
     t->c.sidecars.shm = 1;
