@@ -79,11 +79,6 @@ static bool send_all(struct database *db, struct proposal *p)
     if (rv == ERR_FULL && !p->sent) {
         p->bad = true;
         p->bad_reason = REASON_FULL;
-        if (p->complete) {
-            proposal_fail(
-                db, p, REASON_FULL,
-                "the log of this node is full and cannot be compacted yet");
-        }
         return false;
     }
     return true;
@@ -150,7 +145,7 @@ static bool is_too_early(const struct database *db, const struct proposal *p)
 }
 
 /* In their order, each when all before it have left. */
-void proposal_send_due(struct database *db)
+struct proposal *proposal_send_due(struct database *db)
 {
     uint64_t leader = db->env->leader(db->env->data, db->group), t = now(db);
     uint64_t again = db->env->times.propose_again_us;
@@ -162,15 +157,19 @@ void proposal_send_due(struct database *db)
             continue;
         }
         if (p->bad || is_too_early(db, p) || (!leaving && gathers(db, p))) {
-            return;
+            return NULL;
         }
         if (leader != p->sent_leader || t >= p->sent_us + again + ahead_us(p)) {
             p->sent_leader = leader;
             proposal_send_from(db, p);
         }
         leaving = leaving || !p->sent;
-        if (!send_all(db, p) || p->n_sent < p->n_entries) {
-            return;
+        if (!send_all(db, p)) {
+            return p;
+        }
+        if (p->n_sent < p->n_entries) {
+            return NULL;
         }
     }
+    return NULL;
 }

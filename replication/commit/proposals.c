@@ -337,13 +337,19 @@ static void step_one(struct database *db, struct proposal *p, uint64_t t)
 
 void proposal_step(struct database *db)
 {
+    struct proposal *refused;
     uint64_t t;
 
     if (db->proposal == NULL && chain_is_idle(db)) {
         return;
     }
     proposal_judge(db);
-    proposal_send_due(db);
+    refused = proposal_send_due(db);
+    if (refused != NULL && refused->complete) {
+        proposal_fail(
+            db, refused, REASON_FULL,
+            "the log of this node is full and cannot be compacted yet");
+    }
     t = now(db);
     for (struct proposal *p = proposal_next(db, NULL), *next; p != NULL;
          p = next) {

@@ -12,8 +12,9 @@ void proposal_part(struct session *s, const struct session_propose *m);
 void proposal_refuse(struct session *s, uint8_t reason, const char *text);
 
 /* ---- proposal_send.c ---- */
-/* Sends the proposals that are due, in their order. */
-void proposal_send_due(struct database *db);
+/* Sends the proposals that are due, in their order. Returns the one that the
+ * log has refused because it is full, or NULL. */
+struct proposal *proposal_send_due(struct database *db);
 /* Makes `p` and all proposals behind it due again. */
 void proposal_send_from(struct database *db, struct proposal *p);
 /* What was sent may be lost, or the database is in another group. */

@@ -194,7 +194,7 @@ class Leaving(MemberCase):
             g["quorum"] for g in pane.status(cluster[1])["groups"])))
         done = pane.command("remove", 2, node=cluster[1])
         self.assertEqual(done.returncode, 1, done.stdout)
-        self.assertIn("node 2 itself", done.stdout)
+        self.assertRegex(done.stdout, r"node 2 \(\S+\) itself")
         cluster[2].start().wait_ready()
         self.writes(cluster.session(1), "INSERT INTO rows VALUES('both', 1)")
         self.assertMembers(cluster[1], {1: "voter", 2: "voter"})
