@@ -74,12 +74,14 @@ static void restart_during_commit(struct stage *t)
     uint64_t txid;
 
     take_lock(t, C);
+    net_block(t->sim, A, C, true); /* C must not learn the outcome. */
     txid = check_txid(t->sim, 0);
     for (unsigned i = 0; i < STEPS_MAX && check_txid(t->sim, 0) == txid; i++) {
         stage_pass(t, 50);
     }
     assert_int_equal(guest_on(t, C)->state, GUEST_WAITING);
     node_kill(&t->sim->nodes[C], false);
+    net_block(t->sim, A, C, false);
     commit_many(t, A, TOKEN_RING + 10);
     node_start(&t->sim->nodes[C]);
     stage_pass(t, 10 * SECOND);
