@@ -47,8 +47,9 @@ struct catalog_entry {
     struct list active;    /* An idle database is in no such list. */
     bool woken;            /* It was woken since the last activity_tick. */
     struct deadline timer; /* node_wake_after sets it. */
-    struct list open;      /* node/catalog/descriptors.c owns this link */
-    uint32_t used_tick;    /* and the time of the last use. */
+    struct list open;      /* node/catalog/descriptors.c owns these links */
+    struct list mapped;
+    uint32_t used_tick; /* and the time of the last use. */
     struct totals_entry totals;
     /* node/copy/writeback.c owns the place in its queues. */
     enum {

@@ -23,6 +23,9 @@
 #define OPEN_PARTS (6ull * RESERVE_PARTS)
 #define OPEN_MIN 2u
 #define REST_TICKS 2u
+/* While programs use more databases than can stay open, each is likely to be
+ * used again, and releasing its -shm would only cause page faults. */
+#define CROWDED_RELEASE_TICKS 10u
 /* An idle database maps its -shm and its -wal. */
 #define MAPPINGS_IDLE 2u
 #define MAPPINGS_OWN (2ull * SESSIONS_MAX)
@@ -48,6 +51,7 @@ void descriptors_init(struct node *n)
 {
     n->descriptors = (struct descriptors){.mappings = INT32_MAX};
     list_init(&n->descriptors.open);
+    list_init(&n->descriptors.mapped);
     read_limits(&n->descriptors);
 }
 
@@ -60,12 +64,23 @@ static bool is_in_use(const struct database *db)
            !gate_is_idle(&db->copy.gate) || db->fetch != NULL;
 }
 
-void descriptors_forget(struct node *n, struct database *db)
+static void leave_open(struct node *n, struct database *db)
 {
     if (!list_empty(&db->entry.open)) {
         list_remove(&db->entry.open);
         n->descriptors.n_open--;
     }
+}
+
+void descriptors_forget(struct node *n, struct database *db)
+{
+    leave_open(n, db);
+    list_remove(&db->entry.mapped);
+}
+
+static uint64_t most_open(const struct descriptors *d)
+{
+    return OPEN_MIN + d->limit / OPEN_PARTS;
 }
 
 static struct database *oldest(const struct node *n)
@@ -75,7 +90,7 @@ static struct database *oldest(const struct node *n)
 
 static void rest(struct node *n, struct database *db)
 {
-    descriptors_forget(n, db);
+    leave_open(n, db);
     if (is_in_use(db)) {
         return;
     }
@@ -96,8 +111,25 @@ void descriptors_step(struct node *n, struct database *db)
     }
     db->entry.used_tick = d->ticks;
     list_push(&d->open, &db->entry.open);
-    if (++d->n_open > OPEN_MIN + d->limit / OPEN_PARTS) {
+    list_push(&d->mapped, &db->entry.mapped);
+    if (++d->n_open > most_open(d)) {
         rest(n, oldest(n));
+    }
+}
+
+static void release_indexes(struct descriptors *d, uint32_t unused_ticks)
+{
+    struct list *l;
+
+    while ((l = list_first(&d->mapped)) != NULL) {
+        struct database *db = LIST_ENTRY(l, struct database, entry.mapped);
+        if (d->ticks - db->entry.used_tick < unused_ticks) {
+            return;
+        }
+        list_remove(l);
+        if (db->apply != NULL && !is_in_use(db)) {
+            apply_release_index(db->apply);
+        }
     }
 }
 
@@ -111,6 +143,8 @@ void descriptors_tick(struct node *n)
            d->ticks - oldest(n)->entry.used_tick >= REST_TICKS) {
         rest(n, oldest(n));
     }
+    release_indexes(
+        d, d->n_open > most_open(d) / 2 ? CROWDED_RELEASE_TICKS : REST_TICKS);
 }
 
 /* ---- limits -------------------------------------------------------------- */

@@ -21,6 +21,7 @@ struct node;
 /* Part of struct node. */
 struct descriptors {
     struct list open; /* Databases that can rest, least recently used first. */
+    struct list mapped; /* Likewise, those whose -shm may be resident. */
     unsigned n_open;
     uint64_t limit;    /* RLIMIT_NOFILE at the last tick. */
     uint64_t mappings; /* vm.max_map_count at the last tick. */

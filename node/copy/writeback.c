@@ -277,15 +277,15 @@ enum writeback writeback_due(struct database *db)
     if (db->wal.written_back && backfilled == 0 && frames > 0) {
         end_round(db, 0); /* it has started over with a transaction */
     }
+    if (backfilled < frames && is_queued(db, frames)) {
+        return WRITEBACK_NOTHING;
+    }
     worth_it = is_worth_it(db, frames);
     if (!worth_it && !is_idle(db, frames, backfilled)) {
         return WRITEBACK_NOTHING;
     }
     if (now(db) < db->wal.not_before_us) {
         db->env->wake_after(db->env->data, db, db->wal.not_before_us - now(db));
-        return WRITEBACK_NOTHING;
-    }
-    if (backfilled < frames && is_queued(db, frames)) {
         return WRITEBACK_NOTHING;
     }
     if (backfilled < frames) {

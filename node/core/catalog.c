@@ -87,6 +87,7 @@ void catalog_add(struct node *n, struct database *db)
     list_init(&db->entry.leased);
     list_init(&db->entry.active);
     list_init(&db->entry.open);
+    list_init(&db->entry.mapped);
     list_init(&db->entry.checkpoint);
     list_push(&n->catalog.unchecked, &db->entry.unchecked);
     list_push(&n->databases, &db->link);

@@ -338,6 +338,10 @@ void apply_rest(struct apply *a)
     free(t->pages);
     *t = (struct apply_txn){.capacity_max = t->capacity_max};
     wal_file_rest(a->files.wal);
+}
+
+void apply_release_index(struct apply *a)
+{
     for (uint32_t i = 0; i < a->index.count; i++) {
         if (a->index.blocks[i] != NULL) { /* The file keeps the content. */
             (void)madvise((void *)a->index.blocks[i], WAL_INDEX_BLOCK_BYTES,

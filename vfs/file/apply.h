@@ -65,6 +65,8 @@ int apply_close(struct apply *a, bool checkpoint);
  * every call still works. Call apply_wake before a session writes to the file.
  */
 void apply_rest(struct apply *a);
+/* Takes the pages of the -shm out of resident memory until their next use. */
+void apply_release_index(struct apply *a);
 void apply_wake(struct apply *a);
 
 uint32_t apply_page_size(const struct apply *a);

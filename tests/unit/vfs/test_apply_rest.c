@@ -46,6 +46,7 @@ static void a_resting_database_has_two_descriptors_and_its_locks(void **state)
         page_reader_close(r);
     }
     apply_rest(p.a);
+    apply_release_index(p.a);
     (void)apply_has_spare_room(p.a);
     assert_int_equal(count_descriptors(), before + 2);
     assert_other_process(p.follower, "INSERT INTO t(v) VALUES(1)", LOCKED);
@@ -63,12 +64,15 @@ static void transactions_and_checkpoints_go_on_after_each_rest(void **state)
     pair_open(&p);
     for (size_t i = 0; i < sizeof workload / sizeof *workload; i++) {
         apply_rest(p.a);
+        apply_release_index(p.a);
         run(p.source.db, workload[i]);
         (void)follow(&p);
         apply_rest(p.a);
+        apply_release_index(p.a);
         assert_int_equal(i % 2 ? apply_checkpoint(p.a) : apply_sync(p.a), 0);
     }
     apply_rest(p.a);
+    apply_release_index(p.a);
     assert_identical(&p);
     pair_end(&p);
 }
@@ -86,6 +90,7 @@ static void a_wal_that_is_deleted_during_a_rest_loses_nothing(void **state)
     checksum_init(&sum);
     assert_int_equal(checksum_scan(&sum, p.a), 0);
     apply_rest(p.a);
+    apply_release_index(p.a);
     snprintf(path, sizeof path, "%s-wal", p.follower);
     assert_int_equal(unlink(path), 0);
     assert_int_equal(unlink(p.follower), 0);
