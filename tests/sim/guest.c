@@ -110,7 +110,8 @@ static void leave(struct guest *g, enum unlock_kind kind, bool keep)
 
     bool tell;
 
-    if (kind == UNLOCK_PUBLISHED) {
+    if (kind == UNLOCK_PUBLISHED &&
+        slot_state_of(slot_of(g), g->session) == SLOT_OWNED) {
         slot_record(slot_of(g), g->base.txid, &g->published);
     }
     tell = slot_leave(slot_of(g), g->session, keep && granted);

@@ -325,7 +325,9 @@ void guest_client_unlock(struct guest_client *c, enum unlock_kind kind,
         m.unlock.state = *state;
     }
     if (c->slot != NULL) {
-        if (state != NULL) {
+        /* After a reset, the page may belong to another database, which would
+         * take the record for that of its own transaction with this txid. */
+        if (state != NULL && slot_state_of(c->slot, c->session) == SLOT_OWNED) {
             slot_record(c->slot, c->base.txid, state);
         }
         FAILPOINT_IF(state != NULL, "guest.recorded");

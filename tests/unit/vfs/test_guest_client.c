@@ -311,6 +311,23 @@ static void a_question_that_breaks_off_is_asked_again(void **state)
     talk_free(t);
 }
 
+static void a_page_that_was_reset_gets_no_record(void **state)
+{
+    struct talk *t = talk_new();
+    struct wal_state published = {0};
+    struct slot_page page = {0};
+
+    (void)state;
+    assert_int_equal(lock(t), 0);
+    assert_int_equal(guest_client_propose(&t->c, &small), 0);
+    assert_null(t->c.slot);
+    t->c.slot = &page;
+    guest_client_unlock(&t->c, UNLOCK_PUBLISHED, &published, true);
+    t->c.slot = NULL;
+    assert_false(slot_recorded(&page, 1, &published));
+    talk_free(t);
+}
+
 /* The restarted node appends to the same -wal through another -shm. */
 static void a_resumed_commit_is_not_written_without_its_shm(void **state)
 {
@@ -473,6 +490,7 @@ static void a_transaction_above_the_limit_is_not_sent(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_page_that_was_reset_gets_no_record),
         cmocka_unit_test(a_resumed_commit_is_not_written_without_its_shm),
         cmocka_unit_test(it_connects_at_the_first_question),
         cmocka_unit_test(bytes_that_are_no_message_end_the_connection),
