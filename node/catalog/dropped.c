@@ -67,9 +67,19 @@ static void let_go(struct database *db, enum removal removal, bool again)
     db->m = NULL;
 }
 
+/* Before the start, an install over a foreign file was announced, but not made.
+ */
+static bool awaits_first_install(const struct node *n,
+                                 const struct database *db)
+{
+    return !db->copy.record.member && !db->copy.located &&
+           db->copy.fetch.installed_us == 0 &&
+           member_file_was_not_replaced(n->options, db);
+}
+
 void dropped_now(struct node *n, struct database *db)
 {
-    bool foreign = !has_its_content(db);
+    bool foreign = !has_its_content(db) || awaits_first_install(n, db);
 
     /* One that has come from another group may be in use before this one's log
      * has been read: then it is its, for sure. */

@@ -127,9 +127,14 @@ int file_undo_install(const char *path)
     struct stat st;
     int fd, err;
 
-    if (stat(path, &st) != 0 || st.st_size == 0 ||
-        file_classify(path, &kind, &page_size) != 0 || kind != FILE_EMPTY) {
+    if (stat(path, &st) != 0 || st.st_size == 0) {
         return 0;
+    }
+    /* A file that cannot be read may be such a remnant, unless it is open here.
+     */
+    err = file_classify(path, &kind, &page_size);
+    if (err != 0 || kind != FILE_EMPTY) {
+        return err == ERR_BUSY ? 0 : err;
     }
     fd = unlocked_file_open(path, O_RDWR);
     if (fd < 0) {
