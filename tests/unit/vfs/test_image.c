@@ -285,6 +285,29 @@ static void a_rollback_mode_database_is_replaced_by_rename(void **state)
     place_close(&p);
 }
 
+static void a_malformed_database_is_saved_and_replaced(void **state)
+{
+    struct place p;
+    char aside[PATH_MAX], malformed[PATH_MAX];
+    uint8_t *bytes;
+    size_t len;
+
+    (void)state;
+    place_open(&p, 4096);
+    join(malformed, p.folder, "malformed.db");
+    make_database(malformed, 4096, old_sql);
+    bytes = slurp(malformed, &len);
+    bytes[18] = bytes[19] = 1; /* This selects rollback mode. */
+    bytes[100] = 0xff;         /* This is the type of the schema's page. */
+    spill(malformed, bytes, len);
+    spill(p.path, bytes, len);
+    free(bytes);
+    assert_int_equal(install(&p, IMAGE_KEEP, aside), 0);
+    assert_same_bytes(p.model, p.path);
+    assert_same_bytes(malformed, aside);
+    place_close(&p);
+}
+
 /* In a process of its own: hold the database with `sql` while `p` is tried. */
 static void install_beside(const struct place *p, const char *sql, int want)
 {
@@ -560,6 +583,7 @@ int main(void)
         cmocka_unit_test(an_image_grows_a_small_database),
         cmocka_unit_test(another_page_size_is_replaced_by_rename),
         cmocka_unit_test(a_rollback_mode_database_is_replaced_by_rename),
+        cmocka_unit_test(a_malformed_database_is_saved_and_replaced),
         cmocka_unit_test(a_database_in_use_is_left_alone),
         cmocka_unit_test(a_wrong_image_is_refused),
         cmocka_unit_test(what_was_received_outlives_the_writer),

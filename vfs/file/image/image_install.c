@@ -377,6 +377,15 @@ static int evict(struct image_writer *w, char aside[PATH_MAX])
     return err != 0 ? err : place_new(w);
 }
 
+/* SQLite cannot lock a file whose schema it cannot read, for example because
+ * the -wal belongs to another file. No program can begin to use it either. */
+static int replace_malformed(struct image_writer *w, char aside[PATH_MAX])
+{
+    int err = image_vacate(w->path, aside);
+
+    return err != 0 ? err : place_new(w);
+}
+
 /* ---- all together -------------------------------------------------------- */
 
 /* Is it whole, a WAL-mode database, and safely on disk? */
@@ -448,7 +457,10 @@ static int install(struct image_writer *w, enum image_over over,
         if (err == 0) {
             err = replace_by_rename(w, kind == FILE_WAL, keep, aside);
         }
-        return err == ERR_BUSY && kind == FILE_ROLLBACK ? evict(w, aside) : err;
+        if (err == ERR_BUSY && kind == FILE_ROLLBACK) {
+            err = evict(w, aside);
+        }
+        return err == ERR_CORRUPT ? replace_malformed(w, aside) : err;
     case FILE_NOT_SQLITE:
         break;
     }
