@@ -60,5 +60,9 @@ class CommitErrors(FailCase):
         old.script("BEGIN IMMEDIATE; INSERT INTO rows VALUES('idle', 1)")
         self.writes(cluster.session(2, busy_ms=20000),
                     "INSERT INTO rows VALUES('rival', 1)")
-        self.assertRefused(old, "COMMIT", "SQLITE_IOERR_WRITE")
+        with self.assertRaises(marmot.SqlError) as caught:
+            old.sql("COMMIT")
+        # Libraries up to release 7e8d81b report the first.
+        self.assertIn(caught.exception.name,
+                      ("SQLITE_IOERR_WRITE", "SQLITE_ABORT_ROLLBACK"))
         self.assertSees(cluster[1], [("rival", 1)], ALL)
