@@ -236,12 +236,29 @@ static bool waits_for_others(struct node *n, unsigned group)
     return false;
 }
 
+/* A synced file can be lost and rebuilt from the log while the snapshot waits
+ * for other files. Returns true if a file must therefore be synced again. */
+static bool want_rebuilt_files(struct node *n, unsigned group)
+{
+    bool any = false;
+
+    for_each_in_shard (db, n, group) {
+        if (db->m != NULL && db->m->filed.wanted > 0 && !copy_is_leaving(db) &&
+            !db->forgetting.note &&
+            db->copy.durable.txid < db->forgetting.upto.txid) {
+            db->forgetting.wanted = any = true;
+            node_wake(n, db);
+        }
+    }
+    return any;
+}
+
 static void finish_group(struct node *n, unsigned group)
 {
     struct list *all = &n->group[group].machine.dbs;
 
     if (!n->group[group].forgetting || any_wanted(n, group) ||
-        waits_for_others(n, group)) {
+        waits_for_others(n, group) || want_rebuilt_files(n, group)) {
         return;
     }
     for (struct list *l = all->next; l != all; l = l->next) {
@@ -378,6 +395,7 @@ void forgetting_begin(struct node *n, unsigned group, bool received)
 void forgetting_gone(struct node *n, struct database *db)
 {
     db->forgetting.wanted = false;
+    db->forgetting.upto = (struct position){0};
     mark(n, db);
     if (n->groups != NULL) {
         finish_group(n, db->group);

@@ -9,6 +9,7 @@
 
 #include "base/log.h"
 #include "node/copy/redundancy.h"
+#include "tests/sim/file_faults.h"
 #include "tests/sim/guest.h"
 #include "wire/node_message.h"
 
@@ -25,11 +26,12 @@ static void pass(struct sim *s, uint64_t us)
 }
 
 /* Starts all nodes, and writers on node A. */
-static struct sim *start(uint64_t absent_log_bytes, bool refuse)
+static struct sim *start_with(bool witness, uint64_t absent_log_bytes,
+                              bool refuse)
 {
     struct sim_plan plan = {.seed = 1,
                             .voters = 3,
-                            .witness = true,
+                            .witness = witness,
                             .log_entries_keep = 16,
                             .log_bytes_keep = 16u << 10,
                             .absent_log_bytes = absent_log_bytes};
@@ -42,6 +44,11 @@ static struct sim *start(uint64_t absent_log_bytes, bool refuse)
     }
     guests_init(&s->nodes[A]);
     return s;
+}
+
+static struct sim *start(uint64_t absent_log_bytes, bool refuse)
+{
+    return start_with(true, absent_log_bytes, refuse);
 }
 
 /* Node A writes for a while with all nodes up, and then without node B. */
@@ -162,6 +169,39 @@ static void applied_positions_do_not_replace_lost_reports(void **state)
     sim_free(s);
 }
 
+static bool drop_reports_to_a(struct sim *s, unsigned from, unsigned to,
+                              const struct packet *p)
+{
+    (void)from;
+    return to != A || drop_reports_of_b(s, B, to, p);
+}
+
+/* All three voters host the databases. The file of A is lost while A waits for
+ * the reports of the others, and a full disk prevents A from rebuilding it. */
+static void a_file_that_is_lost_after_its_sync_keeps_the_log(void **state)
+{
+    struct sim *s = start_with(false, LARGE, false);
+    struct sim_node *a = &s->nodes[A];
+    struct file_state other;
+
+    (void)state;
+    s->net.gate = drop_reports_to_a;
+    pass(s, 20 * SECOND);
+    s->calm = true;
+    pass(s, 2 * SECOND);
+    assert_true(node_db(a, 1)->m->filed.wanted > 0);
+    pages_fill(s, &other);
+    fault_overwrite(&a->files[1], &other);
+    a->data_full_until_us = s->now_us + 60 * SECOND;
+    pass(s, 2 * SECOND);
+    s->net.gate = NULL;
+    pass(s, 10 * SECOND);
+    assert_int_equal(node_db(a, 1)->m->filed.txid, 0);
+    pass(s, 60 * SECOND);
+    assert_true(node_db(a, 1)->m->filed.txid > 0);
+    sim_free(s);
+}
+
 static void assert_detected(enum sim_mutant mutant)
 {
     for (uint64_t seed = 7; seed < 400; seed += 8) {
@@ -203,6 +243,7 @@ int main(void)
         cmocka_unit_test(beyond_the_bound_all_nodes_warn_until_b_is_back),
         cmocka_unit_test(refuse_stops_writers_before_anything_is_on_one_disk),
         cmocka_unit_test(applied_positions_do_not_replace_lost_reports),
+        cmocka_unit_test(a_file_that_is_lost_after_its_sync_keeps_the_log),
         cmocka_unit_test(compacting_with_one_file_is_detected),
         cmocka_unit_test(passing_the_bound_in_silence_is_detected),
         cmocka_unit_test(reporting_an_unsynced_file_is_detected),
