@@ -34,14 +34,21 @@ struct long_reader {
 struct file_event {
     struct file *file;
     uint64_t life, tamperings;
+    struct uuid db; /* The file followed this database, if it is not none. */
 };
 
 static void after(struct file *f, uint64_t us,
                   void (*run)(struct sim *s, void *data))
 {
     struct file_event *e = sim_after(f->node->sim, us, run, sizeof *e);
+    const struct database *db =
+        f->node->alive ? node_db(f->node, f->place) : NULL;
 
-    *e = (struct file_event){f, f->node->life, f->tamperings};
+    *e = (struct file_event){
+        .file = f, .life = f->node->life, .tamperings = f->tamperings};
+    if (db != NULL && db->m != NULL) {
+        e->db = db->m->uuid;
+    }
 }
 
 /* ---- from the fault to the repair ---------------------------------------- */
@@ -94,6 +101,12 @@ static void on_notice_due(struct sim *s, void *data)
     if (f->node->life != e->life || f->node->node.stopping || db == NULL ||
         db->m == NULL || db->m->pages == 0 || copy_is_leaving(db) ||
         f->tamperings != e->tamperings || file_inode(f, FILE_PART_DB) != NULL) {
+        return;
+    }
+    /* A new database of that name has no file until its first commit is
+     * applied. */
+    if (!uuid_is_none(&e->db) && !uuid_equal(&e->db, &db->m->uuid) &&
+        db->copy.at.pages == 0) {
         return;
     }
     health_look(db, &d);
