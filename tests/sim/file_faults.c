@@ -72,11 +72,18 @@ static void note(struct file *f, const char *what, enum file_fault fault)
     f->node->sim->report.file_faults[fault]++;
 }
 
+/* After an orderly stop, a node counts as alive until the next check finds that
+ * its loop has ended. Its files are already closed. */
+static bool is_down(const struct sim_node *n)
+{
+    return !n->alive || n->ended;
+}
+
 /* Before it changes the files of a stopped node, an operator stops the programs
  * and removes the -wal and the -shm. */
 static void prepare_if_down(struct file *f)
 {
-    if (!f->node->alive) {
+    if (is_down(f->node)) {
         file_stop_programs(f);
         delete_part(f, "-wal");
         delete_part(f, "-shm");
@@ -101,7 +108,7 @@ void fault_delete(struct file *f, unsigned parts, bool may_recreate)
 
     note(f, "fault_delete", FAULT_DELETE);
     check_tampered(f);
-    if (!f->node->alive) {
+    if (is_down(f->node)) {
         file_stop_programs(f);
     }
     for (unsigned i = 0; i < FILE_PARTS; i++) {
