@@ -78,6 +78,18 @@ static void answer_committed(struct session *s, const struct position *after)
     }
 }
 
+/* All databases begin at the same position, so the base of a first commit does
+ * not identify its database. The name may have belonged to a dropped one, or
+ * the path may have followed another one before this start. */
+static bool may_be_in_another_database(const struct session *s)
+{
+    const struct database *db = s->db;
+
+    return db->catalog.name_reused ||
+           (s->resume.token.start != db->env->start &&
+            uuid_is_none(&db->follows));
+}
+
 /* Answers according to the transaction that followed the base. */
 static void answer_from_log(struct session *s)
 {
@@ -89,8 +101,7 @@ static void answer_from_log(struct session *s)
     }
     if (winner.digest == outcome_digest(&s->resume.token)) {
         answer_committed(s, &(struct position){base->txid + 1, winner.hash});
-    } else if (base->txid == 0 && s->db->catalog.name_reused) {
-        /* The first commit may be in a dropped database of the same name. */
+    } else if (base->txid == 0 && may_be_in_another_database(s)) {
         answer(s, SESSION_UNKNOWN, NULL);
     } else if (base->txid == 0 || look_up(s, base->txid, &at_base)) {
         /* With another hash, this is a new database of the same name. */

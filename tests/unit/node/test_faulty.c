@@ -272,6 +272,7 @@ static void each_fence_has_a_token_of_its_own(void **state)
     struct guest *g = guest_open(w);
     struct session_resume r = {.token = {1, 66, 5, 3}};
 
+    w->db.follows = w->db.m->uuid; /* The member file has named it. */
     for (int i = 0; i < 2; i++) {
         r.base = w->db.m->position;
         resume_begin(&g->session, &r);

@@ -14,7 +14,10 @@ static const struct token lost = {NODE_HERE, 66, 5, 3};
 
 static int setup(void **state)
 {
-    *state = world_open(3);
+    struct world *w = world_open(3);
+
+    w->db.follows = w->db.m->uuid; /* The member file has named it. */
+    *state = w;
     return 0;
 }
 
@@ -295,6 +298,17 @@ static void a_first_commit_under_a_reused_name_is_unknown(void **state)
     guest_told(asking(w, base), SESSION_UNKNOWN);
 }
 
+static void a_first_commit_at_a_reassigned_path_is_unknown(void **state)
+{
+    struct world *w = *state;
+    struct position base = w->db.m->position;
+
+    assert_int_equal(base.txid, 0);
+    world_foreign(w);
+    w->db.follows = (struct uuid){0};
+    guest_told(asking(w, base), SESSION_UNKNOWN);
+}
+
 int main(void)
 {
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -302,6 +316,7 @@ int main(void)
         T(what_was_accepted_is_committed),
         T(what_lost_the_race_is_a_conflict),
         T(a_first_commit_under_a_reused_name_is_unknown),
+        T(a_first_commit_at_a_reassigned_path_is_unknown),
         T(what_is_undecided_is_decided_by_a_fence),
         T(a_copy_that_comes_before_the_fence_is_committed),
         T(a_fence_that_is_lost_is_proposed_again),
