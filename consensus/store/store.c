@@ -1,6 +1,5 @@
-/* Decides who writes what. There is one batch of writes at a time. Log entries
- * go to the ring if they fit, whatever happens to store.db meanwhile, which
- * gets them later.
+/* Schedules the writes of the store, one batch at a time. Log entries go to the
+ * ring if they fit, even while store.db is busy, and are copied there later.
  *
  * The loop writes a small batch itself, because two thread switches would add
  * to the latency of a sole writer. It hands the batch to a worker
@@ -216,7 +215,7 @@ static void not_written(struct store *s, int rv)
 }
 
 /* A failure lets the node abandon the batch, so it is not reported while the
- * ring's worker still reads that. */
+ * ring's worker is still reading the batch. */
 static bool take_result(struct store *s, struct store_worker *w)
 {
     bool done;

@@ -2,8 +2,8 @@
  * and who the node is, in one SQLite file (docs/FORMATS.md).
  *
  * The loop's thread queues writes; store_submit makes one transaction with one
- * sync of all that is queued: at once, or, when that is large or the disk slow,
- * on the store's own thread. Writes complete strictly in the order in which
+ * sync of all that is queued: at once, or on one of the store's threads (see
+ * store.c). Writes complete strictly in the order in which
  * they were queued, from store_submit or from the loop. A full disk is waited
  * for: the writes stay queued. Any other failure completes nothing more: the
  * store says why, once, and the node must stop. */

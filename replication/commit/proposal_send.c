@@ -18,8 +18,8 @@ static uint64_t now(const struct database *db)
     return db->env->now_us(db->env->data);
 }
 
-/* How many parts the state machine has, from the first one on: they are in the
- * log, whoever leads now. */
+/* Counts the leading parts that the state machine has. They are in the log, so
+ * a new leader does not need them again. */
 static uint32_t count_staged(const struct database *db,
                              const struct proposal *p)
 {

@@ -170,12 +170,12 @@ static void grant(struct lease_table *t, struct lease *lease, uint64_t now_us,
 
     ASSERT(!t->closed && now_us >= t->opens_us);
     ASSERT(lease->holder != 0 && valid_us > 0);
-    if (lease->anew) {
+    if (lease->new_epoch) {
         lease->epoch = ++t->epoch;
     }
     t->handovers += lease->last != 0 && lease->last != lease->holder;
     lease->last = lease->holder;
-    lease->asks = lease->anew = false;
+    lease->asks = lease->new_epoch = false;
     lease->until_us = now_us + lease_outlived_us(valid_us);
     l.epoch = lease->epoch;
     l.us = valid_us;
@@ -219,7 +219,7 @@ static void pass_to_next(struct lease *lease, uint64_t now_us)
     lease->holder = lease->queue[0].node;
     lease->ask = lease->queue[0];
     lease->gone = false;
-    lease->anew = true;
+    lease->new_epoch = true;
     unqueue(lease, lease->holder);
 }
 
@@ -277,7 +277,7 @@ static void held_by(struct lease *lease, uint64_t node, uint64_t epoch,
     lease->holder = node;
     lease->epoch = epoch;
     lease->until_us = until_us;
-    lease->gone = lease->anew = false;
+    lease->gone = lease->new_epoch = false;
     lease->ask.request = 0; /* The node may have released this epoch. */
 }
 
@@ -313,8 +313,8 @@ int lease_table_ask(struct lease_table *t, uint64_t node,
     if (lease->holder == node) {
         lease->gone = false;
         lease->asks = true;
-        lease->anew = lease->anew || has_forgotten(lease, l);
-        doubt_if(lease, lease->anew);
+        lease->new_epoch = lease->new_epoch || has_forgotten(lease, l);
+        doubt_if(lease, lease->new_epoch);
         lease->ask = ask;
         return 0;
     }
@@ -336,7 +336,7 @@ void lease_table_release(struct lease_table *t, uint64_t node,
     if (lease != NULL && lease->holder == node && lease->epoch == l->epoch) {
         lease->holder = 0;
         lease->in_doubt = l->in_doubt;
-        lease->asks = lease->anew = false;
+        lease->asks = lease->new_epoch = false;
         unlist_if_free(lease);
     }
 }
@@ -382,7 +382,7 @@ void lease_table_drop(struct lease_table *t, uint64_t node)
         if (lease->holder == node) {
             lease->gone = true;
             lease->ask.request = 0; /* Its request is not answered now. */
-            lease->asks = lease->anew = false;
+            lease->asks = lease->new_epoch = false;
         }
     }
 }

@@ -20,8 +20,8 @@ struct lease {
     uint64_t epoch;  /* of the holder's grant */
     uint64_t until_us;
     bool gone;         /* the holder's connection is closed */
-    bool asks;         /* the holder wants to be granted again, */
-    bool anew;         /* having forgotten that it holds it */
+    bool asks;         /* The holder wants to be granted again. */
+    bool new_epoch;    /* That grant begins a new epoch. */
     uint64_t in_doubt; /* See struct lease_message. */
     struct ask ask;    /* This is the holder's. */
     struct ask queue[NODES_MAX];
