@@ -41,6 +41,7 @@ struct supervisor {
     struct service service;
     int signals;
     uint64_t ask_at_us, watchdog_at_us;
+    bool sent_active; /* The last request was sent while the program served. */
     struct {
         bool by_supervisor;  /* The supervisor goes on as a standby. */
         bool leftovers_told; /* The remaining processes have got SIGTERM. */
@@ -110,7 +111,8 @@ static void ask(struct supervisor *s, uint64_t now)
     int rv;
 
     request.generation = c->running ? c->generation : 0;
-    if (is_active(s) && until > now) {
+    s->sent_active = is_active(s);
+    if (s->sent_active && until > now) {
         request.active_ms = (uint32_t)((until - now) / 1000);
     }
     s->ask_at_us =
@@ -119,6 +121,14 @@ static void ask(struct supervisor *s, uint64_t now)
     if (rv != 0) {
         on_failure(s, rv);
     }
+}
+
+/* The node answers health checks from the last request, so the start and the
+ * stop of the program are sent at once. */
+static bool is_request_due(struct supervisor *s, uint64_t now)
+{
+    return !s->link.asked &&
+           (now >= s->ask_at_us || is_active(s) != s->sent_active);
 }
 
 static void report_role(struct supervisor *s)
@@ -221,7 +231,6 @@ static void watch_program(struct supervisor *s, uint64_t now)
         report(s, "stopping the program: %s", reason);
         s->stop.by_supervisor = true;
         s->stop.kill_at_us = now + s->grace_us;
-        s->ask_at_us = 0;
         kill(s->instance.pid, SIGTERM);
     }
     if (s->stop.kill_at_us != 0 &&
@@ -281,15 +290,17 @@ static bool is_done(struct supervisor *s, uint64_t now)
 
 static void wait_for_events(struct supervisor *s, uint64_t now)
 {
+    int preparing = s->candidate.running ? s->instance.preparing : -1;
     struct pollfd p[] = {{.fd = s->signals, .events = POLLIN},
                          {.fd = s->link.fd, .events = POLLIN},
-                         {.fd = s->service.relay, .events = POLLIN}};
+                         {.fd = s->service.relay, .events = POLLIN},
+                         {.fd = preparing, .events = POLLIN}};
     uint64_t wait_us = s->link.asked        ? ASK_US / 2
                        : s->ask_at_us > now ? s->ask_at_us - now
                                             : 0;
     struct signalfd_siginfo info;
 
-    (void)poll(p, 3, (int)((wait_us + 999) / 1000));
+    (void)poll(p, 4, (int)((wait_us + 999) / 1000));
     while (read(s->signals, &info, sizeof info) == (ssize_t)sizeof info) {
         on_signal(s, &info, clock_boot_us());
     }
@@ -300,6 +311,9 @@ static void wait_for_events(struct supervisor *s, uint64_t now)
     }
     if (p[1].revents != 0) {
         receive(s);
+    }
+    if (p[3].revents != 0) {
+        (void)instance_has_started(&s->instance); /* closes the pipe */
     }
 }
 
@@ -317,10 +331,10 @@ static void supervise_role(struct supervisor *s)
         if (is_done(s, now)) {
             return;
         }
-        if (!s->link.asked && now >= s->ask_at_us) {
+        feed_watchdog(s, now);
+        if (is_request_due(s, now)) {
             ask(s, now);
         }
-        feed_watchdog(s, now);
         wait_for_events(s, now);
     }
 }

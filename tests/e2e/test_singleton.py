@@ -51,6 +51,7 @@ class Singleton(Case):
         self.assertEqual(done.stdout, f"main: {node} has the role, generation 3\n")
         self.assertSees(cluster[1], [(1, 1), (2, 2), (3, 3)], GENERATIONS)
         self.assertRole(cluster[2], here="standby", node=3)
+        self.assertRole(cluster[3], code=200)
         self.assertEqual(active_nodes(cluster.nodes), [cluster[3]])
         second.process.terminate()
         self.assertEqual(second.process.wait(marmot.DEADLINE), -signal.SIGTERM)
