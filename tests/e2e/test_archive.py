@@ -78,7 +78,7 @@ class Archive(ArchiveCase):
 
     def test_another_node_continues_and_a_stop_archives_the_rest(self):
         cluster = self.started(flags=["-archive-every", "1h", "-archive-rate", "200"])
-        self.assertEqual(state(cluster[2])[0]["node"], 1)
+        self.assertBecomes(lambda: (state(cluster[2])[0] or {}).get("node"), 1)
         app = cluster.session(3)
         app.sql(INSERT)
         metrics = pane.ask(cluster[3], "/metrics").body.decode()

@@ -157,6 +157,7 @@ class Restore(Case):
         cluster = self.rows_cluster(3)
         session = cluster.session(2)
         session.sql("INSERT INTO rows VALUES('before', 1)")
+        self.assertSees(cluster[1], [("before", 1)], "SELECT * FROM rows")
         file = str(cluster.folder / "copy.db")
         done = command("backup", "main", file, node=cluster[1])
         self.assertEqual(done.returncode, 0, done.stdout)

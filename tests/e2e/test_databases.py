@@ -93,7 +93,8 @@ class ByHand(Case):
         marmot.make_database(str(path), "CREATE TABLE rows(tag, n)")
         self.assertEqual(command("attach", f"more={path}",
                                  node=cluster[2]).returncode, 0)
-        eventually(lambda: "more" in command("list", node=cluster[2]).stdout)
+        self.assertTrue(eventually(
+            lambda: "more" in command("list", node=cluster[2]).stdout))
         cluster[2].stop()
         folder.rename(away)
         cluster[2].start().wait_log("not_attached db=more")
@@ -111,7 +112,7 @@ class ByHand(Case):
         cluster[2].wait_log("ready node=2")
         self.assertEqual(command("detach", "more", node=cluster[2]).returncode,
                          0)
-        eventually(lambda: ask(cluster[2], "/health").status == 200)
+        self.assertBecomes(lambda: ask(cluster[2], "/health").status, 200)
 
     def test_what_is_detached_stays_where_it_is(self):
         """The others go on without it; attached again, it catches up."""
@@ -150,7 +151,7 @@ class ByHand(Case):
         self.assertTrue(eventually(
             lambda: command("drop", "main", "-yes", node=cluster[1]).returncode == 0))
         cluster[1].wait_log(r"\bdetached db=main\b")
-        node.start().wait_log(r"\bready db=extra\b", 10)
+        node.start().wait_log(r"\bready db=extra\b")
         self.assertEqual(glob.glob(node.path() + ".dropped*"), [])
 
     def test_the_own_log_does_where_no_other_copy_is_in_reach(self):

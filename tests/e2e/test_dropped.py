@@ -141,6 +141,7 @@ class NameAgain(Case):
         reader.sql("SELECT * FROM rows")
         self.write(cluster[1], "INSERT INTO rows VALUES('behind', 2)")
         self.drop(cluster)
+        cluster[1].wait_log(r"\bdetached db=shop\b")
         (aside,) = self.aside(cluster[1])
         self.assertEqual(glob.glob(aside + "-*"), [])
         self.assertEqual(marmot.read_plain(aside, "SELECT * FROM rows"),
@@ -198,7 +199,7 @@ class NameAgain(Case):
             self.assertSees(node, [(0,)], "SELECT count(*) FROM rows", "extra")
         cluster[3].stop()
         self.drop(cluster, "extra")
-        self.assertEqual(names(cluster[1]), ["main", "shop"])
+        self.assertBecomes(lambda: names(cluster[1]), ["main", "shop"])
         done = command("attach", f"extra={cluster[1].path('extra')}",
                        node=cluster[1])
         self.assertEqual(done.returncode, 0, done.stdout)

@@ -79,7 +79,7 @@ class Named(Case):
 
     def assertIll(self, node):
         self.assertTrue(eventually(
-            lambda: ask(node, "/health").status == 503, 3, 0.02), node.log())
+            lambda: ask(node, "/health").status == 503, every=0.02), node.log())
 
     def test_a_deleted_file_comes_back(self):
         cluster = self.begin()

@@ -242,10 +242,10 @@ class NewDatabases(Case):
             self, cluster[1]) + FirstContact.aside(self, cluster[2])))
         kept = [FirstContact.aside(self, node) for node in cluster.nodes[:2]]
         lost = cluster.nodes[0 if kept[0] else 1]
-        rows = {1: (3, 6), 2: (5, 15)}
-        self.assertEqual(marmot.read_plain(kept[lost.id - 1][0], SUM),
-                         [rows[lost.id]])
         lost.wait_log(r"kept.aside")
+        rows = {1: (3, 6), 2: (5, 15)}
+        self.assertEqual(marmot.read_plain(FirstContact.aside(self, lost)[0], SUM),
+                         [rows[lost.id]])
         for node in cluster.nodes:
             self.assertSees(node, [rows[3 - lost.id]], SUM)
         self.assertWorks(cluster, rows=rows[3 - lost.id][0])

@@ -272,11 +272,13 @@ class Rate(Images):
         node = cluster[3]
         node.stop()
         self.remove(node)
+        session = cluster.session(1)
+        session.sql("SELECT 1")
         begun = time.monotonic()
         node.start().wait_log("image_fetching db=main")
-        session = cluster.session(1)
+        fetching = time.monotonic()
         session.sql("INSERT INTO rows VALUES('beside', 1)")
-        self.assertLess(time.monotonic() - begun, 3)
+        self.assertLess(time.monotonic() - fetching, 3)  # The image takes 4 s.
         pages, received = self.installed(node)
         seconds = time.monotonic() - begun
         self.assertGreater(seconds, received * PAGE / 2e6 * 0.8)

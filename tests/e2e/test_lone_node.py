@@ -41,11 +41,11 @@ class LoneNode(Case):
         damaged = marmot.pages(path)
         self.assertNotEqual(damaged, before)
         cluster[1].start().wait_log("not_taken db=main")
-        eventually(
-            lambda: (
-                "marmot recover -from" in pane.ask(cluster[1], "/health").json()["why"]
-            )
-        )
+
+        def why():
+            return pane.ask(cluster[1], "/health").json()["why"] or ""
+
+        self.assertTrue(eventually(lambda: "marmot recover -from" in why()), why())
         self.assertEqual(marmot.pages(path), damaged)
 
     def test_a_file_with_another_name(self):

@@ -143,6 +143,7 @@ class Typed(unittest.TestCase):
         peers = json.loads(self.type("marmot status -json"))["peers"]
         self.assertEqual([peer["id"] for peer in peers], [1, 3, 4])
 
+        self.assertComes("/tmp/one.db", "SELECT a FROM t", ["1"])
         backup = manual.commands("OPERATING.md#backups")[0]
         (restore,) = manual.commands("OPERATING.md#restore-a-backup")
         self.type(backup.replace(" shop.db ", " shop "))

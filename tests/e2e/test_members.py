@@ -97,6 +97,8 @@ class Leaving(MemberCase):
         self.remove(cluster[3], cluster[1])
         self.writes(cluster.session(1), "INSERT INTO rows VALUES('two', 1)")
         cluster[2].kill()
+        self.assertTrue(eventually(lambda: not any(
+            g["quorum"] for g in pane.status(cluster[1])["groups"])))
         self.assertRefused(cluster.session(1, busy_ms=100),
                            "INSERT INTO rows VALUES('half', 1)")
 
@@ -105,10 +107,13 @@ class Leaving(MemberCase):
         cluster = self.begin(3)
         session = cluster.session(3, busy_ms=200)
         session.sql("SELECT 1")
-        session.send("rows_until", tag="w", seconds=4)
+        removed = cluster.folder / "removed"
+        session.send("rows_until", tag="w", seconds=2 * marmot.DEADLINE,
+                     ends_with=str(removed))
         self.assertSees(cluster[1], [(1,)],
                         "SELECT count(*) > 100 FROM rows")
         self.remove(cluster[3], cluster[1])
+        removed.touch()
         outcome = session.receive()
         self.assertEqual(outcome["unknown"], [])
         self.assertGreater(outcome["refused"], 0)

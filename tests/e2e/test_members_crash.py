@@ -1,6 +1,5 @@
 """Deaths in the middle of a change of members."""
 
-import time
 import unittest
 
 import marmot
@@ -34,13 +33,7 @@ class Dying(FailCase):
         self.assertTrue(eventually(
             lambda: not all(node.running() for node in nodes)),
             f"nobody died at {point}")
-        for switch in armed:
-            switch.off()
-        time.sleep(0.1)
-        for node in nodes:
-            if not node.running():
-                node.env = {}
-                node.start()
+        self.disarm_and_restart(dict(zip(nodes, armed)))
 
     def assertWorks(self, cluster, tag):
         self.writes(cluster.session(cluster.nodes[0].id),

@@ -31,7 +31,13 @@ class Telling(SharedCase):
         """The documented keys, with values that agree with the node."""
         node = self.shared[2]
         with marmot.Session(node.path()) as session:
-            session.sql("INSERT INTO rows VALUES('status', 1)")
+
+            def has_lease():
+                """The lease lasts 0.3 s, which a busy machine may let pass."""
+                session.sql("INSERT INTO rows VALUES('status', 1)")
+                return status(node)["databases"][0]["writing"]["lease_here"]
+
+            self.assertTrue(eventually(has_lease))
             position = session.value("PRAGMA marmot_position")
             said = status(node)
             self.assertEqual(said["node"]["id"], 2)
@@ -51,7 +57,6 @@ class Telling(SharedCase):
             self.assertEqual(main["copy"]["state"], "ready")
             self.assertEqual(main["lag"], 0)
             self.assertEqual(main["writing"]["sessions"], 1)
-            self.assertTrue(main["writing"]["lease_here"])
             self.assertGreaterEqual(main["counts"]["commits"], 1)
             empty = said["databases"][1]
             self.assertIsNone(empty["position"])
@@ -534,6 +539,7 @@ class Copies(Case):
         # If node 3 was the leader, a fence precedes the row.
         self.assertEqual(status(cluster[1])["databases"][0]["copies"][2]["lag"],
                          int(position.split(":")[0]))
+        self.assertSeen(cluster[2], "ready ready away", 0)
         said = command("status", node=cluster[2]).stdout
         self.assertRegex(said, r"(?m)^main +2 of 3 +0 +1, 2, 3 \(down\)$")
         self.assertRegex(said, r"(?m)^warning: not connected: node 3 \(127")
@@ -608,8 +614,9 @@ class Leading(Case):
             lambda: set(leaders(cluster[1]).values()) == {1, 2}))
         done = command("shuffle", node=cluster[1])
         self.assertEqual(done.returncode, 0, done.stdout)
-        led = list(leaders(cluster[2]).values())
+        led = list(leaders(cluster[1]).values())
         self.assertEqual(sorted([led.count(1), led.count(2)]), [8, 8])
+        self.assertBecomes(lambda: list(leaders(cluster[2]).values()), led)
         cluster[3].start().wait_ready()
         self.assertTrue(eventually(lambda: leaders(cluster[2]) == home))
 
@@ -744,6 +751,8 @@ class Ports(Case):
         """Two nodes on one host without flags: the second has no pane, which
         its log says."""
         with socket.socket() as taken:
+            # Otherwise a closed connection would block this bind, but not the node's.
+            taken.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             try:
                 taken.bind(("127.0.0.1", 6010))
             except OSError:

@@ -41,13 +41,13 @@ class Page(Case):
         session = cluster.session(1)
         session.sql("INSERT INTO rows VALUES('page', 1)")
         page = self.open(cluster[1])
-        text = page.value("document.body.innerText")
         for part in ("node 1", "leader", "main", "ready", "connected",
                      f"127.0.0.1:{cluster[2].port}"):
-            self.assertIn(part, text)
+            self.assertTrue(
+                page.wait(f"document.body.innerText.includes('{part}')"), part)
         # Only the group of `main` has to be looked at.
         rows = "document.querySelectorAll('#groups tbody tr').length"
-        self.assertEqual(page.value(rows), 1)
+        self.assertBecomes(lambda: page.value(rows), 1)
         page.click("#idle")
         self.assertEqual(page.value(rows), 16)
 

@@ -113,7 +113,7 @@ class RecoverFrom(Orders, Case):
         cluster[2].wait_log("order_done")
         for node in cluster[1], cluster[3]:
             self.assertEqual(contents(asides(node)), [rows(f"by-{node.id}")])
-        self.assertEqual(list(cluster[2].raft.glob("*.order*")), [])
+        self.assertBecomes(lambda: list(cluster[2].raft.glob("*.order*")), [])
         self.assertGoesOn(cluster, rows("by-2"))
 
     def test_a_file_from_elsewhere_replaces_what_the_nodes_have(self):
@@ -174,7 +174,10 @@ class RecoverFrom(Orders, Case):
         try:
             cluster[3].start().wait_ready()
             cluster[3].wait_log("order_done")
-            time.sleep(0.3)
+            for node_id in 1, 2:  # Each writer commits to the new content.
+                self.assertSees(
+                    cluster[3], [(1,)],
+                    f"SELECT 1 FROM rows WHERE tag = 'w{node_id}' LIMIT 1")
         finally:
             over.set()
             for thread in threads:
@@ -400,7 +403,7 @@ class Dies(Orders, FailCase):
         cluster[2].start().wait_ready()
         for node in cluster.nodes:
             self.assertSees(node, [("after", i) for i in range(n)], ALL)
-        self.assertEqual(list(cluster[2].raft.glob("*.order*")), [])
+        self.assertBecomes(lambda: list(cluster[2].raft.glob("*.order*")), [])
         self.assertGoesOn(cluster, [("after", i) for i in range(n)])
         return cluster[2].log()
 

@@ -344,8 +344,9 @@ class InFolders(Case):
         with marmot.Session(cluster[1].path()) as session:
             self.writes(session, ROWS)
         for i, new in enumerate(("a", "b", "c", "main")):
-            done = command("rename", ("main", "a", "b", "c")[i], new,
-                           node=cluster[1 + i % 3])
+            old, node = ("main", "a", "b", "c")[i], cluster[1 + i % 3]
+            self.assertBecomes(lambda n=node: names(n), [old])
+            done = command("rename", old, new, node=node)
             self.assertEqual(done.returncode, 0, done.stdout)
         with marmot.Session(cluster[2].path()) as session:
             self.writes(session, "INSERT INTO rows VALUES('a', 1)")

@@ -5,7 +5,7 @@ import random
 import time
 
 import marmot
-from failpoints import FailCase, STATUS_KILLED
+from failpoints import FailCase
 from marmot import eventually
 from pane import ask
 from test_rename import SHARDS, names
@@ -52,15 +52,6 @@ class Dying(FailCase):
         for node in cluster.nodes:
             self.assertEqual(glob.glob(node.path() + ".before*"), [])
 
-    def died(self, cluster, seconds=10):
-        """Whoever did; killed by the point, not by anything else."""
-        eventually(lambda: any(not n.running() for n in cluster.nodes), seconds)
-        time.sleep(0.3)
-        dead = [node for node in cluster.nodes if not node.running()]
-        for node in dead:
-            self.assertEqual(node.process.wait(), STATUS_KILLED, node.log())
-        return dead
-
     def one_step(self, point, victims):
         cluster = self.begin()
         session = cluster.session(1, busy_ms=10000)
@@ -68,26 +59,23 @@ class Dying(FailCase):
         rows = {("before", 1)}
         session.close()
         self.assertRows(cluster, rows)
-        switches = []
+        switches = {}
         for node in cluster.nodes:
             if node.id in victims:
                 node.stop()
                 switch = self.armed(node, f"{point}:1:kill")
                 node.env = switch.environment()
                 node.start().wait_log(r"\bready db=main\b")
-                switches.append(switch)
-        for switch in switches:
+                switches[node] = switch
+        for switch in switches.values():
             switch.on()
         asked = victims[0]
         # It may be refused while groups elect their leaders.
         eventually(lambda: self.ask(cluster, asked, "main", "alpha") in
                    (202, None, 404, 409), 10)
-        dead = self.died(cluster)
-        for switch in switches:
-            switch.off()
-        for node in dead:
-            node.env = {}
-            node.start()
+        eventually(lambda: any(not n.running() for n in cluster.nodes), 10)
+        time.sleep(0.3)  # The other nodes may reach the point too.
+        dead = self.disarm_and_restart(switches)
         name = self.assertAgree(cluster, ("main", "alpha"))
         self.assertWorks(cluster, rows)
         if name == "main":
@@ -96,7 +84,7 @@ class Dying(FailCase):
             self.assertAgree(cluster, ("alpha",))
             self.assertWorks(cluster, rows)
         cluster.close()
-        return len(dead)
+        return dead
 
     def test_who_comes_to_a_point_dies_there(self):
         """All nodes, if all of them come to it."""

@@ -6,7 +6,7 @@ import time
 
 import marmot
 from case import ROWS
-from failpoints import BUILD, FailCase, STATUS_KILLED
+from failpoints import BUILD, FailCase
 from marmot import eventually
 from pane import ask
 from test_shards import has_grown, shards_of
@@ -76,7 +76,7 @@ class Dying(FailCase):
         for name in NAMES:
             with marmot.Session(cluster[2].path(name)) as session:
                 self.writes(session, "INSERT INTO rows VALUES('before', 1)")
-        switches = []
+        switches = {}
         for node in cluster.nodes:
             if node.id in victims:
                 node.stop()
@@ -84,27 +84,20 @@ class Dying(FailCase):
                 node.env = switch.environment()
                 node.start()
                 self.wait_ready(node)
-                switches.append(switch)
-        for switch in switches:
+                switches[node] = switch
+        for switch in switches.values():
             switch.on()
         eventually(lambda: self.ask(cluster[victims[0]], 8) in
                    (202, None, 409), 10)
         eventually(lambda: any(not n.running() for n in cluster.nodes), 10)
-        time.sleep(0.3)
-        for switch in switches:
-            switch.off()
-        time.sleep(0.1)
-        dead = [node for node in cluster.nodes if not node.running()]
-        for node in dead:
-            self.assertEqual(node.process.wait(), STATUS_KILLED, node.log())
-            node.env = {}
-            node.start()
+        time.sleep(0.3)  # The other nodes may reach the point too.
+        dead = self.disarm_and_restart(switches)
         # When it died before the question left, nothing has begun.
         eventually(lambda: self.ask(cluster[1], 8) in (202, 409), 20)
         self.assertPlaced(cluster, 8)
         self.assertWorks(cluster, rows)
         cluster.close()
-        return len(dead)
+        return dead
 
     def test_who_comes_to_a_point_dies_there(self):
         """All nodes, if all of them come to it."""

@@ -27,7 +27,7 @@ class Topologies(Case):
             lambda: pane.leaders(cluster[1]) == {0: 1, 1: 2, 2: 1}))
         self.assertTrue(eventually(
             lambda: "witness" in command("status", node=cluster[1]).stdout))
-        self.assertEqual(pane.status(cluster[1])["health"]["warnings"], [])
+        self.assertBecomes(lambda: pane.status(cluster[1])["health"]["warnings"], [])
         self.assertTrue(eventually(
             lambda: "2 of 2" in command("status", node=cluster[1]).stdout))
         for words, node in ((("attach", f"main={cluster[3].path()}"), 3),

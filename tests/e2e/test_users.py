@@ -79,7 +79,7 @@ class Users(Case):
 
     def assertMode(self, path, expected):
         """The socket's follows as soon as the node has opened the database."""
-        if not eventually(lambda: self.mode(path) == expected, 5):
+        if not eventually(lambda: self.mode(path) == expected):
             self.fail(f"{path} has {self.mode(path):o}, not {expected:o}")
 
     def mode(self, path):
@@ -188,7 +188,7 @@ class Users(Case):
             self.assertEqual(done.stdout, "0\n")
         self.assertWrites(WEB, cluster[1].path(), "CREATE TABLE rows(tag, n)")
         for node in cluster.nodes:
-            self.assertSees(node, [(0,)], COUNT, timeout=10)
+            self.assertSees(node, [(0,)], COUNT)
 
     def test_a_private_database_is_private_everywhere(self):
         """umask 077 counts for the copies that nodes make."""

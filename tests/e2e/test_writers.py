@@ -86,6 +86,7 @@ class LongTransactions(Case):
         waits for its turn."""
         holder = cluster.session(1)
         holder.sql("BEGIN IMMEDIATE")
+        self.idle_since = time.monotonic()
         holder.sql("INSERT INTO rows VALUES('holder', 1)")
         other = cluster.session(2, busy_ms=60000)
         other.send("sql", sql="INSERT INTO rows VALUES('other', 1)")
@@ -109,9 +110,8 @@ class LongTransactions(Case):
     def test_an_idle_program_gives_way_and_is_told(self):
         cluster = self.rows_cluster(3, flags=["-idle-seconds", "2"])
         holder, other = self.holder(cluster)
-        started = time.monotonic()
         other.receive()
-        self.assertGreater(time.monotonic() - started, 1.5)
+        self.assertGreater(time.monotonic() - self.idle_since, 1.5)
         failed = self.assertRefused(holder, "COMMIT", "SQLITE_ABORT_ROLLBACK")
         self.assertNotIn("locked", str(failed))
         self.writes(holder, "INSERT INTO rows VALUES('again', 1)")

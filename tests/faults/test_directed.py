@@ -167,7 +167,7 @@ class FullDisk(Directed):
 
     def test_a_leader_without_room_does_not_stop_the_others(self):
         """The small disk is that of the node which leads."""
-        self.assertIs(self.leader(self.full), self.node)
+        self.assertBecomes(lambda: self.leader(self.full), self.node)
         session = self.full.session(1, busy_ms=2000)
         self.use_up_the_reserve(session)
         count, end = 0, time.monotonic() + 25

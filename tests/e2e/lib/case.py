@@ -48,6 +48,18 @@ class Case(unittest.TestCase):
             self.fail(f"node {node.id}: {statement!r} gives {seen!r}, "
                       f"not {expected!r}")
 
+    def assertBecomes(self, look, expected):
+        """Polls look() until it returns `expected`."""
+        seen = None
+
+        def check():
+            nonlocal seen
+            seen = look()
+            return seen == expected
+
+        eventually(check)
+        self.assertEqual(seen, expected)
+
     def assertSamePages(self, cluster, name="main", timeout=DEADLINE):
         """Every node's copy comes to hold the same bytes, WAL included.
 

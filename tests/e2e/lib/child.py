@@ -63,16 +63,23 @@ class Child:
         return count
 
     def rows_until(self, tag, seconds, sql="INSERT INTO rows VALUES(?, ?)",
-                   rate=None):
+                   rate=None, ends_with=None):
         """Insert rows for a while; what was acknowledged, what was not.
 
         An error other than a refused lock or a rollback may still have committed: its row
         is listed as unknown. With a `rate`, at most so many rows a second, in
-        bursts: files in memory hold nobody back as a disk would."""
+        bursts: files in memory hold nobody back as a disk would.
+
+        With the path `ends_with`, it ends early, after the first attempt that
+        began when that file existed."""
+        import os  # Most sessions do not need it.
+
         acknowledged, unknown, refused, longest = [], [], 0, 0.0
         end = time.monotonic() + seconds
         i, burst = 0, time.monotonic()
-        while time.monotonic() < end:
+        last = False
+        while time.monotonic() < end and not last:
+            last = ends_with is not None and os.path.exists(ends_with)
             started = time.monotonic()
             try:
                 self.db().execute(sql, (tag, i))

@@ -7,6 +7,7 @@ presence arms it: passages of a point count only from then on.
 import os
 import pathlib
 import subprocess
+import time
 import unittest
 
 import marmot
@@ -111,6 +112,21 @@ class FailCase(Case):
         node.start()
         self.assertDies(node.process, rules)
         armed.off()
+
+    def disarm_and_restart(self, switches):
+        """Takes {node: Armed}, and restarts the nodes that a point has killed.
+        Returns their number."""
+        for switch in switches.values():
+            switch.off()
+        time.sleep(0.1)  # A node may have passed the switch a moment ago.
+        # On a busy machine, a killed process can take much longer to exit.
+        dead = [node for node, switch in switches.items()
+                if switch.acted() or not node.running()]
+        for node in dead:
+            self.assertDies(node.process, switches[node].rules)
+            node.env = {}
+            node.start()
+        return len(dead)
 
     def leader(self, cluster):
         """The node that leads the group of the only database."""
