@@ -1,9 +1,20 @@
-"""The commands of docs/ARCHIVE.md, on the machine of test_manual.py."""
+"""The commands of docs/ARCHIVE.md, on the machine of test_manual.py, and its S3
+configuration."""
 
+import hashlib
+import http.server
 import os
+import re
+import threading
 import unittest
 
+import manual
+import marmot
 import test_manual
+from case import ROWS
+from test_secure import put
+
+from archive import FAST, ArchiveCase
 
 
 @unittest.skipUnless(os.geteuid() == 0, "a machine of its own needs root")
@@ -17,3 +28,64 @@ class ArchiveManual(unittest.TestCase):
         self.type("marmot verify -archive")
         node.terminate()
         self.follow("ARCHIVE.md#recover-from-the-loss-of-all-hosts")
+
+
+class EmptyBucket(http.server.BaseHTTPRequestHandler):
+    """Lists no objects, and records uploads. long_archive.py uses a real server."""
+
+    protocol_version = "HTTP/1.1"
+
+    def answer(self, status, body=b"", **headers):
+        self.send_response(status)
+        for name, value in headers.items():
+            self.send_header(name, value)
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+    def do_GET(self):
+        if "list-type" not in self.path:
+            self.answer(404, b"<Error><Code>NoSuchKey</Code></Error>")
+            return
+        listing = b"<IsTruncated>false</IsTruncated>"
+        self.answer(200, b"<ListBucketResult>%s</ListBucketResult>" % listing)
+
+    def do_PUT(self):
+        body = self.rfile.read(int(self.headers["Content-Length"]))
+        self.server.uploads.append((self.path, self.headers["Authorization"]))
+        self.answer(200, ETag=f'"{hashlib.md5(body).hexdigest()}"')
+
+    def log_message(self, *_):
+        pass
+
+
+class Bucket(ArchiveCase):
+    def replace(self, text, pattern, replacement):
+        text, count = re.subn(pattern, replacement, text)
+        self.assertEqual(count, 1, pattern)
+        return text
+
+    def test_the_key_file_and_the_configuration(self):
+        """Only the endpoint and the path of the key file are replaced."""
+        server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), EmptyBucket)
+        server.uploads = []
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        self.addCleanup(server.server_close)
+        self.addCleanup(server.shutdown)
+        (keys,) = manual.blocks("ini")["ARCHIVE.md#set-up-an-s3-bucket"]
+        (config,) = manual.blocks("conf")["ARCHIVE.md#set-up-an-s3-bucket"]
+        endpoint = f"http://127.0.0.1:{server.server_port}"
+        keys = self.replace(keys, r"(?m)(?<=^AWS_ENDPOINT_URL=)https://\S+", endpoint)
+        path = put(self.folder / "archive-keys", keys)
+        config = self.replace(config, "/etc/marmot/archive-keys", path)
+
+        node = self.cluster(1, start=False)[1]
+        node.env = {"no_proxy": "*", "NO_PROXY": "*"}
+        marmot.make_database(node.path(), ROWS)
+        node.start("-config", put(self.folder / "marmot.conf", config), *FAST)
+        node.wait_ready()
+        self.archived(node)
+        self.assertNotEqual(server.uploads, [])
+        for path, authorization in server.uploads:
+            self.assertRegex(path, r"^/backups/prod/main/")
+            self.assertRegex(authorization, r"Credential=your-key-id/\d+/eu-west-1/s3/")

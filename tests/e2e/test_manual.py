@@ -1,6 +1,7 @@
 """The commands of docs/, as they are typed from there, on a machine that has
 nothing but `make install`. Those for several hosts: tests/hosts/test_steps.py."""
 
+import configparser
 import json
 import os
 import pathlib
@@ -113,6 +114,28 @@ class Typed(unittest.TestCase):
         _, standby = self.follow("SINGLETON.md#start-the-program-on-every-host")
         self.follow("SINGLETON.md#move-the-role")
         standby.wait_for("active, generation 2")
+
+    def test_the_command_and_the_user_of_the_singleton_unit(self):
+        """The machine has no systemd, so the test starts and restarts the command."""
+        (text,) = manual.blocks("ini")["SINGLETON.md#start-the-program-on-every-host"]
+        unit = configparser.ConfigParser()
+        unit.read_string(text)
+        service = unit["Service"]
+        self.assertEqual(service["Restart"], "always")
+        self.type("groupadd -f marmot; userdel app; groupdel app; useradd -U app")
+        self.type("ln -sf /usr/local/bin/marmot /usr/bin/marmot")
+        self.type("install -d -g marmot -m 2770 /srv/data")
+        app = """#!/bin/sh
+            exec sqlite3 /srv/data/app.db "CREATE TABLE IF NOT EXISTS starts(a);
+                INSERT INTO starts VALUES('$USER:${MARMOT_SINGLETON%:*}')"
+        """
+        self.type(f"printf %s {shlex.quote(app)} > /usr/bin/app; chmod 755 /usr/bin/app")
+        self.reader.start("marmot -node-id 1 -db-path /srv/data/app.db")
+        self.reader.wait_for_nodes()
+        user = f"-u {service['User']} -G {service['SupplementaryGroups']}"
+        for _ in range(2):
+            self.type(f"runuser {user} -- {service['ExecStart']}")
+        self.assertComes("/srv/data/app.db", "SELECT a FROM starts", ["app:1", "app:2"])
 
     def test_two_hosts_and_a_witness(self):
         self.follow("TOPOLOGIES.md#two-hosts-and-a-witness")
@@ -259,15 +282,7 @@ class Complete(unittest.TestCase):
     DEVELOPERS = ("ARCHITECTURE.md", "DEVELOPMENT.md", "FORMATS.md", "TESTING.md")
     # The commands on these pages take minutes or hours.
     LONG = ("TESTING.md", "PERFORMANCE.md")
-    NOT_RUN = frozenset(
-        {
-            ("text", "README.md#how-it-works"),  # a diagram
-            ("ini", "ARCHIVE.md#set-up-an-s3-bucket"),  # It needs an S3 account.
-            ("conf", "ARCHIVE.md#set-up-an-s3-bucket"),
-            ("ini", "SINGLETON.md#start-the-program-on-every-host"),  # a sample unit
-            ("js", "CHANGE-EVENTS.md#reading-events"),  # It needs a browser.
-        }
-    )
+    NOT_RUN = frozenset({("text", "README.md#how-it-works")})  # a diagram
 
     def user_pages(self):
         pages = (page for page in manual.PAGES if page.name not in self.DEVELOPERS)

@@ -6,6 +6,7 @@ import json
 import unittest
 
 import browser
+import manual
 import marmot
 import pane
 from case import Case
@@ -178,6 +179,26 @@ class Page(Case):
         self.shots(pages, "sinks", "Change events", "files on this node",
                    "exec:sed", "up to date", "http://127.0.0.1:1/...",
                    "retrying", "connect to server")
+
+    def test_the_event_source_of_the_manual(self):
+        (snippet,) = manual.blocks("js")["CHANGE-EVENTS.md#reading-events"]
+        cluster = self.cluster(1, databases=("shop",), start=False)
+        node = cluster[1]
+        node.start("-changes", node.folder / "changes").wait_ready()
+        session = cluster.session(1, "shop")
+        self.writes(session, "CREATE TABLE orders(item)")
+        page = self.open(node)
+        page.value("window.logged = []; console.log = e => logged.push(e)")
+        page.value(snippet)
+
+        def first_event():
+            """The stream has only the commits that follow its request."""
+            session.sql("INSERT INTO orders VALUES('tea')")
+            return page.value("logged[0]")
+
+        event = marmot.eventually(first_event)
+        self.assertIsNotNone(event, page.events)
+        self.assertEqual((event["op"], event["after"]), ("c", {"item": "tea"}))
 
     def test_many_databases_are_summarized_and_can_be_searched(self):
         names = [f"tenant{n}" for n in range(52)]
