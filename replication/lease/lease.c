@@ -45,14 +45,8 @@
  * guess, the node waits for recalls for TURNS_PAUSE_US. */
 #define TURNS_US 1000000u
 #define TURNS_PAUSE_US 10000000u
-
-static uint64_t distance_us(const struct database *db)
-{
-    const struct db_env *env = db->env;
-
-    return env->distance_us == NULL ? 0
-                                    : env->distance_us(env->data, db->group);
-}
+/* A writer that never pauses has its next turn within this many round trips. */
+#define BUSY_TRIPS 6u
 
 bool lease_is_too_far(const struct database *db, char *why, size_t size)
 {
@@ -254,7 +248,6 @@ void lease_moved(struct database *db)
     forget(db, 0);
 }
 
-/* Is the lease in use, or was it lately? */
 bool lease_is_used(struct database *db)
 {
     if (db->owner != NULL || db->keeper != NULL || db->proposal != NULL ||
@@ -262,8 +255,9 @@ bool lease_is_used(struct database *db)
         restore_is_running(db->restore) || !list_empty(&db->waiters)) {
         db->lease.used_us = now(db);
     }
-    return db->lease.used_us != 0 &&
-           now(db) - db->lease.used_us < db->env->times.unused_us;
+    return is_next_writer(db) ||
+           (db->lease.used_us != 0 &&
+            now(db) - db->lease.used_us < db->env->times.unused_us);
 }
 
 /* Does the end of its transaction depend on the session alone? */
@@ -371,6 +365,8 @@ static void expect_recall(struct database *db)
         return;
     }
     turns->decided = true;
+    turns->pauses = is_distant(db) &&
+                    now(db) - turns->released_us > BUSY_TRIPS * distance_us(db);
     alone = db->m->position.txid <= turns->txid;
     if (now(db) - turns->released_us >= TURNS_US) {
         turns->expected = false;

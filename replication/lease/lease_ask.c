@@ -2,11 +2,25 @@
 #include "base/invariant.h"
 #include "replication/commit/proposals.h"
 #include "replication/lease/lease_internal.h"
+#include "replication/lease/rotation.h"
+
+/* The predicted writer keeps an unused lease for this long. */
+#define WANTED_US 3000000u
 
 /* Times in questions are ours alone, also after a start. */
 static uint64_t stamp_of(const struct database *db, uint64_t us)
 {
     return us + db->env->start;
+}
+
+/* A lease shortens lease_answer_wait(). After a return with the commit there is
+ * no such wait, but the request gives a busy writer its next turn sooner. If
+ * the writer pauses, the request would only take the lease from the next node.
+ */
+static bool answer_wants_lease(const struct database *db)
+{
+    return proposal_waits(db) &&
+           !(db->lease.returned && db->lease.turns.pauses);
 }
 
 /* Is it time to ask? A lease that is in use is renewed in good time. */
@@ -17,8 +31,9 @@ static bool is_due(struct database *db)
     uint64_t left = is_valid(db) ? db->lease.until_us - now(db) : 0;
 
     if (!db->lease.held) {
-        return !list_empty(&db->waiters) || proposal_waits(db) ||
-               is_importing(db) || restore_is_running(db->restore) ||
+        return !list_empty(&db->waiters) || answer_wants_lease(db) ||
+               is_next_writer(db) || is_importing(db) ||
+               restore_is_running(db->restore) ||
                (writer != NULL && writer->confirm_us != 0);
     }
     if (!lease_is_used(db)) {
@@ -109,8 +124,27 @@ void lease_claim(struct database *db)
     }
 }
 
+/* Predicts once per transaction, so a recalled lease is not requested again. A
+ * replay of the log predicts nothing. */
+static void predict_writer(struct database *db)
+{
+    struct lease_state *lease = &db->lease;
+    uint64_t seen = lease->turns.seen_txid;
+
+    if (db->m == NULL || db->m->position.txid == seen) {
+        return;
+    }
+    lease->turns.seen_txid = db->m->position.txid;
+    lease->wanted_until_us = 0;
+    if (db->m->position.txid == seen + 1 && db->caught_up && !lease->held &&
+        is_distant(db) && rotation_next(db->m) == db->env->node_id) {
+        lease->wanted_until_us = now(db) + WANTED_US;
+    }
+}
+
 void lease_step(struct database *db)
 {
+    predict_writer(db);
     lease_release_if_due(db);
     maybe_ask(db);
 }

@@ -22,6 +22,10 @@ struct lease_state {
      * `term` is then the last one in which the proposal was sent. */
     bool returned;
 
+    /* The node expects to write next, and wants the lease until then even if no
+     * session waits (rotation.h). */
+    uint64_t wanted_until_us;
+
     /* All requests up to the next release carry this number. */
     uint64_t request;
     bool asked; /* The last request has not been answered. */
@@ -35,8 +39,10 @@ struct lease_state {
     struct lease_turns {
         uint64_t txid, released_us; /* The last release left this txid. */
         uint64_t not_before_us;     /* An expected recall never came. */
-        bool expected; /* This lease, or the last, had no recall. */
-        bool decided;  /* This lease has been looked at. */
+        uint64_t seen_txid; /* The last prediction followed this txid. */
+        bool expected;      /* This lease, or the last, had no recall. */
+        bool pauses;        /* A distant node was idle before its last lease. */
+        bool decided;       /* This lease has been looked at. */
     } turns;
 };
 

@@ -63,6 +63,96 @@ static void single_writes_take_one_or_two_round_trips(void **state)
     sim_free(s);
 }
 
+/* Commits wait for the report of the leader, which learns of a commit last. */
+static struct sim *start_with_readers(void)
+{
+    struct sim *s = start(false, MUTANT_NONE);
+
+    for (unsigned i = 0; i < 3; i++) {
+        s->nodes[i].node.own_options.read_your_writes = READ_YOUR_WRITES_ALWAYS;
+        (void)timing_write(s, i);
+    }
+    pass(s, 5 * SECOND);
+    return s;
+}
+
+static void the_next_node_in_turn_has_the_lease_in_advance(void **state)
+{
+    struct sim *s = start_with_readers();
+
+    (void)state;
+    assert_median(s, "in turn with readers, every 0.1 s", 0, 1, 100 * MS, 2.3);
+    assert_median(s, "in turn with readers, every 1.5 s", 0, 1, 1500 * MS, 2.3);
+    assert_median(s, "the same in reverse order", 0, 2, 1500 * MS, 2.3);
+    assert_int_equal(s->report.conflicts, 0);
+    sim_free(s);
+}
+
+static bool holds_lease(struct sim *s, unsigned node)
+{
+    return node_db(&s->nodes[node], 0)->lease.held;
+}
+
+/* The order is the leader, `follower` and `third`. It ends before `third`. */
+static void write_in_turn(struct sim *s, unsigned follower, unsigned third)
+{
+    const unsigned order[] = {3 - follower - third, follower, third};
+
+    for (unsigned i = 0; i < 11; i++) {
+        (void)timing_write(s, order[i % 3]);
+        pass(s, 200 * MS);
+    }
+    assert_true(holds_lease(s, third));
+}
+
+static void a_wrong_prediction_costs_one_recall(void **state)
+{
+    struct sim *s = start_with_readers();
+    unsigned leader = timing_leader(s, timing_shard());
+    unsigned follower = (leader + 1) % 3, third = (leader + 2) % 3;
+
+    (void)state;
+    write_in_turn(s, follower, third);
+    assert_true(round_trips(timing_write(s, follower)) <= 4.4);
+    pass(s, 200 * MS);
+    assert_false(holds_lease(s, third));
+    sim_free(s);
+}
+
+static void a_lease_in_advance_is_returned_if_nobody_writes(void **state)
+{
+    struct sim *s = start_with_readers();
+    unsigned leader = timing_leader(s, timing_shard());
+
+    (void)state;
+    write_in_turn(s, (leader + 1) % 3, (leader + 2) % 3);
+    pass(s, 4 * SECOND);
+    for (unsigned i = 0; i < 3; i++) {
+        assert_false(holds_lease(s, i));
+    }
+    sim_free(s);
+}
+
+/* The node with the lease is cut off, perhaps in the middle of a renewal. */
+static void the_predicted_writer_may_fall_silent(void **state)
+{
+    (void)state;
+    for (unsigned round = 0; round < 8; round++) {
+        struct sim *s = start_with_readers();
+        unsigned leader = timing_leader(s, timing_shard());
+        unsigned follower = (leader + 1) % 3, third = (leader + 2) % 3;
+
+        write_in_turn(s, follower, third);
+        pass(s, round * 20 * MS);
+        timing_isolate(s, third, true);
+        assert_true(timing_write(s, follower) < 5 * SECOND);
+        timing_isolate(s, third, false);
+        (void)timing_write(s, third);
+        assert_int_equal(s->report.conflicts, 0);
+        sim_free(s);
+    }
+}
+
 static void assert_rate(unsigned per_node, enum read_your_writes mode,
                         double least)
 {
@@ -214,6 +304,10 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(single_writes_take_one_or_two_round_trips),
+        cmocka_unit_test(the_next_node_in_turn_has_the_lease_in_advance),
+        cmocka_unit_test(a_wrong_prediction_costs_one_recall),
+        cmocka_unit_test(a_lease_in_advance_is_returned_if_nobody_writes),
+        cmocka_unit_test(the_predicted_writer_may_fall_silent),
         cmocka_unit_test(busy_writers_on_all_nodes_share_round_trips),
         cmocka_unit_test(no_returned_commit_is_lost_to_a_new_leader),
         cmocka_unit_test(no_returned_commit_is_lost_to_a_reelected_leader),
