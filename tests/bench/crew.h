@@ -43,7 +43,8 @@ struct seat {
     uint64_t us;              /* how long */
     unsigned pause_us;        /* between two transactions */
     int threads, connections; /* more than its own one, which do the same */
-    int turn, turns; /* TASK_PACED: this is worker `turn` of `turns`. */
+    int turn, turns;   /* TASK_PACED: this is worker `turn` of `turns`. */
+    bool random_order; /* TASK_PACED: the turns follow no pattern. */
 
     volatile int ready;
     uint64_t ops;        /* acknowledged transactions */

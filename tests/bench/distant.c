@@ -22,6 +22,8 @@ static const struct workload distant[] = {
      1, .placement = ON_ALL_NODES, .pause_us = 100000},
     {"D-turns-idle", "a write on each node in turn, 1.5 s apart", TASK_PACED, 0,
      3, 1, .placement = ON_ALL_NODES, .pause_us = 1500000},
+    {"D-random", "a write on a random node every 0.1 s", TASK_PACED, 0, 3, 1,
+     .placement = ON_ALL_NODES, .pause_us = 100000, .random_order = true},
     {"D-3", "one busy writer on each distant node", TASK_INSERT, 0, 3, 1,
      .placement = ON_ALL_NODES},
     {"D-12", "four busy writers on each distant node", TASK_INSERT, 0, 12, 1,
@@ -108,6 +110,7 @@ static int start_workers(struct run *run)
         uint64_t cycle_us = (uint64_t)w->writers * (w->pause_us + WRITE_US);
         s->rows = s->us > cycle_us ? (int64_t)(s->us / cycle_us) : 1;
         s->turn = i;
+        s->random_order = w->random_order;
         s->turns = w->writers;
     }
     crew_spawn(&run->crew);

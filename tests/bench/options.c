@@ -27,7 +27,7 @@ const char options_help[] =
     "                   W1-read W2-16-read W2-16-all W3-4 W3-all\n"
     "                   R1 R2 R2-16 R2-follower R3 R4\n"
     "                   D-leader D-follower D-follower-idle D-turns\n"
-    "                   D-turns-idle D-3 D-12 (D: all seven)\n"
+    "                   D-turns-idle D-random D-3 D-12 (D: all eight)\n"
     "                   L C-10k C-100k C-100k-nosync C-far C-image F F-both\n"
     "                   M-1 M-16 M-64\n"
     "                   I G6 G9 T (T: where the time of a commit goes)\n"

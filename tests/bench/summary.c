@@ -43,6 +43,8 @@ static const struct row distant_rows[] = {
      NULL},
     {"a write on each node in turn, 1.5 s apart", "D-turns-idle", "p50_trips",
      NULL, NULL},
+    {"a write on a random node every 0.1 s", "D-random", "p50_trips", NULL,
+     NULL},
     {"3 writers, commits per round trip", "D-3", "commits_per_trip", NULL,
      NULL},
     {"12 writers, commits per round trip", "D-12", "commits_per_trip", NULL,

@@ -9,6 +9,7 @@
 #include <time.h>
 
 #include "base/clock.h"
+#include "base/hash_table.h"
 #include "tests/bench/crew.h"
 #include "tests/bench/process.h"
 
@@ -198,13 +199,24 @@ static void sleep_until(uint64_t us)
     }
 }
 
+static int writer_of(const struct seat *s, int write)
+{
+    uint64_t n = s->random_order ? hash_bytes(&write, sizeof write) >> 16
+                                 : (uint64_t)write;
+
+    return (int)(n % (uint64_t)s->turns);
+}
+
 static int paced(struct worker *w)
 {
     struct crew_memory *m = w->memory;
     struct seat *s = w->seat;
 
-    for (; s->ops < (uint64_t)s->rows; s->ops++) {
-        while (m->paced % s->turns != s->turn) {
+    for (int write = 0; write < s->rows * s->turns; write++) {
+        if (writer_of(s, write) != s->turn) {
+            continue;
+        }
+        while (m->paced != write) {
             sleep_us(s->pause_us / 2);
         }
         sleep_until((m->paced > 0 ? m->paced_us : m->start_us) + s->pause_us);
@@ -215,6 +227,7 @@ static int paced(struct worker *w)
         }
         m->paced_us = clock_us();
         note(w, (double)(m->paced_us - from));
+        s->ops++;
         m->paced++;
     }
     return 0;

@@ -22,6 +22,7 @@ struct workload {
     int readers; /* So many other nodes are read now and then, unmeasured. */
     enum placement placement;
     unsigned pause_us;    /* The pause before each write of TASK_PACED. */
+    bool random_order;    /* Its writers take their turns in no pattern. */
     const char *compared; /* The arms that -compare runs, as "a,b", or NULL. */
     double compared_seconds; /* The length of a round there, if it is not 0. */
 };
