@@ -8,6 +8,7 @@
  * first member of a connection points to its VFS, and each copy has its own
  * list of those. If no copy matches, the call goes where it would have gone
  * without this library. */
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
@@ -41,21 +42,26 @@ static const void *first_member(const void *object)
     return member;
 }
 
+/* The copy that this thread has used last. */
+static _Thread_local struct {
+    const void *vfs;
+    const struct copy_calls *calls;
+} last __attribute__((tls_model("initial-exec")));
+
+static bool is_last_used(const void *connection)
+{
+    return last.calls != NULL && last.vfs == first_member(connection);
+}
+
 /* Returns the functions for a connection. If it belongs to no known copy, only
  * the function `name` is looked up into *unknown. */
 static const struct copy_calls *calls_for(const void *connection,
                                           const void *caller, const char *name,
                                           struct copy_calls *unknown)
 {
-    static _Thread_local struct {
-        const void *vfs;
-        const struct copy_calls *calls;
-    } last __attribute__((tls_model("initial-exec")));
-    const void *vfs = first_member(connection);
-
-    if (vfs != last.vfs || last.calls == NULL) {
-        last.calls = copy_calls_by_vfs(vfs);
-        last.vfs = vfs;
+    if (!is_last_used(connection)) {
+        last.vfs = first_member(connection);
+        last.calls = copy_calls_by_vfs(last.vfs);
     }
     if (last.calls != NULL) {
         return last.calls;
@@ -64,17 +70,32 @@ static const struct copy_calls *calls_for(const void *connection,
     return unknown;
 }
 
-int sqlite3_step(struct sqlite3_stmt *statement)
+static int step(const struct copy_calls *c, struct sqlite3_stmt *statement)
 {
-    struct copy_calls unknown;
-    const struct copy_calls *c =
-        calls_for(first_member(statement), CALLER, __func__, &unknown);
-
     if (c->step == NULL) {
         return SQLITE_MISUSE;
     }
     return c->results != NULL ? c->results->step(c->step, statement)
                               : c->step(statement);
+}
+
+__attribute__((noinline)) static int find_and_step(
+    struct sqlite3_stmt *statement, const void *caller)
+{
+    struct copy_calls unknown;
+
+    return step(
+        calls_for(first_member(statement), caller, "sqlite3_step", &unknown),
+        statement);
+}
+
+/* Both calls are tail calls. A read returns from system calls through every
+ * frame that is left here, and the processor mispredicts each such return. */
+int sqlite3_step(struct sqlite3_stmt *statement)
+{
+    return is_last_used(first_member(statement))
+               ? step(last.calls, statement)
+               : find_and_step(statement, CALLER);
 }
 
 static int before_read(const struct copy_calls *c, struct sqlite3 *db,

@@ -182,27 +182,19 @@ static int control(int which, int fd, int command, void *argument,
     return NEXT(which, int, int, int, ...)(fd, command, argument);
 }
 
-#define ARGUMENT(command, argument)        \
-    do {                                   \
-        va_list args;                      \
-        va_start(args, command);           \
-        (argument) = va_arg(args, void *); \
-        va_end(args);                      \
-    } while (0)
+/* These are fcntl and fcntl64. With a va_list the compiler makes no tail call,
+ * and Linux passes a variadic pointer like a declared one on every processor.
+ */
+EXPORT int shim_fcntl(int fd, int command, void *argument) __asm__("fcntl");
+EXPORT int shim_fcntl64(int fd, int command, void *argument) __asm__("fcntl64");
 
-EXPORT int fcntl(int fd, int command, ...)
+int shim_fcntl(int fd, int command, void *argument)
 {
-    void *argument;
-
-    ARGUMENT(command, argument);
     return control(FCNTL, fd, command, argument, CALLER);
 }
 
-EXPORT int fcntl64(int fd, int command, ...)
+int shim_fcntl64(int fd, int command, void *argument)
 {
-    void *argument;
-
-    ARGUMENT(command, argument);
     return control(FCNTL64, fd, command, argument, CALLER);
 }
 

@@ -16,7 +16,7 @@ static struct list clients;
 /* The process's pid, in a page that the kernel empties in every child, however
  * it was forked: a read of memory where getpid would be a system call, several
  * for each statement. NULL where the kernel has no such page. */
-static _Atomic pid_t *own_pid;
+static _Atomic pid_t *_Atomic own_pid;
 
 static void before_fork(void)
 {
@@ -64,16 +64,15 @@ static void install(void)
 
 pid_t guest_fork_pid(void)
 {
-    pid_t pid;
+    _Atomic pid_t *known = own_pid;
+    pid_t pid = known != NULL ? *known : 0;
 
-    pthread_once(&once, install);
-    if (own_pid == NULL) {
-        return getpid();
-    }
-    pid = atomic_load_explicit(own_pid, memory_order_relaxed);
     if (pid == 0) {
+        pthread_once(&once, install);
         pid = getpid();
-        atomic_store_explicit(own_pid, pid, memory_order_relaxed);
+        if (own_pid != NULL) {
+            *own_pid = pid;
+        }
     }
     return pid;
 }
