@@ -72,6 +72,16 @@ int by_hand_detach(struct node *n, const char *name, char *why, size_t size)
         snprintf(why, size, "this node has no database %s", name);
         return ERR_NOT_FOUND;
     }
+    /* The cluster could accept the import later, and never get its content. */
+    if (db->copy.state == DB_ENROLLING && copy_has_content(&db->copy) &&
+        db->copy.blocked == BLOCKED_NONE && !copy_is_leaving(db)) {
+        snprintf(why, size,
+                 "cannot detach %s yet: shard %u has not decided its import. "
+                 "Try again; if this persists, check with marmot status that "
+                 "the shard has a leader",
+                 name, db->group);
+        return ERR_BUSY;
+    }
     if (!copy_is_leaving(db)) {
         log_info("detaching", "db=%s path=%s", name, db->path);
         detach_begin(db, REMOVAL_DETACH, NULL);

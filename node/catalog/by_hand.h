@@ -8,7 +8,8 @@
 
 int by_hand_attach(struct node *n, const char *name, const char *path,
                    char *why, size_t size);
-/* Let it go here; it stays in the cluster, and the file stays as it is. */
+/* Let it go here; it stays in the cluster, and the file stays as it is.
+ * Returns ERR_BUSY while the shard has not decided the import of the file. */
 int by_hand_detach(struct node *n, const char *name, char *why, size_t size);
 /* Let it go everywhere; each node puts its file aside. */
 int by_hand_drop(struct node *n, const char *name, struct catalog_request **out,

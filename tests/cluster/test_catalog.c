@@ -152,6 +152,34 @@ static void a_command_without_a_verdict_ends_and_is_not_repeated(void **state)
     finish(s, r, ERR_NO_LEADER, 0);
 }
 
+static void a_detach_waits_for_the_verdict_of_the_import(void **state)
+{
+    struct sim *s = start(3);
+    struct sim_node *c = &s->nodes[C];
+    char why[TEXT_MAX];
+
+    (void)state;
+    s->net.orderly = false;
+    s->net.gate = drop_proposals_of_c;
+    node_kill(c, false);
+    file_bring_new(&c->files[1]);
+    pass(s, 5 * SECOND);
+    node_start(c);
+    pass(s, 2 * SECOND);
+    assert_int_equal(node_db(c, 1)->copy.state, DB_ENROLLING);
+    assert_int_equal(by_hand_detach(&c->node, sim_places[1], why, sizeof why),
+                     ERR_BUSY);
+    s->net.gate = NULL;
+    pass(s, 5 * SECOND);
+    assert_true(node_is_ready(&s->nodes[A], 1));
+    assert_int_equal(by_hand_detach(&c->node, sim_places[1], why, sizeof why),
+                     0);
+    node_turn_soon(c);
+    pass(s, SECOND);
+    assert_null(node_db(c, 1));
+    sim_free(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -160,6 +188,7 @@ int main(void)
         cmocka_unit_test(a_lost_command_is_repeated),
         cmocka_unit_test(a_drop_that_a_rename_overtook_reports_its_rejection),
         cmocka_unit_test(a_command_without_a_verdict_ends_and_is_not_repeated),
+        cmocka_unit_test(a_detach_waits_for_the_verdict_of_the_import),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
