@@ -19,6 +19,11 @@ struct known_position {
     struct position base, position;
     uint64_t checksum;
     uint32_t pages;
+    /* A large transaction has `parts` earlier entries with the same token. Such
+     * an entry has `is_part` and its `number`, and names no state. */
+    struct token token;
+    bool is_part;
+    uint32_t number, parts;
 };
 
 /* The positions of one database, in the order of the log. */
@@ -82,11 +87,18 @@ static bool read_entry(const struct entry *e, struct known_position *f)
                                      .pages = e->enroll.pages};
         return true;
     }
+    if (e->kind == ENTRY_CHANGE && e->change.action == CHANGE_ENROLL) {
+        *f = (struct known_position){.db = e->change.token,
+                                     .enrolled = true,
+                                     .checksum = e->change.checksum,
+                                     .pages = e->change.pages};
+        return true;
+    }
     if (e->kind == ENTRY_ADOPT) {
         read_adopted(&e->move, f);
         return true;
     }
-    if (e->kind != ENTRY_TXN) {
+    if (e->kind != ENTRY_TXN && e->kind != ENTRY_PART) {
         return false;
     }
     *f = (struct known_position){
@@ -95,7 +107,11 @@ static bool read_entry(const struct entry *e, struct known_position *f)
         .position =
             position_next(&t->base, &t->token, t->db_pages, t->checksum),
         .checksum = t->checksum,
-        .pages = t->db_pages};
+        .pages = t->db_pages,
+        .token = t->token,
+        .is_part = e->kind == ENTRY_PART,
+        .number = t->number,
+        .parts = t->parts};
     return true;
 }
 
@@ -114,6 +130,32 @@ void known_positions_add(struct group_state *g, const void *bytes, size_t len)
     *f = found;
     list_init(&f->link);
     list_push(&find_or_add(g, &f->db)->positions, &f->link);
+}
+
+static bool has_part(const struct known_database *k,
+                     const struct known_position *txn, uint32_t number)
+{
+    for (struct list *l = txn->link.prev; l != &k->positions; l = l->prev) {
+        const struct known_position *f =
+            LIST_ENTRY(l, struct known_position, link);
+        if (f->is_part && f->number == number &&
+            token_equal(&f->token, &txn->token)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The state machine rejects a transaction if one of its parts was lost. */
+static bool continues(const struct known_database *k,
+                      const struct known_position *f, const struct position *at)
+{
+    bool accepted = !f->is_part && position_equal(&f->base, at);
+
+    for (uint32_t i = 0; accepted && i < f->parts; i++) {
+        accepted = has_part(k, f, i);
+    }
+    return accepted;
 }
 
 /* Nobody knows which of the last entries were committed, and some that were
@@ -143,7 +185,7 @@ void known_positions_place(struct group_state *g, struct database *db,
     for (struct list *l = k->positions.next; l != &k->positions; l = l->next) {
         const struct known_position *f =
             LIST_ENTRY(l, struct known_position, link);
-        if (!f->enrolled && !(known && position_equal(&f->base, &at))) {
+        if (!f->enrolled && !(known && continues(k, f, &at))) {
             continue;
         }
         known = true;

@@ -218,6 +218,64 @@ static void what_comes_back_from_another_group_is_known_again(void **state)
     assert_at(o, &p);
 }
 
+static void an_enrollment_with_a_token_is_a_beginning(void **state)
+{
+    struct own_log *o = *state;
+    struct entry_change e = {.action = CHANGE_ENROLL,
+                             .token = uuid,
+                             .node = 1,
+                             .name = "main",
+                             .page_size = 512,
+                             .pages = PLACE_PAGES,
+                             .checksum = 100};
+    struct position p;
+    struct buf out;
+
+    buf_init(&out, PACKET_BYTES_MAX);
+    add(o, entry_encode_change(&e, &out), &out);
+    p = accepted(o, 101);
+    place_scan(o->p, 101);
+    o->p->db.copy_rw.located = false;
+    known_positions_place(&o->group, &o->p->db, NULL);
+    assert_at(o, &p);
+}
+
+/* Proposes a transaction of two parts, of which the first `sent` arrive. */
+static struct position in_parts(struct own_log *o, uint32_t sent, uint64_t sum)
+{
+    struct entry_txn e = {.db = uuid,
+                          .base = o->at,
+                          .token = {1, 2, sum, 3},
+                          .pages = {.page_size = 512, .count = 1}};
+    static const uint8_t image[512];
+    const uint32_t page = 1;
+    struct buf out;
+
+    for (e.number = 0; e.number < sent; e.number++) {
+        buf_init(&out, PACKET_BYTES_MAX);
+        add(o, entry_encode_txn(ENTRY_PART, &e, &page, image, &out), &out);
+    }
+    e.number = 0;
+    e.parts = 2;
+    e.db_pages = PLACE_PAGES;
+    e.checksum = sum;
+    buf_init(&out, PACKET_BYTES_MAX);
+    add(o, entry_encode_txn(ENTRY_TXN, &e, &page, image, &out), &out);
+    return position_next(&e.base, &e.token, e.db_pages, e.checksum);
+}
+
+static void a_transaction_counts_only_with_all_its_parts(void **state)
+{
+    struct own_log *o = *state;
+    struct position p;
+
+    (void)in_parts(o, 1, 101);
+    o->at = in_parts(o, 2, 102);
+    p = accepted(o, 103);
+    place_from_start(o, 103);
+    assert_at(o, &p);
+}
+
 static void without_a_beginning_nothing_is_known(void **state)
 {
     struct own_log *o = *state;
@@ -240,6 +298,8 @@ int main(void)
         T(a_state_that_was_never_accepted_is_not_found),
         T(from_the_enrolment_on_all_is_known),
         T(what_comes_back_from_another_group_is_known_again),
+        T(an_enrollment_with_a_token_is_a_beginning),
+        T(a_transaction_counts_only_with_all_its_parts),
         T(without_a_beginning_nothing_is_known),
     };
 
