@@ -54,6 +54,7 @@ void dropped_part(struct node *n, struct database *db)
     file_position_parted(db);
     lease_moved(db); /* what takes its place has none */
     db->group = placement_group(db->name, n->options->shards);
+    catalog_reindex(n, db);
     db_group_meet(n, db); /* not this one, which has a `local` yet */
     m->local = NULL;
 }
@@ -77,14 +78,20 @@ static bool awaits_first_install(const struct node *n,
            member_file_was_not_replaced(n->options, db);
 }
 
+/* Returns true if this process has served or fetched the file as a copy of the
+ * database. A match in a log that is being replayed does not count. */
+static bool has_been_in_use(const struct copy *c)
+{
+    return c->state == DB_READY || c->state == DB_FETCHING || c->watched ||
+           c->fetch.installed_us != 0;
+}
+
 void dropped_now(struct node *n, struct database *db)
 {
     bool foreign = !has_its_content(db) || awaits_first_install(n, db);
 
-    /* One that has come from another group may be in use before this one's log
-     * has been read: then it is its, for sure. */
-    if (!n->group[db->group].caught_up && db->copy.state != DB_READY &&
-        db->copy.state != DB_FETCHING) {
+    /* A database that has moved can be in use before this log has been read. */
+    if (!n->group[db->group].caught_up && !has_been_in_use(&db->copy)) {
         dropped_part(n, db);
         return;
     }

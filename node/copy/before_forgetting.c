@@ -426,6 +426,22 @@ static bool is_to_follow(const struct node *n, const struct database *db)
            has_content(machine_find(m, db->name));
 }
 
+/* Returns true if a database has moved into the shard, and its local file still
+ * follows the old shard, whose log this node has not read as far. */
+static bool awaits_moved_file(const struct node *n, unsigned group)
+{
+    const struct list *all = &n->group[group].machine.dbs;
+
+    for (const struct list *l = all->next; l != all; l = l->next) {
+        const struct machine_db *m = LIST_ENTRY(l, struct machine_db, link);
+        if (m->local == NULL && !m->frozen &&
+            catalog_find_uuid(n, &m->uuid) != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool forgetting_may_take(struct node *n, unsigned group)
 {
     for_each_in_shard (db, n, group) {
@@ -433,7 +449,7 @@ bool forgetting_may_take(struct node *n, unsigned group)
             return false;
         }
     }
-    return n->group[group].caught_up;
+    return n->group[group].caught_up && !awaits_moved_file(n, group);
 }
 
 bool forgetting_may_restore(struct node *n, unsigned group)

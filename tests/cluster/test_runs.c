@@ -6,7 +6,6 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
-#include <string.h>
 
 #include <cmocka.h>
 #include <stdio.h>
@@ -75,18 +74,13 @@ static void nothing_is_lost_in_many_runs(void **state)
  * log has been read.  */
 static void what_came_from_another_group_is_dropped(void **state)
 {
-    unsigned gaps = 0;
-
     (void)state;
     for (uint64_t seed = 687; seed < 687 + SEEDS / 5; seed++) {
         struct sim_plan plan = sim_plan_of(seed);
         struct sim_report r;
         plan.far_names = true;
         r = sim_run(&plan);
-        /* A few such runs in a thousand meet a gap of docs/TESTING.md. */
-        if (strstr(r.why, "what its file may lose") != NULL && gaps++ == 0) {
-            print_message("known gap in seed %llu\n", (unsigned long long)seed);
-        } else if (r.violated) {
+        if (r.violated) {
             fail_msg("seed %llu: %s", (unsigned long long)seed, r.why);
         }
     }

@@ -1,0 +1,162 @@
+/* A database moves between shards while one node reads the two logs out of
+ * order. test_runs.c has random runs with such moves. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "base/log.h"
+#include "node/catalog/by_hand.h"
+#include "node/cluster/move.h"
+#include "tests/sim/check.h"
+
+#define KEEP 16u
+
+enum { A, B, C };
+
+static void pass(struct sim *s, uint64_t us)
+{
+    if (!sim_pass(s, us)) {
+        fail_msg("%s", s->report.why);
+    }
+}
+
+/* Starts the first `running` of three voters. A imports a database into shard
+ * 0. */
+static struct sim *start(unsigned running)
+{
+    struct sim_plan plan = {.seed = 1,
+                            .voters = 3,
+                            .steady = true,
+                            .log_entries_keep = KEEP,
+                            .log_bytes_keep = 1u << 30};
+    struct sim *s = sim_new(&plan);
+
+    log_set_level(LOG_ERROR + 1);
+    s->calm = true;
+    s->net.orderly = false; /* The gate loses packets. */
+    guests_init(&s->nodes[A]);
+    file_bring_new(&s->nodes[A].files[0]);
+    for (unsigned k = 0; k < running; k++) {
+        node_start(&s->nodes[k]);
+    }
+    pass(s, 10 * SECOND);
+    return s;
+}
+
+static void move_to_shard_1(struct sim *s)
+{
+    char why[TEXT_MAX] = "";
+
+    if (move_rename(&s->nodes[A].node, "shops", "shops-3", NULL, why,
+                    sizeof why) != 0) {
+        fail_msg("%s", why);
+    }
+    node_turn_soon(&s->nodes[A]);
+    pass(s, 2 * SECOND);
+    assert_int_equal(node_db(&s->nodes[A], 0)->group, 1);
+}
+
+static void commit(struct sim *s, unsigned count)
+{
+    for (unsigned i = 0; i < count; i++) {
+        guest_ask(s->nodes[A].guests[0]);
+        pass(s, 200 * MS);
+    }
+}
+
+static bool hide_shard_1_from_c(struct sim *s, unsigned from, unsigned to,
+                                const struct packet *p)
+{
+    (void)s;
+    (void)from;
+    return to != C || p->group != 1 || p->kind != PACKET_RAFT;
+}
+
+static bool hide_shard_0_from_c(struct sim *s, unsigned from, unsigned to,
+                                const struct packet *p)
+{
+    (void)s;
+    (void)from;
+    return to != C || p->group != 0 || p->kind != PACKET_RAFT;
+}
+
+static void the_new_shard_keeps_its_log_until_the_file_follows(void **state)
+{
+    struct sim *s = start(3);
+    struct sim_node *c = &s->nodes[C];
+    uint64_t images = s->report.images;
+
+    (void)state;
+    s->net.gate = hide_shard_0_from_c;
+    move_to_shard_1(s);
+    commit(s, 4 * KEEP);
+    assert_int_equal(node_db(c, 0)->group, 0);
+    assert_true(disk_snapshot_index(&s->nodes[A], 1) > 0);
+    assert_int_equal(disk_snapshot_index(c, 1), 0);
+    s->net.gate = NULL;
+    pass(s, 5 * SECOND);
+    assert_int_equal(node_db(c, 0)->copy.at.position.txid, check_txid(s, 0));
+    assert_int_equal(s->report.images, images);
+    commit(s, 10);
+    assert_true(disk_snapshot_index(c, 1) > 0);
+    sim_free(s);
+}
+
+/* C has no file yet, and its flag has the old name. */
+static void a_name_that_a_move_frees_returns_to_its_shard(void **state)
+{
+    struct sim *s = start(2);
+    const struct database *db;
+
+    (void)state;
+    s->net.gate = hide_shard_0_from_c;
+    node_start(&s->nodes[C]);
+    move_to_shard_1(s);
+    s->net.gate = NULL;
+    pass(s, 5 * SECOND);
+    db = node_db(&s->nodes[C], 0);
+    assert_null(db->m);
+    assert_true(db->catalog.name_released);
+    assert_int_equal(db->entry.shard, 0);
+    sim_free(s);
+}
+
+/* C learns of the move from a snapshot, and reads the drop right behind it. */
+static void a_drop_in_the_new_shard_reaches_a_file_with_a_gap(void **state)
+{
+    struct sim *s = start(2);
+    struct sim_node *c = &s->nodes[C];
+    char why[TEXT_MAX];
+
+    (void)state;
+    s->net.gate = hide_shard_1_from_c;
+    node_start(c);
+    pass(s, 5 * SECOND);
+    assert_true(node_is_ready(c, 0));
+    move_to_shard_1(s);
+    commit(s, 8 * KEEP + KEEP / 2);
+    assert_int_equal(
+        by_hand_drop(&s->nodes[A].node, "shops-3", NULL, why, sizeof why), 0);
+    node_turn_soon(&s->nodes[A]);
+    pass(s, SECOND);
+    s->net.gate = NULL;
+    pass(s, 10 * SECOND);
+    assert_true(s->report.installs > 0);
+    assert_null(check_name(s, 0, 0));
+    assert_int_equal(file_now(&c->files[0])->pages, 0);
+    sim_free(s);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_new_shard_keeps_its_log_until_the_file_follows),
+        cmocka_unit_test(a_name_that_a_move_frees_returns_to_its_shard),
+        cmocka_unit_test(a_drop_in_the_new_shard_reaches_a_file_with_a_gap),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
