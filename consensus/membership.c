@@ -224,6 +224,19 @@ static bool must_stay(struct group *g, uint64_t id)
     return now - g->kept_ms < KEPT_MS;
 }
 
+/* Returns true if may_go cannot have seen all proposals of the member yet. */
+static bool has_unapplied_proposals(const struct group *g, uint64_t id)
+{
+    const struct member *m = groups_member(g->all, id);
+    unsigned slot = m == NULL ? 0 : (unsigned)(m - g->all->members);
+    raft_index applied = core_applied(g->core);
+
+    /* An index from an earlier term can lie beyond the end of the log. */
+    return m != NULL &&
+           ((g->proposers >> slot & 1) != 0 ||
+            (applied < g->proposed[slot] && applied < core_last(g->core)));
+}
+
 /* Returns true when something was tried. Until then others may come: who leads
  * and leaves can hand over to nobody else, perhaps. */
 static bool start_removal(struct group *g, uint64_t id, int *rv)
@@ -232,7 +245,7 @@ static bool start_removal(struct group *g, uint64_t id, int *rv)
         leadership_hand_over(g); /* who takes it does it */
         return g->transferring;
     }
-    if (must_stay(g, id)) {
+    if (must_stay(g, id) || has_unapplied_proposals(g, id)) {
         log_debug("member_kept", "shard=%u node=%" PRIu64, g->number, id);
         return false;
     }

@@ -51,6 +51,10 @@ static void take_proposal(struct groups *g, const struct member *from,
     if (!core_leads(group->core) || p->len == 0) {
         return; /* the origin proposes again when it hears who leads */
     }
+    /* The shard could no longer get the content that such an entry names. */
+    if (from->leaving && core_role(group->core, peer) < 0) {
+        return;
+    }
     if (is_full(g, p->len)) {
         if (groups_now(g) - g->full_said_ms >= FULL_PAUSE_MS) {
             g->full_said_ms = groups_now(g);
