@@ -81,6 +81,9 @@ static struct plan plan_unknown_name(const struct copy *c,
                    ? act_and_poll(ACTION_REPORT_REPLICA, REPORT_US)
                    : act(ACTION_WAIT);
     }
+    if (f->node_leaving && copy_has_content(c)) {
+        return act_and_poll(ACTION_REPORT_LEAVING, REPORT_US);
+    }
     if (c->kind == FILE_ROLLBACK) {
         return convert(c, f);
     }

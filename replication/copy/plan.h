@@ -18,6 +18,7 @@ enum copy_action {
     ACTION_ENROLL,
     ACTION_IMPORT_FILE, /* Make the file the first transaction. */
     ACTION_REPORT_REPLICA,
+    ACTION_REPORT_LEAVING,
     ACTION_REPORT_SHARD_FULL,
     ACTION_REPORT_NOT_IMPORTED,
 
@@ -105,6 +106,7 @@ struct copy_facts {
     /* These matter in DB_PLACING and DB_ENROLLING. */
     bool writer_waits;
     bool awaits_archive; /* The archive may still supply the content. */
+    bool node_leaving;   /* The node is being removed from the cluster. */
     bool shard_full;
     bool too_large;         /* The file does not fit into one transaction. */
     uint64_t entry_wait_us; /* The node must not propose before then. */

@@ -32,8 +32,7 @@ struct model_in {
 struct model_db {
     struct uuid uuid;
     bool dropped;
-    bool source_erased; /* The operator erased the import on a removed node. */
-    unsigned place;     /* of its file, on every node */
+    unsigned place; /* of its file, on every node */
     struct model_in in[SIM_SHARDS];
     struct position position; /* the newest */
     uint64_t imported;        /* This is the txid of the last import, or 0. */

@@ -99,21 +99,3 @@ void check_explain(struct sim *s)
     }
     violation(s, "the groups do not have the members that they should");
 }
-
-bool check_never_came(struct sim *s, unsigned db)
-{
-    const struct model_db *m = model_at(s->check, db, 0);
-    bool outside = m != NULL && m->source_erased;
-
-    if (m == NULL || m->position.txid > 0 || m->now.pages == 0) {
-        return false;
-    }
-    for (unsigned k = 0; k < s->n_nodes; k++) {
-        const struct file_state *f = file_now(&s->nodes[k].files[db]);
-        if (f->sum == m->now.sum && !s->nodes[k].out) {
-            return false;
-        }
-        outside = outside || f->sum == m->now.sum;
-    }
-    return outside;
-}

@@ -83,9 +83,6 @@ static void empty(struct sim_node *n, bool files)
     }
     for (unsigned i = 0; i < SIM_DBS; i++) {
         if (files) {
-            if (n->out && check_never_came(n->sim, i)) {
-                model_at(n->sim->check, i, 0)->source_erased = true;
-            }
             reader_end(&n->files[i]);
             file_remove(&n->files[i]);
         } else { /* nobody knows any more where it comes from */
@@ -488,22 +485,6 @@ static void correct_names(struct sim *s)
     }
 }
 
-/* The nodes say `nobody_has_it` of such a name. */
-static void drop_what_never_came(struct sim *s)
-{
-    char why[TEXT_MAX];
-
-    for (unsigned i = 0; s->calm && i < SIM_DBS; i++) {
-        struct sim_node *via =
-            check_never_came(s, i) ? any_that_listens(s) : NULL;
-        if (via != NULL && by_hand_drop(&via->node, check_name(s, i, 0), NULL,
-                                        why, sizeof why) == 0) {
-            s->report.never_came++;
-            node_turn_soon(via);
-        }
-    }
-}
-
 static void attach_missing(struct sim *s)
 {
     for (unsigned k = 0; k < s->n_nodes; k++) {
@@ -574,13 +555,10 @@ static void on_operate(struct sim *s, void *data)
     if (s->plan.members) {
         tidy(s);
     }
-    if (s->plan.names || s->report.never_came > 0) {
-        attach_missing(s);
-    }
     if (s->plan.names) {
+        attach_missing(s);
         correct_names(s);
     }
-    drop_what_never_came(s);
     if (s->faulty && s->plan.names && chance(s, 1, 4)) {
         race(s);
     }

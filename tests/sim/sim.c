@@ -43,7 +43,7 @@ static void print_report(uint64_t seed, const struct sim_report *r)
            " syncs=%" PRIu64 " members=%" PRIu64 "+%" PRIu64 "+%" PRIu64
            "+%" PRIu64 " drops=%" PRIu64 "+%" PRIu64 "+%" PRIu64 "+%" PRIu64
            " chained=%" PRIu64 " renames=%" PRIu64 " changes=%" PRIu64
-           " refusals=%" PRIu64 " never_came=%" PRIu64,
+           " refusals=%" PRIu64,
            seed, r->violated ? "VIOLATION" : "ok", r->hash,
            (uint64_t)(r->end_us / SECOND), r->events, r->entries, r->commits,
            r->conflicts, r->failures, r->unknown, r->kills, r->power_cuts,
@@ -52,7 +52,7 @@ static void print_report(uint64_t seed, const struct sim_report *r)
            r->transfers, r->images, r->retaken, r->resumed, r->snapshots,
            r->installs, r->catchups, r->asides, r->syncs, r->joins, r->removals,
            r->wipes, r->moves, r->drops, r->put_aside, r->attached, r->detached,
-           r->chained, r->renames, r->changes, r->refusals, r->never_came);
+           r->chained, r->renames, r->changes, r->refusals);
     for (unsigned i = 0; i < FILE_FAULTS; i++) {
         printf("%s%" PRIu64, i == 0 ? " file_faults=" : "+", r->file_faults[i]);
     }

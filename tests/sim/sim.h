@@ -150,7 +150,7 @@ struct sim_report {
      * old for their log; files kept aside; syncs of files */
     uint64_t snapshots, installs, catchups, asides, syncs;
     /* databases; and files of theirs */
-    uint64_t drops, put_aside, attached, detached, renames, never_came;
+    uint64_t drops, put_aside, attached, detached, renames;
     uint64_t file_faults[FILE_FAULTS], imports, backups;
     bool violated;
     char why[512];
@@ -453,9 +453,6 @@ void check_node(struct sim_node *n);
 bool check_drained(struct sim *s);
 /* One line for each thing that check_drained misses. */
 void check_explain(struct sim *s);
-/* Was it enrolled with a file that is now aside or on a former member, before
- * anybody had fetched it or written to it? */
-bool check_never_came(struct sim *s, unsigned db);
 uint64_t check_txid(struct sim *s, unsigned db);
 uint64_t check_entries(struct sim *s);
 

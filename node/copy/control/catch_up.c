@@ -212,6 +212,14 @@ static void cannot_enroll(struct database *db, const char *why)
     }
 }
 
+void catch_up_report_leaving(struct node *n, struct database *db)
+{
+    (void)n;
+    cannot_enroll(db,
+                  "the cluster does not know this database, and this node is "
+                  "being removed. Import the file on another voter");
+}
+
 void catch_up_report_shard_full(struct node *n, struct database *db)
 {
     char why[512];

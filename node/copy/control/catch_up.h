@@ -13,6 +13,7 @@ uint64_t catch_up_entry_wait_us(const struct node *n,
 void catch_up_enroll(struct node *n, struct database *db);
 void catch_up_import_file(struct node *n, struct database *db);
 void catch_up_report_replica(struct node *n, struct database *db);
+void catch_up_report_leaving(struct node *n, struct database *db);
 void catch_up_report_shard_full(struct node *n, struct database *db);
 void catch_up_report_not_imported(struct node *n, struct database *db);
 void catch_up_follow(struct node *n, struct database *db);

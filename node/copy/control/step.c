@@ -94,6 +94,7 @@ static void add_placing_facts(struct node *n, const struct database *db,
 {
     f->writer_waits = !list_empty(&db->waiters);
     f->awaits_archive = database_awaits_archive(db, NULL, 0);
+    f->node_leaving = n->removed;
     f->shard_full = n->group[db->group].machine.n_dbs >= GROUP_DATABASES_MAX;
     f->too_large =
         (uint64_t)db->checksum.pages * db->copy.page_size > TXN_BYTES_MAX;
@@ -160,6 +161,7 @@ static void (*const handlers[ACTION_COUNT])(struct node *,
     [ACTION_ENROLL] = catch_up_enroll,
     [ACTION_IMPORT_FILE] = catch_up_import_file,
     [ACTION_REPORT_REPLICA] = catch_up_report_replica,
+    [ACTION_REPORT_LEAVING] = catch_up_report_leaving,
     [ACTION_REPORT_SHARD_FULL] = catch_up_report_shard_full,
     [ACTION_REPORT_NOT_IMPORTED] = catch_up_report_not_imported,
     [ACTION_FOLLOW] = catch_up_follow,

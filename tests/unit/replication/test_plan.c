@@ -42,7 +42,8 @@ enum {
     SUSPECT = 1 << 25,
     OVERWRITTEN = 1 << 26,
     CLOSED = 1 << 27,
-    FAILED = 1 << 28 /* A job has just failed. */
+    FAILED = 1 << 28, /* A job has just failed. */
+    NODE_LEAVING = 1 << 29
 };
 
 struct scene {
@@ -87,6 +88,7 @@ static void set_scene(struct scene *s, enum db_state state, unsigned is)
                   .frozen = is & FROZEN,
                   .position.txid = is & (UNKNOWN_NAME | EMPTY_NAME) ? 0 : 5,
                   .writer_waits = is & WRITER,
+                  .node_leaving = is & NODE_LEAVING,
                   .shard_full = is & SHARD_FULL,
                   .too_large = is & TOO_LARGE,
                   .path = {.database = !(is & GARBAGE),
@@ -138,6 +140,8 @@ static void first_contact_follows_its_table(void **state)
         ROW(UNKNOWN_NAME, ENROLL),
         ROW(UNKNOWN_NAME | ROLLBACK, CONVERT),
         ROW(UNKNOWN_NAME | SHARD_FULL, REPORT_SHARD_FULL),
+        ROW(UNKNOWN_NAME | NODE_LEAVING, REPORT_LEAVING),
+        ROW(UNKNOWN_NAME | NODE_LEAVING | NO_FILE, WAIT),
         ROW(UNKNOWN_NAME | NO_FILE, WAIT),
         ROW(UNKNOWN_NAME | NO_FILE | SHARD_FULL, WAIT),
         ROW(UNKNOWN_NAME | NO_FILE | WRITER, ENROLL),

@@ -1,0 +1,134 @@
+/* A file is attached on a node that is being removed. The cluster must either
+ * get the file's content, or not enroll the database. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "base/log.h"
+#include "node/catalog/by_hand.h"
+#include "node/cluster/membership.h"
+#include "tests/sim/check.h"
+
+#define PLACE 1u /* Its name belongs to shard 1. */
+
+enum { A, B, C };
+
+static void pass(struct sim *s, uint64_t us)
+{
+    if (!sim_pass(s, us)) {
+        fail_msg("%s", s->report.why);
+    }
+}
+
+static bool hide_shard_0_from_c(struct sim *s, unsigned from, unsigned to,
+                                const struct packet *p)
+{
+    (void)s;
+    (void)from;
+    return to != C || p->group != 0 || p->kind != PACKET_RAFT;
+}
+
+/* Starts three voters. C has a file that it has not attached. */
+static struct sim *start(void)
+{
+    struct sim_plan plan = {
+        .seed = 1, .voters = 3, .members = true, .quiet = true};
+    struct sim *s = sim_new(&plan);
+    char why[TEXT_MAX];
+
+    log_set_level(LOG_ERROR + 1);
+    s->net.orderly = false; /* The gate loses packets. */
+    for (unsigned k = A; k <= C; k++) {
+        node_start(&s->nodes[k]);
+    }
+    pass(s, 5 * SECOND);
+    assert_int_equal(
+        by_hand_detach(&s->nodes[C].node, sim_places[PLACE], why, sizeof why),
+        0);
+    node_turn_soon(&s->nodes[C]);
+    pass(s, SECOND);
+    file_bring_new(&s->nodes[C].files[PLACE]);
+    return s;
+}
+
+static void remove_c(struct sim *s)
+{
+    char why[TEXT_MAX];
+
+    assert_int_equal(
+        membership_remove(&s->nodes[A].node, C + 1, why, sizeof why), 0);
+    node_turn_soon(&s->nodes[A]);
+}
+
+static void attach_on_c(struct sim *s)
+{
+    char path[64], why[TEXT_MAX];
+
+    path_of(&s->nodes[C], PLACE, path, sizeof path);
+    assert_int_equal(by_hand_attach(&s->nodes[C].node, sim_places[PLACE], path,
+                                    why, sizeof why),
+                     0);
+    node_turn_soon(&s->nodes[C]);
+}
+
+/* C does not learn of its removal. Slow disks widen the race. */
+static void an_import_that_races_with_the_removal_is_whole_or_void(void **state)
+{
+    unsigned enrolled = 0, tries = 0;
+
+    (void)state;
+    for (uint64_t us = 0; us < 200 * MS; us += 10 * MS, tries++) {
+        struct sim *s = start();
+
+        for (unsigned k = A; k <= C; k++) {
+            s->nodes[k].disk.low_us = s->nodes[k].disk.high_us = 40 * MS;
+        }
+        s->net.gate = hide_shard_0_from_c;
+        remove_c(s);
+        pass(s, us);
+        attach_on_c(s);
+        pass(s, 8 * SECOND);
+        assert_int_equal(check_registry(s)->n, 2);
+        if (check_name(s, PLACE, 0) != NULL) {
+            assert_true(node_is_ready(&s->nodes[A], PLACE) ||
+                        node_is_ready(&s->nodes[B], PLACE));
+            enrolled++;
+        }
+        sim_free(s);
+    }
+    assert_in_range(enrolled, 1, tries - 1);
+}
+
+static void a_node_that_knows_of_its_removal_imports_nothing(void **state)
+{
+    struct sim *s = start();
+    struct sim_node *c = &s->nodes[C];
+    char why[TEXT_MAX];
+
+    (void)state;
+    remove_c(s);
+    for (unsigned i = 0; i < 1000 && !c->node.removed; i++) {
+        pass(s, MS);
+    }
+    attach_on_c(s);
+    pass(s, 5 * SECOND);
+    assert_null(check_name(s, PLACE, 0));
+    assert_int_equal(node_db(c, PLACE)->copy.blocked, BLOCKED_NOT_ENROLLED);
+    assert_int_equal(
+        by_hand_detach(&c->node, sim_places[PLACE], why, sizeof why), 0);
+    sim_free(s);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(
+            an_import_that_races_with_the_removal_is_whole_or_void),
+        cmocka_unit_test(a_node_that_knows_of_its_removal_imports_nothing),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
