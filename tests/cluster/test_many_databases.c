@@ -39,7 +39,7 @@ static uint32_t *commits; /* These were acknowledged, by database. */
 
 static void pass(uint64_t us)
 {
-    hosts_pass(sim, us);
+    sim_pass(sim, us);
     if (sim->report.violated) {
         fail_msg("%s", sim->report.why);
     }

@@ -3,49 +3,30 @@
 
 #include <assert.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
-#include "base/out_of_memory.h"
 #include "consensus/groups_internal.h"
 #include "node/catalog/folder.h"
 #include "node/cluster/membership.h"
-#include "node/cluster/move.h"
 #include "node/copy/control/file_watch.h"
-#include "node/copy/staging.h"
-#include "node/core/catalog.h"
 #include "node/events.h"
 #include "node/stop.h"
-#include "node/turn.h"
+#include "tests/sim/process.h"
 #include "tests/sim/wrap.h"
 
 #define CLOSE_TURNS_MAX 100000
-
-struct sim *sim_now;
 
 struct due {
     struct sim_node *node;
     uint64_t life;
 };
 
-struct sim_node *sim_node_id(struct sim *s, uint64_t id)
-{
-    return &s->nodes[id - 1];
-}
-
-WRAP(int, uuid_random, (struct uuid * u));
 WRAP(void, node_fatal, (struct node * n, const char *why));
 WRAP(void, descriptors_tick, (struct node * n));
 
-int sim_uuid_random(struct uuid *u)
-{
-    draw_bytes(sim_now, u->b, sizeof u->b);
-    return 0;
-}
-
 void sim_node_fatal(struct node *n, const char *why)
 {
-    if (!LIST_ENTRY(n, struct sim_node, node)->dying) {
+    if (!sim_node_of(n)->dying) {
         violation(sim_now, "a node stops: %s", why);
     }
 }
@@ -64,14 +45,6 @@ void sim_descriptors_tick(struct node *n)
 
 /* ---- the loop ------------------------------------------------------------ */
 
-static void run_after(struct sim_node *n, uint64_t us,
-                      void (*run)(struct sim *s, void *data))
-{
-    struct due *d = sim_after(n->sim, us, run, sizeof *d);
-
-    *d = (struct due){n, n->life};
-}
-
 static void on_turn(struct sim *s, void *data)
 {
     const struct due *d = data;
@@ -86,28 +59,10 @@ static void on_turn(struct sim *s, void *data)
 void node_turn_soon(struct sim_node *n)
 {
     if (!n->turn_queued && n->alive && !n->dying && !n->ended) {
+        struct due *d = sim_after(n->sim, draw(n->sim, MS), on_turn, sizeof *d);
+
+        *d = (struct due){n, n->life};
         n->turn_queued = true;
-        run_after(n, draw(n->sim, MS), on_turn);
-    }
-}
-
-static void on_second(struct sim *s, void *data)
-{
-    const struct due *d = data;
-
-    (void)s;
-    if (d->node->life == d->life && !d->node->ended) {
-        node_second(&d->node->node);
-        node_turn_soon(d->node);
-        run_after(d->node, SECOND, on_second);
-    }
-}
-
-void hosts_pass(struct sim *s, uint64_t us)
-{
-    uint64_t until = s->now_us + us;
-
-    while (!s->report.violated && sim_step(s, until)) {
     }
 }
 
@@ -124,25 +79,6 @@ static void fill_options(const struct sim_node *n, struct options *o)
     members_fill(n, o);
 }
 
-static void init_node(struct sim_node *n)
-{
-    struct node *node = &n->node;
-
-    memset(node, 0, sizeof *node);
-    memset(n->timers, 0, sizeof n->timers);
-    n->loop = (uv_loop_t){.data = n};
-    n->idle = NULL;
-    node->loop = &n->loop;
-    node->options = &node->own_options;
-    fill_options(n, &node->own_options);
-    list_init(&node->other_names);
-    list_init(&node->verifies);
-    list_init(&node->listeners);
-    list_init(&node->publishers);
-    list_init(&node->growths);
-    list_init(&node->watch.missing);
-}
-
 void node_boot(struct sim_node *n)
 {
     struct node *node = &n->node;
@@ -150,13 +86,11 @@ void node_boot(struct sim_node *n)
     char why[TEXT_MAX] = "";
     int rv;
 
-    init_node(n);
+    memset(node, 0, sizeof *node);
+    node->options = &node->own_options;
+    fill_options(n, &node->own_options);
     rv = membership_find(node, why, sizeof why);
-    n->alive = true;
-    n->stopped = n->ended = false;
-    wake_init(node, node_turn);
-    move_init(node);
-    rv = rv == 0 ? events_init(node) : rv;
+    rv = rv == 0 ? process_init(n) : rv;
     raise_limits(node);
     file_watch_init(node);
     rv = rv == 0 ? folder_watch(node, why, sizeof why) : rv;
@@ -165,34 +99,18 @@ void node_boot(struct sim_node *n)
     if (rv != 0) {
         violation(n->sim, "node %u does not start: %s", n->number + 1, why);
     }
-    run_after(n, SECOND, on_second);
-    for_each_database (db, node) {
-        node_wake(node, db);
-    }
+    process_run(n);
 }
 
 void host_reap(struct sim_node *n)
 {
-    struct list *l;
-
     assert(n->ended);
     n->dying = true;
     folder_close(&n->node);
     file_watch_close(&n->node);
     loop_end_work(n);
     loop_turn(n);
-    while ((l = list_pop(&n->node.letters)) != NULL) {
-        free(l); /* The link is its first member. */
-    }
-    while ((l = list_first(&n->node.databases)) != NULL) {
-        struct database *db = LIST_ENTRY(l, struct database, link);
-
-        catalog_remove(&n->node, db);
-        staging_close(db);
-        database_close(db);
-        free(db);
-    }
-    events_close(&n->node);
+    process_free(n);
     n->dying = n->alive = n->turn_queued = false;
     n->life++;
 }
@@ -222,25 +140,7 @@ void host_kill(struct sim_node *n)
 
 struct sim *hosts_new(void)
 {
-    struct sim *s = must_alloc(sizeof *s);
-
-    sim_now = s;
-    sqlite_vfs_register();
-    s->plan = (struct sim_plan){.voters = HOSTS, .quiet = true};
-    s->random = 1;
-    s->now_us = SECOND;
-    s->n_nodes = HOSTS;
-    s->net.low_us = 100;
-    s->net.high_us = MS;
-    s->net.orderly = true;
-    for (unsigned i = 0; i < HOSTS; i++) {
-        s->nodes[i].sim = s;
-        s->nodes[i].number = i;
-        s->nodes[i].disk.low_us = 500;
-        s->nodes[i].disk.high_us = 3 * MS;
-    }
-    net_init(s);
-    return s;
+    return world_new(&(struct sim_plan){.voters = HOSTS, .quiet = true});
 }
 
 void hosts_free(struct sim *s)
@@ -250,12 +150,5 @@ void hosts_free(struct sim *s)
             host_kill(&s->nodes[i]);
         }
     }
-    net_free(s);
-    for (unsigned i = 0; i < HOSTS; i++) {
-        disk_free(&s->nodes[i].disk);
-        directory_clear(&s->nodes[i].data);
-    }
-    sim_events_free(s);
-    free(s);
-    sim_now = NULL;
+    world_free(s);
 }

@@ -13,8 +13,6 @@
 
 struct sim *hosts_new(void);
 void hosts_free(struct sim *s);
-/* Lets virtual time pass. */
-void hosts_pass(struct sim *s, uint64_t us);
 
 /* node_boot starts a node. */
 

@@ -1,21 +1,17 @@
 /* The sockets of the databases and the writers, in place of
  * node/sessions/server.c. */
-#include <fcntl.h>
-#include <stdio.h>
 #include <stdlib.h>
-#include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/bytes.h"
 #include "base/out_of_memory.h"
-#include "node/copy/socket_path.h"
-#include "node/sessions/program.h"
 #include "node/sessions/server.h"
 #include "replication/commit/proposals.h"
 #include "replication/commit/slot.h"
 #include "replication/commit/slot_kept.h"
 #include "tests/scale/hosts.h"
+#include "tests/sim/process.h"
 
 struct server {
     int fd;
@@ -23,18 +19,10 @@ struct server {
 
 int server_start(struct node *n, struct database *db, char *why, size_t size)
 {
-    char path[PATH_MAX + 32];
-    int fd;
+    int fd = process_listen(db, why, size);
 
     (void)n;
-    snprintf(path, sizeof path, "%s-marmot" SLOT_SUFFIX, db->path);
-    fd = open(path, O_RDWR | O_CREAT, 0660);
-    (void)!ftruncate(fd, sizeof *db->slot);
-    close(fd);
-    snprintf(path, sizeof path, "%s-marmot", db->path);
-    fd = socket_listen(path, SOCK_STREAM, db->path);
     if (fd < 0) {
-        snprintf(why, size, "cannot listen at %.200s", path);
         return fd;
     }
     db->server = must_alloc(sizeof(struct server));
@@ -64,23 +52,6 @@ void server_drop_sessions(struct database *db)
 void server_share(struct database *db)
 {
     (void)db;
-}
-
-void server_rest(struct database *db)
-{
-    (void)db;
-}
-
-void server_step(struct database *db)
-{
-    (void)db;
-}
-
-uint64_t program_cpu_us(void *data, const struct session *s)
-{
-    (void)data;
-    (void)s;
-    return 0;
 }
 
 /* ---- writers ------------------------------------------------------------- */

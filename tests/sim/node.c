@@ -13,17 +13,15 @@
 #include "node/catalog/detach.h"
 #include "node/catalog/kept_list.h"
 #include "node/cluster/membership.h"
-#include "node/cluster/move.h"
 #include "node/copy/control/file_watch.h"
 #include "node/copy/known_positions.h"
-#include "node/copy/staging.h"
 #include "node/core/catalog.h"
 #include "node/events.h"
 #include "node/stop.h"
 #include "node/transfer/copies.h"
-#include "node/turn.h"
 #include "replication/copy/unread.h"
 #include "tests/sim/file_faults.h"
+#include "tests/sim/process.h"
 #include "tests/sim/sim.h"
 
 #define CLOSE_TURNS_MAX 1000
@@ -33,16 +31,6 @@ struct wakening {
     uint64_t life;
     unsigned db;
 };
-
-struct sim_node *sim_node_of(struct node *n)
-{
-    return LIST_ENTRY(n, struct sim_node, node);
-}
-
-struct sim_node *sim_node_id(struct sim *s, uint64_t id)
-{
-    return &s->nodes[id - 1];
-}
 
 unsigned place_of(const struct database *db)
 {
@@ -84,16 +72,6 @@ bool node_has_copy(const struct sim_node *n, unsigned place)
 struct core *sim_core(struct sim_node *n, unsigned group)
 {
     return n->node.groups == NULL ? NULL : n->node.groups->groups[group]->core;
-}
-
-/* The one random source of the product that is not a function pointer
- * (linked with --wrap). */
-int random_uuid(struct uuid *u) __asm__("__wrap_uuid_random");
-
-int random_uuid(struct uuid *u)
-{
-    draw_bytes(sim_now, u->b, sizeof u->b);
-    return 0;
 }
 
 /* ---- turns and wakes ----------------------------------------------------- */
@@ -487,18 +465,6 @@ static bool find_members(struct sim_node *n)
     return membership_find(&n->node, why, sizeof why) == 0;
 }
 
-static void on_watch(struct sim *s, void *data)
-{
-    struct wakening *w = data, *next;
-
-    if (w->node->life == w->life && w->node->alive && !w->node->dying) {
-        node_second(&w->node->node);
-        node_turn_soon(w->node);
-        next = sim_after(s, SECOND, on_watch, sizeof *next);
-        *next = *w;
-    }
-}
-
 /* As start_all in node/node.c. */
 static void start_databases(struct sim_node *n)
 {
@@ -519,7 +485,6 @@ static void start_databases(struct sim_node *n)
 
 void node_boot(struct sim_node *n)
 {
-    struct wakening *w;
     int rv;
 
     if (!find_members(n)) {
@@ -529,38 +494,16 @@ void node_boot(struct sim_node *n)
     for (unsigned i = 0; i < SIM_DBS; i++) {
         file_prepare_start(&n->files[i]);
     }
-    n->alive = true;
-    n->stopped = n->ended = false;
     n->exits = n->may_exit = false;
     trace(n->sim, n->number + 1, "start", n->life, 0, 0);
-    memset(n->timers, 0, sizeof n->timers);
     memset(n->leads, 0, sizeof n->leads);
     memset(n->applied, 0, sizeof n->applied);
-    memset(&n->loop, 0, sizeof n->loop);
-    n->loop.data = n;
-    n->idle = NULL;
-    n->node.loop = &n->loop;
-    wake_init(&n->node, node_turn);
-    move_init(&n->node);
-
-    list_init(&n->node.other_names);
-
-    list_init(&n->node.verifies);
-    list_init(&n->node.listeners);
-    list_init(&n->node.publishers);
-    list_init(&n->node.growths);
-    list_init(&n->node.watch.missing);
-    rv = events_init(&n->node);
+    rv = process_init(n);
     assert(rv == 0);
     change_env(n);
     start_databases(n);
     start_groups(n);
-    w = sim_after(n->sim, SECOND, on_watch, sizeof *w);
-    *w = (struct wakening){.node = n, .life = n->life};
-    for (struct list *l = n->node.databases.next; l != &n->node.databases;
-         l = l->next) {
-        node_wake(&n->node, LIST_ENTRY(l, struct database, link));
-    }
+    process_run(n);
 }
 
 static void on_stopped(void *data)
@@ -612,21 +555,8 @@ static void close_files(struct sim_node *n)
  * longer are the world's. */
 static void bury(struct sim_node *n)
 {
-    struct list *l;
-
     close_files(n);
-    while ((l = list_pop(&n->node.letters)) != NULL) {
-        free(l); /* the link is its first member */
-    }
-    while ((l = list_first(&n->node.databases)) != NULL) {
-        struct database *db = LIST_ENTRY(l, struct database, link);
-        catalog_remove(&n->node, db);
-        staging_close(db);
-        database_close(db);
-        free(db);
-    }
-    kept_forget(&n->node);
-    events_close(&n->node);
+    process_free(n);
     if (descriptors_open(n) > 0) {
         violation(n->sim, "node %u leaks a descriptor", n->number + 1);
     }

@@ -4,10 +4,10 @@
 #include <string.h>
 
 #include "base/log.h"
-#include "base/out_of_memory.h"
 #include "consensus/event/core.h"
 #include "tests/sim/file_faults.h"
 #include "tests/sim/guest.h"
+#include "tests/sim/process.h"
 
 #define START_MAX_US (300 * MS)
 #define DRAIN_US (90 * SECOND) /* from healing until all is quiet */
@@ -15,8 +15,6 @@
 #define GIVE_WAY_US (3 * SECOND) /* until others lead */
 #define FIRST_US (5 * SECOND)    /* until a new cluster is at work */
 #define WRITE_US (30 * SECOND)   /* until everybody has written once more */
-
-struct sim *sim_now;
 
 /* Logs so short that snapshots are everyday. */
 static void shorten(struct sim_plan *p)
@@ -65,16 +63,12 @@ static void node_init(struct sim *s, unsigned number)
 {
     struct sim_node *n = &s->nodes[number];
 
-    n->sim = s;
-    n->number = number;
     n->out = n->joins = number >= s->plan.voters + s->plan.replicas;
     n->replica = n->founds_as_replica = !n->out && number >= s->plan.voters;
     for (unsigned i = 0; i < SIM_DBS; i++) {
         n->files[i].node = n;
         n->files[i].place = i;
     }
-    n->disk.low_us = 500;
-    n->disk.high_us = 3 * MS;
     n->witness = s->plan.witness && number + 1 == s->plan.voters;
     for (unsigned i = 0; i < SIM_DBS && !n->witness; i++) {
         struct option_db *f = &n->flags[i];
@@ -85,25 +79,15 @@ static void node_init(struct sim *s, unsigned number)
 
 struct sim *sim_new(const struct sim_plan *plan)
 {
-    struct sim *s = must_alloc(sizeof *s);
+    struct sim *s = world_new(plan);
 
-    sim_now = s;
-    sqlite_vfs_register();
-    s->plan = *plan;
-    s->random = plan->seed * 0x9e3779b97f4a7c15u + 1;
-    s->now_us = 1 * SECOND;
-    s->n_nodes = plan->voters + plan->replicas + plan->spares;
     s->check = check_new();
-    s->net.low_us = 100;
-    s->net.high_us = 1 * MS;
-    s->net.orderly = true;
     s->rest_us = 20 * MS;
     s->answer_us = 13 * SECOND;
     s->times = db_times_default;
     for (unsigned i = 0; i < s->n_nodes; i++) {
         node_init(s, i);
     }
-    net_init(s);
     return s;
 }
 
@@ -115,28 +99,14 @@ void sim_free(struct sim *s)
         }
     }
     guests_forget_events(s);
-    net_free(s);
     for (unsigned i = 0; i < s->n_nodes; i++) {
         for (unsigned k = 0; k < SIM_DBS; k++) {
             reader_end(&s->nodes[i].files[k]);
         }
         guests_free(&s->nodes[i]);
-        disk_free(&s->nodes[i].disk);
-        directory_clear(&s->nodes[i].data);
     }
-    sim_events_free(s);
     check_free(s->check);
-    free(s);
-    sim_now = NULL;
-}
-
-bool sim_pass(struct sim *s, uint64_t us)
-{
-    uint64_t until = s->now_us + us;
-
-    while (!s->report.violated && sim_step(s, until)) {
-    }
-    return !s->report.violated;
+    world_free(s);
 }
 
 /* Databases may be there before the cluster is: on one node, and now and then

@@ -1,16 +1,13 @@
 /* The socket between a session and its node, and the node's end of it (in place
  * of node/sessions/server.c). Messages arrive in order, a little later; an end
  * that is closed is read behind all that was sent. */
-#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
 #include <unistd.h>
 
 #include "base/out_of_memory.h"
 #include "node/copy/changed.h"
 #include "node/copy/socket_path.h"
-#include "node/sessions/program.h"
 #include "node/sessions/server.h"
 #include "replication/commit/proposals.h"
 #include "replication/commit/resume.h"
@@ -18,6 +15,7 @@
 #include "replication/commit/slot_kept.h"
 #include "tests/sim/check_reads.h"
 #include "tests/sim/guest.h"
+#include "tests/sim/process.h"
 #include "tests/sim/syscalls.h"
 
 static void conn_drop(struct conn *c)
@@ -321,35 +319,17 @@ struct sim_server {
     mode_t shared; /* The files beside the database have got this mode. */
 };
 
-static int create_slot_file(const struct database *db)
-{
-    char path[PATH_MAX + 32];
-    int fd;
-
-    snprintf(path, sizeof path, "%s-marmot" SLOT_SUFFIX, db->path);
-    fs_as_program = true; /* A sparse file needs no disk space. */
-    fd = open(path, O_RDWR | O_CREAT, 0660);
-    (void)!ftruncate(fd, sizeof *db->slot);
-    fs_as_program = false;
-    return close(fd);
-}
-
 /* The slot's memory is the same for the whole run, whatever its file is. */
 int server_start(struct node *node, struct database *db, char *why, size_t size)
 {
     struct sim_node *n = sim_node_of(node);
     unsigned place = place_of(db);
     struct sim_server *server;
-    char path[PATH_MAX + 16];
-    int fd;
+    int fd = process_listen(db, why, size);
 
-    snprintf(path, sizeof path, "%s-marmot", db->path);
-    fd = socket_listen(path, SOCK_STREAM, db->path);
     if (fd < 0) {
-        snprintf(why, size, "cannot listen at %s: %s", path, strerror(-fd));
         return fd;
     }
-    (void)create_slot_file(db);
     db->server = server = must_alloc(sizeof *server);
     server->fd = fd;
     db->slot = &n->slots[place];
@@ -382,25 +362,6 @@ void server_share(struct database *db)
         server->shared = i->mode;
         socket_share(db->path);
     }
-}
-
-/* check_answers.c polls its strict reads itself. */
-void server_rest(struct database *db)
-{
-    (void)db;
-}
-
-void server_step(struct database *db)
-{
-    (void)db;
-}
-
-/* A simulated program never uses processor time. */
-uint64_t program_cpu_us(void *data, const struct session *s)
-{
-    (void)data;
-    (void)s;
-    return 0;
 }
 
 void server_drop_sessions(struct database *db)
