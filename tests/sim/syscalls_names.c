@@ -8,6 +8,7 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include "base/out_of_memory.h"
@@ -44,6 +45,7 @@ static int look_up(const char *path, const struct location *at,
 WRAP(int, stat, (const char *path, struct stat *st));
 WRAP(int, lstat, (const char *path, struct stat *st));
 WRAP(int, fstatat, (int fd, const char *path, struct stat *st, int flags));
+WRAP(int, statx, (int fd, const char *path, int, unsigned, struct statx *));
 WRAP(int, access, (const char *path, int want));
 WRAP(int, chmod, (const char *path, mode_t mode));
 WRAP(int, statvfs, (const char *path, struct statvfs *out));
@@ -107,6 +109,26 @@ int sim_fstatat(int fd, const char *path, struct stat *st, int flags)
 
     return locate_at(fd, path, &at) ? stat_at(path, &at, st)
                                     : real_fstatat(fd, path, st, flags);
+}
+
+int sim_statx(int fd, const char *path, int flags, unsigned mask,
+              struct statx *out)
+{
+    struct location at;
+    struct stat st;
+
+    if (!locate_at(fd, path, &at)) {
+        return real_statx(fd, path, flags, mask, out);
+    }
+    if (stat_at(path, &at, &st) != 0) {
+        return -1;
+    }
+    *out = (struct statx){.stx_mask = STATX_INO | STATX_SIZE,
+                          .stx_dev_major = major(st.st_dev),
+                          .stx_dev_minor = minor(st.st_dev),
+                          .stx_ino = st.st_ino,
+                          .stx_size = (uint64_t)st.st_size};
+    return 0;
 }
 
 int sim_access(const char *path, int want)

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/untimed_stat.h"
 #include "vfs/file/apply_internal.h"
 #include "vfs/file/cut_file.h"
 #include "vfs/file/image/image.h"
@@ -29,7 +30,7 @@ static bool look_at(const struct apply *a, int which, struct stat *st)
     char name[PATH_MAX + 8];
 
     snprintf(name, sizeof name, "%s%s", a->files.name, suffixes[which]);
-    return stat(name, st) == 0;
+    return untimed_stat(name, st) == 0;
 }
 
 static bool is_ours(const struct apply *a, int which, const struct stat *st)
