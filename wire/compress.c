@@ -6,12 +6,14 @@
 
 #include "base/err.h"
 
-size_t compress_block(const void *bytes, size_t len, void *out)
+size_t compress_block(const void *bytes, size_t len, enum compress_speed speed,
+                      void *out)
 {
     int n;
 
     assert(len <= INT_MAX);
-    n = LZ4_compress_default(bytes, out, (int)len, (int)compress_max(len));
+    n = LZ4_compress_fast(bytes, out, (int)len, (int)compress_max(len),
+                          (int)speed);
     return n > 0 ? (size_t)n : 0;
 }
 

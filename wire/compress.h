@@ -12,9 +12,15 @@ static inline size_t compress_max(size_t len)
     return len - len / 16;
 }
 
+/* The values are lz4's accelerations. The XOR of two versions of a page has
+ * little to find besides runs of zeros, so a coarser search takes half the time
+ * and adds 2 to 4% to its size. */
+enum compress_speed { COMPRESS_PAGE = 1, COMPRESS_CHANGE = 4 };
+
 /* Compress `len` bytes into `out`, which has room for compress_max(len).
  * Returns the compressed length, 0 when it would be larger than that. */
-size_t compress_block(const void *bytes, size_t len, void *out);
+size_t compress_block(const void *bytes, size_t len, enum compress_speed speed,
+                      void *out);
 
 /* Returns 0, or ERR_CORRUPT when the block does not give exactly `out_len`
  * bytes; `out` may then hold part of them. */

@@ -47,7 +47,8 @@ static void xor_into(uint8_t *to, const uint8_t *from, uint32_t len)
 /* Compress into the buffer itself, behind room for a header that is written
  * when the length is known. Returns false when the page does not get smaller
  * or there is no room. */
-static bool pack_compressed(struct buf *out, const uint8_t *bytes, uint32_t len)
+static bool pack_compressed(struct buf *out, const uint8_t *bytes, uint32_t len,
+                            enum compress_speed speed)
 {
     uint8_t *room = buf_room(out, BIN16_HEADER_BYTES + compress_max(len));
     size_t n;
@@ -55,7 +56,7 @@ static bool pack_compressed(struct buf *out, const uint8_t *bytes, uint32_t len)
     if (room == NULL) {
         return false;
     }
-    n = compress_block(bytes, len, room + BIN16_HEADER_BYTES);
+    n = compress_block(bytes, len, speed, room + BIN16_HEADER_BYTES);
     if (n == 0) {
         return false;
     }
@@ -76,7 +77,7 @@ static bool pack_change(const struct entry_pages *pages, uint32_t number,
         return false;
     }
     xor_into(change, image, pages->page_size);
-    return pack_compressed(out, change, pages->page_size);
+    return pack_compressed(out, change, pages->page_size, COMPRESS_CHANGE);
 }
 
 static void pack_page(const struct entry_pages *pages, uint32_t number,
@@ -91,7 +92,8 @@ static void pack_page(const struct entry_pages *pages, uint32_t number,
         return;
     }
     out->data[encoding_at] = PAGE_LZ4;
-    if (!pack_compressed(out, image, pages->page_size) && out->err == 0) {
+    if (!pack_compressed(out, image, pages->page_size, COMPRESS_PAGE) &&
+        out->err == 0) {
         out->data[encoding_at] = PAGE_RAW;
         pack_bin(out, image, pages->page_size);
     }

@@ -19,17 +19,18 @@ static void a_block_is_kept_only_if_it_saves_a_sixteenth(void **state)
     for (size_t i = 0; i < sizeof bytes; i++) {
         bytes[i] = (uint8_t)(i / 99);
     }
-    assert_in_range(compress_block(bytes, 4096, packed), 1, compress_max(4096));
+    assert_in_range(compress_block(bytes, 4096, COMPRESS_PAGE, packed), 1,
+                    compress_max(4096));
     /* Noise, less and less of it. */
     for (size_t i = 0; i < sizeof bytes; i++) {
         x = x * 1664525 + 1013904223;
         bytes[i] = (uint8_t)(x >> 24);
     }
-    assert_int_equal(compress_block(bytes, 4096, packed), 0);
+    assert_int_equal(compress_block(bytes, 4096, COMPRESS_PAGE, packed), 0);
     memset(bytes + 4096 - 150, 0, 150);
-    assert_int_equal(compress_block(bytes, 4096, packed), 0);
+    assert_int_equal(compress_block(bytes, 4096, COMPRESS_PAGE, packed), 0);
     memset(bytes + 4096 - 400, 0, 400);
-    assert_in_range(compress_block(bytes, 4096, packed), 3600,
+    assert_in_range(compress_block(bytes, 4096, COMPRESS_PAGE, packed), 3600,
                     compress_max(4096));
 }
 
@@ -40,7 +41,7 @@ static void a_block_must_give_exactly_the_asked_length(void **state)
     size_t n;
 
     (void)state;
-    n = compress_block(zeros, 4096, packed);
+    n = compress_block(zeros, 4096, COMPRESS_PAGE, packed);
     assert_int_equal(decompress_block(packed, n, back, 4096), 0);
     assert_memory_equal(back, zeros, 4096);
     assert_int_equal(decompress_block(packed, n, back, 4095), ERR_CORRUPT);

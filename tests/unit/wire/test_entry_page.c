@@ -329,7 +329,7 @@ static void a_block_that_is_too_short_or_too_long_is_corrupt(void **state)
     page.blob = packed;
     for (size_t len = 4095; len <= 4097; len += 2) {
         static const uint8_t zeros[4097];
-        page.len = (uint32_t)compress_block(zeros, len, packed);
+        page.len = (uint32_t)compress_block(zeros, len, COMPRESS_PAGE, packed);
         assert_true(page.len > 0);
         for (int e = PAGE_LZ4; e <= PAGE_CHANGE; e++) {
             page.encoding = (enum page_encoding)e;
