@@ -1,11 +1,13 @@
 /* A commit needs only a majority. While entries follow each other closely, the
  * leader sends each at once to the followers that recently made a majority. The
- * spare followers get a batch every PUSH_US, which saves them most of their
+ * spare followers get a batch every SPARE_US, which saves them most of their
  * syncs. If a needed follower stalls, a spare one answers first after at most
  * that time, and takes its place. */
 #include "base/clock.h"
 #include "consensus/groups_internal.h"
 
+/* This spans several syncs of a group commit. */
+#define SPARE_US (3 * PUSH_US)
 /* Farther away, a follower's early commit is worth more than its syncs. */
 #define NEAR_US 1000u
 /* A node counts as a writer for this long after its last proposal. */
@@ -49,7 +51,7 @@ bool pacing_may_send(void *data, raft_id id)
     if (m == NULL || m->sent_turn == g->all->turns) {
         return true;
     }
-    if (now - m->sent_us < PUSH_US && pacing_is_spare(g, m)) {
+    if (now - m->sent_us < SPARE_US && pacing_is_spare(g, m)) {
         g->held_back = true;
         groups_push_soon(g->all);
         return false;

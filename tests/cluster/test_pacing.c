@@ -53,7 +53,7 @@ static void the_spare_follower_syncs_less_and_gets_everything(void **state)
     (void)state;
     assert_true(c.writer.commits > 200);
     assert_true(c.syncs[c.needed] + c.syncs[c.spare] <
-                c.writer.commits * 7 / 4);
+                c.writer.commits * 5 / 4);
     pass(s, 10 * MS);
     assert_int_equal(node_db(&s->nodes[c.spare], 0)->m->position.txid,
                      node_db(&s->nodes[c.leader], 0)->m->position.txid);
@@ -68,7 +68,7 @@ static void the_spare_follower_takes_over_from_a_stalled_one(void **state)
     (void)state;
     c.sim->nodes[c.needed].disk.stalled_until_us = c.sim->now_us + SECOND;
     run(&c, 300 * MS);
-    assert_true(c.writer.longest_us <= 5 * MS);
+    assert_true(c.writer.longest_us <= 9 * MS);
     assert_true(c.writer.commits >= before * 9 / 10);
     sim_free(c.sim);
 }
