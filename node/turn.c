@@ -50,6 +50,7 @@ static void database_step(struct node *n, struct database *db)
         return;
     }
     rename_step(n, db);
+    resume_identify_file(db);
     (void)copy_step(n, db);
     if (copy_is_leaving(db)) {
         return;

@@ -68,7 +68,7 @@ static void answer_committed(struct session *s, const struct position *after)
     if (lease_answer_wait(db, s->resume.found_us) == 0 &&
         (proposal_may_show(db, after->txid) || skips_transaction(s)) &&
         visibility_reached(db, after->txid, s->resume.found_us, false)) {
-        if (!db->caught_up) {
+        if (!db->caught_up || !db->copy.scanned) {
             db->resumed.valid = true;
             db->resumed.txn =
                 (struct session_resume){s->resume.token, s->resume.base};
@@ -247,12 +247,16 @@ void resume_chained(struct session *s, const struct session_link *link)
 /* The session may have written a transaction into the file that this node's log
  * will never contain. A position is a hash over the checksum, so the scan
  * proves whether it did. Without this the file would be in an unknown state. */
-static void identify_file(struct database *db)
+void resume_identify_file(struct database *db)
 {
     const struct session_resume *txn = &db->resumed.txn;
-    struct position after = position_next(&txn->base, &txn->token,
-                                          db->checksum.pages, db->checksum.sum);
+    struct position after;
 
+    if (!db->resumed.valid || !db->copy.scanned || copy_is_busy(db)) {
+        return;
+    }
+    after = position_next(&txn->base, &txn->token, db->checksum.pages,
+                          db->checksum.sum);
     db->resumed.valid = false;
     if (after.hash == db->resumed.hash) {
         copy_may_have(db, &(struct db_version){after, db->checksum.sum,
@@ -264,9 +268,6 @@ void resume_step(struct database *db)
 {
     struct list *next;
 
-    if (db->resumed.valid && db->copy.scanned && !copy_is_busy(db)) {
-        identify_file(db);
-    }
     for (struct list *l = db->sessions.next; l != &db->sessions; l = next) {
         struct session *s = LIST_ENTRY(l, struct session, link);
         next = l->next; /* a broken socket takes the session out */

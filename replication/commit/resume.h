@@ -6,6 +6,9 @@
 
 void resume_begin(struct session *s, const struct session_resume *r);
 void resume_chained(struct session *s, const struct session_link *link);
+/* Reports to the copy if the scanned file has a commit that a session finished
+ * before the scan. Call this before the copy decides about the file. */
+void resume_identify_file(struct database *db);
 /* Answer who can be answered; fence. */
 void resume_step(struct database *db);
 

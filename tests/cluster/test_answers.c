@@ -68,8 +68,8 @@ static void lock_during_partition(struct stage *t)
     stage_pass(t, 10 * SECOND);
 }
 
-/* C dies after the log has accepted its commit, and A keeps writing. */
-static void restart_during_commit(struct stage *t)
+/* C dies after the log has accepted its commit. */
+static void kill_during_commit(struct stage *t)
 {
     uint64_t txid;
 
@@ -82,6 +82,11 @@ static void restart_during_commit(struct stage *t)
     assert_int_equal(guest_on(t, C)->state, GUEST_WAITING);
     node_kill(&t->sim->nodes[C], false);
     net_block(t->sim, A, C, false);
+}
+
+static void restart_during_commit(struct stage *t)
+{
+    kill_during_commit(t);
     commit_many(t, A, TOKEN_RING + 10);
     node_start(&t->sim->nodes[C]);
     stage_pass(t, 10 * SECOND);
@@ -95,8 +100,15 @@ static bool hide_shard_1_from_c(struct sim *s, unsigned from, unsigned to,
     return p->group != 1 || (from != C && to != C);
 }
 
-/* The database moves to a shard that C cannot read, and is written there. */
-static void read_after_move(struct stage *t)
+static bool hide_shard_0_from_c(struct sim *s, unsigned from, unsigned to,
+                                const struct packet *p)
+{
+    (void)s;
+    (void)from;
+    return to != C || p->group != 0 || p->kind != PACKET_RAFT;
+}
+
+static void move_to_shard_1(struct stage *t)
 {
     struct sim_node *a = &t->sim->nodes[A];
     char name[DB_NAME_MAX + 1];
@@ -105,12 +117,32 @@ static void read_after_move(struct stage *t)
     do {
         snprintf(name, sizeof name, "%s%u", sim_places[0], suffix++);
     } while (placement_group(name, SIM_SHARDS) != 1);
-    t->sim->net.gate = hide_shard_1_from_c;
     stage_pass(t, 5 * SECOND);
     move_begin(&a->node.group[0], node_db(a, 0)->m, name, 1);
     node_turn_soon(a);
     stage_pass(t, 3 * SECOND);
     assert_int_equal(node_db(a, 0)->group, 1);
+}
+
+/* C answers its session from the new shard, whose log lacks that commit. */
+static void restart_after_move(struct stage *t)
+{
+    kill_during_commit(t);
+    commit_many(t, A, 3);
+    move_to_shard_1(t);
+    t->sim->net.gate = hide_shard_0_from_c;
+    node_start(&t->sim->nodes[C]);
+    stage_pass(t, 10 * SECOND);
+    assert_true(t->sim->report.violated ||
+                (guest_commits(guest_on(t, C)) == 1 &&
+                 node_is_ready(&t->sim->nodes[C], 0)));
+}
+
+/* The database moves to a shard that C cannot read, and is written there. */
+static void read_after_move(struct stage *t)
+{
+    t->sim->net.gate = hide_shard_1_from_c;
+    move_to_shard_1(t);
     commit_many(t, A, 1);
     answers_read_once(&t->sim->nodes[C], 0);
     stage_pass(t, SECOND);
@@ -155,12 +187,19 @@ static void a_strict_read_does_not_trust_the_old_shard(void **state)
     assert_rule(read_after_move, MUTANT_READ_FROZEN, "a strict read");
 }
 
+static void a_commit_that_ends_after_a_move_leaves_a_known_file(void **state)
+{
+    (void)state;
+    assert_string_equal(play(restart_after_move, MUTANT_NONE).why, "");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_transaction_that_a_lock_did_not_show_never_commits),
         cmocka_unit_test(the_outcome_is_definite_after_many_other_commits),
         cmocka_unit_test(a_strict_read_does_not_trust_the_old_shard),
+        cmocka_unit_test(a_commit_that_ends_after_a_move_leaves_a_known_file),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -336,6 +336,7 @@ static inline void world_step(struct world *w)
         copy_begin(db, ACTION_FOLLOW);
     }
     proposal_step(db);
+    resume_identify_file(db);
     resume_step(db);
     if (db->copy.state == DB_READY) {
         world_applier(w);
