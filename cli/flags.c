@@ -89,8 +89,9 @@ const struct flag node_flags[] = {
     [F_MAX_LOG_BYTES] =
         {"max-log-bytes", "SIZE", "16 MiB",
          "compact the Raft logs of all shards to this total size",
-         "The logs take this much memory and disk space. The minimum is 1 "
-         "MiB."},
+         "The logs take this much memory and disk space. The file store.ring "
+         "takes twice as much disk space in addition, at least 8 MiB and at "
+         "most 64 MiB. The minimum SIZE is 1 MiB."},
     [F_MAX_LOG_ENTRIES] = {"max-log-entries", "N", "16384",
                            "compact the log of each shard to this many entries",
                            "The minimum is 16."},

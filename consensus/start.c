@@ -25,6 +25,7 @@ static int open_store(struct groups *g, char *why, size_t why_size)
                               .joined = g->options.joined,
                               .new_store = g->options.new_store,
                               .cluster = g->options.cluster,
+                              .log_bytes = g->options.log_bytes_keep,
                               .data = g,
                               .fatal = on_fatal};
     struct raft_buffer conf;

@@ -151,7 +151,7 @@ static int write_all(struct recover *r, const struct recover_change *c,
     add(r, STORE_CLUSTER, 0)->cluster = c->cluster;
     add(r, STORE_NOTE, 0)->key = STORE_STANDING; /* it agrees no longer */
     add(r, STORE_REPAIRED, 0); /* What is left of a corrupt log counts now. */
-    rv = store_db_write(&r->db, &r->writes) == SQLITE_OK ? 0 : ERR_IO;
+    rv = store_db_write(&r->db, RING_ALL, &r->writes) == SQLITE_OK ? 0 : ERR_IO;
     free(alone);
     return rv;
 }

@@ -1,5 +1,6 @@
 /* Schedules the writes of the store, one batch at a time. Log entries go to the
- * ring if they fit, even while store.db is busy, and are copied there later.
+ * ring if they fit, even while store.db is busy. Those that have not been
+ * compacted are copied there when the ring fills up or the node is idle.
  *
  * The loop writes a small batch itself, because two thread switches would add
  * to the latency of a sole writer. It hands the batch to a worker
@@ -25,20 +26,15 @@
  * the fewer the better: a large commit waits 5 to 10 ms for it. */
 #define CHECKPOINT_IDLE_FRAMES 128
 #define CHECKPOINT_FRAMES 1792
+#define FRAME_BYTES 8192u
 #define IDLE_MS 50u
 
 /* In blocks of the ring, likewise. */
 #define RING_IDLE_BLOCKS 64u
-#define RING_WAITING_BLOCKS (RING_BLOCKS / 4)
 
-/* What the loop writes itself: at most so many bytes, and after a write that
- * took longer than this, not for twice as long. */
-#define SMALL_BYTES (128u << 10)
+/* After a write that took longer than this, the loop writes nothing itself for
+ * twice as long. */
 #define SLOW_US 20000u
-
-/* Several writers count as active for this long after a batch with several
- * entries. */
-#define CONCURRENT_MS 10u
 
 /* A disk that takes longer than this for a write, or for so many bytes of one,
  * does not answer. */
@@ -48,30 +44,10 @@
 /* Between two attempts on a full disk. */
 #define FULL_RETRY_MS 1000u
 
-static void complete(struct list *writes)
-{
-    struct list *link;
-
-    while ((link = list_pop(writes)) != NULL) {
-        struct store_write *w = LIST_ENTRY(link, struct store_write, link);
-        w->done(w);
-    }
-}
-
-static void move_all(struct list *from, struct list *to)
-{
-    struct list *link;
-
-    while ((link = list_pop(from)) != NULL) {
-        list_push(to, link);
-    }
-}
-
 /* `batch` is on the disk. */
 static void finish_batch(struct store *s, uint64_t begun_us)
 {
     uint64_t took = clock_us() - begun_us;
-    struct list writes;
 
     histogram_add(&s->times, took);
     if (took > SLOW_US) {
@@ -79,11 +55,8 @@ static void finish_batch(struct store *s, uint64_t begun_us)
         s->slow_until_ms = uv_now(s->options.loop) + 2 * took / 1000;
     }
     FAILPOINT("store.complete");
-    list_init(&writes);
-    move_all(&s->batch, &writes);
     s->syncs++;
-    s->durable = s->batch_last;
-    complete(&writes);
+    store_complete_batch(s);
 }
 
 /* ---- a full disk -------------------------------------------------------- */
@@ -131,23 +104,20 @@ bool store_full(const struct store *s, char *why, size_t size)
 
 /* ---- a disk that does not answer ---------------------------------------- */
 
+static bool is_overdue(const struct store_worker *w)
+{
+    return w->busy &&
+           clock_us() - w->begun_us > HANG_US + w->bytes / SLOWEST_BYTES_PER_US;
+}
+
 /* The loop itself, when it writes, is not there to ask; nobody hears it then.
  */
 bool store_hangs(const struct store *s)
 {
-    uint64_t patience = HANG_US + s->batch_bytes / SLOWEST_BYTES_PER_US;
-    uint64_t now = clock_us();
-
-    return (s->file_worker.busy && now - s->file_worker.begun_us > patience) ||
-           (s->ring_worker.busy && now - s->ring_worker.begun_us > patience);
+    return is_overdue(&s->file_worker) || is_overdue(&s->ring_worker);
 }
 
 /* ---- whose turn it is --------------------------------------------------- */
-
-static bool fits_ring(const struct store *s)
-{
-    return s->queued_others == 0 && ring_has_room(&s->db.ring, s->queued_bytes);
-}
 
 /* Nobody waits for any of it; each is short, so that what is queued meanwhile
  * has its turn between them. */
@@ -156,15 +126,21 @@ static void plan_housekeeping(struct store *s, bool idle)
     unsigned frames = s->db.wal_frames;
     /* A batch for the file brings along what is in the ring. */
     uint64_t blocks =
-        list_empty(&s->queued) || fits_ring(s) ? ring_waiting(&s->db.ring) : 0;
+        list_empty(&s->queued) || store_next_route(s) != ROUTE_FILE
+            ? ring_waiting(&s->db.ring)
+            : 0;
+    uint64_t most_blocks = s->db.ring.shape.blocks / 4 * 3;
 
     if (frames >= (idle ? CHECKPOINT_IDLE_FRAMES : CHECKPOINT_FRAMES)) {
-        store_give(s, WORK_CHECKPOINT);
-    } else if (blocks >= (idle ? RING_IDLE_BLOCKS : RING_WAITING_BLOCKS)) {
-        store_give(s, WORK_RING);
+        /* HANG_US covers a checkpoint of the usual size. */
+        size_t extra =
+            frames > CHECKPOINT_FRAMES ? frames - CHECKPOINT_FRAMES : 0;
+        store_give(s, WORK_CHECKPOINT, extra * FRAME_BYTES);
+    } else if (blocks > (idle ? RING_IDLE_BLOCKS : most_blocks)) {
+        store_give(s, WORK_RING, 0);
     } else if (s->db.sweep_from != 0 && !s->full && list_empty(&s->queued)) {
-        store_give(s, WORK_SWEEP);
-    } else if (frames >= CHECKPOINT_IDLE_FRAMES || blocks >= RING_IDLE_BLOCKS) {
+        store_give(s, WORK_SWEEP, 0);
+    } else if (frames >= CHECKPOINT_IDLE_FRAMES || blocks > RING_IDLE_BLOCKS) {
         uv_timer_start(&s->idle, on_idle, IDLE_MS, 0);
     }
 }
@@ -194,15 +170,6 @@ static void say_failure(struct store *s)
         s->said_so = true;
         s->options.fatal(s->options.data, s->why);
     }
-}
-
-/* The batch goes back to the front of the queue. */
-static void requeue_batch(struct store *s)
-{
-    move_all(&s->queued, &s->batch);
-    move_all(&s->batch, &s->queued);
-    s->queued_bytes += SMALL_BYTES + 1; /* the next try is the thread's */
-    s->queued_others++;                 /* with the file */
 }
 
 static void not_written(struct store *s, int rv)
@@ -236,7 +203,7 @@ static void finish_work(struct store *s, const struct store_worker *w)
 
     if (w->rv != SQLITE_OK) {
         if (had_batch) {
-            requeue_batch(s);
+            store_requeue_batch(s);
         }
         not_written(s, w->rv);
         return;
@@ -263,27 +230,21 @@ static void woken(uv_async_t *handle)
 
 /* ---- a turn of the loop -------------------------------------------------- */
 
-static void take_queued(struct store *s)
+/* Returns how much of the ring a batch copies if it takes `route`. */
+static size_t bytes_to_copy(const struct store *s, enum store_route route)
 {
-    if (s->queued_entries > 1) {
-        s->concurrent_until_ms = uv_now(s->options.loop) + CONCURRENT_MS;
-    }
-    s->to_ring = fits_ring(s);
-    s->batch_last = s->pushed;
-    s->batch_bytes = s->queued_bytes;
-    s->queued_bytes = 0;
-    s->queued_others = s->queued_entries = 0;
-    move_all(&s->queued, &s->batch);
+    return route == ROUTE_FILE ? ring_waiting(&s->db.ring) * RING_BLOCK : 0;
 }
 
-/* By the loop itself? The file gets what waits in the ring as well. */
-static bool is_small(const struct store *s, bool to_ring)
+/* Returns true if the loop writes the next batch itself. */
+static bool is_small(const struct store *s)
 {
-    size_t more = to_ring ? 0 : ring_waiting(&s->db.ring) * RING_BLOCK;
+    enum store_route route = store_next_route(s);
     uint64_t now = uv_now(s->options.loop);
 
-    return s->queued_bytes + more <= SMALL_BYTES && now >= s->slow_until_ms &&
-           (!to_ring || now >= s->concurrent_until_ms);
+    return s->queued_bytes + bytes_to_copy(s, route) <= SMALL_BYTES &&
+           now >= s->slow_until_ms &&
+           (route == ROUTE_FILE || now >= s->concurrent_until_ms);
 }
 
 static void write_here(struct store *s)
@@ -291,13 +252,13 @@ static void write_here(struct store *s)
     uint64_t begun = clock_us();
     int rv;
 
-    take_queued(s);
+    store_take_batch(s);
     rv = store_write_batch(s);
     if (rv != SQLITE_OK) {
         uv_mutex_lock(&s->mutex);
         store_note_failure(s, "write", rv);
         uv_mutex_unlock(&s->mutex);
-        requeue_batch(s);
+        store_requeue_batch(s);
         not_written(s, rv);
         return;
     }
@@ -310,12 +271,12 @@ static void write_here(struct store *s)
 static bool may_submit(const struct store *s)
 {
     return !s->failed && !list_empty(&s->queued) && list_empty(&s->batch) &&
-           (fits_ring(s) || may_use_file(s));
+           (store_next_route(s) == ROUTE_RING || may_use_file(s));
 }
 
 bool store_submits_here(const struct store *s)
 {
-    return may_submit(s) && is_small(s, fits_ring(s));
+    return may_submit(s) && is_small(s);
 }
 
 bool store_is_syncing(const struct store *s, uint64_t us)
@@ -330,10 +291,21 @@ bool store_submit(struct store *s)
         return s->durable == s->batch_last;
     }
     if (may_submit(s)) {
-        take_queued(s);
-        store_give(s, s->to_ring ? WORK_APPEND : WORK_WRITE);
+        size_t bytes = store_take_batch(s);
+        store_give(s, s->route == ROUTE_RING ? WORK_APPEND : WORK_WRITE,
+                   bytes + bytes_to_copy(s, s->route));
     }
     return false;
+}
+
+/* Records are padded to whole blocks, so the ring is larger than the logs. */
+static uint64_t ring_blocks(const struct store *s)
+{
+    uint64_t blocks = s->options.log_bytes / RING_BLOCK * 2;
+
+    return blocks < RING_BLOCKS_MIN   ? RING_BLOCKS_MIN
+           : blocks > RING_BLOCKS_MAX ? RING_BLOCKS_MAX
+                                      : blocks;
 }
 
 int store_start(struct store *s)
@@ -350,7 +322,7 @@ int store_start(struct store *s)
     s->wake.data = s;
     uv_timer_init(s->options.loop, &s->idle);
     s->idle.data = s;
-    rv = store_db_begin_ring(&s->db, s->folder);
+    rv = store_db_begin_ring(&s->db, s->folder, ring_blocks(s));
     if (rv != 0) {
         log_warn("no_ring",
                  "path=%s/store.ring why=\"%s: commits take longer\"",
@@ -371,37 +343,6 @@ int store_start(struct store *s)
     return 0;
 }
 
-uint64_t store_push(struct store *s, struct store_write *write)
-{
-    assert(s->started && write->done != NULL);
-    if (record_takes(write)) {
-        s->queued_bytes += record_bytes(write);
-    } else {
-        s->queued_others++;
-    }
-    if (write->kind == STORE_APPEND) {
-        s->queued_entries += write->n;
-    }
-    if (write->kind == STORE_SNAPSHOT) {
-        s->queued_bytes += write->snapshot->data_len;
-        /* Looking for entries to delete takes long. */
-        s->queued_bytes += write->replaces ? SMALL_BYTES + 1 : 0;
-    }
-    write->sequence = ++s->pushed;
-    list_push(&s->queued, &write->link);
-    return write->sequence;
-}
-
-uint64_t store_pushed(const struct store *s)
-{
-    return s->pushed;
-}
-
-uint64_t store_durable(const struct store *s)
-{
-    return s->durable;
-}
-
 uint64_t store_syncs(const struct store *s)
 {
     return s->syncs;
@@ -420,17 +361,6 @@ bool store_failed(const struct store *s)
 void store_give_up(struct store *s)
 {
     s->failed = !s->file_worker.busy && !s->ring_worker.busy;
-}
-
-void store_abandon(struct store *s)
-{
-    struct list writes;
-
-    assert(s->failed);
-    list_init(&writes);
-    move_all(&s->batch, &writes);
-    move_all(&s->queued, &writes);
-    complete(&writes);
 }
 
 static void handle_closed(uv_handle_t *handle)

@@ -3,10 +3,12 @@
  *
  * The loop's thread queues writes; store_submit makes one transaction with one
  * sync of all that is queued: at once, or on one of the store's threads (see
- * store.c). Writes complete strictly in the order in which
- * they were queued, from store_submit or from the loop. A full disk is waited
- * for: the writes stay queued. Any other failure completes nothing more: the
- * store says why, once, and the node must stop. */
+ * store.c). A STORE_SNAPSHOT or STORE_PEER may divide the queue into several
+ * transactions, unless the queue has one of the kinds from STORE_CLUSTER on.
+ * Writes complete strictly in the order in which they were queued, from
+ * store_submit or from the loop. A full disk is waited for: the writes stay
+ * queued. Any other failure completes nothing more: the store says why, once,
+ * and the node must stop. */
 #ifndef CONSENSUS_STORE_STORE_H
 #define CONSENSUS_STORE_STORE_H
 
@@ -79,6 +81,7 @@ struct store_options {
     size_t conf_len;
     bool joined;
     struct uuid new_store, cluster; /* of a new store; none: random, unknown */
+    uint64_t log_bytes; /* The logs are compacted to this total size. */
     void *data;
     void (*fatal)(void *data, const char *why);
 };

@@ -182,33 +182,46 @@ static void note_snapshots(struct store_db *s, const struct list *writes)
 
 /* ---- the ring --------------------------------------------------------------
  *
- * What the log is: the rows of store.db, then what store.ring has behind the
- * record that store.db names. Each transaction that changes the log begins
- * with what waits in the ring, and names the last record of that. So it does
- * not matter where a write went, nor when the power was cut. */
+ * The log consists of the rows of store.db, followed by the records of
+ * store.ring after the one that store.db names. A transaction that changes the
+ * log therefore copies all of the ring first.
+ *
+ * The snapshot of a compaction changes no entry, and is stored without that
+ * copy. Under load, most entries are thus compacted while they are in the ring,
+ * and are written only once. */
+
+/* The log must keep the snapshot's last entry, because its term shows whether
+ * older rows belong to the snapshot when the ring is lost. */
+bool store_db_passes_ring(const struct store_write *w)
+{
+    return w->kind == STORE_PEER ||
+           (w->kind == STORE_SNAPSHOT && !w->replaces &&
+            w->index <= w->snapshot->index);
+}
 
 static int take_one(void *data, const struct store_write *w)
 {
     struct store_db *s = data;
 
-    return w->group < s->shards ? write_one(s, w) : SQLITE_CORRUPT;
-}
-
-int store_db_replay(struct store_db *s, const struct ring *ring, uint64_t *last)
-{
-    *last = ring->kept;
-    return ring->last == ring->kept ? SQLITE_OK
-                                    : ring_replay(ring, take_one, s, last);
+    if (w->group >= s->shards) {
+        return SQLITE_CORRUPT;
+    }
+    return w->kind == STORE_APPEND && w->index < s->first[w->group]
+               ? SQLITE_OK
+               : write_one(s, w);
 }
 
 /* `last`: the record up to which store.db then has everything. */
-static int take_ring(struct store_db *s, uint64_t *last)
+static int take_ring(struct store_db *s, uint64_t blocks, uint64_t *last)
 {
-    int rv = store_db_replay(s, &s->ring, last);
+    int rv;
 
-    return rv == SQLITE_OK && *last != s->ring.kept
-               ? store_db_set_number(s, "ring", *last)
-               : rv;
+    *last = s->ring.kept;
+    if (blocks == 0 || s->ring.last == s->ring.kept) {
+        return SQLITE_OK;
+    }
+    rv = ring_replay(&s->ring, blocks, take_one, s, last);
+    return rv == SQLITE_OK ? store_db_set_number(s, "ring", *last) : rv;
 }
 
 /* Counts the transaction in store.db and then in store.mark. */
@@ -225,7 +238,8 @@ static int commit_counted(struct store_db *s)
     return rv;
 }
 
-int store_db_write(struct store_db *s, const struct list *writes)
+int store_db_write(struct store_db *s, uint64_t ring_blocks,
+                   const struct list *writes)
 {
     sqlite3_int64 first = s->next_row;
     bool over = s->ring.over;
@@ -233,7 +247,7 @@ int store_db_write(struct store_db *s, const struct list *writes)
     int rv = finish(s->begin);
 
     if (rv == SQLITE_OK && s->ring_counts) {
-        rv = take_ring(s, &last);
+        rv = take_ring(s, over ? RING_ALL : ring_blocks, &last);
     }
     for (const struct list *l = writes->next; l != writes && rv == SQLITE_OK;
          l = l->next) {
@@ -258,16 +272,25 @@ int store_db_write(struct store_db *s, const struct list *writes)
     return rv;
 }
 
-int store_db_begin_ring(struct store_db *s, const char *folder)
+int store_db_begin_ring(struct store_db *s, const char *folder, uint64_t blocks)
 {
-    int rv = ring_begin(&s->ring, folder, s->identity.starts);
+    int rv =
+        ring_begin(&s->ring, folder, RING_SHAPE(blocks), s->identity.starts);
 
+    if ((rv == -ENOSPC || rv == -EDQUOT) && blocks > RING_BLOCKS_MIN) {
+        blocks = RING_BLOCKS_MIN;
+        rv = ring_begin(&s->ring, folder, RING_SHAPE(blocks),
+                        s->identity.starts);
+    }
     if (rv != 0) {
         return rv;
     }
     rv = finish(s->begin);
     if (rv == SQLITE_OK) {
         rv = store_db_set_number(s, "ring", 0);
+    }
+    if (rv == SQLITE_OK) {
+        rv = store_db_set_number(s, "ring_blocks", blocks);
     }
     if (rv == SQLITE_OK) {
         rv = store_db_set_format(s, true);
@@ -290,7 +313,7 @@ int store_db_end_ring(struct store_db *s)
 
     list_init(&nothing);
     s->ring.over = true;
-    return s->ring_counts ? store_db_write(s, &nothing) : SQLITE_OK;
+    return s->ring_counts ? store_db_write(s, RING_ALL, &nothing) : SQLITE_OK;
 }
 
 /* ---- what is no longer needed -------------------------------------------- */

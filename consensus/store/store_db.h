@@ -12,8 +12,11 @@
 
 #define STORE_APPLICATION_ID 0x4d4c4f47 /* "MLOG" */
 #define STORE_USER_VERSION 2
-#define STORE_USER_VERSION_RING 3 /* as long as store.ring counts, too */
-/* This is added to either version while the log awaits repair, so that releases
+/* These versions say that store.ring is part of the log. Version 3 has a ring
+ * of a fixed size, and is only read. */
+#define STORE_USER_VERSION_FIXED_RING 3
+#define STORE_USER_VERSION_RING 6
+/* This is added to any version while the log awaits repair, so that releases
  * that would vote with such a log refuse it. */
 #define STORE_USER_VERSION_CORRUPT 2
 /* The suffix of a rebuilt store that has not replaced store.db yet. */
@@ -30,6 +33,7 @@ struct store_db {
     unsigned wal_frames;      /* that no checkpoint has copied yet */
     struct ring ring;         /* the writes of the log that come next */
     bool ring_counts;         /* by the file's user_version */
+    bool ring_is_fixed;       /* The file was found in version 3. */
     struct mark mark;
     uint64_t commits;   /* This counts the transactions that changed the log. */
     bool has_checksums; /* The checksums in the table `node` are current. */
@@ -83,20 +87,25 @@ int store_db_set_meta(struct store_db *s, uint32_t group, uint64_t term,
 int store_db_set_snapshot(struct store_db *s, const struct store_write *w);
 /* Set user_version. `ring` says whether store.ring is part of the log. */
 int store_db_set_format(struct store_db *s, bool ring);
-/* Write the records after `ring->kept`. `last` is set to the last one. */
-int store_db_replay(struct store_db *s, const struct ring *ring,
-                    uint64_t *last);
 
 /* STORE_GROUPS. */
 int store_db_grow(struct store_db *s, const struct store_write *w);
 
-/* One transaction of what waits in the ring and all writes in the list. Returns
- * 0 or an SQLite code; then nothing was written, and the list is as it was. */
-int store_db_write(struct store_db *s, const struct list *writes);
+/* Returns true if store.db may get `w` before the writes that are in the ring.
+ */
+bool store_db_passes_ring(const struct store_write *w);
 
-/* Let store.ring take writes from here on. Returns 0, -errno or ERR_FULL,
- * ERR_IO; then there is none. */
-int store_db_begin_ring(struct store_db *s, const char *folder);
+/* Copies the oldest `ring_blocks` of the ring, or RING_ALL, and then stores
+ * `writes`, in one transaction. Returns 0, or an SQLite code if nothing was
+ * written. */
+int store_db_write(struct store_db *s, uint64_t ring_blocks,
+                   const struct list *writes);
+
+/* Let store.ring take writes from here on. It gets RING_BLOCKS_MIN if the disk
+ * has no space for `blocks`. Returns 0, -errno or ERR_FULL, ERR_IO; then there
+ * is none. */
+int store_db_begin_ring(struct store_db *s, const char *folder,
+                        uint64_t blocks);
 /* Nothing is in store.ring any more, and nothing goes there: programs that do
  * not know it can have the store. */
 int store_db_end_ring(struct store_db *s);
@@ -109,9 +118,10 @@ int store_db_sweep(struct store_db *s);
  * beginning next. Returns 0 or an SQLite code. */
 int store_db_checkpoint(struct store_db *s);
 
-/* Read the term, vote, snapshot and entries of all groups. `groups` is zeroed
- * before; on failure what is in there is the caller's to free, too.
- * After ERR_CORRUPT each group holds the valid prefix of its log. */
+/* Read the term, vote, snapshot and entries of all groups, also from the ring
+ * if it is open. `groups` is zeroed before; on failure what is in there is the
+ * caller's to free, too. After ERR_CORRUPT each group holds the valid prefix of
+ * its log. */
 int store_db_load(struct store_db *s, struct store_group *groups,
                   uint32_t shards, char *why, size_t why_size);
 

@@ -1,16 +1,26 @@
-/* The store's inside, for store.c and store_thread.c (writing), store_life.c
- * (opening, reading); nobody else includes this. */
+/* The store's inside, for store.c, store_queue.c and store_thread.c (writing),
+ * store_life.c (opening, reading); nobody else includes this. */
 #ifndef CONSENSUS_STORE_STORE_INTERNAL_H
 #define CONSENSUS_STORE_STORE_INTERNAL_H
 
 #include "consensus/store/store_db.h"
 
+/* The loop writes a batch itself only if it has at most this many bytes. */
+#define SMALL_BYTES (128u << 10)
+
 enum store_work {
     WORK_APPEND, /* Writes `batch` to the ring. */
     WORK_WRITE,  /* Writes `batch` to store.db. */
-    WORK_RING,   /* Copies the ring to store.db. */
+    WORK_RING,   /* Copies the oldest part of the ring to store.db. */
     WORK_SWEEP,
     WORK_CHECKPOINT
+};
+
+/* Where a batch is written. */
+enum store_route {
+    ROUTE_RING,
+    ROUTE_FILE,     /* To store.db, after all that is in the ring. */
+    ROUTE_PAST_RING /* To store.db, ahead of what is in the ring. */
 };
 
 /* A thread that does one piece of work at a time. */
@@ -20,6 +30,7 @@ struct store_worker {
     uv_cond_t work;
     bool busy; /* The loop has given it work, and has not seen the result. */
     uint64_t begun_us;
+    size_t bytes; /* The work may take longer in proportion to this size. */
     /* The store's mutex protects the rest. */
     bool have_work, work_done;
     enum store_work kind;
@@ -38,10 +49,9 @@ struct store {
     struct store_worker ring_worker; /* Does WORK_APPEND. */
     struct store_worker file_worker; /* Does all other work. */
     struct list queued, batch;
-    size_t queued_bytes, batch_bytes;
-    unsigned queued_others; /* writes that are not for the ring */
-    unsigned queued_entries;
-    bool to_ring; /* `batch` is */
+    size_t queued_bytes;
+    unsigned queued_others; /* These queued writes need ROUTE_FILE. */
+    enum store_route route; /* `batch` takes this route. */
     uint64_t pushed, durable, syncs;
     struct histogram times;
     uint64_t batch_last;    /* sequence number of the last write in `batch` */
@@ -60,13 +70,23 @@ struct store {
 /* What nobody took. */
 void store_forget_loaded(struct store *s);
 
+/* ---- store_queue.c ---- */
+/* Returns the route of the next batch. The queue must not be empty. */
+enum store_route store_next_route(const struct store *s);
+/* Moves the next batch from the queue to `batch`, and returns its size. */
+size_t store_take_batch(struct store *s);
+/* Reports the writes of `batch` as durable. */
+void store_complete_batch(struct store *s);
+/* Returns `batch` to the front of the queue after a failure. */
+void store_requeue_batch(struct store *s);
+
 /* ---- store_thread.c ---- */
 /* Returns 0 or a libuv error. */
 int store_start_workers(struct store *s);
 /* Waits until they have finished their work. */
 void store_stop_workers(struct store *s);
 /* The worker for `kind` must be idle, and is busy afterwards. */
-void store_give(struct store *s, enum store_work kind);
+void store_give(struct store *s, enum store_work kind, size_t bytes);
 /* `batch`, to where it goes, by whoever has that. An SQLite code. */
 int store_write_batch(struct store *s);
 /* Say why the store fails, for whom it may concern. */

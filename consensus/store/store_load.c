@@ -1,6 +1,6 @@
 /* Reading the log: the snapshots, then one pass over the rows of all groups, in
- * the order in which they were written. Each entry must be the next one of its
- * group, from the first one that its snapshot leaves.
+ * the order in which they were written, and then the ring. Each entry must be
+ * the next one of its group, from the first one that its snapshot leaves.
  *
  * Reading continues after corruption, so that each group keeps as much of its
  * log as is valid. */
@@ -164,9 +164,29 @@ static int add(struct store_group *g, const struct raft_entry *from)
     return SQLITE_OK;
 }
 
-static int take_entry(struct load *l, uint32_t group, sqlite3_stmt *st)
+static int add_next(struct load *l, uint32_t group, uint64_t index,
+                    const struct raft_entry *e)
 {
     struct store_group *g = &l->groups[group];
+
+    if (index == g->first + g->n) {
+        return add(g, e);
+    }
+    if (index >= g->first) { /* Earlier entries have been compacted. */
+        note_corrupt(l, "a gap in the log", group);
+    }
+    return SQLITE_OK;
+}
+
+static void truncate_group(struct store_group *g, uint64_t index)
+{
+    while (g->n > 0 && g->first + g->n > index) {
+        raft_free(g->entries[--g->n].buf.base);
+    }
+}
+
+static int take_entry(struct load *l, uint32_t group, sqlite3_stmt *st)
+{
     uint64_t index = (uint64_t)sqlite3_column_int64(st, 1);
     sqlite3_int64 type = sqlite3_column_int64(st, 3);
     struct raft_entry e = {.term = (raft_term)sqlite3_column_int64(st, 2),
@@ -178,12 +198,39 @@ static int take_entry(struct load *l, uint32_t group, sqlite3_stmt *st)
         (index == 1 && e.type != RAFT_CHANGE) ||
         (type != e.type && type != checksum_entry_type(group, index, &e))) {
         note_corrupt(l, "an invalid entry", group);
-    } else if (index == g->first + g->n) {
-        return add(g, &e);
-    } else if (index >= g->first) { /* Earlier rows await the sweep. */
-        note_corrupt(l, "a gap in the log", group);
+        return SQLITE_OK;
+    }
+    return add_next(l, group, index, &e);
+}
+
+static int take_from_ring(void *data, const struct store_write *w)
+{
+    struct load *l = data;
+
+    if (w->group >= l->shards) {
+        return SQLITE_CORRUPT;
+    }
+    if (w->kind == STORE_APPEND) {
+        return add_next(l, w->group, w->index, w->entries);
+    }
+    if (w->kind == STORE_TRUNCATE) {
+        truncate_group(&l->groups[w->group], w->index);
+    } else {
+        l->groups[w->group].term = w->term;
+        l->groups[w->group].vote = w->vote;
     }
     return SQLITE_OK;
+}
+
+/* If the ring is corrupt, the rows may be older than the snapshot, and may
+ * include entries that a later leader has replaced. */
+static bool reaches_snapshot(const struct store_group *g)
+{
+    const struct store_snapshot *s = &g->snapshot;
+
+    return g->first > s->index ||
+           (g->first + g->n > s->index &&
+            g->entries[s->index - g->first].term == s->term);
 }
 
 /* The log begins with the configuration, or follows a snapshot; on a node that
@@ -193,13 +240,11 @@ static void check_complete(struct load *l, uint32_t group)
     struct store_group *g = &l->groups[group];
 
     if (g->snapshot.index == 0 ? g->n > 0 || l->s->identity.joined
-                               : g->first + g->n > g->snapshot.index) {
+                               : reaches_snapshot(g)) {
         return;
     }
     note_corrupt(l, "an incomplete log", group);
-    while (g->n > 0) {
-        raft_free(g->entries[--g->n].buf.base);
-    }
+    truncate_group(g, 0);
     g->first = g->snapshot.index + 1;
 }
 
@@ -207,6 +252,7 @@ int store_db_load(struct store_db *s, struct store_group *groups,
                   uint32_t shards, char *why, size_t why_size)
 {
     struct load l = {s, groups, shards, false, why, why_size};
+    uint64_t last;
     int rv = each_row(&l, "SELECT grp, term, vote FROM meta", take_meta);
 
     if (rv == SQLITE_OK) {
@@ -222,6 +268,10 @@ int store_db_load(struct store_db *s, struct store_group *groups,
         rv = each_row(&l,
                       "SELECT grp, idx, term, type, data FROM log ORDER BY id",
                       take_entry);
+    }
+    if (rv == SQLITE_OK && !l.corrupt && s->ring.open &&
+        s->ring.last != s->ring.kept) {
+        rv = ring_replay(&s->ring, RING_ALL, take_from_ring, &l, &last);
     }
     for (uint32_t i = 0; i < shards && rv == SQLITE_OK; i++) {
         check_complete(&l, i);

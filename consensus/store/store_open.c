@@ -108,6 +108,11 @@ static int configure(struct store_db *s)
     return run(s->db, "BEGIN IMMEDIATE; COMMIT");
 }
 
+static bool is_format(int64_t version, int format)
+{
+    return version == format || version == format + STORE_USER_VERSION_CORRUPT;
+}
+
 static int check_format(struct store_db *s, const char *path, bool *fresh,
                         char *why, size_t why_size)
 {
@@ -127,8 +132,10 @@ static int check_format(struct store_db *s, const char *path, bool *fresh,
     if (application != STORE_APPLICATION_ID) {
         return store_db_error(s, path, SQLITE_NOTADB, why, why_size);
     }
-    s->ring_counts = version == STORE_USER_VERSION_RING || version == newest;
-    if (version < STORE_USER_VERSION || version > newest) {
+    s->ring_is_fixed = is_format(version, STORE_USER_VERSION_FIXED_RING);
+    s->ring_counts =
+        s->ring_is_fixed || is_format(version, STORE_USER_VERSION_RING);
+    if (!s->ring_counts && !is_format(version, STORE_USER_VERSION)) {
         snprintf(why, why_size,
                  "%s has format %lld, this program knows only %d to %d; run "
                  "the version of marmot that wrote it",

@@ -25,11 +25,10 @@
 #include "base/new_file.h"
 #include "base/out_of_memory.h"
 
-#define RECORD_BLOCKS (RING_RECORD_BYTES / RING_BLOCK)
-#define RING_BYTES ((off_t)RING_BLOCKS * RING_BLOCK)
-/* What a reader takes in one go. */
-#define PIECE_BLOCKS (4ull * RECORD_BLOCKS)
-#define PIECE_BYTES ((size_t)PIECE_BLOCKS * RING_BLOCK)
+static size_t record_bytes_max(const struct ring *r)
+{
+    return r->shape.record_blocks * RING_BLOCK;
+}
 
 /* ---- the file ------------------------------------------------------------ */
 
@@ -51,7 +50,7 @@ static int open_file(struct ring *r, const char *folder, int flags)
 
 /* Blocks that were never written cost more than those that were. Large writes
  * would give the file large folios, which slow down every small write. */
-static int fill(int fd)
+static int fill(int fd, off_t size)
 {
     enum { BYTES = 4 * RING_BLOCK };
     struct stat st;
@@ -61,19 +60,20 @@ static int fill(int fd)
     if (fstat(fd, &st) != 0) {
         return -errno;
     }
-    if (st.st_size >= RING_BYTES) {
-        return 0;
+    if (st.st_size >= size) {
+        return st.st_size == size || ftruncate(fd, size) == 0 ? 0 : -errno;
     }
     nothing = must_alloc(BYTES);
-    for (off_t at = 0; at < RING_BYTES && rv == 0; at += BYTES) {
-        ssize_t n = pwrite(fd, nothing, BYTES, at);
-        rv = n == BYTES ? 0 : n < 0 ? -errno : -ENOSPC;
+    for (off_t at = st.st_size; at < size && rv == 0; at += BYTES) {
+        off_t len = size - at < BYTES ? size - at : BYTES;
+        ssize_t n = pwrite(fd, nothing, (size_t)len, at);
+        rv = n == len ? 0 : n < 0 ? -errno : -ENOSPC;
     }
     if (rv == 0 && fsync(fd) != 0) {
         rv = -errno;
     }
     if (rv != 0) {
-        (void)!ftruncate(fd, 0);
+        (void)!ftruncate(fd, st.st_size);
     }
     free(nothing);
     return rv;
@@ -93,24 +93,23 @@ void ring_close(struct ring *r)
 
 /* Behind a record. No record is cut in two by the file's end: all know where
  * that would be. */
-static uint64_t next_after(uint64_t block, size_t len)
+static uint64_t next_after(const struct ring *r, uint64_t block, size_t len)
 {
     uint64_t next = block + (len + RING_BLOCK - 1) / RING_BLOCK;
+    uint64_t left = r->shape.blocks - next % r->shape.blocks;
 
-    return next % RING_BLOCKS > RING_BLOCKS - RECORD_BLOCKS
-               ? next + RING_BLOCKS - next % RING_BLOCKS
-               : next;
+    return left < r->shape.record_blocks ? next + left : next;
 }
 
-static off_t place_of(uint64_t block)
+static off_t place_of(const struct ring *r, uint64_t block)
 {
-    return (off_t)(block % RING_BLOCKS) * RING_BLOCK;
+    return (off_t)(block % r->shape.blocks) * RING_BLOCK;
 }
 
 static int write_out(const struct ring *r, size_t len)
 {
     size_t all = (len + RING_BLOCK - 1) / RING_BLOCK * RING_BLOCK;
-    ssize_t n = pwrite(r->fd, r->out, all, place_of(r->next));
+    ssize_t n = pwrite(r->fd, r->out, all, place_of(r, r->next));
 
     FAILPOINT("store.ring");
     if (n != (ssize_t)all) {
@@ -127,23 +126,24 @@ static int add(struct ring *r, const struct list *writes)
 
     if (rv == 0) {
         r->last = r->next;
-        r->next = next_after(r->next, len);
+        r->next = next_after(r, r->next, len);
     }
     return rv;
 }
 
-int ring_begin(struct ring *r, const char *folder, uint64_t starts)
+int ring_begin(struct ring *r, const char *folder, struct ring_shape shape,
+               uint64_t starts)
 {
     struct list nothing;
     int rv;
 
-    *r = (struct ring){.starts = starts};
+    *r = (struct ring){.shape = shape, .starts = starts};
     rv = open_file(r, folder, O_CREAT);
     if (rv == 0) {
-        rv = fill(r->fd);
+        rv = fill(r->fd, (off_t)(shape.blocks * RING_BLOCK));
     }
     if (rv == 0) {
-        r->out = malloc(RING_RECORD_BYTES);
+        r->out = malloc(record_bytes_max(r));
         rv = r->out == NULL ? -ENOMEM : 0;
     }
     if (rv == 0) {
@@ -159,8 +159,8 @@ int ring_begin(struct ring *r, const char *folder, uint64_t starts)
 bool ring_has_room(const struct ring *r, size_t bytes)
 {
     return r->open && !r->over &&
-           bytes <= RING_RECORD_BYTES - RECORD_HEADER_BYTES &&
-           r->next + RECORD_BLOCKS <= r->kept + RING_BLOCKS;
+           bytes <= record_bytes_max(r) - RECORD_HEADER_BYTES &&
+           r->next + r->shape.record_blocks <= r->kept + r->shape.blocks;
 }
 
 int ring_write(struct ring *r, const struct list *writes)
@@ -176,11 +176,14 @@ int ring_write(struct ring *r, const struct list *writes)
 
 /* ---- reading ------------------------------------------------------------- */
 
-int ring_find(struct ring *r, const char *folder, uint64_t starts,
-              uint64_t kept)
+int ring_find(struct ring *r, const char *folder, struct ring_shape shape,
+              uint64_t starts, uint64_t kept)
 {
-    *r = (struct ring){
-        .over = true, .starts = starts, .last = kept, .kept = kept};
+    *r = (struct ring){.shape = shape,
+                       .over = true,
+                       .starts = starts,
+                       .last = kept,
+                       .kept = kept};
     return open_file(r, folder, 0);
 }
 
@@ -194,40 +197,52 @@ struct piece_of_ring {
     uint8_t *bytes;
 };
 
+/* A piece is as large as the largest record. */
 static int read_piece(const struct ring *r, struct piece_of_ring *p,
                       uint64_t block)
 {
-    uint64_t left = RING_BLOCKS - block % RING_BLOCKS;
+    uint64_t left = r->shape.blocks - block % r->shape.blocks;
     ssize_t n;
 
     p->first = block;
-    p->n = left < PIECE_BLOCKS ? left : PIECE_BLOCKS;
-    n = pread(r->fd, p->bytes, p->n * RING_BLOCK, place_of(block));
+    p->n = left < r->shape.record_blocks ? left : r->shape.record_blocks;
+    n = pread(r->fd, p->bytes, p->n * RING_BLOCK, place_of(r, block));
     return n == (ssize_t)(p->n * RING_BLOCK) ? SQLITE_OK : SQLITE_IOERR;
+}
+
+/* Returns the length of the record at `block` if the piece has all of it. */
+static size_t length_in(const struct ring *r, const struct piece_of_ring *p,
+                        uint64_t block)
+{
+    struct record_place place = {r->starts, block};
+    uint64_t at = block - p->first;
+
+    return at < p->n ? record_length(&place, p->bytes + at * RING_BLOCK,
+                                     (p->n - at) * RING_BLOCK)
+                     : 0;
 }
 
 /* The record that begins with this block; *len is 0 where there is none. */
 static int find(const struct ring *r, struct piece_of_ring *p, uint64_t block,
                 const uint8_t **record, size_t *len)
 {
-    struct record_place place = {r->starts, block};
-    int rv = SQLITE_OK;
-
-    if (block < p->first || block + RECORD_BLOCKS > p->first + p->n) {
-        rv = read_piece(r, p, block);
+    *len = length_in(r, p, block);
+    if (*len == 0) {
+        int rv = read_piece(r, p, block);
+        if (rv != SQLITE_OK) {
+            return rv;
+        }
+        *len = length_in(r, p, block);
     }
-    if (rv == SQLITE_OK) {
-        *record = p->bytes + (block - p->first) * RING_BLOCK;
-        *len = record_length(&place, *record, RING_RECORD_BYTES);
-    }
-    return rv;
+    *record = p->bytes + (block - p->first) * RING_BLOCK;
+    return SQLITE_OK;
 }
 
 /* Returns SQLITE_CORRUPT if a record was begun after the block `end`. */
 static int check_nothing_follows(const struct ring *r, struct piece_of_ring *p,
                                  uint64_t end)
 {
-    for (uint64_t block = end + 1; block < r->kept + RING_BLOCKS; block++) {
+    for (uint64_t block = end + 1; block < r->kept + r->shape.blocks; block++) {
         struct record_place place = {r->starts, block};
         if (block >= p->first + p->n) {
             int rv = read_piece(r, p, block);
@@ -244,18 +259,18 @@ static int check_nothing_follows(const struct ring *r, struct piece_of_ring *p,
 
 int ring_verify(struct ring *r, uint64_t synced, uint64_t *bad_block)
 {
-    struct piece_of_ring p = {.bytes = malloc(PIECE_BYTES)};
+    struct piece_of_ring p = {.bytes = malloc(record_bytes_max(r))};
     uint64_t block = r->kept;
     const uint8_t *record;
     size_t len = 0;
     int rv;
 
     if (p.bytes == NULL) {
-        out_of_memory(PIECE_BYTES);
+        out_of_memory(record_bytes_max(r));
     }
     while ((rv = find(r, &p, block, &record, &len)) == SQLITE_OK && len > 0) {
         r->last = block;
-        block = next_after(block, len);
+        block = next_after(r, block, len);
     }
     if (rv == SQLITE_OK) {
         rv = block == r->kept || block <= synced
@@ -267,11 +282,11 @@ int ring_verify(struct ring *r, uint64_t synced, uint64_t *bad_block)
     return rv;
 }
 
-int ring_replay(const struct ring *r,
+int ring_replay(const struct ring *r, uint64_t blocks,
                 int (*take)(void *data, const struct store_write *w),
                 void *data, uint64_t *last)
 {
-    struct piece_of_ring p = {.bytes = malloc(PIECE_BYTES)};
+    struct piece_of_ring p = {.bytes = malloc(record_bytes_max(r))};
     uint64_t end = r->last, block = r->kept;
     const uint8_t *record;
     size_t len = 0;
@@ -280,8 +295,8 @@ int ring_replay(const struct ring *r,
     if (rv == SQLITE_OK && len == 0) {
         rv = SQLITE_CORRUPT;
     }
-    while (rv == SQLITE_OK && block != end) {
-        uint64_t next = next_after(block, len);
+    while (rv == SQLITE_OK && block != end && block - r->kept < blocks) {
+        uint64_t next = next_after(r, block, len);
         rv = find(r, &p, next, &record, &len);
         if (rv == SQLITE_OK && len == 0) {
             rv = SQLITE_CORRUPT;

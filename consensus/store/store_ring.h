@@ -12,11 +12,21 @@
 #include "consensus/store/store_record.h"
 
 #define RING_BLOCK 4096u
-#define RING_BLOCKS 2048u
-#define RING_RECORD_BYTES (128u << 10) /* at most */
+#define RING_BLOCKS_MIN 2048u
+#define RING_BLOCKS_MAX 16384u
+#define RING_ALL UINT64_MAX
+
+struct ring_shape {
+    uint64_t blocks;
+    uint64_t record_blocks; /* A record has at most this many. */
+};
+
+#define RING_SHAPE_FORMAT_3 ((struct ring_shape){2048, 32})
+#define RING_SHAPE(blocks) ((struct ring_shape){(blocks), (blocks) / 32})
 
 struct ring {
     bool open;
+    struct ring_shape shape;
     _Atomic bool over; /* it takes nothing more */
     int fd;
     uint64_t starts;       /* of the store, at this opening */
@@ -26,14 +36,15 @@ struct ring {
     uint8_t *out;
 };
 
-/* Take writes from here on. The file is made where it is missing. Returns 0 or
- * -errno. */
-int ring_begin(struct ring *r, const char *folder, uint64_t starts);
+/* Take writes from here on. The file is created or resized, so store.db must
+ * not depend on it. Returns 0 or -errno. */
+int ring_begin(struct ring *r, const char *folder, struct ring_shape shape,
+               uint64_t starts);
 
 /* What an opening before left there, behind `kept`, for ring_verify. Returns 0
  * or -errno. */
-int ring_find(struct ring *r, const char *folder, uint64_t starts,
-              uint64_t kept);
+int ring_find(struct ring *r, const char *folder, struct ring_shape shape,
+              uint64_t starts, uint64_t kept);
 /* After ring_find: find the last record that can be replayed. `synced` is the
  * block of a record that is known to have been synced, or 0. Returns SQLITE_OK
  * if at most a torn write follows that record. Otherwise returns SQLITE_CORRUPT
@@ -48,9 +59,10 @@ int ring_write(struct ring *r, const struct list *writes);
 
 /* Blocks that store.db does not have yet. */
 uint64_t ring_waiting(const struct ring *r);
-/* Hand over, in order, what store.db does not have. `last`: the record up to
- * which that was; ring_keep gives its place free once it is durable there. */
-int ring_replay(const struct ring *r,
+/* Passes the writes that store.db lacks to `take`, in order, and stops at the
+ * first record that is `blocks` or more past `kept`. `last` is set to the last
+ * record that was read. Call ring_keep with it once store.db has synced. */
+int ring_replay(const struct ring *r, uint64_t blocks,
                 int (*take)(void *data, const struct store_write *w),
                 void *data, uint64_t *last);
 void ring_keep(struct ring *r, uint64_t last);

@@ -47,6 +47,17 @@ static int copy_rows(sqlite3 *from, const char *select, sqlite3_stmt *insert)
     return rv == SQLITE_DONE ? SQLITE_OK : rv;
 }
 
+/* The term may have been lost with the ring while a later snapshot was not.
+ * Raft requires a term that is at least that of the log's end. */
+static int copy_meta(struct store_db *to, uint32_t number,
+                     const struct store_group *g)
+{
+    uint64_t last = g->n > 0 ? g->entries[g->n - 1].term : g->snapshot.term;
+
+    return g->term >= last ? store_db_set_meta(to, number, g->term, g->vote)
+                           : store_db_set_meta(to, number, last, 0);
+}
+
 static int copy_group(struct store_db *to, uint32_t number,
                       const struct store_group *g)
 {
@@ -55,7 +66,7 @@ static int copy_group(struct store_db *to, uint32_t number,
                             .entries = g->entries,
                             .n = (unsigned)g->n,
                             .snapshot = &g->snapshot};
-    int rv = store_db_set_meta(to, number, g->term, g->vote);
+    int rv = copy_meta(to, number, g);
 
     if (rv == SQLITE_OK && g->snapshot.index != 0) {
         rv = store_db_set_snapshot(to, &w);
@@ -101,7 +112,6 @@ static int set_identity(struct store_db *to, const struct store_db *old,
 static int fill(struct store_db *to, const struct store_db *old,
                 const struct store_group *groups, const char *description)
 {
-    uint64_t last;
     int rv = store_db_create_tables(to);
 
     if (rv == SQLITE_OK) {
@@ -114,10 +124,6 @@ static int fill(struct store_db *to, const struct store_db *old,
     }
     for (uint32_t i = 0; i < old->shards && rv == SQLITE_OK; i++) {
         rv = copy_group(to, i, &groups[i]);
-    }
-    /* The ring is open only if store.db is intact, so no gap precedes it. */
-    if (rv == SQLITE_OK && old->ring.open) {
-        rv = store_db_replay(to, &old->ring, &last);
     }
     if (rv == SQLITE_OK) {
         rv = set_identity(to, old, description);

@@ -7,6 +7,9 @@
 #include "base/payload.h"
 #include "consensus/store/store_internal.h"
 
+/* One transaction copies this much of the ring, as a batch may wait for it. */
+#define COPY_BLOCKS 512u
+
 void store_note_failure(struct store *s, const char *doing, int rv)
 {
     snprintf(s->why, sizeof s->why,
@@ -37,8 +40,9 @@ static int write_batch(struct store *s)
     if (rv != SQLITE_OK) {
         return rv;
     }
-    if (!s->to_ring) {
-        return store_db_write(&s->db, &s->batch);
+    if (s->route != ROUTE_RING) {
+        return store_db_write(&s->db, s->route == ROUTE_FILE ? RING_ALL : 0,
+                              &s->batch);
     }
     rv = ring_write(&s->db.ring, &s->batch);
     if (rv == SQLITE_OK) {
@@ -75,12 +79,12 @@ static int write_large(struct store *s)
     return rv;
 }
 
-static int empty_ring(struct store *s)
+static int copy_from_ring(struct store *s)
 {
     struct list nothing;
 
     list_init(&nothing);
-    return store_db_write(&s->db, &nothing);
+    return store_db_write(&s->db, COPY_BLOCKS, &nothing);
 }
 
 static int do_work(struct store *s, enum store_work kind)
@@ -90,7 +94,7 @@ static int do_work(struct store *s, enum store_work kind)
     case WORK_WRITE:
         return write_large(s);
     case WORK_RING:
-        return empty_ring(s);
+        return copy_from_ring(s);
     case WORK_SWEEP:
         return store_db_sweep(&s->db);
     case WORK_CHECKPOINT:
@@ -164,13 +168,14 @@ void store_stop_workers(struct store *s)
     stop_worker(s, &s->file_worker);
 }
 
-void store_give(struct store *s, enum store_work kind)
+void store_give(struct store *s, enum store_work kind, size_t bytes)
 {
     struct store_worker *w =
         kind == WORK_APPEND ? &s->ring_worker : &s->file_worker;
 
     w->busy = true;
     w->begun_us = clock_us();
+    w->bytes = bytes;
     uv_mutex_lock(&s->mutex);
     w->kind = kind;
     w->have_work = true;

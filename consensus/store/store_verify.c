@@ -33,35 +33,23 @@ static bool passes_quick_check(struct store_db *s)
                            " WHERE quick_check = 'ok'") == 1;
 }
 
-/* Returns 0, ERR_CORRUPT or another error, with a line in `found`. */
-static int verify_db(struct store_db *s, struct store_group *groups,
-                     char *found, size_t size)
-{
-    int rv = store_db_load(s, groups, s->shards, found, size);
-
-    if (rv == 0 && has_lost_transactions(s)) {
-        snprintf(found, size, "store.db has lost its latest transactions");
-        rv = ERR_CORRUPT;
-    } else if (rv == 0 && !passes_quick_check(s)) {
-        snprintf(found, size, "store.db fails SQLite's integrity check");
-        rv = ERR_CORRUPT;
-    }
-    return rv;
-}
-
 /* Opens the ring and limits it to the records that can be replayed. */
 static int verify_ring(struct store_db *s, const char *folder, char *found,
                        size_t size)
 {
     int64_t kept = store_db_get_number(s, "ring");
+    uint64_t blocks = (uint64_t)store_db_get_number(s, "ring_blocks");
+    struct ring_shape shape =
+        s->ring_is_fixed ? RING_SHAPE_FORMAT_3 : RING_SHAPE(blocks);
     uint64_t bad_block;
     int rv;
 
-    if (kept < 0) {
+    if (kept < 0 || shape.blocks < RING_BLOCKS_MIN ||
+        shape.blocks > RING_BLOCKS_MAX) {
         snprintf(found, size, "store.db has lost its position in store.ring");
         return ERR_CORRUPT;
     }
-    rv = ring_find(&s->ring, folder, s->identity.starts, (uint64_t)kept);
+    rv = ring_find(&s->ring, folder, shape, s->identity.starts, (uint64_t)kept);
     if (rv != 0) {
         snprintf(found, size,
                  "%s/store.ring, which belongs to store.db, cannot be opened: "
@@ -75,19 +63,46 @@ static int verify_ring(struct store_db *s, const char *folder, char *found,
     }
     snprintf(found, size,
              "the record at offset %" PRIu64 " of store.ring is %s",
-             bad_block % RING_BLOCKS * RING_BLOCK,
+             bad_block % shape.blocks * RING_BLOCK,
              rv == SQLITE_CORRUPT ? "invalid" : "unreadable");
     return ERR_CORRUPT;
 }
 
-/* A release without checksums may have changed any of these rows. */
+/* Reads as much of the log as is valid into `groups`. Returns 0, ERR_CORRUPT or
+ * another error, with a line in `found`. */
+static int verify_log(struct store_db *s, const char *folder,
+                      struct store_group *groups, char *found, size_t size)
+{
+    char unreadable[256];
+    int rv = ERR_CORRUPT, loaded;
+
+    if (has_lost_transactions(s)) {
+        snprintf(found, size, "store.db has lost its latest transactions");
+    } else if (!passes_quick_check(s)) {
+        snprintf(found, size, "store.db fails SQLite's integrity check");
+    } else {
+        rv = s->ring_counts ? verify_ring(s, folder, found, size) : 0;
+    }
+    if (rv != 0 && rv != ERR_CORRUPT) {
+        return rv;
+    }
+    loaded = store_db_load(s, groups, s->shards, unreadable, sizeof unreadable);
+    if (loaded == 0 || loaded == rv) {
+        return rv;
+    }
+    snprintf(found, size, "%s", unreadable);
+    return loaded;
+}
+
+/* A release without checksums may have changed any of these rows. The term and
+ * vote may come from the ring, so their row is written too. */
 static int write_checksums(struct store_db *s, const struct store_group *groups)
 {
     int rv = sqlite3_exec(s->db, "BEGIN IMMEDIATE", NULL, NULL, NULL);
 
     for (uint32_t i = 0; i < s->shards && rv == SQLITE_OK; i++) {
         const struct store_group *g = &groups[i];
-        rv = checksum_set_meta(s, i, g->term, g->vote);
+        rv = store_db_set_meta(s, i, g->term, g->vote);
         if (rv == SQLITE_OK && g->snapshot.index != 0) {
             rv = checksum_set_snapshot(s, i, &g->snapshot, g->first);
         }
@@ -100,11 +115,8 @@ int store_db_verify(struct store_db *s, const char *folder, char *why,
                     size_t why_size)
 {
     struct store_group *groups = must_alloc(s->shards * sizeof *groups);
-    int rv = verify_db(s, groups, why, why_size);
+    int rv = verify_log(s, folder, groups, why, why_size);
 
-    if (rv == 0 && s->ring_counts) {
-        rv = verify_ring(s, folder, why, why_size);
-    }
     if (rv == ERR_CORRUPT) {
         rv = store_db_salvage(s, folder, groups, why, why_size);
         rv = rv == 0 ? -EAGAIN : rv;

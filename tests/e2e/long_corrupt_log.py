@@ -19,7 +19,7 @@ class CorruptLog(Case):
     def start_corrupt(self, node):
         """Overwrites the node's ring and starts the node."""
         with open(node.raft / "store.ring", "r+b") as ring:
-            ring.write(bytes(8 << 20))
+            ring.write(bytes((node.raft / "store.ring").stat().st_size))
         node.start().wait_log("log_corrupt")
 
     def assertCorrupt(self, node, advice):

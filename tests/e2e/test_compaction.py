@@ -424,7 +424,9 @@ class Points(FailCase):
                 armed = self.restart_with(self.node, f"{point}:kill")
                 armed.on()
                 for _ in range(100):
-                    self.write(200_000)
+                    self.write(150_000)
+                    # This is too large for the ring, so there are rows to sweep.
+                    self.writer.sql(BLOB, 300_000)
                     if not self.node.running():
                         break
                 self.assertDies(self.node.process, point)

@@ -600,7 +600,7 @@ class Follower(Rows):
                       "store.committed", "store.complete", "raft.received"):
             with self.subTest(point):
                 self.dies_at(point)
-        self.dies_at("store.row", wide=300_000)  # too large for the ring
+        self.dies_at("store.row", wide=1_200_000)  # too large for the ring
         self.finish()
 
     def test_checkpointing(self):

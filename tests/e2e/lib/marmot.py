@@ -325,7 +325,7 @@ class Node:
         if (FAST_FOLDER and not self.raft.exists() and self.raft.parent.exists()
                 and self.raft.parent.stat().st_dev == os.stat(FAST_FOLDER).st_dev):
             self.raft.mkdir(0o700)
-            for name, size in ("store.reserve", 64 << 20), ("store.ring", 8 << 20):
+            for name, size in ("store.reserve", 64 << 20), ("store.ring", 32 << 20):
                 (self.raft / name).touch(0o600)
                 os.truncate(self.raft / name, size)
 

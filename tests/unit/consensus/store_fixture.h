@@ -175,10 +175,10 @@ static inline void push_meta(struct fixture *f, uint32_t group, uint64_t term,
 /* Submit, and let the loop run until all is done. */
 static inline void sync_all(struct fixture *f)
 {
-    store_submit(f->store);
     while (store_durable(f->store) < store_pushed(f->store)) {
-        uv_run(&f->loop, UV_RUN_ONCE);
-        store_submit(f->store);
+        if (!store_submit(f->store)) {
+            uv_run(&f->loop, UV_RUN_ONCE);
+        }
     }
 }
 

@@ -237,10 +237,10 @@ static void a_newer_format_is_refused(void **s)
 
     open_store(f);
     close_store(f);
-    run_sql(f, "PRAGMA user_version = 6");
+    run_sql(f, "PRAGMA user_version = 9");
     assert_int_equal(store_open(&f->options, &store, why, sizeof why),
                      ERR_VERSION);
-    assert_non_null(strstr(why, "format 6"));
+    assert_non_null(strstr(why, "format 9"));
 }
 
 static void a_foreign_database_is_left_as_it_is(void **s)

@@ -19,7 +19,10 @@
 #define CONTROL_CUTS 12
 #define TURNS 1400
 #define LAST_TURNS 150            /* after a stop and a start */
-#define LARGE ((size_t)200 << 10) /* not written by the loop itself */
+#define LARGE ((size_t)300 << 10) /* too large for the ring */
+/* No write of these turns empties the ring, so it is copied in slices. */
+#define RING_TURNS_FROM 250
+#define RING_TURNS_TO 1100
 
 /* Notes in the record: writes that were queued, and completed; the count of
  * starts. */
@@ -35,6 +38,7 @@ struct model_entry {
 struct model {
     struct {
         uint64_t term, vote;
+        uint64_t first, snapshot; /* These are indexes. */
         size_t n;
         struct model_entry entries[2048]; /* from index 1 */
     } groups[SHARDS];
@@ -43,6 +47,7 @@ struct model {
 struct item {
     struct store_write write;
     struct raft_entry entry;
+    struct store_snapshot snapshot;
     struct model_entry content;
     uint64_t number; /* of all writes */
     uint8_t *bytes;
@@ -168,11 +173,30 @@ static void push_other(struct life *l, enum store_write_kind kind,
     push(l, item);
 }
 
+/* Entries from `first` on stay, unless the snapshot `replaces` the log. */
+static void push_snapshot(struct life *l, uint32_t group, uint64_t index,
+                          uint64_t term, uint64_t first, bool replaces)
+{
+    static char bytes[] = "state";
+    struct item *item = &l->items[l->pushed];
+
+    item->snapshot = (struct store_snapshot){.index = index,
+                                             .term = term,
+                                             .conf_index = 1,
+                                             .conf = bytes,
+                                             .conf_len = sizeof bytes,
+                                             .data = bytes,
+                                             .data_len = sizeof bytes};
+    item->write.snapshot = &item->snapshot;
+    item->write.replaces = replaces;
+    push_other(l, STORE_SNAPSHOT, group, first, 0);
+}
+
 static void model_start(struct model *m)
 {
     memset(m, 0, sizeof *m);
     for (uint32_t g = 0; g < SHARDS; g++) {
-        m->groups[g].term = m->groups[g].n = 1;
+        m->groups[g].term = m->groups[g].first = m->groups[g].n = 1;
         m->groups[g].entries[0] = (struct model_entry){1, 4, 'c'};
     }
 }
@@ -186,32 +210,66 @@ static void model_do(struct model *m, const struct item *item)
         m->groups[w->group].vote = w->vote;
     } else if (w->kind == STORE_TRUNCATE) {
         m->groups[w->group].n = w->index - 1;
+    } else if (w->kind == STORE_SNAPSHOT) {
+        m->groups[w->group].first = w->index;
+        m->groups[w->group].snapshot = w->snapshot->index;
+        if (w->replaces) {
+            m->groups[w->group].n = w->snapshot->index;
+        }
     } else {
         m->groups[w->group].entries[m->groups[w->group].n++] = item->content;
     }
 }
 
+/* Shard 0 is never compacted, so the ring always has entries to copy. */
+static void push_compaction(struct life *l, const struct model *m,
+                            uint32_t group, bool ring_only)
+{
+    uint64_t last = m->groups[group].n, old = m->groups[group].snapshot;
+    uint64_t first = m->groups[group].first, index;
+
+    if (group == 0 || last <= old) {
+        return;
+    }
+    index = old + 1 + disk_dice((uint32_t)(last - old));
+    if (!ring_only && disk_dice(4) == 0) {
+        index += disk_dice(4);
+        push_snapshot(l, group, index, m->groups[group].term, index + 1, true);
+        return;
+    }
+    first += disk_dice((uint32_t)(index - first) + (ring_only ? 1 : 2));
+    push_snapshot(l, group, index, m->groups[group].entries[index - 1].term,
+                  first, false);
+}
+
 /* Some writes of one turn of the loop. */
-static void push_some(struct life *l, struct model *m)
+static void push_some(struct life *l, struct model *m, bool ring_only)
 {
     for (uint32_t n = 1 + disk_dice(4); n > 0; n--) {
         uint32_t group = disk_dice(SHARDS);
         size_t have = m->groups[group].n;
+        size_t loose = have - m->groups[group].snapshot;
         uint64_t before = l->pushed;
-        switch (disk_dice(12)) {
+        switch (disk_dice(13)) {
         case 0:
             push_other(l, STORE_META, group, m->groups[group].term + 1,
                        disk_dice(4));
             break;
         case 1:
-            if (have > 3) {
+            if (loose > 3) {
                 push_other(l, STORE_TRUNCATE, group,
-                           have - disk_dice(have > 9 ? 8 : 2), 0);
+                           have - disk_dice(loose > 9 ? 8 : 2), 0);
             }
             break;
         case 2:
-            push_append(l, group, have + 1, m->groups[group].term,
-                        disk_dice(8) == 0 ? LARGE : disk_dice(60000));
+            push_append(
+                l, group, have + 1, m->groups[group].term,
+                disk_dice(8) == 0 && !ring_only ? LARGE : disk_dice(60000));
+            break;
+        case 3:
+            if (disk_dice(2) == 0) {
+                push_compaction(l, m, group, ring_only);
+            }
             break;
         default:
             push_append(l, group, have + 1, m->groups[group].term,
@@ -225,10 +283,10 @@ static void push_some(struct life *l, struct model *m)
 
 static void sync_all(struct life *l)
 {
-    store_submit(l->store);
     while (store_durable(l->store) < store_pushed(l->store)) {
-        uv_run(&l->loop, UV_RUN_ONCE);
-        store_submit(l->store);
+        if (!store_submit(l->store)) {
+            uv_run(&l->loop, UV_RUN_ONCE);
+        }
     }
 }
 
@@ -264,14 +322,14 @@ static void write_much(struct life *l)
             close_store(l);
             open_store(l);
         }
-        push_some(l, &m);
+        push_some(l, &m, i >= RING_TURNS_FROM && i < RING_TURNS_TO);
         if (disk_dice(3) != 0) {
             sync_all(l);
         }
     }
     sync_all(l);
     print_message("%llu blocks\n", (unsigned long long)ring_end / RING_BLOCK);
-    assert_true(ring_end > (RING_BLOCKS * 3 / 2) * (uint64_t)RING_BLOCK);
+    assert_true(ring_end > (RING_BLOCKS_MIN * 3 / 2) * (uint64_t)RING_BLOCK);
 }
 
 /* Made once and recorded; the files are made before, since they are written
@@ -346,22 +404,17 @@ static bool entry_is(const struct raft_entry *e, const struct model_entry *m)
 static bool group_is(const struct store_group *g, const struct model *m,
                      uint32_t group)
 {
-    bool same = g->n == m->groups[group].n &&
+    bool same = g->first == m->groups[group].first &&
+                g->first + g->n - 1 == m->groups[group].n &&
+                g->snapshot.index == m->groups[group].snapshot &&
                 g->term == m->groups[group].term &&
                 g->vote == m->groups[group].vote;
 
     for (size_t i = 0; same && i < g->n; i++) {
-        same = entry_is(&g->entries[i], &m->groups[group].entries[i]);
+        same = entry_is(&g->entries[i],
+                        &m->groups[group].entries[g->first - 1 + i]);
     }
     return same;
-}
-
-static void free_group(struct store_group *g)
-{
-    for (size_t i = 0; i < g->n; i++) {
-        raft_free(g->entries[i].buf.base);
-    }
-    raft_free(g->entries);
 }
 
 struct tally {
@@ -427,7 +480,7 @@ static void judge(struct life *l, const char *folder, int at, struct tally *t)
                    store_identity(s)->starts <= starts;
     }
     for (uint32_t i = 0; i < n; i++) {
-        free_group(&groups[i]);
+        store_group_free(&groups[i]);
     }
     store_discard(s);
 }

@@ -12,46 +12,7 @@
 #include <sys/wait.h>
 
 #include "consensus/store/store_internal.h"
-#include "tests/unit/consensus/store_fixture.h"
-
-static void path_of(const struct fixture *f, const char *name, char out[128])
-{
-    snprintf(out, 128, "%s/%s", f->folder, name);
-}
-
-static int64_t ask(const struct fixture *f, const char *sql)
-{
-    sqlite3_stmt *st;
-    char path[128];
-    sqlite3 *db;
-    int64_t n = -1;
-
-    path_of(f, "store.db", path);
-    assert_int_equal(sqlite3_open(path, &db), SQLITE_OK);
-    assert_int_equal(sqlite3_prepare_v2(db, sql, -1, &st, NULL), SQLITE_OK);
-    if (sqlite3_step(st) == SQLITE_ROW) {
-        n = sqlite3_column_int64(st, 0);
-    }
-    sqlite3_finalize(st);
-    sqlite3_close(db);
-    return n;
-}
-
-/* Writes in a process that then is no more, as after kill -9. */
-static void write_and_die(struct fixture *f, void (*writes)(struct fixture *f))
-{
-    pid_t child = fork();
-    int status;
-
-    if (child == 0) {
-        open_store(f);
-        writes(f);
-        sync_all(f);
-        _exit(f->fatal[0] == '\0' ? 0 : 1);
-    }
-    assert_int_equal(waitpid(child, &status, 0), child);
-    assert_int_equal(status, 0);
-}
+#include "tests/unit/consensus/store_files.h"
 
 static void write_some(struct fixture *f)
 {
@@ -117,7 +78,7 @@ static void the_format_tells_who_can_have_the_store(void **state)
     struct fixture *f = *state;
 
     write_and_die(f, write_some);
-    assert_int_equal(ask(f, "PRAGMA user_version"), 3);
+    assert_int_equal(ask(f, "PRAGMA user_version"), 6);
     open_store(f);
     close_store(f);
     assert_int_equal(ask(f, "PRAGMA user_version"), 2);
@@ -172,20 +133,6 @@ static void assert_refused(struct fixture *f)
     assert_non_null(strstr(why, "store.ring, which belongs to store.db"));
 }
 
-static uint64_t repair_term(struct fixture *f)
-{
-    struct store *s;
-    char why[512] = "";
-    uint64_t term;
-
-    if (store_open(&f->options, &s, why, sizeof why) != 0) {
-        fail_msg("%s", why);
-    }
-    term = store_identity(s)->repair_term;
-    store_discard(s);
-    return term;
-}
-
 /* The store awaits repair, also after a restart, in a term above that of
  * write_some. Shard 1 keeps `entries` entries, and the old files are saved. */
 static void assert_corrupt(struct fixture *f, size_t entries)
@@ -204,18 +151,6 @@ static void assert_corrupt(struct fixture *f, size_t entries)
     assert_int_equal(glob(pattern, 0, NULL, &saved), 0);
     assert_int_equal(saved.gl_pathc, 1);
     globfree(&saved);
-}
-
-static void overwrite(const struct fixture *f, const char *name, off_t at)
-{
-    static const char junk[64] = "not what was written";
-    char path[128];
-    int fd;
-
-    path_of(f, name, path);
-    fd = open(path, O_WRONLY);
-    assert_int_equal(pwrite(fd, junk, sizeof junk, at), sizeof junk);
-    close(fd);
 }
 
 /* A power cut may lose the progress in store.mark, which is never synced. */
@@ -258,7 +193,7 @@ static void a_torn_last_record_is_the_end_of_the_log(void **state)
 /* Records have 16 blocks, and the last one begins the second lap. */
 static void write_past_the_wrap(struct fixture *f)
 {
-    for (uint64_t i = 2; f->store->db.ring.last < RING_BLOCKS; i++) {
+    for (uint64_t i = 2; f->store->db.ring.last < RING_BLOCKS_MIN; i++) {
         while (f->store->file_worker.busy) {
             uv_run(&f->loop, UV_RUN_ONCE);
         }
@@ -271,8 +206,8 @@ static void a_bad_record_before_the_wrap_is_corruption(void **state)
 {
     write_and_die(*state, write_past_the_wrap);
     lose_ring_progress(*state);
-    overwrite(*state, "store.ring", (1 + 125 * 16) * RING_BLOCK);
-    assert_corrupt(*state, 126);
+    overwrite(*state, "store.ring", (1 + 123 * 16) * RING_BLOCK);
+    assert_corrupt(*state, 124);
 }
 
 static void write_large(struct fixture *f)
@@ -486,17 +421,17 @@ static void what_waits_in_the_ring_comes_into_the_file(void **state)
 
     open_store(f);
     s = f->store;
-    for (uint64_t i = 2; i < 2 + 2 * RING_BLOCKS; i++) {
+    for (uint64_t i = 2; i < 2 + 2 * RING_BLOCKS_MIN; i++) {
         push_append(f, 0, i, 1, 100);
         sync_all(f);
         uv_run(&f->loop, UV_RUN_NOWAIT);
     }
-    while (s->file_worker.busy || ring_waiting(&s->db.ring) >= 64) {
+    while (s->file_worker.busy || ring_waiting(&s->db.ring) > 64) {
         uv_run(&f->loop, UV_RUN_ONCE); /* when it is idle */
     }
     close_store(f);
     assert_int_equal(ask(f, "SELECT count(*) FROM log WHERE grp = 0"),
-                     2 * RING_BLOCKS + 1);
+                     2 * RING_BLOCKS_MIN + 1);
 }
 
 static void appends_go_on_while_the_thread_has_the_file(void **state)
@@ -507,7 +442,7 @@ static void appends_go_on_while_the_thread_has_the_file(void **state)
     push_append(f, 0, 2, 1, 10);
     sync_all(f);
     f->store->slow_until_ms = 0; /* whatever the disk does */
-    store_give(f->store, WORK_RING);
+    store_give(f->store, WORK_RING, 0);
     push_append(f, 0, 3, 1, 10);
     assert_true(store_submit(f->store));
     push_append(f, 0, 4, 1, LARGE);
@@ -555,8 +490,8 @@ static void fill_the_ring(struct fixture *f)
     do {
         f->store->slow_until_ms = 0; /* whatever the disk does */
         push_append(f, 0, next++, 1, 5000);
-    } while (store_submit(f->store) && next < 2 * RING_BLOCKS);
-    _exit(next < RING_BLOCKS ? 0 : 1); /* of two blocks each */
+    } while (store_submit(f->store) && next < 2 * RING_BLOCKS_MIN);
+    _exit(next < RING_BLOCKS_MIN ? 0 : 1); /* of two blocks each */
 }
 
 static void a_full_ring_waits_for_the_file(void **state)
@@ -566,7 +501,7 @@ static void a_full_ring_waits_for_the_file(void **state)
 
     write_and_die(f, fill_the_ring);
     g = load(f, 0);
-    assert_true(g.n > RING_BLOCKS / 2 - 50);
+    assert_true(g.n > RING_BLOCKS_MIN / 2 - 50);
     store_group_free(&g);
 }
 

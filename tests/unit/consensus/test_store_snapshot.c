@@ -11,7 +11,7 @@
 #include <sys/wait.h>
 
 #include "consensus/store/store_internal.h"
-#include "tests/unit/consensus/store_fixture.h"
+#include "tests/unit/consensus/store_files.h"
 
 static void snapshot_done(struct store_write *write)
 {
@@ -85,23 +85,6 @@ static void let_it_sweep(struct fixture *f)
     do {
         run_for_a_while(f);
     } while ((s->file_worker.busy || s->db.sweep_from != 0) && ++rounds < 100);
-}
-
-static int64_t ask(const struct fixture *f, const char *sql)
-{
-    char path[128];
-    sqlite3_stmt *st;
-    sqlite3 *db;
-    int64_t n;
-
-    snprintf(path, sizeof path, "%s/store.db", f->folder);
-    assert_int_equal(sqlite3_open(path, &db), SQLITE_OK);
-    assert_int_equal(sqlite3_prepare_v2(db, sql, -1, &st, NULL), SQLITE_OK);
-    assert_int_not_equal(sqlite3_step(st), SQLITE_ERROR);
-    n = sqlite3_column_int64(st, 0);
-    sqlite3_finalize(st);
-    sqlite3_close(db);
-    return n;
 }
 
 static void assert_log(struct fixture *f, uint32_t group, uint64_t snapshot,
