@@ -362,8 +362,8 @@ static int setup(void **state)
     open_store(&l);
     begin_disk(&l.disk, path);
     write_much(&l);
-    disk_recording = NULL;
     close_store(&l);
+    disk_recording = NULL;
     print_message("%llu writes, %d operations on the disk\n",
                   (unsigned long long)l.pushed, l.disk.count);
     *state = &l;
