@@ -242,7 +242,8 @@ class NewDatabases(Case):
             self, cluster[1]) + FirstContact.aside(self, cluster[2])))
         kept = [FirstContact.aside(self, node) for node in cluster.nodes[:2]]
         lost = cluster.nodes[0 if kept[0] else 1]
-        lost.wait_log(r"kept.aside")
+        # The file is replaced by a full copy if it appears during the first commit.
+        lost.wait_log(r"kept.aside|image_installed .*aside=/")
         rows = {1: (3, 6), 2: (5, 15)}
         self.assertEqual(marmot.read_plain(FirstContact.aside(self, lost)[0], SUM),
                          [rows[lost.id]])

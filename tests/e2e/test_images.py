@@ -108,12 +108,13 @@ class Cut(Images):
         cluster[3].stop()
         self.remove(cluster[3])
         self.start_with(cluster[3], "image.pages:10+:delay=200")
-        cluster[3].wait_log("image_progress db=main .*percent=[34]")
+        cluster[3].wait_log(r"image_progress db=main .*percent=[34]\d")
         self.assertEqual(cluster[3].stop(), 0)
         self.assertEqual(self.leftovers(cluster[3]), ["main.db.marmot-image"])
         self.start_again(cluster[3])
         pages, received = self.installed(cluster[3])
-        self.assertLess(received, pages * 0.8)
+        # The progress includes up to 1,024 pages that were still on their way.
+        self.assertLess(received, pages * 0.7 + 1024)
         self.assertWhole(cluster, 0)
 
     def test_a_receiver_in_place_dies_or_its_sender(self):
