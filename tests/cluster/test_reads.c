@@ -72,6 +72,7 @@ static void lose_a_reading_node(struct stage *t)
 /* A hears nothing of the election, and still believes that it leads. */
 static void read_at_a_deposed_leader(struct stage *t)
 {
+    t->sim->plan.steady = true; /* No program pauses until A steps down. */
     commit(t, B);
     stage_pass(t, 100 * MS);
     stage_isolate(t, A, false);
