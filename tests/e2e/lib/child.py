@@ -123,7 +123,7 @@ class Child:
 
         from concurrent.futures import ThreadPoolExecutor  # slow, and seldom
         with ThreadPoolExecutor(threads) as pool:
-            return sum(pool.map(draw, range(threads)), [])
+            return [n for drawn in pool.map(draw, range(threads)) for n in drawn]
 
     def random(self, seed, count):
         import workload  # few need it, and thousands are started
