@@ -193,9 +193,8 @@ static void a_new_leader_waits_for_the_claim_of_a_replica(void **state)
 
     (void)state;
     guest_ask(g);
-    for (unsigned i = 0; g->state != GUEST_WRITING; i++) {
-        assert_true(i < 200000);
-        pass(s, 10);
+    for (uint64_t end_us = s->now_us + 2 * SECOND; g->state != GUEST_WRITING;) {
+        assert_true(sim_step(s, end_us));
     }
     timing_isolate(s, REPLICA, true);
     node_kill(&s->nodes[leader], false);
