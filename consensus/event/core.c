@@ -274,6 +274,7 @@ void core_tick(struct core *c)
         rules_may_time_out(c, now)) {
         c->timed_out = now;
         rules_new_term(c);
+        flow_beat_all(c);
         core_step(c, &event);
     }
     lead_hand_over(c);

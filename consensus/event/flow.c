@@ -95,6 +95,18 @@ void flow_answered(struct core *c, raft_id id,
     }
 }
 
+/* If a server has not answered between two timeouts, the library sends it the
+ * next entry only with a heartbeat. The library's own heartbeats do not ensure
+ * an answer, because a timeout can be due for another server alone. */
+void flow_beat_all(struct core *c)
+{
+    for (unsigned i = 0; core_leads(c) && i < NODES_MAX; i++) {
+        struct flow *f = &c->flows[i];
+        f->beat = f->beat || (f->id != 0 && !f->lost && !f->probing &&
+                              f->snapshot == 0 && core_role(c, f->id) >= 0);
+    }
+}
+
 /* ---- what leaves --------------------------------------------------------- */
 
 static void emit(struct core *c, const struct flow *f, raft_index prev,

@@ -178,6 +178,8 @@ void flow_answered(struct core *c, raft_id id,
 void flow_snapshot(struct core *c, raft_id id, raft_index index);
 /* Send what may leave by now. */
 void flow_pump(struct core *c);
+/* The next flow_pump sends a message to each server that is in step. */
+void flow_beat_all(struct core *c);
 void flow_reset(struct core *c);
 
 /* ---- send.c -------------------------------------------------------------- */

@@ -73,11 +73,27 @@ static void the_spare_follower_takes_over_from_a_stalled_one(void **state)
     sim_free(c.sim);
 }
 
+/* The heartbeats of the lost follower and of the other one get out of phase. */
+static void occasional_writes_do_not_wait_for_a_heartbeat(void **state)
+{
+    struct scene c = start();
+
+    (void)state;
+    timing_isolate(c.sim, c.spare, true);
+    pass(c.sim, 5 * SECOND);
+    for (unsigned i = 1; i <= 30; i++) {
+        pass(c.sim, 37 * MS * i);
+        assert_in_range(timing_write(c.sim, c.leader), 0, 20 * MS);
+    }
+    sim_free(c.sim);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_spare_follower_syncs_less_and_gets_everything),
         cmocka_unit_test(the_spare_follower_takes_over_from_a_stalled_one),
+        cmocka_unit_test(occasional_writes_do_not_wait_for_a_heartbeat),
     };
 
     cmocka_set_test_filter(getenv("MARMOT_TEST"));
