@@ -344,6 +344,9 @@ static inline void fake_message(struct fake_node *f, int i,
             fake_grant(f, i);
             break;
         }
+        if (f->owner == i && !f->sessions[i].waiting) {
+            break; /* As at a real node, the grant answers this too. */
+        }
         if (f->no_leader > 0) {
             f->no_leader--;
             fake_refuse(f, i, SESSION_REFUSED, REASON_BUSY);
