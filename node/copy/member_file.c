@@ -136,17 +136,12 @@ static bool save_member(struct node *n, struct database *db,
     return true;
 }
 
-static bool save_as_member(struct node *n, struct database *db)
+bool member_file_write(struct node *n, struct database *db)
 {
     struct copy_record r = db->copy.record;
 
     r.member = true;
     return save_member(n, db, &r);
-}
-
-void member_file_write(struct node *n, struct database *db)
-{
-    (void)save_as_member(n, db);
 }
 
 bool member_file_note(struct node *n, struct database *db)
@@ -284,7 +279,7 @@ void member_file_claim_path(struct node *n, struct database *db)
     struct said said;
     bool its = (read_file(n->options, db->name, &said) &&
                 strcmp(said.path, db->path) == 0) ||
-               save_as_member(n, db);
+               member_file_write(n, db);
 
     if (its && find_path(n, db, name, &said)) {
         member_file_forget(n->options, name);

@@ -5,8 +5,9 @@
 
 #include "node/node.h"
 
-/* The local file is part of this cluster. */
-void member_file_write(struct node *n, struct database *db);
+/* Records that the local file is part of this cluster. Returns false, with a
+ * warning, if the record cannot be written. */
+bool member_file_write(struct node *n, struct database *db);
 /* Reads what the member file says about db->m, unless that is known. */
 void member_file_read(struct node *n, struct database *db);
 /* Write down where the local file stands, for a start after which the log no

@@ -335,6 +335,41 @@ static void a_file_on_a_full_disk_catches_up_later(void **state)
     finish(s, B);
 }
 
+static void a_file_follows_the_log_only_with_its_member_file(void **state)
+{
+    struct sim *s = create(3, 0);
+    struct sim_node *n = &s->nodes[B];
+    struct file_state content;
+    char why[TEXT_MAX];
+
+    (void)state;
+    pages_fill(s, &content);
+    check_brought(s, &content);
+    path_list_attached(n, 0);
+    memset(n->flags, 0, sizeof n->flags);
+    file_bring_new(file_of(s, A));
+    assert_converges(start(s));
+    assert_int_equal(by_hand_drop(&n->node, "shops", NULL, why, sizeof why), 0);
+    node_turn_soon(n);
+    pass(s, 5 * SECOND);
+    assert_null(node_db(n, 0));
+
+    file_put(file_of(s, B), &content);
+    assert_int_equal(
+        by_hand_attach(&n->node, "shops", "/1/shops", why, sizeof why), 0);
+    node_turn_soon(n);
+    /* The disk fills up while the enrollment is being synced. */
+    for (unsigned i = A; i <= C; i++) {
+        s->nodes[i].disk.stalled_until_us = s->now_us + 400 * MS;
+    }
+    pass(s, 300 * MS);
+    n->disk.full_until_us = s->now_us + 3 * SECOND;
+    pass(s, SECOND);
+    assert_non_null(node_db(n, 0)->m);
+    assert_false(node_is_ready(n, 0));
+    finish(s, B);
+}
+
 static void an_import_saves_what_each_node_had(void **state)
 {
     struct sim *s = cluster(3, 5);
@@ -574,6 +609,7 @@ int main(void)
         cmocka_unit_test(a_verification_repairs_a_corrupt_page),
         cmocka_unit_test(health_clears_when_the_permissions_are_back),
         cmocka_unit_test(a_file_on_a_full_disk_catches_up_later),
+        cmocka_unit_test(a_file_follows_the_log_only_with_its_member_file),
         cmocka_unit_test(an_import_saves_what_each_node_had),
         cmocka_unit_test(a_reader_that_never_ends_stops_no_writer),
         cmocka_unit_test(a_staged_restore_replaces_all_copies),

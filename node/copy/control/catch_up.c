@@ -20,6 +20,7 @@
 #include "vfs/shared/managed.h"
 #include "wire/features.h"
 
+#define RECORD_AGAIN_US 1000000u
 #define AGAIN_US 1000000u /* An entry that is not seen by then is repeated. */
 #define FEATURES_WAIT_US 2000000u
 #define REPLICA_US 10000000u /* A voter has this long to enroll a database. */
@@ -142,6 +143,24 @@ void catch_up_serve(struct node *n, struct database *db)
     note_proposed(db, propose_entry(db->env, db->group, &out));
 }
 
+/* Without its member file, a copy would look like a program's own file after a
+ * crash, and would be imported if the database had been dropped meanwhile. A
+ * fetch has written that file before its install. */
+bool catch_up_record_member(struct node *n, struct database *db)
+{
+    const struct copy *c = &db->copy;
+
+    if (c->record.member || c->fetch.installed_us != 0) {
+        return true;
+    }
+    if (db_now(db) < c->retry_us) {
+        db_wake_after(db, c->retry_us - db_now(db));
+    } else if (!member_file_write(n, db)) {
+        copy_job_failed(db, RECORD_AGAIN_US);
+    }
+    return c->record.member;
+}
+
 void catch_up_follow(struct node *n, struct database *db)
 {
     if (changed_sidecars_moved(db)) {
@@ -150,8 +169,6 @@ void catch_up_follow(struct node *n, struct database *db)
     db->catalog.entry_sent_us = 0;
     if (db->copy.fetch.installed_us != 0) {
         (void)member_file_note(n, db); /* It may be ahead of the own log. */
-    } else if (!db->copy.record.member) {
-        member_file_write(n, db);
     }
     if (db->attached && !db->since_start) {
         member_file_claim_path(n, db);

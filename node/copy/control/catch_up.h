@@ -16,6 +16,9 @@ void catch_up_report_replica(struct node *n, struct database *db);
 void catch_up_report_leaving(struct node *n, struct database *db);
 void catch_up_report_shard_full(struct node *n, struct database *db);
 void catch_up_report_not_imported(struct node *n, struct database *db);
+/* Returns true if the member file exists, so that the copy may follow the log.
+ */
+bool catch_up_record_member(struct node *n, struct database *db);
 void catch_up_follow(struct node *n, struct database *db);
 void catch_up_serve(struct node *n, struct database *db);
 void catch_up_fetch_missing(struct node *n, struct database *db);

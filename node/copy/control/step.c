@@ -211,7 +211,8 @@ static struct plan make_plan(struct node *n, struct database *db)
         locate_in_applied_log(n, db)) {
         plan = copy_plan(&db->copy, &facts);
     }
-    if (must_queue(n, db, plan.action)) {
+    if (must_queue(n, db, plan.action) ||
+        (plan.action == ACTION_FOLLOW && !catch_up_record_member(n, db))) {
         return (struct plan){.action = ACTION_WAIT};
     }
     /* Taking the write lock back can reveal a session's last commit. */
