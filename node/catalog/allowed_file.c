@@ -7,6 +7,7 @@
 
 #include "base/err.h"
 #include "node/core/catalog.h"
+#include "vfs/file/image/image.h"
 #include "vfs/shared/slot_word.h"
 
 /* Behind a database's name: files of SQLite and of ours. */
@@ -85,7 +86,8 @@ int allowed_new_file(const char *path, char *why, size_t size)
 {
     struct stat st;
 
-    if (stat(path, &st) != 0 || !S_ISREG(st.st_mode) || st.st_nlink == 1) {
+    if (stat(path, &st) != 0 || !S_ISREG(st.st_mode) || st.st_nlink == 1 ||
+        (st.st_nlink == 2 && image_is_linked(path, &st))) {
         return 0;
     }
     snprintf(why, size,

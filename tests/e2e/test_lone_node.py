@@ -48,6 +48,15 @@ class LoneNode(Case):
         self.assertTrue(eventually(lambda: "marmot recover -from" in why()), why())
         self.assertEqual(marmot.pages(path), damaged)
 
+    def test_the_link_of_an_interrupted_install_does_not_prevent_a_start(self):
+        cluster = self.cluster(1, start=False)
+        path = cluster[1].path()
+        marmot.make_database(path, "CREATE TABLE rows(tag, b)")
+        os.link(path, path + ".marmot-image")
+        cluster[1].start().wait_ready()
+        self.assertEqual(os.stat(path).st_nlink, 1)
+        self.writes(cluster.session(1), "INSERT INTO rows VALUES('a', 1)")
+
     def test_a_file_with_another_name(self):
         """Who writes through a hard link writes past the cluster."""
         cluster = self.cluster(1, start=False)

@@ -413,6 +413,16 @@ void image_writer_cancel(struct image_writer *w)
     image_writer_keep(w);
 }
 
+bool image_is_linked(const char *path, const struct stat *file)
+{
+    char temp[PATH_MAX + sizeof IMAGE_SUFFIX];
+    struct stat st;
+
+    snprintf(temp, sizeof temp, "%s%s", path, IMAGE_SUFFIX);
+    return lstat(temp, &st) == 0 && st.st_dev == file->st_dev &&
+           st.st_ino == file->st_ino;
+}
+
 void image_forget(const char *path)
 {
     char temp[PATH_MAX + sizeof IMAGE_SUFFIX];

@@ -87,6 +87,10 @@ int image_copy(struct apply *a, const char *path);
 
 /* Remove what a writer left: the database at `path` needs no image. */
 void image_forget(const char *path);
+/* Returns true if an interrupted install has left its temporary name as a hard
+ * link to `file`, which is at `path`. */
+struct stat;
+bool image_is_linked(const char *path, const struct stat *file);
 
 /* Do the databases at `path` and `other` hold the same schema and rows, though
  * not the same bytes? 0 yes; ERR_MISMATCH no, and `difference` (size bytes)
