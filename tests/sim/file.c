@@ -382,6 +382,18 @@ static void forget_state(struct inode *i)
     }
 }
 
+/* A detach goes ahead even if it cannot record the position of its file. */
+void files_note_unlink(struct sim_node *n, const char *name)
+{
+    for (unsigned k = 0; k < SIM_DBS && strstr(name, ".member.new") != NULL;
+         k++) {
+        const struct database *db = node_db(n, k);
+        if (db != NULL && db->copy.removal == REMOVAL_DETACH) {
+            n->files[k].excused = true;
+        }
+    }
+}
+
 void files_note_rename(struct sim_node *n, struct inode *i, const char *to)
 {
     if (n->sim->plan.mutant == MUTANT_NO_NOTE &&

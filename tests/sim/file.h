@@ -101,5 +101,7 @@ void files_note_synced(struct sim_node *n);
 void files_note_failed_sync(struct sim_node *n, const struct inode *i);
 /* The node is about to give `i` the name `to`. */
 void files_note_rename(struct sim_node *n, struct inode *i, const char *to);
+/* The name has been removed. */
+void files_note_unlink(struct sim_node *n, const char *name);
 
 #endif

@@ -410,6 +410,7 @@ int fs_unlink(const struct location *at)
     remove_name(at->directory, name);
     announce(at, "unlink");
     changed(at, false);
+    files_note_unlink(at->node, at->name);
     return 0;
 }
 
