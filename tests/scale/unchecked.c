@@ -52,8 +52,6 @@ void files_note_failed_sync(struct sim_node *n, const struct inode *i)
 
 void files_note_unlink(struct sim_node *n, const char *name)
 {
-    (void)n;
-    (void)name;
 }
 
 void files_note_rename(struct sim_node *n, struct inode *i, const char *to)
