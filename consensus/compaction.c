@@ -36,7 +36,7 @@ static raft_index first_needed(const struct group *g)
         const struct member *m = &all->members[i];
         if (!m->self && m->ready && core_progress(g->core, m->id, &p) &&
             !p.snapshot && p.match > 0 && p.match + 1 < needed) {
-            needed = p.match + 1;
+            needed = p.match; /* The next append names this entry's term. */
         }
     }
     return needed;

@@ -366,6 +366,12 @@ static void a_stop_while_an_install_waits_loses_nothing(void **state)
     cluster_free(c);
 }
 
+/* Beyond four times its limit, a log is compacted without waiting for peers. */
+static bool leader_may_wait(struct cluster *c)
+{
+    return groups_log_bytes(c->nodes[0].g) < 2 * (uint64_t)KEEP_BYTES;
+}
+
 /* The peer that is connected and only a little slow gets the entries, not the
  * snapshot; the one that hangs does not keep the log for ever. */
 static void a_leader_waits_for_a_slow_peer_within_bounds(void **state)
@@ -374,12 +380,15 @@ static void a_leader_waits_for_a_slow_peer_within_bounds(void **state)
 
     (void)state;
     must(c, leaders_are_placed, "leaders in their places");
-    for (unsigned i = 0; i < 200; i++) { /* as fast as it takes them */
-        assert_true(propose(&c->nodes[0], 0, 4000) != 0);
-        (void)uv_run(&c->loop, UV_RUN_NOWAIT);
+    for (unsigned burst = 1; burst <= 10; burst++) {
+        must(c, leader_may_wait, "a log within the leader's bound");
+        for (unsigned i = 0; i < 20; i++) {
+            assert_true(propose(&c->nodes[0], 0, 4000) != 0);
+            (void)uv_run(&c->loop, UV_RUN_NOWAIT);
+        }
+        expected = 20 * (uint64_t)burst;
+        must(c, all_have_expected, "the same everywhere");
     }
-    expected = 200;
-    must(c, all_have_expected, "the same everywhere");
     assert_int_equal(c->nodes[1].restored + c->nodes[2].restored, 0);
     become_short(c);
     cluster_free(c);
