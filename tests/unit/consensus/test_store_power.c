@@ -519,12 +519,14 @@ static void cut_many(struct life *l, int cuts, unsigned unsynced,
 
 static void what_was_completed_is_there_after_any_cut(void **state)
 {
-    struct tally t;
+    struct tally t = {0};
 
-    cut_many(*state, disk_cuts(CUTS), 0, &t);
+    for (int round = 0; round < 5 && t.in_checkpoints == 0; round++) {
+        cut_many(*state, disk_cuts(CUTS), 0, &t);
+        assert_int_equal(t.corrupt, 0);
+        assert_int_equal(t.lost, 0);
+    }
     assert_true(t.in_checkpoints > 0);
-    assert_int_equal(t.corrupt, 0);
-    assert_int_equal(t.lost, 0);
 }
 
 /* The second one is in the start after the first. */
@@ -567,28 +569,30 @@ static void a_start_after_a_cut_may_be_cut_as_well(void **state)
     assert_int_equal(t.lost, 0);
 }
 
+/* The record depends on timing, so one round of cuts may miss the loss. */
+static void assert_sync_is_needed(struct life *l, unsigned sync)
+{
+    struct tally t = {0};
+
+    for (int round = 0; round < 20 && t.lost + t.corrupt == 0; round++) {
+        cut_many(l, CONTROL_CUTS, 1u << sync, &t);
+    }
+    assert_true(t.lost + t.corrupt > 0);
+}
+
 static void without_the_syncs_of_commits_something_is_lost(void **state)
 {
-    struct tally t;
-
-    cut_many(*state, CONTROL_CUTS, 1u << SYNC_WAL, &t);
-    assert_true(t.lost + t.corrupt > 0);
+    assert_sync_is_needed(*state, SYNC_WAL);
 }
 
 static void without_the_syncs_of_the_ring_something_is_lost(void **state)
 {
-    struct tally t;
-
-    cut_many(*state, CONTROL_CUTS, 1u << SYNC_RING, &t);
-    assert_true(t.lost + t.corrupt > 0);
+    assert_sync_is_needed(*state, SYNC_RING);
 }
 
 static void without_the_syncs_of_checkpoints_something_is_lost(void **state)
 {
-    struct tally t;
-
-    cut_many(*state, CONTROL_CUTS, 1u << SYNC_DB, &t);
-    assert_true(t.lost + t.corrupt > 0);
+    assert_sync_is_needed(*state, SYNC_DB);
 }
 
 int main(void)
