@@ -102,6 +102,14 @@ static void changed(void *data)
 
 void group_propose(struct group *g, unsigned slot, struct payload *entry)
 {
+    const struct groups_options *o = &g->all->options;
+
+    if (o->may_append != NULL &&
+        !o->may_append(o->node, g->number,
+                       piece_of(entry->bytes, entry->len))) {
+        payload_unref(entry);
+        return;
+    }
     g->proposers |= 1ull << slot;
     g->written_by[slot]++;
     g->all->members[slot].proposed_us = clock_us();

@@ -113,6 +113,9 @@ struct groups_options {
      * as far as its files are concerned? Asked again until it may. May be NULL:
      * always. */
     bool (*may_vote)(struct node *n, unsigned group, uint64_t id);
+    /* This node leads `group`. If this returns false, the proposal is lost. It
+     * may be NULL. */
+    bool (*may_append)(struct node *n, unsigned group, struct piece entry);
     /* Somebody asks to join: see transport_options.join. May be NULL. */
     bool (*join)(struct node *n, const struct member_info *who, struct buf *out,
                  char *why, size_t size);
@@ -153,6 +156,10 @@ uint64_t groups_applied(const struct groups *g, unsigned group);
  * while the next one is on its way. */
 void groups_reread(const struct groups *g, unsigned group,
                    void (*take)(void *data, struct piece entry), void *data);
+/* Returns true if an entry after `index` passes `test`, or has been compacted.
+ * Proposals that wait to be appended count as entries. */
+bool groups_may_have_after(const struct groups *g, unsigned group,
+                           uint64_t index, bool (*test)(struct piece entry));
 uint64_t groups_last_index(const struct groups *g, unsigned group);
 /* Has nobody ever proposed anything, as far as this node's log tells? Of a node
  * that was elected that is the truth, whatever has been committed: it has all
