@@ -128,8 +128,9 @@ static bool save_member(struct node *n, struct database *db,
         rv = new_file_end(f, path);
     }
     if (rv != 0) {
-        log_warn("member_file", "db=%s path=%s why=\"%s\": tried again",
-                 db->name, path, err_str(rv));
+        log_warn("member_file",
+                 "db=%s path=%s why=\"cannot write the file: %s\"", db->name,
+                 path, err_str(rv));
         return false;
     }
     copy_recorded(db, r);
