@@ -11,18 +11,12 @@
 #include "base/log.h"
 #include "node/catalog/by_hand.h"
 #include "node/cluster/move.h"
+#include "tests/cluster/pass.h"
 #include "tests/sim/check.h"
 
 #define TRIES 20u
 
 enum { A, B };
-
-static void pass(struct sim *s, uint64_t us)
-{
-    if (!sim_pass(s, us)) {
-        fail_msg("%s", s->report.why);
-    }
-}
 
 /* A has a database, and B gets it: its file is there, and not open yet. */
 static struct sim *just_fetched(uint64_t seed)

@@ -13,18 +13,12 @@
 #include "node/copy/replaced.h"
 #include "node/copy/staging.h"
 #include "replication/copy/health.h"
+#include "tests/cluster/pass.h"
 #include "tests/sim/file_faults.h"
 #include "tests/sim/guest.h"
 #include "wire/restore.h"
 
 enum { A, B, C };
-
-static void pass(struct sim *s, uint64_t us)
-{
-    if (!sim_pass(s, us)) {
-        fail_msg("%s", s->report.why);
-    }
-}
 
 static struct file *file_of(struct sim *s, unsigned node)
 {

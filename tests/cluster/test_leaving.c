@@ -10,18 +10,12 @@
 #include "base/log.h"
 #include "node/catalog/by_hand.h"
 #include "node/cluster/membership.h"
+#include "tests/cluster/pass.h"
 #include "tests/sim/check.h"
 
 #define PLACE 1u /* Its name belongs to shard 1. */
 
 enum { A, B, C };
-
-static void pass(struct sim *s, uint64_t us)
-{
-    if (!sim_pass(s, us)) {
-        fail_msg("%s", s->report.why);
-    }
-}
 
 static bool hide_shard_0_from_c(struct sim *s, unsigned from, unsigned to,
                                 const struct packet *p)

@@ -14,6 +14,7 @@
 #include "consensus/groups_internal.h"
 #include "node/cluster/membership.h"
 #include "replication/fsm/registry.h"
+#include "tests/cluster/pass.h"
 #include "tests/sim/check.h"
 
 #define KEEP 16u
@@ -38,13 +39,6 @@ static struct sim *begin(unsigned voters, enum sim_mutant mutant)
     s = sim_new(&plan);
     s->plan.print = getenv("MARMOT_TRACE") != NULL;
     return s;
-}
-
-static void pass(struct sim *s, uint64_t us)
-{
-    if (!sim_pass(s, us)) {
-        fail_msg("%s", s->report.why);
-    }
 }
 
 static void start_all(struct sim *s)

@@ -10,18 +10,12 @@
 #include "base/log.h"
 #include "node/catalog/by_hand.h"
 #include "node/cluster/move.h"
+#include "tests/cluster/pass.h"
 #include "tests/sim/check.h"
 
 #define KEEP 16u
 
 enum { A, B, C };
-
-static void pass(struct sim *s, uint64_t us)
-{
-    if (!sim_pass(s, us)) {
-        fail_msg("%s", s->report.why);
-    }
-}
 
 /* Starts the first `running` of three voters. A imports a database into shard
  * 0. */

@@ -9,19 +9,13 @@
 
 #include "base/log.h"
 #include "consensus/event/core.h"
+#include "tests/cluster/pass.h"
 #include "tests/sim/guest.h"
 #include "tests/sim/stage.h"
 
 #define KEEP 16u
 
 enum { A, B, KEEPER };
-
-static void pass(struct sim *s, uint64_t us)
-{
-    if (!sim_pass(s, us)) {
-        fail_msg("%s", s->report.why);
-    }
-}
 
 static struct sim *written(uint64_t seed)
 {

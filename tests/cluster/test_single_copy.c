@@ -9,6 +9,7 @@
 
 #include "base/log.h"
 #include "node/copy/redundancy.h"
+#include "tests/cluster/pass.h"
 #include "tests/sim/file_faults.h"
 #include "tests/sim/guest.h"
 #include "wire/node_message.h"
@@ -17,13 +18,6 @@
 #define SMALL (16u << 10)
 
 enum { A, B, WITNESS };
-
-static void pass(struct sim *s, uint64_t us)
-{
-    if (!sim_pass(s, us)) {
-        fail_msg("%s", s->report.why);
-    }
-}
 
 /* Starts all nodes, and writers on node A. */
 static struct sim *start_with(bool witness, uint64_t absent_log_bytes,

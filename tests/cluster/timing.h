@@ -12,15 +12,9 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "tests/cluster/pass.h"
 #include "tests/seeds.h"
 #include "tests/sim/guest.h"
-
-static inline void pass(struct sim *s, uint64_t us)
-{
-    if (!sim_pass(s, us)) {
-        fail_msg("%s", s->report.why);
-    }
-}
 
 /* Starts all nodes, and lets node 1 create the databases. */
 static inline struct sim *timing_start(struct sim_plan plan)
