@@ -479,6 +479,7 @@ void events_fill(struct node *n, struct groups_options *o)
     o->left = membership_left;
     o->may_go = member_may_leave;
     o->may_vote = member_may_vote;
+    o->may_append = catalog_may_append;
     o->join = membership_join;
     o->meet = welcome;
     o->turn = node_turn;

@@ -380,3 +380,14 @@ int entry_decode(const void *bytes, size_t len, struct entry *e)
     }
     return rc;
 }
+
+unsigned entry_kind_of(const void *bytes, size_t len)
+{
+    struct unpack u;
+    uint64_t kind;
+
+    unpack_init(&u, bytes, len);
+    (void)unpack_array(&u);
+    kind = unpack_uint(&u, ENTRY_KIND_MAX);
+    return u.err ? 0 : (unsigned)kind;
+}

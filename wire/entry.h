@@ -134,4 +134,7 @@ int entry_encode_txn(enum entry_kind kind, const struct entry_txn *e,
  * Returns 0, ERR_CORRUPT, ERR_TOO_BIG or ERR_VERSION. */
 int entry_decode(const void *bytes, size_t len, struct entry *e);
 
+/* Returns the kind of an encoded entry without checking the rest, or 0. */
+unsigned entry_kind_of(const void *bytes, size_t len);
+
 #endif

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/bytes.h"
 #include "base/err.h"
 #include "base/invariant.h"
 #include "base/out_of_memory.h"
@@ -36,11 +37,42 @@ static bool has_tokens(const struct node *n, unsigned group)
            features_enabled(n, FEATURE_CATALOG);
 }
 
-static void encode_legacy(const struct machine *m, const struct entry_change *e,
-                          struct buf *out)
+/* ENTRY_ENROLL has no field for a base, so the last six bytes of the id carry
+ * the proposer's applied index. Earlier releases send random bytes there, which
+ * read as an index far beyond the end of the log. */
+static struct uuid id_with_base(struct uuid id, uint64_t applied)
 {
-    struct entry_enroll enroll = {.db = e->token,
-                                  .node = e->node,
+    put_le64(id.b + 8, applied << 16 | get_le16(id.b + 8));
+    return id;
+}
+
+static uint64_t base_of_id(const struct uuid *id)
+{
+    return get_le64(id->b + 8) >> 16;
+}
+
+static bool may_release_name(struct piece entry)
+{
+    unsigned kind = entry_kind_of(entry.bytes, entry.len);
+
+    return kind == ENTRY_DROP || kind == ENTRY_MOVE || kind == ENTRY_MOVED;
+}
+
+bool catalog_may_append(struct node *n, unsigned group, struct piece entry)
+{
+    struct entry e;
+
+    return entry_kind_of(entry.bytes, entry.len) != ENTRY_ENROLL ||
+           entry_decode(entry.bytes, entry.len, &e) != 0 ||
+           !groups_may_have_after(n->groups, group, base_of_id(&e.enroll.db),
+                                  may_release_name);
+}
+
+static void encode_legacy(const struct node *n, unsigned group,
+                          const struct entry_change *e, struct buf *out)
+{
+    const struct machine *m = &n->group[group].machine;
+    struct entry_enroll enroll = {.node = e->node,
                                   .page_size = e->page_size,
                                   .pages = e->pages,
                                   .checksum = e->checksum};
@@ -51,6 +83,7 @@ static void encode_legacy(const struct machine *m, const struct entry_change *e,
     struct entry_holds drop = {.db = e->db, .node = e->node};
 
     if (e->action == CHANGE_ENROLL) {
+        enroll.db = id_with_base(e->token, groups_applied(n->groups, group));
         memcpy(enroll.name, e->name, sizeof enroll.name);
         (void)entry_encode_enroll(&enroll, out);
     } else if (e->action == CHANGE_RENAME) {
@@ -65,7 +98,7 @@ static void encode_legacy(const struct machine *m, const struct entry_change *e,
 }
 
 /* An entry of the older kind is unconditional, so this node must be up to date
- * and check the change itself. */
+ * and check the change itself. The leader checks an enrollment. */
 static bool may_send_legacy(struct node *n, unsigned group,
                             const struct entry_change *e)
 {
@@ -107,7 +140,7 @@ int catalog_propose(struct node *n, unsigned group, struct entry_change *e)
     if (has_tokens(n, group)) {
         (void)entry_encode_change(e, &out);
     } else {
-        encode_legacy(m, e, &out);
+        encode_legacy(n, group, e, &out);
     }
     return propose_entry(&n->env, group, &out);
 }

@@ -2,12 +2,15 @@
  * verdict.
  *
  * Until all members support FEATURE_CATALOG, a change is checked on this node
- * and travels as an entry of the older kind, which has no token. */
+ * and travels as an entry of the older kind, which has no token. The leader
+ * also checks an enrollment of that kind. */
 #ifndef NODE_CORE_CATALOG_CHANGE_H
 #define NODE_CORE_CATALOG_CHANGE_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
+#include "base/payload.h"
 #include "wire/catalog.h"
 
 /* catalog_request_result returns this while there is no verdict. */
@@ -24,6 +27,11 @@ struct entry_change catalog_change_of(enum change_action action,
 /* Proposes the change once. Fills in `node` and `base`, and a new token if the
  * change has none. Returns 0, ERR_BUSY or an error of propose_entry. */
 int catalog_propose(struct node *n, unsigned group, struct entry_change *e);
+
+/* Returns false if the leader must keep `entry` out of the log: it is an
+ * ENTRY_ENROLL, and a name may have been released since it was proposed. Every
+ * node would accept it, and so bring back a dropped or renamed database. */
+bool catalog_may_append(struct node *n, unsigned group, struct piece entry);
 
 /* Proposes a command until it has a verdict, for at most 20 seconds. If `out`
  * is not NULL, the caller must close *out. */

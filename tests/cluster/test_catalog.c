@@ -13,18 +13,12 @@
 #include "node/catalog/by_hand.h"
 #include "node/cluster/move.h"
 #include "node/core/features.h"
+#include "tests/cluster/pass.h"
 #include "tests/sim/check.h"
 #include "wire/features.h"
 #include "wire/packet.h"
 
 enum { A, B, C };
-
-static void pass(struct sim *s, uint64_t us)
-{
-    if (!sim_pass(s, us)) {
-        fail_msg("%s", s->report.why);
-    }
-}
 
 /* Starts the first `running` of three voters. A imports a database. */
 static struct sim *start(unsigned running)
@@ -116,6 +110,75 @@ static void a_drop_works_before_the_feature_is_enabled(void **state)
     finish(s, r, 0, 1);
 }
 
+static void keep_enrollment(void *data, struct piece entry)
+{
+    struct entry e;
+
+    assert_int_equal(entry_decode(entry.bytes, entry.len, &e), 0);
+    if (e.kind == ENTRY_ENROLL && e.enroll.pages > 0) {
+        *(struct entry_enroll *)data = e.enroll;
+    }
+}
+
+/* Releases the name of the imported database before the feature is enabled. A
+ * repeated enrollment reaches the leader at once, or when the command has taken
+ * effect. `new_name` is NULL for a drop. */
+static void repeat_enrollment_after(const char *new_name, bool at_once)
+{
+    struct sim *s = start(2);
+    struct sim_node *leader = &s->nodes[s->nodes[A].leads[0] != 0 ? A : B];
+    struct node *n = &leader->node;
+    struct catalog_request *r = NULL;
+    struct entry_enroll late = {0};
+    struct entry_change fresh = {.action = CHANGE_ENROLL};
+    char why[TEXT_MAX];
+    struct buf out;
+
+    groups_reread(n->groups, 0, keep_enrollment, &late);
+    late.db.b[0] ^= 1; /* Each attempt has its own id. */
+    assert_int_equal(
+        new_name == NULL
+            ? by_hand_drop(n, late.name, &r, why, sizeof why)
+            : move_rename(n, late.name, new_name, &r, why, sizeof why),
+        0);
+    node_turn_soon(leader);
+    while (!at_once && result_of(r) == CATALOG_PENDING) {
+        pass(s, 10);
+    }
+    buf_init(&out, PACKET_BYTES_MAX);
+    assert_int_equal(entry_encode_enroll(&late, &out), 0);
+    assert_int_equal(propose_entry(&n->env, 0, &out), 0);
+    node_turn_soon(leader);
+    pass(s, 3 * SECOND);
+    assert_false(n->group[0].machine.catalog.active);
+    assert_null(machine_find_uuid(&n->group[0].machine, &late.db));
+
+    /* A node that has seen the command can use the name again. */
+    memcpy(fresh.name, late.name, sizeof fresh.name);
+    assert_int_equal(catalog_propose(n, 0, &fresh), 0);
+    node_turn_soon(leader);
+    pass(s, SECOND);
+    assert_non_null(machine_find(&n->group[0].machine, late.name));
+    finish(s, r, 0, new_name == NULL);
+}
+
+static void a_late_enrollment_does_not_undo_a_drop(void **state)
+{
+    (void)state;
+    repeat_enrollment_after(NULL, true);
+    repeat_enrollment_after(NULL, false);
+}
+
+static void a_late_enrollment_does_not_undo_a_rename(void **state)
+{
+    char to[DB_NAME_MAX + 1];
+
+    (void)state;
+    snprintf(to, sizeof to, "%s-4", sim_places[0]);
+    repeat_enrollment_after(to, true);
+    repeat_enrollment_after(to, false);
+}
+
 static void a_lost_command_is_repeated(void **state)
 {
     struct sim *s = start(3);
@@ -185,6 +248,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_feature_needs_every_member_once),
         cmocka_unit_test(a_drop_works_before_the_feature_is_enabled),
+        cmocka_unit_test(a_late_enrollment_does_not_undo_a_drop),
+        cmocka_unit_test(a_late_enrollment_does_not_undo_a_rename),
         cmocka_unit_test(a_lost_command_is_repeated),
         cmocka_unit_test(a_drop_that_a_rename_overtook_reports_its_rejection),
         cmocka_unit_test(a_command_without_a_verdict_ends_and_is_not_repeated),
