@@ -115,9 +115,8 @@ def run_tests(tests):
             len(result.skipped))
 
 
-def work(number, workers, lists, waiting, done, printing):
+def work(lists, waiting, done, printing):
     """One worker: takes the numbers of lists until there are none left."""
-    marmot._ports = marmot.ports_of(number, workers)
     for index in iter(waiting.get, None):
         text = io.StringIO()
         with contextlib.redirect_stdout(text):
@@ -134,10 +133,10 @@ def run_side_by_side(lists, workers):
     for index in range(len(lists)):
         waiting.put(index)
     crew = []
-    for number in range(workers):
+    for _ in range(workers):
         waiting.put(None)
         crew.append(context.Process(target=work, args=(
-            number, workers, lists, waiting, done, printing)))
+            lists, waiting, done, printing)))
         crew[-1].start()
     sums, left = [0, 0, 0], set(range(len(lists)))
     while left and (any(w.is_alive() for w in crew) or not done.empty()):

@@ -7,20 +7,19 @@ waits have a deadline.
 """
 
 import ctypes
-import itertools
 import marshal
 import os
 import pathlib
-import random
 import re
 import shutil
 import signal
-import socket
 import sqlite3
 import subprocess
 import sys
 import tempfile
 import time
+
+from ports import free_port
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 BUILD = pathlib.Path(os.environ.get("MARMOT_BUILD", ROOT / "build")).resolve()
@@ -136,33 +135,6 @@ def fast_folder():
 
 
 FAST_FOLDER = fast_folder()
-
-
-def ports_of(part, parts):
-    """The ports of one of several runners at the same time, in a circle. All of
-    them are outside the range of outgoing ones; $MARMOT_PORTS (15000-32000)
-    says which."""
-    first, last = map(int, os.environ.get("MARMOT_PORTS",
-                                          "15000-32000").split("-"))
-    size = (last - first) // parts
-    mine = range(first + part * size, first + (part + 1) * size)
-    begin = random.randrange(size)
-    return itertools.cycle([*mine[begin:], *mine[:begin]])
-
-
-_ports = ports_of(0, 1)
-
-
-def free_port():
-    """A port that nothing listens on."""
-    while True:
-        port = next(_ports)
-        with socket.socket() as probe:
-            try:
-                probe.bind(("127.0.0.1", port))
-                return port
-            except OSError:
-                continue
 
 
 class SqlError(Exception):

@@ -8,20 +8,18 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include <arpa/inet.h>
 #include <cmocka.h>
 #include <inttypes.h>
-#include <netinet/in.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
 #include <unistd.h>
 
 #include "base/clock.h"
 #include "base/err.h"
 #include "base/log.h"
 #include "consensus/groups.h"
+#include "tests/ports.h"
 #include "tests/unit/consensus/hole.h"
 #include "tests/unit/folder.h"
 #include "wire/packet.h"
@@ -234,24 +232,12 @@ static void must(struct cluster *c, bool (*done)(struct cluster *c),
 
 /* ---- nodes -------------------------------------------------------------- */
 
-/* Below the ports that the system gives to outgoing connections, or a node
- * that is stopped could lose its own to the dial of another. */
 static void free_address(char *out, size_t size)
 {
-    static unsigned port;
-    struct sockaddr_in a = {.sin_family = AF_INET,
-                            .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-    int fd = socket(AF_INET, SOCK_STREAM, 0);
+    unsigned port = ports_take();
 
-    if (port == 0) {
-        port = 10000 + (unsigned)getpid() * 31 % 20000;
-    }
-    do {
-        port = port >= 30000 ? 10000 : port + 1;
-        a.sin_port = htons((uint16_t)port);
-    } while (bind(fd, (struct sockaddr *)&a, sizeof a) != 0);
+    assert_int_not_equal(port, 0);
     snprintf(out, size, "127.0.0.1:%u", port);
-    close(fd);
 }
 
 static int try_start(struct node *node, char *why, size_t size)
@@ -458,15 +444,6 @@ static bool all_caught_up(struct cluster *c)
         }
     }
     return all_agree_on_leaders(c);
-}
-
-static inline struct cluster *running_cluster(unsigned shards)
-{
-    struct cluster *c = cluster_new(3, shards);
-
-    start_all(c);
-    must(c, all_caught_up, "leaders");
-    return c;
 }
 
 static inline void wait_ms(struct cluster *c, unsigned ms)

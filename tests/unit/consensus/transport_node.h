@@ -19,6 +19,7 @@
 #include "base/clock.h"
 #include "base/err.h"
 #include "consensus/transport/transport_internal.h"
+#include "tests/ports.h"
 
 #define UNUSED __attribute__((unused))
 #define WAIT_MS 20000u
@@ -257,27 +258,12 @@ static UNUSED bool has_stopped(const void *a, const void *unused)
 
 /* ---- nodes --------------------------------------------------------------- */
 
-/* A port that nobody has now. Outside the range the kernel gives to dialling
- * sockets, so that nobody takes it meanwhile. */
 static UNUSED unsigned free_port(void)
 {
-    static unsigned next;
+    unsigned port = ports_take();
 
-    if (next == 0) {
-        next = 10000 + (unsigned)(getpid() * 37) % 20000;
-    }
-    for (;;) {
-        struct sockaddr_in at = {.sin_family = AF_INET};
-        int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0), rc;
-        next = next < 30000 ? next + 1 : 10000;
-        at.sin_port = htons((uint16_t)next);
-        assert_true(fd >= 0);
-        rc = bind(fd, (struct sockaddr *)&at, sizeof at);
-        close(fd);
-        if (rc == 0) {
-            return next;
-        }
-    }
+    assert_int_not_equal(port, 0);
+    return port;
 }
 
 static UNUSED struct node node_at(uv_loop_t *loop, uint64_t id,
