@@ -1,6 +1,5 @@
 #include "tests/bench/process.h"
 
-#include <arpa/inet.h>
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -10,14 +9,12 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
-#include <sys/socket.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "base/clock.h"
-
-#define RECENT_PORTS 512u
+#include "tests/ports.h"
 
 void sleep_us(uint64_t us)
 {
@@ -148,35 +145,15 @@ uint64_t process_waits(pid_t pid)
     return sum_of_threads(pid, "status", "voluntary_ctxt_switches:");
 }
 
-static int free_port(unsigned *port)
-{
-    struct sockaddr_in at = {.sin_family = AF_INET,
-                             .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-    socklen_t len = sizeof at;
-    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0), err = 0;
-
-    if (bind(fd, (struct sockaddr *)&at, sizeof at) != 0 ||
-        getsockname(fd, (struct sockaddr *)&at, &len) != 0) {
-        err = -errno;
-    }
-    close(fd);
-    *port = ntohs(at.sin_port);
-    return err;
-}
-
-/* A recent port is not returned again: its server may not listen yet. */
 int free_ports(unsigned *ports, int n)
 {
-    static unsigned given = RECENT_PORTS, given_at[UINT16_MAX + 1];
-    int err = 0;
-
-    for (int i = 0; i < n && err == 0;) {
-        err = free_port(&ports[i]);
-        if (given - given_at[ports[i]] >= RECENT_PORTS) {
-            given_at[ports[i++]] = ++given;
+    for (int i = 0; i < n; i++) {
+        ports[i] = ports_take();
+        if (ports[i] == 0) {
+            return -EADDRINUSE;
         }
     }
-    return err;
+    return 0;
 }
 
 int copy_file(const char *from, const char *to)

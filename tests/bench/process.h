@@ -30,7 +30,7 @@ double process_cpu_us(pid_t pid);
 /* How often its threads left the processor by themselves. */
 uint64_t process_waits(pid_t pid);
 
-/* Ports that were free a moment ago. Returns 0 or -errno. */
+/* Ports that no other test gets (tests/ports.h). Returns 0 or -errno. */
 int free_ports(unsigned *ports, int n);
 
 /* Copy a file; remove a folder with everything in it. 0 or -errno. */
