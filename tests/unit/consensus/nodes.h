@@ -515,4 +515,19 @@ static inline bool all_peers_up(struct cluster *c)
     return true;
 }
 
+/* A leader that is still to move could lose the test's proposals. */
+static inline bool has_settled(struct cluster *c)
+{
+    return all_caught_up(c) && all_peers_up(c) && leaders_are_placed(c);
+}
+
+static inline struct cluster *running_cluster(unsigned shards)
+{
+    struct cluster *c = cluster_new(3, shards);
+
+    start_all(c);
+    must(c, has_settled, "leaders in their places");
+    return c;
+}
+
 #endif

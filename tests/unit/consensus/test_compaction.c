@@ -6,6 +6,8 @@
 
 #include <cmocka.h>
 
+#include "consensus/event/server.h"
+#include "consensus/groups_internal.h"
 #include "tests/unit/consensus/nodes.h"
 
 #define KEEP_BYTES (64u << 10)
@@ -19,7 +21,7 @@ static struct cluster *shortening_cluster(unsigned shards)
     c->log_bytes_keep = KEEP_BYTES;
     c->log_entries_keep = KEEP_ENTRIES;
     start_all(c);
-    must(c, all_caught_up, "leaders");
+    must(c, has_settled, "leaders in their places");
     return c;
 }
 
@@ -325,7 +327,6 @@ static void a_change_of_term_does_not_disturb_an_install(void **state)
     struct node *third = &c->nodes[2], *leader;
 
     (void)state;
-    must(c, leaders_are_placed, "leaders in their places");
     stop(third, 0);
     write_through(c, &c->nodes[0], 300, 1000);
     third->hold = true;
@@ -379,7 +380,6 @@ static void a_leader_waits_for_a_slow_peer_within_bounds(void **state)
     struct cluster *c = shortening_cluster(1);
 
     (void)state;
-    must(c, leaders_are_placed, "leaders in their places");
     for (unsigned burst = 1; burst <= 10; burst++) {
         must(c, leader_may_wait, "a log within the leader's bound");
         for (unsigned i = 0; i < 20; i++) {
@@ -391,6 +391,60 @@ static void a_leader_waits_for_a_slow_peer_within_bounds(void **state)
     }
     assert_int_equal(c->nodes[1].restored + c->nodes[2].restored, 0);
     become_short(c);
+    cluster_free(c);
+}
+
+static bool may_send_except_to_third(void *group, raft_id id)
+{
+    return id != 3 && pacing_may_send(group, id);
+}
+
+static struct core *core_of_first(struct cluster *c)
+{
+    return c->nodes[0].g->groups[0]->core;
+}
+
+static bool third_has_acknowledged_all(struct cluster *c)
+{
+    struct core_progress p;
+
+    return core_progress(core_of_first(c), 3, &p) &&
+           p.match == core_last(core_of_first(c));
+}
+
+static bool first_has_expected(struct cluster *c)
+{
+    return c->nodes[0].count[0] == expected;
+}
+
+static bool first_has_compacted(struct cluster *c)
+{
+    return core_first(core_of_first(c)) > 1;
+}
+
+/* The next append names the term of the last entry that the peer has. Pacing
+ * can delay that append until after a compaction; here it always does. */
+static void a_leader_keeps_the_last_entry_of_a_waiting_peer(void **state)
+{
+    struct cluster *c = shortening_cluster(1);
+    struct node *first = &c->nodes[0];
+
+    (void)state;
+    first->busy = true;
+    write_through(c, first, 10, 4000);
+    must(c, third_has_acknowledged_all, "the third node's answer");
+    core_of_first(c)->options.may_send = may_send_except_to_third;
+    for (unsigned i = 0; i < 10; i++) { /* more than any compaction keeps */
+        assert_true(propose(first, 0, 4000) != 0);
+        expected++;
+    }
+    must(c, first_has_expected, "a commit without the third node");
+    first->busy = false;
+    must(c, first_has_compacted, "a compaction");
+    assert_int_equal(c->nodes[2].count[0], 10);
+    core_of_first(c)->options.may_send = pacing_may_send;
+    must(c, all_have_expected, "the same everywhere");
+    assert_int_equal(c->nodes[2].restored, 0);
     cluster_free(c);
 }
 
@@ -409,8 +463,10 @@ int main(void)
         cmocka_unit_test(a_change_of_term_does_not_disturb_an_install),
         cmocka_unit_test(a_stop_while_an_install_waits_loses_nothing),
         cmocka_unit_test(a_leader_waits_for_a_slow_peer_within_bounds),
+        cmocka_unit_test(a_leader_keeps_the_last_entry_of_a_waiting_peer),
     };
 
     log_set_level(LOG_WARN);
+    cmocka_set_test_filter(getenv("MARMOT_TEST"));
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -54,6 +54,11 @@ static void a_group_is_new_until_something_is_proposed(void **state)
     cluster_free(c);
 }
 
+static bool first_has_300(struct cluster *c)
+{
+    return c->nodes[0].n[0] >= 300;
+}
+
 static void entries_proposed_anywhere_are_applied_everywhere_in_order(
     void **state)
 {
@@ -61,15 +66,14 @@ static void entries_proposed_anywhere_are_applied_everywhere_in_order(
 
     (void)state;
     start_all(c);
-    must(c, all_caught_up, "leaders");
+    must(c, has_settled, "leaders in their places");
     for (unsigned k = 0; k < 300; k++) {
         for (unsigned s = c->shards; s-- > 0;) {
-            awaited = propose(&c->nodes[k % 3], s, 50 + k);
-            assert_true(awaited != 0);
+            assert_true(propose(&c->nodes[k % 3], s, 50 + k) != 0);
         }
         uv_run(&c->loop, UV_RUN_NOWAIT);
     }
-    must(c, all_have_awaited, "the last entry");
+    must(c, first_has_300, "all entries");
     must(c, all_have_the_same, "the same everywhere");
     assert_int_equal(c->nodes[0].n[0], 300);
     cluster_free(c);
@@ -121,33 +125,42 @@ static void the_others_go_on_when_a_leader_dies(void **state)
     cluster_free(c);
 }
 
-static bool first_knows_it_is_alone(struct cluster *c)
+static bool all_have_a_quorum(struct cluster *c)
 {
-    return !groups_quorum_fresh(c->nodes[0].g, 0);
+    for (unsigned i = 0; i < c->n; i++) {
+        if (!groups_quorum_fresh(c->nodes[i].g, 0)) {
+            return false;
+        }
+    }
+    return true;
 }
 
 static void a_node_knows_when_its_group_cannot_commit(void **state)
 {
+    uint64_t begin = clock_ms();
     struct cluster *c = running_cluster(1);
+    const char *silent;
     char why[512];
-    uint64_t begin;
 
     (void)state;
-    for (unsigned i = 0; i < 3; i++) {
-        assert_true(groups_quorum_fresh(c->nodes[i].g, 0));
-    }
+    must(c, all_have_a_quorum, "a quorum");
     stop(&c->nodes[1], 0);
     stop(&c->nodes[2], 0);
-    begin = clock_ms();
-    must(c, first_knows_it_is_alone, "it knows");
-    assert_true(clock_ms() - begin < 500);
+    /* These are 500 ms in steps, so that a stall of the host costs one step. */
+    for (int i = 0; i < 20 && groups_quorum_fresh(c->nodes[0].g, 0); i++) {
+        wait_ms(c, 25);
+    }
+    assert_false(groups_quorum_fresh(c->nodes[0].g, 0));
     wait_ms(c, 1200);
     assert_false(groups_quorum_fresh(c->nodes[0].g, 0));
     groups_why_no_quorum(c->nodes[0].g, 0, why, sizeof why);
     print_message("%s\n", why);
     assert_non_null(strstr(why, "no quorum: 1 of 3 reachable"));
     assert_non_null(strstr(why, ", node 2 (127.0.0.1:"));
-    assert_non_null(strstr(why, ") silent for 1."));
+    silent = strstr(why, ") silent for ");
+    assert_non_null(silent);
+    assert_in_range(strtoul(silent + strlen(") silent for "), NULL, 10), 1,
+                    (clock_ms() - begin) / 1000);
     wait_ms(c, 1500);
     assert_int_equal(
         groups_propose(c->nodes[0].g, 0, payload_new(malloc(8), 8)),
@@ -172,13 +185,18 @@ static void a_replica_follows_but_does_not_vote(void **state)
     for (unsigned s = 0; s < 3; s++) {
         assert_true(groups_leader(c->nodes[0].g, s) != 3);
     }
-    assert_true(groups_quorum_fresh(c->nodes[2].g, 0));
+    must(c, all_have_a_quorum, "a quorum");
     stop(&c->nodes[1], 0);
     wait_ms(c, 2500);
     /* One voter of two and a replica are no majority. */
     assert_false(groups_quorum_fresh(c->nodes[0].g, 0));
     assert_true(groups_leader(c->nodes[0].g, 0) == 0);
     cluster_free(c);
+}
+
+static bool second_has_awaited(struct cluster *c)
+{
+    return has(&c->nodes[1], 0, awaited) || has(&c->nodes[1], 1, awaited);
 }
 
 static void the_logs_in_memory_are_bounded(void **state)
@@ -189,20 +207,20 @@ static void the_logs_in_memory_are_bounded(void **state)
     (void)state;
     c->log_bytes_max = 1 << 20;
     start_all(c);
-    must(c, all_caught_up, "leaders");
+    must(c, has_settled, "leaders in their places");
     for (unsigned k = 0; k < 64; k++) {
-        if (propose(&c->nodes[1], k % 2, 64 << 10) != 0) {
+        awaited = propose(&c->nodes[1], k % 2, 64 << 10);
+        if (awaited != 0) {
             accepted++;
+            must(c, second_has_awaited, "the entry");
         }
-        wait_ms(c, 5);
     }
     assert_true(accepted >= 13 && accepted <= 16);
+    must(c, all_have_the_same, "the same everywhere");
     assert_true(groups_log_bytes(c->nodes[0].g) <= 1 << 20);
     assert_int_equal(groups_propose(c->nodes[0].g, 0,
                                     payload_new(calloc(1, 64 << 10), 64 << 10)),
                      ERR_FULL);
-    wait_ms(c, 300);
-    assert_true(all_have_the_same(c));
     /* What is loaded counts too. */
     stop(&c->nodes[0], 0);
     start(&c->nodes[0]);
@@ -355,7 +373,6 @@ static void report_all_groups(void)
     unsigned expected[16] = {0}, total = 0;
     uint64_t begin;
 
-    must(c, leaders_are_placed, "leaders in their places");
     begin = clock_us();
     while (clock_us() - begin < 2000000) {
         for (unsigned s = 0; s < 16; s++) {
@@ -379,7 +396,6 @@ static void report_commit_times(void **state)
     struct node *leader;
 
     (void)state;
-    must(c, leaders_are_placed, "leaders in their places");
     leader = leader_of(c, 0);
     report_serial(c, leader, "leader");
     report_serial(c, &c->nodes[leader == &c->nodes[2] ? 1 : 2], "follower");

@@ -15,7 +15,6 @@ static void a_node_that_stops_hands_its_groups_over_first(void **state)
     unsigned changes;
 
     (void)state;
-    must(c, leaders_are_placed, "leaders in their places");
     assert_ptr_equal(leader_of(c, 1), node);
     changes = c->nodes[0].leader_changes[1];
     stop(node, 5000);
@@ -31,7 +30,6 @@ static void leaders_go_back_to_where_they_belong(void **state)
     struct cluster *c = running_cluster(6);
 
     (void)state;
-    must(c, leaders_are_placed, "leaders in their places");
     stop(&c->nodes[0], 0);
     must(c, all_agree_on_leaders, "two nodes lead all");
     start(&c->nodes[0]);
@@ -44,7 +42,6 @@ static void a_leader_that_was_moved_stays_there(void **state)
     struct cluster *c = running_cluster(3);
 
     (void)state;
-    must(c, leaders_are_placed, "leaders in their places");
     assert_int_equal(groups_transfer(c->nodes[0].g, 1, 3), ERR_NOT_LEADER);
     assert_int_equal(groups_transfer(c->nodes[0].g, 0, 3), 0);
     wait_ms(c, 4000);
@@ -81,7 +78,6 @@ static void a_move_by_hand_outlives_the_usual_leader_not_its_own(void **state)
     struct cluster *c = running_cluster(3);
 
     (void)state;
-    must(c, leaders_are_placed, "leaders in their places");
     prefer_everywhere(c, 0, 3, false);
     must(c, third_leads_first_group, "it was moved");
     stop(&c->nodes[0], 0);
@@ -99,7 +95,6 @@ static void a_move_by_hand_is_forgotten_on_demand(void **state)
     struct cluster *c = running_cluster(3);
 
     (void)state;
-    must(c, leaders_are_placed, "leaders in their places");
     prefer_everywhere(c, 0, 3, false);
     must(c, third_leads_first_group, "it was moved");
     prefer_everywhere(c, 0, 0, false);
@@ -112,7 +107,6 @@ static void a_stand_in_leads_until_the_usual_leader_is_back(void **state)
     struct cluster *c = running_cluster(3);
 
     (void)state;
-    must(c, leaders_are_placed, "leaders in their places");
     stop(&c->nodes[0], 0);
     must(c, all_agree_on_leaders, "two nodes lead all");
     prefer_everywhere(c, 0, 3, true);
@@ -127,7 +121,6 @@ static void nothing_else_can_be_preferred(void **state)
     struct cluster *c = running_cluster(3);
 
     (void)state;
-    must(c, leaders_are_placed, "leaders in their places");
     assert_int_equal(groups_prefer(c->nodes[0].g, 3, 1, false), ERR_NOT_FOUND);
     assert_int_equal(groups_prefer(c->nodes[0].g, 0, 9, false), ERR_NOT_FOUND);
     wait_ms(c, 1500);

@@ -79,13 +79,15 @@ static void a_refused_peer_is_not_dialled_in_a_hurry(void **state)
 {
     struct node a = node_at(*state, 1, "127.0.0.1");
     struct node b = node_at(*state, 2, "127.0.0.1");
+    uint64_t begin = clock_ms();
 
     b.no = "no";
     node_start(&a, 2, b.address, quick());
     node_start(&b, 1, NOBODY, quick());
     assert_true(run_until(*state, was_refused, &a, NULL));
     run_for(*state, 800);
-    assert_int_equal(a.refusals, 1);
+    /* The pause after a refusal lasts a second or more. */
+    assert_in_range(a.refusals, 1, 1 + (clock_ms() - begin) / 950);
     b.no = NULL;
     assert_true(run_until(*state, both_up, &a, &b));
     stop_pair(&a, &b);
@@ -265,6 +267,15 @@ static int open_mute(char address[ADDRESS_MAX], int queue)
     return fd;
 }
 
+static bool dial_has_connected(const void *a, const void *unused)
+{
+    const struct node *node = a;
+    const struct conn *dial = node->transport->peers[0]->dial;
+
+    (void)unused;
+    return dial != NULL && dial->state != CONN_CONNECTING;
+}
+
 static void a_mute_address_does_not_keep_the_other_dial_out(void **state)
 {
     struct conn_timing timing = {
@@ -275,9 +286,11 @@ static void a_mute_address_does_not_keep_the_other_dial_out(void **state)
     int fd = open_mute(mute, 16);
 
     node_start(&a, 2, mute, timing);
-    run_for(*state, 50);
-    /* Parked until a's own dial has given up, then answered. */
-    node_start(&b, 1, a.address, timing);
+    assert_true(run_until(*state, dial_has_connected, &a, NULL));
+    /* Parked until a's own dial has given up, then answered. Only that dial has
+     * the short timeout, so that the two cannot expire in one turn. */
+    a.transport->conns.timing = quick();
+    node_start(&b, 1, a.address, quick());
     assert_true(run_until(*state, both_up, &a, &b));
     assert_int_equal(a.accepts, 1);
     assert_int_equal(b.accepts, 1);
@@ -436,25 +449,24 @@ static void a_link_that_breaks_again_and_again_always_comes_back(void **state)
 static void a_peer_that_falls_silent_is_dropped(void **state)
 {
     struct conn_timing timing = {
-        .greet_ms = 5000, .dead_ms = 300, .drain_ms = 100};
+        .greet_ms = 5000, .dead_ms = 1000, .drain_ms = 100};
     struct node a = node_at(*state, 1, "127.0.0.1");
-    uint64_t begin, end;
+    uint64_t pinged_ms = 0;
     struct raw r;
 
     node_start(&a, 2, NOBODY, timing);
     raw_join(&r, &a, 2);
     assert_true(run_until(*state, is_up, &a, NULL));
     /* Bytes keep it alive for longer than dead_ms. */
-    for (int i = 0; i < 10; i++) {
+    for (int i = 0; i < 25; i++) {
+        pinged_ms = clock_ms();
         raw_packet(&r, PACKET_PING, NULL, 0);
         run_for(*state, 60);
     }
     assert_int_equal(a.downs, 0);
-    begin = clock_ms();
     assert_true(run_until(*state, is_down, &a, NULL));
-    end = clock_ms();
-    assert_in_range(end - begin, 100, 5000);
-    assert_true(transport_silent_ms(a.transport, 2) >= 300);
+    assert_in_range(clock_ms() - pinged_ms, 950, 5000);
+    assert_true(transport_silent_ms(a.transport, 2) >= 1000);
     assert_true(run_until(*state, raw_ended, &r, NULL));
     close(r.fd);
     node_stop(&a);

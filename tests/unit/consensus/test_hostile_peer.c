@@ -185,6 +185,11 @@ static void a_peer_that_talks_before_our_answer_is_dropped(void **state)
     node_stop(&a);
 }
 
+static bool either_ended(const void *one, const void *other)
+{
+    return raw_ended(one, NULL) || raw_ended(other, NULL);
+}
+
 static void silence_instead_of_a_hello_ends_the_connection(void **state)
 {
     struct conn_timing timing = {
@@ -193,6 +198,7 @@ static void silence_instead_of_a_hello_ends_the_connection(void **state)
     struct hello hello = hello_of(2);
     uint8_t bytes[64];
     struct raw mute, slow, half;
+    uint64_t begin = clock_ms();
 
     node_start(&a, 2, NOBODY, timing);
     raw_connect(&mute, &a);
@@ -201,8 +207,8 @@ static void silence_instead_of_a_hello_ends_the_connection(void **state)
     raw_send(&slow, bytes, 5);
     raw_connect(&half, &a);
     raw_hello(&half, &hello); /* and no confirmation */
-    run_for(*state, 100);
-    assert_false(raw_ended(&mute, NULL) || raw_ended(&slow, NULL));
+    assert_true(run_until(*state, either_ended, &mute, &slow));
+    assert_true(clock_ms() - begin >= 150);
     assert_true(run_until(*state, raw_ended, &mute, NULL));
     assert_true(run_until(*state, raw_ended, &slow, NULL));
     assert_true(run_until(*state, raw_ended, &half, NULL));

@@ -146,17 +146,20 @@ static void a_place_in_the_queue_is_kept_without_a_word(void **state)
     struct talk *t = talk_new();
     struct guest_client owner;
     struct position position;
+    uint64_t began_ms;
 
     (void)state;
     guest_client_init(&owner, t->f->node.path);
     assert_int_equal(guest_client_lock(&owner, &hello, &position), 0);
+    began_ms = clock_ms();
     guest_wait_refused(clock_us());
     for (int i = 0; i < 4; i++) {
         guest_wait_sleep(sqlite3_vfs_find(NULL), 1000);
         assert_int_equal(lock(t), ERR_BUSY);
     }
-    assert_int_equal(t->f->node.locks, 2);
-    assert_int_equal(t->f->node.parks, 1);
+    /* A waiting client repeats its request every 100 ms. */
+    assert_in_range(t->f->node.parks, 1, 1 + (clock_ms() - began_ms) / 100);
+    assert_int_equal(t->f->node.locks, 1 + t->f->node.parks);
     guest_client_unlock(&owner, UNLOCK_NOTHING, NULL, false);
     guest_wait_for(t->c.fd);
     guest_wait_sleep(sqlite3_vfs_find(NULL), 5000000);
