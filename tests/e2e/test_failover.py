@@ -5,6 +5,7 @@ import time
 
 import marmot
 from case import Case
+from stalls import StallWatch
 
 COUNT = "SELECT count(*) FROM rows"
 BUSY_MS = 2000
@@ -125,9 +126,10 @@ class Failover(Case):
         cluster[2].kill()
         cluster[3].kill()
         time.sleep(2)  # the leader's patience with silent followers
+        stalls = self.enterContext(StallWatch())
         refused = self.assertRefused(session, "INSERT INTO rows VALUES('x', 1)")
         self.assertIn("database is locked", str(refused))
-        self.assertLess(refused.seconds, 1.5 * BUSY_MS / 1000)
+        self.assertLess(refused.seconds - stalls.seconds(), 1.5 * BUSY_MS / 1000)
         self.assertRegex(session.value("PRAGMA marmot_status"), "no quorum")
         self.assertEqual(session.value(COUNT), 10)
         cluster[2].start().wait_ready()

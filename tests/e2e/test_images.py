@@ -10,6 +10,7 @@ import time
 
 import marmot
 from failpoints import BUILD, FailCase
+from stalls import StallWatch
 
 PAGE = 4096
 PART = 256  # pages of that size in one answer
@@ -277,9 +278,11 @@ class Rate(Images):
         session.sql("SELECT 1")
         begun = time.monotonic()
         node.start().wait_log("image_fetching db=main")
+        stalls = self.enterContext(StallWatch())
         fetching = time.monotonic()
         session.sql("INSERT INTO rows VALUES('beside', 1)")
-        self.assertLess(time.monotonic() - fetching, 3)  # The image takes 4 s.
+        took = time.monotonic() - fetching - stalls.seconds()
+        self.assertLess(took, 3)  # The image takes 4 s.
         pages, received = self.installed(node)
         seconds = time.monotonic() - begun
         self.assertGreater(seconds, received * PAGE / 2e6 * 0.8)

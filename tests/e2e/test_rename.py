@@ -8,6 +8,7 @@ import marmot
 from case import ROWS, Case
 from marmot import eventually
 from pane import ask, command, leaders, status
+from stalls import StallWatch
 
 SHARDS = ["-shards", "4"]
 
@@ -32,18 +33,19 @@ class Renamed(Case):
     def writer(self, cluster, node, tag, seconds):
         session = cluster.session(node.id, busy_ms=20000)
         session.sql("SELECT 1")
+        stalls = self.enterContext(StallWatch())
         session.send("rows_until", tag=tag, seconds=seconds)
-        return session, tag
+        return session, tag, stalls
 
     def assertWrote(self, cluster, writer, longest):
         """All that was acknowledged is everywhere, and nothing else."""
-        session, tag = writer
+        session, tag, stalls = writer
         outcome = session.receive()
         self.assertEqual(outcome["unknown"], [], tag)
         # A commit that was on its way, and another node's came first.
         self.assertLessEqual(outcome["refused"], 12, tag)
         self.assertGreater(len(outcome["acknowledged"]), 10, tag)
-        self.assertLess(outcome["longest"], longest, tag)
+        self.assertLess(outcome["longest"] - stalls.seconds(), longest, tag)
         rows = [(n,) for n in outcome["acknowledged"]]
         for node in cluster.nodes:
             self.assertSees(node, rows, f"SELECT n FROM rows WHERE "

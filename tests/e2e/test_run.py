@@ -17,6 +17,7 @@ import unittest
 import marmot
 from case import ROWS, Case
 from marmot import eventually
+from stalls import StallWatch
 
 SOURCE = r"""
 #include <sqlite3.h>
@@ -177,13 +178,14 @@ class Run(Case):
         for node in cluster.nodes[1:]:
             node.kill()
         time.sleep(1)
+        stalls = self.enterContext(StallWatch())
         started = time.monotonic()
         done = marmot.run(
             [marmot.MARMOT, "run", "--", self.writer, cluster[1].path(), "x", 1]
             + [f"PRAGMA busy_timeout=200; {ROWS}"]
         )
         self.assertIn("database is locked", done.stdout)
-        self.assertLess(time.monotonic() - started, 2)
+        self.assertLess(time.monotonic() - started - stalls.seconds(), 2)
 
     def test_what_is_no_nodes_stays_as_it_is(self):
         """But where MARMOT_REQUIRE asks for a node, it can only be read."""

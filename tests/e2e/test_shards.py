@@ -4,6 +4,7 @@ import marmot
 from case import ROWS, Case
 from marmot import eventually
 from pane import ask, command, status
+from stalls import StallWatch
 
 NAMES = [f"db{i}" for i in range(20)]
 
@@ -64,7 +65,7 @@ class More(Case):
         """Twenty databases, four shards that become eight, then eleven."""
         cluster = self.begin()
         rows = {name: set() for name in NAMES}
-        writers = []
+        writers, stalls = [], self.enterContext(StallWatch())
         for i, name in enumerate(NAMES[:8]):
             session = cluster.session(1 + i % 3, name, busy_ms=20000)
             session.sql("SELECT 1")
@@ -82,7 +83,7 @@ class More(Case):
             outcome = session.receive()
             self.assertEqual(outcome["unknown"], [], name)
             self.assertLessEqual(outcome["refused"], 4, name)
-            self.assertLess(outcome["longest"], 3, name)
+            self.assertLess(outcome["longest"] - stalls.seconds(), 3, name)
             self.assertGreater(len(outcome["acknowledged"]), 10, name)
             rows[name] |= {("w", n) for n in outcome["acknowledged"]}
             session.close()

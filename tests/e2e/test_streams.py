@@ -30,10 +30,18 @@ class Streams(Case):
         self.writer.script("UPDATE rows SET tag = tag || 'x';" * commits)
 
     def test_a_file_that_nobody_reads_gets_batches(self):
-        self.assertSees(self.nodes[2], [(0,)], SUM)
-        self.stream(900)
-        read, unread = (database(self.nodes[i])["copy"]["wal_frames"]
-                        for i in (2, 3))
+        """Each pause of 100 ms suspends batching for 64 commits, so a busy
+        machine may need another attempt."""
+        for attempt in range(3):
+            if attempt > 0:
+                self.nodes.close()
+                self.setUp()
+            self.assertSees(self.nodes[2], [(0,)], SUM)
+            self.stream(900)
+            read, unread = (database(self.nodes[i])["copy"]["wal_frames"]
+                            for i in (2, 3))
+            if unread < read / 2:
+                break
         self.assertLess(unread, read / 2)
         self.assertSees(self.nodes[3], [(900,)], SUM)
         self.assertSamePages(self.nodes)

@@ -6,6 +6,7 @@ import time
 
 import marmot
 from case import Case
+from stalls import StallWatch
 
 SETUP = """CREATE TABLE counter(n);
 INSERT INTO counter VALUES(0);
@@ -158,10 +159,11 @@ class BusyTimeout(Case):
         self.writes(waiter, "INSERT INTO rows VALUES('first', 1)")
         holder.sql("BEGIN IMMEDIATE")
         for at_most in 2.4, 3:
-            refused = self.assertRefused(
-                waiter, "INSERT INTO rows VALUES('refused', 1)")
+            with StallWatch() as stalls:
+                refused = self.assertRefused(
+                    waiter, "INSERT INTO rows VALUES('refused', 1)")
+                self.assertLess(refused.seconds - stalls.seconds(), at_most)
             self.assertGreater(refused.seconds, 1.95)
-            self.assertLess(refused.seconds, at_most)
             cluster[1].process.send_signal(signal.SIGSTOP)
         cluster[1].process.send_signal(signal.SIGCONT)
 

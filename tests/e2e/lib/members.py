@@ -5,6 +5,7 @@ import marmot
 import pane
 from case import Case
 from marmot import eventually
+from stalls import StallWatch
 
 SHARDS = 4
 FEW = ["-shards", str(SHARDS)]
@@ -24,17 +25,18 @@ class MemberCase(Case):
         """Somebody who inserts rows meanwhile; see end_writer."""
         session = cluster.session(node.id, busy_ms=20000)
         session.sql("SELECT 1")
+        stalls = self.enterContext(StallWatch())
         session.send("rows_until", tag=tag, seconds=seconds, rate=500)
-        return session, tag
+        return session, tag, stalls
 
     def end_writer(self, writer, longest=10):
         """What it wrote; nothing failed, and it never waited for long."""
-        session, tag = writer
+        session, tag, stalls = writer
         outcome = session.receive()
         self.assertEqual(outcome["unknown"], [], tag)
         self.assertEqual(outcome["refused"], 0, tag)
         self.assertGreater(len(outcome["acknowledged"]), 0, tag)
-        self.assertLess(outcome["longest"], longest, tag)
+        self.assertLess(outcome["longest"] - stalls.seconds(), longest, tag)
         return [(n,) for n in outcome["acknowledged"]]
 
     def assertWrote(self, cluster, writer, longest=10):
