@@ -5,7 +5,7 @@ import time
 import marmot
 from case import Case
 from marmot import eventually
-from pane import leaders, status
+from pane import leaders, placed_leaders, status
 
 
 class FollowWriter(Case):
@@ -14,7 +14,7 @@ class FollowWriter(Case):
         no commit fails, and it stays there."""
         cluster = self.rows_cluster(3)
         shard = status(cluster[1])["databases"][0]["shard"]
-        leader = leaders(cluster[1])[shard]
+        leader = placed_leaders(cluster[1])[shard]
         writer = cluster[leader % 3 + 1]
         with marmot.Session(writer.path()) as session:
             def moved():

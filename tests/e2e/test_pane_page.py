@@ -57,7 +57,7 @@ class Page(Case):
         self.assertTrue(page.wait(
             f"document.body.innerText.includes('{position}')"), position)
 
-        home = pane.leaders(cluster[1])[0]
+        home = pane.placed_leaders(cluster[1])[0]
         to = home % 3 + 1
         page.click(f"[data-key='move-0-{to}']")
         self.assertTrue(marmot.eventually(

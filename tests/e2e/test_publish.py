@@ -200,7 +200,9 @@ class Publish(Case):
             )
         )
         gap = next(line for line in hook.lines if line["op"] == "gap")
-        after = hook.lines[hook.lines.index(gap) + 1]["source"]
+        # If its answer came after the timeout, the gap was sent again.
+        rest = hook.lines[hook.lines.index(gap) :]
+        after = next(line["source"] for line in rest if line["op"] != "gap")
         self.assertEqual(gap["source"]["txid"] + 1, after["txid"])
         self.assertEqual(hook.lines[-1]["after"], {"a": "last"})
         self.assertIn("not sent before", gap["why"])

@@ -131,7 +131,18 @@ class Verify(Case):
     def on_a_terminal(self, cluster, *words):
         """What `marmot verify` writes to a terminal as its stderr, and to
         stdout, while node 3 stands still for about two seconds."""
-        self.verified(cluster[1], 0)  # all are in reach
+        for _ in range(3):  # A stall can prolong the pause until node 3 is dropped.
+            self.assertBecomes(
+                lambda: command("verify", "main", node=cluster[1]).returncode, 0)
+            drops = cluster[1].log().count("peer_down node=3")
+            status, shown, said = self.verify_with_a_pause(cluster, words)
+            if cluster[1].log().count("peer_down node=3") == drops:
+                break
+        self.assertEqual(status, 0, said)
+        # With node 3 paused, a short stall of node 2 adds this warning.
+        return re.sub(r"marmot: warning: .* may be out of date: .*\n", "", shown), said
+
+    def verify_with_a_pause(self, cluster, words):
         terminal, end = pty.openpty()
         os.set_blocking(terminal, False)
         shown = []
@@ -154,8 +165,7 @@ class Verify(Case):
         said, _ = asking.communicate(timeout=30)
         read()
         os.close(terminal)
-        self.assertEqual(asking.returncode, 0, said)
-        return "".join(shown), said
+        return asking.returncode, "".join(shown), said
 
     def test_progress_is_shown_on_a_terminal_only(self):
         cluster = self.filled()

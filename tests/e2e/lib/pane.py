@@ -36,6 +36,19 @@ def leaders(node):
     return {g["shard"]: g["leader"] for g in status(node)["groups"]}
 
 
+def placed_leaders(node):
+    """Waits until each shard is led by its preferred node. Returns {shard: leader}."""
+    def placed():
+        groups = status(node)["groups"]
+        return (all(g["leader"] and g["leader"] == g["preferred"] for g in groups)
+                and {g["shard"]: g["leader"] for g in groups})
+
+    found = marmot.eventually(placed)
+    if not found:
+        raise AssertionError(f"the leaders are not in their places: {leaders(node)}")
+    return found
+
+
 def basic(text):
     return {"Authorization": "Basic " + base64.b64encode(text.encode()).decode()}
 
