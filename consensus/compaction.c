@@ -25,7 +25,7 @@
 static raft_index first_needed(const struct group *g)
 {
     const struct groups *all = g->all;
-    raft_index needed = core_applied(g->core) + 1;
+    raft_index applied = core_applied(g->core), needed = applied + 1;
     struct core_progress p;
 
     if (!core_leads(g->core) ||
@@ -35,7 +35,8 @@ static raft_index first_needed(const struct group *g)
     for (unsigned i = 0; i < all->n_members; i++) {
         const struct member *m = &all->members[i];
         if (!m->self && m->ready && core_progress(g->core, m->id, &p) &&
-            !p.snapshot && p.match > 0 && p.match + 1 < needed) {
+            !p.snapshot && p.match > 0 && p.match < applied &&
+            p.match < needed) {
             needed = p.match; /* The next append names this entry's term. */
         }
     }

@@ -448,6 +448,61 @@ static void a_leader_keeps_the_last_entry_of_a_waiting_peer(void **state)
     cluster_free(c);
 }
 
+static uint64_t first_paused; /* This node and those after it get nothing. */
+
+static bool may_send_to_unpaused(void *group, raft_id id)
+{
+    return id < first_paused && pacing_may_send(group, id);
+}
+
+static bool unpaused_have_acknowledged_all(struct cluster *c)
+{
+    struct core_progress p;
+
+    for (raft_id id = 2; id < first_paused; id++) {
+        if (!core_progress(core_of_first(c), id, &p) ||
+            p.match != core_last(core_of_first(c))) {
+            return false;
+        }
+    }
+    return first_has_expected(c);
+}
+
+static void write_while_paused(struct cluster *c, uint64_t first, unsigned n)
+{
+    first_paused = first;
+    for (unsigned i = 0; i < n; i++) {
+        assert_true(propose(&c->nodes[0], 0, 4000) != 0);
+        expected++;
+    }
+    must(c, unpaused_have_acknowledged_all, "the other nodes' answers");
+}
+
+/* The third node is one entry behind the second. */
+static void a_leader_keeps_the_last_entries_of_two_replicas(void **state)
+{
+    struct cluster *c = cluster_new(3, 1);
+
+    (void)state;
+    c->log_bytes_keep = KEEP_BYTES;
+    c->log_entries_keep = KEEP_ENTRIES;
+    c->replica[1] = c->replica[2] = true;
+    start_all(c);
+    must(c, has_settled, "a leader");
+    c->nodes[0].busy = true;
+    core_of_first(c)->options.may_send = may_send_to_unpaused;
+    expected = 0;
+    write_while_paused(c, 4, 10);
+    write_while_paused(c, 3, 1);
+    write_while_paused(c, 2, 10);
+    c->nodes[0].busy = false;
+    must(c, first_has_compacted, "a compaction");
+    first_paused = 4;
+    must(c, all_have_expected, "the same everywhere");
+    assert_int_equal(c->nodes[1].restored + c->nodes[2].restored, 0);
+    cluster_free(c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -464,6 +519,7 @@ int main(void)
         cmocka_unit_test(a_stop_while_an_install_waits_loses_nothing),
         cmocka_unit_test(a_leader_waits_for_a_slow_peer_within_bounds),
         cmocka_unit_test(a_leader_keeps_the_last_entry_of_a_waiting_peer),
+        cmocka_unit_test(a_leader_keeps_the_last_entries_of_two_replicas),
     };
 
     log_set_level(LOG_WARN);
