@@ -196,6 +196,11 @@ bool links_hears_fewer(const struct member *m)
     return has_report(m) && reach_of(&m->link.report) < own_reach(m->all);
 }
 
+bool links_lacks_majority(const struct member *m)
+{
+    return has_report(m) && m->link.report.voters <= m->all->n_voters / 2;
+}
+
 bool links_hears_more(const struct member *m)
 {
     return m->link.better_ms != 0 &&

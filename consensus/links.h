@@ -60,6 +60,9 @@ bool links_is_unfit(const struct member *m);
 /* Returns true if `m` is known to hear fewer members than this node does. */
 bool links_hears_fewer(const struct member *m);
 
+/* Returns true if `m` has said that it hears no majority of the voters. */
+bool links_lacks_majority(const struct member *m);
+
 /* Returns true if `m` has heard more members than this node for a while. */
 bool links_hears_more(const struct member *m);
 

@@ -91,6 +91,7 @@ bool quorum_is_connected(const struct group *g)
 bool groups_quorum_fresh(const struct groups *g, unsigned group)
 {
     uint64_t leader = g->groups[group]->leader;
+    const struct member *m;
 
     if (leader == 0) {
         return false;
@@ -98,18 +99,15 @@ bool groups_quorum_fresh(const struct groups *g, unsigned group)
     if (leader == g->options.node_id) {
         return voters_heard(g, group) > voters(g, group) / 2;
     }
-    /* A replica starts no election, so it still names a leader that has stepped
-     * down. Silence alone proves nothing, because its link may be slow. */
-    if (core_leader_is_overdue(g->groups[group]->core) &&
-        voters_heard(g, group) <= voters(g, group) / 2) {
+    m = groups_peek_member(g, leader);
+    if (m == NULL || !heard_lately(g, m)) {
         return false;
     }
-    for (unsigned i = 0; i < g->n_members; i++) {
-        if (g->members[i].id == leader) {
-            return heard_lately(g, &g->members[i]);
-        }
-    }
-    return false;
+    /* A replica starts no election, so it still names a leader that has stepped
+     * down. Silence alone proves nothing, because its link may be slow. */
+    return !core_leader_is_overdue(g->groups[group]->core) ||
+           (voters_heard(g, group) > voters(g, group) / 2 &&
+            !links_lacks_majority(m));
 }
 
 static const char *label(const struct groups *g, uint64_t id,

@@ -225,6 +225,27 @@ static void the_link_of_a_replica_may_break_at_any_step(void **state)
     sim_free(s);
 }
 
+static void a_replica_notices_that_the_voters_are_separated(void **state)
+{
+    struct sim *s = with_far_replica(1, MS);
+
+    (void)state;
+    for (unsigned round = 0; round < 2; round++) {
+        bool separated = round == 0;
+
+        for (unsigned voter = 0; voter < 3; voter++) {
+            cut(s, voter, (voter + 1) % 3, separated);
+        }
+        pass(s, 6 * SECOND);
+        for (unsigned shard = 0; shard < SIM_SHARDS; shard++) {
+            assert_int_equal(
+                groups_quorum_fresh(s->nodes[REPLICA].node.groups, shard),
+                !separated);
+        }
+    }
+    sim_free(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -237,6 +258,7 @@ int main(void)
         cmocka_unit_test(a_replica_that_is_too_far_says_so_and_delays_nobody),
         cmocka_unit_test(a_new_leader_waits_for_the_claim_of_a_replica),
         cmocka_unit_test(the_link_of_a_replica_may_break_at_any_step),
+        cmocka_unit_test(a_replica_notices_that_the_voters_are_separated),
     };
 
     cmocka_set_test_filter(getenv("MARMOT_TEST"));
