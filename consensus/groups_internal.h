@@ -147,7 +147,7 @@ struct groups {
     char members_text[STORE_MEMBERS_MAX];
     struct store_identity identity;
     struct store *store;
-    struct transport *transport;
+    struct transport *transport; /* NULL from GROUPS_CLOSING_TRANSPORT on */
     struct unanimous *unanimous;
     struct secrets *secrets; /* NULL: peers prove nothing */
     uint64_t secrets_ms;     /* when its files were looked at */

@@ -113,16 +113,22 @@ bool groups_quorum_fresh(const struct groups *g, unsigned group)
 static const char *label(const struct groups *g, uint64_t id,
                          char out[NODE_LABEL_BYTES])
 {
-    return address_label(id, transport_address(g->transport, id), out);
+    return address_label(
+        id, g->transport == NULL ? NULL : transport_address(g->transport, id),
+        out);
 }
 
 static size_t describe(const struct groups *g, const struct member *m,
                        char *out, size_t size)
 {
-    uint64_t silent = transport_silent_ms(g->transport, m->id);
     char name[NODE_LABEL_BYTES];
+    uint64_t silent;
     int n;
 
+    if (g->transport == NULL) {
+        return 0;
+    }
+    silent = transport_silent_ms(g->transport, m->id);
     label(g, m->id, name);
     if (m->refused[0] != '\0' && !m->ready) {
         n = snprintf(out, size, ", %s refuses this node: %s", name, m->refused);

@@ -66,6 +66,20 @@ static void transport_closed(void *data)
     store_close(store, store_closed, g);
 }
 
+/* The transport allows no further call and reports no lost connection, but the
+ * node keeps asking about its peers until the groups are gone. */
+static void close_transport(struct groups *g)
+{
+    struct transport *transport = g->transport;
+
+    g->state = GROUPS_CLOSING_TRANSPORT;
+    g->transport = NULL;
+    for (unsigned i = 0; i < g->n_members; i++) {
+        g->members[i].up = g->members[i].ready = false;
+    }
+    transport_stop(transport, LINGER_MS, transport_closed, g);
+}
+
 /* Everything that was begun is also finished: the last votes are on disk. */
 static bool writes_are_done(const struct groups *g)
 {
@@ -98,8 +112,7 @@ void groups_step_closing(struct groups *g)
             store_abandon(g->store);
         }
         if (writes_are_done(g)) {
-            g->state = GROUPS_CLOSING_TRANSPORT;
-            transport_stop(g->transport, LINGER_MS, transport_closed, g);
+            close_transport(g);
         }
     }
 }

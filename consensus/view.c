@@ -16,7 +16,7 @@ void groups_view_peer(struct groups *g, uint64_t id, struct peer_status *out)
     out->witness = groups_is_witness(g, id);
     out->never_leads = m->never_leads;
     out->write_through = m->write_through;
-    if (m->self) {
+    if (m->self || g->transport == NULL) {
         return;
     }
     out->round_trip_us = links_round_trip_us(m);
@@ -66,7 +66,9 @@ void groups_view_group(const struct groups *g, unsigned group,
 
 const struct histogram *groups_view_syncs(const struct groups *g)
 {
-    return store_times(g->store);
+    static const struct histogram none;
+
+    return g->store == NULL ? &none : store_times(g->store);
 }
 
 int64_t groups_view_expires(const struct groups *g)

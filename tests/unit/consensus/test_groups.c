@@ -7,6 +7,9 @@
 #include <signal.h>
 #include <sys/resource.h>
 
+#include "base/histogram.h"
+#include "consensus/groups_internal.h"
+#include "consensus/view.h"
 #include "tests/unit/consensus/nodes.h"
 
 /* ---- tests -------------------------------------------------------------- */
@@ -284,6 +287,51 @@ static void a_start_that_fails_leaves_nothing_behind(void **state)
     cluster_free(c);
 }
 
+/* Asks what the databases and the control pane may ask at any time. */
+static void ask_about_peers(struct groups *g)
+{
+    bool closed = g->state >= GROUPS_CLOSING_TRANSPORT;
+    struct histogram syncs = {0};
+    struct group_status group;
+    struct peer_status peer;
+    char why[512];
+
+    for (uint64_t id = 2; id <= 3; id++) {
+        groups_view_peer(g, id, &peer);
+        assert_false(closed && peer.connected);
+        (void)groups_silent_ms(g, id);
+        (void)groups_is_congested(g, id);
+        (void)groups_may_lose(g, id, why, sizeof why);
+    }
+    for (unsigned i = 0; i < g->options.shards; i++) {
+        groups_view_group(g, i, &group);
+        assert_false(closed && group.quorum);
+        groups_why_no_quorum(g, i, why, sizeof why);
+    }
+    histogram_merge(&syncs, groups_view_syncs(g));
+}
+
+static void questions_are_answered_until_the_stop_is_complete(void **state)
+{
+    struct cluster *c = cluster_new(3, 3);
+    struct node *node = &c->nodes[0];
+    bool saw_store_closing = false;
+
+    (void)state;
+    start_all(c);
+    must(c, all_caught_up, "leaders");
+    node->stopped = false;
+    groups_stop(node->g, 0, on_stopped, node);
+    while (!node->stopped) {
+        saw_store_closing |= node->g->state >= GROUPS_CLOSING_STORE;
+        ask_about_peers(node->g);
+        (void)uv_run(&c->loop, UV_RUN_NOWAIT);
+    }
+    node->g = NULL;
+    assert_true(saw_store_closing);
+    cluster_free(c);
+}
+
 static void stopping_at_once_is_fine(void **state)
 {
     struct cluster *c = cluster_new(3, 3);
@@ -418,6 +466,7 @@ int main(void)
         TEST(the_logs_in_memory_are_bounded),
         TEST(node_messages_and_the_cluster_id_get_through),
         TEST(a_start_that_fails_leaves_nothing_behind),
+        TEST(questions_are_answered_until_the_stop_is_complete),
         TEST(stopping_at_once_is_fine),
         TEST(a_failing_store_stops_the_node),
         TEST(report_commit_times),
