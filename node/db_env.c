@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/err.h"
 #include "node/archive/archiver.h"
 #include "node/changes/changes.h"
 #include "node/cluster/in_step.h"
@@ -33,6 +34,10 @@ static int env_propose(void *data, unsigned group, struct payload *entry)
 {
     struct node *n = data;
 
+    if (n->groups == NULL) {
+        payload_unref(entry);
+        return ERR_NO_LEADER;
+    }
     return groups_propose(n->groups, group, entry);
 }
 
@@ -92,7 +97,7 @@ static uint64_t env_applied(void *data, unsigned group)
 {
     struct node *n = data;
 
-    return groups_applied(n->groups, group);
+    return n->groups == NULL ? 0 : groups_applied(n->groups, group);
 }
 
 static bool env_fresh(void *data, unsigned group)
