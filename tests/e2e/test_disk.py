@@ -83,6 +83,9 @@ class FullDisk(Case):
         for _ in range(100):
             other.sql("INSERT INTO blobs VALUES(randomblob(200000))")
         cluster[2].wait_log(r"disk_full .*no disk space")
+        # The ring has room for these commits. The log fails when it copies them.
+        self.assertTrue(marmot.eventually(
+            lambda: "no space on the disk" in session.value("PRAGMA marmot_status")))
         self.assertGreater(session.value("SELECT count(*) FROM blobs"), 0)
         refused = self.assertRefused(
             session, "INSERT INTO blobs VALUES(1)", "SQLITE_FULL")
