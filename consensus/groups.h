@@ -113,8 +113,8 @@ struct groups_options {
      * as far as its files are concerned? Asked again until it may. May be NULL:
      * always. */
     bool (*may_vote)(struct node *n, unsigned group, uint64_t id);
-    /* This node leads `group`. If this returns false, the proposal is lost. It
-     * may be NULL. */
+    /* The leader of `group` calls this for each proposal, and discards the
+     * proposal if the result is false. If it is NULL, none is discarded. */
     bool (*may_append)(struct node *n, unsigned group, struct piece entry);
     /* Somebody asks to join: see transport_options.join. May be NULL. */
     bool (*join)(struct node *n, const struct member_info *who, struct buf *out,
