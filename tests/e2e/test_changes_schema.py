@@ -30,6 +30,7 @@ class Schemas(lines.LinesCase):
         self.assertEqual(done.returncode, 0, done.stdout)
         for n in range(50):
             self.writes(session, f"PRAGMA user_version = {n}")
+        self.wait_compacted(cluster)
         cluster.databases = ["shop"]
         late = cluster.add(2, [first], "replica")
         self.start(late, "-changes-skip=main.users.pw", "-changes-skip=typo.users.mail")

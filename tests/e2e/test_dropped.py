@@ -105,6 +105,7 @@ class NameAgain(Case):
                 self.writes(session, "CREATE TABLE IF NOT EXISTS fresh(a)")
                 for n in range(60):
                     self.writes(session, f"INSERT INTO fresh VALUES({n})")
+        self.wait_compacted(cluster)
         cluster[3].start()
         self.assertNew(cluster, 60)
         self.assertEqual(len(self.aside(cluster[3])), 1)
@@ -117,6 +118,7 @@ class NameAgain(Case):
         with marmot.Session(cluster[1].path()) as session:
             for n in range(60):
                 self.writes(session, f"INSERT INTO rows VALUES('main', {n})")
+        self.wait_compacted(cluster)
         cluster[3].start()
         self.assertTrue(eventually(lambda: self.aside(cluster[3])))
         self.write(cluster[2], NEW)

@@ -35,6 +35,7 @@ class Outcome(Case):
         for node in set(stopped) - {1}:
             cluster[node].process.send_signal(signal.SIGCONT)
         other.script("INSERT INTO rows VALUES('other', 0);" * OTHER_COMMITS)
+        self.wait_compacted(cluster)
         cluster[1].start(*flags)
         try:
             session.receive()

@@ -399,6 +399,7 @@ class Dies(Orders, FailCase):
         self.writes(session, "DELETE FROM rows")
         for i in range(n):
             self.writes(session, f"INSERT INTO rows VALUES('after', {i})")
+        self.wait_compacted(cluster)
         cluster[2].env = {}
         cluster[2].start().wait_ready()
         for node in cluster.nodes:

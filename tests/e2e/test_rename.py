@@ -171,6 +171,7 @@ class Renamed(Case):
                 self.writes(session, ROWS)
                 for i in range(60):
                     self.writes(session, f"INSERT INTO rows VALUES('x', {i})")
+        self.wait_compacted(cluster)
         cluster[3].start()
         self.assertSees(cluster[3], [(300,)], "SELECT count(*) FROM rows",
                         timeout=30)
@@ -197,6 +198,7 @@ class Renamed(Case):
             for i in range(60):
                 self.writes(session, f"INSERT INTO rows VALUES('a', {i})")
         self.assertSamePages(cluster)
+        self.wait_compacted(cluster)
         self.rename(cluster, "main", "alpha")
         for node in cluster.nodes:
             node.kill()

@@ -132,6 +132,7 @@ class More(Case):
             with marmot.Session(cluster[2].path(name)) as session:
                 for i in range(40):
                     self.writes(session, f"INSERT INTO rows VALUES('a', {i})")
+        self.wait_compacted(cluster)
         cluster[3].start()
         self.assertPlaced(cluster, 6, names)
         cluster[3].wait_log(r"\bto=6 begin=empty\b")

@@ -6,6 +6,7 @@ import sqlite3
 import unittest
 
 import marmot
+import pane
 from marmot import DEADLINE, eventually
 
 ROWS = "CREATE TABLE rows(tag, n)"
@@ -59,6 +60,17 @@ class Case(unittest.TestCase):
 
         eventually(check)
         self.assertEqual(seen, expected)
+
+    def wait_compacted(self, cluster):
+        """Wait until the logs of all running nodes are within -max-log-entries.
+
+        Compaction runs on a timer, so it can begin after the last commit."""
+        limit = int(cluster.flags[cluster.flags.index("-max-log-entries") + 1])
+        running = [node for node in cluster.nodes if node.running()]
+        self.assertBecomes(lambda: [
+            (node.id, group) for node in running
+            for group in pane.status(node)["groups"]
+            if group["log_entries"] > limit or group["applied"] < group["last"]], [])
 
     def assertSamePages(self, cluster, name="main", timeout=DEADLINE):
         """Every node's copy comes to hold the same bytes, WAL included.

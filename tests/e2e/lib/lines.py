@@ -208,6 +208,7 @@ class LinesCase(Case):
 
     def check_image(self, cluster, session):
         """Returns the step that node 3 tells: (since, txid)."""
+        self.wait_compacted(cluster)
         self.start(cluster[3])
         cluster[3].wait_log("image_installed .*in_place=yes")
         session.sql("CREATE TABLE last(a)")
