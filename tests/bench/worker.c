@@ -148,10 +148,11 @@ static bool more(const struct worker *w, uint64_t now, uint64_t end)
     return now < end;
 }
 
-/* Transactions one after another. */
-static int stream(struct worker *w)
+/* Transactions one after another. All workers count from the same `begin`, also
+ * one that had to wait for a processor, so that their rates can be added. */
+static int stream(struct worker *w, uint64_t begin)
 {
-    uint64_t begin = clock_us(), now = begin, ack = begin;
+    uint64_t now = clock_us(), ack = now;
     struct seat *s = w->seat;
     int err = 0;
 
@@ -288,7 +289,7 @@ static int work(struct worker *w)
     case TASK_PACED:
         return paced(w);
     default:
-        return stream(w);
+        return stream(w, w->memory->start_us);
     }
 }
 
@@ -331,7 +332,7 @@ static void *work_beside(void *data)
     struct worker w = {.seat = &seat, .random = 1};
 
     seat.samples = SAMPLES_MAX;
-    if (prepare(&w) != 0 || stream(&w) != 0) {
+    if (prepare(&w) != 0 || stream(&w, clock_us()) != 0) {
         exit(1);
     }
     return NULL;
