@@ -132,20 +132,34 @@ static void drop_locks(struct apply *a)
 
 static int identify(const struct apply *a, struct file_identity *out)
 {
-    static const char *const suffixes[IDENTITIES] = {"", "-wal", "-shm"};
+    int err = 0;
 
-    for (int i = 0; i < IDENTITIES; i++) {
-        char *name = sqlite3_mprintf("%s%s", a->files.name, suffixes[i]);
-        struct stat st;
-        int err = name == NULL ? -ENOMEM : stat(name, &st) != 0 ? -errno : 0;
-
-        sqlite3_free(name);
-        if (err != 0) {
-            return err;
-        }
-        out[i] = (struct file_identity){st.st_dev, st.st_ino};
+    for (int i = 0; i < IDENTITIES && err == 0; i++) {
+        err = base_files_identify(&a->files, i, &out[i]);
     }
-    return 0;
+    return err;
+}
+
+static bool same_file(const struct file_identity *a,
+                      const struct file_identity *b)
+{
+    return a->device == b->device && a->inode == b->inode;
+}
+
+/* A path that has changed during the open names a file that we do not have.
+ * Taking its identity for ours would hide the replacement for good. */
+static int note_identity(struct apply *a)
+{
+    int err = identify(a, a->identity);
+
+    for (int i = 0; i < IDENTITIES && err == 0; i++) {
+        const struct file_identity *before = &a->files.before[i];
+
+        if (before->inode != 0 && !same_file(before, &a->identity[i])) {
+            err = ERR_BUSY;
+        }
+    }
+    return err;
 }
 
 static int note_owner(struct apply *a)
@@ -203,7 +217,7 @@ static int open_index(struct apply *a)
         err = check_index_has_wal(a);
     }
     if (err == 0) {
-        err = identify(a, a->identity);
+        err = note_identity(a);
     }
     if (err == 0) {
         err = note_owner(a);
@@ -478,8 +492,7 @@ int apply_check_identity(struct apply *a)
         return err == -ENOENT ? ERR_FOREIGN : err;
     }
     for (int i = 0; i < IDENTITIES; i++) {
-        if (now[i].device != a->identity[i].device ||
-            now[i].inode != a->identity[i].inode) {
+        if (!same_file(&now[i], &a->identity[i])) {
             return ERR_FOREIGN;
         }
     }

@@ -11,14 +11,6 @@
 #include "vfs/shared/wal_format.h"
 #include "vfs/shared/wal_index.h"
 
-/* Files whose replacement is noticed: database, -wal, -shm. */
-#define IDENTITIES 3
-
-struct file_identity {
-    dev_t device;
-    ino_t inode;
-};
-
 /* The transaction being written; see apply_write.c. */
 struct apply_txn {
     bool open;

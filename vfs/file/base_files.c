@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/bytes.h"
@@ -146,11 +147,27 @@ static void make_beside(const char *path, const char *suffix)
     close(fd);
 }
 
+int base_files_identify(const struct base_files *f, int which,
+                        struct file_identity *out)
+{
+    static const char *const suffixes[IDENTITIES] = {"", "-wal", "-shm"};
+    char name[PATH_MAX + 8];
+    struct stat st;
+
+    snprintf(name, sizeof name, "%s%s", f->name, suffixes[which]);
+    if (stat(name, &st) != 0) {
+        return -errno;
+    }
+    *out = (struct file_identity){st.st_dev, st.st_ino};
+    return 0;
+}
+
 static int open_files(struct base_files *f)
 {
     sqlite3_vfs *vfs = db_handle_vfs();
     int flags, rc, err;
 
+    (void)base_files_identify(f, 0, &f->before[0]);
     rc = vfs->xOpen(vfs, f->name, f->db,
                     SQLITE_OPEN_READWRITE | SQLITE_OPEN_MAIN_DB, &flags);
     if (rc != SQLITE_OK) {
@@ -173,6 +190,9 @@ static int open_files(struct base_files *f)
     make_beside(f->name, "-shm");
     if (beside_is_forbidden(f)) {
         return ERR_READONLY;
+    }
+    for (int i = 1; i < IDENTITIES; i++) {
+        (void)base_files_identify(f, i, &f->before[i]);
     }
     err = wal_file_open(f->vfs, sqlite3_filename_wal(f->name), &f->wal);
     return err == ERR_READONLY

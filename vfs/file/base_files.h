@@ -12,6 +12,14 @@
 
 #define SHM_SLOTS 8
 
+/* Files whose replacement is noticed: database, -wal, -shm. */
+#define IDENTITIES 3
+
+struct file_identity {
+    dev_t device;
+    ino_t inode;
+};
+
 /* What the users of one open database have in common. */
 struct shared_db {
     struct locked_file locked, locked_shm;
@@ -28,6 +36,8 @@ struct base_files {
     sqlite3_file *db;
     sqlite3_file *wal; /* see wal_file.h */
     uint32_t page_size;
+    /* What each path named just before it was opened, or zeros if nothing. */
+    struct file_identity before[IDENTITIES];
 };
 
 /* The VFS that works on plain local files. */
@@ -47,6 +57,11 @@ int base_files_open(const char *path, struct base_files *f);
 int base_files_share(const struct base_files *from, struct base_files *f);
 /* The last user unmaps the -shm. */
 void base_files_close(struct base_files *f);
+
+/* Finds the file that the path of the database (0), the -wal (1) or the -shm
+ * (2) names now. Returns 0 or -errno. */
+int base_files_identify(const struct base_files *f, int which,
+                        struct file_identity *out);
 
 /* The -shm is mapped now: its locks are to be kept, too. */
 int base_files_keep_shm(struct base_files *f);

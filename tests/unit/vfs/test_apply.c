@@ -122,6 +122,58 @@ static void a_second_node_is_refused(void **state)
     }
 }
 
+static struct {
+    struct base_files holder;
+    char path[PATH_MAX + 8];
+} rival;
+
+/* Runs while apply_open waits for the lock that `rival` holds. */
+static int replace_and_unlock(sqlite3_vfs *vfs, int us)
+{
+    char command[PATH_MAX + 64];
+
+    (void)vfs;
+    snprintf(command, sizeof command,
+             "f='%s'; cp \"$f\" \"$f.new\" && mv \"$f.new\" \"$f\"",
+             rival.path);
+    assert_int_equal(system(command), 0);
+    base_shm_unlock_exclusive(rival.holder.db, SLOT_WRITE, 1);
+    return us;
+}
+
+static void a_file_that_is_replaced_during_the_open_is_noticed(void **state)
+{
+    static const char *const suffixes[] = {"", "-wal", "-shm"};
+    sqlite3_vfs *vfs = base_vfs(), original = *vfs;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof suffixes / sizeof *suffixes; i++) {
+        struct wal_index index;
+        struct pair p;
+        int err;
+
+        pair_start(&p, 4096, 0);
+        assert_int_equal(base_files_open(p.follower, &rival.holder), 0);
+        wal_index_init(&index, rival.holder.db);
+        assert_int_equal(wal_index_map(&index), 0);
+        assert_int_equal(base_shm_exclusive(rival.holder.db, SLOT_WRITE, 1), 0);
+        snprintf(rival.path, sizeof rival.path, "%s%s", p.follower,
+                 suffixes[i]);
+
+        vfs->xSleep = replace_and_unlock;
+        err = apply_open(p.follower, &p.a);
+        vfs->xSleep = original.xSleep;
+        assert_int_equal(err, ERR_BUSY);
+
+        wal_index_close(&index);
+        base_files_close(&rival.holder);
+        pair_open(&p);
+        assert_int_equal(apply_check_identity(p.a), 0);
+        assert_identical(&p);
+        pair_end(&p);
+    }
+}
+
 /* In a process of its own, until killed: lock bytes `first`.. of the -shm as
  * fcntl's `type`, with the database open. */
 static pid_t start_locker(const char *path, short type, int slot)
@@ -558,6 +610,7 @@ int main(void)
         cmocka_unit_test(the_largest_pages_end_up_identical),
         cmocka_unit_test(others_may_read_but_not_write_nor_checkpoint),
         cmocka_unit_test(a_second_node_is_refused),
+        cmocka_unit_test(a_file_that_is_replaced_during_the_open_is_noticed),
         cmocka_unit_test(a_session_writer_or_checkpointer_keeps_the_node_out),
         cmocka_unit_test(readers_elsewhere_never_see_a_partial_state),
         cmocka_unit_test(a_reader_holds_back_the_reset_but_not_the_applier),
