@@ -12,6 +12,22 @@ import subprocess
 import tempfile
 import time
 
+# Returns the middle of an element, and notes whether the next press hits it.
+AIM = """selector => {
+    const first = {capture: true, once: true};
+    window.pressHit = false;
+    addEventListener("mousedown", event => {
+        pressHit = !!document.querySelector(selector)?.contains(event.target);
+    }, first);
+    addEventListener("click", event => {
+        if (!pressHit) { event.preventDefault(); event.stopPropagation(); }
+    }, first);
+    const element = document.querySelector(selector);
+    element.scrollIntoView({block: "center"});
+    const box = element.getBoundingClientRect();
+    return [box.x + box.width / 2, box.y + box.height / 2];
+}"""
+
 
 def program():
     """The browser's path, or None."""
@@ -51,6 +67,7 @@ class Browser:
         os.close(to_read)
         os.close(back_write)
         self.numbers, self.bytes, self.events = 0, b"", []
+        self.mouse = None  # the position of the last press
         self.user = user  # name and password for whoever asks
         target = [t for t in self.call("Target.getTargets")["targetInfos"]
                   if t["type"] == "page"][0]
@@ -137,14 +154,26 @@ class Browser:
 
     def click(self, selector):
         """A real click of the mouse in the middle of the element."""
-        box = self.value(f"""(() => {{
-            const e = document.querySelector({json.dumps(selector)});
-            e.scrollIntoView({{block: "center"}});
-            const r = e.getBoundingClientRect();
-            return [r.x + r.width / 2, r.y + r.height / 2]; }})()""")
-        for kind in "mousePressed", "mouseReleased":
-            self.call("Input.dispatchMouseEvent", type=kind, x=box[0], y=box[1],
-                      button="left", clickCount=1)
+        self.press(selector)
+        self.release()
+
+    def press(self, selector):
+        """Presses the mouse button on the element. If an update of the page has
+        moved the element away, the stray click is cancelled and the mouse aims again."""
+        for _ in range(10):
+            self.mouse = self.value(f"({AIM})({json.dumps(selector)})")
+            self._mouse("mousePressed")
+            if self.value("window.pressHit"):
+                return
+            self.release()
+        raise AssertionError(f"the mouse cannot reach {selector}")
+
+    def release(self):
+        self._mouse("mouseReleased")
+
+    def _mouse(self, kind):
+        self.call("Input.dispatchMouseEvent", type=kind, x=self.mouse[0],
+                  y=self.mouse[1], button="left", clickCount=1)
 
     def screenshot(self, path):
         """The whole page, however long."""
