@@ -32,7 +32,8 @@ class Service(Case):
             "PREFIX=/usr",
             "LIBDIR=/usr/lib/marmot",
         ]
-        done = marmot.run(["make", "-C", marmot.ROOT, "install", *places])
+        # Without -o, make could relink the programs that other tests are running.
+        done = marmot.run(["make", "-C", marmot.ROOT, "-o", "all", "install", *places])
         self.assertEqual(done.returncode, 0, done.stdout)
         for name in (
             "lib/marmot/libmarmot.so",
