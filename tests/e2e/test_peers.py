@@ -203,6 +203,8 @@ class Peers(MemberCase):
         marmot.make_database(cluster[1].path(), ROWS)
         for node in cluster.nodes[:2]:
             self.launch(node)
+        for node in cluster.nodes[:2]:
+            node.wait_log(r"\bready db=main\b")
         self.writes(cluster.session(1), "INSERT INTO rows VALUES('early', 1)")
         self.assertOneCluster(cluster.nodes[:2])
         self.launch(cluster[3])

@@ -47,6 +47,9 @@ class Surroundings(Case):
         marmot.make_database(node.path(), ROWS)
         pipe = self.unread_pipe()
         self.start_with(node, stdout=pipe, stderr=pipe)
+        # Until the node has claimed the file, a write would bypass it.
+        self.assertTrue(eventually(
+            lambda: os.path.exists(f"{node.path()}-marmot")))
         session = node.cluster.session(1)
         self.writes(session, "INSERT INTO rows VALUES('room', 1)")
         self.fill(pipe)
@@ -165,7 +168,10 @@ class Surroundings(Case):
 class Signals(Case):
     def test_hangup_is_an_orderly_stop(self):
         """The terminal was closed: status 0, and the log says what it was."""
-        node = self.rows_cluster(1)[1]
+        node = self.cluster(1, start=False)[1]
+        marmot.make_database(node.path(), ROWS)
+        # The tests themselves may run under nohup.
+        node.start_command(["env", "--default-signal=HUP", *node.command()]).wait_ready()
         node.process.send_signal(signal.SIGHUP)
         self.assertEqual(node.wait_exit(), 0)
         self.assertRegex(node.log(), "(?i)signal.*hangup")
