@@ -24,6 +24,8 @@ class Telling(SharedCase):
     def setUpClass(cls):
         """All is well on all nodes."""
         super().setUpClass()
+        for node in cls.shared.nodes:
+            placed_leaders(node)
         assert eventually(lambda: all(ask(n, "/health").status == 200
                                       for n in cls.shared.nodes))
 
@@ -453,6 +455,7 @@ class Unhealthy(Case):
     def test_a_new_cluster_is_well(self):
         """Nobody has written anything yet, and nothing is the matter."""
         cluster = self.cluster(3)
+        placed_leaders(cluster[1])  # A shard has no leader during a handover.
         self.assertTrue(eventually(
             lambda: ask(cluster[1], "/health").status == 200))
         main = status(cluster[1])["databases"][0]

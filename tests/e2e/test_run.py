@@ -19,6 +19,8 @@ from case import ROWS, Case
 from marmot import eventually
 from stalls import StallWatch
 
+import pane
+
 SOURCE = r"""
 #include <sqlite3.h>
 #include <stdio.h>
@@ -162,8 +164,8 @@ class Run(Case):
             (node.folder / "dbs").mkdir()
             node.start("-db-dir", node.folder / "dbs")
         for node in cluster.nodes:
-            for shard in range(16):
-                node.wait_log(rf"leader shard={shard} node=[1-3]")
+            node.wait_ready()
+            pane.placed_leaders(node)  # A later handover would refuse a write.
         for i in range(12):
             done = marmot.run(
                 [marmot.MARMOT, "run", "--", self.writer]

@@ -153,7 +153,8 @@ class More(Case):
     def test_a_name_that_is_new_meanwhile_has_one_group(self):
         """It waits for its home, and a node that joins has all shards."""
         cluster = self.begin(NAMES[:4])
-        ask(cluster[1], "/shards?to=16", "POST")
+        # The node answers 503 while a shard has no leader.
+        self.assertBecomes(lambda: ask(cluster[1], "/shards?to=16", "POST").status, 202)
         names = NAMES[:4] + [f"new{i}" for i in range(8)]
         for name in names[4:]:
             for node in cluster.nodes:
