@@ -303,10 +303,11 @@ class Recovering(MemberCase):
         new = {pane.status(node)["node"]["cluster"] for node in cluster.nodes}
         self.assertEqual(len(new), 1)
         self.assertNotIn(old, new)
-        histories = {json.loads(line)["source"]["history"]
-                     for path in lines.glob("main*/*.jsonl")
-                     for line in path.read_text().splitlines()}
-        self.assertEqual(len(histories), 2, histories)
+        # Node 1 may still be writing the event of the last commit.
+        self.assertBecomes(lambda: len({
+            json.loads(line)["source"]["history"]
+            for path in lines.glob("main*/*.jsonl")
+            for line in path.read_text().split("\n")[:-1]}), 2)
         cluster.close_sessions()
         cluster.stop()
         cluster.start()

@@ -138,8 +138,10 @@ class Dying(FailCase):
             rules = point if ":" in point else point + ":1"
             node = self.add(cluster, node_id, [cluster[2]])
             self.dies_starting(node, rules + ":kill")
-            if node_id in self.members(cluster[1]):
-                self.remove(node, cluster[1])
+            # Node 2 answers only a member, but node 1 may learn of it later.
+            self.assertTrue(eventually(
+                lambda n=node_id: n in self.members(cluster[1])))
+            self.remove(node, cluster[1])
             self.assertMembers(cluster[1], dict.fromkeys((1, 2, 3), "voter"))
             cluster.forget(node)
         self.assertWorks(cluster, "undone")

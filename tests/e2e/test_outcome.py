@@ -49,7 +49,7 @@ class Outcome(Case):
                             "SELECT count(*) FROM rows WHERE tag = 'doubt'")
         self.assertSamePages(cluster)
         self.assertNotIn("unknown_state", cluster[1].log())
-        self.assertIn("behind", cluster[1].log())
+        cluster[1].wait_log("behind")
 
     def test_a_commit_that_never_left_its_node(self):
         self.assertDefinite([1], "main")

@@ -17,6 +17,7 @@ class PlainPrograms(Case):
         self.assertSees(cluster[2], [(0,)], "SELECT count(*) FROM rows")
         writer = cluster.session(1, busy_ms=20000)
         writer.send("rows_until", tag="w", seconds=4)
+        self.assertSees(cluster[2], [(1,)], "SELECT count(*) > 0 FROM rows")
         last = 0
         for turn in range(8):
             for node in cluster.nodes:

@@ -48,4 +48,7 @@ class Replica(Case):
         cluster[3].start().wait_ready()
         self.assertSees(cluster[3], [("a", 1)], "SELECT * FROM rows")
         cluster[2].kill()
+        # Until the node notices the loss, it may still grant the write lock.
+        self.assertTrue(eventually(lambda: not any(
+            g["quorum"] for g in pane.status(cluster[1])["groups"])))
         self.assertRefused(session, "INSERT INTO rows VALUES('b', 1)")

@@ -18,8 +18,12 @@ INSERT INTO rows SELECT randomblob(3000), i FROM c;"""
 PAGE = 4096
 
 
-def flip(path, number):
-    """One bit of a page, as a bad disk would: the file's times stay."""
+def flip(node, number):
+    """One bit of a page, as a bad disk would: the file's times stay.
+
+    The node is paused, so that it cannot see the new time before it is reset."""
+    path = node.path()
+    node.process.send_signal(signal.SIGSTOP)
     before = os.stat(path)
     with open(path, "r+b") as file:
         file.seek((number - 1) * PAGE + 2000)
@@ -27,6 +31,7 @@ def flip(path, number):
         file.seek(-1, os.SEEK_CUR)
         file.write(bytes([byte ^ 4]))
     os.utime(path, ns=(before.st_atime_ns, before.st_mtime_ns))
+    node.process.send_signal(signal.SIGCONT)
 
 
 class Verify(Case):
@@ -64,8 +69,8 @@ class Verify(Case):
         them."""
         cluster = self.filled()
         self.assertSamePages(cluster)
-        flip(cluster[3].path(), 7)
-        flip(cluster[3].path(), 311)
+        flip(cluster[3], 7)
+        flip(cluster[3], 311)
         said = self.verified(cluster[1], 1)
         self.assertEqual(said[3]["state"], "damaged")
         self.assertEqual(said[3]["damaged_pages"], [7, 311])
@@ -85,7 +90,7 @@ class Verify(Case):
     def test_damage_that_nobody_can_repair_is_said_each_time(self):
         """A cluster of one; the table names the pages."""
         cluster = self.filled(1)
-        flip(cluster[1].path(), 9)
+        flip(cluster[1], 9)
         for _ in range(2):
             done = command("verify", node=cluster[1])
             self.assertEqual(done.returncode, 1)
@@ -106,6 +111,9 @@ class Verify(Case):
         cluster = self.cluster(3, databases=names)
         for name in names:
             self.writes(cluster.session(1, name), "CREATE TABLE rows(n)")
+        for name in names:
+            for node in cluster.nodes:
+                self.assertSees(node, [], "SELECT * FROM rows", name)
         began = time.monotonic()
         done = command("verify", node=cluster[1])
         took = time.monotonic() - began
