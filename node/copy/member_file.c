@@ -129,8 +129,9 @@ static bool save_member(struct node *n, struct database *db,
     }
     if (rv != 0) {
         log_warn("member_file",
-                 "db=%s path=%s why=\"cannot write the file: %s\"", db->name,
-                 path, err_str(rv));
+                 "db=%s path=%s why=\"cannot write the file: %s. Check the "
+                 "free space and the permissions of -raft-path\"",
+                 db->name, path, err_str(rv));
         return false;
     }
     copy_recorded(db, r);
