@@ -18,6 +18,8 @@ from failpoints import FailCase
 from marmot import eventually
 from test_disk import SmallDisk
 
+import pane
+
 LONG = bool(os.environ.get("MARMOT_LONG"))
 SEED = int(os.environ.get("MARMOT_KILL_SEED", 0)) or random.randrange(1, 10**6)
 BOUND = 8 << 20 if LONG else 1 << 20
@@ -50,6 +52,14 @@ def log_rows(node):
 
 def aside(node, name="main"):
     return list(node.folder.glob(f"{name}.db.before-marmot-*"))
+
+
+def wait_within_bound(test, cluster):
+    """Waits until the logs of the running nodes are within SMALL. Compaction runs
+    on a timer, so it can begin after the last commit."""
+    test.assertBecomes(lambda: [
+        node.id for node in cluster.nodes
+        if node.running() and pane.status(node)["node"]["log_bytes"] > SMALL[1]], [])
 
 
 class CompactionCase(Case):
@@ -135,7 +145,11 @@ class Bounded(CompactionCase):
         session = cluster.session(3, busy_ms=20000)
         session.call("repeat", count=1500, tag="e", sql=[
             "INSERT INTO rows VALUES(?, ?)"])
-        self.assertSees(cluster[1], [(1500,)], ROWS)
+        for node in cluster.nodes:
+            self.assertSees(node, [(1500,)], ROWS)
+        # A leader keeps what a follower lacked, until the log grows again.
+        session.sql("INSERT INTO rows VALUES('last', 0)")
+        self.assertSamePages(cluster)
         time.sleep(1)
         self.assertSameFiles(cluster)
         for node in cluster.nodes:
@@ -159,6 +173,7 @@ class Bounded(CompactionCase):
         cluster[3].kill()
         self.write_blobs(session, 4_000_000)
         now_and_then.sql("INSERT INTO quiet VALUES(6)")
+        wait_within_bound(self, cluster)
         cluster[3].start().wait_ready()
         self.assertSees(cluster[3], [(7,)], "SELECT count(*) FROM quiet",
                         names[1])
@@ -183,6 +198,7 @@ class Away(CompactionCase):
         writer = cluster.session(node.id % 3 + 1, busy_ms=20000)
         self.write_blobs(writer, total)
         writer.close()
+        wait_within_bound(self, cluster)
 
     def test_a_node_that_missed_too_much(self):
         cluster = self.small_cluster()
@@ -196,6 +212,7 @@ class Away(CompactionCase):
             self.assertWhole(cluster)
             self.assertEqual(aside(node), [])
         self.assertWrites(cluster)
+        self.assertSamePages(cluster)
         self.assertSameFiles(cluster)
         cluster.start()
         self.assertWrites(cluster)
@@ -211,6 +228,7 @@ class Away(CompactionCase):
         cluster[2].wait_log(r"\bready db=main\b")
         session = cluster.session(1, busy_ms=20000)
         self.write_blobs(session, 4_000_000)
+        wait_within_bound(self, cluster)
         cluster[3].start().wait_ready()
         self.assertSameRows(cluster)
         self.assertWrites(cluster)
@@ -241,6 +259,7 @@ class Away(CompactionCase):
     def test_without_room_on_the_disk(self):
         """It keeps its log while nothing can be written, and comes back."""
         cluster = self.cluster(3, start=False, flags=SMALL)
+        cluster[2].log_path = cluster.folder / "log2"  # A full disk loses lines.
         disk = SmallDisk(os.path.dirname(cluster[2].path()))
         self.addCleanup(disk.close)
         marmot.make_database(cluster[1].path(), "CREATE TABLE rows(tag, n);"
@@ -441,6 +460,7 @@ class Points(FailCase):
             with self.subTest(point=point):
                 self.node.kill()
                 self.write(4_000_000)
+                wait_within_bound(self, self.cluster)
                 self.dies_starting(self.node, f"{point}:kill")
                 self.write(1_000_000)
                 self.comes_back()

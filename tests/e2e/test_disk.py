@@ -45,6 +45,8 @@ class SmallDisk:
 
 class FullDisk(Case):
     def small(self, cluster, node_id):
+        # A log on the full disk would lose the lines that the test waits for.
+        cluster[node_id].log_path = cluster.folder / f"log{node_id}"
         disk = SmallDisk(os.path.dirname(cluster[node_id].path()))
         self.addCleanup(disk.close)
         return disk
