@@ -10,6 +10,7 @@ import time
 import guest
 import marmot
 from case import Case
+from test_images import first_sender_is_node_1
 
 SIZE = 4096
 
@@ -218,7 +219,8 @@ class RepairedSender(Case):
         cluster[3].kill()
         for leftover in cluster[3].folder.glob("*.db*"):
             leftover.unlink()
-        cluster[3].start().wait_log("image_fetching db=main node=1")
+        with first_sender_is_node_1(cluster):
+            cluster[3].start()
         done = threading.Event()
         slow = threading.Thread(target=self.brake, args=(cluster[3], done))
         slow.start()

@@ -2,6 +2,7 @@
 either side, in place under readers, not faster than allowed; and damage that a
 running node finds."""
 
+import contextlib
 import os
 import re
 import signal
@@ -21,6 +22,16 @@ WITH RECURSIVE n(x) AS (VALUES(1) UNION ALL SELECT x+1 FROM n WHERE x<{})
 INSERT INTO wide SELECT randomblob(100000) FROM n;
 """
 COUNT = "SELECT count(*) FROM rows"
+
+
+@contextlib.contextmanager
+def first_sender_is_node_1(cluster):
+    """Start node 3 in this context. It would fetch from node 2 if that connected
+    first, so node 2 is paused until the transfer has begun."""
+    cluster[2].process.send_signal(signal.SIGSTOP)
+    yield
+    cluster[3].wait_log("image_fetching db=main node=1")
+    cluster[2].process.send_signal(signal.SIGCONT)
 
 
 class Images(FailCase):
@@ -79,7 +90,8 @@ class Cut(Images):
         self.remove(cluster[3])
         armed = self.restart_with(cluster[1], "image.send:15:kill")
         armed.on()
-        cluster[3].start()
+        with first_sender_is_node_1(cluster):
+            cluster[3].start()
         self.assertDies(cluster[1].process, "image.send")
         pages, received = self.installed(cluster[3])
         self.assertEqual(re.findall(r"image_fetching db=main node=(\d)",
@@ -129,7 +141,8 @@ class Cut(Images):
         self.assertIntact(cluster[3])
         armed = self.restart_with(cluster[1], "image.send:5:kill")
         armed.on()
-        self.start_with(cluster[3], "image.in_place:1+:error")
+        with first_sender_is_node_1(cluster):
+            self.start_with(cluster[3], "image.in_place:1+:error")
         self.assertDies(cluster[1].process, "image.send")
         pages, received = self.installed(cluster[3])
         self.assertIn("in_place=yes", cluster[3].log())
@@ -338,6 +351,8 @@ class Damage(Images):
                              " WHERE name='rows'")
         for rows, blob in (2, 10), (3, 300000):
             with self.subTest(bytes=blob):
+                # A commit that follows the restart would hide the page in the WAL.
+                self.assertSees(node, [(rows - 1,)], COUNT)
                 self.restart_with(node, "scrub.put_off:1+:error")
                 log_before = len(node.log())
                 self.flip(node, page)
@@ -366,6 +381,7 @@ class Damage(Images):
         node = cluster[3]
         cluster.session(1, busy_ms=20000).sql(
             "INSERT INTO rows VALUES('kept', 1)")
+        self.assertSees(node, [(1,)], COUNT)
         self.restart_with(node, "scrub.put_off:1+:error")
         page = cluster.session(1).value("SELECT rootpage FROM sqlite_master"
                                         " WHERE name='rows'")
