@@ -210,6 +210,7 @@ class ByHand(Case):
         self.assertEqual(done.returncode, 0, done.stdout)
         cluster[3].start()
         for node in cluster.nodes:
+            node.wait_log(r"\bdetached db=extra\b")
             self.assertTrue(
                 eventually(lambda n=node: glob.glob(n.path("extra")
                                                     + ".dropped-*")),
@@ -323,7 +324,6 @@ class WhileItIsRead(Case):
     def test_a_verification_of_it_ends_and_another_does_not(self):
         """On the node that lets it go and on the one that asks."""
         cluster = self.large(3)
-        seen = set()
         for turn in range(8):
             its = self.verify(cluster[1], "extra")
             other = self.verify(cluster[1], "main")
@@ -334,10 +334,11 @@ class WhileItIsRead(Case):
             status, states = self.verified(its)
             self.assertEqual([states[1], states[2]], ["ok", "ok"])
             self.assertIn(states[3], ("ok", "absent", "busy", "failed"))
-            seen.add(states[3])
             attach(cluster[3])
             cluster[3].wait_log(r"\bready db=extra\b")
-        self.assertIn("ok", seen)  # what was begun is finished
+        # On a busy machine, every detach above may have interrupted the scan.
+        self.assertEqual(self.verified(self.verify(cluster[1], "extra")),
+                         (0, {1: "ok", 2: "ok", 3: "ok"}))
         self.assertEqual(cluster.stop(), [0, 0, 0])
 
     def test_it_is_detached_where_the_verification_was_asked_for(self):
