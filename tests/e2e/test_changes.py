@@ -13,6 +13,8 @@ import lines
 import marmot
 from test_disk import SmallDisk
 
+from pane import placed_leaders
+
 # How long nodes die under load, and how.
 SECONDS = float(os.environ.get("MARMOT_KILL_SECONDS", "4"))
 SEED = int(os.environ.get("MARMOT_KILL_SEED", "0")) or random.randrange(1, 10**6)
@@ -181,6 +183,7 @@ class Changes(lines.LinesCase):
     def test_they_are_followed_from_any_node(self):
         """By `marmot changes`, from where it was left, and by a browser."""
         cluster = self.changes_cluster(2)
+        placed_leaders(cluster[1])  # A change of leader can add an empty transaction.
         session = cluster.session(1)
         session.sql("CREATE TABLE t(id INTEGER PRIMARY KEY, a)")
         session.sql("INSERT INTO t VALUES(1, 'a\nb')")

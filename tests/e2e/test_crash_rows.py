@@ -239,7 +239,10 @@ class Node(Rows):
                 session = self.cluster.session(1, busy_ms=500)
                 session.sql("SELECT 1")
                 armed.on()
-                self.assertRefused(session, "BEGIN IMMEDIATE")
+                # After a restart, the lease can take longer than one busy timeout.
+                end = time.monotonic() + marmot.DEADLINE
+                while not armed.acted() and time.monotonic() < end:
+                    self.assertRefused(session, "BEGIN IMMEDIATE")
                 self.assertDies(home.process, point)
                 self.restarts(session, home, point)
         self.finish()

@@ -13,7 +13,7 @@ import marmot
 from case import ROWS, Case
 from marmot import eventually
 
-from pane import ask
+from pane import ask, status
 
 COUNT = "SELECT count(*) FROM rows"
 
@@ -44,6 +44,11 @@ def delete(node, *suffixes):
     for suffix in suffixes:
         os.unlink(node.path() + suffix)
     node.process.send_signal(signal.SIGCONT)
+
+
+def txid(node):
+    """Returns the txid that the node has read from the Raft log."""
+    return int(status(node)["databases"][0]["position"].split(":")[0])
 
 
 def asides(node, name="main"):
@@ -136,7 +141,9 @@ class Named(Case):
                 held = file.read()
                 file.truncate(0)
                 writer.sql("INSERT INTO rows VALUES('x', 1)")
-                time.sleep(0.1 if again else 0)
+                if again:  # The node must meet the commit while the file is cut.
+                    self.assertTrue(eventually(lambda: txid(node) >= txid(cluster[2])))
+                    time.sleep(0.1)
                 file.seek(0)
                 file.write(held if again else b"")
             node.wait_log(r" I restored db=main")
