@@ -198,7 +198,8 @@ class Renamed(Case):
             for i in range(60):
                 self.writes(session, f"INSERT INTO rows VALUES('a', {i})")
         self.assertSamePages(cluster)
-        self.wait_compacted(cluster)
+        self.assertTrue(eventually(lambda: any(
+            g["log_entries"] < g["last"] for g in status(cluster[1])["groups"])))
         self.rename(cluster, "main", "alpha")
         for node in cluster.nodes:
             node.kill()

@@ -64,7 +64,9 @@ class Case(unittest.TestCase):
     def wait_compacted(self, cluster):
         """Wait until the logs of all running nodes are within -max-log-entries.
 
-        Compaction runs on a timer, so it can begin after the last commit."""
+        Compaction runs on a timer, so it can begin after the last commit. Every
+        running node must be needed for a majority, because a leader may keep
+        more entries for a follower that lags."""
         limit = int(cluster.flags[cluster.flags.index("-max-log-entries") + 1])
         running = [node for node in cluster.nodes if node.running()]
         self.assertBecomes(lambda: [
