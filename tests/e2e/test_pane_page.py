@@ -211,11 +211,20 @@ class Page(Case):
         self.assertEqual(page.events, [])
 
     def ask(self, page, selector):
-        """Click what opens the dialog: the page may move below the mouse."""
-        def opened():
-            page.click(selector)
-            return page.value("document.getElementById('dialog').open")
-        self.assertTrue(marmot.eventually(opened))
+        """Click what opens the dialog."""
+        page.click(selector)
+        self.assertTrue(page.value("document.getElementById('dialog').open"))
+
+    def test_a_click_counts_if_an_update_arrives_while_the_button_is_down(self):
+        cluster = self.rows_cluster(1)
+        page, session = self.open(cluster[1]), cluster.session(1)
+        page.press("[data-key='act-main']")
+        session.sql("INSERT INTO rows VALUES('pressed', 1)")
+        position = session.value("PRAGMA marmot_position")
+        self.assertTrue(page.wait(f"status.databases[0].position === '{position}'"))
+        page.release()
+        self.assertTrue(page.value("document.getElementById('dialog').open"))
+        self.assertShows(page, "databases", position)
 
     def test_what_cannot_be_undone_is_asked_first(self):
         """Of a database and of a node; Cancel leaves all as it is."""
