@@ -353,7 +353,9 @@ class Changes(lines.LinesCase):
         since, txid = self.check_image(cluster, session)
         self.assertGreater(txid - since, 16)
         self.assertNotEqual(self.changes(cluster[3], "-after", since)[0]["op"], "gap")
-        gap, last = self.changes(cluster[3], "-after", since + 3)
+        # The change of leader after node 3 returns can add an empty transaction.
+        gap, *empty, last = self.changes(cluster[3], "-after", since + 3)
+        self.assertLessEqual({line["op"] for line in empty}, {"none"})
         self.assertEqual(
             (gap["op"], gap["source"]["since"], gap["source"]["txid"]),
             ("gap", since + 3, txid),

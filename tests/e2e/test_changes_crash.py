@@ -18,9 +18,10 @@ class ChangesCrash(FailCase, lines.LinesCase):
         armed.on()
         session.sql("CREATE TABLE early(a)")
         self.assertTrue(eventually(lambda: not node.running()))
-        # The restart may have added an empty transaction before this one.
-        early = lines.read(node)[-1]["source"]["txid"]
-        self.assertIn(early - before, (1, 2))
+        # Each change of leader may have added an empty transaction before this one.
+        *empty, last = (e for e in lines.read(node) if e["source"]["txid"] > before)
+        self.assertLessEqual({line["op"] for line in empty}, {"none"})
+        early = last["source"]["txid"]
         session.call("random", seed=2, count=60)
         node.env = {}
         self.assertIn(self.check_image(cluster, session)[0], range(before, early))
