@@ -54,12 +54,17 @@ class NameAgain(Case):
         """Returns when every running node has put its file aside."""
         running = [node for node in cluster.nodes if node.running()]
         before = {node.id: len(self.aside(node, name)) for node in running}
+        detached = f" detached db={name} "
+        logged = {node.id: node.log().count(detached) for node in running}
         done = command("drop", name, "-yes", node=cluster[asked])
         self.assertEqual(done.returncode, 0, done.stdout)
         for node in running:
             self.assertTrue(
                 eventually(lambda n=node: len(self.aside(n, name))
                            > before[n.id]), f"node {node.id}")
+            # The old file leaves its path only after it has been saved.
+            self.assertBecomes(lambda n=node: n.log().count(detached) > logged[n.id],
+                               True)
 
     @staticmethod
     def aside(node, name="shop"):
@@ -230,6 +235,7 @@ class NameAgain(Case):
         self.assertTrue(eventually(
             lambda: said in (status(cluster[3])["health"]["why"] or "")),
             status(cluster[3])["health"])
+        cluster[1].wait_log(r"\bdetached db=shop\b")
         self.write(cluster[1], NEW)
         folder.mkdir()
         self.assertTrue(eventually(lambda: path.exists() and names(cluster[3])
