@@ -87,7 +87,11 @@ class Import(RestoreCase):
         reader, seen = cluster.session(2), set()
         restore = marmot.spawn(
             [marmot.MARMOT, "restore", "main", second],
-            env=marmot.environment(False, MARMOT_PANE=f"127.0.0.1:{cluster[3].pane}"),
+            env=marmot.environment(
+                False,
+                MARMOT_PANE=f"127.0.0.1:{cluster[3].pane}",
+                MARMOT_LIBRARY=marmot.BUILD / "libmarmot.so",
+            ),
             stdout=subprocess.DEVNULL,
         )
 
