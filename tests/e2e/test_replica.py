@@ -34,6 +34,8 @@ class Replica(Case):
         survivor = eventually(leader)
         for voter in {1, 2, 3} - {survivor}:
             cluster[voter].kill()
+        # Until the leader steps down, each heartbeat makes the lag known again.
+        self.assertBecomes(lambda: set(pane.leaders(cluster[survivor]).values()), {None})
         self.assertTrue(eventually(
             lambda: pane.status(cluster[4])["databases"][0]["lag"] is None))
         self.assertIn("lag=unknown", cluster.session(4).value("PRAGMA marmot_status"))
