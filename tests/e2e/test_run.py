@@ -166,13 +166,22 @@ class Run(Case):
         for node in cluster.nodes:
             node.wait_ready()
             pane.placed_leaders(node)  # A later handover would refuse a write.
-        for i in range(12):
-            done = marmot.run(
-                [marmot.MARMOT, "run", "--", self.writer]
-                + [cluster[1].folder / "dbs" / f"{i}.db", "x", 3]
-                + [f"PRAGMA busy_timeout=0; {ROWS}"]
-            )
+        created = 0
+        for i in range(24):
+            with StallWatch() as stalls:
+                done = marmot.run(
+                    [marmot.MARMOT, "run", "--", self.writer]
+                    + [cluster[1].folder / "dbs" / f"{i}.db", "x", 3]
+                    + [f"PRAGMA busy_timeout=0; {ROWS}"]
+                )
+                # The library waits 0.4 s for the node, which a stall can use up.
+                if "database is locked" in done.stdout and stalls.seconds() > 0.2:
+                    continue
             self.assertEqual((done.returncode, done.stdout), (0, "0\n1\n2\n"))
+            created += 1
+            if created == 12:
+                break
+        self.assertEqual(created, 12)
 
     def test_a_short_busy_timeout_stays_short(self):
         """Where the node has to wait, it waits once."""
