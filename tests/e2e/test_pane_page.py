@@ -246,7 +246,8 @@ class Page(Case):
         self.ask(page, "[data-key='remove-3']")
         page.click("#choices button.bad")
         self.assertTrue(marmot.eventually(
-            lambda: len(pane.status(cluster[1])["peers"]) == 2))
+            lambda: len(pane.status(cluster[1])["peers"]) == 2),
+            page.value("document.getElementById('said').innerText"))
         self.assertEqual(page.events, [])
 
     def test_it_says_when_its_node_is_gone_and_comes_back(self):
