@@ -12,6 +12,8 @@
 #include "vfs/shared/wal_format.h"
 #include "vfs/shared/wal_index_block.h"
 
+#define QUICK_RECOVERY_BYTES (16 << 20)
+
 /* What a recovery works with; all of it private until it is copied over. */
 struct recovery {
     sqlite3_file *wal;
@@ -154,11 +156,23 @@ static int recovery_run(struct recovery *r, struct wal_index *x,
     return wal_index_cleanup(x, r->h.frames);
 }
 
+/* While the RECOVER lock is held, a reader without a busy handler fails with
+ * SQLITE_BUSY_RECOVERY. Otherwise SQLite retries by itself for 10 s, so the
+ * lock is taken only for a recovery that may be slow. */
+static bool may_be_slow(sqlite3_file *wal)
+{
+    sqlite3_int64 size;
+
+    return wal->pMethods->xFileSize(wal, &size) != SQLITE_OK ||
+           size > QUICK_RECOVERY_BYTES;
+}
+
 int wal_index_recover(struct wal_index *x, sqlite3_file *wal,
                       uint32_t page_size, struct wal_index_header *h)
 {
     struct recovery r = {.wal = wal};
-    int err = base_shm_exclusive(x->db, SLOT_RECOVER, 1);
+    bool slow = may_be_slow(wal);
+    int err = slow ? base_shm_exclusive(x->db, SLOT_RECOVER, 1) : 0;
 
     if (err != 0) {
         return err;
@@ -175,6 +189,8 @@ int wal_index_recover(struct wal_index *x, sqlite3_file *wal,
     }
     free(r.frame);
     free(r.block);
-    base_shm_unlock_exclusive(x->db, SLOT_RECOVER, 1);
+    if (slow) {
+        base_shm_unlock_exclusive(x->db, SLOT_RECOVER, 1);
+    }
     return err;
 }

@@ -88,9 +88,9 @@ int wal_index_find(struct wal_index *x, uint32_t min, uint32_t max,
 int wal_index_page(struct wal_index *x, uint32_t frame, uint32_t *page);
 
 /* Build everything anew from the WAL and publish it in *h. Call with WRITE and
- * CKPT in hand in a form that keeps out everybody else; takes RECOVER.
- * ERR_BUSY when somebody else recovers, ERR_MISMATCH when the WAL has another
- * page size than the database. */
+ * CKPT in hand in a form that keeps out everybody else. For a large WAL it
+ * takes RECOVER, and returns ERR_BUSY if that is held. ERR_MISMATCH when the
+ * WAL has another page size than the database. */
 int wal_index_recover(struct wal_index *x, sqlite3_file *wal,
                       uint32_t page_size, struct wal_index_header *h);
 

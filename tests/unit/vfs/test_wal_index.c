@@ -166,7 +166,7 @@ static void a_recovery_stops_before_an_unfinished_transaction(void **state)
     assert_other_process(s->path, "PRAGMA integrity_check", "ok");
 }
 
-static void a_recovery_beside_another_one_is_busy(void **state)
+static void only_the_recovery_of_a_large_wal_takes_its_lock(void **state)
 {
     struct shared *s = *state;
     struct base_files other;
@@ -177,6 +177,9 @@ static void a_recovery_beside_another_one_is_busy(void **state)
     wal_index_init(&index, other.db);
     assert_int_equal(wal_index_map(&index), 0);
     assert_int_equal(base_shm_exclusive(other.db, SLOT_RECOVER, 1), 0);
+    assert_int_equal(wal_index_recover(&s->index, s->files.wal, 512, &h), 0);
+    assert_int_equal(s->files.wal->pMethods->xTruncate(s->files.wal, 32 << 20),
+                     SQLITE_OK);
     assert_int_equal(wal_index_recover(&s->index, s->files.wal, 512, &h),
                      ERR_BUSY);
     base_shm_unlock_exclusive(other.db, SLOT_RECOVER, 1);
@@ -239,8 +242,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(
             a_recovery_stops_before_an_unfinished_transaction, set_up,
             tear_down),
-        cmocka_unit_test_setup_teardown(a_recovery_beside_another_one_is_busy,
-                                        set_up, tear_down),
+        cmocka_unit_test_setup_teardown(
+            only_the_recovery_of_a_large_wal_takes_its_lock, set_up, tear_down),
         cmocka_unit_test_setup_teardown(what_a_dead_writer_left_is_cleared,
                                         set_up, tear_down),
         cmocka_unit_test_setup_teardown(both_copies_must_agree, set_up,
