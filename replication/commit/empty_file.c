@@ -12,7 +12,8 @@
 
 static bool may_be_made_anew(const struct database *db)
 {
-    return db->copy.state == DB_RESTORING && !db->env->replica;
+    return db->copy.state == DB_RESTORING && !db->copy.change.reclaimed &&
+           !db->env->replica;
 }
 
 /* Nobody has made it: as far as the whole log tells, and the logs of all groups
@@ -39,7 +40,8 @@ static void say_fetched(const struct database *db, char *why, size_t size)
 {
     double mib = (double)db->image.pages * db->m->page_size / (1u << 20);
 
-    if (db->copy.blocked == BLOCKED_NO_SOURCE) {
+    if (db->copy.blocked == BLOCKED_NO_SOURCE ||
+        db->copy.state == DB_RESTORING) {
         snprintf(why, size, "%s", copy_blocked_text(&db->copy));
     } else if (db->image.pages == 0) {
         snprintf(why, size,

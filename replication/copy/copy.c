@@ -246,7 +246,7 @@ static void begin_restoring(struct database *db, enum path_change change)
     c->change.position = position_of_file(db);
     c->change.content =
         change == PATH_WRITTEN ? CONTENT_SUSPECT : CONTENT_INTACT;
-    c->change.saved = false;
+    c->change.saved = c->change.reclaimed = false;
     copy_become(db, DB_RESTORING);
     snprintf(text, sizeof text, "%s while the node runs", events[change]);
     (void)copy_blocked(db, BLOCKED_CHANGED, text);
@@ -282,6 +282,12 @@ void copy_content_saved(struct database *db)
 {
     ASSERT(db->copy.state == DB_RESTORING);
     db->copy_rw.change.saved = true;
+}
+
+void copy_path_reclaimed(struct database *db, bool reclaimed)
+{
+    ASSERT(db->copy.state == DB_RESTORING);
+    db->copy_rw.change.reclaimed = reclaimed;
 }
 
 void copy_scan_obsolete(struct database *db)

@@ -155,7 +155,8 @@ struct copy {
         uint64_t since_us;
         struct position position; /* The file had it when it changed. */
         enum content content;
-        bool saved; /* The open files have been saved under another name. */
+        bool saved;     /* The open files have been saved under another name. */
+        bool reclaimed; /* The node itself may have vacated the path. */
     } change;
 
     struct {
@@ -242,6 +243,9 @@ bool copy_file_changed(struct database *db, enum path_change change);
 void copy_content_checked(struct database *db, bool intact);
 /* In DB_RESTORING, the open files have been saved under another name. */
 void copy_content_saved(struct database *db);
+/* In DB_RESTORING, the node begins to take the path back, or gives that up. A
+ * missing or empty file is then no sign that somebody deleted the database. */
+void copy_path_reclaimed(struct database *db, bool reclaimed);
 /* The last scan says nothing about the file any more: the node has put another
  * file at the path, or has found a foreign write during a fetch. */
 void copy_scan_obsolete(struct database *db);

@@ -161,13 +161,19 @@ static struct plan restore_job(enum copy_action action, const struct copy *c,
                         POLL_US);
 }
 
+static bool is_vacant(const struct copy_facts *f)
+{
+    return f->path.are == PATHS_GONE || f->path.are == PATHS_EMPTY;
+}
+
 /* Returns true if what is at the path now becomes the database. A file that is
  * missing on one host takes nothing away from the others. */
 static bool new_file_wins(const struct copy *c, const struct copy_facts *f)
 {
     bool outdated = !position_equal(&f->position, &c->change.position);
 
-    if (!f->enrolled || (outdated && !f->alone)) {
+    if (!f->enrolled || (outdated && !f->alone) ||
+        (c->change.reclaimed && is_vacant(f))) {
         return false;
     }
     switch (f->path.are) {
@@ -209,7 +215,6 @@ static struct plan plan_restoring(const struct copy *c,
                                   const struct copy_facts *f)
 {
     bool overwritten = c->change.content == CONTENT_OVERWRITTEN;
-    bool vacant = f->path.are == PATHS_GONE || f->path.are == PATHS_EMPTY;
 
     if (overwritten && !f->open && !f->alone) {
         return act(ACTION_FORGET_FILE);
@@ -230,7 +235,8 @@ static struct plan plan_restoring(const struct copy *c,
     if (f->path.are == PATHS_OURS) {
         return act(ACTION_REOPEN);
     }
-    if (vacant && f->now_us - c->change.since_us < RECREATE_US) {
+    if (is_vacant(f) && !c->change.reclaimed &&
+        f->now_us - c->change.since_us < RECREATE_US) {
         return wait_for(POLL_US);
     }
     return f->open ? restore_job(ACTION_RESTORE, c, f)

@@ -268,11 +268,13 @@ void restore_save_content(struct node *n, struct database *db)
 
 void restore_files(struct node *n, struct database *db)
 {
+    copy_path_reclaimed(db, true);
     start(n, db, run_restore, restore_done);
 }
 
 void restore_release_file(struct node *n, struct database *db)
 {
+    copy_path_reclaimed(db, n->n_members > 1);
     start(n, db, run_let_go, let_go_done);
 }
 

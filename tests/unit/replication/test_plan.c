@@ -43,7 +43,8 @@ enum {
     OVERWRITTEN = 1 << 26,
     CLOSED = 1 << 27,
     FAILED = 1 << 28, /* A job has just failed. */
-    NODE_LEAVING = 1 << 29
+    NODE_LEAVING = 1 << 29,
+    RECLAIMED = 1 << 30
 };
 
 struct scene {
@@ -68,6 +69,7 @@ static void set_copy(struct copy *c, unsigned is)
     c->change.since_us = NOW - (is & LATER ? 5 : 4) * SECOND;
     c->change.position.txid = is & OUTDATED ? 4 : 5;
     c->change.saved = is & SAVED;
+    c->change.reclaimed = is & RECLAIMED;
     c->change.content = is & SUSPECT       ? CONTENT_SUSPECT
                         : is & OVERWRITTEN ? CONTENT_OVERWRITTEN
                                            : CONTENT_INTACT;
@@ -255,6 +257,20 @@ static void a_new_file_never_replaces_newer_commits(void **state)
     CHECK(DB_RESTORING, rows);
 }
 
+static void a_path_that_the_node_vacated_is_no_deletion(void **state)
+{
+    static const struct row rows[] = {
+        AT(EMPTY, RECLAIMED | RECREATED, RESTORE),
+        AT(EMPTY, RECLAIMED | RECREATED | DIRECTORY, RESTORE),
+        AT(EMPTY, RECLAIMED | ALONE | DIRECTORY, RESTORE),
+        AT(GONE, RECLAIMED | ALONE | DIRECTORY, RESTORE),
+        AT(OTHER, RECLAIMED | DIRECTORY, SAVE_CONTENT),
+    };
+
+    (void)state;
+    CHECK(DB_RESTORING, rows);
+}
+
 static void on_a_single_node_the_file_at_the_path_is_the_database(void **state)
 {
     static const struct row rows[] = {
@@ -412,6 +428,7 @@ int main(void)
         T(a_ready_copy_stays_ready_unless_it_lacks_something),
         T(changed_files_follow_their_table),
         T(a_new_file_never_replaces_newer_commits),
+        T(a_path_that_the_node_vacated_is_no_deletion),
         T(on_a_single_node_the_file_at_the_path_is_the_database),
         T(every_delay_says_when_to_plan_again),
         T(an_idle_copy_needs_no_timer_and_no_access),
