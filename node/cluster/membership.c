@@ -180,6 +180,25 @@ static bool still_learns(const struct node *n)
     return false;
 }
 
+static bool all_are_connected(const struct node *n)
+{
+    for (unsigned i = 0; i < n->n_members; i++) {
+        if (!member_reached(n, n->members[i].id)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+int membership_check_majority(struct node *n, uint64_t id, char *why,
+                              size_t size)
+{
+    if (groups_may_lose(n->groups, id, why, size)) {
+        return 0;
+    }
+    return still_learns(n) || all_are_connected(n) ? ERR_BUSY : ERR_NO_LEADER;
+}
+
 int membership_remove(struct node *n, uint64_t id, char *why, size_t size)
 {
     const struct registered *m = registry_find(registry_of(n), id);
@@ -200,8 +219,9 @@ int membership_remove(struct node *n, uint64_t id, char *why, size_t size)
                  "or with -pane");
         return ERR_READONLY;
     }
-    if (!groups_may_lose(n->groups, id, why, size)) {
-        return still_learns(n) ? ERR_BUSY : ERR_NO_LEADER;
+    rv = membership_check_majority(n, id, why, size);
+    if (rv != 0) {
+        return rv;
     }
     assert(m != NULL); /* or it might not leave */
     rv = m->leaving ? 0 : propose(n, MEMBERS_LEAVE, 0, &m->info, 1);

@@ -22,6 +22,10 @@ bool membership_join(struct node *n, const struct member_info *who,
                      struct buf *out, char *why, size_t size);
 /* Proposes a member's new entry in the registry. The proposal may be lost. */
 int membership_set(struct node *n, const struct member_info *member);
+/* Returns 0 if every shard has a majority without the vote of `id`. Otherwise
+ * `why` has the reason, and ERR_BUSY means that it may pass in a moment. */
+int membership_check_majority(struct node *n, uint64_t id, char *why,
+                              size_t size);
 /* Ask that a node be taken out of all groups. Returns 0 when that has begun, or
  * < 0 with a line in `why`. */
 int membership_remove(struct node *n, uint64_t id, char *why, size_t size);

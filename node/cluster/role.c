@@ -47,6 +47,8 @@ static int check_promotion(struct node *n, uint64_t id, char *why, size_t size)
 
 static int check_demotion(struct node *n, uint64_t id, char *why, size_t size)
 {
+    int rv;
+
     if (groups_is_witness(n->groups, id)) {
         snprintf(why, size,
                  "it is a witness, which does nothing but vote. Use marmot "
@@ -59,8 +61,9 @@ static int check_demotion(struct node *n, uint64_t id, char *why, size_t size)
                  "node first");
         return ERR_READONLY;
     }
-    if (!groups_may_lose(n->groups, id, why, size)) {
-        return ERR_NO_LEADER;
+    rv = membership_check_majority(n, id, why, size);
+    if (rv != 0) {
+        return rv;
     }
     if (redundancy_only_on(n, id, why, size)) {
         snprintf(why, size,

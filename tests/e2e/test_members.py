@@ -1,5 +1,8 @@
 """Nodes that join a running cluster, leave it, and move."""
 
+import signal
+import threading
+import time
 import unittest
 
 import marmot
@@ -179,6 +182,15 @@ class Leaving(MemberCase):
             pane.ask(cluster[1], "/remove/node/9", "POST").status, 404)
         self.assertEqual(
             pane.ask(cluster[1], "/remove/node/x", "POST").status, 400)
+
+    def test_a_removal_waits_for_a_voter_that_is_silent_for_a_moment(self):
+        cluster = self.begin(3)
+        cluster[2].process.send_signal(signal.SIGSTOP)
+        time.sleep(0.8)  # Node 1 no longer counts it as reachable.
+        resume = threading.Timer(0.5, cluster[2].process.send_signal, [signal.SIGCONT])
+        resume.start()
+        self.addCleanup(resume.join)
+        self.remove(cluster[3], cluster[1])
 
     def test_without_a_majority_it_is_refused(self):
         cluster = self.begin(3)
