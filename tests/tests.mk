@@ -119,6 +119,15 @@ test: all unit failpoint-build
 long: all failpoint-build
 	scripts/run-tests e2e --long
 
+# The end-to-end tests, or those that match TEST, with nodes that pause at random
+# for up to PAUSE_MS.
+PAUSE_MS ?= 150
+pauses: all failpoint-build $(BUILD)/libpauses.so
+	MARMOT_PAUSE_MS=$(PAUSE_MS) scripts/run-tests e2e $(TEST)
+
+$(BUILD)/libpauses.so: $(call obj,tests/e2e/pauses.c)
+	$(CC) $(LDFLAGS) -shared -o $@ $^ -ldl
+
 # The recipes of the manual with real applications (`scripts/install-deps
 # recipes`). RECIPES selects some, and COUNT sets the size. The applications are
 # installed in MARMOT_SUITES_DIR (build/suites).

@@ -60,6 +60,9 @@ def environment(preload, used_by="applications", **extra):
     env["MARMOT_ABORT_ON_BUG"] = "1"
     if preload:
         env["LD_PRELOAD"] = str(PRELOAD)
+    if used_by == "nodes" and "MARMOT_PAUSE_MS" in os.environ:
+        env["LD_PRELOAD"] = str(BUILD / "libpauses.so")
+        env["PAUSE_MS"] = os.environ["MARMOT_PAUSE_MS"]
     if sqlite[used_by]:
         env["LD_LIBRARY_PATH"] = os.path.abspath(sqlite[used_by])
     env.update({k: str(v) for k, v in extra.items() if v is not None})
