@@ -38,7 +38,9 @@ class Replica(Case):
         self.assertBecomes(lambda: set(pane.leaders(cluster[survivor]).values()), {None})
         self.assertTrue(eventually(
             lambda: pane.status(cluster[4])["databases"][0]["lag"] is None))
-        self.assertIn("lag=unknown", cluster.session(4).value("PRAGMA marmot_status"))
+        session = cluster.session(4)  # The replica may still read a late heartbeat.
+        self.assertTrue(eventually(
+            lambda: "lag=unknown" in session.value("PRAGMA marmot_status")))
 
     def test_a_replica_does_not_count_for_the_majority(self):
         """With one of two voters gone, the replica is no substitute; without
