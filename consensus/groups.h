@@ -212,7 +212,8 @@ bool groups_is_level(const struct groups *g, unsigned group);
 void groups_why_no_quorum(const struct groups *g, unsigned group, char *out,
                           size_t size);
 /* Returns 0 if the group can commit. Otherwise fills `why` and returns ERR_BUSY
- * if a majority is reachable, as in an election, or ERR_NO_LEADER if not. */
+ * if a majority is connected, as in an election or a short stall, or
+ * ERR_NO_LEADER if not. */
 int groups_check_quorum(const struct groups *g, unsigned group, char *why,
                         size_t size);
 /* Has every group a majority of its voters in reach, seen from here, and would

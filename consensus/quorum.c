@@ -164,6 +164,19 @@ void groups_why_no_quorum(const struct groups *g, unsigned group, char *out,
     }
 }
 
+/* A link that stays silent is closed within seconds, so these may yet answer.
+ */
+static unsigned voters_connected(const struct groups *g, unsigned group)
+{
+    unsigned n = 0;
+
+    for (unsigned i = 0; i < g->n_members; i++) {
+        const struct member *m = &g->members[i];
+        n += votes(g, group, m) && (m->self || m->ready);
+    }
+    return n;
+}
+
 int groups_check_quorum(const struct groups *g, unsigned group, char *why,
                         size_t size)
 {
@@ -171,8 +184,8 @@ int groups_check_quorum(const struct groups *g, unsigned group, char *why,
         return 0;
     }
     groups_why_no_quorum(g, group, why, size);
-    return voters_heard(g, group) > voters(g, group) / 2 ? ERR_BUSY
-                                                         : ERR_NO_LEADER;
+    return voters_connected(g, group) > voters(g, group) / 2 ? ERR_BUSY
+                                                             : ERR_NO_LEADER;
 }
 
 static void say_lost(const struct groups *g, unsigned group, uint64_t id,

@@ -1,6 +1,8 @@
 """Databases that get another name, and with it another group, while programs
 write to them."""
 
+import signal
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -78,6 +80,17 @@ class Renamed(Case):
         for writer in writers:
             self.assertWrote(cluster, writer, 3)
         self.assertSamePages(cluster)
+
+    def test_the_command_waits_for_a_majority_that_is_silent_for_a_moment(self):
+        cluster = self.begin()
+        cluster[3].stop()
+        cluster[2].process.send_signal(signal.SIGSTOP)
+        time.sleep(0.5)  # Node 1 no longer counts it as reachable.
+        resume = threading.Timer(0.4, cluster[2].process.send_signal, [signal.SIGCONT])
+        resume.start()
+        self.addCleanup(resume.join)
+        done = command("rename", "main", "alpha", node=cluster[1])
+        self.assertEqual(done.returncode, 0, done.stdout)
 
     def test_a_restart_with_the_old_flag_follows(self):
         """Also of a node that was down when it happened."""
