@@ -98,9 +98,13 @@ static void a_deleted_database_can_be_made_anew(void **state)
     place_enroll(p);
     p->m.page_size = 4096;
     p->db.copy_rw.state = DB_RESTORING;
+    (void)copy_blocked(&p->db, BLOCKED_CHANGED, "the file was deleted");
     assert_read(p);
+    copy_path_reclaimed(&p->db, true);
+    assert_refused(p, "deleted");
+    copy_path_reclaimed(&p->db, false);
     p->env.replica = true;
-    assert_refused(p, "fetched");
+    assert_refused(p, "deleted");
 }
 
 int main(void)
