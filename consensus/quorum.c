@@ -164,8 +164,8 @@ void groups_why_no_quorum(const struct groups *g, unsigned group, char *out,
     }
 }
 
-/* A link that stays silent is closed within seconds, so these may yet answer.
- */
+/* Also counts voters that have been silent for a moment. A connection that
+ * stays silent is closed within seconds. */
 static unsigned voters_connected(const struct groups *g, unsigned group)
 {
     unsigned n = 0;

@@ -243,8 +243,8 @@ bool copy_file_changed(struct database *db, enum path_change change);
 void copy_content_checked(struct database *db, bool intact);
 /* In DB_RESTORING, the open files have been saved under another name. */
 void copy_content_saved(struct database *db);
-/* In DB_RESTORING, the node begins to take the path back, or gives that up. A
- * missing or empty file is then no sign that somebody deleted the database. */
+/* In DB_RESTORING, `reclaimed` says that the node's next job may unlink the
+ * path. A missing or empty file then does not mean a deleted database. */
 void copy_path_reclaimed(struct database *db, bool reclaimed);
 /* The last scan says nothing about the file any more: the node has put another
  * file at the path, or has found a foreign write during a fetch. */
