@@ -17,6 +17,7 @@
  *  R11 A  as leader, timeouts come a heartbeat apart
  *  R12 C  one snapshot is received at a time, and none while one is taken
  *  R13 A  a configuration leaves once it is on the leader's disk
+ *  R14 A  only a candidate receives the results of votes
  *
  * Those that only make a leader wait are in rules_when.c. */
 #include <assert.h>
@@ -105,6 +106,16 @@ void rules_accept(struct core *c)
     }
 }
 
+/* R14, recv_request_vote_result.c: the library reads whether it is in a
+ * pre-vote before it checks that it is a candidate. In a follower, that field
+ * of the union holds a byte of a pointer. If the byte is zero, the follower
+ * adopts the term of a late pre-vote, and its next answer deposes a healthy
+ * leader. */
+static bool is_candidate(struct core *c)
+{
+    return raft_state(&c->raft) == RAFT_CANDIDATE;
+}
+
 bool rules_drop(struct core *c, struct raft_message *m)
 {
     switch (m->type) {
@@ -112,6 +123,8 @@ bool rules_drop(struct core *c, struct raft_message *m)
         return is_stale_refusal(c, m);
     case RAFT_REQUEST_VOTE:
         return has_voted(c, &m->request_vote);
+    case RAFT_REQUEST_VOTE_RESULT:
+        return !is_candidate(c);
     case RAFT_INSTALL_SNAPSHOT:
         return c->putting != NULL; /* R12, replication.c:946; it comes again */
     case RAFT_TIMEOUT_NOW:

@@ -20,7 +20,8 @@ enum {
     OFF_R10 = 1 << 10, /* leadership is handed over at once, and taken so */
     OFF_R11 = 1 << 11, /* as many timeouts as there are ticks */
     OFF_R12 = 1 << 12, /* snapshots whenever they come */
-    OFF_R13 = 1 << 13  /* configurations leave before they are stored */
+    OFF_R13 = 1 << 13, /* configurations leave before they are stored */
+    OFF_R14 = 1 << 14  /* the results of votes are received in any state */
 };
 
 static unsigned rules_off(void);
@@ -98,6 +99,7 @@ bool rules_drop(struct core *c, struct raft_message *m)
     return !(off(OFF_R8) && m->type == RAFT_APPEND_ENTRIES_RESULT) &&
            !(off(OFF_R10) && m->type == RAFT_TIMEOUT_NOW) &&
            !(off(OFF_R12) && m->type == RAFT_INSTALL_SNAPSHOT) &&
+           !(off(OFF_R14) && m->type == RAFT_REQUEST_VOTE_RESULT) &&
            drop_message(c, m);
 }
 

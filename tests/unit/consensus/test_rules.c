@@ -493,6 +493,27 @@ static void r13_a_configuration_is_stored_before_it_leaves(void **state)
     assert_needed(demotes_before_it_is_stored, OFF_R13);
 }
 
+/* ---- R14 ----------------------------------------------------------------- */
+
+/* A follower without a leader has a null pointer in the union, so the library's
+ * mistake does not depend on an address here. */
+static bool adopts_the_term_of_a_pre_vote(unsigned off)
+{
+    struct bench *b = bench_open(off, 2, 1, three, 1);
+    bool wrong;
+
+    receive_granted(b, 3, 2, true);
+    wrong = core_term(b->core) != 1;
+    bench_close(b);
+    return wrong;
+}
+
+static void r14_a_late_pre_vote_does_not_raise_the_term(void **state)
+{
+    (void)state;
+    assert_needed(adopts_the_term_of_a_pre_vote, OFF_R14);
+}
+
 /* ---- and of our own ------------------------------------------------------ */
 
 static void what_is_not_on_the_disk_is_not_applied(void **state)
@@ -528,6 +549,7 @@ int main(void)
         cmocka_unit_test(r11_timeouts_come_a_heartbeat_apart),
         cmocka_unit_test(r12_one_snapshot_at_a_time),
         cmocka_unit_test(r13_a_configuration_is_stored_before_it_leaves),
+        cmocka_unit_test(r14_a_late_pre_vote_does_not_raise_the_term),
         cmocka_unit_test(what_is_not_on_the_disk_is_not_applied),
     };
 
