@@ -62,7 +62,7 @@ static const struct point {
     {"apply.published", "readers see what was appended"},
     {"checkpoint.sync", "a checkpoint is about to sync (error)"},
     {"checkpoint.synced", "the WAL is synced, no page is moved"},
-    {"checkpoint.page", "a page was moved"},
+    {"checkpoint.page", "a page is being moved"},
     {"checkpoint.moved", "all pages are moved, the file not synced"},
     {"checkpoint.done", "the file is synced, the index not told"},
     {"checkpoint.reset", "the WAL is about to start over"},

@@ -39,6 +39,8 @@
 
 /* Written back in one call, so that something else may have its turn. */
 #define FRAMES_AT_ONCE 4096u
+/* Written in one system call. */
+#define RUN_BYTES WAL_PAGE_SIZE_MAX
 
 /* What an empty WAL keeps of its file: blocks that were written before are
  * written faster. */
@@ -129,26 +131,52 @@ static int collect(struct apply *a, uint32_t after, uint32_t last,
     return 0;
 }
 
-static int move_pages(struct apply *a, const struct moved_page *pages,
-                      uint32_t count)
+/* Returns how many of the first pages are consecutive, at most `most`. */
+static uint32_t run_length(const struct moved_page *pages, uint32_t most)
+{
+    uint32_t n = 1;
+
+    while (n < most && pages[n].page == pages[0].page + n) {
+        n++;
+    }
+    return n;
+}
+
+static int move_run(struct apply *a, const struct moved_page *pages,
+                    uint32_t count, uint8_t *images)
 {
     uint32_t size = a->files.page_size;
-    uint8_t *image = malloc(size);
-    int rc = image == NULL ? SQLITE_NOMEM : SQLITE_OK;
+    int rc = SQLITE_OK;
 
     for (uint32_t i = 0; i < count && rc == SQLITE_OK; i++) {
         uint64_t from =
             wal_frame_offset(size, pages[i].frame) + WAL_FRAME_HEADER_BYTES;
-        uint64_t to = (uint64_t)(pages[i].page - 1) * size;
-        rc = a->files.wal->pMethods->xRead(a->files.wal, image, (int)size,
+        rc = a->files.wal->pMethods->xRead(a->files.wal,
+                                           images + (size_t)i * size, (int)size,
                                            (sqlite3_int64)from);
-        if (rc == SQLITE_OK) {
-            rc = a->files.db->pMethods->xWrite(a->files.db, image, (int)size,
-                                               (sqlite3_int64)to);
-        }
         FAILPOINT("checkpoint.page");
     }
-    free(image);
+    if (rc != SQLITE_OK) {
+        return rc;
+    }
+    return a->files.db->pMethods->xWrite(
+        a->files.db, images, (int)(count * size),
+        (sqlite3_int64)(pages[0].page - 1) * size);
+}
+
+/* Consecutive pages are written in one call. */
+static int move_pages(struct apply *a, const struct moved_page *pages,
+                      uint32_t count)
+{
+    uint32_t most = RUN_BYTES / a->files.page_size;
+    uint8_t *images = malloc(RUN_BYTES);
+    int rc = images == NULL ? SQLITE_NOMEM : SQLITE_OK;
+
+    for (uint32_t i = 0, n; i < count && rc == SQLITE_OK; i += n) {
+        n = run_length(pages + i, count - i < most ? count - i : most);
+        rc = move_run(a, pages + i, n, images);
+    }
+    free(images);
     return sqlite_code_err(rc);
 }
 
