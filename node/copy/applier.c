@@ -183,7 +183,11 @@ bool applier_page(void *data, struct database *db, uint32_t number,
                   uint8_t *image)
 {
     (void)data;
-    return db->apply != NULL && !copy_is_busy(db) && !db->copy.stale &&
+    if (gate_is_exclusive(&db->copy.gate) || db->apply == NULL ||
+        db->copy.stale) {
+        return false;
+    }
+    return (!copy_is_busy(db) || apply_reads_beside_checkpoint(db->apply)) &&
            apply_read(db->apply, number, image) == 0;
 }
 

@@ -28,9 +28,6 @@
 #define LOCK_WAIT_US 2000
 #define IDENTITY_US 50000
 
-/* The unix VFS fails writes of 128 KiB and more. */
-#define WRITE_BYTES_MAX 131071u
-
 static void wait_a_little(const struct apply *a)
 {
     a->files.vfs->xSleep(a->files.vfs, LOCK_WAIT_US);
@@ -192,12 +189,17 @@ static int check_index_has_wal(struct apply *a)
     return unlink(shm) == 0 ? ERR_BUSY : -errno;
 }
 
+static int map_index(struct apply *a)
+{
+    wal_index_init(&a->index, a->files.db);
+    wal_index_init(&a->read_index, a->files.db);
+    return wal_index_map(&a->index);
+}
+
 static int open_index(struct apply *a)
 {
-    int err;
+    int err = map_index(a);
 
-    wal_index_init(&a->index, a->files.db);
-    err = wal_index_map(&a->index);
     /* BUSY: another process is creating the shared memory right now. */
     for (int i = 1; i < LOCK_TRIES && err == ERR_BUSY; i++) {
         wait_a_little(a);
@@ -231,7 +233,9 @@ static void release(struct apply *a)
     if (a->files.db != NULL) {
         drop_locks(a);
         cut_file_forget(&a->index);
+        cut_file_forget(&a->read_index);
         wal_index_close(&a->index);
+        wal_index_close(&a->read_index);
         base_files_close(&a->files);
     }
     free(a->txn.buffer);
@@ -256,7 +260,7 @@ int apply_open(const char *path, struct apply **out)
         return err;
     }
     a->txn.capacity_max =
-        WRITE_BYTES_MAX / (WAL_FRAME_HEADER_BYTES + a->files.page_size);
+        WAL_WRITE_BYTES_MAX / (WAL_FRAME_HEADER_BYTES + a->files.page_size);
     wal_index_state(&a->h, &a->expected);
     stamp_take(a);
     *out = a;
@@ -273,8 +277,7 @@ int apply_look(const char *path, struct apply **out)
     }
     err = base_files_open(path, &a->files);
     if (err == 0) {
-        wal_index_init(&a->index, a->files.db);
-        err = wal_index_map(&a->index);
+        err = map_index(a);
     }
     if (err == 0) {
         err = wal_index_read(&a->index, &a->h);

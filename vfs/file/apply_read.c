@@ -15,9 +15,9 @@ int apply_read(struct apply *a, uint32_t number, uint8_t *image)
     int rc, err = wal_index_read(&a->index, &h);
 
     if (err == 0 && h.frames > 0) {
-        err =
-            wal_index_find(&a->index, wal_index_info(&a->index)->backfilled + 1,
-                           h.frames, number, &frame);
+        err = wal_index_find(&a->read_index,
+                             wal_index_info(&a->index)->backfilled + 1,
+                             h.frames, number, &frame);
     }
     if (err != 0) {
         return err == ERR_CORRUPT ? ERR_BUSY : err;
@@ -29,4 +29,9 @@ int apply_read(struct apply *a, uint32_t number, uint8_t *image)
     }
     rc = file->pMethods->xRead(file, image, (int)size, at);
     return rc == SQLITE_IOERR_SHORT_READ ? 0 : sqlite_code_err(rc);
+}
+
+bool apply_reads_beside_checkpoint(const struct apply *a)
+{
+    return a->files.positioned;
 }

@@ -200,6 +200,15 @@ static int open_files(struct base_files *f)
                : err;
 }
 
+/* Some builds of SQLite seek before each read, so two threads cannot use one of
+ * their handles on a -wal. */
+static bool has_positioned_reads(sqlite3_vfs *vfs)
+{
+    return vfs->iVersion < 3 || vfs->xGetSystemCall == NULL ||
+           vfs->xGetSystemCall(vfs, "pread") != NULL ||
+           vfs->xGetSystemCall(vfs, "pread64") != NULL;
+}
+
 int base_files_open(const char *path, struct base_files *f)
 {
     struct shared_db *shared;
@@ -207,6 +216,7 @@ int base_files_open(const char *path, struct base_files *f)
 
     memset(f, 0, sizeof *f);
     f->vfs = base_vfs();
+    f->positioned = has_positioned_reads(f->vfs);
     err = base_files_name(path, &f->name);
     if (err != 0) {
         return err;
@@ -228,21 +238,12 @@ int base_files_open(const char *path, struct base_files *f)
     return err;
 }
 
-/* Some builds of SQLite seek before each read, so two threads cannot use one of
- * their handles on a -wal. */
-static bool has_positioned_reads(sqlite3_vfs *vfs)
-{
-    return vfs->iVersion < 3 || vfs->xGetSystemCall == NULL ||
-           vfs->xGetSystemCall(vfs, "pread") != NULL ||
-           vfs->xGetSystemCall(vfs, "pread64") != NULL;
-}
-
 int base_files_share(const struct base_files *from, struct base_files *f)
 {
     struct shared_db *shared = from->shared;
     int err;
 
-    if (!has_positioned_reads(from->vfs)) {
+    if (!from->positioned) {
         return base_files_open(from->name, f);
     }
     pthread_mutex_lock(&shared->mutex);

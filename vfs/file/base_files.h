@@ -36,6 +36,7 @@ struct base_files {
     sqlite3_file *db;
     sqlite3_file *wal; /* see wal_file.h */
     uint32_t page_size;
+    bool positioned; /* Several threads can read `wal` at the same time. */
     /* What each path named just before it was opened, or zeros if nothing. */
     struct file_identity before[IDENTITIES];
 };

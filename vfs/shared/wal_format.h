@@ -16,6 +16,8 @@
 #define WAL_FORMAT_VERSION 3007000u
 #define WAL_PAGE_SIZE_MIN 512u
 #define WAL_PAGE_SIZE_MAX 65536u
+/* The unix VFS fails writes of 128 KiB and more. */
+#define WAL_WRITE_BYTES_MAX 131071u
 /* SQLite's own locks live at this offset of a database file. */
 #define WAL_LOCK_BYTE 0x40000000u
 

@@ -259,8 +259,8 @@ static void a_file_that_is_not_at_the_base_is_no_ground(void **state)
     w->db.copy_rw.at.position.hash ^= 1;
 }
 
-/* A job may write the WAL back, and start it over; and somebody else's writes
- * are not in our hashes. */
+/* An exclusive job may start the WAL over; and somebody else's writes are not
+ * in our hashes. */
 static void a_file_is_not_looked_into_beside_a_job(void **state)
 {
     char folder[PATH_MAX], path[PATH_MAX];
@@ -281,7 +281,8 @@ static void a_file_is_not_looked_into_beside_a_job(void **state)
     db.copy_rw.gate.job = &job;
     assert_false(applier_page(NULL, &db, 2, image));
     job.access = ACCESS_BACKGROUND;
-    assert_false(applier_page(NULL, &db, 2, image));
+    assert_int_equal(applier_page(NULL, &db, 2, image),
+                     apply_reads_beside_checkpoint(db.apply));
     db.copy_rw.gate.job = NULL;
     db.copy_rw.stale = true;
     assert_false(applier_page(NULL, &db, 2, image));
