@@ -470,7 +470,7 @@ class Errors(Rows):
         """The cluster has the commit: the application hears that its outcome
         is unknown, and the node writes it."""
         session, armed = self.fail_session(
-            self.cluster, self.cluster[1], "guest.frame_write:1:error",
+            self.cluster, self.cluster[1], "guest.commit_write:1:error",
             busy_ms=20000)
         self.insert(session, "before")
         armed.on()

@@ -11,9 +11,8 @@
  *
  * After ROLLBACK TO a savepoint SQLite says nothing: it just goes on with a
  * lower frame number, so a header for frame k drops all frames from k on. A
- * page may have several frames, the last one counts. All frames but the commit
- * frame are in the file before it, which is what a large transaction reads its
- * images from.
+ * page may have several frames, the last one counts. A large transaction reads
+ * its images from the file, which has all frames but the commit frame.
  *
  * The first part of a frame is held until the second one comes, and both are
  * written at once. Those of the commit frame are held until the transaction has
@@ -35,16 +34,15 @@
 
 /* Above this many bytes of images they are left in the WAL only. */
 #define BUFFERED_BYTES_MAX ((size_t)4 << 20)
-/* Frames whose memory is kept for the next transaction, and how many of them
- * the array may be made for. */
-#define FRAMES_KEPT 16
+/* This much memory, and an array for this many frames, is kept for the next
+ * transaction. */
+#define BYTES_KEPT ((size_t)128 << 10)
 #define CAPACITY_KEPT 1024
+#define CAPACITY_FIRST 16
 
 struct capture_frame {
     uint32_t number; /* of the page */
     bool unsummed;   /* salts and checksum were left out */
-    uint8_t *bytes;  /* header and page; NULL when lean */
-    size_t size;     /* allocated */
 };
 
 void capture_init(struct capture *c, const struct capture_hooks *hooks,
@@ -56,35 +54,32 @@ void capture_init(struct capture *c, const struct capture_hooks *hooks,
     c->buffered_max = BUFFERED_BYTES_MAX;
 }
 
-static void release_from(struct capture *c, uint32_t first)
+static void shrink_memory(struct capture *c)
 {
-    for (uint32_t i = first; i < c->capacity; i++) {
-        free(c->frames[i].bytes);
-        c->frames[i].bytes = NULL;
-        c->frames[i].size = 0;
+    if (c->memory_size > BYTES_KEPT) {
+        free(c->memory);
+        c->memory = NULL;
+        c->memory_size = 0;
     }
 }
 
 void capture_close(struct capture *c)
 {
-    release_from(c, 0);
     free(c->frames);
-    free(c->scratch);
+    free(c->memory);
     memset(c, 0, sizeof *c);
 }
 
 static void forget(struct capture *c)
 {
-    release_from(c, FRAMES_KEPT);
+    shrink_memory(c);
     if (c->capacity > CAPACITY_KEPT) {
-        release_from(c, 0);
         free(c->frames);
         c->frames = NULL;
         c->capacity = 0;
     }
     c->first = 0;
     c->count = 0;
-    c->buffered = 0;
     c->lean = false;
     c->half = 0;
 }
@@ -139,7 +134,7 @@ static bool locate(const struct capture *c, int64_t offset, uint32_t *frame,
 
 static int make_room(struct capture *c)
 {
-    uint32_t capacity = c->capacity > 0 ? c->capacity * 2 : FRAMES_KEPT;
+    uint32_t capacity = c->capacity > 0 ? c->capacity * 2 : CAPACITY_FIRST;
     struct capture_frame *frames;
 
     if (c->count < c->capacity) {
@@ -149,26 +144,38 @@ static int make_room(struct capture *c)
     if (frames == NULL) {
         return -ENOMEM;
     }
-    memset(frames + c->capacity, 0, (capacity - c->capacity) * sizeof *frames);
     c->frames = frames;
     c->capacity = capacity;
     return 0;
 }
 
-static int reserve(uint8_t **bytes, size_t *size, size_t need)
+/* Makes `memory` hold `frames` frames. */
+static int reserve(struct capture *c, uint32_t frames)
 {
+    size_t need = frames * frame_bytes(c);
     uint8_t *more;
 
-    if (*size >= need) {
+    if (c->memory_size >= need) {
         return 0;
     }
-    more = realloc(*bytes, need);
+    need = need > 2 * c->memory_size ? need : 2 * c->memory_size;
+    more = realloc(c->memory, need);
     if (more == NULL) {
         return -ENOMEM;
     }
-    *bytes = more;
-    *size = need;
+    c->memory = more;
+    c->memory_size = need;
     return 0;
+}
+
+uint8_t *capture_frame(const struct capture *c, uint32_t frame)
+{
+    return c->lean ? NULL : c->memory + (frame - c->first) * frame_bytes(c);
+}
+
+bool capture_is_full(const struct capture *c)
+{
+    return c->lean || (c->count + 1) * (size_t)c->page_size > c->buffered_max;
 }
 
 static void take_wal_header(struct capture *c, const uint8_t *header)
@@ -189,39 +196,31 @@ static bool follows(struct capture *c, uint32_t frame)
 /* Everything from `frame` on is being rewritten. */
 static void cut(struct capture *c, uint32_t frame)
 {
-    uint32_t left = frame - c->first;
-
-    if (!c->lean) {
-        c->buffered -= (c->count - left) * (size_t)c->page_size;
-    }
-    c->count = left;
+    c->count = frame - c->first;
 }
 
 /* One part of `frame` has come: find the place where both are put together. */
 static int begin_frame(struct capture *c, uint32_t frame)
 {
     bool is_new = frame - c->first == c->count;
-    struct capture_frame *f;
     int rc = is_new ? make_room(c) : 0;
 
     if (rc != 0) {
         return rc;
     }
-    if (is_new && !c->lean && c->buffered + c->page_size > c->buffered_max) {
-        release_from(c, 0);
+    if (is_new && !c->lean && capture_is_full(c)) {
+        shrink_memory(c);
         c->lean = true;
     }
-    if (c->lean) {
-        rc = reserve(&c->scratch, &c->scratch_size, frame_bytes(c));
-        c->place = c->scratch;
-    } else {
-        f = &c->frames[frame - c->first];
-        rc = reserve(&f->bytes, &f->size, frame_bytes(c));
-        c->place = f->bytes;
+    rc = reserve(c, c->lean ? 1 : frame - c->first + 1);
+    if (rc != 0) {
+        c->half = 0;
+        return rc;
     }
-    c->half = rc == 0 ? frame : 0;
+    c->place = c->lean ? c->memory : capture_frame(c, frame);
+    c->half = frame;
     c->page_written = !is_new;
-    return rc;
+    return 0;
 }
 
 static int by_page_then_frame(const void *a, const void *b)
@@ -247,7 +246,7 @@ static uint32_t collect(const struct capture *c, uint32_t db_pages,
         if (c->frames[i].number > db_pages) {
             continue;
         }
-        bytes = c->lean ? NULL : c->frames[i].bytes;
+        bytes = capture_frame(c, c->first + i);
         pages[n].number = c->frames[i].number;
         pages[n].frame = c->first + i;
         pages[n].image = bytes ? bytes + WAL_FRAME_HEADER_BYTES : NULL;
@@ -308,7 +307,6 @@ static void end_frame(struct capture *c, struct capture_answer *answer)
 
     f->number = get_be32(c->place);
     f->unsummed = is_unsummed(c->place);
-    c->buffered += c->lean ? 0 : c->page_size;
     answer->commit = get_be32(c->place + 4) != 0;
     if (answer->commit) {
         rc = propose(c);
@@ -361,8 +359,8 @@ static void end_with_page(struct capture *c, const uint8_t *image,
         return;
     }
     if (!c->lean) {
-        memcpy(c->frames[frame - c->first].bytes + WAL_FRAME_HEADER_BYTES,
-               image, c->page_size);
+        memcpy(capture_frame(c, frame) + WAL_FRAME_HEADER_BYTES, image,
+               c->page_size);
     }
     answer->step = CAPTURE_PASS;
 }
@@ -465,13 +463,4 @@ bool capture_unsummed(const struct capture *c, uint32_t frame)
         }
     }
     return false;
-}
-
-uint32_t capture_page(const struct capture *c, uint32_t frame,
-                      const uint8_t **image)
-{
-    const struct capture_frame *f = &c->frames[frame - c->first];
-
-    *image = c->lean ? NULL : f->bytes + WAL_FRAME_HEADER_BYTES;
-    return f->number;
 }

@@ -64,14 +64,14 @@ struct capture {
     uint32_t first; /* frame number of frames[0]; 0 = none yet */
     struct capture_frame *frames;
     uint32_t count, capacity;
-    size_t buffered; /* bytes of images in memory */
-    size_t buffered_max;
-    bool lean;         /* images only in the WAL: a large transaction */
-    uint32_t half;     /* the frame of which one part has come; 0: none */
-    uint8_t *place;    /* where it is put together: header and page */
-    bool page_written; /* its page is in the file already */
-    uint8_t *scratch;  /* the place of a frame when lean */
-    size_t scratch_size;
+    /* The frames as they lie in the WAL; if lean, only the one at hand. */
+    uint8_t *memory;
+    size_t memory_size;
+    size_t buffered_max; /* bytes of images in memory */
+    bool lean;           /* images only in the WAL: a large transaction */
+    uint32_t half;       /* the frame of which one part has come; 0: none */
+    uint8_t *place;      /* where it is put together: header and page */
+    bool page_written;   /* its page is in the file already */
 };
 
 void capture_init(struct capture *c, const struct capture_hooks *hooks,
@@ -90,9 +90,13 @@ uint32_t capture_last(const struct capture *c);
 /* Did SQLite write a frame of it, up to number `frame`, without a checksum? */
 bool capture_unsummed(const struct capture *c, uint32_t frame);
 
-/* Page number and image of one of its frames; NULL: only in the WAL. */
-uint32_t capture_page(const struct capture *c, uint32_t frame,
-                      const uint8_t **image);
+/* Returns the header of one of its frames, which is followed by its page and by
+ * the later frames. Returns NULL if the frames are only in the WAL. */
+uint8_t *capture_frame(const struct capture *c, uint32_t frame);
+
+/* Returns true if another frame would not fit into memory. From that frame on,
+ * all frames are read back from the WAL. */
+bool capture_is_full(const struct capture *c);
 
 /* SQLite gave the write lock back; true when a transaction was accepted. */
 bool capture_unlock(struct capture *c);

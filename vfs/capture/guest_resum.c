@@ -70,28 +70,45 @@ static int start(struct guest_db *db, struct wal_cursor *cursor)
     return rc;
 }
 
+static void sum_in_place(struct wal_cursor *cursor, uint8_t *frame)
+{
+    wal_frame_encode(cursor, get_be32(frame), get_be32(frame + 4),
+                     frame + WAL_FRAME_HEADER_BYTES, frame);
+}
+
+int guest_resum_memory(struct guest_db *db)
+{
+    const struct capture *c = &db->capture;
+    struct wal_cursor cursor;
+    int rc;
+
+    if (!capture_unsummed(c, capture_last(c))) {
+        return 0;
+    }
+    rc = start(db, &cursor);
+    for (uint32_t i = c->first; i <= capture_last(c) && rc == 0; i++) {
+        sum_in_place(&cursor, capture_frame(c, i));
+    }
+    return rc;
+}
+
 static int sum_frame(struct guest_db *db, struct wal_cursor *cursor,
                      uint32_t frame)
 {
     uint64_t offset = wal_frame_offset(cursor->page_size, frame);
-    uint8_t header[WAL_FRAME_HEADER_BYTES];
-    const uint8_t *image;
-    uint32_t page = capture_page(&db->capture, frame, &image);
-    int rc = 0;
+    uint8_t *bytes = capture_frame(&db->capture, frame);
+    int rc;
 
-    if (image == NULL) {
-        image = db->capture.scratch; /* of no use any more */
-        rc = read_wal(db, db->capture.scratch, (int)cursor->page_size,
-                      offset + WAL_FRAME_HEADER_BYTES);
+    if (bytes == NULL) {
+        bytes = db->capture.memory; /* Its frame has been written. */
+        rc = read_wal(db, bytes,
+                      WAL_FRAME_HEADER_BYTES + (int)cursor->page_size, offset);
+        if (rc != 0) {
+            return rc;
+        }
     }
-    if (rc == 0) {
-        rc = read_wal(db, header, sizeof header, offset);
-    }
-    if (rc != 0) {
-        return rc;
-    }
-    wal_frame_encode(cursor, page, get_be32(header + 4), image, header);
-    rc = db->wal->pMethods->xWrite(db->wal, header, (int)sizeof header,
+    sum_in_place(cursor, bytes);
+    rc = db->wal->pMethods->xWrite(db->wal, bytes, WAL_FRAME_HEADER_BYTES,
                                    (sqlite3_int64)offset);
     return rc == SQLITE_OK ? 0 : ERR_IO;
 }

@@ -14,4 +14,8 @@ bool guest_resum(struct guest_db *db, uint8_t *bytes, size_t len,
  * All that lack checksums get them now, before SQLite reads one. */
 void guest_resum_accepted(struct guest_db *db);
 
+/* Completes the checksums of a transaction whose frames are in memory, before
+ * they are written. Returns 0 or ERR_*. */
+int guest_resum_memory(struct guest_db *db);
+
 #endif

@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "base/err.h"
+#include "vfs/capture/guest_deferred.h"
 #include "vfs/capture/guest_order.h"
 #include "vfs/client/guest_attached.h"
 #include "vfs/client/guest_fork.h"
@@ -199,6 +200,7 @@ void guest_db_begin_writing(struct guest_db *db, uint32_t page_size)
     capture_lock(&db->capture, page_size);
     db->writer = true;
     db->broken = false;
+    db->defers = !db->compiled_in && !db->view.active;
     db->client.asked = db->client.declined = false;
     guest_attached_begin(&db->client);
 }
@@ -280,6 +282,15 @@ static int reserve_frame(struct guest_db *db, const struct proposal *p,
                                            (sqlite3_int64)offset);
         }
     }
+    return rc;
+}
+
+static int prepare_wal(struct guest_db *db, const struct proposal *p,
+                       uint32_t frame)
+{
+    int rc =
+        db->defers ? guest_deferred_prepare(db) : reserve_frame(db, p, frame);
+
     return rc == SQLITE_OK ? 0 : rc == SQLITE_FULL ? ERR_FULL : ERR_IO;
 }
 
@@ -289,7 +300,7 @@ static int hook_propose(void *arg, const struct proposal *p, uint32_t frame)
     int rc = map_index(db, frame);
 
     if (rc == 0) {
-        rc = reserve_frame(db, p, frame);
+        rc = prepare_wal(db, p, frame);
     }
     if (rc == 0) {
         rc = guest_client_propose(&db->client, p);

@@ -4,7 +4,6 @@
 
 #include "base/err.h"
 #include "base/failpoint.h"
-#include "vfs/capture/guest_resum.h"
 #include "vfs/chain/guest_chain.h"
 #include "vfs/client/guest_attached.h"
 #include "vfs/client/guest_code.h"
@@ -71,12 +70,8 @@ static int file_read(sqlite3_file *file, void *bytes, int len,
                    ? SQLITE_OK
                    : SQLITE_IOERR_SHORT_READ;
     }
-    if (f->kind == GUEST_WAL &&
-        guest_resum(f->db, bytes, (size_t)len, offset)) {
-        return SQLITE_OK;
-    }
     if (f->kind == GUEST_WAL) {
-        return f->db->wal->pMethods->xRead(f->db->wal, bytes, len, offset);
+        return guest_wal_read(f->db, bytes, (size_t)len, offset);
     }
     if (f->kind == GUEST_MAIN && f->db->view.active) {
         return guest_chain_read(f->db, bytes, len, offset);

@@ -9,6 +9,8 @@
 
 #include "base/err.h"
 #include "base/failpoint.h"
+#include "vfs/capture/guest_deferred.h"
+#include "vfs/capture/guest_resum.h"
 #include "vfs/client/guest_code.h"
 #include "vfs/client/guest_log.h"
 
@@ -38,8 +40,13 @@ static int write_as_is(struct guest_db *db, const uint8_t *bytes, size_t len,
                        int64_t offset)
 {
     bool shown = db->capture.phase == CAPTURE_SHOWN;
-    int rc = write_real(db, bytes, len, offset);
+    const uint8_t *deferred = guest_deferred_at(db, offset, len);
+    int rc;
 
+    if (deferred != NULL && memcmp(deferred, bytes, len) == 0) {
+        return SQLITE_OK;
+    }
+    rc = write_real(db, bytes, len, offset);
     if (rc == SQLITE_OK && offset == 0 && len == WAL_HEADER_BYTES) {
         FAILPOINT("guest.wal_header");
         rc = sync_header(db);
@@ -55,22 +62,57 @@ static int write_frame(struct guest_db *db, const struct capture_answer *a)
 {
     int rc;
 
-    if (!a->commit &&
-        db->capture.count % FRAMES_BETWEEN_LOOKS == FRAMES_BETWEEN_LOOKS - 1 &&
+    if (db->capture.count % FRAMES_BETWEEN_LOOKS == FRAMES_BETWEEN_LOOKS - 1 &&
         !guest_client_alive(&db->client)) {
         return SQLITE_IOERR_WRITE; /* the commit would fail anyway */
     }
+    if (db->defers) {
+        return SQLITE_OK;
+    }
     rc = FAILPOINT_ERROR("guest.frame_write", SQLITE_IOERR_WRITE,
                          write_real(db, a->bytes, a->len, a->offset));
-    if (!a->commit) {
-        FAILPOINT("guest.frame");
-        return rc;
-    }
+    FAILPOINT("guest.frame");
+    return rc;
+}
+
+static int write_commit_frame(struct guest_db *db,
+                              const struct capture_answer *a)
+{
+    size_t len = db->defers ? WAL_FRAME_HEADER_BYTES : a->len;
+    int rc = FAILPOINT_ERROR("guest.commit_write", SQLITE_IOERR_WRITE,
+                             write_real(db, a->bytes, len, a->offset));
+
     if (rc != SQLITE_OK) {
         note_broken(db, rc);
         return MARMOT_IOERR_UNKNOWN;
     }
     FAILPOINT("guest.shown");
+    return SQLITE_OK;
+}
+
+static int before_write(struct guest_db *db, int64_t offset)
+{
+    if (db->view.active) {
+        return guest_view_write(&db->view, offset);
+    }
+    return db->defers && db->capture.phase == CAPTURE_OPEN &&
+                   capture_is_full(&db->capture)
+               ? guest_deferred_spill(db)
+               : SQLITE_OK;
+}
+
+int guest_wal_read(struct guest_db *db, uint8_t *bytes, size_t len,
+                   int64_t offset)
+{
+    const uint8_t *deferred = guest_deferred_at(db, offset, len);
+
+    if (guest_resum(db, bytes, len, offset)) {
+        return SQLITE_OK;
+    }
+    if (deferred == NULL) {
+        return db->wal->pMethods->xRead(db->wal, bytes, (int)len, offset);
+    }
+    memcpy(bytes, deferred, len);
     return SQLITE_OK;
 }
 
@@ -89,7 +131,7 @@ int guest_wal_write(struct guest_db *db, const uint8_t *bytes, size_t len,
                     int64_t offset)
 {
     struct capture_answer answer;
-    int rc = db->view.active ? guest_view_write(&db->view, offset) : SQLITE_OK;
+    int rc = before_write(db, offset);
 
     if (rc != SQLITE_OK) {
         return rc;
@@ -101,7 +143,8 @@ int guest_wal_write(struct guest_db *db, const uint8_t *bytes, size_t len,
     case CAPTURE_HELD:
         return SQLITE_OK;
     case CAPTURE_JOIN:
-        return write_frame(db, &answer);
+        return answer.commit ? write_commit_frame(db, &answer)
+                             : write_frame(db, &answer);
     default:
         if (answer.err == ERR_CORRUPT) {
             guest_log(SQLITE_IOERR_WRITE,

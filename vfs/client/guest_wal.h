@@ -4,6 +4,8 @@
 
 #include "vfs/client/guest_db.h"
 
+int guest_wal_read(struct guest_db *db, uint8_t *bytes, size_t len,
+                   int64_t offset);
 int guest_wal_write(struct guest_db *db, const uint8_t *bytes, size_t len,
                     int64_t offset);
 

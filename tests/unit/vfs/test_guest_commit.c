@@ -149,6 +149,32 @@ static void a_rollback_to_below_an_overwritten_frame_survives_recovery(
         "a > 100; ROLLBACK TO s; " UPDATE "a > 55; COMMIT");
 }
 
+static void spilled_frames_stay_in_memory_until_the_commit(void **state)
+{
+    struct fixture *f = fixture_new("CREATE TABLE t(a INTEGER PRIMARY KEY, v)");
+    sqlite3 *db = open_managed(f);
+    char wal[128];
+    struct stat st;
+    int spills, most;
+
+    (void)state;
+    snprintf(wal, sizeof wal, "%s-wal", f->path);
+    must(db, "PRAGMA cache_size = 3; BEGIN");
+    must(db,
+         "WITH RECURSIVE n(i) AS (VALUES(1) UNION ALL SELECT i+1 FROM n "
+         "WHERE i < 2000) INSERT INTO t SELECT i, randomblob(300) FROM n");
+    must(db, UPDATE "a % 2 = 0");
+    sqlite3_db_status(db, SQLITE_DBSTATUS_CACHE_SPILL, &spills, &most, 0);
+    assert_true(spills > 200);
+    assert_int_equal(number_of(db, "SELECT sum(length(v)) FROM t"), 600000);
+    assert_int_equal(stat(wal, &st), 0);
+    assert_int_equal(st.st_size, WAL_HEADER_BYTES);
+    must(db, "COMMIT");
+    assert_same_bytes(f);
+    sqlite3_close(db);
+    fixture_free(f);
+}
+
 static void backup_and_vacuum_into_read_what_was_committed(void **state)
 {
     struct fixture *f = fixture_new("CREATE TABLE t(a)");
@@ -201,6 +227,7 @@ int main(void)
         cmocka_unit_test(a_wal_of_many_thousand_frames_works),
         cmocka_unit_test(
             a_rollback_to_below_an_overwritten_frame_survives_recovery),
+        cmocka_unit_test(spilled_frames_stay_in_memory_until_the_commit),
         cmocka_unit_test(backup_and_vacuum_into_read_what_was_committed),
         cmocka_unit_test(a_backup_into_a_managed_database_is_replicated),
     };

@@ -107,6 +107,17 @@ static void one_step(struct work *w)
     }
 }
 
+/* A small limit makes transactions outgrow the capture's memory. */
+static void choose_memory(struct work *w, unsigned page_size)
+{
+    static const unsigned pages[] = {1, 4, 12, 1000};
+    sqlite3_file *file = NULL;
+
+    sqlite3_file_control(w->db, "main", SQLITE_FCNTL_FILE_POINTER, &file);
+    guest_file_db(file)->capture.buffered_max =
+        (size_t)pages[dice(w, 4)] * page_size;
+}
+
 static void work_on(unsigned seed, unsigned page_size, unsigned steps)
 {
     static const char *const levels[] = {"OFF", "NORMAL", "FULL", "EXTRA"};
@@ -126,6 +137,7 @@ static void work_on(unsigned seed, unsigned page_size, unsigned steps)
     run(&w, "PRAGMA secure_delete = %u", dice(&w, 2));
     run(&w, "PRAGMA synchronous = %s", levels[dice(&w, 4)]);
     for (unsigned i = 0; i < steps; i++) {
+        choose_memory(&w, page_size);
         one_step(&w);
         if (i % 8 == 7) {
             assert_same_bytes(f);
