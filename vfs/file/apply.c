@@ -322,12 +322,17 @@ static int make_durable(struct apply *a)
 
 int apply_close(struct apply *a, bool checkpoint)
 {
+    struct file_identity now;
     char *path = NULL;
     int err = 0;
 
     apply_abort(a);
     if (checkpoint) {
         err = make_durable(a);
+        if (base_files_identify(&a->files, 0, &now) == 0 &&
+            !same_file(&now, &a->identity[0])) {
+            base_files_unlink_sidecars(&a->files, a->identity);
+        }
         path = sqlite3_mprintf("%s", a->files.name);
         if (err == 0 && path == NULL) {
             err = -ENOMEM;

@@ -147,10 +147,11 @@ static void make_beside(const char *path, const char *suffix)
     close(fd);
 }
 
+static const char *const suffixes[IDENTITIES] = {"", "-wal", "-shm"};
+
 int base_files_identify(const struct base_files *f, int which,
                         struct file_identity *out)
 {
-    static const char *const suffixes[IDENTITIES] = {"", "-wal", "-shm"};
     char name[PATH_MAX + 8];
     struct stat st;
 
@@ -160,6 +161,21 @@ int base_files_identify(const struct base_files *f, int which,
     }
     *out = (struct file_identity){st.st_dev, st.st_ino};
     return 0;
+}
+
+void base_files_unlink_sidecars(const struct base_files *f,
+                                const struct file_identity ours[IDENTITIES])
+{
+    char name[PATH_MAX + 8];
+    struct file_identity now = {0};
+
+    for (int i = 1; i < IDENTITIES; i++) {
+        if (base_files_identify(f, i, &now) == 0 &&
+            now.device == ours[i].device && now.inode == ours[i].inode) {
+            snprintf(name, sizeof name, "%s%s", f->name, suffixes[i]);
+            unlink(name);
+        }
+    }
 }
 
 static int open_files(struct base_files *f)

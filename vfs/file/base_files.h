@@ -64,6 +64,11 @@ void base_files_close(struct base_files *f);
 int base_files_identify(const struct base_files *f, int which,
                         struct file_identity *out);
 
+/* Unlinks the -wal and the -shm if they are still `ours`. If another file has
+ * taken the path, SQLite would otherwise apply them to that file. */
+void base_files_unlink_sidecars(const struct base_files *f,
+                                const struct file_identity ours[IDENTITIES]);
+
 /* The -shm is mapped now: its locks are to be kept, too. */
 int base_files_keep_shm(struct base_files *f);
 

@@ -214,13 +214,5 @@ int rescue_restore(struct apply *a, uint64_t checksum, char *aside)
 
 void rescue_clear(const struct apply *a)
 {
-    char name[PATH_MAX + 8];
-    struct stat st;
-
-    for (int i = WAL; i <= SHM; i++) {
-        if (look_at(a, i, &st) && is_ours(a, i, &st)) {
-            snprintf(name, sizeof name, "%s%s", a->files.name, suffixes[i]);
-            unlink(name);
-        }
-    }
+    base_files_unlink_sidecars(&a->files, a->identity);
 }

@@ -174,6 +174,29 @@ static void a_file_that_is_replaced_during_the_open_is_noticed(void **state)
     }
 }
 
+static void a_close_does_not_write_to_a_file_that_has_taken_the_path(
+    void **state)
+{
+    char other[PATH_MAX], expected[PATH_MAX];
+    struct pair p;
+
+    (void)state;
+    pair_start(&p, 4096, 0);
+    join(other, p.folder, "other.db");
+    join(expected, p.folder, "expected.db");
+    source_seed(&p.source, other);
+    source_seed(&p.source, expected);
+    pair_open(&p);
+    run(p.source.db, workload[0]);
+    assert_int_equal(follow(&p), 1);
+
+    assert_int_equal(rename(other, p.follower), 0);
+    assert_int_equal(apply_close(p.a, true), 0);
+    assert_false(file_exists(p.follower, "-wal"));
+    assert_same_bytes(expected, p.follower);
+    pair_end(&p);
+}
+
 /* In a process of its own, until killed: lock bytes `first`.. of the -shm as
  * fcntl's `type`, with the database open. */
 static pid_t start_locker(const char *path, short type, int slot)
@@ -611,6 +634,8 @@ int main(void)
         cmocka_unit_test(others_may_read_but_not_write_nor_checkpoint),
         cmocka_unit_test(a_second_node_is_refused),
         cmocka_unit_test(a_file_that_is_replaced_during_the_open_is_noticed),
+        cmocka_unit_test(
+            a_close_does_not_write_to_a_file_that_has_taken_the_path),
         cmocka_unit_test(a_session_writer_or_checkpointer_keeps_the_node_out),
         cmocka_unit_test(readers_elsewhere_never_see_a_partial_state),
         cmocka_unit_test(a_reader_holds_back_the_reset_but_not_the_applier),
