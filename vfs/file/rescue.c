@@ -192,7 +192,7 @@ static int take_path(struct apply *a, struct image_writer *w, uint64_t checksum,
         return err;
     }
     return what == PATHS_GONE || what == PATHS_EMPTY
-               ? image_writer_install(w, checksum, 0, NULL)
+               ? image_writer_install(w, checksum, IMAGE_NEW, NULL)
                : image_take_path(w, checksum);
 }
 

@@ -25,7 +25,8 @@ enum paths_are rescue_look(const struct apply *a);
  *
  * Call while nothing is written; close `a` afterwards. ERR_MISMATCH: the
  * content has another checksum; ERR_BUSY: somebody uses the path at this
- * moment; ERR_FULL. Then the path is as it was, but for what is aside. */
+ * moment; -EEXIST: a database has just arrived at the vacant path; ERR_FULL.
+ * Then the path is as it was, but for what is aside. */
 int rescue_restore(struct apply *a, uint64_t checksum, char *aside);
 
 /* Keep what `a` has open as `path.before-marmot-<time>`. */
