@@ -158,12 +158,11 @@ static int reserve(struct image_writer *w)
 static int create_temp(struct image_writer *w,
                        const struct file_access *restricted)
 {
+    bool replaces = access(w->path, F_OK) == 0;
     /* What SQLite would make; but nobody may look into what replaces a private
      * file, not even for a moment. */
-    mode_t mode = access(w->path, F_OK) == 0 ||
-                          (restricted != NULL && restricted->mode != 0)
-                      ? 0600
-                      : 0644;
+    mode_t mode =
+        replaces || (restricted != NULL && restricted->mode != 0) ? 0600 : 0644;
     int err = file_undo_install(w->path);
 
     if (err != 0) {
@@ -179,7 +178,11 @@ static int create_temp(struct image_writer *w,
     if (w->fd < 0) {
         return -errno;
     }
-    err = image_take_owner(w->fd, w->path, restricted);
+    err = replaces ? rights_copy(w->fd, w->path, RIGHTS_SAME)
+                   : image_take_owner(w->fd, w->path, restricted);
+    if (replaces && err == -ENOENT) {
+        return ERR_BUSY; /* The file has just been deleted. */
+    }
     return err != 0 ? err : reserve(w);
 }
 
