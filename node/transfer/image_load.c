@@ -230,9 +230,10 @@ static void run_install(struct job *job)
     struct install_job *i = LIST_ENTRY(job, struct install_job, job);
     struct database *db = job->db;
     struct image_fetch *f = db->fetch;
-    /* Once: should an image not do, there is no more to be kept. */
-    enum image_over over =
-        db->copy.fetch.installed_us == 0 ? IMAGE_KEEP : IMAGE_REPLACE;
+    /* The unchanged result of the previous fetch is not worth saving. */
+    bool refetch = db->copy.fetch.installed_us != 0 &&
+                   db->checksum.sum == db->copy.fetch.checksum;
+    enum image_over over = refetch ? IMAGE_REPLACE : IMAGE_KEEP;
 
     if (f->patch != NULL) {
         job->rv = commit_patch(db);

@@ -337,6 +337,7 @@ void copy_fetched(struct database *db, const struct db_version *version,
     if (c->removal == REMOVAL_DROP_FOREIGN) {
         c->removal = REMOVAL_DROP; /* The file now holds the database. */
     }
+    c->fetch.checksum = version->checksum;
     if (!patched) {
         c->kind = FILE_WAL;
         c->fetch.installed_us = db_now(db);

@@ -148,6 +148,7 @@ struct copy {
     struct {
         enum fetch_mode mode;  /* It is valid in DB_FETCHING. */
         uint64_t installed_us; /* A fetched file is not yet ready; or 0. */
+        uint64_t checksum;     /* The last fetch left this content. */
     } fetch;
 
     /* This is valid in DB_RESTORING. */
