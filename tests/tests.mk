@@ -67,7 +67,7 @@ $(filter-out $(SCALE),$(CLUSTER)) $(BUILD)/tests/sim/sim: $(BUILD)/tests/%: $(TE
 # which is compiled again with enough shards and descriptors for them.
 SCALE_SOURCES := $(wildcard tests/scale/*.c) tests/cluster/test_many_databases.c \
     $(patsubst %,tests/sim/%.c,changes clock disk fs loop members net notifications \
-    pins platter process sqlite_vfs syscalls syscalls_names tell)
+    pins platter process sqlite_vfs syscalls syscalls_names tell worker)
 
 $(TESTS)/obj/scale/%.o: %.c | $(filter %.a,$(RAFT_LIBS))
 	@mkdir -p $(@D)

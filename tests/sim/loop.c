@@ -10,6 +10,7 @@
 
 #include "base/out_of_memory.h"
 #include "tests/sim/sim.h"
+#include "tests/sim/worker.h"
 #include "tests/sim/wrap.h"
 
 #define WORK_MAX_US (30 * MS)
@@ -20,6 +21,7 @@ struct sim_work {
     uv_work_t *req;
     uv_work_cb work;
     uv_after_work_cb after;
+    struct worker *worker; /* It runs a job that may pause, or is NULL. */
     bool worked;
 };
 
@@ -193,20 +195,33 @@ static void unlink_work(struct sim_node *n, const struct sim_work *w)
     *at = w->next;
 }
 
+/* Returns false if the job has paused. */
+static bool advance(struct sim_work *w)
+{
+    if (w->worker != NULL) {
+        return worker_run(w->worker);
+    }
+    if (!w->worked) {
+        w->work(w->req);
+    }
+    return true;
+}
+
 static void on_worked(struct sim *s, void *data)
 {
     struct working *event = data;
     struct sim_node *n = event->node;
     struct sim_work *w = event->work;
 
-    (void)s;
     if (n->life != event->life || n->dying) {
         return;
     }
-    unlink_work(n, w);
-    if (!w->worked) {
-        w->work(w->req);
+    if (!advance(w)) {
+        *(struct working *)sim_after(s, n->pause_us, on_worked, sizeof *event) =
+            *event;
+        return;
     }
+    unlink_work(n, w);
     w->after(w->req, 0);
     free(w);
     node_turn_soon(n);
@@ -227,7 +242,9 @@ int uv_queue_work(uv_loop_t *loop, uv_work_t *req, uv_work_cb work,
     w->worked = chance(n->sim, 1, 2); /* at the beginning, or at the end */
     w->next = n->work;
     n->work = w;
-    if (w->worked) {
+    if (n->pause_in > 0) {
+        w->worker = worker_new(n, work, req);
+    } else if (w->worked) {
         work(req);
     }
     *event = (struct working){.node = n, .life = n->life, .work = w};
@@ -240,9 +257,7 @@ void loop_end_work(struct sim_node *n)
 
     while ((w = n->work) != NULL) {
         n->work = w->next;
-        if (!w->worked) {
-            w->work(w->req);
-        }
+        (void)advance(w); /* The job of a dead node never pauses. */
         w->after(w->req, 0);
         free(w);
     }

@@ -1,10 +1,13 @@
 /* Earlier faults of a file's life cycle, put back at the link. */
+#include <string.h>
+
 #include "node/catalog/detach.h"
 #include "node/copy/member_file.h"
 #include "node/copy/put_aside.h"
 
 #include "tests/sim/sim.h"
 #include "tests/sim/wrap.h"
+#include "vfs/file/base_files.h"
 #include "vfs/file/stamp.h"
 
 WRAP(bool, put_aside_needs_copy, (const struct database *db));
@@ -12,6 +15,8 @@ WRAP(void, put_aside, (const struct node *n, const struct database *db));
 WRAP(void, detach_begin, (struct database *, enum removal, const char *));
 WRAP(int, apply_sync_all, (struct apply * a));
 WRAP(enum foreign_write, stamp_compare, (const struct apply *a));
+WRAP(void, copy_path_reclaimed, (struct database * db, bool reclaimed));
+WRAP(int, base_files_open, (const char *path, struct base_files *f));
 
 static bool is(enum sim_mutant mutant)
 {
@@ -55,4 +60,19 @@ enum foreign_write sim_stamp_compare(const struct apply *a)
     return is(MUTANT_HIDDEN_OVERWRITE) && found != FOREIGN_NONE
                ? FOREIGN_TOUCHED
                : found;
+}
+
+void sim_copy_path_reclaimed(struct database *db, bool reclaimed)
+{
+    real_copy_path_reclaimed(db, reclaimed && !is(MUTANT_VACATED_IS_DELETED));
+}
+
+int sim_base_files_open(const char *path, struct base_files *f)
+{
+    int rv = real_base_files_open(path, f);
+
+    if (is(MUTANT_IDENTITY_BY_PATH)) {
+        memset(f->before, 0, sizeof f->before);
+    }
+    return rv;
 }

@@ -95,6 +95,8 @@ enum sim_mutant {
     MUTANT_FETCHED_STAYS,    /* A drop leaves a file that has just arrived. */
     MUTANT_ENROLL_UNSYNCED,  /* A file is enrolled before it is synced. */
     MUTANT_HIDDEN_OVERWRITE, /* The WAL hides that the file was overwritten. */
+    MUTANT_VACATED_IS_DELETED, /* A restore looks like a deletion. */
+    MUTANT_IDENTITY_BY_PATH, /* An open trusts the paths that it finds last. */
 };
 
 struct sim_plan {
@@ -152,6 +154,7 @@ struct sim_report {
     /* databases; and files of theirs */
     uint64_t drops, put_aside, attached, detached, renames;
     uint64_t file_faults[FILE_FAULTS], imports, backups;
+    uint64_t pauses; /* So many jobs have paused between two calls. */
     bool violated;
     char why[512];
 };
@@ -306,6 +309,9 @@ struct sim_node {
     struct directory data;       /* The directory of its databases. */
     uint64_t data_full_until_us; /* No file can grow there until then. */
     unsigned failing_sync; /* The Nth next sync there fails; 0 means none. */
+    /* Its jobs pause once, before their Nth next call; 0 means never. */
+    unsigned pause_in;
+    uint64_t pause_us; /* That pause lasts this long. */
     struct file files[SIM_DBS];
     struct slot_page slots[SIM_DBS]; /* mapped by node and sessions */
     struct option_db flags[SIM_DBS]; /* that it is started with */

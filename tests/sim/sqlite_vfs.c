@@ -12,6 +12,7 @@
 #include "base/out_of_memory.h"
 #include "tests/sim/fs.h"
 #include "tests/sim/sim.h"
+#include "tests/sim/worker.h"
 
 #define PATH_BYTES 512
 
@@ -64,6 +65,7 @@ static int handle_write(sqlite3_file *file, const void *bytes, int len,
 {
     struct handle *h = handle_of(file);
 
+    worker_may_pause();
     return code_of(fs_write(&h->at, h->inode, bytes, (size_t)len, (size_t)at),
                    SQLITE_IOERR_WRITE);
 }
@@ -72,6 +74,7 @@ static int handle_truncate(sqlite3_file *file, sqlite3_int64 size)
 {
     struct handle *h = handle_of(file);
 
+    worker_may_pause();
     return code_of(fs_resize(&h->at, h->inode, (size_t)size),
                    SQLITE_IOERR_TRUNCATE);
 }
@@ -81,6 +84,7 @@ static int handle_sync(sqlite3_file *file, int flags)
     struct handle *h = handle_of(file);
 
     (void)flags;
+    worker_may_pause();
     return code_of(fs_sync(&h->at, h->inode), SQLITE_IOERR_FSYNC);
 }
 
@@ -144,6 +148,7 @@ static int handle_lock(sqlite3_file *file, int lock)
     if (h->lock >= lock) {
         return SQLITE_OK;
     }
+    worker_may_pause();
     if (highest_lock(h->inode, h) >= conflicts_from[lock]) {
         return SQLITE_BUSY;
     }
@@ -197,6 +202,7 @@ static int shm_open_for(struct handle *h)
     char path[PATH_BYTES];
     struct location at;
 
+    worker_may_pause();
     h->shm = shm_of_process(h);
     locate_shm(h, path, &at);
     if (h->shm != NULL) {
@@ -250,6 +256,7 @@ static int shm_lock(sqlite3_file *file, int first, int count, int flags)
         h->exclusive &= ~mask;
         return SQLITE_OK;
     }
+    worker_may_pause();
     all = &h->shm->mappings;
     for (struct list *l = all->next; l != all; l = l->next) {
         const struct handle *other = LIST_ENTRY(l, struct handle, shm_link);
@@ -334,7 +341,7 @@ static int open_named(struct handle *h, int *flags)
     int how = (*flags & SQLITE_OPEN_READWRITE) != 0 ? O_RDWR : O_RDONLY;
     int rv;
 
-    if (!fs_locate(h->path, &h->at)) {
+    if (!syscall_locate(h->path, &h->at)) {
         return -ENOENT;
     }
     how |= (*flags & SQLITE_OPEN_CREATE) != 0 ? O_CREAT : 0;
@@ -375,7 +382,7 @@ static int vfs_open(sqlite3_vfs *vfs, const char *path, sqlite3_file *file,
 static int vfs_delete(sqlite3_vfs *vfs, const char *path, int sync)
 {
     struct location at;
-    int rv = fs_locate(path, &at) ? fs_unlink(&at) : -ENOENT;
+    int rv = syscall_locate(path, &at) ? fs_unlink(&at) : -ENOENT;
 
     (void)vfs;
     (void)sync;
@@ -387,7 +394,7 @@ static int vfs_access(sqlite3_vfs *vfs, const char *path, int what, int *out)
 {
     struct location at;
     const struct inode *i =
-        fs_locate(path, &at) ? fs_find(at.directory, at.name) : NULL;
+        syscall_locate(path, &at) ? fs_find(at.directory, at.name) : NULL;
 
     (void)vfs;
     *out = i != NULL &&

@@ -17,6 +17,7 @@
 #include "tests/sim/fs.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/syscalls.h"
+#include "tests/sim/worker.h"
 #include "tests/sim/wrap.h"
 
 /* A call that is not simulated fails with EBADF for such a number. */
@@ -76,6 +77,7 @@ bool syscall_locate(const char *path, struct location *out)
     char *rest;
     const struct descriptor *d = named_by(path, &rest);
 
+    worker_may_pause();
     if (d == NULL) {
         return fs_locate(path, out);
     }
@@ -222,6 +224,7 @@ ssize_t sim_pwrite(int fd, const void *bytes, size_t len, off_t offset)
     if (d == NULL) {
         return real_pwrite(fd, bytes, len, offset);
     }
+    worker_may_pause();
     rv = fs_write(&d->at, d->inode, bytes, len, (size_t)offset);
     return rv != 0 ? syscall_result(rv) : (ssize_t)len;
 }
@@ -270,6 +273,7 @@ int sim_fsync(int fd)
     if (d == NULL) {
         return real_fsync(fd);
     }
+    worker_may_pause();
     return syscall_result(d->inode != NULL         ? fs_sync(&d->at, d->inode)
                           : fs_is_dead(d->at.node) ? -EIO
                                                    : 0);
@@ -322,7 +326,8 @@ int sim_fchownat(int fd, const char *path, uid_t uid, gid_t gid, int flags)
                                      : sim_fchown(fd, uid, gid);
 }
 
-/* A job runs without interruption, so its lock only has to be available. */
+/* The node locks only files that no simulated program can open, so the lock has
+ * to be available, but is not recorded. */
 int sim_fcntl(int fd, int command, ...)
 {
     const struct descriptor *d = descriptor_of(fd);

@@ -15,6 +15,7 @@
 #include "tests/sim/fs.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/syscalls.h"
+#include "tests/sim/worker.h"
 #include "tests/sim/wrap.h"
 
 #define FREE_BLOCKS (1u << 24)
@@ -27,6 +28,7 @@ static bool locate_at(int fd, const char *path, struct location *out)
     if (d == NULL || path[0] == '/') {
         return syscall_locate(path, out);
     }
+    worker_may_pause();
     *out = (struct location){d->at.node, d->at.directory, path};
     return true;
 }
