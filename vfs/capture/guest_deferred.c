@@ -2,8 +2,8 @@
 
 #include <string.h>
 
-#include "base/failpoint.h"
 #include "vfs/capture/guest_resum.h"
+#include "vfs/client/guest_wal.h"
 
 static size_t bytes_of(const struct capture *c)
 {
@@ -35,10 +35,7 @@ static int write_frames(struct guest_db *db)
     for (size_t left = bytes_of(c), len; left > 0 && rc == SQLITE_OK;
          left -= len, bytes += len, offset += len) {
         len = left < WAL_WRITE_BYTES_MAX ? left : WAL_WRITE_BYTES_MAX;
-        rc = FAILPOINT_ERROR("guest.frame_write", SQLITE_IOERR_WRITE,
-                             db->wal->pMethods->xWrite(db->wal, bytes, (int)len,
-                                                       (sqlite3_int64)offset));
-        FAILPOINT("guest.frame");
+        rc = guest_wal_put_frames(db, bytes, len, (int64_t)offset);
     }
     return rc;
 }

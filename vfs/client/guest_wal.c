@@ -58,21 +58,24 @@ static int write_as_is(struct guest_db *db, const uint8_t *bytes, size_t len,
     return rc;
 }
 
+int guest_wal_put_frames(struct guest_db *db, const uint8_t *bytes, size_t len,
+                         int64_t offset)
+{
+    int rc = FAILPOINT_ERROR("guest.frame_write", SQLITE_IOERR_WRITE,
+                             write_real(db, bytes, len, offset));
+
+    FAILPOINT("guest.frame");
+    return rc;
+}
+
 static int write_frame(struct guest_db *db, const struct capture_answer *a)
 {
-    int rc;
-
     if (db->capture.count % FRAMES_BETWEEN_LOOKS == FRAMES_BETWEEN_LOOKS - 1 &&
         !guest_client_alive(&db->client)) {
         return SQLITE_IOERR_WRITE; /* the commit would fail anyway */
     }
-    if (db->defers) {
-        return SQLITE_OK;
-    }
-    rc = FAILPOINT_ERROR("guest.frame_write", SQLITE_IOERR_WRITE,
-                         write_real(db, a->bytes, a->len, a->offset));
-    FAILPOINT("guest.frame");
-    return rc;
+    return db->defers ? SQLITE_OK
+                      : guest_wal_put_frames(db, a->bytes, a->len, a->offset);
 }
 
 static int write_commit_frame(struct guest_db *db,

@@ -9,6 +9,10 @@ int guest_wal_read(struct guest_db *db, uint8_t *bytes, size_t len,
 int guest_wal_write(struct guest_db *db, const uint8_t *bytes, size_t len,
                     int64_t offset);
 
+/* Writes frames that are not committed yet to the file. */
+int guest_wal_put_frames(struct guest_db *db, const uint8_t *bytes, size_t len,
+                         int64_t offset);
+
 /* Reports a transaction above TXN_BYTES_MAX to SQLite's log and to the node. */
 void guest_wal_too_large(struct guest_db *db);
 
