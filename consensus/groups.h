@@ -216,11 +216,11 @@ void groups_why_no_quorum(const struct groups *g, unsigned group, char *out,
  * ERR_NO_LEADER if not. */
 int groups_check_quorum(const struct groups *g, unsigned group, char *why,
                         size_t size);
-/* Has every group a majority of its voters in reach, seen from here, and would
- * it have one without `id`, which may be one of them or none? Otherwise `why`
- * says who is missing. */
-bool groups_may_lose(const struct groups *g, uint64_t id, char *why,
-                     size_t size);
+/* Returns 0 if every group has a majority of its voters in reach, both with and
+ * without `id`, which need not be one of them. Otherwise `why` says who is
+ * missing, and the result is as for groups_check_quorum. */
+int groups_check_loss(const struct groups *g, uint64_t id, char *why,
+                      size_t size);
 /* Must new transactions be refused because the disk of the log is full? Then
  * `why` says what to do. */
 bool groups_disk_full(const struct groups *g, char *why, size_t size);

@@ -76,16 +76,31 @@ uint64_t groups_silent_ms(const struct groups *g, uint64_t id)
                : 0;
 }
 
+/* Returns true if a majority of the voters other than `without` is connected. A
+ * connection that stays silent is closed within seconds. */
+static bool majority_is_connected(const struct groups *g, unsigned group,
+                                  uint64_t without)
+{
+    unsigned all = voters(g, group), n = 0;
+
+    all -= core_role(g->groups[group]->core, without) == RAFT_VOTER;
+    for (unsigned i = 0; i < g->n_members; i++) {
+        const struct member *m = &g->members[i];
+        n += m->id != without && votes(g, group, m) && (m->self || m->ready);
+    }
+    return n > all / 2;
+}
+
 bool quorum_is_connected(const struct group *g)
 {
-    const struct groups *all = g->all;
-    unsigned n = 0;
+    return majority_is_connected(g->all, g->number, 0);
+}
 
-    for (unsigned i = 0; i < all->n_members; i++) {
-        const struct member *m = &all->members[i];
-        n += votes(all, g->number, m) && (m->self || m->ready);
-    }
-    return n > voters(all, g->number) / 2;
+/* Returns the error for a majority that does not answer. */
+static int error_of_silence(const struct groups *g, unsigned group,
+                            uint64_t without)
+{
+    return majority_is_connected(g, group, without) ? ERR_BUSY : ERR_NO_LEADER;
 }
 
 bool groups_quorum_fresh(const struct groups *g, unsigned group)
@@ -164,19 +179,6 @@ void groups_why_no_quorum(const struct groups *g, unsigned group, char *out,
     }
 }
 
-/* Also counts voters that have been silent for a moment. A connection that
- * stays silent is closed within seconds. */
-static unsigned voters_connected(const struct groups *g, unsigned group)
-{
-    unsigned n = 0;
-
-    for (unsigned i = 0; i < g->n_members; i++) {
-        const struct member *m = &g->members[i];
-        n += votes(g, group, m) && (m->self || m->ready);
-    }
-    return n;
-}
-
 int groups_check_quorum(const struct groups *g, unsigned group, char *why,
                         size_t size)
 {
@@ -184,8 +186,7 @@ int groups_check_quorum(const struct groups *g, unsigned group, char *why,
         return 0;
     }
     groups_why_no_quorum(g, group, why, size);
-    return voters_connected(g, group) > voters(g, group) / 2 ? ERR_BUSY
-                                                             : ERR_NO_LEADER;
+    return error_of_silence(g, group, 0);
 }
 
 static void say_lost(const struct groups *g, unsigned group, uint64_t id,
@@ -225,12 +226,12 @@ static bool can_change(const struct groups *g, unsigned group, uint64_t id,
     return heard > all / 2;
 }
 
-bool groups_may_lose(const struct groups *g, uint64_t id, char *why,
-                     size_t size)
+int groups_check_loss(const struct groups *g, uint64_t id, char *why,
+                      size_t size)
 {
     for (unsigned i = 0; i < g->options.shards; i++) {
         if (!can_change(g, i, id, why, size)) {
-            return false;
+            return error_of_silence(g, i, 0);
         }
         bool member = core_role(g->groups[i]->core, id) == RAFT_VOTER;
         unsigned all = voters(g, i) - member, heard = voters_heard(g, i);
@@ -240,8 +241,8 @@ bool groups_may_lose(const struct groups *g, uint64_t id, char *why,
         }
         if (all > 0 && heard <= all / 2) {
             say_lost(g, i, id, heard, all, why, size);
-            return false;
+            return error_of_silence(g, i, id);
         }
     }
-    return true;
+    return 0;
 }

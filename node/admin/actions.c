@@ -81,8 +81,7 @@ static int check(const struct node *n, uint64_t group, uint64_t to, char *why,
     }
     leader = groups_leader(n->groups, (unsigned)group);
     if (leader == 0 || !member_reached(n, leader)) {
-        snprintf(why, size, "shard %" PRIu64 " has no reachable leader", group);
-        return ERR_NO_LEADER;
+        return groups_check_quorum(n->groups, (unsigned)group, why, size);
     }
     if (!member_reached(n, to)) {
         snprintf(why, size, "%s is not connected to this node",

@@ -180,23 +180,12 @@ static bool still_learns(const struct node *n)
     return false;
 }
 
-static bool all_are_connected(const struct node *n)
-{
-    for (unsigned i = 0; i < n->n_members; i++) {
-        if (!member_reached(n, n->members[i].id)) {
-            return false;
-        }
-    }
-    return true;
-}
-
 int membership_check_majority(struct node *n, uint64_t id, char *why,
                               size_t size)
 {
-    if (groups_may_lose(n->groups, id, why, size)) {
-        return 0;
-    }
-    return still_learns(n) || all_are_connected(n) ? ERR_BUSY : ERR_NO_LEADER;
+    int rv = groups_check_loss(n->groups, id, why, size);
+
+    return rv != 0 && still_learns(n) ? ERR_BUSY : rv;
 }
 
 int membership_remove(struct node *n, uint64_t id, char *why, size_t size)
@@ -224,7 +213,14 @@ int membership_remove(struct node *n, uint64_t id, char *why, size_t size)
         return rv;
     }
     assert(m != NULL); /* or it might not leave */
-    rv = m->leaving ? 0 : propose(n, MEMBERS_LEAVE, 0, &m->info, 1);
+    if (m->leaving) {
+        return 0;
+    }
+    rv = groups_check_quorum(n->groups, 0, why, size);
+    if (rv != 0) {
+        return rv;
+    }
+    rv = propose(n, MEMBERS_LEAVE, 0, &m->info, 1);
     if (rv != 0) {
         snprintf(why, size, "%s; ask again when shard 0 has a leader",
                  err_str(rv));

@@ -185,6 +185,7 @@ class Leaving(MemberCase):
 
     def test_a_removal_waits_for_a_voter_that_is_silent_for_a_moment(self):
         cluster = self.begin(3)
+        cluster[3].kill()
         cluster[2].process.send_signal(signal.SIGSTOP)
         time.sleep(0.8)  # Node 1 no longer counts it as reachable.
         resume = threading.Timer(0.5, cluster[2].process.send_signal, [signal.SIGCONT])

@@ -641,6 +641,14 @@ class Leading(Case):
             lambda: ask(cluster[1], "/move/cluster/0/node/2", "POST").status
             == 503))
 
+    def test_the_move_command_waits_for_an_election(self):
+        cluster = self.cluster(3)
+        leader = placed_leaders(cluster[1])[0]
+        asked = cluster[leader % 3 + 1]
+        cluster[leader].kill()
+        done = command("move", "0", asked.id, node=asked)
+        self.assertEqual(done.returncode, 0, done.stdout)
+
     def test_get_moves_only_with_pane_compat(self):
         """The seed's forms."""
         cluster = self.cluster(1, flags=["-pane-compat"])

@@ -301,7 +301,7 @@ static void ask_about_peers(struct groups *g)
         assert_false(closed && peer.connected);
         (void)groups_silent_ms(g, id);
         (void)groups_is_congested(g, id);
-        (void)groups_may_lose(g, id, why, sizeof why);
+        (void)groups_check_loss(g, id, why, sizeof why);
     }
     for (unsigned i = 0; i < g->options.shards; i++) {
         groups_view_group(g, i, &group);

@@ -237,12 +237,13 @@ static void who_may_go_depends_on_who_is_there(void **state)
     found(&c->nodes[0]);
     join(&c->nodes[1], false);
     join(&c->nodes[2], false);
-    assert_true(groups_may_lose(c->nodes[0].g, 2, why, sizeof why));
-    assert_true(groups_may_lose(c->nodes[0].g, 77, why, sizeof why));
+    assert_int_equal(groups_check_loss(c->nodes[0].g, 2, why, sizeof why), 0);
+    assert_int_equal(groups_check_loss(c->nodes[0].g, 77, why, sizeof why), 0);
     stop(&c->nodes[2], 0);
     run_until(c, NULL, 600);
-    assert_true(groups_may_lose(c->nodes[0].g, 3, why, sizeof why));
-    assert_false(groups_may_lose(c->nodes[0].g, 2, why, sizeof why));
+    assert_int_equal(groups_check_loss(c->nodes[0].g, 3, why, sizeof why), 0);
+    assert_int_equal(groups_check_loss(c->nodes[0].g, 2, why, sizeof why),
+                     ERR_NO_LEADER);
     assert_non_null(strstr(why, "1 of 2 voters of shard 0"));
     assert_non_null(strstr(why, ", node 3 (127.0.0.1:"));
     assert_non_null(strstr(why, ") silent for"));
