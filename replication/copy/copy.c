@@ -51,6 +51,8 @@ void copy_begin(struct database *db, enum copy_action action)
         break;
     case ACTION_FETCH_GAP:
     case ACTION_FETCH_CORRUPT:
+        /* A patch fails for as long as a change of the paths goes unnoticed. */
+        c->watched = c->watched || c->at.pages > 0;
         begin_fetch(db, FETCH_MODE_PATCH);
         break;
     case ACTION_REPORT_CORRUPT:
