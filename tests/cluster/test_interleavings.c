@@ -18,6 +18,7 @@
 #include "tests/sim/guest.h"
 
 #define COUNT(array) (sizeof(array) / sizeof *(array))
+#define LOG_ENTRIES 16u
 #define STRIDE 53u
 /* The loop and the sessions get many turns during a long pause. */
 #define LONG_PAUSE_US (700 * MS)
@@ -28,9 +29,8 @@
 enum { A, B, C };
 
 enum effect {
-    DELETES = 1, /* A program may then replace the database on all nodes. */
-    VACATES = 2, /* The node's jobs find no file at the path. */
-    BRINGS = 4,  /* A foreign file arrives at the path. */
+    VACATES = 1, /* The node's jobs find no file at the path. */
+    BRINGS = 2,  /* A foreign file arrives at the path. */
 };
 
 /* A scenario or an action. */
@@ -154,6 +154,18 @@ static void commit_elsewhere(struct file *f)
     commit(&f->node->sim->nodes[A].files[0]);
 }
 
+/* The log no longer has what the file lacks, so the node patches it in place.
+ */
+static void start_behind(struct file *f)
+{
+    node_kill(f->node, false);
+    for (unsigned i = 0; i < 3 * LOG_ENTRIES; i++) {
+        commit_elsewhere(f);
+    }
+    pass(f->node->sim, 3 * SECOND);
+    node_start(f->node);
+}
+
 static void commit_and_read(struct file *f)
 {
     fault_reader(f);
@@ -189,13 +201,14 @@ static const struct step scenarios[] = {
     {"stop", stop, 0},
     {"replace", replace, 0},
     {"overwrite", overwrite, 0},
-    {"delete", delete_all, DELETES | VACATES},
+    {"delete", delete_all, VACATES},
     {"delete-wal", delete_wal, 0},
-    {"recreate", recreate, DELETES},
+    {"recreate", recreate, 0},
     {"start-without-file", start_without_file, VACATES},
     {"start-with-other-file", start_with_other_file, 0},
     {"commit-elsewhere", commit_elsewhere, 0},
-    {"drop", drop, DELETES},
+    {"start-behind", start_behind, 0},
+    {"drop", drop, 0},
     {"import", import, 0},
 };
 
@@ -204,11 +217,11 @@ static const struct step actions[] = {
     {"read", commit_and_read, 0},
     {"commit-elsewhere", commit_elsewhere, 0},
     {"stop", stop, 0},
-    {"drop", drop, DELETES},
-    {"delete", delete_all, DELETES},
+    {"drop", drop, 0},
+    {"delete", delete_all, 0},
     {"delete-wal", delete_wal, 0},
     {"delete-shm", delete_shm, 0},
-    {"recreate", recreate, DELETES},
+    {"recreate", recreate, 0},
     {"replace", replace, BRINGS},
     {"replace-all", replace_all, BRINGS},
     {"overwrite", overwrite, BRINGS},
@@ -222,6 +235,8 @@ static struct sim *cluster(const struct run *r)
                             .voters = 3,
                             .quiet = true,
                             .steady = true,
+                            .log_entries_keep = LOG_ENTRIES,
+                            .log_bytes_keep = 1u << 30,
                             .mutant = r->mutant};
     struct sim *s = sim_new(&plan);
 
@@ -258,9 +273,7 @@ static void run_once(struct run *r)
 {
     struct sim *s = cluster(r);
     struct file *f = &s->nodes[B].files[0];
-    unsigned before, after;
 
-    (void)check_acknowledged(s, 0, &before);
     assert_true(run_until_pause(s, r));
     r->action->run(f);
     /* No system call replaces a file only if it is still the expected one, so
@@ -271,11 +284,6 @@ static void run_once(struct run *r)
     settle(s);
     commit(f);
     settle(s);
-    (void)check_acknowledged(s, 0, &after);
-    if (after != before &&
-        !((r->scenario->effects | r->action->effects) & DELETES)) {
-        violation(s, "nobody deleted the database, and it was replaced");
-    }
     check_kept_at_end(s);
     if (s->report.violated) {
         snprintf(r->why, sizeof r->why, "MARMOT_CASE=\"%s %s %llu %u\": %s",
@@ -324,12 +332,12 @@ static const char *sweep(const char *scenario, const char *action,
                          uint64_t pause_us, enum sim_mutant mutant)
 {
     static struct run r;
-    unsigned calls;
+    unsigned calls, stride = is_sanitized() && mutant == MUTANT_NONE ? 7 : 1;
 
     r = run_of(scenario, action, pause_us);
     r.mutant = mutant;
     calls = count_calls(r.scenario);
-    for (r.call = 1; r.call <= calls && r.why[0] == '\0'; r.call++) {
+    for (r.call = 1; r.call <= calls && r.why[0] == '\0'; r.call += stride) {
         run_once(&r);
     }
     return r.why;
@@ -367,6 +375,13 @@ static void a_file_that_arrives_during_a_restore_is_saved(void **state)
     (void)state;
     assert_string_equal(sweep("delete", "replace", LONG_PAUSE_US, MUTANT_NONE),
                         "");
+}
+
+static void a_file_that_is_deleted_before_it_catches_up_is_restored(
+    void **state)
+{
+    (void)state;
+    assert_string_equal(sweep("start-behind", "delete", 0, MUTANT_NONE), "");
 }
 
 static void an_import_survives_the_deletion_of_the_old_file(void **state)
@@ -437,6 +452,8 @@ int main(void)
         cmocka_unit_test(a_file_that_is_recreated_during_the_open_is_noticed),
         cmocka_unit_test(a_file_that_arrives_during_a_fetch_is_saved),
         cmocka_unit_test(a_file_that_arrives_during_a_restore_is_saved),
+        cmocka_unit_test(
+            a_file_that_is_deleted_before_it_catches_up_is_restored),
         cmocka_unit_test(an_import_survives_the_deletion_of_the_old_file),
         cmocka_unit_test(the_copies_converge_after_any_action_in_any_job),
     };

@@ -86,6 +86,26 @@ static void what_came_from_another_group_is_dropped(void **state)
     }
 }
 
+static void nothing_is_lost_when_jobs_pause(void **state)
+{
+    uint64_t pauses = 0;
+
+    (void)state;
+    for (uint64_t i = 0; i < SEEDS / 10; i++) {
+        struct sim_plan plan = sim_plan_of(first_seed() + i);
+        struct sim_report r;
+
+        plan.pauses = true;
+        r = sim_run(&plan);
+        if (r.violated) {
+            fail_msg("seed %llu --pauses: %s", (unsigned long long)plan.seed,
+                     r.why);
+        }
+        pauses += r.pauses;
+    }
+    assert_true(pauses > 0);
+}
+
 static void a_seed_is_a_run(void **state)
 {
     uint64_t before = 0;
@@ -93,7 +113,11 @@ static void a_seed_is_a_run(void **state)
     (void)state;
     for (uint64_t seed = 1; seed <= seeds(5); seed++) {
         struct sim_plan plan = sim_plan_of(seed);
-        struct sim_report a = sim_run(&plan), b = sim_run(&plan);
+        struct sim_report a, b;
+
+        plan.pauses = seed == 1;
+        a = sim_run(&plan);
+        b = sim_run(&plan);
         assert_true(a.hash == b.hash);
         assert_true(a.events == b.events);
         assert_true(a.hash != before);
@@ -106,7 +130,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(nothing_is_lost_in_many_runs),
         cmocka_unit_test(what_came_from_another_group_is_dropped),
-
+        cmocka_unit_test(nothing_is_lost_when_jobs_pause),
         cmocka_unit_test(a_seed_is_a_run),
     };
 

@@ -10,6 +10,7 @@
 #include "tests/sim/check.h"
 #include "tests/sim/file_faults.h"
 #include "tests/sim/guest.h"
+#include "tests/sim/wrap.h"
 
 #define LOOK_US (100 * MS)
 #define READER_LOOK_US SECOND
@@ -76,7 +77,7 @@ static void on_look(struct sim *s, void *data)
 
     if (is_repaired(f)) {
         trace(s, f->node->number + 1, "fault_over", f->place, 0, 0);
-        f->tampered = false;
+        f->tampered = f->deleted = false;
     } else {
         after(f, LOOK_US, on_look);
     }
@@ -119,6 +120,23 @@ static void on_notice_due(struct sim *s, void *data)
 void check_deletion_reported(struct file *f)
 {
     after(f, NOTICE_US, on_notice_due);
+}
+
+WRAP(void, restore_recreate, (struct node * n, struct database *db));
+
+/* In a cluster, only a program's deletion lets a new file replace the database.
+ */
+void sim_restore_recreate(struct node *n, struct database *db)
+{
+    struct sim_node *node = sim_node_of(n);
+
+    if (n->n_members > 1 && !node->files[place_of(db)].deleted) {
+        violation(
+            node->sim,
+            "node %u db %u: nobody deleted the database, and it is replaced",
+            node->number + 1, place_of(db));
+    }
+    real_restore_recreate(n, db);
 }
 
 /* ---- nothing is replaced without being saved ----------------------------- */

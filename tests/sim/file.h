@@ -44,6 +44,7 @@ struct file {
     /* A fault has changed the file, and the node has not repaired it yet. */
     bool tampered;
     uint64_t tamperings; /* This counts such faults. */
+    bool deleted;        /* One of them has deleted the database file. */
     bool left_unsynced;  /* The last sync failed. */
     bool excused;        /* The node's log may not know its state. */
 };

@@ -24,6 +24,8 @@
 #include "tests/sim/guest.h"
 
 #define PAUSE_MAX_US (2 * SECOND)
+#define JOB_PAUSE_MAX_US SECOND
+#define PAUSE_CALLS_MAX 40
 #define LASTS_MAX_US (8 * SECOND)
 /* The node waits 5 s for a program that recreates a deleted database. */
 #define NO_CREATE_US (8 * SECOND)
@@ -116,6 +118,7 @@ void fault_delete(struct file *f, unsigned parts, bool may_recreate)
             delete_part(f, suffixes[i]);
         }
     }
+    f->deleted = f->deleted || (parts & 1u << FILE_PART_DB) != 0;
     f->no_create_until_us = may_recreate ? 0 : sim_now->now_us + NO_CREATE_US;
     check_deletion_reported(f);
 }
@@ -298,14 +301,13 @@ static bool has_current_database(struct sim_node *n, unsigned place)
 }
 
 /* In runs with a small -absent-log-bytes, a database is often on one disk. */
-static bool is_expendable(struct file *f)
+static bool has_other_copy(struct file *f)
 {
     struct sim *s = f->node->sim;
     unsigned others = 0;
 
     if (f->tampered || s->plan.absent_log_bytes != 0 ||
         !path_is_member(f->node, f->place) || file_now(f)->pages == 0 ||
-        (f->node->alive && !node_is_ready(f->node, f->place)) ||
         (s->plan.members && operator_changes_members(s))) {
         return false;
     }
@@ -321,6 +323,12 @@ static bool is_expendable(struct file *f)
                   file_synced(&n->files[f->place])->pages > 0;
     }
     return others > 0;
+}
+
+static bool is_expendable(struct file *f)
+{
+    return (!f->node->alive || node_is_ready(f->node, f->place)) &&
+           has_other_copy(f);
 }
 
 static void other_content(struct sim *s, struct file_state *content)
@@ -400,6 +408,46 @@ static void disturb(struct file *f)
     } else if (node_has_copy(f->node, f->place) &&
                file_inode(f, FILE_PART_DB) != NULL && !s->plan.names) {
         add_link(f);
+    }
+}
+
+struct pause_watch {
+    struct file *file;
+    uint64_t life;
+};
+
+/* Once the job has paused, a program opens the path, and may find it deleted.
+ */
+static void on_pause_watch(struct sim *s, void *data)
+{
+    const struct pause_watch *w = data;
+    struct file *f = w->file;
+
+    if (!s->faulty || f->node->life != w->life || f->node->mute) {
+        return;
+    }
+    if (f->node->pause_in > 0) {
+        *(struct pause_watch *)sim_after(s, 5 * MS, on_pause_watch, sizeof *w) =
+            *w;
+        return;
+    }
+    if (s->plan.files && has_other_copy(f) && chance(s, 1, 3)) {
+        delete_some(f);
+    }
+    guest_restart(f->node->guests[f->place]);
+}
+
+void fault_pause_job(struct file *f)
+{
+    struct sim_node *n = f->node;
+    struct sim *s = n->sim;
+
+    if (s->plan.pauses && s->faulty && hosts_databases(n)) {
+        n->pause_in = (unsigned)draw_between(s, 1, PAUSE_CALLS_MAX);
+        n->pause_us = draw(s, JOB_PAUSE_MAX_US);
+        *(struct pause_watch *)sim_after(s, 0, on_pause_watch,
+                                         sizeof(struct pause_watch)) =
+            (struct pause_watch){f, n->life};
     }
 }
 

@@ -30,6 +30,9 @@ void fault_import(struct file *f, const char *name,
 void fault_chmod(struct file *f, unsigned parts, mode_t mode, uint64_t us);
 void fault_disk_full(struct file *f, uint64_t us);
 void fault_reader(struct file *f);
+/* The node is about to open, fetch or restore the file. In a run with pauses,
+ * one of its next jobs pauses, and a program or the operator acts meanwhile. */
+void fault_pause_job(struct file *f);
 
 /* Unlinks one file, and leaves the programs running. */
 void delete_part(struct file *f, const char *suffix);

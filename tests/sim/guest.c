@@ -607,6 +607,13 @@ void guest_kill(struct guest *g)
     step_after(g, draw_between(g->node->sim, 100 * MS, 2 * SECOND));
 }
 
+void guest_restart(struct guest *g)
+{
+    guest_kill(g);
+    become(g, GUEST_IDLE);
+    step_after(g, 0);
+}
+
 bool guest_is_intact(const struct guest *g)
 {
     return !g->node->files[g->db].tampered &&

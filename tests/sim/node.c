@@ -119,6 +119,9 @@ static void note_transition(const struct database *db, enum db_state next)
         db->copy.kind != FILE_MISSING && db->copy.kind != FILE_EMPTY) {
         check_aside(n, f->place);
     }
+    if (next == DB_OPENING || next == DB_FETCHING || next == DB_RESTORING) {
+        fault_pause_job(f);
+    }
     if (next == DB_ENROLLING && db->apply != NULL) {
         check_enrolling(f);
     }
@@ -494,6 +497,7 @@ void node_boot(struct sim_node *n)
     for (unsigned i = 0; i < SIM_DBS; i++) {
         file_prepare_start(&n->files[i]);
     }
+    fault_pause_job(&n->files[n->life % SIM_DBS]);
     n->exits = n->may_exit = false;
     trace(n->sim, n->number + 1, "start", n->life, 0, 0);
     memset(n->leads, 0, sizeof n->leads);

@@ -2,6 +2,7 @@
  * sim FROM-TO           many, one after the other; stops at none
  *
  * --quiet prints violations only;  --far-names renames between groups, too;
+ * --pauses pauses jobs between two file system calls;
  * --mutant=N and --off=N make the mistakes of enum sim_mutant and take out the
  * rules of tests/unit/consensus/rules_off.h. */
 #include <inttypes.h>
@@ -80,6 +81,7 @@ int main(int argc, char **argv)
         extra.far_names =
             extra.far_names || strcmp(argv[i], "--far-names") == 0;
 
+        extra.pauses = extra.pauses || strcmp(argv[i], "--pauses") == 0;
         quiet = quiet || strcmp(argv[i], "--quiet") == 0;
         if (strncmp(argv[i], "--mutant=", 9) == 0) {
             extra.mutant = (enum sim_mutant)atoi(argv[i] + 9);
@@ -104,6 +106,7 @@ int main(int argc, char **argv)
         plan.off = extra.off;
 
         plan.far_names = extra.far_names;
+        plan.pauses = plan.pauses || extra.pauses;
         r = sim_run(&plan);
         failed += r.violated;
         if (r.violated || !quiet) {

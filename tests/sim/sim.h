@@ -106,6 +106,7 @@ struct sim_plan {
     bool members;              /* they come and go */
     bool names;                /* databases are dropped, and made again */
     bool files;     /* Programs and disks change the database files. */
+    bool pauses;    /* Jobs pause between two file system calls. */
     bool far_names; /* new names may belong to another group */
     bool print;     /* the trace, to stdout */
     bool crowded;   /* most sessions write one database, in chains */
@@ -397,6 +398,8 @@ void guests_init(struct sim_node *n);
 void guests_eof(struct sim_node *n);
 /* One writing application is killed, wherever it is. */
 void guest_kill(struct guest *g);
+/* The same, but it opens the path again immediately. */
+void guest_restart(struct guest *g);
 /* One more transaction, as soon as the guest is free. */
 void guest_ask(struct guest *g);
 bool guest_is_idle(const struct guest *g);
