@@ -178,12 +178,18 @@ static bool written_beside(const struct apply *a)
 static int take_path(struct apply *a, struct image_writer *w, uint64_t checksum,
                      char *aside)
 {
-    enum paths_are what = rescue_look(a);
+    enum paths_are what;
     int err = 0;
 
     if (w->sum.sum != checksum) {
         return ERR_MISMATCH;
     }
+    /* This takes long, and the paths must not change unnoticed after the look.
+     */
+    if (fsync(w->fd) != 0) {
+        return -errno;
+    }
+    what = rescue_look(a);
     if (what == PATHS_OTHER || (what == PATHS_BESIDE && written_beside(a))) {
         err = rescue_move_aside(a, aside);
         what = PATHS_GONE;
