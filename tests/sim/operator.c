@@ -154,9 +154,15 @@ bool operator_changes_members(struct sim *s)
     return s->wiped != 0 || anybody_leaves(s);
 }
 
-/* What only it has is lost with it: so nothing may be. */
+/* What only it has is lost with it: so nothing may be. While two databases
+ * share a place, the other nodes may be ready with the other one. */
 static bool others_have_all(struct sim *s, const struct sim_node *n)
 {
+    for (unsigned i = 0; i < SIM_DBS; i++) {
+        if (model_at(s->check, i, 1) != NULL) {
+            return false;
+        }
+    }
     for (unsigned k = 0; k < s->n_nodes; k++) {
         const struct sim_node *other = &s->nodes[k];
         for (unsigned i = 0; other != n && !other->out && i < SIM_DBS; i++) {
