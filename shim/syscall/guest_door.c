@@ -112,6 +112,7 @@ static void unmap_index(struct guest_door *d)
     }
     d->shm.index = NULL;
     d->db->index = NULL;
+    d->db->client.sidecars = (struct guest_sidecars){0};
 }
 
 void guest_door_free(struct guest_door *d)
@@ -218,6 +219,7 @@ static bool map_index(struct guest_door *d, int fd)
     }
     d->shm.index = index;
     d->db->index = index;
+    d->db->client.sidecars = guest_sidecars_find(d->db->marker);
     d->shm_inode = st.st_ino;
     return true;
 }

@@ -372,12 +372,19 @@ static void show(struct guest *g)
     check_published(g);
 }
 
+/* As has_lost_wal in vfs/client/guest_wal.c. */
+static bool has_lost_wal(const struct guest *g)
+{
+    return slot_state_of(slot_of(g), g->session) != SLOT_OWNED &&
+           program_has_only_the_wal(&g->program);
+}
+
 /* The commit frame is written: readers of this node see the transaction. */
 static void publish(struct guest *g)
 {
     struct sim *s = g->node->sim;
 
-    if (s->faulty && chance(s, 1, 50)) {
+    if ((s->faulty && chance(s, 1, 50)) || has_lost_wal(g)) {
         hang_up(g); /* it could not be shown: the node shall look for itself */
         unlock(g, UNLOCK_NOTHING);
         return;
@@ -559,12 +566,7 @@ void guest_told(struct guest *g, const struct letter *l)
         guest_chain_told(g, l);
         unlock(g, UNLOCK_NOTHING);
     } else if (g->state == GUEST_WAITING && kind == SESSION_COMMITTED) {
-        /* As await in vfs/client/guest_commit.c. */
-        if (g->resumed && program_has_only_the_wal(&g->program)) {
-            in_doubt(g);
-        } else {
-            committed(g, &l->position);
-        }
+        committed(g, &l->position);
     } else if (g->state == GUEST_WAITING && kind == SESSION_UNKNOWN) {
         answers_unknown(g);
         in_doubt(g);

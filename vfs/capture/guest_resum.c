@@ -16,6 +16,7 @@
 #include "base/bytes.h"
 #include "base/err.h"
 #include "vfs/client/guest_log.h"
+#include "vfs/client/guest_wal.h"
 
 #define CHECKSUM_BYTES 8
 #define CHECKSUM_AT_HEADER 24 /* in the WAL header */
@@ -108,8 +109,7 @@ static int sum_frame(struct guest_db *db, struct wal_cursor *cursor,
         }
     }
     sum_in_place(cursor, bytes);
-    rc = db->wal->pMethods->xWrite(db->wal, bytes, WAL_FRAME_HEADER_BYTES,
-                                   (sqlite3_int64)offset);
+    rc = guest_wal_store(db, bytes, WAL_FRAME_HEADER_BYTES, (int64_t)offset);
     return rc == SQLITE_OK ? 0 : ERR_IO;
 }
 

@@ -93,12 +93,6 @@ static int await(struct guest_client *c, const struct session_message *question,
     }
     switch (m.kind) {
     case SESSION_COMMITTED:
-        if (c->resumed && question->kind == SESSION_RESUME &&
-            guest_sidecars_split(&c->sidecars, c->path)) {
-            return unknown(c,
-                           "the -shm was deleted during a commit, which cannot "
-                           "be completed here. Reopen the database");
-        }
         c->base = m.position;
         FAILPOINT("guest.committed");
         return 0;

@@ -17,6 +17,7 @@
 #include "vfs/client/guest_log.h"
 #include "vfs/client/guest_private.h"
 #include "vfs/client/guest_wait.h"
+#include "vfs/client/guest_wal.h"
 #include "vfs/shared/marker.h"
 
 #define MARKER_SUFFIX "-marmot"
@@ -277,9 +278,8 @@ static int reserve_frame(struct guest_db *db, const struct proposal *p,
 
     for (uint32_t i = 0; i < p->count; i++) {
         if (p->pages[i].frame == frame && p->pages[i].image != NULL) {
-            rc = db->wal->pMethods->xWrite(db->wal, p->pages[i].image,
-                                           (int)p->page_size,
-                                           (sqlite3_int64)offset);
+            rc = guest_wal_store(db, p->pages[i].image, p->page_size,
+                                 (int64_t)offset);
         }
     }
     return rc;

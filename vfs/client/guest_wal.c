@@ -17,9 +17,24 @@
 /* Frames between two looks at whether the node is still there. */
 #define FRAMES_BETWEEN_LOOKS 64u
 
-static int write_real(struct guest_db *db, const void *bytes, size_t len,
-                      int64_t offset)
+/* A restarted node stays away from the WAL because of our lock in the -shm. If
+ * that file was deleted, the node appends to the WAL through a new one. */
+static bool has_lost_wal(struct guest_db *db)
 {
+    return !db->view.active && !guest_client_owns(&db->client) &&
+           guest_sidecars_split(&db->client.sidecars, db->marker);
+}
+
+int guest_wal_store(struct guest_db *db, const void *bytes, size_t len,
+                    int64_t offset)
+{
+    if (has_lost_wal(db)) {
+        guest_log(SQLITE_IOERR_WRITE,
+                  "%s: the -shm was deleted during a transaction, which cannot "
+                  "be completed here. Reopen the database",
+                  db->path);
+        return SQLITE_IOERR_WRITE;
+    }
     return db->wal->pMethods->xWrite(db->wal, bytes, (int)len, offset);
 }
 
@@ -46,7 +61,7 @@ static int write_as_is(struct guest_db *db, const uint8_t *bytes, size_t len,
     if (deferred != NULL && memcmp(deferred, bytes, len) == 0) {
         return SQLITE_OK;
     }
-    rc = write_real(db, bytes, len, offset);
+    rc = guest_wal_store(db, bytes, len, offset);
     if (rc == SQLITE_OK && offset == 0 && len == WAL_HEADER_BYTES) {
         FAILPOINT("guest.wal_header");
         rc = sync_header(db);
@@ -62,7 +77,7 @@ int guest_wal_put_frames(struct guest_db *db, const uint8_t *bytes, size_t len,
                          int64_t offset)
 {
     int rc = FAILPOINT_ERROR("guest.frame_write", SQLITE_IOERR_WRITE,
-                             write_real(db, bytes, len, offset));
+                             guest_wal_store(db, bytes, len, offset));
 
     FAILPOINT("guest.frame");
     return rc;
@@ -83,7 +98,7 @@ static int write_commit_frame(struct guest_db *db,
 {
     size_t len = db->defers ? WAL_FRAME_HEADER_BYTES : a->len;
     int rc = FAILPOINT_ERROR("guest.commit_write", SQLITE_IOERR_WRITE,
-                             write_real(db, a->bytes, len, a->offset));
+                             guest_wal_store(db, a->bytes, len, a->offset));
 
     if (rc != SQLITE_OK) {
         note_broken(db, rc);

@@ -331,23 +331,6 @@ static void a_page_that_was_reset_gets_no_record(void **state)
     talk_free(t);
 }
 
-/* The restarted node appends to the same -wal through another -shm. */
-static void a_resumed_commit_is_not_written_without_its_shm(void **state)
-{
-    struct talk *t = talk_new();
-    char wal[PATH_MAX + 8];
-
-    (void)state;
-    snprintf(wal, sizeof wal, "%s-wal", t->f->path);
-    assert_int_equal(close(creat(wal, 0600)), 0);
-    assert_int_equal(lock(t), 0);
-    t->c.sidecars = guest_sidecars_find(t->f->node.path);
-    t->c.sidecars.shm = 1;
-    assert_int_equal(lose_answer(t, FAKE_COMMIT_HANG_UP, SESSION_COMMITTED, 0),
-                     ERR_UNKNOWN_OUTCOME);
-    talk_free(t);
-}
-
 static void a_question_without_an_answer_is_unknown_at_the_deadline(
     void **state)
 {
@@ -494,7 +477,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_page_that_was_reset_gets_no_record),
-        cmocka_unit_test(a_resumed_commit_is_not_written_without_its_shm),
         cmocka_unit_test(it_connects_at_the_first_question),
         cmocka_unit_test(bytes_that_are_no_message_end_the_connection),
         cmocka_unit_test(a_node_of_another_version_is_told_apart),
