@@ -6,7 +6,8 @@
  * happen in the memory of the capture. Nobody else reads uncommitted frames.
  *
  * Deferring ends when the frames exceed that memory. It is not possible for a
- * compiled-in SQLite, whose reads are not seen, and not needed in a view. */
+ * compiled-in SQLite, whose reads are not intercepted. A chained transaction
+ * does not need it, because it writes to a scratch WAL. */
 #ifndef VFS_GUEST_DEFERRED_H
 #define VFS_GUEST_DEFERRED_H
 

@@ -56,7 +56,7 @@ struct guest_db {
 
     bool writer;           /* has the virtual write lock */
     bool broken;           /* accepted, but not all of it could be written */
-    bool defers;           /* vfs/capture/guest_deferred.h */
+    bool defers;           /* Frames stay in memory until the commit. */
     uint32_t commit_frame; /* of the accepted transaction */
     struct capture capture;
     struct guest_new fresh; /* the first transaction of an empty file */

@@ -12,7 +12,7 @@ int guest_wal_write(struct guest_db *db, const uint8_t *bytes, size_t len,
 /* Writes to the file itself, unless that would overwrite the node's frames. */
 int guest_wal_store(struct guest_db *db, const void *bytes, size_t len,
                     int64_t offset);
-/* The same for frames that are not committed yet. */
+/* Calls guest_wal_store for uncommitted frames, with their failpoints. */
 int guest_wal_put_frames(struct guest_db *db, const uint8_t *bytes, size_t len,
                          int64_t offset);
 
