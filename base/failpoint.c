@@ -91,6 +91,7 @@ static const struct point {
     {"scrub.put_off", "nobody can help with damage (error: again at once)"},
     {"scrub.found", "a damaged page was found"},
     {"image.install", "an image is complete beside the database"},
+    {"file.displaced", "a file has left its path and is not yet deleted"},
     {"image.aside", "the old database is kept aside"},
     {"image.link", "an image is about to get the database's name"},
     {"image.linked", "an image has got the database's name"},

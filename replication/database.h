@@ -93,6 +93,8 @@ struct db_catalog {
     bool replaced;      /* The cluster dropped it for a swapped file. */
     bool name_released; /* Its name was dropped in the replayed log. */
     bool clash_said;    /* A clash of its new name has been logged. */
+    /* `whole_copy` was made from this file. */
+    uint64_t copied_device, copied_inode;
     uint64_t features_until_us; /* A restricted file waits until then. */
     uint64_t entry_sent_us; /* This node last proposed ENROLL or HOLDS then. */
     uint64_t entry_leader;  /* That entry went to this leader. */

@@ -16,11 +16,14 @@
 #include "base/saved_file.h"
 #include "node/copy/replaced.h"
 #include "node/core/job.h"
+#include "vfs/file/displace.h"
 #include "vfs/file/image/image.h"
+#include "vfs/file/rescue.h"
 
 struct copy_job {
     struct job job;
     char copy[PATH_MAX];
+    struct file_identity source;
 };
 
 /* ---- a copy -------------------------------------------------------------- */
@@ -53,6 +56,7 @@ static void run_copy(struct job *job)
     struct copy_job *c = LIST_ENTRY(job, struct copy_job, job);
     struct database *db = job->db;
 
+    rescue_identify(db->apply, &c->source);
     job->rv = write_back(db->apply);
     if (job->rv == 0 && is_in_two(db)) {
         job->rv = image_keep_aside(db->path, db->apply, c->copy);
@@ -71,6 +75,8 @@ static void copy_done(struct job *job)
                  db->name, db->path, err_str(job->rv));
         c->copy[0] = '\0';
     }
+    db->catalog.copied_device = c->source.device;
+    db->catalog.copied_inode = c->source.inode;
     db->catalog.whole_copy = strdup(c->copy);
     if (db->catalog.whole_copy == NULL) {
         node_fatal(job->node, "out of memory");
@@ -120,7 +126,10 @@ void put_aside(const struct node *n, const struct database *db)
         return;
     }
     if (copied) {
-        unlink(db->path);
+        struct file_identity source = {db->catalog.copied_device,
+                                       db->catalog.copied_inode};
+
+        (void)displace_remove(db->path, source);
     }
     clear_beside(db, copied ? NULL : aside);
     (void)folder_sync_of(db->path);

@@ -175,6 +175,9 @@ static void install_done(struct job *job)
     struct install_job *i = LIST_ENTRY(job, struct install_job, job);
     struct database *db = job->db;
 
+    if (job->rv != 0) {
+        image_report_saved(db->name, i->aside);
+    }
     if (job->rv == 0) {
         FAILPOINT("order.installed");
         log_info("order_installed", "db=%s path=%s aside=%s", db->name,

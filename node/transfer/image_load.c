@@ -230,10 +230,6 @@ static void run_install(struct job *job)
     struct install_job *i = LIST_ENTRY(job, struct install_job, job);
     struct database *db = job->db;
     struct image_fetch *f = db->fetch;
-    /* The unchanged result of the previous fetch is not worth saving. */
-    bool refetch = db->copy.fetch.installed_us != 0 &&
-                   db->checksum.sum == db->copy.fetch.checksum;
-    enum image_over over = refetch ? IMAGE_REPLACE : IMAGE_KEEP;
 
     if (f->patch != NULL) {
         job->rv = commit_patch(db);
@@ -255,9 +251,13 @@ static void run_install(struct job *job)
         }
         i->differs = false; /* A failed install is repeated, not refused. */
     }
+    /* The unchanged result of the previous fetch is not worth saving. */
+    if (db->copy.fetch.installed_us != 0) {
+        image_writer_may_discard(f->writer, db->copy.fetch.checksum);
+    }
     applier_abandon(db);
-    job->rv =
-        image_writer_install(f->writer, f->version.checksum, over, i->aside);
+    job->rv = image_writer_install(f->writer, f->version.checksum, IMAGE_KEEP,
+                                   i->aside);
     i->unsynced = job->rv != 0 && image_writer_is_placed(f->writer);
     if (i->unsynced) {
         image_writer_cancel(f->writer);
@@ -379,6 +379,7 @@ static void install_done(struct job *job)
     } else if (i->differs) {
         refuse(job->node, job->db, job->text);
     } else {
+        image_report_saved(job->db->name, i->aside);
         if (job->rv == ERR_BUSY && !job->db->fetch->in_place) {
             report_locked(job);
         }

@@ -30,7 +30,9 @@ enum { A, B, C };
 
 enum effect {
     VACATES = 1, /* The node's jobs find no file at the path. */
-    BRINGS = 2,  /* A foreign file arrives at the path. */
+    RENAMES = 2, /* A foreign file is renamed onto the path, beside the -wal. */
+    COPIES = 4,  /* A foreign file is copied into the file at the path. */
+    STARTS = 8,  /* The node starts after a crash and finds a file. */
 };
 
 /* A scenario or an action. */
@@ -197,7 +199,7 @@ static void import(struct file *f)
 }
 
 static const struct step scenarios[] = {
-    {"restart", restart, 0},
+    {"restart", restart, STARTS},
     {"stop", stop, 0},
     {"replace", replace, 0},
     {"overwrite", overwrite, 0},
@@ -205,11 +207,11 @@ static const struct step scenarios[] = {
     {"delete-wal", delete_wal, 0},
     {"recreate", recreate, 0},
     {"start-without-file", start_without_file, VACATES},
-    {"start-with-other-file", start_with_other_file, 0},
+    {"start-with-other-file", start_with_other_file, STARTS},
     {"commit-elsewhere", commit_elsewhere, 0},
-    {"start-behind", start_behind, 0},
+    {"start-behind", start_behind, STARTS},
     {"drop", drop, 0},
-    {"import", import, 0},
+    {"import", import, STARTS},
 };
 
 static const struct step actions[] = {
@@ -222,9 +224,9 @@ static const struct step actions[] = {
     {"delete-wal", delete_wal, 0},
     {"delete-shm", delete_shm, 0},
     {"recreate", recreate, 0},
-    {"replace", replace, BRINGS},
-    {"replace-all", replace_all, BRINGS},
-    {"overwrite", overwrite, BRINGS},
+    {"replace", replace, RENAMES},
+    {"replace-all", replace_all, 0},
+    {"overwrite", overwrite, COPIES},
 };
 
 /* ---- one run ------------------------------------------------------------- */
@@ -269,16 +271,33 @@ static bool run_until_pause(struct sim *s, const struct run *r)
     return s->report.pauses > 0;
 }
 
+/* Returns true if the action would now cause one of the losses that
+ * docs/GUARANTEES.md lists under "Lost commits or files". */
+static bool is_documented_loss(const struct run *r, struct file *f)
+{
+    const struct database *db = node_db(f->node, f->place);
+
+    /* A cp keeps the inode, so the node takes the file for the previous one. */
+    if (r->action->effects & COPIES) {
+        return !(r->scenario->effects & VACATES);
+    }
+    /* SQLite applies the old WAL to a file that arrives before the node has
+     * opened the database, or while an install closes it. */
+    return (r->action->effects & RENAMES) && (r->scenario->effects & STARTS) &&
+           (db == NULL || db->apply == NULL) &&
+           file_inode(f, FILE_PART_WAL) != NULL;
+}
+
 static void run_once(struct run *r)
 {
     struct sim *s = cluster(r);
     struct file *f = &s->nodes[B].files[0];
+    bool may_be_lost;
 
     assert_true(run_until_pause(s, r));
+    may_be_lost = is_documented_loss(r, f);
     r->action->run(f);
-    /* No system call replaces a file only if it is still the expected one, so
-     * a file that arrives just then can be lost (docs/GUARANTEES.md). */
-    if ((r->action->effects & BRINGS) && !(r->scenario->effects & VACATES)) {
+    if (may_be_lost) {
         check_discarded(f);
     }
     settle(s);
@@ -377,6 +396,13 @@ static void a_file_that_arrives_during_a_restore_is_saved(void **state)
                         "");
 }
 
+static void a_file_that_arrives_during_a_repair_is_saved(void **state)
+{
+    (void)state;
+    assert_string_equal(sweep("replace", "replace", 0, MUTANT_NONE), "");
+    assert_string_equal(sweep("delete-wal", "replace", 0, MUTANT_NONE), "");
+}
+
 static void a_file_that_is_deleted_before_it_catches_up_is_restored(
     void **state)
 {
@@ -452,6 +478,7 @@ int main(void)
         cmocka_unit_test(a_file_that_is_recreated_during_the_open_is_noticed),
         cmocka_unit_test(a_file_that_arrives_during_a_fetch_is_saved),
         cmocka_unit_test(a_file_that_arrives_during_a_restore_is_saved),
+        cmocka_unit_test(a_file_that_arrives_during_a_repair_is_saved),
         cmocka_unit_test(
             a_file_that_is_deleted_before_it_catches_up_is_restored),
         cmocka_unit_test(an_import_survives_the_deletion_of_the_old_file),

@@ -683,7 +683,8 @@ class Starting(Rows):
                 (node.folder / f"main.db{name}").unlink(missing_ok=True)
             marmot.make_database(node.path(),
                                  "PRAGMA page_size=1024; CREATE TABLE other(a)")
-        self.start_dies_at(replace, ("image.rename", "image.renamed"))
+        self.start_dies_at(replace, ("image.rename", "file.displaced",
+                                     "image.renamed"))
 
 
 class Found(Rows):

@@ -442,6 +442,31 @@ int fs_rename(const struct location *from, const struct location *to)
     return 0;
 }
 
+int fs_exchange(const struct location *a, const struct location *b)
+{
+    struct name *first = find(a->directory, a->name);
+    struct name *second = find(b->directory, b->name);
+    struct inode *i;
+
+    if (first == NULL || second == NULL) {
+        return -ENOENT;
+    }
+    if (fs_is_dead(a->node)) {
+        return -EIO;
+    }
+    if (a->directory != b->directory) {
+        return -EXDEV;
+    }
+    i = first->inode;
+    first->inode = second->inode;
+    second->inode = i;
+    a->directory->version++;
+    announce(a, "exchange");
+    announce(b, "with");
+    changed(b, is_data(b) && i->size > 0);
+    return 0;
+}
+
 static int create(const struct location *at, mode_t mode, struct inode **out)
 {
     struct inode *i = inode_new(S_IFREG | mode);

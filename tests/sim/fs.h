@@ -93,6 +93,7 @@ void inode_close(struct inode *i);
 int fs_link(const struct location *at, struct inode *i);
 int fs_unlink(const struct location *at);
 int fs_rename(const struct location *from, const struct location *to);
+int fs_exchange(const struct location *a, const struct location *b);
 /* Takes the flags of open(2). The caller closes `*out` with inode_close. */
 int fs_open(const struct location *at, int flags, mode_t mode,
             struct inode **out);

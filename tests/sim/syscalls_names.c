@@ -261,6 +261,9 @@ int sim_renameat2(int from_fd, const char *from, int to_fd, const char *to,
     if (!locate_at(from_fd, from, &source) || !locate_at(to_fd, to, &target)) {
         return real_renameat2(from_fd, from, to_fd, to, flags);
     }
+    if (flags == RENAME_EXCHANGE) {
+        return syscall_result(fs_exchange(&source, &target));
+    }
     if ((flags & ~(unsigned)RENAME_NOREPLACE) != 0) {
         return syscall_result(-EINVAL);
     }

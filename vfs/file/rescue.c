@@ -16,6 +16,7 @@
 #include "base/untimed_stat.h"
 #include "vfs/file/apply_internal.h"
 #include "vfs/file/cut_file.h"
+#include "vfs/file/displace.h"
 #include "vfs/file/image/image.h"
 #include "vfs/file/image/image_internal.h"
 #include "vfs/shared/sqlite_code.h"
@@ -61,12 +62,17 @@ enum paths_are rescue_look(const struct apply *a)
 
 /* ---- keeping aside ------------------------------------------------------- */
 
+void rescue_identify(const struct apply *a, struct file_identity *out)
+{
+    *out = a->identity[DATABASE];
+}
+
 /* With the -wal that belongs to it: not with the one that is open here. */
 int rescue_move_aside(const struct apply *a, char *aside)
 {
-    struct image_writer w = {.path = a->files.name};
+    struct file_identity saved;
     char from[PATH_MAX + 8], to[PATH_MAX + 8];
-    int err = aside_by_link(&w, aside);
+    int err = aside_by_link(a->files.name, aside, &saved);
     struct stat st;
 
     if (err == 0 && look_at(a, WAL, &st) && !is_ours(a, WAL, &st)) {
@@ -74,8 +80,8 @@ int rescue_move_aside(const struct apply *a, char *aside)
         snprintf(to, sizeof to, "%s%s", aside, suffixes[WAL]);
         err = rename(from, to) != 0 ? -errno : 0;
     }
-    if (err == 0 && unlink(a->files.name) != 0) {
-        err = -errno;
+    if (err == 0) {
+        err = displace_remove(a->files.name, saved);
     }
     return err != 0 ? err : image_sync_folder(a->files.name);
 }
@@ -199,7 +205,7 @@ static int take_path(struct apply *a, struct image_writer *w, uint64_t checksum,
     }
     return what == PATHS_GONE || what == PATHS_EMPTY
                ? image_writer_install(w, checksum, IMAGE_NEW, NULL)
-               : image_take_path(w, checksum);
+               : image_take_path(w, checksum, a->identity[DATABASE]);
 }
 
 int rescue_restore(struct apply *a, uint64_t checksum, char *aside)

@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 struct apply;
+struct file_identity;
 
 /* What is at the paths of a database that is open. */
 enum paths_are {
@@ -34,6 +35,9 @@ int rescue_keep(struct apply *a, char *aside);
 
 /* Put what is at the path aside under such a name. */
 int rescue_move_aside(const struct apply *a, char *aside);
+
+/* Identifies the open database file, whatever is at its path. */
+void rescue_identify(const struct apply *a, struct file_identity *out);
 
 /* Another database is at the path: remove our -wal and -shm from beside it, or
  * programs would take them for its own. They stay open here. */

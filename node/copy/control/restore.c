@@ -22,6 +22,7 @@
 #include "node/core/catalog_change.h"
 #include "node/core/job.h"
 #include "node/sessions/server.h"
+#include "vfs/file/image/image.h"
 
 #define AGAIN_US 1000000u
 #define SOON_US 20000u
@@ -56,16 +57,6 @@ static void try_later(struct database *db, int rv)
     copy_job_failed(db, AGAIN_US);
 }
 
-static void say_aside(const struct database *db, const char *aside)
-{
-    if (aside[0] != '\0') {
-        log_warn("kept_aside",
-                 "db=%s path=%s why=\"this file was at the path of the "
-                 "database. To use its content, run marmot restore %s FILE\"",
-                 db->name, aside, db->name);
-    }
-}
-
 /* What is open goes to a new file. */
 static void run_restore(struct job *job)
 {
@@ -95,7 +86,7 @@ static void restore_done(struct job *job)
     struct restore_job *r = LIST_ENTRY(job, struct restore_job, job);
     struct database *db = job->db;
 
-    say_aside(db, r->aside);
+    image_report_saved(db->name, r->aside);
     if (r->aside[0] != '\0' && is_outdated(db)) {
         replaced_record(job->node, db->name, r->aside, false);
     }
@@ -125,12 +116,12 @@ void restore_at_stop(struct database *db)
         return;
     }
     rv = rescue_restore(db->apply, db->copy.at.checksum, aside);
+    image_report_saved(db->name, aside);
     if (rv != 0) {
         log_error("restore_failed", "db=%s path=%s why=\"%s\"", db->name,
                   db->path, err_str(rv));
         return;
     }
-    say_aside(db, aside);
     log_info("restored", "db=%s path=%s txid=%" PRIu64, db->name, db->path,
              db->copy.at.position.txid);
     applier_abandon(db);
@@ -211,7 +202,7 @@ static void let_go_done(struct job *job)
     struct restore_job *r = LIST_ENTRY(job, struct restore_job, job);
     struct database *db = job->db;
 
-    say_aside(db, r->aside);
+    image_report_saved(db->name, r->aside);
     if (job->rv != 0) {
         try_later(db, job->rv);
     } else if (job->node->n_members > 1) {

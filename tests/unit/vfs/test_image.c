@@ -1,6 +1,7 @@
 /* Images: written, verified, and put in the place of whatever was there. */
 #include "tests/unit/vfs/databases.h"
 
+#include <errno.h>
 #include <signal.h>
 #include <sys/resource.h>
 #include <sys/wait.h>
@@ -131,7 +132,7 @@ static void an_install_that_was_cut_short_counts_as_empty(void **state)
     w = make_image(&p, &checksum);
     assert_int_equal(file_classify(p.path, &kind, &page_size), 0);
     assert_int_equal(kind, FILE_EMPTY);
-    assert_int_equal(image_writer_install(w, checksum, IMAGE_REPLACE, NULL), 0);
+    assert_int_equal(image_writer_install(w, checksum, IMAGE_KEEP, NULL), 0);
     assert_same_bytes(p.model, p.path);
     place_close(&p);
 }
@@ -185,9 +186,31 @@ static void an_image_replaces_a_database_in_place(void **state)
     /* Another one in the same second gets a name of its own. */
     assert_int_equal(install(&p, IMAGE_KEEP, again), 0);
     assert_string_not_equal(aside, again);
-    assert_int_equal(install(&p, IMAGE_REPLACE, NULL), 0);
     assert_int_equal(count_files(p.folder, "before-marmot"), 2);
     assert_same_bytes(p.model, p.path);
+    place_close(&p);
+}
+
+static void only_the_expected_content_is_discarded(void **state)
+{
+    struct place p;
+    char aside[PATH_MAX];
+
+    (void)state;
+    place_open(&p, 4096);
+    make_database(p.path, 4096, old_sql);
+    /* The first install finds other content, and the second finds the model. */
+    for (int i = 0; i < 2; i++) {
+        uint64_t checksum;
+        struct image_writer *w = make_image(&p, &checksum);
+
+        image_writer_may_discard(w, checksum);
+        assert_int_equal(image_writer_install(w, checksum, IMAGE_KEEP, aside),
+                         0);
+        assert_int_equal(aside[0] != '\0', i == 0);
+        assert_int_equal(count_files(p.folder, "before-marmot"), 1);
+        assert_same_bytes(p.model, p.path);
+    }
     place_close(&p);
 }
 
@@ -212,7 +235,7 @@ static void no_room_for_the_image_changes_nothing(void **state)
     assert_int_equal(setrlimit(RLIMIT_FSIZE, &before), 0);
     assert_int_equal(count_files(p.folder, "before-marmot"), 0);
     assert_other_process(p.path, "SELECT count(*) FROM old", "0");
-    assert_int_equal(image_writer_install(w, checksum, IMAGE_REPLACE, NULL), 0);
+    assert_int_equal(image_writer_install(w, checksum, IMAGE_KEEP, NULL), 0);
     assert_same_bytes(p.model, p.path);
     place_close(&p);
 }
@@ -224,7 +247,7 @@ static void an_image_grows_a_small_database(void **state)
     (void)state;
     place_open(&p, 512);
     make_database(p.path, 512, "CREATE TABLE old(v)");
-    assert_int_equal(install(&p, IMAGE_REPLACE, NULL), 0);
+    assert_int_equal(install(&p, IMAGE_KEEP, NULL), 0);
     assert_same_bytes(p.model, p.path);
     place_close(&p);
 }
@@ -305,6 +328,30 @@ static void a_malformed_database_is_saved_and_replaced(void **state)
     assert_int_equal(install(&p, IMAGE_KEEP, aside), 0);
     assert_same_bytes(p.model, p.path);
     assert_same_bytes(malformed, aside);
+    place_close(&p);
+}
+
+static void a_failed_install_names_the_file_that_it_saved(void **state)
+{
+    struct place p;
+    char aside[PATH_MAX] = "", shm[PATH_MAX];
+    size_t len;
+    uint8_t *bytes;
+
+    (void)state;
+    place_open(&p, 4096);
+    bytes = slurp(p.model, &len);
+    bytes[18] = bytes[19] = 1; /* This selects rollback mode. */
+    bytes[100] = 0xff;         /* This is the type of the schema's page. */
+    spill(p.path, bytes, len);
+    free(bytes);
+    /* The install cannot delete this after it has vacated the path. */
+    join(shm, p.folder, "app.db-shm");
+    assert_int_equal(mkdir(shm, 0700), 0);
+    assert_int_equal(install(&p, IMAGE_KEEP, aside), -EISDIR);
+    assert_false(file_exists(p.path, ""));
+    assert_true(file_exists(aside, ""));
+    assert_int_equal(rmdir(shm), 0);
     place_close(&p);
 }
 
@@ -392,7 +439,7 @@ static void a_wrong_image_is_refused(void **state)
     (void)state;
     place_open(&p, 4096);
     w = make_image(&p, &checksum);
-    assert_int_equal(image_writer_install(w, checksum ^ 1, IMAGE_REPLACE, NULL),
+    assert_int_equal(image_writer_install(w, checksum ^ 1, IMAGE_KEEP, NULL),
                      ERR_MISMATCH);
     assert_int_equal(image_writer_page(w, 0, image), ERR_CORRUPT);
     assert_int_equal(image_writer_page(w, 100000, image), ERR_CORRUPT);
@@ -400,7 +447,7 @@ static void a_wrong_image_is_refused(void **state)
     assert_int_equal(image_writer_page(w, 1, image), 0);
     assert_true(image_writer_sum(w)->sum != checksum);
     assert_int_equal(
-        image_writer_install(w, image_writer_sum(w)->sum, IMAGE_REPLACE, NULL),
+        image_writer_install(w, image_writer_sum(w)->sum, IMAGE_KEEP, NULL),
         ERR_CORRUPT); /* page 1 is not in WAL mode */
     image_writer_cancel(w);
     assert_int_equal(image_writer_open(p.path, 1000, 1, &w), ERR_CORRUPT);
@@ -476,7 +523,7 @@ static void what_was_received_outlives_the_writer(void **state)
     }
     assert_int_not_equal(sum->hashes[20], model_hash(&p, 21));
     write_some(&p, w, 21, pages);
-    assert_int_equal(image_writer_install(w, checksum, IMAGE_REPLACE, NULL), 0);
+    assert_int_equal(image_writer_install(w, checksum, IMAGE_KEEP, NULL), 0);
     assert_same_bytes(p.model, p.path);
     assert_false(file_exists(p.path, ".marmot-image"));
     place_close(&p);
@@ -507,7 +554,7 @@ static void an_image_changes_its_size_on_the_way(void **state)
     assert_int_equal(image_writer_resize(w, 0xfffffffe), ERR_FULL);
     assert_int_equal(image_writer_sum(w)->pages, pages);
     write_some(&p, w, pages - 4, pages);
-    assert_int_equal(image_writer_install(w, checksum, IMAGE_REPLACE, NULL), 0);
+    assert_int_equal(image_writer_install(w, checksum, IMAGE_KEEP, NULL), 0);
     assert_same_bytes(p.model, p.path);
     place_close(&p);
 }
@@ -538,8 +585,7 @@ static void an_image_begins_with_the_database_that_is_here(void **state)
     assert_in_range(lacking, 1, 20); /* of the table and its index */
     assert_int_equal(apply_close(a, false), 0);
     assert_int_equal(
-        image_writer_install(w, image_writer_sum(w)->sum, IMAGE_REPLACE, NULL),
-        0);
+        image_writer_install(w, image_writer_sum(w)->sum, IMAGE_KEEP, NULL), 0);
     assert_same_bytes(p.model, p.path);
     place_close(&p);
 }
@@ -579,11 +625,13 @@ int main(void)
         cmocka_unit_test(an_image_fills_an_empty_file),
         cmocka_unit_test(an_install_that_was_cut_short_counts_as_empty),
         cmocka_unit_test(an_image_replaces_a_database_in_place),
+        cmocka_unit_test(only_the_expected_content_is_discarded),
         cmocka_unit_test(no_room_for_the_image_changes_nothing),
         cmocka_unit_test(an_image_grows_a_small_database),
         cmocka_unit_test(another_page_size_is_replaced_by_rename),
         cmocka_unit_test(a_rollback_mode_database_is_replaced_by_rename),
         cmocka_unit_test(a_malformed_database_is_saved_and_replaced),
+        cmocka_unit_test(a_failed_install_names_the_file_that_it_saved),
         cmocka_unit_test(a_database_in_use_is_left_alone),
         cmocka_unit_test(a_wrong_image_is_refused),
         cmocka_unit_test(what_was_received_outlives_the_writer),

@@ -48,10 +48,13 @@ uint32_t image_writer_page_size(const struct image_writer *w);
 
 /* What becomes of a database that an image finds at its path. */
 enum image_over {
-    IMAGE_REPLACE, /* it is not needed any more */
-    IMAGE_KEEP,    /* it is kept aside */
-    IMAGE_NEW      /* there was none: one that has come since stays, -EEXIST */
+    IMAGE_KEEP, /* it is kept aside */
+    IMAGE_NEW   /* there was none: one that has come since stays, -EEXIST */
 };
+
+/* Lets an install in place skip the saved copy if the database that it finds
+ * has this checksum. */
+void image_writer_may_discard(struct image_writer *w, uint64_t checksum);
 
 /* Verify against `checksum` (ERR_MISMATCH), sync, and put the image in place:
  *  - no file at `path`: linked there, whole, with owner and mode of the folder;
@@ -64,12 +67,16 @@ enum image_over {
  * had, ERR_FULL when there is no room for the copy; the database is then
  * untouched. The database must not be open by apply_open in this process.
  * ERR_CORRUPT when the image is no WAL-mode database or something that is no
- * database lies at `path`. Frees `w` on success. */
+ * database lies at `path`. Frees `w` on success. A failure can come after the
+ * old file was saved, so `aside` is always set; "" means that none was. */
 int image_writer_install(struct image_writer *w, uint64_t checksum,
                          enum image_over over, char *aside);
 /* Returns true if a failed install has replaced the database nevertheless: only
- * the last sync has failed. `aside` is then valid. */
+ * the last sync has failed. */
 bool image_writer_is_placed(const struct image_writer *w);
+/* Logs that the file at the path of the database `name` was saved as `aside`,
+ * unless `aside` is empty. */
+void image_report_saved(const char *name, const char *aside);
 /* Remove the temporary file and free. */
 void image_writer_cancel(struct image_writer *w);
 /* Free, and leave what was received for image_writer_resume. */

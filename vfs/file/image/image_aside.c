@@ -6,10 +6,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/log.h"
 #include "base/saved_file.h"
 #include "vfs/file/apply.h"
+#include "vfs/file/displace.h"
 #include "vfs/file/image/image.h"
 #include "vfs/file/image/image_internal.h"
 #include "vfs/shared/managed.h"
@@ -17,22 +20,50 @@
 /* No database is named "*-marmot", so this is not the image of another one. */
 #define SAVING_SUFFIX "-marmot" IMAGE_SUFFIX
 
-int aside_by_link(const struct image_writer *w, char aside[PATH_MAX])
+void image_writer_may_discard(struct image_writer *w, uint64_t checksum)
 {
-    int err =
-        saved_file_make(w->path, w->path, SAVED_REPLACED, SAVED_BY_LINK, aside);
+    w->expendable = checksum;
+}
 
-    if (err == 0) {
-        managed_unmark(aside); /* it is an ordinary file from now on */
+/* The content decides, because any file may have arrived at the path since the
+ * caller looked. */
+bool aside_is_needed(const struct image_writer *w, struct apply *a)
+{
+    struct checksum found;
+    bool same;
+
+    if (w->expendable == 0) {
+        return true;
     }
-    return err;
+    checksum_init(&found);
+    same = checksum_scan(&found, a) == 0 && found.sum == w->expendable;
+    checksum_close(&found);
+    return !same;
+}
+
+int aside_by_link(const char *path, char aside[PATH_MAX],
+                  struct file_identity *saved)
+{
+    int err = saved_file_make(path, path, SAVED_REPLACED, SAVED_BY_LINK, aside);
+    struct stat st;
+
+    if (err == 0 && stat(aside, &st) != 0) {
+        err = -errno;
+    }
+    if (err != 0) {
+        aside[0] = '\0';
+        return err;
+    }
+    managed_unmark(aside); /* it is an ordinary file from now on */
+    *saved = (struct file_identity){st.st_dev, st.st_ino};
+    return 0;
 }
 
 int image_vacate(const char *path, char *aside)
 {
-    struct image_writer w = {.path = path};
+    struct file_identity saved;
     char from[PATH_MAX + 16], to[PATH_MAX + 16];
-    int err = aside_by_link(&w, aside);
+    int err = aside_by_link(path, aside, &saved);
 
     if (err != 0) {
         return err;
@@ -44,7 +75,17 @@ int image_vacate(const char *path, char *aside)
     }
     snprintf(from, sizeof from, "%s-shm", path);
     (void)unlink(from);
-    return unlink(path) != 0 ? -errno : 0;
+    return displace_remove(path, saved);
+}
+
+void image_report_saved(const char *name, const char *aside)
+{
+    if (aside[0] != '\0') {
+        log_warn("kept_aside",
+                 "db=%s path=%s why=\"this file was at the path of the "
+                 "database. To use its content, run marmot restore %s FILE\"",
+                 name, aside, name);
+    }
 }
 
 int aside_take(const struct image_writer *w, char aside[PATH_MAX])

@@ -25,6 +25,7 @@
 #include "base/failpoint.h"
 #include "vfs/file/apply.h"
 #include "vfs/file/base_files.h"
+#include "vfs/file/displace.h"
 #include "vfs/file/image/image.h"
 #include "vfs/file/image/image_internal.h"
 #include "vfs/shared/sqlite_code.h"
@@ -264,12 +265,14 @@ static int replace_opened(struct image_writer *w, struct apply *a,
             unlink(aside);
         }
     }
+    if (err != 0) {
+        aside[0] = '\0';
+    }
     page_reader_close(old);
     return err;
 }
 
-static int replace_in_place(struct image_writer *w, bool keep_aside,
-                            char aside[PATH_MAX])
+static int replace_in_place(struct image_writer *w, char aside[PATH_MAX])
 {
     struct apply *a;
     int err = apply_open(w->path, &a);
@@ -277,7 +280,7 @@ static int replace_in_place(struct image_writer *w, bool keep_aside,
     if (err != 0) {
         return err;
     }
-    err = replace_opened(w, a, keep_aside, aside);
+    err = replace_opened(w, a, aside_is_needed(w, a), aside);
     FAILPOINT("image.applied");
     if (err == 0) {
         w->placed = true;
@@ -291,27 +294,33 @@ static int replace_in_place(struct image_writer *w, bool keep_aside,
 
 /* ---- replacing by rename ------------------------------------------------- */
 
-/* The database's connection holds it EXCLUSIVE and there is no -wal. */
-static int rename_over(struct image_writer *w, bool keep_aside,
-                       char aside[PATH_MAX])
+static int rename_over(struct image_writer *w, struct file_identity old)
 {
-    int err = 0;
+    int err = delete_leftovers(w);
 
-    if (keep_aside) {
-        err = aside_by_link(w, aside);
-    }
-    if (err == 0) {
-        err = delete_leftovers(w);
-    }
     if (err == 0) {
         close_image(w);
         FAILPOINT("image.rename");
-        err = rename(w->temp, w->path) != 0 ? -errno : 0;
+        err = displace_with(w->temp, w->path, old);
         w->placed = err == 0;
         FAILPOINT("image.renamed");
     }
-    if (err != 0 && keep_aside) {
+    return err;
+}
+
+/* The database's connection holds it EXCLUSIVE and there is no -wal. */
+static int save_and_rename_over(struct image_writer *w, char aside[PATH_MAX])
+{
+    struct file_identity saved;
+    int err = aside_by_link(w->path, aside, &saved);
+
+    if (err != 0) {
+        return err;
+    }
+    err = rename_over(w, saved);
+    if (err != 0) {
         unlink(aside);
+        aside[0] = '\0';
     }
     return err;
 }
@@ -333,7 +342,7 @@ static int take_exclusive(sqlite3 *db)
 }
 
 static int replace_by_rename(struct image_writer *w, bool was_wal,
-                             bool keep_aside, char aside[PATH_MAX])
+                             char aside[PATH_MAX])
 {
     sqlite3 *db = NULL;
     int err = sqlite_code_err(sqlite3_open_v2(
@@ -343,7 +352,7 @@ static int replace_by_rename(struct image_writer *w, bool was_wal,
         err = take_exclusive(db);
     }
     if (err == 0) {
-        err = rename_over(w, keep_aside, aside);
+        err = save_and_rename_over(w, aside);
         sqlite3_exec(db, "ROLLBACK", NULL, NULL, NULL);
     }
     if (err != 0 && was_wal) {
@@ -433,7 +442,6 @@ static int install(struct image_writer *w, enum image_over over,
 {
     enum file_kind kind;
     uint32_t page_size = 0;
-    bool keep = over == IMAGE_KEEP;
     int err = look(w, &kind, &page_size);
 
     if (err != 0) {
@@ -450,12 +458,12 @@ static int install(struct image_writer *w, enum image_over over,
             return -EEXIST;
         }
         if (kind == FILE_WAL && page_size == w->page_size) {
-            return replace_in_place(w, keep, aside);
+            return replace_in_place(w, aside);
         }
         /* The permissions may have changed since the transfer began. */
         err = image_take_owner(w->fd, w->path, NULL);
         if (err == 0) {
-            err = replace_by_rename(w, kind == FILE_WAL, keep, aside);
+            err = replace_by_rename(w, kind == FILE_WAL, aside);
         }
         if (err == ERR_BUSY && kind == FILE_ROLLBACK) {
             err = evict(w, aside);
@@ -467,12 +475,13 @@ static int install(struct image_writer *w, enum image_over over,
     return ERR_CORRUPT;
 }
 
-int image_take_path(struct image_writer *w, uint64_t checksum)
+int image_take_path(struct image_writer *w, uint64_t checksum,
+                    struct file_identity old)
 {
     int err = check_image(w, checksum);
 
     if (err == 0) {
-        err = rename_over(w, false, NULL);
+        err = rename_over(w, old);
     }
     if (err == 0) {
         err = image_sync_folder(w->path);
@@ -493,7 +502,7 @@ int image_writer_install(struct image_writer *w, uint64_t checksum,
     if (err == 0) {
         err = install(w, over, name);
     }
-    if (aside != NULL && (err == 0 || w->placed)) {
+    if (aside != NULL) {
         snprintf(aside, PATH_MAX, "%s", name);
     }
     if (err == 0) {

@@ -8,6 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "vfs/file/base_files.h"
 #include "vfs/file/checksum.h"
 #include "wire/file_access.h"
 
@@ -23,6 +24,8 @@ struct image_writer {
     uint32_t page_size, pages;
     struct checksum sum;
     bool placed; /* The database has the content of the image. */
+    /* A database with this checksum is not saved. It is 0 if there is none. */
+    uint64_t expendable;
 };
 
 /* Is there room for `bytes` more beside `path`? 0, ERR_FULL or -errno. */
@@ -41,16 +44,23 @@ int image_sync_folder(const char *path);
 int image_write(int fd, const void *bytes, size_t len, uint64_t offset);
 int image_read(int fd, void *bytes, size_t len, uint64_t offset);
 
-/* Check the image as image_writer_install does, and rename it over whatever is
- * at the path. Frees `w` on success. */
-int image_take_path(struct image_writer *w, uint64_t checksum);
+/* Check the image as image_writer_install does, and put it in the place of the
+ * file `old`, which is not saved. Frees `w` on success. */
+int image_take_path(struct image_writer *w, uint64_t checksum,
+                    struct file_identity old);
+
+/* Returns false if the database that `a` has open may be discarded. */
+struct apply;
+bool aside_is_needed(const struct image_writer *w, struct apply *a);
 
 /* Make the image itself the file aside. */
 int aside_take(const struct image_writer *w, char aside[PATH_MAX]);
 
 /* Keep the file at the path, which is complete in itself, under a second name
- * before the first one goes to the image. */
-int aside_by_link(const struct image_writer *w, char aside[PATH_MAX]);
+ * before the first one goes to the image. `saved` identifies that file. On
+ * failure, `aside` is empty. */
+int aside_by_link(const char *path, char aside[PATH_MAX],
+                  struct file_identity *saved);
 
 /* Keep a copy of the database that `r` reads, WAL included. */
 struct page_reader;
