@@ -44,6 +44,7 @@
  * it; the decisions are taken here, from the loop, in one order. */
 static void database_step(struct node *n, struct database *db)
 {
+    chain_receive(db);
     slot_look(db);
     db_group_step(n, db);
     if (copy_is_leaving(db)) {

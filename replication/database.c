@@ -53,6 +53,7 @@ void database_close(struct database *db)
         proposal_drop(db, proposal_next(db, NULL));
     }
     overlay_clear(&db->chain.pages);
+    direct_close(db);
     db_reads_close(&db->reads);
     list_remove(&db->wake_link);
     free(db->order);

@@ -11,6 +11,7 @@
 #include "wire/node_message.h"
 #include "wire/session.h"
 
+struct chain_buffer;
 struct database;
 struct outcome;
 struct session;
@@ -70,6 +71,11 @@ struct db_env {
     /* A message to a session's socket; never fails (a broken one closes). */
     void (*session_send)(void *data, struct session *s,
                          const struct session_message *m);
+    /* These serve sessions that pass turns (commit/chain_direct.c). A record is
+     * handled as the session's PROPOSE. A new buffer may be NULL. */
+    void (*session_propose)(struct session *s, const struct session_propose *m);
+    struct chain_buffer *(*new_chain_buffer)(struct database *db);
+    void (*free_chain_buffer)(struct database *db);
     /* Page `number` as the local file has it, for who has the slot. False: it
      * can't be read now. NULL: never. */
     bool (*page_before)(void *data, struct database *db, uint32_t number,

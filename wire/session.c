@@ -20,6 +20,7 @@ enum {
     WELCOME_BYTES = 32,
     RESUME_BYTES = 48,
     TEXT_HEAD_BYTES = 4,
+    TICKET_BYTES = 8,
     LINK_BYTES = 64,
     CHAIN_BYTES = LINK_BYTES + 28,
     FIXED_MAX = CHAIN_BYTES
@@ -50,7 +51,8 @@ static const struct shape {
     [SESSION_QUEUE] = {true, 0, 0},
     [SESSION_OUTCOME] = {true, LINK_BYTES, 0},
     [SESSION_LOCK_OR_CHAIN] = {true, 0, 0},
-    [SESSION_QUEUE_SHARED] = {true, 0, 0},
+    [SESSION_QUEUE_DIRECT] = {true, 0, 0},
+    [SESSION_PASSED] = {true, 0, 0},
     [SESSION_CHECKPOINT] = {true, 0, 0},
     [SESSION_CHECKPOINT_LOCK] = {true, 0, 0},
     [SESSION_SINGLETON] = {true, SESSION_SINGLETON_BYTES, 0},
@@ -68,7 +70,7 @@ static const struct shape {
     [SESSION_TEXT] = {true, TEXT_HEAD_BYTES, TEXT_MAX},
     [SESSION_CHAIN] = {true, CHAIN_BYTES,
                        4 * CHAIN_PAGES_MAX + CHAIN_BYTES_MAX},
-    [SESSION_CHAIN_SHARED] = {true, CHAIN_BYTES, 4 * CHAIN_PAGES_MAX},
+    [SESSION_TURN] = {true, TICKET_BYTES, 0},
 };
 
 /* NULL when there is no such message. */
@@ -177,8 +179,10 @@ static void put_fixed(uint8_t *p, const struct session_message *m)
         put_link(p, &m->link);
         break;
     case SESSION_CHAIN:
-    case SESSION_CHAIN_SHARED:
         put_chain(p, &m->chain);
+        break;
+    case SESSION_TURN:
+        put_le64(p, m->ticket);
         break;
     case SESSION_SINGLETON:
     case SESSION_SINGLETON_STATE:
@@ -216,9 +220,6 @@ static size_t tail_of(const struct session_message *m, const char **tail)
     if (m->kind == SESSION_CHAIN) {
         return (size_t)m->chain.count * (4u + (size_t)m->chain.page_size);
     }
-    if (m->kind == SESSION_CHAIN_SHARED) {
-        return (size_t)m->chain.count * 4u;
-    }
     if (!is_text(m->kind)) {
         return 0;
     }
@@ -252,7 +253,7 @@ int session_encode(const struct session_message *m, struct buf *out)
     buf_append(out, head, SESSION_HEADER_BYTES + shape->fixed);
     if (text != NULL) {
         buf_append(out, text, tail);
-    } else if (m->kind == SESSION_CHAIN || m->kind == SESSION_CHAIN_SHARED) {
+    } else if (m->kind == SESSION_CHAIN) {
         size_t numbers = 4u * (size_t)m->chain.count;
         buf_append(out, m->chain.numbers, numbers);
         buf_append(out, m->chain.images, tail - numbers);
@@ -369,8 +370,7 @@ static int get_link(const uint8_t *p, struct session_link *l)
                : ERR_CORRUPT;
 }
 
-static int get_chain(const uint8_t *p, size_t tail, bool with_images,
-                     struct session_chain *c)
+static int get_chain(const uint8_t *p, size_t tail, struct session_chain *c)
 {
     c->ticket = get_le64(p + 64);
     c->until_us = get_le64(p + 72);
@@ -379,11 +379,11 @@ static int get_chain(const uint8_t *p, size_t tail, bool with_images,
     c->count = get_le32(p + 88);
     if (!page_size_valid(c->page_size) || !page_number_valid(c->db_pages) ||
         c->count * (uint64_t)c->page_size > CHAIN_BYTES_MAX ||
-        tail != c->count * (4u + (with_images ? (uint64_t)c->page_size : 0))) {
+        tail != c->count * (4u + (uint64_t)c->page_size)) {
         return ERR_CORRUPT;
     }
     c->numbers = p + CHAIN_BYTES;
-    c->images = with_images ? c->numbers + 4u * (size_t)c->count : NULL;
+    c->images = c->numbers + 4u * (size_t)c->count;
     return get_link(p, &c->link);
 }
 
@@ -404,9 +404,10 @@ static int get_payload(const uint8_t *p, size_t tail, struct session_message *m)
     case SESSION_OUTCOME:
         return get_link(p, &m->link);
     case SESSION_CHAIN:
-        return get_chain(p, tail, true, &m->chain);
-    case SESSION_CHAIN_SHARED:
-        return get_chain(p, tail, false, &m->chain);
+        return get_chain(p, tail, &m->chain);
+    case SESSION_TURN:
+        m->ticket = get_le64(p);
+        return 0;
     case SESSION_SINGLETON:
     case SESSION_SINGLETON_STATE:
     case SESSION_GENERATION:

@@ -36,15 +36,16 @@
  *
  *   QUEUE                         (no answer) as LOCK and PARK; an OFFER also
  *                                          comes where LOCK would be refused
- *   QUEUE_SHARED                  as QUEUE; the next CHAIN may be CHAIN_SHARED
+ *   QUEUE_DIRECT                  as QUEUE; the session can pass turns
  *   LOCK_OR_CHAIN                 as LOCK; after a CHAIN the session PARKs
  *                            <-   CHAIN    your turn, upon these pages. Then
  *                                          PROPOSE or UNLOCK, not both; a LOCK
  *                                          declines
- *                            <-   CHAIN_SHARED
- *                                          as CHAIN, with the images in memory
- *                                          whose descriptor comes with the
- *                                          connection's first such message
+ *                            <-   TURN     as CHAIN, with the pages in the
+ *                                          chain buffer, whose descriptor comes
+ *                                          along if the session lacks it
+ *   PASSED                        (no answer) the chain buffer has new records;
+ *                                          each is answered as a PROPOSE
  *   OUTCOME                  ->   COMMITTED | CONFLICT | UNKNOWN
  *                                          (may take long)
  *
@@ -91,7 +92,8 @@ enum session_kind {
     SESSION_QUEUE,   /* another one writes; I can build on its transaction */
     SESSION_OUTCOME, /* what became of a transaction of a chain? */
     SESSION_LOCK_OR_CHAIN,
-    SESSION_QUEUE_SHARED,
+    SESSION_QUEUE_DIRECT = 15,
+    SESSION_PASSED,
     SESSION_CHECKPOINT = 20,
     SESSION_CHECKPOINT_LOCK,
     SESSION_SINGLETON = 24,
@@ -107,7 +109,7 @@ enum session_kind {
     SESSION_FAILED,
     SESSION_TEXT,
     SESSION_CHAIN,
-    SESSION_CHAIN_SHARED,
+    SESSION_TURN = 76,
     SESSION_SINGLETON_STATE = 84
 };
 
@@ -207,7 +209,7 @@ struct session_chain {
     uint32_t page_size, db_pages;
     uint32_t count;
     const uint8_t *numbers; /* count little-endian u32, in any order */
-    const uint8_t *images;  /* count * page_size bytes; NULL in CHAIN_SHARED */
+    const uint8_t *images;  /* count * page_size bytes */
 };
 
 struct session_text {
@@ -242,6 +244,7 @@ struct session_message {
         struct session_resume resume;
         struct session_link link; /* OUTCOME */
         struct session_chain chain;
+        uint64_t ticket; /* TURN */
         struct session_text text;
         struct session_singleton singleton;
     };

@@ -128,6 +128,29 @@ static void on_propose(struct session *s, const struct session_propose *p)
     proposal_part(s, p);
 }
 
+/* The session may have taken its turn without asking. */
+void server_propose(struct session *s, const struct session_propose *m)
+{
+    conn_of(s)->request = SESSION_PROPOSE;
+    if (conn_may(conn_of(s)) != MAY_WRITE) {
+        proposal_refuse(s, REASON_READONLY,
+                        "this user may no longer write the database. Check the "
+                        "owner, group and mode of its file");
+    } else {
+        on_propose(s, m);
+    }
+}
+
+static void on_queue(struct session *s, bool passes_turns)
+{
+    bool may_write = changed_has_file(s, true) &&
+                     conn_may(conn_of(s)) == MAY_WRITE &&
+                     !session_is_deposed(s);
+
+    s->passes_turns = passes_turns && may_write;
+    slot_queue(s, may_write);
+}
+
 /* The answer may take a transaction of the node's own. */
 static void on_resume(struct session *s, const struct session_message *asked)
 {
@@ -248,11 +271,10 @@ int request(struct session *s, const struct session_message *m)
         on_lock(s, slot_lock_or_chain);
         return 0;
     case SESSION_QUEUE:
-    case SESSION_QUEUE_SHARED:
-        conn_of(s)->may_share = m->kind == SESSION_QUEUE_SHARED;
-        slot_queue(s, changed_has_file(s, true) &&
-                          conn_may(conn_of(s)) == MAY_WRITE &&
-                          !session_is_deposed(s));
+    case SESSION_QUEUE_DIRECT:
+        on_queue(s, m->kind == SESSION_QUEUE_DIRECT);
+        return 0;
+    case SESSION_PASSED: /* The server has received the records. */
         return 0;
     case SESSION_PARK:
         slot_park(s);

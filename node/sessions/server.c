@@ -39,7 +39,6 @@ static void on_conn_closed(uv_handle_t *h)
     struct conn *c = h->data;
 
     buf_close(&c->in);
-    shared_offer_close(c);
     free(c);
 }
 
@@ -130,13 +129,16 @@ void server_send(void *data, struct session *s, const struct session_message *m)
     struct buf out;
 
     (void)data;
-    if (c->closing ||
-        (m->kind == SESSION_CHAIN && shared_offer_send(c, &m->chain))) {
+    if (c->closing) {
         return;
     }
     buf_init(&out, SESSION_BYTES_MAX);
     if (session_encode(&reworded, &out) == 0) {
-        conn_write(c, out.data, out.len);
+        size_t sent = m->kind == SESSION_TURN ? chain_memory_send(c, &out) : 0;
+
+        if (sent < out.len) {
+            conn_write(c, out.data + sent, out.len - sent);
+        }
     }
     buf_close(&out);
 }
@@ -234,7 +236,7 @@ static int parse(struct conn *c, const uint8_t *bytes, size_t len, size_t *used)
         rv = session_decode(bytes + *used, len - *used, &m, &n);
         if (rv == 0) {
             *used += n;
-            c->request = m.kind;
+            c->request = m.kind == SESSION_PASSED ? c->request : m.kind;
             rv = request(&c->session, &m);
         }
     }
@@ -295,6 +297,7 @@ static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *b)
     struct conn *c = stream->data;
     int rv;
 
+    chain_receive(c->session.db); /* Its records precede its messages. */
     if (n < 0) {
         conn_close(c);
         return;
@@ -454,6 +457,7 @@ void server_drop_sessions(struct database *db)
         conn_close(conn_of(
             LIST_ENTRY(list_first(&db->sessions), struct session, link)));
     }
+    direct_close(db);
 }
 
 static void on_server_closed(uv_handle_t *h)

@@ -8,6 +8,10 @@
 int server_start(struct node *n, struct database *db, char *why, size_t size);
 void server_send(void *data, struct session *s,
                  const struct session_message *m);
+/* These three are described in struct db_env. */
+void server_propose(struct session *s, const struct session_propose *m);
+struct chain_buffer *server_new_chain_buffer(struct database *db);
+void server_free_chain_buffer(struct database *db);
 /* Answer the sessions whose wait is over (PRAGMA marmot_wait). */
 void server_step(struct database *db);
 /* The files beside the database get the rights that it has now. */

@@ -2,7 +2,7 @@
  *
  *   server.c     sockets: listening, connections, bytes in and out
  *   requests.c   what a session asks for, and whether it may
- *   shared_offer.c  the pages of a turn in a chain, without the socket
+ *   chain_memory.c  the memory that the writers of a chain share
  *   admission.c  how many connections there may be
  *   visitors.c   whose they are */
 #ifndef NODE_SESSIONS_SERVER_INTERNAL_H
@@ -43,9 +43,8 @@ struct conn {
     uint8_t request;        /* The kind of the last message received. */
     bool awaits_checkpoint; /* It waits for this writeback_request(): */
     uint32_t checkpoint;
-    bool has_local_lock; /* It has the slot for a checkpoint only. */
-    void *offer_memory;  /* The program has mapped it too; or NULL. */
-    bool may_share;      /* The next offer may overwrite that memory. */
+    bool has_local_lock;   /* It has the slot for a checkpoint only. */
+    bool has_chain_memory; /* It was sent the database's chain buffer. */
 };
 
 static inline struct conn *conn_of(struct session *s)
@@ -70,12 +69,11 @@ int slot_file_create(struct database *db, char *why, size_t size);
  * session and returns false. */
 bool slot_file_wake(struct conn *c);
 
-/* ---- shared_offer.c ---- */
+/* ---- chain_memory.c ---- */
 
-/* Sends a SESSION_CHAIN as SESSION_CHAIN_SHARED. Returns false, and has sent
- * nothing, if that is not possible. */
-bool shared_offer_send(struct conn *c, const struct session_chain *chain);
-void shared_offer_close(struct conn *c);
+/* If the session lacks the chain buffer, this sends the buffer's descriptor
+ * with `message`. Returns how many bytes it has sent. */
+size_t chain_memory_send(struct conn *c, const struct buf *message);
 
 /* ---- requests.c ---- */
 

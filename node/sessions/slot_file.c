@@ -29,6 +29,7 @@ static int map_slot(struct database *db, bool create)
 /* While no program is connected, the node keeps the slot in its own memory. */
 void server_rest(struct database *db)
 {
+    direct_close(db);
     if (db->slot_fd >= 0) {
         db->own_slot = *db->slot;
         slot_page_close(db->slot_fd, db->slot);

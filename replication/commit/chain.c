@@ -1,9 +1,11 @@
 /* What the transactions of a chain make of the database. */
 #include "replication/database.h"
+#include "replication/lease/lease.h"
 
 bool chain_is_idle(const struct database *db)
 {
-    return db->chain.writer == NULL && list_empty(&db->chain.proposals);
+    return db->chain.writer == NULL && !db->chain.direct.running &&
+           list_empty(&db->chain.proposals);
 }
 
 void chain_begin(struct database *db)
@@ -11,6 +13,7 @@ void chain_begin(struct database *db)
     struct chain *c = &db->chain;
 
     overlay_clear(&c->pages);
+    direct_end(db);
     c->length = 0;
     c->open = false;
     c->db = db->m->uuid;
@@ -24,7 +27,9 @@ void chain_extend(struct database *db, const struct proposal *p,
 {
     struct chain *c = &db->chain;
 
-    c->open = ++c->length < CHAIN_TOTAL_MAX && p->db_pages >= c->db_pages &&
+    c->length++;
+    c->direct.current = c->direct.receiving;
+    c->open = p->db_pages >= c->db_pages &&
               overlay_add(&c->pages, m, p->hashes, p->position.txid);
     c->token = p->token;
     c->position = p->position;
@@ -55,7 +60,8 @@ bool chain_leads_to(const struct database *db, const struct position *base)
 
 bool chain_is_written(const struct database *db)
 {
-    return db->chain.writer != NULL && db->copy.located && db->copy.scanned &&
+    return (db->chain.writer != NULL || db->chain.direct.running) &&
+           db->copy.located && db->copy.scanned &&
            (db->copy.state == DB_READY || db->copy.state == DB_PLACING) &&
            db->copy.at.position.txid >= db->chain.sure_txid &&
            chain_leads_to(db, &db->chain.position);
@@ -89,14 +95,47 @@ uint64_t chain_checksum(const struct database *db, const struct proposal *p,
     return sum;
 }
 
+struct session_chain chain_describe(struct database *db)
+{
+    struct chain *c = &db->chain;
+
+    c->sure_txid = db->copy.at.position.txid;
+    overlay_forget(&c->pages, c->sure_txid);
+    return (struct session_chain){
+        .link = {c->db, c->token, c->position.txid, c->sure_txid},
+        .until_us = lease_share(db),
+        .page_size = c->pages.page_size,
+        .db_pages = c->db_pages,
+        .count = c->pages.count,
+        .numbers = c->pages.numbers,
+        .images = c->pages.images};
+}
+
 static bool is_offered(const struct chain *c)
 {
     return c->writer != NULL && c->writer->turn == TURN_INVITED;
 }
 
+static bool offer_stands(const struct database *db)
+{
+    const struct chain *c = &db->chain;
+
+    return c->direct.running ? turn_is_reserved(db->slot, c->ticket)
+                             : slot_ticket(db->slot) == c->ticket;
+}
+
+/* Returns false if the session has taken the turn. */
+static bool take_offer_back(struct database *db)
+{
+    struct chain *c = &db->chain;
+
+    return c->direct.running ? turn_cancel(db->slot, c->ticket)
+                             : slot_take_ticket(db->slot, c->ticket);
+}
+
 void chain_look(struct database *db)
 {
-    if (is_offered(&db->chain) && slot_ticket(db->slot) != db->chain.ticket) {
+    if (is_offered(&db->chain) && !offer_stands(db)) {
         uint64_t since_us = db->chain.writer->since_us; /* about then */
         session_turn(db->chain.writer, TURN_OWNED);
         db->chain.writer->since_us = since_us;
@@ -106,12 +145,11 @@ void chain_look(struct database *db)
 bool chain_withdraw(struct database *db)
 {
     struct session *s = db->chain.writer;
+    bool withdrawn = is_offered(&db->chain) && take_offer_back(db);
 
-    if (!is_offered(&db->chain)) {
-        return false;
-    }
-    if (!slot_take_ticket(db->slot, db->chain.ticket)) {
-        session_turn(s, TURN_OWNED);
+    direct_withdraw(db);
+    if (!withdrawn) {
+        chain_look(db);
         return false;
     }
     db->chain.writer = NULL;

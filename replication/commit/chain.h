@@ -16,6 +16,8 @@
  * That position is a hash over its token: compare-and-swap accepts a
  * transaction only behind the very one that it has read.
  *
+ * The node offers each turn, or lets the writers pass it on (chain_direct.c).
+ *
  * It is at most CHAIN_LENGTH_MAX transactions ahead of the file.
  *
  * A chain ends at CHAIN_TOTAL_MAX, when another node wants the lease, when the
@@ -26,10 +28,24 @@
 
 #include "base/list.h"
 #include "replication/commit/overlay.h"
+#include "vfs/shared/chain_buffer.h"
+#include "vfs/shared/turn_word.h"
 
 struct database;
 struct proposal;
 struct session;
+
+struct chain_direct {
+    struct chain_buffer *buffer; /* It is NULL until a session needs it. */
+    int fd;                      /* db_env.new_chain_buffer owns this field. */
+    uint32_t page_size;
+    uint32_t records; /* The node has received or written so many. */
+    bool current;     /* The last of them is the chain's last transaction. */
+    bool running;     /* There may be turns that the node has not seen. */
+    bool receiving;
+    /* The last record arrived then, and followed one of another session. */
+    uint64_t contended_us;
+};
 
 struct chain {
     struct list proposals;  /* behind db->proposal, until they are answered */
@@ -45,6 +61,7 @@ struct chain {
     uint32_t db_pages;
     struct overlay pages; /* upon the file at `sure_txid`, or later */
     uint64_t sure_txid;
+    struct chain_direct direct;
 };
 
 /* ---- chain.c ---- */
@@ -63,6 +80,9 @@ bool chain_is_written(const struct database *db);
 /* The checksum of the database after `p`, which has all its pages. */
 uint64_t chain_checksum(const struct database *db, const struct proposal *p,
                         uint32_t db_pages);
+/* Forgets the pages that the file has, and describes the next turn. The result
+ * borrows the pages, and has no ticket. */
+struct session_chain chain_describe(struct database *db);
 /* Learn whether the turn that was offered has been taken. */
 void chain_look(struct database *db);
 /* Take an offer back: its session is the first in the queue again. False: there
@@ -74,7 +94,27 @@ bool chain_withdraw(struct database *db);
 void chain_step(struct database *db);
 /* `s` has left the slot and goes on as the writer of a new chain. */
 void chain_enter(struct session *s);
-/* `s` writes no more, and waits for no answer. */
-void chain_leave(struct session *s);
+/* `s` writes no more, and waits for no answer. If it is `gone`, its program may
+ * not know that yet. */
+void chain_leave(struct session *s, bool gone);
+
+/* ---- chain_direct.c ---- */
+/* Proposes the new records, and learns which session has the turn. Each step
+ * and each read from a session begins with this call. */
+void chain_receive(struct database *db);
+/* Offers the turn to chain.writer through the turn word. Returns false if the
+ * session must be sent the pages instead. */
+bool direct_invite(struct database *db, struct session *s);
+/* Opens or closes the turn word. `may_go_on` is true if another transaction may
+ * begin, and `on_its_way` if one is waiting for its commit. */
+void direct_step(struct database *db, bool may_go_on, bool on_its_way);
+/* After this call no session takes a turn until the next direct_step. */
+void direct_withdraw(struct database *db);
+/* The writer's turn ends without a record. */
+void direct_end_turn(struct session *s, bool gone);
+/* Sends the waiting sessions to the node's queue. No turn may be running. */
+void direct_end(struct database *db);
+/* Ends all turns at once, and frees the buffer. */
+void direct_close(struct database *db);
 
 #endif

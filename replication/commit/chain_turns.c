@@ -12,22 +12,30 @@ static bool is_on_its_way(const struct database *db)
            (db->owner != NULL && db->owner->turn == TURN_PROPOSING);
 }
 
-static bool may_offer(struct database *db)
+/* Returns true if another transaction may follow the present one. */
+static bool may_go_on(struct database *db)
 {
     const struct db_env *env = db->env;
     const struct chain *c = &db->chain;
 
-    return c->open && c->writer == NULL && is_on_its_way(db) &&
+    return c->open && c->length < CHAIN_TOTAL_MAX &&
            db->copy.state == DB_READY && !copy_is_busy(db) && !db->copy.stale &&
            gate_admits_writers(&db->copy.gate) &&
            db->copy.at.position.txid >= c->sure_txid &&
-           db->copy.at.position.txid < c->position.txid &&
            c->position.txid - db->copy.at.position.txid < CHAIN_LENGTH_MAX &&
            chain_leads_to(db, &c->position) && lease_allows_lock(db) &&
            !lease_is_due_back(db) && !slot_rests(db->slot) &&
            !database_disk_full(db, NULL, 0) && session_may_begin(db) &&
            !db->health.writes_refused && !restore_is_running(db->restore) &&
            env->quorum_fresh(env->data, db->group);
+}
+
+static bool may_offer(struct database *db)
+{
+    const struct chain *c = &db->chain;
+
+    return c->writer == NULL && !c->direct.running && is_on_its_way(db) &&
+           db->copy.at.position.txid < c->position.txid && may_go_on(db);
 }
 
 static void offer(struct database *db, struct session *s)
@@ -37,24 +45,17 @@ static void offer(struct database *db, struct session *s)
 
     ASSERT(c->open && c->writer == NULL);
     (void)slot_claim(db); /* its owner must not keep it */
-    c->sure_txid = db->copy.at.position.txid;
-    overlay_forget(&c->pages, c->sure_txid);
     c->writer = s;
-    c->ticket = s->id << 32 | ++c->offers;
     s->base = c->position;
     list_remove(&s->wait);
     session_turn(s, TURN_INVITED);
-    slot_set_ticket(db->slot, c->ticket);
-    m.chain = (struct session_chain){
-        .link = {c->db, c->token, c->position.txid, c->sure_txid},
-        .ticket = c->ticket,
-        .until_us = lease_share(db),
-        .page_size = c->pages.page_size,
-        .db_pages = c->db_pages,
-        .count = c->pages.count,
-        .numbers = c->pages.numbers,
-        .images = c->pages.images};
-    db->env->session_send(db->env->data, s, &m);
+    slot_set_ticket(db->slot, TICKET_GONE);
+    if (!direct_invite(db, s)) {
+        m.chain = chain_describe(db);
+        m.chain.ticket = c->ticket = s->id << 32 | ++c->offers;
+        slot_set_ticket(db->slot, c->ticket);
+        db->env->session_send(db->env->data, s, &m);
+    }
     FAILPOINT("node.chain_offered");
     db->env->wake_after(db->env->data, db, db->env->times.offer_us);
 }
@@ -82,12 +83,16 @@ void chain_step(struct database *db)
 
     slot_look(db);
     end_stale_offer(db);
+    if (db->chain.direct.running || db->chain.direct.current) {
+        direct_step(db, may_go_on(db), is_on_its_way(db));
+    }
     s = session_first_waiting(db);
     if (s != NULL && s->chains && s->turn != TURN_OFFERED && may_offer(db)) {
         offer(db, s);
     }
     if (chain_is_idle(db) && db->proposal == NULL) {
         db->chain.open = false;
+        direct_end(db);
         overlay_clear(&db->chain.pages);
         if (slot_ticket(db->slot) != TICKET_NO_CHAIN) {
             slot_set_ticket(db->slot, TICKET_NO_CHAIN);
@@ -103,13 +108,14 @@ void chain_enter(struct session *s)
     slot_set_ticket(s->db->slot, TICKET_GONE);
 }
 
-void chain_leave(struct session *s)
+void chain_leave(struct session *s, bool gone)
 {
     struct database *db = s->db;
     struct proposal *p = proposal_of(s);
 
     if (db->chain.writer == s) {
         db->chain.writer = NULL;
+        direct_end_turn(s, gone);
         slot_set_ticket(db->slot, TICKET_GONE);
     }
     if (p != NULL) {

@@ -9,14 +9,12 @@
 #include "base/invariant.h"
 #include "replication/commit/proposals.h"
 #include "replication/database.h"
+#include "vfs/shared/db_header.h"
 #include "vfs/shared/wal_format.h"
 #include "wire/entry.h"
 #include "wire/page.h"
 
 #define ENTRY_BYTES_MAX (PACKET_BYTES_MAX - 4096u)
-
-/* In page 1: the schema cookie, and the other numbers that pragmas set. */
-enum { SCHEMA_AT = 40, SCHEMA_BYTES = 32 };
 
 static struct proposal *proposal_new(struct session *s, uint64_t sequence)
 {
@@ -194,8 +192,8 @@ static bool keeps_schema(struct proposal *p, const struct session_propose *m)
 
     return m->count == 0 || p->numbers[0] != 1 ||
            (page_before(p, 1, before) &&
-            memcmp(before + SCHEMA_AT, m->images + SCHEMA_AT, SCHEMA_BYTES) ==
-                0);
+            memcmp(before + DB_SCHEMA_AT, m->images + DB_SCHEMA_AT,
+                   DB_SCHEMA_BYTES) == 0);
 }
 
 /* May others build upon it? A session that is alone pays nothing for that. */
@@ -237,7 +235,7 @@ static int take_part(struct proposal *p, const struct session_propose *m)
     if (rv == 0 && m->last) {
         p->db_pages = m->db_pages;
         p->complete = true;
-        if (may_lead(p, m)) {
+        if (db->chain.direct.receiving || may_lead(p, m)) {
             chain_extend(db, p, m);
         }
     }
@@ -258,7 +256,7 @@ void proposal_refuse(struct session *s, uint8_t reason, const char *text)
     struct session_message m = {.kind = SESSION_FAILED};
 
     if (session_is_chained(s)) {
-        chain_leave(s);
+        chain_leave(s, false);
     }
     m.refused.reason = reason;
     m.refused.text = text;
@@ -314,11 +312,14 @@ void proposal_part(struct session *s, const struct session_propose *m)
     }
     if (p->chained && m->last) {
         db->chain.writer = NULL;
+        direct_end_turn(s, false);
     }
     if (p->bad && m->last) {
         proposal_fail(db, p, p->bad_reason, text_of(p->bad_reason));
         return;
     }
-    chain_step(db);
-    proposal_step(db);
+    if (!db->chain.direct.receiving) {
+        chain_step(db);
+        proposal_step(db);
+    }
 }

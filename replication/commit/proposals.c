@@ -111,7 +111,8 @@ static void finish(struct database *db, struct proposal *p,
     struct session *s = part_with(p);
 
     proposal_drop(db, p);
-    if (chain_is_idle(db)) { /* so that it does not take itself for another */
+    /* The session must not take itself for another writer. */
+    if (db->chain.writer == NULL && list_empty(&db->chain.proposals)) {
         slot_set_ticket(db->slot, TICKET_NO_CHAIN);
     }
     tell(s, m);

@@ -46,7 +46,8 @@ struct session {
     uint64_t id;
     enum turn turn;
     bool welcomed;
-    bool chains; /* it can take its turn in a chain */
+    bool chains;       /* it can take its turn in a chain */
+    bool passes_turns; /* It can use the turn word and the chain buffer. */
     uint64_t dev, inode;
     uint32_t pid;                      /* as the session says, */
     uint32_t seen_pid;                 /* and as this node sees it; or 0 */

@@ -365,7 +365,7 @@ void slot_unlock(struct session *s, const struct session_unlock *u)
 
     FAILPOINT("node.unlock");
     if (session_is_chained(s)) {
-        chain_leave(s);
+        chain_leave(s, false);
         return;
     }
     if (s->turn == TURN_OFFERED && db->owner == NULL && db->keeper == NULL) {
@@ -395,7 +395,7 @@ void slot_gone(struct session *s)
     slot_look(db);
     list_remove(&s->wait);
     if (session_is_chained(s)) {
-        chain_leave(s);
+        chain_leave(s, true);
     }
     if (db->owner == s && s->turn == TURN_PROPOSING && db->proposal->complete &&
         !db->proposal->accepted) {

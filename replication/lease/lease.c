@@ -193,8 +193,6 @@ void lease_leader_changed(struct database *db)
 
 void lease_end_earlier(struct database *db, uint64_t term)
 {
-    const struct session *invited = db->chain.writer;
-
     if (!is_valid(db) || db->lease.term >= term) {
         return;
     }
@@ -202,9 +200,7 @@ void lease_end_earlier(struct database *db, uint64_t term)
     slot_set_lease(db->slot, db->lease.until_us);
     slot_allow(db->slot, 0);
     /* Older libraries know only the end that came with the invitation. */
-    if (invited != NULL && invited->turn == TURN_INVITED) {
-        (void)chain_withdraw(db);
-    }
+    (void)chain_withdraw(db);
     db->env->wake(db->env->data, db);
 }
 
@@ -213,6 +209,9 @@ void lease_end_earlier(struct database *db, uint64_t term)
 static void forget(struct database *db, uint64_t released)
 {
     slot_allow(db->slot, 0);
+    if (db->chain.direct.running) {
+        (void)chain_withdraw(db);
+    }
     db->lease =
         (struct lease_state){.released = released,
                              .used_us = db->lease.used_us,
@@ -278,8 +277,8 @@ static bool is_only_publishing(const struct database *db)
     while (p != NULL && p->accepted) {
         p = proposal_next(db, p);
     }
-    return p == NULL && db->chain.writer == NULL && db->owner != NULL &&
-           db->owner->turn == TURN_COMMITTING;
+    return p == NULL && db->chain.writer == NULL && !db->chain.direct.running &&
+           db->owner != NULL && db->owner->turn == TURN_COMMITTING;
 }
 
 /* A program at work keeps the lease however long that takes. One that has been
@@ -322,7 +321,8 @@ static uint64_t last_proposed_txid(const struct database *db)
 {
     uint64_t leader = db->env->leader(db->env->data, db->group), txid = 0;
 
-    if (db->chain.writer != NULL || db->keeper != NULL || db->orphan != 0 ||
+    if (db->chain.writer != NULL || db->chain.direct.running ||
+        db->keeper != NULL || db->orphan != 0 ||
         (db->owner != NULL && db->owner->turn == TURN_OWNED)) {
         return 0;
     }

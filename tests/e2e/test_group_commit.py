@@ -57,7 +57,7 @@ if sys.argv[2] == "no descriptors":
     resource.setrlimit(resource.RLIMIT_NOFILE, (free, free))
 with ThreadPoolExecutor(4) as pool:
     list(pool.map(count, connections))
-print(maps.read().count("marmot-offer"))
+print(maps.read().count("marmot-chain"))
 """
 
 

@@ -21,11 +21,20 @@
 #include "vfs/chain/guest_results.h"
 #include "vfs/client/guest_attached.h"
 #include "vfs/client/guest_code.h"
+#include "vfs/client/guest_direct.h"
 #include "vfs/client/guest_wait.h"
 
 #define UNCOMMITTED_READ "what a transaction has read is not committed"
 
 enum { WRITE = 0, READ0 = 3 };
+
+static bool offer_stands(const struct guest_client *c)
+{
+    uint64_t ticket = c->offer.chain.ticket;
+
+    return c->offer.direct ? turn_is_reserved(c->slot, ticket)
+                           : slot_ticket(c->slot) == ticket;
+}
 
 /* The snapshot is taken, under the real lock `slot`. */
 static bool begin_view(struct guest_db *db, int slot)
@@ -35,7 +44,7 @@ static bool begin_view(struct guest_db *db, int slot)
     c->parked = c->retries = false;
     c->declined = true; /* unless it gets the lock now */
     /* The ticket goes before the file gets anything that is not the chain's. */
-    if (slot_ticket(c->slot) != c->offer.chain.ticket ||
+    if (!offer_stands(c) ||
         guest_view_begin(&db->view, &c->offer, db->wal) != SQLITE_OK) {
         guest_offer_clear(&c->offer);
         return false;
@@ -80,24 +89,42 @@ static bool await_offer(struct guest_db *db)
     return false;
 }
 
+/* SQLite's own attempt follows, and must not find a turn that the node does not
+ * know about. */
+static void give_up_reservation(struct guest_client *c, uint64_t ticket)
+{
+    guest_offer_clear(&c->offer);
+    (void)turn_cancel(c->slot, ticket);
+    c->declined = false;
+}
+
+static bool lock_and_begin_view(struct guest_db *db)
+{
+    int mark = guest_view_lock_snapshot(&db->view);
+
+    if (mark >= 0 && !begin_view(db, READ0 + mark)) {
+        (void)unlock_read(db, READ0 + mark);
+    }
+    return db->view.active;
+}
+
 bool guest_chain_rejoin(struct guest_db *db)
 {
-    int mark;
+    struct guest_client *c = &db->client;
 
     if (db->busy.sleep == NULL || db->read_setting.level != READ_LOCAL ||
-        !guest_results_can_hold(db) || !guest_results_step_writes() ||
-        !guest_client_queue(&db->client) || !await_offer(db)) {
+        !guest_results_can_hold(db) || !guest_results_step_writes()) {
         return false;
     }
-    mark = guest_view_lock_snapshot(&db->view);
-    if (mark < 0) {
-        return false;
+    if (guest_direct_reserve(c)) {
+        uint64_t ticket = c->offer.chain.ticket;
+
+        if (lock_and_begin_view(db)) {
+            return true;
+        }
+        give_up_reservation(c, ticket);
     }
-    if (!begin_view(db, READ0 + mark)) {
-        (void)unlock_read(db, READ0 + mark);
-        return false;
-    }
-    return true;
+    return guest_client_queue(c) && await_offer(db) && lock_and_begin_view(db);
 }
 
 static int end(struct guest_db *db)
@@ -145,15 +172,17 @@ bool guest_chain_confirm(struct guest_db *db)
 static int take_ticket(struct guest_db *db)
 {
     const struct session_chain *offer = &db->view.offer.chain;
+    bool direct = db->view.offer.direct;
     struct guest_client *c = &db->client;
 
     if (c->slot == NULL || clock_us() >= offer->until_us ||
         slot_lease_expired(c->slot, clock_boot_us()) ||
-        !slot_take_ticket(c->slot, offer->ticket)) {
+        !(direct ? turn_take : slot_take_ticket)(c->slot, offer->ticket)) {
         guest_wait_skip();
         return SQLITE_BUSY_SNAPSHOT;
     }
     c->link = offer->link;
+    c->direct.ticket = direct && c->direct.buffer != NULL ? offer->ticket : 0;
     return SQLITE_OK;
 }
 

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
+#include "vfs/shared/db_header.h"
 #include "vfs/shared/wal_format.h"
 #include "vfs/shared/wal_index_block.h"
 
@@ -243,6 +244,28 @@ int guest_view_read(struct guest_view *v, void *bytes, int len, int64_t offset)
                            WAL_FRAME_HEADER_BYTES + within);
     }
     return file->pMethods->xRead(file, bytes, len, offset);
+}
+
+static bool keeps_schema(struct guest_view *v, const struct proposal_page *page)
+{
+    uint8_t before[DB_SCHEMA_BYTES];
+
+    return page->number != 1 ||
+           (page->image != NULL &&
+            guest_view_read(v, before, sizeof before, DB_SCHEMA_AT) ==
+                SQLITE_OK &&
+            memcmp(before, page->image + DB_SCHEMA_AT, sizeof before) == 0);
+}
+
+bool guest_view_is_extended_by(struct guest_view *v, const struct proposal *p)
+{
+    const struct session_chain *c = &v->offer.chain;
+    uint64_t pages = (uint64_t)c->count + p->count;
+
+    return v->active && p->count > 0 && p->db_pages >= c->db_pages &&
+           pages <= CHAIN_PAGES_MAX &&
+           pages * p->page_size <= CHAIN_BYTES_MAX &&
+           keeps_schema(v, &p->pages[0]);
 }
 
 void guest_view_end(struct guest_view *v)

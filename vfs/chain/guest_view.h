@@ -68,6 +68,8 @@ int guest_view_begin(struct guest_view *v, struct guest_offer *offer,
 int guest_view_write(struct guest_view *v, int64_t offset);
 /* Bytes of one page. */
 int guest_view_read(struct guest_view *v, void *bytes, int len, int64_t offset);
+/* Returns true if a view is active and the node can extend its chain by `p`. */
+bool guest_view_is_extended_by(struct guest_view *v, const struct proposal *p);
 /* Leaves an empty private index, for which SQLite asks for read mark 0. */
 void guest_view_end(struct guest_view *v);
 /* While n_private is not 0, SQLite must not be given a lock outside of a view.

@@ -10,6 +10,7 @@
 
 #include "base/err.h"
 #include "base/limits.h"
+#include "vfs/client/guest_direct.h"
 #include "vfs/client/guest_fork.h"
 #include "vfs/client/guest_socket.h"
 #include "vfs/client/guest_talk.h"
@@ -40,7 +41,7 @@ void guest_client_drop(struct guest_client *c)
     c->parked = false;
     c->granted = false;
     c->used = 0;
-    c->shared.current = false;
+    guest_direct_unmap(c);
     guest_offer_clear(&c->offer);
     buf_reset(&c->in);
     buf_reset(&c->out);
@@ -71,9 +72,6 @@ void guest_client_close(struct guest_client *c)
     guest_fork_forget(c);
     guest_client_drop(c);
     detach_slot(c);
-    if (c->shared.memory != NULL) {
-        munmap(c->shared.memory, CHAIN_BYTES_MAX);
-    }
     buf_close(&c->in);
     buf_close(&c->out);
 }

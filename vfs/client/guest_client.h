@@ -21,7 +21,8 @@
 #include "base/list.h"
 #include "vfs/client/guest_sidecars.h"
 #include "vfs/client/guest_sqlite.h"
-#include "vfs/shared/slot_word.h"
+#include "vfs/shared/chain_buffer.h"
+#include "vfs/shared/turn_word.h"
 #include "wire/session.h"
 
 #define CLIENT_TEXT_BYTES 512
@@ -35,6 +36,7 @@
 struct guest_offer {
     struct session_chain chain;
     void *memory; /* that it points into; NULL: there is none */
+    bool direct;  /* Its ticket is one of the turn word. */
 };
 
 static inline void guest_offer_clear(struct guest_offer *o)
@@ -80,13 +82,12 @@ struct guest_client {
     bool declined;        /* and has not used a turn in a chain since */
     bool retries;         /* SQLite has come from its busy handler */
     struct guest_offer offer;
-    /* The images of SESSION_CHAIN_SHARED. A view may read them for longer than
-     * the connection lasts. */
     struct {
-        void *memory; /* CHAIN_BYTES_MAX bytes, or NULL. */
-        bool current; /* It came with the present connection. */
-        bool failed;  /* It could not be mapped, and is not asked for again. */
-    } shared;
+        struct chain_buffer *buffer; /* It came with this connection. */
+        uint64_t ticket;      /* The session has taken this turn; or 0. */
+        bool welcome;         /* Its last transaction committed in a chain. */
+        bool failed;          /* The buffer could not be mapped. */
+    } direct;                 /* guest_direct.h */
     bool chained;             /* what is `granted` is a turn in a chain, */
     struct session_link link; /* behind this transaction */
 
@@ -111,6 +112,7 @@ struct proposal {
     const struct proposal_page *pages;
     int (*read)(void *arg, uint32_t frame, uint8_t *image);
     void *arg;
+    bool extends_chain; /* The next writer of its chain may build on it. */
 };
 
 void guest_client_init(struct guest_client *c, const char *path);
@@ -178,6 +180,8 @@ void guest_client_unlock(struct guest_client *c, enum unlock_kind kind,
 bool guest_client_chains(const struct guest_client *c);
 /* Has an offer been read together with an answer? No poll tells of that. */
 bool guest_client_has_news(const struct guest_client *c);
+/* Returns true if the session is connected, and nothing is asked or unread. */
+bool guest_client_is_quiet(struct guest_client *c);
 /* Joins the node's queue without waiting, if another session is writing and
  * this one has not asked yet. Returns true if it is parked now. */
 bool guest_client_queue(struct guest_client *c);

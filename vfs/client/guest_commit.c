@@ -11,6 +11,7 @@
 #include "base/failpoint.h"
 #include "base/limits.h"
 #include "vfs/client/guest_attached.h"
+#include "vfs/client/guest_direct.h"
 #include "vfs/client/guest_propose.h"
 #include "vfs/client/guest_socket.h"
 #include "vfs/client/guest_talk.h"
@@ -190,7 +191,11 @@ int guest_client_propose(struct guest_client *c, const struct proposal *p)
     }
     c->token.sequence++;
     FAILPOINT("guest.propose");
-    rc = guest_propose_send(c->fd, p, c->token.sequence, c->answer_ms, &sent);
+    rc = guest_direct_propose(c, p);
+    if (rc == ERR_FULL) {
+        rc = guest_propose_send(c->fd, p, c->token.sequence, c->answer_ms,
+                                &sent);
+    }
     if (rc == 0) {
         return commit_answer(c, p);
     }

@@ -303,11 +303,15 @@ static int hook_propose(void *arg, const struct proposal *p, uint32_t frame)
         rc = prepare_wal(db, p, frame);
     }
     if (rc == 0) {
-        rc = guest_client_propose(&db->client, p);
+        struct proposal checked = *p;
+
+        checked.extends_chain = guest_view_is_extended_by(&db->view, p);
+        rc = guest_client_propose(&db->client, &checked);
     }
     if (rc != 0) {
         guest_db_refused(db, "a commit failed", rc);
     }
+    db->client.direct.welcome = rc == 0 && db->view.active;
     db->commit_frame = frame;
     db->checkpoint.committed = rc == 0;
     return rc;

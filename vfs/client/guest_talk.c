@@ -4,13 +4,13 @@
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/mman.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/clock.h"
 #include "base/err.h"
 #include "base/limits.h"
+#include "vfs/client/guest_direct.h"
 #include "vfs/client/guest_folder.h"
 #include "vfs/client/guest_private.h"
 #include "vfs/client/guest_singleton.h"
@@ -58,38 +58,23 @@ static int keep_offer(struct guest_client *c, const struct session_chain *chain)
     uint8_t *memory = buf_take(&c->in, &len);
 
     guest_offer_clear(&c->offer);
-    c->offer = (struct guest_offer){*chain, memory};
+    c->offer = (struct guest_offer){.chain = *chain, .memory = memory};
     c->used = 0;
     return buf_append(&c->in, memory + used, len - used);
 }
 
-/* Callers see a shared offer as SESSION_CHAIN. If its memory could not be
- * mapped, they see SESSION_OFFER, and the next request declines the turn. */
+/* Callers see SESSION_TURN as SESSION_CHAIN. If its pages cannot be read, they
+ * see SESSION_OFFER, and the next request declines the turn. */
 static int take_message(struct guest_client *c, struct session_message *m)
 {
-    if (m->kind == SESSION_CHAIN_SHARED && c->shared.current) {
-        m->kind = SESSION_CHAIN;
-        m->chain.images = c->shared.memory;
-    } else if (m->kind == SESSION_CHAIN_SHARED) {
-        m->kind = SESSION_OFFER;
-        c->shared.failed = c->declined = true;
+    if (m->kind == SESSION_TURN) {
+        bool accepted = guest_direct_accept(c, m->ticket);
+
+        m->kind = accepted ? SESSION_CHAIN : SESSION_OFFER;
+        c->declined = c->declined || !accepted;
+        return 0;
     }
     return m->kind == SESSION_CHAIN ? keep_offer(c, &m->chain) : 0;
-}
-
-static void map_shared(struct guest_client *c, int fd)
-{
-    void *memory = mmap(NULL, CHAIN_BYTES_MAX, PROT_READ, MAP_SHARED, fd, 0);
-
-    close(fd);
-    if (memory == MAP_FAILED) {
-        return;
-    }
-    if (c->shared.memory != NULL) {
-        munmap(c->shared.memory, CHAIN_BYTES_MAX);
-    }
-    c->shared.memory = memory;
-    c->shared.current = true;
 }
 
 static int receive(struct guest_client *c, uint64_t deadline_us)
@@ -98,7 +83,7 @@ static int receive(struct guest_client *c, uint64_t deadline_us)
     int rc = guest_socket_receive(c->fd, &c->in, deadline_us, &passed);
 
     if (passed >= 0) {
-        map_shared(c, passed);
+        guest_direct_map(c, passed);
     }
     return rc;
 }

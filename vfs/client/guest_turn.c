@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/err.h"
 #include "base/failpoint.h"
+#include "vfs/client/guest_direct.h"
 #include "vfs/client/guest_socket.h"
 #include "vfs/client/guest_talk.h"
 #include "vfs/client/guest_wait.h"
@@ -57,11 +58,22 @@ bool guest_client_chains(const struct guest_client *c)
            slot_chains(c->slot, c->token.start);
 }
 
+/* Returns the session that has, or is offered, a turn in a chain; or 0. */
+static uint32_t turn_holder(const struct guest_client *c)
+{
+    uint32_t session = (uint32_t)(slot_ticket(c->slot) >> 32);
+
+    return session == 0 && slot_passes_turns(c->slot, c->token.start)
+               ? turn_look(c->slot).session
+               : session;
+}
+
 bool guest_client_another_writes(const struct guest_client *c)
 {
-    return c->slot != NULL && (slot_is_anothers(c->slot, c->session) ||
-                               (slot_chains(c->slot, c->token.start) &&
-                                slot_ticket(c->slot) != TICKET_NO_CHAIN));
+    return c->slot != NULL &&
+           (slot_is_anothers(c->slot, c->session) ||
+            (slot_chains(c->slot, c->token.start) &&
+             (slot_ticket(c->slot) != TICKET_NO_CHAIN || turn_holder(c) != 0)));
 }
 
 /* For how long the first attempt waits. */
@@ -174,7 +186,7 @@ bool guest_client_has_offer(struct guest_client *c)
     if (!guest_client_chains(c)) {
         return false;
     }
-    if (c->offer.memory == NULL && slot_ticket(c->slot) >> 32 == c->session &&
+    if (c->offer.memory == NULL && turn_holder(c) == c->session &&
         guest_socket_is(c->fd, c->inode) && guest_talk_next(c, 0, &m) == 0 &&
         m.kind != SESSION_CHAIN) {
         c->asked_us = 0; /* whatever it was, it is told again */
@@ -182,22 +194,27 @@ bool guest_client_has_offer(struct guest_client *c)
     return c->offer.memory != NULL;
 }
 
-/* No view is active, so the node may overwrite the shared images. */
+bool guest_client_is_quiet(struct guest_client *c)
+{
+    return !c->asked && c->in.len <= c->used && look_at_line(c) == LINE_QUIET;
+}
+
+static int send_queue(struct guest_client *c)
+{
+    return send_kind(
+        c, guest_direct_is_possible(c) ? SESSION_QUEUE_DIRECT : SESSION_QUEUE);
+}
+
 bool guest_client_queue(struct guest_client *c)
 {
-    bool shares;
-
-    if (c->asked || c->fd < 0 || c->greeting || !guest_client_chains(c) ||
-        !guest_client_another_writes(c) || c->in.len > c->used ||
-        look_at_line(c) != LINE_QUIET) {
+    if (!guest_client_chains(c) || !guest_client_another_writes(c) ||
+        !guest_client_is_quiet(c)) {
         return false;
     }
     c->asked = true;
     c->asked_us = clock_us();
-    shares = !c->shared.failed && slot_shares_offers(c->slot, c->token.start);
     guest_offer_clear(&c->offer);
-    c->parked =
-        send_kind(c, shares ? SESSION_QUEUE_SHARED : SESSION_QUEUE) == 0;
+    c->parked = send_queue(c) == 0;
     if (!c->parked) {
         guest_client_drop(c);
     }
@@ -223,7 +240,7 @@ static int attempt(struct guest_client *c, bool retries,
     c->asked_us = clock_us();
     c->parked = c->granted = false;
     if (first && guest_client_chains(c) && guest_client_another_writes(c)) {
-        rc = send_kind(c, SESSION_QUEUE);
+        rc = send_queue(c);
         return rc == 0 ? parked(c) : guest_talk_broken(c, rc);
     }
     rc = ask_for_lock(c, patience, &m);
@@ -354,6 +371,7 @@ void guest_client_leave_chain(struct guest_client *c)
         guest_client_drop(c);
     }
     c->granted = c->chained = c->resumed = false;
+    c->direct.ticket = 0;
 }
 
 static int ask_to_read(struct guest_client *c,

@@ -41,4 +41,8 @@ static inline void db_header_count_change(uint8_t *header)
     }
 }
 
+/* A chain must not change these bytes of page 1: the schema cookie, and the
+ * other numbers that pragmas set. */
+enum { DB_SCHEMA_AT = 40, DB_SCHEMA_BYTES = 32 };
+
 #endif

@@ -270,7 +270,8 @@ void slot_reset(struct slot_page *page, uint64_t start)
     slot_set_fresh(page, 0);
     slot_set_paused(page, 0);
     __atomic_store_n(&page->checkpoint_start, start, __ATOMIC_SEQ_CST);
-    __atomic_store_n(&page->shared_offers_start, start, __ATOMIC_SEQ_CST);
+    __atomic_store_n(&page->turn, 0, __ATOMIC_SEQ_CST);
+    __atomic_store_n(&page->turn_start, start, __ATOMIC_SEQ_CST);
     __atomic_store_n(&page->fresh_start, start, __ATOMIC_SEQ_CST);
     slot_set_ticket(page, TICKET_NO_CHAIN);
     slot_clear(page);
@@ -387,10 +388,9 @@ bool slot_chains(const struct slot_page *page, uint64_t start)
             __atomic_load_n(&page->old_chain_start, __ATOMIC_SEQ_CST) == start);
 }
 
-bool slot_shares_offers(const struct slot_page *page, uint64_t start)
+bool slot_passes_turns(const struct slot_page *page, uint64_t start)
 {
-    return __atomic_load_n(&page->shared_offers_start, __ATOMIC_SEQ_CST) ==
-           start;
+    return __atomic_load_n(&page->turn_start, __ATOMIC_SEQ_CST) == start;
 }
 
 void slot_allow_chains(struct slot_page *page, uint64_t start)

@@ -82,8 +82,10 @@ struct slot_page {
     uint64_t checkpoint_start;
     /* A writer that has committed begins nothing new until then. */
     uint64_t paused_until_us;
-    /* Equals `start` if the running node takes SESSION_QUEUE_SHARED. */
-    uint64_t shared_offers_start;
+    uint64_t old_offers_start; /* Only earlier releases use it. */
+    /* Equals `start` if the running node takes SESSION_QUEUE_DIRECT. */
+    uint64_t turn_start;
+    uint64_t turn; /* turn_word.h owns it. */
 };
 
 enum { TICKET_NO_CHAIN, TICKET_GONE };
@@ -189,7 +191,7 @@ void slot_set_paused(struct slot_page *page, uint64_t until_us);
 
 /* Does this start of the node take SESSION_QUEUE and SESSION_OUTCOME? */
 bool slot_chains(const struct slot_page *page, uint64_t start);
-bool slot_shares_offers(const struct slot_page *page, uint64_t start);
+bool slot_passes_turns(const struct slot_page *page, uint64_t start);
 void slot_allow_chains(struct slot_page *page, uint64_t start);
 uint64_t slot_ticket(const struct slot_page *page);
 void slot_set_ticket(struct slot_page *page, uint64_t ticket);

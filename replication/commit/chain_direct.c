@@ -1,0 +1,239 @@
+/* Turns that the writers of a chain pass to each other (vfs/shared/turn_word.h
+ * and chain_buffer.h).
+ *
+ * An invitation opens the turn word. From then on the node learns of turns
+ * afterwards, and treats each record as a turn that it had offered and a
+ * PROPOSE. It keeps the word open only while it could offer a turn itself and
+ * its own queue is empty.
+ *
+ * A session passes the turn only behind a transaction that can extend a chain.
+ * If the node refuses that transaction anyway, its successors fail with it. */
+#include "base/invariant.h"
+#include "replication/database.h"
+#include "replication/lease/lease.h"
+
+static uint64_t ticket_of(const struct session *s)
+{
+    return turn_ticket((uint32_t)s->id, s->db->chain.direct.records);
+}
+
+/* A session that has lost its turn may still be writing a record, so the next
+ * turns use other memory. */
+static void retire_buffer(struct database *db)
+{
+    struct chain_direct *d = &db->chain.direct;
+
+    if (d->buffer != NULL) {
+        chain_buffer_retire(d->buffer);
+        db->env->free_chain_buffer(db);
+        d->buffer = NULL;
+    }
+    d->current = false;
+}
+
+void direct_end(struct database *db)
+{
+    turn_end(db->slot);
+    db->chain.direct.running = db->chain.direct.current = false;
+}
+
+void direct_close(struct database *db)
+{
+    direct_end(db);
+    retire_buffer(db);
+}
+
+/* ---- receiving ----------------------------------------------------------- */
+
+/* Makes a session the chain's writer. Returns NULL if it cannot be that. */
+static struct session *adopt(struct database *db, uint32_t number)
+{
+    struct session *s = db->chain.writer;
+
+    if (s != NULL) {
+        return (uint32_t)s->id == number && s->turn == TURN_OWNED ? s : NULL;
+    }
+    for (struct list *l = db->sessions.next; l != &db->sessions; l = l->next) {
+        s = LIST_ENTRY(l, struct session, link);
+        if ((uint32_t)s->id == number && s->passes_turns &&
+            s->turn <= TURN_PARKED) {
+            list_remove(&s->wait);
+            session_turn(s, TURN_NONE);
+            session_turn(s, TURN_WAITING);
+            session_turn(s, TURN_OWNED);
+            s->base = db->chain.position;
+            db->chain.writer = s;
+            slot_set_ticket(db->slot, TICKET_GONE);
+            return s;
+        }
+    }
+    return NULL;
+}
+
+static void receive_record(struct database *db)
+{
+    static struct chain_pages pages;
+    struct chain *c = &db->chain;
+    uint64_t txid = c->position.txid + 1, previous = c->token.session;
+    struct chain_record r;
+    bool valid = chain_buffer_get(c->direct.buffer, c->direct.records,
+                                  c->direct.page_size, &r, &pages);
+    struct session *s = valid && r.txid == txid ? adopt(db, r.session) : NULL;
+
+    c->direct.records = (c->direct.records + 1) & TURN_RECORDS_MASK;
+    if (s != NULL) {
+        const struct session_propose m = {.page_size = c->direct.page_size,
+                                          .db_pages = r.db_pages,
+                                          .count = r.count,
+                                          .sequence = r.sequence,
+                                          .last = true,
+                                          .numbers = pages.numbers,
+                                          .images = pages.images};
+        db->env->session_propose(s, &m);
+        c->direct.contended_us =
+            s->id == previous ? 0 : db->env->now_us(db->env->data);
+    }
+    if (c->position.txid != txid || !c->open) {
+        /* No proposal leads to this position, so the successors fail. */
+        c->position = (struct position){.txid = txid};
+        c->open = false;
+    }
+}
+
+void chain_receive(struct database *db)
+{
+    struct chain *c = &db->chain;
+    struct chain_direct *d = &c->direct;
+    struct turn_state turn;
+    uint32_t arrived;
+
+    if (!d->running) {
+        return;
+    }
+    chain_buffer_expect_notice(d->buffer);
+    turn = turn_look(db->slot);
+    chain_look(db);
+    arrived = (turn.records - d->records) & TURN_RECORDS_MASK;
+    if (!turn.active || arrived > CHAIN_BUFFER_RECORDS) {
+        c->open = false; /* A program has overwritten the word. */
+        direct_close(db);
+        return;
+    }
+    d->receiving = true;
+    while (d->running && d->records != turn.records) {
+        receive_record(db);
+    }
+    d->receiving = false;
+    if (d->running && turn.taken && c->writer == NULL && adopt(db, turn.session) == NULL &&
+        turn_release(db->slot, turn_ticket(turn.session, turn.records))) {
+        direct_close(db);
+    }
+    if (arrived > 0) {
+        db->env->wake(db->env->data, db);
+    }
+}
+
+/* ---- steering ------------------------------------------------------------ */
+
+/* Publishes how far the file is. If the buffer lacks the chain's last
+ * transaction, it is seeded, and no turn may be running. */
+static void publish(struct database *db)
+{
+    struct chain_direct *d = &db->chain.direct;
+    struct session_chain chain = chain_describe(db);
+
+    if (!d->current) {
+        chain_buffer_seed(d->buffer, d->records, &chain);
+        d->records = (d->records + 1) & TURN_RECORDS_MASK;
+        d->page_size = chain.page_size;
+        d->current = true;
+    }
+    chain_buffer_advance(d->buffer, chain.link.sure_txid, chain.until_us);
+}
+
+bool direct_invite(struct database *db, struct session *s)
+{
+    struct chain_direct *d = &db->chain.direct;
+    struct session_message m = {.kind = SESSION_TURN};
+
+    ASSERT(!d->running);
+    if (s->passes_turns && d->buffer == NULL) {
+        d->buffer = db->env->new_chain_buffer(db);
+    }
+    if (!s->passes_turns || d->buffer == NULL) {
+        direct_end(db);
+        return false;
+    }
+    publish(db);
+    d->running = true;
+    m.ticket = db->chain.ticket = ticket_of(s);
+    turn_invite(db->slot, m.ticket);
+    db->env->session_send(db->env->data, s, &m);
+    return true;
+}
+
+void direct_end_turn(struct session *s, bool gone)
+{
+    struct database *db = s->db;
+    struct chain_direct *d = &db->chain.direct;
+
+    if (d->running && !d->receiving && turn_release(db->slot, ticket_of(s)) &&
+        gone) {
+        direct_close(db);
+    }
+}
+
+/* The node knows of every turn, and no session can begin another. */
+static bool has_stopped(const struct database *db, struct turn_state turn)
+{
+    return db->chain.writer == NULL && !turn.reserved && !turn.taken &&
+           turn.records == db->chain.direct.records;
+}
+
+void direct_withdraw(struct database *db)
+{
+    if (db->chain.direct.running) {
+        (void)turn_withdraw(db->slot);
+    }
+}
+
+/* Writers that were all answered at once return within a moment. */
+static bool awaits_writers(struct database *db)
+{
+    uint64_t contended_us = db->chain.direct.contended_us;
+    uint64_t age = db->env->now_us(db->env->data) - contended_us;
+    uint64_t most = 2 * db->env->times.gather_us;
+
+    if (contended_us == 0 || age >= most) {
+        return false;
+    }
+    db->env->wake_after(db->env->data, db, most - age);
+    return true;
+}
+
+/* A reservation that is never used ends when the chain has drained. */
+void direct_step(struct database *db, bool may_go_on, bool on_its_way)
+{
+    struct chain *c = &db->chain;
+    struct chain_direct *d = &c->direct;
+    bool wanted = on_its_way || c->writer != NULL;
+
+    if (!d->running && c->writer != NULL) {
+        return;
+    }
+    wanted = wanted || awaits_writers(db);
+    if (may_go_on && wanted && list_empty(&db->waiters) && d->current) {
+        publish(db);
+        d->running = true;
+        turn_open(db->slot);
+    } else if (d->running) {
+        d->running = !has_stopped(
+            db, wanted ? turn_close(db->slot) : turn_withdraw(db->slot));
+    }
+    if (d->running) {
+        /* A session can be suspended before it has notified the node. */
+        db->env->wake_after(db->env->data, db, db->env->times.offer_us);
+    } else if (!d->current) {
+        direct_end(db); /* The next invitation seeds the buffer. */
+    }
+}
