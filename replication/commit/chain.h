@@ -20,7 +20,7 @@
  *
  * It is at most CHAIN_LENGTH_MAX transactions ahead of the file.
  *
- * A chain ends at CHAIN_TOTAL_MAX, when another node wants the lease, when the
+ * A chain ends for a checkpoint, when another node wants the lease, when the
  * next in the queue cannot take part, and with a transaction that is large,
  * makes the database smaller or changes its schema. */
 #ifndef REPLICATION_CHAIN_H
@@ -43,6 +43,7 @@ struct chain_direct {
     bool current;     /* The last of them is the chain's last transaction. */
     bool running;     /* There may be turns that the node has not seen. */
     bool receiving;
+    bool has_checked_file; /* One check serves the records of one look. */
     /* The last record arrived then, and followed one of another session. */
     uint64_t contended_us;
 };

@@ -100,6 +100,25 @@ static void receive_record(struct database *db)
     }
 }
 
+/* A proposal that has just left brings the next step with its commit. Until
+ * then records gather in the buffer, and their sessions need not wake the node.
+ */
+static bool looks_again_soon(struct database *db)
+{
+    uint64_t now = db->env->now_us(db->env->data);
+
+    for (const struct proposal *p = proposal_next(db, NULL); p != NULL;
+         p = proposal_next(db, p)) {
+        uint64_t until = p->sent_us + db->env->times.gather_us;
+
+        if (p->sent && !p->accepted && now < until) {
+            db->env->wake_after(db->env->data, db, until - now);
+            return true;
+        }
+    }
+    return false;
+}
+
 void chain_receive(struct database *db)
 {
     struct chain *c = &db->chain;
@@ -110,7 +129,9 @@ void chain_receive(struct database *db)
     if (!d->running) {
         return;
     }
-    chain_buffer_expect_notice(d->buffer);
+    if (!looks_again_soon(db)) {
+        chain_buffer_expect_notice(d->buffer);
+    }
     turn = turn_look(db->slot);
     chain_look(db);
     arrived = (turn.records - d->records) & TURN_RECORDS_MASK;
@@ -120,11 +141,13 @@ void chain_receive(struct database *db)
         return;
     }
     d->receiving = true;
+    d->has_checked_file = false;
     while (d->running && d->records != turn.records) {
         receive_record(db);
     }
     d->receiving = false;
-    if (d->running && turn.taken && c->writer == NULL && adopt(db, turn.session) == NULL &&
+    if (d->running && turn.taken && c->writer == NULL &&
+        adopt(db, turn.session) == NULL &&
         turn_release(db->slot, turn_ticket(turn.session, turn.records))) {
         direct_close(db);
     }
