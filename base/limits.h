@@ -27,11 +27,14 @@
 /* One message on a session's socket: a part, its page numbers, a header. */
 #define SESSION_BYTES_MAX (2u << 20)
 
+/* At this length the WAL is checkpointed even while programs write. */
+#define CHECKPOINT_DUE_FRAMES 3000u
+
 /* Group commit. Transactions of a chain that the file lacks: fewer than
  * TOKEN_RING, so that the log can tell the outcome of each. */
 #define CHAIN_LENGTH_MAX 48u
-/* All transactions of a chain. A checkpoint can start only between chains. */
-#define CHAIN_TOTAL_MAX 512u
+/* A chain may have so many transactions although a checkpoint is due. */
+#define CHAIN_TOTAL_MIN 512u
 /* Pages that they have changed and the file lacks. Each writer is given all of
  * them: more would cost what the chain saves. */
 #define CHAIN_PAGES_MAX 64u

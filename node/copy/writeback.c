@@ -29,7 +29,6 @@
 #include "replication/commit/slot_kept.h"
 
 #define QUIET_FRAMES 1000u /* as SQLite's own wal_autocheckpoint */
-#define FULL_FRAMES 3000u
 #define QUIET_US 100000u
 #define URGENT_US 10000u /* During a pause, a copy is tried this often. */
 #define IDLE_US 700000u
@@ -204,7 +203,7 @@ static bool is_worth_it(struct database *db, uint32_t frames)
     uint64_t quiet = quiet_us(db, frames);
     uint64_t enough = frames >= QUIET_FRAMES ? QUIET_US : IDLE_US;
 
-    if (frames >= FULL_FRAMES || db->wal.written_back) {
+    if (frames >= CHECKPOINT_DUE_FRAMES || db->wal.written_back) {
         return true;
     }
     if (quiet < enough) {
@@ -257,7 +256,7 @@ static bool is_idle(const struct database *db, uint32_t frames,
 static bool is_queued(const struct database *db, uint32_t frames)
 {
     uint32_t enough = db->entry.checkpoint_queue == QUEUED_LARGE
-                          ? 2 * FULL_FRAMES
+                          ? 2 * CHECKPOINT_DUE_FRAMES
                           : QUIET_FRAMES;
 
     return (db->entry.checkpoint_queue == QUEUED_SMALL ||
@@ -319,7 +318,7 @@ static uint64_t small_wait_us(const struct node *n, uint64_t now_us)
  * time, unless it cannot wait. */
 static bool is_its_turn(const struct node *n, const struct database *db)
 {
-    if (db->wal.written_back || db->wal.frames >= 2 * FULL_FRAMES) {
+    if (db->wal.written_back || db->wal.frames >= 2 * CHECKPOINT_DUE_FRAMES) {
         return true;
     }
     if (n->writing_back > 0 || !is_small(db)) {

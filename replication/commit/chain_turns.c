@@ -12,14 +12,21 @@ static bool is_on_its_way(const struct database *db)
            (db->owner != NULL && db->owner->turn == TURN_PROPOSING);
 }
 
+/* A checkpoint can start only between chains. */
+static bool yields_to_checkpoint(const struct database *db)
+{
+    return db->chain.length >= CHAIN_TOTAL_MIN &&
+           db->wal.frames >= CHECKPOINT_DUE_FRAMES;
+}
+
 /* Returns true if another transaction may follow the present one. */
 static bool may_go_on(struct database *db)
 {
     const struct db_env *env = db->env;
     const struct chain *c = &db->chain;
 
-    return c->open && c->length < CHAIN_TOTAL_MAX &&
-           db->copy.state == DB_READY && !copy_is_busy(db) && !db->copy.stale &&
+    return c->open && !yields_to_checkpoint(db) && db->copy.state == DB_READY &&
+           !copy_is_busy(db) && !db->copy.stale &&
            gate_admits_writers(&db->copy.gate) &&
            db->copy.at.position.txid >= c->sure_txid &&
            c->position.txid - db->copy.at.position.txid < CHAIN_LENGTH_MAX &&

@@ -176,7 +176,7 @@ static void a_chain_follows_the_file_until_its_end(void **state)
     world_deliver(w);
     guest_told(waiting, SESSION_COMMITTED);
     guest_unlock(w, waiting, UNLOCK_PUBLISHED);
-    for (unsigned i = 2; i < CHAIN_TOTAL_MAX; i++) {
+    for (unsigned i = 2; i < 2 * CHAIN_TOTAL_MIN; i++) {
         struct guest *next = waiting;
         waiting = writing;
         writing = next;
@@ -187,6 +187,7 @@ static void a_chain_follows_the_file_until_its_end(void **state)
         world_deliver(w);
         guest_told(waiting, SESSION_COMMITTED);
     }
+    w->db.wal.frames = CHECKPOINT_DUE_FRAMES;
     slot_queue(&waiting->session, true);
     world_settle(w);
     guest_not_told(waiting);
