@@ -55,8 +55,7 @@ static struct session *adopt(struct database *db, uint32_t number)
     }
     for (struct list *l = db->sessions.next; l != &db->sessions; l = l->next) {
         s = LIST_ENTRY(l, struct session, link);
-        if ((uint32_t)s->id == number && s->passes_turns &&
-            s->turn <= TURN_PARKED) {
+        if ((uint32_t)s->id == number && s->turn <= TURN_PARKED) {
             list_remove(&s->wait);
             session_turn(s, TURN_NONE);
             session_turn(s, TURN_WAITING);
@@ -129,13 +128,14 @@ void chain_receive(struct database *db)
     if (!d->running) {
         return;
     }
-    if (!looks_again_soon(db)) {
+    if (!list_empty(&db->waiters) || !looks_again_soon(db)) {
         chain_buffer_expect_notice(d->buffer);
     }
     turn = turn_look(db->slot);
     chain_look(db);
     arrived = (turn.records - d->records) & TURN_RECORDS_MASK;
-    if (!turn.active || arrived > CHAIN_BUFFER_RECORDS) {
+    if (!turn.active || (turn.reserved && turn.taken) ||
+        arrived > CHAIN_BUFFER_RECORDS) {
         c->open = false; /* A program has overwritten the word. */
         direct_close(db);
         return;
@@ -170,6 +170,9 @@ static void publish(struct database *db)
         d->records = (d->records + 1) & TURN_RECORDS_MASK;
         d->page_size = chain.page_size;
         d->current = true;
+    }
+    if (!d->running) {
+        chain_buffer_expect_notice(d->buffer);
     }
     chain_buffer_advance(d->buffer, chain.link.sure_txid, chain.until_us);
 }

@@ -211,13 +211,17 @@ bool chain_buffer_get(const struct chain_buffer *b, uint32_t index,
                       struct chain_pages *pages)
 {
     *r = record_at(b, index);
-    if (!fits_a_turn(r->count, page_size)) {
+    if (!fits_a_turn(r->count, page_size) || !page_number_valid(r->db_pages)) {
         return false;
     }
     for (size_t i = 0; i < r->count; i++) {
         uint32_t slot = (r->first + (uint32_t)i) % capacity(page_size);
+        uint32_t number = LOAD(b->numbers[slot]);
 
-        put_le32(pages->numbers + 4 * i, LOAD(b->numbers[slot]));
+        if (!page_number_valid(number)) {
+            return false;
+        }
+        put_le32(pages->numbers + 4 * i, number);
         memcpy(pages->images + i * page_size, image_at(b, page_size, slot),
                page_size);
     }

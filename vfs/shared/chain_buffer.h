@@ -75,7 +75,8 @@ void chain_buffer_advance(struct chain_buffer *b, uint64_t sure_txid,
                           uint64_t until_us);
 /* Call this before looking for new records. */
 void chain_buffer_expect_notice(struct chain_buffer *b);
-/* Copies record `index`. Returns false if it has too many pages. */
+/* Copies record `index`. Returns false if its size or a page number is invalid.
+ */
 bool chain_buffer_get(const struct chain_buffer *b, uint32_t index,
                       uint32_t page_size, struct chain_record *r,
                       struct chain_pages *pages);
