@@ -1,0 +1,95 @@
+"""Busy writers pass the turn to each other while programs and the node fail."""
+
+import signal
+import subprocess
+import time
+import unittest
+
+import marmot
+from case import Case
+
+SCHEMA = "CREATE TABLE t(id INTEGER PRIMARY KEY, name TEXT UNIQUE, n INTEGER UNIQUE)"
+
+# Each row takes the next number, so it depends on the previous transaction. The
+# program inserts until the file argv[3] exists. It then prints how many commits
+# failed, and whether it has the chain's memory. argv[4] lists its commits.
+WRITER = """
+import os, sqlite3, sys
+path, name, stop, acknowledged = sys.argv[1:]
+db = sqlite3.connect(path, 60, isolation_level=None)
+out, i, failures = open(acknowledged, "w", buffering=1), 0, 0
+while not os.path.exists(stop):
+    i += 1
+    try:
+        db.execute("INSERT INTO t(name, n) SELECT ?, 1 + coalesce(max(n), 0) FROM t", (f"{name}-{i}",))
+        out.write(f"{name}-{i}\\n")
+    except sqlite3.OperationalError:
+        failures += 1
+print(failures, int("marmot-chain" in open("/proc/self/maps").read()))
+"""
+
+
+@unittest.skipIf(marmot.VIA, "system calls alone make no chains")
+class DirectTurns(Case):
+    def begin(self, writers):
+        self.nodes = self.cluster(3, start=False)
+        marmot.make_database(self.nodes[1].path(), SCHEMA)
+        self.nodes.start()
+        self.folder, self.lists = self.nodes.folder, []
+        return [self.writer() for _ in range(writers)]
+
+    def writer(self):
+        name = f"w{len(self.lists)}"
+        self.lists.append(self.folder / name)
+        self.lists[-1].touch()
+        arguments = [self.nodes[1].path(), name, self.folder / "stop", self.lists[-1]]
+        program = marmot.spawn(
+            [marmot.PYTHON, "-c", WRITER, *arguments],
+            env=marmot.environment(True),
+            stdout=subprocess.PIPE,
+        )
+        self.addCleanup(program.communicate)
+        self.addCleanup(program.kill)
+        return program
+
+    def acknowledged(self):
+        return {name for f in self.lists for name in f.read_text().split("\n")[:-1]}
+
+    def await_commits(self, count):
+        goal = len(self.acknowledged()) + count
+        self.assertTrue(marmot.eventually(lambda: len(self.acknowledged()) >= goal, 60))
+
+    def finish(self, programs):
+        """Checks all copies, and returns the number of failed commits."""
+        (self.folder / "stop").touch()
+        reports = [p.communicate(timeout=90)[0].split() for p in programs]
+        self.assertEqual([p.returncode for p in programs], [0] * len(programs))
+        self.assertIn(1, [int(shares) for _, shares in reports])
+        self.assertSamePages(self.nodes)
+        self.assertIntact(self.nodes[2])
+        with marmot.Session(self.nodes[2].path()) as session:
+            rows = session.sql("SELECT name, n FROM t ORDER BY id")
+        self.assertEqual([n for _, n in rows], list(range(1, len(rows) + 1)))
+        self.assertEqual(self.acknowledged() - {name for name, _ in rows}, set())
+        return sum(int(failures) for failures, _ in reports)
+
+    def test_killed_and_suspended_writers_fail_no_other_commit(self):
+        programs = self.begin(8)
+        for _ in range(12):
+            self.await_commits(200)
+            programs[1].send_signal(signal.SIGSTOP)
+            time.sleep(0.06)
+            programs[1].send_signal(signal.SIGCONT)
+            programs.pop(0).kill()
+            programs.append(self.writer())
+        self.await_commits(1000)
+        self.assertEqual(self.finish(programs), 0)
+
+    def test_no_acknowledged_commit_is_lost_with_the_node(self):
+        programs = self.begin(8)
+        for _ in range(3):
+            self.await_commits(500)
+            self.nodes[1].kill()
+            self.nodes[1].start()
+        self.await_commits(1000)
+        self.finish(programs)
