@@ -131,22 +131,15 @@ static void a_chain_comes_back_with_its_pages(void **state)
     assert_int_equal(decode(out->data, out->len), ERR_CORRUPT);
 }
 
-static void a_shared_chain_has_no_images_and_fits_the_memory(void **state)
+static void a_turn_comes_back_with_its_ticket(void **state)
 {
-    static const uint8_t numbers[4 * 5] = {7};
-    struct session_message m = {
-        .kind = SESSION_CHAIN_SHARED,
-        .chain = {{{{5}}, {1, 2, 3, 4}, 20, 18}, 6, 7, 65536, 9, 4, numbers}};
-    struct session_chain back = pass(*state, &m).chain;
+    struct session_message m = {.kind = SESSION_TURN,
+                                .ticket = 0x1122334455667788};
     struct buf *out = *state;
 
-    assert_int_equal(back.count, 4);
-    assert_memory_equal(back.numbers, numbers, 16);
-    assert_null(back.images);
-    buf_reset(out);
-    m.chain.count++;
-    session_encode(&m, out);
-    assert_int_equal(decode(out->data, out->len), ERR_CORRUPT);
+    assert_int_equal(pass(out, &m).ticket, m.ticket);
+    assert_int_equal(out->len, SESSION_HEADER_BYTES + 8);
+    assert_int_equal(get_le64(out->data + SESSION_HEADER_BYTES), m.ticket);
 }
 
 static void an_outcome_is_asked_within_one_chain_only(void **state)
@@ -169,7 +162,8 @@ static void messages_without_content_come_back(void **state)
         SESSION_LOCK,     SESSION_PARK,          SESSION_STATUS,
         SESSION_POSITION, SESSION_PARKED,        SESSION_OFFER,
         SESSION_CONFLICT, SESSION_UNKNOWN,       SESSION_CONFIRM,
-        SESSION_QUEUE,    SESSION_LOCK_OR_CHAIN, SESSION_QUEUE_SHARED};
+        SESSION_QUEUE,    SESSION_LOCK_OR_CHAIN, SESSION_QUEUE_DIRECT,
+        SESSION_PASSED};
 
     for (size_t i = 0; i < sizeof kinds; i++) {
         struct session_message m = {.kind = kinds[i]};
@@ -357,7 +351,7 @@ static void a_message_above_the_maximum_is_not_encoded(void **state)
 
 static void an_unknown_kind_is_not_encoded(void **state)
 {
-    struct session_message m = {.kind = SESSION_CHAIN_SHARED + 1};
+    struct session_message m = {.kind = SESSION_TURN + 1};
 
     assert_int_equal(session_encode(&m, *state), ERR_CORRUPT);
 }
@@ -376,6 +370,14 @@ static void headers_are_refused_before_the_payload_is_there(void **state)
         {0, SESSION_VERSION, 0, 0, ERR_CORRUPT},
         {0, SESSION_VERSION, SESSION_WAIT + 1, 0, ERR_CORRUPT},
         {0, SESSION_VERSION, SESSION_TEXT + 1, 0, ERR_CORRUPT},
+        {0, SESSION_VERSION, 14, 0, ERR_CORRUPT},  /* It is retired. */
+        {92, SESSION_VERSION, 75, 0, ERR_CORRUPT}, /* It is retired. */
+        {0, SESSION_VERSION, 15, 0, 0},
+        {0, SESSION_VERSION, 16, 0, 0},
+        {1, SESSION_VERSION, SESSION_PASSED, 0, ERR_TOO_BIG},
+        {7, SESSION_VERSION, 76, 0, ERR_CORRUPT},
+        {8, SESSION_VERSION, 76, 0, ERR_SHORT},
+        {9, SESSION_VERSION, 76, 0, ERR_TOO_BIG},
         {0, SESSION_VERSION, 255, 0, ERR_CORRUPT},
         {0, SESSION_VERSION, SESSION_LOCK, 1, ERR_CORRUPT},
         {1, SESSION_VERSION, SESSION_LOCK, 0, ERR_TOO_BIG},
@@ -497,7 +499,7 @@ int main(void)
         TEST(a_welcome_comes_back),
         TEST(a_resume_comes_back),
         TEST(a_chain_comes_back_with_its_pages),
-        TEST(a_shared_chain_has_no_images_and_fits_the_memory),
+        TEST(a_turn_comes_back_with_its_ticket),
         TEST(an_outcome_is_asked_within_one_chain_only),
         TEST(messages_without_content_come_back),
         TEST(positions_come_back),
