@@ -41,6 +41,9 @@ static inline void sum_entry(struct checksum *c, const void *bytes, size_t len)
     assert_int_equal(entry_decode(bytes, len, &e), 0);
     entry_pages_begin(&e.txn.pages, &pages);
     while (entry_pages_next_whole(&pages, &number, image) == 0) {
+        if (e.kind == ENTRY_TXN && number > e.txn.db_pages) {
+            continue; /* The applier skips such a page too. */
+        }
         assert_int_equal(
             checksum_set(c, number,
                          page_hash(number, image, e.txn.pages.page_size)),

@@ -330,6 +330,7 @@ static inline void world_step(struct world *w)
 {
     struct database *db = &w->db;
 
+    chain_receive(db);
     slot_look(db);
     gate_begin_step(db);
     if (db->copy.state == DB_PLACING && plan_of(db).action == ACTION_FOLLOW) {
