@@ -1,6 +1,5 @@
 /* What the transactions of a chain make of the database. */
 #include "replication/database.h"
-#include "replication/lease/lease.h"
 
 bool chain_is_idle(const struct database *db)
 {
@@ -8,12 +7,18 @@ bool chain_is_idle(const struct database *db)
            list_empty(&db->chain.proposals);
 }
 
+void chain_stop_passing(struct database *db)
+{
+    turn_end(db->slot);
+    db->chain.direct.running = db->chain.direct.current = false;
+}
+
 void chain_begin(struct database *db)
 {
     struct chain *c = &db->chain;
 
     overlay_clear(&c->pages);
-    direct_end(db);
+    chain_stop_passing(db);
     c->length = 0;
     c->open = false;
     c->db = db->m->uuid;
@@ -95,7 +100,7 @@ uint64_t chain_checksum(const struct database *db, const struct proposal *p,
     return sum;
 }
 
-struct session_chain chain_describe(struct database *db)
+struct session_chain chain_describe(struct database *db, uint64_t until_us)
 {
     struct chain *c = &db->chain;
 
@@ -103,7 +108,7 @@ struct session_chain chain_describe(struct database *db)
     overlay_forget(&c->pages, c->sure_txid);
     return (struct session_chain){
         .link = {c->db, c->token, c->position.txid, c->sure_txid},
-        .until_us = lease_share(db),
+        .until_us = until_us,
         .page_size = c->pages.page_size,
         .db_pages = c->db_pages,
         .count = c->pages.count,
@@ -147,7 +152,9 @@ bool chain_withdraw(struct database *db)
     struct session *s = db->chain.writer;
     bool withdrawn = is_offered(&db->chain) && take_offer_back(db);
 
-    direct_withdraw(db);
+    if (db->chain.direct.running) {
+        (void)turn_withdraw(db->slot);
+    }
     if (!withdrawn) {
         chain_look(db);
         return false;

@@ -68,6 +68,9 @@ struct chain {
 /* ---- chain.c ---- */
 /* Nobody writes in it, and nobody waits for an answer. */
 bool chain_is_idle(const struct database *db);
+/* Clears the turn word, which sends the sessions that wait on it to the node's
+ * queue. */
+void chain_stop_passing(struct database *db);
 /* An idle one begins anew with what the file shows. */
 void chain_begin(struct database *db);
 /* `p` is complete and came whole in `m`: the next writer may build upon it. */
@@ -83,11 +86,11 @@ uint64_t chain_checksum(const struct database *db, const struct proposal *p,
                         uint32_t db_pages);
 /* Forgets the pages that the file has, and describes the next turn. The result
  * borrows the pages, and has no ticket. */
-struct session_chain chain_describe(struct database *db);
+struct session_chain chain_describe(struct database *db, uint64_t until_us);
 /* Learn whether the turn that was offered has been taken. */
 void chain_look(struct database *db);
-/* Take an offer back: its session is the first in the queue again. False: there
- * is none, or it has been taken. */
+/* Takes an offer back, and puts its session first in the queue. It also closes
+ * the turn word. Returns false if there is no offer, or it has been taken. */
 bool chain_withdraw(struct database *db);
 
 /* ---- chain_turns.c ---- */
@@ -109,12 +112,8 @@ bool direct_invite(struct database *db, struct session *s);
 /* Opens or closes the turn word. `may_go_on` is true if another transaction may
  * begin, and `on_its_way` if one is waiting for its commit. */
 void direct_step(struct database *db, bool may_go_on, bool on_its_way);
-/* After this call no session takes a turn until the next direct_step. */
-void direct_withdraw(struct database *db);
 /* The writer's turn ends without a record. */
 void direct_end_turn(struct session *s, bool gone);
-/* Sends the waiting sessions to the node's queue. No turn may be running. */
-void direct_end(struct database *db);
 /* Ends all turns at once, and frees the buffer. */
 void direct_close(struct database *db);
 

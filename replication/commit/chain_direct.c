@@ -31,15 +31,9 @@ static void retire_buffer(struct database *db)
     d->current = false;
 }
 
-void direct_end(struct database *db)
-{
-    turn_end(db->slot);
-    db->chain.direct.running = db->chain.direct.current = false;
-}
-
 void direct_close(struct database *db)
 {
-    direct_end(db);
+    chain_stop_passing(db);
     retire_buffer(db);
 }
 
@@ -163,7 +157,7 @@ void chain_receive(struct database *db)
 static void publish(struct database *db)
 {
     struct chain_direct *d = &db->chain.direct;
-    struct session_chain chain = chain_describe(db);
+    struct session_chain chain = chain_describe(db, lease_share(db));
 
     if (!d->current) {
         chain_buffer_seed(d->buffer, d->records, &chain);
@@ -187,7 +181,7 @@ bool direct_invite(struct database *db, struct session *s)
         d->buffer = db->env->new_chain_buffer(db);
     }
     if (!s->passes_turns || d->buffer == NULL) {
-        direct_end(db);
+        chain_stop_passing(db);
         return false;
     }
     publish(db);
@@ -214,13 +208,6 @@ static bool has_stopped(const struct database *db, struct turn_state turn)
 {
     return db->chain.writer == NULL && !turn.reserved && !turn.taken &&
            turn.records == db->chain.direct.records;
-}
-
-void direct_withdraw(struct database *db)
-{
-    if (db->chain.direct.running) {
-        (void)turn_withdraw(db->slot);
-    }
 }
 
 /* Writers that were all answered at once return within a moment. */
@@ -260,6 +247,6 @@ void direct_step(struct database *db, bool may_go_on, bool on_its_way)
         /* A session can be suspended before it has notified the node. */
         db->env->wake_after(db->env->data, db, db->env->times.offer_us);
     } else if (!d->current) {
-        direct_end(db); /* The next invitation seeds the buffer. */
+        chain_stop_passing(db); /* The next invitation seeds the buffer. */
     }
 }

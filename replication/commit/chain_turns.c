@@ -58,7 +58,7 @@ static void offer(struct database *db, struct session *s)
     session_turn(s, TURN_INVITED);
     slot_set_ticket(db->slot, TICKET_GONE);
     if (!direct_invite(db, s)) {
-        m.chain = chain_describe(db);
+        m.chain = chain_describe(db, lease_share(db));
         m.chain.ticket = c->ticket = s->id << 32 | ++c->offers;
         slot_set_ticket(db->slot, c->ticket);
         db->env->session_send(db->env->data, s, &m);
@@ -99,7 +99,7 @@ void chain_step(struct database *db)
     }
     if (chain_is_idle(db) && db->proposal == NULL) {
         db->chain.open = false;
-        direct_end(db);
+        chain_stop_passing(db);
         overlay_clear(&db->chain.pages);
         if (slot_ticket(db->slot) != TICKET_NO_CHAIN) {
             slot_set_ticket(db->slot, TICKET_NO_CHAIN);
