@@ -212,6 +212,12 @@ static void a_chained_writer_that_misses_pages_is_noticed(void **state)
     assert_noticed(MUTANT_NO_OVERLAY);
 }
 
+static void a_turn_that_is_passed_too_early_is_noticed(void **state)
+{
+    (void)state;
+    assert_noticed(MUTANT_EARLY_PASS);
+}
+
 static void mistakes_with_a_corrupt_log_are_noticed(void **state)
 {
     (void)state;
@@ -311,6 +317,7 @@ int main(void)
         cmocka_unit_test(each_missing_catalog_rule_is_noticed),
         cmocka_unit_test(a_turn_in_a_chain_that_was_withdrawn_is_noticed),
         cmocka_unit_test(a_chained_writer_that_misses_pages_is_noticed),
+        cmocka_unit_test(a_turn_that_is_passed_too_early_is_noticed),
         cmocka_unit_test(mistakes_with_a_corrupt_log_are_noticed),
         cmocka_unit_test(earlier_faults_of_the_file_life_cycle_are_noticed),
         cmocka_unit_test(a_rollback_that_returns_busy_is_noticed),

@@ -27,6 +27,7 @@ static void nothing_is_lost_in_many_runs(void **state)
 {
     uint64_t commits = 0, deaths = 0, stops = 0, members = 0, wipes = 0,
              snapshots = 0, installs = 0, chained = 0, imports = 0, backups = 0;
+    uint64_t direct = 0, reserved = 0;
     uint64_t file_faults[FILE_FAULTS] = {0};
 
     (void)state;
@@ -47,6 +48,8 @@ static void nothing_is_lost_in_many_runs(void **state)
         snapshots += r.snapshots;
         installs += r.installs;
         chained += r.chained;
+        direct += r.direct;
+        reserved += r.reserved;
         imports += r.imports;
         backups += r.backups;
         for (unsigned i = 0; i < FILE_FAULTS; i++) {
@@ -64,6 +67,8 @@ static void nothing_is_lost_in_many_runs(void **state)
     assert_true(snapshots > 10 * SEEDS); /* nor did they keep all */
     assert_true(installs > SEEDS);
     assert_true(chained > 5 * SEEDS);
+    assert_true(direct > SEEDS && chained - direct > SEEDS);
+    assert_true(reserved > SEEDS);
     assert_true(imports > SEEDS / 10 && backups > SEEDS / 10);
     for (unsigned i = 0; i < FILE_FAULTS; i++) {
         assert_true(file_faults[i] > SEEDS / 10);

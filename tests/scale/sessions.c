@@ -54,6 +54,23 @@ void server_share(struct database *db)
     (void)db;
 }
 
+/* These writers never chain, so the node needs no buffer. */
+struct chain_buffer *server_new_chain_buffer(struct database *db)
+{
+    (void)db;
+    return NULL;
+}
+
+void server_free_chain_buffer(struct database *db)
+{
+    (void)db;
+}
+
+void server_propose(struct session *s, const struct session_propose *m)
+{
+    proposal_part(s, m);
+}
+
 /* ---- writers ------------------------------------------------------------- */
 
 struct message {

@@ -22,6 +22,7 @@
 #include "tests/sim/guest.h"
 
 #define LOCK_WAIT_US (10 * MS)
+#define RESERVE_WAIT_US (8 * MS)
 #define PARK_WAIT_US (3 * SECOND)
 #define BUSY_WAIT_US (5 * SECOND)
 #define BACK_OFF_MAX_US (100 * MS)
@@ -32,6 +33,7 @@ static void attach(struct guest *g)
 {
     g->session = (uint32_t)g->conn->session.id;
     g->lives = true;
+    guest_direct_map(g, NULL);
     g->offer.ticket = 0;
     g->token = (struct token){.node = g->node->number + 1,
                               .start = g->node->node.env.start,
@@ -65,7 +67,7 @@ static uint64_t pause_us(struct sim *s, uint64_t in, uint64_t long_us,
 
 static void let_go(struct guest *g)
 {
-    g->orphaned = false;
+    g->orphaned = g->direct.waited = false;
     if (g->writing) {
         g->writing = false;
         g->node->files[g->db].writers--;
@@ -226,13 +228,16 @@ static void park(struct guest *g)
 static void ask(struct guest *g)
 {
     bool waits = slot_is_anothers(slot_of(g), g->session) ||
-                 slot_ticket(slot_of(g)) != TICKET_NO_CHAIN;
+                 slot_ticket(slot_of(g)) != TICKET_NO_CHAIN ||
+                 turn_look(slot_of(g)).session != 0;
     bool chains = slot_chains(slot_of(g), g->token.start);
     bool queues = chains && waits && !g->has_asked;
+    uint8_t queue =
+        guest_direct_is_possible(g) ? SESSION_QUEUE_DIRECT : SESSION_QUEUE;
 
     g->granted = false;
     g->has_asked = true;
-    post_to_node(g, queues                   ? SESSION_QUEUE
+    post_to_node(g, queues                   ? queue
                     : chains && !g->declined ? SESSION_LOCK_OR_CHAIN
                                              : SESSION_LOCK);
     if (waits && !queues) {
@@ -271,6 +276,31 @@ static bool open_file(struct guest *g)
     return true;
 }
 
+/* Random kills seldom hit the short steps of a direct turn. */
+static void kill_sometimes(struct guest *g)
+{
+    if (g->node->sim->faulty && chance(g->node->sim, 1, 60)) {
+        guest_kill(g);
+    }
+}
+
+/* Polling stands in for the futex. The transaction then begins again. */
+static void reserve(struct guest *g)
+{
+    struct sim *s = g->node->sim;
+
+    if (!guest_direct_reserve(g)) {
+        step_after(g, draw_between(s, 20, 300));
+        return;
+    }
+    g->direct.waited = true;
+    become(g, GUEST_IDLE);
+    step_after(g, g->offer.ticket == 0 ? 0 : pause_us(s, 10, 100 * MS, 100));
+    if (g->offer.ticket != 0) {
+        kill_sometimes(g);
+    }
+}
+
 static void begin(struct guest *g)
 {
     struct sim *s = g->node->sim;
@@ -288,6 +318,12 @@ static void begin(struct guest *g)
     answers_begin(g);
     if (guest_chain_take(g)) {
         go_on(g);
+        return;
+    }
+    if (guest_direct_may_reserve(g)) {
+        g->deadline_us = s->now_us + RESERVE_WAIT_US;
+        become(g, GUEST_RESERVING);
+        reserve(g);
         return;
     }
     if (retake(g)) {
@@ -330,6 +366,49 @@ static void roll_back(struct guest *g)
     post_to_node(g, SESSION_OUTCOME)->chain.link = g->link;
 }
 
+static void proposed(struct guest *g)
+{
+    g->link.token = g->token;
+    g->link.txid++;
+    answers_proposed(g, g->chained ? g->link.txid : g->base.txid + 1);
+    await(g);
+}
+
+static void on_notice(struct sim *s, void *data)
+{
+    const struct guest_step *t = data;
+
+    (void)s;
+    if (t->step == t->guest->step) {
+        post_to_node(t->guest, SESSION_PASSED);
+    }
+}
+
+/* A session that dies before its notice leaves the buffer marked as notified.
+ */
+static void pass(struct guest *g)
+{
+    struct sim *s = g->node->sim;
+
+    if (!guest_direct_pass(g)) {
+        check_failed(g->node, g->content, &g->token);
+        s->report.failures++;
+        hang_up(g);
+        unlock(g, UNLOCK_NOTHING);
+        return;
+    }
+    proposed(g);
+    if (chain_buffer_must_notify(g->direct.buffer)) {
+        struct guest_step *t =
+            sim_after(s, pause_us(s, 20, SECOND, 50), on_notice, sizeof *t);
+
+        *t = (struct guest_step){.guest = g, .step = g->step};
+    }
+    if (g->conn == NULL) {
+        guest_cut_off(g);
+    }
+}
+
 static void propose(struct guest *g)
 {
     struct sim *s = g->node->sim;
@@ -343,15 +422,19 @@ static void propose(struct guest *g)
     guest_write(g);
     parts = guest_parts(g);
     g->token.sequence++;
+    g->direct.passed = g->direct.welcome = false;
+    if (parts == 1 && guest_direct_append(g)) {
+        become(g, GUEST_APPENDING);
+        step_after(g, pause_us(s, 60, 8 * SECOND, 100));
+        kill_sometimes(g);
+        return;
+    }
     for (unsigned i = 0; i < parts; i++) {
         struct letter *l = post_to_node(g, SESSION_PROPOSE);
         l->part = guest_part(g, i, parts);
         l->token = g->token;
     }
-    g->link.token = g->token;
-    g->link.txid++;
-    answers_proposed(g, g->chained ? g->link.txid : g->base.txid + 1);
-    await(g);
+    proposed(g);
 }
 
 static void show(struct guest *g)
@@ -476,6 +559,9 @@ static void on_step(struct sim *s, void *data)
     case GUEST_IDLE:
         begin(g);
         break;
+    case GUEST_RESERVING:
+        reserve(g);
+        break;
     case GUEST_LOCKING:
         park(g);
         break;
@@ -493,6 +579,10 @@ static void on_step(struct sim *s, void *data)
             break;
         }
         propose(g);
+        break;
+    case GUEST_APPENDING:
+        pass(g);
+        kill_sometimes(g);
         break;
     case GUEST_WAITING:
         in_doubt(g);
@@ -522,6 +612,12 @@ static void while_locking(struct guest *g, const struct letter *l)
         g->offer = l->chain;
         g->offered = *l->part;
         g->offered_content = l->content;
+        g->direct.offered = false;
+    } else if (kind == SESSION_TURN) {
+        bool accepted = guest_direct_accept(g, l->chain.ticket, l->content);
+
+        kind = accepted ? SESSION_CHAIN : SESSION_OFFER;
+        g->declined = g->declined || !accepted;
     }
     if (kind == SESSION_GRANT) {
         g->base = l->position;
@@ -551,6 +647,9 @@ void guest_told(struct guest *g, const struct letter *l)
 {
     uint8_t kind = l->kind;
 
+    if (kind == SESSION_TURN) {
+        guest_direct_map(g, l->buffer);
+    }
     if (g->state >= GUEST_LOCKING && g->state <= GUEST_PARKED) {
         while_locking(g, l);
     } else if (g->holding && kind == SESSION_GRANT) {
@@ -573,7 +672,7 @@ void guest_told(struct guest *g, const struct letter *l)
     } else if (g->state == GUEST_WAITING &&
                (kind == SESSION_CONFLICT || kind == SESSION_FAILED)) {
         failed(g, kind == SESSION_CONFLICT);
-    } else if (g->state == GUEST_IDLE && kind == SESSION_GRANT) {
+    } else if (g->state < GUEST_LOCKING && kind == SESSION_GRANT) {
         violation(g->node->sim,
                   "a session that did not wait was granted a turn");
     }
@@ -660,6 +759,7 @@ void guests_free(struct sim_node *n)
     for (unsigned i = 0; i < SIM_DBS * SIM_GUESTS; i++) {
         if (n->guests[i] != NULL) {
             guest_disconnect(n->guests[i]);
+            guest_direct_map(n->guests[i], NULL);
             program_close(&n->guests[i]->program);
         }
         free(n->guests[i]);

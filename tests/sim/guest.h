@@ -4,13 +4,16 @@
 
 #include "tests/sim/program.h"
 #include "tests/sim/sim.h"
+#include "vfs/shared/db_header.h"
 
 enum guest_state {
     GUEST_IDLE,
+    GUEST_RESERVING, /* It waits for a vacant turn in a chain. */
     GUEST_LOCKING,
     GUEST_PARKING,
     GUEST_PARKED,
     GUEST_WRITING,
+    GUEST_APPENDING, /* It is writing a record into the chain buffer. */
     GUEST_WAITING,
     GUEST_RESUMING, /* the node went away: looks for another one */
     GUEST_PUBLISHING,
@@ -61,7 +64,7 @@ struct guest {
     unsigned asked;    /* transactions to be made while all is calm */
     uint64_t commits, attempts;
     uint64_t back_off_us; /* It grows with each refusal of the write lock. */
-    uint64_t deadline_us; /* for the answer to its commit */
+    uint64_t deadline_us; /* for the answer to its commit, or a vacant turn */
     struct token token;
     struct position base;
     struct file_state next; /* the file after its transaction */
@@ -75,6 +78,16 @@ struct guest {
     struct guest_part offered;
     unsigned offered_content;
     struct session_link link; /* whose outcome it waits for */
+    struct {
+        struct chain_buffer *buffer; /* The session holds a reference. */
+        bool welcome;                /* Its last commit was chained. */
+        bool waited;     /* This transaction has tried to reserve a turn. */
+        bool offered;    /* `offer` came from the buffer. */
+        bool passed;     /* Its proposal went through the buffer. */
+        uint64_t ticket; /* It has taken this direct turn; 0 means none. */
+        uint8_t schema[DB_SCHEMA_BYTES]; /* The turn began with these bytes. */
+        struct chain_record record;
+    } direct;
     struct {
         uint64_t committed; /* The newest txid when it asked for the lock. */
         bool overtaken;     /* Another session has had the lock since. */
@@ -100,6 +113,7 @@ struct letter {
     struct token token;         /* to be resumed, from `position` */
     struct session_chain chain; /* of an OUTCOME only the link */
     struct guest_part *part;
+    struct chain_buffer *buffer; /* A TURN holds a reference. */
 };
 
 /* ---- session.c: the socket ----------------------------------------------- */
@@ -136,6 +150,21 @@ void guest_chain_result(struct guest *g);
 void guest_check_code(struct guest *g, const struct session_message *m);
 /* Check the answer about g->link. */
 void guest_chain_told(struct guest *g, const struct letter *l);
+
+/* ---- guest_direct.c ------------------------------------------------------ */
+
+bool guest_direct_is_possible(const struct guest *g);
+/* Replaces the session's chain buffer. `b` may be NULL. */
+void guest_direct_map(struct guest *g, struct chain_buffer *b);
+/* Reads g->offer from the buffer. Returns false if that fails. */
+bool guest_direct_accept(struct guest *g, uint64_t ticket, unsigned content);
+bool guest_direct_may_reserve(const struct guest *g);
+/* Tries once. Returns true if the wait is over, with or without an offer. */
+bool guest_direct_reserve(struct guest *g);
+/* Begins a record. Returns false if the proposal must use the socket. */
+bool guest_direct_append(struct guest *g);
+/* Stores the pages and passes the turn. Returns false if the turn was lost. */
+bool guest_direct_pass(struct guest *g);
 
 /* ---- pages.c: what is in a database -------------------------------------- */
 

@@ -22,6 +22,14 @@ static void lay_over(struct guest *g)
     }
 }
 
+static bool take_ticket(struct guest *g, uint64_t ticket)
+{
+    struct slot_page *page = &g->node->slots[g->db];
+
+    return g->direct.offered ? turn_take(page, ticket)
+                             : slot_take_ticket(page, ticket);
+}
+
 bool guest_chain_take(struct guest *g)
 {
     struct sim *s = g->node->sim;
@@ -32,11 +40,12 @@ bool guest_chain_take(struct guest *g)
     if (ticket == 0 || g->conn == NULL ||
         (!s->plan.steady && chance(s, 1, 20)) ||
         s->now_us >= g->offer.until_us ||
-        (!slot_take_ticket(&g->node->slots[g->db], ticket) &&
-         s->plan.mutant != MUTANT_OLD_TICKET)) {
+        (!take_ticket(g, ticket) && s->plan.mutant != MUTANT_OLD_TICKET)) {
         return false;
     }
     lay_over(g);
+    g->direct.ticket = g->direct.offered ? ticket : 0;
+    memcpy(g->direct.schema, g->next.images[0] + DB_SCHEMA_AT, DB_SCHEMA_BYTES);
     g->content = g->offered_content;
     g->link = g->offer.link;
     g->chained = true;
@@ -97,6 +106,7 @@ void guest_chain_told(struct guest *g, const struct letter *l)
     struct sim *s = g->node->sim;
     bool own = token_equal(&g->link.token, &g->token);
 
+    g->direct.welcome = own ? l->kind == SESSION_COMMITTED : g->direct.welcome;
     if (l->kind == SESSION_COMMITTED) {
         check_committed(g->node, g->content, &g->link.token, &l->position);
         check_chained(g, &l->position);
@@ -109,6 +119,7 @@ void guest_chain_told(struct guest *g, const struct letter *l)
         g->asked -= own && g->asked > 0;
         s->report.commits += own;
         s->report.chained += own;
+        s->report.direct += own && g->direct.passed;
     } else {
         check_failed(g->node, g->content, &g->link.token);
         s->report.conflicts += own && l->kind == SESSION_CONFLICT;

@@ -13,6 +13,7 @@
 #include "replication/commit/resume.h"
 #include "replication/commit/slot.h"
 #include "replication/commit/slot_kept.h"
+#include "tests/sim/chain_memory.h"
 #include "tests/sim/check_reads.h"
 #include "tests/sim/guest.h"
 #include "tests/sim/process.h"
@@ -85,6 +86,11 @@ void server_send(void *data, struct session *session,
     if (m->kind == SESSION_COMMITTED) {
         reads_committed(n, session->db, m->position.txid);
     }
+    if (m->kind == SESSION_TURN) {
+        l->chain.ticket = m->ticket;
+        l->content = check_content(n->sim, session->db);
+        l->buffer = chain_memory_hold(session->db->chain.direct.buffer);
+    }
     if (m->kind == SESSION_CHAIN) {
         l->chain = m->chain;
         l->content = check_content(n->sim, session->db);
@@ -115,6 +121,7 @@ static void on_node_eof(struct sim *s, void *data)
 
     (void)s;
     if (c->node_side && c->node->life == l->life && !c->node->dying) {
+        chain_receive(c->session.db);
         list_remove(&c->session.link);
         slot_gone(&c->session);
         node_side_close(c);
@@ -189,6 +196,15 @@ bool session_lives(int fd, uint32_t session)
 /* ---- on the node's side -------------------------------------------------- */
 
 /* As on_propose in node/sessions/requests.c. */
+void server_propose(struct session *s, const struct session_propose *m)
+{
+    slot_look(s->db);
+    if (s->turn == TURN_OWNED && changed_refuses_commit(s)) {
+        return;
+    }
+    proposal_part(s, m);
+}
+
 static void take_part(struct conn *c, const struct letter *l)
 {
     const struct guest_part *p = l->part;
@@ -201,11 +217,15 @@ static void take_part(struct conn *c, const struct letter *l)
                                 .numbers = p->numbers,
                                 .images = p->images};
 
-    slot_look(c->session.db);
-    if (c->session.turn == TURN_OWNED && changed_refuses_commit(&c->session)) {
-        return;
-    }
-    proposal_part(&c->session, &m);
+    server_propose(&c->session, &m);
+}
+
+static void take_queue(struct session *s, bool passes_turns)
+{
+    bool may_write = changed_has_file(s, true);
+
+    s->passes_turns = passes_turns && may_write;
+    slot_queue(s, may_write);
 }
 
 static void take_lock(struct session *s, void (*lock)(struct session *s))
@@ -238,6 +258,7 @@ static void on_node_letter(struct sim *s, void *data)
 
     (void)s;
     if (c->node_side && c->node->life == l->life && !c->node->dying) {
+        chain_receive(c->session.db);
         if (l->kind == SESSION_LOCK) {
             take_lock(&c->session, slot_lock);
         } else if (l->kind == SESSION_LOCK_OR_CHAIN) {
@@ -248,11 +269,12 @@ static void on_node_letter(struct sim *s, void *data)
             take_part(c, l);
         } else if (l->kind == SESSION_CONFIRM) {
             slot_confirm(&c->session);
-        } else if (l->kind == SESSION_QUEUE) {
-            slot_queue(&c->session, changed_has_file(&c->session, true));
+        } else if (l->kind == SESSION_QUEUE ||
+                   l->kind == SESSION_QUEUE_DIRECT) {
+            take_queue(&c->session, l->kind == SESSION_QUEUE_DIRECT);
         } else if (l->kind == SESSION_RESUME || l->kind == SESSION_OUTCOME) {
             take_resume(c, l);
-        } else {
+        } else if (l->kind != SESSION_PASSED) {
             slot_unlock(&c->session, &l->unlock);
         }
         node_turn_soon(c->node);
@@ -274,6 +296,7 @@ static void on_guest_letter(struct sim *s, void *data)
               l->position.txid);
         guest_told(g, l);
     }
+    chain_memory_drop(l->buffer);
     free(l->part);
     conn_drop(c);
 }
@@ -375,6 +398,7 @@ void server_drop_sessions(struct database *db)
         slot_gone(&c->session);
         node_side_close(c);
     }
+    direct_close(db);
 }
 
 void server_stop(struct database *db)
@@ -389,6 +413,16 @@ void server_stop(struct database *db)
     }
 }
 
+/* A killed node neither retires its buffer nor clears the turn word, so the
+ * code that frees its memory must not reach them. */
+static void abandon_turns(struct database *db)
+{
+    chain_memory_drop(db->chain.direct.buffer);
+    db->chain.direct = (struct chain_direct){0};
+    db->own_slot = *db->slot;
+    db->slot = &db->own_slot;
+}
+
 void guests_eof(struct sim_node *n)
 {
     for (unsigned i = 0; i < SIM_DBS; i++) {
@@ -401,6 +435,7 @@ void guests_eof(struct sim_node *n)
         while ((l = list_first(&db->sessions)) != NULL) {
             node_side_close(LIST_ENTRY(l, struct conn, session.link));
         }
+        abandon_turns(db);
         list_init(&db->waiters);
         db->owner = db->keeper = db->chain.writer = NULL;
         for (struct proposal *p = proposal_next(db, NULL); p != NULL;
@@ -426,6 +461,7 @@ void guests_forget_events(struct sim *s)
         if (e->run == on_node_letter || e->run == on_guest_letter ||
             e->run == on_node_eof || e->run == on_guest_eof) {
             struct letter *l = e->data;
+            chain_memory_drop(l->buffer);
             free(l->part);
             conn_drop(l->conn);
         }

@@ -89,6 +89,7 @@ enum sim_mutant {
     MUTANT_READ_UNPROVED,  /* A leader answers strict reads without proof. */
     MUTANT_EARLY_ANNOUNCE, /* The leader announces an unsynced entry. */
     MUTANT_NO_BOUND,       /* A returned commit is not waited for. */
+    MUTANT_EARLY_PASS, /* A turn is passed before its last page is stored. */
     /* mutants_files.c has the following ones. */
     MUTANT_DROPPED_IN_TWO,   /* A dropped file is saved without its WAL. */
     MUTANT_FORGET_FIRST,     /* A drop removes the member file first. */
@@ -149,6 +150,8 @@ struct sim_report {
         guests_killed;
     uint64_t changes, joins, removals, wipes, moves;
     uint64_t images, entries, rereads, retaken, resumed, chained;
+    uint64_t direct;   /* These commits went through the chain buffer. */
+    uint64_t reserved; /* Sessions reserved these turns by themselves. */
     /* snapshots taken and received, as stored; images for files that were too
      * old for their log; files kept aside; syncs of files */
     uint64_t snapshots, installs, catchups, asides, syncs;
