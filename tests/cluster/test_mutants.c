@@ -34,7 +34,7 @@ static void provoke(struct sim_plan *plan)
     plan->files = m == MUTANT_HIDDEN_OVERWRITE || m == MUTANT_DROPPED_IN_TWO;
     if (catalog || votes || members) {
         plan->voters = 3;
-        plan->readers = plan->crowded = plan->witness = false;
+        plan->readers = plan->crowded = plan->bursts = plan->witness = false;
         plan->names = catalog;
         plan->members = members;
         plan->spares = members ? 2 : 0;

@@ -27,7 +27,6 @@ static void nothing_is_lost_in_many_runs(void **state)
 {
     uint64_t commits = 0, deaths = 0, stops = 0, members = 0, wipes = 0,
              snapshots = 0, installs = 0, chained = 0, imports = 0, backups = 0;
-    uint64_t direct = 0, reserved = 0;
     uint64_t file_faults[FILE_FAULTS] = {0};
 
     (void)state;
@@ -48,8 +47,6 @@ static void nothing_is_lost_in_many_runs(void **state)
         snapshots += r.snapshots;
         installs += r.installs;
         chained += r.chained;
-        direct += r.direct;
-        reserved += r.reserved;
         imports += r.imports;
         backups += r.backups;
         for (unsigned i = 0; i < FILE_FAULTS; i++) {
@@ -67,8 +64,6 @@ static void nothing_is_lost_in_many_runs(void **state)
     assert_true(snapshots > 10 * SEEDS); /* nor did they keep all */
     assert_true(installs > SEEDS);
     assert_true(chained > 5 * SEEDS);
-    assert_true(direct > SEEDS && chained - direct > SEEDS);
-    assert_true(reserved > SEEDS);
     assert_true(imports > SEEDS / 10 && backups > SEEDS / 10);
     for (unsigned i = 0; i < FILE_FAULTS; i++) {
         assert_true(file_faults[i] > SEEDS / 10);
@@ -111,6 +106,30 @@ static void nothing_is_lost_when_jobs_pause(void **state)
     assert_true(pauses > 0);
 }
 
+static void nothing_is_lost_when_sessions_pass_turns(void **state)
+{
+    uint64_t chained = 0, direct = 0, reserved = 0;
+
+    (void)state;
+    for (uint64_t i = 0; i < 20; i++) {
+        struct sim_plan plan = sim_plan_of(first_seed() + i);
+        struct sim_report r;
+
+        plan.crowded = plan.bursts = true;
+        r = sim_run(&plan);
+        if (r.violated) {
+            fail_msg("seed %llu --bursts: %s", (unsigned long long)plan.seed,
+                     r.why);
+        }
+        chained += r.chained;
+        direct += r.direct;
+        reserved += r.reserved;
+    }
+    assert_true(direct > 100);
+    assert_true(chained - direct > 100); /* These used the socket. */
+    assert_true(reserved > 20);
+}
+
 static void a_seed_is_a_run(void **state)
 {
     uint64_t before = 0;
@@ -121,6 +140,7 @@ static void a_seed_is_a_run(void **state)
         struct sim_report a, b;
 
         plan.pauses = seed == 1;
+        plan.bursts = seed == 2;
         a = sim_run(&plan);
         b = sim_run(&plan);
         assert_true(a.hash == b.hash);
@@ -136,6 +156,7 @@ int main(void)
         cmocka_unit_test(nothing_is_lost_in_many_runs),
         cmocka_unit_test(what_came_from_another_group_is_dropped),
         cmocka_unit_test(nothing_is_lost_when_jobs_pause),
+        cmocka_unit_test(nothing_is_lost_when_sessions_pass_turns),
         cmocka_unit_test(a_seed_is_a_run),
     };
 

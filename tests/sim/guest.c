@@ -26,6 +26,8 @@
 #define PARK_WAIT_US (3 * SECOND)
 #define BUSY_WAIT_US (5 * SECOND)
 #define BACK_OFF_MAX_US (100 * MS)
+#define BURST_US (150 * MS)
+#define BURST_PERIOD_US (2 * SECOND)
 #define RESUME_PAUSE_US (20 * MS)
 
 /* A session of its own: from now on its number is its life. */
@@ -75,6 +77,26 @@ static void let_go(struct guest *g)
     }
 }
 
+static uint64_t since_burst_us(const struct guest *g)
+{
+    const struct sim *s = g->node->sim;
+
+    return (s->now_us + g->node->number * BURST_PERIOD_US / s->n_nodes) %
+           BURST_PERIOD_US;
+}
+
+bool guest_is_in_burst(const struct guest *g)
+{
+    return g->node->sim->plan.bursts && g->db == 0 &&
+           since_burst_us(g) < BURST_US;
+}
+
+/* Most steps in a burst are short, or else its chains would end early. */
+static bool hurries(const struct guest *g)
+{
+    return guest_is_in_burst(g) && !chance(g->node->sim, 1, 10);
+}
+
 static void rest(struct guest *g)
 {
     struct sim *s = g->node->sim;
@@ -83,6 +105,12 @@ static void rest(struct guest *g)
     become(g, GUEST_IDLE);
     if (g->reads) {
         step_after(g, draw(s, 2 * MS));
+        return;
+    }
+    if (s->plan.bursts && g->db == 0 && !s->calm) {
+        step_after(g, guest_is_in_burst(g)
+                          ? draw(s, 200)
+                          : BURST_PERIOD_US - since_burst_us(g));
         return;
     }
     step_after(g, pause_us(s, 4, 50 * s->rest_us, s->rest_us));
@@ -152,7 +180,7 @@ static void go_on(struct guest *g)
         step_after(g, s->answer_us);
         return;
     }
-    if (g->reads) {
+    if (g->reads || hurries(g)) {
         step_after(g, draw(s, 200));
         return;
     }
@@ -279,7 +307,7 @@ static bool open_file(struct guest *g)
 /* Random kills seldom hit the short steps of a direct turn. */
 static void kill_sometimes(struct guest *g)
 {
-    if (g->node->sim->faulty && chance(g->node->sim, 1, 60)) {
+    if (g->node->sim->faulty && !hurries(g) && chance(g->node->sim, 1, 20)) {
         guest_kill(g);
     }
 }
@@ -295,7 +323,9 @@ static void reserve(struct guest *g)
     }
     g->direct.waited = true;
     become(g, GUEST_IDLE);
-    step_after(g, g->offer.ticket == 0 ? 0 : pause_us(s, 10, 100 * MS, 100));
+    step_after(g, g->offer.ticket == 0 || hurries(g)
+                      ? 0
+                      : pause_us(s, 10, 100 * MS, 100));
     if (g->offer.ticket != 0) {
         kill_sometimes(g);
     }
@@ -425,7 +455,7 @@ static void propose(struct guest *g)
     g->direct.passed = g->direct.welcome = false;
     if (parts == 1 && guest_direct_append(g)) {
         become(g, GUEST_APPENDING);
-        step_after(g, pause_us(s, 60, 8 * SECOND, 100));
+        step_after(g, hurries(g) ? 10 : pause_us(s, 60, 8 * SECOND, 100));
         kill_sometimes(g);
         return;
     }
@@ -480,7 +510,7 @@ static void publish(struct guest *g)
         return;
     }
     become(g, GUEST_LEAVING);
-    step_after(g, pause_us(s, 60, 6 * SECOND, 200));
+    step_after(g, hurries(g) ? 100 : pause_us(s, 60, 6 * SECOND, 200));
 }
 
 static void committed(struct guest *g, const struct position *p)
@@ -495,7 +525,7 @@ static void committed(struct guest *g, const struct position *p)
     s->report.resumed += g->resumed;
     g->dies = s->faulty && chance(s, 1, 60);
     become(g, GUEST_PUBLISHING);
-    step_after(g, pause_us(s, 60, 6 * SECOND, 2 * MS));
+    step_after(g, hurries(g) ? 100 : pause_us(s, 60, 6 * SECOND, 2 * MS));
 }
 
 static void failed(struct guest *g, bool conflict)
@@ -638,7 +668,8 @@ static void while_locking(struct guest *g, const struct letter *l)
     if ((kind == SESSION_OFFER || g->offer.ticket != 0) &&
         g->state == GUEST_PARKED) {
         become(g, GUEST_IDLE); /* the transaction begins again */
-        bool late = !g->node->sim->plan.steady && chance(g->node->sim, 1, 10);
+        bool late = !g->node->sim->plan.steady && !hurries(g) &&
+                    chance(g->node->sim, 1, 10);
         step_after(g, late ? 60 * MS : 100);
     }
 }
@@ -747,8 +778,8 @@ void guests_init(struct sim_node *n)
         g->node = n;
         g->number = i;
         g->db = n->sim->plan.crowded && i >= SIM_DBS ? 0 : i % SIM_DBS;
-        g->reads = n->sim->plan.readers && i / SIM_DBS == 1 &&
-                   (!n->sim->plan.crowded || i == SIM_DBS);
+        g->reads = n->sim->plan.readers && !n->sim->plan.bursts &&
+                   i / SIM_DBS == 1 && (!n->sim->plan.crowded || i == SIM_DBS);
         step_after(g, draw(n->sim, 3 * SECOND));
     }
     answers_start_reader(n);

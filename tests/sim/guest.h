@@ -133,6 +133,8 @@ void guest_disconnect(struct guest *g);
 void guest_told(struct guest *g, const struct letter *l);
 /* Returns true if no fault has changed the file that it has open. */
 bool guest_is_intact(const struct guest *g);
+/* Returns true if it is writing small transactions without rest. */
+bool guest_is_in_burst(const struct guest *g);
 /* Its node is gone. */
 void guest_cut_off(struct guest *g);
 

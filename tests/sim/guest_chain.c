@@ -69,7 +69,8 @@ bool guest_chain_hold(struct guest *g)
 {
     struct sim *s = g->node->sim;
 
-    if (!g->chained || g->conn == NULL || s->calm || !chance(s, 1, 4)) {
+    if (!g->chained || g->conn == NULL || s->calm ||
+        !chance(s, 1, guest_is_in_burst(g) ? 20 : 4)) {
         return false;
     }
     if (s->plan.mutant == MUTANT_EARLY_RESULT) {

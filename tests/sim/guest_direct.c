@@ -13,10 +13,12 @@ static struct slot_page *slot_of(const struct guest *g)
     return &g->node->slots[g->db];
 }
 
-/* One session in four behaves like a released library. */
+/* Some sessions behave like a released library. */
 bool guest_direct_is_possible(const struct guest *g)
 {
-    return (g->node->sim->plan.steady || g->session % 4 != 0) &&
+    const struct sim_plan *plan = &g->node->sim->plan;
+
+    return (plan->steady || g->session % (plan->bursts ? 12 : 4) != 0) &&
            slot_passes_turns(slot_of(g), g->token.start);
 }
 

@@ -161,6 +161,11 @@ static void change_others(struct guest *g)
     }
 }
 
+static bool is_small(const struct guest *g)
+{
+    return guest_is_in_burst(g) && chance(g->node->sim, 3, 4);
+}
+
 void guest_write(struct guest *g)
 {
     struct file_state *f = &g->next;
@@ -179,14 +184,15 @@ void guest_write(struct guest *g)
     put_le64(f->images[1] + AT_STAMP, (uint64_t)(g->node->number + 1) << 32 |
                                           g->number << 24 | ++g->attempts);
     transfer(g);
-    if (!g->node->sim->plan.steady) {
+    if (!g->node->sim->plan.steady && !is_small(g)) {
         change_others(g);
     }
 }
 
 unsigned guest_parts(struct guest *g)
 {
-    return !g->node->sim->plan.steady && chance(g->node->sim, 1, 4)
+    return !g->node->sim->plan.steady && !is_small(g) &&
+                   chance(g->node->sim, 1, 4)
                ? (unsigned)draw_between(g->node->sim, 1, g->n_changed)
                : 1;
 }

@@ -42,6 +42,7 @@ struct sim_plan sim_plan_of(uint64_t seed)
         p.operator_pause_us = SECOND;
     }
     p.crowded = seed % 7 < 3;
+    p.bursts = seed % 7 == 0;
     /* The operator changes no members while a file is being repaired. */
     p.files = !p.members || seed % 11 < 3;
 

@@ -3,6 +3,7 @@
  *
  * --quiet prints violations only;  --far-names renames between groups, too;
  * --pauses pauses jobs between two file system calls;
+ * --bursts makes the sessions write in bursts, and so in long chains;
  * --mutant=N and --off=N make the mistakes of enum sim_mutant and take out the
  * rules of tests/unit/consensus/rules_off.h. */
 #include <inttypes.h>
@@ -82,6 +83,7 @@ int main(int argc, char **argv)
             extra.far_names || strcmp(argv[i], "--far-names") == 0;
 
         extra.pauses = extra.pauses || strcmp(argv[i], "--pauses") == 0;
+        extra.bursts = extra.bursts || strcmp(argv[i], "--bursts") == 0;
         quiet = quiet || strcmp(argv[i], "--quiet") == 0;
         if (strncmp(argv[i], "--mutant=", 9) == 0) {
             extra.mutant = (enum sim_mutant)atoi(argv[i] + 9);
@@ -107,6 +109,8 @@ int main(int argc, char **argv)
 
         plan.far_names = extra.far_names;
         plan.pauses = plan.pauses || extra.pauses;
+        plan.bursts = plan.bursts || extra.bursts;
+        plan.crowded = plan.crowded || extra.bursts;
         r = sim_run(&plan);
         failed += r.violated;
         if (r.violated || !quiet) {

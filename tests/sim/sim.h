@@ -111,6 +111,7 @@ struct sim_plan {
     bool far_names; /* new names may belong to another group */
     bool print;     /* the trace, to stdout */
     bool crowded;   /* most sessions write one database, in chains */
+    bool bursts;    /* In turn, the sessions of each node write without rest. */
     bool readers;   /* some sessions seldom write, and hardly rest */
     bool quiet;     /* no guests and no faults by themselves: a directed run */
     enum sim_mutant mutant;
