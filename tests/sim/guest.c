@@ -25,9 +25,6 @@
 #define RESERVE_WAIT_US (8 * MS)
 #define PARK_WAIT_US (3 * SECOND)
 #define BUSY_WAIT_US (5 * SECOND)
-#define BACK_OFF_MAX_US (100 * MS)
-#define BURST_US (150 * MS)
-#define BURST_PERIOD_US (2 * SECOND)
 #define RESUME_PAUSE_US (20 * MS)
 
 /* A session of its own: from now on its number is its life. */
@@ -57,16 +54,6 @@ static void step_after(struct guest *g, uint64_t us)
     *t = (struct guest_step){.guest = g, .step = g->step};
 }
 
-/* Returns how long a step takes. One in `in` takes up to `long_us`. */
-static uint64_t pause_us(struct sim *s, uint64_t in, uint64_t long_us,
-                         uint64_t usual_us)
-{
-    if (s->plan.steady) {
-        return draw(s, 200);
-    }
-    return chance(s, 1, in) ? draw(s, long_us) : draw(s, usual_us);
-}
-
 static void let_go(struct guest *g)
 {
     g->orphaned = g->direct.waited = false;
@@ -77,55 +64,18 @@ static void let_go(struct guest *g)
     }
 }
 
-static uint64_t since_burst_us(const struct guest *g)
-{
-    const struct sim *s = g->node->sim;
-
-    return (s->now_us + g->node->number * BURST_PERIOD_US / s->n_nodes) %
-           BURST_PERIOD_US;
-}
-
-bool guest_is_in_burst(const struct guest *g)
-{
-    return g->node->sim->plan.bursts && g->db == 0 &&
-           since_burst_us(g) < BURST_US;
-}
-
-/* Most steps in a burst are short, or else its chains would end early. */
-static bool hurries(const struct guest *g)
-{
-    return guest_is_in_burst(g) && !chance(g->node->sim, 1, 10);
-}
-
 static void rest(struct guest *g)
 {
-    struct sim *s = g->node->sim;
-
     let_go(g);
     become(g, GUEST_IDLE);
-    if (g->reads) {
-        step_after(g, draw(s, 2 * MS));
-        return;
-    }
-    if (s->plan.bursts && g->db == 0 && !s->calm) {
-        step_after(g, guest_is_in_burst(g)
-                          ? draw(s, 200)
-                          : BURST_PERIOD_US - since_burst_us(g));
-        return;
-    }
-    step_after(g, pause_us(s, 4, 50 * s->rest_us, s->rest_us));
+    step_after(g, guest_rest_us(g));
 }
 
-/* As SQLite's busy handler, a program waits longer after each refusal. */
 static void back_off(struct guest *g)
 {
     let_go(g);
     become(g, GUEST_IDLE);
-    g->back_off_us += g->back_off_us / 2 + MS;
-    if (g->back_off_us > BACK_OFF_MAX_US) {
-        g->back_off_us = BACK_OFF_MAX_US;
-    }
-    step_after(g, draw(g->node->sim, 2 * g->back_off_us));
+    step_after(g, guest_back_off_us(g));
 }
 
 static struct slot_page *slot_of(const struct guest *g)
@@ -176,19 +126,7 @@ static void go_on(struct guest *g)
     g->has_asked = g->declined = false;
     g->back_off_us = 0;
     g->holding = !g->holding && guest_chain_hold(g);
-    if (g->holding) {
-        step_after(g, s->answer_us);
-        return;
-    }
-    if (g->reads || hurries(g)) {
-        step_after(g, draw(s, 200));
-        return;
-    }
-    if (s->plan.crowded && !chance(s, 1, 4)) {
-        step_after(g, draw(s, MS));
-        return;
-    }
-    step_after(g, pause_us(s, 40, 8 * SECOND, 10 * MS));
+    step_after(g, g->holding ? s->answer_us : guest_work_us(g));
 }
 
 /* It has the slot. Does it have the newest snapshot? */
@@ -304,14 +242,6 @@ static bool open_file(struct guest *g)
     return true;
 }
 
-/* Random kills seldom hit the short steps of a direct turn. */
-static void kill_sometimes(struct guest *g)
-{
-    if (g->node->sim->faulty && !hurries(g) && chance(g->node->sim, 1, 20)) {
-        guest_kill(g);
-    }
-}
-
 /* Polling stands in for the futex. The transaction then begins again. */
 static void reserve(struct guest *g)
 {
@@ -323,11 +253,11 @@ static void reserve(struct guest *g)
     }
     g->direct.waited = true;
     become(g, GUEST_IDLE);
-    step_after(g, g->offer.ticket == 0 || hurries(g)
+    step_after(g, g->offer.ticket == 0 || guest_hurries(g)
                       ? 0
-                      : pause_us(s, 10, 100 * MS, 100));
+                      : guest_pause_us(g, 10, 100 * MS, 100));
     if (g->offer.ticket != 0) {
-        kill_sometimes(g);
+        guest_kill_sometimes(g);
     }
 }
 
@@ -404,36 +334,17 @@ static void proposed(struct guest *g)
     await(g);
 }
 
-static void on_notice(struct sim *s, void *data)
-{
-    const struct guest_step *t = data;
-
-    (void)s;
-    if (t->step == t->guest->step) {
-        post_to_node(t->guest, SESSION_PASSED);
-    }
-}
-
-/* A session that dies before its notice leaves the buffer marked as notified.
- */
 static void pass(struct guest *g)
 {
-    struct sim *s = g->node->sim;
-
     if (!guest_direct_pass(g)) {
         check_failed(g->node, g->content, &g->token);
-        s->report.failures++;
+        g->node->sim->report.failures++;
         hang_up(g);
         unlock(g, UNLOCK_NOTHING);
         return;
     }
     proposed(g);
-    if (chain_buffer_must_notify(g->direct.buffer)) {
-        struct guest_step *t =
-            sim_after(s, pause_us(s, 20, SECOND, 50), on_notice, sizeof *t);
-
-        *t = (struct guest_step){.guest = g, .step = g->step};
-    }
+    guest_direct_notify(g);
     if (g->conn == NULL) {
         guest_cut_off(g);
     }
@@ -455,8 +366,9 @@ static void propose(struct guest *g)
     g->direct.passed = g->direct.welcome = false;
     if (parts == 1 && guest_direct_append(g)) {
         become(g, GUEST_APPENDING);
-        step_after(g, hurries(g) ? 10 : pause_us(s, 60, 8 * SECOND, 100));
-        kill_sometimes(g);
+        step_after(
+            g, guest_hurries(g) ? 10 : guest_pause_us(g, 60, 8 * SECOND, 100));
+        guest_kill_sometimes(g);
         return;
     }
     for (unsigned i = 0; i < parts; i++) {
@@ -510,7 +422,7 @@ static void publish(struct guest *g)
         return;
     }
     become(g, GUEST_LEAVING);
-    step_after(g, hurries(g) ? 100 : pause_us(s, 60, 6 * SECOND, 200));
+    step_after(g, guest_publish_us(g, 200));
 }
 
 static void committed(struct guest *g, const struct position *p)
@@ -525,7 +437,7 @@ static void committed(struct guest *g, const struct position *p)
     s->report.resumed += g->resumed;
     g->dies = s->faulty && chance(s, 1, 60);
     become(g, GUEST_PUBLISHING);
-    step_after(g, hurries(g) ? 100 : pause_us(s, 60, 6 * SECOND, 2 * MS));
+    step_after(g, guest_publish_us(g, 2 * MS));
 }
 
 static void failed(struct guest *g, bool conflict)
@@ -612,7 +524,7 @@ static void on_step(struct sim *s, void *data)
         break;
     case GUEST_APPENDING:
         pass(g);
-        kill_sometimes(g);
+        guest_kill_sometimes(g);
         break;
     case GUEST_WAITING:
         in_doubt(g);
@@ -668,7 +580,7 @@ static void while_locking(struct guest *g, const struct letter *l)
     if ((kind == SESSION_OFFER || g->offer.ticket != 0) &&
         g->state == GUEST_PARKED) {
         become(g, GUEST_IDLE); /* the transaction begins again */
-        bool late = !g->node->sim->plan.steady && !hurries(g) &&
+        bool late = !g->node->sim->plan.steady && !guest_hurries(g) &&
                     chance(g->node->sim, 1, 10);
         step_after(g, late ? 60 * MS : 100);
     }

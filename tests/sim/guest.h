@@ -133,8 +133,6 @@ void guest_disconnect(struct guest *g);
 void guest_told(struct guest *g, const struct letter *l);
 /* Returns true if no fault has changed the file that it has open. */
 bool guest_is_intact(const struct guest *g);
-/* Returns true if it is writing small transactions without rest. */
-bool guest_is_in_burst(const struct guest *g);
 /* Its node is gone. */
 void guest_cut_off(struct guest *g);
 
@@ -167,6 +165,24 @@ bool guest_direct_reserve(struct guest *g);
 bool guest_direct_append(struct guest *g);
 /* Stores the pages and passes the turn. Returns false if the turn was lost. */
 bool guest_direct_pass(struct guest *g);
+/* Sends PASSED after a while, if the session must and is still waiting. */
+void guest_direct_notify(struct guest *g);
+void guest_kill_sometimes(struct guest *g);
+
+/* ---- guest_pace.c -------------------------------------------------------- */
+
+/* Returns true if it is writing small transactions without rest. */
+bool guest_is_in_burst(const struct guest *g);
+/* Draws whether its next step is short. */
+bool guest_hurries(const struct guest *g);
+/* Returns how long a step takes. One in `in` takes up to `long_us`. */
+uint64_t guest_pause_us(const struct guest *g, uint64_t in, uint64_t long_us,
+                        uint64_t usual_us);
+/* These draw the duration of one kind of step. */
+uint64_t guest_rest_us(const struct guest *g);
+uint64_t guest_back_off_us(struct guest *g);
+uint64_t guest_work_us(const struct guest *g);
+uint64_t guest_publish_us(const struct guest *g, uint64_t usual_us);
 
 /* ---- pages.c: what is in a database -------------------------------------- */
 

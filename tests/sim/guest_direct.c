@@ -135,3 +135,35 @@ bool guest_direct_pass(struct guest *g)
     faults_moment(g->node);
     return g->direct.passed;
 }
+
+static void on_notice(struct sim *s, void *data)
+{
+    const struct guest_step *t = data;
+
+    (void)s;
+    if (t->step == t->guest->step) {
+        post_to_node(t->guest, SESSION_PASSED);
+    }
+}
+
+/* A session that dies before its notice leaves the buffer marked as notified.
+ */
+void guest_direct_notify(struct guest *g)
+{
+    if (chain_buffer_must_notify(g->direct.buffer)) {
+        struct guest_step *t =
+            sim_after(g->node->sim, guest_pause_us(g, 20, SECOND, 50),
+                      on_notice, sizeof *t);
+
+        *t = (struct guest_step){.guest = g, .step = g->step};
+    }
+}
+
+/* Random kills seldom hit the short steps of a direct turn. */
+void guest_kill_sometimes(struct guest *g)
+{
+    if (g->node->sim->faulty && !guest_hurries(g) &&
+        chance(g->node->sim, 1, 20)) {
+        guest_kill(g);
+    }
+}
