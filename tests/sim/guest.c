@@ -176,14 +176,6 @@ static bool retake(struct guest *g)
     return false;
 }
 
-/* Is there a socket beside its database? */
-static bool listens(const struct guest *g)
-{
-    const struct database *db = node_db(g->node, g->db);
-
-    return node_listens(g->node) && db != NULL && !copy_is_leaving(db);
-}
-
 static void park(struct guest *g)
 {
     post_to_node(g, SESSION_PARK);
@@ -231,7 +223,7 @@ static bool open_file(struct guest *g)
     if (g->moved || (g->node->sim->faulty && chance(g->node->sim, 1, 200))) {
         close_file(g);
     }
-    if (program_inode(&g->program) == NULL && !listens(g)) {
+    if (program_inode(&g->program) == NULL && !can_dial(g)) {
         return false;
     }
     if (!program_open(&g->program, f,
@@ -253,9 +245,7 @@ static void reserve(struct guest *g)
     }
     g->direct.waited = true;
     become(g, GUEST_IDLE);
-    step_after(g, g->offer.ticket == 0 || guest_hurries(g)
-                      ? 0
-                      : guest_pause_us(g, 10, 100 * MS, 100));
+    step_after(g, guest_reserved_us(g));
     if (g->offer.ticket != 0) {
         guest_kill_sometimes(g);
     }
@@ -291,7 +281,7 @@ static void begin(struct guest *g)
         return;
     }
     connected = g->conn != NULL;
-    if (!listens(g) || (!connected && !dial(g))) {
+    if (!can_dial(g) || (!connected && !dial(g))) {
         step_after(g, draw_between(s, 50 * MS, 500 * MS));
         return;
     }
@@ -366,8 +356,7 @@ static void propose(struct guest *g)
     g->direct.passed = g->direct.welcome = false;
     if (parts == 1 && guest_direct_append(g)) {
         become(g, GUEST_APPENDING);
-        step_after(
-            g, guest_hurries(g) ? 10 : guest_pause_us(g, 60, 8 * SECOND, 100));
+        step_after(g, guest_append_us(g));
         guest_kill_sometimes(g);
         return;
     }
@@ -471,7 +460,7 @@ static void resume(struct guest *g)
         in_doubt(g);
         return;
     }
-    if (!listens(g)) {
+    if (!can_dial(g)) {
         step_after(g, RESUME_PAUSE_US);
         return;
     }
@@ -580,9 +569,7 @@ static void while_locking(struct guest *g, const struct letter *l)
     if ((kind == SESSION_OFFER || g->offer.ticket != 0) &&
         g->state == GUEST_PARKED) {
         become(g, GUEST_IDLE); /* the transaction begins again */
-        bool late = !g->node->sim->plan.steady && !guest_hurries(g) &&
-                    chance(g->node->sim, 1, 10);
-        step_after(g, late ? 60 * MS : 100);
+        step_after(g, guest_wake_us(g));
     }
 }
 

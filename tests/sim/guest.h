@@ -122,6 +122,8 @@ struct letter {
 struct letter *post_to_node(struct guest *g, uint8_t kind);
 /* Close the socket. */
 void hang_up(struct guest *g);
+/* Returns true if there is a socket beside its database. */
+bool can_dial(const struct guest *g);
 /* Opens one; the node must be alive. Returns false if the node refuses the file
  * that the program has open. */
 bool dial(struct guest *g);
@@ -181,7 +183,10 @@ uint64_t guest_pause_us(const struct guest *g, uint64_t in, uint64_t long_us,
 /* These draw the duration of one kind of step. */
 uint64_t guest_rest_us(const struct guest *g);
 uint64_t guest_back_off_us(struct guest *g);
+uint64_t guest_wake_us(const struct guest *g);
+uint64_t guest_reserved_us(const struct guest *g);
 uint64_t guest_work_us(const struct guest *g);
+uint64_t guest_append_us(const struct guest *g);
 uint64_t guest_publish_us(const struct guest *g, uint64_t usual_us);
 
 /* ---- pages.c: what is in a database -------------------------------------- */

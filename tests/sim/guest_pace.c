@@ -60,6 +60,21 @@ uint64_t guest_back_off_us(struct guest *g)
     return draw(g->node->sim, 2 * g->back_off_us);
 }
 
+uint64_t guest_wake_us(const struct guest *g)
+{
+    struct sim *s = g->node->sim;
+
+    return !s->plan.steady && !guest_hurries(g) && chance(s, 1, 10) ? 60 * MS
+                                                                    : 100;
+}
+
+uint64_t guest_reserved_us(const struct guest *g)
+{
+    return g->offer.ticket == 0 || guest_hurries(g)
+               ? 0
+               : guest_pause_us(g, 10, 100 * MS, 100);
+}
+
 uint64_t guest_work_us(const struct guest *g)
 {
     struct sim *s = g->node->sim;
@@ -71,6 +86,11 @@ uint64_t guest_work_us(const struct guest *g)
         return draw(s, MS);
     }
     return guest_pause_us(g, 40, 8 * SECOND, 10 * MS);
+}
+
+uint64_t guest_append_us(const struct guest *g)
+{
+    return guest_hurries(g) ? 10 : guest_pause_us(g, 60, 8 * SECOND, 100);
 }
 
 uint64_t guest_publish_us(const struct guest *g, uint64_t usual_us)

@@ -146,6 +146,13 @@ void hang_up(struct guest *g)
     l->life = g->node->life;
 }
 
+bool can_dial(const struct guest *g)
+{
+    const struct database *db = node_db(g->node, g->db);
+
+    return node_listens(g->node) && db != NULL && !copy_is_leaving(db);
+}
+
 bool dial(struct guest *g)
 {
     struct database *db = node_db(g->node, g->db);
