@@ -452,6 +452,8 @@ class InFolder(Case):
 
     def test_a_file_is_rejected_if_commits_followed_the_swap(self):
         cluster = self.begin()
+        # The node must have opened the file that it created.
+        cluster[3].wait_log(r"ready db=app\.db shard=\d+ txid=[1-9]")
         cluster[3].process.send_signal(signal.SIGSTOP)
         os.rename(other_database(cluster.folder, "moved"),
                   self.path(cluster[3]))
