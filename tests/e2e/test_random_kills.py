@@ -145,9 +145,6 @@ class RandomKills(FailCase):
         for switch in armed.values():
             switch.off()
         time.sleep(0.2)  # A node may have reached a point just before that.
-        for node, switch in armed.items():
-            if switch.acted():
-                self.note_death(node, switch)
 
     def test_nothing_is_lost_or_made_up(self):
         print(f"     random kills: seed {SEED}, {SECONDS:.0f} s", flush=True)
