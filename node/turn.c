@@ -57,6 +57,9 @@ static void database_step(struct node *n, struct database *db)
         return;
     }
     changes_step(n, db);
+    if (db->chain.direct.running) {
+        chain_step(db); /* Proposals wait for a writer that is invited. */
+    }
     proposal_step(db);
     resume_step(db);
     if (db->copy.state == DB_READY) {
