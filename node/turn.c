@@ -58,7 +58,7 @@ static void database_step(struct node *n, struct database *db)
     }
     changes_step(n, db);
     if (db->chain.direct.running) {
-        chain_step(db); /* Proposals wait for a writer that is invited. */
+        chain_step(db); /* Invite first, so that the proposals can gather. */
     }
     proposal_step(db);
     resume_step(db);

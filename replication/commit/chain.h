@@ -39,12 +39,13 @@ struct chain_direct {
     struct chain_buffer *buffer; /* It is NULL until a session needs it. */
     int fd;                      /* db_env.new_chain_buffer owns this field. */
     uint32_t page_size;
-    uint32_t records; /* The node has received or written so many. */
-    bool current;     /* The last of them is the chain's last transaction. */
+    uint32_t records; /* This counts the records received or seeded. */
+    bool current;     /* The last record is the chain's last transaction. */
     bool running;     /* There may be turns that the node has not seen. */
-    bool receiving;
-    bool has_checked_file; /* One check serves the records of one look. */
-    /* The last record arrived then, and followed one of another session. */
+    bool receiving;   /* chain_receive is proposing records. */
+    bool has_checked_file; /* This chain_receive has checked the file. */
+    /* This is when the last record arrived, or 0 if the same session wrote the
+     * transaction before it. */
     uint64_t contended_us;
 };
 

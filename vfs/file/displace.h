@@ -4,7 +4,7 @@
  * call unlinks or replaces a name only if it still has a given inode. So the
  * file at the path first moves to the name of a saved copy, in one step, and is
  * deleted there only if it is the expected one. Any other file stays, and is
- * logged as `kept_aside`. A crash can leave a saved copy too many, but cannot
+ * logged as `kept_aside`. A crash can leave an extra saved copy, but cannot
  * lose a file. */
 #ifndef VFS_FILE_DISPLACE_H
 #define VFS_FILE_DISPLACE_H

@@ -48,8 +48,8 @@ uint32_t image_writer_page_size(const struct image_writer *w);
 
 /* What becomes of a database that an image finds at its path. */
 enum image_over {
-    IMAGE_KEEP, /* it is kept aside */
-    IMAGE_NEW   /* there was none: one that has come since stays, -EEXIST */
+    IMAGE_KEEP, /* The database is saved under another name. */
+    IMAGE_NEW   /* The path must be vacant, or the result is -EEXIST. */
 };
 
 /* Lets an install in place skip the saved copy if the database that it finds
