@@ -101,6 +101,7 @@ static const struct point {
     {"file.open", "a database is about to be opened"},
     {"file.opened", "a database is open, not read"},
     {"file.scanned", "the checksum of a database is known"},
+    {"file.closing", "a database is checkpointed and about to be closed"},
     {"file.member", "the member file is about to be renamed"},
     {"file.aside", "what another content replaces is kept aside"},
     {"file.order", "an order's file is about to be renamed"},

@@ -48,7 +48,8 @@ struct run {
     unsigned call;
     enum sim_mutant mutant;
     bool print;
-    char why[640]; /* This is the violation, or is empty. */
+    uint64_t wal_version; /* The -wal had it before the scenario. */
+    char why[640];        /* This is the violation, or is empty. */
 };
 
 static bool is_settled(struct sim *s)
@@ -271,6 +272,13 @@ static bool run_until_pause(struct sim *s, const struct run *r)
     return s->report.pauses > 0;
 }
 
+static uint64_t wal_version(struct file *f)
+{
+    const struct inode *wal = file_inode(f, FILE_PART_WAL);
+
+    return wal == NULL ? 0 : wal->version;
+}
+
 /* Returns true if the action would now cause one of the losses that
  * docs/GUARANTEES.md lists under "Lost commits or files". */
 static bool is_documented_loss(const struct run *r, struct file *f)
@@ -282,10 +290,11 @@ static bool is_documented_loss(const struct run *r, struct file *f)
         return !(r->scenario->effects & VACATES);
     }
     /* SQLite applies the old WAL to a file that arrives before the node has
-     * opened the database, or while an install closes it. */
+     * opened the database. An install that has written to the WAL has it open.
+     */
     return (r->action->effects & RENAMES) && (r->scenario->effects & STARTS) &&
-           (db == NULL || db->apply == NULL) &&
-           file_inode(f, FILE_PART_WAL) != NULL;
+           (db == NULL || db->apply == NULL) && r->wal_version != 0 &&
+           wal_version(f) == r->wal_version;
 }
 
 static void run_once(struct run *r)
@@ -294,6 +303,7 @@ static void run_once(struct run *r)
     struct file *f = &s->nodes[B].files[0];
     bool may_be_lost;
 
+    r->wal_version = wal_version(f);
     assert_true(run_until_pause(s, r));
     may_be_lost = is_documented_loss(r, f);
     r->action->run(f);
@@ -403,6 +413,14 @@ static void a_file_that_arrives_during_a_repair_is_saved(void **state)
     assert_string_equal(sweep("delete-wal", "replace", 0, MUTANT_NONE), "");
 }
 
+static void a_file_that_arrives_during_an_install_is_saved(void **state)
+{
+    (void)state;
+    assert_string_equal(
+        sweep("start-with-other-file", "replace", 0, MUTANT_NONE), "");
+    assert_string_equal(sweep("import", "replace", 0, MUTANT_NONE), "");
+}
+
 static void a_file_that_is_deleted_before_it_catches_up_is_restored(
     void **state)
 {
@@ -479,6 +497,7 @@ int main(void)
         cmocka_unit_test(a_file_that_arrives_during_a_fetch_is_saved),
         cmocka_unit_test(a_file_that_arrives_during_a_restore_is_saved),
         cmocka_unit_test(a_file_that_arrives_during_a_repair_is_saved),
+        cmocka_unit_test(a_file_that_arrives_during_an_install_is_saved),
         cmocka_unit_test(
             a_file_that_is_deleted_before_it_catches_up_is_restored),
         cmocka_unit_test(an_import_survives_the_deletion_of_the_old_file),

@@ -290,62 +290,57 @@ int apply_look(const char *path, struct apply **out)
     return 0;
 }
 
-/* Let a stock connection be the last closer: it removes -wal and -shm when it
- * can have the file for itself, and leaves them when it cannot. */
-static int close_as_stock(const char *path)
+/* Checkpoints every frame that no reader holds back. */
+static int checkpoint_all(struct apply *a, bool *complete)
 {
-    sqlite3 *db = NULL;
-    int rc =
-        sqlite3_open_v2(path, &db, SQLITE_OPEN_READWRITE, base_vfs()->zName);
+    uint32_t frames, before, backfilled;
+    int err;
 
-    if (rc == SQLITE_OK) {
-        /* A connection that has read nothing does not know that there is a
-         * WAL. */
-        rc = sqlite3_exec(db, "PRAGMA schema_version", NULL, NULL, NULL);
-    }
-    sqlite3_close(db);
-    return sqlite_code_err(rc);
+    apply_frames(a, &frames, &backfilled);
+    do {
+        before = backfilled;
+        err = apply_checkpoint(a);
+        apply_frames(a, &frames, &backfilled);
+    } while (err == 0 && backfilled > before && backfilled < frames);
+    *complete = err == 0 && backfilled >= frames;
+    return err;
 }
 
-/* What cannot be written back lasts all the same. */
-static int make_durable(struct apply *a)
+/* Does the work of SQLite's last connection, but through the open descriptors,
+ * because the path may name another file by now. */
+static int checkpoint_for_close(struct apply *a)
 {
-    uint32_t frames, backfilled;
-    int err = apply_checkpoint(a);
+    struct file_identity now;
+    bool complete, last = false;
+    int err = checkpoint_all(a, &complete);
 
-    if (err != 0) {
-        return err;
+    if (err == 0 && base_files_lock_exclusive(&a->files)) {
+        /* The last reader may have left since the first checkpoint. */
+        err = checkpoint_all(a, &last);
+    } else if (err == 0 && !complete) {
+        err = apply_sync(a);
     }
-    apply_frames(a, &frames, &backfilled);
-    return backfilled < frames ? apply_sync(a) : 0;
+    if (err == 0 && a->sync_failed) {
+        err = ERR_IO;
+    }
+    /* If the -shm was replaced, the -wal may have frames that our index lacks.
+     */
+    if ((err == 0 && last && apply_check_identity(a) == 0) ||
+        (base_files_identify(&a->files, 0, &now) == 0 &&
+         !same_file(&now, &a->identity[0]))) {
+        base_files_unlink_sidecars(&a->files, a->identity);
+    }
+    FAILPOINT("file.closing");
+    return err;
 }
 
 int apply_close(struct apply *a, bool checkpoint)
 {
-    struct file_identity now;
-    char *path = NULL;
-    int err = 0;
+    int err;
 
     apply_abort(a);
-    if (checkpoint) {
-        err = make_durable(a);
-        if (base_files_identify(&a->files, 0, &now) == 0 &&
-            !same_file(&now, &a->identity[0])) {
-            base_files_unlink_sidecars(&a->files, a->identity);
-        }
-        path = sqlite3_mprintf("%s", a->files.name);
-        if (err == 0 && path == NULL) {
-            err = -ENOMEM;
-        }
-        if (err == 0 && a->sync_failed) {
-            err = ERR_IO;
-        }
-    }
+    err = checkpoint ? checkpoint_for_close(a) : 0;
     release(a);
-    if (path != NULL && err == 0) {
-        err = close_as_stock(path);
-    }
-    sqlite3_free(path);
     return err;
 }
 

@@ -57,8 +57,9 @@ int apply_open(const char *path, struct apply **out);
 int apply_look(const char *path, struct apply **out);
 
 /* Lets the locks go. `checkpoint`: first write everything back into the
- * database and, when no reader prevents it, remove the -wal (the orderly
- * stop). Frees the object in any case. */
+ * database and, if no other connection has it open, remove the -wal and the
+ * -shm (the orderly stop). A file that has taken the path is never written.
+ * Frees the object in any case. */
 int apply_close(struct apply *a, bool checkpoint);
 
 /* Frees the buffers and closes the descriptor of the -wal. The locks stay, and

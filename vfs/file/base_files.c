@@ -283,6 +283,17 @@ int base_files_keep_shm(struct base_files *f)
     return err;
 }
 
+bool base_files_lock_exclusive(struct base_files *f)
+{
+    bool alone;
+
+    pthread_mutex_lock(&f->shared->mutex);
+    alone = f->shared->users == 1;
+    pthread_mutex_unlock(&f->shared->mutex);
+    return alone &&
+           f->db->pMethods->xLock(f->db, SQLITE_LOCK_EXCLUSIVE) == SQLITE_OK;
+}
+
 static void close_shared(const struct base_files *f)
 {
     struct shared_db *shared = f->shared;

@@ -8,17 +8,13 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "vfs/file/file_identity.h"
 #include "vfs/file/locked_files.h"
 
 #define SHM_SLOTS 8
 
 /* Files whose replacement is noticed: database, -wal, -shm. */
 #define IDENTITIES 3
-
-struct file_identity {
-    dev_t device;
-    ino_t inode;
-};
 
 /* What the users of one open database have in common. */
 struct shared_db {
@@ -56,6 +52,9 @@ int base_files_open(const char *path, struct base_files *f);
 /* Gives another thread the use of the same files, without more descriptors. The
  * files stay open until both have closed them. */
 int base_files_share(const struct base_files *from, struct base_files *f);
+/* Returns true if nothing else has the database open, in this process or in
+ * another. New connections then get SQLITE_BUSY until the files are closed. */
+bool base_files_lock_exclusive(struct base_files *f);
 /* The last user unmaps the -shm. */
 void base_files_close(struct base_files *f);
 

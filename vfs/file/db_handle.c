@@ -148,9 +148,14 @@ static int db_size(sqlite3_file *file, sqlite3_int64 *size)
 static int db_lock(sqlite3_file *file, int level)
 {
     int fd = handle_of(file)->fd;
-    int rc = set_lock(fd, F_RDLCK, PENDING_BYTE, 1);
+    int rc;
 
+    if (level == SQLITE_LOCK_EXCLUSIVE) {
+        return set_lock(fd, F_WRLCK, PENDING_BYTE,
+                        SHARED_FIRST + SHARED_BYTES - PENDING_BYTE);
+    }
     ASSERT(level == SQLITE_LOCK_SHARED);
+    rc = set_lock(fd, F_RDLCK, PENDING_BYTE, 1);
     if (rc == SQLITE_OK) {
         rc = set_lock(fd, F_RDLCK, SHARED_FIRST, SHARED_BYTES);
         (void)set_lock(fd, F_UNLCK, PENDING_BYTE, 1);

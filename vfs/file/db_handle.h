@@ -10,8 +10,8 @@
  * connection, so the two must not use one file at the same time.
  *
  * The handle has xRead, xWrite, xTruncate, xSync, xFileSize, the methods for
- * shared memory, and xLock and xUnlock for SQLITE_LOCK_SHARED. Several threads
- * may use it, but they share its locks. */
+ * shared memory, xLock for SQLITE_LOCK_SHARED and SQLITE_LOCK_EXCLUSIVE, and
+ * xUnlock. Several threads may use it, but they share its locks. */
 #ifndef VFS_DB_HANDLE_H
 #define VFS_DB_HANDLE_H
 

@@ -95,6 +95,22 @@ static void it_cannot_be_opened_beside_an_exclusive_lock(void **state)
     sqlite3_close(db);
 }
 
+static void its_exclusive_lock_and_a_connection_exclude_each_other(void **state)
+{
+    struct fixture *f = *state;
+    sqlite3 *db = open_sql(f->path);
+
+    run(db, "SELECT * FROM t");
+    assert_false(base_files_lock_exclusive(&f->files));
+    sqlite3_close(db);
+    assert_true(base_files_lock_exclusive(&f->files));
+    assert_int_equal(sqlite3_open(f->path, &db), SQLITE_OK);
+    assert_int_equal(try_sql(db, "SELECT * FROM t"), SQLITE_BUSY);
+    base_files_close(&f->files);
+    assert_int_equal(try_sql(db, "SELECT * FROM t"), SQLITE_OK);
+    sqlite3_close(db);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -103,6 +119,7 @@ int main(void)
         TEST(only_the_first_user_empties_the_shm),
         TEST(its_locks_and_those_of_sqlite_exclude_each_other),
         TEST(it_cannot_be_opened_beside_an_exclusive_lock),
+        TEST(its_exclusive_lock_and_a_connection_exclude_each_other),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
