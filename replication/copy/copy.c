@@ -37,6 +37,7 @@ void copy_begin(struct database *db, enum copy_action action)
     case ACTION_FOLLOW:
         ASSERT(c->located);
         c->fetch.installed_us = 0;
+        c->fetch.installs = 0;
         copy_become(db, DB_READY);
         break;
     case ACTION_RELOCATE:
@@ -343,6 +344,7 @@ void copy_fetched(struct database *db, const struct db_version *version,
     if (!patched) {
         c->kind = FILE_WAL;
         c->fetch.installed_us = db_now(db);
+        c->fetch.installs++;
     }
     copy_become(db, patched ? DB_PLACING : DB_OPENING);
 }

@@ -147,6 +147,7 @@ struct copy {
 
     struct {
         enum fetch_mode mode;  /* It is valid in DB_FETCHING. */
+        unsigned installs;     /* It counts fetched files until one is ready. */
         uint64_t installed_us; /* A fetched file is not yet ready; or 0. */
         uint64_t checksum;     /* The last fetch left this content. */
     } fetch;

@@ -9,8 +9,9 @@
 #define REPORT_US 10000000u
 /* A program has this long to recreate a file that it has deleted. */
 #define RECREATE_US 5000000u
-/* If a fetched file is no version of the log either, the next fetch waits. */
-#define REFETCH_US 10000000u
+/* The first and the longest pause after a fetched file has proved unusable. */
+#define REFETCH_US UINT64_C(10000000)
+#define REFETCH_US_MAX UINT64_C(600000000)
 
 static const enum copy_access access_of[ACTION_COUNT] = {
     [ACTION_OPEN] = ACCESS_EXCLUSIVE,
@@ -94,6 +95,24 @@ static struct plan plan_unknown_name(const struct copy *c,
                          : propose(ACTION_ENROLL, f);
 }
 
+/* A disk that corrupts every fetched file gains a saved copy with each attempt,
+ * so the pause doubles until a fetched file becomes ready. */
+static struct plan fetch_whole(enum copy_action action, const struct copy *c,
+                               const struct copy_facts *f)
+{
+    uint64_t pause_us = REFETCH_US;
+
+    if (c->fetch.installs == 0) {
+        return act(action);
+    }
+    for (unsigned i = 1; i < c->fetch.installs && pause_us < REFETCH_US_MAX;
+         i++) {
+        pause_us *= 2;
+    }
+    pause_us = pause_us < REFETCH_US_MAX ? pause_us : REFETCH_US_MAX;
+    return not_before(c->fetch.installed_us + pause_us, f, act(action));
+}
+
 /* The file has content that is no version of the enrolled database. */
 static struct plan plan_unknown_content(const struct copy *c,
                                         const struct copy_facts *f)
@@ -112,9 +131,7 @@ static struct plan plan_unknown_content(const struct copy *c,
         return act(c->blocked == BLOCKED_CORRUPT ? ACTION_WAIT
                                                  : ACTION_ADOPT_FILE);
     }
-    return not_before(
-        c->fetch.installed_us == 0 ? 0 : c->fetch.installed_us + REFETCH_US, f,
-        act(ACTION_FETCH_REPLACE));
+    return fetch_whole(ACTION_FETCH_REPLACE, c, f);
 }
 
 static struct plan plan_placing(const struct copy *c,
@@ -134,7 +151,7 @@ static struct plan plan_placing(const struct copy *c,
         return act(ACTION_WAIT); /* The log of its next shard may locate it. */
     }
     return copy_has_content(c) ? plan_unknown_content(c, f)
-                               : act(ACTION_FETCH_MISSING);
+                               : fetch_whole(ACTION_FETCH_MISSING, c, f);
 }
 
 static struct plan plan_ready(const struct copy *c, const struct copy_facts *f)

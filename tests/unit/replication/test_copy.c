@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/invariant.h"
+#include "replication/copy/plan.h"
 #include "tests/unit/replication/fake_guest.h"
 #include "vfs/file/apply_internal.h"
 
@@ -107,6 +108,44 @@ static void a_corrupt_only_copy_stays_reported_after_reopening(void **state)
     assert_string_equal(health_fault_of(db), "corrupt");
     copy_begin(db, ACTION_FETCH_REPLACE);
     assert_null(health_fault_of(db));
+}
+
+/* Installs a fetched file whose scan finds `kind` and no version of the log.
+ * Returns the pause before the next fetch, in seconds. */
+static uint64_t fetch_in_vain(struct database *db, enum file_kind kind)
+{
+    struct copy_facts facts = {.now_us = db_now(db), .enrolled = true};
+    struct db_version version = db->copy.at;
+    uint64_t pause_us;
+
+    copy_begin(db, ACTION_FETCH_REPLACE);
+    copy_fetched(db, &version, false);
+    copy_opened(db, kind, WORLD_PAGE);
+    db->copy_rw.record.member = true;
+    db->copy_rw.located = false;
+    assert_int_equal(copy_plan(&db->copy, &facts).action, ACTION_WAIT);
+    pause_us = copy_plan(&db->copy, &facts).again_us;
+    facts.now_us += pause_us;
+    assert_int_equal(
+        copy_plan(&db->copy, &facts).action,
+        kind == FILE_MISSING ? ACTION_FETCH_MISSING : ACTION_FETCH_REPLACE);
+    return pause_us / 1000000;
+}
+
+static void the_pause_between_fetches_grows_until_a_copy_is_ready(void **state)
+{
+    static const uint64_t seconds[] = {10, 20, 40, 80, 160, 320, 600};
+    struct database *db = &((struct world *)*state)->db;
+
+    copy_begin(db, ACTION_RELOCATE);
+    for (unsigned i = 0; i < 100; i++) {
+        assert_int_equal(fetch_in_vain(db, i % 2 ? FILE_MISSING : FILE_WAL),
+                         seconds[i < 6 ? i : 6]);
+    }
+    db->copy_rw.located = true;
+    copy_begin(db, ACTION_FOLLOW);
+    copy_begin(db, ACTION_RELOCATE);
+    assert_int_equal(fetch_in_vain(db, FILE_WAL), 10);
 }
 
 static void corrupt_pages_are_listed_once_and_up_to_the_limit(void **state)
@@ -311,6 +350,7 @@ int main(void)
         T(a_late_failure_does_not_hide_that_the_files_changed),
         T(each_change_needs_its_own_saved_copy),
         T(a_corrupt_only_copy_stays_reported_after_reopening),
+        T(the_pause_between_fetches_grows_until_a_copy_is_ready),
         T(corrupt_pages_are_listed_once_and_up_to_the_limit),
         T(a_drop_overrides_a_detach_and_is_final),
         T(a_forbidden_transition_aborts_unless_that_is_disabled),

@@ -305,6 +305,7 @@ static void every_delay_says_when_to_plan_again(void **state)
     assert_int_equal(plan_in(&s).again_us, 7);
 
     set_scene(&s, DB_PLACING, MEMBER);
+    s.copy.fetch.installs = 1;
     s.copy.fetch.installed_us = NOW - SECOND;
     assert_int_equal(plan_in(&s).action, ACTION_WAIT);
     assert_int_equal(plan_in(&s).again_us, 9 * SECOND);
