@@ -31,6 +31,7 @@
 #include "replication/lease/lease_state.h"
 #include "vfs/file/apply.h"
 #include "vfs/file/checksum.h"
+#include "vfs/file/file_identity.h"
 #include "vfs/shared/slot_word.h"
 #include "wire/node_message.h"
 #include "wire/session.h"
@@ -94,7 +95,7 @@ struct db_catalog {
     bool name_released; /* Its name was dropped in the replayed log. */
     bool clash_said;    /* A clash of its new name has been logged. */
     /* `whole_copy` was made from this file. */
-    uint64_t copied_device, copied_inode;
+    struct file_identity copied;
     uint64_t features_until_us; /* A restricted file waits until then. */
     uint64_t entry_sent_us; /* This node last proposed ENROLL or HOLDS then. */
     uint64_t entry_leader;  /* That entry went to this leader. */

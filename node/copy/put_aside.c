@@ -75,8 +75,7 @@ static void copy_done(struct job *job)
                  db->name, db->path, err_str(job->rv));
         c->copy[0] = '\0';
     }
-    db->catalog.copied_device = c->source.device;
-    db->catalog.copied_inode = c->source.inode;
+    db->catalog.copied = c->source;
     db->catalog.whole_copy = strdup(c->copy);
     if (db->catalog.whole_copy == NULL) {
         node_fatal(job->node, "out of memory");
@@ -126,10 +125,7 @@ void put_aside(const struct node *n, const struct database *db)
         return;
     }
     if (copied) {
-        struct file_identity source = {db->catalog.copied_device,
-                                       db->catalog.copied_inode};
-
-        (void)displace_remove(db->path, source);
+        (void)displace_remove(db->path, db->catalog.copied);
     }
     clear_beside(db, copied ? NULL : aside);
     (void)folder_sync_of(db->path);
