@@ -203,6 +203,7 @@ int db_env_fill(struct node *n)
                              .send_visible = in_step_send,
                              .session_send = server_send,
                              .session_propose = server_propose,
+                             .session_drop = server_drop,
                              .new_chain_buffer = server_new_chain_buffer,
                              .free_chain_buffer = server_free_chain_buffer,
                              .page_before = applier_page,

@@ -72,8 +72,11 @@ struct db_env {
     void (*session_send)(void *data, struct session *s,
                          const struct session_message *m);
     /* These serve sessions that pass turns (commit/chain_direct.c). A record is
-     * handled as the session's PROPOSE. A new buffer may be NULL. */
+     * handled as the session's PROPOSE. */
     void (*session_propose)(struct session *s, const struct session_propose *m);
+    /* Logs why the session has broken the protocol, and closes it at once. */
+    void (*session_drop)(struct session *s, const char *why);
+    /* A new buffer may be NULL. */
     struct chain_buffer *(*new_chain_buffer)(struct database *db);
     void (*free_chain_buffer)(struct database *db);
     /* Page `number` as the local file has it, for who has the slot. False: it

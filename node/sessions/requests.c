@@ -80,7 +80,7 @@ static void on_hello(struct session *s, const struct session_hello *h)
         return;
     }
     server_share(db);
-    s->welcomed = conn_of(s)->greeted = true;
+    s->welcomed = true;
     m.welcome.node = db->env->node_id;
     m.welcome.page_size = db->copy.page_size;
     m.welcome.session = (uint32_t)s->id;

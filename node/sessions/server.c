@@ -143,16 +143,13 @@ void server_send(void *data, struct session *s, const struct session_message *m)
     buf_close(&out);
 }
 
-/* It was in a state that no session can be in (slot.c). */
-static void end_of_patience(struct conn *c)
+void server_drop(struct session *s, const char *why)
 {
-    if (conn_complains(c, GARBLED)) {
-        log_warn("session_dropped",
-                 "db=%s pid=%u why=\"the program's requests contradict the "
-                 "state of its write lock\"",
-                 c->session.db->name, c->session.pid);
+    if (conn_complains(conn_of(s), GARBLED)) {
+        log_warn("session_dropped", "db=%s pid=%u why=\"%s\"", s->db->name,
+                 s->pid, why);
     }
-    conn_close(c);
+    conn_close(conn_of(s));
 }
 
 void server_step(struct database *db)
@@ -176,10 +173,6 @@ void server_step(struct database *db)
         struct session *s = LIST_ENTRY(l, struct session, link);
         bool reached;
         next = l->next; /* a broken socket takes the session out */
-        if (conn_of(s)->greeted && !s->welcomed) {
-            end_of_patience(conn_of(s));
-            continue;
-        }
         if (request_answer_checkpoint(s)) {
             continue;
         }

@@ -8,8 +8,9 @@
 int server_start(struct node *n, struct database *db, char *why, size_t size);
 void server_send(void *data, struct session *s,
                  const struct session_message *m);
-/* These three are described in struct db_env. */
+/* These four are described in struct db_env. */
 void server_propose(struct session *s, const struct session_propose *m);
+void server_drop(struct session *s, const char *why);
 struct chain_buffer *server_new_chain_buffer(struct database *db);
 void server_free_chain_buffer(struct database *db);
 /* Answer the sessions whose wait is over (PRAGMA marmot_wait). */

@@ -38,7 +38,6 @@ struct conn {
     struct visitor *visitor;
     struct buf in; /* of a message that is not all here yet */
     size_t skip;   /* bytes to come of one that nobody is going to hear */
-    bool greeted;  /* it was welcomed once */
     bool closing;
     uint8_t request;        /* The kind of the last message received. */
     bool awaits_checkpoint; /* It waits for this writeback_request(): */

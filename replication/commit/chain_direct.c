@@ -7,7 +7,8 @@
  * its own queue is empty.
  *
  * A session passes the turn only behind a transaction that can extend a chain.
- * If the node refuses that transaction anyway, its successors fail with it. */
+ * If the node refuses that transaction anyway, its successors fail with it.
+ * An invalid record ends its session, as an invalid message does. */
 #include "base/invariant.h"
 #include "replication/database.h"
 #include "replication/lease/lease.h"
@@ -71,10 +72,11 @@ static void receive_record(struct database *db)
     struct chain_record r;
     bool valid = chain_buffer_get(c->direct.buffer, c->direct.records,
                                   c->direct.page_size, &r, &pages);
-    struct session *s = valid && r.txid == txid ? adopt(db, r.session) : NULL;
+    struct session *s = adopt(db, r.session);
 
     c->direct.records = (c->direct.records + 1) & TURN_RECORDS_MASK;
-    if (s != NULL) {
+    /* Behind a failed record, a wrong txid is not this session's fault. */
+    if (s != NULL && valid && (r.txid == txid || !c->open)) {
         const struct session_propose m = {.page_size = c->direct.page_size,
                                           .db_pages = r.db_pages,
                                           .count = r.count,
@@ -85,6 +87,10 @@ static void receive_record(struct database *db)
         db->env->session_propose(s, &m);
         c->direct.contended_us =
             s->id == previous ? 0 : db->env->now_us(db->env->data);
+    } else if (c->writer != NULL) {
+        db->env->session_drop(c->writer,
+                              "the program wrote an invalid transaction into "
+                              "the memory that it shares with the node");
     }
     if (c->position.txid != txid || !c->open) {
         /* No proposal leads to this position, so the successors fail. */
@@ -132,6 +138,12 @@ void chain_receive(struct database *db)
         arrived > CHAIN_BUFFER_RECORDS) {
         c->open = false; /* A program has overwritten the word. */
         direct_close(db);
+        if (c->writer != NULL) {
+            db->env->session_drop(c->writer,
+                                  "the slot file was overwritten while the "
+                                  "program had the write lock");
+        }
+        db->env->wake(db->env->data, db);
         return;
     }
     d->receiving = true;

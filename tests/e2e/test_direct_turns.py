@@ -28,6 +28,26 @@ while not os.path.exists(stop):
 print(failures, int("marmot-chain" in open("/proc/self/maps").read()))
 """
 
+# The program waits for a direct turn, publishes a record with 0 pages in the
+# database (docs/FORMATS.md), and stays connected.
+FAULTY = """
+import ctypes, mmap, signal, sqlite3, struct, sys
+db = sqlite3.connect(sys.argv[1], 60, isolation_level=None)
+with open(sys.argv[1] + "-marmot-slot", "r+b") as slot:
+    word = ctypes.c_uint64.from_buffer(mmap.mmap(slot.fileno(), 4096), 216)
+db.execute("BEGIN IMMEDIATE")
+while not word.value & 1 << 28:
+    db.execute("PRAGMA user_version = 1")
+    db.execute("COMMIT")
+    db.execute("BEGIN IMMEDIATE")
+line = next(line for line in open("/proc/self/maps") if "marmot-chain" in line)
+session, records = word.value >> 32, word.value & 0x0FFFFFFF
+record = struct.pack("=QQIIII", 0, 0, session, 0, 0, 0)
+ctypes.memmove(int(line.split("-")[0], 16) + 48 + 32 * (records % 64), record, 32)
+word.value = 1 << 31 | records + 1
+signal.pause()
+"""
+
 
 @unittest.skipIf(marmot.VIA, "system calls alone make no chains")
 class DirectTurns(Case):
@@ -38,13 +58,13 @@ class DirectTurns(Case):
         self.folder, self.lists = self.nodes.folder, []
         return [self.writer() for _ in range(writers)]
 
-    def writer(self):
+    def writer(self, source=WRITER):
         name = f"w{len(self.lists)}"
         self.lists.append(self.folder / name)
         self.lists[-1].touch()
         arguments = [self.nodes[1].path(), name, self.folder / "stop", self.lists[-1]]
         program = marmot.spawn(
-            [marmot.PYTHON, "-c", WRITER, *arguments],
+            [marmot.PYTHON, "-c", source, *arguments],
             env=marmot.environment(True),
             stdout=subprocess.PIPE,
         )
@@ -93,3 +113,12 @@ class DirectTurns(Case):
             self.nodes[1].start()
         self.await_commits(1000)
         self.finish(programs)
+
+    def test_an_invalid_record_ends_only_its_session(self):
+        programs = self.begin(4)
+        faulty = self.writer(FAULTY)
+        self.nodes[1].wait_log(
+            rf"session_dropped db=main pid={faulty.pid} .*invalid transaction"
+        )
+        self.await_commits(500)
+        self.assertEqual(self.finish(programs), 0)

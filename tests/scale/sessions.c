@@ -71,6 +71,11 @@ void server_propose(struct session *s, const struct session_propose *m)
     proposal_part(s, m);
 }
 
+void server_drop(struct session *s, const char *why)
+{
+    violation(sim_now, "session %u is dropped: %s", (unsigned)s->id, why);
+}
+
 /* ---- writers ------------------------------------------------------------- */
 
 struct message {

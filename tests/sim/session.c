@@ -212,6 +212,12 @@ void server_propose(struct session *s, const struct session_propose *m)
     proposal_part(s, m);
 }
 
+/* Simulated sessions keep to the protocol. */
+void server_drop(struct session *s, const char *why)
+{
+    violation(sim_now, "session %u is dropped: %s", (unsigned)s->id, why);
+}
+
 static void take_part(struct conn *c, const struct letter *l)
 {
     const struct guest_part *p = l->part;

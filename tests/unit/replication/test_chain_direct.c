@@ -37,6 +37,14 @@ static void propose(struct session *s, const struct session_propose *m)
     }
 }
 
+static void drop(struct session *s, const char *why)
+{
+    (void)why;
+    LIST_ENTRY(s, struct guest, session)->gone = true;
+    slot_gone(s);
+    list_remove(&s->link);
+}
+
 static struct chain_buffer *new_buffer(struct database *db)
 {
     struct chain_buffer *b;
@@ -69,6 +77,7 @@ static int setup(void **state)
 
     w->user = s;
     w->env.session_propose = propose;
+    w->env.session_drop = drop;
     w->env.new_chain_buffer = new_buffer;
     w->env.free_chain_buffer = free_buffer;
     slot_allow_chains(w->db.slot, w->env.start);
@@ -273,16 +282,65 @@ static void a_turn_taken_behind_a_malformed_record_fails(void **state)
     assert_chain_has_ended(w, 2);
 }
 
+static struct chain_record *last_record(struct world *w)
+{
+    uint32_t index = turn_look(w->db.slot).records - 1;
+
+    return &w->db.chain.direct.buffer->records[index % CHAIN_BUFFER_RECORDS];
+}
+
+/* Session b has broken the protocol behind txid 2. */
+static void assert_only_b_is_dropped(struct scene *s)
+{
+    drain(s);
+    assert_true(s->b->gone);
+    assert_false(s->a->gone || s->c->gone);
+    assert_committed(s->a, 2);
+    assert_chain_has_ended(s->world, 2);
+}
+
 /* The decoder of PROPOSE refuses this number, and so does that of entries. */
-static void a_record_with_an_invalid_page_number_is_dropped(void **state)
+static void an_invalid_page_number_ends_the_session(void **state)
+{
+    struct scene *s = *state;
+
+    write_page(begin_chain(s), s->b, UINT32_MAX);
+    assert_only_b_is_dropped(s);
+}
+
+static void a_record_in_another_name_ends_the_known_holder(void **state)
+{
+    struct scene *s = *state;
+    struct world *w = begin_chain(s);
+    uint64_t ticket = take(w, s->b);
+
+    run_node(w);
+    assert_true(pass(w, s->b, ticket, 4));
+    last_record(w)->session = (uint32_t)s->c->session.id;
+    assert_only_b_is_dropped(s);
+}
+
+static void the_successor_of_a_wrong_txid_is_answered(void **state)
 {
     struct scene *s = *state;
     struct world *w = begin_chain(s);
 
-    write_page(w, s->b, UINT32_MAX);
-    drain(s);
-    assert_committed(s->a, 2);
-    assert_chain_has_ended(w, 2);
+    write_page(w, s->b, 4);
+    last_record(w)->txid++;
+    write_page(w, s->c, 5);
+    assert_only_b_is_dropped(s);
+    guest_failed(s->c, SESSION_FAILED, REASON_BUSY);
+}
+
+static void an_overwritten_word_ends_the_known_holder(void **state)
+{
+    struct scene *s = *state;
+    struct world *w = begin_chain(s);
+
+    take(w, s->b);
+    run_node(w);
+    w->db.slot->turn = 0;
+    assert_only_b_is_dropped(s);
 }
 
 static void a_foreign_commit_withdraws_a_reservation(void **state)
@@ -503,7 +561,10 @@ int main(void)
         TEST(a_waiter_in_the_queue_closes_the_word_and_is_next),
         TEST(a_refused_record_fails_only_its_successors),
         TEST(a_turn_taken_behind_a_malformed_record_fails),
-        TEST(a_record_with_an_invalid_page_number_is_dropped),
+        TEST(an_invalid_page_number_ends_the_session),
+        TEST(a_record_in_another_name_ends_the_known_holder),
+        TEST(the_successor_of_a_wrong_txid_is_answered),
+        TEST(an_overwritten_word_ends_the_known_holder),
         TEST(a_foreign_commit_withdraws_a_reservation),
         TEST(a_lease_that_ends_early_withdraws_a_reservation),
         TEST(a_recalled_lease_is_released_after_the_last_turn),
