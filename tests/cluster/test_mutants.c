@@ -35,6 +35,7 @@ static void provoke(struct sim_plan *plan)
     if (catalog || votes || members) {
         plan->voters = 3;
         plan->readers = plan->crowded = plan->bursts = plan->witness = false;
+        plan->extra_writers = 0;
         plan->names = catalog;
         plan->members = members;
         plan->spares = members ? 2 : 0;

@@ -130,6 +130,27 @@ static void nothing_is_lost_when_sessions_pass_turns(void **state)
     assert_true(reserved > 20);
 }
 
+static void nothing_is_lost_with_twelve_writers_on_a_node(void **state)
+{
+    uint64_t ahead = 0;
+
+    (void)state;
+    for (uint64_t i = 0; i < 20 && ahead < 12; i++) {
+        struct sim_plan plan = sim_plan_of(first_seed() + i);
+        struct sim_report r;
+
+        plan.crowded = plan.bursts = true;
+        plan.extra_writers = SIM_EXTRA_WRITERS_MAX;
+        r = sim_run(&plan);
+        if (r.violated) {
+            fail_msg("seed %llu --many: %s", (unsigned long long)plan.seed,
+                     r.why);
+        }
+        ahead = r.ahead;
+    }
+    assert_true(ahead >= 12); /* All of them were in one chain. */
+}
+
 static void a_seed_is_a_run(void **state)
 {
     uint64_t before = 0;
@@ -157,6 +178,7 @@ int main(void)
         cmocka_unit_test(what_came_from_another_group_is_dropped),
         cmocka_unit_test(nothing_is_lost_when_jobs_pause),
         cmocka_unit_test(nothing_is_lost_when_sessions_pass_turns),
+        cmocka_unit_test(nothing_is_lost_with_twelve_writers_on_a_node),
         cmocka_unit_test(a_seed_is_a_run),
     };
 

@@ -72,7 +72,7 @@ static void overtake_open_transactions(const struct guest *g)
     const struct sim *s = g->node->sim;
 
     for (unsigned i = 0; i < s->n_nodes; i++) {
-        for (unsigned k = 0; k < SIM_DBS * SIM_GUESTS; k++) {
+        for (unsigned k = 0; k < guests_count(s); k++) {
             struct guest *other = s->nodes[i].guests[k];
             if (other != NULL && other != g && other->content == g->content) {
                 other->answers.overtaken = true;

@@ -275,7 +275,7 @@ static void move_leader_unseen(struct sim *s)
 
 static void kill_guest(struct sim *s)
 {
-    guest_kill(any_node(s)->guests[draw(s, SIM_DBS * SIM_GUESTS)]);
+    guest_kill(any_node(s)->guests[draw(s, guests_count(s))]);
 }
 
 /* For what is written a lease is never evidence: in some runs a leader may
@@ -359,7 +359,7 @@ static void on_moment(struct sim *s, void *data)
     } else if (m->what == 3) {
         cut_off(s, n);
     } else if (m->what == 4) {
-        guest_kill(n->guests[draw(s, SIM_DBS * SIM_GUESTS)]);
+        guest_kill(n->guests[draw(s, guests_count(s))]);
     } else {
         n->disk.stalled_until_us = s->now_us + draw(s, SECOND);
     }

@@ -94,7 +94,7 @@ static void prepare_if_down(struct file *f)
 
 void file_stop_programs(struct file *f)
 {
-    for (unsigned i = 0; i < SIM_DBS * SIM_GUESTS; i++) {
+    for (unsigned i = 0; i < guests_count(f->node->sim); i++) {
         if (f->node->guests[i] != NULL && f->node->guests[i]->db == f->place) {
             guest_kill(f->node->guests[i]);
         }

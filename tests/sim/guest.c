@@ -346,7 +346,7 @@ static void propose(struct guest *g)
     unsigned parts;
 
     if (g->conn == NULL || s->now_us < g->node->data_full_until_us ||
-        (!s->calm && chance(s, g->reads ? 9 : 1, 10))) {
+        (!s->calm && chance(s, g->reads ? 9 : 1, guest_odds(g, 10)))) {
         roll_back(g);
         return;
     }
@@ -672,7 +672,7 @@ uint64_t guest_commits(const struct guest *g)
 
 void guests_init(struct sim_node *n)
 {
-    for (unsigned i = 0; i < SIM_DBS * SIM_GUESTS; i++) {
+    for (unsigned i = 0; i < guests_count(n->sim); i++) {
         struct guest *g = n->guests[i] = must_alloc(sizeof *g);
         g->node = n;
         g->number = i;
@@ -686,7 +686,7 @@ void guests_init(struct sim_node *n)
 
 void guests_free(struct sim_node *n)
 {
-    for (unsigned i = 0; i < SIM_DBS * SIM_GUESTS; i++) {
+    for (unsigned i = 0; i < guests_count(n->sim); i++) {
         if (n->guests[i] != NULL) {
             guest_disconnect(n->guests[i]);
             guest_direct_map(n->guests[i], NULL);

@@ -38,7 +38,7 @@ bool guest_chain_take(struct guest *g)
     g->offer.ticket = 0;
     g->declined = g->declined || ticket != 0;
     if (ticket == 0 || g->conn == NULL ||
-        (!s->plan.steady && chance(s, 1, 20)) ||
+        (!s->plan.steady && chance(s, 1, guest_odds(g, 20))) ||
         s->now_us >= g->offer.until_us ||
         (!take_ticket(g, ticket) && s->plan.mutant != MUTANT_OLD_TICKET)) {
         return false;

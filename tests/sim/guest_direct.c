@@ -17,8 +17,9 @@ static struct slot_page *slot_of(const struct guest *g)
 bool guest_direct_is_possible(const struct guest *g)
 {
     const struct sim_plan *plan = &g->node->sim->plan;
+    unsigned in = plan->bursts ? 12 * (1 + plan->extra_writers) : 4;
 
-    return (plan->steady || g->session % (plan->bursts ? 12 : 4) != 0) &&
+    return (plan->steady || g->session % in != 0) &&
            slot_passes_turns(slot_of(g), g->token.start);
 }
 
@@ -86,7 +87,7 @@ bool guest_direct_reserve(struct guest *g)
     trace(s, g->node->number + 1, "reserved", g->number,
           ticket & TURN_RECORDS_MASK, 0);
     s->report.reserved++;
-    if ((!s->plan.steady && chance(s, 1, 20)) ||
+    if ((!s->plan.steady && chance(s, 1, guest_odds(g, 20))) ||
         !guest_direct_accept(g, ticket,
                              check_content(s, g->conn->session.db))) {
         g->offer.ticket = 0;
@@ -130,6 +131,9 @@ bool guest_direct_pass(struct guest *g)
     g->direct.passed =
         turn_pass(slot_of(g), g->direct.ticket,
                   r->txid - g->link.sure_txid >= CHAIN_LENGTH_MAX);
+    if (g->direct.passed && r->txid - g->link.sure_txid > s->report.ahead) {
+        s->report.ahead = r->txid - g->link.sure_txid;
+    }
     trace(s, g->node->number + 1, "passed", g->number, r->txid,
           g->direct.passed);
     faults_moment(g->node);

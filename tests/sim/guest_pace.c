@@ -19,10 +19,18 @@ bool guest_is_in_burst(const struct guest *g)
            since_burst_us(g) < BURST_US;
 }
 
+uint64_t guest_odds(const struct guest *g, uint64_t in)
+{
+    unsigned extra =
+        guest_is_in_burst(g) ? g->node->sim->plan.extra_writers : 0;
+
+    return in * (1 + extra);
+}
+
 /* Most steps in a burst are short, or else its chains would end early. */
 bool guest_hurries(const struct guest *g)
 {
-    return guest_is_in_burst(g) && !chance(g->node->sim, 1, 10);
+    return guest_is_in_burst(g) && !chance(g->node->sim, 1, guest_odds(g, 10));
 }
 
 uint64_t guest_pause_us(const struct guest *g, uint64_t in, uint64_t long_us,

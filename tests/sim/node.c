@@ -596,7 +596,7 @@ void node_kill(struct sim_node *n, bool power)
     n->dying = true;
     guests_eof(n);
     if (power) {
-        for (unsigned i = 0; i < SIM_DBS * SIM_GUESTS; i++) {
+        for (unsigned i = 0; i < guests_count(n->sim); i++) {
             guest_kill(n->guests[i]);
         }
     }

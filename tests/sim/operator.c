@@ -74,7 +74,7 @@ static void empty(struct sim_node *n, bool files)
         node_kill(n, files);
     }
     disk_wipe(n);
-    for (unsigned i = 0; i < SIM_DBS * SIM_GUESTS; i++) {
+    for (unsigned i = 0; i < guests_count(n->sim); i++) {
         if (files) {
             guest_kill(n->guests[i]);
         } else if (n->guests[i] != NULL) {

@@ -163,7 +163,9 @@ static void change_others(struct guest *g)
 
 static bool is_small(const struct guest *g)
 {
-    return guest_is_in_burst(g) && chance(g->node->sim, 3, 4);
+    uint64_t in = guest_odds(g, 4);
+
+    return guest_is_in_burst(g) && chance(g->node->sim, in - 1, in);
 }
 
 void guest_write(struct guest *g)

@@ -43,6 +43,9 @@ struct sim_plan sim_plan_of(uint64_t seed)
     }
     p.crowded = seed % 7 < 3;
     p.bursts = seed % 7 == 0;
+    if (p.bursts && seed % 17 < 4) {
+        p.extra_writers = SIM_EXTRA_WRITERS_MAX - (unsigned)(seed % 17);
+    }
     /* The operator changes no members while a file is being repaired. */
     p.files = !p.members || seed % 11 < 3;
 

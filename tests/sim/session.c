@@ -190,7 +190,7 @@ bool session_lives(int fd, uint32_t session)
 {
     struct sim_node *n = &sim_now->nodes[(unsigned)fd / SIM_DBS];
 
-    for (unsigned i = 0; i < SIM_DBS * SIM_GUESTS; i++) {
+    for (unsigned i = 0; i < guests_count(n->sim); i++) {
         const struct guest *g = n->guests[i];
         if (g != NULL && g->db == (unsigned)fd % SIM_DBS && g->lives &&
             g->session == session) {
@@ -205,10 +205,15 @@ bool session_lives(int fd, uint32_t session)
 /* As on_propose in node/sessions/requests.c. */
 void server_propose(struct session *s, const struct session_propose *m)
 {
+    struct chain_direct *direct = &s->db->chain.direct;
+
     slot_look(s->db);
-    if (s->turn == TURN_OWNED && changed_refuses_commit(s)) {
+    if (s->turn == TURN_OWNED &&
+        !(direct->receiving && direct->has_checked_file) &&
+        changed_refuses_commit(s)) {
         return;
     }
+    direct->has_checked_file = true;
     proposal_part(s, m);
 }
 
@@ -336,7 +341,7 @@ static void on_guest_eof(struct sim *s, void *data)
 /* The sessions of one database see their sockets close. */
 static void tell_eof(struct sim_node *n, unsigned db)
 {
-    for (unsigned i = 0; i < SIM_DBS * SIM_GUESTS; i++) {
+    for (unsigned i = 0; i < guests_count(n->sim); i++) {
         struct guest *g = n->guests[i];
         struct letter *l;
         if (g == NULL || g->conn == NULL || g->db != db) {

@@ -4,6 +4,7 @@
  * --quiet prints violations only;  --far-names renames between groups, too;
  * --pauses pauses jobs between two file system calls;
  * --bursts makes the sessions write in bursts, and so in long chains;
+ * --many does that with 12 writers on each node;
  * --mutant=N and --off=N make the mistakes of enum sim_mutant and take out the
  * rules of tests/unit/consensus/rules_off.h. */
 #include <inttypes.h>
@@ -45,7 +46,8 @@ static void print_report(uint64_t seed, const struct sim_report *r)
         " asides=%" PRIu64 " syncs=%" PRIu64 " members=%" PRIu64 "+%" PRIu64
         "+%" PRIu64 "+%" PRIu64 " drops=%" PRIu64 "+%" PRIu64 "+%" PRIu64
         "+%" PRIu64 " chained=%" PRIu64 " direct=%" PRIu64 " reserved=%" PRIu64
-        " renames=%" PRIu64 " changes=%" PRIu64 " refusals=%" PRIu64,
+        " ahead=%" PRIu64 " renames=%" PRIu64 " changes=%" PRIu64
+        " refusals=%" PRIu64,
         seed, r->violated ? "VIOLATION" : "ok", r->hash,
         (uint64_t)(r->end_us / SECOND), r->events, r->entries, r->commits,
         r->conflicts, r->failures, r->unknown, r->kills, r->power_cuts,
@@ -54,7 +56,7 @@ static void print_report(uint64_t seed, const struct sim_report *r)
         r->images, r->retaken, r->resumed, r->snapshots, r->installs,
         r->catchups, r->asides, r->syncs, r->joins, r->removals, r->wipes,
         r->moves, r->drops, r->put_aside, r->attached, r->detached, r->chained,
-        r->direct, r->reserved, r->renames, r->changes, r->refusals);
+        r->direct, r->reserved, r->ahead, r->renames, r->changes, r->refusals);
     for (unsigned i = 0; i < FILE_FAULTS; i++) {
         printf("%s%" PRIu64, i == 0 ? " file_faults=" : "+", r->file_faults[i]);
     }
@@ -84,6 +86,10 @@ int main(int argc, char **argv)
 
         extra.pauses = extra.pauses || strcmp(argv[i], "--pauses") == 0;
         extra.bursts = extra.bursts || strcmp(argv[i], "--bursts") == 0;
+        if (strcmp(argv[i], "--many") == 0) {
+            extra.bursts = true;
+            extra.extra_writers = SIM_EXTRA_WRITERS_MAX;
+        }
         quiet = quiet || strcmp(argv[i], "--quiet") == 0;
         if (strncmp(argv[i], "--mutant=", 9) == 0) {
             extra.mutant = (enum sim_mutant)atoi(argv[i] + 9);
@@ -111,6 +117,9 @@ int main(int argc, char **argv)
         plan.pauses = plan.pauses || extra.pauses;
         plan.bursts = plan.bursts || extra.bursts;
         plan.crowded = plan.crowded || extra.bursts;
+        if (extra.extra_writers != 0) {
+            plan.extra_writers = extra.extra_writers;
+        }
         r = sim_run(&plan);
         failed += r.violated;
         if (r.violated || !quiet) {

@@ -27,7 +27,9 @@
 #ifndef SIM_SHARDS /* tests/scale/ has more. */
 #define SIM_SHARDS 2
 #endif
-#define SIM_GUESTS 2 /* per database and node */
+/* Each node has two sessions for each database, and some runs add more. */
+#define SIM_GUESTS_MIN (2 * SIM_DBS)
+#define SIM_EXTRA_WRITERS_MAX 8
 #define SIM_TIMERS 24
 #define SIM_CLOSING_MAX 32
 
@@ -114,6 +116,8 @@ struct sim_plan {
     bool bursts;    /* In turn, the sessions of each node write without rest. */
     bool readers;   /* some sessions seldom write, and hardly rest */
     bool quiet;     /* no guests and no faults by themselves: a directed run */
+    /* A crowded run has this many more writers on each node than its four. */
+    unsigned extra_writers;
     enum sim_mutant mutant;
     unsigned off; /* rules of the core that are off (switch_rules.c) */
     uint64_t operator_pause_us; /* The operator acts at least this often. */
@@ -153,6 +157,7 @@ struct sim_report {
     uint64_t images, entries, rereads, retaken, resumed, chained;
     uint64_t direct;   /* These commits went through the chain buffer. */
     uint64_t reserved; /* Sessions reserved these turns by themselves. */
+    uint64_t ahead;    /* A chain was at most this far ahead of its file. */
     /* snapshots taken and received, as stored; images for files that were too
      * old for their log; files kept aside; syncs of files */
     uint64_t snapshots, installs, catchups, asides, syncs;
@@ -320,7 +325,7 @@ struct sim_node {
     struct file files[SIM_DBS];
     struct slot_page slots[SIM_DBS]; /* mapped by node and sessions */
     struct option_db flags[SIM_DBS]; /* that it is started with */
-    struct guest *guests[SIM_DBS * SIM_GUESTS];
+    struct guest *guests[SIM_GUESTS_MIN + SIM_EXTRA_WRITERS_MAX];
     uint64_t leads[SIM_SHARDS];            /* term, or 0 */
     uint64_t applied[SIM_SHARDS];          /* index; in this life */
     struct uuid kept[SIM_SHARDS][SIM_DBS]; /* when a snapshot was taken */
@@ -539,6 +544,12 @@ struct sim {
     bool no_images;
     struct sim_report report;
 };
+
+/* Returns the number of sessions on each node. */
+static inline unsigned guests_count(const struct sim *s)
+{
+    return SIM_GUESTS_MIN + s->plan.extra_writers;
+}
 
 /* A run is one at a time in a process: the switched rules look here. */
 extern struct sim *sim_now;
