@@ -30,15 +30,16 @@ int entry_pages_valid(const struct entry_pages *p)
     return p->count <= PART_BYTES_MAX / p->page_size ? 0 : ERR_TOO_BIG;
 }
 
-/* to ^= from; `len` is a multiple of 8, as every page size is. */
-static void xor_into(uint8_t *to, const uint8_t *from, uint32_t len)
+/* It divides every page size. The compiler vectorizes a fixed-length loop. */
+#define XOR_BLOCK 64u
+
+static void xor_into(uint8_t *restrict to, const uint8_t *restrict from,
+                     uint32_t len)
 {
-    for (uint32_t i = 0; i < len; i += 8) {
-        uint64_t a, b;
-        memcpy(&a, to + i, 8);
-        memcpy(&b, from + i, 8);
-        a ^= b;
-        memcpy(to + i, &a, 8);
+    for (; len > 0; len -= XOR_BLOCK, to += XOR_BLOCK, from += XOR_BLOCK) {
+        for (unsigned i = 0; i < XOR_BLOCK; i++) {
+            to[i] ^= from[i];
+        }
     }
 }
 
