@@ -92,7 +92,8 @@ struct check {
     struct map failed;   /* tokens that were told to have failed */
     struct map votes;    /* of a node, group and term: for whom */
     struct answers answers;
-    struct conf confs[SIM_SHARDS]; /* the last committed */
+    struct conf confs[SIM_SHARDS];   /* the last committed */
+    uint64_t conf_terms[SIM_SHARDS]; /* It was committed in this term. */
     /* A group that has a node whose store is lost. */
     bool stale[SIM_NODES_MAX][SIM_SHARDS];
     struct log logs[SIM_SHARDS];

@@ -171,15 +171,16 @@ void check_change(struct sim_node *n, unsigned group, uint64_t index,
 
 /* ---- what is committed, and in effect ------------------------------------ */
 
-static void note_committed(struct sim *s, unsigned group,
+static void note_committed(struct sim_node *n, unsigned group,
                            const struct conf *conf)
 {
-    struct check *c = s->check;
+    struct check *c = n->sim->check;
 
     if (conf->index <= c->confs[group].index) {
         return;
     }
     c->confs[group] = *conf;
+    c->conf_terms[group] = core_term(sim_core(n, group));
     for (unsigned i = 0; i < SIM_NODES_MAX; i++) {
         c->stale[i][group] = c->stale[i][group] && conf->role[i] != 0;
     }
@@ -213,7 +214,7 @@ static const struct log_seen *look_at_log(struct sim_node *n, unsigned group)
     if (memcmp(key, seen->key, sizeof key) != 0) {
         memcpy(seen->key, key, sizeof key);
         if (conf_before(n, group, core_commit(r) + 1, &committed)) {
-            note_committed(n->sim, group, &committed);
+            note_committed(n, group, &committed);
         }
         seen->is_stored = core_stored(r) == core_last(r) &&
                           conf_before(n, group, core_last(r) + 1, &seen->last);
@@ -295,7 +296,8 @@ void check_elected(struct sim_node *n, unsigned group, uint64_t term)
                   " by %u votes of %u",
                   n->number + 1, group, term, n_votes, voters(&conf, NULL));
     }
-    if (conf.index < c->confs[group].index) {
+    /* A delayed vote can still elect the leader of an earlier term. */
+    if (conf.index < c->confs[group].index && term >= c->conf_terms[group]) {
         violation(n->sim,
                   "node %u leads group %u with the members of %" PRIu64
                   ", those of %" PRIu64 " are committed",
