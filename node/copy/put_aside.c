@@ -36,29 +36,15 @@ static bool is_in_two(const struct database *db)
     return backfilled < frames;
 }
 
-/* As far as readers let it. */
-static int write_back(struct apply *a)
-{
-    uint32_t frames, backfilled, before;
-    int rv;
-
-    apply_frames(a, &frames, &backfilled);
-    do {
-        before = backfilled;
-        rv = apply_checkpoint(a);
-        apply_frames(a, &frames, &backfilled);
-    } while (rv == 0 && backfilled < frames && backfilled > before);
-    return rv;
-}
-
 static void run_copy(struct job *job)
 {
     struct copy_job *c = LIST_ENTRY(job, struct copy_job, job);
     struct database *db = job->db;
+    bool complete;
 
     rescue_identify(db->apply, &c->source);
-    job->rv = write_back(db->apply);
-    if (job->rv == 0 && is_in_two(db)) {
+    job->rv = apply_checkpoint_all(db->apply, &complete);
+    if (job->rv == 0 && !complete) {
         job->rv = image_keep_aside(db->path, db->apply, c->copy);
     }
 }

@@ -290,41 +290,24 @@ int apply_look(const char *path, struct apply **out)
     return 0;
 }
 
-/* Checkpoints every frame that no reader holds back. */
-static int checkpoint_all(struct apply *a, bool *complete)
-{
-    uint32_t frames, before, backfilled;
-    int err;
-
-    apply_frames(a, &frames, &backfilled);
-    do {
-        before = backfilled;
-        err = apply_checkpoint(a);
-        apply_frames(a, &frames, &backfilled);
-    } while (err == 0 && backfilled > before && backfilled < frames);
-    *complete = err == 0 && backfilled >= frames;
-    return err;
-}
-
 /* Does the work of SQLite's last connection, but through the open descriptors,
  * because the path may name another file by now. */
 static int checkpoint_for_close(struct apply *a)
 {
     struct file_identity now;
     bool complete, last = false;
-    int err = checkpoint_all(a, &complete);
+    int err = apply_checkpoint_all(a, &complete);
 
     if (err == 0 && base_files_lock_exclusive(&a->files)) {
         /* The last reader may have left since the first checkpoint. */
-        err = checkpoint_all(a, &last);
+        err = apply_checkpoint_all(a, &last);
     } else if (err == 0 && !complete) {
         err = apply_sync(a);
     }
     if (err == 0 && a->sync_failed) {
         err = ERR_IO;
     }
-    /* If the -shm was replaced, the -wal may have frames that our index lacks.
-     */
+    /* After a replaced -shm, the -wal may have frames that our index lacks. */
     if ((err == 0 && last && apply_check_identity(a) == 0) ||
         (base_files_identify(&a->files, 0, &now) == 0 &&
          !same_file(&now, &a->identity[0]))) {

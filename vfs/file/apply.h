@@ -149,8 +149,11 @@ bool apply_newest_was_read(const struct apply *a);
  * readers kept it from getting all the way: see apply_frames. ERR_BUSY when a
  * session is in the middle of publishing. */
 int apply_checkpoint(struct apply *a);
-/* The same, but the next transaction does not reset the WAL, which would cost
- * it a sync. Sets *complete if the database file has all frames. */
+/* Repeats that while it makes progress. Sets *complete if the database file has
+ * all frames. */
+int apply_checkpoint_all(struct apply *a, bool *complete);
+/* As apply_checkpoint, but the next transaction does not reset the WAL, which
+ * would cost it a sync. Sets *complete if the database file has all frames. */
 int apply_checkpoint_keeping_wal(struct apply *a, bool *complete);
 /* Repairs the wal-index after a program died while it reset the WAL. Call only
  * while no session has the write slot. */

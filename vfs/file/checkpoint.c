@@ -307,6 +307,21 @@ int apply_checkpoint(struct apply *a)
     return checkpoint(a, 0, &complete);
 }
 
+int apply_checkpoint_all(struct apply *a, bool *complete)
+{
+    uint32_t frames, before, backfilled;
+    int err;
+
+    apply_frames(a, &frames, &backfilled);
+    do {
+        before = backfilled;
+        err = apply_checkpoint(a);
+        apply_frames(a, &frames, &backfilled);
+    } while (err == 0 && backfilled > before && backfilled < frames);
+    *complete = err == 0 && backfilled >= frames;
+    return err;
+}
+
 int apply_checkpoint_keeping_wal(struct apply *a, bool *complete)
 {
     return checkpoint(a, 1, complete);
