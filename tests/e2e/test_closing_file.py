@@ -29,12 +29,9 @@ class ClosingFile(FailCase):
         self.node.process.send_signal(signal.SIGCONT)
 
     def assert_saved(self):
-        def saved():
-            return [marmot.read_plain(path, ALL) for path in
-                    self.node.folder.glob("main.db.before-marmot-*[0-9]")]
-
         self.assertSees(self.node, [("ours", 1)], ALL)
-        self.assertIn(THEIRS, saved())
+        saved = self.node.folder.glob("main.db.before-marmot-*[0-9]")
+        self.assertIn(THEIRS, [marmot.read_plain(path, ALL) for path in saved])
 
     def test_a_file_that_arrives_during_an_orderly_stop_is_saved(self):
         content = self.other.read_bytes()
