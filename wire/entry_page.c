@@ -30,7 +30,8 @@ int entry_pages_valid(const struct entry_pages *p)
     return p->count <= PART_BYTES_MAX / p->page_size ? 0 : ERR_TOO_BIG;
 }
 
-/* It divides every page size. The compiler vectorizes a fixed-length loop. */
+/* Every page size is a multiple of this. The inner loop has a fixed length so
+ * that the compiler vectorizes it. */
 #define XOR_BLOCK 64u
 
 static void xor_into(uint8_t *restrict to, const uint8_t *restrict from,

@@ -93,7 +93,7 @@ struct check {
     struct map votes;    /* of a node, group and term: for whom */
     struct answers answers;
     struct conf confs[SIM_SHARDS];   /* the last committed */
-    uint64_t conf_terms[SIM_SHARDS]; /* It was committed in this term. */
+    uint64_t conf_terms[SIM_SHARDS]; /* These terms committed `confs`. */
     /* A group that has a node whose store is lost. */
     bool stale[SIM_NODES_MAX][SIM_SHARDS];
     struct log logs[SIM_SHARDS];

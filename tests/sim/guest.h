@@ -175,8 +175,8 @@ void guest_kill_sometimes(struct guest *g);
 
 /* Returns true if it is writing small transactions without rest. */
 bool guest_is_in_burst(const struct guest *g);
-/* Scales odds of 1 in `in` for an event that interrupts a chain. In a burst of
- * many writers each does that less often, so that the chains get long. */
+/* Scales odds of 1 in `in` for an event that interrupts a chain. Such events
+ * are rarer in a burst of many writers, so that the chains get long. */
 uint64_t guest_odds(const struct guest *g, uint64_t in);
 /* Draws whether its next step is short. */
 bool guest_hurries(const struct guest *g);

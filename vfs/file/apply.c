@@ -307,7 +307,9 @@ static int checkpoint_for_close(struct apply *a)
     if (err == 0 && a->sync_failed) {
         err = ERR_IO;
     }
-    /* After a replaced -shm, the -wal may have frames that our index lacks. */
+    /* A checkpointed -wal is removed unless the -shm was replaced, because it
+     * may then have frames that our index lacks. The -wal is also removed if
+     * another file has taken the path, so that SQLite does not apply it. */
     if ((err == 0 && last && apply_check_identity(a) == 0) ||
         (base_files_identify(&a->files, 0, &now) == 0 &&
          !same_file(&now, &a->identity[0]))) {

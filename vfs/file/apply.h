@@ -149,8 +149,8 @@ bool apply_newest_was_read(const struct apply *a);
  * readers kept it from getting all the way: see apply_frames. ERR_BUSY when a
  * session is in the middle of publishing. */
 int apply_checkpoint(struct apply *a);
-/* Repeats that while it makes progress. Sets *complete if the database file has
- * all frames. */
+/* Repeats apply_checkpoint while it makes progress. Sets *complete if the
+ * database file has all frames. */
 int apply_checkpoint_all(struct apply *a, bool *complete);
 /* As apply_checkpoint, but the next transaction does not reset the WAL, which
  * would cost it a sync. Sets *complete if the database file has all frames. */
