@@ -26,11 +26,22 @@ static bool has_lost_transactions(const struct store_db *s)
             s->mark.found[MARK_COMMITS] > s->commits);
 }
 
-static bool passes_quick_check(struct store_db *s)
+/* Returns SQLITE_OK, SQLITE_CORRUPT, or the error that prevented the check.
+ * The table-valued form pragma_quick_check(1) is not portable: SQLite 3.46
+ * takes its argument for the name of a table. */
+static int quick_check(sqlite3 *db)
 {
-    return store_db_number(s->db,
-                           "SELECT count(*) FROM pragma_quick_check(1)"
-                           " WHERE quick_check = 'ok'") == 1;
+    sqlite3_stmt *st = NULL;
+    int rv = sqlite3_prepare_v2(db, "PRAGMA quick_check(1)", -1, &st, NULL);
+
+    if (rv == SQLITE_OK && (rv = sqlite3_step(st)) == SQLITE_ROW) {
+        const char *result = (const char *)sqlite3_column_text(st, 0);
+        rv = result == NULL              ? SQLITE_NOMEM
+             : strcmp(result, "ok") == 0 ? SQLITE_OK
+                                         : SQLITE_CORRUPT;
+    }
+    sqlite3_finalize(st);
+    return rv & 0xff;
 }
 
 /* Opens the ring and limits it to the records that can be replayed. */
@@ -74,11 +85,14 @@ static int verify_log(struct store_db *s, const char *folder,
                       struct store_group *groups, char *found, size_t size)
 {
     char unreadable[256];
-    int rv = ERR_CORRUPT, loaded;
+    int rv = ERR_CORRUPT, loaded, code = quick_check(s->db);
 
+    if (code != SQLITE_OK && code != SQLITE_CORRUPT) {
+        return store_db_error(s, folder, code, found, size);
+    }
     if (has_lost_transactions(s)) {
         snprintf(found, size, "store.db has lost its latest transactions");
-    } else if (!passes_quick_check(s)) {
+    } else if (code == SQLITE_CORRUPT) {
         snprintf(found, size, "store.db fails SQLite's integrity check");
     } else {
         rv = s->ring_counts ? verify_ring(s, folder, found, size) : 0;
