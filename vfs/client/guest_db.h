@@ -52,7 +52,7 @@ struct guest_db {
     volatile void *index; /* region 0 of the wal-index; NULL: not mapped */
     uint8_t read_locks;   /* READ slots held SHARED, one bit each */
     bool checkpoint_lock;
-    uint8_t seen[INDEX_HEADER_BYTES]; /* when the read lock was taken */
+    uint8_t seen[INDEX_HEADER_BYTES]; /* The header of SQLite's snapshot. */
 
     bool writer;           /* has the virtual write lock */
     bool broken;           /* accepted, but not all of it could be written */
@@ -123,7 +123,7 @@ int guest_db_ask(struct guest_db *db, enum session_kind kind,
 bool guest_db_index_header(const struct guest_db *db,
                            uint8_t header[INDEX_HEADER_BYTES]);
 
-/* Returns true if nothing was committed since the read mark was taken. */
+/* Returns true if no other connection has committed since the snapshot. */
 bool guest_db_snapshot_is_current(const struct guest_db *db);
 
 #endif

@@ -200,6 +200,9 @@ int guest_unlock_write(struct guest_db *db)
 {
     bool keep = !db->checkpoint.local;
 
+    /* An open cursor or blob keeps the read mark, and its snapshot now includes
+     * the connection's own commit. */
+    (void)guest_db_index_header(db, db->seen);
     guest_checkpoint_unlock_write(db);
     if (capture_unlock(&db->capture)) {
         tell_published(db);
