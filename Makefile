@@ -189,6 +189,8 @@ help:
 	@echo "all        build/marmot, build/libmarmot.so, build/libmarmot-preload.so"
 	@echo "test       unit, cluster and e2e tests, a short run with faults"
 	@echo "long       the end-to-end tests that take too long for scripts/test"
+	@echo "differential  the same random API calls on plain SQLite and on a cluster"
+	@echo "conformance  SQLite's own test suites on replicated databases"
 	@echo "read-your-writes  ROUNDS=10000 writes, each read at once on the other nodes"
 	@echo "soak       MINUTES=30 of faults under load, and what became of the data"
 	@echo "recipes    Django, Rails, Gitea and other applications on three nodes"

@@ -208,6 +208,9 @@ $(BUILD)/fuzz/fuzz_folder_names: node/catalog/folder_names.c
 fuzz: $(FUZZ)
 	scripts/run-fuzz $(FUZZ_SECONDS) $(FUZZ)
 
+# A suite can define its targets in its own directory.
+include $(wildcard tests/*/*.mk)
+
 # ---- bench -----------------------------------------------------------------
 BENCH_PARTS := tests/bench/dqlite_node.c tests/bench/probe.c
 BENCH_MAIN  := $(filter-out $(BENCH_PARTS),$(wildcard tests/bench/*.c))
