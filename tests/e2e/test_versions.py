@@ -13,20 +13,23 @@ import test_sql
 from case import Case
 
 NEWEST = marmot.ROOT / "build" / "sqlite"
+# This build also has the options that change how SQLite takes locks.
+DEBIAN_13 = marmot.ROOT / "build" / "sqlite-3.46.1"
 VERSION = "SELECT sqlite_version()"
 
 
 class Newest:
-    """These ("applications", "nodes") have the newest SQLite."""
+    """These ("applications", "nodes") have the SQLite in `library`."""
 
     newest = ()
+    library = NEWEST
 
     @classmethod
     def setUpClass(cls):
-        if not (NEWEST / "libsqlite3.so.0").exists():
-            raise AssertionError(f"{NEWEST} is missing: run scripts/build-sqlite")
+        if not (cls.library / "libsqlite3.so.0").exists():
+            raise AssertionError(f"{cls.library} is missing: run scripts/build-sqlite")
         cls.addClassCleanup(marmot.sqlite.update, dict(marmot.sqlite))
-        marmot.sqlite.update(dict.fromkeys(cls.newest, str(NEWEST)))
+        marmot.sqlite.update(dict.fromkeys(cls.newest, str(cls.library)))
         super().setUpClass()
 
 
@@ -40,6 +43,15 @@ class StatementsByNodes(Newest, test_sql.Statements):
 
 class WriteBack(Newest, test_sql.WriteBack):
     newest = ("applications", "nodes")
+
+
+class StatementsWithBlockingLocks(Newest, test_sql.Statements):
+    library = DEBIAN_13
+    newest = ("applications", "nodes")
+
+
+class CheckpointsWithBlockingLocks(WriteBack):
+    library = DEBIAN_13
 
 
 class Doors(Newest, test_doors.Doors):
@@ -59,14 +71,19 @@ class Deaths(Newest, test_crash_rows.Rows):
 
 
 class Locks(Newest, Case):
+    library = DEBIAN_13
     newest = ("applications",)
 
     def test_a_stopped_node_is_waited_for(self):
         """Also where SQLite would rather wait for locks in the kernel."""
         cluster = self.rows_cluster(1)
         session = cluster.session(1, busy_ms=500)
-        self.assertEqual(session.value("SELECT sqlite_compileoption_used("
-                                       "'ENABLE_SETLK_TIMEOUT')"), 1)
+        # This version does not list ENABLE_SETLK_TIMEOUT among its options.
+        library = (self.library / "libsqlite3.so.0").resolve()
+        self.assertTrue(b"walEnableBlocking" in library.read_bytes())
+        self.assertEqual(session.value(VERSION), "3.46.1")
+        with open(f"/proc/{session.process.pid}/maps") as maps:
+            self.assertIn(str(library), maps.read())
         session.sql("INSERT INTO rows VALUES('before', 1)")
         self.assertEqual(cluster[1].stop(), 0)
         for statement in "INSERT INTO rows VALUES('while', 1)", "BEGIN IMMEDIATE":
