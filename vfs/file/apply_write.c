@@ -23,14 +23,15 @@
 #include "vfs/file/apply_internal.h"
 #include "vfs/shared/sqlite_code.h"
 
-/* A session that started the WAL over and rolled back has changed nothing: the
- * header names the same last frame, and the next salt. */
+/* Sessions reset the WAL in a TRUNCATE checkpoint, or in a transaction that may
+ * then roll back. Each reset increments the salt and keeps the checksum of the
+ * last frame, which any commit would change. */
 static bool only_started_over(const struct wal_state *from,
                               const struct wal_state *to)
 {
     return to->frame == 0 && from->cksum[0] == to->cksum[0] &&
            from->cksum[1] == to->cksum[1] &&
-           get_be32(to->salt) == get_be32(from->salt) + 1;
+           (int32_t)(get_be32(to->salt) - get_be32(from->salt)) > 0;
 }
 
 bool apply_is_expected(const struct apply *a)
