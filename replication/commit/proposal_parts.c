@@ -8,9 +8,9 @@
 #include "base/err.h"
 #include "base/invariant.h"
 #include "replication/commit/proposals.h"
+#include "replication/commit/unwritten.h"
 #include "replication/database.h"
 #include "vfs/shared/db_header.h"
-#include "vfs/shared/wal_format.h"
 #include "wire/entry.h"
 #include "wire/page.h"
 
@@ -162,28 +162,6 @@ static bool page_size_fits(const struct database *db,
            (db->m->page_size == 0 || db->m->page_size == m->page_size);
 }
 
-/* Does it bring every page by which the database grows? SQLite writes all of
- * them but the lock page. One that nobody has written has no content that
- * copies could agree about: after a restart no file would be in a state of the
- * log.
- *
- * The state machine cannot refuse it: nodes of release b3ea596 count the pages
- * only (page_growth_valid), and one that judged otherwise would from there on
- * have another history than they. So nothing like that may get into the log. */
-static bool brings_growth(const struct proposal *p, uint32_t before,
-                          uint32_t after)
-{
-    uint32_t lock_page = wal_lock_page(p->page_size), missing = 0;
-
-    if (after > before) {
-        missing = after - before - (before < lock_page && lock_page <= after);
-    }
-    for (uint32_t i = p->n_pages; i > 0 && p->numbers[i - 1] > before; i--) {
-        missing -= p->numbers[i - 1] <= after && p->numbers[i - 1] != lock_page;
-    }
-    return missing == 0;
-}
-
 /* SQLite keeps a schema beyond a transaction and knows it by its number alone,
  * so it must never read one that may yet fail. */
 static bool keeps_schema(struct proposal *p, const struct session_propose *m)
@@ -205,29 +183,13 @@ static bool may_lead(struct proposal *p, const struct session_propose *m)
            slot_chains(db->slot, db->env->start) && keeps_schema(p, m);
 }
 
-static int take_part(struct proposal *p, const struct session_propose *m)
+static int add_part(struct proposal *p, const struct session_propose *m)
 {
     struct database *db = p->session->db;
-    int rv;
+    int rv = add_pages(p, m);
 
-    ASSERT(!p->complete && !p->bad);
-    if (p->chained && !chain_is_written(db)) {
-        return ERR_BUSY;
-    }
-    if (p->n_entries == 0) {
-        p->page_size = m->page_size;
-    }
-    if (!page_size_fits(db, m) || m->page_size != p->page_size ||
-        m->number != p->n_entries || (m->last && m->db_pages == 0)) {
-        return ERR_CORRUPT;
-    }
-    rv = add_pages(p, m);
     if (rv == 0) {
         rv = add_entry(db, p, m);
-    }
-    if (rv == 0 && m->last &&
-        !brings_growth(p, db->chain.db_pages, m->db_pages)) {
-        rv = ERR_CORRUPT;
     }
     if (rv == 0 && p->on_damage) {
         rv = ERR_BUSY;
@@ -240,6 +202,25 @@ static int take_part(struct proposal *p, const struct session_propose *m)
         }
     }
     return rv;
+}
+
+static int take_part(struct proposal *p, const struct session_propose *m)
+{
+    const struct database *db = p->session->db;
+
+    ASSERT(!p->complete && !p->bad);
+    if (p->chained && !chain_is_written(db)) {
+        return ERR_BUSY;
+    }
+    if (p->n_received == 0) {
+        p->page_size = m->page_size;
+    }
+    if (!page_size_fits(db, m) || m->page_size != p->page_size ||
+        m->number != p->n_received || (m->last && m->db_pages == 0)) {
+        return ERR_CORRUPT;
+    }
+    p->n_received++;
+    return unwritten_fill(p, m, add_part);
 }
 
 static const char *text_of(uint8_t reason)
@@ -276,6 +257,11 @@ static struct proposal *begin(struct session *s,
 
     ASSERT(s->turn == TURN_OWNED);
     ASSERT(s == db->owner || s == db->chain.writer);
+    if (s->local_lock) {
+        proposal_refuse(s, REASON_READONLY,
+                        "this lock is for a checkpoint only");
+        return NULL;
+    }
     if (again || m->sequence <= s->sequence || m->sequence >= FENCE_SEQUENCE) {
         proposal_refuse(s, REASON_IO, text_of(REASON_IO));
         return NULL;

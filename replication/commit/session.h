@@ -48,6 +48,7 @@ struct session {
     bool welcomed;
     bool chains;       /* it can take its turn in a chain */
     bool passes_turns; /* It can use the turn word and the chain buffer. */
+    bool local_lock;   /* Its turn is for a checkpoint, and cannot commit. */
     uint64_t dev, inode;
     uint32_t pid;                      /* as the session says, */
     uint32_t seen_pid;                 /* and as this node sees it; or 0 */
@@ -88,7 +89,9 @@ struct proposal {
     struct payload **entries; /* parts, then the ENTRY_TXN; kept to propose
                                  again */
     uint32_t n_entries;
-    uint32_t *numbers; /* of all pages */
+    uint32_t n_received;  /* The session has sent this many parts. */
+    uint32_t n_unwritten; /* The node has added this many pages. */
+    uint32_t *numbers;    /* of all pages */
     uint64_t *hashes;
     uint32_t n_pages, cap_pages;
     uint32_t db_pages, page_size;

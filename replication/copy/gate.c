@@ -4,6 +4,7 @@
 #include "base/invariant.h"
 #include "replication/commit/slot_kept.h"
 #include "replication/database.h"
+#include "vfs/file/tail.h"
 
 /* A session can leave the write lock without a message, so the gate polls. */
 #define POLL_US 20000u
@@ -26,6 +27,19 @@ void copy_revoke(struct database *db)
     revoke_all(&db->copy_rw.gate.readers, false);
 }
 
+/* Lets checkpoints continue once no session is about to commit a transaction
+ * with unwritten pages. An orphaned session may still do so. */
+static void thaw_tail(struct database *db)
+{
+    bool needed =
+        db->orphan != 0 || (db->owner != NULL && db->proposal != NULL &&
+                            db->proposal->n_unwritten > 0);
+
+    if (!needed && db->copy.gate.job == NULL && db->apply != NULL) {
+        tail_thaw(db->apply);
+    }
+}
+
 static bool claim_lock(struct database *db)
 {
     bool claimed = slot_claim(db);
@@ -33,6 +47,7 @@ static bool claim_lock(struct database *db)
     if (!claimed) {
         db->copy_rw.gate.wants_lock = true;
     }
+    thaw_tail(db);
     return claimed;
 }
 
@@ -127,6 +142,7 @@ void copy_release(struct copy_request *r)
 void gate_begin_step(struct database *db)
 {
     db->copy_rw.gate.wants_lock = false;
+    thaw_tail(db);
     if (copy_is_leaving(db)) {
         copy_revoke(db);
     } else if (db->copy.state == DB_RESTORING) {

@@ -257,13 +257,22 @@ static bool keeps_schema(struct guest_view *v, const struct proposal_page *page)
             memcmp(before, page->image + DB_SCHEMA_AT, sizeof before) == 0);
 }
 
+/* Otherwise the node adds pages (replication/commit/unwritten.h). */
+static bool has_all_new_pages(const struct proposal *p, uint32_t old_pages)
+{
+    uint32_t added = p->db_pages - old_pages;
+
+    return added == 0 ||
+           (added <= p->count && p->pages[p->count - added].number > old_pages);
+}
+
 bool guest_view_is_extended_by(struct guest_view *v, const struct proposal *p)
 {
     const struct session_chain *c = &v->offer.chain;
     uint64_t pages = (uint64_t)c->count + p->count;
 
     return v->active && p->count > 0 && p->db_pages >= c->db_pages &&
-           pages <= CHAIN_PAGES_MAX &&
+           has_all_new_pages(p, c->db_pages) && pages <= CHAIN_PAGES_MAX &&
            pages * p->page_size <= CHAIN_BYTES_MAX &&
            keeps_schema(v, &p->pages[0]);
 }

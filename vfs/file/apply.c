@@ -259,6 +259,7 @@ int apply_open(const char *path, struct apply **out)
         release(a);
         return err;
     }
+    pthread_mutex_init(&a->tail_mutex, NULL);
     a->txn.capacity_max =
         WAL_WRITE_BYTES_MAX / (WAL_FRAME_HEADER_BYTES + a->files.page_size);
     wal_index_state(&a->h, &a->expected);
@@ -373,8 +374,10 @@ int apply_count_pages(const struct apply *a, const struct wal_index_header *h,
         return sqlite_code_err(rc);
     }
     in_file = (uint32_t)(size / a->files.page_size);
-    /* Every page is in the file or in a frame. */
-    if (!page_growth_valid(in_file, h->frames, h->db_pages)) {
+    /* A page is in the file, is in a frame, or was never written (tail.h). */
+    if (!page_growth_valid(in_file,
+                           h->frames + TXN_BYTES_MAX / a->files.page_size,
+                           h->db_pages)) {
         return ERR_CORRUPT;
     }
     *pages = h->db_pages != 0 ? h->db_pages : in_file;

@@ -3,6 +3,7 @@
 #ifndef VFS_APPLY_INTERNAL_H
 #define VFS_APPLY_INTERNAL_H
 
+#include <pthread.h>
 #include <sys/stat.h>
 
 #include "vfs/file/apply.h"
@@ -42,6 +43,8 @@ struct apply {
     struct apply_txn txn;
     bool holds_write, holds_ckpt; /* SHARED */
     bool sync_failed;             /* nobody knows what the disk holds */
+    pthread_mutex_t tail_mutex;   /* tail.c owns it and tail_frozen. */
+    bool tail_frozen;
 };
 
 /* Read the header into a->h, rebuilding a torn index first: only while no
@@ -50,7 +53,7 @@ int apply_load(struct apply *a);
 
 /* Pages in the database by header `h`, which says 0 after a recovery that
  * found an empty WAL: the file's size counts then. ERR_CORRUPT when the header
- * names more than file and WAL can hold. */
+ * names far more than file and WAL hold. */
 int apply_count_pages(const struct apply *a, const struct wal_index_header *h,
                       uint32_t *pages);
 

@@ -31,6 +31,7 @@
 #include "base/err.h"
 #include "base/failpoint.h"
 #include "vfs/file/apply_internal.h"
+#include "vfs/file/tail.h"
 #include "vfs/shared/sqlite_code.h"
 
 /* A session publishes its header in well under a microsecond. */
@@ -220,6 +221,9 @@ static int finish_file(struct apply *a)
     int64_t size = (int64_t)a->h.db_pages * a->files.page_size;
     int err = 0;
 
+    if (!tail_lock(a)) {
+        return ERR_BUSY;
+    }
     if (size != a->stamp.shape.size) {
         err = stamp_before_write(a, size, NULL);
     }
@@ -227,7 +231,19 @@ static int finish_file(struct apply *a)
         err = sqlite_code_err(db->pMethods->xTruncate(db, size));
         err = stamp_after_write(a) != 0 ? ERR_FOREIGN : err;
     }
+    tail_unlock(a);
     return err != 0 ? err : apply_sync_file(a, db);
+}
+
+static int publish_backfill(struct apply *a, uint32_t frames)
+{
+    if (!tail_lock(a)) {
+        return ERR_BUSY;
+    }
+    __atomic_store_n(&wal_index_info(&a->index)->backfilled, frames,
+                     __ATOMIC_SEQ_CST);
+    tail_unlock(a);
+    return 0;
 }
 
 /* Write frames after..safe back; READ0 is held exclusively. */
@@ -256,10 +272,7 @@ static int backfill(struct apply *a, uint32_t after, uint32_t safe,
         err = finish_file(a);
     }
     FAILPOINT("checkpoint.done");
-    if (err == 0) {
-        __atomic_store_n(&info->backfilled, safe - held_back, __ATOMIC_SEQ_CST);
-    }
-    return err;
+    return err == 0 ? publish_backfill(a, safe - held_back) : err;
 }
 
 /* READ0 is held exclusively. The wal-index counts the last `held_back` frames
@@ -268,7 +281,7 @@ static int backfill_what_is_safe(struct apply *a, uint32_t held_back,
                                  bool *complete)
 {
     volatile struct wal_index_info *info = wal_index_info(&a->index);
-    uint32_t safe, done = info->backfilled;
+    uint32_t safe, most, done = info->backfilled;
     int err = read_beside_session(a);
 
     if (err != 0 || done >= a->h.frames) {
@@ -278,7 +291,11 @@ static int backfill_what_is_safe(struct apply *a, uint32_t held_back,
     if (err != 0 || done >= safe) {
         return err;
     }
-    safe = safe - done > FRAMES_AT_ONCE ? done + FRAMES_AT_ONCE : safe;
+    /* After tail_read() has lowered `done`, stopping short of the previous
+     * checkpoint would put older pages into the file that readers use. */
+    most = done + FRAMES_AT_ONCE;
+    most = most > info->backfill_attempted ? most : info->backfill_attempted;
+    safe = safe < most ? safe : most;
     *complete = safe == a->h.frames;
     return backfill(a, done, safe, *complete ? held_back : 0);
 }
