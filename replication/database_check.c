@@ -22,6 +22,8 @@ static void check_write_lock(const struct database *db)
            owner->turn == TURN_PROPOSING || owner->turn == TURN_COMMITTING);
     ASSERT(first == NULL || first->turn == TURN_WAITING ||
            first->turn == TURN_PARKED || first->turn == TURN_OFFERED);
+    ASSERT(first == NULL || first->turn != TURN_OFFERED ||
+           (owner == NULL && keeper == NULL));
     ASSERT(db->chain.writer == NULL || db->chain.writer != owner);
 }
 

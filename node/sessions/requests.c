@@ -125,11 +125,6 @@ static void on_propose(struct session *s, const struct session_propose *p)
         proposal_refuse(s, REASON_READONLY, deposed_text);
         return;
     }
-    if (s->turn == TURN_OWNED && conn_of(s)->has_local_lock) {
-        proposal_refuse(s, REASON_READONLY,
-                        "this lock is for a checkpoint only");
-        return;
-    }
     proposal_part(s, p);
 }
 
@@ -234,7 +229,7 @@ static void on_checkpoint_lock(struct session *s)
     } else if (conn_may(conn_of(s)) != MAY_WRITE) {
         refuse_user(s, "write");
     } else {
-        conn_of(s)->has_local_lock = slot_lock_locally(s);
+        slot_lock_locally(s);
     }
 }
 
@@ -288,7 +283,6 @@ int request(struct session *s, const struct session_message *m)
         on_propose(s, &m->propose);
         return 0;
     case SESSION_UNLOCK:
-        conn_of(s)->has_local_lock = false;
         slot_unlock(s, &m->unlock);
         return 0;
     case SESSION_CONFIRM:

@@ -42,7 +42,6 @@ struct conn {
     uint8_t request;        /* The kind of the last message received. */
     bool awaits_checkpoint; /* It waits for this writeback_request(): */
     uint32_t checkpoint;
-    bool has_local_lock;   /* It has the slot for a checkpoint only. */
     bool has_chain_memory; /* It was sent the database's chain buffer. */
 };
 

@@ -22,6 +22,7 @@ void session_turn(struct session *s, enum turn next)
 {
     assert(may_become[s->turn] & (1u << next));
     s->turn = next;
+    s->local_lock = s->local_lock && next != TURN_NONE;
     s->since_us = s->db->env->now_us(s->db->env->data);
 }
 

@@ -44,12 +44,18 @@ static void wake(struct database *db)
 
 /* ---- turns --------------------------------------------------------------- */
 
-/* May the slot change hands now? The lease is checked by the caller. */
-static bool file_is_current(const struct database *db)
+/* Returns true if neither a session nor the node is using the file. */
+static bool file_is_available(const struct database *db)
 {
     return db->copy.state == DB_READY && gate_admits_writers(&db->copy.gate) &&
-           !db->copy.stale && slot_is_free(db) &&
-           list_empty(&db->copy.pending) && db->m != NULL && !db->m->frozen &&
+           !db->copy.stale && slot_is_free(db) && session_may_begin(db);
+}
+
+/* Returns true if a transaction on the file would build on the newest commit.
+ * The caller checks the lease. */
+static bool file_is_current(const struct database *db)
+{
+    return list_empty(&db->copy.pending) && db->m != NULL && !db->m->frozen &&
            position_equal(&db->copy.at.position, &db->m->position) &&
            content_majority_holds(db) && !db->health.writes_refused &&
            !restore_is_running(db->restore);
@@ -59,7 +65,7 @@ static bool may_grant(struct database *db)
 {
     const struct db_env *env = db->env;
 
-    if (!file_is_current(db) || !session_may_begin(db)) {
+    if (!file_is_available(db) || !file_is_current(db)) {
         return false;
     }
     if (!env->quorum_fresh(env->data, db->group)) {
@@ -75,23 +81,25 @@ static bool may_grant(struct database *db)
     return false;
 }
 
-static void grant(struct database *db, struct session *s)
+/* The only function that grants the write lock on request. Only the head of the
+ * queue can get it. Returns false if the session has to wait. */
+static bool grant(struct session *s)
 {
+    struct database *db = s->db;
     struct session_message m = {.kind = SESSION_GRANT};
 
-    ASSERT(db->owner == NULL && db->keeper == NULL && db->proposal == NULL);
-    ASSERT(s == session_first_waiting(db));
-    ASSERT(position_equal(&db->copy.at.position, &db->m->position));
-    ASSERT(db->lease.held);
-    list_remove(&s->wait);
-    session_turn(s, TURN_OWNED);
-    db->owner = s;
+    if (!slot_claim(db) || s != session_first_waiting(db) ||
+        !(s->local_lock ? file_is_available(db) : may_grant(db))) {
+        return false;
+    }
+    ASSERT(s->local_lock || db->lease.held);
+    slot_taken(s);
     slot_grant(db->slot, (uint32_t)s->id);
-    s->base = db->copy.at.position;
     m.position = s->base;
     FAILPOINT("node.granted");
     db->env->session_send(db->env->data, s, &m);
     FAILPOINT("node.granted_sent");
+    return true;
 }
 
 /* It may take the slot without a word; or ask, as libraries of release b3ea596
@@ -178,13 +186,11 @@ void slot_step(struct database *db)
     lease_yield(db);
     chain_step(db);
     s = session_first_waiting(db);
-    if (s != NULL && s->turn != TURN_OFFERED && slot_claim(db) &&
-        may_grant(db)) {
-        if (s->turn == TURN_WAITING) {
-            grant(db, s);
-        } else {
-            offer(s);
-        }
+    if (s != NULL && s->turn == TURN_WAITING) {
+        (void)grant(s);
+    } else if (s != NULL && s->turn == TURN_PARKED && slot_claim(db) &&
+               may_grant(db)) {
+        offer(s);
     }
     writer_step(db);
     lease_step(db);
@@ -218,9 +224,7 @@ static void lock(struct session *s)
         session_refuse(s, REASON_READONLY, copy_blocked_text(&db->copy));
         return;
     }
-    if (s->turn == TURN_OFFERED && slot_claim(db) && may_grant(db) &&
-        session_first_waiting(db) == s) {
-        grant(db, s);
+    if (s->turn == TURN_OFFERED && grant(s)) {
         return;
     }
     if (database_disk_full(db, why, sizeof why)) {
@@ -271,24 +275,30 @@ void slot_lock_or_chain(struct session *s)
     }
 }
 
-bool slot_lock_locally(struct session *s)
+/* The request goes ahead of writers that wait for the cluster. It never passes
+ * an offer, because that session may have taken the lock already. */
+void slot_lock_locally(struct session *s)
 {
     struct database *db = s->db;
-    struct session_message m = {.kind = SESSION_GRANT};
+    const struct session *first;
 
-    if (!slot_claim(db) || !slot_is_free(db) || s->turn != TURN_NONE ||
-        db->copy.state != DB_READY || db->copy.stale ||
-        gate_is_exclusive(&db->copy.gate) || !session_may_begin(db)) {
-        session_refuse(s, REASON_BUSY, "the database file is in use");
-        return false;
+    slot_look(db);
+    if (db->keeper == s) {
+        slot_claim(db);
     }
-    session_turn(s, TURN_WAITING);
-    session_turn(s, TURN_OWNED);
-    db->owner = s;
-    slot_grant(db->slot, (uint32_t)s->id);
-    m.position = s->base = db->copy.at.position;
-    db->env->session_send(db->env->data, s, &m);
-    return true;
+    first = session_first_waiting(db);
+    if (s->turn == TURN_NONE &&
+        (first == NULL || first->turn != TURN_OFFERED)) {
+        list_push_front(&db->waiters, &s->wait);
+        session_turn(s, TURN_WAITING);
+        s->local_lock = true;
+        if (grant(s)) {
+            return;
+        }
+        list_remove(&s->wait);
+        session_turn(s, TURN_NONE);
+    }
+    session_refuse(s, REASON_BUSY, "the database file is in use");
 }
 
 void slot_queue(struct session *s, bool may_write)

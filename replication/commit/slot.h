@@ -20,8 +20,7 @@ void slot_gone(struct session *s);
 /* Grant, offer, ask, release: whatever is due now. */
 void slot_step(struct database *db);
 /* Grants or refuses the slot at once, without a lease, so that a checkpoint can
- * reset the WAL. The session must not propose. Returns true if it is granted.
- */
-bool slot_lock_locally(struct session *s);
+ * reset the WAL. A proposal under this lock is refused. */
+void slot_lock_locally(struct session *s);
 
 #endif
