@@ -151,6 +151,30 @@ static void nothing_is_lost_with_twelve_writers_on_a_node(void **state)
     assert_true(ahead >= 12); /* All of them were in one chain. */
 }
 
+static void nothing_is_lost_when_checkpoints_meet_role_changes(void **state)
+{
+    struct sim_report all = {0};
+
+    (void)state;
+    for (uint64_t i = 0; i < 20; i++) {
+        struct sim_plan plan = sim_plan_of(first_seed() + i);
+        struct sim_report r;
+
+        plan.checkpoints = true;
+        r = sim_run(&plan);
+        if (r.violated) {
+            fail_msg("seed %llu --checkpoints: %s",
+                     (unsigned long long)plan.seed, r.why);
+        }
+        all.local_locks += r.local_locks;
+        all.truncations += r.truncations;
+        all.unwritten += r.unwritten;
+        all.role_changes += r.role_changes;
+    }
+    assert_true(all.local_locks > 100 && all.truncations > 100);
+    assert_true(all.unwritten > 100 && all.role_changes > 20);
+}
+
 static void a_seed_is_a_run(void **state)
 {
     uint64_t before = 0;
@@ -179,6 +203,7 @@ int main(void)
         cmocka_unit_test(nothing_is_lost_when_jobs_pause),
         cmocka_unit_test(nothing_is_lost_when_sessions_pass_turns),
         cmocka_unit_test(nothing_is_lost_with_twelve_writers_on_a_node),
+        cmocka_unit_test(nothing_is_lost_when_checkpoints_meet_role_changes),
         cmocka_unit_test(a_seed_is_a_run),
     };
 

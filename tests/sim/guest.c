@@ -54,9 +54,15 @@ static void step_after(struct guest *g, uint64_t us)
     *t = (struct guest_step){.guest = g, .step = g->step};
 }
 
+void guest_continue(struct guest *g, enum guest_state next, uint64_t after_us)
+{
+    become(g, next);
+    step_after(g, after_us);
+}
+
 static void let_go(struct guest *g)
 {
-    g->orphaned = g->direct.waited = false;
+    g->orphaned = g->direct.waited = g->local_lock = false;
     if (g->writing) {
         g->writing = false;
         g->node->files[g->db].writers--;
@@ -109,7 +115,7 @@ static void leave(struct guest *g, enum unlock_kind kind, bool keep)
 static void unlock(struct guest *g, enum unlock_kind kind)
 {
     if (!g->chained) {
-        leave(g, kind, g->program.apply != NULL);
+        leave(g, kind, g->program.apply != NULL && !g->local_lock);
     } else if (g->resumed) {
         hang_up(g);
     }
@@ -146,7 +152,7 @@ static void got_slot(struct guest *g)
     go_on(g);
 }
 
-static void hold(struct guest *g)
+void guest_hold(struct guest *g)
 {
     g->node->files[g->db].writers++;
     program_begin_write(&g->program);
@@ -162,7 +168,7 @@ static bool retake(struct guest *g)
         return false;
     }
     offered = slot_state_of(slot_of(g), g->session) == SLOT_OFFERED;
-    hold(g);
+    guest_hold(g);
     if (g->conn->node_side &&
         slot_retake(slot_of(g), g->session, g->node->sim->now_us, &g->base)) {
         if (offered) {
@@ -206,34 +212,6 @@ static void ask(struct guest *g)
     step_after(g, queues ? BUSY_WAIT_US : LOCK_WAIT_US);
 }
 
-static void close_file(struct guest *g)
-{
-    hang_up(g);
-    program_close(&g->program);
-    g->moved = false;
-    g->offer.ticket = 0;
-}
-
-/* A program keeps its file open until the node refuses it, and now and then it
- * closes the file by itself. */
-static bool open_file(struct guest *g)
-{
-    struct file *f = &g->node->files[g->db];
-
-    if (g->moved || (g->node->sim->faulty && chance(g->node->sim, 1, 200))) {
-        close_file(g);
-    }
-    if (program_inode(&g->program) == NULL && !can_dial(g)) {
-        return false;
-    }
-    if (!program_open(&g->program, f,
-                      sim_now->now_us >= f->no_create_until_us)) {
-        close_file(g);
-        return false;
-    }
-    return true;
-}
-
 /* Polling stands in for the futex. The transaction then begins again. */
 static void reserve(struct guest *g)
 {
@@ -256,7 +234,7 @@ static void begin(struct guest *g)
     struct sim *s = g->node->sim;
     bool connected;
 
-    if ((s->calm && g->asked == 0) || !open_file(g)) {
+    if ((s->calm && g->asked == 0) || !guest_open_file(g)) {
         step_after(g, draw_between(s, 50 * MS, 500 * MS));
         return;
     }
@@ -348,6 +326,9 @@ static void propose(struct guest *g)
     if (g->conn == NULL || s->now_us < g->node->data_full_until_us ||
         (!s->calm && chance(s, g->reads ? 9 : 1, guest_odds(g, 10)))) {
         roll_back(g);
+        return;
+    }
+    if (guest_checkpoint_with_lock(g)) {
         return;
     }
     guest_write(g);
@@ -496,9 +477,10 @@ static void on_step(struct sim *s, void *data)
     case GUEST_LOCKING:
         park(g);
         break;
+    case GUEST_LOCKING_LOCALLY:
     case GUEST_PARKING:
     case GUEST_PARKED: /* the busy timeout is over */
-        if (g->state == GUEST_PARKING) {
+        if (g->state != GUEST_PARKED) {
             hang_up(g);
         }
         rest(g);
@@ -527,6 +509,10 @@ static void on_step(struct sim *s, void *data)
     case GUEST_LEAVING:
         unlock(g, UNLOCK_PUBLISHED);
         break;
+    case GUEST_CHECKPOINTING:
+        guest_checkpoint_end(g);
+        unlock(g, UNLOCK_NOTHING);
+        break;
     case GUEST_ROLLING_BACK:
         unlock(g, UNLOCK_NOTHING);
         break;
@@ -553,12 +539,12 @@ static void while_locking(struct guest *g, const struct letter *l)
     if (kind == SESSION_GRANT) {
         g->base = l->position;
         g->content = l->content;
-        hold(g);
+        guest_hold(g);
         got_slot(g);
     } else if (kind == SESSION_REFUSED && g->node->sim->plan.steady) {
         become(g, GUEST_IDLE);
         step_after(g, LOCK_WAIT_US);
-    } else if (kind == SESSION_REFUSED) {
+    } else if (kind == SESSION_REFUSED && !guest_checkpoint_after_refusal(g)) {
         back_off(g);
     } else if (kind == SESSION_CHAIN && g->state == GUEST_LOCKING) {
         park(g);
@@ -580,7 +566,9 @@ void guest_told(struct guest *g, const struct letter *l)
     if (kind == SESSION_TURN) {
         guest_direct_map(g, l->buffer);
     }
-    if (g->state >= GUEST_LOCKING && g->state <= GUEST_PARKED) {
+    if (g->state == GUEST_LOCKING_LOCALLY) {
+        guest_checkpoint_told(g, kind);
+    } else if (g->state >= GUEST_LOCKING && g->state <= GUEST_PARKED) {
         while_locking(g, l);
     } else if (g->holding && kind == SESSION_GRANT) {
         guest_chain_result(g);
@@ -632,7 +620,7 @@ void guest_kill(struct guest *g)
     trace(g->node->sim, g->node->number + 1, "guest_kill", g->number, g->state,
           0);
     let_go(g);
-    close_file(g);
+    guest_close_file(g);
     g->lives = g->granted = g->resumed = g->chained = g->holding = false;
     become(g, GUEST_IDLE);
     step_after(g, draw_between(g->node->sim, 100 * MS, 2 * SECOND));
@@ -643,12 +631,6 @@ void guest_restart(struct guest *g)
     guest_kill(g);
     become(g, GUEST_IDLE);
     step_after(g, 0);
-}
-
-bool guest_is_intact(const struct guest *g)
-{
-    return !g->node->files[g->db].tampered &&
-           (g->tamperings == g->node->files[g->db].tamperings);
 }
 
 void guest_ask(struct guest *g)

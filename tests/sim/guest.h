@@ -10,6 +10,7 @@ enum guest_state {
     GUEST_IDLE,
     GUEST_RESERVING, /* It waits for a vacant turn in a chain. */
     GUEST_LOCKING,
+    GUEST_LOCKING_LOCALLY, /* It wants the lock for a checkpoint only. */
     GUEST_PARKING,
     GUEST_PARKED,
     GUEST_WRITING,
@@ -18,7 +19,8 @@ enum guest_state {
     GUEST_RESUMING, /* the node went away: looks for another one */
     GUEST_PUBLISHING,
     GUEST_LEAVING,
-    GUEST_ROLLING_BACK
+    GUEST_ROLLING_BACK,
+    GUEST_CHECKPOINTING
 };
 
 /* A socket between a session and its node: both ends hold it, and so does what
@@ -58,6 +60,7 @@ struct guest {
     bool lives;        /* the lock that says so is held, for that number */
     bool granted;      /* over this connection */
     bool resumed;      /* over another one */
+    bool local_lock;   /* It has the lock for a checkpoint only. */
     bool writing;      /* holds the write lock's slot in the -shm */
     bool orphaned;     /* The store was emptied during this transaction. */
     bool dies;         /* after publishing */
@@ -70,6 +73,7 @@ struct guest {
     struct file_state next; /* the file after its transaction */
     uint32_t changed[SIM_PAGES_MAX];
     uint32_t n_changed;
+    bool has_unwritten;         /* `changed` lacks some of the new pages. */
     bool has_asked;             /* for the lock, since it last had it */
     bool declined;              /* a turn in a chain, since then */
     bool holding;               /* It waits for the answer to CONFIRM. */
@@ -133,10 +137,30 @@ void guest_disconnect(struct guest *g);
 /* ---- guest.c ------------------------------------------------------------- */
 
 void guest_told(struct guest *g, const struct letter *l);
-/* Returns true if no fault has changed the file that it has open. */
-bool guest_is_intact(const struct guest *g);
+/* Enters a state, whose step runs after that time. */
+void guest_continue(struct guest *g, enum guest_state next, uint64_t after_us);
+/* Takes the file locks of a writer. */
+void guest_hold(struct guest *g);
 /* Its node is gone. */
 void guest_cut_off(struct guest *g);
+
+/* ---- guest_file.c -------------------------------------------------------- */
+
+/* Returns false if the program cannot use its file now. */
+bool guest_open_file(struct guest *g);
+void guest_close_file(struct guest *g);
+/* Returns true if no fault has changed the file that it has open. */
+bool guest_is_intact(const struct guest *g);
+
+/* ---- guest_checkpoint.c -------------------------------------------------- */
+
+/* These two sometimes begin a checkpoint, and then return true. */
+bool guest_checkpoint_with_lock(struct guest *g);
+bool guest_checkpoint_after_refusal(struct guest *g);
+/* Handles the answer to the request for a local lock. */
+void guest_checkpoint_told(struct guest *g, uint8_t kind);
+/* Resets the WAL if the node has copied all of it. */
+void guest_checkpoint_end(struct guest *g);
 
 /* ---- guest_chain.c ------------------------------------------------------- */
 

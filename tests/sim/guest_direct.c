@@ -113,7 +113,8 @@ bool guest_direct_append(struct guest *g)
                                              .session = g->session,
                                              .db_pages = g->next.pages,
                                              .count = g->n_changed};
-    return g->chained && g->direct.ticket != 0 && extends_chain(g) &&
+    return g->chained && g->direct.ticket != 0 && !g->has_unwritten &&
+           extends_chain(g) &&
            chain_buffer_append(g->direct.buffer, (uint32_t)g->direct.ticket,
                                SIM_PAGE, &g->direct.record);
 }

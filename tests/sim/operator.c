@@ -11,6 +11,7 @@
 #include "node/catalog/by_hand.h"
 #include "node/cluster/membership.h"
 #include "node/cluster/move.h"
+#include "node/cluster/role.h"
 #include "node/core/features.h"
 #include "replication/fsm/registry.h"
 #include "tests/sim/check.h"
@@ -555,6 +556,32 @@ static void change_databases(struct sim *s)
     all[draw(s, sizeof all / sizeof all[0])](s);
 }
 
+/* The other voters keep their role, so that a majority remains. */
+static void on_change_role(struct sim *s, void *data)
+{
+    const unsigned k = 1;
+    const struct registered *m = registered(s, k);
+    struct sim_node *via = any_node(s);
+    unsigned shards_left;
+    char why[512];
+
+    (void)data;
+    if (!s->faulty) {
+        return;
+    }
+    if (m != NULL && can_be_asked(via)) {
+        bool replica = !m->info.replica;
+
+        if (role_change(&via->node, k + 1, replica, &shards_left, why,
+                        sizeof why) == 0) {
+            s->report.role_changes++;
+            trace(s, via->number + 1, "role", k + 1, replica, 0);
+        }
+        node_turn_soon(via);
+    }
+    sim_after(s, draw(s, SECOND), on_change_role, 0);
+}
+
 static void on_operate(struct sim *s, void *data)
 {
     (void)data;
@@ -579,4 +606,7 @@ static void on_operate(struct sim *s, void *data)
 void operator_begin(struct sim *s)
 {
     sim_after(s, draw_between(s, SECOND, 4 * SECOND), on_operate, 0);
+    if (s->plan.checkpoints && !s->plan.members) {
+        sim_after(s, SECOND, on_change_role, 0);
+    }
 }

@@ -151,6 +151,13 @@ static void change_others(struct guest *g)
         set_size(f, (uint32_t)draw_between(s, 3, SIM_PAGES_MAX));
     }
     for (uint32_t i = old; i < f->pages; i++) {
+        if (s->plan.checkpoints && g->program.apply != NULL &&
+            chance(s, 1, 8)) {
+            memset(f->images[i], 0, SIM_PAGE); /* SQLite does not write it. */
+            g->has_unwritten = true;
+            s->report.unwritten++;
+            continue;
+        }
         draw_bytes(s, f->images[i], 64);
         change(g, i + 1);
     }
@@ -176,6 +183,7 @@ void guest_write(struct guest *g)
         *f = *program_sees(&g->program);
     }
     g->n_changed = 0;
+    g->has_unwritten = false;
     change(g, 1);
     if (f->pages == 0) {
         clear(f);

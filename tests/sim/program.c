@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/bytes.h"
 #include "base/err.h"
 #include "base/out_of_memory.h"
 #include "tests/sim/sim.h"
@@ -225,4 +226,25 @@ void program_commit(struct program *p, const struct file_state *next,
         violation(sim_now, "node %u db %u: a program cannot write its WAL: %s",
                   p->file->node->number + 1, p->file->place, err_str(rv));
     }
+}
+
+/* Unlike the node, SQLite also resets a WAL that is empty. */
+bool program_truncate_wal(struct program *p)
+{
+    struct apply *a = p->apply;
+
+    base_shm_unlock_shared(a->files.db, p->read_lock);
+    if (apply_load(a) != 0) {
+        return false;
+    }
+    if (a->h.frames == 0) {
+        put_be32(a->h.salt, get_be32(a->h.salt) + 1);
+        wal_index_publish(&a->index, &a->h);
+    } else if (apply_reuse_wal(a) != 0 || a->h.frames > 0) {
+        return false;
+    }
+    fs_as_program = true;
+    (void)a->files.wal->pMethods->xTruncate(a->files.wal, 0);
+    fs_as_program = false;
+    return true;
 }

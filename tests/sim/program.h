@@ -42,5 +42,8 @@ void program_end(struct program *p);
 void program_commit(struct program *p, const struct file_state *next,
                     const uint32_t *changed, uint32_t n_changed,
                     struct wal_state *state);
+/* Ends a TRUNCATE checkpoint under the write lock. Returns false if frames are
+ * left to copy, or a reader is using them. */
+bool program_truncate_wal(struct program *p);
 
 #endif

@@ -49,6 +49,7 @@ struct sim_plan sim_plan_of(uint64_t seed)
     /* The operator changes no members while a file is being repaired. */
     p.files = !p.members || seed % 11 < 3;
 
+    p.checkpoints = seed % 19 >= 13;
     p.names = seed % 3 != 1;
     p.faults_us = 20 * SECOND + seed * 7919 % 20 * SECOND;
     if (seed % 4 != 1) {
@@ -365,7 +366,7 @@ static void go(struct sim *s)
         write_first(s, owner);
     }
     faults_begin(s);
-    if (s->plan.members || s->plan.names) {
+    if (s->plan.members || s->plan.names || s->plan.checkpoints) {
         operator_begin(s);
     }
     sim_pass(s, s->plan.faults_us);

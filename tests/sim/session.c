@@ -8,6 +8,7 @@
 #include "base/out_of_memory.h"
 #include "node/copy/changed.h"
 #include "node/copy/socket_path.h"
+#include "node/copy/writeback.h"
 #include "node/sessions/server.h"
 #include "replication/commit/proposals.h"
 #include "replication/commit/resume.h"
@@ -281,6 +282,10 @@ static void on_node_letter(struct sim *s, void *data)
             take_lock(&c->session, slot_lock);
         } else if (l->kind == SESSION_LOCK_OR_CHAIN) {
             take_lock(&c->session, slot_lock_or_chain);
+        } else if (l->kind == SESSION_CHECKPOINT_LOCK) {
+            take_lock(&c->session, slot_lock_locally);
+        } else if (l->kind == SESSION_CHECKPOINT) {
+            (void)writeback_request(c->session.db);
         } else if (l->kind == SESSION_PARK) {
             slot_park(&c->session);
         } else if (l->kind == SESSION_PROPOSE) {

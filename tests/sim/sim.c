@@ -5,6 +5,7 @@
  * --pauses pauses jobs between two file system calls;
  * --bursts makes the sessions write in bursts, and so in long chains;
  * --many does that with 12 writers on each node;
+ * --checkpoints adds programs' checkpoints, unwritten pages and role changes;
  * --mutant=N and --off=N make the mistakes of enum sim_mutant and take out the
  * rules of tests/unit/consensus/rules_off.h. */
 #include <inttypes.h>
@@ -83,7 +84,7 @@ int main(int argc, char **argv)
         extra.print = extra.print || strcmp(argv[i], "--trace") == 0;
         extra.far_names =
             extra.far_names || strcmp(argv[i], "--far-names") == 0;
-
+        extra.checkpoints |= strcmp(argv[i], "--checkpoints") == 0;
         extra.pauses = extra.pauses || strcmp(argv[i], "--pauses") == 0;
         extra.bursts = extra.bursts || strcmp(argv[i], "--bursts") == 0;
         if (strcmp(argv[i], "--many") == 0) {
@@ -112,7 +113,7 @@ int main(int argc, char **argv)
         plan.print = extra.print;
         plan.mutant = extra.mutant;
         plan.off = extra.off;
-
+        plan.checkpoints = plan.checkpoints || extra.checkpoints;
         plan.far_names = extra.far_names;
         plan.pauses = plan.pauses || extra.pauses;
         plan.bursts = plan.bursts || extra.bursts;

@@ -116,6 +116,9 @@ struct sim_plan {
     bool bursts;    /* In turn, the sessions of each node write without rest. */
     bool readers;   /* some sessions seldom write, and hardly rest */
     bool quiet;     /* no guests and no faults by themselves: a directed run */
+    /* Programs run checkpoints and leave new pages unwritten. Unless `members`
+     * is set, nodes are also demoted and promoted. */
+    bool checkpoints;
     /* A crowded run has this many more writers on each node than its four. */
     unsigned extra_writers;
     enum sim_mutant mutant;
@@ -165,6 +168,7 @@ struct sim_report {
     uint64_t drops, put_aside, attached, detached, renames;
     uint64_t file_faults[FILE_FAULTS], imports, backups;
     uint64_t pauses; /* So many jobs have paused between two calls. */
+    uint64_t local_locks, truncations, unwritten, role_changes;
     bool violated;
     char why[512];
 };
