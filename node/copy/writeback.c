@@ -102,7 +102,7 @@ static bool goes_on(const struct backfill *b, uint32_t backfilled)
         return false;
     }
     return backfilled < b->frames || !db->wal.written_back ||
-           slot_rests(db->slot);
+           slot_rests(db->slot, 0);
 }
 
 static void backfill_done(struct job *job)
@@ -237,7 +237,7 @@ static void wait_for_readers(struct database *db)
     if (written) {
         let_rest(db);
     }
-    if (written && slot_rests(db->slot)) {
+    if (written && slot_rests(db->slot, 0)) {
         db->env->wake_after(db->env->data, db, LOOK_US);
     } else {
         end_round(db, written ? BEHIND_US : RETRY_US);

@@ -80,6 +80,7 @@ static void on_hello(struct session *s, const struct session_hello *h)
         return;
     }
     server_share(db);
+    slot_set_clocks(db->slot);
     s->welcomed = true;
     m.welcome.node = db->env->node_id;
     m.welcome.page_size = db->copy.page_size;
@@ -182,6 +183,7 @@ static void on_position(struct session *s)
     char text[64];
 
     slot_look(s->db);
+    slot_set_clocks(s->db->slot);
     snprintf(text, sizeof text, "%" PRIu64 ":%016" PRIx64, at->txid, at->hash);
     send_text(s, true, text);
 }

@@ -96,7 +96,8 @@ static bool rest(struct guest_door *d)
         if (pthread_mutex_trylock(&d->mutex) != 0) {
             return false;
         }
-        rests = d->db->client.slot != NULL && slot_rests(d->db->client.slot);
+        rests = d->db->client.slot != NULL &&
+                slot_rests(d->db->client.slot, d->db->client.offsets.us);
         pauses = atomic_load(&d->wait.paused) && !d->db->writer &&
                  guest_checkpoint_pauses_writers(d->db);
         pthread_mutex_unlock(&d->mutex);

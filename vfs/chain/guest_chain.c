@@ -175,8 +175,8 @@ static int take_ticket(struct guest_db *db)
     bool direct = db->view.offer.direct;
     struct guest_client *c = &db->client;
 
-    if (c->slot == NULL || clock_us() >= offer->until_us ||
-        slot_lease_expired(c->slot, clock_boot_us()) ||
+    if (c->slot == NULL || clock_us() + c->offsets.us >= offer->until_us ||
+        slot_lease_expired(c->slot, clock_boot_us() + c->offsets.boot_us) ||
         !(direct ? turn_take : slot_take_ticket)(c->slot, offer->ticket)) {
         guest_wait_skip();
         return SQLITE_BUSY_SNAPSHOT;

@@ -161,7 +161,8 @@ void guest_checkpoint_end(struct guest_db *db)
 
 bool guest_checkpoint_pauses_writers(const struct guest_db *db)
 {
-    return db->client.slot != NULL && slot_is_paused(db->client.slot);
+    return db->client.slot != NULL &&
+           slot_is_paused(db->client.slot, db->client.offsets.us);
 }
 
 static void checkpoint_file(int fd)

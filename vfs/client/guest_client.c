@@ -10,6 +10,7 @@
 
 #include "base/err.h"
 #include "base/limits.h"
+#include "vfs/client/guest_clock.h"
 #include "vfs/client/guest_direct.h"
 #include "vfs/client/guest_fork.h"
 #include "vfs/client/guest_socket.h"
@@ -20,6 +21,9 @@
 #define WAIT_SLACK_MS 2000
 #define IN_BYTES_MAX (4 * (size_t)CHAIN_BYTES_MAX)
 #define OUT_BYTES_MAX 1024u
+/* A measurement of the clocks that took longer than this is repeated. */
+#define CLOCK_ERROR_US 10000u
+#define CLOCK_TRIES 3
 
 void guest_client_init(struct guest_client *c, const char *path)
 {
@@ -102,6 +106,37 @@ static void attach_slot(struct guest_client *c, uint32_t session)
     }
 }
 
+/* Nodes of earlier releases do not publish their clocks, and are taken to have
+ * those of the program. */
+static int measure_clocks(struct guest_client *c)
+{
+    struct slot_clocks asked = c->greeted, node, answered;
+
+    c->offsets = (struct slot_clocks){0};
+    for (int i = 1;
+         c->slot != NULL && slot_get_clocks(c->slot, c->token.start, &node);
+         i++) {
+        struct session_message m = {.kind = SESSION_POSITION};
+        int rc;
+
+        answered = slot_clocks_now();
+        c->offsets = guest_clock_offsets(asked, node, answered);
+        if (answered.boot_us - asked.boot_us <= CLOCK_ERROR_US ||
+            i == CLOCK_TRIES) {
+            break;
+        }
+        asked = answered;
+        rc = guest_talk_send(c, &m);
+        if (rc == 0) {
+            rc = guest_talk_receive(c, guest_talk_in_ms(NODE_WAIT_MS), &m);
+        }
+        if (rc != 0 || m.kind != SESSION_TEXT) {
+            return guest_talk_broken(c, rc);
+        }
+    }
+    return 0;
+}
+
 static int establish(struct guest_client *c, const struct session_hello *hello)
 {
     struct session_welcome welcome;
@@ -120,6 +155,7 @@ static int establish(struct guest_client *c, const struct session_hello *hello)
         c->token = (struct token){.node = welcome.node,
                                   .start = welcome.start,
                                   .session = welcome.session};
+        rc = measure_clocks(c);
     }
     return rc;
 }

@@ -65,6 +65,8 @@ struct guest_client {
     uint32_t session;       /* our number in it */
     bool lends;             /* keep `life`, to be lent to somebody */
     int life;               /* what says that the session lives; -1: the map */
+    struct slot_clocks greeted; /* HELLO left after this time. */
+    struct slot_clocks offsets; /* They give the node's time (guest_clock.h). */
     struct session_hello hello;
     struct guest_sidecars sidecars;
     struct token token;     /* of the last proposal */

@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "base/err.h"
+#include "vfs/client/guest_clock.h"
 #include "vfs/client/guest_db.h"
 #include "vfs/client/guest_log.h"
 #include "vfs/client/guest_socket.h"
@@ -64,22 +65,27 @@ static void learn(struct guest_fresh *f, uint64_t fresh_us)
     f->known_us = fresh_us > f->known_us ? fresh_us : f->known_us;
 }
 
+static uint64_t published_us(const struct guest_client *c)
+{
+    uint64_t node_us =
+        c->slot == NULL ? 0 : slot_fresh_us(c->slot, c->token.start);
+
+    return guest_clock_past_us(c->offsets, node_us, clock_boot_us());
+}
+
 /* A node ends its sessions when it replaces the file. So the time in the slot
  * file counts only if the session has outlasted it, or no node is running. */
 static int read_slot_file(struct guest_db *db, struct guest_fresh *f)
 {
     struct guest_client *c = &f->client;
     struct session_hello hello = guest_db_hello(db);
-    uint64_t fresh_us =
-        c->slot == NULL ? 0 : slot_fresh_us(c->slot, c->token.start);
+    uint64_t fresh_us = published_us(c);
     uint32_t session = c->session;
     int rc = guest_client_ready(c, &hello);
 
     if (rc == 0 && c->slot != NULL) {
         slot_want_age(c->slot, db->read_setting.age_ms * (uint64_t)1000);
-        fresh_us = session == c->session
-                       ? fresh_us
-                       : slot_fresh_us(c->slot, c->token.start);
+        fresh_us = session == c->session ? fresh_us : published_us(c);
     }
     if (rc == 0 || rc == ERR_NOT_FOUND) {
         learn(f, fresh_us);

@@ -266,7 +266,9 @@ static void rest(const struct guest_db *db)
     const struct timespec pause = {.tv_nsec = REST_NS};
     const struct slot_page *slot = db->client.slot;
 
-    for (int i = 0; i < RESTS_MAX && slot != NULL && slot_rests(slot); i++) {
+    for (int i = 0; i < RESTS_MAX && slot != NULL &&
+                    slot_rests(slot, db->client.offsets.us);
+         i++) {
         nanosleep(&pause, NULL);
     }
 }

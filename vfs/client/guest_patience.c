@@ -7,7 +7,8 @@
  * or has no majority. */
 bool guest_patience_is_outage(const struct guest_client *c)
 {
-    return !c->parked || (c->slot != NULL && slot_is_delayed(c->slot));
+    return !c->parked ||
+           (c->slot != NULL && slot_is_delayed(c->slot, c->offsets.us));
 }
 
 /* Otherwise SQLite calls the busy handler itself, and holds no read mark

@@ -212,6 +212,7 @@ static int greet(struct guest_client *c)
     struct session_message generation;
     int rc;
 
+    c->greeted = slot_clocks_now();
     if (guest_singleton_message(&generation)) {
         (void)guest_talk_add(c, &generation); /* an error stays in c->out */
     }

@@ -96,7 +96,8 @@ static bool is_patient(const struct guest_client *c, struct patience *p)
 {
     uint64_t now = clock_us();
 
-    if (c->slot != NULL && slot_is_new(c->slot) && now < p->new_until_us) {
+    if (c->slot != NULL && slot_is_new(c->slot, c->offsets.us) &&
+        now < p->new_until_us) {
         p->until_us = guest_talk_in_ms(FIRST_LOCK_WAIT_MS);
     }
     return now < p->until_us;
@@ -315,8 +316,9 @@ bool guest_client_retake(struct guest_client *c)
         line = look_at_line(c);
     }
     if (line != LINE_QUIET || c->in.len > c->used ||
-        slot_lease_expired(c->slot, clock_boot_us()) ||
-        !slot_retake(c->slot, c->session, clock_us(), &c->base)) {
+        slot_lease_expired(c->slot, clock_boot_us() + c->offsets.boot_us) ||
+        !slot_retake(c->slot, c->session, clock_us() + c->offsets.us,
+                     &c->base)) {
         return false;
     }
     c->parked = false;

@@ -158,26 +158,26 @@ bool slot_is_anothers(const struct slot_page *page, uint32_t s)
            word != make((enum slot_state)state, s);
 }
 
-static bool is_before(const uint64_t *until_us)
+static bool is_before(const uint64_t *until_us, uint64_t offset_us)
 {
     uint64_t until = __atomic_load_n(until_us, __ATOMIC_SEQ_CST);
 
-    return until != 0 && clock_us() < until;
+    return until != 0 && clock_us() + offset_us < until;
 }
 
-bool slot_rests(const struct slot_page *page)
+bool slot_rests(const struct slot_page *page, uint64_t offset_us)
 {
-    return is_before(&page->rest_until_us);
+    return is_before(&page->rest_until_us, offset_us);
 }
 
-bool slot_is_new(const struct slot_page *page)
+bool slot_is_new(const struct slot_page *page, uint64_t offset_us)
 {
-    return is_before(&page->new_until_us);
+    return is_before(&page->new_until_us, offset_us);
 }
 
-bool slot_is_delayed(const struct slot_page *page)
+bool slot_is_delayed(const struct slot_page *page, uint64_t offset_us)
 {
-    return is_before(&page->delayed_until_us);
+    return is_before(&page->delayed_until_us, offset_us);
 }
 
 void slot_record(struct slot_page *page, uint64_t txid,
@@ -319,6 +319,34 @@ bool slot_recorded(const struct slot_page *page, uint64_t txid,
     return true;
 }
 
+/* ---- clocks -------------------------------------------------------------- */
+
+struct slot_clocks slot_clocks_now(void)
+{
+    return (struct slot_clocks){.us = clock_us(), .boot_us = clock_boot_us()};
+}
+
+void slot_set_clocks(struct slot_page *page)
+{
+    uint64_t start = __atomic_load_n(&page->start, __ATOMIC_SEQ_CST);
+
+    __atomic_store_n(&page->clocks.us, clock_us(), __ATOMIC_SEQ_CST);
+    __atomic_store_n(&page->clocks.boot_us, clock_boot_us(), __ATOMIC_SEQ_CST);
+    __atomic_store_n(&page->clocks_start, start, __ATOMIC_SEQ_CST);
+}
+
+bool slot_get_clocks(const struct slot_page *page, uint64_t start,
+                     struct slot_clocks *out)
+{
+    if (start == 0 ||
+        __atomic_load_n(&page->clocks_start, __ATOMIC_SEQ_CST) != start) {
+        return false;
+    }
+    out->us = __atomic_load_n(&page->clocks.us, __ATOMIC_SEQ_CST);
+    out->boot_us = __atomic_load_n(&page->clocks.boot_us, __ATOMIC_SEQ_CST);
+    return true;
+}
+
 /* ---- reads with a bounded age -------------------------------------------- */
 
 uint64_t slot_fresh_us(const struct slot_page *page, uint64_t start)
@@ -369,9 +397,9 @@ bool slot_checkpoints(const struct slot_page *page, uint64_t start)
     return __atomic_load_n(&page->checkpoint_start, __ATOMIC_SEQ_CST) == start;
 }
 
-bool slot_is_paused(const struct slot_page *page)
+bool slot_is_paused(const struct slot_page *page, uint64_t offset_us)
 {
-    return is_before(&page->paused_until_us);
+    return is_before(&page->paused_until_us, offset_us);
 }
 
 void slot_set_paused(struct slot_page *page, uint64_t until_us)

@@ -44,6 +44,11 @@
 /* Of a folder whose databases are all kept, in it. */
 #define FOLDER_SOCKET ".marmot"
 
+/* A reading of clock_us() and clock_boot_us(), or a difference of two. */
+struct slot_clocks {
+    uint64_t us, boot_us;
+};
+
 struct slot_page {
     uint64_t word;
     uint64_t keep_until_us;  /* of clock_us(): no longer without asking */
@@ -86,6 +91,9 @@ struct slot_page {
     /* Equals `start` if the running node takes SESSION_QUEUE_DIRECT. */
     uint64_t turn_start;
     uint64_t turn; /* turn_word.h owns it. */
+    /* Equals `start` if the running node maintains `clocks`. */
+    uint64_t clocks_start;
+    struct slot_clocks clocks; /* The node reads them for HELLO and POSITION. */
 };
 
 enum { TICKET_NO_CHAIN, TICKET_GONE };
@@ -115,13 +123,14 @@ bool slot_lease_expired(const struct slot_page *page, uint64_t boot_us);
 bool slot_is_kept(const struct slot_page *page, uint32_t s); /* or offered */
 /* Is another session writing, or about to? */
 bool slot_is_anothers(const struct slot_page *page, uint32_t s);
-/* Should no transaction begin now? */
-bool slot_rests(const struct slot_page *page);
+/* Should no transaction begin now? Here and below, `offset_us` converts the
+ * caller's clock_us() to the node's. */
+bool slot_rests(const struct slot_page *page, uint64_t offset_us);
 /* Is the node about to bring the database to the cluster? Then it alone is in a
  * writer's way, and not for long. */
-bool slot_is_new(const struct slot_page *page);
+bool slot_is_new(const struct slot_page *page, uint64_t offset_us);
 /* Returns true if the cluster, and no other writer, delays the write lock. */
-bool slot_is_delayed(const struct slot_page *page);
+bool slot_is_delayed(const struct slot_page *page, uint64_t offset_us);
 /* What `s` has published, before it leaves. */
 void slot_record(struct slot_page *page, uint64_t txid,
                  const struct wal_state *state);
@@ -164,6 +173,15 @@ enum slot_claim slot_take_back(struct slot_page *page, uint32_t s);
 bool slot_recorded(const struct slot_page *page, uint64_t txid,
                    struct wal_state *state);
 
+/* ---- clocks -------------------------------------------------------------- */
+
+struct slot_clocks slot_clocks_now(void);
+/* The node publishes the present time. */
+void slot_set_clocks(struct slot_page *page);
+/* Returns false if this start of the node does not publish it. */
+bool slot_get_clocks(const struct slot_page *page, uint64_t start,
+                     struct slot_clocks *out);
+
 /* ---- reads with a bounded age -------------------------------------------- */
 
 /* Returns `fresh_us`, or 0 if this start of the node does not maintain it. */
@@ -184,7 +202,7 @@ bool slot_take_too_large(struct slot_page *page);
 
 /* Returns true if this start of the node takes SESSION_CHECKPOINT. */
 bool slot_checkpoints(const struct slot_page *page, uint64_t start);
-bool slot_is_paused(const struct slot_page *page);
+bool slot_is_paused(const struct slot_page *page, uint64_t offset_us);
 void slot_set_paused(struct slot_page *page, uint64_t until_us);
 
 /* ---- chains -------------------------------------------------------------- */

@@ -87,21 +87,21 @@ static void sessions_rest_until_the_time_or_the_node_says_so(void **state)
 {
     struct fixture *f = *state;
 
-    assert_false(slot_rests(f->page));
+    assert_false(slot_rests(f->page, 0));
     slot_rest(f->page, clock_us() + 60000000);
-    assert_true(slot_rests(f->page));
+    assert_true(slot_rests(f->page, 0));
     slot_rest(f->page, 0);
-    assert_false(slot_rests(f->page));
+    assert_false(slot_rests(f->page, 0));
     slot_rest(f->page, clock_us());
-    assert_false(slot_rests(f->page));
+    assert_false(slot_rests(f->page, 0));
     slot_rest(f->page, clock_us() + 60000000);
-    assert_false(slot_is_new(f->page));
+    assert_false(slot_is_new(f->page, 0));
     slot_be_new(f->page, clock_us() + 60000000);
-    assert_true(slot_is_new(f->page));
+    assert_true(slot_is_new(f->page, 0));
     assert_false(slot_confirms(f->page, 77));
     slot_reset(f->page, 77); /* a node that starts */
-    assert_false(slot_rests(f->page));
-    assert_false(slot_is_new(f->page));
+    assert_false(slot_rests(f->page, 0));
+    assert_false(slot_is_new(f->page, 0));
     assert_true(slot_confirms(f->page, 77));
     assert_false(slot_confirms(f->page, 76));
 }
