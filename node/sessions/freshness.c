@@ -16,14 +16,20 @@ static bool is_located(const struct database *db)
     return db->m != NULL && !db->m->frozen && db->copy.located;
 }
 
+/* The shard knows no such database, and the file has never followed one. */
+static bool is_new(const struct database *db)
+{
+    return database_is_empty(db) && uuid_is_none(&db->follows);
+}
+
 void freshness_find_txid(struct database *db, struct session *s)
 {
     struct node *n = db->env->data;
 
     if (s->wait_until_us != 0 && s->wait_txid == SESSION_WAIT_NOW &&
-        is_located(db) &&
+        (is_located(db) || is_new(db)) &&
         read_index_confirm(&n->group[db->group], s->wait_from_us, db)) {
-        s->wait_txid = db->m->position.txid;
+        s->wait_txid = db->m != NULL ? db->m->position.txid : 0;
     }
 }
 

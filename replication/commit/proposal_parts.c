@@ -60,7 +60,7 @@ static int add_pages(struct proposal *p, const struct session_propose *m)
         /* Ascending over all parts: no page comes twice. */
         if (number == 0 ||
             (p->n_pages > 0 && number <= p->numbers[p->n_pages - 1]) ||
-            (number == 1 && (image[18] != 2 || image[19] != 2))) {
+            (number == 1 && !db_header_is_wal(image))) {
             return ERR_CORRUPT;
         }
         p->numbers[p->n_pages] = number;

@@ -355,7 +355,7 @@ int guest_door_lock_shm(struct guest_door *d, int fd, const struct flock *l)
 {
     bool checkpoint = guest_door_may_be_checkpoint(l);
 
-    if (!atomic_load_explicit(&d->managed, memory_order_relaxed)) {
+    if (!guest_door_managed(d, guest_door_checks_reads(d))) {
         return DOOR_PASS;
     }
     if (l->l_type == F_RDLCK && l->l_start >= SHM_READ0) {
@@ -428,6 +428,14 @@ int guest_door_lock_main(struct guest_door *d, int fd, const struct flock *l)
     if (!atomic_load_explicit(&d->managed, memory_order_relaxed) &&
         d->allowed != DOOR_MAY_WRITE && guest_door_is_first_lock(l)) {
         answer = admit(d, fd);
+        if (answer != 0) {
+            return answer;
+        }
+    }
+    if (guest_door_is_first_lock(l) && guest_door_checks_reads(d) &&
+        guest_door_managed(d, true)) {
+        answer =
+            enter(d, true) ? leave(d, guest_door_await_file(d, fd)) : -EAGAIN;
         if (answer != 0) {
             return answer;
         }

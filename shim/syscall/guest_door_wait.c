@@ -1,5 +1,6 @@
 #include "shim/syscall/guest_door_wait.h"
 
+#include <errno.h>
 #include <poll.h>
 #include <time.h>
 
@@ -62,6 +63,18 @@ int guest_door_busy(void *door)
 bool guest_door_checks_reads(const struct guest_door *d)
 {
     return d->db->read_setting.level != READ_LOCAL;
+}
+
+/* After -EAGAIN, the busy handler would repeat the whole wait many times. */
+int guest_door_await_file(struct guest_door *d, int fd)
+{
+    int err;
+
+    d->main.fd = fd;
+    pthread_mutex_lock(&d->wait.read_mutex);
+    err = guest_fresh_await_file(d->db);
+    pthread_mutex_unlock(&d->wait.read_mutex);
+    return err == 0 ? 0 : -EPERM;
 }
 
 /* A writer takes a new read mark when it resets the WAL. */

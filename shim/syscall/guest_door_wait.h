@@ -44,6 +44,10 @@ int guest_door_busy(void *door);
 /* Call under the door's mutex after the write lock was released. */
 void guest_door_after_write(struct guest_door *d);
 
+/* Applies MARMOT_READ before SQLite locks the database file `fd`. Call it under
+ * the door's mutex. Returns 0 or -errno. */
+int guest_door_await_file(struct guest_door *d, int fd);
+
 /* Returns true if a read mark may be taken now. */
 bool guest_door_admits_reader(struct guest_door *d);
 

@@ -86,6 +86,13 @@ void guest_db_identify(struct guest_db *db);
 /* Look for the socket once more. */
 bool guest_db_look(struct guest_db *db);
 
+/* Returns true if MARMOT_READ applies. A node may have taken the database over
+ * since the last read. */
+static inline bool guest_db_checks_reads(struct guest_db *db)
+{
+    return db->read_setting.level != READ_LOCAL && guest_db_look(db);
+}
+
 /* Is this a child of the process that opened the database, and must it leave it
  * alone? Between transactions a child takes over what it inherited, as with
  * SQLite itself, and has a session of its own from then on. */

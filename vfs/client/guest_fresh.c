@@ -11,6 +11,7 @@
 #include "vfs/client/guest_log.h"
 #include "vfs/client/guest_socket.h"
 #include "vfs/client/guest_talk.h"
+#include "vfs/shared/db_header.h"
 
 #define QUESTION_MS 1000u /* The node gives up a question after this time. */
 #define RECONNECT_NS 5000000
@@ -240,6 +241,24 @@ int guest_fresh_await(struct guest_db *db)
         f->readers[0].refused_us = 0; /* SQLite does not retry. */
         snprintf(db->refusal, sizeof db->refusal, "%s", explain(f, rc));
         log_refusal(db, rc);
+    }
+    return rc;
+}
+
+int guest_fresh_await_file(struct guest_db *db)
+{
+    uint8_t header[DB_HEADER_BYTES];
+    int rc;
+
+    if (db->main->pMethods->xRead(db->main, header, sizeof header, 0) ==
+            SQLITE_OK &&
+        db_header_is_wal(header)) {
+        return 0;
+    }
+    rc = guest_fresh_await(db);
+    if (rc == FRESH_RETRY) { /* SQLite has read nothing yet. */
+        db->fresh_reads->readers[0].refused_us = 0;
+        return 0;
     }
     return rc;
 }

@@ -3,7 +3,8 @@
  * The check runs when SQLite takes a read mark. By then SQLite has copied the
  * wal-index header, so an attempt that had to wait is refused once. SQLite then
  * retries by itself with the new header, and the retry is not checked against a
- * later time.
+ * later time. A file that is empty or not yet in WAL mode has no read marks,
+ * and gets the same check when SQLite locks it.
  *
  * The questions go through a session of their own, so that a late answer never
  * meets a request for the write lock. */
@@ -21,6 +22,10 @@ enum { FRESH_RETRY = 1 };
 /* Checks for the VFS, and waits as long as MARMOT_READ says. Returns 0,
  * FRESH_RETRY, or ERR_* with the reason in db->refusal. */
 int guest_fresh_await(struct guest_db *db);
+
+/* Call it before SQLite takes its SHARED lock on the file. Does the same unless
+ * the file is in WAL mode, and never returns FRESH_RETRY. */
+int guest_fresh_await_file(struct guest_db *db);
 
 /* Checks for `thread` of a compiled-in SQLite, and waits a few milliseconds at
  * most. Returns true if the read may begin. Calls must not overlap, but may run

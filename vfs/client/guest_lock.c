@@ -277,7 +277,7 @@ static void rest(const struct guest_db *db)
  * at once in all versions. */
 static int admit_reader(struct guest_db *db)
 {
-    int rc = db->read_setting.level == READ_LOCAL ? 0 : guest_fresh_await(db);
+    int rc = guest_db_checks_reads(db) ? guest_fresh_await(db) : 0;
 
     rest(db);
     return rc == 0             ? SQLITE_OK
@@ -338,7 +338,7 @@ static int transaction_lock(struct guest_db *db, int slot, int count, int flags)
     if (db->managed && is_nodes_own(db, slot, count, flags)) {
         return SQLITE_BUSY;
     }
-    if (db->managed && begins_to_read(db, slot, flags) &&
+    if (begins_to_read(db, slot, flags) &&
         (rc = admit_reader(db)) != SQLITE_OK) {
         return rc;
     }
@@ -453,8 +453,12 @@ int guest_shm_lock(struct guest_db *db, int slot, int count, int flags)
  */
 static int lock_shared(struct guest_db *db)
 {
-    int rc = guest_db_managed_empty(db) ? guest_create_read(db) : SQLITE_OK;
+    int rc;
 
+    if (guest_db_checks_reads(db) && guest_fresh_await_file(db) != 0) {
+        return SQLITE_LOCKED;
+    }
+    rc = guest_db_managed_empty(db) ? guest_create_read(db) : SQLITE_OK;
     return rc == SQLITE_OK
                ? db->main->pMethods->xLock(db->main, SQLITE_LOCK_SHARED)
                : rc;

@@ -68,9 +68,15 @@ static bool parse_number(const char **text, uint64_t *value)
     return errno == 0;
 }
 
-/* "txid" or "txid,timeout_ms", or "now" in the place of the txid. What follows
- * a colon after the txid (the hash of marmot_position) is passed over. */
-static bool parse_wait(const char *text, struct session_wait *wait)
+static bool is_error_option(const char *text)
+{
+    return *text == ',' &&
+           sqlite3_stricmp(text + 1 + strspn(text + 1, " "), "error") == 0;
+}
+
+/* Parses "TXID[,MS][,error]", where TXID may be "now". The hash that
+ * marmot_position puts after the txid is ignored. */
+static bool parse_wait(const char *text, struct session_wait *wait, bool *fails)
 {
     uint64_t timeout_ms = WAIT_DEFAULT_MS;
 
@@ -86,7 +92,7 @@ static bool parse_wait(const char *text, struct session_wait *wait)
     if (*text == ':') {
         text += strcspn(text, ",");
     }
-    if (*text == ',') {
+    if (*text == ',' && !is_error_option(text)) {
         text++;
         if (!parse_number(&text, &timeout_ms)) {
             return false;
@@ -94,18 +100,20 @@ static bool parse_wait(const char *text, struct session_wait *wait)
     }
     wait->timeout_ms =
         timeout_ms > UINT32_MAX ? UINT32_MAX : (uint32_t)timeout_ms;
-    return *text == '\0';
+    *fails = is_error_option(text);
+    return *fails || *text == '\0';
 }
 
 static int wait(struct guest_db *db, char **argument)
 {
     char text[TEXT_MAX + 1];
     struct session_wait w;
-    bool ok;
+    bool ok, fails;
 
-    if (!parse_wait(argument[2], &w)) {
+    if (!parse_wait(argument[2], &w, &fails)) {
         return failed(argument,
-                      "marmot_wait takes 'txid', 'txid,ms', 'now' or 'now,ms'");
+                      "marmot_wait takes 'txid', 'txid,ms', 'now' or 'now,ms'. "
+                      "Append ',error' to fail on a timeout");
     }
     if (db->read_locks != 0) {
         return failed(
@@ -115,6 +123,11 @@ static int wait(struct guest_db *db, char **argument)
     }
     if (guest_db_ask(db, SESSION_WAIT, &w, text, &ok) != 0) {
         return failed(argument, db->client.text);
+    }
+    if (!ok && fails) {
+        return failed(argument,
+                      "marmot_wait timed out: the node cannot confirm that the "
+                      "local file has these commits. Check marmot status");
     }
     return result(argument, ok ? "ok" : "timeout");
 }

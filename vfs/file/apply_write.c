@@ -202,7 +202,7 @@ int apply_page(struct apply *a, uint32_t number, const uint8_t *image)
     int err = 0;
 
     assert(t->open);
-    if (number == 0 || (number == 1 && (image[18] != 2 || image[19] != 2))) {
+    if (number == 0 || (number == 1 && !db_header_is_wal(image))) {
         return ERR_CORRUPT;
     }
     if (number > t->db_pages || number == wal_lock_page(a->files.page_size)) {

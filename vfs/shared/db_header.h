@@ -28,6 +28,11 @@ static inline bool db_header_is_plain(const uint8_t *header)
            memcmp(header + 21, "\x40\x20\x20", 3) == 0;
 }
 
+static inline bool db_header_is_wal(const uint8_t *header)
+{
+    return header[18] == 2 && header[19] == 2;
+}
+
 /* Increments the change counter, so that other connections read page 1 again.
  *
  * If pages have reserved bytes, the copy of the counter at offset 92 may be
