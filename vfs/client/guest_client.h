@@ -78,6 +78,9 @@ struct guest_client {
     pthread_mutex_t *mutex; /* held by who uses it; NULL: nobody else can */
     enum attached_role role; /* Owned by guest_attached.c. */
 
+    /* The name that xOpen got, or NULL. Other threads read it atomically. */
+    const char *sqlite_name;
+
     unsigned connections; /* More than 1 if they share a page cache. */
     bool has_views;       /* its connection can take part in a chain */
     bool asked;           /* for the lock, since it last had it */

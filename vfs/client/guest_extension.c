@@ -6,7 +6,7 @@
 SQLITE_EXTENSION_INIT1
 #include "vfs/client/marmot.h"
 
-/* sqlite3_database_file_object(). */
+/* Older versions lack functions that the VFS calls. */
 #define SQLITE_VERSION_MIN 3032000
 
 #define EXPORT __attribute__((visibility("default")))

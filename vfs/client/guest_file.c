@@ -8,6 +8,7 @@
 #include "vfs/client/guest_attached.h"
 #include "vfs/client/guest_code.h"
 #include "vfs/client/guest_create.h"
+#include "vfs/client/guest_fork.h"
 #include "vfs/client/guest_lock.h"
 #include "vfs/client/guest_pragma.h"
 #include "vfs/client/guest_wal.h"
@@ -42,6 +43,9 @@ static int file_close(sqlite3_file *file)
     int rc;
 
     if (db->managed && guest_db_forked(db)) {
+        if (f->kind == GUEST_MAIN) {
+            guest_fork_forget(&db->client); /* SQLite frees its name. */
+        }
         return SQLITE_OK;
     }
     rc = f->real->pMethods->xClose(f->real);

@@ -145,6 +145,12 @@ static int lock_write(struct guest_db *db)
                   db->path, sqlite3_libversion());
         return SQLITE_READONLY;
     }
+    if (db->wal == NULL) { /* Its writes would not be captured. */
+        guest_log(SQLITE_READONLY,
+                  "%s is managed: no other VFS may be in front of marmot",
+                  db->path);
+        return SQLITE_READONLY;
+    }
     db->client.has_views =
         guest_view_is_possible(&db->view) && guest_results_can_hold(db);
     rc = acquire(db);

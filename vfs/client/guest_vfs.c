@@ -186,6 +186,7 @@ static int open_main(const sqlite3_vfs *vfs, const char *name,
                     : rc;
     }
     guest_db_identify(db);
+    __atomic_store_n(&db->client.sqlite_name, name, __ATOMIC_RELEASE);
     guest_file_begin(file, GUEST_MAIN, db);
     return SQLITE_OK;
 }
@@ -195,8 +196,8 @@ static int open_attached(const char *name, sqlite3_file *file, int flags)
     return open_main(&by_default, name, file, flags, NULL);
 }
 
-/* The main file is opened by another VFS, which stands on ours or beside it:
- * its locks do not reach us, so a managed WAL must not be written. */
+/* Another VFS has opened the main file, or has renamed this one. Its writes
+ * cannot be matched with a write lock, so a managed WAL is refused. */
 static int open_orphan_wal(const char *name, sqlite3_file *file, int flags,
                            int *out_flags)
 {
@@ -217,10 +218,32 @@ static int open_orphan_wal(const char *name, sqlite3_file *file, int flags,
                    : base->xOpen(base, name, file, flags, out_flags);
 }
 
+/* SQLite stores the names of the journal and the WAL behind the database's. */
+static bool owns_name(const struct guest_client *c, const void *arg)
+{
+    const char *own = __atomic_load_n(&c->sqlite_name, __ATOMIC_ACQUIRE);
+    const char *name = arg;
+
+    return own != NULL && (uintptr_t)own < (uintptr_t)name &&
+           strncmp(own, name, strlen(own)) == 0 &&
+           (sqlite3_filename_wal(own) == name ||
+            sqlite3_filename_journal(own) == name);
+}
+
+/* Returns the open database that a journal or WAL belongs to, or NULL.
+ * sqlite3_database_file_object() would crash on a name that a VFS in front of
+ * this one has made. */
+static struct guest_db *database_of(const char *name)
+{
+    struct guest_client *c = guest_fork_find(owns_name, name);
+
+    return c == NULL ? NULL : LIST_ENTRY(c, struct guest_db, client);
+}
+
 static int open_wal(const char *name, sqlite3_file *file, int flags,
                     int *out_flags)
 {
-    struct guest_db *db = guest_file_db(sqlite3_database_file_object(name));
+    struct guest_db *db = database_of(name);
     int rc;
 
     if (db == NULL) {
@@ -240,7 +263,7 @@ static int open_wal(const char *name, sqlite3_file *file, int flags,
 static int open_journal(const char *name, sqlite3_file *file, int flags,
                         int *out_flags)
 {
-    struct guest_db *db = guest_file_db(sqlite3_database_file_object(name));
+    struct guest_db *db = database_of(name);
     int rc;
 
     if (db == NULL || !db->managed) {
