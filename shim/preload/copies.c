@@ -31,7 +31,9 @@
 enum { SQLITE_OK = 0, SQLITE_WARNING = 28 };
 
 struct copy {
-    const void *module; /* where it is loaded; NULL: a free place */
+    struct copy *next;  /* It is set once, atomically. */
+    int number;         /* Copies are numbered from 0. */
+    const void *module; /* where it is loaded */
     pthread_once_t once;
     bool registered;
     int (*make_default)(int);
@@ -50,8 +52,8 @@ struct copy {
     bool ready; /* All of the above is final. Accessed atomically. */
 };
 
-static struct copy copies[COPIES_MAX] = {
-    [0 ... COPIES_MAX - 1] = {.once = PTHREAD_ONCE_INIT}};
+/* The list only grows, so that it needs no lock. */
+static struct copy *copies;
 static _Thread_local struct copy *beginning;
 
 /* ---- the library --------------------------------------------------------- */
@@ -73,6 +75,7 @@ static int duplicate(char path[PATH_MAX], int number)
     int from = open(path, O_RDONLY | O_CLOEXEC);
     int to = memfd_create(LIBRARY, MFD_CLOEXEC);
     struct stat st;
+    char *name;
     bool good = from >= 0 && to >= 0 && fstat(from, &st) == 0;
 
     while (good && st.st_size > 0) {
@@ -85,9 +88,13 @@ static int duplicate(char path[PATH_MAX], int number)
         close(to);
         return -1;
     }
-    /* The loader also compares names, and the descriptor may be the same. */
-    snprintf(path, PATH_MAX, "/proc/self/fd/%.*s%d", 2 * number,
-             "./././././././", to);
+    /* The loader also compares names, and the descriptor may be the same. So
+     * the name spells the number in binary. */
+    name = stpcpy(path, "/proc/self/fd/");
+    for (int bits = number; bits != 0; bits /= 2) {
+        name = stpcpy(name, bits % 2 != 0 ? "./" : "/");
+    }
+    snprintf(name, (size_t)(path + PATH_MAX - name), "%d", to);
     return to;
 }
 
@@ -181,7 +188,6 @@ static void find_functions(struct copy *c)
 static void begin(void)
 {
     struct copy *c = beginning;
-    int number = copy_number(c);
     char path[PATH_MAX];
     int file = -1;
 
@@ -192,8 +198,8 @@ static void begin(void)
         lookup_beside(LIBRARY, path, sizeof path) != 0) {
         return;
     }
-    if (number > 0) {
-        file = duplicate(path, number);
+    if (c->number > 0) {
+        file = duplicate(path, c->number);
     }
     load_extension(c, path);
     if (file >= 0) {
@@ -222,8 +228,9 @@ static bool has_vfs(const struct copy *c, const void *vfs)
 /* While a copy is being prepared, its own statements already arrive here. */
 const struct copy_calls *copy_calls_by_vfs(const void *vfs)
 {
-    for (int i = 0; vfs != NULL && i < COPIES_MAX; i++) {
-        const struct copy *c = &copies[i];
+    for (const struct copy *c = __atomic_load_n(&copies, __ATOMIC_ACQUIRE);
+         vfs != NULL && c != NULL;
+         c = __atomic_load_n(&c->next, __ATOMIC_ACQUIRE)) {
         if ((c == beginning || __atomic_load_n(&c->ready, __ATOMIC_ACQUIRE)) &&
             has_vfs(c, vfs)) {
             return &c->calls;
@@ -254,30 +261,39 @@ struct copy *copy_bypassed(struct copy *c)
 
 /* ---- opening ------------------------------------------------------------- */
 
+/* Returns the copy at *link, which another thread may have added first. */
+static struct copy *append(struct copy **link, int number, const void *module)
+{
+    struct copy *c = malloc(sizeof *c), *other = NULL;
+
+    if (c == NULL) {
+        return NULL;
+    }
+    *c = (struct copy){
+        .number = number, .module = module, .once = PTHREAD_ONCE_INIT};
+    if (__atomic_compare_exchange_n(link, &other, c, false, __ATOMIC_SEQ_CST,
+                                    __ATOMIC_SEQ_CST)) {
+        return c;
+    }
+    free(c);
+    return other;
+}
+
 struct copy *copy_of(const void *function)
 {
     const void *module = lookup_base(function);
+    struct copy **link = &copies;
 
-    for (int i = 0; module != NULL && i < COPIES_MAX; i++) {
-        const void *there = NULL;
-        if (__atomic_compare_exchange_n(&copies[i].module, &there, module,
-                                        false, __ATOMIC_SEQ_CST,
-                                        __ATOMIC_SEQ_CST) ||
-            there == module) {
-            return &copies[i];
+    for (int number = 0; module != NULL; number++) {
+        struct copy *c = __atomic_load_n(link, __ATOMIC_ACQUIRE);
+
+        c = c != NULL ? c : append(link, number, module);
+        if (c == NULL || c->module == module) {
+            return c;
         }
+        link = &c->next;
     }
     return NULL;
-}
-
-struct copy *copy_at(int number)
-{
-    return &copies[number];
-}
-
-int copy_number(const struct copy *c)
-{
-    return (int)(c - copies);
 }
 
 void copy_prepare(struct copy *c)

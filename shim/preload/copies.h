@@ -9,8 +9,6 @@
 
 #include "vfs/chain/guest_results.h"
 
-#define COPIES_MAX 4
-
 struct sqlite3;
 struct sqlite3_blob;
 struct copy;
@@ -52,12 +50,9 @@ struct copy_calls {
     const struct guest_results *results; /* NULL without libmarmot.so. */
 };
 
-/* The copy that this function of SQLite belongs to; NULL: one too many. */
+/* Returns the copy that this function of SQLite belongs to. Returns NULL for a
+ * function of this library, or if there is no memory. */
 struct copy *copy_of(const void *function);
-
-/* They are numbered from 0 in the order in which they were seen. */
-struct copy *copy_at(int number);
-int copy_number(const struct copy *copy);
 
 /* Have the VFS in it before anything is opened; it initialises SQLite. */
 void copy_prepare(struct copy *copy);

@@ -80,21 +80,27 @@ struct door {
                    const char *vfs);
 };
 
+#define DOORS 4
+
+/* The copy behind each door, or NULL. An element is set once, atomically. */
+static struct copy *door_copies[DOORS];
+
 /* Whoever has a function by its address says nothing of itself when it calls,
  * so each copy has functions of its own. */
-#define DOOR(n)                                                               \
-    static int open_##n(const char *name, struct sqlite3 **db)                \
-    {                                                                         \
-        return copy_open(copy_bypassed(copy_at(n)), name, db);                \
-    }                                                                         \
-    static int open16_##n(const void *name, struct sqlite3 **db)              \
-    {                                                                         \
-        return copy_open16(copy_bypassed(copy_at(n)), name, db);              \
-    }                                                                         \
-    static int open_v2_##n(const char *name, struct sqlite3 **db, int flags,  \
-                           const char *vfs)                                   \
-    {                                                                         \
-        return copy_open_v2(copy_bypassed(copy_at(n)), name, db, flags, vfs); \
+#define DOOR(n)                                                              \
+    static int open_##n(const char *name, struct sqlite3 **db)               \
+    {                                                                        \
+        return copy_open(copy_bypassed(door_copies[n]), name, db);           \
+    }                                                                        \
+    static int open16_##n(const void *name, struct sqlite3 **db)             \
+    {                                                                        \
+        return copy_open16(copy_bypassed(door_copies[n]), name, db);         \
+    }                                                                        \
+    static int open_v2_##n(const char *name, struct sqlite3 **db, int flags, \
+                           const char *vfs)                                  \
+    {                                                                        \
+        return copy_open_v2(copy_bypassed(door_copies[n]), name, db, flags,  \
+                            vfs);                                            \
     }
 #define DOOR_OF(n)                        \
     {                                     \
@@ -108,18 +114,33 @@ DOOR(3)
 
 static const struct door doors[] = {DOOR_OF(0), DOOR_OF(1), DOOR_OF(2),
                                     DOOR_OF(3)};
-_Static_assert(sizeof doors / sizeof doors[0] == COPIES_MAX, "one each");
+_Static_assert(sizeof doors / sizeof doors[0] == DOORS, "one each");
+
+/* Returns NULL if all doors are taken. The program then calls that copy
+ * directly, and it is replicated like a compiled-in SQLite. */
+static const struct door *door_of(struct copy *copy)
+{
+    for (int i = 0; copy != NULL && i < DOORS; i++) {
+        struct copy *there = NULL;
+
+        if (__atomic_compare_exchange_n(&door_copies[i], &there, copy, false,
+                                        __ATOMIC_SEQ_CST, __ATOMIC_SEQ_CST) ||
+            there == copy) {
+            return &doors[i];
+        }
+    }
+    return NULL;
+}
 
 /* What takes the place of `function`, which was found as `name`. */
 static void *door_to(void *function, const char *name)
 {
-    const struct copy *copy = function == NULL ? NULL : copy_of(function);
-    const struct door *door;
+    const struct door *door =
+        function == NULL ? NULL : door_of(copy_of(function));
 
-    if (copy == NULL) {
+    if (door == NULL) {
         return function;
     }
-    door = &doors[copy_number(copy)];
     if (strcmp(name, "sqlite3_open") == 0) {
         return (void *)door->open;
     }
@@ -149,7 +170,7 @@ static void *replace(void *function, const char *name)
         return door_to(function, name);
     }
     own = function == NULL ? NULL : begin_replacement(name);
-    return own != NULL && copy_of(function) != NULL ? own : function;
+    return own != NULL && door_of(copy_of(function)) != NULL ? own : function;
 }
 
 /* libc's dlsym looks at its return address to know what RTLD_NEXT means, so it

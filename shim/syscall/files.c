@@ -23,7 +23,6 @@
 /* Descriptors beyond these are not remembered: what they write to is locked. */
 #define CHUNK 1024
 #define CHUNKS 1024
-#define COVERED_MAX 8
 
 #define DELETED " (deleted)" /* what /proc says behind a name */
 
@@ -55,8 +54,8 @@ static struct shared_door *doors;
 /* Code that has our VFS. */
 static struct range {
     uintptr_t first, end;
-} covered[COVERED_MAX];
-static unsigned covered_count;
+    const struct range *next;
+} * covered;
 
 /* ---- fork ---------------------------------------------------------------- */
 
@@ -91,7 +90,7 @@ static int find_range(struct dl_phdr_info *info, size_t size, void *arg)
         end = first + info->dlpi_phdr[i].p_memsz;
         if (info->dlpi_phdr[i].p_type == PT_LOAD && r->first >= first &&
             r->first < end) {
-            *r = (struct range){first, end};
+            *r = (struct range){.first = first, .end = end};
             return 1;
         }
     }
@@ -100,28 +99,27 @@ static int find_range(struct dl_phdr_info *info, size_t size, void *arg)
 
 void marmot_preload_covers(const void *code)
 {
-    struct range r = {(uintptr_t)code, 0};
-    unsigned n;
+    struct range *r = malloc(sizeof *r);
 
-    if (dl_iterate_phdr(find_range, &r) != 1) {
+    if (r == NULL) {
+        return;
+    }
+    *r = (struct range){.first = (uintptr_t)code};
+    if (dl_iterate_phdr(find_range, r) != 1) {
+        free(r);
         return;
     }
     pthread_mutex_lock(&mutex);
-    n = covered_count;
-    if (n < COVERED_MAX) {
-        covered[n] = r;
-        __atomic_store_n(&covered_count, n + 1, __ATOMIC_RELEASE);
-    }
+    r->next = covered;
+    __atomic_store_n(&covered, r, __ATOMIC_RELEASE);
     pthread_mutex_unlock(&mutex);
 }
 
 static bool is_covered(const void *caller)
 {
-    unsigned n = __atomic_load_n(&covered_count, __ATOMIC_ACQUIRE);
-
-    for (unsigned i = 0; i < n; i++) {
-        if ((uintptr_t)caller >= covered[i].first &&
-            (uintptr_t)caller < covered[i].end) {
+    for (const struct range *r = __atomic_load_n(&covered, __ATOMIC_ACQUIRE);
+         r != NULL; r = r->next) {
+        if ((uintptr_t)caller >= r->first && (uintptr_t)caller < r->end) {
             return true;
         }
     }
