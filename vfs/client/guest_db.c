@@ -159,13 +159,16 @@ static struct session_hello hello_of(struct guest_db *db)
 
 void guest_db_refused(struct guest_db *db, const char *what, int err)
 {
+    /* SQLite itself logs nothing while a writer waits for another one. */
+    bool queued = err == ERR_BUSY && db->client.parked;
+    uint64_t *logged_ms = queued ? &db->wait_logged_ms : &db->logged_ms;
     uint64_t now = clock_ms();
 
     snprintf(db->refusal, sizeof db->refusal, "%s", db->client.text);
-    if (db->logged_ms == 0 || now - db->logged_ms >= REFUSAL_LOG_MS) {
-        db->logged_ms = now;
-        guest_log(SQLITE_WARNING, "%s: %s: %s (%s)", db->path, what,
-                  db->refusal, err_str(err));
+    if (*logged_ms == 0 || now - *logged_ms >= REFUSAL_LOG_MS) {
+        *logged_ms = now;
+        guest_log(queued ? SQLITE_OK : SQLITE_WARNING, "%s: %s: %s (%s)",
+                  db->path, what, db->refusal, err_str(err));
     }
 }
 

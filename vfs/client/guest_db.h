@@ -70,6 +70,7 @@ struct guest_db {
     struct guest_fresh *fresh_reads; /* Owned; NULL until a read is checked. */
     char refusal[CLIENT_TEXT_BYTES]; /* why the node last said no, or "" */
     uint64_t logged_ms;              /* when a refusal was last logged */
+    uint64_t wait_logged_ms;         /* The same for an ordinary lock wait. */
 };
 
 /* The socket's name for `path`: malloc, NULL when out of memory. */

@@ -154,6 +154,13 @@ static int lock_write(struct guest_db *db)
     db->client.has_views =
         guest_view_is_possible(&db->view) && guest_results_can_hold(db);
     rc = acquire(db);
+    /* Repeating the statement would not help, even if the lease is on its way.
+     */
+    if (rc == SQLITE_BUSY && !db->compiled_in &&
+        !guest_client_another_writes(&db->client) &&
+        !guest_db_snapshot_is_current(db)) {
+        return SQLITE_BUSY_SNAPSHOT;
+    }
     if (rc != SQLITE_OK) {
         return rc;
     }

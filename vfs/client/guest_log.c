@@ -41,7 +41,9 @@ void guest_log(int code, const char *format, ...)
     va_start(ap, format);
     vsnprintf(text, sizeof text, format, ap);
     va_end(ap);
-    sqlite3_log(code, "marmot: %s", text);
+    if (code != SQLITE_OK) {
+        sqlite3_log(code, "marmot: %s", text);
+    }
     if (path != NULL) {
         n = snprintf(line, sizeof line, "marmot[%ld]: %s\n", (long)getpid(),
                      text);

@@ -3,7 +3,8 @@
 #ifndef VFS_GUEST_LOG_H
 #define VFS_GUEST_LOG_H
 
-/* `code` is the SQLite code that goes with the message. */
+/* `code` is the SQLite code that goes with the message. A message with
+ * SQLITE_OK reports no fault, and goes only to MARMOT_LOG. */
 void guest_log(int code, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
