@@ -10,12 +10,15 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/err.h"
 #include "shim/run/caller.h"
 #include "shim/run/program.h"
 #include "shim/run/reply.h"
 #include "shim/run/run.h"
 #include "shim/run/served.h"
 #include "shim/syscall/guest_door.h"
+#include "vfs/client/guest_log.h"
+#include "vfs/client/guest_sqlite.h"
 #include "vfs/shared/managed.h"
 #include "vfs/shared/marker.h"
 #include "vfs/shared/path.h"
@@ -178,9 +181,13 @@ static bool is_refused(const char *path)
     static const char magic[] = "SQLite format 3";
     const char *require = getenv("MARMOT_REQUIRE");
     char head[sizeof magic] = "";
-    int fd;
+    int fd, err = managed_confirm_absence(path);
 
-    if (managed_is_marked(path)) {
+    if (err < 0) {
+        guest_log(SQLITE_IOERR, "%s: " MANAGED_UNKNOWN_FORMAT, path,
+                  err_str(err));
+    }
+    if (err < 0 || managed_is_marked(path)) {
         return true;
     }
     if (require == NULL || strcmp(require, "1") != 0) {

@@ -411,6 +411,10 @@ static int admit(struct guest_door *d, int fd)
         if (!guest_db_look(d->db)) {
             (void)guest_folder_open(d->db, true);
         }
+        if (!guest_db_is_classified(d->db)) {
+            guest_log(SQLITE_IOERR, "%s: %s", d->db->path, d->db->refusal);
+            return leave(d, -EIO);
+        }
         atomic_store(&d->managed, d->db->managed);
         pthread_mutex_unlock(&d->mutex);
     }

@@ -150,6 +150,10 @@ static int commit_pages(struct guest_db *db)
     journal_name(db, name);
     door_file_init(&journal, NULL);
     journal.fd = open(name, O_WRONLY | O_CLOEXEC | O_NOFOLLOW);
+    if (journal.fd < 0 && errno != ENOENT) {
+        guest_log(SQLITE_IOERR, "cannot open %s: %s", name, err_str(-errno));
+        return SQLITE_IOERR;
+    }
     db->journal = journal.fd < 0 ? NULL : &journal.base;
     rc = guest_create_commit(db);
     db->journal = NULL;

@@ -18,6 +18,7 @@
 #include "vfs/client/guest_private.h"
 #include "vfs/client/guest_wait.h"
 #include "vfs/client/guest_wal.h"
+#include "vfs/shared/managed.h"
 #include "vfs/shared/marker.h"
 
 #define MARKER_SUFFIX "-marmot"
@@ -87,6 +88,7 @@ void guest_db_identify(struct guest_db *db)
 {
     struct stat st;
 
+    db->maybe_empty = true;
     if (stat(db->path, &st) == 0) {
         db->dev = st.st_dev;
         db->inode = st.st_ino;
@@ -98,6 +100,18 @@ bool guest_db_look(struct guest_db *db)
 {
     db->managed = db->managed || guest_path_managed(db->marker);
     return db->managed;
+}
+
+bool guest_db_is_classified(struct guest_db *db)
+{
+    int rv = db->managed ? 1 : managed_confirm_absence(db->path);
+
+    if (rv < 0) {
+        snprintf(db->refusal, sizeof db->refusal, MANAGED_UNKNOWN_FORMAT,
+                 err_str(rv));
+    }
+    db->managed = rv > 0;
+    return rv >= 0;
 }
 
 bool guest_db_forked(struct guest_db *db)
@@ -134,9 +148,20 @@ bool guest_db_empty(const struct guest_db *db)
            size == 0;
 }
 
+/* If the size cannot be read, the file may still be empty. */
+static void check_for_content(struct guest_db *db)
+{
+    sqlite3_int64 size;
+
+    if (db->maybe_empty &&
+        db->main->pMethods->xFileSize(db->main, &size) == SQLITE_OK) {
+        db->maybe_empty = size == 0;
+    }
+}
+
 bool guest_db_managed_empty(struct guest_db *db)
 {
-    db->maybe_empty = db->maybe_empty && guest_db_empty(db);
+    check_for_content(db);
     return db->maybe_empty && guest_db_look(db);
 }
 
@@ -153,7 +178,7 @@ struct session_hello guest_db_hello(const struct guest_db *db)
 
 static struct session_hello hello_of(struct guest_db *db)
 {
-    db->maybe_empty = db->maybe_empty && guest_db_empty(db);
+    check_for_content(db);
     return guest_db_hello(db);
 }
 

@@ -87,6 +87,10 @@ void guest_db_identify(struct guest_db *db);
 /* Look for the socket once more. */
 bool guest_db_look(struct guest_db *db);
 
+/* Call it before a database that seems unmanaged is opened for writing. Returns
+ * false, with the reason in db->refusal, if that could not be checked. */
+bool guest_db_is_classified(struct guest_db *db);
+
 /* Returns true if MARMOT_READ applies. A node may have taken the database over
  * since the last read. */
 static inline bool guest_db_checks_reads(struct guest_db *db)
@@ -99,7 +103,7 @@ static inline bool guest_db_checks_reads(struct guest_db *db)
  * SQLite itself, and has a session of its own from then on. */
 bool guest_db_forked(struct guest_db *db);
 
-/* Has the file no byte yet? */
+/* Returns true if the file is known to have no byte yet. */
 bool guest_db_empty(const struct guest_db *db);
 /* And is it managed? It is looked at only while it may be so. */
 bool guest_db_managed_empty(struct guest_db *db);

@@ -51,6 +51,11 @@ static bool refuses(const sqlite3_vfs *vfs, struct guest_db *db,
                  db->refusal);
         return true;
     }
+    if (writes && !guest_db_is_classified(db)) {
+        snprintf(why, UNOPENED_WHY_BYTES, "cannot open %s: %s", db->path,
+                 db->refusal);
+        return true;
+    }
     if (guest_db_look(db) && db->read_setting.level == READ_INVALID) {
         snprintf(why, UNOPENED_WHY_BYTES, "cannot open %s: " GUEST_READ_USAGE,
                  db->path);
@@ -178,9 +183,11 @@ static int open_main(const sqlite3_vfs *vfs, const char *name,
     }
     rc = open_real(name, file, flags, out_flags);
     if (rc != SQLITE_OK) {
+        /* Programs recognize a missing file by SQLite's own message. */
+        said = db->managed && (rc & 0xff) == SQLITE_CANTOPEN &&
+               (errno != ENOENT || (flags & SQLITE_OPEN_CREATE) != 0);
         snprintf(why, sizeof why, "%s cannot be opened by this program: %s",
                  db->path, err_str(-errno));
-        said = db->managed && (rc & 0xff) == SQLITE_CANTOPEN;
         guest_db_free(db);
         return said ? leave_unopened(name, file, flags, out_flags, why, false)
                     : rc;

@@ -1,5 +1,6 @@
 #include "vfs/shared/managed.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
@@ -12,6 +13,7 @@
 #include <unistd.h>
 
 #include "vfs/shared/db_header.h"
+#include "vfs/shared/marker.h"
 #include "vfs/shared/path.h"
 
 #define MARK "user.marmot"
@@ -78,8 +80,17 @@ static bool is_trusted(const char *directory, const struct stat *claim)
            claim->st_uid == geteuid();
 }
 
-/* The nearest claim decides. */
-size_t managed_claim_find(const char *path)
+/* Call it after a lookup has failed. Returns -errno if the object may still
+ * exist. File systems and sandboxes have many codes for "not here". */
+static int lookup_error(void)
+{
+    return errno == EIO || errno == ENOMEM || errno == ESTALE || errno == EINTR
+               ? -errno
+               : 0;
+}
+
+/* The nearest claim decides. A lookup that fails sets *err, if that is 0. */
+static size_t find_claim(const char *path, int *err)
 {
     char name[PATH_MAX + sizeof CLAIM_FILE];
     size_t own = (size_t)(name_of(path) - path);
@@ -94,25 +105,57 @@ size_t managed_claim_find(const char *path)
             continue;
         }
         memcpy(name + len, CLAIM_FILE, sizeof CLAIM_FILE);
-        if (lstat(name, &st) != 0 || !S_ISREG(st.st_mode)) {
+        if (lstat(name, &st) != 0) {
+            *err = *err != 0 ? *err : lookup_error();
             continue;
         }
         name[len] = '\0';
-        if (is_trusted(name, &st)) {
+        if (S_ISREG(st.st_mode) && is_trusted(name, &st)) {
             return len == own || st.st_size > 0 ? len : 0;
         }
     }
     return 0;
 }
 
-static bool has_header(const char *path)
+size_t managed_claim_find(const char *path)
+{
+    int err = 0;
+
+    return find_claim(path, &err);
+}
+
+/* Returns as managed_confirm_absence(). */
+static int find_marker(const char *path)
+{
+    char marker[PATH_MAX + 16];
+    struct stat st;
+
+    snprintf(marker, sizeof marker, "%s-marmot", path);
+    if (stat(marker, &st) != 0) {
+        return lookup_error();
+    }
+    errno = 0; /* Only a pointer that cannot be read sets it. */
+    return marker_is_valid(marker, &st) ? 1 : -errno;
+}
+
+int managed_confirm_absence(const char *path)
+{
+    int rv = find_marker(path);
+
+    if (rv == 0 && getxattr(path, MARK, NULL, 0) < 0) {
+        rv = lookup_error();
+    }
+    return find_claim(path, &rv) > 0 ? 1 : rv;
+}
+
+static bool may_have_header(const char *path)
 {
     uint8_t head[PAGE_BYTES_MIN];
     int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     bool has;
 
     if (fd < 0) {
-        return false;
+        return errno == EMFILE || errno == ENFILE || lookup_error() != 0;
     }
     has = read(fd, head, sizeof head) == (ssize_t)sizeof head &&
           db_header_is_plain(head);
@@ -127,7 +170,7 @@ bool managed_claim_applies(const char *path)
     return managed_claim_find(path) > 0 &&
            (stat(path, &st) != 0 ||
             (S_ISREG(st.st_mode) &&
-             (st.st_size % PAGE_BYTES_MIN == 0 || has_header(path))));
+             (st.st_size % PAGE_BYTES_MIN == 0 || may_have_header(path))));
 }
 
 bool managed_is_misnamed(const char *name)

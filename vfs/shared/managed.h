@@ -29,6 +29,15 @@ bool managed_has_mark(int fd);
  * claimed directory in `path`, including its slash. Otherwise returns 0. */
 size_t managed_claim_find(const char *path);
 
+/* The checks above also answer "no" if they fail. Call this before a program
+ * may write to `path` without replication. Returns 0 if the path certainly has
+ * no marker and no claim, 1 if it has one, or -errno if a check fails. */
+int managed_confirm_absence(const char *path);
+
+#define MANAGED_UNKNOWN_FORMAT                                               \
+    "cannot tell whether a node manages it: %s. Check the file system, and " \
+    "that this program can read its -marmot file"
+
 /* Returns true if a claim covers `path` and the file is missing or may be a
  * database. Opens the file only if its size is not a whole number of pages. */
 bool managed_claim_applies(const char *path);

@@ -212,8 +212,9 @@ bool slot_session_lives(int fd, uint32_t s)
 {
     struct flock lock = byte_of(s);
 
-    return fd >= 0 && fcntl(fd, F_OFD_GETLK, &lock) == 0 &&
-           lock.l_type != F_UNLCK;
+    /* If the check fails, the session may still be writing. */
+    return fd >= 0 &&
+           (fcntl(fd, F_OFD_GETLK, &lock) != 0 || lock.l_type != F_UNLCK);
 }
 
 void slot_grant(struct slot_page *page, uint32_t s)
