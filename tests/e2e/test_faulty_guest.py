@@ -54,12 +54,11 @@ class FaultyGuest(Case):
         self.assertLives(cluster)
 
     def test_a_page_that_is_added_and_not_brought(self):
-        """Refused: after a restart of all no file would be what the log says,
-        and nobody would have the content."""
+        """The node supplies the page, so that all copies have the same."""
         cluster = self.rows_cluster(3)
         faulty, pages = self.writer(cluster)
         faulty.propose([(2, pages[1])], len(pages) + 1)
-        self.assertEqual(faulty.receive()[0], guest.FAILED)
+        self.assertEqual(faulty.receive()[0], guest.COMMITTED)
         faulty.socket.close()
         self.assertLives(cluster)
 

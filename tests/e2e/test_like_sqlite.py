@@ -1,12 +1,29 @@
 """Sequences of calls that plain SQLite allows work on a replicated database."""
 
-from case import SharedCase
+import marmot
+from case import Case, SharedCase
 
 TABLES = "CREATE TABLE t(a); CREATE TABLE u(a); INSERT INTO u VALUES(1), (2), (3)"
 
+# Prints what SQLite logs while a second connection waits for the write lock.
+LOCK_WAIT = """
+import ctypes, sys
+log = ctypes.CFUNCTYPE(None, ctypes.c_void_p, ctypes.c_int, ctypes.c_char_p)(
+    lambda _, code, text: print(text.decode()))
+sqlite = ctypes.CDLL("libsqlite3.so.0")
+assert sqlite.sqlite3_config(16, log, None) == 0
+import sqlite3
+first = sqlite3.connect(sys.argv[1], timeout=30)
+first.execute("BEGIN IMMEDIATE")
+try:
+    sqlite3.connect(sys.argv[1], timeout=0.1).execute("BEGIN IMMEDIATE")
+except sqlite3.OperationalError as error:
+    sqlite.sqlite3_log(0, str(error).encode())
+"""
+
 
 class LikeSqlite(SharedCase):
-    databases = ("cursor", "stale")
+    databases = ("cursor", "stale", "truncate", "wait")
     prepared = dict.fromkeys(databases, TABLES)
 
     def test_commits_while_a_cursor_is_open(self):
@@ -23,3 +40,47 @@ class LikeSqlite(SharedCase):
         session.sql("INSERT INTO t VALUES(1)")
         self.session(3, "stale").sql("INSERT INTO t VALUES(2)")
         self.assertRefused(session, "INSERT INTO t VALUES(3)", "SQLITE_BUSY_SNAPSHOT")
+
+    def test_repeated_truncating_checkpoints(self):
+        writer, job = self.session(1, "truncate"), self.session(3, "truncate")
+        for n in 1, 2:
+            writer.sql("INSERT INTO t VALUES(1)")
+            self.assertSees(self.shared[3], [(n,)], "SELECT count(*) FROM t", "truncate")
+            for _ in range(3):
+                self.assertEqual(job.sql("PRAGMA wal_checkpoint(TRUNCATE)"), [[0, 0, 0]])
+        self.assertNotIn("apply_failed", self.shared[3].log())
+
+    def test_a_lock_wait_logs_nothing(self):
+        path = self.shared[2].path("wait")
+        self.session(2, "wait").sql("INSERT INTO t VALUES(1)")
+        done = marmot.run([marmot.PYTHON, "-c", LOCK_WAIT, path], preload=True)
+        self.assertEqual(done.stdout, "database is locked\n")
+
+
+class UnwrittenPages(Case):
+    """With auto_vacuum, DROP TABLE moves the last root page and frees its place."""
+
+    def migrate(self, session, tables):
+        session.script(
+            "BEGIN;"
+            + "".join(f"CREATE TABLE t{n}(a UNIQUE);" for n in range(tables))
+            + "".join(f"DROP TABLE t{n};" for n in range(tables))
+            + "COMMIT")
+
+    def test_copies_agree_whatever_the_pages_held_before(self):
+        cluster = self.cluster(3)
+        setup = "PRAGMA secure_delete=OFF; PRAGMA cache_size=5000"
+        session = cluster.session(2, setup=setup, busy_ms=30000)
+        session.script(f"PRAGMA auto_vacuum=INCREMENTAL; {TABLES}")
+        for tables in 400, 20:  # The first migration needs several log entries.
+            self.migrate(session, tables)
+            self.assertSamePages(cluster)
+            session.script("""INSERT INTO t VALUES(randomblob(200000)); DELETE FROM t;
+                              PRAGMA incremental_vacuum""")
+        self.migrate(session, 10)
+        cluster.close_sessions()
+        cluster[2].kill()
+        cluster[2].start().wait_ready()
+        self.assertEqual(list(cluster[2].folder.glob("*before-marmot*")), [])
+        self.assertSamePages(cluster)
+        self.assertSameFiles(cluster)

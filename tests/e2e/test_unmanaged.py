@@ -1,0 +1,87 @@
+"""The library leaves unmanaged databases alone, but never guesses which they are."""
+
+import pathlib
+import subprocess
+
+import marmot
+from case import Case
+
+# A VFS that passes names of its own to the default one.
+RENAMING_VFS = r"""
+#include <sqlite3.h>
+static sqlite3_vfs *below, front;
+static int open_renamed(sqlite3_vfs *vfs, const char *name, sqlite3_file *file,
+                        int flags, int *out) {
+    const char *own = name ? sqlite3_create_filename(name, "", "", 0, 0) : 0;
+    return below->xOpen(below, own, file, flags, out);
+}
+int main(int argc, char **argv) {
+    sqlite3 *db;
+    sqlite3_open(":memory:", &db);
+    front = *(below = sqlite3_vfs_find(0));
+    front.zName = "front";
+    front.xOpen = open_renamed;
+    sqlite3_vfs_register(&front, 1);
+    int rc = sqlite3_open(argv[1], &db);
+    return rc ? rc : sqlite3_exec(db, argv[2], 0, 0, 0);
+}
+"""
+SQLITE_CANTOPEN = 14
+
+# Writes to argv[1] through each of the further libraries, and through Python's.
+MANY_COPIES = """
+import ctypes, sys
+for path in sys.argv[2:]:
+    sqlite, db = ctypes.CDLL(path), ctypes.c_void_p()
+    for name, sql in ((b":memory:", b"CREATE TABLE t(a)"),
+                      (sys.argv[1].encode(), b"INSERT INTO rows VALUES(1, 1)")):
+        assert sqlite.sqlite3_open(name, ctypes.byref(db)) == 0
+        sqlite.sqlite3_busy_timeout(db, 30000)
+        assert sqlite.sqlite3_exec(db, sql, None, None, None) == 0
+        sqlite.sqlite3_close(db)
+import sqlite3
+with sqlite3.connect(sys.argv[1], timeout=30) as db:
+    assert db.execute("PRAGMA marmot_position").fetchall()
+    db.execute("INSERT INTO rows VALUES(1, 1)")
+"""
+
+
+class Unmanaged(Case):
+    def test_a_vfs_in_front_that_renames_files(self):
+        cluster = self.rows_cluster(1)
+        program, plain = cluster.folder / "front", cluster.folder / "plain.db"
+        subprocess.run(["gcc", "-xc", "-", "-o", program, "-lsqlite3"],
+                       input=RENAMING_VFS, text=True, check=True)
+        sql = "CREATE TABLE t(a); PRAGMA journal_mode=WAL; INSERT INTO t VALUES(1)"
+        for path, code in (plain, 0), (cluster[1].path(), SQLITE_CANTOPEN):
+            done = marmot.run([program, path, sql], preload=True)
+            self.assertEqual(done.returncode, code, path)
+        self.assertEqual(marmot.read_plain(plain, "SELECT a FROM t"), [(1,)])
+
+    def test_eleven_copies_of_sqlite_in_one_process(self):
+        cluster = self.rows_cluster(2)
+        [system] = pathlib.Path("/usr/lib").glob("*/libsqlite3.so.0")
+        copies = [cluster.folder / f"libsqlite{x}.so.0" for x in "abcdefghij"]
+        for copy in copies:
+            copy.write_bytes(
+                system.read_bytes().replace(system.name.encode(), copy.name.encode()))
+        done = marmot.run([marmot.PYTHON, "-c", MANY_COPIES, cluster[1].path(), *copies],
+                          preload=True)
+        self.assertEqual(done.returncode, 0, done.stdout)
+        self.assertSees(cluster[2], [(11,)], "SELECT count(*) FROM rows")
+
+    def test_a_claim_that_cannot_be_checked_allows_no_write(self):
+        folder = self.cluster(1, start=False).folder
+        claim, path = folder / ".marmot-claim", folder / "new.db"
+        claim.touch()
+        failing = ["strace", "-f", "-o", "/dev/null", "-P", claim,
+                   "-e", "inject=%%stat:error=EIO"]
+        for method in (
+            ["env", f"LD_PRELOAD={marmot.PRELOAD}"],
+            ["env", f"LD_PRELOAD={marmot.alone(marmot.PRELOAD, folder)}"],
+            [marmot.MARMOT, "run", "--", "env", "-u", "LD_PRELOAD"],
+        ):
+            done = marmot.run([*failing, *method, "sqlite3", path, "CREATE TABLE t(a)"],
+                              env={"MARMOT_LOG": "stderr", "LD_LIBRARY_PATH": ""})
+            self.assertIn("cannot tell whether a node manages it", done.stdout)
+            self.assertFalse(path.exists() and path.stat().st_size > 0, method)
