@@ -266,7 +266,9 @@ static void begin(struct guest *g)
     if (!connected) {
         attach(g);
     }
-    ask(g);
+    if (!guest_checkpoint_locally(g)) {
+        ask(g);
+    }
 }
 
 static void await(struct guest *g)
@@ -544,7 +546,7 @@ static void while_locking(struct guest *g, const struct letter *l)
     } else if (kind == SESSION_REFUSED && g->node->sim->plan.steady) {
         become(g, GUEST_IDLE);
         step_after(g, LOCK_WAIT_US);
-    } else if (kind == SESSION_REFUSED && !guest_checkpoint_after_refusal(g)) {
+    } else if (kind == SESSION_REFUSED && !guest_checkpoint_locally(g)) {
         back_off(g);
     } else if (kind == SESSION_CHAIN && g->state == GUEST_LOCKING) {
         park(g);

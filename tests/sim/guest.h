@@ -156,7 +156,7 @@ bool guest_is_intact(const struct guest *g);
 
 /* These two sometimes begin a checkpoint, and then return true. */
 bool guest_checkpoint_with_lock(struct guest *g);
-bool guest_checkpoint_after_refusal(struct guest *g);
+bool guest_checkpoint_locally(struct guest *g);
 /* Handles the answer to the request for a local lock. */
 void guest_checkpoint_told(struct guest *g, uint8_t kind);
 /* Resets the WAL if the node has copied all of it. */

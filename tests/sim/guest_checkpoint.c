@@ -27,9 +27,12 @@ bool guest_checkpoint_with_lock(struct guest *g)
     return true;
 }
 
-bool guest_checkpoint_after_refusal(struct guest *g)
+/* The request can also arrive after the reason for the refusal has passed. */
+bool guest_checkpoint_locally(struct guest *g)
 {
-    if (g->state != GUEST_LOCKING || !is_due(g, 2)) {
+    if (!(g->state == GUEST_LOCKING && is_due(g, 2)) &&
+        !(g->state == GUEST_IDLE && !g->has_asked &&
+          is_due(g, guest_odds(g, 4)))) {
         return false;
     }
     post_to_node(g, SESSION_CHECKPOINT_LOCK);

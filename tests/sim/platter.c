@@ -212,9 +212,10 @@ static bool may_corrupt(const struct sim_node *n)
     for (unsigned i = 0; i < s->plan.voters; i++) {
         intact += i != n->number && s->nodes[i].disk.id.repair_term == 0;
     }
+    /* Changes of members or roles can leave too few intact voters. */
     return s->faulty && !s->plan.quiet && !s->plan.members &&
-           files_are_intact(s) && !has_the_only_copy(n) &&
-           intact > s->plan.voters / 2;
+           !s->plan.checkpoints && files_are_intact(s) &&
+           !has_the_only_copy(n) && intact > s->plan.voters / 2;
 }
 
 /* The group loses a bad record and all later ones: entries, terms and votes. */

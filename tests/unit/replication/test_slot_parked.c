@@ -218,6 +218,29 @@ static void a_parked_session_keeps_its_place_without_a_quorum(void **state)
     guest_not_told(b);
 }
 
+static void a_checkpoint_does_not_pass_an_offer(void **state)
+{
+    struct world *w = *state;
+    struct guest *g = guest_offered(w), *checkpoint = guest_open(w);
+
+    slot_lock_locally(&checkpoint->session);
+    guest_told(checkpoint, SESSION_REFUSED);
+    assert_true(guest_retake(w, g));
+}
+
+static void the_lock_of_a_checkpoint_cannot_commit(void **state)
+{
+    struct world *w = *state;
+    struct guest *g = guest_open(w);
+
+    slot_lock_locally(&g->session);
+    guest_told(g, SESSION_GRANT);
+    slot_lock_locally(&g->session);
+    guest_told(g, SESSION_REFUSED);
+    guest_last(w, g, 2);
+    guest_told(g, SESSION_FAILED);
+}
+
 int main(void)
 {
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -235,6 +258,8 @@ int main(void)
         T(an_offer_that_can_no_longer_be_kept_becomes_a_wait_in_front),
         T(an_offer_without_a_quorum_is_refused_and_ends_in_its_time),
         T(a_parked_session_keeps_its_place_without_a_quorum),
+        T(a_checkpoint_does_not_pass_an_offer),
+        T(the_lock_of_a_checkpoint_cannot_commit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
