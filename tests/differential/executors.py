@@ -1,0 +1,95 @@
+"""Builds executor.c, and runs it with each integration method."""
+
+import pathlib
+import socket
+import subprocess
+
+import marmot
+from calls import Result
+
+# Each integration method needs SQLite to be linked in a certain way.
+METHODS = {
+    "preload": "shared",
+    "vfs": "shared",
+    "compiled-in": "builtin",
+    "run": "static",
+}
+LINK_FLAGS = {
+    "shared": ["-lsqlite3"],
+    "builtin": ["-l:libsqlite3.a", "-lm", "-lz", "-ldl"],
+    "static": ["-static", "-lsqlite3", "-lm", "-lz", "-ldl"],
+}
+
+
+class ExecutionError(Exception):
+    """A program or a node did not answer."""
+
+
+def build(directory):
+    def gcc(*arguments):
+        done = marmot.run(["gcc", *arguments], timeout=300)
+        if done.returncode != 0:
+            raise ExecutionError(f"cannot build the executor:\n{done.stdout}")
+
+    source, compiled = pathlib.Path(__file__).with_name("executor.c"), directory / "o.o"
+    gcc("-O2", "-g", "-DXXH_INLINE_ALL", "-c", "-o", compiled, source)
+    for name, flags in LINK_FLAGS.items():
+        gcc("-o", directory / name, compiled, *flags)
+
+
+class Executor:
+    """One process of executor.c. Without a method, the process uses plain SQLite."""
+
+    def __init__(self, program, directory, method=None):
+        command = {
+            "vfs": [program, marmot.EXTENSION],
+            "run": [marmot.MARMOT, "run", "--", program],
+        }.get(method, [program])
+        self.socket, theirs = socket.socketpair()
+        self.socket.settimeout(2 * marmot.DEADLINE)
+        self.answers = self.socket.makefile(errors="replace", newline="\n")
+        with theirs:
+            self.process = marmot.spawn_cheaply(
+                command,
+                cwd=directory,
+                stdin=theirs,
+                stdout=theirs,
+                stderr=theirs,
+                env=marmot.environment(method in ("preload", "compiled-in")),
+            )
+
+    def execute(self, prefix, timed_calls):
+        """Sends all (call, busy timeout in ms) pairs at once, and yields the results."""
+        lines = [
+            "\t".join(
+                map(str, (ms, call.connection.number, call.operation, *call.arguments))
+            )
+            for call, ms in timed_calls
+        ]
+        try:
+            self.socket.sendall("\n".join([*lines, ""]).replace("$", prefix).encode())
+            for _ in lines:
+                yield self.receive()
+        except TimeoutError:
+            raise ExecutionError("the program hangs") from None
+        except ConnectionError:
+            status = self.process.wait(marmot.DEADLINE)
+            raise ExecutionError(f"the program exited with {status}") from None
+
+    def receive(self):
+        answer = self.answers.readline()
+        if not answer:
+            raise ConnectionError
+        if answer.count("\t") != len(Result._fields) - 1:
+            raise ExecutionError(f"the program printed {answer[-200:]!r}")
+        rows, code, message, state, log = answer.split("\t")
+        return Result(rows, int(code), message, state, tuple(log.split("\x1f")[:-1]))
+
+    def close(self):
+        self.answers.close()
+        self.socket.close()
+        try:
+            self.process.wait(2)
+        except subprocess.TimeoutExpired:
+            self.process.kill()
+            self.process.wait()

@@ -1,0 +1,154 @@
+"""The two sides that execute a script: plain files, and a cluster of three nodes."""
+
+import itertools
+import re
+import sqlite3
+import time
+
+import marmot
+import tenants
+from calls import FILES, LOCAL, Call, Connection, Result
+from executors import METHODS, ExecutionError, Executor
+
+import pane
+
+DEADLINE_MS = marmot.DEADLINE * 1000
+# A node checkpoints after 0.7 s without a commit.
+IDLE_SECONDS = 1
+# A cluster keeps the databases of all its runs, so this bounds its memory.
+RUNS_MAX = 100
+NODE_ERROR = re.compile(r"^\S+ E |assertion_failed|apply_failed")
+
+
+def own_calls(*calls):
+    """Returns timed calls on a connection that belongs to the test itself."""
+    connection = Connection(0, 0, 0)
+    return [(Call(connection, call[0], call[1:]), DEADLINE_MS) for call in calls]
+
+
+class Testbed:
+    """A cluster and programs that run one script after another, on new databases."""
+
+    def __init__(self, programs):
+        self.programs, self.executors, self.runs = programs, {}, 0
+        self.cluster = tenants.cluster(3, ["-shards", 3, "-idle-seconds", 0])
+        self.plain = self.cluster.folder / "plain" / "host" / "databases"
+        self.scratch = [self.plain, self.plain / LOCAL, self.directory(1) / LOCAL]
+        for directory in self.scratch:
+            directory.mkdir(parents=True)
+        self.cluster.start()
+        pane.placed_leaders(self.cluster[1])
+
+    def directory(self, node):
+        return tenants.folder(self.cluster[node])
+
+    def begin_run(self, seed):
+        """Deletes the unreplicated files, and returns a new prefix for file names."""
+        for directory in self.scratch:
+            for path in directory.iterdir():
+                path.unlink()
+        self.runs += 1
+        return f"seed{seed}-{self.runs}-"
+
+    def executor(self, program, directory, method=None, process=0):
+        key = program, directory, method, process
+        if key not in self.executors:
+            self.executors[key] = Executor(self.programs / program, directory, method)
+        return self.executors[key]
+
+    def close_executors(self):
+        while self.executors:
+            self.executors.popitem()[1].close()
+
+    def close(self):
+        self.close_executors()
+        self.cluster.close()
+
+    def node_errors(self):
+        """Returns the errors that the nodes have logged since the last call."""
+        errors = []
+        for node in self.cluster.nodes:
+            text = node.log().rpartition("\n")[0]
+            node.mark += len(text.encode())
+            errors += [
+                f"{line.partition(' ')[2]} (node {node.id})"
+                for line in text.splitlines()
+                if NODE_ERROR.search(line)
+            ]
+            if status := node.process.poll():
+                errors.append(f"node {node.id} exited with {status}")
+        return errors
+
+    def is_usable(self):
+        return self.runs < RUNS_MAX and all(
+            node.running() for node in self.cluster.nodes
+        )
+
+
+class Plain:
+    """Runs all connections in one process that does not have Marmot's library."""
+
+    def __init__(self, testbed, method, prefix):
+        self.executor = testbed.executor(METHODS[method], testbed.plain)
+        self.prefix = prefix
+
+    def execute(self, calls):
+        timed = [(call, 0) for call in calls if call.operation != "idle"]
+        results = self.executor.execute(self.prefix, timed)
+        return [
+            Result() if call.operation == "idle" else next(results) for call in calls
+        ]
+
+    def dump(self, path):
+        """Returns the result of integrity_check, then the header, schema and rows."""
+        calls = own_calls(("open", path, "ro"), ("dump",), ("close",))
+        return list(self.executor.execute(self.prefix, calls))[1]
+
+
+class Replicated:
+    """Runs each connection in its process on its node."""
+
+    def __init__(self, testbed, method, prefix, schemas):
+        self.testbed, self.method = testbed, method
+        self.prefix, self.schemas = prefix, schemas
+
+    def path(self, node, schema):
+        return self.testbed.directory(node) / FILES[schema].replace("$", self.prefix)
+
+    def catch_up(self, node):
+        """Waits until the node's files have every commit (permitted.py, item 1).
+
+        The wait has its own process, so that it leaves the script's connections alone.
+        """
+        waiter = self.testbed.executor("shared", self.testbed.plain, "preload")
+        wait = "sql", f"PRAGMA marmot_wait = 'now,{DEADLINE_MS}'"
+        for schema in self.schemas:
+            calls = own_calls(("open", self.path(node, schema), "rw"), wait, ("close",))
+            results = list(waiter.execute(self.prefix, calls))
+            if results[1].rows != "ok;":
+                raise ExecutionError(f"node {node} does not catch up: {results}")
+
+    def execute(self, timed_calls):
+        """Yields the result of each (call, busy timeout in ms) pair."""
+        last_node = None
+        for ((node, process, _), idle), group in itertools.groupby(
+            timed_calls, lambda pair: (pair[0].connection, pair[0].operation == "idle")
+        ):
+            if idle:
+                time.sleep(IDLE_SECONDS)
+                yield from (Result() for _ in group)
+                continue
+            if last_node not in (None, node):
+                self.catch_up(node)
+            last_node = node
+            program, directory = METHODS[self.method], self.testbed.directory(node)
+            executor = self.testbed.executor(program, directory, self.method, process)
+            yield from executor.execute(self.prefix, group)
+
+    def pages(self, node, schema):
+        try:
+            return marmot.pages(self.path(node, schema))
+        except sqlite3.Error as error:
+            raise ExecutionError(
+                f"cannot read the file of node {node}: {error}"
+            ) from error
