@@ -106,7 +106,8 @@ static void on_notice_due(struct sim *s, void *data)
     }
     /* A new database of that name has no file until its first commit is
      * applied. */
-    if (!uuid_is_none(&e->db) && !uuid_equal(&e->db, &db->m->uuid) &&
+    if ((uuid_is_none(&e->db) ? copy_is_busy(db)
+                              : !uuid_equal(&e->db, &db->m->uuid)) &&
         db->copy.at.pages == 0) {
         return;
     }
