@@ -23,7 +23,7 @@ except sqlite3.OperationalError as error:
 
 
 class LikeSqlite(SharedCase):
-    databases = ("cursor", "stale", "truncate", "wait")
+    databases = ("cursor", "stale", "truncate", "wait", "timeout")
     prepared = dict.fromkeys(databases, TABLES)
 
     def test_commits_while_a_cursor_is_open(self):
@@ -49,6 +49,15 @@ class LikeSqlite(SharedCase):
             for _ in range(3):
                 self.assertEqual(job.sql("PRAGMA wal_checkpoint(TRUNCATE)"), [[0, 0, 0]])
         self.assertNotIn("apply_failed", self.shared[3].log())
+
+    def test_a_writer_whose_timeout_has_expired_blocks_nobody(self):
+        writer = self.session(1, "timeout", busy_ms=30000)
+        impatient = self.session(1, "timeout", busy_ms=2)
+        writer.script("BEGIN IMMEDIATE; INSERT INTO t VALUES(1)")
+        for end in "COMMIT", "ROLLBACK", "COMMIT":
+            self.assertRefused(impatient, "INSERT INTO t VALUES(2)")
+            for sql in end, "BEGIN", "SELECT * FROM u", "INSERT INTO t VALUES(3)":
+                writer.sql(sql)
 
     def test_a_lock_wait_logs_nothing(self):
         path = self.shared[2].path("wait")

@@ -148,6 +148,10 @@ int guest_client_lock_locally(struct guest_client *c);
 
 /* Returns true if another session of this node is writing, or about to. */
 bool guest_client_another_writes(const struct guest_client *c);
+/* Returns true if another session is known to have taken the lock. */
+bool guest_client_another_holds(const struct guest_client *c);
+/* Returns true if another session is offered the lock and has not taken it. */
+bool guest_client_another_is_offered(const struct guest_client *c);
 
 /* Have we kept the write lock since the last time, or is it our turn?
  * guest_client_retake then takes it without a question; false: ask. The WRITE

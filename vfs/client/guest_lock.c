@@ -157,7 +157,8 @@ static int lock_write(struct guest_db *db)
     /* Repeating the statement would not help, even if the lease is on its way.
      */
     if (rc == SQLITE_BUSY && !db->compiled_in &&
-        !guest_client_another_writes(&db->client) &&
+        (!guest_client_another_writes(&db->client) ||
+         guest_client_another_is_offered(&db->client)) &&
         !guest_db_snapshot_is_current(db)) {
         return SQLITE_BUSY_SNAPSHOT;
     }

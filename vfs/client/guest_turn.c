@@ -76,6 +76,26 @@ bool guest_client_another_writes(const struct guest_client *c)
              (slot_ticket(c->slot) != TICKET_NO_CHAIN || turn_holder(c) != 0)));
 }
 
+bool guest_client_another_holds(const struct guest_client *c)
+{
+    return c->slot != NULL &&
+           (slot_state_of_others(c->slot, c->session) == SLOT_OWNED ||
+            (slot_passes_turns(c->slot, c->token.start) &&
+             turn_look(c->slot).taken));
+}
+
+bool guest_client_another_is_offered(const struct guest_client *c)
+{
+    uint32_t holder;
+
+    if (c->slot == NULL || guest_client_another_holds(c)) {
+        return false;
+    }
+    holder = slot_chains(c->slot, c->token.start) ? turn_holder(c) : 0;
+    return slot_state_of_others(c->slot, c->session) == SLOT_OFFERED ||
+           (holder != 0 && holder != c->session);
+}
+
 /* For how long the first attempt waits. */
 struct patience {
     uint64_t until_us;

@@ -150,12 +150,19 @@ bool slot_is_kept(const struct slot_page *page, uint32_t s)
     return word == make(SLOT_KEPT, s) || word == make(SLOT_OFFERED, s);
 }
 
+enum slot_state slot_state_of_others(const struct slot_page *page, uint32_t s)
+{
+    uint64_t word = load(page) & ~WANTED;
+
+    return (uint32_t)word == s ? SLOT_FREE
+                               : (enum slot_state)(word >> STATE_SHIFT);
+}
+
 bool slot_is_anothers(const struct slot_page *page, uint32_t s)
 {
-    uint64_t word = load(page) & ~WANTED, state = word >> STATE_SHIFT;
+    enum slot_state state = slot_state_of_others(page, s);
 
-    return (state == SLOT_OWNED || state == SLOT_OFFERED) &&
-           word != make((enum slot_state)state, s);
+    return state == SLOT_OWNED || state == SLOT_OFFERED;
 }
 
 static bool is_before(const uint64_t *until_us, uint64_t offset_us)

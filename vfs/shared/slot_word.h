@@ -121,6 +121,8 @@ bool slot_retake(struct slot_page *page, uint32_t s, uint64_t now_us,
  * deadlines do not advance while the host is suspended. */
 bool slot_lease_expired(const struct slot_page *page, uint64_t boot_us);
 bool slot_is_kept(const struct slot_page *page, uint32_t s); /* or offered */
+/* Returns the state of the slot, or SLOT_FREE if it names session `s`. */
+enum slot_state slot_state_of_others(const struct slot_page *page, uint32_t s);
 /* Is another session writing, or about to? */
 bool slot_is_anothers(const struct slot_page *page, uint32_t s);
 /* Should no transaction begin now? Here and below, `offset_us` converts the
