@@ -2,7 +2,7 @@
 
 from typing import NamedTuple
 
-OK, BUSY, BUSY_SNAPSHOT = 0, 5, 517
+OK, BUSY, ROW, DONE, BUSY_SNAPSHOT = 0, 5, 100, 101, 517
 TXN_READ, TXN_WRITE = 1, 2
 
 # The replicated files, by schema name. Each run replaces "$" with its own prefix.

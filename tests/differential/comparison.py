@@ -1,5 +1,6 @@
 """Runs a script on both sides, and returns the differences."""
 
+import functools
 import os
 import re
 
@@ -51,13 +52,22 @@ def steps_of(calls, results):
 
 
 class Comparison:
-    """One run of a script. `trace` has the steps that were compared."""
+    """One run of a script. `trace` has the steps that were compared.
+
+    `diverged` is true if a permitted difference let only one side write. The rest of
+    the script cannot be compared then.
+    """
 
     def __init__(self, testbed, method, seed, script, patience_ms=DEADLINE_MS):
-        self.differences, self.trace = [], []
+        self.differences, self.trace, self.diverged = [], [], False
         prefix = testbed.begin_run(seed)
         self.plain = Plain(testbed, method, prefix)
         self.replicated = Replicated(testbed, method, prefix, script.schemas)
+        self.commits = functools.cache(
+            lambda schema: Plain(testbed, method, f"{prefix}{schema}-").find_commits(
+                script.calls(), schema
+            )
+        )
         try:
             if self.compare_calls(script.calls(), patience_ms):
                 self.compare_content(script.schemas)
@@ -87,8 +97,13 @@ class Comparison:
         call, expected, _ = step
         if actual == expected:
             return True
-        if permitted.same_checkpoint(step, actual):
+        if permitted.other_rows(step, actual):
             actual = actual._replace(rows=expected.rows)
+        elif permitted.other_busy_code(self.trace, actual, self.commits):
+            actual = actual._replace(code=expected.code)
+        elif permitted.reset_on_one_side(self.trace, actual, self.commits):
+            self.diverged = True
+            return False
         detail = f"{call}{contrast(expected, actual)}"
         if kind := mismatch(expected, actual):
             self.report(f"{call.operation}: {kind}", detail)

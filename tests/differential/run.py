@@ -93,7 +93,7 @@ def exit_once(*_):
 
 
 def run_seeds(programs, options, seeds):
-    """Yields (seed, number of calls, differences)."""
+    """Yields (seed, number of calls, whether the sides diverged, differences)."""
     remaining = collections.deque(seeds)
     while remaining:
         with contextlib.closing(Testbed(programs)) as testbed:
@@ -103,10 +103,10 @@ def run_seeds(programs, options, seeds):
                 run = Comparison(
                     testbed, method_of(seed, options), seed, generate(seed)
                 )
-                yield seed, len(run.trace), run.differences
+                yield seed, len(run.trace), run.diverged, run.differences
                 usable = testbed.is_usable()
             testbed.cluster.stop()
-            yield seed, 0, node_differences(testbed)
+            yield seed, 0, False, node_differences(testbed)
 
 
 def explain(programs, options, seed, difference):
@@ -147,20 +147,23 @@ def search(programs, options):
     """Runs all seeds, and returns {kind: {seed: difference}}."""
     seeds = range(options.first, options.first + options.seeds)
     failures, calls = collections.defaultdict(dict), collections.Counter()
+    ended_early = 0
     started = printed = time.monotonic()
 
     def print_progress():
         print(
             f"differential: {len(calls)} of {len(seeds)} seeds, {calls.total()} calls,"
-            f" {len(set().union(*failures.values()))} seeds failed"
+            f" {len(set().union(*failures.values()))} failed,"
+            f" {ended_early} ended early at a permitted difference"
             f" ({time.monotonic() - started:.0f} s)"
         )
 
-    for seed, count, differences in side_by_side(
+    for seed, count, diverged, differences in side_by_side(
         run_seeds(programs, options, seeds[job :: options.jobs])
         for job in range(options.jobs)
     ):
         calls[seed] += count
+        ended_early += diverged
         for difference in differences:
             if difference.kind not in failures:
                 print_failure(options, seed, difference)

@@ -17,6 +17,8 @@ DEADLINE_MS = marmot.DEADLINE * 1000
 IDLE_SECONDS = 1
 # A cluster keeps the databases of all its runs, so this bounds its memory.
 RUNS_MAX = 100
+# Each commit increments this field of the -shm file.
+CHANGE_COUNTER = slice(8, 12)
 NODE_ERROR = re.compile(r"^\S+ E |assertion_failed|apply_failed")
 
 
@@ -31,7 +33,7 @@ class Testbed:
 
     def __init__(self, programs):
         self.programs, self.executors, self.runs = programs, {}, 0
-        self.cluster = tenants.cluster(3, ["-shards", 3, "-idle-seconds", 0])
+        self.cluster = tenants.cluster(3, ["-shards", 2, "-idle-seconds", 0])
         self.plain = self.cluster.folder / "plain" / "host" / "databases"
         self.scratch = [self.plain, self.plain / LOCAL, self.directory(1) / LOCAL]
         for directory in self.scratch:
@@ -90,7 +92,7 @@ class Plain:
 
     def __init__(self, testbed, method, prefix):
         self.executor = testbed.executor(METHODS[method], testbed.plain)
-        self.prefix = prefix
+        self.directory, self.prefix = testbed.plain, prefix
 
     def execute(self, calls):
         timed = [(call, 0) for call in calls if call.operation != "idle"]
@@ -98,6 +100,17 @@ class Plain:
         return [
             Result() if call.operation == "idle" else next(results) for call in calls
         ]
+
+    def find_commits(self, calls, schema):
+        """Executes the calls, and returns for each whether it committed to the schema."""
+        index = self.directory / f"{FILES[schema]}-shm".replace("$", self.prefix)
+        counters = [None]
+        for call in calls:
+            self.execute([call])
+            counters.append(
+                index.read_bytes()[CHANGE_COUNTER] if index.exists() else None
+            )
+        return [before != after for before, after in itertools.pairwise(counters)]
 
     def dump(self, path):
         """Returns the result of integrity_check, then the header, schema and rows."""
