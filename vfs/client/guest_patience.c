@@ -4,9 +4,10 @@
 
 #include "base/clock.h"
 #include "vfs/client/guest_db.h"
-#include "vfs/client/guest_talk.h"
+#include "vfs/client/guest_wait.h"
 
-#define OFFER_CHECK_MS 1
+#define HANDOVER_CHECK_MS 1
+#define PATIENCE_US (FIRST_LOCK_WAIT_MS * (uint64_t)1000)
 
 /* A writer has no place in the queue if the node is down
  * or has no majority. */
@@ -25,23 +26,26 @@ static bool may_have_read(const struct guest_db *db)
             sqlite3_txn_state(*db->client.user, NULL) != SQLITE_TXN_NONE);
 }
 
-/* A session stays in the queue when its busy timeout expires, and is then
- * offered a lock that it will not take. Nobody is writing meanwhile, so SQLite
- * itself would not be busy. Returns true if the lock has come to this session.
- */
-static bool outlasts_offer(const struct guest_db *db)
+/* While the lock passes from one session to the next, nobody is writing, and
+ * SQLite itself would not be busy. That can take long, because a session whose
+ * busy timeout has expired is still offered the lock. Returns true if the lock
+ * has come to this session by `until_us`. */
+static bool await_handover(const struct guest_db *db, uint64_t until_us)
 {
     const struct guest_client *c = &db->client;
     struct pollfd turn = {.fd = c->fd, .events = POLLIN};
-    uint64_t until_us = guest_talk_in_ms(FIRST_LOCK_WAIT_MS);
+    bool is_retry = c->hurried || guest_wait_goes_on();
 
-    while (!guest_client_has_news(c) && poll(&turn, 1, OFFER_CHECK_MS) <= 0) {
-        if (guest_client_another_holds(c) ||
-            !guest_db_snapshot_is_current(db) || clock_us() >= until_us) {
-            return false;
+    if (!c->parked || (is_retry && !guest_client_another_is_offered(c))) {
+        return false;
+    }
+    while (!guest_client_another_holds(c) && guest_db_snapshot_is_current(db) &&
+           clock_us() < until_us) {
+        if (guest_client_has_news(c) || poll(&turn, 1, HANDOVER_CHECK_MS) > 0) {
+            return guest_client_kept(c);
         }
     }
-    return guest_client_kept(c);
+    return false;
 }
 
 bool guest_patience_sleep(struct guest_db *db, uint64_t *since_us)
@@ -49,7 +53,7 @@ bool guest_patience_sleep(struct guest_db *db, uint64_t *since_us)
     const struct guest_client *c = &db->client;
     uint64_t now = clock_us();
 
-    if (c->parked && guest_client_another_is_offered(c) && outlasts_offer(db)) {
+    if (await_handover(db, *since_us + PATIENCE_US)) {
         return true;
     }
     if (db->busy.sleep == NULL || guest_client_another_writes(c) ||
@@ -59,6 +63,5 @@ bool guest_patience_sleep(struct guest_db *db, uint64_t *since_us)
     if (guest_patience_is_outage(c)) {
         *since_us = now;
     }
-    return now - *since_us < FIRST_LOCK_WAIT_MS * (uint64_t)1000 &&
-           db->busy.sleep(db->busy.arg) != 0;
+    return now - *since_us < PATIENCE_US && db->busy.sleep(db->busy.arg) != 0;
 }
