@@ -42,12 +42,7 @@
 #include "vfs/shared/managed.h"
 
 /* On the -shm. */
-enum {
-    SHM_WRITE = DOOR_SHM_LOCKS,
-    SHM_CKPT,
-    SHM_READ0 = SHM_WRITE + 3,
-    SHM_READ1
-};
+enum { SHM_WRITE = DOOR_SHM_LOCKS, SHM_READ0 = SHM_WRITE + 3, SHM_READ1 };
 enum { READ1 = 4, RESET_SLOTS = 4 };
 
 /* In the wal-index header: it has been made. */
@@ -339,9 +334,11 @@ static bool is(const struct flock *l, short type, off_t start, off_t len)
 static int lock_exclusive(struct guest_door *d, int fd, const struct flock *l)
 {
     bool writes = l->l_start == SHM_WRITE;
-    int answer = writes && d->db->checkpoint.active && !map_index(d, fd)
-                     ? -EAGAIN
-                     : guest_door_checkpoint(d, l);
+    int answer =
+        !guest_door_resume_checkpoint(d) ||
+                (writes && d->db->checkpoint.active && !map_index(d, fd))
+            ? -EAGAIN
+            : guest_door_checkpoint(d, l);
 
     if (answer != DOOR_NOT_CHECKPOINT) {
         return answer;
@@ -361,8 +358,10 @@ int guest_door_lock_shm(struct guest_door *d, int fd, const struct flock *l)
     if (l->l_type == F_RDLCK && l->l_start >= SHM_READ0) {
         return !adopt(d) || guest_door_admits_reader(d) ? DOOR_PASS : -EAGAIN;
     }
-    if (is(l, F_WRLCK, SHM_READ0, 1) ||
-        (is(l, F_WRLCK, SHM_CKPT, 1) && guest_checkpoint_declines(d->db))) {
+    if (guest_door_defers_checkpoint(d, l)) {
+        return DOOR_DONE;
+    }
+    if (is(l, F_WRLCK, SHM_READ0, 1)) {
         return -EAGAIN; /* Only the node copies frames, and on its schedule. */
     }
     if (is(l, F_UNLCK, SHM_WRITE, 1)) {

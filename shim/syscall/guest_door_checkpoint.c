@@ -34,6 +34,26 @@ bool guest_door_may_be_checkpoint(const struct flock *l)
            is(l, F_WRLCK, RECOVER, 1);
 }
 
+bool guest_door_defers_checkpoint(struct guest_door *d, const struct flock *l)
+{
+    if (is(l, F_WRLCK, CKPT, 1) && guest_checkpoint_looks_automatic(d->db)) {
+        atomic_store(&d->deferred, guest_door_thread());
+        return true;
+    }
+    return is(l, F_UNLCK, CKPT, 1) && atomic_exchange(&d->deferred, 0) != 0;
+}
+
+bool guest_door_resume_checkpoint(struct guest_door *d)
+{
+    uint64_t thread = guest_door_thread();
+
+    if (!atomic_compare_exchange_strong(&d->deferred, &thread, 0)) {
+        return true;
+    }
+    d->checkpointer = guest_door_thread();
+    return guest_checkpoint_begin(d->db) == SQLITE_OK;
+}
+
 int guest_door_checkpoint(struct guest_door *d, const struct flock *l)
 {
     struct guest_checkpoint *k = &d->db->checkpoint;

@@ -27,8 +27,9 @@ struct guest_door {
     bool refused; /* why not has been said */
     atomic_int connections;
     struct door_wait wait;
-    uint64_t checkpointer;  /* This thread began the current checkpoint. */
-    uint64_t refused_us;    /* the write lock, last; 0: it was granted */
+    uint64_t checkpointer;     /* This thread began the current checkpoint. */
+    _Atomic uint64_t deferred; /* This thread's checkpoint is deferred, or 0. */
+    uint64_t refused_us;       /* the write lock, last; 0: it was granted */
     uint64_t held_until_us; /* taken for the program, which does not know it */
     uint32_t lent;          /* the session whose life it has */
 };
@@ -41,6 +42,14 @@ uint64_t guest_door_thread(void);
 
 /* Returns true for the locks that only a checkpoint or a recovery takes. */
 bool guest_door_may_be_checkpoint(const struct flock *l);
+/* Grants and releases CKPT for what looks like the automatic checkpoint,
+ * without the mutex that another thread's commit may hold. Returns true if it
+ * did. */
+bool guest_door_defers_checkpoint(struct guest_door *d, const struct flock *l);
+/* Under the mutex. Begins this thread's deferred checkpoint, which has asked
+ * for another lock and so is not the automatic one. Returns false if that
+ * fails. */
+bool guest_door_resume_checkpoint(struct guest_door *d);
 /* Under the mutex. Returns as guest_door_lock_shm(), or DOOR_NOT_CHECKPOINT. */
 int guest_door_checkpoint(struct guest_door *d, const struct flock *l);
 

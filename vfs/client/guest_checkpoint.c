@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "base/limits.h"
+#include "vfs/chain/guest_results.h"
 #include "vfs/client/guest_db.h"
 #include "vfs/client/guest_lock.h"
 #include "vfs/client/guest_talk.h"
@@ -57,7 +58,7 @@ void guest_checkpoint_after_commit(struct guest_db *db)
                      __ATOMIC_RELAXED);
 }
 
-bool guest_checkpoint_declines(struct guest_db *db)
+bool guest_checkpoint_looks_automatic(struct guest_db *db)
 {
     struct guest_checkpoint *k = &db->checkpoint;
 
@@ -70,12 +71,15 @@ int guest_checkpoint_begin(struct guest_db *db)
 {
     struct guest_checkpoint *k = &db->checkpoint;
     struct session_hello hello = guest_db_hello(db);
-    bool complete;
+    bool complete, expected = guest_checkpoint_looks_automatic(db);
 
-    if (k->active) {
+    /* Within the committing step there is no doubt, and a refusal saves SQLite
+     * from sorting the whole WAL. */
+    if (k->active || (expected && !db->compiled_in && db->client.user != NULL &&
+                      guest_results_in_step(db))) {
         return SQLITE_BUSY;
     }
-    k->automatic = follows_commit(k, SUSPECTED_US);
+    k->automatic = expected || follows_commit(k, SUSPECTED_US);
     __atomic_store_n(&k->due_us, 0, __ATOMIC_RELAXED);
     k->active = k->automatic ? is_supported(&db->client, &hello)
                              : ask_to_copy(&db->client, &hello, &complete);

@@ -9,8 +9,9 @@
  *   READ1 to READ4           SQLite waits for the readers, and for TRUNCATE
  *                            resets the WAL.
  *
- * SQLite's automatic checkpoint after a commit is refused at once, because the
- * node has its own schedule. It is recognized by when it comes. */
+ * SQLite's automatic checkpoint after a commit copies nothing, because the node
+ * has its own schedule. It is recognized by when it comes, and a request for
+ * WRITE shows that the guess was wrong. */
 #ifndef VFS_GUEST_CHECKPOINT_H
 #define VFS_GUEST_CHECKPOINT_H
 
@@ -36,9 +37,9 @@ struct guest_checkpoint {
 
 /* The functions that return an int return SQLite's code. */
 
-/* Returns true if a request for CKPT now is known to be the automatic one. This
+/* Returns true if a request for CKPT now is probably the automatic one. This
  * alone may be called while another thread uses `db`. */
-bool guest_checkpoint_declines(struct guest_db *db);
+bool guest_checkpoint_looks_automatic(struct guest_db *db);
 int guest_checkpoint_begin(struct guest_db *db);
 int guest_checkpoint_lock_write(struct guest_db *db);
 /* Call before the write lock is released, for whatever it was taken. */

@@ -382,8 +382,7 @@ static int checkpoint_lock(struct guest_db *db, int slot, int count, int flags)
     bool locks = (flags & SQLITE_SHM_LOCK) != 0;
 
     if (slot == CKPT && locks) {
-        return guest_checkpoint_declines(db) ? SQLITE_BUSY
-                                             : guest_checkpoint_begin(db);
+        return guest_checkpoint_begin(db);
     }
     if (slot == CKPT) {
         guest_checkpoint_end(db);
