@@ -290,7 +290,7 @@ static int lock_write(struct guest_door *d, int fd)
     int rc;
 
     if (d->held_until_us != 0) {
-        d->held_until_us = 0;
+        guest_door_set_held(d, false);
         note_writer(d);
         return DOOR_DONE;
     }

@@ -22,7 +22,7 @@ static int lock_write(struct guest_door *d)
     if (guest_door_thread() != d->checkpointer && (!k->blocking || k->local)) {
         return k->holds ? -EAGAIN : DOOR_NOT_CHECKPOINT;
     }
-    d->held_until_us = 0;
+    guest_door_set_held(d, false);
     d->db->client.hurried = atomic_load(&d->connections) > 1;
     return guest_checkpoint_lock_write(d->db) == SQLITE_OK ? DOOR_DONE
                                                            : -EAGAIN;

@@ -84,6 +84,16 @@ int guest_door_turn(struct guest_door *d)
     return c->parked && !d->db->writer ? c->fd : -1;
 }
 
+void guest_door_set_held(struct guest_door *d, bool held)
+{
+    const struct guest_client *c = &d->db->client;
+
+    d->held_until_us = held ? clock_us() + HOLD_US : 0;
+    if (c->slot != NULL) {
+        slot_set_sleeper(c->slot, c->session, held);
+    }
+}
+
 static void take_turn(struct guest_door *d)
 {
     struct pollfd p = {.fd = guest_door_turn(d), .events = POLLIN};
@@ -93,9 +103,10 @@ static void take_turn(struct guest_door *d)
         return;
     }
     guest_db_index_header(db, db->seen);
+    guest_door_set_held(d, true);
     if (guest_shm_lock(db, DOOR_WRITE, 1,
-                       SQLITE_SHM_LOCK | SQLITE_SHM_EXCLUSIVE) == SQLITE_OK) {
-        d->held_until_us = clock_us() + HOLD_US;
+                       SQLITE_SHM_LOCK | SQLITE_SHM_EXCLUSIVE) != SQLITE_OK) {
+        guest_door_set_held(d, false);
     }
 }
 
@@ -109,11 +120,15 @@ int guest_door_hold(struct guest_door *d)
     if (d->held_until_us == 0) {
         take_turn(d);
     } else if (clock_us() >= d->held_until_us) {
-        d->held_until_us = 0;
         guest_door_unlock_write(d);
+        guest_door_set_held(d, false);
     }
     if (d->held_until_us != 0) {
-        left = HOLD_US / 1000;
+        uint64_t now = clock_us();
+
+        left = now < d->held_until_us
+                   ? (int)((d->held_until_us - now) / 1000) + 1
+                   : 0;
     }
     pthread_mutex_unlock(&d->mutex);
     return left;

@@ -55,5 +55,7 @@ int guest_door_checkpoint(struct guest_door *d, const struct flock *l);
 
 /* Under the mutex. */
 int guest_door_unlock_write(struct guest_door *d);
+/* Under the mutex. Begins or ends keeping the turn for the program. */
+void guest_door_set_held(struct guest_door *d, bool held);
 
 #endif

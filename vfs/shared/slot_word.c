@@ -153,9 +153,26 @@ bool slot_is_kept(const struct slot_page *page, uint32_t s)
 enum slot_state slot_state_of_others(const struct slot_page *page, uint32_t s)
 {
     uint64_t word = load(page) & ~WANTED;
+    uint32_t sleeper =
+        (uint32_t)__atomic_load_n(&page->sleeper, __ATOMIC_SEQ_CST);
 
+    if (word == make(SLOT_OWNED, sleeper)) {
+        word = make(SLOT_OFFERED, sleeper);
+    }
     return (uint32_t)word == s ? SLOT_FREE
                                : (enum slot_state)(word >> STATE_SHIFT);
+}
+
+void slot_set_sleeper(struct slot_page *page, uint32_t s, bool asleep)
+{
+    uint64_t old = s;
+
+    if (asleep) {
+        __atomic_store_n(&page->sleeper, s, __ATOMIC_SEQ_CST);
+    } else {
+        (void)__atomic_compare_exchange_n(&page->sleeper, &old, 0, false,
+                                          __ATOMIC_SEQ_CST, __ATOMIC_SEQ_CST);
+    }
 }
 
 bool slot_is_anothers(const struct slot_page *page, uint32_t s)

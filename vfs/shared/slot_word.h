@@ -94,6 +94,8 @@ struct slot_page {
     /* Equals `start` if the running node maintains `clocks`. */
     uint64_t clocks_start;
     struct slot_clocks clocks; /* The node reads them for HELLO and POSITION. */
+    /* `marmot run` keeps this session's turn for a program that is asleep. */
+    uint64_t sleeper;
 };
 
 enum { TICKET_NO_CHAIN, TICKET_GONE };
@@ -121,8 +123,10 @@ bool slot_retake(struct slot_page *page, uint32_t s, uint64_t now_us,
  * deadlines do not advance while the host is suspended. */
 bool slot_lease_expired(const struct slot_page *page, uint64_t boot_us);
 bool slot_is_kept(const struct slot_page *page, uint32_t s); /* or offered */
-/* Returns the state of the slot, or SLOT_FREE if it names session `s`. */
+/* Returns the state of the slot, or SLOT_FREE if it names session `s`. A turn
+ * that is kept for a sleeper counts as SLOT_OFFERED. */
 enum slot_state slot_state_of_others(const struct slot_page *page, uint32_t s);
+void slot_set_sleeper(struct slot_page *page, uint32_t s, bool asleep);
 /* Is another session writing, or about to? */
 bool slot_is_anothers(const struct slot_page *page, uint32_t s);
 /* Should no transaction begin now? Here and below, `offset_us` converts the
