@@ -14,7 +14,6 @@
 #include "shim/syscall/guest_door.h"
 
 #include <errno.h>
-#include <poll.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
@@ -48,10 +47,6 @@ enum { READ1 = 4, RESET_SLOTS = 4 };
 /* In the wal-index header: it has been made. */
 #define IS_INIT_AT 12
 #define HEADER_LOOKS 1000
-
-/* The busy handler's sleeps. */
-#define SLEEP_MAX_US 100000
-#define SLEEP_SOON_US 20000
 
 /* ---- life ---------------------------------------------------------------- */
 
@@ -236,52 +231,6 @@ static bool has_header(const struct guest_door *d)
     return false;
 }
 
-/* ---- waiting ----
- * In the sleep of the busy handler, as with the VFS (guest_wait.h). It is not
- * told from other sleeps but by how soon it comes and how short it is. */
-
-static _Thread_local struct {
-    int fd; /* readable when it is our turn; 0: none, -1: it is our turn */
-    uint64_t since_us;
-} refused;
-
-static void note_refusal(struct guest_door *d, int rc)
-{
-    const struct guest_db *db = d->db;
-
-    refused.fd = rc == SQLITE_BUSY_SNAPSHOT ? -1
-                 : rc != SQLITE_OK && db->client.parked && db->client.fd > 0
-                     ? db->client.fd
-                     : 0;
-    refused.since_us = rc == SQLITE_OK ? 0 : clock_us();
-    d->refused_us = refused.since_us;
-}
-
-/* Is this an attempt of a busy handler? */
-static bool tries_again(const struct guest_door *d)
-{
-    return d->refused_us != 0 &&
-           clock_us() - d->refused_us < 2ull * SLEEP_MAX_US;
-}
-
-bool guest_door_sleep(uint64_t microseconds)
-{
-    struct pollfd p = {.fd = refused.fd, .events = POLLIN};
-
-    if (refused.fd == 0) {
-        return false;
-    }
-    refused.fd = 0;
-    if (microseconds > SLEEP_MAX_US ||
-        clock_us() - refused.since_us > SLEEP_SOON_US) {
-        return false;
-    }
-    if (p.fd > 0) {
-        (void)poll(&p, 1, (int)((microseconds + 999) / 1000));
-    }
-    return true;
-}
-
 /* ---- the write lock ------------------------------------------------------ */
 
 static int lock_write(struct guest_door *d, int fd)
@@ -298,11 +247,12 @@ static int lock_write(struct guest_door *d, int fd)
         return DOOR_PASS;
     }
     note_writer(d);
-    db->client.hurried = atomic_load(&d->connections) > 1 || tries_again(d);
+    db->client.hurried =
+        atomic_load(&d->connections) > 1 || guest_door_tries_again(d);
     /* What the program has read is not newer than this. */
     guest_db_index_header(db, db->seen);
-    rc = guest_door_await_lock(d, !tries_again(d));
-    note_refusal(d, rc);
+    rc = guest_door_await_lock(d, !guest_door_tries_again(d));
+    guest_door_note_refusal(d, rc);
     return rc == SQLITE_OK ? DOOR_DONE : -EAGAIN;
 }
 
@@ -454,7 +404,7 @@ int guest_door_lock_main(struct guest_door *d, int fd, const struct flock *l)
     note_writer(d);
     /* Others wait for this lock only if they want the same database, which is
      * new: the node may take its time, once. */
-    d->db->client.hurried = tries_again(d);
+    d->db->client.hurried = guest_door_tries_again(d);
     answer = guest_door_main(d->db, l);
     if (answer == -EAGAIN) {
         d->refused_us = clock_us();

@@ -17,6 +17,9 @@
 /* A reader rests for 20 ms at most when the node is about to reset the WAL. */
 #define REST_NS 200000
 #define RESTS_MAX 100
+/* The busy handler's sleeps. */
+#define SLEEP_MAX_US 100000
+#define SLEEP_SOON_US 20000
 
 void guest_door_wait_init(struct guest_door *d)
 {
@@ -144,4 +147,49 @@ bool guest_door_admits_reader(struct guest_door *d)
     fresh = guest_fresh_poll(d->db, pool ? guest_door_thread() : 0);
     pthread_mutex_unlock(&d->wait.read_mutex);
     return fresh;
+}
+
+/* ---- waiting ----
+ * In the sleep of the busy handler, as with the VFS (guest_wait.h). It is not
+ * told from other sleeps but by how soon it comes and how short it is. */
+
+static _Thread_local struct {
+    int fd; /* readable when it is our turn; 0: none, -1: it is our turn */
+    uint64_t since_us;
+} refused;
+
+void guest_door_note_refusal(struct guest_door *d, int rc)
+{
+    const struct guest_db *db = d->db;
+
+    refused.fd = rc == SQLITE_BUSY_SNAPSHOT ? -1
+                 : rc != SQLITE_OK && db->client.parked && db->client.fd > 0
+                     ? db->client.fd
+                     : 0;
+    refused.since_us = rc == SQLITE_OK ? 0 : clock_us();
+    d->refused_us = refused.since_us;
+}
+
+bool guest_door_tries_again(const struct guest_door *d)
+{
+    return d->refused_us != 0 &&
+           clock_us() - d->refused_us < 2ull * SLEEP_MAX_US;
+}
+
+bool guest_door_sleep(uint64_t microseconds)
+{
+    struct pollfd p = {.fd = refused.fd, .events = POLLIN};
+
+    if (refused.fd == 0) {
+        return false;
+    }
+    refused.fd = 0;
+    if (microseconds > SLEEP_MAX_US ||
+        clock_us() - refused.since_us > SLEEP_SOON_US) {
+        return false;
+    }
+    if (p.fd > 0) {
+        (void)poll(&p, 1, (int)((microseconds + 999) / 1000));
+    }
+    return true;
 }

@@ -38,6 +38,11 @@ void guest_door_wait_init(struct guest_door *d);
 /* Asks for the write lock, under the door's mutex. Returns SQLite's code. */
 int guest_door_await_lock(struct guest_door *d, bool first_attempt);
 
+/* Records SQLite's code for that request, for the sleep that may follow. */
+void guest_door_note_refusal(struct guest_door *d, int rc);
+/* Returns true if a request now seems to come from a busy handler. */
+bool guest_door_tries_again(const struct guest_door *d);
+
 /* Stands in for the busy handler (vfs/client/guest_patience.h). */
 int guest_door_busy(void *door);
 
