@@ -44,10 +44,10 @@ class SmallDisk:
 
 
 class FullDisk(Case):
-    def small(self, cluster, node_id):
+    def small(self, cluster, node_id, size=SIZE):
         # A log on the full disk would lose the lines that the test waits for.
         cluster[node_id].log_path = cluster.folder / f"log{node_id}"
-        disk = SmallDisk(os.path.dirname(cluster[node_id].path()))
+        disk = SmallDisk(os.path.dirname(cluster[node_id].path()), size)
         self.addCleanup(disk.close)
         return disk
 
@@ -74,7 +74,9 @@ class FullDisk(Case):
         """SQLITE_FULL with the way out; reads and the other nodes go on; with
         room again so does this one, without a restart."""
         cluster = self.cluster(3, start=False)
-        disk = self.small(cluster, 2)
+        # The reserve and the ring take 96 MiB. The 20 MB of rows can be in the
+        # database, in the log and in both their WALs at once.
+        disk = self.small(cluster, 2, "200m")
         cluster.start()
         session = cluster.session(2, busy_ms=5000)
         session.script("CREATE TABLE blobs(b); INSERT INTO blobs VALUES(0)")
