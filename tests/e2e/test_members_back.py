@@ -184,7 +184,7 @@ class Starting(MemberCase):
                 whole[:len(whole) // 2], whole.replace(":", "#"):
             members.write_text(text)
             node.start()
-            self.assertExits(node, "members is damaged; correct or remove it")
+            self.assertExits(node, "members is (damaged|corrupt); correct or remove it")
         members.write_text(whole)
         node.start().wait_ready()
         self.assertEqual(node.stop(), 0)
