@@ -11,6 +11,7 @@ when it is missing and kept for the next time. Needs root, and what
 import argparse
 import os
 import pathlib
+import platform
 import shutil
 import subprocess
 import sys
@@ -21,13 +22,15 @@ import booted
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 INSIDE = "MARMOT_HOSTS_INSIDE"
 RELEASED = "7e8d81b"
+# The package is built on this system, so the hosts need the same version.
+DEBIAN = platform.freedesktop_os_release()["VERSION_ID"]
 
 
 def options():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("-package")
     parser.add_argument("-old")
-    parser.add_argument("-base", default="/var/tmp/marmot-hosts-base")
+    parser.add_argument("-base", default=f"/var/cache/marmot/hosts-{DEBIAN}")
     parser.add_argument("patterns", nargs="*")
     return parser.parse_args()
 
@@ -54,28 +57,13 @@ def make_released_package(base):
     return make_package(source)
 
 
-def mirror():
-    """Where this host has its Debian from."""
-    said = subprocess.run(
-        ["apt-get", "indextargets", "--format", "$(REPO_URI)", "Created-By: Packages"],
-        check=True,
-        text=True,
-        capture_output=True,
-    )
-    return said.stdout.split()[0]
-
-
 def make_base(base, package):
     """A small Debian with what the package depends on, but not the package."""
     made = pathlib.Path(base + ".made")
     if made.exists():
         return
     if not os.path.isdir(f"{base}/usr"):
-        subprocess.run(
-            ["debootstrap", "--variant=minbase", "bookworm", base, mirror()],
-            check=True,
-            stdout=subprocess.DEVNULL,
-        )
+        subprocess.run([ROOT / "scripts/debian-root", DEBIAN, base], check=True)
     needs = subprocess.run(
         ["dpkg-deb", "-f", package, "Pre-Depends", "Depends"],
         check=True,
@@ -84,8 +72,6 @@ def make_base(base, package):
     ).stdout
     needs = ", ".join(line.split(": ", 1)[1] for line in needs.splitlines())
     inside = ["chroot", base, "env", "DEBIAN_FRONTEND=noninteractive"]
-    with open("/etc/resolv.conf", encoding="utf-8") as file:
-        pathlib.Path(base, "etc/resolv.conf").write_text(file.read(), "utf-8")
     tools = ["systemd-standalone-sysusers", "systemd-standalone-tmpfiles"]
     for words in (
         ["update", "-q"],
@@ -140,11 +126,10 @@ def main():
     for module in test_package, test_steps, test_kubernetes:
         suite.addTests(tests.loadTestsFromModule(module))
     result = unittest.TextTestRunner(verbosity=2, stream=sys.stdout).run(suite)
-    failed = len({test.id() for test, _ in result.failures + result.errors})
-    print(
-        f"{result.testsRun - failed - len(result.skipped)} passed, "
-        f"{failed} failed, {len(result.skipped)} skipped"
-    )
+    # These tests run as root on hosts made for them, so no skip is expected.
+    bad = result.failures + result.errors + result.skipped
+    failed = len({test.id() for test, _ in bad})
+    print(f"{result.testsRun - failed} passed, {failed} failed")
     sys.exit(failed > 0 or result.testsRun == 0)
 
 
