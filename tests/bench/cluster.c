@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
 
 #include "base/clock.h"
 #include "tests/bench/delay.h"
@@ -302,7 +303,21 @@ int cluster_leader(const struct cluster *c, int witness, int database)
 
 void cluster_end_node(struct cluster *c, int node, int signal)
 {
-    (void)process_end(&c->pid[node], signal, STOP_MS);
+    char log[CLUSTER_PATH_MAX];
+
+    if (c->pid[node] <= 0) {
+        return;
+    }
+    if (waitpid(c->pid[node], NULL, WNOHANG) == 0) {
+        (void)process_end(&c->pid[node], signal, STOP_MS);
+        if (find_in_log(c, node, "assertion_failed", "") < 0) {
+            return;
+        }
+    }
+    node_path(c, node, "log", log);
+    fprintf(stderr, "bench: a node exited or failed an assertion, see %s\n",
+            log);
+    exit(1);
 }
 
 void cluster_stop(struct cluster *c)

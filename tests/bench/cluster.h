@@ -46,7 +46,8 @@ int cluster_start_node(struct cluster *c, int node);
 /* Wait until a node, or all, have said that they are ready. */
 int cluster_wait_ready(struct cluster *c, int node, const char **why);
 
-/* End one, with a signal, and wait for it. */
+/* Stops a node with a signal, and waits for it. The benchmark exits if the node
+ * has already exited or has failed an assertion. */
 void cluster_end_node(struct cluster *c, int node, int signal);
 
 /* Has a node logged this since it was started? */

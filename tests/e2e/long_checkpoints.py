@@ -1,8 +1,6 @@
 """The WAL stays bounded under overlapping readers, and beside Litestream."""
 
 import os
-import re
-import shutil
 import subprocess
 import time
 import unittest
@@ -10,6 +8,8 @@ import unittest
 import marmot
 from marmot import eventually
 from test_reads import COUNT, ReadsCase
+
+import archive
 
 READER = """
 import sqlite3, sys, time
@@ -57,14 +57,11 @@ class BoundedWal(ReadsCase):
         self.overlap(cluster)
         self.assertBounded(cluster, self.compiled_in(cluster, 1))
 
-    @unittest.skipUnless(shutil.which("litestream"), "litestream is not installed")
     def test_litestream(self):
-        version = re.findall(r"\d+", marmot.run(["litestream", "version"]).stdout)
-        if version and [*map(int, version[:3])] < [0, 5, 18]:
-            self.skipTest("this needs litestream 0.5.18 or later")
+        litestream = archive.tool("litestream")
         cluster = self.rows_cluster(3)
         replica, restored = cluster.folder / "replica", cluster.folder / "restored"
-        self.run_beside(marmot.MARMOT, "run", "--", "litestream", "replicate",
+        self.run_beside(marmot.MARMOT, "run", "--", litestream, "replicate",
                         cluster[2].path(), f"file://{replica}")
         self.assertTrue(eventually(replica.exists))
         writer = cluster.session(1)
@@ -74,7 +71,7 @@ class BoundedWal(ReadsCase):
         def is_restored():
             for leftover in cluster.folder.glob("restored*"):
                 leftover.unlink()
-            marmot.run(["litestream", "restore", "-o", restored, f"file://{replica}"])
+            marmot.run([litestream, "restore", "-o", restored, f"file://{replica}"])
             return restored.exists() and marmot.read_plain(restored, COUNT) == [(51,)]
 
         self.assertTrue(eventually(is_restored, every=1))

@@ -2,15 +2,12 @@
 
 import itertools
 import json
-import os
 import time
 import unittest
 
 import lines
 import marmot
 import test_publish
-
-BEFORE = os.environ.get("MARMOT_BEFORE")
 
 # Acknowledges late, so that each new publisher repeats some transactions.
 LATE = test_publish.PROGRAM.replace('source["txid"]', 'max(source["txid"] - 4, 0)')
@@ -48,7 +45,7 @@ class Holes(lines.LinesCase):
         self.assertEqual(rows, set(range(300)))
 
 
-@unittest.skipUnless(BEFORE, "MARMOT_BEFORE names no build of the release before")
+@unittest.skipUnless(marmot.RELEASE.exists(), "run scripts/build-release")
 class Upgrade(lines.LinesCase):
     def check(self, order):
         cluster = self.cluster(3, start=False)
@@ -56,7 +53,7 @@ class Upgrade(lines.LinesCase):
         program.write_text(LATE)
         flags = "-publish", f"exec:{marmot.PYTHON} {program} {out}"
         for node in cluster.nodes:
-            node.program = os.path.join(BEFORE, "marmot")
+            node.program = marmot.RELEASE / "marmot"
             self.start(node, *flags)
         for node in cluster.nodes:
             node.wait_ready()

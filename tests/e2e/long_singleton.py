@@ -22,7 +22,6 @@ from singleton import TABLE, Supervisor, active_nodes, role, send
 
 import pane
 
-BEFORE = os.environ.get("MARMOT_BEFORE")
 SECONDS = float(os.environ.get("MARMOT_SINGLETON_SECONDS", "60"))
 # The promised seconds from a fault to the first commit of the next instance.
 LIMITS = {
@@ -223,11 +222,11 @@ class Changes(Case):
         table = "document.getElementById('singletons')?.innerText"
         self.assertTrue(page.wait(rf"/main\s+active\s+1\s+1\s+active/.test({table})"))
 
-    @unittest.skipUnless(BEFORE, "MARMOT_BEFORE names no released build")
+    @unittest.skipUnless(marmot.RELEASE.exists(), "run scripts/build-release")
     def test_the_program_starts_after_the_last_upgrade(self):
         cluster = self.cluster(3, start=False)
         marmot.make_database(cluster[1].path(), TABLE)
-        cluster[3].program = f"{BEFORE}/marmot"
+        cluster[3].program = marmot.RELEASE / "marmot"
         cluster.start()
         supervisors = [
             self.supervise(node, database=node.path()) for node in cluster.nodes[1:]

@@ -25,6 +25,7 @@ import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).parent / "lib"))
 import marmot  # noqa: E402
+import skips  # noqa: E402
 
 
 def processor_seconds():
@@ -57,6 +58,10 @@ class Result(unittest.TestResult):
         self.line("ok", test)
 
     def addSkip(self, test, reason):
+        if not skips.expected(reason):
+            self.failures.append((test, reason))
+            self.line("FAIL", test, f": unexpected skip: {reason}")
+            return
         super().addSkip(test, reason)
         self.line("SKIP", test, f": {reason}")
 
@@ -110,7 +115,10 @@ def run_tests(tests):
     result = Result()
     unittest.TestSuite(tests).run(result)
     for cluster in list(marmot.live):
-        cluster.close()
+        try:
+            cluster.close()
+        except AssertionError:
+            result.addFailure(tests[-1], sys.exc_info())
     return (result.passed, len(result.failures) + len(result.errors),
             len(result.skipped))
 

@@ -232,7 +232,7 @@ class BadPeers(Case):
         twin.folder.mkdir()
         twin.raft, twin.log_path = twin.folder / "raft", twin.folder / "log"
         twin.port, twin.pane = marmot.free_port(), marmot.free_port()
-        twin.process = None
+        twin.process, twin.processes = None, []
         self.addCleanup(twin.kill)
         command = [str(word) for word in cluster[2].command()]
         command[command.index("-bind") + 1] = f"127.0.0.1:{twin.port}"

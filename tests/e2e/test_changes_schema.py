@@ -1,6 +1,5 @@
 """-changes with renames that a node missed, and content that it cannot read."""
 
-import importlib.util
 import unittest
 
 import lines
@@ -87,7 +86,7 @@ class Schemas(lines.LinesCase):
         self.assertEqual([e["after"] for e in rows], [{"a": 2}, {"a": 3}])
         self.assertIn("cannot parse the CREATE statement: odd", warnings(node))
 
-    @unittest.skipUnless(importlib.util.find_spec("sqlcipher3"), "no sqlcipher3")
+    @unittest.skipUnless(marmot.MODULES.exists(), "run scripts/python-modules")
     def test_an_encrypted_database_commits_and_has_only_gaps(self):
         cluster = self.cluster(2, start=False)
         for node in cluster.nodes:

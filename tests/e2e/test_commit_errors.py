@@ -1,7 +1,5 @@
 """The error code of a failed COMMIT tells what became of the transaction."""
 
-import os
-import pathlib
 import signal
 import unittest
 
@@ -9,8 +7,6 @@ import failpoints
 import marmot
 from case import ROWS
 from failpoints import ALL, FailCase
-
-BEFORE = os.environ.get("MARMOT_BEFORE")
 
 # Python has no name for MARMOT_IOERR_PARTIAL, so this program checks the number.
 TWO_DATABASES = """
@@ -52,11 +48,11 @@ class CommitErrors(FailCase):
         self.assertSees(node, [("main", 1)], ALL)
         self.assertSees(node, [], ALL, "other")
 
-    @unittest.skipUnless(BEFORE, "MARMOT_BEFORE names no build of the release before")
+    @unittest.skipUnless(marmot.RELEASE.exists(), "run scripts/build-release")
     def test_a_released_library_does_not_report_a_conflict_as_busy(self):
         cluster = self.rows_cluster(3, flags=["-idle-seconds", "1"])
         old = cluster.session(1, busy_ms=20000, env={
-            "LD_PRELOAD": pathlib.Path(BEFORE).resolve() / "libmarmot-preload.so"})
+            "LD_PRELOAD": marmot.RELEASE / "libmarmot-preload.so"})
         old.script("BEGIN IMMEDIATE; INSERT INTO rows VALUES('idle', 1)")
         self.writes(cluster.session(2, busy_ms=20000),
                     "INSERT INTO rows VALUES('rival', 1)")

@@ -70,7 +70,6 @@ class Typed(unittest.TestCase):
             ["nsenter", "-t", first, *OWN, "--root", "--wdns=/mnt"], env={"PATH": PATH}
         )
         self.addCleanup(self.reader.close)
-        self.addCleanup(machine.kill)  # first: all that runs there ends with it
         self.type, self.follow = self.reader.type, self.reader.follow
 
     def test_a_directory_is_claimed(self):

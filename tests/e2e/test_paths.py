@@ -1,6 +1,5 @@
 """Under a managed path, a commit is replicated or refused."""
 
-import importlib.util
 import itertools
 import os
 import pathlib
@@ -16,8 +15,10 @@ from marmot import eventually
 from pane import ask
 
 WRITE = f"{ROWS}; INSERT INTO rows VALUES('x', 1)"
-CIPHER = """
-import sqlcipher3, sys
+CIPHER = f"""
+import sys
+sys.path.insert(0, {str(marmot.MODULES)!r})
+import sqlcipher3
 db = sqlcipher3.connect(sys.argv[1], isolation_level=None)
 if "PRAGMA key" not in sys.argv[2]:
     db.execute("PRAGMA key = \\"x'" + "ab" * 48 + "'\\"")
@@ -276,7 +277,7 @@ class Paths(PathsCase):
         self.assertNotEqual(done.returncode, 0)
         self.assertIn("MARMOT_REQUIRE=1", (folder / "library.log").read_text())
 
-    @unittest.skipUnless(importlib.util.find_spec("sqlcipher3"), "no sqlcipher3")
+    @unittest.skipUnless(marmot.MODULES.exists(), "run scripts/python-modules")
     def test_the_sqlcipher_statements_of_the_manual(self):
         (setup,) = manual.blocks("sql")["PATHS.md#encrypted-databases"]
         cluster = self.directories()
@@ -291,7 +292,7 @@ class Paths(PathsCase):
         self.assertTrue(
             eventually(lambda: run(cluster[2], "SELECT count(*) FROM rows") == "[(1,)]\n"))
 
-    @unittest.skipUnless(importlib.util.find_spec("sqlcipher3"), "no sqlcipher3")
+    @unittest.skipUnless(marmot.MODULES.exists(), "run scripts/python-modules")
     def test_sqlcipher_is_replicated_only_with_a_plain_header(self):
         def run(path, script, preload=True):
             return marmot.run([marmot.PYTHON, "-c", CIPHER, path, script],

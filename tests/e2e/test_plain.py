@@ -97,7 +97,7 @@ class Unmanaged(Case):
         python = python_with_suite()
         if python is None:
             self.skipTest("no python3 linked to libsqlite3.so.0 has "
-                          "test.test_sqlite3 (Debian's has not)")
+                          "test.test_sqlite3 (Debian 12 does not package it)")
         without = self.suite(python, False)
         self.assertGreater(without[0], 400)
         self.assertEqual(self.suite(python, True), without)

@@ -23,7 +23,7 @@ class Surroundings(Case):
         """Start it with streams and an environment of the test's own."""
         streams = {"stdin": subprocess.DEVNULL, "env": marmot.environment(False),
                    **streams}
-        node.process = marmot.spawn(node.command(), **streams)
+        node.spawn(node.command(), **streams)
 
     def unread_pipe(self):
         """The writing end of a pipe whose reader does not read."""
@@ -92,7 +92,7 @@ class Surroundings(Case):
         numbers, where any library might write a message into it."""
         node = self.cluster(1, start=False)[1]
         marmot.make_database(node.path(), ROWS)
-        node.process = marmot.spawn(
+        node.spawn(
             ["/bin/sh", "-c", 'exec "$0" "$@" <&- >&- 2>&-', *node.command()],
             env=marmot.environment(False))
         self.assertTrue(eventually(

@@ -1,24 +1,24 @@
 """A cluster of the release before, upgraded node by node under load.
 
-Needs that release's build folder: MARMOT_BEFORE=FOLDER. Its library stays with
+scripts/build-release builds that release. Its library stays with
 the programs that had it, as on a host whose package is replaced."""
 
-import os
-import pathlib
 import time
 import unittest
 
 import marmot
 from case import Case
 
-BEFORE = os.environ.get("MARMOT_BEFORE")
-SECONDS = 40
+OLDEST = marmot.ROOT / "build" / "sqlite-3.40.0"
+SECONDS = 300  # The writers stop earlier, when the upgrade is complete.
 
 
-@unittest.skipUnless(BEFORE, "MARMOT_BEFORE names no build of the release before")
+@unittest.skipUnless(marmot.RELEASE.exists(), "run scripts/build-release")
 class Upgrade(Case):
+    slow = True
+
     def setUp(self):
-        before = pathlib.Path(BEFORE).resolve()
+        before = marmot.RELEASE
         self.addCleanup(setattr, marmot, "PRELOAD", marmot.PRELOAD)
         marmot.PRELOAD = before / "libmarmot-preload.so"
         self.before = before / "marmot"
@@ -33,20 +33,25 @@ class Upgrade(Case):
         """As a package does: an orderly stop, and a start."""
         self.assertEqual(node.stop(), 0, node.log())
         node.program = program
+        # The release cannot reopen a Raft log with SQLite 3.46, not even its own.
+        node.env = {"LD_LIBRARY_PATH": OLDEST} if program == self.before else {}
         node.start().wait_ready()
 
     def test_node_by_node_and_one_back(self):
         cluster = self.cluster_of_before
         writers = {node.id: cluster.session(node.id, busy_ms=20000)
                    for node in cluster.nodes}
-        begun = time.monotonic()
+        begun, finish = time.monotonic(), cluster.folder / "finish"
         for number, writer in writers.items():
-            writer.send("rows_until", tag=f"w{number}", seconds=SECONDS)
+            writer.send("rows_until", tag=f"w{number}", seconds=SECONDS, rate=500,
+                        ends_with=str(finish))
         steps = [(1, marmot.MARMOT), (2, marmot.MARMOT), (1, self.before),
                  (1, marmot.MARMOT), (3, marmot.MARMOT)]
         for number, program in steps:
             time.sleep(2)
             self.replace(cluster[number], program)
+        time.sleep(2)
+        finish.touch()
         self.assertLess(time.monotonic() - begun, SECONDS, "not under load")
         for number, writer in writers.items():
             outcome = writer.receive()

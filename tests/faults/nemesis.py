@@ -69,7 +69,7 @@ def up(world):
 
 def start_again(world, nodes):
     for node in nodes:
-        node.wait_exit(60)
+        node.wait_stopped(60)
         node.start()
         world.expected_down.discard(node.id)
 
@@ -320,6 +320,7 @@ def sync_fails(world):
             world.expected_down.discard(node.id)
         else:
             world.note(f"  node {node.id} stopped")
+            node.process.exit_expected = True
             start_again(world, [node])
     return world.random.uniform(1, 4), end
 

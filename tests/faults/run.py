@@ -4,7 +4,7 @@ places, and a short run with faults at random ones. run.py [PATTERN...]
 A pattern selects tests whose name contains it; "soak" is the short run.
 
 Prints totals; appends "faults PASSED FAILED SKIPPED" to the file named by
-$MARMOT_COUNTS. A fault that cannot be had on this machine counts as skipped.
+$MARMOT_COUNTS. A fault that needs root counts as skipped for other users.
 $MARMOT_FAULTS_SEED chooses another order of faults.
 """
 
@@ -17,7 +17,7 @@ import unittest
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "e2e"))
-from run import Result, tests_in  # noqa: E402
+from run import run_tests, tests_in  # noqa: E402
 
 STORM = 25  # seconds; start, healing and checks take as long again
 SEED = os.environ.get("MARMOT_FAULTS_SEED", "1")
@@ -38,14 +38,10 @@ def short_run():
 
 def main(patterns):
     started = time.monotonic()
-    result = Result()
     suite = unittest.defaultTestLoader.discover(str(HERE), "test_*.py")
-    unittest.TestSuite(
+    passed, failed, skipped = run_tests([
         test for test in tests_in(suite)
-        if not patterns or any(p in test.id() for p in patterns)).run(result)
-    passed = result.passed
-    failed = len(result.failures) + len(result.errors)
-    skipped = len(result.skipped)
+        if not patterns or any(p in test.id() for p in patterns)])
     if not patterns or "soak" in patterns:
         bad, missing = short_run()
         passed, failed, skipped = (passed + 1 - bad, failed + bad,

@@ -25,6 +25,8 @@ from nemesis import FAULTS, Nemesis
 from workloads import WORKLOADS
 from world import World, marmot
 
+import skips  # world has added its directory to the path.
+
 # A client may be told to come back later, that there is no room, or that the
 # outcome is unknown. Errors of these kinds say that something is broken.
 BROKEN = ("SQLITE_CORRUPT", "SQLITE_NOTADB", "SQLITE_CONSTRAINT",
@@ -289,7 +291,10 @@ def main():
     world.cluster.failed = True  # until shown otherwise: keep the folder
     try:
         for fault, reason in world.cluster.skipped.items():
-            print(f"SKIP {fault}: {reason}")
+            if skips.expected(reason):
+                print(f"SKIP {fault}: {reason}")
+            else:
+                report.problems.append(f"unexpected skip of {fault}: {reason}")
         world.start()
         nemesis = Nemesis(world, args.only)
         storm(world, nemesis, args.seconds)

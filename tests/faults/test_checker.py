@@ -267,7 +267,7 @@ class ListTampering(Tampering):
                 items.pop()
                 self.assertRejected(verdict.STATE)
                 return
-        self.skipTest("no such read")
+        self.fail("no such read")
 
     def test_a_stale_strict_read(self):
         read = self.find("strict", where=lambda op: any(

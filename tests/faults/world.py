@@ -185,11 +185,13 @@ class Cluster(marmot.Cluster):
         return None if leader is None else self[leader]
 
     def close(self):
-        super().close()
-        self.network.close()
-        for node in self.nodes:
-            if node.disk is not None:
-                self.unmount(node)
+        try:
+            super().close()
+        finally:
+            self.network.close()
+            for node in self.nodes:
+                if node.disk is not None:
+                    self.unmount(node)
 
     def unmount(self, node):
         """What was on the small disk is kept with the rest, if it is kept."""

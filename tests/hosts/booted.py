@@ -2,11 +2,13 @@
 
 import os
 import pathlib
+import re
 import signal
 
 import hosts
 import manual
 from hosts import do, eventually
+from node_process import problems
 
 PATH = "/usr/sbin:/usr/bin:/sbin:/bin"
 PACKAGES = "systemd dbus openssh-server adduser curl nftables"
@@ -46,6 +48,7 @@ class Host(hosts.Host):
         self.write("/etc/hostname", f"{self.name}\n")
         self.cgroup = own_cgroup() / f"{lan.folder.name}-{self.name}"
         self.cgroup.mkdir()
+        self.reader_problems = []
         self.machine = self.reader = None
 
     def boot(self):
@@ -86,11 +89,21 @@ class Host(hosts.Host):
 
     def shut_down(self):
         if self.reader is not None:
-            self.reader.close()
+            self.reader_problems += self.reader.kill()
         if self.machine is not None:
             self.machine.terminate()
             self.machine.wait(2 * hosts.DEADLINE)
         self.machine = self.reader = None
+
+    def service_problems(self):
+        """systemd restarts a node that fails, so only the journal shows the failure."""
+        journal = do("journalctl", "-o", "cat", "-D", self.path("/var/log/journal")).stdout
+        if "ssh.service" not in journal:
+            return [f"{self.name} has no journal: {journal[-200:]}"]
+        exits = re.findall(
+            r"marmot\.service: (?:Main process exited|Scheduled restart).*", journal
+        )
+        return [f"{self.name} {line}" for line in exits] + problems(self.name, [], journal)
 
     def close(self):
         self.shut_down()
@@ -99,4 +112,4 @@ class Host(hosts.Host):
         for tree in self.cgroup, twin:
             for folder, _, _ in os.walk(tree, topdown=False):
                 os.rmdir(folder)
-        super().close()
+        return self.reader_problems + self.service_problems() + super().close()

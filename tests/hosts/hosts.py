@@ -1,7 +1,7 @@
 """Hosts with an address, a name and a Debian of their own, on one machine.
 
 A host is a network and a host name of its own (namespaces), and a folder over a
-base that debootstrap has made. All hosts hang on one bridge. Needs root; run.py
+base that scripts/debian-root has made. All hosts hang on one bridge. Needs root; run.py
 has put us into namespaces that end with us."""
 
 import json
@@ -16,6 +16,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tests" / "e2e" / "lib"))
 
 from marmot import DEADLINE, eventually, spawn
+from node_process import NodeProcess, problems, require_none
 
 DATABASES = "/var/lib/marmot/databases"
 SHOP = f"{DATABASES}/shop.db"
@@ -56,11 +57,11 @@ class Lan:
         self.hosts = []
 
     def close(self):
-        for host in self.hosts:
-            host.close()
+        found = [problem for host in self.hosts for problem in host.close()]
         do("ip", "link", "del", "lan")
         do("umount", "-l", self.folder)
         self.folder.rmdir()
+        require_none(found)
 
     def add(self, package, config="", name=None):
         host = Host(self, len(self.hosts) + 1, name)
@@ -83,6 +84,7 @@ class Host:
         self.folder = lan.folder / f"host{number}"
         self.root = self.folder / "root"
         self.node = None
+        self.started = []  # Each start of a node adds its process and its log.
         self.writers = {}
         self.logs = 0
         for part in "root", "upper", "work", "data":
@@ -192,9 +194,15 @@ class Host:
         """What `systemctl start marmot` runs."""
         self.logs += 1
         self.begun = time.monotonic()
-        with open(self.folder / f"log{self.logs}", "wb") as log:
-            self.node = spawn(self.inside(command, "marmot"), stdout=log, stderr=log)
+        self.node = self.spawn(self.inside(command, "marmot"), f"log{self.logs}")
         return self
+
+    def spawn(self, command, log_name):
+        """Starts a process whose exit and log are checked when the host closes."""
+        with open(self.folder / log_name, "ab") as log:
+            process = NodeProcess(command, stdout=log, stderr=log)
+        self.started.append((process, self.folder / log_name))
+        return process
 
     def log(self):
         return (self.folder / f"log{self.logs}").read_text("utf-8", "replace")
@@ -262,12 +270,17 @@ class Host:
         return said.stdout.split("\n")[:-1]
 
     def close(self):
+        """Returns the problems of the nodes that have run here."""
         do("ip", "link", "del", self.port)  # The kernel would remove it only later.
         for one in [*self.writers.values(), self.node, self.holder]:
             if one is not None and one.poll() is None:
                 one.kill()
                 one.wait()
         do("umount", "-R", "-l", self.root)
+        found = []
+        for process, log in self.started:
+            found += problems(self.name, [process], log.read_text("utf-8", "replace"))
+        return found
 
 
 def notes_of(path):

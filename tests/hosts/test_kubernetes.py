@@ -8,7 +8,6 @@ import os
 import pathlib
 import shlex
 import shutil
-import subprocess
 
 import hosts
 import manual
@@ -84,10 +83,7 @@ class Pod:
         ]
 
     def spawn(self, name, words):
-        with open(self.host.folder / f"{name}.log", "ab") as log:
-            self.processes[name] = hosts.spawn(
-                self.command(name, words), stdout=log, stderr=subprocess.STDOUT
-            )
+        self.processes[name] = self.host.spawn(self.command(name, words), f"{name}.log")
 
     def passes(self, probe):
         get = self.containers["marmot"][probe]["httpGet"]

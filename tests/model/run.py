@@ -225,9 +225,9 @@ def select(arguments):
 
 def main(arguments):
     if shutil.which("spin") is None:
-        print("SKIP model: spin is not installed (scripts/install-deps)")
-        count(0, 0, 1)
-        return 0
+        print("FAIL model: spin is not installed (scripts/install-deps)")
+        count(0, 1, 0)
+        return 1
     started = time.monotonic()
     print(f"     {'model':8} {'variant':30} {'expected':8} {'found':14} "
           f"{'states':>10} {'time':>9}", flush=True)

@@ -23,6 +23,7 @@ import time
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE.parent / "faults"), str(HERE.parent / "e2e" / "lib")]
 
+import skips  # noqa: E402
 import soak  # noqa: E402
 import world as faults  # noqa: E402
 from device import Device, missing  # noqa: E402
@@ -65,6 +66,7 @@ def lose_power(world, nodes, linger):
     for node in nodes:
         world.expected_down.add(node.id)
         world.quiet.add(node.id)
+        node.process.exit_expected = True
         node.epoch += 1  # its copy may be older afterwards
     for node in nodes:
         world.cluster.devices[node.id].cut()
@@ -165,6 +167,9 @@ def main():
     args = arguments()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     reason = missing()
+    if reason is not None and not skips.expected(reason):
+        print(f"FAIL power cuts on real file systems: {reason}")
+        return count(0, 1, 0)
     if reason is not None:
         print(f"SKIP power cuts on real file systems: {reason}")
         return count(0, 0, 1)

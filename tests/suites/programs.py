@@ -4,7 +4,7 @@ programs.py [NAME...] [COUNT]
 Each writes COUNT (100) transactions on every node at the same time; then all
 rows must be there, the same on every node. What applications.py has is used as
 people use it. They are built under build/suites from PyPI, npm, Maven Central,
-the Go module proxy and crates.io; what cannot be had is skipped with a line. Exit
+the Go module proxy and crates.io; a program that is unavailable fails. Exit
 status 1 when anything is wrong.
 
 programs.py -speed: how fast two of them are on one of three nodes, beside a file
@@ -242,7 +242,8 @@ def main(words):
         try:
             bad = not check(name, count) or bad
         except MissingError as why:
-            print(f"SKIP {name:15} {why}", flush=True)
+            print(f"FAIL {name:15} {why}", flush=True)
+            bad = True
     return 1 if bad else 0
 
 

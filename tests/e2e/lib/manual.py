@@ -15,6 +15,7 @@ import subprocess
 import tempfile
 
 import marmot
+from node_process import NodeProcess, problems, require_none
 
 PAGES = [marmot.ROOT / "README.md", *sorted((marmot.ROOT / "docs").glob("*.md"))]
 PARTS = re.compile(r"^```(\w*)\n(.*?)^```$|^#+ ([^\n]*)", re.DOTALL | re.MULTILINE)
@@ -150,7 +151,7 @@ class Running:
         self.command = command
         self.screen, path = tempfile.mkstemp()
         os.unlink(path)
-        self.process = marmot.spawn(
+        self.process = NodeProcess(
             [*enter, "bash", "-c", f"exec {command}"],
             stdin=subprocess.DEVNULL,
             stdout=self.screen,
@@ -171,14 +172,19 @@ class Running:
     def terminate(self):
         """Stops the command, which nsenter runs as its child."""
         pid = self.process.pid
+        self.process.signals.add(signal.SIGTERM)
         with open(f"/proc/{pid}/task/{pid}/children", encoding="ascii") as children:
             os.kill(int(children.read()), signal.SIGTERM)
         self.process.wait()
 
     def close(self):
+        """Kills the command, and returns its problems."""
         self.process.kill()
         self.process.wait()
+        nodes = [self.process] if NODE.search(self.command) else []
+        found = problems(self.command, nodes, self.said())
         os.close(self.screen)
+        return found
 
 
 class Reader:
@@ -198,10 +204,16 @@ class Reader:
         )
 
     def close(self):
-        for one in self.running:
-            one.close()
-        self.shell.kill()
-        self.shell.communicate()
+        require_none(self.kill())
+
+    def kill(self):
+        """Kills all commands, and returns their problems."""
+        found = []
+        while self.running:
+            found += self.running.pop().close()
+        with self.shell:
+            self.shell.kill()
+        return found
 
     def start(self, command):
         self.running.append(Running(self.enter, command, **self.options))
@@ -233,6 +245,7 @@ class Reader:
         text, status = said.rsplit(END, 1)
         if int(status) != 0:
             raise AssertionError(f"{command}: status {int(status)}\n{text.decode()}")
+        require_none(problems(command, [], text.decode()))
         return text.decode()
 
     def execute(self, command):

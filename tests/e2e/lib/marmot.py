@@ -3,7 +3,8 @@
 A Cluster owns its nodes, their folders and logs; a Session is a Python process
 with one SQLite connection, under LD_PRELOAD or without. Everything started
 here is killed by its own process id at the end, and dies with the runner. All
-waits have a deadline.
+waits have a deadline. Closing a Cluster fails if one of its nodes exited without
+an explanation or logged a bug (node_process.py).
 """
 
 import ctypes
@@ -19,6 +20,7 @@ import sys
 import tempfile
 import time
 
+from node_process import NodeProcess, problems, require_none
 from ports import free_port
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
@@ -27,6 +29,9 @@ BUILD = pathlib.Path(os.environ.get("MARMOT_BUILD", ROOT / "build")).resolve()
 MARMOT = pathlib.Path(os.environ.get("MARMOT_NODE", BUILD / "marmot")).resolve()
 PRELOAD = BUILD / "libmarmot-preload.so"
 EXTENSION = BUILD / "libmarmot"  # SQLite adds the suffix
+# scripts/build-release and scripts/python-modules provide these directories.
+RELEASE = pathlib.Path(os.environ.get("MARMOT_BEFORE", ROOT / "build/release")).resolve()
+MODULES = ROOT / "build" / "python"
 CHILD = ROOT / "tests" / "e2e" / "lib" / "child.py"
 PYTHON = "/usr/bin/python3" if os.path.exists("/usr/bin/python3") else sys.executable
 
@@ -42,7 +47,6 @@ def alone(library, folder):
     return copy if copy.exists() else shutil.copy(library, copy)
 
 
-SANITIZER = re.compile(r"(Thread|Address|Leak)Sanitizer|runtime error:")
 DEADLINE = 30  # seconds, for whatever should take a moment
 live = []  # clusters to report on when a test fails
 
@@ -91,10 +95,12 @@ def spawn_cheaply(args, **kwargs):
 
 def run(args, preload=False, timeout=60, env=None):
     """Run a program to its end; returns a CompletedProcess with text."""
-    return subprocess.run([str(a) for a in args], stdin=subprocess.DEVNULL,
+    done = subprocess.run([str(a) for a in args], stdin=subprocess.DEVNULL,
                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                           text=True, timeout=timeout,
                           env=environment(preload, **(env or {})))
+    require_none(problems(args[0], [], done.stdout))
+    return done
 
 
 def cli(path, *sql, preload=True, timeout_ms=None, timeout=60):
@@ -254,6 +260,7 @@ class Node:
         self.raft = self.folder / "raft"
         self.log_path = self.folder / "log"
         self.process, self.mark = None, 0
+        self.processes = []  # Each start adds one.
         self.program, self.env = MARMOT, {}
         self.via = None  # members that it asks to be taken in
         self.advertise = None  # Other nodes dial this address, if it is set.
@@ -308,9 +315,15 @@ class Node:
         """Start with a command line of the test's own."""
         self.mark = self.log_path.stat().st_size if self.log_path.exists() else 0
         with open(self.log_path, "a") as log:
-            self.process = spawn_cheaply(
-                command, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                env=environment(False, "nodes", **self.env))
+            return self.spawn(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
+                              env=environment(False, "nodes", **self.env))
+
+    def spawn(self, command, **options):
+        """Start with these options of Popen."""
+        self.process = NodeProcess(command, **options)
+        self.processes.append(self.process)
+        if self not in self.cluster.started:
+            self.cluster.started.append(self)
         return self
 
     def log(self, whole=False):
@@ -337,6 +350,11 @@ class Node:
         return self
 
     def wait_exit(self, timeout=DEADLINE):
+        """Wait for an exit that the test expects. The caller checks the status."""
+        self.process.exit_expected = True
+        return self.wait_stopped(timeout)
+
+    def wait_stopped(self, timeout=DEADLINE):
         try:
             return self.process.wait(timeout)
         except subprocess.TimeoutExpired:
@@ -348,7 +366,7 @@ class Node:
     def stop(self, timeout=DEADLINE):
         """The orderly stop; returns the exit status."""
         self.process.terminate()
-        return self.wait_exit(timeout)
+        return self.wait_stopped(timeout)
 
     def kill(self):
         if self.running():
@@ -375,6 +393,7 @@ class Cluster:
             role = "voter" if node_id <= n else "replica"
             self.nodes.append(Node(self, node_id, role))
         self.gone = []
+        self.started = []  # These nodes have run, whether they are members or not.
         live.append(self)
 
     def __getitem__(self, node_id):
@@ -417,7 +436,7 @@ class Cluster:
         running = [node for node in self.nodes if node.running()]
         for node in running:
             node.process.terminate()
-        return [node.wait_exit() for node in running]
+        return [node.wait_stopped() for node in running]
 
     def close_sessions(self):
         while self.sessions:
@@ -451,14 +470,16 @@ class Cluster:
             if session.process.poll() is None:
                 session.process.kill()
             session.close()
-        for node in self.nodes + self.gone:
+        for node in self.started:
             node.kill()
         if self in live:
             live.remove(self)
-        complaints = [node.id for node in self.nodes + self.gone
-                      if SANITIZER.search(node.log(whole=True))]
-        if not self.failed and not complaints:
+        found = []
+        while self.started:
+            node = self.started.pop(0)
+            found += problems(f"node {node.id}", node.processes, node.log(whole=True))
+        if found and not self.failed:
+            self.report()
+        if not self.failed:
             shutil.rmtree(self.folder, ignore_errors=True)
-        if complaints:
-            raise AssertionError(f"a sanitizer complains in nodes {complaints}:"
-                                 f" see {self.folder}/n*/log")
+        require_none(found)

@@ -1,0 +1,104 @@
+"""The reasons for which a test may be skipped. Every other skip is a failure.
+
+A reason counts only if it holds on this machine. The lack of something that the
+project's scripts provide is never a reason.
+
+cmocka gives a skip no reason, so its tests are listed by name. `skips.py NAME...`
+prints a line for each skipped cmocka test, which begins with SKIP or FAIL.
+"""
+
+import errno
+import os
+import pathlib
+import platform
+import re
+import socket
+import subprocess
+import sys
+import tempfile
+
+
+def not_root():
+    """needs root"""
+    return os.geteuid() != 0
+
+
+def no_ipv6():
+    """needs IPv6"""
+    try:
+        socket.create_server(("::1", 0), family=socket.AF_INET6).close()
+    except OSError:
+        return True
+    return False
+
+
+def no_access_lists():
+    """needs a file system with access control lists"""
+    try:
+        os.getxattr(tempfile.gettempdir(), "system.posix_acl_access")
+    except OSError as error:
+        return error.errno == errno.EOPNOTSUPP
+    return False
+
+
+def fewer_runs():
+    """needs the default number of runs"""
+    return "MARMOT_RUNS" in os.environ
+
+
+def no_default_route():
+    routes = pathlib.Path("/proc/net/route").read_text("ascii").splitlines()
+    return all(route.split()[1] != "00000000" for route in routes)
+
+
+def no_user_namespaces():
+    user = None if not_root() else "nobody"
+    command = ["unshare", "--map-current-user", "--mount", "true"]
+    return subprocess.call(command, user=user, stderr=subprocess.DEVNULL) != 0
+
+
+def on_debian_12():
+    return platform.freedesktop_os_release().get("VERSION_CODENAME") == "bookworm"
+
+
+def through_system_calls():
+    return bool(os.environ.get("MARMOT_VIA"))
+
+
+# Each pattern matches the reason that a Python test states.
+REASONS = {
+    r"(needs?|takes) root|must be superuser": not_root,
+    r"^system calls alone |^a failed write has one code": through_system_calls,
+    r"^this host has no address but loopback": no_default_route,
+    r"^users may not create namespaces": no_user_namespaces,
+    r"^no access lists here": no_access_lists,
+    r"Debian 12 does not package": on_debian_12,
+}
+CMOCKA_TESTS = {
+    "nodes_meet_over_ipv6": [no_ipv6],
+    "a_program_of_ours_is_found_in_both_versions": [no_ipv6],
+    "a_socket_of_version_six_may_speak_four": [no_ipv6],
+    "somebody_else_is_told_apart": [not_root],
+    "every_answer_was_given_in_some_run": [fewer_runs],
+    "the_access_list_goes_along": [no_access_lists],
+    "the_file_says_what_its_users_may": [not_root],
+    "the_access_list_counts": [not_root, no_access_lists],
+    "any_list_means_what_the_kernel_makes_of_it": [not_root, no_access_lists],
+    "without_a_file_the_folder_counts": [not_root],
+    "who_cannot_be_the_owner_is_named": [not_root, no_access_lists],
+}
+
+
+def expected(reason):
+    return any(re.search(text, reason) and holds() for text, holds in REASONS.items())
+
+
+def cmocka_line(name):
+    for holds in CMOCKA_TESTS.get(name, ()):
+        if holds():
+            return f"SKIP {name}: {holds.__doc__}"
+    return f"FAIL {name}: unexpected skip"
+
+
+if __name__ == "__main__":
+    print(*map(cmocka_line, sys.argv[1:]), sep="\n")
