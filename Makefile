@@ -199,7 +199,7 @@ help:
 	@echo "sim-coverage  the lines of the file life cycle that SEEDS=300 simulated runs cover"
 	@echo "sim-tenants  DATABASES=50000 on three simulated nodes"
 	@echo "power      CUTS=500 power cuts in one process, 20 on real file systems"
-	@echo "hosts      three hosts with the package: cut links, lost disks, upgrades"
+	@echo "hosts      three hosts with the package: cut links, lost disks, upgrades; DEBIAN=12|13"
 	@echo "asan tsan  unit and cluster tests under sanitizers"
 	@echo "asan-faults  nodes that die and fail at chosen points, under sanitizers"
 	@echo "failpoints where a test can make a process die; failpoint-build: for that"

@@ -110,6 +110,15 @@ sim-coverage: $(BUILD)/coverage/sim $(BUILD)/coverage/test_files
 
 unit: $(UNIT) $(CLUSTER)
 
+# The end-to-end tests need these besides the products.
+.PHONY: test-inputs
+test-inputs:
+	scripts/python-modules
+	scripts/build-sqlite
+	scripts/build-release
+
+test long pauses: test-inputs
+
 test: all unit failpoint-build
 	scripts/run-tests unit $(UNIT) $(CLUSTER)
 	scripts/run-tests e2e
@@ -159,10 +168,18 @@ power: all $(POWER)
 	for test in $(POWER); do MARMOT_POWER_CUTS=$(CUTS) timeout 600 $$test || exit 1; done
 	scripts/run-tests power
 
-# Hosts of their own on this machine, with the package of this state; HOSTS has
-# what run.py takes (root, `scripts/install-deps hosts`).
+# Tests the package on separate hosts within this machine. HOSTS has the arguments
+# of run.py. The hosts run this machine's version of Debian, which needs root, or
+# the version in DEBIAN (12 or 13).
+ifdef DEBIAN
+hosts:
+	scripts/in-debian $(DEBIAN) sh -c 'scripts/install-deps hosts && \
+	    sudo make -j"$$(nproc)" hosts HOSTS="$(HOSTS)"'
+else
 hosts: all
+	scripts/install-deps hosts
 	/usr/bin/python3 tests/hosts/run.py $(HOSTS)
+endif
 
 # Nodes with failpoints and sanitizers, applications as they are.
 asan-faults: failpoint-build
