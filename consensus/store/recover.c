@@ -12,6 +12,7 @@
 
 #include "base/err.h"
 #include "base/out_of_memory.h"
+#include "base/probe.h"
 #include "consensus/store/store_db.h"
 
 struct recover {
@@ -37,11 +38,19 @@ static int open_store(struct recover *r, uint64_t node_id, char *why,
 
     snprintf(path, sizeof path, "%s/store.db", r->folder);
     rv = store_db_shards(path, &o.shards, &first);
+    if (rv != SQLITE_OK && rv != SQLITE_BUSY && rv != SQLITE_NOTADB &&
+        rv != SQLITE_ERROR) {
+        snprintf(why, size,
+                 "cannot read %s: %s. Check its permissions and the disk", path,
+                 sqlite3_errstr(rv));
+        return ERR_IO;
+    }
     if (o.shards == 0) {
         snprintf(why, size, "%s %s", path,
                  rv == SQLITE_BUSY ? "is in use by a running node; stop it"
-                 : rv == SQLITE_CANTOPEN ? "is missing: correct -raft-path"
-                                         : "is not a Raft log of marmot");
+                 : probe_path(path) == ERR_NOT_FOUND
+                     ? "is missing: correct -raft-path"
+                     : "is not a Raft log of marmot");
         return ERR_NOT_FOUND;
     }
     rv = store_db_open(&r->db, &o, why, size);

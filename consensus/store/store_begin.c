@@ -1,8 +1,9 @@
 /* How many groups a store has, and how they begin. */
 #include <limits.h>
 #include <stdio.h>
-#include <unistd.h>
 
+#include "base/err.h"
+#include "base/probe.h"
 #include "consensus/store/store_db.h"
 
 /* New groups: each begins with the same entry, the configuration, or empty. */
@@ -59,11 +60,28 @@ int store_db_grow(struct store_db *s, const struct store_write *w)
     return rv;
 }
 
-static uint32_t shards_said(sqlite3 *db, const char *sql)
+static int read_shards(sqlite3 *db, uint32_t *shards, uint32_t *first)
 {
-    int64_t n = store_db_number(db, sql);
+    int64_t tables = 0, now = 0, began = 0;
+    int rv =
+        sqlite3_exec(db, "PRAGMA locking_mode = EXCLUSIVE", NULL, NULL, NULL);
 
-    return n > 0 && n <= SHARDS_MAX ? (uint32_t)n : 0;
+    if (rv == SQLITE_OK) {
+        rv = store_db_number(db, "SELECT count(*) FROM sqlite_schema", &tables);
+    }
+    if (rv == SQLITE_OK && tables > 0) {
+        rv = store_db_number(db, "SELECT value FROM node WHERE key = 'shards'",
+                             &now);
+    }
+    if (rv == SQLITE_OK && now > 0) {
+        rv = store_db_number(
+            db, "SELECT value FROM node WHERE key = 'first_shards'", &began);
+    }
+    if (rv == SQLITE_OK && now > 0 && now <= SHARDS_MAX) {
+        *shards = (uint32_t)now;
+        *first = (uint32_t)(began > 0 && began <= now ? began : now);
+    }
+    return rv;
 }
 
 int store_db_shards(const char *path, uint32_t *shards, uint32_t *first)
@@ -74,21 +92,21 @@ int store_db_shards(const char *path, uint32_t *shards, uint32_t *first)
 
     /* After a crash during a salvage, store.db may have lost its WAL. */
     snprintf(salvaged, sizeof salvaged, "%s" STORE_SALVAGED, path);
-    rv = sqlite3_open_v2(access(salvaged, F_OK) == 0 ? salvaged : path, &db,
-                         SQLITE_OPEN_READWRITE, NULL);
     *shards = *first = 0;
+    rv = probe_path(salvaged);
+    if (rv == 0) {
+        path = salvaged;
+    } else if (rv == ERR_NOT_FOUND) {
+        rv = probe_path(path);
+    }
+    if (rv != 0) {
+        return rv == ERR_NOT_FOUND ? SQLITE_OK : SQLITE_CANTOPEN;
+    }
+    rv = sqlite3_open_v2(path, &db, SQLITE_OPEN_READWRITE, NULL);
     if (rv == SQLITE_OK) {
         /* The files stay as they are, because they may be corrupt. */
         sqlite3_db_config(db, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, NULL);
-        sqlite3_exec(db, "PRAGMA locking_mode = EXCLUSIVE", NULL, NULL, NULL);
-        *shards =
-            shards_said(db, "SELECT value FROM node WHERE key = 'shards'");
-        *first = shards_said(
-            db, "SELECT value FROM node WHERE key = 'first_shards'");
-        rv = sqlite3_errcode(db);
-    }
-    if (*first == 0) {
-        *first = *shards;
+        rv = read_shards(db, shards, first);
     }
     sqlite3_close(db);
     return rv;

@@ -54,12 +54,19 @@ static int record(struct store_db *s, const char *table, uint32_t group,
     return store_db_set_number(s, key, checksum);
 }
 
-static int64_t recorded(struct store_db *s, const char *table, uint32_t group)
+static int compare(struct store_db *s, const char *table, uint32_t group,
+                   int64_t expected)
 {
     char key[32];
+    int64_t recorded;
+    int rv;
 
+    if (!s->has_checksums) {
+        return SQLITE_OK;
+    }
     snprintf(key, sizeof key, "%s.%u", table, group);
-    return store_db_get_number(s, key);
+    rv = store_db_get_number(s, key, &recorded);
+    return rv == SQLITE_OK && recorded != expected ? SQLITE_CORRUPT : rv;
 }
 
 int checksum_set_meta(struct store_db *s, uint32_t group, uint64_t term,
@@ -74,20 +81,18 @@ int checksum_set_snapshot(struct store_db *s, uint32_t group,
     return record(s, "snapshots", group, snapshot_checksum(snapshot, first));
 }
 
-bool checksum_meta_matches(struct store_db *s, uint32_t group,
-                           const struct store_group *g)
+int checksum_check_meta(struct store_db *s, uint32_t group,
+                        const struct store_group *g)
 {
-    return !s->has_checksums ||
-           recorded(s, "meta", group) ==
-               (int64_t)meta_checksum(group, g->term, g->vote);
+    return compare(s, "meta", group,
+                   (int64_t)meta_checksum(group, g->term, g->vote));
 }
 
-bool checksum_snapshot_matches(struct store_db *s, uint32_t group,
-                               const struct store_group *g)
+int checksum_check_snapshot(struct store_db *s, uint32_t group,
+                            const struct store_group *g)
 {
-    return !s->has_checksums ||
-           recorded(s, "snapshots", group) ==
-               (g->snapshot.index == 0
-                    ? -1
-                    : (int64_t)snapshot_checksum(&g->snapshot, g->first));
+    return compare(s, "snapshots", group,
+                   g->snapshot.index == 0
+                       ? -1
+                       : (int64_t)snapshot_checksum(&g->snapshot, g->first));
 }

@@ -18,11 +18,12 @@ int checksum_set_snapshot(struct store_db *s, uint32_t group,
                           const struct store_snapshot *snapshot,
                           uint64_t first);
 
-/* Compare what was loaded with the recorded checksums. Both return true if the
- * last program that used the store did not maintain them. */
-bool checksum_meta_matches(struct store_db *s, uint32_t group,
-                           const struct store_group *g);
-bool checksum_snapshot_matches(struct store_db *s, uint32_t group,
-                               const struct store_group *g);
+/* Compare what was loaded with the recorded checksums. Both return SQLITE_OK,
+ * SQLITE_CORRUPT or a read error. They return SQLITE_OK if the last program
+ * that used the store did not maintain checksums. */
+int checksum_check_meta(struct store_db *s, uint32_t group,
+                        const struct store_group *g);
+int checksum_check_snapshot(struct store_db *s, uint32_t group,
+                            const struct store_group *g);
 
 #endif

@@ -33,8 +33,13 @@ int store_db_set_format(struct store_db *s, bool ring)
 {
     int version = ring ? STORE_USER_VERSION_RING : STORE_USER_VERSION;
     char sql[48];
+    int64_t repair_term;
+    int rv = store_db_get_number(s, "repair_term", &repair_term);
 
-    if (store_db_get_number(s, "repair_term") > 0) {
+    if (rv != SQLITE_OK) {
+        return rv;
+    }
+    if (repair_term > 0) {
         version += STORE_USER_VERSION_CORRUPT;
     }
     snprintf(sql, sizeof sql, "PRAGMA user_version = %d", version);

@@ -21,6 +21,8 @@
 #define STORE_USER_VERSION_CORRUPT 2
 /* The suffix of a rebuilt store that has not replaced store.db yet. */
 #define STORE_SALVAGED ".salvaged"
+/* The prefix of the directories in which corrupt files are saved. */
+#define STORE_SAVED_PREFIX "corrupt-"
 
 struct store_db {
     sqlite3 *db;
@@ -45,15 +47,38 @@ struct store_db {
 /* See store_open. */
 int store_db_open(struct store_db *s, const struct store_options *options,
                   char *why, size_t why_size);
+/* Opens the existing store at `path` and reads its identity, but neither checks
+ * nor changes it. `s` must be zeroed before, and closed afterwards in any case.
+ * Returns 0, or an error with a line in `why`. */
+int store_db_inspect(struct store_db *s, const char *path, char *why,
+                     size_t why_size);
 void store_db_close(struct store_db *s);
 /* Begin a transaction, create the tables and prepare the statements. Returns an
  * SQLite code. */
 int store_db_create_tables(struct store_db *s);
+/* Fills `identity` and `peers`. Returns an SQLite code. */
+int store_db_read_identity(struct store_db *s);
 /* Translate an SQLite code from using `path`, and describe it in `why`. */
 int store_db_error(struct store_db *s, const char *path, int rv, char *why,
                    size_t why_size);
 
-/* ---- store_verify.c, store_salvage.c ---- */
+/* ---- store_verify.c, store_salvage.c, store_reinstate.c ---- */
+/* Opens the store.mark of `folder`, and reads the counters that are compared
+ * with it. Returns 0, or an error with a line in `why`. */
+int store_db_read_mark(struct store_db *s, const char *folder, char *why,
+                       size_t why_size);
+/* Returns SQLITE_OK, SQLITE_CORRUPT, or the error that prevented the check. */
+int store_db_quick_check(sqlite3 *db);
+/* Checks a store without changing it, and opens its ring for replay. Returns 0,
+ * ERR_CORRUPT, or the error that prevented the check, with a line in `why`. */
+int store_db_check(struct store_db *s, const char *folder, char *why,
+                   size_t why_size);
+/* If `s` has replaced a store that was not corrupt, puts that store back and
+ * returns -EAGAIN. Otherwise returns 0, or an error with a line in `why`. */
+int store_db_reinstate(const struct store_db *s, const char *folder, char *why,
+                       size_t why_size);
+/* Deletes a directory of saved files, unless it also holds other files. */
+void store_db_remove_saved(const char *directory);
 /* Check a store that was just opened, and open its ring for replay. Returns 0,
  * -EAGAIN if the store was corrupt and must be reopened because its files were
  * replaced, or another error with a line in `why`. */
@@ -70,14 +95,14 @@ int store_db_finish_salvage(const char *folder);
 /* ---- store_begin.c ---- */
 /* The groups of a new store. */
 int store_db_bootstrap(struct store_db *s, const struct store_options *o);
-/* Shards of the store in the file, which is not created; 0: none. `first`: of
- * its beginning. An SQLite code. */
+/* Reads how many shards the store at `path` has, and how many it began with.
+ * Both are 0 if there is no store yet. Returns an SQLite code. */
 int store_db_shards(const char *path, uint32_t *shards, uint32_t *first);
 
-/* Single statements. The first two return a number, or -1 if there is no row.
- * The others return SQLite codes. */
-int64_t store_db_number(sqlite3 *db, const char *sql);
-int64_t store_db_get_number(struct store_db *s, const char *key);
+/* Single statements, which return SQLite codes. The first two set `value` to -1
+ * if there is no row. */
+int store_db_number(sqlite3 *db, const char *sql, int64_t *value);
+int store_db_get_number(struct store_db *s, const char *key, int64_t *value);
 int store_db_set_number(struct store_db *s, const char *key, uint64_t value);
 int store_db_set(struct store_db *s, const char *key, const void *value,
                  size_t len);

@@ -10,6 +10,7 @@
 
 #include "base/err.h"
 #include "consensus/store/store_checksum.h"
+#include "integrity/sqlite_check.h"
 
 struct load {
     struct store_db *s;
@@ -54,9 +55,9 @@ static int each_row(struct load *l, const char *sql,
         }
     }
     sqlite3_finalize(st);
-    if ((rv & 0xff) == SQLITE_CORRUPT || rv == SQLITE_IOERR_READ ||
-        rv == SQLITE_IOERR_CORRUPTFS) {
-        note_corrupt(l, "an unreadable page", -1);
+    rv = sqlite_cause(l->s->db, rv);
+    if (rv == SQLITE_CORRUPT) {
+        note_corrupt(l, "an invalid page", -1);
         return SQLITE_OK;
     }
     return rv == SQLITE_DONE ? SQLITE_OK : rv;
@@ -103,19 +104,27 @@ static int take_snapshot(struct load *l, uint32_t group, sqlite3_stmt *st)
 }
 
 /* Discards a term, vote or snapshot that is invalid. */
-static void check_state(struct load *l, uint32_t group)
+static int check_state(struct load *l, uint32_t group)
 {
     struct store_group *g = &l->groups[group];
     struct store_snapshot *s = &g->snapshot;
+    int meta = checksum_check_meta(l->s, group, g);
+    int snapshot = checksum_check_snapshot(l->s, group, g);
 
-    if (g->term == 0 || !checksum_meta_matches(l->s, group, g)) {
+    if (meta != SQLITE_OK && meta != SQLITE_CORRUPT) {
+        return meta;
+    }
+    if (snapshot != SQLITE_OK && snapshot != SQLITE_CORRUPT) {
+        return snapshot;
+    }
+    if (g->term == 0 || meta == SQLITE_CORRUPT) {
         note_corrupt(l, "an invalid term or vote", group);
         g->term = 1;
         g->vote = 0;
     }
     if ((s->conf != NULL &&
          (s->index == 0 || g->first == 0 || g->first > s->index + 1)) ||
-        !checksum_snapshot_matches(l->s, group, g)) {
+        snapshot == SQLITE_CORRUPT) {
         note_corrupt(l, "an invalid snapshot", group);
         free(s->conf);
         free(s->data);
@@ -125,6 +134,7 @@ static void check_state(struct load *l, uint32_t group)
         g->first = 1;
     }
     l->s->first[group] = g->first;
+    return SQLITE_OK;
 }
 
 static int make_room(struct store_group *g)
@@ -262,7 +272,7 @@ int store_db_load(struct store_db *s, struct store_group *groups,
                       take_snapshot);
     }
     for (uint32_t i = 0; i < shards && rv == SQLITE_OK; i++) {
-        check_state(&l, i);
+        rv = check_state(&l, i);
     }
     if (rv == SQLITE_OK) {
         rv = each_row(&l,

@@ -33,13 +33,12 @@ static uint64_t slot_checksum(const struct mark *m, unsigned number,
     return XXH3_64bits_withSeed(bytes + 8, SLOT_BYTES - 8, seed);
 }
 
-static struct slot read_slot(const struct mark *m, unsigned number)
+static struct slot decode_slot(const struct mark *m, const uint8_t *file,
+                               unsigned number)
 {
-    uint8_t bytes[SLOT_BYTES];
+    const uint8_t *bytes = file + (size_t)number * SLOT_DISTANCE;
 
-    if (pread(m->fd, bytes, sizeof bytes, (off_t)number * SLOT_DISTANCE) !=
-            (ssize_t)sizeof bytes ||
-        get_le64(bytes) != slot_checksum(m, number, bytes)) {
+    if (get_le64(bytes) != slot_checksum(m, number, bytes)) {
         return (struct slot){0};
     }
     return (struct slot){get_le64(bytes + 8), get_le64(bytes + 16),
@@ -60,28 +59,35 @@ static int write_slot(const struct mark *m, unsigned number, struct slot slot)
                                       : sqlite_code_of(n < 0 ? errno : ENOSPC);
 }
 
-static void read_slots(struct mark *m, const struct store_identity *id)
+static int read_slots(struct mark *m, const struct store_identity *id)
 {
-    struct slot limits = read_slot(m, 0);
+    uint8_t file[(1 + MARK_PROGRESS_COUNT) * SLOT_DISTANCE] = {0};
+    struct slot limits;
+
+    if (pread(m->fd, file, sizeof file, 0) < 0) {
+        return -errno;
+    }
+    limits = decode_slot(m, file, 0);
 
     /* A release that keeps no mark may have used the store since. */
     if (limits.starts != id->starts &&
         store_start_count(limits.starts) <= store_start_count(id->starts)) {
-        return;
+        return 0;
     }
     m->limits =
         (struct mark_limits){limits.starts, limits.first, limits.second};
     for (unsigned i = 0; i < MARK_PROGRESS_COUNT; i++) {
-        struct slot progress = read_slot(m, 1 + i);
+        struct slot progress = decode_slot(m, file, 1 + i);
         m->found[i] = progress.starts == limits.starts ? progress.first : 0;
     }
+    return 0;
 }
 
 int mark_open(struct mark *m, const char *folder,
               const struct store_identity *id)
 {
     char path[PATH_MAX + 16];
-    int rv = 0;
+    int rv;
 
     *m = (struct mark){.store = id->store};
     snprintf(path, sizeof path, "%s/store.mark", folder);
@@ -90,8 +96,8 @@ int mark_open(struct mark *m, const char *folder,
         return sqlite_code_of(errno);
     }
     m->open = true;
-    read_slots(m, id);
-    if (m->limits.starts == 0) {
+    rv = read_slots(m, id);
+    if (rv == 0 && m->limits.starts == 0) {
         rv = folder_sync_of(path); /* The file may be new. */
     }
     return rv == 0 ? SQLITE_OK : sqlite_code_of(-rv);

@@ -2,18 +2,18 @@
 #include <stdio.h>
 
 #include "consensus/store/store_db.h"
+#include "integrity/sqlite_check.h"
 
-int64_t store_db_number(sqlite3 *db, const char *sql)
+int store_db_number(sqlite3 *db, const char *sql, int64_t *value)
 {
-    sqlite3_stmt *st;
-    int64_t value = -1;
+    sqlite3_stmt *st = NULL;
+    int rv = sqlite3_prepare_v2(db, sql, -1, &st, NULL);
 
-    if (sqlite3_prepare_v2(db, sql, -1, &st, NULL) == SQLITE_OK &&
-        sqlite3_step(st) == SQLITE_ROW) {
-        value = sqlite3_column_int64(st, 0);
-    }
+    rv = rv == SQLITE_OK ? sqlite3_step(st) : rv;
+    *value = rv == SQLITE_ROW ? sqlite3_column_int64(st, 0) : -1;
     sqlite3_finalize(st);
-    return value;
+    return rv == SQLITE_ROW || rv == SQLITE_DONE ? SQLITE_OK
+                                                 : sqlite_cause(db, rv);
 }
 
 int store_db_set_number(struct store_db *s, const char *key, uint64_t value)
@@ -24,10 +24,10 @@ int store_db_set_number(struct store_db *s, const char *key, uint64_t value)
     return sqlite3_reset(s->node);
 }
 
-int64_t store_db_get_number(struct store_db *s, const char *key)
+int store_db_get_number(struct store_db *s, const char *key, int64_t *value)
 {
     char sql[96];
 
     snprintf(sql, sizeof sql, "SELECT value FROM node WHERE key = '%s'", key);
-    return store_db_number(s->db, sql);
+    return store_db_number(s->db, sql, value);
 }

@@ -19,6 +19,7 @@
 #include "consensus/store/reserve.h"
 #include "consensus/store/starts.h"
 #include "consensus/store/store_db.h"
+#include "integrity/sqlite_check.h"
 
 #define CACHE_SIZE "PRAGMA cache_size = -1024;"
 
@@ -51,7 +52,8 @@ static int make_folder(const char *folder, char *why, size_t why_size)
 int store_db_error(struct store_db *s, const char *path, int rv, char *why,
                    size_t why_size)
 {
-    switch (rv & 0xff) {
+    rv = s->db != NULL ? sqlite_cause(s->db, rv) : rv;
+    switch (rv) {
     case SQLITE_BUSY:
     case SQLITE_LOCKED:
         snprintf(why, why_size,
@@ -79,8 +81,8 @@ int store_db_error(struct store_db *s, const char *path, int rv, char *why,
         return ERR_FULL;
     default:
         snprintf(why, why_size, "cannot use %s: %s", path,
-                 sqlite3_errcode(s->db) == SQLITE_OK ? sqlite3_errstr(rv)
-                                                     : sqlite3_errmsg(s->db));
+                 (sqlite3_errcode(s->db) & 0xff) != rv ? sqlite3_errstr(rv)
+                                                       : sqlite3_errmsg(s->db));
         return ERR_IO;
     }
 }
@@ -117,13 +119,18 @@ static int check_format(struct store_db *s, const char *path, bool *fresh,
                         char *why, size_t why_size)
 {
     const int newest = STORE_USER_VERSION_RING + STORE_USER_VERSION_CORRUPT;
-    int64_t application = store_db_number(s->db, "PRAGMA application_id");
-    int64_t version = store_db_number(s->db, "PRAGMA user_version");
-    int64_t things =
-        store_db_number(s->db, "SELECT count(*) FROM sqlite_schema");
+    int64_t application = 0, version = 0, things = 0;
+    int rv = store_db_number(s->db, "PRAGMA application_id", &application);
 
-    if (things < 0) {
-        return store_db_error(s, path, sqlite3_errcode(s->db), why, why_size);
+    if (rv == SQLITE_OK) {
+        rv = store_db_number(s->db, "PRAGMA user_version", &version);
+    }
+    if (rv == SQLITE_OK) {
+        rv = store_db_number(s->db, "SELECT count(*) FROM sqlite_schema",
+                             &things);
+    }
+    if (rv != SQLITE_OK) {
+        return store_db_error(s, path, rv, why, why_size);
     }
     *fresh = application == 0 && version == 0 && things == 0;
     if (*fresh) {
@@ -238,82 +245,6 @@ static int create(struct store_db *s, const struct store_options *o)
     return rv == SQLITE_OK ? run(s->db, "COMMIT") : rv;
 }
 
-static int read_node_row(struct store_identity *id, sqlite3_stmt *st)
-{
-    const char *key = (const char *)sqlite3_column_text(st, 0);
-    const void *value = sqlite3_column_blob(st, 1);
-    size_t len = (size_t)sqlite3_column_bytes(st, 1);
-    uint64_t n = (uint64_t)sqlite3_column_int64(st, 1);
-
-    if (key == NULL || value == NULL) {
-        return len == 0 && key != NULL ? SQLITE_OK : SQLITE_CORRUPT;
-    }
-    if (strcmp(key, "store") == 0 && len == sizeof id->store.b) {
-        memcpy(id->store.b, value, len);
-    } else if (strcmp(key, "cluster") == 0 && len == sizeof id->cluster.b) {
-        memcpy(id->cluster.b, value, len);
-    } else if (strcmp(key, "opened") == 0 && len <= sizeof id->opened) {
-        memcpy(id->opened, value, len);
-        id->n_opened = (unsigned)(len / sizeof id->opened[0]);
-    } else if (strcmp(key, "joined") == 0) {
-        id->joined = n != 0;
-    } else if (strcmp(key, "starts") == 0) {
-        id->starts = n;
-    } else if (strcmp(key, "node_id") == 0) {
-        id->node_id = n;
-    } else if (strcmp(key, "shards") == 0) {
-        id->shards = (uint32_t)n;
-    } else if (strcmp(key, "members") == 0 && len < sizeof id->members) {
-        memcpy(id->members, value, len);
-        id->members[len] = '\0';
-    } else if (strcmp(key, "repair_term") == 0) {
-        id->repair_term = n;
-    } else if (strcmp(key, "corruption") == 0 && len < sizeof id->corruption) {
-        memcpy(id->corruption, value, len);
-    }
-    return SQLITE_OK;
-}
-
-static int read_identity(struct store_db *s)
-{
-    sqlite3_stmt *st = NULL;
-    int rv =
-        sqlite3_prepare_v2(s->db, "SELECT key, value FROM node", -1, &st, NULL);
-
-    while (rv == SQLITE_OK && (rv = sqlite3_step(st)) == SQLITE_ROW) {
-        rv = read_node_row(&s->identity, st);
-    }
-    sqlite3_finalize(st);
-    if (rv == SQLITE_DONE && uuid_is_none(&s->identity.store)) {
-        return SQLITE_CORRUPT;
-    }
-    return rv == SQLITE_DONE ? SQLITE_OK : rv;
-}
-
-static int read_peers(struct store_db *s)
-{
-    sqlite3_stmt *st = NULL;
-    int rv = sqlite3_prepare_v2(
-        s->db, "SELECT node_id, store, starts FROM peers", -1, &st, NULL);
-
-    while (rv == SQLITE_OK && (rv = sqlite3_step(st)) == SQLITE_ROW) {
-        struct store_peer *peer;
-        s->peers = must_grow(s->peers, (s->n_peers + 1) * sizeof *peer);
-        peer = &s->peers[s->n_peers];
-        if (sqlite3_column_bytes(st, 1) != sizeof peer->store.b) {
-            rv = SQLITE_CORRUPT;
-            break;
-        }
-        peer->node_id = (uint64_t)sqlite3_column_int64(st, 0);
-        memcpy(peer->store.b, sqlite3_column_blob(st, 1), sizeof peer->store.b);
-        peer->starts = (uint64_t)sqlite3_column_int64(st, 2);
-        s->n_peers++;
-        rv = SQLITE_OK;
-    }
-    sqlite3_finalize(st);
-    return rv == SQLITE_DONE ? SQLITE_OK : rv;
-}
-
 /* The flags of this start against those of the first one. */
 static int check_identity(const struct store_db *s,
                           const struct store_options *o, const char *path,
@@ -372,29 +303,12 @@ static int count_start(struct store_db *s)
     return rv == SQLITE_OK ? run(s->db, "COMMIT") : rv;
 }
 
-static int verify(struct store_db *s, const char *folder, bool fresh, char *why,
-                  size_t why_size)
-{
-    int64_t commits = store_db_get_number(s, "commits");
-    int rv = mark_open(&s->mark, folder, &s->identity);
-
-    if (rv != SQLITE_OK) {
-        char path[PATH_MAX + 16];
-        snprintf(path, sizeof path, "%s/store.mark", folder);
-        return store_db_error(s, path, rv, why, why_size);
-    }
-    s->commits = commits < 0 ? 0 : (uint64_t)commits;
-    s->has_checksums =
-        store_db_get_number(s, "checked") == (int64_t)s->identity.starts;
-    return fresh ? 0 : store_db_verify(s, folder, why, why_size);
-}
-
 /* Makes a verified store ready for this start. Returns an SQLite code. */
 static int begin_start(struct store_db *s)
 {
     struct mark_limits limits = {.shards = s->shards};
     int rv = store_db_end_ring(s);
-    int64_t term;
+    int64_t term = 0;
 
     ring_close(&s->ring);
     sqlite3_db_config(s->db, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 0, NULL);
@@ -404,9 +318,11 @@ static int begin_start(struct store_db *s)
     if (rv == SQLITE_OK) {
         rv = count_start(s);
     }
-    term = store_db_number(s->db, "SELECT max(term) FROM meta");
-    if (rv != SQLITE_OK || term < 0) {
-        return rv != SQLITE_OK ? rv : SQLITE_IOERR;
+    if (rv == SQLITE_OK) {
+        rv = store_db_number(s->db, "SELECT max(term) FROM meta", &term);
+    }
+    if (rv != SQLITE_OK) {
+        return rv;
     }
     /* Until the repair, the lost terms may be above those in the table. */
     limits.term = (uint64_t)term + MARK_TERM_HEADROOM;
@@ -417,13 +333,25 @@ static int begin_start(struct store_db *s)
     return mark_set_limits(&s->mark, &limits);
 }
 
-static int open_file(struct store_db *s, const struct store_options *o,
-                     const char *path, char *why, size_t why_size)
+/* A corrupt table is left to the verification, which salvages it. */
+static int find_next_row(struct store_db *s)
 {
-    bool fresh = false;
-    int rv = sqlite3_open_v2(
-        path, &s->db,
-        SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX, NULL);
+    int64_t row;
+    int rv =
+        store_db_number(s->db, "SELECT ifnull(max(id), 0) + 1 FROM log", &row);
+
+    s->next_row = row;
+    return rv == SQLITE_CORRUPT ? SQLITE_OK : rv;
+}
+
+/* Creates the store if there is none, unless `o` is NULL. */
+static int connect_file(struct store_db *s, const struct store_options *o,
+                        const char *path, bool *fresh, char *why,
+                        size_t why_size)
+{
+    int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX |
+                (o != NULL ? SQLITE_OPEN_CREATE : 0);
+    int rv = sqlite3_open_v2(path, &s->db, flags, NULL);
 
     if (rv == SQLITE_OK) {
         rv = configure(s);
@@ -431,34 +359,53 @@ static int open_file(struct store_db *s, const struct store_options *o,
     if (rv != SQLITE_OK) {
         return store_db_error(s, path, rv, why, why_size);
     }
-    rv = check_format(s, path, &fresh, why, why_size);
+    rv = check_format(s, path, fresh, why, why_size);
     if (rv != 0) {
         return rv;
     }
-    s->shards = o->shards;
     s->first = must_alloc(SHARDS_MAX * sizeof *s->first);
     s->next_row = 1;
-    if (!fresh) {
-        s->next_row =
-            store_db_number(s->db, "SELECT ifnull(max(id), 0) + 1 FROM log");
-    }
-    rv = fresh ? create(s, o) : prepare(s);
+    rv = !*fresh ? prepare(s) : o != NULL ? create(s, o) : SQLITE_NOTADB;
     if (rv == SQLITE_OK) {
-        rv = read_identity(s);
+        rv = find_next_row(s);
     }
     if (rv == SQLITE_OK) {
-        rv = read_peers(s);
+        rv = store_db_read_identity(s);
     }
-    if (rv == SQLITE_OK) {
+    s->shards = s->identity.shards;
+    return rv == SQLITE_OK ? 0 : store_db_error(s, path, rv, why, why_size);
+}
+
+int store_db_inspect(struct store_db *s, const char *path, char *why,
+                     size_t why_size)
+{
+    bool fresh = false;
+
+    return connect_file(s, NULL, path, &fresh, why, why_size);
+}
+
+static int open_file(struct store_db *s, const struct store_options *o,
+                     const char *path, char *why, size_t why_size)
+{
+    bool fresh = false;
+    int rv = connect_file(s, o, path, &fresh, why, why_size);
+
+    if (rv == 0) {
         rv = check_identity(s, o, path, why, why_size);
-        if (rv == 0) {
-            rv = verify(s, o->folder, fresh, why, why_size);
-        }
-        if (rv != 0) {
-            return rv;
-        }
-        rv = begin_start(s);
     }
+    if (rv == 0) {
+        rv = store_db_reinstate(s, o->folder, why, why_size);
+    }
+    if (rv == 0) {
+        rv = store_db_read_mark(s, o->folder, why, why_size);
+    }
+    if (rv == 0 && !fresh) {
+        rv = store_db_verify(s, o->folder, why, why_size);
+    }
+    if (rv != 0) {
+        return rv;
+    }
+    rv = begin_start(s);
     return rv == SQLITE_OK ? 0 : store_db_error(s, path, rv, why, why_size);
 }
 
@@ -480,12 +427,11 @@ int store_db_open(struct store_db *s, const struct store_options *options,
     }
     rv = store_db_finish_salvage(options->folder);
     if (rv != 0) {
-        snprintf(why, why_size, "cannot replace the corrupt %s: %s", path,
-                 err_str(rv));
+        snprintf(why, why_size, "cannot use %s: %s", path, err_str(rv));
         return rv;
     }
     rv = open_file(s, options, path, why, why_size);
-    if (rv == -EAGAIN) { /* The store was corrupt and has been rebuilt. */
+    if (rv == -EAGAIN) { /* The files have been replaced. */
         store_db_close(s);
         rv = open_file(s, options, path, why, why_size);
     }

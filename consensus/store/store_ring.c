@@ -202,12 +202,21 @@ static int read_piece(const struct ring *r, struct piece_of_ring *p,
                       uint64_t block)
 {
     uint64_t left = r->shape.blocks - block % r->shape.blocks;
-    ssize_t n;
+    size_t have = 0;
 
     p->first = block;
     p->n = left < r->shape.record_blocks ? left : r->shape.record_blocks;
-    n = pread(r->fd, p->bytes, p->n * RING_BLOCK, place_of(r, block));
-    return n == (ssize_t)(p->n * RING_BLOCK) ? SQLITE_OK : SQLITE_IOERR;
+    /* A read also stops short before a bad sector. Only the next read tells
+     * that from a truncated file. */
+    while (have < p->n * RING_BLOCK) {
+        ssize_t n = pread(r->fd, p->bytes + have, p->n * RING_BLOCK - have,
+                          place_of(r, block) + (off_t)have);
+        if (n <= 0) {
+            return n < 0 ? SQLITE_IOERR : SQLITE_CORRUPT;
+        }
+        have += (size_t)n;
+    }
+    return SQLITE_OK;
 }
 
 /* Returns the length of the record at `block` if the piece has all of it. */

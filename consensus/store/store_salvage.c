@@ -4,7 +4,8 @@
  * log. It also records a repair term, which keeps the node from voting until a
  * leader has sent it the rest (consensus/event/repair.c).
  *
- *   1. Build store.db.new and sync it.
+ *   1. Build store.db.new and check it. A check that rejects every store
+ *      thus changes nothing.
  *   2. Link the corrupt files into the directory corrupt-TIME.
  *   3. Rename store.db.new to store.db.salvaged. This is the commit point.
  *   4. Remove store.db-wal and store.ring.
@@ -12,7 +13,10 @@
  *
  * After a crash before step 3 the next start finds the corruption again. After
  * a later crash it repeats steps 4 and 5. A file named store.db exists at all
- * times, because a node that finds none concludes that it is new. */
+ * times, because a node that finds none concludes that it is new.
+ *
+ * A rebuilt store is not rebuilt again before it has started, so failing starts
+ * save the files at most once. */
 #include <errno.h>
 #include <limits.h>
 #include <stdio.h>
@@ -23,6 +27,7 @@
 #include "base/err.h"
 #include "base/new_file.h"
 #include "base/out_of_memory.h"
+#include "base/probe.h"
 #include "consensus/store/store_db.h"
 
 #define PATH_BYTES (PATH_MAX + 96)
@@ -86,17 +91,23 @@ static uint64_t repair_term(const struct store_db *old)
                : limits->term + 1;
 }
 
+/* Peers refuse a store whose start count has gone back. */
+static uint64_t latest_start(const struct store_db *s)
+{
+    return s->mark.limits.starts != 0 ? s->mark.limits.starts
+                                      : s->identity.starts;
+}
+
 static int set_identity(struct store_db *to, const struct store_db *old,
                         const char *description)
 {
-    /* Peers refuse a store whose start count has gone back. */
-    uint64_t starts = old->mark.limits.starts != 0 ? old->mark.limits.starts
-                                                   : old->identity.starts;
+    uint64_t starts = latest_start(old);
     const struct {
         const char *key;
         uint64_t value;
     } numbers[] = {{"starts", starts},
                    {"checked", starts},
+                   {"rebuilt", starts},
                    {"commits", old->mark.found[MARK_COMMITS]},
                    {"joined", 1}, /* A shard may be empty now. */
                    {"repair_term", repair_term(old)}};
@@ -153,6 +164,9 @@ static int build(const char *path, const struct store_db *old,
     if (rv == SQLITE_OK) {
         rv = fill(to, old, groups, description);
     }
+    if (rv == SQLITE_OK) {
+        rv = store_db_quick_check(to->db);
+    }
     store_db_close(to);
     free(to);
     if (rv != SQLITE_OK) {
@@ -164,24 +178,38 @@ static int build(const char *path, const struct store_db *old,
 /* ---- exchanging the files ------------------------------------------------ */
 
 /* Finds a name for the corrupt files that is not in use. */
-static void choose_name(const char *folder, char name[NAME_BYTES])
+static int choose_name(const char *folder, char name[NAME_BYTES])
 {
     char path[PATH_BYTES];
     time_t now = time(NULL);
     struct tm utc;
+    int rv;
 
     do {
-        strftime(name, NAME_BYTES, "corrupt-%Y%m%dT%H%M%SZ",
+        strftime(name, NAME_BYTES, STORE_SAVED_PREFIX "%Y%m%dT%H%M%SZ",
                  gmtime_r(&now, &utc));
         snprintf(path, sizeof path, "%s/%s", folder, name);
         now++;
-    } while (access(path, F_OK) == 0);
+    } while ((rv = probe_path(path)) == 0);
+    return rv == ERR_NOT_FOUND ? 0 : rv;
+}
+
+/* store.db is linked last, so a directory that has it is complete. */
+static const char *const files[] = {"store.db-wal", "store.ring", "store.db"};
+
+void store_db_remove_saved(const char *directory)
+{
+    char path[PATH_BYTES];
+
+    for (size_t i = sizeof files / sizeof *files; i > 0; i--) {
+        snprintf(path, sizeof path, "%s/%s", directory, files[i - 1]);
+        unlink(path);
+    }
+    rmdir(directory);
 }
 
 static int save_files(const char *folder, const char *name)
 {
-    static const char *const files[] = {"store.db-wal", "store.ring",
-                                        "store.db"};
     char from[PATH_BYTES], to[PATH_BYTES];
     int rv;
 
@@ -215,8 +243,9 @@ int store_db_finish_salvage(const char *folder)
 
     snprintf(ready, sizeof ready, "%s/store.db" STORE_SALVAGED, folder);
     snprintf(path, sizeof path, "%s/store.db", folder);
-    if (access(ready, F_OK) != 0) {
-        return 0;
+    rv = probe_path(ready);
+    if (rv != 0) {
+        return rv == ERR_NOT_FOUND ? 0 : rv;
     }
     rv = remove_file(folder, "store.db-wal");
     if (rv == 0) {
@@ -225,29 +254,49 @@ int store_db_finish_salvage(const char *folder)
     return rv == 0 ? rename_file(ready, path) : rv;
 }
 
+/* Steps 2 to 5. Until the commit point, the saved files are only second names
+ * of the files in place. */
+static int exchange(const char *folder, const char *built, const char *name)
+{
+    char ready[PATH_BYTES], saved[PATH_BYTES];
+    int rv = save_files(folder, name);
+
+    snprintf(ready, sizeof ready, "%s/store.db" STORE_SALVAGED, folder);
+    if (rv == 0) {
+        rv = rename_file(built, ready);
+    }
+    if (rv != 0 && probe_path(ready) == ERR_NOT_FOUND) {
+        snprintf(saved, sizeof saved, "%s/%s", folder, name);
+        store_db_remove_saved(saved);
+        unlink(built);
+    }
+    return rv == 0 ? store_db_finish_salvage(folder) : rv;
+}
+
 int store_db_salvage(struct store_db *s, const char *folder,
                      const struct store_group *groups, char *why,
                      size_t why_size)
 {
-    char built[PATH_BYTES], ready[PATH_BYTES], name[NAME_BYTES];
+    char built[PATH_BYTES], name[NAME_BYTES];
     char description[STORE_CORRUPTION_MAX];
-    int code, rv;
+    int64_t rebuilt;
+    int code = store_db_get_number(s, "rebuilt", &rebuilt);
+    int rv = choose_name(folder, name);
 
-    choose_name(folder, name);
+    if (code == SQLITE_OK && rebuilt == (int64_t)latest_start(s)) {
+        code = SQLITE_CORRUPT;
+    }
     snprintf(description, sizeof description,
              "%.120s; the files were saved in %s", why, name);
     snprintf(built, sizeof built, "%s/store.db.new", folder);
-    snprintf(ready, sizeof ready, "%s/store.db" STORE_SALVAGED, folder);
-    code = build(built, s, groups, description) & 0xff;
-    rv = code == SQLITE_OK ? 0 : code == SQLITE_FULL ? ERR_FULL : ERR_IO;
-    if (rv == 0) {
-        rv = save_files(folder, name);
+    if (rv == 0 && code == SQLITE_OK) {
+        code = build(built, s, groups, description) & 0xff;
+    }
+    if (code != SQLITE_OK) {
+        rv = code == SQLITE_FULL ? ERR_FULL : ERR_IO;
     }
     if (rv == 0) {
-        rv = rename_file(built, ready);
-    }
-    if (rv == 0) {
-        rv = store_db_finish_salvage(folder);
+        rv = exchange(folder, built, name);
     }
     if (rv != 0) {
         snprintf(why, why_size,

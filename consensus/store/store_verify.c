@@ -10,14 +10,17 @@
  * - store.ring lacks a record that is known to have been synced.
  *
  * The check writes nothing to a corrupt store, so that its files can be kept as
- * they were found. */
+ * they were found. A failed read or allocation is not corruption: the start
+ * fails, and the files stay in place. */
 #include <errno.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdio.h>
 
 #include "base/err.h"
 #include "base/out_of_memory.h"
 #include "consensus/store/store_checksum.h"
+#include "integrity/sqlite_check.h"
 
 static bool has_lost_transactions(const struct store_db *s)
 {
@@ -26,35 +29,62 @@ static bool has_lost_transactions(const struct store_db *s)
             s->mark.found[MARK_COMMITS] > s->commits);
 }
 
-/* Returns SQLITE_OK, SQLITE_CORRUPT, or the error that prevented the check.
- * The table-valued form pragma_quick_check(1) is not portable: SQLite 3.46
+/* The table-valued form pragma_quick_check(1) is not portable: SQLite 3.46
  * takes its argument for the name of a table. */
-static int quick_check(sqlite3 *db)
+int store_db_quick_check(sqlite3 *db)
 {
-    sqlite3_stmt *st = NULL;
-    int rv = sqlite3_prepare_v2(db, "PRAGMA quick_check(1)", -1, &st, NULL);
+    char why[128];
 
-    if (rv == SQLITE_OK && (rv = sqlite3_step(st)) == SQLITE_ROW) {
-        const char *result = (const char *)sqlite3_column_text(st, 0);
-        rv = result == NULL              ? SQLITE_NOMEM
-             : strcmp(result, "ok") == 0 ? SQLITE_OK
-                                         : SQLITE_CORRUPT;
+    return sqlite_check(db, "PRAGMA quick_check(1)", why, sizeof why);
+}
+
+static int cannot_check(const char *folder, const char *file, int code,
+                        char *why, size_t size)
+{
+    snprintf(why, size,
+             "cannot check %s/%s: %s. Nothing was changed. Check the disk and "
+             "the free memory, then start the node again",
+             folder, file, sqlite3_errstr(code));
+    return code == SQLITE_NOMEM ? -ENOMEM : ERR_IO;
+}
+
+int store_db_read_mark(struct store_db *s, const char *folder, char *why,
+                       size_t why_size)
+{
+    int64_t commits, checked = -1;
+    int rv = mark_open(&s->mark, folder, &s->identity);
+
+    if (rv != SQLITE_OK) {
+        char path[PATH_MAX + 16];
+        snprintf(path, sizeof path, "%s/store.mark", folder);
+        return store_db_error(s, path, rv, why, why_size);
     }
-    sqlite3_finalize(st);
-    return rv & 0xff;
+    rv = store_db_get_number(s, "commits", &commits);
+    if (rv == SQLITE_OK) {
+        rv = store_db_get_number(s, "checked", &checked);
+    }
+    s->commits = commits < 0 ? 0 : (uint64_t)commits;
+    s->has_checksums = checked == (int64_t)s->identity.starts;
+    return rv == SQLITE_OK ? 0 : store_db_error(s, folder, rv, why, why_size);
 }
 
 /* Opens the ring and limits it to the records that can be replayed. */
 static int verify_ring(struct store_db *s, const char *folder, char *found,
                        size_t size)
 {
-    int64_t kept = store_db_get_number(s, "ring");
-    uint64_t blocks = (uint64_t)store_db_get_number(s, "ring_blocks");
-    struct ring_shape shape =
-        s->ring_is_fixed ? RING_SHAPE_FORMAT_3 : RING_SHAPE(blocks);
+    int64_t kept, blocks = -1;
+    struct ring_shape shape;
     uint64_t bad_block;
-    int rv;
+    int rv = store_db_get_number(s, "ring", &kept);
 
+    if (rv == SQLITE_OK) {
+        rv = store_db_get_number(s, "ring_blocks", &blocks);
+    }
+    if (rv != SQLITE_OK) {
+        return cannot_check(folder, "store.db", rv, found, size);
+    }
+    shape =
+        s->ring_is_fixed ? RING_SHAPE_FORMAT_3 : RING_SHAPE((uint64_t)blocks);
     if (kept < 0 || shape.blocks < RING_BLOCKS_MIN ||
         shape.blocks > RING_BLOCKS_MAX) {
         snprintf(found, size, "store.db has lost its position in store.ring");
@@ -72,10 +102,12 @@ static int verify_ring(struct store_db *s, const char *folder, char *found,
     if (rv == SQLITE_OK) {
         return 0;
     }
+    if (rv != SQLITE_CORRUPT) {
+        return cannot_check(folder, "store.ring", rv, found, size);
+    }
     snprintf(found, size,
-             "the record at offset %" PRIu64 " of store.ring is %s",
-             bad_block % shape.blocks * RING_BLOCK,
-             rv == SQLITE_CORRUPT ? "invalid" : "unreadable");
+             "the record at offset %" PRIu64 " of store.ring is invalid",
+             bad_block % shape.blocks * RING_BLOCK);
     return ERR_CORRUPT;
 }
 
@@ -85,15 +117,15 @@ static int verify_log(struct store_db *s, const char *folder,
                       struct store_group *groups, char *found, size_t size)
 {
     char unreadable[256];
-    int rv = ERR_CORRUPT, loaded, code = quick_check(s->db);
+    int rv = ERR_CORRUPT, loaded, code = store_db_quick_check(s->db);
 
     if (code != SQLITE_OK && code != SQLITE_CORRUPT) {
-        return store_db_error(s, folder, code, found, size);
+        return cannot_check(folder, "store.db", code, found, size);
     }
     if (has_lost_transactions(s)) {
         snprintf(found, size, "store.db has lost its latest transactions");
     } else if (code == SQLITE_CORRUPT) {
-        snprintf(found, size, "store.db fails SQLite's integrity check");
+        snprintf(found, size, "store.db fails PRAGMA quick_check");
     } else {
         rv = s->ring_counts ? verify_ring(s, folder, found, size) : 0;
     }
@@ -125,6 +157,24 @@ static int write_checksums(struct store_db *s, const struct store_group *groups)
                            : rv;
 }
 
+static void free_groups(const struct store_db *s, struct store_group *groups)
+{
+    for (uint32_t i = 0; i < s->shards; i++) {
+        store_group_free(&groups[i]);
+    }
+    free(groups);
+}
+
+int store_db_check(struct store_db *s, const char *folder, char *why,
+                   size_t why_size)
+{
+    struct store_group *groups = must_alloc(s->shards * sizeof *groups);
+    int rv = verify_log(s, folder, groups, why, why_size);
+
+    free_groups(s, groups);
+    return rv;
+}
+
 int store_db_verify(struct store_db *s, const char *folder, char *why,
                     size_t why_size)
 {
@@ -138,9 +188,6 @@ int store_db_verify(struct store_db *s, const char *folder, char *why,
         rv = write_checksums(s, groups);
         rv = rv == SQLITE_OK ? 0 : store_db_error(s, folder, rv, why, why_size);
     }
-    for (uint32_t i = 0; i < s->shards; i++) {
-        store_group_free(&groups[i]);
-    }
-    free(groups);
+    free_groups(s, groups);
     return rv;
 }
