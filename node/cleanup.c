@@ -4,7 +4,6 @@
  * names what is no database. */
 #include "node/cleanup.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -14,8 +13,11 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "base/probe.h"
 #include "node/catalog/folder_walk.h"
+#include "node/catalog/kept_list.h"
 #include "node/copy/member_file.h"
+#include "node/copy/member_record.h"
 #include "node/copy/socket_path.h"
 #include "node/node.h"
 #include "vfs/file/image/image.h"
@@ -23,24 +25,25 @@
 #include "vfs/shared/marker.h"
 #include "vfs/shared/path.h"
 
-#define MEMBER ".member"
 #define MARKER "-marmot"
-#define LINE_BYTES (PATH_MAX + DB_NAME_MAX + 16)
 
 struct found {
+    const struct options *options;
+    int error; /* A visitor has failed to add a path. */
     char **paths;
     unsigned n, room;
 };
 
 /* ---- which files --------------------------------------------------------- */
 
-static bool has_marker(const char *path)
+static bool may_have_marker(const char *path)
 {
     char marker[2 * PATH_MAX + 16];
     struct stat st;
 
     snprintf(marker, sizeof marker, "%s" MARKER, path);
-    return lstat(marker, &st) == 0 && marker_is_valid(marker, &st);
+    return lstat(marker, &st) == 0 ? marker_is_valid(marker, &st)
+                                   : probe_error(errno) != ERR_NOT_FOUND;
 }
 
 /* Each once, and none of which nothing is left. */
@@ -49,7 +52,10 @@ static int add(struct found *f, const char *path)
     char *real = path_resolve(path);
     char **more = f->paths;
 
-    if (real != NULL && access(real, F_OK) != 0 && !has_marker(real)) {
+    if (real == NULL) {
+        return -ENOMEM;
+    }
+    if (probe_path(real) == ERR_NOT_FOUND && !may_have_marker(real)) {
         free(real);
         real = NULL;
     }
@@ -92,124 +98,84 @@ static int add_named(struct found *f, const struct options *o, const char *path)
     if (rv != 0) {
         return refuse(path, err_str(rv));
     }
-    if (kind == FILE_NOT_SQLITE && !has_marker(path)) {
+    if (kind == FILE_NOT_SQLITE && !may_have_marker(path)) {
         return refuse(path, "this is not an SQLite database");
     }
-    if (kind == FILE_MISSING && !has_marker(path) && access(store, F_OK) != 0) {
+    if (kind == FILE_MISSING && !may_have_marker(path) &&
+        probe_path(store) == ERR_NOT_FOUND) {
         return refuse(
             path, "the file does not exist, and no node has used this path");
     }
     return add(f, path);
 }
 
-/* The paths behind `word` in a file of this node. */
-static int add_lines(struct found *f, const char *file, const char *word)
+static int add_member(void *arg, const char *name)
 {
-    char line[LINE_BYTES];
-    FILE *in = fopen(file, "re");
-    int rv = 0;
+    struct found *f = arg;
+    struct member_record r;
+    char why[TEXT_MAX];
+    int rv =
+        member_record_read(f->options->raft_path, name, &r, why, sizeof why);
 
-    while (in != NULL && rv == 0 && fgets(line, sizeof line, in) != NULL) {
-        const char *space = strchr(line, ' ');
-        line[strcspn(line, "\n")] = '\0';
-        if (space != NULL && strncmp(line, word, strlen(word)) == 0) {
-            rv = add(f, space + 1);
-        }
+    if (rv != 0 && rv != ERR_NOT_FOUND) {
+        f->error = refuse(f->options->raft_path, why);
     }
-    if (in != NULL) {
-        fclose(in);
-    }
-    return rv;
+    return r.path[0] == '\0' ? 0 : add(f, r.path);
 }
 
-static bool ends_with(const char *name, const char *suffix)
+static void add_attached(void *arg, const char *name, const char *path)
 {
-    size_t len = strlen(name), end = strlen(suffix);
+    struct found *f = arg;
 
-    return len > end && strcmp(name + len - end, suffix) == 0;
-}
-
-/* Calls back for each name in `folder` that ends so; 0 or what stopped it. */
-static int each(const char *folder, const char *suffix,
-                int (*visit)(void *arg, const char *path, const char *name),
-                void *arg)
-{
-    char path[2 * PATH_MAX], name[NAME_MAX + 1];
-    DIR *dir = opendir(folder);
-    const struct dirent *e;
-    int rv = 0;
-
-    while (dir != NULL && rv == 0 && (e = readdir(dir)) != NULL) {
-        if (ends_with(e->d_name, suffix)) {
-            snprintf(path, sizeof path, "%s/%s", folder, e->d_name);
-            snprintf(name, sizeof name, "%.*s",
-                     (int)(strlen(e->d_name) - strlen(suffix)), e->d_name);
-            rv = visit(arg, path, name);
-        }
-    }
-    if (dir != NULL) {
-        closedir(dir);
-    }
-    return rv;
-}
-
-static int add_member(void *arg, const char *path, const char *name)
-{
     (void)name;
-    return add_lines(arg, path, "path ");
+    f->error = f->error != 0 ? f->error : add(f, path);
 }
 
 /* In a -db-dir: one that no application has made yet has nothing else. */
-static int add_marked(void *arg, const char *path, const char *name)
+static bool add_marked(void *arg, const char *file)
 {
+    struct found *f = arg;
+    int len = (int)strlen(file) - (int)strlen(MARKER);
     char database[2 * PATH_MAX];
 
-    (void)name;
-    snprintf(database, sizeof database, "%.*s",
-             (int)(strlen(path) - strlen(MARKER)), path);
-    return has_marker(database) ? add(arg, database) : 0;
+    if (f->error == 0 && len > 0 && strcmp(file + len, MARKER) == 0) {
+        snprintf(database, sizeof database, "%s/%.*s", f->options->db_dir, len,
+                 file);
+        f->error = may_have_marker(database) ? add(f, database) : 0;
+    }
+    return f->error == 0;
 }
 
-struct below {
-    struct found *found;
-    const char *dir;
-    int rv;
-};
-
-static bool add_below(void *arg, const char *file)
+static int add_unnamed(struct found *f, const struct options *o)
 {
-    struct below *b = arg;
-    char path[2 * PATH_MAX];
+    char why[TEXT_MAX];
+    int rv = member_record_each(o->raft_path, add_member, f);
 
-    if (ends_with(file, MARKER)) {
-        snprintf(path, sizeof path, "%s/%s", b->dir, file);
-        b->rv = add_marked(b->found, path, file);
+    if (rv != 0) {
+        return refuse(o->raft_path, err_str(rv));
     }
-    return b->rv == 0;
+    rv = kept_read(o->raft_path, add_attached, f);
+    if (kept_explain(rv, o->raft_path, why, sizeof why) != 0) {
+        return refuse(o->raft_path, why);
+    }
+    if (o->db_dir[0] != '\0') {
+        rv = folder_walk_top(o, add_marked, f);
+    }
+    if (rv == 0 && o->db_subdirs) {
+        rv = folder_walk_below(o, add_marked, f);
+    }
+    return rv == 0 || rv == -ENOENT ? f->error : refuse(o->db_dir, err_str(rv));
 }
 
 static int find_all(const struct options *o, struct found *f)
 {
-    char list[PATH_MAX + 16];
     int rv = 0;
 
     for (unsigned i = 0; rv == 0 && !o->default_path && i < o->n_dbs; i++) {
         rv = add_named(f, o, o->dbs[i].path);
     }
     if (rv == 0) {
-        rv = each(o->raft_path, MEMBER, add_member, f);
-    }
-    if (rv == 0) {
-        snprintf(list, sizeof list, "%s/databases", o->raft_path);
-        rv = add_lines(f, list, "");
-    }
-    if (rv == 0 && o->db_dir[0] != '\0') {
-        rv = each(o->db_dir, MARKER, add_marked, f);
-    }
-    if (rv == 0 && o->db_subdirs) {
-        struct below b = {f, o->db_dir, 0};
-        folder_walk_below(o, add_below, &b);
-        rv = b.rv;
+        rv = add_unnamed(f, o);
     }
     if (rv == 0 && f->n == 0 && o->default_path) {
         rv = add_named(f, o, o->dbs[0].path);
@@ -246,7 +212,11 @@ static int make_plain(const char *database)
     }
     close(fd);
     rv = file_classify(database, &kind, &page_size);
-    if (rv == 0 && kind == FILE_WAL) {
+    if (rv != 0) {
+        log_error("cleanup", "path=%s why=\"%s\"", database, err_str(rv));
+        return -1;
+    }
+    if (kind == FILE_WAL) {
         rv = apply_open(database, &a);
         if (rv == 0) {
             rv = apply_close(a, true);
@@ -264,9 +234,8 @@ static int make_plain(const char *database)
     return 0;
 }
 
-static int forget_member(void *arg, const char *path, const char *name)
+static int forget_member(void *arg, const char *name)
 {
-    (void)path;
     member_file_forget(arg, name);
     return 0;
 }
@@ -280,7 +249,7 @@ static void remove_store(struct options *o)
         "founding.new",  "store.mark",   "store.db.new",  "store.db.salvaged"};
     char path[PATH_MAX + 32];
 
-    (void)each(o->raft_path, MEMBER, forget_member, o);
+    (void)member_record_each(o->raft_path, forget_member, o);
     for (unsigned i = 0; i < sizeof files / sizeof files[0]; i++) {
         snprintf(path, sizeof path, "%s/%s", o->raft_path, files[i]);
         unlink(path);
@@ -307,7 +276,7 @@ static void forget_folder(const struct options *o)
 int cleanup_run(const struct options *options)
 {
     struct options o = *options;
-    struct found f = {.n = 0};
+    struct found f = {.options = options};
     int rv = find_all(&o, &f);
 
     for (unsigned i = 0; rv == 0 && i < f.n; i++) {

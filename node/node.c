@@ -105,7 +105,9 @@ static int start_all(struct node *n, char *why, size_t size)
         rv = attach_file(n, o->dbs[i].name, o->dbs[i].path, NULL, why, size);
     }
     if (rv == 0) {
-        kept_load(n);
+        rv = kept_explain(kept_load(n), o->raft_path, why, size);
+    }
+    if (rv == 0) {
         file_watch_init(n);
         rv = folder_watch(n, why, size);
     }

@@ -70,9 +70,9 @@ struct tracked;
 /* What the node last saw in the file system (node/copy/control/file_watch.c).
  */
 struct db_files {
-    uint64_t absent_us; /* No file has been at the path since then; or 0. */
-    bool failure_said;  /* A failure to restore the files has been logged. */
-    uint64_t device, inode;    /* of the last session, while none is open */
+    uint64_t absent_us;     /* No file has been at the path since then; or 0. */
+    bool failure_said;      /* A failure to read or restore them was logged. */
+    uint64_t device, inode; /* of the last session, while none is open */
     int64_t size, changed_ns;  /* of the file, as we left it */
     uint64_t names, names_met; /* more than one: hard links */
     uint64_t socket, slot;     /* st_ino */
@@ -83,6 +83,10 @@ struct db_files {
         uint64_t inodes[2]; /* An inode is 0 if no session has met that file. */
         bool moved;         /* One of the files has been replaced since. */
     } sidecars;
+    /* These lines of the member file decide what a drop does, which must not
+     * depend on a read. member_file.c owns them. */
+    struct uuid cluster;
+    uint64_t replaces;
 };
 
 /* The database's dealings with the catalog (node/catalog/). */

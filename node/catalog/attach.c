@@ -125,6 +125,7 @@ static const char *flag_of(const struct node *n, const char *path,
 int attach_file(struct node *n, const char *name, const char *path,
                 struct database **out, char *why, size_t size)
 {
+    struct order pending = {0};
     struct database *db;
     int rv;
 
@@ -142,7 +143,12 @@ int attach_file(struct node *n, const char *name, const char *path,
     database_init(db, &n->env, name, placement_group(name, n->options->shards));
     rv = look_at_file(n, db, path, why, size);
     if (rv == 0) {
-        member_file_look_up(n, db);
+        rv = member_file_look_up(n, db, why, size);
+    }
+    if (rv == 0) {
+        rv = order_load(n, db->name, &pending, why, size);
+    }
+    if (rv == 0) {
         db->group = placement_group(db->name, n->options->shards);
         rv = uuid_is_none(&db->follows) ? allowed_new_file(db->path, why, size)
                                         : 0;
@@ -164,7 +170,9 @@ int attach_file(struct node *n, const char *name, const char *path,
     catalog_add(n, db);
     db->since_start = n->groups == NULL;
     db->flag = flag_of(n, db->path, name);
-    order_load(n, db);
+    if (pending.pages > 0) {
+        order_begin(db, &pending);
+    }
     db_group_meet(n, db);
     if (out != NULL) {
         *out = db;

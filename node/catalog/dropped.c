@@ -70,12 +70,10 @@ static void let_go(struct database *db, enum removal removal, bool again)
 
 /* Before the start, an install over a foreign file was announced, but not made.
  */
-static bool awaits_first_install(const struct node *n,
-                                 const struct database *db)
+static bool awaits_first_install(const struct database *db)
 {
     return !db->copy.record.member && !db->copy.located &&
-           db->copy.fetch.installed_us == 0 &&
-           member_file_was_not_replaced(n->options, db);
+           db->copy.fetch.installed_us == 0 && member_file_was_not_replaced(db);
 }
 
 /* Returns true if this process has served or fetched the file as a copy of the
@@ -88,7 +86,7 @@ static bool has_been_in_use(const struct copy *c)
 
 void dropped_now(struct node *n, struct database *db)
 {
-    bool foreign = !has_its_content(db) || awaits_first_install(n, db);
+    bool foreign = !has_its_content(db) || awaits_first_install(db);
 
     /* A database that has moved can be in use before this log has been read. */
     if (!n->group[db->group].caught_up && !has_been_in_use(&db->copy)) {
@@ -113,9 +111,9 @@ bool dropped_meanwhile(struct node *n, struct database *db)
         !member_file_is_of_cluster(n, db)) {
         return false;
     }
-    let_go(db,
-           member_file_was_not_replaced(n->options, db) ? REMOVAL_DROP_FOREIGN
-                                                        : REMOVAL_DROP,
-           catalog_group(n, db->name) != NULL);
+    let_go(
+        db,
+        member_file_was_not_replaced(db) ? REMOVAL_DROP_FOREIGN : REMOVAL_DROP,
+        catalog_group(n, db->name) != NULL);
     return true;
 }

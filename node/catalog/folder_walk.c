@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 
 #include "base/err.h"
+#include "base/probe.h"
 #include "node/copy/changed.h"
 #include "vfs/file/locked_files.h"
 #include "vfs/shared/db_header.h"
@@ -33,9 +34,12 @@ enum folder_content folder_walk_content(const char *path)
 {
     uint8_t head[SAMPLE_BYTES];
     struct stat st;
-    int got;
+    int got = probe_stat(path, &st);
 
-    if (stat(path, &st) != 0 || (S_ISREG(st.st_mode) && st.st_size == 0)) {
+    if (got != 0 && got != ERR_NOT_FOUND && got != -ELOOP) {
+        return FOLDER_CONTENT_UNREADABLE;
+    }
+    if (got != 0 || (S_ISREG(st.st_mode) && st.st_size == 0)) {
         return FOLDER_CONTENT_NONE;
     }
     if (!S_ISREG(st.st_mode) || st.st_size < SAMPLE_BYTES) {
@@ -79,15 +83,16 @@ int folder_walk_top(const struct options *o, folder_visit *visit, void *arg)
 {
     DIR *dir = opendir(o->db_dir);
     const struct dirent *e;
+    int rv = 0;
 
     if (dir == NULL) {
         return -errno;
     }
-    while ((e = readdir(dir)) != NULL &&
+    while ((e = probe_next_entry(dir, &rv)) != NULL &&
            (is_directory(dir, e) || visit(arg, e->d_name))) {
     }
     closedir(dir);
-    return 0;
+    return rv;
 }
 
 struct walk {
@@ -97,6 +102,7 @@ struct walk {
     char path[PATH_MAX]; /* of the entry that is being visited */
     size_t root_len;     /* of the directory in `path`, with its slash */
     bool ended;
+    int error;
 };
 
 static bool is_same(const struct stat *st, const char *path)
@@ -112,7 +118,8 @@ static bool is_skipped(const struct walk *w, DIR *dir)
     struct stat st;
 
     return fstatat(dirfd(dir), CLAIM_FILE, &st, AT_SYMLINK_NOFOLLOW) == 0 ||
-           fstat(dirfd(dir), &st) != 0 || is_same(&st, w->options->raft_path) ||
+           errno != ENOENT || fstat(dirfd(dir), &st) != 0 ||
+           is_same(&st, w->options->raft_path) ||
            is_same(&st, w->options->changes);
 }
 
@@ -125,10 +132,14 @@ static void descend(struct walk *w, unsigned depth)
     bool skipped;
 
     if (dir == NULL) {
+        if (probe_error(errno) != ERR_NOT_FOUND && errno != EACCES) {
+            w->error = -errno;
+        }
         return;
     }
     skipped = depth > 0 && is_skipped(w, dir);
-    while (!skipped && !w->ended && (e = readdir(dir)) != NULL) {
+    while (!skipped && !w->ended &&
+           (e = probe_next_entry(dir, &w->error)) != NULL) {
         if (strcmp(e->d_name, ".") == 0 || strcmp(e->d_name, "..") == 0 ||
             (size_t)snprintf(w->path + len, space, "/%s", e->d_name) >= space) {
             continue;
@@ -142,7 +153,7 @@ static void descend(struct walk *w, unsigned depth)
     closedir(dir);
 }
 
-void folder_walk_below(const struct options *o, folder_visit *visit, void *arg)
+int folder_walk_below(const struct options *o, folder_visit *visit, void *arg)
 {
     struct walk w = {.options = o,
                      .visit = visit,
@@ -151,4 +162,5 @@ void folder_walk_below(const struct options *o, folder_visit *visit, void *arg)
 
     memcpy(w.path, o->db_dir, sizeof w.path);
     descend(&w, 0);
+    return w.error;
 }

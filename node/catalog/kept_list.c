@@ -11,6 +11,7 @@
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "base/new_file.h"
+#include "base/state_file.h"
 #include "node/catalog/attach.h"
 #include "node/catalog/folder.h"
 #include "node/core/catalog.h"
@@ -131,9 +132,9 @@ static void write_missing(const struct node *n, FILE *out)
     }
 }
 
-static void list_path(const struct node *n, char *out)
+static void list_path(const char *directory, char *out)
 {
-    snprintf(out, LIST_PATH_BYTES, "%s/databases", n->options->raft_path);
+    snprintf(out, LIST_PATH_BYTES, "%s/databases", directory);
 }
 
 static int write_list(struct node *n)
@@ -141,7 +142,7 @@ static int write_list(struct node *n)
     char path[LIST_PATH_BYTES];
     FILE *f;
 
-    list_path(n, path);
+    list_path(n->options->raft_path, path);
     f = new_file_begin(path);
     if (f == NULL) {
         return -errno;
@@ -171,37 +172,60 @@ int kept_write(struct node *n)
     return rv;
 }
 
+struct reader {
+    kept_visit *visit;
+    void *arg;
+};
+
+static bool parse_line(void *arg, const char *line)
+{
+    const struct reader *r = arg;
+    size_t len = strcspn(line, " ");
+    char name[DB_NAME_MAX + 1];
+
+    if (len == 0 || len > DB_NAME_MAX || line[len] == '\0') {
+        return false;
+    }
+    snprintf(name, sizeof name, "%.*s", (int)len, line);
+    r->visit(r->arg, name, line + len + 1);
+    return true;
+}
+
+int kept_read(const char *directory, kept_visit *visit, void *arg)
+{
+    char path[LIST_PATH_BYTES];
+    int rv;
+
+    list_path(directory, path);
+    rv = state_file_read(path, parse_line, &(struct reader){visit, arg});
+    return rv == ERR_NOT_FOUND ? 0 : rv;
+}
+
+int kept_explain(int rv, const char *directory, char *why, size_t size)
+{
+    char path[LIST_PATH_BYTES];
+
+    list_path(directory, path);
+    return state_file_explain(
+        rv, path, "give it one line NAME PATH for each attached database", why,
+        size);
+}
+
 /* One that cannot be kept any more stops none of the others. */
-static void add_listed(struct node *n, char *line)
+static void add_listed(void *n, const char *name, const char *path)
 {
     struct former f = {.attached = true, .optional = true, .again = true};
-    char *path = strchr(line, ' ');
 
-    line[strcspn(line, "\n")] = '\0';
-    if (path == NULL) {
-        return;
-    }
-    *path++ = '\0';
-    if (catalog_find(n, line) == NULL) { /* no flag names it, too */
-        snprintf(f.name, sizeof f.name, "%.*s", DB_NAME_MAX, line);
+    if (catalog_find(n, name) == NULL) { /* no flag names it, too */
+        snprintf(f.name, sizeof f.name, "%s", name);
         snprintf(f.path, sizeof f.path, "%s", path);
         follow(n, &f);
     }
 }
 
-void kept_load(struct node *n)
+int kept_load(struct node *n)
 {
-    char path[LIST_PATH_BYTES], line[PATH_MAX + DB_NAME_MAX + 8];
-    FILE *f;
-
-    list_path(n, path);
-    f = fopen(path, "re");
-    while (f != NULL && fgets(line, sizeof line, f) != NULL) {
-        add_listed(n, line);
-    }
-    if (f != NULL) {
-        fclose(f);
-    }
+    return kept_read(n->options->raft_path, add_listed, n);
 }
 
 void kept_again(struct node *n, const struct former *f)

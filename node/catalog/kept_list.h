@@ -5,8 +5,15 @@
 
 #include "node/catalog/detach.h"
 
-/* Add what was attached before the last stop. */
-void kept_load(struct node *n);
+typedef void kept_visit(void *arg, const char *name, const char *path);
+
+/* Visits the list of attached databases in a Raft directory. Returns 0, also if
+ * there is no list, or ERR_CORRUPT or -errno. */
+int kept_read(const char *directory, kept_visit *visit, void *arg);
+/* Attaches the listed databases. Returns the result of kept_read. */
+int kept_load(struct node *n);
+/* Returns such a result, and describes it in `why` if it is an error. */
+int kept_explain(int rv, const char *directory, char *why, size_t size);
 /* Writes the list of attached databases. After a failure, which is logged,
  * kept_try_again repeats the write. */
 int kept_write(struct node *n);

@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "base/new_file.h"
 #include "base/out_of_memory.h"
+#include "base/state_file.h"
 #include "cdc/sinks/url.h"
 #include "node/changes/capture.h"
 #include "node/changes/publish_internal.h"
@@ -40,23 +41,34 @@ static void path_of(const struct publisher *p, char path[PATH_MAX])
 
 /* ---- how far it is ------------------------------------------------------- */
 
-static void read_safe(struct publisher *p)
+static bool parse_safe(void *arg, const char *line)
 {
-    char path[PATH_MAX], history[ROWS_HISTORY_BYTES];
+    struct publisher *p = arg;
+    char history[ROWS_HISTORY_BYTES];
     uint64_t txid;
-    FILE *f;
+    bool valid = sscanf(line, "%16s %" SCNu64, history, &txid) == 2;
 
-    path_of(p, path);
-    f = fopen(path, "re");
-    if (f == NULL) {
-        return;
-    }
-    if (fscanf(f, "%16s %" SCNu64, history, &txid) == 2 &&
-        strcmp(history, p->history) == 0) {
+    if (valid && strcmp(history, p->history) == 0) {
         p->safe = p->noted = txid;
         p->begun = true;
     }
-    fclose(f);
+    return valid;
+}
+
+/* Without its position, a publisher repeats the events that are stored. */
+static void read_safe(struct publisher *p)
+{
+    char path[PATH_MAX];
+    int rv;
+
+    path_of(p, path);
+    rv = state_file_read(path, parse_safe, p);
+    if (rv != 0 && rv != ERR_NOT_FOUND) {
+        log_warn("sent_file",
+                 "db=%s path=%s why=\"cannot read the position: %s. The "
+                 "receiver may get events again\"",
+                 p->name, path, err_str(rv));
+    }
 }
 
 static void write_safe(struct publisher *p)

@@ -9,6 +9,7 @@
 #include <time.h>
 
 #include "base/new_file.h"
+#include "base/state_file.h"
 #include "consensus/transport/address.h"
 #include "node/core/members.h"
 #include "node/options/network.h"
@@ -48,22 +49,18 @@ static const char *stored_address(const char *name)
 
 /* ---- the file ------------------------------------------------------------ */
 
-static void load(struct table *t)
+static bool parse_line(void *arg, const char *line)
 {
-    FILE *file = fopen(cache.path, "re");
+    struct table *t = arg;
     struct address parsed;
     struct cached c;
 
-    if (file == NULL) {
-        return;
+    if (t->n < NODES_MAX &&
+        sscanf(line, "%255s %63s", c.name, c.numeric) == 2 &&
+        address_parse(c.numeric, &parsed) == 0) {
+        t->entries[t->n++] = c;
     }
-    while (t->n < NODES_MAX &&
-           fscanf(file, "%255s %63s", c.name, c.numeric) == 2) {
-        if (address_parse(c.numeric, &parsed) == 0) {
-            t->entries[t->n++] = c;
-        }
-    }
-    fclose(file);
+    return true;
 }
 
 static bool save(const struct table *t)
@@ -192,7 +189,8 @@ void address_cache_open(struct node *n)
     snprintf(cache.path, sizeof cache.path, "%s/addresses",
              n->options->raft_path);
     cache.family = n->options->bind[0] == '[' ? AF_INET6 : AF_INET;
-    load(&cache.stored);
+    /* The file is only a cache, and DNS supplies what cannot be read. */
+    (void)state_file_read(cache.path, parse_line, &cache.stored);
     for (unsigned i = 0; i < n->n_members; i++) {
         struct groups_member *m = &n->members[i];
         if (m->other[0] == '\0') {

@@ -4,7 +4,6 @@
  * transaction of it, upon whatever position the database has then. */
 #include "node/cluster/recover_from.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -16,16 +15,18 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/probe.h"
+#include "node/copy/member_record.h"
 #include "node/copy/recover_order.h"
 #include "vfs/file/apply.h"
 #include "wire/page.h"
 
-#define MEMBER_SUFFIX ".member"
 #define NAMES_BYTES 2048
 
 struct source {
     const struct recover_from *given;
     char name[DB_NAME_MAX + 1];
+    struct member_record member;
     sqlite3 *db;
     struct order order;
     uint64_t wal_bytes;
@@ -39,101 +40,62 @@ static int fail(const char *what, const char *why)
 
 /* ---- which database ------------------------------------------------------ */
 
-static bool is_member_file(const char *file, char name[DB_NAME_MAX + 1])
+struct names {
+    unsigned count;
+    char all[NAMES_BYTES], last[DB_NAME_MAX + 1];
+};
+
+static int add_name(void *arg, const char *name)
 {
-    size_t len = strlen(file), suffix = strlen(MEMBER_SUFFIX);
+    struct names *names = arg;
+    size_t len = strlen(names->all);
 
-    if (len <= suffix || len - suffix > DB_NAME_MAX ||
-        strcmp(file + len - suffix, MEMBER_SUFFIX) != 0) {
-        return false;
+    names->count++;
+    snprintf(names->last, sizeof names->last, "%s", name);
+    if (len + DB_NAME_MAX + 2 < NAMES_BYTES) {
+        snprintf(names->all + len, NAMES_BYTES - len, "%s%s",
+                 len > 0 ? " " : "", name);
     }
-    snprintf(name, DB_NAME_MAX + 1, "%.*s", (int)(len - suffix), file);
-    return true;
-}
-
-/* Names of all that the node has kept, and how many; the last one in `one`. */
-static unsigned list_names(const char *folder, char *names, size_t size,
-                           char one[DB_NAME_MAX + 1])
-{
-    DIR *dir = opendir(folder);
-    const struct dirent *e;
-    unsigned found = 0;
-    size_t len = 0;
-
-    names[0] = '\0';
-    while (dir != NULL && (e = readdir(dir)) != NULL) {
-        if (is_member_file(e->d_name, one)) {
-            found++;
-            if (len + DB_NAME_MAX + 2 < size) {
-                len += (size_t)snprintf(names + len, size - len, "%s%s",
-                                        len > 0 ? " " : "", one);
-            }
-        }
-    }
-    if (dir != NULL) {
-        closedir(dir);
-    }
-    return found;
-}
-
-static bool knows(const char *folder, const char *name)
-{
-    char path[ORDER_PATH_BYTES];
-
-    snprintf(path, sizeof path, "%s/%.*s" MEMBER_SUFFIX, folder, DB_NAME_MAX,
-             name);
-    return db_name_valid(name) && strlen(name) <= DB_NAME_MAX &&
-           access(path, F_OK) == 0;
+    return 0;
 }
 
 static int choose(struct source *s)
 {
     const struct recover_from *g = s->given;
-    char names[NAMES_BYTES], one[DB_NAME_MAX + 1];
-    unsigned n = list_names(g->raft_path, names, sizeof names, one);
+    struct names names = {0};
+    const char *name = g->name != NULL ? g->name : names.last;
+    char why[TEXT_MAX];
+    int rv = member_record_each(g->raft_path, add_name, &names);
 
-    if (n == 0) {
+    if (rv != 0) {
+        return fail(g->raft_path, err_str(rv));
+    }
+    if (names.count == 0) {
         return fail(g->raft_path, "this node has no database of the cluster");
     }
-    if (g->name == NULL && n > 1) {
+    if (g->name == NULL && names.count > 1) {
         fprintf(stderr,
                 "marmot: this node has several databases: add -db NAME,"
                 " one of %s\n",
-                names);
+                names.all);
         return 2;
     }
-    if (g->name != NULL && !knows(g->raft_path, g->name)) {
-        fprintf(stderr, "marmot: -db %s: this node has %s\n", g->name, names);
+    rv = db_name_valid(name) ? member_record_read(g->raft_path, name,
+                                                  &s->member, why, sizeof why)
+                             : ERR_NOT_FOUND;
+    if (rv == ERR_NOT_FOUND) {
+        fprintf(stderr, "marmot: -db %s: this node has %s\n", name, names.all);
         return 1;
     }
-    snprintf(s->name, sizeof s->name, "%s", g->name != NULL ? g->name : one);
-    return 0;
-}
-
-/* As the node wrote it down; 0: it did not. */
-static uint32_t page_size_of(const struct source *s)
-{
-    char path[ORDER_PATH_BYTES], line[160];
-    uint32_t size = 0;
-    FILE *f;
-
-    snprintf(path, sizeof path, "%s/%s" MEMBER_SUFFIX, s->given->raft_path,
-             s->name);
-    f = fopen(path, "re");
-    while (f != NULL && fgets(line, sizeof line, f) != NULL) {
-        (void)sscanf(line, "page_size %" SCNu32, &size);
-    }
-    if (f != NULL) {
-        fclose(f);
-    }
-    return size;
+    snprintf(s->name, sizeof s->name, "%s", name);
+    return rv == 0 ? 0 : fail(name, why);
 }
 
 /* ---- looking at FILE ----------------------------------------------------- */
 
 static int check(struct source *s)
 {
-    uint32_t want = page_size_of(s);
+    uint32_t want = s->member.page_size;
     char why[TEXT_MAX];
 
     if (order_look(s->db, &s->order, why, sizeof why) != 0) {
@@ -155,6 +117,7 @@ static int look_at_file(struct source *s)
     const char *file = s->given->file;
     char wal[PATH_MAX + 8];
     struct stat st;
+    int rv;
 
     if (stat(file, &st) != 0) {
         return fail(file, strerror(errno));
@@ -166,7 +129,11 @@ static int look_at_file(struct source *s)
         return fail(file, strerror(ENAMETOOLONG));
     }
     snprintf(wal, sizeof wal, "%s-wal", file);
-    s->wal_bytes = stat(wal, &st) == 0 ? (uint64_t)st.st_size : 0;
+    rv = probe_stat(wal, &st);
+    if (rv != 0 && rv != ERR_NOT_FOUND) {
+        return fail(wal, err_str(rv));
+    }
+    s->wal_bytes = rv == 0 ? (uint64_t)st.st_size : 0;
     if (sqlite3_open_v2(file, &s->db, SQLITE_OPEN_READONLY, NULL) !=
         SQLITE_OK) {
         return fail(file, sqlite3_errmsg(s->db));
@@ -199,7 +166,7 @@ static void explain(const struct source *s)
         "everything that programs write\nuntil then. Each node saves its old "
         "content as PATH.before-marmot-TIME.\n\n",
         s->name);
-    if (order_read(g->raft_path, s->name, &before) == 0) {
+    if (order_read(g->raft_path, s->name, &before) != ERR_NOT_FOUND) {
         printf(
             "An earlier import is still pending on this node, and this one "
             "replaces it.\n\n");

@@ -10,9 +10,9 @@
 #include "base/err.h"
 #include "base/failpoint.h"
 #include "base/new_file.h"
+#include "base/state_file.h"
 
 #define PATH_BYTES (PATH_MAX + 32)
-#define LINE_BYTES (ADDRESS_MAX + 128)
 
 static void path_of(const char *raft_path, const char *file, char *out)
 {
@@ -37,8 +37,9 @@ static bool read_node(const char *line, struct roster *r)
     return m->replica || strcmp(role, "voter") == 0;
 }
 
-static bool read_line(const char *line, struct roster *r)
+static bool read_line(void *arg, const char *line)
 {
+    struct roster *r = arg;
     char text[UUID_TEXT_BYTES];
 
     if (strncmp(line, "node ", 5) == 0) {
@@ -50,7 +51,7 @@ static bool read_line(const char *line, struct roster *r)
     if (sscanf(line, "store %36s", text) == 1) {
         return uuid_parse(text, &r->store);
     }
-    if (strcmp(line, "joining\n") == 0) {
+    if (strcmp(line, "joining") == 0) {
         return r->joining = true;
     }
     return sscanf(line, "shards %" SCNu32, &r->shards) == 1 &&
@@ -61,30 +62,16 @@ static bool read_line(const char *line, struct roster *r)
 static int read_file(const char *raft_path, const char *file, const char *cure,
                      struct roster *r, char *why, size_t size)
 {
-    char path[PATH_BYTES], line[LINE_BYTES];
-    bool ok = true;
-    FILE *f;
+    char path[PATH_BYTES];
+    int rv;
 
     memset(r, 0, sizeof *r);
     path_of(raft_path, file, path);
-    f = fopen(path, "re");
-    if (f == NULL && errno == ENOENT) {
-        return ERR_NOT_FOUND;
+    rv = state_file_read(path, read_line, r);
+    if (rv == 0 && (uuid_is_none(&r->store) || (r->n > 0 && r->shards == 0))) {
+        rv = ERR_CORRUPT;
     }
-    if (f == NULL) {
-        snprintf(why, size, "cannot read %s: %s", path, strerror(errno));
-        return -errno;
-    }
-    while (ok && fgets(line, sizeof line, f) != NULL) {
-        ok = read_line(line, r);
-    }
-    ok = ok && !ferror(f);
-    fclose(f);
-    if (!ok || uuid_is_none(&r->store) || (r->n > 0 && r->shards == 0)) {
-        snprintf(why, size, "%s is damaged; %s", path, cure);
-        return ERR_CORRUPT;
-    }
-    return 0;
+    return state_file_explain(rv, path, cure, why, size);
 }
 
 int roster_read(const char *raft_path, struct roster *r, char *why, size_t size)

@@ -57,9 +57,14 @@ static void cannot_take(struct node *n, struct database *db, const char *text)
 static void take_done(struct job *job)
 {
     struct database *db = job->db;
+    struct order o = {0};
 
     if (job->rv == 0) {
-        order_load(job->node, db);
+        job->rv =
+            order_load(job->node, db->name, &o, job->text, sizeof job->text);
+    }
+    if (o.pages > 0) {
+        order_begin(db, &o);
     } else {
         cannot_take(job->node, db, job->text);
     }

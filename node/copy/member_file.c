@@ -6,11 +6,9 @@
  * flags of the next start may still name the old one: then the path tells. */
 #include "node/copy/member_file.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -18,60 +16,48 @@
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "base/new_file.h"
+#include "node/copy/member_record.h"
 #include "node/copy/recover_order.h"
 #include "node/node.h"
 
-#define SUFFIX ".member"
-#define FILE_PATH_BYTES (PATH_MAX + 200)
-#define LINE_BYTES (PATH_MAX + 16)
-
-static void member_path(const struct options *o, const char *name, char *out)
+static int read_file(const struct options *o, const char *name,
+                     struct member_record *out)
 {
-    snprintf(out, FILE_PATH_BYTES, "%s/%s" SUFFIX, o->raft_path, name);
+    return member_record_read(o->raft_path, name, out, NULL, 0);
 }
 
-static void read_state(struct db_noted *to, const char *text)
+bool member_file_read(struct node *n, struct database *db)
 {
-    struct db_version *v = &to->version;
+    struct member_record r;
+    char why[TEXT_MAX];
+    int rv;
 
-    to->valid = sscanf(text, "%" SCNu64 " %" SCNx64 " %" SCNx64 " %" SCNu32,
-                       &v->position.txid, &v->position.hash, &v->checksum,
-                       &v->pages) == 4;
-}
-
-static bool names(const char *line, const char *word, const char *uuid)
-{
-    size_t len = strlen(word);
-
-    return strncmp(line, word, len) == 0 && strstr(line + len, uuid) != NULL;
-}
-
-void member_file_read(struct node *n, struct database *db)
-{
-    char path[FILE_PATH_BYTES], line[LINE_BYTES], want[UUID_TEXT_BYTES];
-    struct copy_record r = db->copy.record;
-    bool expects = false;
-    FILE *f;
-
-    member_path(n->options, db->name, path);
-    f = r.member ? NULL : fopen(path, "re");
-    if (f == NULL) {
-        return;
+    if (db->copy.record.member) {
+        return true;
     }
-    uuid_text(&db->m->uuid, want);
-    while (fgets(line, sizeof line, f) != NULL) {
-        r.member = r.member || names(line, "database ", want);
-        expects = expects || names(line, "expects ", want);
-        if (strncmp(line, "state ", 6) == 0) {
-            read_state(&r.noted, line + 6);
-        } else if (strncmp(line, "coming ", 7) == 0) {
-            read_state(&r.coming, line + 7);
-        }
+    rv = member_record_read(n->options->raft_path, db->name, &r, why,
+                            sizeof why);
+    if (rv == 0) {
+        bool same = uuid_equal(&r.database, &db->m->uuid);
+        r.copy.member &= same;
+        r.copy.noted.valid &= r.copy.member;
+        r.copy.coming.valid &= same;
+        copy_recorded(db, &r.copy);
+    } else if (rv != ERR_NOT_FOUND && !db->files.failure_said) {
+        db->files.failure_said = true;
+        log_error("member_file", "db=%s why=\"%s\"", db->name, why);
     }
-    fclose(f);
-    r.noted.valid = r.noted.valid && r.member;
-    r.coming.valid = r.coming.valid && (r.member || expects);
-    copy_recorded(db, &r);
+    return rv == 0 || rv == ERR_NOT_FOUND;
+}
+
+/* Returns the checksum of the foreign file that an image will replace, or 0. */
+static uint64_t replaced_checksum(const struct database *db,
+                                  const struct copy_record *r)
+{
+    return !r->member && db->copy.fetch.installed_us == 0 &&
+                   copy_has_content(&db->copy)
+               ? db->checksum.sum
+               : 0;
 }
 
 static void print_state(FILE *f, const char *word, const struct db_noted *s)
@@ -99,8 +85,7 @@ static void print_member(FILE *f, const struct uuid *of,
     }
     print_state(f, "state", &r->noted);
     print_state(f, "coming", &r->coming);
-    if (!r->member && db->copy.fetch.installed_us == 0 &&
-        copy_has_content(&db->copy)) {
+    if (replaced_checksum(db, r) != 0) {
         fprintf(f, "replaces %016" PRIx64 "\n", db->checksum.sum);
     }
 }
@@ -109,13 +94,13 @@ static void print_member(FILE *f, const struct uuid *of,
 static bool save_member(struct node *n, struct database *db,
                         const struct copy_record *r)
 {
-    char path[FILE_PATH_BYTES];
+    char path[MEMBER_PATH_BYTES];
     struct uuid of =
         n->groups != NULL ? groups_cluster(n->groups) : n->last_cluster;
     int rv;
     FILE *f;
 
-    member_path(n->options, db->name, path);
+    member_record_path(n->options->raft_path, db->name, path);
     if (n->member_paths.by_path.count > 2 * DATABASES_MAX) {
         member_paths_close(&n->member_paths); /* Most of it is out of date. */
     }
@@ -135,6 +120,8 @@ static bool save_member(struct node *n, struct database *db,
         return false;
     }
     copy_recorded(db, r);
+    db->files.cluster = of;
+    db->files.replaces = replaced_checksum(db, r);
     return true;
 }
 
@@ -164,66 +151,21 @@ bool member_file_expect(struct node *n, struct database *db,
 
 void member_file_forget(const struct options *o, const char *name)
 {
-    char path[FILE_PATH_BYTES];
+    char path[MEMBER_PATH_BYTES];
 
-    member_path(o, name, path);
+    member_record_path(o->raft_path, name, path);
     unlink(path);
     order_remove(o->raft_path, name);
 }
 
 /* ---- at the start -------------------------------------------------------- */
 
-/* What a member file says, as text; "" where it does not. */
-struct said {
-    char cluster[UUID_TEXT_BYTES];
-    char uuid[UUID_TEXT_BYTES];
-    char path[PATH_MAX];
-    uint64_t replaces; /* It is 0 if the file does not have that line. */
-};
-
-static void read_said(FILE *f, struct said *out)
-{
-    char line[LINE_BYTES];
-
-    memset(out, 0, sizeof *out);
-    while (fgets(line, sizeof line, f) != NULL) {
-        line[strcspn(line, "\n")] = '\0';
-        if (strncmp(line, "cluster ", 8) == 0) {
-            snprintf(out->cluster, sizeof out->cluster, "%.36s", line + 8);
-        } else if (strncmp(line, "database ", 9) == 0 ||
-                   strncmp(line, "expects ", 8) == 0) {
-            snprintf(out->uuid, sizeof out->uuid, "%s", strchr(line, ' ') + 1);
-        } else if (strncmp(line, "replaces ", 9) == 0) {
-            out->replaces = strtoull(line + 9, NULL, 16);
-        } else if (strncmp(line, "path ", 5) == 0) {
-            snprintf(out->path, sizeof out->path, "%.*s", PATH_MAX - 1,
-                     line + 5);
-        }
-    }
-}
-
-static bool read_file(const struct options *o, const char *name,
-                      struct said *out)
-{
-    char path[FILE_PATH_BYTES];
-    FILE *f;
-
-    member_path(o, name, path);
-    f = fopen(path, "re");
-    if (f == NULL) {
-        return false;
-    }
-    read_said(f, out);
-    fclose(f);
-    return true;
-}
-
 bool member_file_was_at(const struct options *o, const struct database *db,
                         char old[PATH_MAX])
 {
-    struct said said;
+    struct member_record said;
 
-    if (!read_file(o, db->name, &said) || said.path[0] == '\0' ||
+    if (read_file(o, db->name, &said) != 0 || said.path[0] == '\0' ||
         strcmp(said.path, db->path) == 0 || access(said.path, F_OK) != 0) {
         return false;
     }
@@ -231,59 +173,55 @@ bool member_file_was_at(const struct options *o, const struct database *db,
     return true;
 }
 
-static void load_paths(struct node *n)
+/* A corrupt file affects only the database that it is named after. */
+static int index_path(void *arg, const char *name)
 {
-    DIR *dir = opendir(n->options->raft_path);
-    char name[DB_NAME_MAX + 1];
-    const struct dirent *e;
-    struct said said;
+    struct node *n = arg;
+    struct member_record r;
+    int rv = read_file(n->options, name, &r);
 
-    if (dir == NULL) {
-        return;
+    if (rv == 0) {
+        member_paths_add(&n->member_paths, r.path, name);
     }
-    member_paths_open(&n->member_paths);
-    while ((e = readdir(dir)) != NULL) {
-        size_t len = strlen(e->d_name);
-        if (len <= strlen(SUFFIX) || len - strlen(SUFFIX) > DB_NAME_MAX ||
-            strcmp(e->d_name + len - strlen(SUFFIX), SUFFIX) != 0) {
-            continue;
-        }
-        snprintf(name, sizeof name, "%.*s", (int)(len - strlen(SUFFIX)),
-                 e->d_name);
-        if (read_file(n->options, name, &said)) {
-            member_paths_add(&n->member_paths, said.path, name);
-        }
-    }
-    closedir(dir);
+    return rv == ERR_NOT_FOUND || rv == ERR_CORRUPT ? 0 : rv;
 }
 
-/* Finds a member file that has the path of `db` under another name. */
-static bool find_path(struct node *n, const struct database *db, char *name,
-                      struct said *out)
+/* Finds a member file that has the path of `db` under another name. Returns 0,
+ * ERR_NOT_FOUND, or the error that prevented the search. */
+static int find_path(struct node *n, const struct database *db, char *name,
+                     struct member_record *out)
 {
+    int rv;
+
     if (!n->member_paths.loaded) {
-        load_paths(n);
+        member_paths_open(&n->member_paths);
+        rv = member_record_each(n->options->raft_path, index_path, n);
+        if (rv != 0) {
+            member_paths_close(&n->member_paths);
+            return rv;
+        }
     }
     for_each_hashed (l, &n->member_paths.by_path, hash_text(db->path)) {
         snprintf(name, DB_NAME_MAX + 1, "%s",
                  LIST_ENTRY(l, struct member_path, by_path)->name);
-        if (strcmp(name, db->name) != 0 && read_file(n->options, name, out) &&
-            strcmp(out->path, db->path) == 0) {
-            return true;
+        rv = strcmp(name, db->name) == 0 ? ERR_NOT_FOUND
+                                         : read_file(n->options, name, out);
+        if (rv == 0 ? strcmp(out->path, db->path) == 0 : rv != ERR_NOT_FOUND) {
+            return rv;
         }
     }
-    return false;
+    return ERR_NOT_FOUND;
 }
 
 void member_file_claim_path(struct node *n, struct database *db)
 {
     char name[DB_NAME_MAX + 1];
-    struct said said;
-    bool its = (read_file(n->options, db->name, &said) &&
+    struct member_record said;
+    bool its = (read_file(n->options, db->name, &said) == 0 &&
                 strcmp(said.path, db->path) == 0) ||
                member_file_write(n, db);
 
-    if (its && find_path(n, db, name, &said)) {
+    if (its && find_path(n, db, name, &said) == 0) {
         member_file_forget(n->options, name);
     }
 }
@@ -291,55 +229,62 @@ void member_file_claim_path(struct node *n, struct database *db)
 /* It may have been written before the cluster had a name. */
 bool member_file_is_of_cluster(struct node *n, const struct database *db)
 {
-    struct uuid known = groups_cluster(n->groups), said_of;
-    struct said said;
+    struct uuid known = groups_cluster(n->groups);
+    const struct uuid *of = &db->files.cluster;
 
-    return read_file(n->options, db->name, &said) &&
-           uuid_parse(said.cluster, &said_of) &&
-           (uuid_is_none(&said_of) || uuid_equal(&said_of, &known) ||
-            groups_was_cluster(n->groups, &said_of));
+    return uuid_is_none(of) || uuid_equal(of, &known) ||
+           groups_was_cluster(n->groups, of);
 }
 
-bool member_file_was_not_replaced(const struct options *o,
-                                  const struct database *db)
+bool member_file_was_not_replaced(const struct database *db)
 {
-    struct said said;
-
-    return read_file(o, db->name, &said) && said.replaces != 0 &&
-           said.replaces == db->checksum.sum;
+    return db->files.replaces != 0 && db->files.replaces == db->checksum.sum;
 }
 
-void member_file_look_up(struct node *n, struct database *db)
+int member_file_look_up(struct node *n, struct database *db, char *why,
+                        size_t size)
 {
     char name[DB_NAME_MAX + 1];
-    struct said said, other;
-    bool known = read_file(n->options, db->name, &said);
+    struct member_record r, other;
+    int rv = member_record_read(n->options->raft_path, db->name, &r, why, size);
 
-    /* Who attaches it by hand says what it is to be. */
+    if (rv != 0 && rv != ERR_NOT_FOUND) {
+        return rv;
+    }
+    /* A database that is attached by a command keeps the given name. */
     if (n->groups == NULL &&
-        (!known ||
-         (said.path[0] != '\0' && strcmp(said.path, db->path) != 0)) &&
-        find_path(n, db, name, &other)) {
-        log_warn("renamed",
-                 "db=%s to=%s path=%s why=\"the database has this name in the "
-                 "cluster. Update the flag, or run marmot rename\"",
-                 db->name, name, db->path);
-        memcpy(db->name, name, sizeof name);
-        said = other;
-        known = true;
+        (rv != 0 || (r.path[0] != '\0' && strcmp(r.path, db->path) != 0))) {
+        rv = find_path(n, db, name, &other);
+        if (rv == 0) {
+            log_warn("renamed",
+                     "db=%s to=%s path=%s why=\"the database has this name in "
+                     "the cluster. Update the flag, or run marmot rename\"",
+                     db->name, name, db->path);
+            memcpy(db->name, name, sizeof name);
+            r = other;
+        } else if (rv != ERR_NOT_FOUND) {
+            snprintf(why, size,
+                     "cannot read %s/*.member: %s. Check the permissions and "
+                     "the disk",
+                     n->options->raft_path, err_str(rv));
+            return rv;
+        }
     }
-    if (!known || !uuid_parse(said.uuid, &db->follows)) {
-        memset(&db->follows, 0, sizeof db->follows);
-    }
+    db->follows = r.database;
+    db->files.cluster = r.cluster;
+    db->files.replaces = r.replaces;
+    return 0;
 }
 
 bool member_file_rename(struct node *n, struct database *db, const char *name)
 {
-    char old[DB_NAME_MAX + 1], path[FILE_PATH_BYTES];
-    struct said said;
-    bool known = read_file(n->options, db->name, &said);
+    char old[DB_NAME_MAX + 1], path[MEMBER_PATH_BYTES];
+    struct member_record said;
+    bool known = read_file(n->options, db->name, &said) != ERR_NOT_FOUND;
 
-    member_file_read(n, db);
+    if (!member_file_read(n, db)) {
+        return false;
+    }
     memcpy(old, db->name, sizeof old);
     snprintf(db->name, sizeof db->name, "%s", name);
     if (known && !save_member(n, db, &db->copy.record)) {
@@ -348,7 +293,7 @@ bool member_file_rename(struct node *n, struct database *db, const char *name)
     }
     FAILPOINT("move.renamed");
     if (known) {
-        member_path(n->options, old, path);
+        member_record_path(n->options->raft_path, old, path);
         unlink(path);
     }
     return true;

@@ -8,8 +8,9 @@
 /* Records that the local file is part of this cluster. Returns false, with a
  * warning, if the record cannot be written. */
 bool member_file_write(struct node *n, struct database *db);
-/* Reads what the member file says about db->m, unless that is known. */
-void member_file_read(struct node *n, struct database *db);
+/* Reads what the member file says about db->m, unless that is known. Returns
+ * false, with a log line, if the file is unreadable or corrupt. */
+bool member_file_read(struct node *n, struct database *db);
 /* Write down where the local file stands, for a start after which the log no
  * longer tells. It must be durable up to there. Returns false if the file
  * could not be written. */
@@ -24,8 +25,10 @@ bool member_file_was_at(const struct options *o, const struct database *db,
                         char old[PATH_MAX]);
 void member_file_forget(const struct options *o, const char *name);
 /* Before anything else: which database did the file at db->path follow, and
- * under which name? Fills db->follows, and db->name if it is another one. */
-void member_file_look_up(struct node *n, struct database *db);
+ * under which name? Fills db->follows, and db->name if it is another one.
+ * Returns 0, or an error with a line in `why`. */
+int member_file_look_up(struct node *n, struct database *db, char *why,
+                        size_t size);
 /* db->name is to be `name`, also after a start with flags that name the old
  * one. False: it could not be written. */
 bool member_file_rename(struct node *n, struct database *db, const char *name);
@@ -37,7 +40,6 @@ void member_file_claim_path(struct node *n, struct database *db);
 
 /* Returns true if the scanned file is still the foreign one that an image was
  * about to replace, and so has never held the database. */
-bool member_file_was_not_replaced(const struct options *o,
-                                  const struct database *db);
+bool member_file_was_not_replaced(const struct database *db);
 
 #endif

@@ -51,19 +51,24 @@ void order_begin(struct database *db, const struct order *o)
              db->name, o->pages, whose(o));
 }
 
-void order_load(struct node *n, struct database *db)
+int order_load(const struct node *n, const char *name, struct order *o,
+               char *why, size_t size)
 {
-    struct order o;
-    int rv = order_read(n->options->raft_path, db->name, &o);
+    int rv = order_read(n->options->raft_path, name, o);
 
-    if (rv == 0) {
-        order_begin(db, &o);
-    } else if (rv != ERR_NOT_FOUND) {
+    if (rv == ERR_CORRUPT) {
         log_error("order_ignored",
-                  "db=%s why=\"%s: the pending import cannot be read. Repeat "
-                  "marmot recover -from\"",
-                  db->name, err_str(rv));
+                  "db=%s why=\"the pending import is corrupt. Repeat marmot "
+                  "recover -from\"",
+                  name);
+    } else if (rv != 0 && rv != ERR_NOT_FOUND) {
+        snprintf(
+            why, size,
+            "cannot read %s/%s.order: %s. Check its permissions and the disk",
+            n->options->raft_path, name, err_str(rv));
+        return rv;
     }
+    return 0;
 }
 
 /* ---- the end ------------------------------------------------------------- */

@@ -68,8 +68,11 @@ int order_make_of(const char *folder, const char *name, struct apply *a,
 /* ---- recover_order.c ---- */
 
 void order_begin(struct database *db, const struct order *o);
-/* Is there an order for a database that is kept from now on? */
-void order_load(struct node *n, struct database *db);
+/* Reads the pending import of `name`, and leaves `o` unchanged if there is no
+ * valid one. Returns 0, or -errno with a line in `why`: an import that was
+ * skipped now would replace newer commits at a later start. */
+int order_load(const struct node *n, const char *name, struct order *o,
+               char *why, size_t size);
 /* Call for each transaction that the log accepts for the database. */
 void order_saw(struct database *db, const struct machine_accept *a);
 /* Describes the order for copy_plan(). */

@@ -8,6 +8,7 @@
 #include "base/err.h"
 #include "base/failpoint.h"
 #include "base/new_file.h"
+#include "base/state_file.h"
 #include "node/copy/recover_order.h"
 #include "wire/page.h"
 
@@ -23,41 +24,45 @@ void order_content(const char *folder, const char *name,
     order_path(folder, name, ".db", out);
 }
 
-static bool parse(FILE *f, struct order *o)
-{
-    char word[8] = "";
-    bool good =
-        fscanf(f,
-               "order %" SCNx64 "\ncontent %" SCNu32 " %" SCNu32 " %" SCNx64
-               "\ntried %" SCNu64 " %" SCNu64 " %" SCNx64 "\n",
-               &o->number, &o->page_size, &o->pages, &o->checksum, &o->tried,
-               &o->base.txid, &o->base.hash) == 7 &&
-        page_size_valid(o->page_size) && o->pages > 0 &&
-        (uint64_t)o->pages * o->page_size <= TXN_BYTES_MAX;
+struct parser {
+    struct order order;
+    unsigned lines;
+};
 
-    o->first =
-        good && fscanf(f, "%7s", word) == 1 && strcmp(word, "first") == 0;
-    return good;
+static bool parse_line(void *arg, const char *line)
+{
+    struct parser *p = arg;
+    struct order *o = &p->order;
+
+    switch (p->lines++) {
+    case 0:
+        return sscanf(line, "order %" SCNx64, &o->number) == 1;
+    case 1:
+        return sscanf(line, "content %" SCNu32 " %" SCNu32 " %" SCNx64,
+                      &o->page_size, &o->pages, &o->checksum) == 3 &&
+               page_size_valid(o->page_size) && o->pages > 0 &&
+               (uint64_t)o->pages * o->page_size <= TXN_BYTES_MAX;
+    case 2:
+        return sscanf(line, "tried %" SCNu64 " %" SCNu64 " %" SCNx64, &o->tried,
+                      &o->base.txid, &o->base.hash) == 3;
+    default:
+        o->first |= strcmp(line, "first") == 0;
+        return true;
+    }
 }
 
 int order_read(const char *folder, const char *name, struct order *o)
 {
     char path[ORDER_PATH_BYTES];
-    struct order read = {0};
-    bool good;
-    FILE *f;
+    struct parser p = {0};
+    int rv;
 
     order_path(folder, name, "", path);
-    f = fopen(path, "re");
-    if (f == NULL) {
-        return errno == ENOENT ? ERR_NOT_FOUND : -errno;
+    rv = state_file_read(path, parse_line, &p);
+    if (rv != 0 || p.lines < 3) {
+        return rv != 0 ? rv : ERR_CORRUPT;
     }
-    good = parse(f, &read);
-    fclose(f);
-    if (!good) {
-        return ERR_CORRUPT;
-    }
-    *o = read;
+    *o = p.order;
     return 0;
 }
 

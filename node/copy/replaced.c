@@ -4,7 +4,10 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/err.h"
 #include "base/log.h"
+#include "base/probe.h"
+#include "base/state_file.h"
 #include "node/node.h"
 
 #define WARNINGS_MAX 16u
@@ -60,31 +63,44 @@ void replaced_record(const struct node *n, const char *name, const char *saved,
     }
 }
 
+struct warnings {
+    void (*each)(void *arg, const char *text);
+    void *arg;
+    unsigned count;
+};
+
+/* Lines are appended without a sync, so an incomplete line is skipped. */
+static bool warn_of_line(void *arg, const char *line)
+{
+    struct warnings *w = arg;
+    char name[DB_NAME_MAX + 1], text[TEXT_BYTES];
+    const char *space = strchr(line, ' ');
+    const char *saved = space == NULL ? NULL : strchr(space + 1, ' ');
+
+    if (saved != NULL && w->count < WARNINGS_MAX &&
+        probe_path(saved + 1) != ERR_NOT_FOUND) {
+        snprintf(name, sizeof name, "%.*s", (int)(saved - space - 1),
+                 space + 1);
+        describe(name, saved + 1, strncmp(line, "accepted ", 9) == 0, text);
+        w->each(w->arg, text);
+        w->count++;
+    }
+    return true;
+}
+
 void replaced_warnings(const struct node *n,
                        void (*each)(void *arg, const char *text), void *arg)
 {
-    char path[LINE_BYTES], line[LINE_BYTES], text[TEXT_BYTES];
-    unsigned count = 0;
-    FILE *f;
+    char path[LINE_BYTES], why[TEXT_BYTES];
+    struct warnings w = {each, arg, 0};
+    int rv;
 
     record_path(n, path);
-    f = fopen(path, "re");
-    if (f == NULL) {
-        return;
-    }
-    while (count < WARNINGS_MAX && fgets(line, sizeof line, f) != NULL) {
-        char *rest = NULL;
-        const char *outcome = strtok_r(line, " ", &rest);
-        const char *name = strtok_r(NULL, " ", &rest);
-        const char *saved = strtok_r(NULL, "\n", &rest);
-        if (saved != NULL && access(saved, F_OK) == 0) {
-            describe(name, saved, strcmp(outcome, "accepted") == 0, text);
-            each(arg, text);
-            count++;
-        }
-    }
-    fclose(f);
-    if (count == 0) {
+    rv = state_file_read(path, warn_of_line, &w);
+    if (rv == 0 && w.count == 0) {
         unlink(path);
+    } else if (rv != 0 && rv != ERR_NOT_FOUND) {
+        state_file_explain(rv, path, "remove it", why, sizeof why);
+        each(arg, why);
     }
 }

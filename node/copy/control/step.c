@@ -30,13 +30,20 @@
  *
  * Sources 1, 2 and 5 report to the copy when they have something. */
 
-static void locate(struct node *n, struct database *db)
+#define REREAD_US 1000000u
+
+/* Returns false if the member file cannot be read. */
+static bool locate(struct node *n, struct database *db)
 {
-    member_file_read(n, db);
+    if (!member_file_read(n, db)) {
+        db_wake_after(db, REREAD_US);
+        return false;
+    }
     if (db->caught_up) {
         file_position_noted(db);
         db_group_place(n, db);
     }
+    return true;
 }
 
 static void keep_entry(void *log, struct piece entry)
@@ -71,7 +78,8 @@ static bool is_placing(const struct database *db)
 }
 
 /* Lets other modules report what they know. Returns true if the database that
- * the file followed before the start is still being sought in the logs. */
+ * the file followed before the start is still being sought in the logs or in
+ * its member file. */
 static bool observe(struct node *n, struct database *db)
 {
     if ((db->copy.state == DB_PLACING || db->copy.stale) && !copy_is_busy(db)) {
@@ -83,10 +91,7 @@ static bool observe(struct node *n, struct database *db)
     if (db_group_waits(n, db)) {
         return true;
     }
-    if (db->m != NULL) {
-        locate(n, db);
-    }
-    return false;
+    return db->m != NULL && !locate(n, db);
 }
 
 static void add_placing_facts(struct node *n, const struct database *db,

@@ -119,7 +119,7 @@ static void a_damaged_file_is_named(void **state)
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
         write_text(bad[i]);
         assert_int_equal(read_back(), ERR_CORRUPT);
-        assert_non_null(strstr(why, "members is damaged"));
+        assert_non_null(strstr(why, "members is corrupt"));
     }
     write_text(HEAD "node 1 voter " ID " a:1\n");
     assert_int_equal(read_back(), 0);

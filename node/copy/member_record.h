@@ -1,0 +1,34 @@
+/* Parses and lists the NAME.member files of a Raft directory (docs/FORMATS.md).
+ */
+#ifndef NODE_COPY_MEMBER_RECORD_H
+#define NODE_COPY_MEMBER_RECORD_H
+
+#include <limits.h>
+
+#include "replication/database.h"
+
+#define MEMBER_PATH_BYTES (PATH_MAX + 200)
+
+/* A field is zero if the file does not have its line. */
+struct member_record {
+    struct uuid cluster, database;
+    struct copy_record copy;
+    uint32_t page_size;
+    uint64_t replaces;
+    char path[PATH_MAX];
+};
+
+void member_record_path(const char *directory, const char *name,
+                        char out[MEMBER_PATH_BYTES]);
+
+/* Returns 0, ERR_NOT_FOUND, or another error with a line in `why`, which may be
+ * NULL if `size` is 0. `out` is zeroed on failure. */
+int member_record_read(const char *directory, const char *name,
+                       struct member_record *out, char *why, size_t size);
+
+/* Calls `visit` with the name of each database that has a member file. Returns
+ * 0, -errno, or the first result of `visit` that is not 0. */
+int member_record_each(const char *directory,
+                       int (*visit)(void *arg, const char *name), void *arg);
+
+#endif
