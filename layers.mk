@@ -9,12 +9,12 @@ USES_wire        := base
 USES_integrity   :=
 USES_archive     := wire base
 USES_cdc         := base
-USES_vfs         := wire base
-USES_shim        := vfs wire base
+USES_vfs         := integrity wire base
+USES_shim        := vfs integrity wire base
 USES_consensus   := integrity wire base
 USES_pane        := base
 USES_cli         := archive cdc integrity wire base
-USES_replication := vfs wire base
+USES_replication := vfs integrity wire base
 USES_node        := replication pane cli consensus archive cdc vfs integrity wire base
 
 # The directories of a module, lowest first. A directory may use those before

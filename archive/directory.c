@@ -16,6 +16,7 @@
 
 #include "base/err.h"
 #include "base/new_file.h"
+#include "base/probe.h"
 
 #define CHUNK_BYTES (256u << 10)
 #define PATH_BYTES (STORAGE_URL_BYTES + STORAGE_KEY_BYTES + 32)
@@ -33,7 +34,12 @@ static int fail(struct storage *s, const char *verb, const char *path, int rv)
     if (rv != -ENOENT && rv != -ENOTDIR) {
         return storage_fail(s, rv, "cannot %s %s: %s", verb, path, err_str(rv));
     }
-    if (stat(s->url, &st) != 0 || !S_ISDIR(st.st_mode)) {
+    rv = probe_stat(s->url, &st);
+    if (rv != 0 && rv != ERR_NOT_FOUND) {
+        return storage_fail(s, rv, "cannot %s %s: %s", verb, s->url,
+                            err_str(rv));
+    }
+    if (rv != 0 || !S_ISDIR(st.st_mode)) {
         return storage_fail(s, ERR_IO,
                             "the directory %s does not exist. Check the path "
                             "and the database name, or mount or create it",

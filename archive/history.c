@@ -112,8 +112,12 @@ int history_read(struct storage *s, const char *directory, struct history *out)
     buf_init(&text, ABOUT_BYTES_MAX);
     rv = storage_get(s, key, ABOUT_BYTES_MAX, append, &text);
     if (rv == 0) {
-        json_t *about = json_loadb((const char *)text.data, text.len, 0, NULL);
-        rv = text.err != 0 ? text.err : decode(about, out);
+        json_t *about;
+        errno = 0; /* Jansson reports few of its failed allocations. */
+        about = json_loadb((const char *)text.data, text.len, 0, NULL);
+        rv = text.err != 0                      ? text.err
+             : about == NULL && errno == ENOMEM ? -ENOMEM
+                                                : decode(about, out);
         json_decref(about);
         if (rv != 0) {
             storage_fail(s, rv, "cannot use %s/%s: %s", s->url, key,

@@ -7,6 +7,9 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/err.h"
+#include "base/probe.h"
+
 int saved_file_name(const char *path, enum saved_reason reason,
                     unsigned attempt, char name[PATH_MAX])
 {
@@ -33,11 +36,14 @@ int saved_file_name(const char *path, enum saved_reason reason,
 static int take_name(const char *from, const char *name,
                      enum saved_method method)
 {
+    int rv;
+
     if (method == SAVED_BY_LINK) {
         return link(from, name) == 0 ? 0 : -errno;
     }
-    if (access(name, F_OK) == 0) {
-        return -EEXIST;
+    rv = probe_path(name);
+    if (rv != ERR_NOT_FOUND) {
+        return rv == 0 ? -EEXIST : rv;
     }
     return rename(from, name) == 0 ? 0 : -errno;
 }

@@ -16,7 +16,9 @@
 #include "base/err.h"
 #include "base/flags.h"
 #include "base/new_file.h"
+#include "base/probe.h"
 #include "cli/archive.h"
+#include "cli/check_file.h"
 
 #define RUN_BYTES (1u << 20)
 
@@ -132,34 +134,20 @@ static int on_page(void *arg, uint32_t number, const uint8_t *image)
 static int check_integrity(const struct source *s)
 {
     sqlite3 *db = NULL;
-    sqlite3_stmt *statement = NULL;
-    int code = sqlite3_open_v2(temporary[0], &db, SQLITE_OPEN_READONLY, NULL);
-    int rv = 0;
+    char why[512];
+    int rv = sqlite3_open_v2(temporary[0], &db, SQLITE_OPEN_READONLY, NULL);
 
-    if (code == SQLITE_OK) {
-        code = sqlite3_prepare_v2(db, "PRAGMA integrity_check(1)", -1,
-                                  &statement, NULL);
-    }
-    code = code == SQLITE_OK ? sqlite3_step(statement) : code;
-    if (code != SQLITE_ROW && code != SQLITE_CORRUPT && code != SQLITE_NOTADB) {
-        /* The schema may need a collation or function of the application. */
-        cli_fail("warning: cannot run PRAGMA integrity_check: %s",
+    if (rv != SQLITE_OK) {
+        cli_fail("cannot open %s: %s. Nothing was changed", temporary[0],
                  sqlite3_errmsg(db));
-    } else {
-        const char *verdict =
-            code == SQLITE_ROW ? (const char *)sqlite3_column_text(statement, 0)
-                               : sqlite3_errmsg(db);
-        if (verdict == NULL || strcmp(verdict, "ok") != 0) {
-            rv = cli_fail(
-                "the database in %s is corrupt at txid %" PRIu64
-                ": %s. Nothing was changed. Try an earlier point with -at",
-                s->storage->url, s->result.txid,
-                verdict != NULL ? verdict : "");
-        }
+    } else if ((rv = check_file(db, why, sizeof why)) != 0) {
+        cli_fail("at txid %" PRIu64
+                 ", the database in %s %s. Nothing was changed%s",
+                 s->result.txid, s->storage->url, why,
+                 rv == ERR_CORRUPT ? ". Try an earlier point with -at" : "");
     }
-    sqlite3_finalize(statement);
     sqlite3_close(db);
-    return rv;
+    return rv != 0;
 }
 
 static int rebuild_beside(struct source *s, const char *beside, bool durable)
@@ -336,8 +324,13 @@ static int check_unused(const char *file)
     char path[PATH_MAX + 16];
 
     for (size_t i = 0; i < sizeof suffixes / sizeof *suffixes; i++) {
+        int rv;
         snprintf(path, sizeof path, "%s%s", file, suffixes[i]);
-        if (access(path, F_OK) == 0) {
+        rv = probe_path(path);
+        if (rv != 0 && rv != ERR_NOT_FOUND) {
+            return cli_fail("cannot use %s: %s", path, err_str(rv));
+        }
+        if (rv == 0) {
             return cli_fail("%s exists. Remove it, or give -o another file",
                             path);
         }

@@ -123,7 +123,7 @@ static int check_part(const struct backup *b)
                         NULL) != SQLITE_OK) {
         failed = cli_fail("%s: %s", b->part, sqlite3_errmsg(db));
     } else if (check_file(db, why, sizeof why) != 0) {
-        failed = cli_fail("the backup of %s is corrupt: %s", b->name, why);
+        failed = cli_fail("the backup of %s %s", b->name, why);
     }
     sqlite3_close(db);
     sqlite3_free(uri);

@@ -4,28 +4,15 @@
 #include <string.h>
 
 #include "base/err.h"
+#include "integrity/sqlite_check.h"
 
 /* SQLite starts its report on corrupt b-trees or free pages with this text. */
 #define STRUCTURE_REPORT "*** in database"
 
-/* Copies the first result, or the error message, to `out`. */
-static int first_result(sqlite3 *db, const char *sql, char *out, size_t size)
-{
-    sqlite3_stmt *s = NULL;
-    int rv = sqlite3_prepare_v2(db, sql, -1, &s, NULL);
-
-    rv = rv == SQLITE_OK ? sqlite3_step(s) : rv;
-    snprintf(out, size, "%s",
-             rv == SQLITE_ROW ? (const char *)sqlite3_column_text(s, 0)
-                              : sqlite3_errmsg(db));
-    sqlite3_finalize(s);
-    return rv & 0xff;
-}
-
 int64_t query_number(sqlite3 *db, const char *sql)
 {
     sqlite3_stmt *s = NULL;
-    int64_t value = 0;
+    int64_t value = -1;
 
     if (sqlite3_prepare_v2(db, sql, -1, &s, NULL) == SQLITE_OK &&
         sqlite3_step(s) == SQLITE_ROW) {
@@ -62,26 +49,33 @@ static int check_structure(sqlite3 *db, char *why, size_t size)
     sqlite3_collation_needed(db, NULL, add_placeholder);
     (void)sqlite3_exec(db, "PRAGMA ignore_check_constraints=ON", NULL, NULL,
                        NULL);
-    rv = first_result(db, "PRAGMA quick_check(1)", why, size);
+    rv = sqlite_check(db, "PRAGMA quick_check(1)", why, size);
     if (rv == SQLITE_ERROR) {
         fprintf(stderr,
                 "marmot: warning: SQLite cannot check this database without "
                 "its application: %s\n",
                 why);
-        return 0;
+        return SQLITE_OK;
     }
-    return rv == SQLITE_ROW &&
+    /* A statement that failed leaves its error code, and a report does not. */
+    return rv == SQLITE_CORRUPT && sqlite3_errcode(db) == SQLITE_OK &&
                    strncmp(why, STRUCTURE_REPORT, strlen(STRUCTURE_REPORT)) != 0
-               ? 0
-               : ERR_CORRUPT;
+               ? SQLITE_OK
+               : rv;
 }
 
 int check_file(sqlite3 *db, char *why, size_t size)
 {
-    int rv = first_result(db, "PRAGMA integrity_check(1)", why, size);
+    char found[400];
+    int rv = sqlite_check(db, "PRAGMA integrity_check(1)", found, sizeof found);
 
     if (rv == SQLITE_ERROR) {
-        return check_structure(db, why, size);
+        rv = check_structure(db, found, sizeof found);
     }
-    return rv == SQLITE_ROW && strcmp(why, "ok") == 0 ? 0 : ERR_CORRUPT;
+    if (rv == SQLITE_OK) {
+        return 0;
+    }
+    snprintf(why, size, "%s: %s",
+             rv == SQLITE_CORRUPT ? "is corrupt" : "cannot be checked", found);
+    return rv == SQLITE_CORRUPT ? ERR_CORRUPT : ERR_IO;
 }

@@ -14,6 +14,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/err.h"
+#include "base/probe.h"
 #include "base/saved_file.h"
 #include "cli/check_file.h"
 
@@ -152,7 +154,7 @@ static int failed(struct restore *r, int rv)
     int64_t here = query_number(r->to, "PRAGMA page_size");
     int64_t there = query_number(r->from, "PRAGMA page_size");
 
-    if (rv == SQLITE_READONLY && here != there) {
+    if (rv == SQLITE_READONLY && here > 0 && there > 0 && here != there) {
         return cli_fail("%s has pages of %" PRId64
                         " bytes, the database of "
                         "%" PRId64
@@ -249,14 +251,20 @@ static int save_old(struct restore *r, sqlite3 *old)
                              r->name, r->path, why);
 }
 
+static bool has_no_bytes(const char *path)
+{
+    struct stat st;
+    int rv = probe_stat(path, &st);
+
+    return rv == 0 ? st.st_size == 0 : rv == ERR_NOT_FOUND;
+}
+
 static bool is_empty(const struct restore *r)
 {
     char wal[PATH_MAX + 8];
-    struct stat st;
 
     snprintf(wal, sizeof wal, "%s-wal", r->path);
-    return (stat(r->path, &st) != 0 || st.st_size == 0) &&
-           (stat(wal, &st) != 0 || st.st_size == 0);
+    return has_no_bytes(r->path) && has_no_bytes(wal);
 }
 
 static int refuse_import(const struct restore *r)
@@ -273,6 +281,7 @@ static int refuse_import(const struct restore *r)
 static int protect_old(struct restore *r)
 {
     sqlite3 *old = NULL;
+    int64_t objects;
     int rv;
 
     if (is_empty(r)) {
@@ -280,8 +289,12 @@ static int protect_old(struct restore *r)
     }
     (void)sqlite3_open_v2(r->path, &old, SQLITE_OPEN_READWRITE, "marmot");
     sqlite3_busy_timeout(old, BUSY_MS);
-    if (query_number(old, "SELECT count(*) = 0 FROM sqlite_master") == 1) {
+    objects = query_number(old, "SELECT count(*) FROM sqlite_master");
+    if (objects == 0) {
         rv = 0;
+    } else if (objects < 0 && r->importing) {
+        rv = cli_fail("cannot read %s: %s; nothing was changed", r->path,
+                      sqlite3_errmsg(old));
     } else {
         rv = r->importing ? refuse_import(r) : save_old(r, old);
     }
@@ -409,6 +422,7 @@ static void print_done(const struct call *c, struct restore *r)
 int restore_open_source(struct restore *r)
 {
     char why[512];
+    int64_t pages;
 
     if (sqlite3_open_v2(r->file, &r->from, SQLITE_OPEN_READONLY, NULL) !=
         SQLITE_OK) {
@@ -418,12 +432,15 @@ int restore_open_source(struct restore *r)
     (void)sqlite3_exec(r->from, "BEGIN", NULL, NULL, NULL);
     progress_note("checking", r->label);
     if (check_file(r->from, why, sizeof why) != 0) {
-        return cli_fail("%s is corrupt: %s; nothing was changed", r->label,
-                        why);
+        return cli_fail("%s %s; nothing was changed", r->label, why);
     }
-    return query_number(r->from, "PRAGMA page_count") > 0
-               ? 0
-               : cli_fail("%s is empty; nothing was changed", r->label);
+    pages = query_number(r->from, "PRAGMA page_count");
+    if (pages < 0) {
+        return cli_fail("cannot read %s: %s; nothing was changed", r->label,
+                        sqlite3_errmsg(r->from));
+    }
+    return pages > 0 ? 0
+                     : cli_fail("%s is empty; nothing was changed", r->label);
 }
 
 static int replace(const struct call *c, struct restore *r)

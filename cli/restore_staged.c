@@ -154,8 +154,14 @@ int restore_staged(const struct call *c, struct restore *r)
     int rv = create_copy(r, path);
 
     rv = rv == 0 ? write_copy(r, path) : rv;
-    if (rv == 0 && query_number(r->to, "PRAGMA page_count") == 0) {
-        rv = initialize(c, r);
+    if (rv == 0) {
+        int64_t pages = query_number(r->to, "PRAGMA page_count");
+        if (pages < 0) {
+            rv = cli_fail("cannot read %s: %s; nothing was changed", r->path,
+                          sqlite3_errmsg(r->to));
+        } else if (pages == 0) {
+            rv = initialize(c, r);
+        }
     }
     rv = rv == 0 ? hand_over(c, r, path, &id) : rv;
     if (path[0] != '\0') {

@@ -46,7 +46,7 @@ static int put_statement(sqlite3 *db, const struct rows_table *t)
                     t->stored_name, t->sql, &stmt);
     }
     if (rv == 0 && sqlite3_step(stmt) != SQLITE_DONE) {
-        rv = ERR_CORRUPT;
+        rv = code(sqlite3_reset(stmt));
     }
     sqlite3_finalize(stmt);
     return rv != 0 ? rv : run(db, "PRAGMA writable_schema=RESET");
@@ -181,6 +181,8 @@ static int read_default(struct reading *r, const char *kind, const char *text,
     rv = prepare(r->defaults, ask, NULL, NULL, &stmt);
     if (rv == 0 && sqlite3_step(stmt) == SQLITE_ROW) {
         rv = take_value(stmt, v);
+    } else if (rv == 0 && sqlite3_reset(stmt) == SQLITE_NOMEM) {
+        rv = -ENOMEM;
     }
     sqlite3_finalize(stmt);
     return rv;

@@ -140,8 +140,9 @@ int secret_file_read(const char *path, struct keys *keys, char *why,
     if (rv == 0) {
         len = fread(text, 1, FILE_BYTES_MAX, f);
         text[len] = '\0';
-        rv = len == FILE_BYTES_MAX ? ERR_TOO_BIG : 0;
-        snprintf(what, sizeof what, "it is too large");
+        rv = ferror(f) ? -errno : len == FILE_BYTES_MAX ? ERR_TOO_BIG : 0;
+        snprintf(what, sizeof what, "%s",
+                 rv == ERR_TOO_BIG ? "it is too large" : err_str(rv));
         if (rv == 0) {
             rv = parse(text, len, keys, what, sizeof what);
         }

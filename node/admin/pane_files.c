@@ -11,6 +11,7 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "base/probe.h"
 #include "consensus/transport/certificate.h"
 #include "node/node.h"
 
@@ -33,10 +34,11 @@ static char *read_text(const char *path, char *why, size_t size)
     FILE *f = fopen(path, "re");
     char *text = f == NULL ? NULL : calloc(1, FILE_BYTES_MAX + 1);
     size_t len = text == NULL ? 0 : fread(text, 1, FILE_BYTES_MAX, f);
+    bool failed = text == NULL || ferror(f);
 
-    if (f == NULL || len == 0 || len == FILE_BYTES_MAX) {
+    if (failed || len == 0 || len == FILE_BYTES_MAX) {
         snprintf(why, size, "cannot read %s: %s", path,
-                 f == NULL  ? strerror(errno)
+                 failed     ? strerror(errno)
                  : len == 0 ? "it is empty"
                             : "it is too large");
         free(text);
@@ -80,12 +82,13 @@ int pane_files_read(struct node *n, char **certificate, char **key, char *why,
 
     note(n, f->seen);
     *certificate = *key = NULL;
-    if (n->options->tls_dir[0] == '\0' ||
-        (f->seen[0].st_ino == 0 && f->seen[1].st_ino == 0)) {
-        return 0;
-    }
     path_of(n, 0, path[0]);
     path_of(n, 1, path[1]);
+    if (n->options->tls_dir[0] == '\0' ||
+        (probe_path(path[0]) == ERR_NOT_FOUND &&
+         probe_path(path[1]) == ERR_NOT_FOUND)) {
+        return 0;
+    }
     rv = certificate_check(path[0], path[1], &expires, why, size);
     for (int i = 0; rv == 0 && i < 2; i++) {
         text[i] = read_text(path[i], why, size);

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include "base/err.h"
+#include "base/probe.h"
 #include "node/core/catalog.h"
 #include "vfs/file/image/image.h"
 #include "vfs/shared/slot_word.h"
@@ -85,8 +86,13 @@ int allowed_file(const struct node *n, const char *path, char *why, size_t size)
 int allowed_new_file(const char *path, char *why, size_t size)
 {
     struct stat st;
+    int rv = probe_stat(path, &st);
 
-    if (stat(path, &st) != 0 || !S_ISREG(st.st_mode) || st.st_nlink == 1 ||
+    if (rv != 0 && rv != ERR_NOT_FOUND) {
+        snprintf(why, size, "%s: %s", path, err_str(rv));
+        return rv;
+    }
+    if (rv != 0 || !S_ISREG(st.st_mode) || st.st_nlink == 1 ||
         (st.st_nlink == 2 && image_is_linked(path, &st))) {
         return 0;
     }

@@ -29,6 +29,7 @@
 #include "node/transfer/images.h"
 #include "vfs/file/image/image.h"
 
+#include "base/probe.h"
 #include "vfs/shared/managed.h"
 #include "vfs/shared/slot_word.h"
 
@@ -44,10 +45,9 @@ void detach_begin(struct database *db, enum removal removal,
 /* A program may have put another file there, or made one. */
 bool detach_has_file(const struct database *db)
 {
-    struct stat st;
-
     if (db->apply == NULL) {
-        return db->copy.state != DB_RESTORING && stat(db->path, &st) == 0;
+        return db->copy.state != DB_RESTORING &&
+               probe_path(db->path) != ERR_NOT_FOUND;
     }
     return applier_owns_path(db);
 }

@@ -23,6 +23,7 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "base/out_of_memory.h"
+#include "base/probe.h"
 #include "node/catalog/folder_attach.h"
 #include "node/catalog/folder_claim.h"
 #include "node/catalog/folder_walk.h"
@@ -69,7 +70,7 @@ static bool may_be_database(const struct folder *f, const char *file)
     }
     if (kind == FOLDER_FILE_SQLITE) {
         *strrchr(path, '-') = '\0';
-        if (folder_walk_has_socket(path) || access(path, F_OK) == 0) {
+        if (folder_walk_has_socket(path) || probe_path(path) != ERR_NOT_FOUND) {
             return false;
         }
         folder_path_of(f, file, path);

@@ -11,6 +11,7 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "base/new_file.h"
+#include "base/probe.h"
 #include "node/changes/capture.h"
 #include "node/changes/changes_internal.h"
 #include "node/changes/follow.h"
@@ -119,7 +120,6 @@ static void follow_name(struct node *n, struct database *db)
 {
     struct capture *c = db->capture;
     char old[PATH_MAX], new[PATH_MAX];
-    struct stat st;
 
     if (c->open) {
         lines_close(&c->lines);
@@ -128,7 +128,7 @@ static void follow_name(struct node *n, struct database *db)
     c->open_at_us = 0;
     c->learnt = false; /* Other patterns may match the new name. */
     if (path_of(n, c->name, old) == 0 && path_of(n, db->name, new) == 0 &&
-        stat(new, &st) != 0) {
+        probe_path(new) == ERR_NOT_FOUND) {
         (void)rename(old, new); /* otherwise the new ones begin with a gap */
     }
     snprintf(c->name, sizeof c->name, "%s", db->name);

@@ -13,6 +13,7 @@
 
 #include "base/err.h"
 #include "base/new_file.h"
+#include "base/probe.h"
 
 #define ASIDE_MAX 1000u
 #define FLUSH_BYTES (1u << 20)
@@ -80,16 +81,18 @@ struct found {
 static int look(const struct lines *l, struct found *f)
 {
     DIR *dir = opendir(l->dir);
-    struct dirent *e;
+    const struct dirent *e;
+    int rv = 0;
 
     *f = (struct found){.oldest = UINT64_MAX};
     if (dir == NULL) {
         return -errno;
     }
-    while ((e = readdir(dir)) != NULL) {
+    while ((e = probe_next_entry(dir, &rv)) != NULL) {
         uint64_t first = lines_file(e->d_name);
         struct stat st;
         if (first == 0 || fstatat(dirfd(dir), e->d_name, &st, 0) != 0) {
+            rv = first == 0 || errno == ENOENT ? rv : -errno;
             continue;
         }
         f->oldest = first < f->oldest ? first : f->oldest;
@@ -98,7 +101,7 @@ static int look(const struct lines *l, struct found *f)
         f->n++;
     }
     closedir(dir);
-    return 0;
+    return rv;
 }
 
 /* Where the last complete transaction of the `len` bytes ends. Only its last

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/probe.h"
 #include "node/changes/lines.h"
 #include "node/changes/reader_strict.h"
 
@@ -39,13 +40,14 @@ static int find_files(const struct lines_reader *r, uint64_t txid,
                       uint64_t *with, uint64_t *behind)
 {
     DIR *dir = opendir(r->dir);
-    struct dirent *e;
+    const struct dirent *e;
+    int rv = 0;
 
     *with = *behind = 0;
     if (dir == NULL) {
         return errno == ENOENT ? 0 : -errno;
     }
-    while ((e = readdir(dir)) != NULL) {
+    while ((e = probe_next_entry(dir, &rv)) != NULL) {
         uint64_t first = lines_file(e->d_name);
         if (first != 0 && first <= txid) {
             *with = first > *with ? first : *with;
@@ -54,7 +56,7 @@ static int find_files(const struct lines_reader *r, uint64_t txid,
         }
     }
     closedir(dir);
-    return 0;
+    return rv;
 }
 
 /* The first line at `bytes` stands for several transactions: up to *place, and
@@ -87,30 +89,38 @@ static void unmap(const char *bytes, uint64_t size)
     munmap((void *)bytes, size);
 }
 
-/* Does nothing lie between `after` and this file, or does its first line stand
- * for that? */
-static bool follows(const struct lines_reader *r, uint64_t first,
-                    uint64_t after)
+/* Returns 0 if nothing lies between `after` and this file, or if its first line
+ * covers that gap. Otherwise returns ERR_NOT_FOUND or -errno. */
+static int check_follows(const struct lines_reader *r, uint64_t first,
+                         uint64_t after)
 {
-    int fd = first <= after + 1 ? -1 : open_file(r, first);
     const char *bytes = NULL;
     struct rows_place place;
     struct stat st;
     uint64_t since;
-    bool is = first <= after + 1;
+    int fd, rv = ERR_NOT_FOUND;
 
-    if (fd >= 0 && fstat(fd, &st) == 0) {
-        bytes = map_file(fd, (uint64_t)st.st_size);
+    if (first <= after + 1) {
+        return 0;
+    }
+    fd = open_file(r, first);
+    if (fd < 0) {
+        return probe_error(-fd);
+    }
+    if (fstat(fd, &st) != 0 ||
+        (st.st_size > 0 &&
+         (bytes = map_file(fd, (uint64_t)st.st_size)) == NULL)) {
+        rv = -errno;
     }
     if (bytes != NULL) {
-        is = is_step(bytes, (size_t)st.st_size, &place, &since) &&
-             since <= after;
+        if (is_step(bytes, (size_t)st.st_size, &place, &since) &&
+            since <= after) {
+            rv = 0;
+        }
         unmap(bytes, (uint64_t)st.st_size);
     }
-    if (fd >= 0) {
-        close(fd);
-    }
-    return is;
+    close(fd);
+    return rv;
 }
 
 /* ---- events -------------------------------------------------------------- */
@@ -283,9 +293,9 @@ int lines_reader_open(struct lines_reader *r, const char *dir, uint64_t after)
         return rv;
     }
     rv = find_files(r, after + 1, &with, &behind);
-    return rv != 0 || with != 0 || behind == 0 || follows(r, behind, after)
+    return rv != 0 || with != 0 || behind == 0
                ? rv
-               : ERR_NOT_FOUND;
+               : check_follows(r, behind, after);
 }
 
 void lines_reader_close(struct lines_reader *r)
@@ -304,8 +314,9 @@ static int next_file(struct lines_reader *r)
     if (rv != 0 || next == 0) {
         return rv;
     }
-    if (next != with && !follows(r, next, r->after)) {
-        return ERR_NOT_FOUND;
+    rv = next == with ? 0 : check_follows(r, next, r->after);
+    if (rv != 0) {
+        return rv;
     }
     let_go(r);
     rv = open_file(r, next);

@@ -18,16 +18,25 @@ void skip_close(struct skip *s)
 
 static int load(const char *path, json_t **names)
 {
-    if (access(path, F_OK) != 0 && errno == ENOENT) {
+    FILE *f = fopen(path, "re");
+    int rv;
+
+    if (f == NULL && errno != ENOENT) {
+        return -errno;
+    }
+    if (f == NULL) {
         *names = json_pack("{s:{},s:{}}", "databases", "renamed");
         return *names == NULL ? -ENOMEM : 0;
     }
-    *names = json_load_file(path, 0, NULL);
+    errno = 0;
+    *names = json_loadf(f, 0, NULL);
+    rv = ferror(f) ? ERR_IO : errno == ENOMEM ? -ENOMEM : ERR_CORRUPT;
+    fclose(f);
     if (!json_is_object(json_object_get(*names, "databases")) ||
         !json_is_object(json_object_get(*names, "renamed"))) {
         json_decref(*names);
         *names = NULL;
-        return ERR_CORRUPT;
+        return rv;
     }
     return 0;
 }

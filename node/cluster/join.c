@@ -112,14 +112,6 @@ static const struct survey_events events = {.ask = on_ask,
 
 /* ---- until it is done ---------------------------------------------------- */
 
-static bool has_store(const struct options *o)
-{
-    char path[PATH_MAX + 16];
-
-    snprintf(path, sizeof path, "%s/store.db", o->raft_path);
-    return access(path, F_OK) == 0;
-}
-
 static int save(const struct options *o, const struct roster *r, char *why,
                 size_t size)
 {
@@ -142,12 +134,9 @@ static int prepare(const struct options *o, struct roster *r, char *why,
                  err_str(rv));
         return rv;
     }
-    if (!r->joining && has_store(o)) {
-        snprintf(why, size,
-                 "%s has a store.db but no file named members. Restore that "
-                 "file, or start with an empty -raft-path",
-                 o->raft_path);
-        return ERR_MISMATCH;
+    rv = r->joining ? 0 : roster_check_no_store(o->raft_path, why, size);
+    if (rv != 0) {
+        return rv;
     }
     if (!r->joining && uuid_random(&r->store) != 0) {
         snprintf(why, size, "the kernel provides no random numbers");

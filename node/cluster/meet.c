@@ -192,7 +192,6 @@ void meet_say(struct asker *a)
 static int name_store(struct asker *a)
 {
     const struct options *o = a->options;
-    char path[PATH_MAX + 16];
     int rv = folder_make(o->raft_path);
 
     if (rv != 0) {
@@ -204,13 +203,11 @@ static int name_store(struct asker *a)
     if (rv != ERR_NOT_FOUND) {
         return rv;
     }
-    snprintf(path, sizeof path, "%s/store.db", o->raft_path);
-    if (!a->result->joining && access(path, F_OK) == 0) {
-        snprintf(a->why, a->why_size,
-                 "%s has a store.db but no file named members. Restore that "
-                 "file, or start with an empty -raft-path",
-                 o->raft_path);
-        return ERR_MISMATCH;
+    rv = a->result->joining
+             ? 0
+             : roster_check_no_store(o->raft_path, a->why, a->why_size);
+    if (rv != 0) {
+        return rv;
     }
     a->promise.store = a->result->store; /* of -join */
     a->promise.joining = a->result->joining;

@@ -11,6 +11,7 @@
 
 #include "base/err.h"
 #include "base/flags.h"
+#include "base/probe.h"
 #include "cli/config.h"
 #include "cli/node_name.h"
 #include "consensus/store/recover.h"
@@ -92,7 +93,7 @@ static int parse(int argc, char **argv, struct recovery *r)
         }
     }
     if (r->raft_path == NULL && r->config == NULL &&
-        access(CONFIG_PATH, F_OK) == 0) {
+        probe_path(CONFIG_PATH) != ERR_NOT_FOUND) {
         r->config = CONFIG_PATH;
     }
     if ((r->raft_path == NULL && r->config == NULL) || optind < argc ||

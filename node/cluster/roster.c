@@ -10,6 +10,7 @@
 #include "base/err.h"
 #include "base/failpoint.h"
 #include "base/new_file.h"
+#include "base/probe.h"
 #include "base/state_file.h"
 
 #define PATH_BYTES (PATH_MAX + 32)
@@ -87,6 +88,23 @@ int roster_read_promise(const char *raft_path, struct roster *r, char *why,
 {
     return read_file(raft_path, "founding", "start with an empty -raft-path", r,
                      why, size);
+}
+
+int roster_check_no_store(const char *raft_path, char *why, size_t size)
+{
+    char path[PATH_BYTES];
+    int rv;
+
+    path_of(raft_path, "store.db", path);
+    rv = state_file_explain(probe_path(path), path, "", why, size);
+    if (rv == 0) {
+        snprintf(why, size,
+                 "%s has a store.db but no file named members. Restore that "
+                 "file, or start with an empty -raft-path",
+                 raft_path);
+        return ERR_MISMATCH;
+    }
+    return rv == ERR_NOT_FOUND ? 0 : rv;
 }
 
 /* ---- writing ------------------------------------------------------------- */

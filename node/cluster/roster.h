@@ -22,6 +22,10 @@ struct roster {
 int roster_read(const char *raft_path, struct roster *r, char *why,
                 size_t size);
 
+/* A node without a roster is new only if it has no store either. Returns 0 in
+ * that case, and otherwise an error with a line in `why`. */
+int roster_check_no_store(const char *raft_path, char *why, size_t size);
+
 /* Durable when it returns 0 (base/new_file.h). */
 int roster_write(const char *raft_path, const struct roster *r);
 

@@ -60,7 +60,9 @@ bool applier_owns_path(const struct database *db)
 {
     enum paths_are what = rescue_look(db->apply);
 
-    return (what == PATHS_OURS || what == PATHS_BESIDE) &&
+    /* Callers delete the -wal of a file that has lost its path. */
+    return (what == PATHS_OURS || what == PATHS_BESIDE ||
+            what == PATHS_UNKNOWN) &&
            stamp_compare(db->apply) != FOREIGN_OVERWRITTEN;
 }
 

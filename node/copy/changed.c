@@ -5,7 +5,9 @@
 #include <sys/stat.h>
 
 #include "base/bytes.h"
+#include "base/err.h"
 #include "base/log.h"
+#include "base/probe.h"
 #include "replication/commit/proposals.h"
 #include "vfs/file/base_files.h"
 #include "vfs/file/stamp.h"
@@ -13,12 +15,14 @@
 enum paths_are changed_paths(const struct database *db)
 {
     struct stat st;
+    int rv;
 
     if (db->apply != NULL) {
         return rescue_look(db->apply);
     }
-    if (stat(db->path, &st) != 0) {
-        return PATHS_GONE;
+    rv = probe_stat(db->path, &st);
+    if (rv != 0) {
+        return rv == ERR_NOT_FOUND ? PATHS_GONE : PATHS_UNKNOWN;
     }
     /* A session has made the file, which is not open here yet. */
     if (db->files.inode == 0 ||
@@ -56,7 +60,7 @@ static bool is_written(const struct database *db)
             !db->copy.stale);
 }
 
-void changed_look(struct database *db)
+bool changed_look(struct database *db)
 {
     static const enum path_change changes[] = {
         [PATHS_GONE] = PATH_DELETED,
@@ -66,11 +70,15 @@ void changed_look(struct database *db)
     };
     enum paths_are what = copy_is_watched(db) ? changed_paths(db) : PATHS_OURS;
 
+    if (what == PATHS_UNKNOWN) {
+        return false;
+    }
     if (what != PATHS_OURS) {
         changed_report(db, changes[what]);
     } else if (copy_is_watched(db) && is_written(db)) {
         changed_report(db, PATH_WRITTEN);
     }
+    return true;
 }
 
 static void note_sidecars(struct database *db)
@@ -111,9 +119,11 @@ bool changed_has_file(const struct session *s, bool lately)
         st.st_ino != s->inode) {
         return false;
     }
-    if (!lately || db->apply == NULL ||
-        (copy_is_watched(db) && apply_check_identity_lately(db->apply) != 0)) {
-        changed_look(db);
+    if ((!lately || db->apply == NULL ||
+         (copy_is_watched(db) &&
+          apply_check_identity_lately(db->apply) != 0)) &&
+        !changed_look(db)) {
+        return false;
     }
     /* The file that the session creates is the database, unless it takes the
      * place of a file that was deleted. */
@@ -125,10 +135,32 @@ bool changed_has_file(const struct session *s, bool lately)
     return true;
 }
 
+bool changed_is_moved(const struct session *s)
+{
+    struct stat st;
+    int rv = probe_stat(s->db->path, &st);
+
+    return rv == 0 ? st.st_dev != s->dev || st.st_ino != s->inode
+                   : rv == ERR_NOT_FOUND;
+}
+
+void changed_refuse(struct session *s,
+                    void (*refuse)(struct session *s, uint8_t reason,
+                                   const char *text))
+{
+    if (changed_is_moved(s)) {
+        refuse(s, REASON_MOVED, CHANGED_MOVED_TEXT);
+    } else {
+        refuse(s, REASON_BUSY,
+               "the node cannot examine the database's files. Check the disk, "
+               "and the node's access to their directory");
+    }
+}
+
 bool changed_refuses_commit(struct session *s)
 {
     if (!changed_has_file(s, false)) {
-        proposal_refuse(s, REASON_MOVED, CHANGED_MOVED_TEXT);
+        changed_refuse(s, proposal_refuse);
         return true;
     }
     if (s->db->copy.state == DB_RESTORING) {

@@ -17,8 +17,8 @@
 /* What is at the path now? */
 enum paths_are changed_paths(const struct database *db);
 
-/* Look at the files of `db` now. */
-void changed_look(struct database *db);
+/* Look at the files of `db` now. Returns false if they cannot be examined. */
+bool changed_look(struct database *db);
 
 /* Reports a change to the copy, and logs it if it interrupts the service. */
 void changed_report(struct database *db, enum path_change change);
@@ -27,6 +27,15 @@ void changed_report(struct database *db, enum path_change change);
  * may wait for the write lock with it. `lately`: the session has been asked
  * about before. */
 bool changed_has_file(const struct session *s, bool lately);
+
+/* Returns true only if the session's file is known to have left the path. */
+bool changed_is_moved(const struct session *s);
+
+/* Call after changed_has_file has returned false. Refuses the session as moved,
+ * or as busy if the files could not be examined. */
+void changed_refuse(struct session *s,
+                    void (*refuse)(struct session *s, uint8_t reason,
+                                   const char *text));
 
 /* Call when the copy becomes ready. Returns true if the -wal or the -shm has
  * been replaced since a session connected, while the node did not have them

@@ -39,17 +39,21 @@ static void run_take(struct job *job)
     sqlite3_close(file);
 }
 
-static void cannot_take(struct node *n, struct database *db, const char *text)
+static void cannot_take(struct node *n, struct database *db, int rv,
+                        const char *text)
 {
     char why[TEXT_MAX];
 
     snprintf(
         why, sizeof why,
         "%.2000s was changed while no node ran, no other node has a copy, and "
-        "%.500s. Stop the node, run marmot recover -from FILE -raft-path "
+        "%.500s. %s the node, run marmot recover -from FILE -raft-path "
         "%.200s -node-id %llu with a good copy, and start the node",
-        db->path, text, n->options->raft_path,
-        (unsigned long long)n->env.node_id);
+        db->path, text,
+        rv == ERR_CORRUPT || rv == ERR_MISMATCH
+            ? "Stop"
+            : "Fix the cause and restart the node. Otherwise stop",
+        n->options->raft_path, (unsigned long long)n->env.node_id);
     log_error("not_taken", "db=%s why=\"%s\"", db->name, why);
     (void)copy_blocked(db, BLOCKED_CORRUPT, why);
 }
@@ -66,7 +70,7 @@ static void take_done(struct job *job)
     if (o.pages > 0) {
         order_begin(db, &o);
     } else {
-        cannot_take(job->node, db, job->text);
+        cannot_take(job->node, db, job->rv, job->text);
     }
     free(job);
 }

@@ -17,29 +17,23 @@
 
 /* ---- looking ------------------------------------------------------------- */
 
-/* One number, or 0. */
-static uint32_t pragma(sqlite3 *db, const char *sql)
-{
-    int64_t v = query_number(db, sql);
-
-    return v > 0 && v <= UINT32_MAX ? (uint32_t)v : 0;
-}
-
 static int check_integrity(sqlite3 *db, char *why, size_t size)
 {
-    char problem[512];
+    char problem[512] = "";
     int rv = check_file(db, problem, sizeof problem);
 
-    snprintf(why, size, "it is corrupt: %s", problem);
+    snprintf(why, size, "it %s", problem);
     return rv;
 }
 
 int order_look(sqlite3 *from, struct order *o, char *why, size_t size)
 {
+    int64_t page_size = query_number(from, "PRAGMA page_size");
+    int64_t pages = query_number(from, "PRAGMA page_count");
     int rv;
 
-    o->page_size = pragma(from, "PRAGMA page_size");
-    o->pages = pragma(from, "PRAGMA page_count");
+    o->page_size = page_size < 0 ? 0 : (uint32_t)page_size;
+    o->pages = pages < 0 ? 0 : (uint32_t)pages;
     if ((uint64_t)o->pages * o->page_size > TXN_BYTES_MAX) {
         snprintf(why, size,
                  "it has %" PRIu64
@@ -51,6 +45,10 @@ int order_look(sqlite3 *from, struct order *o, char *why, size_t size)
     rv = check_integrity(from, why, size); /* reads all of it */
     if (rv != 0) {
         return rv;
+    }
+    if (pages < 0 || page_size < 0) {
+        snprintf(why, size, "its size cannot be read");
+        return ERR_IO;
     }
     if (o->pages == 0 || !page_size_valid(o->page_size)) {
         snprintf(why, size, "it is an empty database");
@@ -102,8 +100,10 @@ static int sum_pages(int fd, struct order *o)
     uint8_t page[PAGE_SIZE_MAX];
     struct stat st;
 
-    if (fstat(fd, &st) != 0 ||
-        st.st_size != (off_t)o->pages * (off_t)o->page_size) {
+    if (fstat(fd, &st) != 0) {
+        return -errno;
+    }
+    if (st.st_size != (off_t)o->pages * (off_t)o->page_size) {
         return ERR_CORRUPT; /* it changed meanwhile */
     }
     for (uint32_t n = 1; n <= o->pages; n++) {

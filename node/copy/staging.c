@@ -35,10 +35,12 @@ static const char *inspect(struct staged_restore *r)
 {
     uint8_t header[HEADER_BYTES];
     struct stat st;
+    ssize_t got = pread(r->fd, header, sizeof header, 0);
 
-    if (fstat(r->fd, &st) != 0 ||
-        pread(r->fd, header, sizeof header, 0) != sizeof header ||
-        memcmp(header, "SQLite format 3", 16) != 0) {
+    if (got < 0 || fstat(r->fd, &st) != 0) {
+        return strerror(errno);
+    }
+    if (got != sizeof header || memcmp(header, "SQLite format 3", 16) != 0) {
         return "it is not an SQLite database";
     }
     r->page_size = (uint32_t)header[16] << 8 | (uint32_t)header[17] << 16;

@@ -2,8 +2,10 @@
 
 #include <sys/stat.h>
 
+#include "base/err.h"
 #include "base/invariant.h"
 #include "base/log.h"
+#include "base/probe.h"
 #include "node/core/catalog.h"
 
 bool job_file_changed(struct database *db)
@@ -11,8 +13,11 @@ bool job_file_changed(struct database *db)
     struct stat st = {.st_size = -1};
     int64_t changed;
     bool other;
+    int rv = probe_stat(db->path, &st);
 
-    (void)stat(db->path, &st);
+    if (rv != 0 && rv != ERR_NOT_FOUND) {
+        return false; /* The next call compares with the same values. */
+    }
     changed = (int64_t)st.st_mtim.tv_sec * 1000000000 + st.st_mtim.tv_nsec;
     other = db->files.size != st.st_size || db->files.changed_ns != changed;
     if (st.st_nlink > 1 && db->files.names <= 1) {

@@ -7,7 +7,9 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/err.h"
 #include "base/flags.h"
+#include "base/probe.h"
 #include "node/options/config_file.h"
 #include "node/options/directory.h"
 #include "node/options/network.h"
@@ -216,7 +218,7 @@ static bool is_for_peers(const char *tls_dir)
     snprintf(own, sizeof own, "%s/node.crt", tls_dir);
     snprintf(pane, sizeof pane, "%s/pane.crt", tls_dir);
     return tls_dir[0] != '\0' &&
-           (access(own, F_OK) == 0 || access(pane, F_OK) != 0);
+           (probe_path(own) != ERR_NOT_FOUND || access(pane, F_OK) != 0);
 }
 
 static int check_network(struct parse *p)
@@ -313,7 +315,8 @@ static int derive_raft_path(struct parse *p)
     for (unsigned i = 0; i < all; i++) {
         print_raft_path(o, i, path);
         snprintf(store, sizeof store, "%s/store.db", path);
-        if (access(store, F_OK) == 0) {
+        /* A store that cannot be examined fails the start later. */
+        if (probe_path(store) != ERR_NOT_FOUND) {
             memcpy(o->raft_path, path, sizeof path);
             break;
         }

@@ -233,6 +233,9 @@ static struct plan plan_restoring(const struct copy *c,
 {
     bool overwritten = c->change.content == CONTENT_OVERWRITTEN;
 
+    if (f->path.are == PATHS_UNKNOWN) {
+        return wait_for(RESEND_US);
+    }
     if (overwritten && !f->open && !f->alone) {
         return act(ACTION_FORGET_FILE);
     }

@@ -8,6 +8,8 @@
 
 #include "base/clock.h"
 #include "base/err.h"
+#include "base/probe.h"
+#include "integrity/sqlite_check.h"
 #include "vfs/file/apply.h"
 #include "vfs/file/base_files.h"
 #include "vfs/file/image/image_internal.h"
@@ -17,16 +19,22 @@
 
 /* Is there a first byte in `path` + `suffix`, and is it `nonzero`? The latter
  * is how SQLite knows a journal that may be hot: one that is done with is cut
- * or begins with 0. */
-static bool begins(const char *path, const char *suffix, bool nonzero)
+ * or begins with 0. Returns 1, 0 or -errno. */
+static int begins(const char *path, const char *suffix, bool nonzero)
 {
     char *name = sqlite3_mprintf("%s%s", path, suffix);
     uint8_t start[DB_HEADER_BYTES] = {0};
-    int got =
-        name == NULL ? -ENOMEM : unlocked_file_read(name, start, sizeof start);
+    struct stat st;
+    int got = name == NULL ? -ENOMEM : probe_stat(name, &st);
 
+    if (got == 0 && S_ISREG(st.st_mode) && st.st_size > 0) {
+        got = unlocked_file_read(name, start, sizeof start);
+    }
     sqlite3_free(name);
-    return got > 0 && (!nonzero || start[0] != 0);
+    if (got == ERR_NOT_FOUND || got == -ENOENT || got == -ENAMETOOLONG) {
+        return 0;
+    }
+    return got <= 0 ? got : !nonzero || start[0] != 0;
 }
 
 static bool all_zero(const uint8_t *bytes, size_t len)
@@ -42,6 +50,7 @@ int file_classify(const char *path, enum file_kind *kind, uint32_t *page_size)
     uint8_t header[DB_HEADER_BYTES] = {0};
     int got = unlocked_file_read(path, header, sizeof header);
     uint32_t size;
+    int rollback;
 
     *page_size = 0;
     if (got == -ENOENT) {
@@ -56,9 +65,12 @@ int file_classify(const char *path, enum file_kind *kind, uint32_t *page_size)
         return 0;
     }
     /* An install in place that was cut short: page 1 comes last. */
-    if (got == DB_HEADER_BYTES && all_zero(header, sizeof header) &&
-        begins(path, IMAGE_SUFFIX, false)) {
-        *kind = FILE_EMPTY;
+    if (got == DB_HEADER_BYTES && all_zero(header, sizeof header)) {
+        int installing = begins(path, IMAGE_SUFFIX, false);
+        if (installing < 0) {
+            return installing;
+        }
+        *kind = installing ? FILE_EMPTY : FILE_NOT_SQLITE;
         return 0;
     }
     size = got == DB_HEADER_BYTES ? base_header_page_size(header) : 0;
@@ -66,11 +78,13 @@ int file_classify(const char *path, enum file_kind *kind, uint32_t *page_size)
         *kind = FILE_NOT_SQLITE;
         return 0;
     }
-    *page_size = size;
-    *kind = FILE_ROLLBACK;
-    if (header[18] == 2 && header[19] == 2 && !begins(path, "-journal", true)) {
-        *kind = FILE_WAL;
+    rollback =
+        header[18] == 2 && header[19] == 2 ? begins(path, "-journal", true) : 1;
+    if (rollback < 0) {
+        return rollback;
     }
+    *page_size = size;
+    *kind = rollback ? FILE_ROLLBACK : FILE_WAL;
     return 0;
 }
 
@@ -91,6 +105,15 @@ int file_expect_answer(sqlite3 *db, const char *sql, const char *want)
     return err;
 }
 
+int file_close_connection(sqlite3 *db, int err)
+{
+    if (err == ERR_CORRUPT && db != NULL) {
+        err = sqlite_code_err(sqlite_cause(db, SQLITE_CORRUPT));
+    }
+    sqlite3_close(db);
+    return err;
+}
+
 int file_convert_to_wal(const char *path)
 {
     sqlite3 *db = NULL;
@@ -100,7 +123,7 @@ int file_convert_to_wal(const char *path)
     if (err == 0) {
         err = file_expect_answer(db, "PRAGMA journal_mode=WAL", "wal");
     }
-    sqlite3_close(db);
+    err = file_close_connection(db, err);
     return err == ERR_READONLY ? base_why_readonly(path) : err;
 }
 
@@ -125,10 +148,10 @@ int file_undo_install(const char *path)
     enum file_kind kind;
     uint32_t page_size;
     struct stat st;
-    int fd, err;
+    int fd, err = probe_stat(path, &st);
 
-    if (stat(path, &st) != 0 || st.st_size == 0) {
-        return 0;
+    if (err != 0 || st.st_size == 0) {
+        return err == ERR_NOT_FOUND ? 0 : err;
     }
     /* A file that cannot be read may be such a remnant, unless it is open here.
      */
@@ -178,7 +201,6 @@ static int switch_header(int fd)
 static int switch_alone(int fd, const char *journal, uint64_t until_us)
 {
     uint8_t header[DB_HEADER_BYTES];
-    struct stat st;
     int rv;
 
     do {
@@ -188,11 +210,10 @@ static int switch_alone(int fd, const char *journal, uint64_t until_us)
         }
         rv = lock_all(fd);
     } while (rv == ERR_BUSY && clock_us() < until_us);
-    /* Usually there is none: to read it takes longer than all the rest. */
-    if (rv == 0 && (stat(journal, &st) != 0 || !begins(journal, "", true))) {
-        rv = switch_header(fd);
+    if (rv == 0) {
+        rv = begins(journal, "", true);
     }
-    return rv;
+    return rv == 0 ? switch_header(fd) : rv < 0 ? rv : 0;
 }
 
 int file_switch_to_wal(const char *path, uint64_t for_us)

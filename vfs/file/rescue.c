@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/probe.h"
 #include "base/untimed_stat.h"
 #include "vfs/file/apply_internal.h"
 #include "vfs/file/cut_file.h"
@@ -26,12 +27,13 @@ static const char *const suffixes[IDENTITIES] = {"", "-wal", "-shm"};
 
 /* ---- what is at the paths ------------------------------------------------ */
 
-static bool look_at(const struct apply *a, int which, struct stat *st)
+/* Returns 0, ERR_NOT_FOUND or -errno. */
+static int look_at(const struct apply *a, int which, struct stat *st)
 {
     char name[PATH_MAX + 8];
 
     snprintf(name, sizeof name, "%s%s", a->files.name, suffixes[which]);
-    return untimed_stat(name, st) == 0;
+    return untimed_stat(name, st) == 0 ? 0 : probe_error(errno);
 }
 
 static bool is_ours(const struct apply *a, int which, const struct stat *st)
@@ -43,15 +45,20 @@ static bool is_ours(const struct apply *a, int which, const struct stat *st)
 enum paths_are rescue_look(const struct apply *a)
 {
     struct stat st;
+    int err = look_at(a, DATABASE, &st);
 
-    if (!look_at(a, DATABASE, &st)) {
-        return PATHS_GONE;
+    if (err != 0) {
+        return err == ERR_NOT_FOUND ? PATHS_GONE : PATHS_UNKNOWN;
     }
     if (!is_ours(a, DATABASE, &st)) {
         return st.st_size == 0 ? PATHS_EMPTY : PATHS_OTHER;
     }
     for (int i = WAL; i <= SHM; i++) {
-        if (!look_at(a, i, &st) || !is_ours(a, i, &st)) {
+        err = look_at(a, i, &st);
+        if (err != 0 && err != ERR_NOT_FOUND) {
+            return PATHS_UNKNOWN;
+        }
+        if (err != 0 || !is_ours(a, i, &st)) {
             return PATHS_BESIDE;
         }
     }
@@ -72,10 +79,13 @@ int rescue_move_aside(const struct apply *a, char *aside)
 {
     struct file_identity saved;
     char from[PATH_MAX + 8], to[PATH_MAX + 8];
-    int err = aside_by_link(a->files.name, aside, &saved);
     struct stat st;
+    int wal = look_at(a, WAL, &st);
+    int err = wal == 0 || wal == ERR_NOT_FOUND
+                  ? aside_by_link(a->files.name, aside, &saved)
+                  : wal;
 
-    if (err == 0 && look_at(a, WAL, &st) && !is_ours(a, WAL, &st)) {
+    if (err == 0 && wal == 0 && !is_ours(a, WAL, &st)) {
         snprintf(from, sizeof from, "%s%s", a->files.name, suffixes[WAL]);
         snprintf(to, sizeof to, "%s%s", aside, suffixes[WAL]);
         err = rename(from, to) != 0 ? -errno : 0;
@@ -176,9 +186,12 @@ int rescue_keep(struct apply *a, char *aside)
 static bool written_beside(const struct apply *a)
 {
     struct stat st;
+    int err = look_at(a, WAL, &st);
 
-    return look_at(a, WAL, &st) && !is_ours(a, WAL, &st) &&
-           st.st_size > (off_t)WAL_HEADER_BYTES;
+    if (err != 0) {
+        return err != ERR_NOT_FOUND; /* In doubt, the files are saved. */
+    }
+    return !is_ours(a, WAL, &st) && st.st_size > (off_t)WAL_HEADER_BYTES;
 }
 
 static int take_path(struct apply *a, struct image_writer *w, uint64_t checksum,
@@ -196,6 +209,9 @@ static int take_path(struct apply *a, struct image_writer *w, uint64_t checksum,
         return -errno;
     }
     what = rescue_look(a);
+    if (what == PATHS_UNKNOWN) {
+        return ERR_IO;
+    }
     if (what == PATHS_OTHER || (what == PATHS_BESIDE && written_beside(a))) {
         err = rescue_move_aside(a, aside);
         what = PATHS_GONE;

@@ -12,10 +12,11 @@ struct file_identity;
 /* What is at the paths of a database that is open. */
 enum paths_are {
     PATHS_OURS,
-    PATHS_GONE,   /* no database file */
-    PATHS_EMPTY,  /* another one, of 0 bytes */
-    PATHS_OTHER,  /* another one */
-    PATHS_BESIDE, /* ours, but the -wal or the -shm is gone, cut or another */
+    PATHS_GONE,    /* no database file */
+    PATHS_EMPTY,   /* another one, of 0 bytes */
+    PATHS_OTHER,   /* another one */
+    PATHS_BESIDE,  /* ours, but the -wal or the -shm is gone, cut or another */
+    PATHS_UNKNOWN, /* A path could not be examined. */
 };
 enum paths_are rescue_look(const struct apply *a);
 

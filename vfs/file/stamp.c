@@ -7,6 +7,9 @@
 #include "base/err.h"
 #include "vfs/file/apply_internal.h"
 
+/* The size of a shape that could not be read. No file contradicts it. */
+#define SIZE_UNKNOWN (-1)
+
 /* Guards all stamps. It is never held during a write or a sync. */
 static pthread_mutex_t stamps = PTHREAD_MUTEX_INITIALIZER;
 
@@ -41,6 +44,9 @@ static bool is_between(const struct stamp_shape *found,
                        const struct stamp_shape *from,
                        const struct stamp_shape *to)
 {
+    if (from->size == SIZE_UNKNOWN) {
+        return true;
+    }
     for (size_t i = 0; i < DB_HEADER_BYTES; i++) {
         if (found->header[i] != from->header[i] &&
             found->header[i] != to->header[i]) {
@@ -81,7 +87,9 @@ void stamp_take(struct apply *a)
 {
     struct stamp taken = {.modified_ns = modified_ns(a)};
 
-    (void)read_shape(a, &taken.shape);
+    if (!read_shape(a, &taken.shape)) {
+        taken.shape.size = SIZE_UNKNOWN;
+    }
     pthread_mutex_lock(&stamps);
     a->stamp = taken;
     pthread_mutex_unlock(&stamps);

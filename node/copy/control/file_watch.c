@@ -19,6 +19,7 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "base/out_of_memory.h"
+#include "base/probe.h"
 #include "node/catalog/db_group.h"
 #include "node/catalog/detach.h"
 #include "node/copy/changed.h"
@@ -81,7 +82,7 @@ static void look_for_content(struct node *n, struct database *db)
         db->files.absent_us = 0;
         return;
     }
-    if (access(db->path, F_OK) == 0) {
+    if (probe_path(db->path) != ERR_NOT_FOUND) {
         db->files.absent_us = 0;
         if (!job_file_changed(db) && file_is_whole(db->path) &&
             copy_claim(db, ACCESS_EXCLUSIVE)) {
@@ -148,6 +149,17 @@ static uint64_t inode_of(const struct database *db, const char *suffix)
                : st.st_ino;
 }
 
+static bool can_examine(const struct database *db, const char *suffix)
+{
+    char path[PATH_MAX + 32];
+    struct stat st;
+    int rv;
+
+    snprintf(path, sizeof path, "%s-marmot%s", db->path, suffix);
+    rv = probe_stat(path, &st);
+    return rv == 0 || rv == ERR_NOT_FOUND;
+}
+
 /* Programs find their node by them. There is one slot at any time: sessions
  * that share the one before are closed, while none of them has it. */
 static void look_at_socket(struct node *n, struct database *db)
@@ -163,7 +175,8 @@ static void look_at_socket(struct node *n, struct database *db)
         slot == db->files.slot) {
         return;
     }
-    if (!copy_claim(db, ACCESS_EXCLUSIVE)) {
+    if (!can_examine(db, "") || !can_examine(db, SLOT_SUFFIX) ||
+        !copy_claim(db, ACCESS_EXCLUSIVE)) {
         check_soon(n, db);
         return;
     }

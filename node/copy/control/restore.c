@@ -112,6 +112,7 @@ void restore_at_stop(struct database *db)
     int rv;
 
     if (db->apply == NULL || what == PATHS_OURS || what == PATHS_OTHER ||
+        what == PATHS_UNKNOWN ||
         (what != PATHS_BESIDE && database_is_of_directory(db))) {
         return;
     }
@@ -328,23 +329,30 @@ static bool is_made_anew(const struct database *db)
     return false;
 }
 
-static bool is_database(const char *path)
+/* ERR_BUSY means that the node has the file open for another purpose. */
+static int classify(const char *path, struct path_facts *f)
 {
     enum file_kind kind = FILE_NOT_SQLITE;
     uint32_t page_size;
+    int rv = file_classify(path, &kind, &page_size);
 
-    return file_classify(path, &kind, &page_size) == 0 &&
-           (kind == FILE_WAL || kind == FILE_ROLLBACK);
+    f->database = rv == 0 && (kind == FILE_WAL || kind == FILE_ROLLBACK);
+    f->partial = f->database && !file_is_whole(path);
+    return rv == ERR_BUSY ? 0 : rv;
 }
 
-struct path_facts restore_facts(const struct node *n, const struct database *db)
+struct path_facts restore_facts(const struct node *n, struct database *db)
 {
     struct path_facts f = {.are = changed_paths(db)};
 
     /* Closing a descriptor of the open file would drop the node's locks. */
     if (f.are == PATHS_OTHER || db->apply == NULL) {
-        f.database = is_database(db->path);
-        f.partial = f.database && !file_is_whole(db->path);
+        int rv = classify(db->path, &f);
+        /* The content matters only if it could become the database. */
+        if (rv != 0 && (n->n_members < 2 || database_is_of_directory(db))) {
+            f.are = PATHS_UNKNOWN;
+            try_later(db, rv);
+        }
     }
     f.recreated = f.are == PATHS_EMPTY && is_made_anew(db);
     f.directory_gone = f.are == PATHS_GONE && database_is_of_directory(db) &&

@@ -8,8 +8,7 @@
 #include "replication/copy/plan.h"
 
 /* Looks at the path for copy_plan(). */
-struct path_facts restore_facts(const struct node *n,
-                                const struct database *db);
+struct path_facts restore_facts(const struct node *n, struct database *db);
 
 /* These carry out the plan's actions of the same names. */
 void restore_check_content(struct node *n, struct database *db);

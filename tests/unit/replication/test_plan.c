@@ -217,6 +217,7 @@ static void changed_files_follow_their_table(void **state)
     static const struct row rows[] = {
         AT(GONE, 0, WAIT),
         AT(GONE, LATER, RESTORE),
+        AT(UNKNOWN, LATER, WAIT),
         AT(GONE, LATER | DIRECTORY, RESTORE),
         AT(GONE, LATER | CLOSED, FORGET_FILE),
         AT(EMPTY, 0, WAIT),

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/probe.h"
 #include "vfs/file/apply.h"
 #include "vfs/file/base_files.h"
 #include "vfs/file/image/image_internal.h"
@@ -58,7 +59,7 @@ int image_take_owner(int fd, const char *path,
     char folder[PATH_MAX];
     struct stat st, own;
 
-    if (access(path, F_OK) == 0) {
+    if (probe_path(path) != ERR_NOT_FOUND) {
         return rights_copy(fd, path, RIGHTS_SAME);
     }
     folder_of(path, folder);
@@ -158,7 +159,7 @@ static int reserve(struct image_writer *w)
 static int create_temp(struct image_writer *w,
                        const struct file_access *restricted)
 {
-    bool replaces = access(w->path, F_OK) == 0;
+    bool replaces = probe_path(w->path) != ERR_NOT_FOUND;
     /* What SQLite would make; but nobody may look into what replaces a private
      * file, not even for a moment. */
     mode_t mode =

@@ -12,8 +12,10 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/probe.h"
 #include "vfs/file/base_files.h"
 #include "vfs/file/image/image.h"
+#include "vfs/file/image/image_internal.h"
 #include "vfs/shared/sqlite_code.h"
 
 /* Two results, row by row. */
@@ -126,7 +128,8 @@ static int check_original(struct sides *s)
     int err =
         sqlite_code_err(sqlite3_prepare_v2(s->here, sql, -1, &s->left, NULL));
 
-    if (err == 0 && sqlite3_step(s->left) == SQLITE_ROW) {
+    err = err != 0 ? err : sqlite_code_err(sqlite3_step(s->left));
+    if (err == 0 && sqlite3_data_count(s->left) > 0) {
         err = differ(s,
                      "%s %s belongs to the original Marmot: run that with "
                      "-cleanup on this file first",
@@ -210,7 +213,8 @@ static int count_rows(sqlite3 *db, const char *table, sqlite3_int64 *count)
             ? -ENOMEM
             : sqlite_code_err(sqlite3_prepare_v2(db, sql, -1, &stmt, NULL));
 
-    if (err == 0 && sqlite3_step(stmt) == SQLITE_ROW) {
+    err = err != 0 ? err : sqlite_code_err(sqlite3_step(stmt));
+    if (err == 0) {
         *count = sqlite3_column_int64(stmt, 0);
     }
     sqlite3_finalize(stmt);
@@ -300,7 +304,7 @@ static int open_for_reading(const char *path, sqlite3 **db)
         sqlite3_open_v2(path, db, SQLITE_OPEN_READWRITE, base_vfs()->zName);
 
     sqlite3_snprintf(sizeof wal, wal, "%s-wal", path);
-    if (rc == SQLITE_OK && access(wal, F_OK) == 0) {
+    if (rc == SQLITE_OK && probe_path(wal) != ERR_NOT_FOUND) {
         rc = sqlite3_db_config(*db, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, NULL);
     }
     if (rc == SQLITE_OK) {
@@ -343,7 +347,6 @@ int image_same_content(const char *path, const char *other, char *difference,
         err = compare(&s);
     }
     finish(&s);
-    sqlite3_close(s.here);
-    sqlite3_close(s.there);
-    return err;
+    err = file_close_connection(s.here, err);
+    return file_close_connection(s.there, err);
 }

@@ -359,7 +359,7 @@ static int replace_by_rename(struct image_writer *w, bool was_wal,
         /* As it was, where SQLite got as far as changing it. */
         sqlite3_exec(db, "PRAGMA journal_mode=WAL", NULL, NULL, NULL);
     }
-    sqlite3_close(db);
+    err = file_close_connection(db, err);
     return err != 0 ? err : image_sync_folder(w->path);
 }
 
@@ -382,7 +382,7 @@ static int evict(struct image_writer *w, char aside[PATH_MAX])
     if (err == 0) {
         err = image_vacate(w->path, aside);
     }
-    sqlite3_close(db);
+    err = file_close_connection(db, err);
     return err != 0 ? err : place_new(w);
 }
 

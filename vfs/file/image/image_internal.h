@@ -76,4 +76,8 @@ int file_undo_install(const char *path);
  * way in which a PRAGMA says that somebody else uses the file. */
 int file_expect_answer(sqlite3 *db, const char *sql, const char *want);
 
+/* Closes `db`. Returns `err`, but ERR_IO instead of an ERR_CORRUPT that a
+ * failed read explains. */
+int file_close_connection(sqlite3 *db, int err);
+
 #endif
