@@ -184,7 +184,10 @@ bool groups_is_connected(const struct groups *g, uint64_t id);
 /* Returns how long a connected peer has been silent, and 0 for any other. */
 uint64_t groups_silent_ms(const struct groups *g, uint64_t id);
 /* The FEATURE_* bits that a member has announced; 0 if it is not connected. */
-uint32_t groups_features(const struct groups *g, uint64_t id);
+uint64_t groups_features(const struct groups *g, uint64_t id);
+/* Adds bits that a member has announced after its hello. They count until the
+ * connection closes. */
+void groups_add_features(struct groups *g, uint64_t id, uint64_t features);
 /* Returns true if member `id` has said that it is a witness. */
 bool groups_is_witness(const struct groups *g, uint64_t id);
 /* Returns true if member `id` has said that it does not want to lead. */

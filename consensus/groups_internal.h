@@ -55,7 +55,7 @@ struct member {
     char refused[256]; /* why it refuses us, or empty */
     uint64_t old_ms;   /* when one of us refused an old copy; 0: never */
     bool compares;     /* it knows PACKET_STANDING */
-    uint32_t features; /* The FEATURE_* bits of its current connection. */
+    uint64_t features; /* The FEATURE_* bits of its current connection. */
     bool eager;        /* See groups_set_eager(). */
     uint64_t refused_ms;
     bool knows_other_store; /* It has met another store under our node id. */

@@ -70,15 +70,24 @@ void members_ping(struct groups *g)
     }
 }
 
-uint32_t groups_features(const struct groups *g, uint64_t id)
+uint64_t groups_features(const struct groups *g, uint64_t id)
 {
     for (unsigned i = 0; i < g->n_members; i++) {
         const struct member *m = &g->members[i];
         if (m->id == id && (m->self || m->ready)) {
-            return m->self ? FEATURES_SUPPORTED : m->features;
+            return m->self ? features_supported() : m->features;
         }
     }
     return 0;
+}
+
+void groups_add_features(struct groups *g, uint64_t id, uint64_t features)
+{
+    struct member *m = groups_member(g, id);
+
+    if (m != NULL) {
+        m->features |= features;
+    }
 }
 
 /* ---- hello -------------------------------------------------------------- */
@@ -97,7 +106,8 @@ void members_hello(void *data, uint64_t peer, struct hello *out)
     out->node_id = g->options.node_id;
     out->shards = g->options.shards;
     out->role = g->members[g->self].replica ? ROLE_REPLICA : ROLE_VOTER;
-    out->features = FEATURES_SUPPORTED | HELLO_STANDING |
+    out->features = (features_supported() & FEATURES_IN_HELLO) |
+                    HELLO_STANDING |
                     (g->members[g->self].never_leads ? HELLO_NEVER_LEADS : 0) |
                     (g->options.write_through ? HELLO_WRITE_THROUGH : 0);
     if (m != NULL && m->known) {
@@ -390,7 +400,7 @@ void members_up(void *data, uint64_t peer, const struct hello *hello)
         return;
     }
     m->up = true;
-    m->features = (uint32_t)(hello->features & FEATURES_SUPPORTED);
+    m->features = hello->features & FEATURES_IN_HELLO;
     m->never_leads = (hello->features & HELLO_NEVER_LEADS) != 0;
     m->write_through = (hello->features & HELLO_WRITE_THROUGH) != 0;
     leadership_prefer_again(g);

@@ -422,6 +422,7 @@ static void on_peer(struct node *n, uint64_t peer, bool up)
     }
     archiver_peer(n, peer, up);
     if (up) {
+        features_announce(n, peer);
         membership_meet(n, peer);
         features_step(n);
     }

@@ -188,7 +188,7 @@ void node_second(struct node *n)
     activity_tick(n);
     descriptors_tick(n);
     pace_tick(n);
-    features_step(n);
+    features_tick(n);
     in_step_tick(n);
     catalog_requests_tick(n);
     kept_try_again(n);

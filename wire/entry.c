@@ -52,9 +52,9 @@ static int valid_holds(const struct entry_holds *e)
 }
 
 /* A program must not take part in a cluster that uses a feature it lacks. */
-static int valid_features(uint32_t features)
+static int valid_features(uint64_t features)
 {
-    return (features & ~FEATURES_SUPPORTED) == 0 ? 0 : ERR_VERSION;
+    return (features & ~features_supported()) == 0 ? 0 : ERR_VERSION;
 }
 
 static int valid_txn(enum entry_kind kind, const struct entry_txn *e)
@@ -148,7 +148,7 @@ int entry_encode_drop(const struct entry_holds *e, struct buf *out)
     return encode_holds(ENTRY_DROP, e, out);
 }
 
-int entry_encode_features(uint32_t features, struct buf *out)
+int entry_encode_features(uint64_t features, struct buf *out)
 {
     if (may_write(out, valid_features(features))) {
         pack_head(out, FEATURES_FIELDS, ENTRY_FEATURES);
@@ -333,7 +333,7 @@ static int decode_fields(struct unpack *u, uint32_t fields, struct entry *e)
     case ENTRY_MEMBERS:
         return decode_members(u, &e->members);
     case ENTRY_FEATURES:
-        e->features = (uint32_t)unpack_uint(u, UINT32_MAX);
+        e->features = unpack_uint(u, UINT64_MAX);
         return u->err ? u->err : valid_features(e->features);
     default:
         return ERR_CORRUPT;

@@ -100,7 +100,7 @@ struct entry {
         struct entry_shards shards;
         struct entry_change change;
         struct entry_singleton singleton;
-        uint32_t features; /* FEATURE_* of wire/features.h */
+        uint64_t features; /* FEATURE_* of wire/features.h */
     };
 };
 
@@ -114,7 +114,7 @@ int entry_encode_holds(const struct entry_holds *e, struct buf *out);
 #define DROP_MADE_ANEW (1ull << 63)
 int entry_encode_drop(const struct entry_holds *e, struct buf *out);
 
-int entry_encode_features(uint32_t features, struct buf *out);
+int entry_encode_features(uint64_t features, struct buf *out);
 
 /* e->n members; e->list is not used. */
 int entry_encode_members(const struct entry_members *e,

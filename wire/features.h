@@ -1,42 +1,49 @@
-/* Optional capabilities of a node, as bits of the hello's `features` field.
+/* Optional capabilities of a node, as a set of 64 bits.
  *
- * To add a feature, define its bit (1 to 11) and add it to FEATURES_SUPPORTED.
+ * The hello has space for bits 3 to 11, and EXTENSION_FEATURES
+ * (wire/extension.h) announces the rest. To add a feature, define the next free
+ * bit and add it to features_supported().
  * node/core/features.h tells whether a peer or the whole cluster supports it.
  * docs/FORMATS.md, "Features", lists the bits. */
 #ifndef WIRE_FEATURES_H
 #define WIRE_FEATURES_H
 
+#include <stdint.h>
+
 /* The node understands a lease that is returned together with a commit. */
-#define FEATURE_EARLY_RETURN (1u << 3)
+#define FEATURE_EARLY_RETURN (UINT64_C(1) << 3)
 
 /* The node reads ENTRY_FEATURES, ENTRY_CHANGE and snapshots of version 3. */
-#define FEATURE_CATALOG (1u << 4)
+#define FEATURE_CATALOG (UINT64_C(1) << 4)
 
 /* The node reads ENTRY_SINGLETON, enrolments with permissions, and snapshots of
  * version 4. */
-#define FEATURE_APPLICATIONS (1u << 5)
+#define FEATURE_APPLICATIONS (UINT64_C(1) << 5)
 
 /* The node reads MESSAGE_REPORT_CHANGES, and expects MESSAGE_PUBLISHERS only
  * for databases that have events to deliver. */
-#define FEATURE_REPORT_CHANGES (1u << 6)
+#define FEATURE_REPORT_CHANGES (UINT64_C(1) << 6)
 
 /* The node identifies rows by primary key, which changes how it numbers the
  * change events of a transaction. */
-#define FEATURE_KEYED_EVENTS (1u << 7)
+#define FEATURE_KEYED_EVENTS (UINT64_C(1) << 7)
 
 /* The node sends MESSAGE_DURABLE. */
-#define FEATURE_DURABLE (1u << 8)
+#define FEATURE_DURABLE (UINT64_C(1) << 8)
 
 /* With -db-dir, the node hosts databases that have escaped file names. */
-#define FEATURE_FILE_NAMES (1u << 9)
+#define FEATURE_FILE_NAMES (UINT64_C(1) << 9)
 
 /* The node applies pages with the encoding PAGE_COPY. */
-#define FEATURE_PAGE_COPY (1u << 10)
+#define FEATURE_PAGE_COPY (UINT64_C(1) << 10)
 
-/* All features that this program supports. */
-#define FEATURES_SUPPORTED                                           \
-    (FEATURE_CATALOG | FEATURE_REPORT_CHANGES | FEATURE_DURABLE |    \
-     FEATURE_FILE_NAMES | FEATURE_KEYED_EVENTS | FEATURE_PAGE_COPY | \
-     FEATURE_APPLICATIONS | FEATURE_EARLY_RETURN)
+/* The node reads MESSAGE_EXTENSION, and sets of 64 feature bits. */
+#define FEATURE_EXTENSION (UINT64_C(1) << 11)
+
+/* The other bits of the hello's field have other meanings (wire/hello.h). */
+#define FEATURES_IN_HELLO UINT64_C(0xff8)
+
+/* Returns all features that this program supports. */
+uint64_t features_supported(void);
 
 #endif

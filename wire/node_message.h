@@ -12,39 +12,40 @@
 #include "wire/ids.h"
 #include "wire/packet.h"
 
+/* Every kind is in use. A new message is a subtype of MESSAGE_EXTENSION. */
 enum message_kind {
-    MESSAGE_LEASE_ASK = PACKET_NODE, /* to the leader: I want to write */
-    MESSAGE_LEASE_GRANT,             /* from the leader */
-    MESSAGE_LEASE_RECALL,            /* from the leader: somebody else asks */
-    MESSAGE_LEASE_RELEASE,           /* to the leader */
-    MESSAGE_IMAGE_ASK,               /* give me the database */
-    MESSAGE_IMAGE_BEGIN,             /* what follows on request */
-    MESSAGE_IMAGE_NO,                /* not from me */
-    MESSAGE_IMAGE_MORE,              /* which of these pages are others? */
-    MESSAGE_IMAGE_PAGES,             /* those, as an ENTRY_PART */
-    MESSAGE_IMAGE_END,               /* the reader may be closed */
-    MESSAGE_LEASE_PROBE,             /* from the leader: do I lead? */
-    MESSAGE_LEASE_ALIVE,             /* to the leader: you do, in this term */
-    MESSAGE_LEASE_TAKE,    /* to the leader of before: what is held? */
-    MESSAGE_LEASE_TABLE,   /* from it: this, and I grant no more */
-    MESSAGE_READ_ASK,      /* to the leader: how far is your log? */
-    MESSAGE_READ_INDEX,    /* from it: so far, and I lead since then */
-    MESSAGE_VISIBLE = 48,  /* wire/visible.h */
-    MESSAGE_ARCHIVED = 49, /* wire/archived.h */
-    MESSAGE_OUTCOME = PACKET_NODE + 20,   /* wire/outcome.h */
-    MESSAGE_FILE_NAME = PACKET_NODE + 23, /* node/catalog/folder_peers.h */
-    MESSAGE_PREFER = PACKET_NODE + 24,    /* leadership was moved by hand */
-    MESSAGE_VERIFY_ASK,                   /* wire/verify.h */
-    MESSAGE_VERIFY_ANSWER,
-    MESSAGE_COPIES,              /* wire/copies.h */
-    MESSAGE_VERSION,             /* of the program that the node runs */
-    MESSAGE_PUBLISHERS,          /* wire/publishers.h */
+    MESSAGE_LEASE_ASK = 32,      /* to the leader: I want to write */
+    MESSAGE_LEASE_GRANT = 33,    /* from the leader */
+    MESSAGE_LEASE_RECALL = 34,   /* from the leader: somebody else asks */
+    MESSAGE_LEASE_RELEASE = 35,  /* to the leader */
+    MESSAGE_IMAGE_ASK = 36,      /* give me the database */
+    MESSAGE_IMAGE_BEGIN = 37,    /* what follows on request */
+    MESSAGE_IMAGE_NO = 38,       /* not from me */
+    MESSAGE_IMAGE_MORE = 39,     /* which of these pages are others? */
+    MESSAGE_IMAGE_PAGES = 40,    /* those, as an ENTRY_PART */
+    MESSAGE_IMAGE_END = 41,      /* the reader may be closed */
+    MESSAGE_LEASE_PROBE = 42,    /* from the leader: do I lead? */
+    MESSAGE_LEASE_ALIVE = 43,    /* to the leader: you do, in this term */
+    MESSAGE_LEASE_TAKE = 44,     /* to the leader of before: what is held? */
+    MESSAGE_LEASE_TABLE = 45,    /* from it: this, and I grant no more */
+    MESSAGE_READ_ASK = 46,       /* to the leader: how far is your log? */
+    MESSAGE_READ_INDEX = 47,     /* from it: so far, and I lead since then */
+    MESSAGE_VISIBLE = 48,        /* wire/visible.h */
+    MESSAGE_ARCHIVED = 49,       /* wire/archived.h */
     MESSAGE_REPORT_CHANGES = 50, /* wire/report_list.h */
     MESSAGE_REPORT_ASK = 51,     /* Its byte is the kind of list to send. */
+    MESSAGE_OUTCOME = 52,        /* wire/outcome.h */
     MESSAGE_DURABLE = 53,        /* wire/durable.h */
-    MESSAGE_MEMBERS = PACKET_NODE + 30, /* who belongs to the cluster, */
-    MESSAGE_MEMBERS_ONCE =
-        PACKET_NODE + 31 /* or did when the sender knew last */
+    MESSAGE_EXTENSION = 54,      /* wire/extension.h */
+    MESSAGE_FILE_NAME = 55,      /* node/catalog/folder_peers.h */
+    MESSAGE_PREFER = 56,         /* leadership was moved by hand */
+    MESSAGE_VERIFY_ASK = 57,     /* wire/verify.h */
+    MESSAGE_VERIFY_ANSWER = 58,
+    MESSAGE_COPIES = 59,       /* wire/copies.h */
+    MESSAGE_VERSION = 60,      /* of the program that the node runs */
+    MESSAGE_PUBLISHERS = 61,   /* wire/publishers.h */
+    MESSAGE_MEMBERS = 62,      /* who belongs to the cluster, */
+    MESSAGE_MEMBERS_ONCE = 63, /* or did when the sender knew last */
 };
 
 /* MESSAGE_VERSION is a text of up to VERSION_MAX printable characters.

@@ -21,19 +21,19 @@
 #define PACKET_HEADER_BYTES 16
 
 enum packet_kind {
-    PACKET_HELLO = 1, /* first packet of either side (wire/hello.h) */
-    PACKET_REFUSED,   /* the other side's hello was refused: text */
-    PACKET_RAFT,      /* one raft message (wire/raft_message.h) */
-    PACKET_PROPOSE,   /* an entry for the leader of `group` to append */
-    PACKET_PING,      /* keeps `last heard` fresh; empty */
-    PACKET_JOIN,      /* instead of a hello: may I join? (wire/member.h) */
-    PACKET_JOINED,    /* its answer; empty: ask again in a moment */
-    PACKET_MEET,      /* the same without a number of its own (wire/meet.h) */
-    PACKET_STANDING,  /* before a hello or a refusal (wire/standing.h) */
-    PACKET_LINK,      /* the sender's links (wire/link_report.h) */
-    PACKET_STORED,    /* the leader's disk (wire/stored.h) */
-    PACKET_NODE = 32, /* first of the kinds opaque to consensus/: node/ */
-    PACKET_KIND_MAX = 63
+    PACKET_HELLO = 1,   /* first packet of either side (wire/hello.h) */
+    PACKET_REFUSED = 2, /* the other side's hello was refused: text */
+    PACKET_RAFT = 3,    /* one raft message (wire/raft_message.h) */
+    PACKET_PROPOSE = 4, /* an entry for the leader of `group` to append */
+    PACKET_PING = 5,    /* keeps `last heard` fresh; empty */
+    PACKET_JOIN = 6,    /* instead of a hello: may I join? (wire/member.h) */
+    PACKET_JOINED = 7,  /* its answer; empty: ask again in a moment */
+    PACKET_MEET = 8,    /* the same without a number of its own (wire/meet.h) */
+    PACKET_STANDING = 9, /* before a hello or a refusal (wire/standing.h) */
+    PACKET_LINK = 10,    /* the sender's links (wire/link_report.h) */
+    PACKET_STORED = 11,  /* the leader's disk (wire/stored.h) */
+    PACKET_NODE = 32,    /* first of the kinds opaque to consensus/: node/ */
+    PACKET_KIND_MAX = 63,
 };
 
 struct packet {

@@ -100,8 +100,8 @@ static uint64_t read_version(struct unpack *u)
 
 static void read_catalog(struct unpack *u, struct snapshot_head *h)
 {
-    h->features = (uint32_t)unpack_uint(u, UINT32_MAX);
-    if ((h->features & ~FEATURES_SUPPORTED) != 0) {
+    h->features = unpack_uint(u, UINT64_MAX);
+    if ((h->features & ~features_supported()) != 0) {
         unpack_fail(u, ERR_VERSION);
     }
     catalog_state_unpack(u, &h->catalog);

@@ -31,7 +31,7 @@ struct snapshot_head {
     uint32_t shards;     /* with a cluster */
     struct registry registry;
     struct moves moves;
-    uint32_t features;
+    uint64_t features;
     struct catalog_state catalog;
     bool extended; /* At least one database has an extended record. */
     uint32_t n_dbs;

@@ -1,18 +1,58 @@
 #include "node/core/features.h"
 
+#include "node/core/send.h"
 #include "node/node.h"
+#include "wire/extension.h"
 #include "wire/features.h"
 
-bool features_enabled(const struct node *n, uint32_t feature)
+bool features_enabled(const struct node *n, uint64_t feature)
 {
     return (n->group[0].machine.features & feature) == feature;
 }
 
-bool features_of_member(const struct node *n, uint64_t id, uint32_t feature)
+bool features_of_member(const struct node *n, uint64_t id, uint64_t feature)
 {
     return features_enabled(n, feature) ||
            (n->groups != NULL &&
             (groups_features(n->groups, id) & feature) == feature);
+}
+
+void features_announce(struct node *n, uint64_t peer)
+{
+    struct buf out;
+
+    if (peer == n->env.node_id ||
+        !features_of_member(n, peer, FEATURE_EXTENSION)) {
+        return;
+    }
+    buf_init(&out, PACKET_BYTES_MAX);
+    if (extension_encode_features(features_supported(), &out) == 0) {
+        send_to_node(n, peer, MESSAGE_EXTENSION, 0, &out);
+    }
+    buf_close(&out);
+}
+
+void features_receive(struct node *n, uint64_t peer, const void *body,
+                      size_t len)
+{
+    uint64_t features;
+
+    if (n->groups != NULL &&
+        extension_decode_features(body, len, &features) == 0) {
+        groups_add_features(n->groups, peer, features);
+    }
+}
+
+/* Enabling FEATURE_EXTENSION excludes earlier releases, so it waits until a
+ * later feature needs it. It then gets an entry before that feature, because
+ * those releases cannot decode a bit above 31. */
+static uint64_t next_to_enable(const struct node *n, uint64_t common)
+{
+    if ((common & ~FEATURES_IN_HELLO) == 0) {
+        return common & ~FEATURE_EXTENSION;
+    }
+    return features_enabled(n, FEATURE_EXTENSION) ? common
+                                                  : common & FEATURES_IN_HELLO;
 }
 
 /* Only the leader proposes, because only its registry is sure to list every
@@ -20,7 +60,7 @@ bool features_of_member(const struct node *n, uint64_t id, uint32_t feature)
 void features_step(struct node *n)
 {
     const struct registry *r = &n->group[0].machine.registry;
-    uint32_t common = FEATURES_SUPPORTED;
+    uint64_t common = features_supported();
     struct buf out;
 
     if (n->groups == NULL || n->stopping || !n->group[0].caught_up ||
@@ -31,6 +71,7 @@ void features_step(struct node *n)
     for (unsigned i = 0; i < r->n; i++) {
         common &= groups_features(n->groups, r->members[i].info.id);
     }
+    common = next_to_enable(n, common);
     /* Without FEATURE_CATALOG a member cannot read the entry itself. */
     if ((common & FEATURE_CATALOG) == 0 || features_enabled(n, common)) {
         return;
@@ -38,4 +79,14 @@ void features_step(struct node *n)
     buf_init(&out, PACKET_BYTES_MAX);
     (void)entry_encode_features(common, &out);
     (void)propose_entry(&n->env, 0, &out);
+}
+
+void features_tick(struct node *n)
+{
+    if (!features_enabled(n, features_supported() & ~FEATURES_IN_HELLO)) {
+        for (unsigned i = 0; i < n->n_members; i++) {
+            features_announce(n, n->members[i].id);
+        }
+    }
+    features_step(n);
 }

@@ -1,14 +1,16 @@
 /* Which features (wire/features.h) the other members support.
  *
- * Each node announces its features in its hello. When the leader of shard 0 is
- * connected to every member and all of them announce a feature, it enables the
- * feature with an entry in the log of shard 0. An enabled feature stays enabled
- * across restarts and while members are down. A program that lacks an enabled
- * feature stops when it reads that entry, so it cannot take part any more. */
+ * Each node announces its features when it connects. When the leader of shard 0
+ * is connected to every member and all of them announce a feature, it enables
+ * the feature with an entry in the log of shard 0. An enabled feature stays
+ * enabled across restarts and while members are down. A program that lacks an
+ * enabled feature stops when it reads that entry, so it cannot take part any
+ * more. */
 #ifndef NODE_CORE_FEATURES_H
 #define NODE_CORE_FEATURES_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 struct node;
@@ -16,14 +18,24 @@ struct node;
 /* Returns true if every present and future member supports `feature`. Check
  * this before you propose a new kind of entry. After a start the result may be
  * false until this node has read the log of shard 0. */
-bool features_enabled(const struct node *n, uint32_t feature);
+bool features_enabled(const struct node *n, uint64_t feature);
 
 /* Returns true if member `id` is known to support `feature`: the feature is
- * enabled, or the member is connected and has announced it. */
-bool features_of_member(const struct node *n, uint64_t id, uint32_t feature);
+ * enabled, or the member is connected and has announced it. A bit above 11
+ * arrives shortly after the connection is up. */
+bool features_of_member(const struct node *n, uint64_t id, uint64_t feature);
 
 /* On the leader of shard 0, proposes to enable the features that all members
- * announce. The proposal may be lost, so call this periodically. */
+ * announce. */
 void features_step(struct node *n);
+
+/* These send and receive EXTENSION_FEATURES. */
+void features_announce(struct node *n, uint64_t peer);
+void features_receive(struct node *n, uint64_t peer, const void *body,
+                      size_t len);
+
+/* Call once a second. Repeats announcements and proposals, which may be lost,
+ * until the features are enabled. */
+void features_tick(struct node *n);
 
 #endif

@@ -131,7 +131,7 @@ struct machine {
     struct uuid cluster; /* none: not named here */
     uint32_t shards;
     struct registry registry; /* group 0 only */
-    uint32_t features;        /* Group 0 only: the enabled FEATURE_* bits. */
+    uint64_t features;        /* Group 0 only: the enabled FEATURE_* bits. */
     uint32_t group;           /* its own number */
     struct moves moves;
     struct catalog_state catalog;

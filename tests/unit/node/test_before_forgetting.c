@@ -63,7 +63,7 @@ unsigned groups_voters(const struct groups *g, unsigned group, uint64_t *ids)
     return 1;
 }
 
-bool features_of_member(const struct node *n, uint64_t id, uint32_t feature)
+bool features_of_member(const struct node *n, uint64_t id, uint64_t feature)
 {
     (void)n;
     (void)id;

@@ -14,7 +14,7 @@
 
 #define UNKNOWN_FEATURE (1u << 30)
 
-static void enable(struct world *w, uint32_t features)
+static void enable(struct world *w, uint64_t features)
 {
     struct buf out;
 
