@@ -205,7 +205,7 @@ void order_install(struct node *n, struct database *db)
     struct install_job *i = must_alloc(sizeof *i);
 
     order_content(n->options->raft_path, db->name, i->content);
-    applier_abandon(db);
+    applier_release(db);
     db->order->installed++;
     job_start(n, db, &i->job, run_install, install_done);
 }
