@@ -6,7 +6,8 @@ import subprocess
 import marmot
 from case import Case
 
-# A VFS that passes names of its own to the default one.
+# A VFS that passes names of its own to the default one. Like PROJ, the program
+# relies on the default VFS keeping its file size.
 RENAMING_VFS = r"""
 #include <sqlite3.h>
 static sqlite3_vfs *below, front;
@@ -17,7 +18,9 @@ static int open_renamed(sqlite3_vfs *vfs, const char *name, sqlite3_file *file,
 }
 int main(int argc, char **argv) {
     sqlite3 *db;
+    int size = sqlite3_vfs_find(0)->szOsFile;
     sqlite3_open(":memory:", &db);
+    if (size != sqlite3_vfs_find(0)->szOsFile) return 99;
     front = *(below = sqlite3_vfs_find(0));
     front.zName = "front";
     front.xOpen = open_renamed;

@@ -1,5 +1,7 @@
 #include "vfs/client/guest_file.h"
 
+#include <assert.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/err.h"
@@ -12,6 +14,13 @@
 #include "vfs/client/guest_lock.h"
 #include "vfs/client/guest_pragma.h"
 #include "vfs/client/guest_wal.h"
+
+static_assert(sizeof(struct guest_file) <= GUEST_FILE_BYTES, "it must fit");
+
+struct real_file {
+    sqlite3_io_methods methods; /* These are ours, as many as `file` has. */
+    sqlite3_file file;          /* The rest of the base VFS's file follows. */
+};
 
 static struct guest_file *of(sqlite3_file *file)
 {
@@ -60,6 +69,7 @@ static int file_close(sqlite3_file *file)
         db->journal = NULL;
         break;
     }
+    guest_file_real_free(f->real);
     return rc;
 }
 
@@ -348,29 +358,33 @@ static const sqlite3_io_methods all_methods = {
     .xUnfetch = file_unfetch,
 };
 
-sqlite3_file *guest_file_real(sqlite3_file *file)
+sqlite3_file *guest_file_real_new(const sqlite3_vfs *base)
 {
-    return (sqlite3_file *)(void *)(of(file) + 1);
+    struct real_file *r = calloc(1, sizeof *r + (size_t)base->szOsFile);
+
+    return r == NULL ? NULL : &r->file;
 }
 
-void guest_file_begin(sqlite3_file *file, enum guest_kind kind,
-                      struct guest_db *db)
+void guest_file_real_free(sqlite3_file *real)
 {
-    struct guest_file *f = of(file);
-    const sqlite3_io_methods *base;
+    free(LIST_ENTRY(real, struct real_file, file));
+}
 
-    f->kind = kind;
-    f->db = db;
-    f->real = guest_file_real(file);
-    base = f->real->pMethods;
-    f->methods = all_methods;
-    if (base->iVersion < f->methods.iVersion) {
-        f->methods.iVersion = base->iVersion;
+void guest_file_begin(sqlite3_file *file, sqlite3_file *real,
+                      enum guest_kind kind, struct guest_db *db)
+{
+    sqlite3_io_methods *methods =
+        &LIST_ENTRY(real, struct real_file, file)->methods;
+    const sqlite3_io_methods *base = real->pMethods;
+
+    *methods = all_methods;
+    if (base->iVersion < methods->iVersion) {
+        methods->iVersion = base->iVersion;
     }
     if (base->iVersion < 2 || base->xShmMap == NULL) {
-        f->methods.xShmMap = NULL; /* SQLite asks whether there is one */
+        methods->xShmMap = NULL; /* SQLite asks whether there is one */
     }
-    f->base.pMethods = &f->methods;
+    *of(file) = (struct guest_file){{methods}, kind, db, real};
 }
 
 struct guest_db *guest_file_db(sqlite3_file *file)

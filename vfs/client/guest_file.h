@@ -11,20 +11,26 @@
 
 enum guest_kind { GUEST_MAIN, GUEST_WAL, GUEST_JOURNAL };
 
+/* The base VFS's file is on the heap, so that both VFSes have the same
+ * szOsFile. Programs such as PROJ read that size from the default VFS before
+ * and after the first sqlite3_open(), which makes ours the default. */
 struct guest_file {
-    sqlite3_file base;          /* first: what SQLite sees */
-    sqlite3_io_methods methods; /* as many as the base VFS's file has */
+    sqlite3_file base; /* first: what SQLite sees */
     enum guest_kind kind;
     struct guest_db *db;
     sqlite3_file *real;
 };
 
-/* The base VFS's file inside the memory that SQLite gave us for `file`. */
-sqlite3_file *guest_file_real(sqlite3_file *file);
+/* The least szOsFile of our VFS. */
+#define GUEST_FILE_BYTES 64
 
-/* Put our methods in front of the real file, which is open. */
-void guest_file_begin(sqlite3_file *file, enum guest_kind kind,
-                      struct guest_db *db);
+/* Returns zeroed memory for a file of `base`, or NULL. */
+sqlite3_file *guest_file_real_new(const sqlite3_vfs *base);
+void guest_file_real_free(sqlite3_file *real);
+
+/* Puts our methods in front of `real`, which is open and is taken. */
+void guest_file_begin(sqlite3_file *file, sqlite3_file *real,
+                      enum guest_kind kind, struct guest_db *db);
 
 /* The database that `file` belongs to; NULL when it is not one of ours. */
 struct guest_db *guest_file_db(sqlite3_file *file);

@@ -16,8 +16,7 @@ struct unopened {
     int flags;
 };
 
-static_assert(sizeof(struct unopened) <= sizeof(struct guest_file),
-              "SQLite gives us memory for a guest_file");
+static_assert(sizeof(struct unopened) <= GUEST_FILE_BYTES, "it must fit");
 
 static struct unopened *of(sqlite3_file *file)
 {

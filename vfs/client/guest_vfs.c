@@ -91,19 +91,26 @@ static bool refuses(const sqlite3_vfs *vfs, struct guest_db *db,
     return false;
 }
 
-/* Let the base VFS open the file that is inside ours. */
-static int open_real(const char *name, sqlite3_file *file, int flags,
-                     int *out_flags)
+/* Opens the base VFS's file, for guest_file_begin(). */
+static int open_real(const char *name, int flags, int *out_flags,
+                     sqlite3_file **out)
 {
-    sqlite3_file *real = guest_file_real(file);
+    sqlite3_file *real = guest_file_real_new(base);
     int rc;
 
-    memset(real, 0, (size_t)base->szOsFile);
+    if (real == NULL) {
+        return SQLITE_NOMEM;
+    }
     errno = 0;
     rc = base->xOpen(base, name, real, flags, out_flags);
-    if (rc != SQLITE_OK && real->pMethods != NULL) {
+    if (rc == SQLITE_OK) {
+        *out = real;
+        return SQLITE_OK;
+    }
+    if (real->pMethods != NULL) {
         real->pMethods->xClose(real);
     }
+    guest_file_real_free(real);
     return rc;
 }
 
@@ -119,21 +126,20 @@ static bool has_call(const char *name)
     return base->iVersion >= 3 && base->xGetSystemCall(base, name) != NULL;
 }
 
-static struct guest_db *new_db(const char *name, sqlite3_file *file)
+static struct guest_db *new_db(const char *name)
 {
     char *path = path_resolve(name);
     char *marker = path == NULL ? NULL : guest_path_marker(path);
     struct guest_db *db = NULL;
 
     if (marker != NULL) {
-        db = guest_db_new(path, marker, guest_file_real(file));
+        db = guest_db_new(path, marker, NULL);
     }
     if (db == NULL) {
         free(marker);
         free(path);
         return NULL;
     }
-    guest_view_init(&db->view, base, db->main);
     db->reads_by_offset = has_call("pread") || has_call("pread64");
     return db;
 }
@@ -168,7 +174,7 @@ static int leave_unopened(const char *name, sqlite3_file *file, int flags,
 static int open_main(const sqlite3_vfs *vfs, const char *name,
                      sqlite3_file *file, int flags, int *out_flags)
 {
-    struct guest_db *db = new_db(name, file);
+    struct guest_db *db = new_db(name);
     char why[UNOPENED_WHY_BYTES];
     bool attached, said;
     int rc;
@@ -181,7 +187,7 @@ static int open_main(const sqlite3_vfs *vfs, const char *name,
         guest_db_free(db);
         return leave_unopened(name, file, flags, out_flags, why, attached);
     }
-    rc = open_real(name, file, flags, out_flags);
+    rc = open_real(name, flags, out_flags, &db->main);
     if (rc != SQLITE_OK) {
         /* Programs recognize a missing file by SQLite's own message. */
         said = db->managed && (rc & 0xff) == SQLITE_CANTOPEN &&
@@ -192,9 +198,10 @@ static int open_main(const sqlite3_vfs *vfs, const char *name,
         return said ? leave_unopened(name, file, flags, out_flags, why, false)
                     : rc;
     }
+    guest_view_init(&db->view, base, db->main);
     guest_db_identify(db);
     __atomic_store_n(&db->client.sqlite_name, name, __ATOMIC_RELEASE);
-    guest_file_begin(file, GUEST_MAIN, db);
+    guest_file_begin(file, db->main, GUEST_MAIN, db);
     return SQLITE_OK;
 }
 
@@ -256,10 +263,9 @@ static int open_wal(const char *name, sqlite3_file *file, int flags,
     if (db == NULL) {
         return open_orphan_wal(name, file, flags, out_flags);
     }
-    rc = open_real(name, file, flags, out_flags);
+    rc = open_real(name, flags, out_flags, &db->wal);
     if (rc == SQLITE_OK) {
-        guest_file_begin(file, GUEST_WAL, db);
-        db->wal = guest_file_real(file);
+        guest_file_begin(file, db->wal, GUEST_WAL, db);
         if (db->managed && guest_fork_pid() != registrar) {
             guest_inherit_locks(db->path);
         }
@@ -276,10 +282,9 @@ static int open_journal(const char *name, sqlite3_file *file, int flags,
     if (db == NULL || !db->managed) {
         return base->xOpen(base, name, file, flags, out_flags);
     }
-    rc = open_real(name, file, flags, out_flags);
+    rc = open_real(name, flags, out_flags, &db->journal);
     if (rc == SQLITE_OK) {
-        guest_file_begin(file, GUEST_JOURNAL, db);
-        db->journal = guest_file_real(file);
+        guest_file_begin(file, db->journal, GUEST_JOURNAL, db);
     }
     return rc;
 }
@@ -430,7 +435,8 @@ static sqlite3_vfs vfs_named(const char *name)
 
     vfs.zName = name;
     vfs.iVersion = base->iVersion < 3 ? base->iVersion : 3;
-    vfs.szOsFile = (int)sizeof(struct guest_file) + base->szOsFile;
+    vfs.szOsFile =
+        base->szOsFile > GUEST_FILE_BYTES ? base->szOsFile : GUEST_FILE_BYTES;
     vfs.mxPathname = base->mxPathname;
     return vfs;
 }
