@@ -61,6 +61,14 @@ class Unmanaged(Case):
             self.assertEqual(done.returncode, code, path)
         self.assertEqual(marmot.read_plain(plain, "SELECT a FROM t"), [(1,)])
 
+    def test_another_vfs_cannot_write_while_the_node_is_down(self):
+        node = self.rows_cluster(1)[1]
+        node.stop()
+        with marmot.Session(f"file:{node.path()}?vfs=unix", busy_ms=10) as session:
+            self.assertRefused(session, "INSERT INTO rows VALUES(1, 1)")
+            self.assertRefused(session, "PRAGMA journal_mode=DELETE")
+            self.assertEqual(session.sql("SELECT * FROM rows"), [])
+
     def test_eleven_copies_of_sqlite_in_one_process(self):
         cluster = self.rows_cluster(2)
         [system] = pathlib.Path("/usr/lib").glob("*/libsqlite3.so.0")

@@ -8,6 +8,7 @@
 
 #include "vfs/capture/guest_order.h"
 #include "vfs/client/guest_file.h"
+#include "vfs/client/guest_foreign.h"
 #include "vfs/client/guest_log.h"
 #include "vfs/client/guest_unopened.h"
 #include "vfs/client/guest_vfs.h"
@@ -71,7 +72,8 @@ static bool is_in_front(sqlite3 *db)
 }
 
 /* A managed database was opened past us: it can be read at the best. */
-static int past_us(sqlite3 *db, const char *name, char **message)
+static int past_us(sqlite3 *db, sqlite3_file *file, const char *name,
+                   char **message)
 {
     static atomic_flag said = ATOMIC_FLAG_INIT;
     char why[UNOPENED_WHY_BYTES];
@@ -98,7 +100,7 @@ static int past_us(sqlite3 *db, const char *name, char **message)
                   "be read, but writes find it locked; use vfs=marmot",
                   name, vfs->zName);
     }
-    return SQLITE_OK;
+    return guest_foreign_guard(file);
 }
 
 static int refuse_version(const char *name, char **message)
@@ -130,7 +132,7 @@ int guest_opened(sqlite3 *db, char **message, const sqlite3_api_routines *api)
     ours = guest_file_db(file);
     if (ours == NULL) {
         name = sqlite3_db_filename(db, "main");
-        return is_managed(name) ? past_us(db, name, message) : SQLITE_OK;
+        return is_managed(name) ? past_us(db, file, name, message) : SQLITE_OK;
     }
     ours->client.connections++;
     if (ours->managed && !guest_order_known() &&
