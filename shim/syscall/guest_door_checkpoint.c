@@ -23,7 +23,8 @@ static int lock_write(struct guest_door *d)
         return k->holds ? -EAGAIN : DOOR_NOT_CHECKPOINT;
     }
     guest_door_set_held(d, false);
-    d->db->client.hurried = atomic_load(&d->connections) > 1;
+    /* SQLite counts only its own sleeps, so a retry must not wait here. */
+    d->db->client.hurried = k->blocking || atomic_load(&d->connections) > 1;
     return guest_checkpoint_lock_write(d->db) == SQLITE_OK ? DOOR_DONE
                                                            : -EAGAIN;
 }

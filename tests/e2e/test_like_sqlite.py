@@ -1,5 +1,7 @@
 """Sequences of calls that plain SQLite allows work on a replicated database."""
 
+import time
+
 import marmot
 from case import Case, SharedCase
 
@@ -23,7 +25,7 @@ except sqlite3.OperationalError as error:
 
 
 class LikeSqlite(SharedCase):
-    databases = ("cursor", "stale", "truncate", "wait", "timeout")
+    databases = ("cursor", "stale", "truncate", "wait", "timeout", "blocked")
     prepared = dict.fromkeys(databases, TABLES)
 
     def test_commits_while_a_cursor_is_open(self):
@@ -58,6 +60,15 @@ class LikeSqlite(SharedCase):
             self.assertRefused(impatient, "INSERT INTO t VALUES(2)")
             for sql in end, "BEGIN", "SELECT * FROM u", "INSERT INTO t VALUES(3)":
                 writer.sql(sql)
+
+    def test_a_compiled_in_checkpoint_keeps_its_busy_timeout(self):
+        library = marmot.alone(marmot.PRELOAD, self.shared.folder)
+        job = self.session(3, "blocked", busy_ms=1500, env={"LD_PRELOAD": library})
+        job.sql("SELECT * FROM t")
+        self.session(1, "blocked").sql("BEGIN IMMEDIATE")
+        began = time.monotonic()
+        self.assertEqual(job.value("PRAGMA wal_checkpoint(TRUNCATE)"), 1)
+        self.assertLess(time.monotonic() - began, 8)
 
     def test_a_lock_wait_logs_nothing(self):
         path = self.shared[2].path("wait")
