@@ -9,6 +9,12 @@ from test_reads import COUNT, INSERT, ReadsCase
 TABLES = "SELECT name FROM sqlite_schema"
 
 
+def fake_time(setting, library=""):
+    [faketime] = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
+    return {"LD_PRELOAD": f"{library} {faketime}", "FAKETIME": setting,
+            "FAKETIME_DONT_FAKE_MONOTONIC": 0, "NO_FAKE_STAT": 1}
+
+
 class StrictReads(ReadsCase):
     def test_an_empty_file_is_checked_too(self):
         cluster = tenants.cluster(3, flags=["-shards", "1"])
@@ -36,24 +42,30 @@ class StrictReads(ReadsCase):
         for reader in readers.values():
             self.assertEqual(reader.sql(TABLES), [["t"]])
 
-    def test_a_clock_that_is_behind_or_ahead(self):
-        [faketime] = glob.glob("/usr/lib/*/faketime/libfaketime.so.1")
+    def assertNeverStale(self, cluster, env):
+        """Node 3 stalls, and its programs must not miss a commit of node 1."""
+        writer = cluster.session(3, env=env, busy_ms=30000)
+        reader = cluster.session(3, env={**env, "MARMOT_READ": "now"})
+        for n in range(3):
+            reader.sql(COUNT)
+            writer.sql(INSERT, n)
+        writer.sql("PRAGMA busy_timeout=100")
+        self.pause(cluster[3])
+        cluster.session(1, busy_ms=30000).sql(INSERT, 0)
+        self.assertRefused(writer, "BEGIN IMMEDIATE")
+        self.assertRefused(reader, COUNT, "SQLITE_LOCKED")
+        self.resume(cluster[3])
+
+    def test_a_program_whose_clock_is_behind_the_nodes(self):
         cluster = self.led_by_one()
-        for offset in "-20", "+1d":
-            env = {"LD_PRELOAD": f"{marmot.PRELOAD} {faketime}", "FAKETIME": offset,
-                   "FAKETIME_DONT_FAKE_MONOTONIC": 0}
-            writer = cluster.session(3, env=env, busy_ms=30000)
-            reader = cluster.session(3, env={**env, "MARMOT_READ": "now,3000"})
-            for n in range(3):
-                reader.sql(COUNT)
-                writer.sql(INSERT, n)
-            writer.sql("PRAGMA busy_timeout=100")
-            self.pause(cluster[3])
-            cluster.session(1, busy_ms=30000).sql(INSERT, 0)
-            self.assertRefused(writer, "BEGIN IMMEDIATE")
-            self.assertRefused(reader, COUNT, "SQLITE_LOCKED")
-            self.resume(cluster[3])
-            cluster.session(3, busy_ms=30000).sql(INSERT, 0)
+        cluster[3].stop()
+        cluster[3].env = fake_time("+1h")
+        cluster[3].start().wait_ready()
+        self.assertNeverStale(cluster, {})
+
+    def test_a_program_whose_clock_stands_still(self):
+        env = fake_time("2020-01-01 00:00:00", marmot.PRELOAD)
+        self.assertNeverStale(self.led_by_one(), env)
 
     def test_marmot_wait_can_fail_instead_of_returning_timeout(self):
         session = self.rows_cluster(1).session(1)

@@ -1,7 +1,7 @@
 /* Relates the node's clocks to the program's.
  *
  * The node publishes deadlines and freshness as times on its own clocks. A time
- * namespace or libfaketime can shift the clocks of either process, so each
+ * namespace can shift the clocks of either process, so each
  * session measures the difference when it connects. The estimate of the boot
  * clock is never behind the node's: a lease seems to end earlier, and a file
  * seems older, by at most the duration of the measurement. */
