@@ -132,11 +132,9 @@ static bool refuse(char *why, size_t size, const char *format, ...)
     return false;
 }
 
-static bool same_plan(const struct groups *g, const struct member *m,
-                      const struct hello *peer, char *why, size_t size)
+static bool same_plan(const struct groups *g, const struct hello *peer,
+                      char *why, size_t size)
 {
-    uint8_t role = m->replica ? ROLE_REPLICA : ROLE_VOTER;
-
     if (!uuid_is_none(&g->identity.cluster) && !uuid_is_none(&peer->cluster) &&
         !uuid_equal(&g->identity.cluster, &peer->cluster)) {
         return refuse(why, size,
@@ -166,15 +164,6 @@ static bool same_plan(const struct groups *g, const struct member *m,
                       " names the members %s, here they are %s; correct "
                       "-bootstrap",
                       peer->node_id, peer->members, g->members_text);
-    }
-    if (peer->role != role) {
-        return refuse(why, size,
-                      "node %" PRIu64
-                      " runs as %s, here it is a %s; correct "
-                      "-role or -bootstrap",
-                      peer->node_id,
-                      peer->role == ROLE_REPLICA ? "replica" : "voter",
-                      m->replica ? "replica" : "voter");
     }
     return true;
 }
@@ -292,8 +281,7 @@ bool members_accept(void *data, const struct hello *peer, char *why,
     }
     m->compares = (peer->features & HELLO_STANDING) != 0;
     return same_beginning(m, peer, why, size) &&
-           same_plan(g, m, peer, why, size) &&
-           same_store(g, m, peer, why, size);
+           same_plan(g, peer, why, size) && same_store(g, m, peer, why, size);
 }
 
 /* A node that is refused cannot vote or commit, so it may go on trying: the
