@@ -255,6 +255,9 @@ static void open_done(struct job *job)
     }
     FAILPOINT("file.scanned");
     db->apply = o->apply;
+    if (db->apply != NULL) {
+        changed_forget_file(db);
+    }
     checksum_close(&db->checksum);
     db->checksum = o->checksum;
     /* A rollback-mode file differs in its header from any copy in the group:

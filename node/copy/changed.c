@@ -32,6 +32,11 @@ enum paths_are changed_paths(const struct database *db)
     return st.st_size == 0 ? PATHS_EMPTY : PATHS_OTHER;
 }
 
+void changed_forget_file(struct database *db)
+{
+    db->files.inode = 0;
+}
+
 void changed_report(struct database *db, enum path_change change)
 {
     if (!copy_file_changed(db, change)) {

@@ -13,6 +13,7 @@
 #include "base/out_of_memory.h"
 #include "node/changes/image.h"
 #include "node/copy/applier.h"
+#include "node/copy/changed.h"
 #include "node/copy/member_file.h"
 #include "node/copy/writeback.h"
 #include "node/core/job.h"
@@ -343,6 +344,7 @@ static void installed(struct node *n, struct database *db, const char *aside)
     bool patched = db->fetch->in_place;
 
     db->stats.images_received++;
+    changed_forget_file(db);
     say_installed(db, aside);
     image_fetch_cancel(db);
     copy_fetched(db, &version, patched);
