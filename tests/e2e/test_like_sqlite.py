@@ -25,7 +25,7 @@ except sqlite3.OperationalError as error:
 
 
 class LikeSqlite(SharedCase):
-    databases = ("cursor", "stale", "truncate", "wait", "timeout", "blocked")
+    databases = ("cursor", "stale", "truncate", "wait", "timeout", "blocked", "index")
     prepared = dict.fromkeys(databases, TABLES)
 
     def test_commits_while_a_cursor_is_open(self):
@@ -69,6 +69,13 @@ class LikeSqlite(SharedCase):
         began = time.monotonic()
         self.assertEqual(job.value("PRAGMA wal_checkpoint(TRUNCATE)"), 1)
         self.assertLess(time.monotonic() - began, 8)
+
+    def test_an_invalid_wal_index_is_rebuilt(self):
+        self.session(1, "index").sql("INSERT INTO t VALUES(1)")
+        self.assertSees(self.shared[2], [(1,)], "SELECT a FROM t", "index")
+        with open(self.shared[2].path("index") + "-shm", "r+b") as index:
+            index.write(bytes(32))
+        self.assertEqual(self.session(2, "index").sql("SELECT a FROM t"), [[1]])
 
     def test_a_lock_wait_logs_nothing(self):
         path = self.shared[2].path("wait")

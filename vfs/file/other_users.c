@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "base/err.h"
 #include "vfs/file/apply_internal.h"
 #include "vfs/file/db_handle.h"
 #include "vfs/file/locked_files.h"
@@ -12,6 +13,14 @@
 bool other_users_connected(const struct apply *a)
 {
     return db_handle_has_others(a->files.db);
+}
+
+bool other_users_need_recovery(const struct apply *a)
+{
+    struct wal_index_header h;
+
+    return other_users_connected(a) &&
+           wal_index_read(&a->index, &h) == ERR_CORRUPT;
 }
 
 /* The mark of slot 0 is always 0. Its holder reads the database file alone, and

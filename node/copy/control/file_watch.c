@@ -31,6 +31,7 @@
 #include "node/sessions/server.h"
 #include "replication/copy/health.h"
 #include "vfs/file/base_files.h"
+#include "vfs/file/other_users.h"
 #include "vfs/shared/slot_word.h"
 
 #define LOOK_MS 250u
@@ -197,6 +198,20 @@ static void look_at_socket(struct node *n, struct database *db)
     }
 }
 
+/* The header is also invalid for a moment in each commit, so it is read again
+ * when no session has the write lock. */
+static void look_at_index(struct node *n, struct database *db)
+{
+    if (db->copy.state != DB_READY || !other_users_need_recovery(db->apply)) {
+        return;
+    }
+    if (copy_claim(db, ACCESS_EXCLUSIVE) &&
+        other_users_need_recovery(db->apply)) {
+        copy_mark_stale(db);
+    }
+    node_wake(n, db);
+}
+
 static void look_at(struct node *n, struct database *db)
 {
     list_remove(&db->entry.unchecked);
@@ -223,6 +238,7 @@ static void look_at(struct node *n, struct database *db)
         return;
     }
     changed_look(db);
+    look_at_index(n, db);
     (void)job_file_changed(db); /* It counts the hard links. */
 }
 
