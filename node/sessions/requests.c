@@ -66,14 +66,14 @@ static void on_hello(struct session *s, const struct session_hello *h)
     s->pid = h->pid;
     s->seen_pid = program_behind(conn_of(s)->peer.pid, h->pid);
     if (!changed_has_file(s, false)) {
-        if (conn_complains(conn_of(s), FILE_MOVED)) {
+        if (changed_is_moved(s) && conn_complains(conn_of(s), FILE_MOVED)) {
             log_warn("file_moved",
                      "db=%s path=%s pid=%u why=\"the program has a file open "
                      "that was replaced or removed. It reads old data and "
                      "cannot write until it reopens the database\"",
                      db->name, db->path, h->pid);
         }
-        session_refuse(s, REASON_MOVED, CHANGED_MOVED_TEXT);
+        changed_refuse(s, session_refuse);
         return;
     }
     if (!request_may_stay(s)) {
@@ -95,7 +95,7 @@ static void on_hello(struct session *s, const struct session_hello *h)
 static void on_lock(struct session *s, void (*lock)(struct session *s))
 {
     if (!changed_has_file(s, true)) {
-        session_refuse(s, REASON_MOVED, CHANGED_MOVED_TEXT);
+        changed_refuse(s, session_refuse);
     } else if (conn_may(conn_of(s)) != MAY_WRITE) {
         refuse_user(s, "write");
     } else if (session_is_deposed(s)) {
@@ -203,7 +203,7 @@ static void on_wait(struct session *s, const struct session_wait *w)
 static void on_checkpoint(struct session *s)
 {
     if (!changed_has_file(s, true)) {
-        session_refuse(s, REASON_MOVED, CHANGED_MOVED_TEXT);
+        changed_refuse(s, session_refuse);
     } else if (request_may_stay(s)) {
         conn_of(s)->awaits_checkpoint = true;
         conn_of(s)->checkpoint = writeback_request(s->db);
@@ -227,7 +227,7 @@ bool request_answer_checkpoint(struct session *s)
 static void on_checkpoint_lock(struct session *s)
 {
     if (!changed_has_file(s, true)) {
-        session_refuse(s, REASON_MOVED, CHANGED_MOVED_TEXT);
+        changed_refuse(s, session_refuse);
     } else if (conn_may(conn_of(s)) != MAY_WRITE) {
         refuse_user(s, "write");
     } else {
