@@ -319,6 +319,7 @@ static bool has_other_copy(struct file *f)
             return false;
         }
         others += n != f->node && hosts_databases(n) && !n->replica &&
+                  !operator_changes_role(n) &&
                   has_current_database(n, f->place) &&
                   file_synced(&n->files[f->place])->pages > 0;
     }

@@ -21,6 +21,7 @@
 #include "wire/placement.h"
 
 #define REMOVAL_US (15 * SECOND) /* a request may still be on its way */
+#define DEMOTED 1u               /* This node's role changes. */
 
 static const struct registered *registered(struct sim *s, unsigned k)
 {
@@ -557,10 +558,15 @@ static void change_databases(struct sim *s)
 }
 
 /* The other voters keep their role, so that a majority remains. */
+bool operator_changes_role(const struct sim_node *n)
+{
+    return n->sim->plan.checkpoints && !n->sim->plan.members &&
+           n->number == DEMOTED;
+}
+
 static void on_change_role(struct sim *s, void *data)
 {
-    const unsigned k = 1;
-    const struct registered *m = registered(s, k);
+    const struct registered *m = registered(s, DEMOTED);
     struct sim_node *via = any_node(s);
     unsigned shards_left;
     char why[512];
@@ -572,10 +578,10 @@ static void on_change_role(struct sim *s, void *data)
     if (m != NULL && can_be_asked(via)) {
         bool replica = !m->info.replica;
 
-        if (role_change(&via->node, k + 1, replica, &shards_left, why,
+        if (role_change(&via->node, DEMOTED + 1, replica, &shards_left, why,
                         sizeof why) == 0) {
             s->report.role_changes++;
-            trace(s, via->number + 1, "role", k + 1, replica, 0);
+            trace(s, via->number + 1, "role", DEMOTED + 1, replica, 0);
         }
         node_turn_soon(via);
     }
@@ -606,7 +612,7 @@ static void on_operate(struct sim *s, void *data)
 void operator_begin(struct sim *s)
 {
     sim_after(s, draw_between(s, SECOND, 4 * SECOND), on_operate, 0);
-    if (s->plan.checkpoints && !s->plan.members) {
+    if (operator_changes_role(&s->nodes[DEMOTED])) {
         sim_after(s, SECOND, on_change_role, 0);
     }
 }

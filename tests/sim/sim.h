@@ -510,6 +510,8 @@ unsigned check_voters(struct sim *s);
 void operator_begin(struct sim *s);
 /* Returns true while a node may be leaving or has lost its store. */
 bool operator_changes_members(struct sim *s);
+/* Returns true if the node may be demoted at any time. */
+bool operator_changes_role(const struct sim_node *n);
 
 /* ---- faults.c, run.c ----------------------------------------------------- */
 
