@@ -3,13 +3,17 @@
 1. Late reads. A commit can reach the file of another node after COMMIT has returned.
 2. The write lock. Taking it can need a busy timeout even if it is free. While another
    node has it, a stale snapshot can give SQLITE_BUSY_SNAPSHOT instead of SQLITE_BUSY.
+   A compiled-in SQLite can get SQLITE_BUSY for 0.2 s after a refusal.
 3. Checkpoints. Each node has its own WAL, and also checkpoints it. That changes the
    frame counts, the readers that block a checkpoint, the snapshots that a program's
    reset of the WAL invalidates, and whether mmap_size can change during a read.
+   File sizes, and the settings that control them, also differ.
 4. Modes. journal_mode is always WAL, and locking_mode is always NORMAL.
 
+Keep this list consistent with "Differences from one SQLite file" in docs/GUARANTEES.md.
+
 For 1, the test runs marmot_wait before it continues on another node. For 4, the
-generator requests no other mode. The functions below implement 2 and 3. A `trace` is
+generator requests no other mode. The code below implements 2 and 3. A `trace` is
 the list of steps up to the one that differs. commits(schema) returns, for each step,
 whether it committed to that schema on the plain side.
 """
@@ -20,6 +24,8 @@ from calls import BUSY, BUSY_SNAPSHOT, DONE, FILES, OK, ROW, TXN_READ, TXN_WRITE
 
 # The busy timeout of a call that has to wait for another connection in vain.
 BLOCKED_MS = 2
+# A program pauses this long between such a call and one that must not be blocked.
+REFUSAL_SECONDS = {"compiled-in": 0.2, "run": 0.2}
 
 
 def nodes_with(step, schema, state):

@@ -9,6 +9,7 @@ import marmot
 import tenants
 from calls import FILES, LOCAL, Call, Connection, Result
 from executors import METHODS, ExecutionError, Executor
+from permitted import BLOCKED_MS, REFUSAL_SECONDS
 
 import pane
 
@@ -33,6 +34,7 @@ class Testbed:
 
     def __init__(self, programs):
         self.programs, self.executors, self.runs = programs, {}, 0
+        self.has_reported_errors = False
         self.cluster = tenants.cluster(3, ["-shards", 2, "-idle-seconds", 0])
         self.plain = self.cluster.folder / "plain" / "host" / "databases"
         self.scratch = [self.plain, self.plain / LOCAL, self.directory(1) / LOCAL]
@@ -64,7 +66,11 @@ class Testbed:
 
     def close(self):
         self.close_executors()
-        self.cluster.close()
+        try:
+            self.cluster.close()
+        except AssertionError:
+            if not self.has_reported_errors:
+                raise
 
     def node_errors(self):
         """Returns the errors that the nodes have logged since the last call."""
@@ -79,6 +85,7 @@ class Testbed:
             ]
             if status := node.process.poll():
                 errors.append(f"node {node.id} exited with {status}")
+        self.has_reported_errors |= bool(errors)
         return errors
 
     def is_usable(self):
@@ -143,10 +150,14 @@ class Replicated:
 
     def execute(self, timed_calls):
         """Yields the result of each (call, busy timeout in ms) pair."""
-        last_node = None
-        for ((node, process, _), idle), group in itertools.groupby(
-            timed_calls, lambda pair: (pair[0].connection, pair[0].operation == "idle")
-        ):
+
+        def batch_of(pair):
+            call, timeout_ms = pair
+            return call.connection, call.operation == "idle", timeout_ms == BLOCKED_MS
+
+        last_node, resume_at = None, {}
+        for batch, group in itertools.groupby(timed_calls, batch_of):
+            (node, process, _), idle, blocked = batch
             if idle:
                 time.sleep(IDLE_SECONDS)
                 yield from (Result() for _ in group)
@@ -156,7 +167,11 @@ class Replicated:
             last_node = node
             program, directory = METHODS[self.method], self.testbed.directory(node)
             executor = self.testbed.executor(program, directory, self.method, process)
+            if not blocked and executor in resume_at:
+                time.sleep(max(0, resume_at.pop(executor) - time.monotonic()))
             yield from executor.execute(self.prefix, group)
+            if blocked and self.method in REFUSAL_SECONDS:
+                resume_at[executor] = time.monotonic() + REFUSAL_SECONDS[self.method]
 
     def pages(self, node, schema):
         try:
