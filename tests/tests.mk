@@ -5,6 +5,8 @@ UNIT := $(patsubst tests/unit/%.c,$(BUILD)/tests/%,$(wildcard tests/unit/*/test_
 CLUSTER := $(patsubst tests/%.c,$(BUILD)/tests/%,$(wildcard tests/cluster/test_*.c))
 FUZZ := $(patsubst tests/fuzz/%.c,$(BUILD)/fuzz/%,$(wildcard tests/fuzz/fuzz_*.c))
 GOLD := $(shell command -v ld.gold)
+# These flags compile fast. With -Og, GCC 14 cannot inline what xxHash forces inline.
+QUICK := -Og -DXXH_NO_INLINE_HINTS=1
 
 .SECONDEXPANSION:
 
@@ -24,7 +26,7 @@ module = $(firstword $(subst /, ,$(1)))
 archives = $(foreach m,$(call module,$(1)) $(USES_$(call module,$(1))),$(BUILD)/$(m).a)
 
 # To optimize a unit test takes longer than to run it.
-$(BUILD)/obj/tests/unit/%.o: private override CFLAGS += -Og -DXXH_NO_INLINE_HINTS=1
+$(BUILD)/obj/tests/unit/%.o: private override CFLAGS += $(QUICK)
 
 $(BUILD)/system.h.gch: tests/system.h
 	@mkdir -p $(@D)
@@ -71,7 +73,7 @@ SCALE_SOURCES := $(wildcard tests/scale/*.c) tests/cluster/test_many_databases.c
 
 $(TESTS)/obj/scale/%.o: %.c | $(filter %.a,$(RAFT_LIBS))
 	@mkdir -p $(@D)
-	$(CC) $(CFLAGS) -Og -DSIM_SHARDS=64 -DDESCRIPTORS_MAX=200000 -c -o $@ $<
+	$(CC) $(CFLAGS) $(QUICK) -DSIM_SHARDS=64 -DDESCRIPTORS_MAX=200000 -c -o $@ $<
 
 $(SCALE): $(SCALE_SOURCES:%.c=$(TESTS)/obj/scale/%.o) $(call archives,node)
 	@mkdir -p $(@D)
@@ -93,7 +95,7 @@ COVERED := $(patsubst %.c,$(BUILD)/coverage/%.o,$(COVERED_SWITCHES) $(filter-out
 
 $(BUILD)/coverage/%.o: %.c | $(filter %.a,$(RAFT_LIBS))
 	@mkdir -p $(@D)
-	$(CC) $(CFLAGS) -Og --coverage -c -o $@ $<
+	$(CC) $(CFLAGS) $(QUICK) --coverage -c -o $@ $<
 
 $(BUILD)/coverage/sim: $(BUILD)/obj/tests/sim/sim.o
 $(BUILD)/coverage/test_files: $(BUILD)/obj/tests/cluster/test_files.o
@@ -193,7 +195,7 @@ asan: asan-build
 	scripts/run-tests asan $(subst $(BUILD)/,build/asan/,$(UNIT) $(CLUSTER))
 
 asan-build: unit
-	$(MAKE) BUILD=build/asan TESTS=$(BUILD) OPT="-Og -DXXH_NO_INLINE_HINTS=1" SANITIZE="-fsanitize=address,undefined -fno-sanitize-recover=undefined" unit
+	$(MAKE) BUILD=build/asan TESTS=$(BUILD) OPT="$(QUICK)" SANITIZE="-fsanitize=address,undefined -fno-sanitize-recover=undefined" unit
 
 tsan:
 	$(MAKE) BUILD=build/tsan OPT=-O1 SANITIZE=-fsanitize=thread unit
