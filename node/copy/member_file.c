@@ -42,6 +42,9 @@ bool member_file_read(struct node *n, struct database *db)
         r.copy.member &= same;
         r.copy.noted.valid &= r.copy.member;
         r.copy.coming.valid &= same;
+        if (db->copy.record.coming.valid) { /* See resume_identify_file(). */
+            r.copy.coming = db->copy.record.coming;
+        }
         copy_recorded(db, &r.copy);
     } else if (rv != ERR_NOT_FOUND && !db->files.failure_said) {
         db->files.failure_said = true;
