@@ -392,6 +392,11 @@ sqlite3_vfs *db_handle_vfs(void)
     return &vfs;
 }
 
+bool db_handle_stat(sqlite3_file *file, struct stat *st)
+{
+    return file->pMethods == &methods && fstat(handle_of(file)->fd, st) == 0;
+}
+
 /* ---- the locks of others ------------------------------------------------- */
 
 bool db_handle_has_others(sqlite3_file *file)

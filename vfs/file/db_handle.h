@@ -18,6 +18,7 @@
 #include <sqlite3.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/stat.h>
 
 /* The lock slots of the -shm begin at this byte. */
 #define SHM_LOCKS_AT 120
@@ -25,6 +26,9 @@
 /* Returns a VFS that has only szOsFile and xOpen. It opens existing files, and
  * the name must outlive the handle. */
 sqlite3_vfs *db_handle_vfs(void);
+
+/* Calls fstat() for the database file. Returns false if that fails. */
+bool db_handle_stat(sqlite3_file *file, struct stat *st);
 
 /* Returns true if any other connection has a lock on the database file. */
 bool db_handle_has_others(sqlite3_file *file);

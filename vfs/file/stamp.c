@@ -5,7 +5,9 @@
 #include <sys/stat.h>
 
 #include "base/err.h"
+#include "base/probe.h"
 #include "vfs/file/apply_internal.h"
+#include "vfs/file/db_handle.h"
 
 /* The size of a shape that could not be read. No file contradicts it. */
 #define SIZE_UNKNOWN (-1)
@@ -17,8 +19,14 @@ static pthread_mutex_t stamps = PTHREAD_MUTEX_INITIALIZER;
 static int64_t modified_ns(const struct apply *a)
 {
     struct stat st;
+    int rv = probe_stat(a->files.name, &st);
 
-    if (stat(a->files.name, &st) != 0 || st.st_dev != a->identity[0].device ||
+    /* Without a time, the node's own write would later look like a program's.
+     */
+    if (rv != 0 && rv != ERR_NOT_FOUND && db_handle_stat(a->files.db, &st)) {
+        rv = 0;
+    }
+    if (rv != 0 || st.st_dev != a->identity[0].device ||
         st.st_ino != a->identity[0].inode) {
         return 0;
     }
