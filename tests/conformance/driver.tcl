@@ -150,10 +150,11 @@ proc fail_test {name} {
     driver::record failed $name
 }
 
-# SQLite's harness now counts only leaked memory and files as errors.
+# The status is nonzero if SQLite's harness finds leaked memory or files, or if
+# the test file gives up, as attach.test does for root.
 rename exit driver::real_exit
 proc exit {{status 0}} {
-    if {$status != 0} {fail_test leak-check}
+    if {$status != 0} {fail_test exit-status}
     puts $driver::results finished
     driver::real_exit 0
 }
