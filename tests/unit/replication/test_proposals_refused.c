@@ -299,11 +299,11 @@ static void a_part_with_more_pages_than_an_entry_holds_fails_as_too_large(
     struct guest *g = guest_owner(w);
 
     guest_part_sized(w, g, 2, PART_BYTES_MAX / WORLD_PAGE + 1, WORLD_PAGE,
-                     5000);
+                     PART_BYTES_MAX / WORLD_PAGE + 2);
     surely_failed(w, g, REASON_FULL);
 }
 
-/* One that nobody has written is nowhere to be had. */
+/* This node has no open file from which to supply the page. */
 static void a_page_that_is_added_and_not_brought_fails(void **state)
 {
     static const struct {

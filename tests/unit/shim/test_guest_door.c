@@ -142,7 +142,7 @@ static struct fixture *begin(const char *sql)
 
 static sqlite3 *open_own(const struct fixture *f)
 {
-    sqlite3 *db = open_with(f->path, "unix");
+    sqlite3 *db = open_elsewhere(f->path);
 
     sqlite3_busy_timeout(db, 5000);
     return db;

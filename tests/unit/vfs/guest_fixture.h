@@ -114,6 +114,13 @@ static inline void settle(sqlite3 *db)
     text_of(db, "PRAGMA marmot_status");
 }
 
+/* Opens the file as another process would, unseen by this library's VFS. */
+static inline sqlite3 *open_elsewhere(const char *path)
+{
+    sqlite3_reset_auto_extension();
+    return open_with(path, "unix");
+}
+
 /* A folder and a path in it; no file. */
 static inline struct fixture *fixture_empty(void)
 {

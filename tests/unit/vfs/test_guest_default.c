@@ -134,7 +134,7 @@ static void a_handle_from_rollback_mode_follows_the_node_to_wal(void **state)
     len = recovered(f, &f->node.bytes);
     f->node.pages = (uint32_t)(len / 4096);
     serve(f);
-    node = open_with(f->path, "unix");
+    node = open_elsewhere(f->path);
     must(node, "BEGIN IMMEDIATE");
     assert_int_equal(try_sql(db, "INSERT INTO t VALUES (2)"), SQLITE_BUSY);
     must(node, "ROLLBACK");
