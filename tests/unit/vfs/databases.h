@@ -71,8 +71,9 @@ UNUSED static void ask_other_process(const char *path, const char *sql,
     size_t got;
     FILE *pipe;
 
-    snprintf(command, sizeof command, "sqlite3 -batch '%s' \"%s\" 2>&1", path,
-             sql);
+    /* The shell works only with the library that it was built with. */
+    snprintf(command, sizeof command,
+             "LD_LIBRARY_PATH= sqlite3 -batch '%s' \"%s\" 2>&1", path, sql);
     pipe = popen(command, "r");
     assert_non_null(pipe);
     got = fread(answer, 1, 255, pipe);

@@ -307,17 +307,17 @@ static uint32_t frames_of(const struct apply *a)
 }
 
 /* Write all of it back, as far as the readers let that happen, and give them
- * time to go on without the WAL. */
-static void write_back_soon(struct apply *a)
+ * time to go on without the WAL. `scale` multiplies the waits. */
+static void write_back_soon(struct apply *a, unsigned scale)
 {
     uint32_t frames = 1, backfilled = 0;
 
     for (int i = 0; i < 200 && backfilled < frames; i++) {
         assert_int_equal(apply_checkpoint(a), 0);
         apply_frames(a, &frames, &backfilled);
-        usleep(500);
+        usleep(500 * scale);
     }
-    usleep(20000);
+    usleep(20000 * scale);
 }
 
 static void readers_elsewhere_never_see_a_partial_state(void **state)
@@ -348,7 +348,8 @@ static void readers_elsewhere_never_see_a_partial_state(void **state)
         new_logs +=
             frames_of(p.a) <= before; /* beside readers that never pause */
         if (i % 30 == 29) {
-            write_back_soon(p.a);
+            /* Slow readers get more time until the WAL has been reset. */
+            write_back_soon(p.a, new_logs > 0 ? 1 : (unsigned)i / 15);
         } else {
             assert_int_equal(
                 (i % 3 == 0 ? write_back(p.a) : apply_checkpoint(p.a)), 0);
@@ -481,8 +482,8 @@ static void closing_beside_another_opener_leaves_the_wal(void **state)
     run(p.source.db, "DELETE FROM t WHERE id>101; VACUUM");
     follow(&p);
     snprintf(command, sizeof command,
-             "(echo 'SELECT count(*) FROM t;'; read x; ) <'%s/fifo' | sqlite3 "
-             "-batch '%s'",
+             "(echo 'SELECT count(*) FROM t;'; read x; ) <'%s/fifo' | "
+             "LD_LIBRARY_PATH= sqlite3 -batch '%s'",
              p.folder, p.follower);
     snprintf(line, sizeof line, "mkfifo '%.40s/fifo'", p.folder);
     assert_int_equal(system(line), 0);
