@@ -34,7 +34,8 @@ static void NAME(void **state) { BODY; }
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(NAME)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, NULL, NULL) +
+           cmocka_run_group_tests(tests, NULL, NULL);
 }
 """
 PASSED, FAILED, SKIPPED = (1, 0, 0), (0, 1, 0), (0, 0, 1)
@@ -124,7 +125,9 @@ class Verdicts(unittest.TestCase):
         self.check(body, SKIPPED, MARMOT_VIA="env")
 
     def test_cmocka_programs(self):
-        self.check_cmocka("sample", "", PASSED)
-        self.check_cmocka("sample", "skip()", FAILED)
-        self.check_cmocka("somebody_else_is_told_apart", "skip()", UNLESS_ROOT)
-        self.check_cmocka("sample", 'puts("E assertion_failed at=a.c:1")', (1, 1, 0))
+        """Each program runs its test in two groups."""
+        self.check_cmocka("sample", "", (2, 0, 0))
+        self.check_cmocka("sample", "skip()", (0, 2, 0))
+        twice = [2 * count for count in UNLESS_ROOT]
+        self.check_cmocka("somebody_else_is_told_apart", "skip()", twice)
+        self.check_cmocka("sample", 'puts("E assertion_failed at=a.c:1")', (2, 1, 0))
