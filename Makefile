@@ -55,8 +55,8 @@ sources = $(wildcard $(foreach d,$(1),$(d)/*.c $(d)/*/*.c $(d)/*/*/*.c))
 # The client library runs in applications and needs only libc. The node never
 # links it.
 VFS_CLIENT := $(call sources,vfs/client vfs/capture vfs/chain)
-GUEST      := base/buf.c base/err.c base/failpoint.c wire/ids.c wire/session.c \
-              wire/session_propose.c wire/session_singleton.c \
+GUEST      := base/buf.c base/err.c base/failpoint.c base/real_clock.c wire/ids.c \
+              wire/session.c wire/session_propose.c wire/session_singleton.c \
               $(call sources,vfs/shared) $(VFS_CLIENT)
 SHIM       := $(call sources,shim)
 # Only marmot-nats links libnats.

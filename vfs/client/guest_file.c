@@ -362,6 +362,7 @@ sqlite3_file *guest_file_real_new(const sqlite3_vfs *base)
 {
     struct real_file *r = calloc(1, sizeof *r + (size_t)base->szOsFile);
 
+    /* cppcheck-suppress memleak ; guest_file_real_free() finds `r` again. */
     return r == NULL ? NULL : &r->file;
 }
 
