@@ -7,6 +7,7 @@ the build directory to test.
 import argparse
 import collections
 import contextlib
+import math
 import multiprocessing.connection
 import os
 import pathlib
@@ -147,6 +148,7 @@ def search(programs, options):
     """Runs all seeds, and returns {kind: {seed: difference}}."""
     seeds = range(options.first, options.first + options.seeds)
     failures, calls = collections.defaultdict(dict), collections.Counter()
+    share = math.ceil(len(seeds) / options.jobs)
     ended_early = 0
     started = printed = time.monotonic()
 
@@ -159,8 +161,8 @@ def search(programs, options):
         )
 
     for seed, count, diverged, differences in side_by_side(
-        run_seeds(programs, options, seeds[job :: options.jobs])
-        for job in range(options.jobs)
+        run_seeds(programs, options, seeds[start : start + share])
+        for start in range(0, len(seeds), share)
     ):
         calls[seed] += count
         ended_early += diverged
