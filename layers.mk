@@ -25,4 +25,4 @@ ORDER_vfs         := shared file+file/image client+capture+chain
 ORDER_shim        := . syscall preload run
 ORDER_consensus   := store transport event .
 ORDER_replication := fsm .+copy+lease+commit
-ORDER_node        := core options changes copy transfer sessions catalog copy/control archive cluster admin .
+ORDER_node        := core options changes copy transfer sessions catalog+directory copy/control archive cluster admin .

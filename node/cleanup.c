@@ -14,11 +14,11 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "base/probe.h"
-#include "node/catalog/folder_walk.h"
-#include "node/catalog/kept_list.h"
+#include "node/catalog/attached_list.h"
 #include "node/copy/member_file.h"
 #include "node/copy/member_record.h"
 #include "node/copy/socket_path.h"
+#include "node/directory/folder_walk.h"
 #include "node/node.h"
 #include "vfs/file/image/image.h"
 #include "vfs/shared/managed.h"
@@ -154,8 +154,8 @@ static int add_unnamed(struct found *f, const struct options *o)
     if (rv != 0) {
         return refuse(o->raft_path, err_str(rv));
     }
-    rv = kept_read(o->raft_path, add_attached, f);
-    if (kept_explain(rv, o->raft_path, why, sizeof why) != 0) {
+    rv = attached_list_read(o->raft_path, add_attached, f);
+    if (attached_list_explain(rv, o->raft_path, why, sizeof why) != 0) {
         return refuse(o->raft_path, why);
     }
     if (o->db_dir[0] != '\0') {

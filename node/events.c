@@ -13,18 +13,18 @@
 #include "node/archive/archiver.h"
 #include "node/catalog/db_group.h"
 #include "node/catalog/dropped.h"
-#include "node/catalog/folder.h"
+#include "node/cluster/admission.h"
 #include "node/cluster/leases.h"
 #include "node/cluster/may_leave.h"
 #include "node/cluster/membership.h"
 #include "node/cluster/move.h"
-#include "node/cluster/welcome.h"
 #include "node/copy/before_forgetting.h"
 #include "node/copy/known_positions.h"
 #include "node/copy/recover_order.h"
 #include "node/core/catalog.h"
 #include "node/core/catalog_change.h"
 #include "node/core/features.h"
+#include "node/directory/folder.h"
 #include "node/messages.h"
 #include "node/new_groups.h"
 #include "node/sessions/singleton.h"
@@ -33,7 +33,7 @@
 #include "replication/commit/fence.h"
 #include "replication/commit/proposals.h"
 #include "replication/copy/file_position.h"
-#include "replication/copy/unread.h"
+#include "replication/copy/log_tail.h"
 #include "replication/lease/lease.h"
 
 /* Logs that are so many times what they should be. */
@@ -239,7 +239,7 @@ void events_close(struct node *n)
         lease_table_clear(&n->group[i].leases);
         reports_close(&n->group[i].reports);
         known_positions_forget(&n->group[i]);
-        unread_forget(&n->group[i].unread);
+        log_tail_forget(&n->group[i].unread);
     }
     outcomes_close(&n->outcomes);
     munmap(n->group, SHARDS_MAX * sizeof *n->group);
@@ -284,7 +284,7 @@ static int on_snapshot(struct node *n, unsigned group, struct buf *out)
 
 static void on_unread(struct node *n, unsigned group, struct piece entry)
 {
-    unread_add(&n->group[group].unread, entry);
+    log_tail_add(&n->group[group].unread, entry);
 }
 
 static int on_restore(struct node *n, unsigned group, const void *bytes,
@@ -292,7 +292,7 @@ static int on_restore(struct node *n, unsigned group, const void *bytes,
 {
     int rv = machine_restore(&n->group[group].machine, bytes, len);
 
-    unread_forget(&n->group[group].unread);
+    log_tail_forget(&n->group[group].unread);
     reports_mark_all(n, group);
     catalog_requests_check(n);
     return rv;
@@ -482,7 +482,7 @@ void events_fill(struct node *n, struct groups_options *o)
     o->may_vote = member_may_vote;
     o->may_append = catalog_may_append;
     o->join = membership_join;
-    o->meet = welcome;
+    o->meet = admission_answer;
     o->turn = node_turn;
     o->fatal = node_fatal;
     o->again = on_again;

@@ -4,7 +4,6 @@
 
 #include "node/admin/verify.h"
 #include "node/archive/archiver.h"
-#include "node/catalog/folder.h"
 #include "node/changes/publish.h"
 #include "node/cluster/leases.h"
 #include "node/cluster/membership.h"
@@ -12,6 +11,7 @@
 #include "node/core/catalog.h"
 #include "node/core/features.h"
 #include "node/core/send.h"
+#include "node/directory/folder.h"
 #include "node/sessions/outcome_query.h"
 #include "node/transfer/copies.h"
 #include "node/transfer/images.h"

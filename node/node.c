@@ -11,13 +11,12 @@
 #include "base/clock.h"
 #include "base/err.h"
 #include "base/log.h"
-#include "node/admin/news.h"
+#include "node/admin/recent_events.h"
 #include "node/admin/status.h"
 #include "node/admin/warnings.h"
 #include "node/archive/archiver.h"
 #include "node/catalog/attach.h"
-#include "node/catalog/folder.h"
-#include "node/catalog/kept_list.h"
+#include "node/catalog/attached_list.h"
 #include "node/changes/changes.h"
 #include "node/changes/publish.h"
 #include "node/cluster/address_cache.h"
@@ -30,12 +29,13 @@
 #include "node/core/catalog.h"
 #include "node/core/notify.h"
 #include "node/core/owner.h"
+#include "node/directory/folder.h"
 #include "node/events.h"
 #include "node/process.h"
 #include "node/sessions/server.h"
 #include "node/transfer/images.h"
 #include "node/turn.h"
-#include "replication/copy/unread.h"
+#include "replication/copy/log_tail.h"
 
 #define START_AGAIN_US 500000u
 
@@ -105,7 +105,8 @@ static int start_all(struct node *n, char *why, size_t size)
         rv = attach_file(n, o->dbs[i].name, o->dbs[i].path, NULL, why, size);
     }
     if (rv == 0) {
-        rv = kept_explain(kept_load(n), o->raft_path, why, size);
+        rv = attached_list_explain(attached_list_load(n), o->raft_path, why,
+                                   size);
     }
     if (rv == 0) {
         file_watch_init(n);
@@ -118,7 +119,8 @@ static int start_all(struct node *n, char *why, size_t size)
         rv = start_groups_with_room(n, why, size);
     }
     if (rv == 0) {
-        (void)kept_write(n); /* also an empty one: it can be looked at */
+        (void)attached_list_write(
+            n); /* also an empty one: it can be looked at */
     }
     return rv;
 }
@@ -227,7 +229,7 @@ int node_run(const struct options *options)
     uv_loop_t loop;
     char why[TEXT_MAX + 512];
 
-    news_start();
+    recent_events_start();
     n.own_options = *options;
     n.options = &n.own_options;
     n.image_pace.bytes_per_s = options->image_rate;

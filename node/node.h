@@ -54,7 +54,7 @@ struct group_state {
     struct shard_reports reports;
     struct list known_positions;
     struct hash_table known_by_uuid; /* The index of that list. */
-    struct list unread;              /* replication/copy/unread.h */
+    struct list unread;              /* replication/copy/log_tail.h */
     uint64_t leader_changes;         /* new leaders, as seen here */
     uint64_t leader_changed_us;      /* The last of them was seen then. */
 };
@@ -88,8 +88,8 @@ struct node {
     struct in_step in_step;
     struct readers readers;
     unsigned writing_back;        /* so many of them (copy/writeback.c) */
-    struct folder *folder;        /* catalog/folder.c; NULL without -db-dir */
-    struct list other_names;      /* other_names.h */
+    struct folder *folder;        /* directory/folder.c; NULL without -db-dir */
+    struct list other_names;      /* hard_links.h */
     uv_timer_t move_timer;        /* while a database changes its group */
     void (*turn)(struct node *n); /* wake.h */
     struct list awake;            /* databases to look at */

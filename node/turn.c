@@ -7,9 +7,9 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "node/archive/archiver.h"
+#include "node/catalog/attached_list.h"
 #include "node/catalog/db_group.h"
 #include "node/catalog/detach.h"
-#include "node/catalog/kept_list.h"
 #include "node/catalog/rename.h"
 #include "node/changes/changes.h"
 #include "node/cluster/lock_delay.h"
@@ -139,7 +139,7 @@ static void step_awake(struct node *n, struct list *queue)
         in_step_database(n, db);
         if (copy_is_leaving(db) && copy_step(n, db)) {
             detach_finish(n, db, &former);
-            kept_again(n, &former);
+            attached_list_reattach(n, &former);
         }
         if (!list_empty(&now) && clock_us() >= end_us) {
             move_all(&now, &n->backlog);
@@ -191,6 +191,6 @@ void node_second(struct node *n)
     features_tick(n);
     in_step_tick(n);
     catalog_requests_tick(n);
-    kept_try_again(n);
+    attached_list_retry(n);
     copies_tell(n);
 }

@@ -22,7 +22,7 @@ static void close_lines(struct waiter *w)
     struct following *f = LIST_ENTRY(w, struct following, waiter);
 
     if (f->lines != NULL) {
-        w->pane->options.source->lines_close(f->lines);
+        w->pane->options.source->event_log_close(f->lines);
         f->lines = NULL;
     }
 }
@@ -140,7 +140,8 @@ enum MHD_Result pane_follow(struct pane *p, struct MHD_Connection *c,
     waiter_init(&(*f)->waiter, p, c);
     (*f)->waiter.abandon = close_lines;
     wanted.arg = &(*f)->waiter;
-    rv = s->lines_open(s->of, &wanted, &(*f)->lines, &head, why, sizeof why);
+    rv =
+        s->event_log_open(s->of, &wanted, &(*f)->lines, &head, why, sizeof why);
     if (rv != 0) {
         (*f)->lines = NULL;
         return answer_error(c,

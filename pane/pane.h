@@ -393,12 +393,13 @@ struct pane_source {
     /* The rows of a database that change, as text/event-stream. ERR_NOT_FOUND,
      * ERR_BUSY, or ERR_MISMATCH (they are not kept any more) with a line in
      * `why`. */
-    int (*lines_open)(struct node *n, const struct pane_lines_wanted *wanted,
-                      struct pane_lines **out, struct pane_lines_head *head,
-                      char *why, size_t size);
+    int (*event_log_open)(struct node *n,
+                          const struct pane_lines_wanted *wanted,
+                          struct pane_lines **out, struct pane_lines_head *head,
+                          char *why, size_t size);
     /* The next bytes, at most `max`; 0: none yet; < 0: no more will come. */
     long (*lines_read)(struct pane_lines *l, void *out, size_t max);
-    void (*lines_close)(struct pane_lines *l);
+    void (*event_log_close)(struct pane_lines *l);
 };
 
 struct pane_options {

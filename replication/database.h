@@ -116,7 +116,7 @@ struct db_forgetting {
     uint64_t retry_us; /* A sync has failed; the next one waits until then. */
 };
 
-/* The stream of commits into an unused file (node/copy/standby.c). */
+/* The stream of commits into an unused file (node/copy/apply_batching.c). */
 struct db_standby {
     uint64_t txid, came_us; /* the newest that came */
     uint64_t oldest_us;     /* when the first one came that is pending */

@@ -3,7 +3,7 @@
  * A process claims a block of ports by binding an abstract Unix socket that is
  * named after the block. Such names belong to the network namespace, as ports
  * do, and the kernel releases them when the process exits. Each block costs one
- * descriptor. tests/e2e/lib/ports.py uses the same blocks and names. */
+ * descriptor. tests/lib/ports.py uses the same blocks and names. */
 #ifndef TESTS_PORTS_H
 #define TESTS_PORTS_H
 

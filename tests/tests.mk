@@ -12,7 +12,7 @@ QUICK := -Og -DXXH_NO_INLINE_HINTS=1
 
 # Each module is an archive, so that a test links only the modules that it uses.
 # The archives leave out main() and the functions that replace libc's and SQLite's.
-UNLINKED := node/main.c $(SINKS_NATS) $(filter-out shim/syscall/guest_door% shim/run/candidate.c,$(SHIM))
+UNLINKED := node/main.c $(SINKS_NATS) $(filter-out shim/syscall/syscall_db% shim/run/candidate.c,$(SHIM))
 $(MODULES:%=$(BUILD)/%.a): $(BUILD)/%.a: \
     $$(call obj,$$(filter-out $(UNLINKED),$$(call sources,$$*)))
 $(BUILD)/pane.a: $(BUILD)/obj/pane/page_html.o
@@ -222,7 +222,7 @@ $(BUILD)/fuzz/%: tests/fuzz/%.c $(filter-out cdc/rows/columns.c,$(call sources,b
 	    $(RAFT_LIBS) $(shell pkg-config --libs libuv liblz4 libcrypto)
 
 $(BUILD)/fuzz/fuzz_s3_xml: archive/s3_xml.c
-$(BUILD)/fuzz/fuzz_folder_names: node/catalog/folder_names.c
+$(BUILD)/fuzz/fuzz_folder_names: node/directory/folder_names.c
 
 fuzz: $(FUZZ)
 	scripts/run-fuzz $(FUZZ_SECONDS) $(FUZZ)

@@ -37,7 +37,7 @@ enum message_kind {
     MESSAGE_OUTCOME = 52,        /* wire/outcome.h */
     MESSAGE_DURABLE = 53,        /* wire/durable.h */
     MESSAGE_EXTENSION = 54,      /* wire/extension.h */
-    MESSAGE_FILE_NAME = 55,      /* node/catalog/folder_peers.h */
+    MESSAGE_FILE_NAME = 55,      /* node/directory/folder_peers.h */
     MESSAGE_PREFER = 56,         /* leadership was moved by hand */
     MESSAGE_VERIFY_ASK = 57,     /* wire/verify.h */
     MESSAGE_VERIFY_ANSWER = 58,

@@ -10,7 +10,7 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "consensus/view.h"
-#include "node/catalog/by_hand.h"
+#include "node/catalog/commands.h"
 #include "node/cluster/membership.h"
 #include "node/cluster/move.h"
 #include "node/cluster/shards.h"
@@ -187,14 +187,15 @@ int action_remove(struct node *n, uint64_t id, bool accept_loss, char *why,
 int action_attach(struct node *n, const char *name, const char *path, char *why,
                   size_t size)
 {
-    return is_stopping(n, why, size) ? ERR_CLOSED
-                                     : by_hand_attach(n, name, path, why, size);
+    return is_stopping(n, why, size)
+               ? ERR_CLOSED
+               : commands_attach(n, name, path, why, size);
 }
 
 int action_detach(struct node *n, const char *name, char *why, size_t size)
 {
     return is_stopping(n, why, size) ? ERR_CLOSED
-                                     : by_hand_detach(n, name, why, size);
+                                     : commands_detach(n, name, why, size);
 }
 
 int action_shards(struct node *n, uint64_t shards, struct catalog_request **out,
@@ -215,5 +216,5 @@ int action_drop(struct node *n, const char *name, struct catalog_request **out,
                 char *why, size_t size)
 {
     return is_stopping(n, why, size) ? ERR_CLOSED
-                                     : by_hand_drop(n, name, out, why, size);
+                                     : commands_drop(n, name, out, why, size);
 }

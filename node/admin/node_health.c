@@ -8,14 +8,14 @@
 
 #include "base/log.h"
 #include "consensus/view.h"
-#include "node/catalog/folder.h"
-#include "node/catalog/kept_list.h"
+#include "node/catalog/attached_list.h"
 #include "node/changes/follow.h"
 #include "node/changes/publish.h"
 #include "node/core/activity.h"
 #include "node/core/catalog.h"
 #include "node/core/members.h"
 #include "node/core/notify.h"
+#include "node/directory/folder.h"
 #include "node/node.h"
 #include "node/transfer/copies.h"
 #include "replication/lease/lease.h"
@@ -263,7 +263,7 @@ enum pane_health watch_health(struct node *n, char *why, size_t size)
         say_way_out(n, shard, why, size);
         return PANE_NO_QUORUM;
     }
-    if (kept_missing(n, why, size) || folder_waits(n, why, size)) {
+    if (attached_list_missing(n, why, size) || folder_waits(n, why, size)) {
         return PANE_LOCKED;
     }
     if (n->ready_said && f.db != NULL && f.d.ill) {
@@ -337,5 +337,5 @@ void watch_close(struct node *n)
 {
     uv_close((uv_handle_t *)&n->watch.timer, NULL);
     stop_delay_close(n);
-    kept_forget(n);
+    attached_list_forget(n);
 }

@@ -24,8 +24,8 @@ struct watch {
         unsigned syncing; /* before_forgetting.c: files that are being synced */
         bool report_due;  /* A file was synced since the last report. */
     } group[SHARDS_MAX];
-    struct list missing;       /* kept_list.c: to be kept, and not here */
-    bool list_outdated;        /* kept_list.c has failed to write its file. */
+    struct list missing; /* attached_list.c: to be kept, and not here */
+    bool list_outdated;  /* attached_list.c has failed to write its file. */
     uint64_t peers[NODES_MAX]; /* who was in reach, 0: nobody more */
     struct recent recent;
     struct pane_files pane_files;

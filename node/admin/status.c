@@ -14,9 +14,9 @@
 #include "consensus/view.h"
 #include "node/admin/actions.h"
 #include "node/admin/database_status.h"
-#include "node/admin/news.h"
 #include "node/admin/overview.h"
 #include "node/admin/recent.h"
+#include "node/admin/recent_events.h"
 #include "node/admin/verify.h"
 #include "node/admin/warnings.h"
 #include "node/archive/archiver.h"
@@ -142,7 +142,7 @@ static void see_events(struct node *n,
                        void *arg)
 {
     (void)n;
-    news_list(each, arg);
+    recent_events_list(each, arg);
 }
 
 static int begin_restore(struct node *n, const char *name, const char *path,
@@ -190,7 +190,7 @@ static void fill_source(struct node *n)
         .groups = see_groups,
         .databases = see_databases,
         .overview = overview_see,
-        .sinks = publish_see,
+        .sinks = publish_status,
         .archive = archiver_see,
         .archive_now = archiver_now,
         .fresh = freshness_of_node,
@@ -221,9 +221,9 @@ static void fill_source(struct node *n)
         .backup_head = backup_head,
         .backup_read = backup_read,
         .backup_close = backup_close,
-        .lines_open = follow_open,
+        .event_log_open = follow_open,
         .lines_read = follow_read,
-        .lines_close = follow_close};
+        .event_log_close = follow_close};
 }
 
 static int start_pane(struct node *n, char *why, size_t size)

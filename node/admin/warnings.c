@@ -10,13 +10,13 @@
 
 #include "base/log.h"
 #include "node/archive/archiver.h"
-#include "node/catalog/folder.h"
 #include "node/changes/changes.h"
 #include "node/copy/redundancy.h"
 #include "node/copy/replaced.h"
 #include "node/copy/wal_limit.h"
 #include "node/core/catalog.h"
 #include "node/core/members.h"
+#include "node/directory/folder.h"
 #include "node/node.h"
 #include "node/transfer/copies.h"
 

@@ -22,7 +22,7 @@ static void on_tick(uv_timer_t *timer)
     if (!a->stopped && a->node->groups != NULL) {
         tracked_dispatch(a);
         upkeep_dispatch(a);
-        refill_dispatch(a);
+        auto_restore_dispatch(a);
         peers_flush(a);
     }
     if (a->node->stopping) {
@@ -71,9 +71,9 @@ static int open_tasks(struct archiver *a, char *why, size_t size)
         a->uploads[i].archiver = a;
         rv = open_task(a, &a->uploads[i].task, true, why, size);
     }
-    for (unsigned i = 0; rv == 0 && i < REFILLS_MAX; i++) {
-        a->refills.slots[i].archiver = a;
-        rv = open_task(a, &a->refills.slots[i].task, false, why, size);
+    for (unsigned i = 0; rv == 0 && i < AUTO_RESTORES_MAX; i++) {
+        a->auto_restores.slots[i].archiver = a;
+        rv = open_task(a, &a->auto_restores.slots[i].task, false, why, size);
     }
     return rv;
 }
@@ -100,10 +100,10 @@ int archiver_start(struct node *n, char *why, size_t size)
     list_init(&a->standby);
     list_init(&a->deferred);
     list_init(&a->behind);
-    list_init(&a->refills.queue);
-    list_init(&a->refills.new_names);
+    list_init(&a->auto_restores.queue);
+    list_init(&a->auto_restores.new_names);
     if (o->restore && n->options->db_dir[0] != '\0' && !n->options->replica) {
-        a->refills.names_state = NAMES_WANTED;
+        a->auto_restores.names_state = NAMES_WANTED;
     }
     buf_init(&a->reports, PACKET_BYTES_MAX);
     uv_timer_init(n->loop, &a->timer);
@@ -153,8 +153,8 @@ static void stop(struct archiver *a)
     for (unsigned i = 0; i < UPLOADS_MAX; i++) {
         upload_abandon(&a->uploads[i]);
     }
-    for (unsigned i = 0; i < REFILLS_MAX; i++) {
-        atomic_store(&a->refills.slots[i].task.cancelled, true);
+    for (unsigned i = 0; i < AUTO_RESTORES_MAX; i++) {
+        atomic_store(&a->auto_restores.slots[i].task.cancelled, true);
     }
     atomic_store(&a->upkeep.task.cancelled, true);
 }
@@ -207,17 +207,17 @@ void archiver_free(struct node *n)
     for (unsigned i = 0; i < UPLOADS_MAX; i++) {
         storage_close(a->uploads[i].task.storage);
     }
-    for (unsigned i = 0; i < REFILLS_MAX; i++) {
-        storage_close(a->refills.slots[i].task.storage);
+    for (unsigned i = 0; i < AUTO_RESTORES_MAX; i++) {
+        storage_close(a->auto_restores.slots[i].task.storage);
     }
     upkeep_close(a);
-    while (!list_empty(&a->refills.new_names)) {
-        free(
-            LIST_ENTRY(list_pop(&a->refills.new_names), struct new_name, link));
+    while (!list_empty(&a->auto_restores.new_names)) {
+        free(LIST_ENTRY(list_pop(&a->auto_restores.new_names), struct new_name,
+                        link));
     }
-    buf_close(&a->refills.names);
+    buf_close(&a->auto_restores.names);
     buf_close(&a->reports);
-    free(a->refills.problem);
+    free(a->auto_restores.problem);
     free(a->problem);
     free(a->older_history);
     free(a);

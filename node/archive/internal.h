@@ -6,7 +6,7 @@
  *   peers.c     MESSAGE_ARCHIVED, and which node archives a database
  *   upload.c    one database's turn: survey, read, upload
  *   upkeep.c    pruning, and the ends of histories
- *   refill.c    -archive-restore
+ *   auto_restore.c    -archive-restore
  *   view.c      the control pane */
 #ifndef NODE_ARCHIVE_INTERNAL_H
 #define NODE_ARCHIVE_INTERNAL_H
@@ -19,15 +19,15 @@
 #include "replication/copy/gate.h"
 
 #define UPLOADS_MAX 4u
-#define REFILLS_MAX 4u
+#define AUTO_RESTORES_MAX 4u
 
-enum refill_state {
-    REFILL_UNCHECKED,
-    REFILL_QUEUED,
-    REFILL_RUNNING,
-    REFILL_PAUSED,   /* It is queued again at `due_us`. */
-    REFILL_BY_VOTER, /* The archive has it, but this node is a replica. */
-    REFILL_ABSENT    /* The archive has nothing to restore. */
+enum auto_restore_state {
+    AUTO_RESTORE_UNCHECKED,
+    AUTO_RESTORE_QUEUED,
+    AUTO_RESTORE_RUNNING,
+    AUTO_RESTORE_PAUSED,   /* It is queued again at `due_us`. */
+    AUTO_RESTORE_BY_VOTER, /* The archive has it, but this node is a replica. */
+    AUTO_RESTORE_ABSENT    /* The archive has nothing to restore. */
 };
 
 /* What the archiver keeps for one database. db->archive points to it. */
@@ -66,7 +66,8 @@ struct tracked {
     struct list behind_link;
     uint64_t behind_since_us;
 
-    enum refill_state refill; /* If it is queued, `queue_link` is in use. */
+    enum auto_restore_state
+        auto_restore; /* If it is queued, `queue_link` is in use. */
 };
 
 struct upload {
@@ -95,7 +96,7 @@ struct upkeep {
     char *problem; /* The last deletion failed for this reason; or NULL. */
 };
 
-struct refill {
+struct auto_restore {
     struct task task;
     struct archiver *archiver;
     struct tracked *tracked; /* It is NULL for a name that is only looked up. */
@@ -116,8 +117,8 @@ struct new_name {
     char text[];
 };
 
-struct refills {
-    struct refill slots[REFILLS_MAX];
+struct auto_restores {
+    struct auto_restore slots[AUTO_RESTORES_MAX];
     struct list queue, new_names;
     unsigned count; /* So many databases are queued or being restored. */
     /* With -db-dir, the names in the archive are listed once. */
@@ -155,7 +156,7 @@ struct archiver {
 
     struct upload uploads[UPLOADS_MAX];
     struct upkeep upkeep;
-    struct refills refills;
+    struct auto_restores auto_restores;
 
     unsigned storage_failures; /* So many have happened in a row. */
     uint64_t paused_until_us;
@@ -239,11 +240,11 @@ void upkeep_cancel_end(struct archiver *a, const struct history *h);
 bool upkeep_is_ending(const struct archiver *a, const char *name);
 void upkeep_dispatch(struct archiver *a);
 
-/* ---- refill.c ---- */
+/* ---- auto_restore.c ---- */
 
-void refill_step(struct archiver *a, struct tracked *t);
+void auto_restore_step(struct archiver *a, struct tracked *t);
 /* Dequeues the database, or cancels its restore. */
-void refill_abandon(struct archiver *a, struct tracked *t);
-void refill_dispatch(struct archiver *a);
+void auto_restore_abandon(struct archiver *a, struct tracked *t);
+void auto_restore_dispatch(struct archiver *a);
 
 #endif

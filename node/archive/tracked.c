@@ -269,7 +269,7 @@ static void end_history(struct archiver *a, struct tracked *t,
 void tracked_free(struct archiver *a, struct tracked *t)
 {
     if (t != NULL) {
-        refill_abandon(a, t);
+        auto_restore_abandon(a, t);
         leave_history(a, t);
         stamps_close(&t->stamps);
         t->db->archive = NULL;
@@ -297,7 +297,7 @@ static struct tracked *track(struct archiver *a, struct database *db)
         list_init(&t->behind_link);
     }
     if (!uuid_equal(&t->uuid, uuid)) {
-        refill_abandon(a, t);
+        auto_restore_abandon(a, t);
         leave_history(a, t);
         stamps_lose(&t->stamps);
         t->uuid = *uuid;
@@ -317,7 +317,7 @@ void archiver_step(struct node *n, struct database *db)
         return;
     }
     if (db->m == NULL) {
-        refill_step(a, t);
+        auto_restore_step(a, t);
         return;
     }
     stamps_follow(&t->stamps, db->m->position.txid);

@@ -15,8 +15,8 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "base/out_of_memory.h"
+#include "node/archive/history_scan.h"
 #include "node/archive/internal.h"
-#include "node/archive/survey.h"
 #include "node/core/history.h"
 
 static struct upload *upload_of(struct task *task)
@@ -326,13 +326,13 @@ static int run_survey(struct task *task)
     struct upload *u = upload_of(task);
 
     if (!u->surveys) {
-        int rv = survey_confirm(task->storage, &u->history, &u->progress);
+        int rv = history_scan_confirm(task->storage, &u->history, &u->progress);
         if (rv != ERR_NOT_FOUND) {
             return rv;
         }
         u->surveys = true;
     }
-    return survey(task->storage, &u->history, &u->progress, &u->older);
+    return history_scan(task->storage, &u->history, &u->progress, &u->older);
 }
 
 /* The data of the older history is not lost if the database came from the

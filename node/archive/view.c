@@ -15,9 +15,9 @@ static uint64_t behind_ms(const struct archiver *a, const struct tracked *t)
 
 static const char *problem_of(const struct archiver *a)
 {
-    return a->refills.problem != NULL ? a->refills.problem
-           : a->problem != NULL       ? a->problem
-                                      : "";
+    return a->auto_restores.problem != NULL ? a->auto_restores.problem
+           : a->problem != NULL             ? a->problem
+                                            : "";
 }
 
 bool archiver_see(struct node *n, struct pane_archive *out)
@@ -30,7 +30,7 @@ bool archiver_see(struct node *n, struct pane_archive *out)
     *out = (struct pane_archive){.url = a->url,
                                  .every_ms = a->options->every_ms,
                                  .waiting = a->n_behind,
-                                 .restoring = a->refills.count,
+                                 .restoring = a->auto_restores.count,
                                  .files = a->files,
                                  .bytes = a->bytes,
                                  .failures = a->failures,
@@ -68,9 +68,9 @@ void archiver_warnings(const struct node *n,
     if (a == NULL) {
         return;
     }
-    if (a->refills.problem != NULL) {
+    if (a->auto_restores.problem != NULL) {
         snprintf(text, sizeof text, "-archive-restore is waiting: %s",
-                 a->refills.problem);
+                 a->auto_restores.problem);
         each(arg, text);
     }
     if (a->problem != NULL) {

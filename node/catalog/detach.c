@@ -1,6 +1,7 @@
 /* How a database is let go: once nobody uses its files any more, they are
  * written back and closed, and stay as a plain database; or they are saved,
- * where the cluster has dropped it. Then another one may follow (kept_list.h).
+ * where the cluster has dropped it. Then another one may follow
+ * (attached_list.h).
  */
 #include "node/catalog/detach.h"
 
@@ -21,7 +22,7 @@
 #include "node/copy/applier.h"
 #include "node/copy/before_forgetting.h"
 #include "node/copy/member_file.h"
-#include "node/copy/put_aside.h"
+#include "node/copy/save_dropped.h"
 #include "node/copy/socket_path.h"
 #include "node/copy/staging.h"
 #include "node/core/catalog.h"
@@ -102,7 +103,7 @@ void detach_finish(struct node *n, struct database *db, struct former *left)
     forget_files(db);
     FAILPOINT_IF(copy_is_dropped(&db->copy), "drop.closed");
     if (db->copy.removal == REMOVAL_DROP && ours) {
-        put_aside(n, db);
+        save_dropped(n, db);
     }
     FAILPOINT_IF(copy_is_dropped(&db->copy), "drop.aside");
     forget_member(n, db);

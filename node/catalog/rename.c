@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "base/log.h"
+#include "node/catalog/attached_list.h"
 #include "node/catalog/dropped.h"
-#include "node/catalog/kept_list.h"
 #include "node/copy/member_file.h"
 #include "node/core/catalog.h"
 
@@ -35,7 +35,7 @@ static bool call(struct node *n, struct database *db, const char *name)
     }
     catalog_reindex(n, db);
     if (db->attached) {
-        (void)kept_write(n);
+        (void)attached_list_write(n);
     }
     return true;
 }

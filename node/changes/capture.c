@@ -65,7 +65,7 @@ void capture_free(struct capture *c)
         return;
     }
     if (c->open) {
-        lines_close(&c->lines);
+        event_log_close(&c->lines);
     }
     rows_diff_free(c->rows);
     buf_close(&c->held);
@@ -122,10 +122,11 @@ static int tell_held(struct telling *t)
         const uint8_t *end = memchr(held->data + at, '\n', held->len - at);
         size_t len = (size_t)(end - held->data) - at;
         buf_append(out, held->data + at, len);
-        (void)rows_json_end(&t->source, out); /* lines_flush() checks `out`. */
+        (void)rows_json_end(&t->source,
+                            out); /* event_log_flush() checks `out`. */
         at += len + 1;
     }
-    return lines_flush(&t->c->lines);
+    return event_log_flush(&t->c->lines);
 }
 
 static int on_change(void *arg, const struct rows_change *change)
@@ -135,7 +136,7 @@ static int on_change(void *arg, const struct rows_change *change)
 
     t->source.row++;
     if (rv == 0) {
-        t->io = lines_flush(&t->c->lines);
+        t->io = event_log_flush(&t->c->lines);
     }
     return rv != 0 ? rv : t->io;
 }
@@ -171,7 +172,7 @@ static int tell_rows(struct capture *c, const struct rows_pages *pages,
         *io = skip_save(&c->skip);
     }
     if (rv == 0 && *io == 0) {
-        *io = lines_begin(&c->lines, source->txid);
+        *io = event_log_begin(&c->lines, source->txid);
     }
     if (rv == 0 && *io == 0 && older) {
         *io = tell_older(c, &t);
@@ -196,7 +197,7 @@ int capture_gap(struct capture *c, uint64_t upto, const char *why)
 {
     struct rows_source source = source_of(c, upto);
     uint64_t since = c->lines.last;
-    int rv = lines_begin(&c->lines, upto);
+    int rv = event_log_begin(&c->lines, upto);
 
     source.several = true;
     source.since = since;
@@ -204,10 +205,10 @@ int capture_gap(struct capture *c, uint64_t upto, const char *why)
         rv = rows_json_gap(&source, why, &c->lines.out);
     }
     if (rv != 0) {
-        lines_abort(&c->lines);
+        event_log_abort(&c->lines);
         return rv;
     }
-    rv = lines_sync(&c->lines, upto);
+    rv = event_log_sync(&c->lines, upto);
     c->lost += rv == 0 && since > 0 ? upto - since : 0;
     return rv;
 }
@@ -238,7 +239,7 @@ static int begin_at(struct capture *c, const struct rows_pages *pages,
     *io = 0;
     if (rv == 0 && c->lines.last > from) {
         c->next = (struct lines_shown){0};
-        *io = lines_cut(&c->lines, from);
+        *io = event_log_cut(&c->lines, from);
     }
     if (rv == 0 && *io == 0 && c->lines.last < from) {
         *io = capture_gap(c, from, NULL);
@@ -253,9 +254,9 @@ static int finish(struct capture *c, uint64_t last, int rv, int io, char *why,
     c->learnt = rv == 0;
     c->learnt_at = last;
     if (rv == 0 && io == 0) {
-        io = lines_sync(&c->lines, last);
+        io = event_log_sync(&c->lines, last);
     } else {
-        lines_abort(&c->lines);
+        event_log_abort(&c->lines);
     }
     if (rv != 0 && rv != ERR_BUSY) {
         snprintf(why, size, "rows cannot be read: %s", err_str(rv));

@@ -10,7 +10,7 @@
 #include <stdint.h>
 
 #include "cdc/rows/diff.h"
-#include "node/changes/lines.h"
+#include "node/changes/event_log.h"
 #include "node/changes/reader.h"
 #include "node/changes/skip.h"
 #include "node/changes/txn_pages.h"
@@ -35,7 +35,7 @@ struct capture {
     bool learnt; /* `rows` knows the database as it is after this txid: */
     uint64_t learnt_at;
     struct buf held; /* The unfinished events of one transaction. */
-    struct lines lines;
+    struct event_log lines;
     bool open;       /* `lines` is */
     uint64_t upto;   /* transactions that may be shown: told, or given up */
     uint64_t events; /* lines since the start, */

@@ -72,7 +72,7 @@ static bool changes_busy(const struct database *db)
 void changes_rest(struct database *db)
 {
     if (db->capture != NULL && db->capture->open) {
-        lines_rest(&db->capture->lines);
+        event_log_rest(&db->capture->lines);
     }
 }
 
@@ -122,7 +122,7 @@ static void follow_name(struct node *n, struct database *db)
     char old[PATH_MAX], new[PATH_MAX];
 
     if (c->open) {
-        lines_close(&c->lines);
+        event_log_close(&c->lines);
         c->open = false;
     }
     c->open_at_us = 0;
@@ -183,7 +183,7 @@ static bool open_lines(struct node *n, struct database *db)
     history_text(n, db, history);
     rv = path_of(n, db->name, dir);
     if (rv == 0) {
-        rv = lines_open(
+        rv = event_log_open(
             &c->lines, dir, history,
             n->options->changes_keep ? n->options->changes_keep : KEEP_BYTES);
     }

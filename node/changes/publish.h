@@ -27,8 +27,8 @@ void publish_heard(struct node *n, uint64_t peer, const void *payload,
 /* The programs are told to end. */
 void publish_close(struct node *n);
 /* For struct pane_source. */
-void publish_see(struct node *n, const char *name, uint32_t limit,
-                 void (*each)(void *arg, const struct pane_sink *sink),
-                 void *arg);
+void publish_status(struct node *n, const char *name, uint32_t limit,
+                    void (*each)(void *arg, const struct pane_sink *sink),
+                    void *arg);
 
 #endif

@@ -1,5 +1,5 @@
 /* What publish.c (who sends), publish_run.c (the program that does) and
- * publish_see.c (what the pane shows of it) share. */
+ * publish_status.c (what the pane shows of it) share. */
 #ifndef NODE_PUBLISH_INTERNAL_H
 #define NODE_PUBLISH_INTERNAL_H
 

@@ -14,7 +14,7 @@
 
 #include "base/err.h"
 #include "base/probe.h"
-#include "node/changes/lines.h"
+#include "node/changes/event_log.h"
 #include "node/changes/reader_strict.h"
 
 #define CHUNK_BYTES ((size_t)96 << 10)
@@ -23,7 +23,8 @@
 static int open_file(const struct lines_reader *r, uint64_t first)
 {
     char path[PATH_MAX];
-    int n = snprintf(path, sizeof path, "%s/" LINES_NAME, r->dir, first), fd;
+    int n = snprintf(path, sizeof path, "%s/" EVENT_LOG_NAME, r->dir, first),
+        fd;
 
     if (n <= 0 || n >= (int)sizeof path) {
         return -ENAMETOOLONG;
@@ -48,7 +49,7 @@ static int find_files(const struct lines_reader *r, uint64_t txid,
         return errno == ENOENT ? 0 : -errno;
     }
     while ((e = probe_next_entry(dir, &rv)) != NULL) {
-        uint64_t first = lines_file(e->d_name);
+        uint64_t first = event_log_file(e->d_name);
         if (first != 0 && first <= txid) {
             *with = first > *with ? first : *with;
         } else if (first != 0) {
@@ -239,7 +240,7 @@ static int pass_step(struct lines_reader *r, const char *bytes, uint64_t size)
         "this node was away, and has one step for all of that", &gap);
     if (rv == 0) {
         add_events(r, (char *)gap.data, gap.len);
-        r->at = lines_find(bytes, size, place.txid);
+        r->at = event_log_find(bytes, size, place.txid);
     }
     buf_close(&gap);
     return rv;
@@ -255,7 +256,7 @@ static int seek(struct lines_reader *r, uint64_t size)
         return size == 0 ? 0 : -errno;
     }
     if (r->first <= r->after) {
-        r->at = lines_find(bytes, size, r->after);
+        r->at = event_log_find(bytes, size, r->after);
     }
     if (!r->anywhere && !r->strict.on) {
         rv = pass_step(r, bytes, size);

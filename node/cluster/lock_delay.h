@@ -3,7 +3,7 @@
  *
  * SQLite fails a transaction that has read as soon as the write lock is
  * refused. While the slot file says that the cluster is the cause, the client
- * library keeps waiting instead (vfs/client/guest_patience.h). */
+ * library keeps waiting instead (vfs/client/outage_wait.h). */
 #ifndef NODE_CLUSTER_LOCK_DELAY_H
 #define NODE_CLUSTER_LOCK_DELAY_H
 

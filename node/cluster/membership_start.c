@@ -7,11 +7,11 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "node/cluster/discovery.h"
 #include "node/cluster/join.h"
-#include "node/cluster/meet.h"
 #include "node/cluster/membership.h"
 #include "node/core/members.h"
-#include "node/core/places.h"
+#include "node/core/peer_addresses.h"
 #include "node/options/network.h"
 
 /* Where the flags say that others are: what is known here is old when all have
@@ -96,7 +96,7 @@ static int take_number(struct options *o, const struct roster *r, char *why,
 static int find_by_peers(struct options *o, struct roster *r, char *why,
                          size_t size)
 {
-    int rv = r->n > 0 ? 0 : meet_cluster(o, r, why, size);
+    int rv = r->n > 0 ? 0 : discovery_run(o, r, why, size);
 
     return rv == 0 ? take_number(o, r, why, size) : rv;
 }
@@ -175,7 +175,7 @@ int membership_find(struct node *n, char *why, size_t size)
     n->founds = is_founder(o, &n->roster);
     if (o->peers[0] != '\0' && !options_is_wildcard(o->bind)) {
         /* As after -join: hosts whose numbers have all changed. */
-        places_numeric(o->peers, o->advertise, o->join, sizeof o->join);
+        peer_addresses_numeric(o->peers, o->advertise, o->join, sizeof o->join);
     }
     take_members(n);
     return 0;

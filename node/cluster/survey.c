@@ -39,7 +39,7 @@ static void look_up(uv_work_t *work)
 {
     struct survey *s = work->data;
 
-    places_find(s->names, NULL, &s->places);
+    peer_addresses_find(s->names, NULL, &s->places);
 }
 
 static void on_looked_up(uv_work_t *work, int status)

@@ -8,7 +8,7 @@
 
 #include "consensus/transport/address.h"
 #include "consensus/transport/conn.h"
-#include "node/core/places.h"
+#include "node/core/peer_addresses.h"
 
 struct survey;
 
@@ -33,13 +33,13 @@ struct survey {
     /* The user sets these before survey_open(). Pointers are borrowed. */
     const struct survey_events *events;
     void *data;
-    const char *names;       /* See places.h. */
+    const char *names;       /* See peer_addresses.h. */
     struct secrets *secrets; /* NULL for plain connections. */
     unsigned patience_ms;    /* An address has so long to answer. */
     bool plain_fallback; /* Where TLS fails, retry without it if permitted. */
 
     /* The user may read these. */
-    struct places places;
+    struct peer_addresses places;
     uint64_t
         reached;    /* Bit i is set if places.at[i] was asked in this round. */
     unsigned round; /* The first round has number 1. */

@@ -13,8 +13,8 @@
 #include "base/log.h"
 #include "base/out_of_memory.h"
 #include "node/changes/changes.h"
+#include "node/copy/apply_batching.h"
 #include "node/copy/batch.h"
-#include "node/copy/standby.h"
 #include "node/copy/writeback.h"
 #include "node/core/job.h"
 #include "replication/commit/proposals.h"
@@ -246,7 +246,7 @@ void applier_step(struct node *n, struct database *db)
         write_back(n, db);
     } else if (db_now(db) < db->copy.retry_us) {
         db_wake_after(db, db->copy.retry_us - db_now(db));
-    } else if ((wait_us = standby_wait_us(n, db)) > 0) {
+    } else if ((wait_us = apply_batching_wait_us(n, db)) > 0) {
         db_wake_after(db, wait_us);
     } else if (copy_claim(db, ACCESS_EXCLUSIVE) && !db->copy.stale &&
                must_append(db)) {

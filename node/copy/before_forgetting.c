@@ -30,7 +30,7 @@
 #include "node/core/catalog.h"
 #include "node/core/job.h"
 #include "replication/copy/file_position.h"
-#include "replication/copy/unread.h"
+#include "replication/copy/log_tail.h"
 
 #define LOOK_US 50000u
 #define RETRY_US 1000000u
@@ -411,7 +411,7 @@ void forgetting_note(struct node *n, struct database *db)
 
 void forgetting_unread(struct node *n, struct database *db)
 {
-    if (unread_follow(&n->group[db->group].unread, db)) {
+    if (log_tail_follow(&n->group[db->group].unread, db)) {
         want(n, db, false);
     }
 }

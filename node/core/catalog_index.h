@@ -23,7 +23,7 @@ struct catalog_index {
     uint64_t small_checkpoint_us; /* The last small one began at this time, */
     uint64_t wal_grown_us;        /* and some WAL last grew at this time. */
     struct list unchecked; /* copy/control/file_watch.c looks at these soon. */
-    uint64_t next_scan_us; /* copy/other_names.c reads no directory before. */
+    uint64_t next_scan_us; /* copy/hard_links.c reads no directory before. */
     struct list *cursors[CURSORS]; /* These point into node.databases. */
 };
 

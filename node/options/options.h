@@ -54,7 +54,7 @@ struct options {
     struct option_member members[NODES_MAX]; /* sorted by id, this node too */
     unsigned n_members;
     char join[1024];  /* "host:port,..."; empty: not given */
-    char peers[1024]; /* node/core/places.h; empty: not given */
+    char peers[1024]; /* node/core/peer_addresses.h; empty: not given */
     unsigned expect;  /* 0: not given */
     unsigned shards;
     bool shards_given;

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "node/core/places.h"
+#include "node/core/peer_addresses.h"
 #include "node/options/values.h"
 
 #define EXPECT_DEFAULT 3u
@@ -38,7 +38,7 @@ int options_take_peers(struct parse *p, const char *text)
     if (strlen(text) >= sizeof o->peers) {
         return options_bad(p, "-peers: too many names");
     }
-    if (!places_valid(text, wrong, sizeof wrong)) {
+    if (!peer_addresses_valid(text, wrong, sizeof wrong)) {
         return options_bad(
             p,
             "-peers %s: must be NAME, NAME:PORT, ADDRESS:PORT or "

@@ -14,7 +14,7 @@
 #include "shim/run/reply.h"
 #include "shim/run/run.h"
 #include "shim/run/served.h"
-#include "shim/syscall/guest_door.h"
+#include "shim/syscall/syscall_db.h"
 #include "vfs/shared/wal_format.h"
 
 /* More than SQLite writes at once: a page and what is before it. */
@@ -42,7 +42,7 @@ static enum region region_of(int fd)
  * as long as that lives, whatever becomes of us. */
 static void lend_life(const struct seccomp_notif *call, struct use *u)
 {
-    int life = guest_door_life(u->door);
+    int life = syscall_db_life(u->door);
     int number = life < 0 ? -1 : reply_free_number(call, REGION_LIFE);
 
     if (number >= 0) {
@@ -75,8 +75,8 @@ static int lock_as_caller(const struct seccomp_notif *call, struct use *u,
     if (!reply_is_awaited(call) || !caller_enter(&u->caller)) {
         return -EAGAIN;
     }
-    what = region == REGION_MAIN ? guest_door_lock_main(u->door, u->main, l)
-                                 : guest_door_lock_shm(u->door, u->shm, l);
+    what = region == REGION_MAIN ? syscall_db_lock_main(u->door, u->main, l)
+                                 : syscall_db_lock_shm(u->door, u->shm, l);
     caller_leave(&u->caller);
     return what;
 }
@@ -86,11 +86,11 @@ static int lock(const struct seccomp_notif *call, const struct flock *l,
 {
     int what;
 
-    if (region == REGION_SHM && guest_door_is_vfs(l)) {
+    if (region == REGION_SHM && syscall_db_is_vfs(l)) {
         u->has_vfs = true;
     }
     if (u->has_vfs) {
-        return DOOR_PASS;
+        return SYSCALL_PASS;
     }
     if (region == REGION_MAIN) {
         supervisor_may_wait();
@@ -102,15 +102,15 @@ static int lock(const struct seccomp_notif *call, const struct flock *l,
         if (!have_file(u, call, &u->shm)) {
             return -EAGAIN;
         }
-        guest_door_connections(u->door,
+        syscall_db_connections(u->door,
                                served_count(u, regions.first[REGION_WAL],
                                             regions.first[REGION_WAL + 1]));
     }
-    if (l->l_type == F_RDLCK && guest_door_checks_reads(u->door)) {
+    if (l->l_type == F_RDLCK && syscall_db_checks_reads(u->door)) {
         supervisor_may_wait();
     }
     what = lock_as_caller(call, u, l, region);
-    if (l->l_type == F_WRLCK && what == DOOR_DONE) {
+    if (l->l_type == F_WRLCK && what == SYSCALL_DONE) {
         lend_life(call, u);
     } else if (l->l_type == F_WRLCK) {
         served_changed(); /* perhaps it waits for its turn */
@@ -144,8 +144,8 @@ static int write_pages(const struct seccomp_notif *call, struct use *u,
         return -EIO;
     }
     what = region == REGION_MAIN
-               ? guest_door_write_first(u->door, *ours, bytes, c->args[2], at)
-               : guest_door_write_wal(u->door, *ours, bytes, c->args[2], at);
+               ? syscall_db_write_first(u->door, *ours, bytes, c->args[2], at)
+               : syscall_db_write_wal(u->door, *ours, bytes, c->args[2], at);
     caller_leave(&u->caller);
     return what;
 }
@@ -158,8 +158,8 @@ static int write_or_sync_main(const struct seccomp_notif *call, struct use *u,
     if (!reply_is_awaited(call) || !caller_enter(&u->caller)) {
         return -EIO;
     }
-    what = writes ? guest_door_write_main(u->door)
-                  : guest_door_sync_main(u->door, u->main);
+    what = writes ? syscall_db_write_main(u->door)
+                  : syscall_db_sync_main(u->door, u->main);
     caller_leave(&u->caller);
     return what;
 }
@@ -167,7 +167,7 @@ static int write_or_sync_main(const struct seccomp_notif *call, struct use *u,
 /* A reader begins or ends a transaction: there are many of these calls. */
 static bool is_readers(const struct flock *l)
 {
-    return l->l_type != F_WRLCK && guest_door_is_read_lock(l);
+    return l->l_type != F_WRLCK && syscall_db_is_read_lock(l);
 }
 
 static void on_lock(const struct seccomp_notif *call, enum region region)
@@ -185,10 +185,10 @@ static void on_lock(const struct seccomp_notif *call, enum region region)
         u = u != NULL ? u : served_find(tid, fd, &ours);
     }
     if (u == NULL) {
-        reply_with(call, ours ? -EAGAIN : DOOR_PASS, 0);
+        reply_with(call, ours ? -EAGAIN : SYSCALL_PASS, 0);
         return;
     }
-    guest_door_speak_for(tid);
+    syscall_db_speak_for(tid);
     reply_with(call, lock(call, &l, u, region), 0);
     served_done(u);
 }
@@ -197,19 +197,19 @@ static int decide(const struct seccomp_notif *call, struct use *u,
                   enum region region)
 {
     if (u->has_vfs) {
-        return DOOR_PASS;
+        return SYSCALL_PASS;
     }
     switch (call->data.nr) {
     case SYS_write:
     case SYS_pwrite64:
-        return region == REGION_MAIN && !guest_door_is_creating(u->door)
+        return region == REGION_MAIN && !syscall_db_is_creating(u->door)
                    ? write_or_sync_main(call, u, true)
                    : write_pages(call, u, region);
     case SYS_ftruncate:
-        return region == REGION_WAL ? DOOR_DONE : DOOR_PASS;
+        return region == REGION_WAL ? SYSCALL_DONE : SYSCALL_PASS;
     default:
         if (region != REGION_MAIN) {
-            return DOOR_DONE;
+            return SYSCALL_DONE;
         }
         supervisor_may_wait();
         return write_or_sync_main(call, u, false);
@@ -224,10 +224,10 @@ static void on_file(const struct seccomp_notif *call, enum region region)
     bool writes = call->data.nr == SYS_write || call->data.nr == SYS_pwrite64;
 
     if (u == NULL) {
-        reply_with(call, ours ? -EIO : DOOR_PASS, 0);
+        reply_with(call, ours ? -EIO : SYSCALL_PASS, 0);
         return;
     }
-    guest_door_speak_for((pid_t)call->pid);
+    syscall_db_speak_for((pid_t)call->pid);
     reply_with(call, decide(call, u, region),
                writes ? (int64_t)call->data.args[2] : 0);
     served_done(u);

@@ -16,7 +16,7 @@
 #include "shim/run/reply.h"
 #include "shim/run/run.h"
 #include "shim/run/served.h"
-#include "shim/syscall/guest_door.h"
+#include "shim/syscall/syscall_db.h"
 #include "vfs/client/guest_log.h"
 #include "vfs/client/guest_sqlite.h"
 #include "vfs/shared/managed.h"
@@ -141,7 +141,7 @@ static int give_file(const struct seccomp_notif *call, struct use *u,
         return -EMFILE;
     }
     if (r->region == REGION_MAIN) {
-        guest_door_identify(u->door, &st);
+        syscall_db_identify(u->door, &st);
     }
     served_give(u, number, &st);
     kept = keeps(u, place, fd, &st);
@@ -201,21 +201,21 @@ static bool is_refused(const char *path)
     return memcmp(head, magic, sizeof magic) == 0;
 }
 
-/* Returns DOOR_DONE for a file of a managed database, DOOR_PASS for any other
- * file, or -errno. If the supervisor cannot act as the caller, the call passes,
- * and the node's locks keep the program from writing. */
+/* Returns SYSCALL_DONE for a file of a managed database, SYSCALL_PASS for any
+ * other file, or -errno. If the supervisor cannot act as the caller, the call
+ * passes, and the node's locks keep the program from writing. */
 static int classify(struct open_request *r)
 {
-    int what = DOOR_DONE;
+    int what = SYSCALL_DONE;
 
     if (!caller_enter(&r->caller) &&
         !(r->caller.root >= 0 && caller_share_root(&r->caller, r->name) &&
           caller_enter(&r->caller))) {
-        return DOOR_PASS;
+        return SYSCALL_PASS;
     }
     if (!belongs(r->name, r->base, &r->region)) {
         what = r->region == REGION_MAIN && is_refused(r->name) ? -EACCES
-                                                               : DOOR_PASS;
+                                                               : SYSCALL_PASS;
     }
     caller_leave(&r->caller);
     return what;
@@ -232,17 +232,17 @@ void open_call_answer(const struct seccomp_notif *call, int folder,
     if (!program_read_text(tid, name_at, said, sizeof said) ||
         !program_name(tid, folder, said, r.name, sizeof r.name) ||
         !caller_init(&r.caller, tid)) {
-        reply_with(call, DOOR_PASS, 0);
+        reply_with(call, SYSCALL_PASS, 0);
         return;
     }
     what = classify(&r);
-    if (what == DOOR_DONE) {
+    if (what == SYSCALL_DONE) {
         supervisor_may_wait();
         pthread_mutex_lock(&opening);
         what = open_managed(call, &r);
         pthread_mutex_unlock(&opening);
     }
-    if (what != DOOR_DONE) {
+    if (what != SYSCALL_DONE) {
         reply_with(call, what, 0);
     }
     caller_close(&r.caller);

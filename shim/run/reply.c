@@ -4,7 +4,7 @@
 #include <sys/ioctl.h>
 
 #include "shim/run/program.h"
-#include "shim/syscall/guest_door.h"
+#include "shim/syscall/syscall_db.h"
 
 static int listener;
 static struct regions regions;
@@ -24,9 +24,9 @@ void reply_with(const struct seccomp_notif *call, int what, int64_t value)
 {
     struct seccomp_notif_resp reply = {.id = call->id};
 
-    if (what == DOOR_PASS) {
+    if (what == SYSCALL_PASS) {
         reply.flags = SECCOMP_USER_NOTIF_FLAG_CONTINUE;
-    } else if (what == DOOR_DONE) {
+    } else if (what == SYSCALL_DONE) {
         reply.val = value;
     } else {
         reply.error = what;

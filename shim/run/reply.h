@@ -15,8 +15,8 @@ void reply_setup(int listener, const struct regions *regions);
  * that has exited may already belong to another process. */
 bool reply_is_awaited(const struct seccomp_notif *call);
 
-/* `what` is an enum door_answer or -errno. With DOOR_DONE, the call returns
- * `value`. */
+/* `what` is an enum syscall_answer or -errno. With SYSCALL_DONE, the call
+ * returns `value`. */
 void reply_with(const struct seccomp_notif *call, int what, int64_t value);
 
 /* The first descriptor number in a region that the program does not use, or

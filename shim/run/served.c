@@ -73,7 +73,7 @@ static void close_use(struct use *u)
     pid_t *place = place_of(u->pid);
 
     if (u->door != NULL) {
-        guest_door_free(u->door); /* the node sees the session end */
+        syscall_db_free(u->door); /* the node sees the session end */
     }
     for (size_t i = 0; i < sizeof fds / sizeof fds[0]; i++) {
         if (fds[i] >= 0) {
@@ -91,9 +91,9 @@ static void close_use(struct use *u)
     free(u);
 }
 
-static struct guest_door *new_door(const char *path, const struct caller *c)
+static struct syscall_db *new_door(const char *path, const struct caller *c)
 {
-    struct guest_door *door;
+    struct syscall_db *door;
     struct stat st;
 
     if (!caller_enter(c)) {
@@ -102,7 +102,7 @@ static struct guest_door *new_door(const char *path, const struct caller *c)
     if (stat(path, &st) != 0) {
         memset(&st, 0, sizeof st); /* it is about to be made */
     }
-    door = guest_door_new(path, &st);
+    door = syscall_db_new(path, &st);
     caller_leave(c);
     return door;
 }
@@ -124,7 +124,7 @@ static struct use *make(pid_t pid, const char *path, const struct caller *c)
         return NULL;
     }
     u->pid = pid;
-    guest_door_serve(u->door, pid);
+    syscall_db_serve(u->door, pid);
     *place = pid;
     u->next = uses;
     uses = u;
@@ -138,7 +138,7 @@ static struct use *find_or_make(pid_t pid, const char *path,
     struct use *u = uses;
 
     while (u != NULL &&
-           (u->pid != pid || !guest_door_is(u->door, path, NULL))) {
+           (u->pid != pid || !syscall_db_is(u->door, path, NULL))) {
         u = u->next;
     }
     return u != NULL ? u : make(pid, path, c);
@@ -264,9 +264,9 @@ struct use *served_find(pid_t tid, int fd, bool *ours)
     *ours = u != NULL;
     if (u != NULL && u->pid != pid) {
         parent = u;
-        u = find_or_make(pid, guest_door_path(parent->door), &parent->caller);
+        u = find_or_make(pid, syscall_db_path(parent->door), &parent->caller);
         if (u != NULL) {
-            guest_door_identify_as(u->door, parent->door);
+            syscall_db_identify_as(u->door, parent->door);
         }
     }
     if (u != NULL) {
@@ -318,7 +318,7 @@ static int hold(struct use *u)
     u->busy++;
     pthread_mutex_unlock(&mutex);
     if (caller_enter(&u->caller)) {
-        ms = guest_door_hold(u->door);
+        ms = syscall_db_hold(u->door);
         caller_leave(&u->caller);
     }
     pthread_mutex_lock(&mutex);
@@ -346,7 +346,7 @@ int served_look(struct pollfd *p, int max, int *timeout_ms)
         }
         if (n + 2 <= max) {
             p[n++] = (struct pollfd){.fd = u->pidfd, .events = POLLIN};
-            p[n++] = (struct pollfd){.fd = guest_door_turn(u->door),
+            p[n++] = (struct pollfd){.fd = syscall_db_turn(u->door),
                                      .events = POLLIN};
         }
         /* Others may have come before it. */

@@ -1,4 +1,4 @@
-/* The databases that the programs under `marmot run` have open: one guest_door
+/* The databases that the programs under `marmot run` have open: one syscall_db
  * for each of them in each process, with files of our own. */
 #ifndef SHIM_SERVED_H
 #define SHIM_SERVED_H
@@ -11,12 +11,12 @@
 
 #include "shim/run/caller.h"
 #include "shim/run/run.h"
-#include "shim/syscall/guest_door.h"
+#include "shim/syscall/syscall_db.h"
 
 struct use {
     pid_t pid;
     int pidfd;
-    struct guest_door *door;
+    struct syscall_db *door;
     /* The identity with which the database was first opened. Like a descriptor,
      * it survives a later change of user. Calls into `door` run with it. */
     struct caller caller;

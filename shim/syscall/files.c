@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #include "shim/no_sqlite.h"
-#include "shim/syscall/guest_door.h"
+#include "shim/syscall/syscall_db.h"
 #include "vfs/client/guest_fork.h"
 #include "vfs/client/guest_inherit.h"
 #include "vfs/client/guest_vfs.h"
@@ -36,9 +36,9 @@ struct shim_file {
     struct shared_door *door;
 };
 
-/* A guest_door with as many files. */
+/* A syscall_db with as many files. */
 struct shared_door {
-    struct guest_door *door;
+    struct syscall_db *door;
     pid_t pid;
     unsigned files;
     struct shared_door *next;
@@ -162,7 +162,7 @@ static void let_go(struct shared_door *d)
         at = &(*at)->next;
     }
     *at = d->next;
-    guest_door_free(d->door);
+    syscall_db_free(d->door);
     free(d);
 }
 
@@ -172,7 +172,7 @@ static void forget(struct shim_file **place)
 
     if (f != NULL) {
         __atomic_store_n(place, NULL, __ATOMIC_RELEASE);
-        guest_door_connection(f->door->door, f->kind == WAL ? -1 : 0);
+        syscall_db_connection(f->door->door, f->kind == WAL ? -1 : 0);
         let_go(f->door);
         free(f);
     }
@@ -221,7 +221,7 @@ static struct shared_door *door_of(const char *path, const struct stat *st)
     pid_t pid = getpid();
 
     for (d = doors; d != NULL; d = d->next) {
-        if (!guest_door_is(d->door, path, st)) {
+        if (!syscall_db_is(d->door, path, st)) {
             continue;
         }
         if (d->pid == pid) {
@@ -234,13 +234,13 @@ static struct shared_door *door_of(const char *path, const struct stat *st)
         return NULL;
     }
     d->pid = pid;
-    d->door = guest_door_new(path, st == NULL ? &replaced : st);
+    d->door = syscall_db_new(path, st == NULL ? &replaced : st);
     if (d->door == NULL) {
         free(d);
         return NULL;
     }
     if (st == NULL && parents != NULL) {
-        guest_door_identify_as(d->door, parents->door);
+        syscall_db_identify_as(d->door, parents->door);
     }
     d->next = doors;
     doors = d;
@@ -267,7 +267,7 @@ static struct shim_file *remember(int fd, enum kind kind, const char *path,
         free(f);
         f = NULL;
     } else {
-        guest_door_connection(d->door, kind == WAL ? 1 : 0);
+        syscall_db_connection(d->door, kind == WAL ? 1 : 0);
         *f = (struct shim_file){kind, d->pid, st.st_dev, st.st_ino, d};
         __atomic_store_n(place_of(fd), f, __ATOMIC_RELEASE);
         __atomic_store_n(&any, true, __ATOMIC_RELAXED);
@@ -339,7 +339,7 @@ static struct shim_file *own(struct shim_file *f, int fd)
     if (f->pid == guest_fork_pid()) {
         return f;
     }
-    path = strdup(guest_door_path(f->door->door));
+    path = strdup(syscall_db_path(f->door->door));
     f = path == NULL ? NULL : remember(fd, f->kind, path, NULL);
     if (f != NULL) {
         guest_inherit_locks(path);
@@ -352,47 +352,47 @@ int files_lock(struct shim_file *f, int fd, const struct flock *l)
 {
     if (l->l_whence != SEEK_SET ||
         (l->l_type == F_WRLCK && !files_is_still(f, fd))) {
-        return DOOR_PASS;
+        return SYSCALL_PASS;
     }
     f = own(f, fd);
     if (f == NULL) {
         return -EAGAIN;
     }
-    return f->kind == MAIN  ? guest_door_lock_main(f->door->door, fd, l)
-           : f->kind == SHM ? guest_door_lock_shm(f->door->door, fd, l)
-                            : DOOR_PASS;
+    return f->kind == MAIN  ? syscall_db_lock_main(f->door->door, fd, l)
+           : f->kind == SHM ? syscall_db_lock_shm(f->door->door, fd, l)
+                            : SYSCALL_PASS;
 }
 
 int files_write(struct shim_file *f, int fd, const void *bytes, size_t len,
                 off_t offset)
 {
     if (f->kind == SHM || !files_is_still(f, fd)) {
-        return DOOR_PASS;
+        return SYSCALL_PASS;
     }
     f = own(f, fd);
     if (f == NULL) {
         return -EIO;
     }
     if (f->kind == MAIN) {
-        return guest_door_is_creating(f->door->door)
-                   ? guest_door_write_first(f->door->door, fd, bytes, len,
+        return syscall_db_is_creating(f->door->door)
+                   ? syscall_db_write_first(f->door->door, fd, bytes, len,
                                             offset)
-                   : guest_door_write_main(f->door->door);
+                   : syscall_db_write_main(f->door->door);
     }
     return offset < 0
                ? -EIO
-               : guest_door_write_wal(f->door->door, fd, bytes, len, offset);
+               : syscall_db_write_wal(f->door->door, fd, bytes, len, offset);
 }
 
 bool files_managed_now(struct shim_file *f)
 {
-    return f->kind == SHM && guest_door_managed(f->door->door, true);
+    return f->kind == SHM && syscall_db_managed(f->door->door, true);
 }
 
 /* The node syncs the WAL, and cuts it off. */
 static bool is_nodes(const struct shim_file *f, int fd)
 {
-    return f->kind == WAL && guest_door_managed(f->door->door, false) &&
+    return f->kind == WAL && syscall_db_managed(f->door->door, false) &&
            files_is_still(f, fd);
 }
 
@@ -400,7 +400,7 @@ int files_truncate(int fd)
 {
     const struct shim_file *f = files_get(fd);
 
-    return f != NULL && is_nodes(f, fd) ? DOOR_DONE : DOOR_PASS;
+    return f != NULL && is_nodes(f, fd) ? SYSCALL_DONE : SYSCALL_PASS;
 }
 
 int files_sync(int fd)
@@ -408,9 +408,9 @@ int files_sync(int fd)
     const struct shim_file *f = files_get(fd);
 
     if (f != NULL && f->kind == MAIN && files_is_still(f, fd)) {
-        return guest_door_sync_main(f->door->door, fd);
+        return syscall_db_sync_main(f->door->door, fd);
     }
-    return f != NULL && is_nodes(f, fd) ? DOOR_DONE : DOOR_PASS;
+    return f != NULL && is_nodes(f, fd) ? SYSCALL_DONE : SYSCALL_PASS;
 }
 
 /* After fork() both processes move the same place. */

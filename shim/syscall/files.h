@@ -1,5 +1,5 @@
 /* Which descriptors of this process are databases, -wal and -shm files of an
- * SQLite without our VFS, and the guest_door that each belongs to.
+ * SQLite without our VFS, and the syscall_db that each belongs to.
  *
  * Reading the table takes no lock; only the process that has opened a file
  * changes its entry, for a child of vfork() has the same memory. A descriptor
@@ -27,7 +27,7 @@ void files_opened(int fd, const char *name, const void *caller);
 struct shim_file *files_locked(int fd, const void *caller);
 void files_closed(int fd);
 
-/* Return enum door_answer or -errno. */
+/* Return enum syscall_answer or -errno. */
 int files_lock(struct shim_file *f, int fd, const struct flock *l);
 int files_write(struct shim_file *f, int fd, const void *bytes, size_t len,
                 off_t offset);

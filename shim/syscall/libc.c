@@ -22,7 +22,7 @@
 #include "shim/filter.h"
 #include "shim/lookup.h"
 #include "shim/syscall/files.h"
-#include "shim/syscall/guest_door.h"
+#include "shim/syscall/syscall_db.h"
 #include "vfs/client/guest_checkpoint.h"
 
 #define EXPORT __attribute__((visibility("default")))
@@ -154,20 +154,20 @@ static int lock(int which, int fd, int command, struct flock *l,
     struct shim_file *f = files_get(fd);
     int answer;
 
-    if (guest_door_is_first_lock(l) && (f == NULL || !files_is_still(f, fd))) {
+    if (syscall_db_is_first_lock(l) && (f == NULL || !files_is_still(f, fd))) {
         f = files_locked(fd, caller);
     }
-    answer = f == NULL ? DOOR_PASS : files_lock(f, fd, l);
-    if (answer == DOOR_PASS) {
+    answer = f == NULL ? SYSCALL_PASS : files_lock(f, fd, l);
+    if (answer == SYSCALL_PASS) {
         answer = NEXT(which, int, int, int, ...)(fd, command, l);
         if (answer == 0 || f == NULL || errno != EAGAIN ||
             !files_managed_now(f)) {
             return answer;
         }
         answer = files_lock(f, fd, l);
-        answer = answer == DOOR_PASS ? -EAGAIN : answer;
+        answer = answer == SYSCALL_PASS ? -EAGAIN : answer;
     }
-    return answer == DOOR_DONE ? 0 : fail(answer);
+    return answer == SYSCALL_DONE ? 0 : fail(answer);
 }
 
 /* Every frame that a system call returns through costs a reader time, so what
@@ -176,7 +176,7 @@ static int control(int which, int fd, int command, void *argument,
                    const void *caller)
 {
     if ((command == F_SETLK || command == F_SETLKW) && argument != NULL &&
-        (files_get(fd) != NULL || guest_door_is_first_lock(argument))) {
+        (files_get(fd) != NULL || syscall_db_is_first_lock(argument))) {
         return lock(which, fd, command, argument, caller);
     }
     return NEXT(which, int, int, int, ...)(fd, command, argument);
@@ -205,12 +205,13 @@ static bool wrote(int fd, const void *bytes, size_t len, off_t offset,
                   ssize_t *n)
 {
     struct shim_file *f = files_get(fd);
-    int answer = f == NULL ? DOOR_PASS : files_write(f, fd, bytes, len, offset);
+    int answer =
+        f == NULL ? SYSCALL_PASS : files_write(f, fd, bytes, len, offset);
 
-    if (answer == DOOR_PASS) {
+    if (answer == SYSCALL_PASS) {
         return false;
     }
-    *n = answer == DOOR_DONE ? (ssize_t)len : fail(answer);
+    *n = answer == SYSCALL_DONE ? (ssize_t)len : fail(answer);
     return true;
 }
 
@@ -250,7 +251,7 @@ EXPORT ssize_t write(int fd, const void *bytes, size_t len)
 static bool done(int answer, int *result)
 {
     *result = answer < 0 ? fail(answer) : 0;
-    return answer != DOOR_PASS;
+    return answer != SYSCALL_PASS;
 }
 
 EXPORT int fsync(int fd)
@@ -273,14 +274,14 @@ EXPORT int fdatasync(int fd)
 
 EXPORT int ftruncate(int fd, off_t size)
 {
-    return files_any() && files_truncate(fd) == DOOR_DONE
+    return files_any() && files_truncate(fd) == SYSCALL_DONE
                ? 0
                : NEXT(FTRUNCATE, int, int, off_t)(fd, size);
 }
 
 EXPORT int ftruncate64(int fd, off_t size)
 {
-    return files_any() && files_truncate(fd) == DOOR_DONE
+    return files_any() && files_truncate(fd) == SYSCALL_DONE
                ? 0
                : NEXT(FTRUNCATE64, int, int, off_t)(fd, size);
 }
@@ -290,7 +291,7 @@ EXPORT int ftruncate64(int fd, off_t size)
 EXPORT int nanosleep(const struct timespec *time, struct timespec *left)
 {
     if (files_any() && time != NULL && time->tv_sec == 0 &&
-        guest_door_sleep((uint64_t)time->tv_nsec / 1000)) {
+        syscall_db_sleep((uint64_t)time->tv_nsec / 1000)) {
         return 0;
     }
     return NEXT(NANOSLEEP, int, const struct timespec *, struct timespec *)(
@@ -299,7 +300,7 @@ EXPORT int nanosleep(const struct timespec *time, struct timespec *left)
 
 EXPORT int usleep(useconds_t microseconds)
 {
-    return files_any() && guest_door_sleep(microseconds)
+    return files_any() && syscall_db_sleep(microseconds)
                ? 0
                : NEXT(USLEEP, int, useconds_t)(microseconds);
 }

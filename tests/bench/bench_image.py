@@ -19,7 +19,7 @@ import tempfile
 import threading
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).parents[1] / "e2e" / "lib"))
+sys.path.insert(0, str(pathlib.Path(__file__).parents[1] / "lib"))
 import marmot  # noqa: E402
 
 ROW = 3900  # bytes: a page each

@@ -23,7 +23,7 @@ import sys
 import tempfile
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).parents[1] / "e2e" / "lib"))
+sys.path.insert(0, str(pathlib.Path(__file__).parents[1] / "lib"))
 import marmot
 import tenants
 

@@ -10,7 +10,7 @@
 
 #include "base/err.h"
 #include "base/log.h"
-#include "node/catalog/by_hand.h"
+#include "node/catalog/commands.h"
 #include "node/cluster/move.h"
 #include "node/core/features.h"
 #include "tests/cluster/pass.h"
@@ -59,7 +59,8 @@ static struct catalog_request *drop_unheard(struct sim *s)
     s->net.orderly = false;
     s->net.gate = drop_proposals_of_c;
     assert_int_equal(
-        by_hand_drop(&s->nodes[C].node, sim_places[0], &r, why, sizeof why), 0);
+        commands_drop(&s->nodes[C].node, sim_places[0], &r, why, sizeof why),
+        0);
     node_turn_soon(&s->nodes[C]);
     pass(s, 3 * SECOND);
     assert_int_equal(result_of(r), CATALOG_PENDING);
@@ -103,7 +104,8 @@ static void a_drop_works_before_the_feature_is_enabled(void **state)
 
     (void)state;
     assert_int_equal(
-        by_hand_drop(&s->nodes[A].node, sim_places[0], &r, why, sizeof why), 0);
+        commands_drop(&s->nodes[A].node, sim_places[0], &r, why, sizeof why),
+        0);
     node_turn_soon(&s->nodes[A]);
     pass(s, SECOND);
     assert_false(s->nodes[A].node.group[0].machine.catalog.active);
@@ -138,7 +140,7 @@ static void repeat_enrollment_after(const char *new_name, bool at_once)
     late.db.b[0] ^= 1; /* Each attempt has its own id. */
     assert_int_equal(
         new_name == NULL
-            ? by_hand_drop(n, late.name, &r, why, sizeof why)
+            ? commands_drop(n, late.name, &r, why, sizeof why)
             : move_rename(n, late.name, new_name, &r, why, sizeof why),
         0);
     node_turn_soon(leader);
@@ -230,12 +232,12 @@ static void a_detach_waits_for_the_verdict_of_the_import(void **state)
     node_start(c);
     pass(s, 2 * SECOND);
     assert_int_equal(node_db(c, 1)->copy.state, DB_ENROLLING);
-    assert_int_equal(by_hand_detach(&c->node, sim_places[1], why, sizeof why),
+    assert_int_equal(commands_detach(&c->node, sim_places[1], why, sizeof why),
                      ERR_BUSY);
     s->net.gate = NULL;
     pass(s, 5 * SECOND);
     assert_true(node_is_ready(&s->nodes[A], 1));
-    assert_int_equal(by_hand_detach(&c->node, sim_places[1], why, sizeof why),
+    assert_int_equal(commands_detach(&c->node, sim_places[1], why, sizeof why),
                      0);
     node_turn_soon(c);
     pass(s, SECOND);

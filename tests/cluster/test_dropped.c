@@ -9,7 +9,7 @@
 
 #include "base/err.h"
 #include "base/log.h"
-#include "node/catalog/by_hand.h"
+#include "node/catalog/commands.h"
 #include "node/cluster/move.h"
 #include "tests/cluster/pass.h"
 #include "tests/sim/check.h"
@@ -49,8 +49,8 @@ static void what_has_just_been_fetched_is_put_aside(void **state)
     for (uint64_t seed = 1; seed <= TRIES; seed++) {
         struct sim *s = just_fetched(seed);
         char why[512] = "";
-        if (by_hand_drop(&s->nodes[A].node, sim_places[0], NULL, why,
-                         sizeof why) != 0) {
+        if (commands_drop(&s->nodes[A].node, sim_places[0], NULL, why,
+                          sizeof why) != 0) {
             fail_msg("%s", why);
         }
         node_turn_soon(&s->nodes[A]);
@@ -108,7 +108,7 @@ static void a_name_of_the_past_drops_nothing(void **state)
         for (unsigned i = 0; i < 20000; i++) {
             int rv;
             pass(s, MS / 10);
-            rv = by_hand_drop(&b->node, sim_places[0], NULL, why, sizeof why);
+            rv = commands_drop(&b->node, sim_places[0], NULL, why, sizeof why);
             assert_int_not_equal(rv, 0);
             refused += rv == ERR_BUSY;
         }

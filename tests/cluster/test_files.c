@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "base/log.h"
-#include "node/catalog/by_hand.h"
+#include "node/catalog/commands.h"
 #include "node/copy/changed.h"
 #include "node/copy/replaced.h"
 #include "node/copy/staging.h"
@@ -269,7 +269,7 @@ static void the_list_of_attached_databases_survives_a_full_disk(void **state)
     memset(n->flags, 0, sizeof n->flags);
     start(s);
     n->disk.full_until_us = s->now_us + 3 * SECOND;
-    assert_int_equal(by_hand_detach(&n->node, "shops", why, sizeof why), 0);
+    assert_int_equal(commands_detach(&n->node, "shops", why, sizeof why), 0);
     node_turn_soon(n);
     pass(s, 5 * SECOND);
     node_kill(n, true);
@@ -279,12 +279,12 @@ static void the_list_of_attached_databases_survives_a_full_disk(void **state)
     pass(s, 3 * SECOND);
     n->disk.full_until_us = s->now_us + SECOND;
     assert_int_not_equal(
-        by_hand_attach(&n->node, "shops", "/1/shops", why, sizeof why), 0);
+        commands_attach(&n->node, "shops", "/1/shops", why, sizeof why), 0);
     assert_non_null(strstr(why, "Nothing was attached"));
     pass(s, 3 * SECOND);
     assert_null(node_db(n, 0));
     assert_int_equal(
-        by_hand_attach(&n->node, "shops", "/1/shops", why, sizeof why), 0);
+        commands_attach(&n->node, "shops", "/1/shops", why, sizeof why), 0);
     finish(s, B);
 }
 
@@ -343,14 +343,15 @@ static void a_file_follows_the_log_only_with_its_member_file(void **state)
     memset(n->flags, 0, sizeof n->flags);
     file_bring_new(file_of(s, A));
     assert_converges(start(s));
-    assert_int_equal(by_hand_drop(&n->node, "shops", NULL, why, sizeof why), 0);
+    assert_int_equal(commands_drop(&n->node, "shops", NULL, why, sizeof why),
+                     0);
     node_turn_soon(n);
     pass(s, 5 * SECOND);
     assert_null(node_db(n, 0));
 
     file_put(file_of(s, B), &content);
     assert_int_equal(
-        by_hand_attach(&n->node, "shops", "/1/shops", why, sizeof why), 0);
+        commands_attach(&n->node, "shops", "/1/shops", why, sizeof why), 0);
     node_turn_soon(n);
     /* The disk fills up while the enrollment is being synced. */
     for (unsigned i = A; i <= C; i++) {
@@ -512,7 +513,7 @@ static bool drop_after_a_failed_install(unsigned nth, bool crash)
         node_start_after(b, SECOND);
     }
     assert_int_equal(
-        by_hand_drop(&s->nodes[A].node, "shops", NULL, why, sizeof why), 0);
+        commands_drop(&s->nodes[A].node, "shops", NULL, why, sizeof why), 0);
     node_turn_soon(&s->nodes[A]);
     pass(s, 8 * SECOND);
     finish(s, B);

@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "base/log.h"
-#include "node/catalog/by_hand.h"
+#include "node/catalog/commands.h"
 #include "tests/cluster/pass.h"
 #include "tests/seeds.h"
 #include "tests/sim/file_faults.h"
@@ -185,7 +185,7 @@ static void drop(struct file *f)
     struct sim_node *n = &f->node->sim->nodes[A];
     char why[TEXT_MAX];
 
-    (void)by_hand_drop(&n->node, sim_places[0], NULL, why, sizeof why);
+    (void)commands_drop(&n->node, sim_places[0], NULL, why, sizeof why);
     node_turn_soon(n);
 }
 

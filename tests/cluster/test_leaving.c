@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "base/log.h"
-#include "node/catalog/by_hand.h"
+#include "node/catalog/commands.h"
 #include "node/cluster/membership.h"
 #include "tests/cluster/pass.h"
 #include "tests/sim/check.h"
@@ -40,7 +40,7 @@ static struct sim *start(void)
     }
     pass(s, 5 * SECOND);
     assert_int_equal(
-        by_hand_detach(&s->nodes[C].node, sim_places[PLACE], why, sizeof why),
+        commands_detach(&s->nodes[C].node, sim_places[PLACE], why, sizeof why),
         0);
     node_turn_soon(&s->nodes[C]);
     pass(s, SECOND);
@@ -62,8 +62,8 @@ static void attach_on_c(struct sim *s)
     char path[64], why[TEXT_MAX];
 
     path_of(&s->nodes[C], PLACE, path, sizeof path);
-    assert_int_equal(by_hand_attach(&s->nodes[C].node, sim_places[PLACE], path,
-                                    why, sizeof why),
+    assert_int_equal(commands_attach(&s->nodes[C].node, sim_places[PLACE], path,
+                                     why, sizeof why),
                      0);
     node_turn_soon(&s->nodes[C]);
 }
@@ -112,7 +112,7 @@ static void a_node_that_knows_of_its_removal_imports_nothing(void **state)
     assert_null(check_name(s, PLACE, 0));
     assert_int_equal(node_db(c, PLACE)->copy.blocked, BLOCKED_NOT_ENROLLED);
     assert_int_equal(
-        by_hand_detach(&c->node, sim_places[PLACE], why, sizeof why), 0);
+        commands_detach(&c->node, sim_places[PLACE], why, sizeof why), 0);
     sim_free(s);
 }
 

@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "base/log.h"
-#include "node/catalog/by_hand.h"
+#include "node/catalog/commands.h"
 #include "node/cluster/move.h"
 #include "tests/cluster/pass.h"
 #include "tests/sim/check.h"
@@ -133,7 +133,7 @@ static void a_drop_in_the_new_shard_reaches_a_file_with_a_gap(void **state)
     move_to_shard_1(s);
     commit(s, 8 * KEEP + KEEP / 2);
     assert_int_equal(
-        by_hand_drop(&s->nodes[A].node, "shops-3", NULL, why, sizeof why), 0);
+        commands_drop(&s->nodes[A].node, "shops-3", NULL, why, sizeof why), 0);
     node_turn_soon(&s->nodes[A]);
     pass(s, SECOND);
     s->net.gate = NULL;

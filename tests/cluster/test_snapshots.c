@@ -11,7 +11,7 @@
 
 #include "consensus/event/core.h"
 #include "consensus/groups_internal.h"
-#include "node/catalog/by_hand.h"
+#include "node/catalog/commands.h"
 #include "tests/sim/stage.h"
 #include "wire/raft_message.h"
 
@@ -362,7 +362,7 @@ static void detach(struct stage *t, unsigned a)
     struct node *n = &t->sim->nodes[a].node;
     char why[TEXT_MAX];
 
-    assert_int_equal(by_hand_detach(n, sim_places[0], why, sizeof why), 0);
+    assert_int_equal(commands_detach(n, sim_places[0], why, sizeof why), 0);
     stage_pass(t, SECOND);
     assert_null(node_db(&t->sim->nodes[a], 0));
 }

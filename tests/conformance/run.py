@@ -18,7 +18,7 @@ import tempfile
 import time
 import zlib
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "e2e" / "lib"))
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import marmot
 import programs
 from reasons import Reasons, matches

@@ -16,7 +16,7 @@ import sys
 import tempfile
 import time
 
-sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "e2e" / "lib"))
+sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import executors
 import marmot
 from comparison import Comparison, node_differences

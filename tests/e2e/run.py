@@ -23,7 +23,7 @@ import time
 import traceback
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).parent / "lib"))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import marmot  # noqa: E402
 import skips  # noqa: E402
 

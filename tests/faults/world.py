@@ -19,7 +19,7 @@ import tempfile
 import time
 
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / "e2e" / "lib"))
+sys.path.insert(0, str(HERE.parent / "lib"))
 import marmot  # noqa: E402
 
 import history  # noqa: E402

@@ -2,7 +2,7 @@
  * file name is a valid database name that leads back to the file. */
 #include <string.h>
 
-#include "node/catalog/folder_names.h"
+#include "node/directory/folder_names.h"
 #include "tests/fuzz/fuzz.h"
 #include "wire/ids.h"
 

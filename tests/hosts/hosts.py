@@ -13,7 +13,7 @@ import tempfile
 import time
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(ROOT / "tests" / "e2e" / "lib"))
+sys.path.insert(0, str(ROOT / "tests" / "lib"))
 
 from marmot import DEADLINE, eventually, spawn
 from node_process import NodeProcess, problems, require_none

@@ -21,7 +21,7 @@ import sys
 import time
 
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path[:0] = [str(HERE.parent / "faults"), str(HERE.parent / "e2e" / "lib")]
+sys.path[:0] = [str(HERE.parent / "faults"), str(HERE.parent / "lib")]
 
 import skips  # noqa: E402
 import soak  # noqa: E402

@@ -6,9 +6,9 @@
 #include <string.h>
 
 #include "consensus/groups_internal.h"
-#include "node/catalog/folder.h"
 #include "node/cluster/membership.h"
 #include "node/copy/control/file_watch.h"
+#include "node/directory/folder.h"
 #include "node/events.h"
 #include "node/stop.h"
 #include "tests/sim/process.h"

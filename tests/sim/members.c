@@ -12,9 +12,9 @@
 
 #include "base/err.h"
 #include "consensus/transport/transport.h"
+#include "node/cluster/admission.h"
+#include "node/cluster/discovery.h"
 #include "node/cluster/join.h"
-#include "node/cluster/meet.h"
-#include "node/cluster/welcome.h"
 
 #include "tests/sim/sim.h"
 
@@ -65,8 +65,8 @@ int roster_write(const char *raft_path, const struct roster *r)
 }
 
 /* Without -peers nobody promises anything, and all have their numbers. */
-uint8_t welcome(struct node *n, const struct meet *who, struct buf *out,
-                char *why, size_t size)
+uint8_t admission_answer(struct node *n, const struct meet *who,
+                         struct buf *out, char *why, size_t size)
 {
     (void)n;
     (void)who;
@@ -91,8 +91,8 @@ void roster_remove_promise(const char *raft_path)
     (void)raft_path;
 }
 
-int meet_cluster(const struct options *o, struct roster *r, char *why,
-                 size_t size)
+int discovery_run(const struct options *o, struct roster *r, char *why,
+                  size_t size)
 {
     (void)o;
     (void)r;

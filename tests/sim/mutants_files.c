@@ -3,15 +3,15 @@
 
 #include "node/catalog/detach.h"
 #include "node/copy/member_file.h"
-#include "node/copy/put_aside.h"
+#include "node/copy/save_dropped.h"
 
 #include "tests/sim/sim.h"
 #include "tests/sim/wrap.h"
 #include "vfs/file/base_files.h"
 #include "vfs/file/stamp.h"
 
-WRAP(bool, put_aside_needs_copy, (const struct database *db));
-WRAP(void, put_aside, (const struct node *n, const struct database *db));
+WRAP(bool, save_dropped_needs_copy, (const struct database *db));
+WRAP(void, save_dropped, (const struct node *n, const struct database *db));
 WRAP(void, detach_begin, (struct database *, enum removal, const char *));
 WRAP(int, apply_sync_all, (struct apply * a));
 WRAP(enum foreign_write, stamp_compare, (const struct apply *a));
@@ -23,19 +23,19 @@ static bool is(enum sim_mutant mutant)
     return sim_now->plan.mutant == mutant;
 }
 
-bool sim_put_aside_needs_copy(const struct database *db)
+bool sim_save_dropped_needs_copy(const struct database *db)
 {
-    return !is(MUTANT_DROPPED_IN_TWO) && real_put_aside_needs_copy(db);
+    return !is(MUTANT_DROPPED_IN_TWO) && real_save_dropped_needs_copy(db);
 }
 
 /* The node could die between the two steps, and enroll the file again. */
-void sim_put_aside(const struct node *n, const struct database *db)
+void sim_save_dropped(const struct node *n, const struct database *db)
 {
     if (is(MUTANT_FORGET_FIRST)) {
         member_file_forget(n->options, db->name);
         faults_rare_moment(sim_node_of(db->env->data));
     }
-    real_put_aside(n, db);
+    real_save_dropped(n, db);
 }
 
 void sim_detach_begin(struct database *db, enum removal removal,

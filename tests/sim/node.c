@@ -10,8 +10,8 @@
 
 #include "consensus/groups_internal.h"
 #include "node/catalog/attach.h"
+#include "node/catalog/attached_list.h"
 #include "node/catalog/detach.h"
-#include "node/catalog/kept_list.h"
 #include "node/cluster/membership.h"
 #include "node/copy/control/file_watch.h"
 #include "node/copy/known_positions.h"
@@ -19,7 +19,7 @@
 #include "node/events.h"
 #include "node/stop.h"
 #include "node/transfer/copies.h"
-#include "replication/copy/unread.h"
+#include "replication/copy/log_tail.h"
 #include "tests/sim/file_faults.h"
 #include "tests/sim/process.h"
 #include "tests/sim/sim.h"
@@ -479,7 +479,7 @@ static void start_databases(struct sim_node *n)
         rv = attach_file(&n->node, o->dbs[i].name, o->dbs[i].path, NULL, why,
                          sizeof why);
     }
-    kept_load(&n->node);
+    attached_list_load(&n->node);
     file_watch_init(&n->node);
     if (rv != 0 && !n->mute) {
         violation(n->sim, "node %u does not start: %s", n->number + 1, why);

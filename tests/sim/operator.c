@@ -8,7 +8,7 @@
  * empty folder. */
 #include <string.h>
 
-#include "node/catalog/by_hand.h"
+#include "node/catalog/commands.h"
 #include "node/cluster/membership.h"
 #include "node/cluster/move.h"
 #include "node/cluster/role.h"
@@ -281,7 +281,7 @@ static void drop(struct sim *s)
     char why[TEXT_MAX];
 
     if (db != NULL && db->m != NULL &&
-        by_hand_drop(&via->node, db->m->name, NULL, why, sizeof why) == 0) {
+        commands_drop(&via->node, db->m->name, NULL, why, sizeof why) == 0) {
         trace(s, via->number + 1, "drop", place_of(db), 0, 0);
         node_turn_soon(via);
     }
@@ -408,7 +408,7 @@ static void detach(struct sim *s)
     char why[TEXT_MAX];
 
     if (n != NULL && check_voters(s) > 2 && all_have(s, place) &&
-        by_hand_detach(&n->node, node_db(n, place)->name, why, sizeof why) ==
+        commands_detach(&n->node, node_db(n, place)->name, why, sizeof why) ==
             0) {
         s->report.detached++;
         trace(s, n->number + 1, "detach", place, 0, 0);
@@ -447,8 +447,8 @@ static void attach(struct sim *s, struct sim_node *n, unsigned place)
     }
     check_brought(s, file_now(&n->files[place]));
     path_of(n, place, path, sizeof path);
-    if (by_hand_attach(&n->node, name == NULL ? sim_places[place] : name, path,
-                       why, sizeof why) == 0) {
+    if (commands_attach(&n->node, name == NULL ? sim_places[place] : name, path,
+                        why, sizeof why) == 0) {
         for (unsigned i = 0; i < SIM_SHARDS; i++) {
             n->kept[i][place] = (struct uuid){{0}}; /* it was away */
         }
@@ -478,7 +478,7 @@ static void correct_names(struct sim *s)
     char why[TEXT_MAX];
 
     if (via != NULL) {
-        (void)by_hand_drop(&via->node, other, NULL, why, sizeof why);
+        (void)commands_drop(&via->node, other, NULL, why, sizeof why);
         trace(s, via->number + 1, "correct", place, 1, 0);
         node_turn_soon(via);
     }
@@ -486,7 +486,7 @@ static void correct_names(struct sim *s)
         struct sim_node *n = &s->nodes[k];
         const struct database *db = node_db(n, place);
         if (can_be_asked(n) && is_named_wrongly(db, name)) {
-            (void)by_hand_detach(&n->node, db->name, why, sizeof why);
+            (void)commands_detach(&n->node, db->name, why, sizeof why);
             trace(s, k + 1, "correct", place, 0, 0);
             node_turn_soon(n);
         }

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "base/out_of_memory.h"
-#include "node/catalog/kept_list.h"
+#include "node/catalog/attached_list.h"
 #include "node/cluster/move.h"
 #include "node/copy/socket_path.h"
 #include "node/copy/staging.h"
@@ -151,7 +151,7 @@ void process_free(struct sim_node *n)
         database_close(db);
         free(db);
     }
-    kept_forget(&n->node);
+    attached_list_forget(&n->node);
     events_close(&n->node);
 }
 

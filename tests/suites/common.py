@@ -10,7 +10,7 @@ import sys
 import tempfile
 
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path.append(str(HERE.parent / "e2e" / "lib"))
+sys.path.append(str(HERE.parent / "lib"))
 import marmot
 
 # Installations take minutes, so several checkouts can share them.

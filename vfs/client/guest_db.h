@@ -17,9 +17,9 @@
 #include "vfs/client/guest_checkpoint.h"
 #include "vfs/client/guest_client.h"
 #include "vfs/client/guest_new.h"
-#include "vfs/client/guest_patience.h"
 #include "vfs/client/guest_settings.h"
 #include "vfs/client/guest_sqlite.h"
+#include "vfs/client/outage_wait.h"
 #include "wire/session.h"
 
 /* One of the two copies at the start of the wal-index. */

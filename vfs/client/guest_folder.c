@@ -1,6 +1,6 @@
 /* The request is one datagram to DIR/.marmot with the file's relative path and
  * the write end of a pipe. The node writes its reason to the pipe if it refuses
- * the file, and then closes the pipe (node/catalog/folder_news.c). */
+ * the file, and then closes the pipe (node/directory/folder_news.c). */
 #include "vfs/client/guest_folder.h"
 
 #include <errno.h>

@@ -127,7 +127,7 @@ static int acquire(struct guest_db *db)
     }
     since_us = clock_us();
     rc = ask(db, false);
-    while (rc == SQLITE_BUSY && guest_patience_sleep(db, &since_us)) {
+    while (rc == SQLITE_BUSY && outage_wait_sleep(db, &since_us)) {
         rc = retake(db) ? SQLITE_OK : ask(db, false);
     }
     return rc;

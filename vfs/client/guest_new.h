@@ -22,7 +22,7 @@ struct guest_new {
     uint8_t **images; /* [capacity], NULL: a hole */
     uint32_t capacity;
     /* The end of the last page that SQLite has written to the file itself
-     * (guest_door_main.c). */
+     * (syscall_db_main.c). */
     int64_t written_end;
 };
 

@@ -23,7 +23,7 @@
 #include "node/catalog/db_group.h"
 #include "node/catalog/detach.h"
 #include "node/copy/changed.h"
-#include "node/copy/other_names.h"
+#include "node/copy/hard_links.h"
 #include "node/copy/scrub.h"
 #include "node/copy/socket_path.h"
 #include "node/core/catalog.h"
@@ -216,7 +216,7 @@ static void look_at(struct node *n, struct database *db)
 {
     list_remove(&db->entry.unchecked);
     listen_for_names(n->file_watch, db);
-    other_names_look(n, db);
+    hard_links_check(n, db);
     if (copy_is_busy(db) || db->copy.state == DB_REFUSED ||
         (db->apply == NULL && db->entry.pace.state != PACE_WAITING)) {
         check_soon(n, db);
@@ -274,7 +274,7 @@ static void on_name(struct node *n, const struct directory *d,
         if (db != NULL) {
             changed_look(db);
         }
-        other_names_meet(n, path);
+        hard_links_meet(n, path);
     }
 }
 
@@ -325,7 +325,7 @@ static void on_timer(uv_timer_t *timer)
     while ((l = list_first(&due)) != NULL) {
         look_at(n, LIST_ENTRY(l, struct database, entry.unchecked));
     }
-    other_names_forget(n);
+    hard_links_forget(n);
 }
 
 void file_watch_init(struct node *n)
@@ -369,7 +369,7 @@ void file_watch_close(struct node *n)
 {
     struct file_watch *w = n->file_watch;
 
-    other_names_close(n);
+    hard_links_close(n);
     n->file_watch = NULL;
     if (w == NULL) {
         return; /* The start did not come so far. */

@@ -15,12 +15,12 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "base/out_of_memory.h"
-#include "node/catalog/folder.h"
 #include "node/copy/applier.h"
 #include "node/copy/changed.h"
 #include "node/copy/replaced.h"
 #include "node/core/catalog_change.h"
 #include "node/core/job.h"
+#include "node/directory/folder.h"
 #include "node/sessions/server.h"
 #include "vfs/file/image/image.h"
 

@@ -9,13 +9,13 @@
 #include "node/copy/control/restore.h"
 #include "node/copy/lone_file.h"
 #include "node/copy/member_file.h"
-#include "node/copy/put_aside.h"
 #include "node/copy/recover_order.h"
+#include "node/copy/save_dropped.h"
 #include "node/copy/scrub.h"
 #include "node/transfer/images.h"
 #include "replication/copy/file_position.h"
+#include "replication/copy/log_tail.h"
 #include "replication/copy/plan.h"
-#include "replication/copy/unread.h"
 
 /* ---- locating the file ---------------------------------------------------
  *
@@ -25,7 +25,7 @@
  *   2. the pending transactions and the snapshot (file_position_scanned)
  *   3. the member file
  *   4. the entries that the own log had at the start (known_positions.h)
- *   5. the entries that a peer's snapshot has replaced (unread_follow)
+ *   5. the entries that a peer's snapshot has replaced (log_tail_follow)
  *   6. the entries that were applied before the database was attached
  *
  * Sources 1, 2 and 5 report to the copy when they have something. */
@@ -48,7 +48,7 @@ static bool locate(struct node *n, struct database *db)
 
 static void keep_entry(void *log, struct piece entry)
 {
-    unread_add(log, entry);
+    log_tail_add(log, entry);
 }
 
 /* Source 6 reads the shard's whole log, so it is tried only before a fetch. No
@@ -64,8 +64,8 @@ static bool locate_in_applied_log(struct node *n, struct database *db)
     }
     list_init(&log);
     groups_reread(n->groups, db->group, keep_entry, &log);
-    found = unread_catch_up(&log, db);
-    unread_forget(&log);
+    found = log_tail_catch_up(&log, db);
+    log_tail_forget(&log);
     return found;
 }
 
@@ -131,7 +131,7 @@ static struct copy_facts gather_facts(struct node *n, struct database *db)
     }
     f.open = db->apply != NULL;
     if (db->copy.removal == REMOVAL_DROP) {
-        f.wal_unmerged = put_aside_needs_copy(db) && detach_has_file(db);
+        f.wal_unmerged = save_dropped_needs_copy(db) && detach_has_file(db);
     } else if (is_placing(db)) {
         add_placing_facts(n, db, &f);
     } else if (db->copy.state == DB_RESTORING) {
@@ -152,10 +152,10 @@ static void convert_file(struct node *n, struct database *db)
     applier_open(n, db, true);
 }
 
-static void save_dropped(struct node *n, struct database *db)
+static void save_before_detach(struct node *n, struct database *db)
 {
     image_fetch_cancel(db); /* A patch has a transaction open in the WAL. */
-    put_aside_copy(n, db);
+    save_dropped_copy(n, db);
 }
 
 /* An action without a handler consists of its transition. */
@@ -187,7 +187,7 @@ static void (*const handlers[ACTION_COUNT])(struct node *,
     [ACTION_REPORT_OVERWRITTEN] = restore_report_overwritten,
     [ACTION_IMPORT_INSTALL] = order_install,
     [ACTION_IMPORT_PROPOSE] = order_try,
-    [ACTION_SAVE_DROPPED] = save_dropped,
+    [ACTION_SAVE_DROPPED] = save_before_detach,
 };
 
 static bool must_queue(struct node *n, struct database *db,

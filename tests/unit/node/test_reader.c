@@ -7,12 +7,12 @@
 #include <string.h>
 
 #include "base/err.h"
-#include "node/changes/lines.h"
+#include "node/changes/event_log.h"
 #include "tests/unit/vfs/databases.h"
 
 struct world {
     char folder[PATH_MAX], dir[PATH_MAX];
-    struct lines lines;
+    struct event_log lines;
     struct lines_shown shown;
 };
 
@@ -23,8 +23,8 @@ static int setup(void **state)
     make_folder(w->folder);
     join(w->dir, w->folder, "shop");
     /* Files of 1 KiB: 8 transactions of one line or so. */
-    assert_int_equal(lines_open(&w->lines, w->dir, "0123456789abcdef", 4096),
-                     0);
+    assert_int_equal(
+        event_log_open(&w->lines, w->dir, "0123456789abcdef", 4096), 0);
     *state = w;
     return 0;
 }
@@ -33,7 +33,7 @@ static int teardown(void **state)
 {
     struct world *w = *state;
 
-    lines_close(&w->lines);
+    event_log_close(&w->lines);
     drop_folder(w->folder);
     free(w);
     return 0;
@@ -41,14 +41,14 @@ static int teardown(void **state)
 
 static void finish(struct world *w, uint64_t txid)
 {
-    assert_int_equal(lines_sync(&w->lines, txid), 0);
+    assert_int_equal(event_log_sync(&w->lines, txid), 0);
     w->shown = (struct lines_shown){w->lines.last, w->lines.first,
                                     w->lines.size, w->lines.oldest};
 }
 
 static void append(struct world *w, uint64_t txid, uint32_t rows)
 {
-    assert_int_equal(lines_begin(&w->lines, txid), 0);
+    assert_int_equal(event_log_begin(&w->lines, txid), 0);
     for (uint32_t i = 0; i < rows; i++) {
         const struct rows_source source = {
             "shop", w->lines.history, txid, i, rows, 1, false, 0};
@@ -66,7 +66,7 @@ static void append_step(struct world *w, uint64_t since, uint64_t txid,
     char *sql = calloc(1, bytes + 1);
 
     memset(sql, 'x', bytes);
-    assert_int_equal(lines_begin(&w->lines, txid), 0);
+    assert_int_equal(event_log_begin(&w->lines, txid), 0);
     for (uint32_t i = 0; i < rows; i++) {
         char name[2] = {letters[i]};
         const struct rows_table t = {.name = name, .sql = sql};
@@ -199,9 +199,9 @@ static void a_gap_is_told_as_a_line(void **state)
     for (uint64_t txid = 1; txid <= 8; txid++) {
         append(w, txid, 1);
     }
-    assert_int_equal(lines_begin(&w->lines, 50), 0);
+    assert_int_equal(event_log_begin(&w->lines, 50), 0);
     assert_int_equal(rows_json_gap(&source, "no \"room\"", &w->lines.out), 0);
-    assert_int_equal(lines_sync(&w->lines, 50), 0);
+    assert_int_equal(event_log_sync(&w->lines, 50), 0);
     append(w, 51, 1);
     says(w, 7, 3, "8 50 51");
     says(w, 20, 2, "50 51");

@@ -1,0 +1,484 @@
+/* -archive-restore. A name that the cluster does not know and that has no local
+ * content is looked up in the archive before anyone may create it. If it is
+ * there, it is rebuilt, installed at its path, and enrolled like any other
+ * file.
+ *
+ * Several nodes do this at once and get equal files. If the cluster learns the
+ * name meanwhile, the work is cancelled and the copy is fetched from a peer.
+ *
+ * With -db-dir, the names in the archive are listed once after the start, and
+ * each one that has a history to continue gets a file. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "archive/rebuild.h"
+#include "archive/timestamp.h"
+#include "base/err.h"
+#include "base/log.h"
+#include "node/archive/internal.h"
+#include "node/archive/lookup.h"
+#include "node/catalog/db_group.h"
+#include "node/catalog/detach.h"
+#include "node/core/catalog.h"
+#include "node/directory/folder.h"
+#include "node/directory/folder_names.h"
+#include "vfs/file/image/image.h"
+
+#define POLL_US 100000u
+#define STORAGE_RETRY_US 1000000u
+/* Any other failure would repeat a whole download. */
+#define OTHER_RETRY_US 60000000u
+#define RENAMED_RETRY_US 10000000u
+#define INSTALL_TRIES 300u
+
+static struct auto_restore *auto_restore_of(struct task *task)
+{
+    return LIST_ENTRY(task, struct auto_restore, task);
+}
+
+static bool is_undecided(const struct archiver *a, const struct database *db)
+{
+    const struct tracked *t = db->archive;
+
+    return a != NULL && a->options->restore && db->m == NULL &&
+           !copy_has_content(&db->copy) &&
+           db->copy.import.phase == IMPORT_NONE &&
+           (t == NULL || t->auto_restore != AUTO_RESTORE_ABSENT);
+}
+
+bool archiver_may_supply(void *node, const struct database *db, char *why,
+                         size_t size)
+{
+    const struct archiver *a = ((const struct node *)node)->archiver;
+
+    if (!is_undecided(a, db)) {
+        return false;
+    }
+    if (why == NULL) {
+        return true;
+    }
+    snprintf(why, size, "it is being looked up in the archive%s%s",
+             a->auto_restores.problem != NULL ? "; " : "",
+             a->auto_restores.problem != NULL ? a->auto_restores.problem : "");
+    for (unsigned i = 0; i < AUTO_RESTORES_MAX; i++) {
+        const struct auto_restore *r = &a->auto_restores.slots[i];
+        if (r->tracked != NULL && r->tracked == db->archive &&
+            atomic_load(&r->percent) > 0) {
+            snprintf(why, size, "it is being restored from the archive: %u%%",
+                     atomic_load(&r->percent));
+        }
+    }
+    return true;
+}
+
+/* ---- in the thread ------------------------------------------------------- */
+
+static int on_begin(void *arg, bool full, uint32_t page_size, uint32_t pages)
+{
+    struct auto_restore *r = arg;
+
+    if (!full) {
+        return image_writer_resize(r->writer, pages);
+    }
+    if (r->writer != NULL) {
+        image_writer_cancel(r->writer);
+        r->writer = NULL;
+    }
+    return image_writer_create(r->path, page_size, pages, &r->history.access,
+                               &r->writer);
+}
+
+static int on_page(void *arg, uint32_t number, const uint8_t *image)
+{
+    return image_writer_page(((struct auto_restore *)arg)->writer, number,
+                             image);
+}
+
+static void on_progress(void *arg, uint64_t done_bytes, uint64_t all_bytes)
+{
+    atomic_store(&((struct auto_restore *)arg)->percent,
+                 (unsigned)(100 * done_bytes / (all_bytes + 1)));
+}
+
+/* Waiting programs lock the empty file for moments. */
+static int install(struct auto_restore *r, uint64_t checksum)
+{
+    struct storage *s = r->task.storage;
+    int rv = ERR_BUSY;
+
+    for (unsigned i = 0; rv == ERR_BUSY && i < INSTALL_TRIES; i++) {
+        rv = storage_sleep(s, i == 0 ? 0 : POLL_US);
+        if (rv == 0) {
+            rv = image_writer_install(r->writer, checksum, IMAGE_NEW, NULL);
+        }
+    }
+    if (rv != 0) {
+        return storage_fail(s, rv, "cannot create %s: %s", r->path,
+                            err_str(rv));
+    }
+    r->writer = NULL;
+    r->installed = true;
+    return 0;
+}
+
+static int download(struct auto_restore *r)
+{
+    const struct rebuild_sink sink = {r, on_begin, on_page, on_progress};
+    const struct rebuild_target newest = {.kind = REBUILD_NEWEST};
+    char directory[LTX_CHAIN_DIRECTORY_BYTES];
+    struct rebuild_result result;
+    struct ltx_chain c;
+    int rv;
+
+    history_directory(&r->history, directory);
+    ltx_chain_init(&c, r->task.storage, directory);
+    rv = ltx_chain_load(&c);
+    c.is_ours = true; /* This holds even if about.json is lost. */
+    rv = rv == 0 ? rebuild(&c, &newest, &sink, &result) : rv;
+    if (rv == 0) {
+        r->txid = result.txid;
+        r->time_ms = result.time_ms;
+        rv = install(r, result.checksum);
+    }
+    if (r->writer != NULL) {
+        image_writer_cancel(r->writer);
+        r->writer = NULL;
+    }
+    ltx_chain_close(&c);
+    return rv;
+}
+
+static int run_restore(struct task *task)
+{
+    struct auto_restore *r = auto_restore_of(task);
+    int rv = lookup_history(task->storage, r->name, r->cluster, &r->history,
+                            &r->found);
+
+    return r->found && r->path[0] != '\0' &&
+                   strcmp(r->history.name, r->name) == 0
+               ? download(r)
+               : rv;
+}
+
+/* Leaves in history.file the file that the name gets. A renamed database has
+ * kept its file, and programs still open that one. */
+static int run_probe(struct task *task)
+{
+    struct auto_restore *r = auto_restore_of(task);
+    struct history *h = &r->history, other;
+    char name[DB_NAME_MAX + 1] = "";
+    bool fits = false;
+    int rv = lookup_history(task->storage, r->name, r->cluster, h, &r->found);
+
+    r->found = r->found && strcmp(h->name, r->name) == 0;
+    if (r->found && folder_names_classify(h->file) == FOLDER_FILE_DATABASE) {
+        folder_names_encode(h->file, name);
+        fits = strcmp(name, r->name) == 0;
+    }
+    if (name[0] != '\0' && !fits) {
+        rv = lookup_history(task->storage, name, r->cluster, &other, &fits);
+        fits = fits && strcmp(other.name, r->name) == 0;
+    }
+    r->found = r->found && (fits || folder_names_decode(r->name, h->file));
+    return rv;
+}
+
+static int run_list(struct task *task)
+{
+    struct buf *names = &auto_restore_of(task)->archiver->auto_restores.names;
+
+    buf_close(names);
+    return history_names(task->storage, "", names);
+}
+
+/* ---- on the loop --------------------------------------------------------- */
+
+static bool is_counted(enum auto_restore_state state)
+{
+    return state == AUTO_RESTORE_QUEUED || state == AUTO_RESTORE_RUNNING ||
+           state == AUTO_RESTORE_PAUSED;
+}
+
+static void become(struct archiver *a, struct tracked *t,
+                   enum auto_restore_state next)
+{
+    struct auto_restores *all = &a->auto_restores;
+
+    if (t->auto_restore == AUTO_RESTORE_QUEUED) {
+        list_remove(&t->queue_link);
+    }
+    if (next == AUTO_RESTORE_QUEUED) {
+        list_push(&all->queue, &t->queue_link);
+        archiver_wake_at(a, 0);
+    }
+    all->count = all->count + is_counted(next) - is_counted(t->auto_restore);
+    t->auto_restore = next;
+    if (all->count == 0 && all->names_state == NAMES_DONE) {
+        (void)archiver_set_text(&all->problem, NULL);
+    }
+}
+
+void auto_restore_step(struct archiver *a, struct tracked *t)
+{
+    const struct database *db = t->db;
+    uint64_t now = archiver_now_us(a);
+
+    if (t->auto_restore == AUTO_RESTORE_PAUSED && now < t->due_us) {
+        db_wake_after(t->db, t->due_us - now);
+    } else if ((t->auto_restore == AUTO_RESTORE_UNCHECKED ||
+                t->auto_restore == AUTO_RESTORE_PAUSED) &&
+               is_undecided(a, db) && db->caught_up &&
+               db->copy.state == DB_PLACING) {
+        become(a, t, AUTO_RESTORE_QUEUED);
+    }
+}
+
+void auto_restore_abandon(struct archiver *a, struct tracked *t)
+{
+    for (unsigned i = 0; i < AUTO_RESTORES_MAX; i++) {
+        struct auto_restore *r = &a->auto_restores.slots[i];
+        if (r->tracked == t) {
+            r->tracked = NULL;
+            atomic_store(&r->task.cancelled, true);
+        }
+    }
+    become(a, t, AUTO_RESTORE_UNCHECKED);
+}
+
+static void pause_database(struct archiver *a, struct tracked *t, uint64_t us)
+{
+    become(a, t, AUTO_RESTORE_PAUSED);
+    t->due_us = archiver_now_us(a) + us;
+    db_wake_after(t->db, us);
+}
+
+/* Returns true if the task has succeeded. */
+static bool note_outcome(struct auto_restore *r)
+{
+    struct archiver *a = r->archiver;
+    struct auto_restores *all = &a->auto_restores;
+    const char *why = r->task.storage->why;
+    char text[STORAGE_WHY_BYTES + DB_NAME_MAX + 16];
+
+    archiver_wake_at(a, 0);
+    if (r->task.rv == 0 || atomic_load(&r->task.cancelled)) {
+        if (r->task.rv == 0 && all->retry_us != 0) {
+            all->retry_us = 0;
+            (void)archiver_set_text(&all->problem, NULL);
+        }
+        return r->task.rv == 0;
+    }
+    if (all->problem == NULL || r->task.rv != ERR_IO) {
+        log_error("archive_restore_failed", "db=%s why=\"%s\"",
+                  r->name[0] != '\0' ? r->name : "-", why);
+    }
+    snprintf(text, sizeof text, "%s%s%s", r->name, r->name[0] ? ": " : "", why);
+    (void)archiver_set_text(&all->problem, text);
+    all->retry_us =
+        r->task.rv == ERR_IO ? archiver_now_us(a) + STORAGE_RETRY_US : 0;
+    return false;
+}
+
+/* The path is attached again under the name that the database had last. */
+static void follow_rename(struct auto_restore *r, struct tracked *t)
+{
+    struct archiver *a = r->archiver;
+    size_t size = strlen(r->history.name) + 1;
+    struct new_name *name = malloc(sizeof *name + size);
+
+    if (name == NULL) {
+        pause_database(a, t, STORAGE_RETRY_US);
+        return;
+    }
+    memcpy(name->text, r->history.name, size);
+    list_push(&a->auto_restores.new_names, &name->link);
+    log_warn(
+        "renamed",
+        "db=%s to=%s path=%s why=\"the cluster that wrote the archive renamed "
+        "it. The file keeps its path; update any flag that uses the old name\"",
+        r->name, name->text, t->db->path);
+    detach_begin(t->db, REMOVAL_DROP_FOREIGN, name->text);
+}
+
+/* The renamed database is hosted at another path, so its old name is free. But
+ * if this path was its file, programs that open it expect its content. */
+static void meet_renamed(struct auto_restore *r, struct tracked *t)
+{
+    struct archiver *a = r->archiver;
+    char text[TEXT_MAX], name[DB_NAME_MAX + 1] = "";
+
+    if (folder_names_classify(r->history.file) == FOLDER_FILE_DATABASE) {
+        folder_names_encode(r->history.file, name);
+    }
+    if (strcmp(name, r->name) != 0) {
+        become(a, t, AUTO_RESTORE_ABSENT);
+        return;
+    }
+    pause_database(a, t, RENAMED_RETRY_US);
+    snprintf(text, sizeof text,
+             "%s belongs to database %s, which this node hosts as %.1000s. To "
+             "move it back, "
+             "run marmot detach %s on this node and delete that file",
+             r->history.file, r->history.name,
+             catalog_find(a->node, r->history.name)->path, r->history.name);
+    if (archiver_set_text(&a->auto_restores.problem, text)) {
+        log_error("archive_restore_failed", "db=%s why=\"%s\"", r->name, text);
+    }
+}
+
+static void on_restored(struct task *task)
+{
+    struct auto_restore *r = auto_restore_of(task);
+    struct archiver *a = r->archiver;
+    struct tracked *t = r->tracked;
+    bool succeeded = note_outcome(r);
+    bool renamed = r->found && strcmp(r->history.name, r->name) != 0;
+    char when[TIMESTAMP_BYTES];
+
+    if (r->installed) {
+        log_warn("archive_restored",
+                 "db=%s path=%s history=%s txid=%" PRIu64 " time=%s", r->name,
+                 r->path, r->history.id, r->txid,
+                 timestamp_utc(r->time_ms, when));
+    }
+    copy_release(&r->request);
+    r->tracked = NULL;
+    if (t == NULL) {
+        return;
+    }
+    if (!succeeded) {
+        pause_database(a, t, task->rv == ERR_IO ? POLL_US : OTHER_RETRY_US);
+    } else if (!r->found) {
+        become(a, t, AUTO_RESTORE_ABSENT);
+    } else if (renamed && catalog_find(a->node, r->history.name) != NULL) {
+        meet_renamed(r, t);
+    } else if (renamed) {
+        follow_rename(r, t);
+    } else {
+        become(a, t,
+               r->installed ? AUTO_RESTORE_UNCHECKED : AUTO_RESTORE_BY_VOTER);
+    }
+}
+
+static void on_probed(struct task *task)
+{
+    struct auto_restore *r = auto_restore_of(task);
+    struct node *n = r->archiver->node;
+
+    if (!note_outcome(r)) {
+        (void)buf_append(&r->archiver->auto_restores.names, r->name,
+                         strlen(r->name) + 1);
+        r->archiver->auto_restores.retry_us =
+            archiver_now_us(r->archiver) + STORAGE_RETRY_US;
+    } else if (r->found && !r->archiver->stopped && !n->stopping &&
+               catalog_find(n, r->name) == NULL) {
+        folder_host(n, r->history.file);
+    }
+}
+
+static void on_listed(struct task *task)
+{
+    struct auto_restore *r = auto_restore_of(task);
+    struct auto_restores *all = &r->archiver->auto_restores;
+
+    all->names_state = note_outcome(r) ? NAMES_LISTED : NAMES_WANTED;
+    if (all->names_state == NAMES_WANTED) {
+        all->retry_us = archiver_now_us(r->archiver) + STORAGE_RETRY_US;
+    }
+}
+
+static void begin(struct auto_restore *r, const char *name,
+                  int (*run)(struct task *t), void (*done)(struct task *t))
+{
+    struct uuid cluster = groups_cluster(r->archiver->node->groups);
+
+    snprintf(r->name, sizeof r->name, "%s", name);
+    uuid_text(&cluster, r->cluster);
+    r->found = r->installed = false;
+    atomic_store(&r->percent, 0);
+    atomic_store(&r->task.cancelled, false);
+    task_start(&r->task, run, done);
+}
+
+static void begin_database(struct auto_restore *r, struct tracked *t)
+{
+    struct archiver *a = r->archiver;
+    struct database *db = t->db;
+
+    if (!is_undecided(a, db)) {
+        become(a, t, AUTO_RESTORE_UNCHECKED);
+    } else if (upkeep_is_ending(a, db->name)) {
+        become(a, t, AUTO_RESTORE_ABSENT); /* This node has just seen it go. */
+        db_wake(db);
+    } else if (!copy_awaits_content(db) || !copy_claim(db, ACCESS_REPLACE)) {
+        pause_database(a, t, POLL_US);
+    } else {
+        /* The copy keeps the commits that arrive meanwhile, scans the file when
+         * the gate is released, and prefers the cluster's copy if they differ.
+         */
+        (void)copy_file_changed(db, PATH_FILLED);
+        r->request = (struct copy_request){0};
+        copy_hold(db, ACCESS_REPLACE, &r->request);
+        become(a, t, AUTO_RESTORE_RUNNING);
+        r->tracked = t;
+        snprintf(r->path, sizeof r->path, "%s",
+                 a->node->env.replica ? "" : db->path);
+        begin(r, db->name, run_restore, on_restored);
+    }
+}
+
+/* Returns false if there is nothing to begin. */
+static bool begin_next(struct auto_restore *r)
+{
+    struct node *n = r->archiver->node;
+    struct auto_restores *all = &r->archiver->auto_restores;
+
+    if (!list_empty(&all->queue)) {
+        begin_database(r,
+                       LIST_ENTRY(all->queue.next, struct tracked, queue_link));
+    } else if (all->names_state == NAMES_WANTED) {
+        all->names_state = NAMES_LISTING;
+        begin(r, "", run_list, on_listed);
+    } else if (all->names_state == NAMES_LISTED &&
+               all->names_done < all->names.len) {
+        const char *name = (const char *)all->names.data + all->names_done;
+        all->names_done += strlen(name) + 1;
+        if (catalog_find(n, name) == NULL && catalog_group(n, name) == NULL) {
+            begin(r, name, run_probe, on_probed);
+        }
+    } else {
+        return false;
+    }
+    return true;
+}
+
+void auto_restore_dispatch(struct archiver *a)
+{
+    struct auto_restores *all = &a->auto_restores;
+    struct uuid cluster = groups_cluster(a->node->groups);
+    uint64_t now = archiver_now_us(a);
+    bool running = false;
+
+    if ((list_empty(&all->queue) && all->names_state == NAMES_DONE) ||
+        a->node->stopping) {
+        return;
+    }
+    if (now < all->retry_us || uuid_is_none(&cluster) ||
+        !db_group_all_read(a->node)) {
+        archiver_wake_at(a,
+                         now < all->retry_us ? all->retry_us : now + POLL_US);
+        return;
+    }
+    for (unsigned i = 0; i < AUTO_RESTORES_MAX; i++) {
+        struct auto_restore *r = &all->slots[i];
+        while (!task_is_running(&r->task) && begin_next(r)) {
+        }
+        running = running || task_is_running(&r->task);
+    }
+    if (!running && all->names_state == NAMES_LISTED) {
+        all->names_state = NAMES_DONE;
+        buf_close(&all->names);
+    }
+}

@@ -1,0 +1,238 @@
+/* What was attached by hand is kept in a file beside the store, so that a
+ * restart finds it: a line NAME PATH each. */
+#include "node/catalog/attached_list.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/err.h"
+#include "base/failpoint.h"
+#include "base/log.h"
+#include "base/new_file.h"
+#include "base/state_file.h"
+#include "node/catalog/attach.h"
+#include "node/core/catalog.h"
+#include "node/directory/folder.h"
+
+#define LIST_PATH_BYTES (PATH_MAX + 32)
+
+/* ---- what could not be kept ---------------------------------------------- */
+
+static int add(struct node *n, struct former *f)
+{
+    struct database *db;
+    int rv = attach_file(n, f->name, f->path, &db, f->why, sizeof f->why);
+
+    if (rv == 0) {
+        db->flag = f->flag;
+        db->attached = f->attached;
+        db->optional = f->optional;
+    }
+    return rv;
+}
+
+/* Whatever is to be at that path next. */
+static void follow(struct node *n, const struct former *f)
+{
+    struct former *missing;
+
+    if (n->stopping) {
+        return;
+    }
+    if (!f->again) {
+        /* One of a folder: is there another one of that name already? */
+        if (f->drop && f->optional && !f->attached &&
+            catalog_group(n, f->name) != NULL) {
+            folder_enrolled(n, f->name);
+        }
+        return;
+    }
+    missing = malloc(sizeof *missing);
+    if (missing == NULL) {
+        node_fatal(n, "out of memory");
+        return;
+    }
+    *missing = *f;
+    if (add(n, missing) == 0) {
+        free(missing);
+        return;
+    }
+    log_error("not_attached", "db=%s why=\"%s\"", f->name, missing->why);
+    list_init(&missing->link);
+    list_push(&n->watch.missing, &missing->link);
+}
+
+void attached_list_retry(struct node *n)
+{
+    struct list *next;
+
+    if (n->watch.list_outdated) {
+        (void)attached_list_write(n);
+    }
+    for (struct list *l = n->watch.missing.next;
+         !n->stopping && l != &n->watch.missing; l = next) {
+        struct former *f = LIST_ENTRY(l, struct former, link);
+        next = l->next;
+        if (catalog_find(n, f->name) != NULL || add(n, f) == 0) {
+            list_remove(l);
+            free(f);
+        }
+    }
+}
+
+bool attached_list_give_up(struct node *n, const char *name)
+{
+    for (struct list *l = n->watch.missing.next; l != &n->watch.missing;
+         l = l->next) {
+        struct former *f = LIST_ENTRY(l, struct former, link);
+        if (strcmp(f->name, name) == 0) {
+            list_remove(l);
+            free(f);
+            return true;
+        }
+    }
+    return false;
+}
+
+bool attached_list_missing(const struct node *n, char *why, size_t size)
+{
+    const struct list *l = n->watch.missing.next;
+    const struct former *f = LIST_ENTRY(l, const struct former, link);
+
+    if (l == &n->watch.missing) {
+        return false;
+    }
+    snprintf(why, size, "database %s cannot be attached: %.1000s", f->name,
+             f->why);
+    return true;
+}
+
+void attached_list_forget(struct node *n)
+{
+    struct list *l;
+
+    while ((l = list_pop(&n->watch.missing)) != NULL) {
+        free(LIST_ENTRY(l, struct former, link));
+    }
+}
+
+/* ---- the file ------------------------------------------------------------ */
+
+/* Those that were attached by hand. */
+static void write_missing(const struct node *n, FILE *out)
+{
+    for (const struct list *l = n->watch.missing.next; l != &n->watch.missing;
+         l = l->next) {
+        const struct former *f = LIST_ENTRY(l, const struct former, link);
+        if (f->attached) {
+            fprintf(out, "%s %s\n", f->name, f->path);
+        }
+    }
+}
+
+static void list_path(const char *directory, char *out)
+{
+    snprintf(out, LIST_PATH_BYTES, "%s/databases", directory);
+}
+
+static int write_list(struct node *n)
+{
+    char path[LIST_PATH_BYTES];
+    FILE *f;
+
+    list_path(n->options->raft_path, path);
+    f = new_file_begin(path);
+    if (f == NULL) {
+        return -errno;
+    }
+    for_each_database (db, n) {
+        if (db->attached) {
+            fprintf(f, "%s %s\n", db->name, db->path);
+        }
+    }
+    write_missing(n, f);
+    FAILPOINT("file.databases");
+    return new_file_end(f, path);
+}
+
+int attached_list_write(struct node *n)
+{
+    int rv = write_list(n);
+
+    if (rv != 0 && !n->watch.list_outdated) {
+        log_warn("databases_file",
+                 "why=\"cannot write %s/databases: %s. The node tries again "
+                 "every second; a restart before that uses the old list of "
+                 "attached databases\"",
+                 n->options->raft_path, err_str(rv));
+    }
+    n->watch.list_outdated = rv != 0;
+    return rv;
+}
+
+struct reader {
+    attached_list_visit *visit;
+    void *arg;
+};
+
+static bool parse_line(void *arg, const char *line)
+{
+    const struct reader *r = arg;
+    size_t len = strcspn(line, " ");
+    char name[DB_NAME_MAX + 1];
+
+    if (len == 0 || len > DB_NAME_MAX || line[len] == '\0') {
+        return false;
+    }
+    snprintf(name, sizeof name, "%.*s", (int)len, line);
+    r->visit(r->arg, name, line + len + 1);
+    return true;
+}
+
+int attached_list_read(const char *directory, attached_list_visit *visit,
+                       void *arg)
+{
+    char path[LIST_PATH_BYTES];
+    int rv;
+
+    list_path(directory, path);
+    rv = state_file_read(path, parse_line, &(struct reader){visit, arg});
+    return rv == ERR_NOT_FOUND ? 0 : rv;
+}
+
+int attached_list_explain(int rv, const char *directory, char *why, size_t size)
+{
+    char path[LIST_PATH_BYTES];
+
+    list_path(directory, path);
+    return state_file_explain(
+        rv, path, "give it one line NAME PATH for each attached database", why,
+        size);
+}
+
+/* One that cannot be kept any more stops none of the others. */
+static void add_listed(void *n, const char *name, const char *path)
+{
+    struct former f = {.attached = true, .optional = true, .again = true};
+
+    if (catalog_find(n, name) == NULL) { /* no flag names it, too */
+        snprintf(f.name, sizeof f.name, "%s", name);
+        snprintf(f.path, sizeof f.path, "%s", path);
+        follow(n, &f);
+    }
+}
+
+int attached_list_load(struct node *n)
+{
+    return attached_list_read(n->options->raft_path, add_listed, n);
+}
+
+void attached_list_reattach(struct node *n, const struct former *f)
+{
+    follow(n, f);
+    if (f->attached) {
+        (void)attached_list_write(n);
+    }
+}

@@ -1,0 +1,450 @@
+#include "node/changes/event_log.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/err.h"
+#include "base/new_file.h"
+#include "base/probe.h"
+
+#define ASIDE_MAX 1000u
+#define FLUSH_BYTES (1u << 20)
+#define LINE_BYTES_MAX (1ull << 30)
+
+static int path_of(const struct event_log *l, uint64_t first,
+                   char path[PATH_MAX])
+{
+    int n = snprintf(path, PATH_MAX, "%s/" EVENT_LOG_NAME, l->dir, first);
+
+    return n > 0 && n < PATH_MAX ? 0 : -ENAMETOOLONG;
+}
+
+/* ---- what is there ------------------------------------------------------- */
+
+uint64_t event_log_file(const char *name)
+{
+    uint64_t first = 0;
+    int end = 0;
+
+    return sscanf(name, "%20" SCNu64 ".jsonl%n", &first, &end) == 1 &&
+                   end == 26 && name[end] == '\0'
+               ? first
+               : 0;
+}
+
+/* The txid of the line that holds `at`, and where the next one begins. */
+static uint64_t txid_at(const char *bytes, size_t len, size_t at, size_t *next)
+{
+    const char *end = memchr(bytes + at, '\n', len - at);
+    const char *before = memrchr(bytes, '\n', at);
+    size_t start = before == NULL ? 0 : (size_t)(before - bytes) + 1;
+    struct rows_place place;
+
+    if (end == NULL) {
+        *next = len;
+        return UINT64_MAX;
+    }
+    *next = (size_t)(end - bytes) + 1;
+    return rows_json_place(bytes + start, (size_t)(end - bytes) - start,
+                           &place) == 0
+               ? place.txid
+               : 0;
+}
+
+size_t event_log_find(const char *bytes, size_t len, uint64_t after)
+{
+    size_t low = 0, high = len; /* lines before `low` are not behind it */
+
+    while (low < high) {
+        size_t middle = low + (high - low) / 2, next;
+        if (txid_at(bytes, len, middle, &next) <= after) {
+            low = next;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
+}
+
+struct found {
+    uint64_t oldest, newest, bytes;
+    unsigned n;
+};
+
+static int look(const struct event_log *l, struct found *f)
+{
+    DIR *dir = opendir(l->dir);
+    const struct dirent *e;
+    int rv = 0;
+
+    *f = (struct found){.oldest = UINT64_MAX};
+    if (dir == NULL) {
+        return -errno;
+    }
+    while ((e = probe_next_entry(dir, &rv)) != NULL) {
+        uint64_t first = event_log_file(e->d_name);
+        struct stat st;
+        if (first == 0 || fstatat(dirfd(dir), e->d_name, &st, 0) != 0) {
+            rv = first == 0 || errno == ENOENT ? rv : -errno;
+            continue;
+        }
+        f->oldest = first < f->oldest ? first : f->oldest;
+        f->newest = first > f->newest ? first : f->newest;
+        f->bytes += (uint64_t)st.st_size;
+        f->n++;
+    }
+    closedir(dir);
+    return rv;
+}
+
+/* Where the last complete transaction of the `len` bytes ends. Only its last
+ * line says row + 1 == rows. */
+static size_t complete_end(const char *bytes, size_t len,
+                           struct rows_place *place)
+{
+    while (len > 0) {
+        const char *end = memrchr(bytes, '\n', len), *before;
+        struct rows_place found;
+        size_t start;
+        if (end == NULL) {
+            return 0;
+        }
+        len = (size_t)(end - bytes);
+        before = memrchr(bytes, '\n', len);
+        start = before == NULL ? 0 : (size_t)(before - bytes) + 1;
+        if (rows_json_place(bytes + start, len - start, &found) == 0 &&
+            found.row + 1 == found.rows) {
+            *place = found;
+            return len + 1;
+        }
+        len = start;
+    }
+    return 0;
+}
+
+/* Cut off what is incomplete, and learn where the lines end. */
+static int open_newest(struct event_log *l, uint64_t first,
+                       struct rows_place *end)
+{
+    char path[PATH_MAX];
+    struct stat st;
+    int rv = path_of(l, first, path);
+    int fd = rv != 0 ? -1 : open(path, O_RDWR | O_APPEND | O_CLOEXEC);
+    void *bytes = NULL;
+    size_t complete = 0;
+
+    if (fd < 0 || fstat(fd, &st) != 0) {
+        rv = rv != 0 ? rv : -errno;
+    } else if (st.st_size > 0) {
+        bytes = mmap(NULL, (size_t)st.st_size, PROT_READ, MAP_SHARED, fd, 0);
+        rv = bytes == MAP_FAILED ? -errno : 0;
+    }
+    if (rv == 0 && bytes != NULL) {
+        complete = complete_end(bytes, (size_t)st.st_size, end);
+        munmap(bytes, (size_t)st.st_size);
+        if (complete < (size_t)st.st_size &&
+            ftruncate(fd, (off_t)complete) != 0) {
+            rv = -errno;
+        }
+    }
+    if (rv != 0) {
+        if (fd >= 0) {
+            close(fd);
+        }
+        return rv;
+    }
+    l->fd = fd;
+    l->first = first;
+    l->size = complete;
+    return 0;
+}
+
+static void let_go(struct event_log *l)
+{
+    if (l->fd >= 0) {
+        close(l->fd);
+        l->fd = -1;
+    }
+}
+
+/* The newest file with a complete transaction; one without is removed. */
+static int find_end(struct event_log *l, struct rows_place *end)
+{
+    struct found f;
+    int rv;
+
+    while ((rv = look(l, &f)) == 0 && f.n > 0) {
+        char path[PATH_MAX];
+        rv = open_newest(l, f.newest, end);
+        if (rv != 0 || l->size > 0) {
+            break;
+        }
+        let_go(l);
+        rv = path_of(l, f.newest, path);
+        if (rv != 0 || unlink(path) != 0) {
+            return rv != 0 ? rv : -errno;
+        }
+    }
+    return rv;
+}
+
+/* The txids of another history mean other transactions. */
+static int set_aside(struct event_log *l, const char *history)
+{
+    char aside[PATH_MAX];
+    int n = 0, rv = EEXIST;
+
+    let_go(l);
+    for (unsigned i = 1; i < ASIDE_MAX && (rv == EEXIST || rv == ENOTEMPTY);
+         i++) {
+        n = snprintf(aside, sizeof aside, "%s.%s.%u", l->dir, history, i);
+        if (n <= 0 || n >= (int)sizeof aside) {
+            return -ENAMETOOLONG;
+        }
+        rv = rename(l->dir, aside) == 0 ? 0 : errno;
+    }
+    return rv != 0 ? -rv : folder_make(l->dir);
+}
+
+/* What find_end() has found is what there is. */
+static int take_end(struct event_log *l, const struct rows_place *end)
+{
+    struct found f;
+    int rv = look(l, &f);
+
+    if (rv == 0) {
+        l->last = end->txid;
+        l->bytes = f.bytes;
+        l->oldest = f.n == 0 ? 0 : f.oldest;
+    }
+    return rv;
+}
+
+int event_log_open(struct event_log *l, const char *dir, const char *history,
+                   uint64_t keep)
+{
+    struct rows_place end = {0};
+    int rv;
+
+    *l = (struct event_log){.fd = -1, .keep = keep};
+    if (snprintf(l->dir, sizeof l->dir, "%s", dir) >= (int)sizeof l->dir) {
+        return -ENAMETOOLONG;
+    }
+    snprintf(l->history, sizeof l->history, "%s", history);
+    rv = folder_make(dir);
+    if (rv == 0) {
+        rv = find_end(l, &end);
+    }
+    if (rv == 0 && end.txid != 0 && strcmp(end.history, history) != 0) {
+        rv = set_aside(l, end.history);
+        end.txid = 0;
+        l->size = 0;
+    }
+    if (rv == 0) {
+        rv = take_end(l, &end);
+    }
+    if (rv != 0) {
+        let_go(l);
+        return rv;
+    }
+    buf_init(&l->out, LINE_BYTES_MAX);
+    return 0;
+}
+
+void event_log_close(struct event_log *l)
+{
+    let_go(l);
+    buf_close(&l->out);
+}
+
+/* ---- taking back --------------------------------------------------------- */
+
+static int cut_file(const struct event_log *l, uint64_t first, uint64_t txid)
+{
+    char path[PATH_MAX];
+    int rv = path_of(l, first, path);
+    struct stat st;
+    void *bytes;
+    size_t end;
+
+    if (rv != 0) {
+        return rv;
+    }
+    if (first > txid) {
+        return unlink(path) == 0 ? 0 : -errno;
+    }
+    if (fstat(l->fd, &st) != 0) {
+        return -errno;
+    }
+    bytes = mmap(NULL, (size_t)st.st_size, PROT_READ, MAP_SHARED, l->fd, 0);
+    if (bytes == MAP_FAILED) {
+        return -errno;
+    }
+    end = event_log_find(bytes, (size_t)st.st_size, txid);
+    munmap(bytes, (size_t)st.st_size);
+    return ftruncate(l->fd, (off_t)end) == 0 ? 0 : -errno;
+}
+
+/* The file is closed while the database is idle, and after a failed abort. */
+static int reopen(struct event_log *l)
+{
+    struct rows_place end;
+
+    return l->fd < 0 && l->size > 0 ? open_newest(l, l->first, &end) : 0;
+}
+
+void event_log_rest(struct event_log *l)
+{
+    if (l->pending == 0 && l->out.len == 0 && l->size > 0) {
+        let_go(l);
+        buf_close(&l->out);
+    }
+}
+
+int event_log_cut(struct event_log *l, uint64_t txid)
+{
+    int rv = l->last > txid ? reopen(l) : 0;
+
+    while (rv == 0 && l->last > txid) {
+        struct rows_place end = {0};
+        rv = l->fd < 0 ? -EBADF : cut_file(l, l->first, txid);
+        let_go(l);
+        l->size = 0;
+        if (rv == 0) {
+            rv = find_end(l, &end);
+        }
+        if (rv == 0) {
+            rv = take_end(l, &end);
+        }
+    }
+    return rv;
+}
+
+/* ---- appending ----------------------------------------------------------- */
+
+static int next_file(struct event_log *l, uint64_t txid)
+{
+    char path[PATH_MAX];
+    int rv = path_of(l, txid, path), fd;
+
+    if (rv != 0) {
+        return rv;
+    }
+    fd = open(path, O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
+    if (fd < 0) {
+        return -errno;
+    }
+    rv = folder_sync_of(path);
+    if (rv != 0) {
+        close(fd);
+        return rv;
+    }
+    let_go(l);
+    l->fd = fd;
+    l->first = txid;
+    l->size = 0;
+    l->oldest = l->oldest == 0 ? txid : l->oldest;
+    return 0;
+}
+
+int event_log_begin(struct event_log *l, uint64_t txid)
+{
+    uint64_t most =
+        l->keep / 4 < EVENT_LOG_FILE_BYTES ? l->keep / 4 : EVENT_LOG_FILE_BYTES;
+    int rv = reopen(l);
+
+    if (rv != 0) {
+        return rv;
+    }
+    if (l->fd >= 0 && (l->size < most || l->pending > 0 || l->out.len > 0)) {
+        return 0;
+    }
+    return next_file(l, txid);
+}
+
+static int write_all(int fd, const uint8_t *bytes, size_t len)
+{
+    while (len > 0) {
+        ssize_t n = write(fd, bytes, len);
+        if (n < 0 && errno != EINTR) {
+            return -errno;
+        }
+        if (n > 0) {
+            bytes += n;
+            len -= (size_t)n;
+        }
+    }
+    return 0;
+}
+
+static int write_out(struct event_log *l)
+{
+    int rv = l->out.err != 0 ? l->out.err
+                             : write_all(l->fd, l->out.data, l->out.len);
+
+    if (rv == 0) {
+        l->pending += l->out.len;
+        buf_reset(&l->out);
+    }
+    return rv;
+}
+
+int event_log_flush(struct event_log *l)
+{
+    return l->out.len < FLUSH_BYTES && l->out.err == 0 ? 0 : write_out(l);
+}
+
+/* The oldest files, but never the one that is written to. */
+static void make_room(struct event_log *l)
+{
+    struct found f;
+    char path[PATH_MAX];
+    struct stat st;
+
+    while (l->bytes > l->keep && look(l, &f) == 0 && f.n > 1 &&
+           path_of(l, f.oldest, path) == 0 && stat(path, &st) == 0 &&
+           unlink(path) == 0) {
+        l->bytes = f.bytes - (uint64_t)st.st_size;
+    }
+    if (look(l, &f) == 0 && f.n > 0) {
+        l->oldest = f.oldest;
+    }
+}
+
+int event_log_sync(struct event_log *l, uint64_t txid)
+{
+    int rv = write_out(l);
+
+    if (rv == 0 && l->pending > 0 && fdatasync(l->fd) != 0) {
+        rv = -errno;
+    }
+    if (rv != 0) {
+        event_log_abort(l);
+        return rv;
+    }
+    l->size += l->pending;
+    l->bytes += l->pending;
+    l->pending = 0;
+    l->last = txid;
+    if (l->bytes > l->keep) {
+        make_room(l);
+    }
+    return 0;
+}
+
+void event_log_abort(struct event_log *l)
+{
+    buf_reset(&l->out);
+    l->pending = 0;
+    if (l->fd >= 0 && ftruncate(l->fd, (off_t)l->size) != 0) {
+        let_go(l); /* cut off when it is opened again */
+    }
+}

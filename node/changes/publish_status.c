@@ -1,0 +1,113 @@
+/* What the pane shows of those who get the lines. */
+#include "cdc/sinks/url.h"
+#include "node/changes/publish.h"
+#include "node/changes/publish_internal.h"
+#include "node/core/catalog.h"
+#include "node/core/members.h"
+
+#define TOLD_US 5000000u /* a node that sends says so each second */
+
+/* Returns false if publish_tick is going to remove the publisher. */
+static bool describe(const struct publisher *p, struct pane_sink *s)
+{
+    struct node *n = p->node;
+    const struct database *db = catalog_find_uuid(n, &p->db);
+    uint64_t now = n->env.now_us(n);
+
+    if (db == NULL) {
+        return false;
+    }
+    *s = (struct pane_sink){.db = p->name,
+                            .url = p->shown,
+                            .id = url_public_id(p->url),
+                            .known = p->begun,
+                            .txid = p->safe,
+                            .lost = p->lost,
+                            .why = p->why};
+    if (p->leads) {
+        s->node = n->env.node_id;
+    } else if (p->other != 0 &&
+               (list_empty(&p->awake) ? member_reached(n, p->other)
+                                      : now - p->other_us < TOLD_US)) {
+        s->node = p->other;
+        s->why = "";
+    }
+    if (db->m->position.txid > p->safe) {
+        s->behind = db->m->position.txid - p->safe;
+    }
+    if (p->safe < p->mark) {
+        s->behind_ms = (now - p->mark_us) / 1000;
+    }
+    return true;
+}
+
+typedef void (*sink_cb)(void *arg, const struct pane_sink *sink);
+
+static void see_of_database(struct node *n, const char *name, sink_cb each,
+                            void *arg)
+{
+    const struct database *db = catalog_find(n, name);
+    struct pane_sink s;
+
+    for (unsigned i = 0;
+         db != NULL && db->m != NULL && i < n->publishing->n_receivers; i++) {
+        const struct publisher *p =
+            publish_find(n, &db->m->uuid, n->publishing->receivers[i].hash);
+
+        if (p != NULL && describe(p, &s)) {
+            each(arg, &s);
+        }
+    }
+}
+
+/* A publisher that is behind is awake, and one that has failed is listed. */
+static void see_problems(struct publishing *all, sink_cb each, void *arg)
+{
+    struct pane_sink s;
+    struct list *next;
+
+    for (struct list *l = all->failed.next; l != &all->failed; l = next) {
+        const struct publisher *p = LIST_ENTRY(l, struct publisher, failed);
+
+        next = l->next;
+        if (p->why[0] == '\0' && p->lost == 0) {
+            list_remove(l);
+        } else if (describe(p, &s) && sink_has_problem(&s)) {
+            each(arg, &s);
+        }
+    }
+    for (struct list *l = all->awake.next; l != &all->awake; l = l->next) {
+        const struct publisher *p = LIST_ENTRY(l, struct publisher, awake);
+
+        if (list_empty(&p->failed) && describe(p, &s) && sink_has_problem(&s)) {
+            each(arg, &s);
+        }
+    }
+}
+
+void publish_status(struct node *n, const char *name, uint32_t limit,
+                    sink_cb each, void *arg)
+{
+    struct pane_sink s;
+    bool all;
+
+    if (n->publishing == NULL) {
+        return;
+    }
+    if (name[0] != '\0') {
+        see_of_database(n, name, each, arg);
+        return;
+    }
+    all = n->publishing->by_database.count <= limit;
+    if (!all) {
+        see_problems(n->publishing, each, arg);
+    }
+    for (struct list *l = n->publishers.next; l != &n->publishers && limit > 0;
+         l = l->next) {
+        if (describe(LIST_ENTRY(l, struct publisher, link), &s) &&
+            (all || !sink_has_problem(&s))) {
+            each(arg, &s);
+            limit--;
+        }
+    }
+}

@@ -1,0 +1,172 @@
+/* A newcomer gets the number above the highest that was ever used. Two that are
+ * told the same one at a time: the registry takes the first, and the other asks
+ * again.
+ *
+ * A host that lost its disk comes with another store and the address that it
+ * had. The member that was there is taken out first, as by hand. */
+#include "node/cluster/admission.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "consensus/view.h"
+#include "node/cluster/membership.h"
+#include "wire/packet.h"
+
+#define SILENT_MS 10000u
+
+static int introduce(const struct node *n, struct buf *out)
+{
+    struct meet m = {.id = n->env.node_id,
+                     .store = groups_store(n->groups),
+                     .cluster = groups_cluster(n->groups),
+                     .role = n->env.replica ? MEET_REPLICA : MEET_VOTER,
+                     .expect = n->env.voters > 0 ? n->env.voters : 1,
+                     .shards = n->options->shards};
+
+    snprintf(m.address, sizeof m.address, "%s", n->options->advertise);
+    store_set_add(&m.seen, &m.store);
+    /* It has begun, so all who found the cluster have promised to. */
+    for (unsigned i = 0; uuid_is_none(&m.cluster) && i < n->n_members; i++) {
+        if (uuid_is_none(&n->members[i].store)) {
+            m.promised.n = 0; /* -bootstrap names no stores */
+            break;
+        }
+        store_set_add(&m.promised, &n->members[i].store);
+    }
+    return meet_encode(&m, out);
+}
+
+static uint64_t silent_ms(const struct node *n, uint64_t id)
+{
+    struct peer_status view;
+
+    groups_view_peer(n->groups, id, &view);
+    return id == n->env.node_id || view.connected ? 0
+           : view.heard                           ? view.silent_ms
+                        : (clock_us() - n->started_us) / 1000u;
+}
+
+static bool replace(struct node *n, uint64_t id, const char *address, char *why,
+                    size_t size)
+{
+    if (membership_remove(n, id, why, size) != 0) {
+        return false;
+    }
+    log_warn("replacing",
+             "node=%" PRIu64
+             " address=%s why=\"its host returned with a new Raft directory\"",
+             id, address);
+    return true;
+}
+
+/* Nobody else is at its address. Otherwise `why` says who, and what follows. */
+static bool is_free(struct node *n, const char *address, char *why, size_t size)
+{
+    const struct registry *r = &n->group[0].machine.registry;
+
+    for (unsigned i = 0; i < r->n; i++) {
+        const struct registered *m = &r->members[i];
+        uint64_t id = m->info.id;
+        if (strcmp(m->info.address, address) != 0) {
+            continue;
+        }
+        if (silent_ms(n, id) < SILENT_MS) {
+            snprintf(why, size,
+                     "%s belongs to node %" PRIu64
+                     ", which was running a moment ago. It can be replaced "
+                     "after %u s of silence",
+                     address, id, SILENT_MS / 1000);
+        } else if (m->leaving || replace(n, id, address, why, size)) {
+            snprintf(why, size,
+                     "node %" PRIu64 ", which was at %s, is being removed", id,
+                     address);
+        }
+        return false;
+    }
+    return true;
+}
+
+static uint64_t next_id(const struct registry *r)
+{
+    uint64_t last = 0;
+
+    for (unsigned i = 0; i < r->n; i++) {
+        last = r->members[i].info.id > last ? r->members[i].info.id : last;
+    }
+    for (unsigned i = 0; i < r->n_departed; i++) {
+        last = r->departed[i].id > last ? r->departed[i].id : last;
+    }
+    return last + 1;
+}
+
+/* The cluster gets the voters that the newcomer expects, and then replicas. */
+static bool will_follow(const struct registry *r, const struct meet *who)
+{
+    unsigned voters = 0;
+
+    for (unsigned i = 0; i < r->n; i++) {
+        voters += !r->members[i].leaving && !r->members[i].info.replica;
+    }
+    return who->role == MEET_REPLICA ||
+           (who->role == MEET_ANY && voters >= who->expect);
+}
+
+/* The member with this store, or the one that it is to become. */
+static bool find_place(struct node *n, const struct meet *who,
+                       struct member_info *m, char *why, size_t size)
+{
+    const struct registry *r = &n->group[0].machine.registry;
+
+    for (unsigned i = 0; i < r->n; i++) {
+        if (uuid_equal(&r->members[i].info.store, &who->store)) {
+            m->id = r->members[i].info.id;
+            m->replica = r->members[i].info.replica;
+            return true;
+        }
+    }
+    for (unsigned i = 0; i < r->n_departed; i++) {
+        if (uuid_equal(&r->departed[i].store, &who->store)) {
+            m->id = r->departed[i].id; /* which is refused */
+            return true;
+        }
+    }
+    if (who->promised.n > 0) {
+        snprintf(why, size,
+                 "the node at %s has begun to create another cluster. To join "
+                 "this one, it needs an empty -raft-path",
+                 who->address);
+        return false;
+    }
+    m->id = next_id(r);
+    m->replica = will_follow(r, who);
+    if (m->id > INT64_MAX) {
+        snprintf(why, size, "no node id is left: remove node %" PRIu64,
+                 INT64_MAX);
+        return false;
+    }
+    return is_free(n, who->address, why, size);
+}
+
+uint8_t admission_answer(struct node *n, const struct meet *who,
+                         struct buf *out, char *why, size_t size)
+{
+    struct uuid cluster = groups_cluster(n->groups);
+    struct member_info m = {.store = who->store};
+
+    if (!who->asks || uuid_is_none(&cluster)) {
+        return introduce(n, out) == 0 ? PACKET_MEET : PACKET_JOINED;
+    }
+    if (!n->group[0].caught_up || n->group[0].machine.registry.n == 0 ||
+        !groups_quorum_fresh(n->groups, 0)) {
+        return PACKET_JOINED; /* in a moment */
+    }
+    snprintf(m.address, sizeof m.address, "%s", who->address);
+    return find_place(n, who, &m, why, size) &&
+                   membership_join(n, &m, out, why, size)
+               ? PACKET_JOINED
+               : PACKET_REFUSED;
+}

@@ -1,0 +1,286 @@
+/* What a node that looks for its cluster writes down, and what it waits for. */
+#include "node/cluster/discovery_internal.h"
+
+#include <inttypes.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/err.h"
+#include "base/log.h"
+#include "base/new_file.h"
+#include "node/cluster/waiting.h"
+
+#define PATIENCE_MS 2000u
+#define SAY_NEWS_US 2000000u
+#define SAY_AGAIN_US 20000000u
+
+static void end(struct asker *a, int status, const char *why)
+{
+    a->status = status;
+    if (status != 0) {
+        snprintf(a->why, a->why_size, "cannot write into %s: %s",
+                 a->options->raft_path, why);
+    }
+    survey_stop(&a->survey);
+}
+
+/* ---- what is decided ----------------------------------------------------- */
+
+static const char *address_of(const struct asker *a, const struct uuid *store)
+{
+    const struct bootstrap_plan *m = &a->meeting;
+
+    for (unsigned i = 0; i < m->n; i++) {
+        if (uuid_equal(&m->others[i].said.store, store)) {
+            return m->others[i].said.address;
+        }
+    }
+    return m->self.address;
+}
+
+/* The numbers follow from the stores: they are the same for all. */
+static void promise(struct asker *a)
+{
+    const struct store_set *set = &a->meeting.self.seen;
+    struct roster *r = &a->promise;
+    int rv;
+
+    r->shards = a->options->shards;
+    r->n = set->n;
+    memset(r->members, 0, sizeof r->members);
+    for (unsigned i = 0; i < set->n; i++) {
+        r->members[i].id = i + 1;
+        r->members[i].store = set->of[i];
+        snprintf(r->members[i].address, ADDRESS_MAX, "%s",
+                 address_of(a, &set->of[i]));
+    }
+    rv = roster_write_promise(a->options->raft_path, r);
+    if (rv != 0) {
+        end(a, rv, err_str(rv));
+        return;
+    }
+    bootstrap_plan_promise(&a->meeting);
+    a->news = true;
+}
+
+static void begin(struct asker *a, const struct roster *r)
+{
+    int rv = roster_write(a->options->raft_path, r);
+
+    *a->result = *r;
+    end(a, rv, err_str(rv));
+}
+
+/* Others do not count on it from now on. */
+static void stop_founding(struct asker *a)
+{
+    a->meeting.self.role = MEET_REPLICA;
+}
+
+/* Who may be a member of a cluster promises nothing any more, and a member lets
+ * nobody in who has promised. So it is by that promise when a cluster has a
+ * store that promised. */
+static void note_asking(struct asker *a)
+{
+    int rv;
+
+    if (a->promise.joining || a->promise.n > 0) {
+        return;
+    }
+    a->promise.joining = true;
+    rv = roster_write_promise(a->options->raft_path, &a->promise);
+    if (rv != 0) {
+        end(a, rv, err_str(rv));
+        return;
+    }
+    stop_founding(a);
+}
+
+void discovery_step(struct asker *a)
+{
+    enum bootstrap_plan_next next;
+
+    if (a->survey.stopped) {
+        return;
+    }
+    next = bootstrap_plan_step(&a->meeting, clock_us());
+    a->joins = next == BOOTSTRAP_PLAN_JOIN;
+    if (next == BOOTSTRAP_PLAN_PROMISE) {
+        promise(a);
+    } else if (next == BOOTSTRAP_PLAN_JOIN) {
+        note_asking(a);
+    } else if (next == BOOTSTRAP_PLAN_CREATE) {
+        log_info("founding", "nodes=%u", a->promise.n);
+        begin(a, &a->promise);
+    }
+}
+
+/* A cluster has us as a member. Who has promised to found it begins as the
+ * other founders did: the first entry of the log names just these. */
+void discovery_join(struct asker *a, const struct join_answer *answer)
+{
+    static struct roster r;
+    const struct member_info *self = NULL;
+
+    for (unsigned i = 0; i < answer->n; i++) {
+        if (uuid_equal(&answer->members[i].store, &a->promise.store)) {
+            self = &answer->members[i];
+        }
+    }
+    if (self == NULL) {
+        return;
+    }
+    if (self->replica && a->role == MEET_ANY) {
+        log_info("follows",
+                 "why=\"this node joins as a replica, because the cluster has "
+                 "-expect voters already. To make it a voter, run marmot "
+                 "promote %" PRIu64 "\"",
+                 self->id);
+    }
+    r = a->promise;
+    r.cluster = answer->cluster;
+    if (r.n == 0) {
+        r.joining = true;
+        r.shards = answer->shards;
+        r.n = answer->n;
+        memcpy(r.members, answer->members, sizeof r.members);
+    }
+    begin(a, &r);
+}
+
+void discovery_report(struct asker *a)
+{
+    uint64_t now = clock_us();
+    const struct peer_addresses *places = &a->survey.places;
+    char line[sizeof a->said], missing[TEXT_MAX];
+    bool same;
+
+    if (places->n == 0 && places->why[0] != '\0') {
+        snprintf(line, sizeof line, "%s", places->why);
+    } else if (a->joins && a->refused[0] != '\0') {
+        snprintf(line, sizeof line, "%s", a->refused);
+    } else if (a->promise.joining && !a->joins) {
+        snprintf(line, sizeof line,
+                 "no cluster answers at %.400s, where this node has already "
+                 "asked to join one. If that cluster no longer exists, start "
+                 "with an empty -raft-path",
+                 a->options->peers);
+    } else {
+        bootstrap_plan_why(&a->meeting, now, a->options->peers, line,
+                           sizeof line);
+    }
+    peer_addresses_missing(places, a->survey.reached, missing, sizeof missing);
+    if (missing[0] != '\0' && !a->joins) {
+        size_t len = strlen(line);
+        snprintf(line + len, sizeof line - len, "; no answer from %.400s",
+                 missing);
+    }
+    waiting_report(line, a->joins ? "" : missing, a->joins);
+    same = strcmp(line, a->said) == 0;
+    if (now - a->said_us >= (same ? SAY_AGAIN_US : SAY_NEWS_US)) {
+        log_warn("waiting", "why=\"%s\"", line);
+        memcpy(a->said, line, sizeof line);
+        a->said_us = now;
+    }
+}
+
+/* ---- beginning ----------------------------------------------------------- */
+
+/* The id of the store is durable before anybody hears it. */
+static int name_store(struct asker *a)
+{
+    const struct options *o = a->options;
+    int rv = folder_make(o->raft_path);
+
+    if (rv != 0) {
+        snprintf(a->why, a->why_size, "cannot create the directory %s: %s",
+                 o->raft_path, err_str(rv));
+        return rv;
+    }
+    rv = roster_read_promise(o->raft_path, &a->promise, a->why, a->why_size);
+    if (rv != ERR_NOT_FOUND) {
+        return rv;
+    }
+    rv = a->result->joining
+             ? 0
+             : roster_check_no_store(o->raft_path, a->why, a->why_size);
+    if (rv != 0) {
+        return rv;
+    }
+    a->promise.store = a->result->store; /* of -join */
+    a->promise.joining = a->result->joining;
+    if (!a->result->joining && uuid_random(&a->promise.store) != 0) {
+        snprintf(a->why, a->why_size, "the kernel provides no random numbers");
+        return ERR_IO;
+    }
+    rv = roster_write_promise(o->raft_path, &a->promise);
+    if (rv != 0) {
+        snprintf(a->why, a->why_size, "cannot write into %s: %s", o->raft_path,
+                 err_str(rv));
+    }
+    return rv;
+}
+
+static void introduce(struct asker *a)
+{
+    const struct options *o = a->options;
+    struct meet self = {.store = a->promise.store,
+                        .role = o->replica      ? MEET_REPLICA
+                                : o->role_given ? MEET_VOTER
+                                                : MEET_ANY,
+                        .expect = o->expect,
+                        .shards = o->shards};
+
+    snprintf(self.address, sizeof self.address, "%s", o->advertise);
+    for (unsigned i = 0; i < a->promise.n; i++) {
+        store_set_add(&self.promised, &a->promise.members[i].store);
+    }
+    a->role = self.role;
+    bootstrap_plan_init(&a->meeting, &self);
+    if (a->promise.joining) {
+        stop_founding(a);
+    }
+}
+
+int discovery_run(const struct options *o, struct roster *r, char *why,
+                  size_t size)
+{
+    static struct asker a;
+    struct secrets_options with = options_secrets(o);
+    int rv;
+
+    memset(&a, 0, sizeof a);
+    a.options = o;
+    a.result = r;
+    a.why = why;
+    a.why_size = size;
+    rv = name_store(&a);
+    if (rv == 0 && (with.secret_file != NULL || with.tls_dir != NULL)) {
+        rv = secrets_open(&with, &a.survey.secrets, why, size);
+    }
+    if (rv != 0) {
+        return rv;
+    }
+    introduce(&a);
+    a.survey.events = &meet_events;
+    a.survey.data = &a;
+    a.survey.names = o->peers;
+    a.survey.patience_ms = PATIENCE_MS;
+    survey_open(&a.survey);
+    rv = survey_listen(&a.survey, o->bind);
+    if (rv == 0) {
+        log_info("meeting", "at=%s expect=%u", o->peers, o->expect);
+        a.said_us = clock_us();
+        survey_run(&a.survey);
+        rv = a.status;
+    } else {
+        snprintf(why, size, "cannot listen at -bind %s: %s", o->bind,
+                 uv_strerror(rv));
+    }
+    survey_close(&a.survey);
+    secrets_close(a.survey.secrets);
+    return rv;
+}

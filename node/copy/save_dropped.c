@@ -1,0 +1,125 @@
+/* It stays as one whole file, PATH.dropped-<time>, which nobody opens by
+ * mistake. Programs that still read keep a part of it in the -wal: then a copy
+ * is made of both together. Where there is no room for one, the -wal goes along
+ * under the new name. */
+#include "node/copy/save_dropped.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/err.h"
+#include "base/log.h"
+#include "base/new_file.h"
+#include "base/out_of_memory.h"
+#include "base/saved_file.h"
+#include "node/copy/replaced.h"
+#include "node/core/job.h"
+#include "vfs/file/displace.h"
+#include "vfs/file/image/image.h"
+#include "vfs/file/rescue.h"
+
+struct copy_job {
+    struct job job;
+    char copy[PATH_MAX];
+    struct file_identity source;
+};
+
+/* ---- a copy -------------------------------------------------------------- */
+
+static bool is_in_two(const struct database *db)
+{
+    uint32_t frames, backfilled;
+
+    apply_frames(db->apply, &frames, &backfilled);
+    return backfilled < frames;
+}
+
+static void run_copy(struct job *job)
+{
+    struct copy_job *c = LIST_ENTRY(job, struct copy_job, job);
+    struct database *db = job->db;
+    bool complete;
+
+    rescue_identify(db->apply, &c->source);
+    job->rv = apply_checkpoint_all(db->apply, &complete);
+    if (job->rv == 0 && !complete) {
+        job->rv = image_keep_aside(db->path, db->apply, c->copy);
+    }
+}
+
+static void copy_done(struct job *job)
+{
+    struct copy_job *c = LIST_ENTRY(job, struct copy_job, job);
+    struct database *db = job->db;
+
+    if (job->rv != 0) {
+        log_warn("put_aside",
+                 "db=%s path=%s why=\"programs still read it, and it cannot be "
+                 "copied (%s). Keep its -wal with it\"",
+                 db->name, db->path, err_str(job->rv));
+        c->copy[0] = '\0';
+    }
+    db->catalog.copied = c->source;
+    db->catalog.whole_copy = strdup(c->copy);
+    if (db->catalog.whole_copy == NULL) {
+        node_fatal(job->node, "out of memory");
+    }
+    node_wake(job->node, db);
+    free(c);
+}
+
+bool save_dropped_needs_copy(const struct database *db)
+{
+    return db->catalog.whole_copy == NULL && db->apply != NULL && is_in_two(db);
+}
+
+void save_dropped_copy(struct node *n, struct database *db)
+{
+    struct copy_job *c = must_alloc(sizeof *c);
+
+    job_start(n, db, &c->job, run_copy, copy_done);
+}
+
+/* ---- the names ----------------------------------------------------------- */
+
+/* What stays would be taken for the next database's. */
+static void clear_beside(const struct database *db, const char *aside)
+{
+    char from[PATH_MAX + 8], to[PATH_MAX + 72];
+
+    snprintf(from, sizeof from, "%s-wal", db->path);
+    if (aside == NULL) {
+        unlink(from);
+    } else {
+        snprintf(to, sizeof to, "%s-wal", aside);
+        (void)rename(from, to);
+    }
+    snprintf(from, sizeof from, "%s-shm", db->path);
+    unlink(from);
+}
+
+void save_dropped(const struct node *n, const struct database *db)
+{
+    const char *copy = db->catalog.whole_copy;
+    bool copied = copy != NULL && copy[0] != '\0';
+    char aside[PATH_MAX];
+
+    if (saved_file_make(copied ? copy : db->path, db->path, SAVED_DROPPED,
+                        SAVED_BY_RENAME, aside) != 0) {
+        return;
+    }
+    if (copied) {
+        (void)displace_remove(db->path, db->catalog.copied);
+    }
+    clear_beside(db, copied ? NULL : aside);
+    (void)folder_sync_of(db->path);
+    log_warn("put_aside",
+             "db=%s path=%s why=\"dropped; delete this file when you no longer "
+             "need it\"",
+             db->name, aside);
+    if (db->catalog.replaced) {
+        replaced_record(n, db->name, aside, true);
+    }
+}

@@ -1,0 +1,15 @@
+/* The file of a database that the cluster has dropped. */
+#ifndef NODE_COPY_SAVE_DROPPED_H
+#define NODE_COPY_SAVE_DROPPED_H
+
+#include "node/node.h"
+
+/* Returns true if a part of the database is only in its -wal, and no copy of
+ * both together has been attempted. */
+bool save_dropped_needs_copy(const struct database *db);
+/* Starts the job that makes this copy. */
+void save_dropped_copy(struct node *n, struct database *db);
+/* The database is closed here. */
+void save_dropped(const struct node *n, const struct database *db);
+
+#endif

@@ -1,0 +1,47 @@
+/* Where other nodes may be, as -peers says, with commas in between:
+ *
+ *   _marmot._tcp.example.com    the hosts and ports of its SRV records
+ *   example.com, example.com:1  all addresses of the name; port 8610
+ *   10.0.0.1:8610               itself
+ */
+#ifndef NODE_CORE_PEER_ADDRESSES_H
+#define NODE_CORE_PEER_ADDRESSES_H
+
+#include <netinet/in.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/limits.h"
+
+struct peer_addresses {
+    unsigned n;
+    struct sockaddr_storage at[NODES_MAX]; /* each once; more are ignored */
+    /* Each host that was named or that an SRV record names. */
+    unsigned n_hosts;
+    struct peer_host {
+        char name[ADDRESS_MAX]; /* It has a port unless that is the default. */
+        uint64_t addresses;     /* Bit i is set if at[i] belongs to the host. */
+    } hosts[NODES_MAX];
+    bool all;      /* each name was answered, be it with "no such name" */
+    char why[256]; /* what a resolver said last; or empty */
+};
+
+/* Otherwise `wrong` is the element that makes no sense. */
+bool peer_addresses_valid(const char *list, char *wrong, size_t size);
+
+/* The numeric ones as "address:port,...", but for `self`. */
+void peer_addresses_numeric(const char *list, const char *self, char *out,
+                            size_t size);
+
+/* Look all names up. Blocks: for a thread. `dns` is asked for SRV records, or
+ * NULL: who the system asks. */
+void peer_addresses_find(const char *list, const struct sockaddr_in *dns,
+                         struct peer_addresses *out);
+
+/* Lists, with commas, the hosts that have no address in `answered`, whose bits
+ * stand for p->at. */
+void peer_addresses_missing(const struct peer_addresses *p, uint64_t answered,
+                            char *out, size_t size);
+
+#endif

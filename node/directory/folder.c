@@ -1,0 +1,508 @@
+/* A file in -db-dir becomes a database in one of three ways: a program asks for
+ * it (folder_news.h), a scan finds it, or the cluster has its name.
+ *
+ * A program without the library may be writing to a file that a scan finds. The
+ * node waits for a moment without a transaction, switches the file to WAL mode,
+ * and only then attaches it.
+ *
+ * inotify names the files of the directory itself that have to be examined. The
+ * whole directory is read only at the start, and when inotify has lost events.
+ * A worker thread scans the subdirectories every few seconds, because they may
+ * hold many files. */
+#include "node/directory/folder.h"
+
+#include <errno.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/inotify.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/err.h"
+#include "base/log.h"
+#include "base/out_of_memory.h"
+#include "base/probe.h"
+#include "node/core/catalog.h"
+#include "node/directory/folder_attach.h"
+#include "node/directory/folder_claim.h"
+#include "node/directory/folder_walk.h"
+
+#define SCAN_MS 200u
+#define TICK_MS 1000u
+#define WALK_EVERY_US 3000000u
+#define WALK_PAUSE_FACTOR 200u /* times the duration of a long walk */
+#define WALK_BYTES_MAX (16u << 20)
+/* A busy program pauses for moments only. They are looked for by the loop,
+ * which has other things to do as well. */
+#define LOOK_AGAIN_MS 20u
+
+/* The loop examines so many files before it turns to other work. */
+#define FILES_AT_ONCE 64u
+#define EVENTS \
+    (IN_ATTRIB | IN_CREATE | IN_DELETE | IN_MODIFY | IN_MOVE | IN_ONLYDIR)
+
+static void release(struct folder *f)
+{
+    if (--f->closing == 0) {
+        if (f->events_fd >= 0) {
+            close(f->events_fd);
+        }
+        free(f);
+    }
+}
+
+/* ---- scans --------------------------------------------------------------- */
+
+/* Safe in a worker thread. Files of SQLite and of the node are not opened while
+ * their database has a socket, because closing them would drop locks. */
+static bool may_be_database(const struct folder *f, const char *file)
+{
+    enum folder_file kind = folder_names_classify(file);
+    enum folder_content content;
+    struct stat st;
+    char path[FOLDER_PATH_BYTES];
+
+    folder_path_of(f, file, path);
+    if (kind == FOLDER_FILE_OWN) {
+        return false;
+    }
+    if (kind == FOLDER_FILE_SQLITE) {
+        *strrchr(path, '-') = '\0';
+        if (folder_walk_has_socket(path) || probe_path(path) != ERR_NOT_FOUND) {
+            return false;
+        }
+        folder_path_of(f, file, path);
+    }
+    if (folder_walk_has_socket(path)) { /* the usual case: no need to read it */
+        return stat(path, &st) == 0 && st.st_size > 0;
+    }
+    content = folder_walk_content(path);
+    return content != FOLDER_CONTENT_NONE && content != FOLDER_CONTENT_OTHER;
+}
+
+static void on_scan(uv_timer_t *timer);
+
+static void scan_soon(struct folder *f, uint64_t ms)
+{
+    if (!uv_is_active((uv_handle_t *)&f->scan_timer)) {
+        uv_timer_start(&f->scan_timer, on_scan, ms, 0);
+    }
+}
+
+static void enqueue(struct folder *f, const char *file, uint64_t ms)
+{
+    f->overflowed |= folder_queue_add(&f->changed, file) == NULL;
+    scan_soon(f, ms);
+}
+
+static bool examine(void *arg, const char *file)
+{
+    struct folder *f = arg;
+    const struct database *db = folder_database_of(f, file);
+    char why[FOLDER_WHY_BYTES] = "";
+    unsigned busy = f->busy.count;
+
+    if (db != NULL && copy_is_leaving(db)) {
+        enqueue(f, file, SCAN_MS); /* Another file may be at its path. */
+    } else if (db == NULL && may_be_database(f, file)) {
+        (void)folder_consider(f, file, BY_SCAN, why);
+    } else if (folder_queue_find(&f->deferred, file) == NULL) {
+        folder_queue_remove(&f->skipped, folder_queue_find(&f->skipped, file));
+    }
+    if (f->busy.count > busy) {
+        /* A program that has not paused for long is not about to. */
+        enqueue(f, file, f->busy.said ? SCAN_MS : LOOK_AGAIN_MS);
+    }
+    return true;
+}
+
+/* At a limit, the databases that were hosted before must come first. */
+static bool examine_if_managed(void *arg, const char *file)
+{
+    char path[FOLDER_PATH_BYTES];
+
+    if (folder_names_classify(file) != FOLDER_FILE_DATABASE) {
+        return true;
+    }
+    folder_path_of(arg, file, path);
+    return !folder_walk_has_socket(path) || examine(arg, file);
+}
+
+static bool enqueue_if_new(void *arg, const char *file)
+{
+    enum folder_file kind = folder_names_classify(file);
+
+    if (kind != FOLDER_FILE_OWN && kind != FOLDER_FILE_SQLITE &&
+        folder_database_of(arg, file) == NULL) {
+        enqueue(arg, file, 0);
+    }
+    return true;
+}
+
+static void scan_all(struct folder *f, folder_visit *visit)
+{
+    const struct options *o = f->node->options;
+    int rv = folder_walk_top(o, visit, f);
+
+    if (rv != 0) {
+        log_warn("db_dir", "path=%s why=\"%s\"", o->db_dir, err_str(rv));
+    }
+}
+
+static void on_scan(uv_timer_t *timer)
+{
+    struct folder *f = timer->data;
+    unsigned count = folder_queue_count(&f->changed);
+    char file[PATH_MAX];
+
+    if (f->node->stopping) {
+        return;
+    }
+    f->busy.count = 0;
+    if (count > FILES_AT_ONCE) {
+        scan_soon(f, 1);
+    }
+    for (unsigned i = 0; i < count && i < FILES_AT_ONCE; i++) {
+        struct queued_name *next = folder_queue_rotate(&f->changed);
+        snprintf(file, sizeof file, "%s", next->name);
+        folder_queue_remove(&f->changed, next);
+        (void)examine(f, file);
+    }
+}
+
+static void on_events(uv_poll_t *poll, int status, int events)
+{
+    char bytes[8192]
+        __attribute__((aligned(__alignof__(struct inotify_event))));
+    struct folder *f = poll->data;
+    ssize_t len = read(f->events_fd, bytes, sizeof bytes);
+
+    (void)status;
+    (void)events;
+    for (ssize_t at = 0; at < len;) {
+        const struct inotify_event *e = (const void *)(bytes + at);
+        enum folder_file kind =
+            e->len == 0 ? FOLDER_FILE_OWN : folder_names_classify(e->name);
+        f->overflowed |= (e->mask & IN_Q_OVERFLOW) != 0;
+        /* The delay lets a program finish the file first. */
+        if (kind != FOLDER_FILE_OWN && kind != FOLDER_FILE_SQLITE &&
+            (e->mask & IN_ISDIR) == 0) {
+            enqueue(f, e->name, SCAN_MS);
+        }
+        at += (ssize_t)(sizeof *e + e->len);
+    }
+}
+
+/* The reason for which a file was skipped may no longer hold. */
+static void examine_skipped(struct folder *f)
+{
+    unsigned count = folder_queue_count(&f->skipped);
+
+    for (unsigned i = 0; i < count && i < 4 * FILES_AT_ONCE; i++) {
+        enqueue(f, folder_queue_rotate(&f->skipped)->name, 0);
+    }
+}
+
+static bool collect_file(void *arg, const char *file)
+{
+    struct folder *f = arg;
+
+    return !atomic_load(&f->walk.cancelled) &&
+           (!may_be_database(f, file) ||
+            buf_append(&f->walk.found, file, strlen(file) + 1) == 0);
+}
+
+static void run_walk(uv_work_t *work)
+{
+    struct folder *f = work->data;
+
+    folder_walk_below(f->node->options, collect_file, f);
+}
+
+static void walk_done(uv_work_t *work, int status)
+{
+    struct folder *f = work->data;
+    const char *files = (const char *)f->walk.found.data;
+    uint64_t now, pause_us;
+
+    (void)status;
+    if (!atomic_load(&f->walk.cancelled) && !f->node->stopping) {
+        for (size_t at = 0; at < f->walk.found.len;
+             at += strlen(files + at) + 1) {
+            (void)enqueue_if_new(f, files + at);
+        }
+        now = f->node->env.now_us(f->node);
+        pause_us = (now - f->walk.began_us) * WALK_PAUSE_FACTOR;
+        f->walk.next_us =
+            now + (pause_us > WALK_EVERY_US ? pause_us : WALK_EVERY_US);
+    }
+    buf_close(&f->walk.found);
+    f->walk.running = false;
+    if (atomic_load(&f->walk.cancelled)) {
+        release(f);
+    }
+}
+
+static void walk_if_due(struct folder *f)
+{
+    uint64_t now = f->node->env.now_us(f->node);
+
+    if (!f->walk.running && now >= f->walk.next_us) {
+        f->walk.began_us = now;
+        buf_init(&f->walk.found, WALK_BYTES_MAX);
+        f->walk.running = uv_queue_work(f->node->loop, &f->walk.work, run_walk,
+                                        walk_done) == 0;
+    }
+}
+
+/* ---- requests of programs and of the cluster ----------------------------- */
+
+static void on_request(void *arg, const char *file, char *refusal, size_t size)
+{
+    struct folder *f = arg;
+    char why[FOLDER_WHY_BYTES] = "";
+    int rv;
+
+    if (f->node->stopping) {
+        return;
+    }
+    rv = folder_consider(f, file, BY_PROGRAM, why);
+    if (rv == ERR_MISMATCH || rv == ERR_FULL) {
+        snprintf(refusal, size, "%s", why);
+    }
+}
+
+static int add_known(struct folder *f, const char *file, const char *name)
+{
+    char why[FOLDER_WHY_BYTES] = "";
+    int rv = 0;
+
+    if (catalog_find(f->node, name) == NULL &&
+        folder_name_refusal(f, file) == NULL) {
+        rv = folder_consider(f, file, BY_CLUSTER, why);
+    }
+    if (rv == ERR_FULL) {
+        (void)folder_queue_add(&f->deferred, file);
+    }
+    return rv;
+}
+
+void folder_host(struct node *n, const char *file)
+{
+    char name[DB_NAME_MAX + 1];
+
+    if (n->folder != NULL && folder_name_refusal(n->folder, file) == NULL) {
+        folder_names_encode(file, name);
+        add_known(n->folder, file, name);
+    }
+}
+
+void folder_enrolled(struct node *n, const char *name)
+{
+    char file[FOLDER_FILE_BYTES];
+
+    if (n->folder == NULL) {
+        return;
+    }
+    if (folder_names_decode(name, file)) {
+        (void)add_known(n->folder, file, name);
+    } else if (folder_names_is_hashed(name)) {
+        (void)folder_queue_add(&n->folder->hashed, name);
+        folder_peers_ask(n, name);
+    }
+}
+
+void folder_heard(struct node *n, uint64_t peer, const void *payload,
+                  size_t len)
+{
+    struct folder *f = n->folder;
+    char file[FOLDER_FILE_BYTES], name[DB_NAME_MAX + 1];
+
+    if (folder_peers_heard(n, peer, payload, len, file) && f != NULL &&
+        folder_name_refusal(f, file) == NULL) {
+        folder_names_encode(file, name);
+        if (catalog_group(n, name) != NULL) {
+            (void)add_known(f, file, name);
+        }
+    }
+}
+
+static void ask_for_missing_names(struct folder *f)
+{
+    unsigned count = folder_queue_count(&f->hashed);
+
+    for (unsigned i = 0; i < count && i < FILES_AT_ONCE; i++) {
+        struct queued_name *next = folder_queue_rotate(&f->hashed);
+        struct group_state *g = catalog_group(f->node, next->name);
+        if (g == NULL || machine_find(&g->machine, next->name)->local != NULL) {
+            folder_queue_remove(&f->hashed, next);
+        } else {
+            folder_peers_ask(f->node, next->name);
+        }
+    }
+}
+
+/* A database of the cluster that did not fit may have no file to examine. */
+static void add_deferred(struct folder *f)
+{
+    unsigned count = folder_queue_count(&f->deferred);
+
+    for (unsigned i = 0; i < count && i < 4 * FILES_AT_ONCE; i++) {
+        struct queued_name *next = folder_queue_rotate(&f->deferred);
+        char name[DB_NAME_MAX + 1];
+        folder_names_encode(next->name, name);
+        if (catalog_group(f->node, name) == NULL ||
+            add_known(f, next->name, name) != ERR_FULL) {
+            folder_queue_remove(&f->deferred, next);
+        }
+    }
+}
+
+static void on_tick(uv_timer_t *timer)
+{
+    struct folder *f = timer->data;
+    struct node *n = f->node;
+
+    if (n->stopping || n->groups == NULL) {
+        return;
+    }
+    ask_for_missing_names(f);
+    if (folder_is_there(n)) {
+        (void)folder_claim_directory(n->options); /* it may have been deleted */
+        folder_news_repair(&f->news);
+        if (f->overflowed || f->events_fd < 0) {
+            f->overflowed = false;
+            scan_all(f, enqueue_if_new);
+        }
+        add_deferred(f);
+        examine_skipped(f);
+        walk_if_due(f);
+    }
+}
+
+/* ---- start and stop ------------------------------------------------------ */
+
+void folder_warnings(const struct node *n,
+                     void (*each)(void *arg, const char *text), void *arg)
+{
+    if (n->folder != NULL) {
+        folder_skipped_list(&n->folder->skipped, n->options->db_dir, each, arg);
+    }
+}
+
+bool folder_is_there(const struct node *n)
+{
+    struct stat st;
+
+    return n->folder != NULL && stat(n->options->db_dir, &st) == 0 &&
+           st.st_dev == n->folder->device && st.st_ino == n->folder->inode;
+}
+
+static int watch_events(struct folder *f, char *why, size_t size)
+{
+    const char *dir = f->node->options->db_dir;
+    int rv;
+
+    f->events_fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
+    if (f->events_fd < 0) {
+        log_warn("db_dir",
+                 "path=%s why=\"inotify: %s. The node reads the directory once "
+                 "a second instead. Raise fs.inotify.max_user_instances\"",
+                 dir, err_str(-errno));
+        return 0;
+    }
+    if (inotify_add_watch(f->events_fd, dir, EVENTS) < 0) {
+        rv = -errno;
+        snprintf(why, size, "-db-dir %s: %s", dir, uv_strerror(rv));
+        return rv;
+    }
+    uv_poll_init(f->node->loop, &f->events, f->events_fd);
+    f->events.data = f;
+    uv_poll_start(&f->events, UV_READABLE, on_events);
+    return 0;
+}
+
+static struct folder *folder_new(struct node *n)
+{
+    struct folder *f = must_alloc(sizeof *f);
+    struct stat st;
+
+    f->node = n;
+    f->scan_timer.data = f->tick_timer.data = f->walk.work.data = f;
+    f->news = (struct folder_news){
+        .dir = n->options->db_dir, .request = on_request, .arg = f};
+    folder_queue_init(&f->changed);
+    folder_queue_init(&f->skipped);
+    folder_queue_init(&f->deferred);
+    folder_queue_init(&f->hashed);
+    uv_timer_init(n->loop, &f->scan_timer);
+    uv_timer_init(n->loop, &f->tick_timer);
+    if (stat(n->options->db_dir, &st) == 0) {
+        f->device = st.st_dev;
+        f->inode = st.st_ino;
+    }
+    return f;
+}
+
+int folder_watch(struct node *n, char *why, size_t size)
+{
+    folder_visit *const passes[] = {examine_if_managed, examine};
+    struct folder *f;
+    int rv;
+
+    if (n->options->db_dir[0] == '\0') {
+        return 0;
+    }
+    f = n->folder = folder_new(n);
+    rv = watch_events(f, why, size);
+    if (rv != 0) {
+        return rv;
+    }
+    for (size_t i = 0; i < sizeof passes / sizeof *passes; i++) {
+        scan_all(f, passes[i]);
+        if (n->options->db_subdirs) {
+            folder_walk_below(n->options, passes[i], f);
+        }
+    }
+    folder_news_open(&f->news, n->loop);
+    uv_timer_start(&f->tick_timer, on_tick, SCAN_MS, TICK_MS);
+    return 0;
+}
+
+static void on_closed(uv_handle_t *handle)
+{
+    release(handle->data);
+}
+
+/* `data` is set for the handles that were initialised. */
+static void close_handle(struct folder *f, uv_handle_t *handle)
+{
+    if (handle->data != NULL) {
+        handle->data = f;
+        f->closing++;
+        uv_close(handle, on_closed);
+    }
+}
+
+void folder_close(struct node *n)
+{
+    struct folder *f = n->folder;
+
+    if (f == NULL) {
+        return;
+    }
+    n->folder = NULL;
+    atomic_store(&f->walk.cancelled, true);
+    f->closing = f->walk.running;
+    close_handle(f, (uv_handle_t *)&f->events);
+    close_handle(f, (uv_handle_t *)&f->scan_timer);
+    close_handle(f, (uv_handle_t *)&f->tick_timer);
+    close_handle(f, (uv_handle_t *)&f->news.poll);
+    folder_news_close(&f->news);
+    folder_queue_close(&f->changed);
+    folder_queue_close(&f->skipped);
+    folder_queue_close(&f->deferred);
+    folder_queue_close(&f->hashed);
+}

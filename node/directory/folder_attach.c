@@ -1,0 +1,272 @@
+#include "node/directory/folder_attach.h"
+
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/err.h"
+#include "base/log.h"
+#include "base/new_file.h"
+#include "node/catalog/attach.h"
+#include "node/copy/changed.h"
+#include "node/core/catalog.h"
+#include "node/directory/folder.h"
+#include "node/directory/folder_walk.h"
+#include "vfs/file/image/image.h"
+#include "vfs/shared/db_header.h"
+#include "vfs/shared/rights.h"
+
+#define LOOK_US 1000u /* how long the loop waits for a locked file */
+#define SAY_US 10000000u
+#define PAUSED_US 1000000u /* not seen busy for so long */
+
+void folder_path_of(const struct folder *f, const char *file,
+                    char path[FOLDER_PATH_BYTES])
+{
+    snprintf(path, FOLDER_PATH_BYTES, "%s/%s", f->node->options->db_dir, file);
+}
+
+/* ---- files that programs keep locked ------------------------------------- */
+
+bool folder_waits(struct node *n, char *why, size_t size)
+{
+    const struct folder *f = n->folder;
+
+    if (f == NULL || f->busy.last_us - f->busy.since_us < SAY_US ||
+        n->env.now_us(n) - f->busy.last_us > PAUSED_US) {
+        return false;
+    }
+    snprintf(why, size,
+             "database %s is not replicated yet, because programs have kept a "
+             "transaction open for %u s. It needs a pause between transactions",
+             f->busy.name, SAY_US / 1000000u);
+    return true;
+}
+
+/* One file at a time is named, and once. */
+static void note_busy(struct folder *f, const char *name)
+{
+    uint64_t now = f->node->env.now_us(f->node);
+    char why[TEXT_MAX];
+
+    f->busy.count++;
+    if (now - f->busy.last_us > PAUSED_US) {
+        snprintf(f->busy.name, sizeof f->busy.name, "%s", name);
+        f->busy.since_us = now;
+        f->busy.said = false;
+    }
+    if (strcmp(f->busy.name, name) != 0) {
+        return;
+    }
+    f->busy.last_us = now;
+    if (!f->busy.said && folder_waits(f->node, why, sizeof why)) {
+        f->busy.said = true;
+        log_warn("not_attached", "db=%s why=\"%s\"", name, why);
+    }
+}
+
+/* ---- one file ------------------------------------------------------------ */
+
+const char *folder_name_refusal(const struct folder *f, const char *file)
+{
+    static const char *const reasons[] = {
+        [FOLDER_FILE_OWN] = "Marmot reserves this name. Rename the file",
+        [FOLDER_FILE_SQLITE] =
+            "SQLite reserves names that end in -wal, -shm or -journal. Rename "
+            "the file",
+        [FOLDER_FILE_SAVED] =
+            "it is a saved copy of a replaced or dropped database. Move or "
+            "delete it when you no longer need it",
+        [FOLDER_FILE_TOO_LONG] =
+            "its name is longer than 220 bytes, or its relative path is longer "
+            "than 1023. Rename the file",
+        [FOLDER_FILE_INVALID] =
+            "its name contains a control character. Rename the file"};
+    const char *why = reasons[folder_names_classify(file)];
+
+    if (why == NULL && strchr(file, '/') != NULL &&
+        !f->node->options->db_subdirs) {
+        return "it is in a subdirectory. Start the nodes with -db-subdirs, or "
+               "move the file";
+    }
+    return why;
+}
+
+static const char *content_refusal(enum folder_content content)
+{
+    switch (content) {
+    case FOLDER_CONTENT_ENCRYPTED:
+        return "it appears to be encrypted. " DB_HEADER_ENCRYPTED_ADVICE;
+    case FOLDER_CONTENT_PADDED:
+        return "it has extra bytes after its last page. Run VACUUM on it "
+               "without the library";
+    case FOLDER_CONTENT_OTHER:
+        return "it is not an SQLite database";
+    default:
+        return NULL;
+    }
+}
+
+/* A scan must not attach what rsync and similar tools are about to rename. */
+static bool is_hidden(const char *file)
+{
+    return file[0] == '.' || strstr(file, "/.") != NULL;
+}
+
+/* Returns why the file cannot be attached now, or NULL. */
+static const char *state_refusal(struct folder *f, const char *file,
+                                 const char *name, enum folder_source source)
+{
+    struct node *n = f->node;
+    char path[FOLDER_PATH_BYTES];
+
+    if (catalog_find(n, name) != NULL) {
+        return "another file on this node has its database name. Rename the "
+               "file, or detach the other database";
+    }
+    folder_path_of(f, file, path);
+    if (source == BY_CLUSTER || folder_walk_has_socket(path)) {
+        return NULL;
+    }
+    if (folder_walk_content(path) == FOLDER_CONTENT_UNREADABLE) {
+        return "the node cannot read it. If it is a database, give the node's "
+               "user access (chmod g+rw), and check the node's limit of open "
+               "files";
+    }
+    if (source == BY_SCAN && is_hidden(file)) {
+        return "it is a hidden file. It is replicated once a program opens it "
+               "for writing through the library";
+    }
+    return NULL;
+}
+
+/* Released nodes do not host escaped names. Attaching such a file before a
+ * majority is upgraded would make this node unhealthy and stall the upgrade. */
+static bool must_wait_for_peers(struct folder *f, const char *file,
+                                const char *name, const char *path)
+{
+    return strcmp(file, name) != 0 && !folder_peers_support(f->node) &&
+           !folder_walk_has_socket(path) &&
+           catalog_group(f->node, name) == NULL;
+}
+
+/* New directories get the owner and permissions of the directory of -db-dir. */
+static void make_parents(const struct folder *f, char *path)
+{
+    const char *dir = f->node->options->db_dir;
+    struct stat like;
+    int fd;
+
+    if (stat(dir, &like) != 0) {
+        return;
+    }
+    for (char *slash = strchr(path + strlen(dir) + 1, '/'); slash != NULL;
+         slash = strchr(slash + 1, '/')) {
+        *slash = '\0';
+        fd = mkdir(path, 0700) == 0
+                 ? open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
+                 : -1;
+        if (fd >= 0) {
+            (void)rights_give(fd, &like, like.st_mode & 0777);
+            (void)fchmod(fd, like.st_mode & 07777);
+            close(fd);
+            (void)folder_sync_of(path);
+        }
+        *slash = '/';
+    }
+}
+
+/* Returns what folder_consider does. */
+static int attach(struct folder *f, const char *file, enum folder_source source,
+                  char why[FOLDER_WHY_BYTES])
+{
+    char path[FOLDER_PATH_BYTES], name[DB_NAME_MAX + 1];
+    const char *refusal = folder_name_refusal(f, file);
+    enum folder_content content;
+    struct database *db;
+
+    folder_path_of(f, file, path);
+    content = folder_walk_content(path);
+    refusal = refusal != NULL ? refusal : content_refusal(content);
+    if (refusal == NULL) {
+        folder_names_encode(file, name);
+        refusal = state_refusal(f, file, name, source);
+    }
+    if (refusal != NULL) {
+        snprintf(why, FOLDER_WHY_BYTES, "%s", refusal);
+        return ERR_MISMATCH;
+    }
+    if (descriptors_refuse(f->node, name,
+                           folder_walk_has_socket(path) ||
+                               catalog_group(f->node, name) != NULL,
+                           why, FOLDER_WHY_BYTES)) {
+        return ERR_FULL;
+    }
+    if (must_wait_for_peers(f, file, name, path)) {
+        snprintf(why, FOLDER_WHY_BYTES,
+                 "a majority of the voters must be running a release that "
+                 "supports this file name. Start or upgrade the other nodes");
+        return ERR_BUSY;
+    }
+    if (source != BY_CLUSTER && content == FOLDER_CONTENT_SQLITE) {
+        if (!file_is_whole(path)) {
+            return ERR_BUSY; /* it is still being copied */
+        }
+        if (file_switch_to_wal(path, LOOK_US / (f->busy.count + 1)) ==
+            ERR_BUSY) {
+            note_busy(f, name);
+            return ERR_BUSY;
+        }
+    }
+    make_parents(f, path);
+    if (attach_file(f->node, name, path, &db, why, FOLDER_WHY_BYTES) != 0) {
+        return ERR_MISMATCH;
+    }
+    db->optional = true;
+    log_info("attached", "db=%s path=%s", db->name, path);
+    return 0;
+}
+
+struct database *folder_database_of(const struct folder *f, const char *file)
+{
+    char name[DB_NAME_MAX + 1], path[FOLDER_PATH_BYTES], real[PATH_MAX];
+    struct database *db;
+
+    folder_path_of(f, file, path);
+    db = catalog_find_path(f->node, path);
+    if (db != NULL || folder_names_classify(file) != FOLDER_FILE_DATABASE) {
+        return db;
+    }
+    folder_names_encode(file, name);
+    db = catalog_find(f->node, name);
+    return db != NULL && attach_path(path, real) == 0 &&
+                   strcmp(real, db->path) == 0
+               ? db
+               : NULL;
+}
+
+/* The file may be hosted under another name, after a rename or through a link.
+ */
+static bool is_hosted(const struct folder *f, const char *file)
+{
+    char path[FOLDER_PATH_BYTES];
+
+    folder_path_of(f, file, path);
+    return catalog_find_path(f->node, path) != NULL ||
+           attach_keeps_file(f->node, path);
+}
+
+int folder_consider(struct folder *f, const char *file,
+                    enum folder_source source, char why[FOLDER_WHY_BYTES])
+{
+    int rv = is_hosted(f, file) ? 0 : attach(f, file, source, why);
+
+    if (rv != 0 && why[0] != '\0') {
+        folder_skipped_add(&f->skipped, f->node->options->db_dir, file, why);
+    } else {
+        folder_queue_remove(&f->skipped, folder_queue_find(&f->skipped, file));
+    }
+    return rv;
+}

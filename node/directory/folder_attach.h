@@ -1,0 +1,60 @@
+/* Decides whether one file in -db-dir becomes a database. For folder.c only.
+ * File names are relative to the directory. */
+#ifndef NODE_DIRECTORY_FOLDER_ATTACH_H
+#define NODE_DIRECTORY_FOLDER_ATTACH_H
+
+#include <stdatomic.h>
+
+#include "node/directory/folder_news.h"
+#include "node/directory/folder_peers.h"
+#include "node/directory/folder_skipped.h"
+
+#define FOLDER_PATH_BYTES (2 * (size_t)PATH_MAX)
+#define FOLDER_WHY_BYTES 512
+
+enum folder_source { BY_SCAN, BY_PROGRAM, BY_CLUSTER };
+
+struct folder {
+    struct node *node;
+    uint64_t device, inode; /* of the directory at the start */
+    int events_fd;          /* inotify */
+    uv_poll_t events;
+    uv_timer_t scan_timer, tick_timer;
+    struct folder_news news;
+    unsigned closing;             /* handles and walks that have yet to end */
+    struct folder_queue changed;  /* files to examine soon */
+    bool overflowed;              /* Some changes are not in that queue. */
+    struct folder_queue skipped;  /* files that are not replicated */
+    struct folder_queue deferred; /* files of the cluster that did not fit */
+    struct folder_queue hashed;   /* database names that lack their file name */
+    struct {
+        char name[DB_NAME_MAX + 1];
+        uint64_t since_us, last_us; /* when it was found locked */
+        bool said;
+        unsigned count; /* of locked files in this scan */
+    } busy;
+    struct {
+        uv_work_t work;
+        struct buf found; /* file names; the worker owns it while it runs */
+        bool running;
+        atomic_bool cancelled;
+        uint64_t began_us, next_us;
+    } walk;
+};
+
+void folder_path_of(const struct folder *f, const char *file,
+                    char path[FOLDER_PATH_BYTES]);
+
+/* Returns why a file of this name cannot be replicated, or NULL. */
+const char *folder_name_refusal(const struct folder *f, const char *file);
+
+/* Returns the database at this path, or NULL. */
+struct database *folder_database_of(const struct folder *f, const char *file);
+
+/* Attaches the file, or records why not. `why` must be empty. Returns 0,
+ * ERR_BUSY if a later scan tries again, ERR_FULL at a limit of the node, or
+ * ERR_MISMATCH if the file is refused. */
+int folder_consider(struct folder *f, const char *file,
+                    enum folder_source source, char why[FOLDER_WHY_BYTES]);
+
+#endif

@@ -1,0 +1,107 @@
+#include "node/directory/folder_claim.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/err.h"
+#include "base/log.h"
+#include "base/new_file.h"
+#include "node/copy/socket_path.h"
+#include "node/directory/folder_walk.h"
+#include "vfs/shared/managed.h"
+#include "vfs/shared/path.h"
+
+#define NAME_BYTES (PATH_MAX + 64)
+
+/* Other users can write to the directory, so this follows no link in it. */
+static int write_claim(const char *path, const char *text)
+{
+    char draft[NAME_BYTES + 16];
+    ssize_t len = (ssize_t)strlen(text);
+    int fd, rv = 0;
+
+    snprintf(draft, sizeof draft, "%s.new", path);
+    (void)unlink(draft);
+    fd = open(draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
+    if (fd < 0) {
+        return -errno;
+    }
+    errno = ENOSPC; /* for a short write */
+    if (write(fd, text, (size_t)len) != len || fsync(fd) != 0 ||
+        rename(draft, path) != 0) {
+        rv = -errno;
+        (void)unlink(draft);
+    }
+    close(fd);
+    return rv == 0 ? folder_sync_of(path) : rv;
+}
+
+int folder_claim_directory(const struct options *o)
+{
+    char path[NAME_BYTES];
+    struct stat st;
+
+    snprintf(path, sizeof path, "%s/" CLAIM_FILE, o->db_dir);
+    if (lstat(path, &st) == 0 && S_ISREG(st.st_mode) &&
+        (st.st_size > 0) == o->db_subdirs) {
+        return 0;
+    }
+    return write_claim(path, o->db_subdirs ? "subdirectories\n" : "");
+}
+
+/* A socket that nobody listens on is the state of a stopped node. A file that
+ * is no database is left alone: the flag is probably a mistake. */
+static int claim_file(const char *given)
+{
+    char *database = path_resolve(given), socket_path[NAME_BYTES];
+    int fd = 0;
+
+    if (database == NULL) {
+        return -ENOMEM;
+    }
+    if (folder_walk_has_socket(database)) {
+        free(database);
+        return 0;
+    }
+    snprintf(socket_path, sizeof socket_path, "%s-marmot", database);
+    fd = folder_walk_content(database) == FOLDER_CONTENT_OTHER
+             ? ERR_MISMATCH
+             : socket_listen(socket_path, SOCK_STREAM, database);
+    free(database);
+    if (fd < 0) {
+        return fd;
+    }
+    close(fd);
+    return folder_sync_of(socket_path);
+}
+
+static bool check(const char *path, int rv)
+{
+    if (rv != 0) {
+        log_warn("not_claimed",
+                 "path=%s why=\"%s: programs can write there without "
+                 "replication. Check the path and its permissions\"",
+                 path,
+                 rv == ERR_MISMATCH ? "not an SQLite database" : err_str(rv));
+    }
+    return rv == 0;
+}
+
+bool folder_claim_all(const struct options *o)
+{
+    bool ok = true;
+
+    if (o->db_dir[0] != '\0') {
+        ok = check(o->db_dir, folder_claim_directory(o));
+    }
+    for (unsigned i = 0; i < o->n_dbs; i++) {
+        ok = check(o->dbs[i].path, claim_file(o->dbs[i].path)) && ok;
+    }
+    return ok;
+}

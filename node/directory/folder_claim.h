@@ -1,0 +1,16 @@
+/* Claims the paths that the flags name. The library refuses writes to a claimed
+ * path until a node replicates it (vfs/shared/managed.h). Claims outlive the
+ * node. */
+#ifndef NODE_DIRECTORY_FOLDER_CLAIM_H
+#define NODE_DIRECTORY_FOLDER_CLAIM_H
+
+#include "node/options/options.h"
+
+/* Claims every -db-path and the -db-dir. Logs each failure, and returns false
+ * if there was one. */
+bool folder_claim_all(const struct options *o);
+
+/* Creates or corrects the claim file of -db-dir. Returns 0 or -errno. */
+int folder_claim_directory(const struct options *o);
+
+#endif

@@ -1,0 +1,149 @@
+/* A datagram on DIR/.marmot holds the relative path of a file and the write end
+ * of a pipe. The node writes the reason to the pipe if it refuses the file, and
+ * then closes the pipe (vfs/client/guest_folder.c). */
+#include "node/directory/folder_news.h"
+
+#include <fcntl.h>
+#include <limits.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/err.h"
+#include "base/file_system.h"
+#include "base/log.h"
+#include "node/copy/socket_path.h"
+#include "vfs/shared/slot_word.h"
+
+#define AT_ONCE 64
+
+/* The descriptor comes from a program, and must not block the loop. */
+static void answer(int fd, const char *why)
+{
+    struct stat st;
+
+    if (why[0] != '\0' && fstat(fd, &st) == 0 && S_ISFIFO(st.st_mode) &&
+        fcntl(fd, F_SETFL, O_NONBLOCK) == 0) {
+        (void)!write(fd, why, strlen(why));
+    }
+    close(fd);
+}
+
+static void answer_all(struct msghdr *m, const char *why)
+{
+    for (struct cmsghdr *c = CMSG_FIRSTHDR(m); c != NULL;
+         c = CMSG_NXTHDR(m, c)) {
+        size_t count = (c->cmsg_len - CMSG_LEN(0)) / sizeof(int);
+        for (size_t i = 0; c->cmsg_type == SCM_RIGHTS && i < count; i++) {
+            int fd;
+            memcpy(&fd, CMSG_DATA(c) + i * sizeof fd, sizeof fd);
+            answer(fd, why);
+        }
+    }
+}
+
+/* False: there is nothing more to read. */
+static bool take_one(const struct folder_news *news)
+{
+    char name[PATH_MAX], why[512] = "";
+    union {
+        struct cmsghdr head;
+        char bytes[CMSG_SPACE(8 * sizeof(int))];
+    } control;
+    struct iovec iov = {name, sizeof name - 1};
+    struct msghdr m = {.msg_iov = &iov,
+                       .msg_iovlen = 1,
+                       .msg_control = control.bytes,
+                       .msg_controllen = sizeof control.bytes};
+    ssize_t len = recvmsg(news->fd, &m, MSG_DONTWAIT | MSG_CMSG_CLOEXEC);
+
+    if (len < 0) {
+        return false;
+    }
+    name[len] = '\0';
+    if (strlen(name) == (size_t)len) {
+        news->request(news->arg, name, why, sizeof why);
+    }
+    answer_all(&m, why);
+    return true;
+}
+
+static void on_news(uv_poll_t *poll, int status, int events)
+{
+    const struct folder_news *news = poll->data;
+    int left = AT_ONCE;
+
+    (void)status;
+    (void)events;
+    while (left > 0 && take_one(news)) {
+        left--;
+    }
+}
+
+static void socket_name(const struct folder_news *news, char out[PATH_MAX])
+{
+    snprintf(out, PATH_MAX, "%.*s/" FOLDER_SOCKET, PATH_MAX - 16, news->dir);
+}
+
+void folder_news_open(struct folder_news *news, uv_loop_t *loop)
+{
+    char path[PATH_MAX];
+
+    socket_name(news, path);
+    news->fd = socket_listen(path, SOCK_DGRAM, "");
+    if (news->fd < 0) {
+        char why[512];
+        snprintf(why, sizeof why,
+                 "%s: programs cannot create databases in this directory",
+                 err_str(news->fd));
+        file_system_blame(path, why, sizeof why);
+        log_warn("db_dir", "path=%s why=\"%s\"", path, why);
+        return;
+    }
+    news->identity = socket_identity(path);
+    uv_poll_init(loop, &news->poll, news->fd);
+    news->poll.data = news;
+    uv_poll_start(&news->poll, UV_READABLE, on_news);
+}
+
+/* The new socket takes over the descriptor number, so the handle stays. */
+void folder_news_repair(struct folder_news *news)
+{
+    char path[PATH_MAX];
+    int fd;
+
+    socket_name(news, path);
+    if (news->fd <= 0 || socket_identity(path) == news->identity) {
+        return;
+    }
+    socket_remove(path);
+    fd = socket_listen(path, SOCK_DGRAM, "");
+    if (fd < 0) {
+        return; /* the next call tries again */
+    }
+    log_warn("socket_gone",
+             "path=%s why=\"the socket was moved or deleted, and has been "
+             "recreated\"",
+             path);
+    uv_poll_stop(&news->poll);
+    (void)dup3(fd, news->fd, O_CLOEXEC);
+    close(fd);
+    news->identity = socket_identity(path);
+    uv_poll_start(&news->poll, UV_READABLE, on_news);
+}
+
+void folder_news_close(struct folder_news *news)
+{
+    char path[PATH_MAX];
+
+    if (news->fd <= 0) {
+        return;
+    }
+    socket_name(news, path);
+    socket_remove(path);
+    close(news->fd);
+    news->fd = -1;
+}

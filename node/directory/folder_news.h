@@ -1,0 +1,29 @@
+/* The socket on which programs ask for a file in -db-dir to be replicated. */
+#ifndef NODE_DIRECTORY_FOLDER_NEWS_H
+#define NODE_DIRECTORY_FOLDER_NEWS_H
+
+#include <stddef.h>
+#include <uv.h>
+
+/* Writes to `why` only if the file is refused. */
+typedef void folder_request(void *arg, const char *file, char *why,
+                            size_t size);
+
+struct folder_news {
+    uv_poll_t poll;
+    int fd;            /* 0 or less: not open */
+    uint64_t identity; /* The result of socket_identity() after binding. */
+    const char *dir;
+    folder_request *request;
+    void *arg;
+};
+
+/* Set `dir`, `request` and `arg` first. Logs a failure; the node then finds
+ * databases by scanning only. */
+void folder_news_open(struct folder_news *news, uv_loop_t *loop);
+/* Recreates the socket if it was moved or deleted. Call this periodically. */
+void folder_news_repair(struct folder_news *news);
+/* The caller closes `poll` first, if its `data` is set. */
+void folder_news_close(struct folder_news *news);
+
+#endif

@@ -1,0 +1,80 @@
+#include "node/directory/folder_peers.h"
+
+#include <string.h>
+
+#include "node/core/catalog.h"
+#include "node/core/features.h"
+#include "node/core/members.h"
+#include "node/core/send.h"
+#include "wire/features.h"
+
+enum { QUESTION = '?', ANSWER = '=' };
+
+static void send_text(struct node *n, uint64_t to, char kind, const char *text)
+{
+    struct buf out;
+
+    buf_init(&out, FOLDER_FILE_BYTES + 1);
+    if (buf_append(&out, &kind, 1) == 0 &&
+        buf_append(&out, text, strlen(text)) == 0) {
+        send_to_node(n, to, MESSAGE_FILE_NAME, 0, &out);
+    }
+    buf_close(&out);
+}
+
+void folder_peers_ask(struct node *n, const char *name)
+{
+    for (unsigned i = 0; i < n->n_members; i++) {
+        uint64_t id = n->members[i].id;
+        if (id != n->env.node_id && member_reached(n, id)) {
+            send_text(n, id, QUESTION, name);
+        }
+    }
+}
+
+bool folder_peers_support(const struct node *n)
+{
+    unsigned voters = 0, supporting = 0;
+
+    for (unsigned i = 0; i < n->n_members; i++) {
+        const struct groups_member *m = &n->members[i];
+        if (!m->replica) {
+            voters++;
+            supporting += m->id == n->env.node_id ||
+                          features_of_member(n, m->id, FEATURE_FILE_NAMES);
+        }
+    }
+    return supporting > voters / 2;
+}
+
+/* Returns the end of the database's path that encodes to `name`, or "". */
+static const char *file_of(const struct node *n, const char *name)
+{
+    const struct database *db = catalog_find(n, name);
+    char encoded[DB_NAME_MAX + 1];
+
+    for (const char *slash = db == NULL ? NULL : strchr(db->path, '/');
+         slash != NULL; slash = strchr(slash + 1, '/')) {
+        if (folder_names_classify(slash + 1) == FOLDER_FILE_DATABASE) {
+            folder_names_encode(slash + 1, encoded);
+            if (strcmp(encoded, name) == 0) {
+                return slash + 1;
+            }
+        }
+    }
+    return "";
+}
+
+bool folder_peers_heard(struct node *n, uint64_t peer, const char *message,
+                        size_t len, char file[FOLDER_FILE_BYTES])
+{
+    if (len == 0 || len > FOLDER_FILE_BYTES) {
+        return false;
+    }
+    memcpy(file, message + 1, len - 1);
+    file[len - 1] = '\0';
+    if (message[0] == QUESTION) {
+        send_text(n, peer, ANSWER, file_of(n, file));
+    }
+    return message[0] == ANSWER && file[0] != '\0';
+}

@@ -1,0 +1,22 @@
+/* What nodes ask each other about file names (MESSAGE_FILE_NAME).
+ *
+ * A hashed database name does not contain its file name, so a node asks its
+ * peers for the file name. */
+#ifndef NODE_DIRECTORY_FOLDER_PEERS_H
+#define NODE_DIRECTORY_FOLDER_PEERS_H
+
+#include "node/directory/folder_names.h"
+#include "node/node.h"
+
+/* Asks all peers for the file name of `name`. */
+void folder_peers_ask(struct node *n, const char *name);
+
+/* Returns true if a majority of the voters can host escaped names. */
+bool folder_peers_support(const struct node *n);
+
+/* Handles a message. Returns true if it has written a file name to `file`. The
+ * caller must check that name. */
+bool folder_peers_heard(struct node *n, uint64_t peer, const char *message,
+                        size_t len, char file[FOLDER_FILE_BYTES]);
+
+#endif

@@ -1,0 +1,166 @@
+#include "node/directory/folder_walk.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "base/err.h"
+#include "base/probe.h"
+#include "node/copy/changed.h"
+#include "vfs/file/locked_files.h"
+#include "vfs/shared/db_header.h"
+#include "vfs/shared/managed.h"
+#include "vfs/shared/marker.h"
+
+#define SAMPLE_BYTES 512 /* the smallest page */
+/* 512 random bytes have about 221 different values. */
+#define RANDOM_VALUES_MIN 185
+#define DEPTH_MAX 32
+
+static bool looks_random(const uint8_t *bytes)
+{
+    unsigned count[256] = {0}, values = 0;
+
+    for (size_t i = 0; i < SAMPLE_BYTES; i++) {
+        values += count[bytes[i]]++ == 0;
+    }
+    return values >= RANDOM_VALUES_MIN;
+}
+
+enum folder_content folder_walk_content(const char *path)
+{
+    uint8_t head[SAMPLE_BYTES];
+    struct stat st;
+    int got = probe_stat(path, &st);
+
+    if (got != 0 && got != ERR_NOT_FOUND && got != -ELOOP) {
+        return FOLDER_CONTENT_UNREADABLE;
+    }
+    if (got != 0 || (S_ISREG(st.st_mode) && st.st_size == 0)) {
+        return FOLDER_CONTENT_NONE;
+    }
+    if (!S_ISREG(st.st_mode) || st.st_size < SAMPLE_BYTES) {
+        return FOLDER_CONTENT_OTHER;
+    }
+    if (st.st_size % SAMPLE_BYTES != 0) {
+        return file_is_whole(path) ? FOLDER_CONTENT_PADDED
+                                   : FOLDER_CONTENT_OTHER;
+    }
+    got = unlocked_file_read(path, head, sizeof head);
+    if (got != SAMPLE_BYTES) { /* ERR_BUSY: this node has it open */
+        return got == ERR_BUSY ? FOLDER_CONTENT_SQLITE
+                               : FOLDER_CONTENT_UNREADABLE;
+    }
+    if (db_header_is_plain(head)) {
+        return FOLDER_CONTENT_SQLITE;
+    }
+    return looks_random(head) ? FOLDER_CONTENT_ENCRYPTED : FOLDER_CONTENT_OTHER;
+}
+
+bool folder_walk_has_socket(const char *path)
+{
+    char name[2 * PATH_MAX + 16];
+    struct stat st;
+
+    snprintf(name, sizeof name, "%s-marmot", path);
+    return lstat(name, &st) == 0 && marker_is_valid(name, &st);
+}
+
+static bool is_directory(DIR *dir, const struct dirent *e)
+{
+    struct stat st;
+
+    return e->d_type == DT_DIR ||
+           (e->d_type == DT_UNKNOWN &&
+            fstatat(dirfd(dir), e->d_name, &st, AT_SYMLINK_NOFOLLOW) == 0 &&
+            S_ISDIR(st.st_mode));
+}
+
+int folder_walk_top(const struct options *o, folder_visit *visit, void *arg)
+{
+    DIR *dir = opendir(o->db_dir);
+    const struct dirent *e;
+    int rv = 0;
+
+    if (dir == NULL) {
+        return -errno;
+    }
+    while ((e = probe_next_entry(dir, &rv)) != NULL &&
+           (is_directory(dir, e) || visit(arg, e->d_name))) {
+    }
+    closedir(dir);
+    return rv;
+}
+
+struct walk {
+    const struct options *options;
+    folder_visit *visit;
+    void *arg;
+    char path[PATH_MAX]; /* of the entry that is being visited */
+    size_t root_len;     /* of the directory in `path`, with its slash */
+    bool ended;
+    int error;
+};
+
+static bool is_same(const struct stat *st, const char *path)
+{
+    struct stat other;
+
+    return stat(path, &other) == 0 && other.st_dev == st->st_dev &&
+           other.st_ino == st->st_ino;
+}
+
+static bool is_skipped(const struct walk *w, DIR *dir)
+{
+    struct stat st;
+
+    return fstatat(dirfd(dir), CLAIM_FILE, &st, AT_SYMLINK_NOFOLLOW) == 0 ||
+           errno != ENOENT || fstat(dirfd(dir), &st) != 0 ||
+           is_same(&st, w->options->raft_path) ||
+           is_same(&st, w->options->changes);
+}
+
+/* NOLINTNEXTLINE(misc-no-recursion): DEPTH_MAX bounds it */
+static void descend(struct walk *w, unsigned depth)
+{
+    size_t len = strlen(w->path), space = sizeof w->path - len;
+    DIR *dir = opendir(w->path);
+    const struct dirent *e;
+    bool skipped;
+
+    if (dir == NULL) {
+        if (probe_error(errno) != ERR_NOT_FOUND && errno != EACCES) {
+            w->error = -errno;
+        }
+        return;
+    }
+    skipped = depth > 0 && is_skipped(w, dir);
+    while (!skipped && !w->ended &&
+           (e = probe_next_entry(dir, &w->error)) != NULL) {
+        if (strcmp(e->d_name, ".") == 0 || strcmp(e->d_name, "..") == 0 ||
+            (size_t)snprintf(w->path + len, space, "/%s", e->d_name) >= space) {
+            continue;
+        }
+        if (!is_directory(dir, e)) {
+            w->ended = depth > 0 && !w->visit(w->arg, w->path + w->root_len);
+        } else if (depth < DEPTH_MAX) {
+            descend(w, depth + 1);
+        }
+    }
+    closedir(dir);
+}
+
+int folder_walk_below(const struct options *o, folder_visit *visit, void *arg)
+{
+    struct walk w = {.options = o,
+                     .visit = visit,
+                     .arg = arg,
+                     .root_len = strlen(o->db_dir) + 1};
+
+    memcpy(w.path, o->db_dir, sizeof w.path);
+    descend(&w, 0);
+    return w.error;
+}

@@ -1,0 +1,473 @@
+/* SQLite's locks as the kernel sees them (os_unix.c): on the database file
+ * bytes from 0x40000000 on, on the -shm the slots of guest_lock.c from byte 120
+ * on. Connections of one process share them: the kernel hears of the first that
+ * asks for a lock and of the last that gives it back. So what a connection has
+ * read is not known here; SQLite compares it with the wal-index itself, as soon
+ * as it has the write lock.
+ *
+ * The rest is the VFS's: a guest_db whose "base VFS" are system calls on the
+ * program's descriptors.
+ *
+ * SQLite holds a mutex of all connections to a database while it asks for a
+ * lock on the -shm, which limits how long a request may wait
+ * (syscall_db_wait.h). */
+#include "shim/syscall/syscall_db.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "shim/syscall/syscall_db_file.h"
+#include "shim/syscall/syscall_db_main.h"
+#include "shim/syscall/syscall_db_state.h"
+#include "shim/syscall/syscall_db_wait.h"
+#include "vfs/capture/guest_resum.h"
+#include "vfs/client/guest_db.h"
+#include "vfs/client/guest_folder.h"
+#include "vfs/client/guest_fork.h"
+#include "vfs/client/guest_inherit.h"
+#include "vfs/client/guest_lock.h"
+#include "vfs/client/guest_log.h"
+#include "vfs/client/guest_settings.h"
+#include "vfs/client/guest_wal.h"
+#include "vfs/shared/managed.h"
+
+/* On the -shm. */
+enum { SHM_WRITE = SYSCALL_SHM_LOCKS, SHM_READ0 = SHM_WRITE + 3, SHM_READ1 };
+enum { READ1 = 4, RESET_SLOTS = 4 };
+
+/* In the wal-index header: it has been made. */
+#define IS_INIT_AT 12
+#define HEADER_LOOKS 1000
+
+/* ---- life ---------------------------------------------------------------- */
+
+static struct guest_db *new_db(struct syscall_db *d, const char *path)
+{
+    char *own = strdup(path);
+    char *marker = own == NULL ? NULL : guest_path_marker(own);
+    struct guest_db *db =
+        marker == NULL ? NULL : guest_db_new(own, marker, &d->main.base);
+
+    if (db == NULL) {
+        free(marker);
+        free(own);
+        return NULL;
+    }
+    db->wal = &d->wal.base;
+    db->read_locks = 1; /* who asks for the write lock has read */
+    db->maybe_empty = true;
+    db->compiled_in = true;
+    db->busy = (struct guest_busy){syscall_db_busy, d};
+    db->client.mutex = &d->mutex;
+    db->capture.order = CAPTURE_ORDER_TOLD;
+    return db;
+}
+
+struct syscall_db *syscall_db_new(const char *path, const struct stat *file)
+{
+    struct syscall_db *d = calloc(1, sizeof *d);
+
+    if (d == NULL) {
+        return NULL;
+    }
+    pthread_mutex_init(&d->mutex, NULL);
+    d->shm.fd = -1;
+    syscall_db_wait_init(d);
+    syscall_file_init(&d->main, &d->shm);
+    syscall_file_init(&d->wal, &d->shm);
+    d->db = new_db(d, path);
+    if (d->db == NULL) {
+        free(d);
+        return NULL;
+    }
+    d->db->dev = file->st_dev;
+    d->db->inode = file->st_ino;
+    syscall_db_managed(d, true);
+    return d;
+}
+
+static void unmap_index(struct syscall_db *d)
+{
+    if (d->shm.index != NULL) {
+        munmap(d->shm.index, INDEX_REGION_BYTES);
+    }
+    d->shm.index = NULL;
+    d->db->index = NULL;
+    d->db->client.sidecars = (struct guest_sidecars){0};
+}
+
+void syscall_db_free(struct syscall_db *d)
+{
+    unmap_index(d);
+    guest_db_free(d->db);
+    pthread_mutex_destroy(&d->mutex);
+    free(d);
+}
+
+bool syscall_db_is(const struct syscall_db *d, const char *path,
+                   const struct stat *file)
+{
+    return strcmp(d->db->path, path) == 0 &&
+           (file == NULL || (d->db->dev == (uint64_t)file->st_dev &&
+                             d->db->inode == (uint64_t)file->st_ino));
+}
+
+bool syscall_db_managed(struct syscall_db *d, bool look)
+{
+    if (look && !atomic_load_explicit(&d->managed, memory_order_relaxed) &&
+        guest_path_managed(d->db->marker)) {
+        d->db->managed = true;
+        atomic_store(&d->managed, true);
+    }
+    return atomic_load_explicit(&d->managed, memory_order_relaxed);
+}
+
+void syscall_db_connection(struct syscall_db *d, int change)
+{
+    atomic_fetch_add(&d->connections, change);
+}
+
+/* A child goes on with what it inherited, if that was not in the middle of
+ * something: with a session of its own, and with the locks that SQLite believes
+ * to have. What another thread of the parent had in hand is left as it was. */
+static bool adopt(struct syscall_db *d)
+{
+    struct guest_db *db = d->db;
+
+    if (db->pid == guest_fork_pid()) {
+        return true;
+    }
+    if (db->writer || db->fresh.active) {
+        return false;
+    }
+    db = new_db(d, d->db->path);
+    if (db == NULL) {
+        return false;
+    }
+    db->dev = d->db->dev;
+    db->inode = d->db->inode;
+    db->managed = d->db->managed;
+    d->db = db;
+    d->shm.index = NULL;
+    pthread_mutex_init(&d->mutex, NULL);
+    syscall_db_wait_init(d);
+    guest_inherit_locks(db->path);
+    return true;
+}
+
+/* Who asks for a lock does not wait here for somebody's commit. */
+static bool enter(struct syscall_db *d, bool owns)
+{
+    if (!adopt(d)) {
+        return false;
+    }
+    return owns || d->shm.remote ? pthread_mutex_lock(&d->mutex) == 0
+                                 : pthread_mutex_trylock(&d->mutex) == 0;
+}
+
+/* One thread locks the databases of one transaction (guest_attached.h). */
+static void note_writer(struct syscall_db *d)
+{
+    d->writer = (sqlite3 *)(uintptr_t)syscall_db_thread();
+    d->db->client.user = &d->writer;
+}
+
+static int leave(struct syscall_db *d, int answer)
+{
+    pthread_mutex_unlock(&d->mutex);
+    return answer;
+}
+
+/* ---- the -shm ------------------------------------------------------------ */
+
+static bool map_index(struct syscall_db *d, int fd)
+{
+    struct stat st;
+    void *index;
+
+    d->shm.fd = fd;
+    if (fstat(fd, &st) != 0 || st.st_size < INDEX_REGION_BYTES) {
+        return false;
+    }
+    if (d->shm.index != NULL && d->shm_inode == st.st_ino) {
+        return true;
+    }
+    unmap_index(d);
+    index = mmap(NULL, INDEX_REGION_BYTES, PROT_READ | PROT_WRITE, MAP_SHARED,
+                 fd, 0);
+    if (index == MAP_FAILED) {
+        return false;
+    }
+    d->shm.index = index;
+    d->db->index = index;
+    d->db->client.sidecars = guest_sidecars_find(d->db->marker);
+    d->shm_inode = st.st_ino;
+    return true;
+}
+
+/* Without a good header the write lock is asked for to make one: a recovery,
+ * which is SQLite's own business. */
+static bool has_header(const struct syscall_db *d)
+{
+    const uint8_t *index = d->shm.index;
+
+    /* Somebody may be writing it just now. */
+    for (int i = 0; i < HEADER_LOOKS; i++) {
+        if (index[IS_INIT_AT] == 1 && memcmp(index, index + INDEX_HEADER_BYTES,
+                                             INDEX_HEADER_BYTES) == 0) {
+            return true;
+        }
+        atomic_thread_fence(memory_order_seq_cst);
+    }
+    return false;
+}
+
+/* ---- the write lock ------------------------------------------------------ */
+
+static int lock_write(struct syscall_db *d, int fd)
+{
+    struct guest_db *db = d->db;
+    int rc;
+
+    if (d->held_until_us != 0) {
+        syscall_db_set_held(d, false);
+        note_writer(d);
+        return SYSCALL_DONE;
+    }
+    if (!map_index(d, fd) || !has_header(d)) {
+        return SYSCALL_PASS;
+    }
+    note_writer(d);
+    db->client.hurried =
+        atomic_load(&d->connections) > 1 || syscall_db_tries_again(d);
+    /* What the program has read is not newer than this. */
+    guest_db_index_header(db, db->seen);
+    rc = syscall_db_await_lock(d, !syscall_db_tries_again(d));
+    syscall_db_note_refusal(d, rc);
+    return rc == SQLITE_OK ? SYSCALL_DONE : -EAGAIN;
+}
+
+int syscall_db_unlock_write(struct syscall_db *d)
+{
+    if (!d->db->writer) {
+        return SYSCALL_PASS;
+    }
+    guest_shm_lock(d->db, SYSCALL_WRITE, 1,
+                   SQLITE_SHM_UNLOCK | SQLITE_SHM_EXCLUSIVE);
+    syscall_db_after_write(d);
+    return SYSCALL_DONE;
+}
+
+static int start_over(struct syscall_db *d)
+{
+    return guest_shm_lock(d->db, READ1, RESET_SLOTS,
+                          SQLITE_SHM_LOCK | SQLITE_SHM_EXCLUSIVE) != SQLITE_OK
+               ? -EAGAIN
+           : d->shm.remote ? SYSCALL_PASS
+                           : SYSCALL_DONE;
+}
+
+static bool is(const struct flock *l, short type, off_t start, off_t len)
+{
+    return l->l_type == type && l->l_start == start && l->l_len == len;
+}
+
+static int lock_exclusive(struct syscall_db *d, int fd, const struct flock *l)
+{
+    bool writes = l->l_start == SHM_WRITE;
+    int answer =
+        !syscall_db_resume_checkpoint(d) ||
+                (writes && d->db->checkpoint.active && !map_index(d, fd))
+            ? -EAGAIN
+            : syscall_db_checkpoint(d, l);
+
+    if (answer != SYSCALL_NOT_CHECKPOINT) {
+        return answer;
+    }
+    return writes                                   ? lock_write(d, fd)
+           : is(l, F_WRLCK, SHM_READ1, RESET_SLOTS) ? start_over(d)
+                                                    : SYSCALL_PASS;
+}
+
+int syscall_db_lock_shm(struct syscall_db *d, int fd, const struct flock *l)
+{
+    bool checkpoint = syscall_db_may_be_checkpoint(l);
+
+    if (!syscall_db_managed(d, syscall_db_checks_reads(d))) {
+        return SYSCALL_PASS;
+    }
+    if (l->l_type == F_RDLCK && l->l_start >= SHM_READ0) {
+        return !adopt(d) || syscall_db_admits_reader(d) ? SYSCALL_PASS
+                                                        : -EAGAIN;
+    }
+    if (syscall_db_defers_checkpoint(d, l)) {
+        return SYSCALL_DONE;
+    }
+    if (is(l, F_WRLCK, SHM_READ0, 1)) {
+        return -EAGAIN; /* Only the node copies frames, and on its schedule. */
+    }
+    if (is(l, F_UNLCK, SHM_WRITE, 1)) {
+        return enter(d, true) ? leave(d, syscall_db_unlock_write(d))
+                              : SYSCALL_PASS;
+    }
+    if (!checkpoint && !is(l, F_WRLCK, SHM_WRITE, 1) &&
+        !is(l, F_WRLCK, SHM_READ1, RESET_SLOTS)) {
+        return SYSCALL_PASS;
+    }
+    return enter(d, checkpoint) ? leave(d, lock_exclusive(d, fd, l)) : -EAGAIN;
+}
+
+/* As guest_vfs.c refuses it: a database that must not be used by itself. */
+static bool refuses(struct syscall_db *d, bool writes)
+{
+    bool required = guest_settings_require();
+
+    if (syscall_db_managed(d, true) ||
+        (!required && (!writes || !managed_is_marked(d->db->path)))) {
+        return false;
+    }
+    if (!d->refused) {
+        guest_log(SQLITE_PERM, "%s %s: start marmot with it as -db-path",
+                  d->db->path,
+                  required ? "is not managed and MARMOT_REQUIRE=1"
+                           : "belongs to a node, but its socket is not there");
+    }
+    d->refused = true;
+    return true;
+}
+
+/* Decides at SQLite's first lock whether the file is managed. Before that lock,
+ * nothing shows that the file is a database. Returns 0 or -errno. */
+static int admit(struct syscall_db *d, int fd)
+{
+    bool writes = (syscall(SYS_fcntl, fd, F_GETFL) & O_ACCMODE) != O_RDONLY;
+
+    if (d->allowed == SYSCALL_MAY_READ && !writes) {
+        return 0;
+    }
+    if (writes) {
+        if (!enter(d, true)) {
+            return -EAGAIN;
+        }
+        if (!guest_db_look(d->db)) {
+            (void)guest_folder_open(d->db, true);
+        }
+        if (!guest_db_is_classified(d->db)) {
+            guest_log(SQLITE_IOERR, "%s: %s", d->db->path, d->db->refusal);
+            return leave(d, -EIO);
+        }
+        atomic_store(&d->managed, d->db->managed);
+        pthread_mutex_unlock(&d->mutex);
+    }
+    if (refuses(d, writes)) {
+        return -EPERM;
+    }
+    d->allowed = writes ? SYSCALL_MAY_WRITE : SYSCALL_MAY_READ;
+    return 0;
+}
+
+int syscall_db_lock_main(struct syscall_db *d, int fd, const struct flock *l)
+{
+    int answer;
+
+    if (!atomic_load_explicit(&d->managed, memory_order_relaxed) &&
+        d->allowed != SYSCALL_MAY_WRITE && syscall_db_is_first_lock(l)) {
+        answer = admit(d, fd);
+        if (answer != 0) {
+            return answer;
+        }
+    }
+    if (syscall_db_is_first_lock(l) && syscall_db_checks_reads(d) &&
+        syscall_db_managed(d, true)) {
+        answer =
+            enter(d, true) ? leave(d, syscall_db_await_file(d, fd)) : -EAGAIN;
+        if (answer != 0) {
+            return answer;
+        }
+    }
+    if (!d->db->maybe_empty) {
+        return l->l_type == F_WRLCK && syscall_db_managed(d, false)
+                   ? -EAGAIN
+                   : SYSCALL_PASS;
+    }
+    if (!enter(d, true)) {
+        return l->l_type == F_UNLCK ? SYSCALL_PASS : -EAGAIN;
+    }
+    d->main.fd = fd;
+    note_writer(d);
+    /* Others wait for this lock only if they want the same database, which is
+     * new: the node may take its time, once. */
+    d->db->client.hurried = syscall_db_tries_again(d);
+    answer = syscall_db_main(d->db, l);
+    if (answer == -EAGAIN) {
+        d->refused_us = clock_us();
+    }
+    atomic_store(&d->managed, d->db->managed);
+    return leave(d, answer);
+}
+
+int syscall_db_write_main(struct syscall_db *d)
+{
+    return syscall_db_managed(d, false) ? syscall_db_main_write(d->db)
+                                        : SYSCALL_PASS;
+}
+
+bool syscall_db_is_creating(const struct syscall_db *d)
+{
+    return d->db->fresh.active && !d->db->fresh.accepted;
+}
+
+int syscall_db_write_first(struct syscall_db *d, int fd, const void *bytes,
+                           size_t len, int64_t offset)
+{
+    if (!enter(d, true)) {
+        return -EIO;
+    }
+    d->main.fd = fd;
+    return leave(d, syscall_db_main_write_first(d->db, bytes, len, offset));
+}
+
+int syscall_db_sync_main(struct syscall_db *d, int fd)
+{
+    if (!d->db->fresh.active || !enter(d, true)) {
+        return SYSCALL_PASS;
+    }
+    d->main.fd = fd;
+    return leave(d, syscall_db_main_sync(d->db));
+}
+
+/* ---- the -wal ------------------------------------------------------------ */
+
+int syscall_db_write_wal(struct syscall_db *d, int fd, const void *bytes,
+                         size_t len, int64_t offset)
+{
+    struct guest_db *db = d->db;
+    bool accepted;
+    int rc;
+
+    if (!atomic_load(&d->managed)) {
+        return SYSCALL_PASS;
+    }
+    if (!enter(d, true)) {
+        return -EIO;
+    }
+    d->wal.fd = fd;
+    note_writer(d);
+    accepted = db->capture.phase == CAPTURE_SHOWN;
+    rc = guest_wal_write(db, bytes, len, offset);
+    if (!accepted && db->capture.phase == CAPTURE_SHOWN) {
+        guest_resum_accepted(db);
+    }
+    return leave(d, rc == SQLITE_OK     ? SYSCALL_DONE
+                    : rc == SQLITE_FULL ? -ENOSPC
+                                        : -EIO);
+}

@@ -1,0 +1,28 @@
+/* Descriptors of a program as the files of a base VFS: what the guest's code
+ * stands on where SQLite itself is out of reach. */
+#ifndef SHIM_SYSCALL_SYSCALL_DB_FILE_H
+#define SHIM_SYSCALL_SYSCALL_DB_FILE_H
+
+#include <stdbool.h>
+
+#include "vfs/client/guest_sqlite.h"
+
+/* Where the slots of the -shm are locked (os_unix.c). */
+#define SYSCALL_SHM_LOCKS 120
+
+struct syscall_shm {
+    int fd;
+    void *index; /* the first region, or NULL */
+    bool remote; /* the program's own locks are out of our hands */
+};
+
+struct syscall_file {
+    sqlite3_file base; /* first: what the guest's code sees */
+    int fd;
+    struct syscall_shm *shm;
+};
+
+/* Locks on the database file itself are the program's own. */
+void syscall_file_init(struct syscall_file *file, struct syscall_shm *shm);
+
+#endif

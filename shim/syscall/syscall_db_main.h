@@ -1,0 +1,17 @@
+/* SQLite's locks on the file of a database, where its own VFS asks for them
+ * (algorithm on top of the .c). */
+#ifndef SHIM_SYSCALL_SYSCALL_DB_MAIN_H
+#define SHIM_SYSCALL_SYSCALL_DB_MAIN_H
+
+#include <fcntl.h>
+
+#include "vfs/client/guest_db.h"
+
+/* Return enum syscall_answer or -errno. */
+int syscall_db_main(struct guest_db *db, const struct flock *l);
+int syscall_db_main_sync(struct guest_db *db);
+int syscall_db_main_write(const struct guest_db *db);
+int syscall_db_main_write_first(struct guest_db *db, const void *bytes,
+                                size_t len, int64_t offset);
+
+#endif

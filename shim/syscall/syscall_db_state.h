@@ -1,0 +1,62 @@
+/* For the files of syscall_db only. */
+#ifndef SHIM_SYSCALL_SYSCALL_DB_STATE_H
+#define SHIM_SYSCALL_SYSCALL_DB_STATE_H
+
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "shim/syscall/syscall_db.h"
+#include "shim/syscall/syscall_db_file.h"
+#include "shim/syscall/syscall_db_wait.h"
+#include "vfs/client/guest_db.h"
+
+#define SYSCALL_WRITE 0 /* the slot of the -shm that is the write lock */
+
+struct syscall_db {
+    pthread_mutex_t mutex; /* of everything below; held for a whole commit */
+    struct guest_db *db;
+    struct syscall_file main, wal;
+    sqlite3 *writer; /* stands for the connection: the thread that locks */
+    struct syscall_shm shm;
+    uint64_t shm_inode; /* that shm.index belongs to */
+    atomic_bool managed;
+    /* What the program was allowed to do while the file is not managed. */
+    enum { SYSCALL_UNCHECKED, SYSCALL_MAY_READ, SYSCALL_MAY_WRITE } allowed;
+    bool refused; /* why not has been said */
+    atomic_int connections;
+    struct syscall_wait wait;
+    uint64_t checkpointer;     /* This thread began the current checkpoint. */
+    _Atomic uint64_t deferred; /* This thread's checkpoint is deferred, or 0. */
+    uint64_t refused_us;       /* the write lock, last; 0: it was granted */
+    uint64_t held_until_us; /* taken for the program, which does not know it */
+    uint32_t lent;          /* the session whose life it has */
+};
+
+/* The thread that asks: this one, or the one that it speaks for. */
+uint64_t syscall_db_thread(void);
+
+/* syscall_db_checkpoint() returns this for a lock that it does not decide. */
+#define SYSCALL_NOT_CHECKPOINT 2
+
+/* Returns true for the locks that only a checkpoint or a recovery takes. */
+bool syscall_db_may_be_checkpoint(const struct flock *l);
+/* Grants and releases CKPT for what looks like the automatic checkpoint,
+ * without the mutex that another thread's commit may hold. Returns true if it
+ * did. */
+bool syscall_db_defers_checkpoint(struct syscall_db *d, const struct flock *l);
+/* Under the mutex. Begins this thread's deferred checkpoint, which has asked
+ * for another lock and so is not the automatic one. Returns false if that
+ * fails. */
+bool syscall_db_resume_checkpoint(struct syscall_db *d);
+/* Under the mutex. Returns as syscall_db_lock_shm(), or SYSCALL_NOT_CHECKPOINT.
+ */
+int syscall_db_checkpoint(struct syscall_db *d, const struct flock *l);
+
+/* Under the mutex. */
+int syscall_db_unlock_write(struct syscall_db *d);
+/* Under the mutex. Begins or ends keeping the turn for the program. */
+void syscall_db_set_held(struct syscall_db *d, bool held);
+
+#endif

@@ -1,0 +1,195 @@
+#include "shim/syscall/syscall_db_wait.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <time.h>
+
+#include "base/clock.h"
+#include "shim/syscall/syscall_db_state.h"
+#include "vfs/client/guest_fresh.h"
+#include "vfs/client/guest_lock.h"
+#include "vfs/client/guest_log.h"
+
+/* A waiting writer checks this often whether its snapshot is still current. */
+#define CHECK_MS 5
+/* It repeats its request this often, in case the node has dropped it. */
+#define ASK_AGAIN_US 100000u
+/* A reader rests for 20 ms at most when the node is about to reset the WAL. */
+#define REST_NS 200000
+#define RESTS_MAX 100
+/* The busy handler's sleeps. */
+#define SLEEP_MAX_US 100000
+#define SLEEP_SOON_US 20000
+
+void syscall_db_wait_init(struct syscall_db *d)
+{
+    d->wait = (struct syscall_wait){.limit_ms = guest_settings_lock_wait_ms()};
+    pthread_mutex_init(&d->wait.read_mutex, NULL);
+}
+
+int syscall_db_await_lock(struct syscall_db *d, bool first_attempt)
+{
+    struct syscall_wait *w = &d->wait;
+    int rc;
+
+    w->until_us = first_attempt ? clock_us() + w->limit_ms * (uint64_t)1000 : 0;
+    rc = guest_shm_lock(d->db, SYSCALL_WRITE, 1,
+                        SQLITE_SHM_LOCK | SQLITE_SHM_EXCLUSIVE);
+    if (rc != SQLITE_BUSY) {
+        w->exhausted = false;
+    } else if (w->until_us != 0 && clock_us() >= w->until_us) {
+        w->exhausted = true;
+    }
+    w->until_us = 0;
+    return rc;
+}
+
+int syscall_db_busy(void *door)
+{
+    struct syscall_db *d = door;
+    struct guest_client *c = &d->db->client;
+    struct pollfd turn = {.fd = c->parked ? c->fd : -1, .events = POLLIN};
+    uint64_t now = clock_us();
+
+    if (now >= d->wait.until_us ||
+        (d->wait.exhausted && outage_wait_is_outage(c))) {
+        return 0;
+    }
+    if (!guest_client_has_news(c)) {
+        (void)poll(&turn, 1, CHECK_MS);
+    }
+    c->hurried = true;
+    c->parked = c->parked && now - c->asked_us < ASK_AGAIN_US;
+    return 1;
+}
+
+bool syscall_db_checks_reads(const struct syscall_db *d)
+{
+    return d->db->read_setting.level != READ_LOCAL;
+}
+
+/* After -EAGAIN, the busy handler would repeat the whole wait many times. */
+int syscall_db_await_file(struct syscall_db *d, int fd)
+{
+    int err;
+
+    d->main.fd = fd;
+    pthread_mutex_lock(&d->wait.read_mutex);
+    err = guest_fresh_await_file(d->db);
+    pthread_mutex_unlock(&d->wait.read_mutex);
+    return err == 0 ? 0 : -EPERM;
+}
+
+/* A writer takes a new read mark when it resets the WAL. */
+static bool is_writing(struct syscall_db *d)
+{
+    bool writing;
+
+    if (pthread_mutex_trylock(&d->mutex) != 0) {
+        return false;
+    }
+    writing = d->db->writer;
+    pthread_mutex_unlock(&d->mutex);
+    return writing;
+}
+
+void syscall_db_after_write(struct syscall_db *d)
+{
+    if (d->db->checkpoint.committed) {
+        guest_checkpoint_after_commit(d->db);
+        atomic_store(&d->wait.paused, guest_checkpoint_pauses_writers(d->db));
+    }
+}
+
+/* Waits while the node is about to reset the WAL. Returns true if the process
+ * has to pause for longer. */
+static bool rest(struct syscall_db *d)
+{
+    const struct timespec pause = {.tv_nsec = REST_NS};
+    bool rests = true, pauses = false;
+
+    for (int i = 0; i < RESTS_MAX && rests; i++) {
+        if (pthread_mutex_trylock(&d->mutex) != 0) {
+            return false;
+        }
+        rests = d->db->client.slot != NULL &&
+                slot_rests(d->db->client.slot, d->db->client.offsets.us);
+        pauses = atomic_load(&d->wait.paused) && !d->db->writer &&
+                 guest_checkpoint_pauses_writers(d->db);
+        pthread_mutex_unlock(&d->mutex);
+        if (rests) {
+            nanosleep(&pause, NULL);
+        }
+    }
+    return pauses;
+}
+
+bool syscall_db_admits_reader(struct syscall_db *d)
+{
+    bool pool = atomic_load(&d->connections) > 1, fresh;
+
+    if (rest(d)) {
+        return false;
+    }
+    /* While this process holds the write lock, the file has every commit. */
+    if (!syscall_db_checks_reads(d) || is_writing(d)) {
+        return true;
+    }
+    pthread_mutex_lock(&d->wait.read_mutex);
+    if (pool && !d->wait.pool_logged) {
+        d->wait.pool_logged = true;
+        guest_log(SQLITE_WARNING,
+                  "%s: this program has a compiled-in SQLite and several "
+                  "connections. MARMOT_READ cannot check a read that begins "
+                  "while another connection is reading",
+                  d->db->path);
+    }
+    fresh = guest_fresh_poll(d->db, pool ? syscall_db_thread() : 0);
+    pthread_mutex_unlock(&d->wait.read_mutex);
+    return fresh;
+}
+
+/* ---- waiting ----
+ * In the sleep of the busy handler, as with the VFS (guest_wait.h). It is not
+ * told from other sleeps but by how soon it comes and how short it is. */
+
+static _Thread_local struct {
+    int fd; /* readable when it is our turn; 0: none, -1: it is our turn */
+    uint64_t since_us;
+} refused;
+
+void syscall_db_note_refusal(struct syscall_db *d, int rc)
+{
+    const struct guest_db *db = d->db;
+
+    refused.fd = rc == SQLITE_BUSY_SNAPSHOT ? -1
+                 : rc != SQLITE_OK && db->client.parked && db->client.fd > 0
+                     ? db->client.fd
+                     : 0;
+    refused.since_us = rc == SQLITE_OK ? 0 : clock_us();
+    d->refused_us = refused.since_us;
+}
+
+bool syscall_db_tries_again(const struct syscall_db *d)
+{
+    return d->refused_us != 0 &&
+           clock_us() - d->refused_us < 2ull * SLEEP_MAX_US;
+}
+
+bool syscall_db_sleep(uint64_t microseconds)
+{
+    struct pollfd p = {.fd = refused.fd, .events = POLLIN};
+
+    if (refused.fd == 0) {
+        return false;
+    }
+    refused.fd = 0;
+    if (microseconds > SLEEP_MAX_US ||
+        clock_us() - refused.since_us > SLEEP_SOON_US) {
+        return false;
+    }
+    if (p.fd > 0) {
+        (void)poll(&p, 1, (int)((microseconds + 999) / 1000));
+    }
+    return true;
+}

@@ -1,0 +1,67 @@
+#include "vfs/client/outage_wait.h"
+
+#include <poll.h>
+
+#include "base/clock.h"
+#include "vfs/client/guest_db.h"
+#include "vfs/client/guest_wait.h"
+
+#define HANDOVER_CHECK_MS 1
+#define PATIENCE_US (FIRST_LOCK_WAIT_MS * (uint64_t)1000)
+
+/* A writer has no place in the queue if the node is down
+ * or has no majority. */
+bool outage_wait_is_outage(const struct guest_client *c)
+{
+    return !c->parked ||
+           (c->slot != NULL && slot_is_delayed(c->slot, c->offsets.us));
+}
+
+/* Otherwise SQLite calls the busy handler itself, and holds no read mark
+ * meanwhile. With a compiled-in SQLite this cannot be known. */
+static bool may_have_read(const struct guest_db *db)
+{
+    return db->compiled_in ||
+           (db->client.user != NULL &&
+            sqlite3_txn_state(*db->client.user, NULL) != SQLITE_TXN_NONE);
+}
+
+/* While the lock passes from one session to the next, nobody is writing, and
+ * SQLite itself would not be busy. That can take long, because a session whose
+ * busy timeout has expired is still offered the lock. Returns true if the lock
+ * has come to this session by `until_us`. */
+static bool await_handover(const struct guest_db *db, uint64_t until_us)
+{
+    const struct guest_client *c = &db->client;
+    struct pollfd turn = {.fd = c->fd, .events = POLLIN};
+    bool is_retry = c->hurried || guest_wait_goes_on();
+
+    if (!c->parked || (is_retry && !guest_client_another_is_offered(c))) {
+        return false;
+    }
+    while (!guest_client_another_holds(c) && guest_db_snapshot_is_current(db) &&
+           clock_us() < until_us) {
+        if (guest_client_has_news(c) || poll(&turn, 1, HANDOVER_CHECK_MS) > 0) {
+            return guest_client_kept(c);
+        }
+    }
+    return false;
+}
+
+bool outage_wait_sleep(struct guest_db *db, uint64_t *since_us)
+{
+    const struct guest_client *c = &db->client;
+    uint64_t now = clock_us();
+
+    if (await_handover(db, *since_us + PATIENCE_US)) {
+        return true;
+    }
+    if (db->busy.sleep == NULL || guest_client_another_writes(c) ||
+        !guest_db_snapshot_is_current(db) || !may_have_read(db)) {
+        return false;
+    }
+    if (outage_wait_is_outage(c)) {
+        *since_us = now;
+    }
+    return now - *since_us < PATIENCE_US && db->busy.sleep(db->busy.arg) != 0;
+}
