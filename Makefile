@@ -55,7 +55,8 @@ sources = $(wildcard $(foreach d,$(1),$(d)/*.c $(d)/*/*.c $(d)/*/*/*.c))
 # The client library runs in applications and needs only libc. The node never
 # links it.
 VFS_CLIENT := $(call sources,vfs/client vfs/capture vfs/chain)
-GUEST      := base/buf.c base/err.c base/failpoint.c base/real_clock.c wire/ids.c \
+GUEST      := base/buf.c base/err.c base/failpoint.c base/fd_passing.c \
+              base/real_clock.c wire/ids.c \
               wire/session.c wire/session_propose.c wire/session_singleton.c \
               $(call sources,vfs/shared) $(VFS_CLIENT)
 SHIM       := $(call sources,shim)
@@ -129,8 +130,8 @@ $(BUILD)/marmot: $(call obj,$(filter-out base/version.c,$(NODE))) $(BUILD)/versi
                  $(BUILD)/obj/pane/page_html.o
 	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
 
-$(BUILD)/marmot-nats: $(call obj,$(SINKS_NATS) $(SINKS) cdc/rows/line.c base/buf.c) \
-                      $(BUILD)/version.o
+$(BUILD)/marmot-nats: $(call obj,$(SINKS_NATS) $(SINKS) cdc/rows/line.c base/buf.c \
+                      base/fd_passing.c) $(BUILD)/version.o
 	$(CC) $(LDFLAGS) -o $@ $^ $(NATS_LIBS) -lpthread
 
 $(BUILD)/libmarmot.so: $(call ext,$(GUEST)) vfs/client/libmarmot.map

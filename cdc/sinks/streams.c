@@ -9,10 +9,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-union one_descriptor {
-    struct cmsghdr head;
-    char bytes[CMSG_SPACE(sizeof(int))];
-};
+#include "base/fd_passing.h"
 
 struct pool {
     streams_run *run;
@@ -27,36 +24,21 @@ struct pool {
 
 int streams_offer(int control, const struct stream_header *header, int fd)
 {
-    union one_descriptor passed = {.head = {.cmsg_len = CMSG_LEN(sizeof fd),
-                                            .cmsg_level = SOL_SOCKET,
-                                            .cmsg_type = SCM_RIGHTS}};
-    struct iovec iov = {(void *)header, sizeof *header};
-    struct msghdr m = {.msg_iov = &iov,
-                       .msg_iovlen = 1,
-                       .msg_control = passed.bytes,
-                       .msg_controllen = sizeof passed.bytes};
-
-    memcpy(CMSG_DATA(&passed.head), &fd, sizeof fd);
-    return sendmsg(control, &m, MSG_DONTWAIT | MSG_NOSIGNAL) < 0 ? -errno : 0;
+    return fd_send(control, header, sizeof *header, fd, MSG_DONTWAIT) < 0
+               ? -errno
+               : 0;
 }
 
 /* Returns the socket of the next stream, or -1 if there is none any more. */
 static int receive(struct stream_header *header)
 {
-    union one_descriptor passed;
-    struct iovec iov = {header, sizeof *header};
-    struct msghdr m = {.msg_iov = &iov,
-                       .msg_iovlen = 1,
-                       .msg_control = passed.bytes,
-                       .msg_controllen = sizeof passed.bytes};
-    ssize_t len =
-        TEMP_FAILURE_RETRY(recvmsg(STDIN_FILENO, &m, MSG_CMSG_CLOEXEC));
-    int fd;
+    int fd = -1;
+    ssize_t len = TEMP_FAILURE_RETRY(
+        fd_receive(STDIN_FILENO, header, sizeof *header, 0, &fd));
 
-    if (len != (ssize_t)sizeof *header || CMSG_FIRSTHDR(&m) == NULL) {
+    if (len != (ssize_t)sizeof *header) {
         return -1;
     }
-    memcpy(&fd, CMSG_DATA(&passed.head), sizeof fd);
     header->db[sizeof header->db - 1] = '\0';
     header->gap[sizeof header->gap - 1] = '\0';
     return fd;

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/fd_passing.h"
 #include "base/file_system.h"
 #include "base/log.h"
 #include "node/copy/socket_path.h"
@@ -32,33 +33,13 @@ static void answer(int fd, const char *why)
     close(fd);
 }
 
-static void answer_all(struct msghdr *m, const char *why)
-{
-    for (struct cmsghdr *c = CMSG_FIRSTHDR(m); c != NULL;
-         c = CMSG_NXTHDR(m, c)) {
-        size_t count = (c->cmsg_len - CMSG_LEN(0)) / sizeof(int);
-        for (size_t i = 0; c->cmsg_type == SCM_RIGHTS && i < count; i++) {
-            int fd;
-            memcpy(&fd, CMSG_DATA(c) + i * sizeof fd, sizeof fd);
-            answer(fd, why);
-        }
-    }
-}
-
 /* False: there is nothing more to read. */
 static bool take_one(const struct folder_news *news)
 {
     char name[PATH_MAX], why[512] = "";
-    union {
-        struct cmsghdr head;
-        char bytes[CMSG_SPACE(8 * sizeof(int))];
-    } control;
-    struct iovec iov = {name, sizeof name - 1};
-    struct msghdr m = {.msg_iov = &iov,
-                       .msg_iovlen = 1,
-                       .msg_control = control.bytes,
-                       .msg_controllen = sizeof control.bytes};
-    ssize_t len = recvmsg(news->fd, &m, MSG_DONTWAIT | MSG_CMSG_CLOEXEC);
+    int reply = -1;
+    ssize_t len =
+        fd_receive(news->fd, name, sizeof name - 1, MSG_DONTWAIT, &reply);
 
     if (len < 0) {
         return false;
@@ -67,7 +48,9 @@ static bool take_one(const struct folder_news *news)
     if (strlen(name) == (size_t)len) {
         news->request(news->arg, name, why, sizeof why);
     }
-    answer_all(&m, why);
+    if (reply >= 0) {
+        answer(reply, why);
+    }
     return true;
 }
 

@@ -6,6 +6,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/fd_passing.h"
 #include "node/sessions/server_internal.h"
 
 struct chain_buffer *server_new_chain_buffer(struct database *db)
@@ -43,13 +44,6 @@ void server_free_chain_buffer(struct database *db)
 size_t chain_memory_send(struct conn *c, const struct buf *message)
 {
     int fd = c->session.db->chain.direct.fd;
-    _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof fd)] = {0};
-    struct iovec bytes = {message->data, message->len};
-    struct msghdr m = {.msg_iov = &bytes,
-                       .msg_iovlen = 1,
-                       .msg_control = control,
-                       .msg_controllen = sizeof control};
-    struct cmsghdr *header = CMSG_FIRSTHDR(&m);
     uv_os_fd_t socket;
     ssize_t n;
 
@@ -58,11 +52,7 @@ size_t chain_memory_send(struct conn *c, const struct buf *message)
         uv_fileno((uv_handle_t *)&c->pipe, &socket) != 0) {
         return 0;
     }
-    header->cmsg_level = SOL_SOCKET;
-    header->cmsg_type = SCM_RIGHTS;
-    header->cmsg_len = CMSG_LEN(sizeof fd);
-    memcpy(CMSG_DATA(header), &fd, sizeof fd);
-    n = sendmsg(socket, &m, MSG_DONTWAIT | MSG_NOSIGNAL);
+    n = fd_send(socket, message->data, message->len, fd, MSG_DONTWAIT);
     c->has_chain_memory = n > 0;
     return n > 0 ? (size_t)n : 0;
 }

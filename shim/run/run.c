@@ -16,6 +16,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/fd_passing.h"
 #include "shim/run/caller.h"
 #include "shim/run/program.h"
 #include "shim/run/service.h"
@@ -71,42 +72,17 @@ void keep_descriptors(int *const keep[], int count, int errors)
 
 /* ---- a descriptor from one process to another ---------------------------- */
 
-union passed {
-    struct cmsghdr head;
-    char bytes[CMSG_SPACE(sizeof(int))];
-};
-
 static int give(int socket, int fd)
 {
-    union passed control = {.head = {.cmsg_len = CMSG_LEN(sizeof fd),
-                                     .cmsg_level = SOL_SOCKET,
-                                     .cmsg_type = SCM_RIGHTS}};
-    char byte = 0;
-    struct iovec iov = {&byte, 1};
-    struct msghdr m = {.msg_iov = &iov,
-                       .msg_iovlen = 1,
-                       .msg_control = control.bytes,
-                       .msg_controllen = sizeof control.bytes};
-
-    memcpy(CMSG_DATA(&control.head), &fd, sizeof fd);
-    return sendmsg(socket, &m, MSG_NOSIGNAL) == 1 ? 0 : -1;
+    return fd_send(socket, "", 1, fd, 0) == 1 ? 0 : -1;
 }
 
 static int take(int socket)
 {
-    union passed control;
     char byte;
-    struct iovec iov = {&byte, 1};
-    struct msghdr m = {.msg_iov = &iov,
-                       .msg_iovlen = 1,
-                       .msg_control = control.bytes,
-                       .msg_controllen = sizeof control.bytes};
     int fd = -1;
 
-    if (recvmsg(socket, &m, MSG_CMSG_CLOEXEC) == 1 &&
-        CMSG_FIRSTHDR(&m) != NULL) {
-        memcpy(&fd, CMSG_DATA(CMSG_FIRSTHDR(&m)), sizeof fd);
-    }
+    (void)fd_receive(socket, &byte, 1, 0, &fd);
     return fd;
 }
 

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/fd_passing.h"
 #include "vfs/client/guest_private.h"
 #include "vfs/shared/managed.h"
 #include "vfs/shared/marker.h"
@@ -27,19 +28,6 @@ static int send_to(int file, const char *name, int end)
 {
     const struct timeval wait = {.tv_sec = WAIT_MS / 1000};
     struct sockaddr_un to = {.sun_family = AF_UNIX};
-    struct iovec iov = {(void *)name, strlen(name)};
-    union {
-        struct cmsghdr head;
-        char bytes[CMSG_SPACE(sizeof(int))];
-    } control = {.head = {.cmsg_len = CMSG_LEN(sizeof(int)),
-                          .cmsg_level = SOL_SOCKET,
-                          .cmsg_type = SCM_RIGHTS}};
-    struct msghdr m = {.msg_name = &to,
-                       .msg_namelen = sizeof to,
-                       .msg_iov = &iov,
-                       .msg_iovlen = 1,
-                       .msg_control = control.bytes,
-                       .msg_controllen = sizeof control.bytes};
     int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     int rv;
 
@@ -49,8 +37,10 @@ static int send_to(int file, const char *name, int end)
     /* The node's queue is short, and many programs may start at once. */
     (void)setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &wait, sizeof wait);
     snprintf(to.sun_path, sizeof to.sun_path, "/proc/self/fd/%d", file);
-    memcpy(CMSG_DATA(&control.head), &end, sizeof end);
-    rv = sendmsg(fd, &m, MSG_NOSIGNAL) < 0 ? -errno : 0;
+    rv = connect(fd, (struct sockaddr *)&to, sizeof to) != 0 ||
+                 fd_send(fd, name, strlen(name), end, 0) < 0
+             ? -errno
+             : 0;
     close(fd);
     return rv;
 }

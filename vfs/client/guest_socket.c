@@ -12,6 +12,7 @@
 
 #include "base/clock.h"
 #include "base/err.h"
+#include "base/fd_passing.h"
 #include "vfs/shared/marker.h"
 
 #define RECEIVE_BYTES 4096u /* most answers are small */
@@ -173,26 +174,6 @@ int guest_socket_send(int fd, struct iovec *iov, int count,
     return rc;
 }
 
-static ssize_t receive(int fd, struct iovec room, int *passed)
-{
-    _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(int))];
-    struct msghdr m = {.msg_iov = &room, .msg_iovlen = 1};
-    const struct cmsghdr *header;
-    ssize_t n;
-
-    if (passed != NULL) {
-        m.msg_control = control;
-        m.msg_controllen = CMSG_LEN(sizeof(int)); /* room for only one */
-    }
-    n = recvmsg(fd, &m, MSG_DONTWAIT | MSG_CMSG_CLOEXEC);
-    header = n > 0 && passed != NULL ? CMSG_FIRSTHDR(&m) : NULL;
-    if (header != NULL && header->cmsg_type == SCM_RIGHTS &&
-        header->cmsg_len == CMSG_LEN(sizeof(int))) {
-        memcpy(passed, CMSG_DATA(header), sizeof(int));
-    }
-    return n;
-}
-
 int guest_socket_receive(int fd, struct buf *in, uint64_t deadline_us,
                          int *passed)
 {
@@ -210,7 +191,7 @@ int guest_socket_receive(int fd, struct buf *in, uint64_t deadline_us,
         if (rc != 0) {
             return rc;
         }
-        n = receive(fd, (struct iovec){room, most}, passed);
+        n = fd_receive(fd, room, most, MSG_DONTWAIT, passed);
         if (n > 0) {
             buf_added(in, (size_t)n);
             return 0;
