@@ -12,6 +12,7 @@
 #include "node/copy/scrub.h"
 #include "node/core/features.h"
 #include "node/core/send.h"
+#include "node/core/work.h"
 #include "node/sessions/drain.h"
 #include "node/sessions/outcome_query.h"
 #include "node/sessions/program.h"
@@ -74,9 +75,7 @@ static void env_rest(void *data, struct payload *entry)
     r->work.data = r;
     r->entry = payload_ref(entry);
     r->folder = n->options->raft_path;
-    if (uv_queue_work(n->loop, &r->work, run_rest, rest_done) != 0) {
-        rest_done(&r->work, 0);
-    }
+    work_queue(n->loop, &r->work, run_rest, rest_done);
 }
 
 static uint64_t env_leader(void *data, unsigned group)

@@ -13,6 +13,7 @@
 #include "node/core/catalog.h"
 #include "node/core/members.h"
 #include "node/core/send.h"
+#include "node/core/work.h"
 #include "node/node.h"
 
 #define SLICE_S 5u
@@ -147,11 +148,8 @@ static void ask_disks(struct node *n)
         const char *end = strrchr(path, '/');
         add_folder(look, path, end == NULL ? 0 : (size_t)(end - path));
     }
-    n->watch.recent.asking =
-        uv_queue_work(n->loop, &look->work, look_at_disks, on_looked) == 0;
-    if (!n->watch.recent.asking) {
-        free(look);
-    }
+    n->watch.recent.asking = true;
+    work_queue(n->loop, &look->work, look_at_disks, on_looked);
 }
 
 /* ---- versions ------------------------------------------------------------ */

@@ -11,6 +11,7 @@
 #include "node/changes/capture.h"
 #include "node/changes/reader.h"
 #include "node/core/catalog.h"
+#include "node/core/work.h"
 
 #define LISTENERS_MAX 32u
 #define QUIET_US 10000000u
@@ -299,10 +300,7 @@ long follow_read(struct pane_lines *l, void *out, size_t max)
     l->reader.hole = 0;
     l->shown = shown;
     l->working = true;
-    if (uv_queue_work(l->node->loop, &l->work, on_work, on_done) != 0) {
-        l->working = false;
-        return ERR_IO;
-    }
+    work_queue(l->node->loop, &l->work, on_work, on_done);
     return 0;
 }
 

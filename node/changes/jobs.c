@@ -20,6 +20,7 @@
 #include "node/changes/changes_internal.h"
 #include "node/core/job.h"
 #include "node/core/wake.h"
+#include "node/core/work.h"
 #include "replication/commit/proposals.h"
 #include "replication/commit/slot_kept.h"
 #include "replication/copy/file_position.h"
@@ -250,12 +251,12 @@ static void queue_round(struct capture_job *j)
     struct database *db = j->job.db;
 
     j->job.work.data = j;
-    if (!begin_round(j) ||
-        uv_queue_work(n->loop, &j->job.work, on_work, on_done) != 0) {
-        node_fatal(n, "the thread pool refused a job");
+    if (!begin_round(j)) {
+        node_fatal(n, "cannot prepare a job for change events");
         free_job(j);
         return;
     }
+    work_queue(n->loop, &j->job.work, on_work, on_done);
     db->capture->job = j;
     copy_hold(db,
               copy_is_busy(db) || db->capture->detached ? ACCESS_SNAPSHOT

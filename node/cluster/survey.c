@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "consensus/transport/listeners.h"
+#include "node/core/work.h"
 
 static const struct conn_timing timing = {.greet_ms = 2000,
                                           .dead_ms = 3000,
@@ -63,7 +64,7 @@ static void begin_round(uv_timer_t *timer)
     if (s->secrets != NULL) {
         secrets_look(s->secrets);
     }
-    uv_queue_work(&s->loop, &s->lookup, look_up, on_looked_up);
+    work_queue(&s->loop, &s->lookup, look_up, on_looked_up);
 }
 
 void survey_again(struct survey *s, unsigned ms)

@@ -1,6 +1,7 @@
 #include "node/copy/consistent_read.h"
 
 #include "base/invariant.h"
+#include "node/core/work.h"
 
 static struct consistent_read *read_of(struct copy_request *request)
 {
@@ -95,10 +96,8 @@ void consistent_read_run(struct consistent_read *r,
     ASSERT(r->reader != NULL || r->source != NULL);
     r->run = run;
     r->done = done;
-    r->working = uv_queue_work(r->node->loop, &r->work, on_work, on_done) == 0;
-    if (!r->working) {
-        node_fatal(r->node, "the thread pool refused a job");
-    }
+    r->working = true;
+    work_queue(r->node->loop, &r->work, on_work, on_done);
 }
 
 void consistent_read_end(struct consistent_read *r)

@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "base/probe.h"
 #include "node/core/catalog.h"
+#include "node/core/work.h"
 
 bool job_file_changed(struct database *db)
 {
@@ -63,10 +64,7 @@ static void queue(struct node *n, struct database *db, enum copy_access access,
     job->db = db;
     job->work.data = job;
     copy_hold(db, access, &job->request);
-    if (uv_queue_work(n->loop, &job->work, on_work, on_done) != 0) {
-        copy_release(&job->request);
-        node_fatal(n, "the thread pool refused a job");
-    }
+    work_queue(n->loop, &job->work, on_work, on_done);
 }
 
 void job_start(struct node *n, struct database *db, struct job *job,

@@ -18,8 +18,7 @@ struct job {
 };
 
 /* Starts the job with exclusive access to the file, which must have no other
- * job (copy_claim). The access ends before `done` is called. The node stops if
- * the pool does not take the job. */
+ * job (copy_claim). The access ends before `done` is called. */
 void job_start(struct node *n, struct database *db, struct job *job,
                void (*run)(struct job *), void (*done)(struct job *));
 /* The same, but sessions may write meanwhile. */

@@ -25,6 +25,7 @@
 #include "base/out_of_memory.h"
 #include "base/probe.h"
 #include "node/core/catalog.h"
+#include "node/core/work.h"
 #include "node/directory/folder_attach.h"
 #include "node/directory/folder_claim.h"
 #include "node/directory/folder_walk.h"
@@ -252,8 +253,8 @@ static void walk_if_due(struct folder *f)
     if (!f->walk.running && now >= f->walk.next_us) {
         f->walk.began_us = now;
         buf_init(&f->walk.found, WALK_BYTES_MAX);
-        f->walk.running = uv_queue_work(f->node->loop, &f->walk.work, run_walk,
-                                        walk_done) == 0;
+        f->walk.running = true;
+        work_queue(f->node->loop, &f->walk.work, run_walk, walk_done);
     }
 }
 
