@@ -20,6 +20,7 @@
 #ifndef CONSENSUS_GROUPS_INTERNAL_H
 #define CONSENSUS_GROUPS_INTERNAL_H
 
+#include "base/backoff.h"
 #include "base/list.h"
 #include "consensus/event/core.h"
 #include "consensus/groups.h"
@@ -113,9 +114,9 @@ struct group {
     /* leadership.c */
     bool transferring;
     uint64_t transfer_to;
-    uint64_t near_ms;    /* since when the preferred one is near; 0: not */
-    uint64_t retry_ms;   /* no transfer before */
-    unsigned backoff_ms; /* after the last one failed; 0: it did not */
+    uint64_t near_ms;  /* since when the preferred one is near; 0: not */
+    uint64_t retry_ms; /* no transfer before */
+    struct backoff backoff_ms;
     bool had_to;         /* the last one was not for balance */
     uint64_t invited_ms; /* when somebody handed leadership to us */
     bool drained;        /* handed over once in this node's stop */

@@ -75,16 +75,13 @@ static void judge(struct group *g)
     }
     g->transferring = false;
     if (!core_leads(g->core)) {
-        g->backoff_ms = 0;
+        backoff_reset(&g->backoff_ms);
         return;
     }
-    g->backoff_ms = g->backoff_ms == 0 ? BACKOFF_MS : g->backoff_ms * 2;
-    if (g->backoff_ms > BACKOFF_MS_MAX) {
-        g->backoff_ms = BACKOFF_MS_MAX;
-    }
-    g->retry_ms = now + g->backoff_ms;
+    g->retry_ms =
+        now + backoff_next(&g->backoff_ms, BACKOFF_MS, BACKOFF_MS_MAX);
     log_info("transfer_failed", "shard=%u node=%" PRIu64 " retry_ms=%u",
-             g->number, g->transfer_to, g->backoff_ms);
+             g->number, g->transfer_to, (unsigned)g->backoff_ms.delay);
 }
 
 uint64_t groups_usual_leader(const struct groups *g, unsigned group)
@@ -267,7 +264,8 @@ void leadership_hand_over(struct group *g)
     const struct member *to = heir(g);
 
     if (!g->had_to) {
-        g->retry_ms = g->backoff_ms = 0;
+        g->retry_ms = 0;
+        backoff_reset(&g->backoff_ms);
     }
     if (to != NULL && groups_now(g->all) >= g->retry_ms &&
         transfers(g->all) < DRAIN_TRANSFERS_MAX && transfer(g, to->id) == 0) {
@@ -406,7 +404,7 @@ int groups_prefer(struct groups *g, unsigned group, uint64_t peer,
     to->stand_in = stand_in && to->by_hand;
     to->stay = false;
     to->near_ms = to->retry_ms = 0;
-    to->backoff_ms = 0;
+    backoff_reset(&to->backoff_ms);
     m = groups_member(g, to->preferred);
     if (m != NULL) {
         links_forgive(m);

@@ -32,21 +32,15 @@ static unsigned random_below(struct transport *t, unsigned limit)
 static unsigned patience(struct peer *p)
 {
     struct transport *t = p->transport;
-    unsigned fifth;
+    unsigned ms, fifth;
 
     if (p->slow) {
         p->slow = false;
         return SLOW_MS + random_below(t, SLOW_MS);
     }
-    if (p->backoff_ms == 0) {
-        p->backoff_ms = BACKOFF_MS_MIN;
-    } else if (p->backoff_ms < BACKOFF_MS_MAX / 2) {
-        p->backoff_ms *= 2;
-    } else {
-        p->backoff_ms = BACKOFF_MS_MAX;
-    }
-    fifth = p->backoff_ms / 5;
-    return p->backoff_ms - fifth + random_below(t, 2 * fifth + 1);
+    ms = (unsigned)backoff_next(&p->backoff_ms, BACKOFF_MS_MIN, BACKOFF_MS_MAX);
+    fifth = ms / 5;
+    return ms - fifth + random_below(t, 2 * fifth + 1);
 }
 
 /* The newest connection of this peer in `state`, or NULL. */
@@ -200,7 +194,7 @@ static void down(struct peer *p, const char *why)
     p->conn->user = NULL;
     p->conn = NULL;
     if (now - p->up_ms >= LASTING_MS) {
-        p->backoff_ms = 0;
+        backoff_reset(&p->backoff_ms);
     }
     log_info("peer_down", "node=%" PRIu64 " why=\"%s\"", p->id, why);
     if (!t->stopping) {

@@ -7,6 +7,7 @@
 #ifndef CONSENSUS_TRANSPORT_TRANSPORT_INTERNAL_H
 #define CONSENSUS_TRANSPORT_TRANSPORT_INTERNAL_H
 
+#include "base/backoff.h"
 #include "consensus/transport/address.h"
 #include "consensus/transport/conn.h"
 #include "consensus/transport/transport.h"
@@ -39,7 +40,7 @@ struct peer {
     uint64_t received_bytes, sent_bytes; /* by connections that are gone */
 
     uv_timer_t redial;
-    unsigned backoff_ms; /* the last one; 0: none yet */
+    struct backoff backoff_ms;
     bool slow;           /* one side refused: redial slowly */
     bool plain;          /* the next dial is, if that is allowed */
     bool failure_logged; /* of this series */

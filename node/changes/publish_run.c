@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/backoff.h"
 #include "base/log.h"
 #include "cdc/sinks/url.h"
 #include "node/changes/publish_internal.h"
@@ -43,9 +44,9 @@ static void on_said(void *data, const char *why)
 
 void publish_back_off(struct publisher *p)
 {
-    p->delay_us = p->delay_us == 0                 ? DELAY_MIN_US
-                  : p->delay_us < DELAY_MAX_US / 2 ? 2 * p->delay_us
-                                                   : DELAY_MAX_US;
+    p->delay_us = p->delay_us == 0
+                      ? DELAY_MIN_US
+                      : backoff_delay(1, p->delay_us, DELAY_MAX_US);
     p->not_before_us = p->node->env.now_us(p->node) + p->delay_us;
 }
 
@@ -177,9 +178,7 @@ static void bound_silence(struct publisher *p)
                  "it has events, and has printed no txid for %" PRIu64 " s",
                  p->patience_us / 1000000u);
         sink_end(p->sink, why);
-        p->patience_us = p->patience_us < PATIENCE_MAX_US / 2
-                             ? 2 * p->patience_us
-                             : PATIENCE_MAX_US;
+        p->patience_us = backoff_delay(1, p->patience_us, PATIENCE_MAX_US);
     }
 }
 

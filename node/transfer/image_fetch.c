@@ -19,6 +19,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/backoff.h"
 #include "base/bytes.h"
 #include "base/err.h"
 #include "base/failpoint.h"
@@ -350,7 +351,8 @@ void image_fetch_no(struct node *n, struct database *db, uint64_t peer,
     if (is_ours(db, peer, m->id) && f->state != FETCH_INSTALLING) {
         /* Who has it may not have read yet that it was enrolled. */
         f->soon = f->refusals < SOON_MAX;
-        ask_later(db, f->soon ? SOON_US << f->refusals++ : RETRY_US);
+        ask_later(db, f->soon ? backoff_delay(f->refusals++, SOON_US, RETRY_US)
+                              : RETRY_US);
     }
 }
 

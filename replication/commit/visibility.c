@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "base/backoff.h"
 #include "base/log.h"
 #include "replication/database.h"
 #include "replication/lease/lease_table.h"
@@ -158,9 +159,8 @@ static void on_expelled(struct database *db, uint64_t node, uint64_t txid)
     v->state = STEP_OUT;
     v->missed_txid = txid;
     v->prompt_us = now;
-    v->pause_us = !again                           ? PAUSE_US_MIN
-                  : 2 * v->pause_us < PAUSE_US_MAX ? 2 * v->pause_us
-                                                   : PAUSE_US_MAX;
+    v->pause_us =
+        again ? backoff_delay(1, v->pause_us, PAUSE_US_MAX) : PAUSE_US_MIN;
     send_record(db, VISIBLE_TO_ALL, VISIBLE_LEAVE);
     log_info("out_of_step",
              "db=%s node=%" PRIu64

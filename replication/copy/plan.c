@@ -2,6 +2,7 @@
  * docs/ARCHITECTURE.md, as code. */
 #include "replication/copy/plan.h"
 
+#include "base/backoff.h"
 #include "replication/copy/file_position.h"
 
 #define POLL_US 20000u
@@ -100,16 +101,12 @@ static struct plan plan_unknown_name(const struct copy *c,
 static struct plan fetch_whole(enum copy_action action, const struct copy *c,
                                const struct copy_facts *f)
 {
-    uint64_t pause_us = REFETCH_US;
+    uint64_t pause_us;
 
     if (c->fetch.installs == 0) {
         return act(action);
     }
-    for (unsigned i = 1; i < c->fetch.installs && pause_us < REFETCH_US_MAX;
-         i++) {
-        pause_us *= 2;
-    }
-    pause_us = pause_us < REFETCH_US_MAX ? pause_us : REFETCH_US_MAX;
+    pause_us = backoff_delay(c->fetch.installs - 1, REFETCH_US, REFETCH_US_MAX);
     return not_before(c->fetch.installed_us + pause_us, f, act(action));
 }
 

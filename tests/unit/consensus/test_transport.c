@@ -389,7 +389,7 @@ static void all_addresses_are_tried_before_patience_begins(void **state)
     }
     assert_int_equal(address_literal(&good, &p->found[p->n_found++]), 0);
     assert_true(run_until(*state, both_up, &a, &b));
-    assert_int_equal(p->backoff_ms, 0);
+    assert_int_equal(p->backoff_ms.delay, 0);
     stop_pair(&a, &b);
 }
 
