@@ -22,6 +22,7 @@
 
 #include "base/backoff.h"
 #include "base/list.h"
+#include "base/log_once.h"
 #include "consensus/event/core.h"
 #include "consensus/groups.h"
 #include "consensus/links.h"
@@ -162,7 +163,7 @@ struct groups {
     uv_check_t check;
     unsigned open_handles;
     bool hangs; /* the disk of the store, as far as it was said */
-    uint64_t full_said_ms;
+    struct log_once full_log;
     uint64_t drain_until_ms;
     void (*stopped)(void *data);
     void *stopped_data;

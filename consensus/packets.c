@@ -56,8 +56,7 @@ static void take_proposal(struct groups *g, const struct member *from,
         return;
     }
     if (is_full(g, p->len)) {
-        if (groups_now(g) - g->full_said_ms >= FULL_PAUSE_MS) {
-            g->full_said_ms = groups_now(g);
+        if (log_once_per(&g->full_log, groups_now(g), FULL_PAUSE_MS)) {
             log_warn("log_full",
                      "node=%" PRIu64 " bytes=%" PRIu64
                      " why=\"its proposals are dropped, because the log is "

@@ -18,6 +18,7 @@
 
 #include "base/histogram.h"
 #include "base/list.h"
+#include "base/log_once.h"
 #include "replication/catalog_entry.h"
 #include "replication/commit/chain.h"
 #include "replication/commit/session.h"
@@ -70,9 +71,9 @@ struct tracked;
 /* What the node last saw in the file system (node/copy/control/file_watch.c).
  */
 struct db_files {
-    uint64_t absent_us;     /* No file has been at the path since then; or 0. */
-    bool failure_said;      /* A failure to read or restore them was logged. */
-    uint64_t device, inode; /* of the last session, while none is open */
+    uint64_t absent_us; /* No file has been at the path since then; or 0. */
+    struct log_once failure_log;
+    uint64_t device, inode;    /* of the last session, while none is open */
     int64_t size, changed_ns;  /* of the file, as we left it */
     uint64_t names, names_met; /* more than one: hard links */
     uint64_t socket, slot;     /* st_ino */
@@ -97,7 +98,7 @@ struct db_catalog {
     bool name_reused;   /* A former database may have had its name. */
     bool replaced;      /* The cluster dropped it for a swapped file. */
     bool name_released; /* Its name was dropped in the replayed log. */
-    bool clash_said;    /* A clash of its new name has been logged. */
+    struct log_once name_clash_log;
     /* `whole_copy` was made from this file. */
     struct file_identity copied;
     uint64_t features_until_us; /* A restricted file waits until then. */
@@ -112,7 +113,8 @@ struct db_forgetting {
     bool wanted;
     bool note; /* The position is to be written to the member file. */
     struct position upto; /* The file must be durable up to here. */
-    uint64_t since_us, said_us;
+    uint64_t since_us;
+    struct log_once wait_log;
     uint64_t retry_us; /* A sync has failed; the next one waits until then. */
 };
 

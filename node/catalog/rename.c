@@ -51,13 +51,12 @@ static bool free_name(struct node *n, struct database *db,
         uuid_text(&other->m->uuid, id);
         return call(n, other, id);
     }
-    if (!db->catalog.clash_said &&
-        (other->m == NULL || strcmp(other->name, other->m->name) == 0)) {
+    if ((other->m == NULL || strcmp(other->name, other->m->name) == 0) &&
+        log_once(&db->catalog.name_clash_log)) {
         log_warn("name_taken",
                  "db=%s path=%s why=\"the cluster renamed it to %s, but a flag "
                  "of this node gives that name to %s. Detach that database\"",
                  db->name, db->path, db->m->name, other->path);
-        db->catalog.clash_said = true;
     }
     return false;
 }

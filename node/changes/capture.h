@@ -9,6 +9,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/log_once.h"
 #include "cdc/rows/diff.h"
 #include "node/changes/event_log.h"
 #include "node/changes/reader.h"
@@ -45,7 +46,7 @@ struct capture {
     } counted;                /* the loop's, as `shown` */
     struct lines_shown shown; /* the loop's, while a job uses `lines` */
     struct lines_shown next;  /* waits until that is applied */
-    bool failed_said;
+    struct log_once failure_log;
     uint64_t slow_until_us, open_at_us;
     struct {
         uint64_t since_us; /* It is 0 while no writer waits for events. */

@@ -99,8 +99,7 @@ static void history_text(const struct node *n, const struct database *db,
 /* Said once until it works again. */
 void changes_say_lost(struct capture *c, const char *why)
 {
-    if (!c->failed_said) {
-        c->failed_said = true;
+    if (log_once(&c->failure_log)) {
         log_error("changes_lost",
                   "db=%s why=\"%s\": commits continue, and a gap event marks "
                   "the missing transactions",

@@ -213,7 +213,7 @@ static void end_round(struct capture_job *j)
         changes_say_lost(c,
                          job->text[0] != '\0' ? job->text : err_str(job->rv));
     } else {
-        c->failed_said = false;
+        log_once_reset(&c->failure_log);
     }
 }
 

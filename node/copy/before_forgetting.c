@@ -191,10 +191,9 @@ static void complain(struct node *n, struct database *db)
 
     if (db->copy.state != DB_READY || list_empty(&db->copy.pending) ||
         now(db) - db->forgetting.since_us < PATIENCE_US ||
-        now(db) - db->forgetting.said_us < PATIENCE_US) {
+        !log_once_per(&db->forgetting.wait_log, now(db), PATIENCE_US)) {
         return;
     }
-    db->forgetting.said_us = now(db);
     if (pid != 0) {
         snprintf(what, sizeof what, "pid %u holds its write lock, stop it",
                  pid);

@@ -46,8 +46,7 @@ bool member_file_read(struct node *n, struct database *db)
             r.copy.coming = db->copy.record.coming;
         }
         copy_recorded(db, &r.copy);
-    } else if (rv != ERR_NOT_FOUND && !db->files.failure_said) {
-        db->files.failure_said = true;
+    } else if (rv != ERR_NOT_FOUND && log_once(&db->files.failure_log)) {
         log_error("member_file", "db=%s why=\"%s\"", db->name, why);
     }
     return rv == 0 || rv == ERR_NOT_FOUND;

@@ -123,13 +123,12 @@ bool guest_db_forked(struct guest_db *db)
     }
     if (db->writer || db->read_locks != 0 || db->fresh.active ||
         !db->reads_by_offset) {
-        if (!db->fork_logged) {
+        if (log_once(&db->fork_log)) {
             guest_log(SQLITE_MISUSE,
                       "%s was opened before fork(), and its connection cannot "
                       "be used by the child: open it again there",
                       db->path);
         }
-        db->fork_logged = true;
         return true;
     }
     guest_client_disown(&db->client);
@@ -186,12 +185,10 @@ void guest_db_refused(struct guest_db *db, const char *what, int err)
 {
     /* SQLite itself logs nothing while a writer waits for another one. */
     bool queued = err == ERR_BUSY && db->client.parked;
-    uint64_t *logged_ms = queued ? &db->wait_logged_ms : &db->logged_ms;
-    uint64_t now = clock_ms();
+    struct log_once *log = queued ? &db->lock_wait_log : &db->refusal_log;
 
     snprintf(db->refusal, sizeof db->refusal, "%s", db->client.text);
-    if (*logged_ms == 0 || now - *logged_ms >= REFUSAL_LOG_MS) {
-        *logged_ms = now;
+    if (log_once_per(log, clock_ms(), REFUSAL_LOG_MS)) {
         guest_log(queued ? SQLITE_OK : SQLITE_WARNING, "%s: %s: %s (%s)",
                   db->path, what, db->refusal, err_str(err));
     }

@@ -12,6 +12,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#include "base/log_once.h"
 #include "vfs/capture/guest_capture.h"
 #include "vfs/chain/guest_view.h"
 #include "vfs/client/guest_checkpoint.h"
@@ -42,7 +43,7 @@ struct guest_db {
     char *marker;          /* the socket: path + "-marmot" */
     pid_t pid;             /* of the process whose connection it is */
     pid_t program;         /* that we stand in for; 0: this one */
-    bool fork_logged;
+    struct log_once fork_log;
     bool reads_by_offset; /* or by the place that a child shares with it */
     bool managed;
     bool compiled_in; /* Only the system calls of its SQLite are seen. */
@@ -69,8 +70,7 @@ struct guest_db {
     struct guest_read_setting read_setting;
     struct guest_fresh *fresh_reads; /* Owned; NULL until a read is checked. */
     char refusal[CLIENT_TEXT_BYTES]; /* why the node last said no, or "" */
-    uint64_t logged_ms;              /* when a refusal was last logged */
-    uint64_t wait_logged_ms;         /* The same for an ordinary lock wait. */
+    struct log_once refusal_log, lock_wait_log;
 };
 
 /* The socket's name for `path`: malloc, NULL when out of memory. */

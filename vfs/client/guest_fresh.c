@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "base/err.h"
+#include "base/log_once.h"
 #include "vfs/client/guest_clock.h"
 #include "vfs/client/guest_db.h"
 #include "vfs/client/guest_log.h"
@@ -38,7 +39,7 @@ struct guest_fresh {
     uint64_t known_us; /* The file is fresh as of this time. */
     uint64_t
         asked_us; /* The unanswered question left then; 0: there is none. */
-    uint64_t logged_us;
+    struct log_once refusal_log;
     struct reader readers[READERS_MAX];
 };
 
@@ -221,8 +222,7 @@ static void log_refusal(const struct guest_db *db, int err)
     struct guest_fresh *f = db->fresh_reads;
     uint64_t now = clock_boot_us();
 
-    if (f->logged_us == 0 || now - f->logged_us >= LOG_EVERY_US) {
-        f->logged_us = now;
+    if (log_once_per(&f->refusal_log, now, LOG_EVERY_US)) {
         guest_log(SQLITE_LOCKED, "%s: a read was refused: %s", db->path,
                   explain(f, err));
     }

@@ -48,8 +48,7 @@ struct restore_job {
 
 static void try_later(struct database *db, int rv)
 {
-    if (!db->files.failure_said) {
-        db->files.failure_said = true;
+    if (log_once(&db->files.failure_log)) {
         log_error("restore_failed",
                   "db=%s path=%s why=\"%s\": the node retries", db->name,
                   db->path, err_str(rv));
