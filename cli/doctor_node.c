@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/sidecar.h"
 #include "cli/config.h"
 #include "cli/doctor.h"
 
@@ -32,7 +33,7 @@ static void look_at_files(struct doctor *d, const char *name, const char *path)
     struct stat st;
     int mode;
 
-    snprintf(marker, sizeof marker, "%s-marmot", path);
+    sidecar_path(marker, sizeof marker, path, SIDECAR_SOCKET);
     snprintf(what, sizeof what, "database %s", name);
     /* With -socket-dir, the marker is a regular file that is only read. */
     mode = stat(marker, &st) == 0 && S_ISREG(st.st_mode) ? R_OK : R_OK | W_OK;

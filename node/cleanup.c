@@ -14,6 +14,7 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "base/probe.h"
+#include "base/sidecar.h"
 #include "node/catalog/attached_list.h"
 #include "node/copy/member_file.h"
 #include "node/copy/member_record.h"
@@ -25,7 +26,7 @@
 #include "vfs/shared/marker.h"
 #include "vfs/shared/path.h"
 
-#define MARKER "-marmot"
+#define MARKER SIDECAR_SOCKET
 
 struct found {
     const struct options *options;

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
+#include "base/sidecar.h"
 #include "node/archive/archiver.h"
 #include "node/copy/applier.h"
 #include "node/copy/control/restore.h"
@@ -62,7 +63,7 @@ static bool has_empty_wal(const struct database *db)
     char path[PATH_MAX + 8];
     struct stat st;
 
-    snprintf(path, sizeof path, "%s-wal", db->path);
+    sidecar_path(path, sizeof path, db->path, SIDECAR_WAL);
     return stat(path, &st) == 0 && st.st_size == 0;
 }
 

@@ -7,13 +7,14 @@
 
 #include "base/err.h"
 #include "base/probe.h"
+#include "base/sidecar.h"
 #include "node/core/catalog.h"
 #include "vfs/file/image/image.h"
 #include "vfs/shared/slot_word.h"
 
 /* Behind a database's name: files of SQLite and of ours. */
-static const char *const beside[] = {"-wal", "-shm", "-journal", "-marmot",
-                                     ("-marmot" SLOT_SUFFIX)};
+static const char *const beside[] = {SIDECAR_WAL, SIDECAR_SHM, SIDECAR_JOURNAL,
+                                     SIDECAR_SOCKET, SIDECAR_SLOT};
 
 bool allowed_is_store(const struct node *n, const char *path)
 {

@@ -31,6 +31,7 @@
 #include "vfs/file/image/image.h"
 
 #include "base/probe.h"
+#include "base/sidecar.h"
 #include "vfs/shared/managed.h"
 #include "vfs/shared/slot_word.h"
 
@@ -59,9 +60,9 @@ static void forget_files(const struct database *db)
 
     /* A successor needs the socket, so that programs keep using the node. */
     if (db->copy.successor == NULL) {
-        snprintf(path, sizeof path, "%s-marmot", db->path);
+        sidecar_path(path, sizeof path, db->path, SIDECAR_SOCKET);
         socket_remove(path);
-        snprintf(path, sizeof path, "%s-marmot" SLOT_SUFFIX, db->path);
+        sidecar_path(path, sizeof path, db->path, SIDECAR_SLOT);
         unlink(path);
     }
     image_forget(db->path);

@@ -16,6 +16,7 @@
 
 #include "base/err.h"
 #include "base/probe.h"
+#include "base/sidecar.h"
 #include "node/copy/member_record.h"
 #include "node/copy/recover_order.h"
 #include "vfs/file/apply.h"
@@ -128,7 +129,7 @@ static int look_at_file(struct source *s)
     if (strlen(file) >= PATH_MAX) {
         return fail(file, strerror(ENAMETOOLONG));
     }
-    snprintf(wal, sizeof wal, "%s-wal", file);
+    sidecar_path(wal, sizeof wal, file, SIDECAR_WAL);
     rv = probe_stat(wal, &st);
     if (rv != 0 && rv != ERR_NOT_FOUND) {
         return fail(wal, err_str(rv));

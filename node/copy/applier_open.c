@@ -13,6 +13,7 @@
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "base/out_of_memory.h"
+#include "base/sidecar.h"
 #include "node/copy/socket_path.h"
 #include "node/core/job.h"
 #include "vfs/file/image/image.h"
@@ -114,9 +115,9 @@ static void let_writers_connect(const char *like)
 {
     char path[PATH_MAX + 32];
 
-    snprintf(path, sizeof path, "%s-marmot", like);
+    sidecar_path(path, sizeof path, like, SIDECAR_SOCKET);
     socket_like(path, like);
-    snprintf(path, sizeof path, "%s-marmot" SLOT_SUFFIX, like);
+    sidecar_path(path, sizeof path, like, SIDECAR_SLOT);
     socket_like(path, like);
 }
 

@@ -8,6 +8,7 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "base/probe.h"
+#include "base/sidecar.h"
 #include "replication/commit/proposals.h"
 #include "vfs/file/base_files.h"
 #include "vfs/file/stamp.h"
@@ -88,7 +89,7 @@ bool changed_look(struct database *db)
 
 static void note_sidecars(struct database *db)
 {
-    static const char *const suffixes[] = {"-wal", "-shm"};
+    static const char *const suffixes[] = {SIDECAR_WAL, SIDECAR_SHM};
     struct db_sidecars *seen = &db->files.sidecars;
     char path[PATH_MAX + 8];
     struct stat st;
@@ -203,7 +204,7 @@ bool file_is_whole(const char *path)
      * of them may be in the -wal. */
     return memcmp(head + 24, head + 92, 4) != 0 ||
            size_of(path, "") >= (int64_t)get_be32(head + 28) * page_size ||
-           size_of(path, "-wal") > 0;
+           size_of(path, SIDECAR_WAL) > 0;
 }
 
 bool file_has_come(const struct database *db)

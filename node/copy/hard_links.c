@@ -11,6 +11,7 @@
 
 #include "base/log.h"
 #include "base/saved_file.h"
+#include "base/sidecar.h"
 #include "node/core/catalog.h"
 #include "vfs/shared/rights.h"
 
@@ -62,7 +63,7 @@ static int lock_shm(const char *path)
                          .l_len = 1};
     int fd, rv;
 
-    snprintf(shm, sizeof shm, "%s-shm", path);
+    sidecar_path(shm, sizeof shm, path, SIDECAR_SHM);
     fd = open(shm, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
     if (fd < 0) {
         return -errno;
@@ -156,7 +157,7 @@ static void let_go(struct other_name *o)
 {
     char shm[PATH_MAX + 8];
 
-    snprintf(shm, sizeof shm, "%s-shm", o->path);
+    sidecar_path(shm, sizeof shm, o->path, SIDECAR_SHM);
     unlink(shm);
     close(o->shm);
     list_remove(&o->link);

@@ -8,6 +8,7 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "base/sidecar.h"
 #include "node/node.h"
 #include "vfs/file/other_users.h"
 
@@ -119,7 +120,7 @@ static bool arm(struct node *n, struct database *db)
     if (n->readers.buckets == NULL || !list_empty(&r->link)) {
         return !list_empty(&r->link);
     }
-    snprintf(path, sizeof path, "%s-shm", db->path);
+    sidecar_path(path, sizeof path, db->path, SIDECAR_SHM);
     r->watch = inotify_add_watch(n->readers.fd, path, IN_OPEN | IN_ONESHOT);
     if (r->watch >= 0) {
         list_push(bucket_of(&n->readers, r->watch), &r->link);

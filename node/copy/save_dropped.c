@@ -14,6 +14,7 @@
 #include "base/new_file.h"
 #include "base/out_of_memory.h"
 #include "base/saved_file.h"
+#include "base/sidecar.h"
 #include "node/copy/replaced.h"
 #include "node/core/job.h"
 #include "vfs/file/displace.h"
@@ -89,14 +90,14 @@ static void clear_beside(const struct database *db, const char *aside)
 {
     char from[PATH_MAX + 8], to[PATH_MAX + 72];
 
-    snprintf(from, sizeof from, "%s-wal", db->path);
+    sidecar_path(from, sizeof from, db->path, SIDECAR_WAL);
     if (aside == NULL) {
         unlink(from);
     } else {
-        snprintf(to, sizeof to, "%s-wal", aside);
+        sidecar_path(to, sizeof to, aside, SIDECAR_WAL);
         (void)rename(from, to);
     }
-    snprintf(from, sizeof from, "%s-shm", db->path);
+    sidecar_path(from, sizeof from, db->path, SIDECAR_SHM);
     unlink(from);
 }
 

@@ -16,6 +16,7 @@
 #include <unistd.h>
 #include <xxhash.h>
 
+#include "base/sidecar.h"
 #include "vfs/shared/marker.h"
 #include "vfs/shared/rights.h"
 #include "vfs/shared/slot_word.h"
@@ -156,13 +157,13 @@ void socket_like(const char *path, const char *like)
 
 void socket_share(const char *path)
 {
-    static const char *const copies[] = {"-wal", "-shm"};
+    static const char *const copies[] = {SIDECAR_WAL, SIDECAR_SHM};
     char name[PATH_MAX + 32];
     struct stat st;
 
-    snprintf(name, sizeof name, "%s-marmot", path);
+    sidecar_path(name, sizeof name, path, SIDECAR_SOCKET);
     socket_like(name, path); /* NOLINT(readability-suspicious-call-argument) */
-    snprintf(name, sizeof name, "%s-marmot" SLOT_SUFFIX, path);
+    sidecar_path(name, sizeof name, path, SIDECAR_SLOT);
     socket_like(name, path); /* NOLINT(readability-suspicious-call-argument) */
     for (size_t i = 0; i < sizeof copies / sizeof copies[0]; i++) {
         int fd;

@@ -12,6 +12,7 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "base/new_file.h"
+#include "base/sidecar.h"
 #include "node/copy/socket_path.h"
 #include "node/directory/folder_walk.h"
 #include "vfs/shared/managed.h"
@@ -69,7 +70,7 @@ static int claim_file(const char *given)
         free(database);
         return 0;
     }
-    snprintf(socket_path, sizeof socket_path, "%s-marmot", database);
+    sidecar_path(socket_path, sizeof socket_path, database, SIDECAR_SOCKET);
     fd = folder_walk_content(database) == FOLDER_CONTENT_OTHER
              ? ERR_MISMATCH
              : socket_listen(socket_path, SOCK_STREAM, database);

@@ -9,10 +9,11 @@
 #include <string.h>
 
 #include "base/saved_file.h"
+#include "base/sidecar.h"
 #include "vfs/shared/slot_word.h"
 #include "wire/ids.h"
 
-#define ESCAPED "-marmot"
+#define ESCAPED SIDECAR_SOCKET
 #define HASHED "__" /* escaping never produces two underscores in a row */
 #define HASH_BYTES 16
 #define PREFIX_CHARS 80
@@ -55,13 +56,13 @@ enum folder_file folder_names_classify(const char *file)
     if (!is_valid(file)) {
         return FOLDER_FILE_INVALID;
     }
-    if (ends_with(base, "-marmot") || ends_with(base, "-marmot" SLOT_SUFFIX) ||
+    if (ends_with(base, SIDECAR_SOCKET) || ends_with(base, SIDECAR_SLOT) ||
         ends_with(base, ".marmot-image") ||
         strncmp(base, FOLDER_SOCKET, strlen(FOLDER_SOCKET)) == 0) {
         return FOLDER_FILE_OWN;
     }
-    if (ends_with(base, "-wal") || ends_with(base, "-shm") ||
-        ends_with(base, "-journal")) {
+    if (ends_with(base, SIDECAR_WAL) || ends_with(base, SIDECAR_SHM) ||
+        ends_with(base, SIDECAR_JOURNAL)) {
         return FOLDER_FILE_SQLITE;
     }
     if (saved_file_matches(base)) {

@@ -9,6 +9,7 @@
 
 #include "base/err.h"
 #include "base/probe.h"
+#include "base/sidecar.h"
 #include "node/copy/changed.h"
 #include "vfs/file/locked_files.h"
 #include "vfs/shared/db_header.h"
@@ -65,7 +66,7 @@ bool folder_walk_has_socket(const char *path)
     char name[2 * PATH_MAX + 16];
     struct stat st;
 
-    snprintf(name, sizeof name, "%s-marmot", path);
+    sidecar_path(name, sizeof name, path, SIDECAR_SOCKET);
     return lstat(name, &st) == 0 && marker_is_valid(name, &st);
 }
 

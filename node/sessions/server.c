@@ -15,6 +15,7 @@
 #include "base/err.h"
 #include "base/file_system.h"
 #include "base/log.h"
+#include "base/sidecar.h"
 #include "node/copy/socket_path.h"
 #include "node/sessions/admission.h"
 #include "node/sessions/freshness.h"
@@ -401,7 +402,7 @@ int server_start(struct node *n, struct database *db, char *why, size_t size)
     struct server *server;
     int fd, rv;
 
-    snprintf(path, sizeof path, "%s-marmot", db->path);
+    sidecar_path(path, sizeof path, db->path, SIDECAR_SOCKET);
     fd = socket_listen(path, SOCK_STREAM, db->path);
     if (fd < 0) {
         return explain(db, fd, why, size);

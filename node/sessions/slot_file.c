@@ -4,6 +4,7 @@
 #include "base/bytes.h"
 #include "base/err.h"
 #include "base/file_system.h"
+#include "base/sidecar.h"
 #include "node/copy/socket_path.h"
 #include "node/sessions/server_internal.h"
 
@@ -13,7 +14,7 @@ static int map_slot(struct database *db, bool create)
     struct slot_page *page;
     int fd;
 
-    snprintf(path, sizeof path, "%s-marmot" SLOT_SUFFIX, db->path);
+    sidecar_path(path, sizeof path, db->path, SIDECAR_SLOT);
     fd = slot_page_open(path, create, &page);
     if (fd < 0) {
         return fd;

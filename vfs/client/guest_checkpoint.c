@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "base/limits.h"
+#include "base/sidecar.h"
 #include "vfs/chain/guest_results.h"
 #include "vfs/client/guest_db.h"
 #include "vfs/client/guest_lock.h"
@@ -135,7 +136,7 @@ static void truncate_empty_wal(const struct guest_db *db)
     }
     memcpy(&frames, header + INDEX_FRAMES_AT, sizeof frames);
     if (frames == 0) {
-        snprintf(path, sizeof path, "%s-wal", db->path);
+        sidecar_path(path, sizeof path, db->path, SIDECAR_WAL);
         (void)!truncate(path, 0); /* Otherwise the node shortens it later. */
     }
 }

@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "base/err.h"
+#include "base/sidecar.h"
 #include "vfs/capture/guest_deferred.h"
 #include "vfs/capture/guest_order.h"
 #include "vfs/client/guest_attached.h"
@@ -21,7 +22,7 @@
 #include "vfs/shared/managed.h"
 #include "vfs/shared/marker.h"
 
-#define MARKER_SUFFIX "-marmot"
+#define MARKER_SUFFIX SIDECAR_SOCKET
 #define REFUSAL_LOG_MS 10000 /* between two lines of one handle */
 
 static int hook_propose(void *arg, const struct proposal *p, uint32_t frame);

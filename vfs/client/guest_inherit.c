@@ -9,6 +9,8 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "base/sidecar.h"
+
 /* Where SQLite locks (os.h, os_unix.c): SHARED on the database; "somebody has
  * it open" on the -shm. */
 #define SHARED_FIRST 0x40000002
@@ -45,7 +47,7 @@ void guest_inherit_locks(const char *path)
     if (stat(path, &st) == 0) {
         lock_open_file(&st, SHARED_FIRST, SHARED_SIZE);
     }
-    snprintf(shm, sizeof shm, "%s-shm", path);
+    sidecar_path(shm, sizeof shm, path, SIDECAR_SHM);
     if (stat(shm, &st) == 0) {
         lock_open_file(&st, SHM_IN_USE, 1);
     }

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/sidecar.h"
 #include "vfs/shared/managed.h"
 #include "vfs/shared/rights.h"
 #include "vfs/shared/slot_word.h"
@@ -33,7 +34,7 @@ static bool find_node_user(const char *path, uid_t *out)
         return false;
     }
     *out = directory.st_uid;
-    snprintf(name, sizeof name, "%s-marmot", path);
+    sidecar_path(name, sizeof name, path, SIDECAR_SOCKET);
     if (belongs_to(name, *out)) {
         return true;
     }
@@ -92,6 +93,6 @@ void guest_private_admit_node(const char *path)
         (void)rights_share_private(fd, node);
         close(fd);
     }
-    copy_permissions(path, "-wal");
-    copy_permissions(path, "-shm");
+    copy_permissions(path, SIDECAR_WAL);
+    copy_permissions(path, SIDECAR_SHM);
 }

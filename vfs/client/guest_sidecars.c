@@ -5,9 +5,11 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/sidecar.h"
+
 static uint64_t inode_of(const char *marker, const char *suffix)
 {
-    int len = (int)(strlen(marker) - strlen("-marmot"));
+    int len = (int)(strlen(marker) - strlen(SIDECAR_SOCKET));
     char path[PATH_MAX + 8];
     struct stat st;
 
@@ -17,18 +19,18 @@ static uint64_t inode_of(const char *marker, const char *suffix)
 
 struct guest_sidecars guest_sidecars_find(const char *marker)
 {
-    return (struct guest_sidecars){inode_of(marker, "-wal"),
-                                   inode_of(marker, "-shm")};
+    return (struct guest_sidecars){inode_of(marker, SIDECAR_WAL),
+                                   inode_of(marker, SIDECAR_SHM)};
 }
 
 bool guest_sidecars_moved(const struct guest_sidecars *open, const char *marker)
 {
-    return (open->wal != 0 && open->wal != inode_of(marker, "-wal")) ||
-           (open->shm != 0 && open->shm != inode_of(marker, "-shm"));
+    return (open->wal != 0 && open->wal != inode_of(marker, SIDECAR_WAL)) ||
+           (open->shm != 0 && open->shm != inode_of(marker, SIDECAR_SHM));
 }
 
 bool guest_sidecars_split(const struct guest_sidecars *open, const char *marker)
 {
-    return open->wal != 0 && open->wal == inode_of(marker, "-wal") &&
+    return open->wal != 0 && open->wal == inode_of(marker, SIDECAR_WAL) &&
            guest_sidecars_moved(open, marker);
 }

@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/err.h"
 #include "base/limits.h"
+#include "base/sidecar.h"
 #include "vfs/client/guest_direct.h"
 #include "vfs/client/guest_folder.h"
 #include "vfs/client/guest_private.h"
@@ -224,7 +225,7 @@ static int greet(struct guest_client *c)
  * sent what this program writes. */
 static int check_node(struct guest_client *c)
 {
-    int len = (int)(strlen(c->path) - strlen("-marmot"));
+    int len = (int)(strlen(c->path) - strlen(SIDECAR_SOCKET));
     char path[PATH_MAX];
     struct peer p = {.uid = (uid_t)-1};
 
@@ -247,7 +248,7 @@ static int check_node(struct guest_client *c)
  * bring the name back. Returns as guest_folder_tell. */
 static int tell_directory(struct guest_client *c)
 {
-    int len = (int)(strlen(c->path) - strlen("-marmot"));
+    int len = (int)(strlen(c->path) - strlen(SIDECAR_SOCKET));
     char path[PATH_MAX];
     struct stat st;
 
@@ -279,7 +280,7 @@ int guest_talk_connect(struct guest_client *c, uint64_t wait_ms,
         snprintf(c->text, sizeof c->text,
                  "no node is running for %.*s (%s): start marmot with this "
                  "database as -db-path",
-                 (int)(strlen(c->path) - strlen("-marmot")), c->path,
+                 (int)(strlen(c->path) - strlen(SIDECAR_SOCKET)), c->path,
                  err_str(rc));
         return ERR_NOT_FOUND;
     }

@@ -18,6 +18,7 @@
 #include "base/clock.h"
 #include "base/err.h"
 #include "base/failpoint.h"
+#include "base/sidecar.h"
 #include "vfs/file/apply_internal.h"
 #include "vfs/file/cut_file.h"
 #include "vfs/file/wal_file.h"
@@ -185,7 +186,7 @@ static int check_index_has_wal(struct apply *a)
     if (rc != SQLITE_OK || a->h.frames == 0 || (uint64_t)size >= end) {
         return sqlite_code_err(rc);
     }
-    snprintf(shm, sizeof shm, "%s-shm", a->files.name);
+    sidecar_path(shm, sizeof shm, a->files.name, SIDECAR_SHM);
     return unlink(shm) == 0 ? ERR_BUSY : -errno;
 }
 

@@ -14,6 +14,7 @@
 #include "base/bytes.h"
 #include "base/err.h"
 #include "base/list.h"
+#include "base/sidecar.h"
 #include "vfs/file/db_handle.h"
 #include "vfs/file/wal_file.h"
 #include "vfs/shared/rights.h"
@@ -147,7 +148,7 @@ static void make_beside(const char *path, const char *suffix)
     close(fd);
 }
 
-static const char *const suffixes[IDENTITIES] = {"", "-wal", "-shm"};
+static const char *const suffixes[IDENTITIES] = {"", SIDECAR_WAL, SIDECAR_SHM};
 
 int base_files_identify(const struct base_files *f, int which,
                         struct file_identity *out)
@@ -202,8 +203,8 @@ static int open_files(struct base_files *f)
     if (err != 0) {
         return err;
     }
-    make_beside(f->name, "-wal");
-    make_beside(f->name, "-shm");
+    make_beside(f->name, SIDECAR_WAL);
+    make_beside(f->name, SIDECAR_SHM);
     if (beside_is_forbidden(f)) {
         return ERR_READONLY;
     }

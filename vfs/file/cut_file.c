@@ -11,6 +11,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "base/sidecar.h"
 #include "vfs/shared/slot_word.h"
 
 #define PAGE_BYTES 4096u
@@ -20,7 +21,7 @@ static atomic_uintptr_t lost[LOST_MAX]; /* 0: free */
 static atomic_bool any;                 /* has there been one? */
 
 /* What others may cut: all else is ours alone. */
-static const char *const names[] = {"-shm", "-wal", SLOT_SUFFIX};
+static const char *const names[] = {SIDECAR_SHM, SIDECAR_WAL, SLOT_SUFFIX};
 enum { NAMES = sizeof names / sizeof names[0] };
 
 /* One line of /proc/self/maps, as it is read: FROM-TO ... PATH */

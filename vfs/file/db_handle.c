@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/invariant.h"
+#include "base/sidecar.h"
 
 #define PENDING_BYTE 0x40000000
 #define SHARED_FIRST (PENDING_BYTE + 2)
@@ -208,7 +209,7 @@ static int open_shm(struct db_handle *h)
     char name[PATH_MAX + 8];
     int fd, rc;
 
-    snprintf(name, sizeof name, "%s-shm", h->name);
+    sidecar_path(name, sizeof name, h->name, SIDECAR_SHM);
     fd = open_file(name, O_RDWR, 0);
     if (fd < 0 && errno == ENOENT) {
         fd = create_shm(h, name);

@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/err.h"
 #include "base/probe.h"
+#include "base/sidecar.h"
 #include "integrity/sqlite_check.h"
 #include "vfs/file/apply.h"
 #include "vfs/file/base_files.h"
@@ -78,8 +79,9 @@ int file_classify(const char *path, enum file_kind *kind, uint32_t *page_size)
         *kind = FILE_NOT_SQLITE;
         return 0;
     }
-    rollback =
-        header[18] == 2 && header[19] == 2 ? begins(path, "-journal", true) : 1;
+    rollback = header[18] == 2 && header[19] == 2
+                   ? begins(path, SIDECAR_JOURNAL, true)
+                   : 1;
     if (rollback < 0) {
         return rollback;
     }

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/sidecar.h"
 #include "vfs/file/apply_internal.h"
 #include "vfs/file/db_handle.h"
 #include "vfs/file/locked_files.h"
@@ -68,7 +69,7 @@ uint32_t other_users_lock_holder(const char *path)
     if (locked_file_is(path)) {
         return 0;
     }
-    snprintf(shm, sizeof shm, "%s-shm", path);
+    sidecar_path(shm, sizeof shm, path, SIDECAR_SHM);
     writer = holder_of(shm, SHM_LOCKS_AT + SLOT_WRITE, 1);
     return writer != 0 ? writer : holder_of(path, 0, 0);
 }

@@ -14,6 +14,7 @@
 
 #include "base/err.h"
 #include "base/probe.h"
+#include "base/sidecar.h"
 #include "base/untimed_stat.h"
 #include "vfs/file/apply_internal.h"
 #include "vfs/file/cut_file.h"
@@ -23,7 +24,7 @@
 #include "vfs/shared/sqlite_code.h"
 
 enum { DATABASE, WAL, SHM };
-static const char *const suffixes[IDENTITIES] = {"", "-wal", "-shm"};
+static const char *const suffixes[IDENTITIES] = {"", SIDECAR_WAL, SIDECAR_SHM};
 
 /* ---- what is at the paths ------------------------------------------------ */
 

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/flags.h"
+#include "base/sidecar.h"
 #include "vfs/shared/rights.h"
 
 #define PASSWD_BYTES 4096
@@ -64,7 +65,7 @@ int restricted_give(int fd, const struct stat *directory,
 
 bool restricted_is_accessible(const char *path)
 {
-    static const char *const suffixes[] = {"", "-wal", "-shm"};
+    static const char *const suffixes[] = {"", SIDECAR_WAL, SIDECAR_SHM};
     char name[PATH_MAX + 8];
 
     for (size_t i = 0; i < sizeof suffixes / sizeof suffixes[0]; i++) {

@@ -12,6 +12,7 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include "base/sidecar.h"
 #include "vfs/shared/db_header.h"
 #include "vfs/shared/marker.h"
 #include "vfs/shared/path.h"
@@ -130,7 +131,7 @@ static int find_marker(const char *path)
     char marker[PATH_MAX + 16];
     struct stat st;
 
-    snprintf(marker, sizeof marker, "%s-marmot", path);
+    sidecar_path(marker, sizeof marker, path, SIDECAR_SOCKET);
     if (stat(marker, &st) != 0) {
         return lookup_error();
     }

@@ -11,6 +11,7 @@
 
 #include "base/log.h"
 #include "base/saved_file.h"
+#include "base/sidecar.h"
 #include "vfs/file/apply.h"
 #include "vfs/file/displace.h"
 #include "vfs/file/image/image.h"
@@ -18,7 +19,7 @@
 #include "vfs/shared/managed.h"
 
 /* No database is named "*-marmot", so this is not the image of another one. */
-#define SAVING_SUFFIX "-marmot" IMAGE_SUFFIX
+#define SAVING_SUFFIX SIDECAR_SOCKET IMAGE_SUFFIX
 
 void image_writer_may_discard(struct image_writer *w, uint64_t checksum)
 {
@@ -68,12 +69,12 @@ int image_vacate(const char *path, char *aside)
     if (err != 0) {
         return err;
     }
-    snprintf(from, sizeof from, "%s-wal", path);
-    snprintf(to, sizeof to, "%s-wal", aside);
+    sidecar_path(from, sizeof from, path, SIDECAR_WAL);
+    sidecar_path(to, sizeof to, aside, SIDECAR_WAL);
     if (rename(from, to) != 0 && errno != ENOENT) {
         return -errno;
     }
-    snprintf(from, sizeof from, "%s-shm", path);
+    sidecar_path(from, sizeof from, path, SIDECAR_SHM);
     (void)unlink(from);
     return displace_remove(path, saved);
 }

@@ -23,6 +23,7 @@
 
 #include "base/err.h"
 #include "base/failpoint.h"
+#include "base/sidecar.h"
 #include "vfs/file/apply.h"
 #include "vfs/file/base_files.h"
 #include "vfs/file/displace.h"
@@ -47,7 +48,8 @@ static void close_image(struct image_writer *w)
 /* A -wal or -journal without its database would be taken for the new one's. */
 static int delete_leftovers(const struct image_writer *w)
 {
-    static const char *const suffixes[] = {"-journal", "-wal", "-shm"};
+    static const char *const suffixes[] = {SIDECAR_JOURNAL, SIDECAR_WAL,
+                                           SIDECAR_SHM};
 
     for (int i = 0; i < 3; i++) {
         char *name = sqlite3_mprintf("%s%s", w->path, suffixes[i]);
