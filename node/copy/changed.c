@@ -12,6 +12,7 @@
 #include "replication/commit/proposals.h"
 #include "vfs/file/base_files.h"
 #include "vfs/file/stamp.h"
+#include "vfs/shared/db_header.h"
 
 enum paths_are changed_paths(const struct database *db)
 {
@@ -193,17 +194,15 @@ bool file_is_whole(const char *path)
     uint32_t page_size;
 
     if (unlocked_file_read(path, head, sizeof head) != (int)sizeof head ||
-        memcmp(head, "SQLite format 3", 16) != 0) {
+        !db_header_has_magic(head)) {
         return false;
     }
-    page_size = base_header_page_size(head);
+    page_size = db_header_page_size(head);
     if (page_size == 0) {
         return false;
     }
-    /* The number of pages counts when it is as new as the last change. The rest
-     * of them may be in the -wal. */
-    return memcmp(head + 24, head + 92, 4) != 0 ||
-           size_of(path, "") >= (int64_t)get_be32(head + 28) * page_size ||
+    /* Missing pages may be in the WAL. */
+    return size_of(path, "") >= (int64_t)db_header_pages(head) * page_size ||
            size_of(path, SIDECAR_WAL) > 0;
 }
 

@@ -19,6 +19,7 @@
 #include "replication/commit/proposals.h"
 #include "replication/commit/slot_kept.h"
 #include "replication/lease/lease.h"
+#include "vfs/shared/db_header.h"
 #include "wire/features.h"
 #include "wire/restore.h"
 
@@ -40,10 +41,10 @@ static const char *inspect(struct staged_restore *r)
     if (got < 0 || fstat(r->fd, &st) != 0) {
         return strerror(errno);
     }
-    if (got != sizeof header || memcmp(header, "SQLite format 3", 16) != 0) {
+    if (got != sizeof header || !db_header_has_magic(header)) {
         return "it is not an SQLite database";
     }
-    r->page_size = (uint32_t)header[16] << 8 | (uint32_t)header[17] << 16;
+    r->page_size = db_header_page_size(header);
     r->pages = get_be32(header + 28);
     if (!page_size_valid(r->page_size) || r->pages == 0 ||
         (uint64_t)st.st_size != (uint64_t)r->pages * r->page_size) {

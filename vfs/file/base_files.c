@@ -17,6 +17,7 @@
 #include "base/sidecar.h"
 #include "vfs/file/db_handle.h"
 #include "vfs/file/wal_file.h"
+#include "vfs/shared/db_header.h"
 #include "vfs/shared/rights.h"
 #include "vfs/shared/sqlite_code.h"
 #include "vfs/shared/wal_format.h"
@@ -55,16 +56,6 @@ int base_files_name(const char *path, const char **name)
     return *name == NULL ? -ENOMEM : 0;
 }
 
-uint32_t base_header_page_size(const uint8_t *header)
-{
-    uint32_t size = get_be16(header + 16);
-
-    if (size == 1) {
-        size = WAL_PAGE_SIZE_MAX;
-    }
-    return wal_page_size_ok(size) ? size : 0;
-}
-
 static int lock_shared(struct base_files *f)
 {
     int rc = SQLITE_BUSY;
@@ -96,8 +87,8 @@ static int check_header(struct base_files *f)
     if (rc != SQLITE_OK) {
         return sqlite_code_err(rc);
     }
-    f->page_size = base_header_page_size(header);
-    if (f->page_size == 0 || header[18] != 2 || header[19] != 2) {
+    f->page_size = db_header_page_size(header);
+    if (f->page_size == 0 || !db_header_is_wal(header)) {
         return ERR_CORRUPT;
     }
     return 0;

@@ -91,7 +91,4 @@ enum {
     READ_SLOTS = 5
 };
 
-/* Page size named by bytes 16 and 17 of a database header; 0 if impossible. */
-uint32_t base_header_page_size(const uint8_t *header);
-
 #endif

@@ -74,14 +74,13 @@ int file_classify(const char *path, enum file_kind *kind, uint32_t *page_size)
         *kind = installing ? FILE_EMPTY : FILE_NOT_SQLITE;
         return 0;
     }
-    size = got == DB_HEADER_BYTES ? base_header_page_size(header) : 0;
+    size = got == DB_HEADER_BYTES ? db_header_page_size(header) : 0;
     if (size == 0 || !db_header_is_plain(header)) {
         *kind = FILE_NOT_SQLITE;
         return 0;
     }
-    rollback = header[18] == 2 && header[19] == 2
-                   ? begins(path, SIDECAR_JOURNAL, true)
-                   : 1;
+    rollback =
+        db_header_is_wal(header) ? begins(path, SIDECAR_JOURNAL, true) : 1;
     if (rollback < 0) {
         return rollback;
     }

@@ -20,11 +20,31 @@
     "cipher_plaintext_header_size=32; otherwise keep it outside of managed " \
     "paths"
 
+/* Reads only the first 16 bytes. */
+static inline bool db_header_has_magic(const void *header)
+{
+    return memcmp(header, "SQLite format 3", 16) == 0;
+}
+
+/* Returns 0 if the page size is invalid. The value 1 stands for 65536. */
+static inline uint32_t db_header_page_size(const uint8_t *header)
+{
+    uint32_t size = (uint32_t)header[16] << 8 | (uint32_t)header[17] << 16;
+
+    return size >= 512 && size <= 65536 && (size & (size - 1)) == 0 ? size : 0;
+}
+
+/* Returns the number of pages, or 0 if the last writer did not update it. */
+static inline uint32_t db_header_pages(const uint8_t *header)
+{
+    return memcmp(header + 24, header + 92, 4) == 0 ? get_be32(header + 28) : 0;
+}
+
 /* Returns true if the magic string and the three constant bytes at offset 21
  * are readable. */
 static inline bool db_header_is_plain(const uint8_t *header)
 {
-    return memcmp(header, "SQLite format 3", 16) == 0 &&
+    return db_header_has_magic(header) &&
            memcmp(header + 21, "\x40\x20\x20", 3) == 0;
 }
 

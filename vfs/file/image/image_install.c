@@ -29,6 +29,7 @@
 #include "vfs/file/displace.h"
 #include "vfs/file/image/image.h"
 #include "vfs/file/image/image_internal.h"
+#include "vfs/shared/db_header.h"
 #include "vfs/shared/sqlite_code.h"
 #include "vfs/shared/wal_format.h"
 
@@ -412,8 +413,8 @@ static int check_image(struct image_writer *w, uint64_t checksum)
     if (err != 0) {
         return err;
     }
-    if (memcmp(header, "SQLite format 3", 16) != 0 || header[18] != 2 ||
-        header[19] != 2 || base_header_page_size(header) != w->page_size) {
+    if (!db_header_has_magic(header) || !db_header_is_wal(header) ||
+        db_header_page_size(header) != w->page_size) {
         return ERR_CORRUPT;
     }
     return fsync(w->fd) != 0 ? -errno : 0;
