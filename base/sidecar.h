@@ -2,7 +2,7 @@
 #ifndef BASE_SIDECAR_H
 #define BASE_SIDECAR_H
 
-#include <stdio.h>
+#include <string.h>
 
 #define SIDECAR_WAL "-wal"
 #define SIDECAR_SHM "-shm"
@@ -15,8 +15,9 @@
 static inline char *sidecar_path(char *out, size_t size, const char *database,
                                  const char *suffix)
 {
-    if ((size_t)snprintf(out, size, "%s%s", database, suffix) >= size) {
-        out[0] = '\0';
+    out[0] = '\0';
+    if (strlen(database) + strlen(suffix) < size) {
+        memcpy(stpcpy(out, database), suffix, strlen(suffix) + 1);
     }
     return out;
 }
