@@ -84,6 +84,18 @@ class LikeSqlite(SharedCase):
         self.assertEqual(done.stdout, "database is locked\n")
 
 
+class MappedFile(Case):
+    def test_the_database_grows_again_after_the_node_has_truncated_it(self):
+        cluster = self.cluster(1)
+        session = cluster.session(1, setup="PRAGMA mmap_size=67108864", busy_ms=30000)
+        session.script(f"""
+            PRAGMA auto_vacuum=FULL; {TABLES}; INSERT INTO t VALUES(zeroblob(40000));
+            PRAGMA wal_checkpoint(FULL); SELECT * FROM u; DELETE FROM t; SELECT * FROM u;
+            PRAGMA wal_checkpoint(FULL);
+            BEGIN; CREATE TABLE v(a PRIMARY KEY) WITHOUT ROWID; DROP TABLE t; COMMIT""")
+        self.assertEqual(session.sql("PRAGMA integrity_check"), [["ok"]])
+
+
 class UnwrittenPages(Case):
     """With auto_vacuum, DROP TABLE moves the last root page and frees its place."""
 

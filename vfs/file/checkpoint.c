@@ -30,6 +30,7 @@
 #include "base/bytes.h"
 #include "base/err.h"
 #include "base/failpoint.h"
+#include "base/limits.h"
 #include "vfs/file/apply_internal.h"
 #include "vfs/file/tail.h"
 #include "vfs/shared/sqlite_code.h"
@@ -214,11 +215,9 @@ static int move_stamped(struct apply *a, const struct moved_page *pages,
     return stamp_after_write(a) != 0 ? ERR_FOREIGN : err;
 }
 
-/* The file now holds the whole database: its size, and safely so. */
-static int finish_file(struct apply *a)
+static int resize_file(struct apply *a, int64_t size)
 {
     sqlite3_file *db = a->files.db;
-    int64_t size = (int64_t)a->h.db_pages * a->files.page_size;
     int err = 0;
 
     if (!tail_lock(a)) {
@@ -232,7 +231,49 @@ static int finish_file(struct apply *a)
         err = stamp_after_write(a) != 0 ? ERR_FOREIGN : err;
     }
     tail_unlock(a);
-    return err != 0 ? err : apply_sync_file(a, db);
+    return err;
+}
+
+/* With mmap_size, a connection keeps its mapping until the header of the
+ * wal-index changes, and gets SIGBUS if it grows the database over a part that
+ * was cut off. So the header changes too. That would invalidate the snapshots
+ * of readers, so the function returns ERR_BUSY while there are any. */
+static int shrink_without_readers(struct apply *a, int64_t size)
+{
+    int err = base_shm_exclusive(a->files.db, SLOT_READ0 + 1, READ_SLOTS - 1);
+
+    if (err != 0) {
+        return err;
+    }
+    err = wal_index_unchanged(&a->index, &a->h) ? 0 : ERR_BUSY;
+    if (err == 0) {
+        a->h.change++;
+        wal_index_publish(&a->index, &a->h);
+        err = resize_file(a, size);
+    }
+    base_shm_unlock_exclusive(a->files.db, SLOT_READ0 + 1, READ_SLOTS - 1);
+    return err;
+}
+
+/* The file now holds the whole database. Gives it its size, and syncs it. */
+static int finish_file(struct apply *a)
+{
+    int64_t size = (int64_t)a->h.db_pages * a->files.page_size;
+    int err = 0;
+
+    /* New readers wait for one piece at a time. */
+    while (err == 0 && a->stamp.shape.size > size) {
+        int64_t next = a->stamp.shape.size - (int64_t)SHORTEN_BYTES;
+        err = shrink_without_readers(a, next > size ? next : size);
+    }
+    /* Overlapping readers must not keep the WAL from being reset. SQLite's own
+     * checkpoint also truncates the file beside them. */
+    if (err == 0 ||
+        (err == ERR_BUSY && a->h.frames >= 2 * CHECKPOINT_DUE_FRAMES &&
+         wal_index_unchanged(&a->index, &a->h))) {
+        err = resize_file(a, size);
+    }
+    return err != 0 ? err : apply_sync_file(a, a->files.db);
 }
 
 static int publish_backfill(struct apply *a, uint32_t frames)
@@ -270,6 +311,10 @@ static int backfill(struct apply *a, uint32_t after, uint32_t safe,
     if (err == 0 && safe - held_back == a->h.frames &&
         wal_index_unchanged(&a->index, &a->h)) {
         err = finish_file(a);
+        if (err == ERR_BUSY) { /* The WAL must outlive the file's old size. */
+            held_back = 1;
+            err = 0;
+        }
     }
     FAILPOINT("checkpoint.done");
     return err == 0 ? publish_backfill(a, safe - held_back) : err;
