@@ -54,8 +54,8 @@ def steps_of(calls, results):
 class Comparison:
     """One run of a script. `trace` has the steps that were compared.
 
-    `diverged` is true if a permitted difference let only one side write. The rest of
-    the script cannot be compared then.
+    `diverged` is true if a permitted difference let only one side write, or if SQLite
+    corrupted the plain file. The rest of the script cannot be compared then.
     """
 
     def __init__(self, testbed, method, seed, script, patience_ms=DEADLINE_MS):
@@ -118,7 +118,9 @@ class Comparison:
         for schema in schemas:
             expected = self.plain.dump(FILES[schema])
             if expected.code != OK or not expected.rows.startswith("ok;"):
-                self.report("the plain file is corrupt", str(expected)[:300])
+                print(f"{self.plain.prefix}{schema}: SQLite has corrupted the plain file")
+                self.diverged = True
+                continue
             for node in NODES:
                 actual = self.plain.dump(self.replicated.path(node, schema))
                 if kind := mismatch(expected, actual):

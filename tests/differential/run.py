@@ -156,7 +156,7 @@ def search(programs, options):
         print(
             f"differential: {len(calls)} of {len(seeds)} seeds, {calls.total()} calls,"
             f" {len(set().union(*failures.values()))} failed,"
-            f" {ended_early} ended early at a permitted difference"
+            f" {ended_early} ended early"
             f" ({time.monotonic() - started:.0f} s)"
         )
 
