@@ -104,6 +104,9 @@ static int parse(const struct command *command, int argc, char **argv,
         case C_ALL:
             c->all = true;
             break;
+        case C_ONLINE:
+            c->online = true;
+            break;
         case C_SINGLETON:
             c->singleton = optarg;
             break;

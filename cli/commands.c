@@ -122,9 +122,14 @@ const struct command commands[] = {
      run_command, -2},
     {"switchover", "DB [NODE]", "move a singleton program to another host",
      "Stops the active instance of marmot run -singleton DB, and waits until "
-     "the standby on NODE, or any standby, has the role. If no standby accepts "
+     "the standby on NODE, or any standby, runs the program. If no standby "
+     "accepts "
      "the role, the program keeps running.",
      switchover_command, -1},
+    {"retire", "DB", "stop monitoring a singleton that is no longer needed",
+     "Stop marmot run -singleton on all hosts first. The database is not "
+     "changed.",
+     retire_command, 1},
     {"recover",
      "[-config FILE] [-raft-path DIR] [-from FILE [-db NAME]] [-yes]",
      "continue after the permanent loss of the majority",

@@ -100,6 +100,7 @@ enum command_flag {
     C_TABLES,
     C_ALL,
     C_SINGLETON,
+    C_ONLINE,
     C_AT,
     C_TXID,
     C_HISTORY,

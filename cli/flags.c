@@ -251,6 +251,9 @@ const struct flag command_flags[] = {
          "for run: run the program on one host at a time",
          "DB is the name of a database, or its path if it contains a slash. "
          "-timeout is how long the program may take to exit after SIGTERM."},
+    [C_ONLINE] =
+        {"online", "", "", "for restore: do not stop any singleton",
+         "Use it only if no singleton keeps rows of that database in memory."},
     [C_AT] = {"at", "TIME", "the newest state",
               "for restore: the last archived state up to this time",
               "Write 2026-12-15T14:05:00Z, '2026-12-15 14:05' for the local "

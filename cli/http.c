@@ -185,7 +185,8 @@ static CURLcode perform_patiently(const struct call *c, const char *path,
             sleep(1);
         }
         rv = perform(c, path, how, body, status, &again);
-    } while (rv == CURLE_OK && again && clock_ms() - begun < AGAIN_MS);
+    } while (rv == CURLE_OK && again &&
+             clock_ms() - begun < AGAIN_MS + c->retry_ms);
     return rv;
 }
 

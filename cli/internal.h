@@ -53,11 +53,12 @@ struct call {
     bool yes;                    /* nothing is asked back */
     bool quiet;                  /* nothing is said when it fails */
     const char *after, *tables;  /* -after, -tables; NULL */
-    bool follow, all;
+    bool follow, all, online;
     const char *singleton; /* The value of -singleton, or NULL. */
     struct archive_call archive;
     unsigned timeout_s;
-    int argc; /* of the command, without flags */
+    uint64_t retry_ms; /* Retry-After is followed for this much longer. */
+    int argc;          /* of the command, without flags */
     char **argv;
 };
 
@@ -193,11 +194,19 @@ int run_command(const struct call *c);
 
 /* ---- singleton.c ---- */
 
+int retire_command(const struct call *c);
 int switchover_command(const struct call *c);
 /* Finds the path of the database of -singleton. Returns 0 or an exit status. */
 int singleton_path(const struct call *c, char *out, size_t size);
 /* Prints a line for each database that has a singleton. */
-void singletons_print(const json_t *databases);
+void singletons_print(const json_t *status);
+/* Returns true if `node` has a role. Warns if that role has no standby. */
+bool singleton_runs_on(const struct call *c, uint64_t node);
+/* Returns how long a host may take to give up a role. */
+uint64_t singleton_handover_ms(const struct call *c);
+/* Repeats a POST for up to `wait_ms`. Returns true if an answer says "done". */
+bool singleton_post_until_done(const struct call *c, const char *path,
+                               uint64_t wait_ms);
 
 /* ---- library.c ---- */
 

@@ -2,6 +2,7 @@
  * until all shards have made it. */
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 #include <time.h>
 
 #include "base/clock.h"
@@ -15,7 +16,7 @@
 enum step { STEP_DONE, STEP_PENDING, STEP_FAILED };
 
 struct change {
-    const struct call *call;
+    struct call call;
     const char *command;
     struct named_node node;
     char path[64]; /* The change is requested with a POST to this path. */
@@ -24,7 +25,7 @@ struct change {
 /* Returns 0, or the exit status. */
 static int prepare(struct change *change)
 {
-    const struct call *c = change->call;
+    const struct call *c = &change->call;
 
     if (c->argc != 1 || !node_name_valid(c->argv[0])) {
         cli_fail(
@@ -35,6 +36,11 @@ static int prepare(struct change *change)
     }
     if (node_find(c, c->argv[0], &change->node) != 0) {
         return 1;
+    }
+    /* The node defers the change until a standby has taken over. */
+    if (strcmp(change->command, "promote") != 0 &&
+        singleton_runs_on(c, change->node.id)) {
+        change->call.retry_ms = singleton_handover_ms(c);
     }
     snprintf(change->path, sizeof change->path, "/%s/node/%" PRIu64 "%s",
              change->command, change->node.id, c->yes ? "?yes=1" : "");
@@ -50,7 +56,7 @@ static enum step wait_for(const struct change *change,
 
     while ((step = poll(change)) == STEP_PENDING &&
            clock_ms() - begun < PATIENCE_MS) {
-        if (!change->call->json && clock_ms() - reported >= PROGRESS_MS) {
+        if (!change->call.json && clock_ms() - reported >= PROGRESS_MS) {
             reported = clock_ms();
             fprintf(stderr, "%s %s: in progress for %" PRIu64 " s\n",
                     change->command, change->node.label,
@@ -65,7 +71,7 @@ static enum step wait_for(const struct change *change,
 
 static enum step poll_removal(const struct change *change)
 {
-    json_t *document = http_get(change->call, "/status?limit=0", false);
+    json_t *document = http_get(&change->call, "/status?limit=0", false);
     enum step step = document == NULL ? STEP_FAILED : STEP_DONE;
     json_t *peer;
     size_t i;
@@ -82,7 +88,7 @@ static enum step poll_removal(const struct change *change)
 
 int members_remove(const struct call *c)
 {
-    struct change change = {.call = c, .command = "remove"};
+    struct change change = {.call = *c, .command = "remove"};
     int status = prepare(&change);
     json_t *answer;
     enum step step;
@@ -90,7 +96,7 @@ int members_remove(const struct call *c)
     if (status != 0) {
         return status;
     }
-    answer = http_post(c, change.path);
+    answer = http_post(&change.call, change.path);
     step = answer == NULL ? STEP_FAILED : wait_for(&change, poll_removal);
     json_decref(answer);
     if (step == STEP_PENDING) {
@@ -114,7 +120,7 @@ int members_remove(const struct call *c)
 /* The request is idempotent. Repeating it also replaces a lost proposal. */
 static enum step poll_role(const struct change *change)
 {
-    json_t *answer = http_post(change->call, change->path);
+    json_t *answer = http_post(&change->call, change->path);
     enum step step = answer == NULL                            ? STEP_FAILED
                      : show_number(answer, "shards_left") == 0 ? STEP_DONE
                                                                : STEP_PENDING;
@@ -126,7 +132,7 @@ static enum step poll_role(const struct change *change)
 static int change_role(const struct call *c, const char *command,
                        const char *role)
 {
-    struct change change = {.call = c, .command = command};
+    struct change change = {.call = *c, .command = command};
     int status = prepare(&change);
     enum step step;
 

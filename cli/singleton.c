@@ -1,4 +1,4 @@
-/* marmot switchover, and the singleton role in other commands. */
+/* marmot switchover and retire, and the singleton role in other commands. */
 #include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
@@ -15,6 +15,31 @@
 /* The old instance may need all of -timeout to stop, and then its lease may
  * have to expire. */
 #define TAKEOVER_MS 15000u
+/* A switchover has succeeded when the program has run for this long. */
+#define RUNNING_MS 1000u
+#define START_MS 15000u
+#define RETIRE_MS 5000u
+
+uint64_t singleton_handover_ms(const struct call *c)
+{
+    return c->timeout_s * 1000ull + TAKEOVER_MS;
+}
+
+bool singleton_post_until_done(const struct call *c, const char *path, uint64_t wait_ms)
+{
+    uint64_t until_ms = clock_ms() + wait_ms;
+
+    for (;;) {
+        json_t *answer = http_post(c, path);
+        bool done = json_is_true(json_object_get(answer, "done"));
+
+        json_decref(answer);
+        if (done || clock_ms() >= until_ms) {
+            return done;
+        }
+        (void)poll(NULL, 0, POLL_MS);
+    }
+}
 
 static bool is_name(const char *text)
 {
@@ -27,6 +52,18 @@ static json_t *get_health(const struct call *c, const char *name)
 
     snprintf(path, sizeof path, "/health?singleton=%s", name);
     return http_get(c, path, true);
+}
+
+/* Returns NULL unless the node has a path for the database. */
+static json_t *get_hosted(const struct call *c, const char *name)
+{
+    json_t *health = get_health(c, name);
+
+    if (json_is_null(json_object_get(health, "path"))) {
+        json_decref(health);
+        return NULL;
+    }
+    return health;
 }
 
 /* The node may start after the supervisor, so this function waits for it. */
@@ -47,7 +84,7 @@ int singleton_path(const struct call *c, char *out, size_t size)
             c->singleton);
         return 2;
     }
-    while ((health = get_health(&call, c->singleton)) == NULL) {
+    while ((health = get_hosted(&call, c->singleton)) == NULL) {
         if (!call.quiet) {
             cli_fail(
                 "singleton %s: waiting for the node to host it. For a "
@@ -67,35 +104,88 @@ int singleton_path(const struct call *c, char *out, size_t size)
                                 c->pane);
 }
 
-void singletons_print(const json_t *databases)
+static void print_role(const json_t *named, const json_t *role)
 {
-    const json_t *database;
+    const char *here = json_string_value(json_object_get(role, "here"));
+    const char *problem = json_string_value(json_object_get(role, "problem"));
+    uint64_t standbys = show_number(role, "standbys");
     char name[32], node[32], state[32];
+
+    printf("singleton %s: %s", show_text(named, "name", name), show_text(role, "state", state));
+    if (show_number(role, "node") != 0) {
+        printf(" on node %s", show_text(role, "node", node));
+    }
+    printf(", generation %" PRIu64, show_number(role, "generation"));
+    if (here != NULL) {
+        printf("; this host is %s", here);
+    }
+    if (problem != NULL) {
+        printf("; the program %s", problem);
+    } else if (standbys > 0) {
+        printf("; %" PRIu64 " standby%s", standbys, standbys == 1 ? "" : "s");
+    }
+    putchar('\n');
+}
+
+void singletons_print(const json_t *status)
+{
+    const json_t *roles = json_object_get(status, "singletons"), *one;
     size_t i;
 
-    json_array_foreach(databases, i, database)
+    json_array_foreach(roles, i, one)
     {
-        const json_t *role = json_object_get(database, "singleton");
-        const char *here = json_string_value(json_object_get(role, "here"));
+        print_role(one, one);
+    }
+    /* An older node shows a role only as a part of its database. */
+    json_array_foreach(json_object_get(status, "databases"), i, one)
+    {
+        if (roles == NULL && json_is_object(json_object_get(one, "singleton"))) {
+            print_role(one, json_object_get(one, "singleton"));
+        }
+    }
+}
 
-        if (!json_is_object(role)) {
+bool singleton_runs_on(const struct call *c, uint64_t node)
+{
+    json_t *status = http_get(c, "/status?limit=0", false), *role;
+    bool runs = false;
+    char name[32];
+    size_t i;
+
+    json_array_foreach(json_object_get(status, "singletons"), i, role)
+    {
+        if (show_number(role, "node") != node) {
             continue;
         }
-        printf("singleton %s: %s", show_text(database, "name", name),
-               show_text(role, "state", state));
-        if (show_number(role, "node") != 0) {
-            printf(" on node %s", show_text(role, "node", node));
+        runs = true;
+        if (show_number(role, "standbys") == 0) {
+            fprintf(stderr, "warning: singleton %s runs on node %" PRIu64 ", and no standby is known\n", show_text(role, "name", name), node);
         }
-        printf(", generation %" PRIu64 "%s%s\n",
-               show_number(role, "generation"),
-               here != NULL ? "; this host is " : "", here != NULL ? here : "");
     }
+    json_decref(status);
+    return runs;
 }
 
 struct role {
     uint64_t node, generation;
     bool requested, moving;
+    bool stopped;         /* The program is known not to run on a fit host. */
+    char unfit[TEXT_MAX]; /* This has a line for each host that is not fit. */
 };
+
+static void list_unfit(const json_t *role, char *out, size_t size)
+{
+    const json_t *host;
+    char room[32];
+    size_t i;
+
+    json_array_foreach(json_object_get(role, "unfit"), i, host)
+    {
+        size_t used = strlen(out);
+
+        snprintf(out + used, size - used, "\nnode %" PRIu64 " is not fit: %s", show_number(host, "node"), show_text(host, "why", room));
+    }
+}
 
 static int get_role(const struct call *c, struct role *out)
 {
@@ -114,7 +204,8 @@ static int get_role(const struct call *c, struct role *out)
                          .generation = show_number(role, "generation"),
                          .requested = strcmp(state, "requested") == 0,
                          .moving = strcmp(state, "leaving") == 0 ||
-                                   strcmp(state, "vacant") == 0};
+                                   strcmp(state, "vacant") == 0, .stopped = json_is_false(json_object_get(role, "running"))};
+    list_unfit(role, out->unfit, sizeof out->unfit);
     json_decref(health);
     return rv;
 }
@@ -142,7 +233,7 @@ static int request(const struct call *c, uint64_t to, uint64_t generation)
 /* Waits until another generation has the role, and stores that in *role. */
 static int move_role(const struct call *c, uint64_t to, struct role *role)
 {
-    uint64_t until_ms = clock_ms() + c->timeout_s * 1000ull + TAKEOVER_MS;
+    uint64_t until_ms = clock_ms() + singleton_handover_ms(c);
     uint64_t generation = role->generation, sent_ms = 0;
     bool requested = false;
 
@@ -152,8 +243,8 @@ static int move_role(const struct call *c, uint64_t to, struct role *role)
                 "%s stays on node %" PRIu64
                 ", because no standby accepted "
                 "the role. Check that marmot run -singleton runs on the "
-                "target host, and that its copy is ready",
-                c->argv[0], role->node);
+                "target host, and that the host is fit%s",
+                c->argv[0], role->node, role->unfit);
         }
         requested = requested || role->requested;
         if (!requested && clock_ms() - sent_ms >= REQUEST_AGAIN_MS) {
@@ -171,6 +262,30 @@ static int move_role(const struct call *c, uint64_t to, struct role *role)
                ? 0
                : cli_fail("the role of %s has not moved yet. See marmot status",
                           c->argv[0]);
+}
+
+/* Returns 0 if the holder in *role runs the program and keeps the role. */
+static int await_program(const struct call *c, const struct role *role)
+{
+    uint64_t began_ms = clock_ms(), stopped_ms = began_ms;
+    struct role now;
+
+    do {
+        (void)poll(NULL, 0, POLL_MS);
+        if (get_role(c, &now) != 0) {
+            return 1;
+        }
+        if (now.generation != role->generation || now.node != role->node) {
+            break;
+        }
+        if (now.stopped) {
+            stopped_ms = clock_ms();
+        } else if (clock_ms() - stopped_ms >= RUNNING_MS) {
+            return 0;
+        }
+    } while (clock_ms() - began_ms < START_MS);
+    return cli_fail("node %" PRIu64 " got the role of %s, but the program is not running there. See marmot status, and the output of marmot run on that host%s",
+                    role->node, c->argv[0], now.unfit);
 }
 
 int switchover_command(const struct call *c)
@@ -201,11 +316,14 @@ int switchover_command(const struct call *c)
     if (from != to && move_role(c, to, &role) != 0) {
         return 1;
     }
-    if (role.node == 0 || (to != 0 && role.node != to)) {
+    if (role.node == 0 || (to != 0 ? role.node != to : role.node == from)) {
         return cli_fail("%s has left node %" PRIu64
                         ", but the standby did "
                         "not keep the role. See marmot status",
                         c->argv[0], from);
+    }
+    if (await_program(c, &role) != 0) {
+        return 1;
     }
     if (c->json) {
         printf("{\"database\": \"%s\", \"from\": %" PRIu64 ", \"to\": %" PRIu64
@@ -215,5 +333,29 @@ int switchover_command(const struct call *c)
         printf("%s: %s has the role, generation %" PRIu64 "\n", c->argv[0],
                node_label(c, role.node, target.label), role.generation);
     }
+    return 0;
+}
+
+int retire_command(const struct call *c)
+{
+    char path[DB_NAME_MAX + 16];
+    struct call quiet = *c;
+    json_t *answer;
+
+    if (c->argc != 1 || !is_name(c->argv[0])) {
+        cli_fail("usage: marmot retire DB");
+        return 2;
+    }
+    snprintf(path, sizeof path, "/retire/%s", c->argv[0]);
+    answer = http_post(c, path);
+    if (answer == NULL) {
+        return 1;
+    }
+    json_decref(answer);
+    quiet.quiet = true;
+    if (!singleton_post_until_done(&quiet, path, RETIRE_MS)) {
+        return cli_fail("the singleton of %s has not been retired yet. See marmot status", c->argv[0]);
+    }
+    printf(c->json ? "{\"retired\": \"%s\"}\n" : "%s no longer has a singleton\n", c->argv[0]);
     return 0;
 }

@@ -52,17 +52,21 @@ static void print_warnings(const json_t *health)
 }
 
 /* A healthy node's status only repeats its role, and the reason for no-quorum
- * begins with that status. */
-static void print_health(const json_t *health)
+ * begins with that status. The verdict reports a lost majority at once, but
+ * /health only after 5 s, so this line follows the verdict in the meantime. */
+static void print_health(const json_t *health, const json_t *verdict)
 {
-    char room[32];
+    char room[32], state[32];
     const char *status = show_text(health, "status", room);
     const char *why = json_string_value(json_object_get(health, "why"));
 
     if (strcmp(status, "leader") == 0 || strcmp(status, "replica") == 0) {
         status = "ok";
     }
-    if (why == NULL || strcmp(status, "no-quorum") == 0) {
+    if (why == NULL &&
+        strcmp(show_text(verdict, "state", state), "unhealthy") == 0) {
+        printf("health: no quorum; /health reports it after 5 s\n");
+    } else if (why == NULL || strcmp(status, "no-quorum") == 0) {
         printf("health: %s\n", why == NULL ? status : why);
     } else {
         printf("health: %s: %s\n", status, why);
@@ -81,9 +85,10 @@ static void print_node(const json_t *document)
     printf("version %s, up ", show_text(node, "version", room));
     print_time(json_number_value(json_object_get(node, "uptime_seconds")));
     printf(", cluster %s\n", show_text(node, "cluster", room));
-    print_health(health);
+    print_health(health, json_object_get(json_object_get(document, "overview"),
+                                         "verdict"));
     overview_print(document);
-    singletons_print(json_object_get(document, "databases"));
+    singletons_print(document);
     print_warnings(health);
 }
 

@@ -17,6 +17,7 @@
 #include "node/sessions/outcome_query.h"
 #include "node/sessions/program.h"
 #include "node/sessions/server.h"
+#include "node/sessions/singleton.h"
 #include "wire/features.h"
 
 static uint64_t env_now(void *data)
@@ -210,6 +211,7 @@ int db_env_fill(struct node *n)
                              .may_show = changes_may_show,
                              .awaits_archive = archiver_may_supply,
                              .cpu_us = program_cpu_us,
+                             .is_deposed = singleton_is_deposed,
                              .find_outcome = outcome_query,
                              .admits_writers = drain_admits_writers,
                              .wake = env_wake,

@@ -24,10 +24,10 @@
 #include "node/core/catalog.h"
 #include "node/core/catalog_change.h"
 #include "node/core/features.h"
+#include "node/core/roles.h"
 #include "node/directory/folder.h"
 #include "node/messages.h"
 #include "node/new_groups.h"
-#include "node/sessions/singleton.h"
 #include "node/transfer/images.h"
 #include "node/turn.h"
 #include "replication/commit/fence.h"
@@ -64,6 +64,7 @@ static void on_enrolled(void *data, struct machine_db *m)
     struct database *db;
 
     reports_mark(g->node, g->group, &m->uuid);
+    roles_changed(g, m);
     if (db_group_follow(g, m)) {
         return;
     }
@@ -80,6 +81,7 @@ static void on_renamed(void *data, struct machine_db *m)
     struct group_state *g = data;
 
     if (m->local != NULL) {
+        roles_changed(g, m);
         node_wake(g->node, m->local);
     } else {
         on_enrolled(data, m); /* a flag may name it so already */
@@ -160,6 +162,7 @@ static void on_dropped(void *data, struct machine_db *m)
     struct group_state *g = data;
 
     reports_mark(g->node, g->group, &m->uuid);
+    roles_dropped(g->node, m);
     if (m->local != NULL) {
         archiver_dropped(g->node, m->local);
         dropped_now(g->node, m->local);
@@ -193,7 +196,7 @@ void events_init_group(struct node *n, unsigned group)
                                         .adopted = on_enrolled,
                                         .left = on_left,
                                         .shards = on_shards,
-                                        .singleton_renewed = singleton_renewed,
+                                        .singleton_changed = roles_changed,
                                         .moving = on_moving};
     list_init(&g->known_positions);
     list_init(&g->unread);
@@ -229,6 +232,7 @@ void events_close(struct node *n)
 {
     catalog_requests_close(n);
     catalog_close(n);
+    roles_close(n);
     in_step_close(n);
     member_paths_close(&n->member_paths);
     if (n->group == NULL) {
@@ -294,6 +298,7 @@ static int on_restore(struct node *n, unsigned group, const void *bytes,
 
     log_tail_forget(&n->group[group].unread);
     reports_mark_all(n, group);
+    roles_scan(&n->group[group]);
     catalog_requests_check(n);
     return rv;
 }

@@ -10,6 +10,7 @@
 #include "node/copy/verify_scan.h"
 #include "node/core/catalog.h"
 #include "node/core/features.h"
+#include "node/core/roles.h"
 #include "node/core/send.h"
 #include "node/directory/folder.h"
 #include "node/sessions/outcome_query.h"
@@ -153,6 +154,7 @@ static const struct route kinds[] = {
 
 static const struct route subtypes[] = {
     [EXTENSION_FEATURES] = {.receive = features_receive},
+    [EXTENSION_SINGLETON] = {.receive = roles_heard},
 };
 
 /* A message without a route comes from a later release, and is ignored. */

@@ -14,6 +14,7 @@
 #include "node/copy/member_paths.h"
 #include "node/copy/readers.h"
 #include "node/core/catalog_index.h"
+#include "node/core/disks.h"
 #include "node/core/pace.h"
 #include "node/core/reports.h"
 #include "node/core/wake.h"
@@ -81,6 +82,8 @@ struct node {
     struct catalog_index catalog; /* core/catalog.c */
     struct descriptors descriptors;
     struct pace pace;
+    struct disks disks;
+    struct list roles; /* core/roles.c */
     struct member_paths member_paths;
     struct file_watch *file_watch;            /* copy/control/file_watch.c */
     struct catalog_request *catalog_requests; /* core/catalog_change.c */

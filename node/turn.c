@@ -24,6 +24,7 @@
 #include "node/core/catalog_change.h"
 #include "node/core/features.h"
 #include "node/core/notify.h"
+#include "node/core/roles.h"
 #include "node/messages.h"
 #include "node/new_groups.h"
 #include "node/sessions/freshness.h"
@@ -190,6 +191,7 @@ void node_second(struct node *n)
     pace_tick(n);
     features_tick(n);
     in_step_tick(n);
+    roles_tick(n);
     catalog_requests_tick(n);
     attached_list_retry(n);
     copies_tell(n);

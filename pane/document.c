@@ -415,6 +415,7 @@ json_t *document_status(const struct pane_source *s,
 {
     struct status status = {.peers = json_array(), .groups = json_array()};
     struct pane_node n = {.id = 0};
+    json_t *singletons = singletons_json(s, &status.summary);
 
     listing_init(&status.databases, selection);
     listing_init(&status.sinks, selection);
@@ -426,12 +427,13 @@ json_t *document_status(const struct pane_source *s,
     s->sinks(s->of, selection->name,
              selection->match[0] == '\0' ? selection->limit : SELECTION_ALL,
              add_sink, &status);
-    return json_pack(
-        "{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "node", node_of(&n),
-        "health", health_of_node(s, &n), "overview",
-        overview_of(s, &n, &status), "peers", status.peers, "groups",
-        status.groups, "databases", listing_take(&status.databases), "sinks",
-        listing_take(&status.sinks), "archive", archive_document(s));
+    return json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "node",
+                     node_of(&n), "health", health_of_node(s, &n), "overview",
+                     overview_of(s, &n, &status), "peers", status.peers,
+                     "groups", status.groups, "databases",
+                     listing_take(&status.databases), "sinks",
+                     listing_take(&status.sinks), "archive",
+                     archive_document(s), "singletons", singletons);
 }
 
 json_t *document_reads(const struct pane_source *s, unsigned *status)

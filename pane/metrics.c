@@ -14,6 +14,7 @@
 #include "pane/archive.h"
 #include "pane/document.h"
 #include "pane/metrics_text.h"
+#include "pane/singleton.h"
 
 #define TEXT_BYTES_MAX (256u << 20)
 
@@ -190,6 +191,7 @@ static void metrics_write(const struct pane_source *s, uint32_t databases_max,
     put_peers(rows, out);
     put_groups(rows, out);
     archive_metrics(s, out);
+    singleton_metrics(s, out);
     metrics_put_databases(s, databases_max, n.single_copies, out);
     free(rows);
 }

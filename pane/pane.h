@@ -77,17 +77,31 @@ struct pane_copy {
 
 /* The role of `marmot run -singleton`. */
 struct pane_singleton {
+    const char *name;
     const char *path; /* The path of the database on this host. */
     const char *state;
     uint64_t node;       /* The holder, or 0. */
     uint64_t generation; /* 0 if the database has never had a singleton. */
     bool active_here, standby_here;
+    bool
+        hosts_known; /* All members report, so the next two fields are valid. */
+    bool running;    /* The program runs on a fit host. */
+    unsigned standbys;
+    const char *problem; /* This is a phrase such as "runs nowhere", or NULL. */
+    unsigned n_unfit;
+    struct pane_unfit {
+        uint64_t node;
+        const char *why;
+    } unfit[NODES_MAX];
 };
 
-struct pane_switchover {
+struct pane_singleton_change {
+    enum { PANE_SWITCHOVER, PANE_PAUSE, PANE_RESUME, PANE_RETIRE } kind;
     const char *db;
     uint64_t to;         /* The target node, or 0 for any standby. */
     uint64_t generation; /* If not 0, only this generation is asked to stop. */
+    uint64_t token;      /* The client identifies its pause by this number. */
+    bool done; /* The node sets this if no further request is needed. */
 };
 
 /* What the archive has of one database. */
@@ -177,6 +191,11 @@ struct pane_sink {
 #define PANE_SLICES_MAX 60u
 #define PANE_DISKS_MAX 8u
 
+struct pane_disk {
+    char path[PATH_MAX];
+    uint64_t free_bytes, size_bytes;
+};
+
 /* The last minutes. */
 struct pane_recent {
     unsigned slice_seconds, n_slices;
@@ -185,10 +204,7 @@ struct pane_recent {
         uint64_t latency_us;   /* mean of those made here; 0: there were none */
     } slices[PANE_SLICES_MAX]; /* oldest first */
     unsigned n_disks;
-    struct pane_disk {
-        char path[PATH_MAX];
-        uint64_t free_bytes, size_bytes;
-    } disks[PANE_DISKS_MAX];
+    const struct pane_disk *disks;
 };
 
 /* Lines of the log that people may want to see. */
@@ -349,10 +365,15 @@ struct pane_source {
     /* Returns 0 or ERR_NOT_FOUND. */
     int (*singleton)(struct node *n, const char *name,
                      struct pane_singleton *out);
-    /* Proposes a switchover once. Returns 0, or an error with a line in `why`.
-     */
-    int (*switchover)(struct node *n, const struct pane_switchover *s,
-                      char *why, size_t size);
+    /* Calls `each` for the roles that are in use, sorted by name. */
+    void (*singletons)(struct node *n,
+                       void (*each)(void *arg,
+                                    const struct pane_singleton *role),
+                       void *arg);
+    /* Proposes one step. Returns 0, or an error with a line in `why`. */
+    int (*change_singleton)(struct node *n,
+                            struct pane_singleton_change *change, char *why,
+                            size_t size);
     /* Add shards until there are so many. 0: begun; -EINVAL, ERR_MISMATCH,
      * ERR_BUSY or ERR_NO_LEADER. */
     int (*shards)(struct node *n, uint64_t shards, struct catalog_request **out,

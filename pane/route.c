@@ -33,6 +33,9 @@ static const struct {
     {"/restore/", ROUTE_RESTORE, true},
     {"/restored/", ROUTE_RESTORED, true},
     {"/switchover/", ROUTE_SWITCHOVER, true},
+    {"/pause/", ROUTE_PAUSE, true},
+    {"/resume/", ROUTE_RESUME, true},
+    {"/retire/", ROUTE_RETIRE, true},
     {"/archive/", ROUTE_ARCHIVE, true},
 };
 

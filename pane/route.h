@@ -27,7 +27,10 @@ enum route_kind {
     ROUTE_DETACH,
     ROUTE_ARCHIVE, /* ?txid=&full= */
     ROUTE_DROP,
-    ROUTE_RESTORE,    /* ?path= */
+    ROUTE_RESTORE, /* ?path= */
+    ROUTE_PAUSE,
+    ROUTE_RESUME,
+    ROUTE_RETIRE,
     ROUTE_SWITCHOVER, /* ?to=&generation= */
     ROUTE_RESTORED,   /* ?path= */
     ROUTE_RENAME,     /* ?to= */

@@ -164,7 +164,10 @@ static enum MHD_Result serve(struct pane *p, struct MHD_Connection *c,
     case ROUTE_MOVE:
         return move(p, c, r);
     case ROUTE_SWITCHOVER:
-        return singleton_answer_switchover(s, c, r->name);
+    case ROUTE_PAUSE:
+    case ROUTE_RESUME:
+    case ROUTE_RETIRE:
+        return singleton_answer_change(s, c, r);
     case ROUTE_SHUFFLE:
         return shuffle(p, c);
     case ROUTE_SHARDS:

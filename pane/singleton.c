@@ -2,22 +2,89 @@
 
 #include "base/flags.h"
 #include "pane/answer.h"
+#include "pane/metrics_text.h"
 #include "pane/server_internal.h"
+
+static json_t *unfit_hosts(const struct pane_singleton *role)
+{
+    json_t *hosts = json_array();
+
+    for (unsigned i = 0; i < role->n_unfit; i++) {
+        json_array_append_new(
+            hosts,
+            json_pack("{s:I, s:o}", "node", (json_int_t)role->unfit[i].node,
+                      "why", answer_string(role->unfit[i].why)));
+    }
+    return hosts;
+}
 
 static json_t *describe(const struct pane_singleton *role)
 {
     return json_pack(
-        "{s:s, s:o, s:I, s:s?}", "state", role->state, "node",
+        "{s:s, s:s, s:o, s:I, s:s?, s:o, s:o, s:s?, s:o}", "name", role->name,
+        "state", role->state, "node",
         role->node == 0 ? json_null() : json_integer((json_int_t)role->node),
         "generation", (json_int_t)role->generation, "here",
         role->active_here    ? "active"
         : role->standby_here ? "standby"
-                             : NULL);
+                             : NULL,
+        "running",
+        role->hosts_known ? json_boolean(role->running) : json_null(),
+        "standbys",
+        role->hosts_known ? json_integer(role->standbys) : json_null(),
+        "problem", role->problem, "unfit", unfit_hosts(role));
 }
 
 json_t *singleton_json(const struct pane_singleton *role)
 {
     return role->generation == 0 ? json_null() : describe(role);
+}
+
+struct role_list {
+    json_t *roles;
+    struct summary *summary;
+};
+
+static void list_role(void *arg, const struct pane_singleton *role)
+{
+    struct role_list *list = arg;
+
+    json_array_append_new(list->roles, describe(role));
+    summary_add_singleton(list->summary, role);
+}
+
+json_t *singletons_json(const struct pane_source *s, struct summary *summary)
+{
+    struct role_list list = {json_array(), summary};
+
+    s->singletons(s->of, list_role, &list);
+    return list.roles;
+}
+
+static void put_running(void *out, const struct pane_singleton *role)
+{
+    if (role->hosts_known) {
+        put(out, "marmot_singleton_running{db=\"%s\"} %d\n", role->name,
+            role->running);
+    }
+}
+
+static void put_standbys(void *out, const struct pane_singleton *role)
+{
+    if (role->hosts_known) {
+        put(out, "marmot_singleton_standbys{db=\"%s\"} %u\n", role->name,
+            role->standbys);
+    }
+}
+
+void singleton_metrics(const struct pane_source *s, struct buf *out)
+{
+    head(out, "marmot_singleton_running", "gauge",
+         "1 if the program runs on a host that can commit.");
+    s->singletons(s->of, put_running, out);
+    head(out, "marmot_singleton_standbys", "gauge",
+         "Hosts that are fit to take the role over.");
+    s->singletons(s->of, put_standbys, out);
 }
 
 enum MHD_Result singleton_answer_health(const struct pane_options *o,
@@ -49,22 +116,47 @@ static bool read_number(struct MHD_Connection *c, const char *name,
     return text == NULL || flags_number(text, 1, INT64_MAX, out);
 }
 
-enum MHD_Result singleton_answer_switchover(const struct pane_source *s,
-                                            struct MHD_Connection *c,
-                                            const char *name)
+/* Returns NULL, or the usage if the arguments are wrong. */
+static const char *parse_change(struct MHD_Connection *c, enum route_kind route,
+                                struct pane_singleton_change *out)
 {
-    struct pane_switchover request = {.db = name};
+    if (route == ROUTE_RETIRE) {
+        out->kind = PANE_RETIRE;
+        return NULL;
+    }
+    if (route == ROUTE_SWITCHOVER) {
+        out->kind = PANE_SWITCHOVER;
+        return read_number(c, "to", &out->to) &&
+                       read_number(c, "generation", &out->generation)
+                   ? NULL
+                   : "/switchover/NAME?to=NODE&generation=N: NODE and N must "
+                     "be positive numbers";
+    }
+    out->kind = route == ROUTE_PAUSE ? PANE_PAUSE : PANE_RESUME;
+    return read_number(c, "token", &out->token) && out->token != 0
+               ? NULL
+               : "add ?token=N, with a positive number";
+}
+
+enum MHD_Result singleton_answer_change(const struct pane_source *s,
+                                        struct MHD_Connection *c,
+                                        const struct route *route)
+{
+    struct pane_singleton_change change = {.db = route->name};
+    const char *usage = parse_change(c, route->kind, &change);
     char why[TEXT_MAX] = "";
     int rv;
 
-    if (!read_number(c, "to", &request.to) ||
-        !read_number(c, "generation", &request.generation)) {
-        return answer_error(c, MHD_HTTP_BAD_REQUEST,
-                            "/switchover/NAME?to=NODE&generation=N: NODE and N "
-                            "must be positive numbers");
+    if (usage != NULL) {
+        return answer_error(c, MHD_HTTP_BAD_REQUEST, usage);
     }
-    rv = s->switchover(s->of, &request, why, sizeof why);
-    return rv != 0 ? changes_refused(c, rv, why)
-                   : answer_json(c, MHD_HTTP_ACCEPTED,
-                                 json_pack("{s:s}", "database", name));
+    rv = s->change_singleton(s->of, &change, why, sizeof why);
+    if (rv != 0) {
+        return changes_refused(c, rv, why);
+    }
+    return answer_json(
+        c, MHD_HTTP_ACCEPTED,
+        json_pack(
+            "{s:s, s:o*}", "database", change.db, "done",
+            change.kind == PANE_SWITCHOVER ? NULL : json_boolean(change.done)));
 }

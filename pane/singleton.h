@@ -1,12 +1,14 @@
-/* The singleton role in the control pane: /health?singleton=DB, /switchover/DB,
- * and the key `singleton` of a database in /status. */
+/* The singleton roles in /health, /status and /metrics, and the routes that
+ * change them. */
 #ifndef PANE_SINGLETON_H
 #define PANE_SINGLETON_H
 
 #include <jansson.h>
 #include <microhttpd.h>
 
-#include "pane/pane.h"
+#include "base/buf.h"
+#include "pane/route.h"
+#include "pane/summary.h"
 
 /* Returns JSON null if the database has never had a singleton. */
 json_t *singleton_json(const struct pane_singleton *role);
@@ -14,8 +16,13 @@ json_t *singleton_json(const struct pane_singleton *role);
 enum MHD_Result singleton_answer_health(const struct pane_options *o,
                                         struct MHD_Connection *c,
                                         const char *name);
-enum MHD_Result singleton_answer_switchover(const struct pane_source *s,
+enum MHD_Result singleton_answer_change(const struct pane_source *s,
                                             struct MHD_Connection *c,
-                                            const char *name);
+                                            const struct route *route);
+
+/* Returns the array `singletons` of /status, and adds it to `summary`. */
+json_t *singletons_json(const struct pane_source *s, struct summary *summary);
+
+void singleton_metrics(const struct pane_source *s, struct buf *out);
 
 #endif

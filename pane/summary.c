@@ -106,6 +106,15 @@ void summary_add_peer(struct summary *s, const struct peer_status *p)
     }
 }
 
+void summary_add_singleton(struct summary *s, const struct pane_singleton *role)
+{
+    if (role->problem != NULL && !s->singleton_down) {
+        s->singleton_down = !role->running;
+        snprintf(s->singleton, sizeof s->singleton, "singleton %s %s",
+                 role->name, role->problem);
+    }
+}
+
 void summary_add_shard(struct summary *s, const struct group_status *g)
 {
     s->shards++;
@@ -144,7 +153,7 @@ static const char *node_problem(enum pane_health health)
     case PANE_NO_QUORUM:
         return "no majority, so writes fail and reads may be out of date";
     case PANE_DISK_FULL:
-        return "the disk of the Raft log is full, so writes fail";
+        return "a disk of this node is full, so writes fail";
     case PANE_DISK_HANGS:
         return "the disk of the Raft log does not respond";
     case PANE_LOG_CORRUPT:
@@ -174,6 +183,11 @@ enum condition summary_verdict(const struct summary *s,
     if (problem != NULL) {
         snprintf(text, size, "%s", problem);
         return CONDITION_UNHEALTHY;
+    }
+    if (s->singleton_down ||
+        (s->singleton[0] != '\0' && s->connected == s->members)) {
+        snprintf(text, size, "%s", s->singleton);
+        return CONDITION_DEGRADED;
     }
     if (s->connected < s->members) {
         snprintf(text, size, "%s %s not connected", s->absent,

@@ -33,6 +33,9 @@ struct summary {
     char absent[512];    /* This names the members that are not connected. */
     bool without_quorum; /* Some shard cannot commit. */
     unsigned shards;
+    /* This names a singleton with a problem, preferably one that is down. */
+    char singleton[DB_NAME_MAX + 64];
+    bool singleton_down;
 };
 
 enum condition database_condition(const struct pane_database *d);
@@ -44,6 +47,8 @@ void summary_add_database(struct summary *s, const struct pane_database *d);
 void summary_add_lags(struct summary *s, const struct pane_database *d);
 void summary_add_lag(struct summary *s, const struct member_lag *lag);
 void summary_add_peer(struct summary *s, const struct peer_status *p);
+void summary_add_singleton(struct summary *s,
+                           const struct pane_singleton *role);
 void summary_add_shard(struct summary *s, const struct group_status *g);
 
 /* Returns NULL if the member has reported no copy. */

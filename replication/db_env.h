@@ -95,6 +95,9 @@ struct db_env {
     /* Processor time that the process of a session has used so far; NULL: it
      * uses none. */
     uint64_t (*cpu_us)(void *data, const struct session *s);
+    /* Returns true if the program of a session that has a generation has lost
+     * the singleton role of the session's database, which must be enrolled. */
+    bool (*is_deposed)(void *data, const struct session *s);
     /* Finds a transaction that the state machine no longer remembers: see
      * outcome_query(). NULL means that there is no other source. */
     bool (*find_outcome)(void *data, struct database *db, uint64_t txid,

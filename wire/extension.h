@@ -12,7 +12,8 @@
 
 /* A number is never reused. */
 enum extension_subtype {
-    EXTENSION_FEATURES = 1, /* It has all feature bits of the sender. */
+    EXTENSION_FEATURES = 1,  /* It has all feature bits of the sender. */
+    EXTENSION_SINGLETON = 4, /* wire/singleton_report.h */
 };
 
 struct extension {

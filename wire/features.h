@@ -40,6 +40,10 @@
 /* The node reads MESSAGE_EXTENSION, and sets of 64 feature bits. */
 #define FEATURE_EXTENSION (UINT64_C(1) << 11)
 
+/* The node sends EXTENSION_SINGLETON, and lets a recreated database continue
+ * the generations of its singleton role. */
+#define FEATURE_SINGLETON_HOSTS (UINT64_C(1) << 14)
+
 /* The other bits of the hello's field have other meanings (wire/hello.h). */
 #define FEATURES_IN_HELLO UINT64_C(0xff8)
 

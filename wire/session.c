@@ -23,10 +23,10 @@ enum {
     TICKET_BYTES = 8,
     LINK_BYTES = 64,
     CHAIN_BYTES = LINK_BYTES + 28,
-    FIXED_MAX = CHAIN_BYTES
+    FIXED_MAX = SESSION_SUPERVISOR_BYTES
 };
 
-_Static_assert(SESSION_SINGLETON_BYTES <= FIXED_MAX, "see session_encode");
+_Static_assert(CHAIN_BYTES <= FIXED_MAX, "see session_encode");
 _Static_assert(PART_BYTES_MAX / PAGE_SIZE_MIN * 4 + PART_BYTES_MAX +
                        SESSION_PROPOSE_BYTES <=
                    SESSION_BYTES_MAX,
@@ -58,6 +58,8 @@ static const struct shape {
     [SESSION_SINGLETON] = {true, SESSION_SINGLETON_BYTES, 0},
     [SESSION_GENERATION] = {true, SESSION_SINGLETON_BYTES, 0},
     [SESSION_SINGLETON_STATE] = {true, SESSION_SINGLETON_BYTES, 0},
+    [SESSION_SUPERVISOR] = {true, SESSION_SUPERVISOR_BYTES, TEXT_MAX},
+    [SESSION_SUPERVISOR_STATE] = {true, SESSION_SUPERVISOR_BYTES, TEXT_MAX},
     [SESSION_WELCOME] = {true, WELCOME_BYTES, 0},
     [SESSION_REFUSED] = {true, TEXT_HEAD_BYTES, TEXT_MAX},
     [SESSION_GRANT] = {true, POSITION_BYTES, 0},
@@ -189,6 +191,10 @@ static void put_fixed(uint8_t *p, const struct session_message *m)
     case SESSION_GENERATION:
         session_singleton_put(p, &m->singleton);
         break;
+    case SESSION_SUPERVISOR:
+    case SESSION_SUPERVISOR_STATE:
+        session_supervisor_put(p, &m->singleton);
+        break;
     case SESSION_WELCOME:
         put_welcome(p, &m->welcome);
         break;
@@ -219,6 +225,10 @@ static size_t tail_of(const struct session_message *m, const char **tail)
     }
     if (m->kind == SESSION_CHAIN) {
         return (size_t)m->chain.count * (4u + (size_t)m->chain.page_size);
+    }
+    if (m->kind == SESSION_SUPERVISOR || m->kind == SESSION_SUPERVISOR_STATE) {
+        *tail = m->singleton.why;
+        return m->singleton.why_len;
     }
     if (!is_text(m->kind)) {
         return 0;
@@ -412,6 +422,9 @@ static int get_payload(const uint8_t *p, size_t tail, struct session_message *m)
     case SESSION_SINGLETON_STATE:
     case SESSION_GENERATION:
         return session_singleton_get(p, &m->singleton);
+    case SESSION_SUPERVISOR:
+    case SESSION_SUPERVISOR_STATE:
+        return session_supervisor_get(p, tail, &m->singleton);
     case SESSION_WELCOME:
         return get_welcome(p, &m->welcome);
     case SESSION_REFUSED:

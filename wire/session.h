@@ -49,9 +49,10 @@
  *   OUTCOME                  ->   COMMITTED | CONFLICT | UNKNOWN
  *                                          (may take long)
  *
- * `marmot run -singleton` (wire/singleton.h). Neither needs a HELLO:
+ * `marmot run -singleton` (wire/singleton.h). None needs a HELLO:
  *
- *   SINGLETON                ->   SINGLETON_STATE | REFUSED
+ *   SUPERVISOR               ->   SUPERVISOR_STATE | REFUSED
+ *   SINGLETON                ->   SINGLETON_STATE | REFUSED  (earlier releases)
  *   GENERATION                    (no answer) this session is of that instance
  *
  * Checkpoints (vfs/client/guest_checkpoint.h), where the slot file says so:
@@ -98,6 +99,7 @@ enum session_kind {
     SESSION_CHECKPOINT_LOCK,
     SESSION_SINGLETON = 24,
     SESSION_GENERATION,
+    SESSION_SUPERVISOR,
     SESSION_WELCOME = 64,
     SESSION_REFUSED,
     SESSION_GRANT,
@@ -110,7 +112,8 @@ enum session_kind {
     SESSION_TEXT,
     SESSION_CHAIN,
     SESSION_TURN = 76,
-    SESSION_SINGLETON_STATE = 84
+    SESSION_SINGLETON_STATE = 84,
+    SESSION_SUPERVISOR_STATE
 };
 
 /* Why the node says no; each door translates it to its own codes. */
@@ -218,7 +221,7 @@ struct session_text {
     size_t len;
 };
 
-/* SINGLETON, SINGLETON_STATE and GENERATION. Unused fields are zero. */
+/* The messages of `marmot run -singleton`. Unused fields are zero. */
 struct session_singleton {
     struct uuid db; /* None if the cluster does not know the database. */
     /* In the answer, this is the present role. In SINGLETON, the node proposes
@@ -228,7 +231,22 @@ struct session_singleton {
         generation; /* The sender's program belongs to it; 0 if none runs. */
     uint32_t active_ms; /* SINGLETON: the program may serve for this long. */
     uint64_t node;      /* In the answer, this is the answering node. */
-    bool ready;         /* In the answer: the local copy can be used. */
+    bool ready;         /* In the answer: the host is fit. */
+
+    /* Only SUPERVISOR has these fields. */
+    struct uuid origin; /* The program was started with this `db`. */
+    uint16_t error;     /* This errno keeps the sender from writing the file. */
+    /* Only SUPERVISOR_STATE has these. */
+    bool current; /* The files have all commits from before this phase. */
+    bool unfit;   /* The host has been unfit for too long to keep the role. */
+    bool restart; /* A connection of the program is permanently read-only. */
+    bool has_standby; /* A fit standby may exist. */
+    bool served;      /* The holder's program runs. */
+    /* In SUPERVISOR, this is why the sender accepts no switchover. In the
+     * answer, it is why the host is not ready or not current. It is borrowed.
+     */
+    const char *why;
+    size_t why_len;
 };
 
 struct session_message {

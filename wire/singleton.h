@@ -13,6 +13,10 @@
 
 /* A lease ends this long after `renewed_us`. All hosts must use this value. */
 #define SINGLETON_LEASE_US 8000000u
+/* Other hosts wait this much longer, because clocks run at different rates. */
+#define SINGLETON_DRIFT_US 100000u
+/* As a successor, this reserves the role for a pause. */
+#define SINGLETON_FOR_PAUSE UINT64_MAX
 
 enum singleton_phase {
     SINGLETON_VACANT,
@@ -25,11 +29,28 @@ struct singleton {
     uint64_t version;    /* Counts the changes. 0 means never used. */
     uint64_t generation; /* Counts how often the role was taken. */
     uint64_t node;       /* The node of the present or last holder. */
-    uint64_t instance;   /* A random number that identifies its supervisor. */
+    uint64_t instance;   /* This random number is odd for a supervisor. */
     uint64_t renewed_us; /* The holder's own clock when it asked to renew. */
     uint64_t successor;  /* The target node of a switchover, or 0 for any. */
     uint32_t phase;      /* enum singleton_phase */
 };
+
+/* Returns false if the role was never taken, or has been retired. */
+static inline bool singleton_is_used(const struct singleton *role)
+{
+    return role->node != 0;
+}
+
+/* A restore holds the role with an even instance, and runs no program. */
+static inline uint64_t singleton_pause_instance(uint64_t token)
+{
+    return token << 1;
+}
+
+static inline bool singleton_is_paused(const struct singleton *role)
+{
+    return role->phase != SINGLETON_VACANT && role->instance % 2 == 0;
+}
 
 struct entry_singleton {
     struct uuid db;

@@ -1,9 +1,9 @@
 #include "node/admin/database_status.h"
 
+#include "node/admin/singleton_status.h"
 #include "node/admin/verify.h"
 #include "node/archive/archiver.h"
 #include "node/changes/changes.h"
-#include "node/sessions/singleton.h"
 #include "node/transfer/copies.h"
 #include "node/transfer/images.h"
 #include "replication/commit/slot_kept.h"

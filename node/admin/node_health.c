@@ -1,6 +1,7 @@
 /* The health of the node: of its databases (health.c), of the groups, of the
  * disk. Looked at once a second, since waits become illnesses by lasting; each
  * change is said in the log. */
+#include <errno.h>
 #include <inttypes.h>
 #include <malloc.h>
 #include <stdio.h>
@@ -269,6 +270,9 @@ enum pane_health watch_health(struct node *n, char *why, size_t size)
     if (n->ready_said && f.db != NULL && f.d.ill) {
         describe(&f, why, size);
         return f.d.trouble == TROUBLE_LOCKED ? PANE_LOCKED : PANE_LAGGING;
+    }
+    if (disks_error(n, why, size) != 0) {
+        return n->disks.found.error == -ENOSPC ? PANE_DISK_FULL : PANE_LOCKED;
     }
     shard = without_quorum(n, now, 0);
     n->watch.settled = n->watch.settled ||

@@ -7,17 +7,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <sys/statvfs.h>
 
 #include "node/core/catalog.h"
 #include "node/core/members.h"
 #include "node/core/send.h"
-#include "node/core/work.h"
 #include "node/node.h"
 
 #define SLICE_S 5u
-#define DISKS_US 10000000u
 #define TELL_US 10000000u
 
 /* ---- commits ------------------------------------------------------------- */
@@ -66,90 +62,6 @@ static void end_slice(struct node *n)
     }
     r->slices[r->n_slices++] = slice;
     r->slice_seconds = SLICE_S;
-}
-
-/* ---- disks --------------------------------------------------------------- */
-
-struct look {
-    uv_work_t work;
-    struct node *node;
-    unsigned n;
-    struct pane_disk disks[PANE_DISKS_MAX];
-};
-
-/* One folder of each disk, with what is free for the node's user. */
-static void look_at_disks(uv_work_t *work)
-{
-    struct look *look = work->data;
-    dev_t seen[PANE_DISKS_MAX];
-    unsigned kept = 0;
-
-    for (unsigned i = 0; i < look->n; i++) {
-        struct pane_disk *d = &look->disks[i];
-        struct statvfs fs;
-        struct stat st;
-        bool known = stat(d->path, &st) != 0 || statvfs(d->path, &fs) != 0 ||
-                     fs.f_blocks == 0;
-        for (unsigned k = 0; !known && k < kept; k++) {
-            known = seen[k] == st.st_dev;
-        }
-        if (!known) {
-            d->free_bytes = (uint64_t)fs.f_bavail * fs.f_frsize;
-            d->size_bytes = (uint64_t)fs.f_blocks * fs.f_frsize;
-            seen[kept] = st.st_dev;
-            look->disks[kept++] = *d;
-        }
-    }
-    look->n = kept;
-}
-
-static void on_looked(uv_work_t *work, int status)
-{
-    struct look *look = work->data;
-    struct recent *r = &look->node->watch.recent;
-
-    if (status == 0) {
-        r->shown.n_disks = look->n;
-        memcpy(r->shown.disks, look->disks, sizeof look->disks);
-    }
-    r->asking = false;
-    free(look);
-}
-
-/* Once, whatever comes from it. */
-static void add_folder(struct look *look, const char *path, size_t len)
-{
-    if (len == 0 || look->n == PANE_DISKS_MAX) {
-        return;
-    }
-    for (unsigned i = 0; i < look->n; i++) {
-        if (strncmp(look->disks[i].path, path, len) == 0 &&
-            look->disks[i].path[len] == '\0') {
-            return;
-        }
-    }
-    snprintf(look->disks[look->n++].path, sizeof look->disks[0].path, "%.*s",
-             (int)len, path);
-}
-
-static void ask_disks(struct node *n)
-{
-    struct look *look = calloc(1, sizeof *look);
-
-    if (look == NULL) {
-        return;
-    }
-    look->node = n;
-    look->work.data = look;
-    add_folder(look, n->options->raft_path, strlen(n->options->raft_path));
-    add_folder(look, n->options->db_dir, strlen(n->options->db_dir));
-    for_each_active (db, n) {
-        const char *path = db->path;
-        const char *end = strrchr(path, '/');
-        add_folder(look, path, end == NULL ? 0 : (size_t)(end - path));
-    }
-    n->watch.recent.asking = true;
-    work_queue(n->loop, &look->work, look_at_disks, on_looked);
 }
 
 /* ---- versions ------------------------------------------------------------ */
@@ -228,10 +140,7 @@ void recent_look(struct node *n)
         end_slice(n);
         r->slice_us = now;
     }
-    if (!r->asking && (r->disks_us == 0 || now - r->disks_us >= DISKS_US)) {
-        r->disks_us = now;
-        ask_disks(n);
-    }
+    disks_tick(n);
     tell_version(n, r->told_us == 0 || now - r->told_us >= TELL_US);
     if (now - r->told_us >= TELL_US) {
         r->told_us = now;

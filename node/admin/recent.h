@@ -1,5 +1,5 @@
-/* What happened lately: commits and their latency over the last minutes, room
- * on the disks, versions of the other nodes. Looked at once a second. */
+/* What happened lately: commits and their latency over the last minutes, and
+ * versions of the other nodes. Looked at once a second. */
 #ifndef NODE_ADMIN_RECENT_H
 #define NODE_ADMIN_RECENT_H
 
@@ -23,8 +23,7 @@ struct recent {
         uint64_t local, local_us; /* These were made here, in so much time. */
     } sums;                       /* of the present slice */
     uint64_t slice_us;            /* when it began; 0: there was none */
-    bool asking;                  /* a job looks at the disks */
-    uint64_t disks_us, told_us;
+    uint64_t told_us;
     struct {
         uint64_t node;
         char version[VERSION_MAX + 1];

@@ -17,6 +17,7 @@
 #include "node/admin/overview.h"
 #include "node/admin/recent.h"
 #include "node/admin/recent_events.h"
+#include "node/admin/singleton_status.h"
 #include "node/admin/verify.h"
 #include "node/admin/warnings.h"
 #include "node/archive/archiver.h"
@@ -24,6 +25,7 @@
 #include "node/changes/publish.h"
 #include "node/cluster/role.h"
 #include "node/cluster/shards.h"
+#include "node/cluster/singleton_commands.h"
 #include "node/cluster/waiting.h"
 #include "node/copy/redundancy.h"
 #include "node/copy/staging.h"
@@ -31,7 +33,6 @@
 #include "node/core/features.h"
 #include "node/node.h"
 #include "node/sessions/freshness.h"
-#include "node/sessions/singleton.h"
 #include "node/transfer/backup.h"
 #include "wire/features.h"
 
@@ -134,7 +135,11 @@ static void see_databases(struct node *n, const char *name,
 
 static const struct pane_recent *see_recent(struct node *n)
 {
-    return &n->watch.recent.shown;
+    struct pane_recent *shown = &n->watch.recent.shown;
+
+    shown->n_disks = n->disks.found.count;
+    shown->disks = n->disks.found.each;
+    return shown;
 }
 
 static void see_events(struct node *n,
@@ -207,7 +212,8 @@ static void fill_source(struct node *n)
         .restore = begin_restore,
         .restored = log_restored,
         .singleton = singleton_find,
-        .switchover = singleton_switchover,
+        .singletons = singleton_list,
+        .change_singleton = singleton_command,
         .request_result = catalog_request_result,
         .request_close = catalog_request_close,
         .rename = action_rename,

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/log.h"
+#include "node/admin/singleton_status.h"
 #include "node/archive/archiver.h"
 #include "node/changes/changes.h"
 #include "node/copy/redundancy.h"
@@ -235,6 +236,7 @@ void warnings_list(struct node *n, warning_told each, void *arg)
         return;
     }
     look_at_names(n, &t);
+    singleton_warnings(n, each, arg);
     changes_warnings(n, each, arg);
     archiver_warnings(n, each, arg);
     descriptors_warnings(n, each, arg);

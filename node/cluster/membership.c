@@ -15,6 +15,7 @@
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "node/cluster/address_cache.h"
+#include "node/cluster/singleton_commands.h"
 #include "node/core/members.h"
 #include "replication/fsm/registry.h"
 
@@ -217,6 +218,9 @@ int membership_remove(struct node *n, uint64_t id, char *why, size_t size)
         return 0;
     }
     rv = groups_check_quorum(n->groups, 0, why, size);
+    if (rv == 0) {
+        rv = singleton_evacuate(n, id, why, size);
+    }
     if (rv != 0) {
         return rv;
     }

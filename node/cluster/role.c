@@ -7,6 +7,7 @@
 
 #include "base/err.h"
 #include "node/cluster/membership.h"
+#include "node/cluster/singleton_commands.h"
 #include "node/copy/redundancy.h"
 #include "node/core/members.h"
 #include "replication/fsm/registry.h"
@@ -71,7 +72,7 @@ static int check_demotion(struct node *n, uint64_t id, char *why, size_t size)
                  "until another host has caught up");
         return ERR_BUSY; /* The reports of the others may be a second old. */
     }
-    return 0;
+    return singleton_evacuate(n, id, why, size);
 }
 
 static int propose_role(struct node *n, const struct registered *m,

@@ -100,6 +100,7 @@ void wake_init(struct node *n, void (*turn)(struct node *n))
 {
     n->turn = turn;
     catalog_init(n);
+    list_init(&n->roles);
     list_init(&n->awake);
     list_init(&n->backlog);
     list_init(&n->after_sync);

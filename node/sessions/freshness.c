@@ -107,7 +107,8 @@ void freshness_step(struct node *n, struct database *db)
 }
 
 /* Returns a database of the shard whose file is older, or NULL. */
-static struct database *find_older(struct group_state *g, uint64_t moment_us)
+static struct database *find_older(struct group_state *g, uint64_t moment_us,
+                                   bool only_replicated)
 {
     const struct list *behind = &g->read.behind;
 
@@ -117,15 +118,16 @@ static struct database *find_older(struct group_state *g, uint64_t moment_us)
         const struct db_freshness *f = &db->reads.freshness;
 
         advance(db, g->node->group[db->group].read.confirmed_us);
-        if (f->fresh_us < moment_us && f->behind_us < moment_us) {
+        if (f->fresh_us < moment_us && f->behind_us < moment_us &&
+            (db->m != NULL || !only_replicated)) {
             return db;
         }
     }
     return NULL;
 }
 
-bool freshness_of_node(struct node *n, uint64_t moment_us, char *why,
-                       size_t size)
+static bool are_fresh(struct node *n, uint64_t moment_us, bool only_replicated,
+                      char *why, size_t size)
 {
     bool fresh = true;
 
@@ -138,13 +140,27 @@ bool freshness_of_node(struct node *n, uint64_t moment_us, char *why,
                      "of shard %u",
                      i);
             fresh = false;
-        } else if ((older = find_older(&n->group[i], moment_us)) != NULL) {
-            snprintf(why, size,
-                     "the file of database %s lacks commits that are older "
-                     "than the requested age",
-                     older->name);
+        } else if ((older = find_older(&n->group[i], moment_us,
+                                       only_replicated)) != NULL) {
+            snprintf(why, size, "the file of database %s lacks commits%s",
+                     older->name,
+                     only_replicated
+                         ? ""
+                         : " that are older than the requested age");
             fresh = false;
         }
     }
     return fresh;
+}
+
+bool freshness_of_node(struct node *n, uint64_t moment_us, char *why,
+                       size_t size)
+{
+    return are_fresh(n, moment_us, false, why, size);
+}
+
+bool freshness_of_replicated(struct node *n, uint64_t moment_us, char *why,
+                             size_t size)
+{
+    return are_fresh(n, moment_us, true, why, size);
 }

@@ -21,5 +21,8 @@ void freshness_step(struct node *n, struct database *db);
  * Otherwise it fills `why` and asks for the proofs that are missing. */
 bool freshness_of_node(struct node *n, uint64_t moment_us, char *why,
                        size_t size);
+/* The same, but ignores the files that the cluster does not know. */
+bool freshness_of_replicated(struct node *n, uint64_t moment_us, char *why,
+                             size_t size);
 
 #endif

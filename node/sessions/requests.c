@@ -44,6 +44,7 @@ static void refuse_user(struct session *s, const char *what)
         log_warn("no_right", "db=%s path=%s pid=%d why=\"%s\"", s->db->name,
                  s->db->path, (int)c->peer.pid, why);
     }
+    singleton_write_denied(s);
     session_refuse(s, REASON_READONLY, why);
 }
 
@@ -241,21 +242,30 @@ void request_waited(struct session *s, bool reached)
     send_text(s, reached, reached ? "ok" : "timeout");
 }
 
+/* A supervisor that loses its permissions may still hand the role over. */
 static void on_singleton(struct session *s, const struct session_message *m)
 {
+    struct conn *c = conn_of(s);
+
     if (m->kind == SESSION_GENERATION) {
         s->singleton.db = m->singleton.db;
         s->singleton.generation = m->singleton.generation;
-    } else if (conn_may(conn_of(s)) != MAY_WRITE) {
+    } else if (!c->supervises && conn_may(c) != MAY_WRITE) {
         refuse_user(s, "write");
+    } else if (!c->supervises && !db_env_may_write(s->db->env)) {
+        session_refuse(s, REASON_READONLY,
+                       "this node is a read-only replica. Run the program on "
+                       "the hosts of voters");
     } else {
-        singleton_request(s, &m->singleton);
+        c->supervises = m->kind == SESSION_SUPERVISOR;
+        singleton_request(s, m);
     }
 }
 
 int request(struct session *s, const struct session_message *m)
 {
-    if (m->kind == SESSION_SINGLETON || m->kind == SESSION_GENERATION) {
+    if (m->kind == SESSION_SUPERVISOR || m->kind == SESSION_SINGLETON ||
+        m->kind == SESSION_GENERATION) {
         on_singleton(s, m);
         return 0;
     }

@@ -20,6 +20,7 @@
 #include "node/sessions/admission.h"
 #include "node/sessions/freshness.h"
 #include "node/sessions/server_internal.h"
+#include "node/sessions/singleton.h"
 #include "replication/commit/slot.h"
 #include "replication/commit/slot_kept.h"
 #include "wire/session_failure.h"
@@ -132,6 +133,10 @@ void server_send(void *data, struct session *s, const struct session_message *m)
     (void)data;
     if (c->closing) {
         return;
+    }
+    if ((m->kind == SESSION_REFUSED || m->kind == SESSION_FAILED) &&
+        m->refused.reason == REASON_MOVED) {
+        singleton_file_moved(s);
     }
     buf_init(&out, SESSION_BYTES_MAX);
     if (session_encode(&reworded, &out) == 0) {

@@ -1,196 +1,233 @@
 #include "node/sessions/singleton.h"
 
-#include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
-#include "base/err.h"
-#include "base/log.h"
-#include "node/core/catalog.h"
 #include "node/core/features.h"
-#include "node/core/members.h"
+#include "node/sessions/freshness.h"
+#include "node/sessions/singleton_fitness.h"
 #include "replication/lease/lease.h"
 #include "wire/features.h"
 
-/* A supervisor that has not asked for this long is not shown as a standby. */
-#define STANDBY_SILENT_US 2000000u
+/* A host gives up the role after it has been unfit for this long. */
+#define UNFIT_US 2000000u
+/* A supervisor repeats its request well within this time. */
+#define REQUEST_VALID_US 1000000u
 
-static int propose(struct database *db, const struct singleton *role)
+/* ---- supervisors --------------------------------------------------------- */
+
+/* Returns false for a standby on the host of the active instance. */
+static bool note_supervisor(const struct node *n, struct role *r,
+                            const struct session_singleton *asked)
 {
-    struct entry_singleton e = {.db = db->m->uuid, .role = *role};
-    struct buf out;
+    struct role_local *l = &r->local;
+    uint64_t now = lease_clock_us(&n->env);
 
-    buf_init(&out, PACKET_BYTES_MAX);
-    (void)entry_encode_singleton(&e, &out);
-    return propose_entry(db->env, db->group, &out);
-}
-
-/* Returns true, with the reason in `why`, if the role cannot be used now. */
-static bool is_unavailable(const struct node *n, const struct database *db,
-                           char *why, size_t size)
-{
-    if (n->groups == NULL || !n->group[db->group].caught_up) {
-        snprintf(why, size, "the node has not read the Raft log yet");
-    } else if (!db->env->quorum_fresh(db->env->data, db->group)) {
-        snprintf(why, size, "the node cannot reach a majority");
-    } else if (!features_enabled(n, FEATURE_APPLICATIONS)) {
-        snprintf(
-            why, size,
-            "singletons are enabled only after all nodes have run a "
-            "version that supports them. Start or upgrade the other nodes");
-    } else {
-        return false;
+    if (role_report_of(n, r, n->env.node_id) == NULL) {
+        l->unfit_since_us = 0;
+        l->denied.st_mode = 0;
     }
+    if (asked->generation == 0 || asked->generation != r->state.generation) {
+        return now >= l->running_until_us ||
+               l->generation != r->state.generation;
+    }
+    l->read_only = l->read_only && l->generation == asked->generation;
+    l->generation = asked->generation;
+    l->origin = uuid_is_none(&asked->origin) ? asked->db : asked->origin;
+    l->running_until_us = now + REQUEST_VALID_US;
+    l->active_until_us = now + (uint64_t)asked->active_ms * 1000;
     return true;
 }
 
-static void note_supervisor(struct machine_db *m,
-                            const struct session_singleton *asked, uint64_t now)
+/* Returns true if the host has been unfit for too long to keep the role. */
+static bool note_fitness(const struct database *db, struct role_local *l,
+                         enum fitness fitness)
 {
-    if (asked->generation == 0) {
-        m->singleton_seen.standby_until_us = now + STANDBY_SILENT_US;
-    } else if (asked->generation == m->singleton.generation) {
-        m->singleton_seen.active_generation = asked->generation;
-        m->singleton_seen.active_until_us =
-            now + (uint64_t)asked->active_ms * 1000;
+    uint64_t now = lease_clock_us(db->env);
+    /* The program may have deleted the file in order to recreate it. */
+    uint64_t patience_us =
+        UNFIT_US + (db->copy.state == DB_RESTORING ? HEALTH_PATIENCE_US : 0);
+
+    if (fitness == FITNESS_FIT) {
+        l->unfit_since_us = 0;
+        return false;
+    }
+    if (l->unfit_since_us == 0) {
+        l->unfit_since_us = now;
+    }
+    if (now - l->unfit_since_us < patience_us) {
+        return false;
+    }
+    l->active_until_us = 0;
+    l->read_only = l->read_only || fitness == FITNESS_NO_ACCESS;
+    return true;
+}
+
+static void report_host(struct node *n, struct role *r,
+                        const struct session_singleton *asked,
+                        const struct session_singleton *answer)
+{
+    struct singleton_report report = {
+        .serving = asked->active_ms != 0 ? asked->generation : 0};
+    bool unfit = report.serving != 0 ? answer->unfit : !answer->ready;
+    const struct session_singleton *reason = unfit ? answer : asked;
+
+    memcpy(report.name, r->name, sizeof report.name);
+    if (reason->why_len > 0) {
+        snprintf(report.unfit, sizeof report.unfit, "%.*s",
+                 (int)reason->why_len, reason->why);
+    }
+    role_report(n, r, &report);
+}
+
+/* A proof takes a round trip in every shard, so it is made only for a start or
+ * a switchover. */
+static bool needs_current_files(const struct node *n, const struct role *r,
+                                const struct session_singleton *asked)
+{
+    return asked->generation == 0 && (r->state.phase == SINGLETON_REQUESTED ||
+                                      (r->state.phase == SINGLETON_HELD &&
+                                       r->state.node == n->env.node_id));
+}
+
+static void assess_host(struct session *s, struct role *r,
+                        const struct session_singleton *asked,
+                        struct session_singleton *answer,
+                        char why[SINGLETON_WHY_BYTES])
+{
+    struct node *n = s->db->env->data;
+    bool speaks_for_host = note_supervisor(n, r, asked);
+    enum fitness fitness = singleton_fitness(s, r, asked, why);
+
+    answer->ready = fitness == FITNESS_FIT;
+    answer->current =
+        answer->ready && speaks_for_host && needs_current_files(n, r, asked) &&
+        freshness_of_replicated(n, r->changed_us, why, SINGLETON_WHY_BYTES);
+    answer->why = why;
+    answer->why_len = strlen(why);
+    if (speaks_for_host) {
+        answer->unfit = note_fitness(s->db, &r->local, fitness);
+        answer->restart =
+            answer->ready && asked->active_ms != 0 && r->local.read_only;
+        report_host(n, r, asked, answer);
+    }
+    /* Nodes of earlier releases do not report their standbys. */
+    answer->has_standby = role_standbys(n, r) > 0 ||
+                          !features_enabled(n, FEATURE_SINGLETON_HOSTS);
+    answer->served = role_is_served(n, r);
+}
+
+/* The supervisor repeats a proposal until it sees the result. */
+static void propose(struct database *db, struct role *r,
+                    const struct session_singleton *asked)
+{
+    if (!uuid_equal(&asked->db, &r->db) ||
+        asked->role.version != r->state.version + 1) {
+        return;
+    }
+    if (uuid_is_none(&r->db)) {
+        r->local.enroll_until_us = lease_clock_us(db->env) + REQUEST_VALID_US;
+        db_wake(db);
+    } else {
+        role_propose(db->env->data, r, &asked->role);
     }
 }
 
-void singleton_request(struct session *s, const struct session_singleton *asked)
+void singleton_request(struct session *s, const struct session_message *m)
 {
     struct database *db = s->db;
-    struct session_message m = {.kind = SESSION_SINGLETON_STATE};
-    char why[256];
+    struct node *n = db->env->data;
+    struct session_message answer = {.kind = SESSION_SUPERVISOR_STATE};
+    char why[SINGLETON_WHY_BYTES] = "";
+    struct role *r;
 
-    if (!db_env_may_write(db->env)) {
-        session_refuse(s, REASON_READONLY,
-                       "this node is a read-only replica. Run the program on "
-                       "the hosts of voters");
-        return;
-    }
-    if (is_unavailable(db->env->data, db, why, sizeof why)) {
+    if (roles_unavailable(n, db->group, why, sizeof why)) {
         session_refuse(s, REASON_BUSY, why);
         return;
     }
-    m.singleton.node = db->env->node_id;
-    if (db->m != NULL) {
-        m.singleton.db = db->m->uuid;
-        m.singleton.role = db->m->singleton;
-        m.singleton.ready =
-            db->copy.state == DB_READY && !db->health.writes_refused;
+    r = role_get(n, db->m != NULL ? db->m->name : db->name);
+    answer.singleton = (struct session_singleton){
+        .db = r->db, .role = r->state, .node = n->env.node_id};
+    assess_host(s, r, &m->singleton, &answer.singleton, why);
+    propose(db, r, &m->singleton);
+    if (m->kind == SESSION_SINGLETON) {
+        /* This supervisor gives up at once if the host is not ready. */
+        answer.kind = SESSION_SINGLETON_STATE;
+        answer.singleton.ready =
+            db->copy.state == DB_READY && !answer.singleton.unfit;
     }
-    if (db->m != NULL && uuid_equal(&asked->db, &db->m->uuid)) {
-        note_supervisor(db->m, asked, lease_clock_us(db->env));
-        if (asked->role.version == db->m->singleton.version + 1) {
-            (void)propose(db, &asked->role); /* the supervisor repeats it */
+    db->env->session_send(n, s, &answer);
+}
+
+bool singleton_awaits_database(const struct database *db)
+{
+    const struct role *r = role_find(db->env->data, db->name);
+
+    return r != NULL && lease_clock_us(db->env) < r->local.enroll_until_us;
+}
+
+/* ---- the sessions of an instance ----------------------------------------- */
+
+/* Returns the role under which the session's program was started, or NULL. */
+static struct role *role_of(const struct session *s)
+{
+    const struct node *n = s->db->env->data;
+    struct role *recreated = NULL;
+
+    if (s->singleton.generation == 0) {
+        return NULL;
+    }
+    for_each_role (r, n) {
+        if (uuid_equal(&s->singleton.db, &r->db)) {
+            return r;
+        }
+        if (uuid_equal(&s->singleton.db, &r->local.origin)) {
+            recreated = r;
         }
     }
-    db->env->session_send(db->env->data, s, &m);
+    /* If the role's database was dropped and no supervisor vouches for the
+     * program, the safe assumption is that this database has replaced it. */
+    return recreated != NULL ? recreated : role_find(n, s->db->name);
 }
 
-void singleton_renewed(void *data, struct machine_db *m)
+bool singleton_is_deposed(void *data, const struct session *s)
 {
-    const struct group_state *g = data;
+    const struct node *n = data;
+    const struct machine_db *m = s->db->m;
+    uint64_t generation = s->singleton.generation;
+    const struct singleton *role = &m->singleton;
 
-    m->singleton_seen.renewed_us = lease_clock_us(&g->node->env);
-    if (m->singleton_seen.logged_generation == m->singleton.generation) {
-        return;
+    if (!uuid_equal(&s->singleton.db, &m->uuid)) {
+        const struct role *r = role_of(s);
+
+        if (r == NULL || !uuid_equal(&r->db, &m->uuid)) {
+            return false;
+        }
+        role = &r->state;
+        if (s->db->caught_up && role->node != n->env.node_id) {
+            return true; /* The generations may have begun again at 1. */
+        }
     }
-    m->singleton_seen.logged_generation = m->singleton.generation;
-    if (g->caught_up) {
-        log_info("singleton", "db=%s node=%" PRIu64 " generation=%" PRIu64,
-                 m->name, m->singleton.node, m->singleton.generation);
+    return generation < role->generation ||
+           (generation == role->generation && role->phase == SINGLETON_VACANT);
+}
+
+void singleton_file_moved(const struct session *s)
+{
+    struct role *r = role_of(s);
+
+    if (r != NULL && r->local.generation == s->singleton.generation) {
+        r->local.read_only = true;
     }
 }
 
-static const char *state_of(const struct machine_db *m, uint64_t now)
+/* The supervisor cannot check the access of a program that changes its user. */
+void singleton_write_denied(const struct session *s)
 {
-    static const char *const names[] = {[SINGLETON_HELD] = "active",
-                                        [SINGLETON_REQUESTED] = "requested",
-                                        [SINGLETON_LEAVING] = "leaving"};
+    struct role *r = role_of(s);
 
-    if (m->singleton.phase == SINGLETON_VACANT) {
-        return "vacant";
+    if (r != NULL && r->local.generation == s->singleton.generation &&
+        strcmp(r->name, s->db->name) == 0) {
+        (void)stat(s->db->path, &r->local.denied);
     }
-    return now - m->singleton_seen.renewed_us >= SINGLETON_LEASE_US
-               ? "expired"
-               : names[m->singleton.phase];
-}
-
-void singleton_describe(const struct database *db, struct pane_singleton *out)
-{
-    const struct machine_db *m = db->m;
-    uint64_t now = lease_clock_us(db->env);
-
-    *out = (struct pane_singleton){.path = db->path, .state = "vacant"};
-    if (m == NULL) {
-        return;
-    }
-    out->state = state_of(m, now);
-    out->generation = m->singleton.generation;
-    out->node = m->singleton.phase == SINGLETON_VACANT ? 0 : m->singleton.node;
-    out->standby_here = now < m->singleton_seen.standby_until_us;
-    out->active_here =
-        out->node == db->env->node_id &&
-        m->singleton_seen.active_generation == m->singleton.generation &&
-        now < m->singleton_seen.active_until_us;
-}
-
-int singleton_find(struct node *n, const char *name, struct pane_singleton *out)
-{
-    const struct database *db = catalog_find(n, name);
-
-    if (db == NULL) {
-        return ERR_NOT_FOUND;
-    }
-    singleton_describe(db, out);
-    return 0;
-}
-
-static int check_switchover(const struct node *n, const struct singleton *role,
-                            const struct pane_switchover *s, char *why,
-                            size_t size)
-{
-    if (s->to != 0 && member_find(n, s->to) == NULL) {
-        snprintf(why, size, "there is no node %" PRIu64 ". See marmot status",
-                 s->to);
-        return ERR_NOT_FOUND;
-    }
-    if (role->phase == SINGLETON_VACANT) {
-        snprintf(why, size,
-                 "%s has no active instance. Start one with marmot run "
-                 "-singleton %s -- PROGRAM",
-                 s->db, s->db);
-        return ERR_MISMATCH;
-    }
-    return 0;
-}
-
-int singleton_switchover(struct node *n, const struct pane_switchover *s,
-                         char *why, size_t size)
-{
-    struct database *db = catalog_find(n, s->db);
-    struct singleton role;
-    int rv;
-
-    if (db == NULL || db->m == NULL) {
-        snprintf(why, size, "this node has no database %s. See marmot list",
-                 s->db);
-        return ERR_NOT_FOUND;
-    }
-    if (is_unavailable(n, db, why, size)) {
-        return ERR_NO_LEADER;
-    }
-    role = db->m->singleton;
-    if (s->generation != 0 &&
-        (s->generation != role.generation || role.phase == SINGLETON_VACANT)) {
-        return 0; /* that instance has already given up the role */
-    }
-    rv = check_switchover(n, &role, s, why, size);
-    if (rv == 0 && role.phase == SINGLETON_HELD && role.node != s->to) {
-        role.version++;
-        role.phase = SINGLETON_REQUESTED;
-        role.successor = s->to;
-        (void)propose(db, &role); /* the client repeats its request */
-    }
-    return rv;
 }

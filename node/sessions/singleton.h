@@ -1,26 +1,26 @@
 /* The node's part of `marmot run -singleton` (wire/singleton.h).
  *
- * The node shows the role to the local supervisors and proposes the changes
- * that they ask for. It has no timer, and nothing is lost when it restarts. */
+ * The node shows the role and the host's fitness to the local supervisors,
+ * proposes the changes that they ask for, and refuses the writes of former
+ * instances. It has no timer, and the role is not lost when it restarts. */
 #ifndef NODE_SESSIONS_SINGLETON_H
 #define NODE_SESSIONS_SINGLETON_H
 
 #include "node/node.h"
 
-/* Answers SESSION_SINGLETON. The caller has checked the user's permissions. */
-void singleton_request(struct session *s,
-                       const struct session_singleton *asked);
+/* Answers SESSION_SUPERVISOR or SESSION_SINGLETON. The caller has checked the
+ * user's permissions. */
+void singleton_request(struct session *s, const struct session_message *m);
 
-/* The event of the state machine; `data` is a struct group_state. */
-void singleton_renewed(void *data, struct machine_db *m);
+/* This is db_env.is_deposed. */
+bool singleton_is_deposed(void *data, const struct session *s);
 
-/* Describes the role of `db` for the control pane. */
-void singleton_describe(const struct database *db, struct pane_singleton *out);
+/* Call these when any session is refused because its file was replaced, or
+ * because its user may not write the file. */
+void singleton_file_moved(const struct session *s);
+void singleton_write_denied(const struct session *s);
 
-/* The functions `singleton` and `switchover` of struct pane_source. */
-int singleton_find(struct node *n, const char *name,
-                   struct pane_singleton *out);
-int singleton_switchover(struct node *n, const struct pane_switchover *s,
-                         char *why, size_t size);
+/* Returns true if a role waits for `db` to be enrolled, even without a file. */
+bool singleton_awaits_database(const struct database *db);
 
 #endif

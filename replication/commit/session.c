@@ -96,11 +96,8 @@ struct proposal *proposal_find(const struct database *db,
 
 bool session_is_deposed(const struct session *s)
 {
-    const struct machine_db *m = s->db->m;
+    const struct db_env *env = s->db->env;
 
-    return s->singleton.generation != 0 && m != NULL &&
-           uuid_equal(&s->singleton.db, &m->uuid) &&
-           (s->singleton.generation < m->singleton.generation ||
-            (s->singleton.generation == m->singleton.generation &&
-             m->singleton.phase == SINGLETON_VACANT));
+    return s->singleton.generation != 0 && s->db->m != NULL &&
+           env->is_deposed(env->data, s);
 }

@@ -50,12 +50,6 @@ struct machine_db {
     } ring[TOKEN_RING]; /* at txid % TOKEN_RING */
     struct file_access access;
     struct singleton singleton;
-    /* What this node has seen of the role, on the clock of leases. It is not
-     * replicated, and node/sessions/singleton.c owns it. */
-    struct {
-        uint64_t renewed_us, logged_generation;
-        uint64_t active_generation, active_until_us, standby_until_us;
-    } singleton_seen;
     struct list parts;
     uint64_t parts_seen; /* here, in all, also those that came again */
     bool restored;       /* while a snapshot is taken over */
@@ -120,8 +114,8 @@ struct machine_events {
     void (*shards)(void *data, uint32_t shards, bool exact);
     /* `moves` has changed in any way. */
     void (*moving)(void *data);
-    /* The singleton role was taken or renewed. May be NULL. */
-    void (*singleton_renewed)(void *data, struct machine_db *db);
+    /* The singleton role has changed. May be NULL. */
+    void (*singleton_changed)(void *data, struct machine_db *db);
 };
 
 struct machine {

@@ -5,8 +5,9 @@
 /* The program gets its signals this long before the lease ends. */
 #define TERMINATE_BEFORE_US 2000000u
 #define KILL_BEFORE_US 250000u
-/* A standby waits this much longer, because clocks run at different rates. */
-#define DRIFT_US 100000u
+/* A holder offers the role to the standbys if a start takes this long. */
+#define START_US 5000000u
+#define STALLED_US 60000000u
 /* A switchover waits this long for its standby, in each of its two steps. */
 #define SUCCESSOR_US 3000000u
 
@@ -21,6 +22,17 @@ static bool holds_started_generation(const struct candidate *c)
     return candidate_holds(c) && c->seen.role.generation == c->generation;
 }
 
+bool candidate_has_stalled(const struct candidate *c, uint64_t now_us)
+{
+    return now_us < c->stalled_until_us;
+}
+
+static bool is_start_overdue(const struct candidate *c, uint64_t now_us)
+{
+    return candidate_holds(c) && !(holds_started_generation(c) && c->started) &&
+           now_us - c->taken_us >= START_US;
+}
+
 void candidate_observe(struct candidate *c,
                        const struct session_singleton *seen, uint64_t now_us)
 {
@@ -31,14 +43,18 @@ void candidate_observe(struct candidate *c,
     if (c->running && !other_db && is->version < was->version) {
         return;
     }
-    if (other_db) {
+    /* The role outlasts a drop of its database if the node remembers it. */
+    if ((other_db || was->version == 0) && is->generation < c->generation) {
         c->generation = 0;
     }
-    if (other_db || is->generation != was->generation ||
+    if (is->generation != was->generation || is->instance != was->instance) {
+        c->taken_us = now_us;
+    }
+    if (is->generation != was->generation ||
         is->renewed_us != was->renewed_us) {
         c->lease_seen_us = now_us;
     }
-    if (other_db || is->phase != was->phase) {
+    if (is->phase != was->phase) {
         c->phase_seen_us = now_us;
     }
     if (other_db || is->version != was->version) {
@@ -47,6 +63,11 @@ void candidate_observe(struct candidate *c,
     c->seen = *seen;
     c->lease_end_us =
         holds_started_generation(c) ? is->renewed_us + SINGLETON_LEASE_US : 0;
+    if (is_start_overdue(c, now_us)) {
+        c->stalled_until_us = now_us + STALLED_US;
+    } else if (seen->served) {
+        c->stalled_until_us = 0;
+    }
 }
 
 /* Each generation starts the program once. */
@@ -54,10 +75,16 @@ static bool decide_as_holder(const struct candidate *c, uint64_t now_us,
                              struct singleton *next)
 {
     if (!c->running && (c->exiting || next->generation <= c->generation ||
-                        !c->seen.ready || next->phase == SINGLETON_LEAVING)) {
-        next->successor =
-            next->phase == SINGLETON_LEAVING ? next->successor : 0;
+c->seen.unfit || next->phase == SINGLETON_LEAVING)) {
+        if (next->phase != SINGLETON_LEAVING) {
+            next->successor = c->seen.ready && !c->exiting ? next->node : 0;
+        }
         next->phase = SINGLETON_VACANT;
+        return true;
+    }
+    if (next->phase == SINGLETON_HELD && c->seen.has_standby &&
+        (c->seen.unfit || is_start_overdue(c, now_us))) {
+        next->phase = SINGLETON_REQUESTED;
         return true;
     }
     if (now_us - next->renewed_us < RENEW_US) {
@@ -77,7 +104,7 @@ static bool may_take(const struct candidate *c, uint64_t now_us)
     const struct singleton *role = &c->seen.role;
 
     if (role->phase != SINGLETON_VACANT) {
-        return now_us - c->lease_seen_us >= SINGLETON_LEASE_US + DRIFT_US;
+        return now_us - c->lease_seen_us >= SINGLETON_LEASE_US + SINGLETON_DRIFT_US;
     }
     return role->successor == 0 || role->successor == c->seen.node ||
            now_us - c->phase_seen_us >= SUCCESSOR_US;
@@ -101,7 +128,7 @@ static bool decide_as_standby(const struct candidate *c, uint64_t now_us,
         return true;
     }
     if (next->phase != SINGLETON_REQUESTED || next->node == node ||
-        (next->successor != 0 && next->successor != node)) {
+        (next->successor != 0 && next->successor != node) || !c->seen.current || c->lacks_program || candidate_has_stalled(c, now_us)) {
         return false;
     }
     next->phase = SINGLETON_LEAVING;
@@ -131,7 +158,7 @@ bool candidate_start(struct candidate *c, uint64_t now_us)
 {
     const struct singleton *role = &c->seen.role;
 
-    if (c->running || c->exiting || !candidate_holds(c) || !c->seen.ready ||
+    if (c->running || c->exiting || !candidate_holds(c) || !c->seen.current || role->version == 0 ||
         role->generation <= c->generation || role->phase == SINGLETON_LEAVING ||
         now_us - role->renewed_us >= SINGLETON_LEASE_US / 2) {
         return false;
@@ -139,6 +166,7 @@ bool candidate_start(struct candidate *c, uint64_t now_us)
     c->generation = role->generation;
     c->lease_end_us = role->renewed_us + SINGLETON_LEASE_US;
     c->running = true;
+    c->started = false;
     return true;
 }
 

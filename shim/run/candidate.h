@@ -6,6 +6,10 @@
  *      +--------holder releases-----------+                        | accepts
  *      +--------holder releases------------------ LEAVING <--------+
  *
+ * Only a fit host takes or accepts the role. A holder that is unfit, or whose
+ * program does not start in time, requests a switchover itself. It therefore
+ * keeps the role if no other host can do better.
+ *
  * The holder counts its lease from the time at which it asked for a renewal.
  * A standby counts from the later time at which it saw that renewal, and takes
  * the role by compare-and-swap, which fails if there is a newer one. So the
@@ -25,6 +29,10 @@ struct candidate {
     uint64_t generation;
     uint64_t lease_end_us; /* That generation's lease ends then. */
     bool running;          /* A process of that generation may still exist. */
+    bool started;          /* Its program no longer waits for the write lock. */
+    bool lacks_program;    /* This host could not execute the program. */
+    uint64_t taken_us;     /* The present generation was first seen then. */
+    uint64_t stalled_until_us; /* A start on this host has taken too long. */
     bool exiting;          /* The supervisor wants the role no longer. */
 };
 
@@ -38,6 +46,10 @@ bool candidate_propose(struct candidate *c, uint64_t now_us,
 
 /* Returns true if the last answer names this supervisor as the holder. */
 bool candidate_holds(const struct candidate *c);
+
+/* Returns true if this host has lately failed to start the program in time, and
+ * no host has succeeded since. It then accepts no switchover. */
+bool candidate_has_stalled(const struct candidate *c, uint64_t now_us);
 
 /* Returns true if the program is to be started now, and sets c->running. The
  * caller clears that flag when all of the program's processes have exited. */

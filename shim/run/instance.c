@@ -20,14 +20,16 @@
 /* A granted write lock shows every acknowledged commit, and excludes every
  * transaction that it does not show (replication/lease/handover.h). A node that
  * grants a later lock has read the new generation from the log. So from here
- * on, no earlier instance can commit. */
+ * on, no earlier instance can commit. A database without content has no file
+ * to lock, and the program must be the one that creates it. */
 static void wait_for_current_copy(const char *path)
 {
     struct role_link link;
     bool reported = false;
+    int rv;
 
     role_link_init(&link, path);
-    while (role_link_pass_lock(&link) != 0) {
+    while ((rv = role_link_pass_lock(&link)) != 0 && rv != -ENOENT) {
         if (!reported) {
             fprintf(stderr, "marmot: singleton %s: waiting: %s\n", path,
                     link.why);
@@ -57,7 +59,7 @@ static int run_child(const struct instance_options *o, pid_t parent,
         return EXIT_FAILURE;
     }
     guest_singleton_read();
-    return marmot_preload_run(o->argv);
+    return run_program(o->argv, parent);
 }
 
 int instance_start(struct instance *i, const struct instance_options *options)

@@ -1,7 +1,6 @@
 #include "shim/run/role_link.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
@@ -45,7 +44,7 @@ static int broken(struct role_link *l)
     disconnect(l);
     snprintf(l->why, sizeof l->why,
              "the node closed the connection. It is restarting, or it is too "
-             "old for -singleton");
+             "old for this version of marmot run");
     return ERR_CLOSED;
 }
 
@@ -74,7 +73,7 @@ static int connect_to_node(struct role_link *l)
 
 int role_link_ask(struct role_link *l, const struct session_singleton *request)
 {
-    struct session_message m = {.kind = SESSION_SINGLETON,
+    struct session_message m = {.kind = SESSION_SUPERVISOR,
                                 .singleton = *request};
     int rv = l->fd < 0 ? connect_to_node(l) : 0;
     struct iovec iov;
@@ -105,8 +104,10 @@ int role_link_receive(struct role_link *l, struct session_singleton *answer)
     if (rv == -ETIMEDOUT || rv == ERR_SHORT) {
         return ERR_SHORT;
     }
-    if (rv == 0 && m.kind == SESSION_SINGLETON_STATE) {
+    if (rv == 0 && m.kind == SESSION_SUPERVISOR_STATE) {
         *answer = m.singleton;
+        snprintf(l->why, sizeof l->why, "%.*s", (int)answer->why_len, answer->why);
+        answer->why = l->why;
     } else if (rv == 0 && m.kind == SESSION_REFUSED) {
         snprintf(l->why, sizeof l->why, "%.*s", (int)m.refused.len,
                  m.refused.text);
@@ -117,27 +118,6 @@ int role_link_receive(struct role_link *l, struct session_singleton *answer)
     buf_consume(&l->in, used);
     l->asked = false;
     return rv;
-}
-
-/* The file gets the mode that it would get from SQLite and the library. */
-static int create_missing(const char *path, struct stat *st)
-{
-    char directory[PATH_MAX];
-    struct stat in;
-    int fd = open(path, O_RDONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
-
-    if (fd < 0 && errno != EEXIST) {
-        return -errno;
-    }
-    snprintf(directory, sizeof directory, "%.*s",
-             (int)(strrchr(path, '/') - path + 1), path);
-    if (fd >= 0) {
-        if (fstat(fd, st) == 0 && stat(directory, &in) == 0) {
-            (void)fchmod(fd, rights_of_new(in.st_mode, st->st_mode & 0777));
-        }
-        close(fd);
-    }
-    return stat(path, st) == 0 ? 0 : -errno;
 }
 
 static int wait_for_lock(struct guest_client *c, const struct stat *st)
@@ -163,10 +143,10 @@ int role_link_pass_lock(struct role_link *l)
     char marker[MARKER_BYTES];
     struct guest_client client;
     struct stat st = {0};
-    int rv = create_missing(l->path, &st);
+    int rv = stat(l->path, &st) == 0 ? 0 : -errno;
 
     if (rv != 0) {
-        snprintf(l->why, sizeof l->why, "cannot create %s: %s", l->path,
+        snprintf(l->why, sizeof l->why, "cannot examine %s: %s", l->path,
                  err_str(rv));
         return rv;
     }

@@ -26,8 +26,8 @@ int role_link_ask(struct role_link *l, const struct session_singleton *request);
 int role_link_receive(struct role_link *l, struct session_singleton *answer);
 
 /* Takes the database's write lock on a new connection and releases it again.
- * Creates an empty database if there is none. Blocks for a few seconds at most.
- * Returns 0, or an error with a reason in l->why. */
+ * Blocks for a few seconds at most. Returns 0, or an error with a reason in
+ * l->why; -ENOENT means that the database has no file. */
 int role_link_pass_lock(struct role_link *l);
 
 #endif

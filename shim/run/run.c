@@ -294,7 +294,7 @@ static int follow(int news, int signals, const struct served *served,
     }
 }
 
-int marmot_preload_run(char *const argv[])
+int run_program(char *const argv[], pid_t owner)
 {
     struct served *served = mmap(NULL, sizeof *served, PROT_READ | PROT_WRITE,
                                  MAP_SHARED | MAP_ANONYMOUS, -1, 0);
@@ -318,6 +318,7 @@ int marmot_preload_run(char *const argv[])
     if (served == MAP_FAILED || signals < 0 || pipe2(news, O_CLOEXEC) != 0) {
         return complain(argv[0], strerror(errno));
     }
+    served->owner = owner;
     supervisor = fork();
     if (supervisor == 0) {
         close(signals);
@@ -332,4 +333,9 @@ int marmot_preload_run(char *const argv[])
     rv = follow(news[0], signals, served, &inherited.service);
     service_close(&inherited.service);
     return exit_like(rv);
+}
+
+int marmot_preload_run(char *const argv[])
+{
+    return run_program(argv, 0);
 }

@@ -22,6 +22,7 @@
 #define SERVED_MAX 4096
 
 struct served {
+    pid_t owner;            /* See run_program(). */
     pid_t pids[SERVED_MAX]; /* 0: free */
 };
 
@@ -40,6 +41,10 @@ _Noreturn void supervise(int listener, const struct regions *regions,
  * `marmot run` (cli/run.c). */
 __attribute__((visibility("default"))) int marmot_preload_run(
     char *const argv[]);
+
+/* Like marmot_preload_run(). Unless `owner` is 0, all processes of the program
+ * are killed when that process exits. */
+int run_program(char *const argv[], pid_t owner);
 
 /* Like marmot_preload_run(), but runs the program only while this host has the
  * singleton role of the database at the path `database` (singleton.c). The

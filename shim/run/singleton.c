@@ -1,8 +1,8 @@
 /* `marmot run -singleton`: runs the program only while this host has the role.
  *
  * The supervisor polls its node for the role, lets candidate.h decide, and
- * starts and stops the program (instance.h). While the program runs, nothing
- * here blocks, so its signals come on time even if the node hangs. */
+ * starts and stops the program (instance.h). Nothing here waits for the node
+ * near the end of the lease, so the signals come on time even if it hangs. */
 #include <errno.h>
 #include <inttypes.h>
 #include <poll.h>
@@ -18,6 +18,7 @@
 #include "base/err.h"
 #include "shim/no_sqlite.h"
 #include "shim/run/candidate.h"
+#include "shim/run/host_check.h"
 #include "shim/run/instance.h"
 #include "shim/run/run.h"
 #include "vfs/client/guest_folder.h"
@@ -30,6 +31,10 @@
 #define LEFTOVERS_US 1000000u
 /* An exiting supervisor tries this long to release the role. */
 #define RELEASE_US 2000000u
+/* A program that cannot commit has at most this long to exit. */
+#define UNFIT_GRACE_US 5000000u
+/* guest_folder_tell() blocks for at most this long. */
+#define ANNOUNCE_US 4000000u
 #define WATCHDOG_US 500000u
 
 struct supervisor {
@@ -83,15 +88,17 @@ static void on_failure(struct supervisor *s, int rv)
 {
     struct candidate *c = &s->candidate;
 
-    if (rv == ERR_READONLY && !c->running) {
+    if (rv == ERR_READONLY && c->seen.node == 0) {
         report(s, "%s", s->link.why);
         exit_with(s, EXIT_FAILURE << 8);
         return;
     }
     report(s, "%s: %s", c->running ? "cannot renew the lease" : "waiting",
            s->link.why);
-    /* In the directory of -db-dir, a new database has no socket yet. */
-    if (rv == ERR_NOT_FOUND && c->seen.node == 0) {
+    /* In the directory of -db-dir, a new or dropped database has no socket. */
+    if (rv == ERR_NOT_FOUND &&
+        (!c->running ||
+         clock_boot_us() + ANNOUNCE_US < candidate_terminate_at_us(c))) {
         (void)guest_folder_tell(s->options.path, s->link.why,
                                 sizeof s->link.why);
     }
@@ -103,13 +110,31 @@ static bool is_active(struct supervisor *s)
            s->stop.kill_at_us == 0 && instance_has_started(&s->instance);
 }
 
+/* Returns why this host accepts no switchover although it may be fit, or "". */
+static const char *obstacle(const struct candidate *c, uint64_t now)
+{
+    if (c->lacks_program) {
+        return "the program is missing or not executable";
+    }
+    return candidate_has_stalled(c, now) && !(c->running && c->started)
+               ? "the program could not be started within 5 s, because the "
+                 "write lock or the newest commits did not arrive"
+               : "";
+}
+
 static void ask(struct supervisor *s, uint64_t now)
 {
     struct candidate *c = &s->candidate;
-    struct session_singleton request = {.db = c->seen.db};
+    struct session_singleton request = {
+        .db = c->seen.db,
+        .origin = s->options.db,
+        .error = (uint16_t)host_check_database(s->options.path)};
     uint64_t until = candidate_terminate_at_us(c);
     int rv;
 
+    c->lacks_program = !c->running && !host_check_program(s->options.argv[0]);
+    request.why = obstacle(c, now);
+    request.why_len = strlen(request.why);
     request.generation = c->running ? c->generation : 0;
     s->sent_active = is_active(s);
     if (s->sent_active && until > now) {
@@ -135,14 +160,22 @@ static void report_role(struct supervisor *s)
 {
     const struct candidate *c = &s->candidate;
 
-    if (is_active(s)) {
+    if (is_active(s) && c->seen.unfit) {
+        report(s, "active, but this host is not fit: %s", c->seen.why);
+    } else if (is_active(s)) {
         report(s, "active, generation %" PRIu64, c->generation);
-    } else if (c->running || c->exiting || candidate_holds(c)) {
+    } else if (c->running || c->exiting) {
         return;
+    } else if (c->seen.unfit) {
+        report(s, "waiting: this host is not fit: %s", c->seen.why);
+    } else if (candidate_holds(c)) {
+        if (candidate_has_stalled(c, clock_boot_us()) && c->seen.why_len > 0) {
+            report(s, "waiting: %s", c->seen.why);
+        }
+    } else if (singleton_is_paused(&c->seen.role)) {
+        report(s, "waiting: a database is being restored");
     } else if (c->seen.role.phase != SINGLETON_VACANT) {
         report(s, "standby, node %" PRIu64 " has the role", c->seen.role.node);
-    } else if (!c->seen.ready) {
-        report(s, "waiting: the local copy is not ready. See marmot status");
     }
 }
 
@@ -154,10 +187,6 @@ static void receive(struct supervisor *s)
 
     if (rv == ERR_SHORT) {
         return;
-    }
-    /* The role is part of the database, so the database must exist. */
-    if (rv == 0 && uuid_is_none(&answer.db) && !c->running && !c->exiting) {
-        rv = role_link_pass_lock(&s->link);
     }
     if (rv != 0) {
         on_failure(s, rv);
@@ -185,21 +214,35 @@ static void start(struct supervisor *s)
 }
 
 /* Returns the reason to stop the program now, or NULL. */
-static const char *reason_to_stop(struct supervisor *s, uint64_t now)
+static const char *reason_to_stop(const struct candidate *c, uint64_t now)
 {
-    const struct candidate *c = &s->candidate;
-
     if (now < candidate_terminate_at_us(c)) {
-        return c->seen.ready || instance_has_started(&s->instance)
-                   ? NULL
-                   : "the local copy is not ready";
+        if (c->seen.restart) {
+            return "a connection of it can no longer write, so it is restarted";
+        }
+        return c->seen.unfit && !c->started ? "this host is not fit" : NULL;
     }
     if (c->lease_end_us == 0) {
         return "this host has lost the role";
     }
-    return c->seen.role.phase == SINGLETON_LEAVING
-               ? "a switchover was requested"
-               : "the lease was not renewed in time";
+    if (c->seen.role.phase != SINGLETON_LEAVING) {
+        return "the lease was not renewed in time";
+    }
+    if (c->seen.role.successor == SINGLETON_FOR_PAUSE) {
+        return "a database is about to be restored";
+    }
+    return c->seen.unfit || !c->started
+               ? "a standby takes over, because this host cannot commit"
+               : "a switchover was requested";
+}
+
+static uint64_t grace_us(const struct supervisor *s)
+{
+    const struct session_singleton *seen = &s->candidate.seen;
+
+    return (seen->unfit || seen->restart) && s->grace_us > UNFIT_GRACE_US
+               ? UNFIT_GRACE_US
+               : s->grace_us;
 }
 
 static void on_program_exit(struct supervisor *s, uint64_t now)
@@ -219,6 +262,7 @@ static void watch_program(struct supervisor *s, uint64_t now)
     bool all_exited = instance_reap(&s->instance);
     const char *reason;
 
+    s->candidate.started = instance_has_started(&s->instance);
     if (s->instance.pid == 0 && !s->stop.leftovers_told) {
         on_program_exit(s, now);
     }
@@ -227,10 +271,11 @@ static void watch_program(struct supervisor *s, uint64_t now)
         s->ask_at_us = 0;
         return;
     }
-    if (s->stop.kill_at_us == 0 && (reason = reason_to_stop(s, now)) != NULL) {
+    if (s->stop.kill_at_us == 0 &&
+        (reason = reason_to_stop(&s->candidate, now)) != NULL) {
         report(s, "stopping the program: %s", reason);
         s->stop.by_supervisor = true;
-        s->stop.kill_at_us = now + s->grace_us;
+        s->stop.kill_at_us = now + grace_us(s);
         kill(s->instance.pid, SIGTERM);
     }
     if (s->stop.kill_at_us != 0 &&

@@ -25,6 +25,8 @@
 
 #include "shim/no_sqlite.h"
 #include "shim/run/calls.h"
+#include "shim/run/instance.h"
+#include "shim/run/program.h"
 #include "shim/run/run.h"
 #include "shim/run/served.h"
 
@@ -34,6 +36,7 @@
 #endif
 
 #define THREADS_MAX 256
+#define KILL_AGAIN_MS 50
 #define WAITED_MAX 2048
 
 static int listener;
@@ -126,6 +129,24 @@ static void look_at_children(pid_t *program, int *news)
     }
 }
 
+/* This process is a subreaper, so no process of the program can leave its tree.
+ * The thread repeats the signal, because a process may fork meanwhile. */
+static void *kill_after_owner(void *arg)
+{
+    pid_t owner = ((const struct served *)arg)->owner;
+    struct pollfd exited = {.fd = (int)syscall(SYS_pidfd_open, owner, 0),
+                            .events = POLLIN};
+
+    while (program_descends_from(getpid(), owner) &&
+           poll(&exited, 1, exited.fd < 0 ? KILL_AGAIN_MS : -1) != 1) {
+    }
+    for (;;) {
+        instance_signal_all(SIGKILL);
+        (void)poll(NULL, 0, KILL_AGAIN_MS);
+    }
+    return NULL;
+}
+
 /* Until nobody is left whose calls are stopped. */
 static void watch(pid_t program, int news)
 {
@@ -181,6 +202,7 @@ _Noreturn void supervise(int from, const struct regions *regions, pid_t program,
                          int news, struct served *served)
 {
     uint64_t wake_here = SECCOMP_USER_NOTIF_FD_SYNC_WAKE_UP;
+    pthread_t guard;
 
     listener = from;
     let_go(&news);
@@ -188,6 +210,10 @@ _Noreturn void supervise(int from, const struct regions *regions, pid_t program,
     no_sqlite();
     served_begin(served);
     calls_begin(listener, regions);
+    if (served->owner != 0 &&
+        pthread_create(&guard, NULL, kill_after_owner, served) != 0) {
+        _exit(EXIT_FAILURE); /* The program dies with this process. */
+    }
     one_more();
     watch(program, news);
     _exit(0);

@@ -1,6 +1,26 @@
 /* MESSAGE_EXTENSION: a message that decodes must encode to the same bytes. */
 #include "tests/fuzz/fuzz.h"
 #include "wire/extension.h"
+#include "wire/singleton_report.h"
+
+static void check_singleton(const struct extension *e)
+{
+    struct singleton_report report, again;
+    struct extension encoded;
+    struct buf out;
+
+    if (singleton_report_decode(e->body, e->len, &report) != 0) {
+        return;
+    }
+    buf_init(&out, e->len + sizeof e->subtype);
+    CHECK(singleton_report_encode(&report, &out) == 0);
+    CHECK(extension_decode(out.data, out.len, &encoded) == 0);
+    CHECK(singleton_report_decode(encoded.body, encoded.len, &again) == 0);
+    CHECK(again.serving == report.serving &&
+          strcmp(again.name, report.name) == 0 &&
+          strcmp(again.unfit, report.unfit) == 0);
+    buf_close(&out);
+}
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -11,6 +31,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (extension_decode(data, size, &e) != 0) {
         return 0;
     }
+    check_singleton(&e);
     buf_init(&out, size);
     if (e.subtype == EXTENSION_FEATURES &&
         extension_decode_features(e.body, e.len, &features) == 0) {

@@ -42,6 +42,7 @@ COMMANDS = (
     (f"until marmot restore -o old.db {ARCHIVE}/shop.db; do sleep 1; done", "old.db"),
     (f"marmot history {ARCHIVE}", "shop.db"),
     (SWITCHOVER, r"\(db1\) has the role"),
+    ("marmot retire shop.db", "no longer has a singleton"),
     ("marmot move 1 db2", r"\(db2\) leads"),
     ("marmot shuffle", "LEADS"),
     ("marmot shards 3", "3"),

@@ -12,6 +12,7 @@
 #include "node/copy/recover_order.h"
 #include "node/copy/save_dropped.h"
 #include "node/copy/scrub.h"
+#include "node/sessions/singleton.h"
 #include "node/transfer/images.h"
 #include "replication/copy/file_position.h"
 #include "replication/copy/log_tail.h"
@@ -97,7 +98,8 @@ static bool observe(struct node *n, struct database *db)
 static void add_placing_facts(struct node *n, const struct database *db,
                               struct copy_facts *f)
 {
-    f->writer_waits = !list_empty(&db->waiters);
+    f->writer_waits =
+        !list_empty(&db->waiters) || singleton_awaits_database(db);
     f->awaits_archive = database_awaits_archive(db, NULL, 0);
     f->node_leaving = n->removed;
     f->shard_full = n->group[db->group].machine.n_dbs >= GROUP_DATABASES_MAX;

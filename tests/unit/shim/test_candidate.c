@@ -48,7 +48,8 @@ static void step_host(struct world *w, unsigned i)
 {
     struct host *h = &w->hosts[i];
     uint64_t now = w->now_us + h->offset_us;
-    struct session_singleton seen = {.db = {{1}}, .node = i + 1, .ready = true};
+    struct session_singleton seen = {
+        .db = {{1}}, .node = i + 1, .ready = true, .current = true};
     struct singleton next;
 
     if (!h->cut_off) {

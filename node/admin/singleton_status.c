@@ -1,0 +1,162 @@
+#include "node/admin/singleton_status.h"
+
+#include <stdio.h>
+
+#include "base/err.h"
+#include "node/core/catalog.h"
+#include "node/core/features.h"
+#include "node/core/members.h"
+#include "node/core/roles.h"
+#include "replication/lease/lease.h"
+#include "wire/features.h"
+
+static const char *state_of(const struct node *n, const struct role *r)
+{
+    static const char *const names[] = {[SINGLETON_HELD] = "active",
+                                        [SINGLETON_REQUESTED] = "requested",
+                                        [SINGLETON_LEAVING] = "leaving"};
+
+    if (!role_is_held(n, r)) {
+        return r->state.phase == SINGLETON_VACANT ? "vacant" : "expired";
+    }
+    return singleton_is_paused(&r->state) ? "paused" : names[r->state.phase];
+}
+
+struct problem {
+    const char *text, *advice;
+};
+
+static struct problem problem_of(const struct node *n, const struct role *r)
+{
+    bool held = role_is_held(n, r);
+
+    if (held && singleton_is_paused(&r->state)) {
+        return (struct problem){"is paused for a restore",
+                                "It starts again afterwards"};
+    }
+    if (!held) {
+        return (struct problem){
+            "runs nowhere",
+            "Start marmot run -singleton on a fit host, or use marmot retire "
+            "if the program is no longer needed"};
+    }
+    if (!features_enabled(n, FEATURE_SINGLETON_HOSTS)) {
+        return (struct problem){NULL, NULL};
+    }
+    if (!role_is_served(n, r)) {
+        return (struct problem){
+            "runs nowhere",
+            "See the output of marmot run on the host that has the role"};
+    }
+    if (role_standbys(n, r) == 0 && n->n_members > 1) {
+        return (struct problem){
+            "has no standby", "Start marmot run -singleton on another fit host"};
+    }
+    return (struct problem){NULL, NULL};
+}
+
+static void describe(const struct node *n, const struct role *r,
+                     struct pane_singleton *out)
+{
+    uint64_t self = n->env.node_id;
+    const struct singleton_report *here = role_report_of(n, r, self);
+    bool holder_unfit = false;
+
+    out->name = r->name;
+    out->state = state_of(n, r);
+    out->generation = singleton_is_used(&r->state) ? r->state.generation : 0;
+    out->node = r->state.phase == SINGLETON_VACANT ? 0 : r->state.node;
+    out->hosts_known = features_enabled(n, FEATURE_SINGLETON_HOSTS);
+    out->standbys = role_standbys(n, r);
+    out->problem = problem_of(n, r).text;
+    out->standby_here = here != NULL && here->serving == 0;
+    out->active_here = out->node == self &&
+                       r->local.generation == r->state.generation &&
+                       lease_clock_us(&n->env) < r->local.active_until_us;
+    for (unsigned i = 0; i < n->n_members; i++) {
+        uint64_t id = n->members[i].id;
+        const struct singleton_report *host = role_report_of(n, r, id);
+
+        if (host != NULL && host->unfit[0] != '\0') {
+            out->unfit[out->n_unfit++] = (struct pane_unfit){id, host->unfit};
+            holder_unfit = holder_unfit || id == out->node;
+        }
+    }
+    out->running = role_is_served(n, r) && !holder_unfit;
+    if (role_is_served(n, r) && holder_unfit) {
+        out->problem = "runs on a host that cannot commit";
+    }
+}
+
+void singleton_describe(const struct database *db, struct pane_singleton *out)
+{
+    const struct node *n = db->env->data;
+    const struct role *r = role_find(n, db->name);
+
+    *out = (struct pane_singleton){
+        .name = db->name, .path = db->path, .state = "vacant"};
+    if (r != NULL) {
+        describe(n, r, out);
+    }
+}
+
+int singleton_find(struct node *n, const char *name, struct pane_singleton *out)
+{
+    const struct database *db = catalog_find(n, name);
+    const struct role *r = role_find(n, name);
+
+    if (db != NULL) {
+        singleton_describe(db, out);
+    } else if (r != NULL) {
+        *out = (struct pane_singleton){.path = NULL};
+        describe(n, r, out);
+    } else {
+        return ERR_NOT_FOUND;
+    }
+    return 0;
+}
+
+/* After a drop or a rename, the old name matters only to a running program. */
+static bool is_listed(const struct node *n, const struct role *r)
+{
+    return singleton_is_used(&r->state) &&
+           (r->state.version != 0 || role_is_served(n, r));
+}
+
+void singleton_list(struct node *n,
+                    void (*each)(void *arg, const struct pane_singleton *role),
+                    void *arg)
+{
+    for_each_role (r, n) {
+        struct pane_singleton role = {.path = NULL};
+
+        if (is_listed(n, r)) {
+            describe(n, r, &role);
+            each(arg, &role);
+        }
+    }
+}
+
+void singleton_warnings(struct node *n,
+                        void (*each)(void *arg, const char *text), void *arg)
+{
+    char text[TEXT_MAX], label[NODE_LABEL_BYTES];
+
+    for_each_role (r, n) {
+        struct problem problem = problem_of(n, r);
+        struct pane_singleton role = {.path = NULL};
+
+        if (is_listed(n, r) && problem.text != NULL) {
+            snprintf(text, sizeof text, "singleton %s %s. %s", r->name,
+                     problem.text, problem.advice);
+            each(arg, text);
+        }
+        describe(n, r, &role);
+        for (unsigned i = 0; i < role.n_unfit; i++) {
+            snprintf(text, sizeof text, "%s is not fit to run singleton %s: %s",
+                     member_label(n, role.unfit[i].node, label), r->name,
+                     role.unfit[i].why);
+            each(arg, text);
+        }
+    }
+}

@@ -1,0 +1,20 @@
+/* Describes the singleton roles for the control pane. */
+#ifndef NODE_ADMIN_SINGLETON_STATUS_H
+#define NODE_ADMIN_SINGLETON_STATUS_H
+
+#include "node/node.h"
+
+void singleton_describe(const struct database *db, struct pane_singleton *out);
+
+/* These are `singleton` and `singletons` of struct pane_source. */
+int singleton_find(struct node *n, const char *name,
+                   struct pane_singleton *out);
+void singleton_list(struct node *n,
+                    void (*each)(void *arg, const struct pane_singleton *role),
+                    void *arg);
+
+/* Warns of each singleton that has a problem, and of each unfit host. */
+void singleton_warnings(struct node *n,
+                        void (*each)(void *arg, const char *text), void *arg);
+
+#endif

@@ -1,0 +1,168 @@
+#include "node/cluster/singleton_commands.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/err.h"
+#include "node/core/catalog.h"
+#include "node/core/members.h"
+#include "node/core/roles.h"
+#include "replication/lease/lease.h"
+
+static void propose_phase(struct node *n, const struct role *r,
+                          enum singleton_phase phase, uint64_t successor)
+{
+    struct singleton next = r->state;
+
+    next.phase = phase;
+    next.successor = successor;
+    role_propose(n, r, &next);
+}
+
+/* ---- switchover ---------------------------------------------------------- */
+
+static int switch_over(struct node *n, const struct role *r,
+                       const struct pane_singleton_change *c, char *why,
+                       size_t size)
+{
+    const struct singleton *role = &r->state;
+
+    if (singleton_is_paused(role)) {
+        snprintf(why, size, "%s is paused for a restore. Try again afterwards",
+                 r->name);
+        return ERR_MISMATCH;
+    }
+    if (c->generation != 0 && (c->generation != role->generation ||
+                               role->phase == SINGLETON_VACANT)) {
+        return 0; /* That instance has already given up the role. */
+    }
+    if (c->to != 0 && member_find(n, c->to) == NULL) {
+        snprintf(why, size, "there is no node %" PRIu64 ". See marmot status",
+                 c->to);
+        return ERR_NOT_FOUND;
+    }
+    if (role->phase == SINGLETON_VACANT) {
+        snprintf(why, size,
+                 "%s has no active instance. Start one with marmot run "
+                 "-singleton %s -- PROGRAM",
+                 r->name, r->name);
+        return ERR_MISMATCH;
+    }
+    if (role->phase == SINGLETON_HELD && role->node != c->to) {
+        propose_phase(n, r, SINGLETON_REQUESTED, c->to);
+    }
+    return 0;
+}
+
+int singleton_evacuate(struct node *n, uint64_t id, char *why, size_t size)
+{
+    int rv = 0;
+
+    for_each_role (r, n) {
+        if (r->state.node != id || !role_is_held(n, r) ||
+            singleton_is_paused(&r->state) || !member_reached(n, id) ||
+            role_standbys(n, r) == 0) {
+            continue;
+        }
+        if (r->state.phase == SINGLETON_HELD) {
+            propose_phase(n, r, SINGLETON_REQUESTED, 0);
+        }
+        snprintf(why, size,
+                 "it is still handing singleton %s over to a standby. Try "
+                 "again when marmot status shows the role on another node",
+                 r->name);
+        rv = ERR_BUSY;
+    }
+    return rv;
+}
+
+/* ---- pause --------------------------------------------------------------- */
+
+/* A pause holds the role as a supervisor does, so its lease ends if the client
+ * dies. Its successor is the former holder. Returns true once it has the role.
+ */
+static bool pause_role(struct node *n, const struct role *r, uint64_t instance)
+{
+    struct singleton next = r->state;
+    bool held = role_is_held(n, r);
+
+    if (held && next.instance != instance) {
+        if (!singleton_is_paused(&next) && next.successor != SINGLETON_FOR_PAUSE) {
+            propose_phase(n, r, SINGLETON_LEAVING, SINGLETON_FOR_PAUSE);
+        }
+        return false;
+    }
+    if (!held) {
+        next = (struct singleton){.generation = next.generation + 1,
+                                  .node = n->env.node_id,
+                                  .instance = instance,
+                                  .successor = next.node};
+    }
+    next.phase = SINGLETON_HELD;
+    next.renewed_us = lease_clock_us(&n->env);
+    role_propose(n, r, &next);
+    return held;
+}
+
+/* Returns true once the pause no longer has the role. */
+static bool resume_role(struct node *n, const struct role *r, uint64_t instance)
+{
+    if (r->state.phase == SINGLETON_VACANT || r->state.instance != instance) {
+        return true;
+    }
+    propose_phase(n, r, SINGLETON_VACANT, r->state.successor);
+    return false;
+}
+
+/* ---- retire -------------------------------------------------------------- */
+
+static int retire(struct node *n, const struct role *r, bool *done, char *why,
+                  size_t size)
+{
+    struct singleton next = {.generation = r->state.generation + 1};
+
+    if (role_is_held(n, r)) {
+        snprintf(why, size,
+                 "node %" PRIu64
+                 " has the role of %s. Stop marmot run -singleton on all hosts "
+                 "first",
+                 r->state.node, r->name);
+        return ERR_MISMATCH;
+    }
+    *done = !singleton_is_used(&r->state);
+    if (!*done) {
+        role_propose(n, r, &next);
+    }
+    return 0;
+}
+
+int singleton_command(struct node *n, struct pane_singleton_change *change,
+                      char *why, size_t size)
+{
+    uint64_t instance = singleton_pause_instance(change->token);
+    const struct role *r;
+
+    if (role_find(n, change->db) == NULL &&
+        catalog_group(n, change->db) == NULL) {
+        snprintf(why, size, "this node has no database %s. See marmot list",
+                 change->db);
+        return ERR_NOT_FOUND;
+    }
+    r = role_get(n, change->db);
+    if (roles_unavailable(n, r->shard, why, size)) {
+        return ERR_NO_LEADER;
+    }
+    switch (change->kind) {
+    case PANE_SWITCHOVER:
+        return switch_over(n, r, change, why, size);
+    case PANE_PAUSE:
+        change->done = pause_role(n, r, instance);
+        return 0;
+    case PANE_RESUME:
+        change->done = resume_role(n, r, instance);
+        return 0;
+    default:
+        return retire(n, r, &change->done, why, size);
+    }
+}

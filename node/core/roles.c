@@ -1,0 +1,281 @@
+#include "node/core/roles.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/log.h"
+#include "base/out_of_memory.h"
+#include "node/core/catalog.h"
+#include "node/core/features.h"
+#include "node/core/send.h"
+#include "replication/lease/lease.h"
+#include "wire/features.h"
+
+#define REPORT_AGAIN_US 500000u
+#define REPORT_VALID_US 2000000u
+
+struct role *role_find(const struct node *n, const char *name)
+{
+    for_each_role (r, n) {
+        if (strcmp(r->name, name) == 0) {
+            return r;
+        }
+    }
+    return NULL;
+}
+
+static struct role *find_or_add(struct node *n, const char *name)
+{
+    struct role *next = role_after(n, &n->roles), *r;
+
+    while (next != NULL && strcmp(next->name, name) < 0) {
+        next = role_after(n, &next->link);
+    }
+    if (next != NULL && strcmp(next->name, name) == 0) {
+        return next;
+    }
+    r = memset(must_alloc(sizeof *r), 0, sizeof *r);
+    snprintf(r->name, sizeof r->name, "%s", name);
+    r->changed_us = lease_clock_us(&n->env);
+    list_push(next != NULL ? &next->link : &n->roles, &r->link);
+    return r;
+}
+
+static void observe(struct role *r, const struct group_state *g,
+                    const struct machine_db *m)
+{
+    const struct singleton *is = &m->singleton;
+    bool taken = is->generation != r->state.generation;
+    uint64_t now = lease_clock_us(&g->node->env);
+
+    r->db = m->uuid;
+    r->shard = g->group;
+    if (is->version == 0) {
+        r->state.version = 0;
+        return;
+    }
+    if (taken || is->renewed_us != r->state.renewed_us) {
+        r->renewed_us = now;
+    }
+    if (taken || is->phase != r->state.phase) {
+        r->changed_us = now;
+    }
+    if (taken && g->caught_up && is->phase != SINGLETON_VACANT) {
+        log_info(singleton_is_paused(is) ? "singleton_paused" : "singleton",
+                 "db=%s node=%" PRIu64 " generation=%" PRIu64, r->name,
+                 is->node, is->generation);
+    }
+    r->state = *is;
+}
+
+static void forget_database(struct role *r)
+{
+    r->db = (struct uuid){{0}};
+    r->state.version = 0;
+}
+
+static void refresh(const struct node *n, struct role *r)
+{
+    struct group_state *g = catalog_group(n, r->name);
+
+    if (g == NULL) {
+        forget_database(r);
+    } else {
+        observe(r, g, machine_find(&g->machine, r->name));
+    }
+}
+
+struct role *role_get(struct node *n, const char *name)
+{
+    struct role *r = find_or_add(n, name);
+
+    refresh(n, r);
+    return r;
+}
+
+void roles_changed(void *data, struct machine_db *m)
+{
+    struct group_state *g = data;
+    struct role *r = m->singleton.version != 0 ? find_or_add(g->node, m->name)
+                                               : role_find(g->node, m->name);
+
+    if (r != NULL) {
+        observe(r, g, m);
+    }
+}
+
+void roles_dropped(const struct node *n, const struct machine_db *m)
+{
+    struct role *r = role_find(n, m->name);
+
+    if (r != NULL && uuid_equal(&r->db, &m->uuid)) {
+        forget_database(r);
+    }
+}
+
+void roles_scan(struct group_state *g)
+{
+    const struct list *all = &g->machine.dbs;
+
+    for (struct list *l = all->next; l != all; l = l->next) {
+        roles_changed(g, LIST_ENTRY(l, struct machine_db, link));
+    }
+}
+
+void roles_tick(struct node *n)
+{
+    struct role *next;
+
+    for (struct role *r = role_after(n, &n->roles); r != NULL; r = next) {
+        next = role_after(n, &r->link);
+        refresh(n, r);
+        if (r->state.version == 0 && !role_is_held(n, r) &&
+            role_report_of(n, r, n->env.node_id) == NULL) {
+            list_remove(&r->link);
+            free(r);
+        }
+    }
+}
+
+void roles_close(struct node *n)
+{
+    struct list *l;
+
+    while ((l = list_pop(&n->roles)) != NULL) {
+        free(LIST_ENTRY(l, struct role, link));
+    }
+}
+
+void role_propose(struct node *n, const struct role *r,
+                  const struct singleton *next)
+{
+    struct entry_singleton e = {.db = r->db, .role = *next};
+    struct buf out;
+
+    if (uuid_is_none(&r->db)) {
+        return;
+    }
+    e.role.version = r->state.version + 1;
+    /* Earlier releases accept only generation 1 as a database's first. */
+    if (e.role.version == 1 && !features_enabled(n, FEATURE_SINGLETON_HOSTS)) {
+        e.role.generation = 1;
+    }
+    buf_init(&out, PACKET_BYTES_MAX);
+    (void)entry_encode_singleton(&e, &out);
+    (void)propose_entry(&n->env, r->shard, &out);
+}
+
+bool roles_unavailable(const struct node *n, unsigned shard, char *why,
+                       size_t size)
+{
+    if (n->groups == NULL || !n->group[shard].caught_up) {
+        snprintf(why, size, "the node has not read the Raft log yet");
+    } else if (!n->env.quorum_fresh(n->env.data, shard)) {
+        snprintf(why, size, "the node cannot reach a majority");
+    } else if (!features_enabled(n, FEATURE_APPLICATIONS)) {
+        snprintf(
+            why, size,
+            "singletons are enabled only after all nodes have run a "
+            "version that supports them. Start or upgrade the other nodes");
+    } else {
+        return false;
+    }
+    return true;
+}
+
+bool role_is_held(const struct node *n, const struct role *r)
+{
+    return r->state.phase != SINGLETON_VACANT &&
+           lease_clock_us(&n->env) - r->renewed_us <
+               SINGLETON_LEASE_US + SINGLETON_DRIFT_US;
+}
+
+/* ---- the hosts ----------------------------------------------------------- */
+
+/* Returns the entry of node `id`, or else the oldest entry. */
+static struct role_host *entry_for(struct role *r, uint64_t id)
+{
+    struct role_host *oldest = r->hosts;
+
+    for (struct role_host *h = r->hosts; h < r->hosts + NODES_MAX; h++) {
+        if (h->node == id) {
+            return h;
+        }
+        oldest = h->until_us < oldest->until_us ? h : oldest;
+    }
+    return oldest;
+}
+
+void role_report(struct node *n, struct role *r,
+                 const struct singleton_report *report)
+{
+    struct role_host *own = entry_for(r, n->env.node_id);
+    uint64_t until_us = lease_clock_us(&n->env) + REPORT_VALID_US;
+    struct buf out;
+
+    if (until_us - own->until_us < REPORT_AGAIN_US &&
+        own->report.serving == report->serving &&
+        (own->report.unfit[0] == '\0') == (report->unfit[0] == '\0')) {
+        return;
+    }
+    *own = (struct role_host){n->env.node_id, until_us, *report};
+    buf_init(&out, PACKET_BYTES_MAX);
+    (void)singleton_report_encode(report, &out);
+    for (unsigned i = 0; out.err == 0 && i < n->n_members; i++) {
+        uint64_t id = n->members[i].id;
+
+        if (id != n->env.node_id &&
+            features_of_member(n, id, FEATURE_SINGLETON_HOSTS)) {
+            send_to_node(n, id, MESSAGE_EXTENSION, 0, &out);
+        }
+    }
+    buf_close(&out);
+}
+
+void roles_heard(struct node *n, uint64_t peer, const void *body, size_t len)
+{
+    struct role_host h = {
+        .node = peer, .until_us = lease_clock_us(&n->env) + REPORT_VALID_US};
+    struct role *r;
+
+    if (singleton_report_decode(body, len, &h.report) == 0 &&
+        (r = role_find(n, h.report.name)) != NULL) {
+        *entry_for(r, peer) = h;
+    }
+}
+
+const struct singleton_report *role_report_of(const struct node *n,
+                                              const struct role *r, uint64_t id)
+{
+    for (const struct role_host *h = r->hosts; h < r->hosts + NODES_MAX; h++) {
+        if (h->node == id && lease_clock_us(&n->env) < h->until_us) {
+            return &h->report;
+        }
+    }
+    return NULL;
+}
+
+bool role_is_served(const struct node *n, const struct role *r)
+{
+    const struct singleton_report *holder = role_report_of(n, r, r->state.node);
+
+    return role_is_held(n, r) && holder != NULL &&
+           holder->serving == r->state.generation;
+}
+
+unsigned role_standbys(const struct node *n, const struct role *r)
+{
+    bool has_holder = role_is_held(n, r) && !singleton_is_paused(&r->state);
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < n->n_members; i++) {
+        uint64_t id = n->members[i].id;
+        const struct singleton_report *host = role_report_of(n, r, id);
+
+        count += host != NULL && host->unfit[0] == '\0' &&
+                 !(has_holder && id == r->state.node);
+    }
+    return count;
+}

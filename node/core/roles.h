@@ -1,0 +1,103 @@
+/* What this node knows about each singleton role (wire/singleton.h).
+ *
+ * A record belongs to the name of a database, and outlasts a drop. Until the
+ * next database of that name has a role of its own, the record shows the former
+ * role with version 0. The holder's next renewal then writes that role into the
+ * new database, while the standbys keep waiting.
+ *
+ * Records are in memory only. All times are those of the lease clock. */
+#ifndef NODE_CORE_ROLES_H
+#define NODE_CORE_ROLES_H
+
+#include <sys/stat.h>
+
+#include "node/node.h"
+#include "wire/singleton_report.h"
+
+/* The last report of a host that has a supervisor. Unlike the reports about
+ * copies (reports.h), it is sent at once and expires. */
+struct role_host {
+    uint64_t node, until_us;
+    struct singleton_report report;
+};
+
+struct role {
+    struct list link; /* n->roles is sorted by name. */
+    char name[DB_NAME_MAX + 1];
+    struct singleton state;
+    struct uuid db; /* It is none while the cluster has no such database. */
+    unsigned shard;
+    uint64_t renewed_us; /* This node first saw the last renewal then. */
+    uint64_t changed_us; /* It first saw this phase and generation then. */
+    struct role_host hosts[NODES_MAX];
+    /* node/sessions/singleton*.c own what concerns this host's supervisor. */
+    struct role_local {
+        struct uuid origin;  /* The program has this uuid in its environment. */
+        uint64_t generation; /* The last program belongs to this generation. */
+        uint64_t running_until_us; /* Its supervisor speaks for the host. */
+        uint64_t active_until_us;  /* The program may get traffic. */
+        uint64_t unfit_since_us;   /* This is 0 while the host is fit. */
+        uint64_t enroll_until_us;  /* The role waits for a database. */
+        bool read_only;     /* The program has lost a connection for writes. */
+        struct stat denied; /* It was refused the file with these attributes. */
+    } local;
+};
+
+static inline struct role *role_after(const struct node *n,
+                                      const struct list *link)
+{
+    return link->next == &n->roles ? NULL
+                                   : LIST_ENTRY(link->next, struct role, link);
+}
+
+/* NOLINTBEGIN(bugprone-macro-parentheses) */
+#define for_each_role(r, n)                                       \
+    for (struct role *r = role_after(n, &(n)->roles); r != NULL; \
+         r = role_after(n, &r->link))
+/* NOLINTEND(bugprone-macro-parentheses) */
+
+/* Returns NULL if there is no record. */
+struct role *role_find(const struct node *n, const char *name);
+/* Creates the record if there is none, and brings it up to date. */
+struct role *role_get(struct node *n, const char *name);
+
+/* Call these when a shard has changed the role or the name of a database, when
+ * it drops one, and after it has loaded a snapshot. `data` is its group_state.
+ */
+void roles_changed(void *data, struct machine_db *m);
+void roles_dropped(const struct node *n, const struct machine_db *m);
+void roles_scan(struct group_state *g);
+
+/* Call once a second. Frees the records that are no longer needed. */
+void roles_tick(struct node *n);
+void roles_close(struct node *n);
+
+/* Proposes `next` as the successor of r->state. The proposal may be lost. */
+void role_propose(struct node *n, const struct role *r,
+                  const struct singleton *next);
+
+/* Returns true, with the reason in `why`, if no role of `shard` can change. */
+bool roles_unavailable(const struct node *n, unsigned shard, char *why,
+                       size_t size);
+
+/* Returns true if the role has a holder whose lease may still be valid. */
+bool role_is_held(const struct node *n, const struct role *r);
+
+/* ---- the hosts ----------------------------------------------------------- */
+
+/* Records the report of this host, and sends it to the other members. */
+void role_report(struct node *n, struct role *r,
+                 const struct singleton_report *report);
+/* Handles EXTENSION_SINGLETON. */
+void roles_heard(struct node *n, uint64_t peer, const void *body, size_t len);
+
+/* Returns NULL if node `id` has not reported a supervisor lately. */
+const struct singleton_report *role_report_of(const struct node *n,
+                                              const struct role *r,
+                                              uint64_t id);
+/* Returns true if the holder reports that its program runs. */
+bool role_is_served(const struct node *n, const struct role *r);
+/* Counts the fit hosts other than that of the holder. */
+unsigned role_standbys(const struct node *n, const struct role *r);
+
+#endif
