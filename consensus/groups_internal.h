@@ -6,6 +6,7 @@
  *   packets.c        what goes to the peers and comes from them
  *   membership.c     the members of the groups follow the registry
  *   members.c        who may connect, and from which store
+ *   duplicates.c     clones of a running member
  *   group.c          one group: proposals, what it tells node/
  *   early_commit.c   the leader announces what is on its disk
  *   leadership.c     where leaders should be, transfers, handing over at stop
@@ -23,6 +24,7 @@
 #include "base/backoff.h"
 #include "base/list.h"
 #include "base/log_once.h"
+#include "consensus/duplicates.h"
 #include "consensus/event/core.h"
 #include "consensus/groups.h"
 #include "consensus/links.h"
@@ -40,6 +42,9 @@
  * index of those before it, and nothing is pushed. */
 #define PUSH_MS 2u
 #define PUSH_US (PUSH_MS * (uint64_t)1000)
+
+/* A refusal with this text blames its sender. Released nodes search for it. */
+#define REFUSAL_OF_ITSELF "says of itself that it "
 
 /* A member of the cluster, this node included. */
 struct member {
@@ -63,6 +68,7 @@ struct member {
     bool knows_other_store; /* It has met another store under our node id. */
     bool never_leads, write_through; /* Its last hello said so. */
     struct link link;
+    struct duplicate_peer duplicate;
     /* These belong to pacing.c. */
     uint64_t needed_us;          /* A commit last waited for its answer. */
     uint64_t proposed_us;        /* It last sent a proposal. */
@@ -151,6 +157,7 @@ struct groups {
     struct store *store;
     struct transport *transport; /* NULL from GROUPS_CLOSING_TRANSPORT on */
     struct unanimous *unanimous;
+    struct duplicate_self duplicate;
     struct secrets *secrets; /* NULL: peers prove nothing */
     uint64_t secrets_ms;     /* when its files were looked at */
     struct core_host *host;

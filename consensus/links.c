@@ -133,6 +133,18 @@ void links_reset(struct member *m)
     memset(m->link.round_trips_us, 0, sizeof m->link.round_trips_us);
 }
 
+uint64_t links_steady_ms(const struct member *m)
+{
+    return m->link.steady_ms == 0 ? 0 : groups_now(m->all) - m->link.steady_ms;
+}
+
+/* An echo leaves out the time on the network, so it is never later than the
+ * moment at which it was sent. */
+bool links_ran_after(const struct member *m, uint64_t us)
+{
+    return m->link.received_us != 0 && m->link.report.echo_us > us;
+}
+
 static uint64_t probation_ms(const struct link *link)
 {
     unsigned doublings = link->failures - 2;

@@ -1,8 +1,9 @@
 /* The quality of the links between the members: how long a round trip takes,
  * how many members each one hears, and which one fails repeatedly.
  *
- * This steers only the placement of leaders and some timing. Nothing that is
- * committed depends on it. Earlier releases neither send nor read reports. */
+ * This steers the placement of leaders and some timing, and exposes clones.
+ * Nothing that is committed depends on it. Earlier releases neither send nor
+ * read reports. */
 #ifndef CONSENSUS_LINKS_H
 #define CONSENSUS_LINKS_H
 
@@ -65,6 +66,13 @@ bool links_lacks_majority(const struct member *m);
 
 /* Returns true if `m` has heard more members than this node for a while. */
 bool links_hears_more(const struct member *m);
+
+/* Returns for how long `m` has been heard without a pause. */
+uint64_t links_steady_ms(const struct member *m);
+
+/* Returns true if the connected process of `m` has certainly run after `us`,
+ * which is a time of clock_us(). */
+bool links_ran_after(const struct member *m, uint64_t us);
 
 /* Returns the shortest recent round trip to `m`, or 0 if none is known. */
 uint64_t links_round_trip_us(const struct member *m);

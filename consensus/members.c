@@ -22,13 +22,11 @@
 #include "wire/features.h"
 
 #define REFUSED_PAUSE_MS 10000u
-/* Released nodes search refusals for these three texts, so they cannot change.
- */
+/* Released nodes search refusals for these texts, so they cannot change. */
 #define OLD_COPY                                                               \
     "joined with an old copy of its store; its latest votes are gone: remove " \
     "and add it again"
 #define OTHER_STORE "joined with another store"
-#define OF_ITSELF "says of itself that it "
 
 /* ---- who is there -------------------------------------------------------- */
 
@@ -172,7 +170,7 @@ static bool same_plan(const struct groups *g, const struct hello *peer,
 static bool refuse_ourselves(struct member *m, char *why, size_t size)
 {
     m->old_ms = groups_now(m->all);
-    return refuse(why, size, "node %" PRIu64 " " OF_ITSELF OLD_COPY,
+    return refuse(why, size, "node %" PRIu64 " " REFUSAL_OF_ITSELF OLD_COPY,
                   m->all->options.node_id);
 }
 
@@ -279,6 +277,9 @@ bool members_accept(void *data, const struct hello *peer, char *why,
                       "-raft-path",
                       peer->node_id, g->options.node_id);
     }
+    if (!duplicates_accept(m, peer, why, size)) {
+        return false;
+    }
     m->compares = (peer->features & HELLO_STANDING) != 0;
     return same_beginning(m, peer, why, size) &&
            same_plan(g, peer, why, size) && same_store(g, m, peer, why, size);
@@ -295,7 +296,7 @@ void members_refused(void *data, uint64_t peer, const char *why)
     if (m != NULL && strstr(why, OLD_COPY) != NULL) {
         m->old_ms = now;
     }
-    if (m == NULL || strstr(why, OF_ITSELF) != NULL) {
+    if (m == NULL || strstr(why, REFUSAL_OF_ITSELF) != NULL) {
         return; /* it is not we who are in the way */
     }
     if (m->refused[0] == '\0' || now - m->refused_ms >= REFUSED_PAUSE_MS) {
@@ -305,6 +306,7 @@ void members_refused(void *data, uint64_t peer, const char *why)
     if (strstr(why, OLD_COPY) != NULL) {
         unanimous_told_old(g);
     }
+    duplicates_refused(m, why);
     /* As with OLD_COPY, released peers send the reason only as this phrase. */
     m->knows_other_store |= strstr(why, OTHER_STORE) != NULL;
     snprintf(m->refused, sizeof m->refused, "%s", why);

@@ -53,7 +53,11 @@ static int open_store(struct groups *g, char *why, size_t why_size)
         return ERR_CORRUPT;
     }
     members_load(g);
-    return 0;
+    rv = duplicates_init(g, why, why_size);
+    if (rv != 0) {
+        store_discard(g->store);
+    }
+    return rv;
 }
 
 static int load_groups(struct groups *g, char *why, size_t why_size)

@@ -98,9 +98,10 @@ enum store_write_kind {
     STORE_REPAIRED /* Clears store_identity.repair_term. */
 };
 
-/* Keys of notes (unanimous.c). */
+/* Keys of notes (unanimous.c, duplicates.c). */
 #define STORE_STANDING "standing"
 #define STORE_FLOOR "floor"
+#define STORE_DUPLICATE "duplicate"
 
 /* What a group's log said up to `index`, as bytes of somebody else. */
 struct store_snapshot {

@@ -40,7 +40,7 @@ static const unsigned may_become[] = {
     [CONN_GREETING] =
         TO(PARKED) | TO(CONFIRMING) | TO(UP) | TO(DRAINING) | TO(CLOSED),
     [CONN_PARKED] = TO(CONFIRMING) | TO(CLOSED),
-    [CONN_CONFIRMING] = TO(UP) | TO(CLOSED),
+    [CONN_CONFIRMING] = TO(UP) | TO(DRAINING) | TO(CLOSED),
     [CONN_UP] = TO(DRAINING) | TO(CLOSED),
     [CONN_DRAINING] = TO(CLOSED),
     [CONN_CLOSED] = 0,

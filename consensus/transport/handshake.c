@@ -328,14 +328,18 @@ static void take_greeting(struct conn *conn, const struct packet *packet)
     }
 }
 
+/* Another process with this id may have connected since the hello was judged,
+ * so a connection that would replace one is judged again. */
 static void take_confirmation(struct conn *conn, const struct packet *packet)
 {
+    struct peer *p = conn->user;
+
     if (packet->kind == PACKET_REFUSED) {
         take_refusal(conn, packet);
     } else if (packet->kind != PACKET_PING) {
         conn_fail(conn, ERR_CORRUPT, "invalid answer to our hello");
-    } else {
-        peer_up(conn->user, conn);
+    } else if (p->conn == NULL || accepted(conn)) {
+        peer_up(p, conn);
     }
 }
 

@@ -96,6 +96,28 @@ class Typed(unittest.TestCase):
         self.reader.start("marmot -node-id 1 -secret-file /etc/marmot/secret")
         self.reader.wait_for_nodes()
 
+    def test_a_staging_copy(self):
+        config = "/etc/marmot/marmot.conf"
+        self.follow("PEERS.md#one-secret-for-all-nodes")
+        self.type(
+            "printf '%s\\n' 'node-id 7' 'db-dir /srv' 'raft-path /mnt/raft' "
+            f"'secret-file /etc/marmot/secret' 'archive /mnt/archive' > {config}"
+        )
+
+        def run_and_write(statement):
+            self.type(f"marmot -config {config} 2>> log & node=$!")
+            self.type("until marmot status | grep -q ^healthy; do sleep 0.1; done")
+            self.type(f"{SQLITE} /srv/app.db '{statement}'")
+            cluster = json.loads(self.type("marmot status -json"))["node"]["cluster"]
+            self.type("kill $node; wait $node")
+            return cluster, self.type("cat /etc/marmot/secret"), self.type("ls -lR archive")
+
+        production = run_and_write("CREATE TABLE t AS SELECT 1 AS a")
+        self.follow("OPERATING.md#make-a-staging-copy")
+        staging = run_and_write("INSERT INTO t VALUES(2)")
+        self.assertComes("/srv/app.db", "SELECT a FROM t", ["1", "2"])
+        self.assertEqual([a == b for a, b in zip(production, staging)], [False, False, True])
+
     def test_a_user_of_its_own(self):
         self.type("userdel marmot; groupdel data; :")  # of the system below
         self.follow("OPERATING.md#without-the-package")

@@ -383,10 +383,16 @@ bool store_peer(const struct store *st, uint64_t node_id,
     return false;
 }
 
+struct disk_note *disk_note(struct disk *d, const char *key)
+{
+    return &d->notes[strcmp(key, STORE_STANDING) == 0 ? 0
+                     : strcmp(key, STORE_FLOOR) == 0  ? 1
+                                                      : 2];
+}
+
 int store_note(const struct store *st, const char *key, struct buf *out)
 {
-    const struct disk_note *note =
-        &st->node->disk.notes[strcmp(key, STORE_STANDING) == 0 ? 0 : 1];
+    const struct disk_note *note = disk_note(&st->node->disk, key);
 
     return buf_append(out, note->bytes, note->len);
 }

@@ -397,6 +397,31 @@ static bool accepts(struct sim_node *n, struct sim_node *peer)
     return false;
 }
 
+/* Each node runs under the clock of its own world. */
+static bool accepts_across(struct sim_node *n, struct sim_node *peer)
+{
+    const struct transport_options *o = &peer->transport->options;
+    struct hello hello;
+    char why[512];
+
+    sim_now = peer->sim;
+    o->hello(o->data, n->number + 1, &hello);
+    sim_now = n->sim;
+    if (judge(n, &hello, peer->number, why, sizeof why)) {
+        return true;
+    }
+    sim_now = peer->sim;
+    o->refused(o->data, n->number + 1, why);
+    node_turn_soon(peer);
+    return false;
+}
+
+bool net_dial_across(struct sim_node *from, struct sim_node *to)
+{
+    return is_free(from, to->number) && to->transport != NULL &&
+           accepts_across(to, from) && accepts_across(from, to);
+}
+
 /* Does it look for the other one where that is? */
 static bool dials(struct sim_node *n, struct sim_node *peer)
 {

@@ -123,8 +123,7 @@ static void keep_peer(struct disk *d, const struct store_peer *peer)
 
 static void keep_note(struct disk *d, const struct store_write *w)
 {
-    struct disk_note *note =
-        &d->notes[strcmp(w->key, STORE_STANDING) == 0 ? 0 : 1];
+    struct disk_note *note = disk_note(d, w->key);
 
     assert(w->len <= sizeof note->bytes);
     memcpy(note->bytes, w->bytes, w->len);

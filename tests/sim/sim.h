@@ -231,7 +231,7 @@ struct disk {
     struct store_identity id;
     struct store_peer peers[SIM_NODES_MAX];
     unsigned n_peers;
-    struct disk_note notes[2]; /* STORE_STANDING, STORE_FLOOR */
+    struct disk_note notes[3]; /* disk_note() finds them by key. */
     bool has_roster;
     struct roster roster; /* the file members */
     struct disk_group groups[SIM_SHARDS];
@@ -243,6 +243,7 @@ struct disk {
     bool stopped;     /* nothing is written until it is set free */
 };
 
+struct disk_note *disk_note(struct disk *d, const char *key);
 /* The node dies now. What is being written survives or not, what waits does
  * not. The store of the dead node goes on swallowing writes. */
 void disk_crash(struct sim_node *n);
@@ -289,6 +290,9 @@ void net_distance(struct sim *s, unsigned node, uint64_t one_way_us);
 void net_break(struct sim *s, unsigned a, unsigned b);
 /* All connections of a node that died. */
 void net_crash(struct sim_node *n);
+/* `from` dials `to`, which belongs to another simulated world. Returns true if
+ * each accepts the other's hello. No connection follows. */
+bool net_dial_across(struct sim_node *from, struct sim_node *to);
 void net_free(struct sim *s);
 
 /* ---- tell.c: in words, when the trace is printed ------------------------- */
