@@ -213,7 +213,8 @@ static void check_file_kept(struct sim_node *n, unsigned group,
     bool kept = is_since(m, file_synced(f), txid);
 
     /* What has left the group is where it went, in the files of a majority. */
-    f->excused = received || !m->in[group].here || m->in[group].frozen;
+    f->excused = received || !m->in[group].here || m->in[group].frozen ||
+                 (f->excused && db == NULL); /* See files_note_unlink(). */
     if (f->excused != received || db == NULL || db->m == NULL ||
         !uuid_equal(&n->kept[group][m->place], &d->db) ||
         !uuid_equal(&db->m->uuid, &d->db)) {
