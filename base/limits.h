@@ -74,6 +74,8 @@
  * so, or one would give up on what the other still waits for. */
 #define COMMIT_BYTES_PER_MS 4096u
 
+/* A path in the catalog, relative to -db-dir, with its terminator. */
+#define CATALOG_PATH_BYTES 256
 #define DB_NAME_MAX 128 /* bytes, [A-Za-z0-9._-]+ */
 #define ADDRESS_MAX 256 /* host:port */
 #define NODES_MAX 64    /* members of a cluster */

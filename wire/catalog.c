@@ -39,13 +39,15 @@ static bool change_valid(const struct entry_change *e)
 
 int entry_encode_change(const struct entry_change *e, struct buf *out)
 {
+    bool has_file = e->action == CHANGE_RENAME && e->file.path[0] != '\0';
+
     if (out->err == 0 && !change_valid(e)) {
         out->err = ERR_CORRUPT;
     }
     if (out->err != 0) {
         return out->err;
     }
-    pack_array(out, CHANGE_FIELDS + (e->access.mode != 0));
+    pack_array(out, CHANGE_FIELDS + (has_file || e->access.mode != 0));
     pack_uint(out, ENTRY_CHANGE);
     pack_uint(out, ENTRY_VERSION);
     pack_uint(out, e->action);
@@ -62,7 +64,9 @@ int entry_encode_change(const struct entry_change *e, struct buf *out)
     pack_uint(out, e->page_size);
     pack_uint(out, e->pages);
     pack_uint(out, e->checksum);
-    if (e->access.mode != 0) {
+    if (has_file) {
+        rename_file_pack(out, &e->file);
+    } else if (e->access.mode != 0) {
         file_access_pack(out, &e->access);
     }
     return out->err;
@@ -88,7 +92,9 @@ int entry_decode_change(struct unpack *u, uint32_t fields,
     e->page_size = (uint32_t)unpack_uint(u, PAGE_SIZE_MAX);
     e->pages = (uint32_t)unpack_uint(u, PAGE_NUMBER_MAX);
     e->checksum = unpack_uint(u, UINT64_MAX);
-    if (fields > CHANGE_FIELDS) {
+    if (fields > CHANGE_FIELDS && e->action == CHANGE_RENAME) {
+        rename_file_unpack(u, &e->file);
+    } else if (fields > CHANGE_FIELDS) {
         file_access_unpack(u, &e->access);
     }
     if (u->err != 0) {

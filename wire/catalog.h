@@ -13,6 +13,7 @@
 #include "base/limits.h"
 #include "wire/file_access.h"
 #include "wire/ids.h"
+#include "wire/moves.h"
 #include "wire/unpack.h"
 
 /* A shard remembers the verdicts of its last so many commands. */
@@ -54,6 +55,7 @@ struct entry_change {
     uint32_t page_size, pages; /* ENROLL, like the next field. */
     uint64_t checksum;
     struct file_access access; /* ENROLL. It needs FEATURE_APPLICATIONS. */
+    struct rename_file file;   /* RENAME. */
 };
 
 struct catalog_verdict {

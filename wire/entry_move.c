@@ -80,12 +80,15 @@ int entry_encode_held(const struct entry_move *e, struct buf *out)
 int entry_encode_adopt(const struct entry_move *e,
                        const struct snapshot_db *state, struct buf *out)
 {
-    if (begin(ENTRY_ADOPT, e, ADOPT_FIELDS, out)) {
+    if (begin(ENTRY_ADOPT, e, ADOPT_FIELDS + e->replaces, out)) {
         pack_uint(out, e->number);
         pack_uint(out, e->group);
         pack_bool(out, e->adopted);
         pack_bool(out, e->renamed);
         snapshot_encode_db(state, out);
+        if (e->replaces) {
+            pack_bool(out, true);
+        }
     }
     return out->err;
 }
@@ -144,12 +147,14 @@ int entry_decode_move(struct unpack *u, unsigned kind, uint32_t fields,
                                         [ENTRY_HELD] = HELD_FIELDS,
                                         [ENTRY_ADOPT] = ADOPT_FIELDS,
                                         [ENTRY_MOVED] = MOVED_FIELDS};
+    bool extended = kind == ENTRY_ADOPT && fields == ADOPT_FIELDS + 1;
 
-    if (fields != expected[kind]) {
+    if (fields != expected[kind] && !extended) {
         return ERR_CORRUPT;
     }
     if (kind == ENTRY_ADOPT) {
         unpack_adopt(u, e);
+        e->replaces = extended && unpack_bool(u);
     } else {
         unpack_head(u, e);
     }

@@ -23,6 +23,7 @@ struct entry_move {
     uint64_t node;   /* HELD */
     bool adopted;    /* ADOPT: false: refuse this move; MOVED: how it ended */
     bool renamed;    /* ADOPT: the name is not that of before */
+    bool replaces;   /* ADOPT: see struct rename_file. */
     char name[DB_NAME_MAX + 1]; /* MOVE: from now on */
     struct unpack state;        /* ADOPT, decoder: for snapshot_next */
 };

@@ -13,6 +13,7 @@
 /* A number is never reused. */
 enum extension_subtype {
     EXTENSION_FEATURES = 1,  /* It has all feature bits of the sender. */
+    EXTENSION_FILES = 2,     /* wire/file_message.h */
     EXTENSION_SINGLETON = 4, /* wire/singleton_report.h */
 };
 

@@ -40,6 +40,9 @@
 /* The node reads MESSAGE_EXTENSION, and sets of 64 feature bits. */
 #define FEATURE_EXTENSION (UINT64_C(1) << 11)
 
+/* The node reads renames with a path and snapshots of version 5. */
+#define FEATURE_FILES (UINT64_C(1) << 12)
+
 /* The node sends EXTENSION_SINGLETON, and lets a recreated database continue
  * the generations of its singleton role. */
 #define FEATURE_SINGLETON_HOSTS (UINT64_C(1) << 14)

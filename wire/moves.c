@@ -161,3 +161,18 @@ const struct move_left *moves_left(const struct moves *m, const struct uuid *db)
     }
     return NULL;
 }
+
+void rename_file_pack(struct buf *out, const struct rename_file *f)
+{
+    pack_array(out, 2);
+    pack_str(out, f->path);
+    pack_bool(out, f->replaces);
+}
+
+void rename_file_unpack(struct unpack *u, struct rename_file *f)
+{
+    unpack_array_of(u, 2);
+    unpack_str(u, f->path, sizeof f->path);
+    f->replaces = unpack_bool(u);
+    unpack_leave(u);
+}

@@ -27,6 +27,15 @@ struct move_left {
     uint64_t number;
 };
 
+/* What a rename means for the database's file. It needs FEATURE_FILES. */
+struct rename_file {
+    char path[CATALOG_PATH_BYTES]; /* If it is empty, nothing is recorded. */
+    bool replaces; /* A database with the new name and this path is dropped. */
+};
+
+void rename_file_pack(struct buf *out, const struct rename_file *f);
+void rename_file_unpack(struct unpack *u, struct rename_file *f);
+
 struct moves {
     uint64_t number; /* of the last one that began here; 0: none yet */
     bool active;     /* it has not ended: `db` is frozen */
@@ -35,6 +44,7 @@ struct moves {
     char name[DB_NAME_MAX + 1]; /* and its new name */
     uint64_t held[NODES_MAX];   /* nodes whose file has its last position */
     unsigned n_held;
+    struct rename_file file; /* moves_pack() leaves it to the snapshot. */
     struct move_decided decided[SHARDS_MAX]; /* one a group at most */
     unsigned n_decided;
     struct move_left left[MOVES_LEFT_MAX]; /* oldest first */

@@ -60,6 +60,8 @@ static const struct shape {
     [SESSION_SINGLETON_STATE] = {true, SESSION_SINGLETON_BYTES, 0},
     [SESSION_SUPERVISOR] = {true, SESSION_SUPERVISOR_BYTES, TEXT_MAX},
     [SESSION_SUPERVISOR_STATE] = {true, SESSION_SUPERVISOR_BYTES, TEXT_MAX},
+    [SESSION_FILE] = {true, TEXT_HEAD_BYTES, TEXT_MAX},
+    [SESSION_FILE_RESULT] = {true, TEXT_HEAD_BYTES, TEXT_MAX},
     [SESSION_WELCOME] = {true, WELCOME_BYTES, 0},
     [SESSION_REFUSED] = {true, TEXT_HEAD_BYTES, TEXT_MAX},
     [SESSION_GRANT] = {true, POSITION_BYTES, 0},
@@ -206,6 +208,10 @@ static void put_fixed(uint8_t *p, const struct session_message *m)
     case SESSION_COMMITTED:
         put_position(p, &m->position);
         break;
+    case SESSION_FILE:
+    case SESSION_FILE_RESULT:
+        put_le32(p, m->file.code);
+        break;
     case SESSION_TEXT:
         put_le32(p, m->text.ok);
         break;
@@ -229,6 +235,10 @@ static size_t tail_of(const struct session_message *m, const char **tail)
     if (m->kind == SESSION_SUPERVISOR || m->kind == SESSION_SUPERVISOR_STATE) {
         *tail = m->singleton.why;
         return m->singleton.why_len;
+    }
+    if (m->kind == SESSION_FILE || m->kind == SESSION_FILE_RESULT) {
+        *tail = m->file.text;
+        return m->file.len;
     }
     if (!is_text(m->kind)) {
         return 0;
@@ -433,6 +443,11 @@ static int get_payload(const uint8_t *p, size_t tail, struct session_message *m)
     case SESSION_GRANT:
     case SESSION_COMMITTED:
         return get_position(p, &m->position);
+    case SESSION_FILE:
+    case SESSION_FILE_RESULT:
+        m->file = (struct session_file){
+            get_le32(p), (const char *)p + TEXT_HEAD_BYTES, tail};
+        return 0;
     case SESSION_TEXT:
         return get_text(p, tail, &m->text);
     default: /* the others are empty */

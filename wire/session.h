@@ -62,6 +62,12 @@
  *   CHECKPOINT_LOCK          ->   GRANT | REFUSED          (at once)
  *                                          the slot, without a lease
  *
+ * A program renames or deletes the database. This needs no HELLO, and is the
+ * last message of its connection:
+ *
+ *   FILE                     ->   FILE_RESULT (FILE_PENDING, each second),
+ *                                 then FILE_RESULT
+ *
  * On the socket, the node sends CONFLICT as FAILED or REFUSED
  * (session_failure.h). Nodes of releases b3ea596 and 7e8d81b send it unchanged.
  */
@@ -100,6 +106,7 @@ enum session_kind {
     SESSION_SINGLETON = 24,
     SESSION_GENERATION,
     SESSION_SUPERVISOR,
+    SESSION_FILE = 30,
     SESSION_WELCOME = 64,
     SESSION_REFUSED,
     SESSION_GRANT,
@@ -113,7 +120,8 @@ enum session_kind {
     SESSION_CHAIN,
     SESSION_TURN = 76,
     SESSION_SINGLETON_STATE = 84,
-    SESSION_SUPERVISOR_STATE
+    SESSION_SUPERVISOR_STATE,
+    SESSION_FILE_RESULT = 90
 };
 
 /* Why the node says no; each door translates it to its own codes. */
@@ -249,6 +257,32 @@ struct session_singleton {
     size_t why_len;
 };
 
+enum file_operation {
+    FILE_DELETE = 1, /* It drops the database if -file-changes is explicit. */
+    FILE_MOVE_OUT,   /* The same, once the local copy is current. */
+    FILE_DROP,       /* It drops the database in either mode. */
+    FILE_RENAME,
+    FILE_RENAME_NOREPLACE,
+    FILE_CHECK_RENAME, /* It fails if a rename to this target would. */
+    FILE_IMPORT        /* It waits until a majority has the file at the path. */
+};
+
+/* A result is one of these, or the errno of the program's call. */
+enum file_result {
+    FILE_DONE = 0,
+    FILE_PENDING = 1000,
+    FILE_LOCAL,  /* The cluster is unchanged, and the program makes its call. */
+    FILE_OUTSIDE /* The catalog cannot give the database this path. */
+};
+
+/* In FILE, the text is the target, relative to the database's directory. In
+ * FILE_RESULT, it is the name of the saved copy or the reason for an error. */
+struct session_file {
+    uint32_t code;    /* This is an operation or a result. */
+    const char *text; /* It is borrowed and has no terminator. */
+    size_t len;
+};
+
 struct session_message {
     uint8_t kind;
     union {
@@ -264,6 +298,7 @@ struct session_message {
         struct session_chain chain;
         uint64_t ticket; /* TURN */
         struct session_text text;
+        struct session_file file;
         struct session_singleton singleton;
     };
 };

@@ -8,18 +8,27 @@
 #include "wire/pack.h"
 #include "wire/page.h"
 
-enum { DB_FIELDS = 11, DB_FIELDS_EXTENDED = 13, RING_FIELDS = 5 };
+enum {
+    DB_FIELDS = 11,
+    DB_FIELDS_EXTENDED = 13,
+    DB_FIELDS_PATH = 14,
+    RING_FIELDS = 5
+};
 
 /* Elements of the outer array, by version. */
 static const uint32_t head_fields[] = {[SNAPSHOT_VERSION] = 6,
                                        [SNAPSHOT_VERSION_MOVES] = 7,
                                        [SNAPSHOT_VERSION_CATALOG] = 9,
-                                       [SNAPSHOT_VERSION_EXTENDED] = 9};
+                                       [SNAPSHOT_VERSION_EXTENDED] = 9,
+                                       [SNAPSHOT_VERSION_PATHS] = 10};
 
 /* ---- encoding ------------------------------------------------------------ */
 
 static unsigned version_for(const struct snapshot_head *h)
 {
+    if (h->paths || h->moves.file.path[0] != '\0') {
+        return SNAPSHOT_VERSION_PATHS;
+    }
     if (h->extended) {
         return SNAPSHOT_VERSION_EXTENDED;
     }
@@ -46,15 +55,22 @@ int snapshot_encode_head(const struct snapshot_head *h, struct buf *out)
         pack_uint(out, h->features);
         catalog_state_pack(out, &h->catalog);
     }
+    if (version >= SNAPSHOT_VERSION_PATHS) {
+        rename_file_pack(out, &h->moves.file);
+    }
     pack_array(out, h->n_dbs);
     return out->err;
 }
 
 int snapshot_encode_db(const struct snapshot_db *db, struct buf *out)
 {
-    bool extended = db->singleton.version != 0 || db->access.mode != 0;
+    bool has_path = db->path[0] != '\0';
+    bool extended =
+        has_path || db->singleton.version != 0 || db->access.mode != 0;
 
-    pack_array(out, extended ? DB_FIELDS_EXTENDED : DB_FIELDS);
+    pack_array(out, has_path   ? DB_FIELDS_PATH
+                    : extended ? DB_FIELDS_EXTENDED
+                               : DB_FIELDS);
     pack_str(out, db->name);
     pack_bin(out, db->db.b, sizeof db->db.b);
     pack_uint(out, db->position.txid);
@@ -80,6 +96,9 @@ int snapshot_encode_db(const struct snapshot_db *db, struct buf *out)
         singleton_pack(out, &db->singleton);
         file_access_pack(out, &db->access);
     }
+    if (has_path) {
+        pack_str(out, db->path);
+    }
     return out->err;
 }
 
@@ -90,7 +109,7 @@ static uint64_t read_version(struct unpack *u)
     uint32_t fields = unpack_array(u);
     uint64_t version = unpack_uint(u, UINT32_MAX);
 
-    if (version < SNAPSHOT_VERSION || version > SNAPSHOT_VERSION_EXTENDED) {
+    if (version < SNAPSHOT_VERSION || version > SNAPSHOT_VERSION_PATHS) {
         unpack_fail(u, ERR_VERSION);
     } else if (fields != head_fields[version]) {
         unpack_fail(u, ERR_CORRUPT);
@@ -135,6 +154,10 @@ void snapshot_begin(struct unpack *u, const void *bytes, size_t len,
         read_catalog(u, h);
     }
     h->extended = version >= SNAPSHOT_VERSION_EXTENDED;
+    h->paths = version >= SNAPSHOT_VERSION_PATHS;
+    if (h->paths) {
+        rename_file_unpack(u, &h->moves.file);
+    }
     h->n_dbs = unpack_array(u);
     if (h->n_dbs > GROUP_DATABASES_MAX) {
         unpack_fail(u, ERR_TOO_BIG);
@@ -192,7 +215,8 @@ void snapshot_next(struct unpack *u, struct snapshot_db *db)
     uint32_t fields = unpack_array(u);
 
     memset(db, 0, sizeof *db);
-    if (fields != DB_FIELDS && fields != DB_FIELDS_EXTENDED) {
+    if (fields != DB_FIELDS && fields != DB_FIELDS_EXTENDED &&
+        fields != DB_FIELDS_PATH) {
         unpack_fail(u, ERR_CORRUPT);
     }
     unpack_str(u, db->name, sizeof db->name);
@@ -206,9 +230,12 @@ void snapshot_next(struct unpack *u, struct snapshot_db *db)
     db->born_empty = unpack_bool(u);
     read_holders(u, db);
     read_ring(u, db);
-    if (fields == DB_FIELDS_EXTENDED) {
+    if (fields >= DB_FIELDS_EXTENDED) {
         singleton_unpack(u, &db->singleton);
         file_access_unpack(u, &db->access);
+    }
+    if (fields == DB_FIELDS_PATH) {
+        unpack_str(u, db->path, sizeof db->path);
     }
     unpack_leave(u);
     if (u->err == 0 && !consistent(db)) {

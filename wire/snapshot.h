@@ -18,13 +18,15 @@
 #include "wire/singleton.h"
 #include "wire/unpack.h"
 
-/* Version 2 adds `moves`, version 3 adds `features` and `catalog`, and version
- * 4 allows extended database records. The encoder writes the lowest version
- * that holds the state, so that older nodes can read it. */
+/* Version 2 adds `moves`, version 3 adds `features` and `catalog`, version
+ * 4 allows extended database records, and version 5 adds paths. The encoder
+ * writes the lowest version that holds the state, so that older nodes can read
+ * it. */
 #define SNAPSHOT_VERSION 1
 #define SNAPSHOT_VERSION_MOVES 2
 #define SNAPSHOT_VERSION_CATALOG 3
 #define SNAPSHOT_VERSION_EXTENDED 4
+#define SNAPSHOT_VERSION_PATHS 5
 
 struct snapshot_head {
     struct uuid cluster; /* none: not named yet, or not group 0 */
@@ -34,6 +36,7 @@ struct snapshot_head {
     uint64_t features;
     struct catalog_state catalog;
     bool extended; /* At least one database has an extended record. */
+    bool paths;    /* At least one database has a path. */
     uint32_t n_dbs;
 };
 
@@ -58,6 +61,7 @@ struct snapshot_db {
     /* Only an extended record has these two. */
     struct singleton singleton;
     struct file_access access;
+    char path[CATALOG_PATH_BYTES]; /* See struct machine_db. */
 };
 
 /* Append to `out`: one head, then n_dbs databases. Return 0 or out->err. */

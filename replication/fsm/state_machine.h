@@ -35,6 +35,9 @@ struct machine_db {
     struct list link;
     struct hash_link by_name, by_uuid;
     char name[DB_NAME_MAX + 1];
+    /* The file has this path in the -db-dir of every node. It is empty until a
+     * rename records it, and a new copy then takes its path from the name. */
+    char path[CATALOG_PATH_BYTES];
     struct uuid uuid;
     struct position position;
     uint32_t page_size; /* 0 until the first transaction of an empty one */

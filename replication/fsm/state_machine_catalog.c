@@ -53,8 +53,7 @@ static enum change_verdict check_database(struct machine *m,
         return CHANGE_BUSY;
     }
     if (e->action == CHANGE_RENAME && e->to == m->group &&
-        (machine_find(m, e->new_name) != NULL ||
-         !machine_is_home(m, e->new_name))) {
+        !machine_may_rename(m, db, e->new_name, &e->file)) {
         return CHANGE_NAME_TAKEN;
     }
     return CHANGE_ACCEPTED;
@@ -103,7 +102,7 @@ static void carry_out(struct machine *m, const struct entry_change *e)
         machine_shards(m, &grow);
     } else if (e->action == CHANGE_RENAME) {
         memcpy(move.name, e->new_name, sizeof move.name);
-        machine_move(m, &move);
+        machine_move_file(m, &move, &e->file);
     } else {
         db->made_anew = e->action != CHANGE_DROP;
         db->replaced = e->action == CHANGE_REPLACE;

@@ -43,4 +43,11 @@ bool machine_is_home(const struct machine *m, const char *name);
 /* A snapshot does not have it any more. */
 void machine_gone(struct machine *m, struct machine_db *db);
 
+/* As machine_move(), for a rename that also concerns the file. */
+void machine_move_file(struct machine *m, const struct entry_move *e,
+                       const struct rename_file *file);
+/* Returns true if `db` can get the name within this shard. */
+bool machine_may_rename(struct machine *m, const struct machine_db *db,
+                        const char *name, const struct rename_file *file);
+
 #endif

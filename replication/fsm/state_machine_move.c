@@ -42,9 +42,47 @@ static void tell(struct machine *m)
 /* ---- where it was ---------------------------------------------------------
  */
 
-static void rename_db(struct machine *m, struct machine_db *db,
-                      const char *name)
+static bool is_available(struct machine *m, const char *name,
+                         const struct rename_file *file)
 {
+    const struct machine_db *other = machine_find(m, name);
+
+    return other == NULL ||
+           (file->replaces && !other->frozen &&
+            (other->path[0] == '\0' || strcmp(other->path, file->path) == 0));
+}
+
+bool machine_may_rename(struct machine *m, const struct machine_db *db,
+                        const char *name, const struct rename_file *file)
+{
+    bool only_path = file->path[0] != '\0' && strcmp(db->name, name) == 0;
+
+    return machine_is_home(m, name) &&
+           (only_path || is_available(m, name, file));
+}
+
+static void drop_replaced(struct machine *m, struct machine_db *db)
+{
+    if (db != NULL) {
+        machine_release_name(m, db->name);
+        machine_drop_db(m, db);
+    }
+}
+
+static void take_path(char *path, const struct rename_file *file)
+{
+    if (file->path[0] != '\0') {
+        memcpy(path, file->path, sizeof file->path);
+    }
+}
+
+static void rename_db(struct machine *m, struct machine_db *db,
+                      const char *name, const struct rename_file *file)
+{
+    if (strcmp(db->name, name) != 0) {
+        drop_replaced(m, machine_find(m, name));
+    }
+    take_path(db->path, file);
     machine_release_name(m, db->name);
     machine_set_name(m, db, name);
     m->events->renamed(m->events->data, db);
@@ -66,19 +104,25 @@ static void freeze(struct machine *m, struct machine_db *db,
 
 void machine_move(struct machine *m, const struct entry_move *e)
 {
+    machine_move_file(m, e, &(struct rename_file){0});
+}
+
+void machine_move_file(struct machine *m, const struct entry_move *e,
+                       const struct rename_file *file)
+{
     struct machine_db *db = machine_find_uuid(m, &e->db);
     bool here = e->group == m->group;
 
     if (db == NULL || m->moves.active || e->number != m->moves.number + 1 ||
-        (here &&
-         (machine_find(m, e->name) != NULL || !machine_is_home(m, e->name)))) {
+        (here && !machine_may_rename(m, db, e->name, file))) {
         m->ignored++;
         return;
     }
     m->moves.number = e->number;
     if (here) {
-        rename_db(m, db, e->name);
+        rename_db(m, db, e->name, file);
     } else {
+        m->moves.file = *file;
         freeze(m, db, e);
     }
     tell(m);
@@ -128,6 +172,7 @@ void machine_moved(struct machine *m, const struct entry_move *e)
     db = machine_find_uuid(m, &e->db);
     m->moves.active = false;
     m->moves.n_held = 0;
+    m->moves.file = (struct rename_file){0};
     machine_rename_ended(m, e->adopted);
     if (db == NULL) {
         m->ignored++; /* a snapshot that was not made by us */
@@ -169,6 +214,8 @@ int machine_encode_adopt(const struct machine *m, bool adopt, struct buf *out)
         if (db->frozen) {
             machine_describe(db, &state);
             e.renamed = strcmp(db->name, v->name) != 0;
+            e.replaces = v->file.replaces;
+            take_path(state.path, &v->file);
             memcpy(state.name, v->name, sizeof state.name);
             memcpy(state.holders, v->held, sizeof state.holders);
             state.n_holders = v->n_held;
@@ -193,6 +240,7 @@ static struct move_decided *undecided(struct moves *v,
 void machine_adopt(struct machine *m, const struct entry_move *e)
 {
     struct move_decided *d = undecided(&m->moves, e);
+    struct rename_file file = {.replaces = e->replaces};
     struct unpack u = e->state;
     struct snapshot_db state;
     struct machine_db *db;
@@ -203,11 +251,13 @@ void machine_adopt(struct machine *m, const struct entry_move *e)
     }
     snapshot_next(&u, &state);
     *d = (struct move_decided){e->group, e->number, false};
-    if (e->adopted && machine_find(m, state.name) == NULL &&
+    memcpy(file.path, state.path, sizeof file.path);
+    if (e->adopted && is_available(m, state.name, &file) &&
         (!e->renamed || machine_is_home(m, state.name)) &&
         machine_find_uuid(m, &state.db) == NULL &&
         m->n_dbs < GROUP_DATABASES_MAX) {
         d->adopted = true;
+        drop_replaced(m, machine_find(m, state.name));
         db = machine_new_db(m, &state.db);
         machine_become(m, db, &state);
         m->events->adopted(m->events->data, db);

@@ -12,6 +12,7 @@ void machine_describe(const struct machine_db *db, struct snapshot_db *out)
 
     memset(out, 0, sizeof *out);
     memcpy(out->name, db->name, sizeof out->name);
+    memcpy(out->path, db->path, sizeof out->path);
     out->db = db->uuid;
     out->position = db->position;
     out->page_size = db->page_size;
@@ -51,6 +52,7 @@ int machine_snapshot(const struct machine *m, struct buf *out)
         }
         h.extended =
             h.extended || db->singleton.version != 0 || db->access.mode != 0;
+        h.paths = h.paths || db->path[0] != '\0';
         h.n_dbs++;
     }
     snapshot_encode_head(&h, out);
@@ -68,6 +70,7 @@ void machine_become(struct machine *m, struct machine_db *db,
 
     machine_drop_parts(&db->parts);
     machine_set_name(m, db, s->name);
+    memcpy(db->path, s->path, sizeof db->path);
     db->position = s->position;
     db->filed.txid = s->position.txid; /* or no log can help */
     db->page_size = s->page_size;
@@ -92,7 +95,8 @@ static void restore_db(struct machine *m, const struct snapshot_db *s)
 {
     struct machine_db *db = machine_find_uuid(m, &s->db);
     bool known = db != NULL;
-    bool renamed = known && strcmp(db->name, s->name) != 0;
+    bool renamed = known && (strcmp(db->name, s->name) != 0 ||
+                             strcmp(db->path, s->path) != 0);
 
     if (!known) {
         db = machine_new_db(m, &s->db);
