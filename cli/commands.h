@@ -37,6 +37,8 @@ enum node_flag {
     F_DB_PATH,
     F_DB_DIR,
     F_DB_SUBDIRS,
+    F_DB_EXCLUDE,
+    F_FILE_CHANGES,
     F_CLAIM,
     F_SOCKET_DIR,
     F_BIND,

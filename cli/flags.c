@@ -18,6 +18,19 @@ const struct flag node_flags[] = {
                       "replicate the subdirectories of -db-dir as well",
                       "Set it on every node. Without it, health warns about "
                       "databases in subdirectories."},
+    [F_DB_EXCLUDE] =
+        {"db-exclude", "PATTERN", "",
+         "leave matching files in -db-dir alone; repeatable",
+         "A shell pattern matches the name of a file or directory, or the "
+         "relative path if it has a slash. "
+         "A database that is already replicated stays replicated."},
+    [F_FILE_CHANGES] =
+        {"file-changes", "MODE", "inferred",
+         "explicit or inferred: what deleting a file means",
+         "With explicit, a program with Marmot drops a database by deleting "
+         "it, and no change by another program reaches other hosts. "
+         "With inferred, a deleted database returns, and a new file at its "
+         "path replaces it."},
     [F_CLAIM] = {"claim", "", "",
                  "claim the paths of -db-dir and -db-path, and exit",
                  "Programs then cannot write there until the node runs. Use it "

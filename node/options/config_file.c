@@ -11,8 +11,9 @@
 #define BIT(flag) (UINT64_C(1) << (flag))
 /* What is done once cannot stand where every start reads it. */
 #define ONCE (BIT(F_CONFIG) | BIT(F_CLEANUP) | BIT(F_HELP))
-#define REPEATABLE \
-    (BIT(F_DB_PATH) | BIT(F_BOOTSTRAP) | BIT(F_CHANGES_SKIP) | BIT(F_PUBLISH))
+#define REPEATABLE                                           \
+    (BIT(F_DB_PATH) | BIT(F_DB_EXCLUDE) | BIT(F_BOOTSTRAP) | \
+     BIT(F_CHANGES_SKIP) | BIT(F_PUBLISH))
 
 /* NODE_FLAGS: there is none. */
 static enum node_flag find_flag(const char *name)

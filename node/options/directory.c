@@ -44,6 +44,20 @@ int options_take_directory(struct parse *p, enum node_flag flag,
         return take_socket_dir(p, arg);
     case F_DB_SUBDIRS:
         return options_parse_bool(p, "db-subdirs", arg, &p->o->db_subdirs);
+    case F_DB_EXCLUDE:
+        return directory_rules_add(&p->o->rules, arg)
+                   ? 0
+                   : options_bad(
+                         p,
+                         "-db-exclude %s: give a name or a path relative to "
+                         "-db-dir. All patterns together may have %zu bytes",
+                         arg, sizeof p->o->rules.patterns - 1);
+    case F_FILE_CHANGES:
+        p->o->rules.explicit_changes = strcmp(arg, "explicit") == 0;
+        return p->o->rules.explicit_changes || strcmp(arg, "inferred") == 0
+                   ? 0
+                   : options_bad(
+                         p, "-file-changes %s: use explicit or inferred", arg);
     default: /* F_CLAIM */
         return options_parse_bool(p, "claim", arg, &p->o->claim);
     }

@@ -149,6 +149,8 @@ int options_take(struct parse *p, enum node_flag flag, const char *arg)
         return add_db(p, arg);
     case F_DB_DIR:
     case F_DB_SUBDIRS:
+    case F_DB_EXCLUDE:
+    case F_FILE_CHANGES:
     case F_SOCKET_DIR:
     case F_CLAIM:
         return options_take_directory(p, flag, arg);
@@ -331,6 +333,9 @@ static int finish(struct parse *p)
     if (o->db_subdirs && o->db_dir[0] == '\0') {
         return options_bad(p, "-db-subdirs needs -db-dir");
     }
+    if (o->rules.patterns[0] != '\0' && o->db_dir[0] == '\0') {
+        return options_bad(p, "-db-exclude needs -db-dir");
+    }
     if (options_check_witness(p) != 0) {
         return -1;
     }
@@ -381,10 +386,13 @@ static int read_words(struct parse *p, int argc, char **argv,
                                   const char *value))
 {
     /* -role counts at the first start only, where two are refused. */
-    static const int repeatable[] = {
-        FLAG_FIRST + F_DB_PATH, FLAG_FIRST + F_BOOTSTRAP,
-        FLAG_FIRST + F_ROLE,    FLAG_FIRST + F_CHANGES_SKIP,
-        FLAG_FIRST + F_PUBLISH, 0};
+    static const int repeatable[] = {FLAG_FIRST + F_DB_PATH,
+                                     FLAG_FIRST + F_DB_EXCLUDE,
+                                     FLAG_FIRST + F_BOOTSTRAP,
+                                     FLAG_FIRST + F_ROLE,
+                                     FLAG_FIRST + F_CHANGES_SKIP,
+                                     FLAG_FIRST + F_PUBLISH,
+                                     0};
     struct option known[NODE_FLAGS + 2];
     struct flags flags = {.known = known, .repeatable = repeatable};
     int flag;

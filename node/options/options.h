@@ -9,6 +9,7 @@
 
 #include "base/limits.h"
 #include "consensus/transport/secrets.h"
+#include "vfs/shared/directory_rules.h"
 
 struct option_db {
     char name[DB_NAME_MAX + 1];
@@ -46,6 +47,7 @@ struct options {
     char db_dir[PATH_MAX];     /* empty: not given */
     char socket_dir[PATH_MAX]; /* An absolute path, or empty if not given. */
     bool db_subdirs;
+    struct directory_rules rules; /* -db-exclude and -file-changes */
     bool claim;
     uint64_t node_id;
     char bind[ADDRESS_MAX];

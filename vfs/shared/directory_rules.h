@@ -1,0 +1,33 @@
+/* The settings of a claimed directory that programs need while its node is
+ * stopped. The node writes them to RULES_FILE. Needs only libc. */
+#ifndef VFS_SHARED_DIRECTORY_RULES_H
+#define VFS_SHARED_DIRECTORY_RULES_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#define RULES_FILE ".marmot-rules"
+#define RULES_TEXT_BYTES 2048
+
+/* A zeroed struct has the defaults. */
+struct directory_rules {
+    bool explicit_changes;                /* -file-changes explicit */
+    char patterns[RULES_TEXT_BYTES - 48]; /* Each ends with a newline. */
+};
+
+/* Adds a pattern of -db-exclude. Returns false if it is invalid or too long. */
+bool directory_rules_add(struct directory_rules *r, const char *pattern);
+
+/* Returns true if a pattern matches the relative path or a directory in it. */
+bool directory_rules_exclude(const struct directory_rules *r, const char *file);
+
+void directory_rules_format(const struct directory_rules *r,
+                            char out[RULES_TEXT_BYTES]);
+
+/* The first `len` bytes of `path` name the directory. A missing file means the
+ * defaults. An unreadable file means the strictest rules: explicit changes and
+ * no exclusions. */
+void directory_rules_read(const char *path, size_t len,
+                          struct directory_rules *out);
+
+#endif
