@@ -222,7 +222,7 @@ $(BUILD)/fuzz/%: tests/fuzz/%.c $(filter-out cdc/rows/columns.c,$(call sources,b
 	    $(RAFT_LIBS) $(shell pkg-config --libs libuv liblz4 libcrypto)
 
 $(BUILD)/fuzz/fuzz_s3_xml: archive/s3_xml.c
-$(BUILD)/fuzz/fuzz_folder_names: node/directory/folder_names.c
+$(BUILD)/fuzz/fuzz_folder_names: vfs/file/folder_names.c
 
 fuzz: $(FUZZ)
 	scripts/run-fuzz $(FUZZ_SECONDS) $(FUZZ)

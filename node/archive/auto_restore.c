@@ -23,7 +23,7 @@
 #include "node/catalog/detach.h"
 #include "node/core/catalog.h"
 #include "node/directory/folder.h"
-#include "node/directory/folder_names.h"
+#include "vfs/file/folder_names.h"
 #include "vfs/file/image/image.h"
 
 #define POLL_US 100000u

@@ -5,8 +5,8 @@
 #ifndef NODE_DIRECTORY_FOLDER_PEERS_H
 #define NODE_DIRECTORY_FOLDER_PEERS_H
 
-#include "node/directory/folder_names.h"
 #include "node/node.h"
+#include "vfs/file/folder_names.h"
 
 /* Asks all peers for the file name of `name`. */
 void folder_peers_ask(struct node *n, const char *name);

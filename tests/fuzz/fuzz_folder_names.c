@@ -2,8 +2,8 @@
  * file name is a valid database name that leads back to the file. */
 #include <string.h>
 
-#include "node/directory/folder_names.h"
 #include "tests/fuzz/fuzz.h"
+#include "vfs/file/folder_names.h"
 #include "wire/ids.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "node/directory/folder_names.h"
+#include "vfs/file/folder_names.h"
 #include "wire/ids.h"
 
 static void assert_maps(const char *file, const char *expected)

@@ -1,7 +1,7 @@
 /* Escaped names end in "-marmot". No database file can have that suffix, so an
  * escaped name never collides with a plain one. Released nodes also ignore such
  * names, instead of creating a file that has the escaped name. */
-#include "node/directory/folder_names.h"
+#include "vfs/file/folder_names.h"
 
 #include <limits.h>
 #include <openssl/sha.h>

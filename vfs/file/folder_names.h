@@ -2,8 +2,8 @@
  * (docs/FORMATS.md, "Names of files in -db-dir"). Pure functions.
  *
  * A file name is relative to the directory and may contain slashes. */
-#ifndef NODE_DIRECTORY_FOLDER_NAMES_H
-#define NODE_DIRECTORY_FOLDER_NAMES_H
+#ifndef VFS_FILE_FOLDER_NAMES_H
+#define VFS_FILE_FOLDER_NAMES_H
 
 #include <stdbool.h>
 
