@@ -27,7 +27,7 @@ MANDIR  ?= $(PREFIX)/share/man
 # msgpack-c has two names, one on each side of its version 6.
 PKGS    := sqlite3 libuv $(firstword $(foreach name,msgpack msgpack-c,$(shell \
            pkg-config --exists $(name) && echo $(name))) msgpack) libxxhash liblz4 \
-           libmicrohttpd jansson libcurl
+           libmicrohttpd jansson libcurl zlib
 
 WARN    := -Wall -Wextra -Wshadow -Wconversion -Wstrict-prototypes \
            -Wmissing-prototypes -Wpointer-arith -Wvla -Wformat=2
@@ -45,7 +45,7 @@ override CFLAGS  := -std=gnu11 -pipe $(SYMBOLS) $(OPT) $(WARN) $(HARDEN) -fvisib
            $(CPPFLAGS) $(CFLAGS)
 override LDFLAGS := $(if $(SANITIZE),,-Wl,-z,relro,-z,now) $(SANITIZE) $(LDFLAGS)
 LIBS    := -Wl,--as-needed $(RAFT_LIBS) $(shell pkg-config --libs sqlite3 libuv liblz4 \
-           libmicrohttpd jansson libcurl openssl) -lresolv -lpthread -ldl
+           libmicrohttpd jansson libcurl zlib openssl) -lresolv -lpthread -ldl
 
 include layers.mk
 

@@ -13,7 +13,7 @@ USES_vfs         := integrity wire base
 USES_shim        := vfs integrity wire base
 USES_consensus   := integrity wire base
 USES_pane        := base
-USES_cli         := archive cdc integrity wire base
+USES_cli         := archive cdc vfs integrity wire base
 USES_replication := vfs integrity wire base
 USES_node        := replication pane cli consensus archive cdc vfs integrity wire base
 

@@ -109,6 +109,8 @@ static const struct point {
     {"order.installed", "the file holds an order's content"},
     {"order.tried", "an order's attempt is written down, not proposed"},
     {"order.accepted", "an order is done, and not removed"},
+    {"restore.stage", "a transaction of a staged restore is about to be built"},
+    {"restore.publish", "the last one is built, and not yet proposed"},
     {"file.databases", "the list of databases is about to be renamed"},
     {"join.answered", "the cluster has taken this node in"},
     {"member.add", "a node is about to be added to a group"},

@@ -54,6 +54,45 @@ int new_file_end(FILE *f, const char *path)
     return folder_sync_of(path);
 }
 
+int file_write_all(int fd, const void *bytes, size_t len)
+{
+    for (size_t at = 0; at < len;) {
+        ssize_t n = write(fd, (const char *)bytes + at, len - at);
+        if (n < 0 && errno != EINTR) {
+            return -errno;
+        }
+        at += n < 0 ? 0 : (size_t)n;
+    }
+    return 0;
+}
+
+/* Without hard links, an empty file reserves the name. */
+static int rename_without_link(const char *temp, const char *path)
+{
+    int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600), rv;
+
+    if (fd < 0) {
+        return -errno;
+    }
+    close(fd);
+    rv = rename(temp, path) == 0 ? 0 : -errno;
+    if (rv != 0) {
+        unlink(path);
+    }
+    return rv;
+}
+
+int file_publish(const char *temp, const char *path)
+{
+    int rv = link(temp, path) == 0 ? 0 : rename_without_link(temp, path);
+
+    if (rv == 0) {
+        unlink(temp);
+        (void)folder_sync_of(path); /* The directory may not be readable. */
+    }
+    return rv;
+}
+
 int folder_make(const char *path)
 {
     if (mkdir(path, 0777) != 0) {

@@ -17,6 +17,13 @@ FILE *new_file_begin(const char *path);
  * something of what was printed had failed. */
 int new_file_end(FILE *f, const char *path);
 
+/* Writes all bytes to `fd`. Returns 0 or -errno. */
+int file_write_all(int fd, const void *bytes, size_t len);
+
+/* Renames `temp` to `path` unless that exists, also on a file system without
+ * hard links. Returns 0, -EEXIST or another -errno. */
+int file_publish(const char *temp, const char *path);
+
 /* Make a folder, unless it is there, that a power cut does not take away.
  * Returns 0 or -errno. */
 int folder_make(const char *path);

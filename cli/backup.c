@@ -1,11 +1,9 @@
 /* marmot backup DB FILE: the pages as the node reads them, in one consistent
- * view. They are compared with the checksum that the node keeps of them, and
- * the file with what SQLite thinks of it, before it gets its name. */
+ * view. The file gets its name if the pages match the node's checksum. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
-#include <sqlite3.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,6 +11,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/err.h"
+#include "base/new_file.h"
+#include "cli/backup_directory.h"
 #include "cli/check_file.h"
 #include "cli/internal.h"
 #include "wire/entry.h"
@@ -52,21 +53,14 @@ static void on_header(void *arg, const char *name, const char *value)
 
 static int write_page(struct backup *b)
 {
-    size_t at = 0;
+    int rv = file_write_all(b->fd, b->page, b->page_size);
 
+    if (rv != 0) {
+        return cli_fail("%s: %s", b->part, err_str(rv));
+    }
     b->held = 0;
     b->found ^= page_hash((uint32_t)(b->done / b->page_size) + 1, b->page,
                           b->page_size);
-    while (at < b->page_size) {
-        ssize_t n = write(b->fd, b->page + at, b->page_size - at);
-        if (n < 0 && errno == EINTR) {
-            continue;
-        }
-        if (n < 0) {
-            return cli_fail("%s: %s", b->part, strerror(errno));
-        }
-        at += (size_t)n;
-    }
     b->done += b->page_size;
     progress_show(&b->progress, b->done, b->size);
     return 0;
@@ -98,36 +92,23 @@ static int on_bytes(void *arg, const void *bytes, size_t len)
 
 /* ---- is it whole? -------------------------------------------------------- */
 
-/* Nothing uses the file yet, and nothing shall appear beside it. To be freed by
- * sqlite3_free(). */
-static char *immutable_uri(const char *path)
+/* An exact copy of a corrupt database is worth keeping, but a script must learn
+ * of the corruption. */
+static int check_content(const struct backup *b, const char *file)
 {
-    sqlite3_str *uri = sqlite3_str_new(NULL);
+    char why[512];
+    int rv = check_path(file, why, sizeof why);
 
-    /* A path may hold what means something in a URI. */
-    sqlite3_str_appendall(uri, "file:");
-    for (; *path != '\0'; path++) {
-        sqlite3_str_appendf(uri, "%%%02x", (unsigned char)*path);
+    if (rv == ERR_CORRUPT) {
+        return cli_fail(
+            "%s is an exact copy of %s, but that database %s. Keep "
+            "your earlier backups",
+            file, b->name, why);
     }
-    sqlite3_str_appendall(uri, "?immutable=1");
-    return sqlite3_str_finish(uri);
-}
-
-static int check_part(const struct backup *b)
-{
-    char *uri = immutable_uri(b->part), why[512];
-    sqlite3 *db = NULL;
-    int failed = 0;
-
-    if (sqlite3_open_v2(uri, &db, SQLITE_OPEN_READONLY | SQLITE_OPEN_URI,
-                        NULL) != SQLITE_OK) {
-        failed = cli_fail("%s: %s", b->part, sqlite3_errmsg(db));
-    } else if (check_file(db, why, sizeof why) != 0) {
-        failed = cli_fail("the backup of %s %s", b->name, why);
+    if (rv != 0) {
+        cli_fail("warning: %s matches the node's checksum, but %s", file, why);
     }
-    sqlite3_close(db);
-    sqlite3_free(uri);
-    return failed;
+    return 0;
 }
 
 static int check_checksum(const struct backup *b)
@@ -212,11 +193,16 @@ static int to_file(const struct call *c, struct backup *b, const char *file)
         rv = cli_fail("%s: %s", b->part, strerror(errno));
     }
     close(b->fd);
-    rv = rv == 0 ? check_part(b) : rv;
-    if (rv == 0 && link(b->part, file) != 0) {
-        rv = cli_fail("%s: %s", file, strerror(errno));
+    if (rv != 0) {
+        unlink(b->part);
+        return rv;
     }
-    unlink(b->part);
+    rv = file_publish(b->part, file);
+    if (rv != 0) {
+        return cli_fail("cannot create %s: %s. The complete backup is in %s",
+                        file, err_str(rv), b->part);
+    }
+    rv = check_content(b, file);
     return rv == 0 ? print_done(c, b, file) : rv;
 }
 
@@ -234,6 +220,37 @@ static int back_up(const struct call *c, const char *name, const char *file)
         strcmp(file, "-") == 0 ? to_standard_output(c, b) : to_file(c, b, file);
     free(b);
     return rv;
+}
+
+/* A first transaction that was rolled back leaves a ready copy without pages.
+ */
+static bool is_empty(const json_t *database)
+{
+    const json_t *copy = json_object_get(database, "copy");
+    char room[32];
+    const char *state = show_text(copy, "state", room);
+
+    return strcmp(state, "empty") == 0 ||
+           (strcmp(state, "ready") == 0 && show_number(copy, "pages") == 0 &&
+            strncmp(show_text(database, "position", room), "0:", 2) == 0);
+}
+
+static int note_path(const json_t *status, const json_t *database,
+                     const char *directory)
+{
+    char room[32];
+    const char *top =
+        show_text(json_object_get(status, "node"), "db_dir", room);
+    const char *name = show_text(database, "name", room);
+    const char *path = show_text(database, "path", room);
+    size_t len = strlen(top);
+    int rv = strncmp(path, top, len) == 0 && path[len] == '/'
+                 ? backup_directory_set_path(directory, name, path + len + 1)
+                 : 0;
+
+    return rv == 0 ? 0
+                   : cli_fail("cannot record the path of %s in %s: %s", name,
+                              directory, err_str(rv));
 }
 
 /* One failure does not keep the other databases from being backed up. */
@@ -254,14 +271,14 @@ static int back_up_all(const struct call *c, const char *directory)
     json_array_foreach(json_object_get(status, "databases"), i, d)
     {
         const char *name = show_text(d, "name", room);
-        const json_t *copy = json_object_get(d, "copy");
-        if (strcmp(show_text(copy, "state", room), "empty") == 0) {
+        if (is_empty(d)) {
             fprintf(stderr, "%s: empty, so there is nothing to back up\n",
                     name);
             continue;
         }
         snprintf(file, sizeof file, "%s/%s", directory, name);
-        failed += !database_name_valid(name) || back_up(c, name, file) != 0;
+        failed += !database_name_valid(name) || back_up(c, name, file) != 0 ||
+                  note_path(status, d, directory) != 0;
     }
     json_decref(status);
     return failed == 0

@@ -5,9 +5,11 @@
 
 #include "base/err.h"
 #include "integrity/sqlite_check.h"
+#include "vfs/shared/db_header.h"
 
 /* SQLite starts its report on corrupt b-trees or free pages with this text. */
 #define STRUCTURE_REPORT "*** in database"
+#define SCHEMA_ERROR "malformed database schema"
 
 int64_t query_number(sqlite3 *db, const char *sql)
 {
@@ -64,6 +66,16 @@ static int check_structure(sqlite3 *db, char *why, size_t size)
                : rv;
 }
 
+/* A newer SQLite can write statements that this one cannot parse. The table
+ * that holds them must still be readable. */
+static bool has_newer_schema(sqlite3 *db, const char *error)
+{
+    return strncmp(error, SCHEMA_ERROR, strlen(SCHEMA_ERROR)) == 0 &&
+           sqlite3_exec(db, "PRAGMA writable_schema=ON", NULL, NULL, NULL) ==
+               SQLITE_OK &&
+           query_number(db, "SELECT sum(length(sql)) FROM sqlite_master") > 0;
+}
+
 int check_file(sqlite3 *db, char *why, size_t size)
 {
     char found[400];
@@ -71,6 +83,12 @@ int check_file(sqlite3 *db, char *why, size_t size)
 
     if (rv == SQLITE_ERROR) {
         rv = check_structure(db, found, sizeof found);
+    } else if (rv == SQLITE_CORRUPT && has_newer_schema(db, found)) {
+        fprintf(stderr,
+                "marmot: warning: this host's SQLite %s cannot check the "
+                "database, which may need a newer version: %s\n",
+                sqlite3_libversion(), found);
+        rv = SQLITE_OK;
     }
     if (rv == SQLITE_OK) {
         return 0;
@@ -78,4 +96,52 @@ int check_file(sqlite3 *db, char *why, size_t size)
     snprintf(why, size, "%s: %s",
              rv == SQLITE_CORRUPT ? "is corrupt" : "cannot be checked", found);
     return rv == SQLITE_CORRUPT ? ERR_CORRUPT : ERR_IO;
+}
+
+int open_immutable(const char *path, sqlite3 **db)
+{
+    sqlite3_str *text = sqlite3_str_new(NULL);
+    char *uri;
+    int rv;
+
+    sqlite3_str_appendall(text, "file:");
+    for (; *path != '\0'; path++) {
+        sqlite3_str_appendf(text, "%%%02x", (unsigned char)*path);
+    }
+    sqlite3_str_appendall(text, "?immutable=1");
+    uri = sqlite3_str_finish(text);
+    rv = uri == NULL
+             ? SQLITE_NOMEM
+             : sqlite3_open_v2(uri, db, SQLITE_OPEN_READONLY | SQLITE_OPEN_URI,
+                               "unix");
+    sqlite3_free(uri);
+    return rv;
+}
+
+static bool is_encrypted(sqlite3 *db)
+{
+    uint8_t header[DB_HEADER_BYTES];
+    sqlite3_file *file = NULL;
+
+    sqlite3_file_control(db, "main", SQLITE_FCNTL_FILE_POINTER, (void *)&file);
+    return file->pMethods->xRead(file, header, sizeof header, 0) == SQLITE_OK &&
+           db_header_is_plain(header) && db_header_is_encrypted(header);
+}
+
+int check_path(const char *path, char *why, size_t size)
+{
+    sqlite3 *db = NULL;
+    int rv = 0;
+
+    if (open_immutable(path, &db) != SQLITE_OK) {
+        snprintf(why, size, "cannot be checked: %s", sqlite3_errmsg(db));
+        rv = ERR_IO;
+    } else if (is_encrypted(db)) {
+        fputs("marmot: warning: SQLite cannot check an encrypted database\n",
+              stderr);
+    } else {
+        rv = check_file(db, why, size);
+    }
+    sqlite3_close(db);
+    return rv;
 }

@@ -16,4 +16,12 @@ int check_file(sqlite3 *db, char *why, size_t size);
 /* Returns the first value of a query, or -1 if the query fails. */
 int64_t query_number(sqlite3 *db, const char *sql);
 
+/* Opens a file that no program uses, and creates nothing beside it. Returns an
+ * SQLite result code. The caller closes *db in any case. */
+int open_immutable(const char *path, sqlite3 **db);
+
+/* Runs check_file() on such a file. If the file is encrypted or this SQLite
+ * cannot parse its schema, the function warns and returns 0. */
+int check_path(const char *path, char *why, size_t size);
+
 #endif

@@ -61,11 +61,13 @@ const struct command commands[] = {
      "The command waits for the end, and the cluster continues if you "
      "interrupt it.",
      shards_command, -1},
-    {"import", "FILE [NAME]", "copy an existing database into the cluster",
+    {"import", "FILE [NAME] | -all DIR",
+     "copy an existing database into the cluster",
      "Run it on the host of any node. NAME defaults to the name of FILE. With "
      "-db-dir the command creates the database, with the node's owner and the "
      "directory's group. It refuses to replace a database that has tables. "
-     "FILE is not changed.",
+     "FILE is not changed. It may be anything that marmot restore accepts. "
+     "With -all, the command imports a directory from marmot backup -all.",
      import_command, -1},
     {"backup", "DB FILE | -all DIR",
      "write a consistent copy of a live database",
@@ -76,6 +78,9 @@ const struct command commands[] = {
      "Run it on the host of any node. Readers see the old content or the new, "
      "and writers wait. The old content is saved as PATH.before-marmot-TIME. "
      "On a terminal, the command asks first unless you pass -yes.\n"
+     "FILE is a database or an SQL dump, optionally compressed with gzip; - is "
+     "the standard input. marmot restore -all DIR restores a directory from "
+     "marmot backup -all.\n"
      "URL is an archive, or a replica of Litestream 0.5; -at or -txid selects "
      "the point. "
      "marmot restore -o FILE URL/DB writes a file and needs no node.",

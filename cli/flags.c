@@ -257,7 +257,8 @@ const struct flag command_flags[] = {
     [C_FOLLOW] = {"follow", "", "", "for changes: wait for new events", ""},
     [C_TABLES] = {"tables", "NAME,...", "all",
                   "for changes: show only these tables", "* matches any text."},
-    [C_ALL] = {"all", "", "", "for status and backup: include every database",
+    [C_ALL] = {"all", "", "",
+               "for status, backup, import and restore: include every database",
                ""},
     [C_SINGLETON] =
         {"singleton", "DB", "",

@@ -1,6 +1,7 @@
 /* One request, one answer, by libcurl. AUTH_KEY goes the way the node reads it
  * (base/auth_key.h). */
 #include <curl/curl.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,7 +25,7 @@ static size_t on_data(char *data, size_t size, size_t n, void *to)
 
 static void set_url(CURL *curl, const struct call *c, const char *path)
 {
-    char url[2 * ADDRESS_MAX + 256];
+    char url[2 * ADDRESS_MAX + 256 + 3 * PATH_MAX];
     size_t len = strlen(c->pane);
 
     while (len > 0 && c->pane[len - 1] == '/') {
@@ -87,6 +88,7 @@ struct manner {
     bool any; /* an answer 503 counts */
     void (*tick)(void *arg);
     void *arg;
+    bool *refused; /* See http_post_outcome(). It may be NULL. */
 };
 
 static int on_progress(void *arg, curl_off_t a, curl_off_t b, curl_off_t c,
@@ -211,6 +213,9 @@ static json_t *ask(const struct call *c, const char *path,
             document = NULL;
         }
     }
+    if (how->refused != NULL) {
+        *how->refused = rv == CURLE_COULDNT_CONNECT || status / 100 == 4;
+    }
     buf_close(&body);
     return document;
 }
@@ -223,6 +228,11 @@ json_t *http_get(const struct call *c, const char *path, bool any)
 json_t *http_post(const struct call *c, const char *path)
 {
     return ask(c, path, &(struct manner){.post = true});
+}
+
+json_t *http_post_outcome(const struct call *c, const char *path, bool *refused)
+{
+    return ask(c, path, &(struct manner){.post = true, .refused = refused});
 }
 
 json_t *http_post_watched(const struct call *c, const char *path,

@@ -1,124 +1,163 @@
-/* marmot import FILE [NAME]: a restore into a database that has no tables yet,
- * which is created if the node has -db-dir. */
+/* The arguments of marmot restore and marmot import. An import is a restore
+ * into a database that has no tables yet. */
 #include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
+#include "base/err.h"
+#include "cli/backup_directory.h"
 #include "cli/restore.h"
 
-static const char *base_name(const char *path)
+static bool cut_suffix(char *name, const char *suffix)
 {
-    const char *slash = strrchr(path, '/');
+    size_t len = strlen(name), n = strlen(suffix);
+    bool found = len > n && strcmp(name + len - n, suffix) == 0;
 
-    return slash == NULL ? path : slash + 1;
+    if (found) {
+        name[len - n] = '\0';
+    }
+    return found;
 }
 
-/* Creates an empty file that belongs to the node's user. The group can write
- * it if the group can write the directory. Other users get no more access than
- * they have to the original. */
-static int create_empty(const struct restore *r, const char *directory)
+/* Restores `file` under `name`, and creates the database if necessary. */
+static int restore_as(const struct call *c, const char *file, const char *name,
+                      bool importing)
 {
-    char socket[PATH_MAX + 16];
-    struct stat dir, node, original;
-    mode_t mode;
-    int fd;
+    const char *slash = strrchr(file, '/');
+    char directory[PATH_MAX] = ".", path[FOLDER_FILE_BYTES];
+    char encoded[DB_NAME_MAX + 1];
+    struct restore_request request = {.name = name,
+                                      .relative_path = path,
+                                      .file = file,
+                                      .importing = importing};
+    int rv;
 
-    snprintf(socket, sizeof socket, "%s/.marmot", directory);
-    if (stat(directory, &dir) != 0 || stat(socket, &node) != 0) {
-        return cli_fail(
-            "cannot find the node's directory %s: %s. Run marmot import on "
-            "the node's host, as root or as the node's user",
-            directory, strerror(errno));
+    if (slash != NULL) {
+        snprintf(directory, sizeof directory, "%.*s", (int)(slash - file),
+                 file);
     }
-    mode = 0600 | (dir.st_mode & 0060);
-    mode |= stat(r->file, &original) == 0 ? original.st_mode & 0004 : 0;
-    fd = open(r->path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    if (fd < 0) {
-        return errno == EEXIST
-                   ? 0
-                   : cli_fail("cannot create %s: %s", r->path, strerror(errno));
+    rv = backup_directory_get_path(directory, name, path);
+    if (rv != 0 && strcmp(file, "-") != 0) {
+        return cli_fail("cannot read %s/.%s.path: %s", directory, name,
+                        err_str(rv));
     }
-    if (fchown(fd, node.st_uid, dir.st_gid) != 0 &&
-        fchown(fd, (uid_t)-1, dir.st_gid) != 0) {
-        mode &= 0604; /* The group is not the directory's. */
+    if (!database_name_valid(name) &&
+        folder_names_classify(path) == FOLDER_FILE_DATABASE) {
+        folder_names_encode(path, encoded);
+        request.name = encoded;
     }
-    (void)fchmod(fd, mode);
-    close(fd);
-    return 0;
+    return restore_run(c, &request);
 }
 
-static int no_place_for(const char *name)
+/* One failure does not keep the other databases from being restored. */
+static int restore_directory(const struct call *given, bool importing)
 {
-    return cli_fail(
-        "the node has no database %s, and no -db-dir to create one in. Name "
-        "one of the databases in `marmot list`, or first run `marmot attach "
-        "%s=PATH` on every node",
-        name, name);
+    const char *directory = given->argv[0];
+    struct dirent **entries = NULL;
+    int count = backup_directory_list(directory, &entries), failed = 0;
+    struct call c = *given;
+    char file[PATH_MAX];
+
+    if (count <= 0) {
+        return cli_fail("cannot read backups from %s: %s", directory,
+                        count < 0 ? strerror(errno) : "it is empty");
+    }
+    c.all = true;
+    for (int i = 0; i < count; i++) {
+        char *name = entries[i]->d_name;
+        snprintf(file, sizeof file, "%s/%s", directory, name);
+        (void)cut_suffix(name, ".gz");
+        failed += cut_suffix(name, ".part")
+                      ? cli_fail("%s is an incomplete backup", file)
+                      : restore_as(&c, file, name, importing);
+        free(entries[i]);
+    }
+    free(entries);
+    return failed == 0 ? 0
+                       : cli_fail("%d of %d databases failed; see above",
+                                  failed, count);
 }
 
-/* Without NAME, a node that has one database and no -db-dir means that one. */
-static void choose_only_database(const struct call *c, struct restore *r)
+/* A node that has one database and no -db-dir imports into that database.
+ * Otherwise the file gives the name. Returns 0 or the exit status. */
+static int choose_name(const struct call *c, char name[FOLDER_FILE_BYTES])
 {
     json_t *status = http_get(c, "/status?limit=2", false);
     const json_t *databases = json_object_get(status, "databases");
+    const json_t *node = json_object_get(status, "node");
+    const char *slash = strrchr(c->argv[0], '/');
     char room[32];
 
-    if (json_array_size(databases) == 1) {
-        snprintf(r->name, sizeof r->name, "%s",
+    if (status == NULL) {
+        return 1;
+    }
+    if (json_array_size(databases) == 1 &&
+        !json_is_string(json_object_get(node, "db_dir"))) {
+        snprintf(name, FOLDER_FILE_BYTES, "%s",
                  show_text(json_array_get(databases, 0), "name", room));
+    } else {
+        snprintf(name, FOLDER_FILE_BYTES, "%s",
+                 slash == NULL ? c->argv[0] : slash + 1);
+        (void)cut_suffix(name, ".gz");
+        if (strcmp(name, "-") == 0 || cut_suffix(name, ".sql")) {
+            name[0] = '\0';
+        }
     }
     json_decref(status);
-}
-
-static int find_target(const struct call *c, const json_t *status,
-                       const char *name, struct restore *r)
-{
-    const char *directory = json_string_value(
-        json_object_get(json_object_get(status, "node"), "db_dir"));
-
-    if (status_database(status, name) != NULL) {
-        snprintf(r->name, sizeof r->name, "%s", name);
-    } else if (directory == NULL && c->argc == 1) {
-        choose_only_database(c, r);
-    }
-    if (r->name[0] != '\0') {
-        return restore_locate(c, r);
-    }
-    if (directory == NULL) {
-        return no_place_for(name);
-    }
-    if (snprintf(r->path, sizeof r->path, "%s/%s", directory, name) >=
-        (int)sizeof r->path) {
-        return cli_fail("the name %s is too long", name);
-    }
-    restore_note_node(status, r);
-    return create_empty(r, directory);
+    return 0;
 }
 
 int import_command(const struct call *c)
 {
-    struct restore r = {.importing = true};
-    const char *name = c->argc == 2   ? c->argv[1]
-                       : c->argc == 1 ? base_name(c->argv[0])
-                                      : "";
-    json_t *status;
-    int rv;
+    char chosen[FOLDER_FILE_BYTES] = "";
+    const char *name = c->argc == 2 && !c->all ? c->argv[1] : chosen;
+    struct stat st;
 
-    if (name[0] == '\0' || name[0] == '.' || strchr(name, '/') != NULL) {
+    if (c->argc == 1 &&
+        (c->all || (stat(c->argv[0], &st) == 0 && S_ISDIR(st.st_mode)))) {
+        return restore_directory(c, true);
+    }
+    if (c->argc == 1 && choose_name(c, chosen) != 0) {
+        return 1;
+    }
+    if (name[0] == '\0' || name[0] == '.' || name[0] == '/') {
         cli_fail(
-            "usage: marmot import FILE [NAME], where NAME has no slash and "
-            "does not start with a dot");
+            "usage: marmot import FILE [NAME], or marmot import -all DIR. NAME "
+            "does not start with a dot or a slash, and is required for an SQL "
+            "dump and for the standard input");
         return 2;
     }
-    r.file = r.label = c->argv[0];
-    status = http_status_of(c, name);
-    rv = status == NULL ? 1 : restore_open_source(&r);
-    rv = rv == 0 ? find_target(c, status, name, &r) : rv;
-    rv = rv == 0 ? restore_run(c, &r) : rv;
-    json_decref(status);
-    restore_close(&r);
-    return rv;
+    return restore_as(c, c->argv[0], name, true);
+}
+
+static bool names_backup_directory(const struct call *c)
+{
+    const struct archive_call *a = &c->archive;
+
+    return c->argc == (c->all ? 1 : 2) && a->at == NULL && a->txid == NULL &&
+           a->history == NULL && a->output == NULL &&
+           backup_directory_detect(c->argv[c->argc - 1]);
+}
+
+int restore_command(const struct call *c)
+{
+    bool from_backups = names_backup_directory(c);
+    char file[PATH_MAX];
+
+    if (from_backups && c->all) {
+        return restore_directory(c, false);
+    }
+    if (!from_backups && restore_is_from_archive(c)) {
+        return restore_from_archive(c);
+    }
+    if (c->argc != 2) {
+        cli_fail("usage: marmot restore DB FILE (marmot list shows the names)");
+        return 2;
+    }
+    snprintf(file, sizeof file, "%s/%s", c->argv[1], c->argv[0]);
+    return restore_run(
+        c, &(struct restore_request){.name = c->argv[0],
+                                     .file = from_backups ? file : c->argv[1]});
 }

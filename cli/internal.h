@@ -89,6 +89,9 @@ void help_print_command(const struct command *about);
  * caller lets go; otherwise says what is wrong on stderr and returns NULL. */
 json_t *http_get(const struct call *c, const char *path, bool any);
 json_t *http_post(const struct call *c, const char *path);
+/* Also sets *refused if the request has certainly had no effect. */
+json_t *http_post_outcome(const struct call *c, const char *path,
+                          bool *refused);
 
 /* The same, with a call about once a second while the answer is awaited. */
 json_t *http_post_watched(const struct call *c, const char *path,

@@ -1,10 +1,10 @@
-/* What the files of `marmot restore` and `marmot import` share.
+/* Replaces the content of a live database, for marmot restore and marmot
+ * import.
  *
- *   restore.c         the steps, and the restore as one ordinary transaction
- *   restore_staged.c  the restore of a large file, which the node carries out
- *   import.c          finds or creates the database to import into
- *
- * Functions return 0, or 1 after a message on stderr. */
+ *   restore.c          the steps, and the report of their result
+ *   restore_target.c   finds or creates the database, and opens it
+ *   restore_replace.c  saves the old content, and commits the new one
+ *   import.c           the arguments of the two commands */
 #ifndef CLI_RESTORE_H
 #define CLI_RESTORE_H
 
@@ -12,42 +12,62 @@
 #include <sqlite3.h>
 
 #include "base/limits.h"
+#include "cli/import_source.h"
 #include "cli/internal.h"
 
-struct restore {
-    char name[DB_NAME_MAX + 1]; /* It is "" until the node names a new file. */
-    const char *file;           /* This has the new content. */
-    const char *label;          /* Messages call the content by this text. */
-    const json_t *more;         /* These keys are added to the JSON answer. */
-    bool importing;             /* The database must have no tables yet. */
-    char path[PATH_MAX];
-    char saved[PATH_MAX + 64]; /* This has the old content; "" if none. */
-    uint64_t node;
-    bool node_stages; /* The node can carry out a staged restore. */
-    sqlite3 *loader, *from, *to;
-    struct progress progress;
+struct restore_request {
+    const char *name; /* This is the name of the database. */
+    /* If the node has no database `name`, this path below -db-dir is used, and
+     * created if necessary. It may be NULL. */
+    const char *relative_path;
+    const char *file; /* This is a source as in cli/import_source.h. */
+    /* `file` is from scratch_create(), and is used up instead of copied. */
+    bool is_scratch;
+    const char *label;  /* Messages call the content by this text, or `file`. */
+    const json_t *more; /* These keys are added to the JSON answer. */
+    bool importing;     /* The database must have no tables yet. */
 };
 
-/* Asks the node for the path of database r->name. */
-int restore_locate(const struct call *c, struct restore *r);
-void restore_note_node(const json_t *status, struct restore *r);
-/* Opens and checks r->file. */
-int restore_open_source(struct restore *r);
-/* Replaces the content of the database at r->path, and reports the result. */
-int restore_run(const struct call *c, struct restore *r);
-void restore_close(struct restore *r);
+/* Carries out the request and prints its result. Returns the exit status, or
+ * ends the process if a signal has cancelled the restore. */
+int restore_run(const struct call *c, const struct restore_request *request);
 
-/* Takes the write lock and saves the current content. On success, *out is a
- * backup from `from` that has copied nothing yet, and that holds the lock. */
-int restore_lock(const struct call *c, struct restore *r, sqlite3 *from,
-                 sqlite3_backup **out);
-/* Copies `from` over the database in one transaction. */
-int restore_in_one_transaction(const struct call *c, struct restore *r,
-                               sqlite3 *from);
-int restore_staged(const struct call *c, struct restore *r);
+/* ---- between the three restore files ---- */
 
-/* Runs a backup to its end and finishes it. Returns an SQLite result code. */
-int restore_copy_pages(sqlite3_backup *b, uint64_t page_size,
-                       struct progress *progress);
+enum restore_result { RESULT_NOT_DONE, RESULT_DONE, RESULT_UNKNOWN };
+
+struct restore {
+    const struct call *call;
+    struct restore_request request;
+    enum restore_result result;
+    char why[2 * PATH_MAX]; /* It explains a result other than RESULT_DONE. */
+
+    /* restore_target.c sets these fields. */
+    char name[DB_NAME_MAX + 1]; /* It is "" until the node names a new file. */
+    char path[PATH_MAX];
+    char marker[PATH_MAX]; /* This is the node's socket for the path. */
+    uint32_t page_size;    /* It is 0 if the database has none yet. */
+    uint64_t node;
+    bool node_stages; /* The node can carry out a staged restore. */
+    sqlite3 *loader, *db;
+    int fd; /* It reads `path`, and is closed after `db`; -1 before. */
+
+    const char *file; /* This scratch file has the new content. */
+    struct import_content content;
+    char saved[PATH_MAX]; /* This file has the old content; "" if none. */
+};
+
+/* Sets r->why, and returns false. The steps below return false likewise. */
+bool restore_fail(struct restore *r, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+
+bool restore_find_target(struct restore *r);
+bool restore_open_target(struct restore *r);
+/* Checks that the name still belongs to the path. */
+bool restore_check_name(struct restore *r);
+void restore_close_target(struct restore *r);
+
+/* Sets r->result. */
+void restore_replace(struct restore *r);
 
 #endif

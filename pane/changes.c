@@ -43,7 +43,7 @@ enum MHD_Result changes_database(struct pane *p, struct MHD_Connection *c,
                                  const struct route *r)
 {
     const struct pane_source *s = p->options.source;
-    const char *path = argument(c, "path");
+    const char *path = argument(c, "path"), *cancel = argument(c, "cancel");
     char why[TEXT_MAX] = "";
     uint64_t restore = 0;
     int rv;
@@ -54,6 +54,9 @@ enum MHD_Result changes_database(struct pane *p, struct MHD_Connection *c,
                                 "/attach/NAME?path=PATH: the path is missing");
         }
         rv = s->attach(s->of, r->name, path, why, sizeof why);
+    } else if (r->kind == ROUTE_RESTORE && cancel != NULL) {
+        rv = s->cancel_restore(s->of, r->name, strtoull(cancel, NULL, 10), why,
+                               sizeof why);
     } else if (r->kind == ROUTE_RESTORE) {
         rv = s->restore(s->of, r->name, path == NULL ? "" : path, &restore, why,
                         sizeof why);

@@ -358,6 +358,9 @@ struct pane_source {
      * 0, or < 0 with a line in `why`. */
     int (*restore)(struct node *n, const char *name, const char *path,
                    uint64_t *id, char *why, size_t size);
+    /* Cancels that restore. Returns 0, or an error if it is too late. */
+    int (*cancel_restore)(struct node *n, const char *name, uint64_t id,
+                          char *why, size_t size);
     /* Logs that `marmot restore` has replaced a database, and saved the old
      * content as `saved`. Returns 0, or ERR_NOT_FOUND with a line in `why`. */
     int (*restored)(struct node *n, const char *name, const char *saved,

@@ -165,6 +165,21 @@ static int begin_restore(struct node *n, const char *name, const char *path,
     return rv;
 }
 
+static int cancel_restore(struct node *n, const char *name, uint64_t id,
+                          char *why, size_t size)
+{
+    struct database *db = catalog_find(n, name);
+
+    if (db == NULL || !staging_cancel(db, id)) {
+        snprintf(
+            why, size,
+            "this restore of %s is unknown, or it is too late to cancel it",
+            name);
+        return ERR_MISMATCH;
+    }
+    return 0;
+}
+
 static int log_restored(struct node *n, const char *name, const char *saved,
                         char *why, size_t size)
 {
@@ -210,6 +225,7 @@ static void fill_source(struct node *n)
         .detach = action_detach,
         .drop = action_drop,
         .restore = begin_restore,
+        .cancel_restore = cancel_restore,
         .restored = log_restored,
         .singleton = singleton_find,
         .singletons = singleton_list,

@@ -13,6 +13,7 @@
 
 #include "base/bytes.h"
 #include "base/err.h"
+#include "base/failpoint.h"
 #include "base/log.h"
 #include "node/core/features.h"
 #include "node/core/job.h"
@@ -145,14 +146,29 @@ int staging_begin(struct node *n, struct database *db, const char *path,
     return 0;
 }
 
-static void end(struct database *db, enum restore_state state, const char *why)
+bool staging_cancel(struct database *db, uint64_t id)
 {
     struct staged_restore *r = db->restore;
 
-    r->state = state;
+    if (r == NULL || r->id != id || r->publishing) {
+        return false;
+    }
+    r->cancelled = true;
+    db_wake(db);
+    return true;
+}
+
+/* The result follows from the last transaction, whatever ends the restore. */
+static void end(struct database *db, const char *why)
+{
+    struct staged_restore *r = db->restore;
+
+    r->state = r->accepted.published ? RESTORE_DONE
+               : r->publishing       ? RESTORE_UNKNOWN
+                                     : RESTORE_FAILED;
     snprintf(r->why, sizeof r->why, "%s", why);
     release(r);
-    if (state == RESTORE_DONE) {
+    if (r->state == RESTORE_DONE) {
         log_info("restore_published", "db=%s txid=%" PRIu64, db->name,
                  r->base.txid + 1);
     } else {
@@ -170,6 +186,7 @@ struct build_job {
 
 static void run_build(struct job *job)
 {
+    FAILPOINT("restore.stage");
     job->rv = staging_build(job->db,
                             LIST_ENTRY(job, struct build_job, job)->proposal);
 }
@@ -182,14 +199,17 @@ static void build_done(struct job *job)
     struct proposal *p = b->proposal;
 
     r->advanced_us = db_now(db);
-    if (job->rv == 0 && p->n_entries > 0 && db->proposal == NULL) {
+    if (job->rv == 0 && p->n_entries > 0 && db->proposal == NULL &&
+        !r->cancelled) {
         p->complete = true;
         p->since_us = db_now(db);
         db->proposal = p;
         r->outstanding = true;
+        r->publishing = r->proposed.published;
+        FAILPOINT_IF(r->publishing, "restore.publish");
     } else {
         if (job->rv != 0) {
-            end(db, RESTORE_FAILED, err_str(job->rv));
+            end(db, err_str(job->rv));
         } else if (p->n_entries == 0) {
             r->accepted = r->proposed;
         }
@@ -207,7 +227,7 @@ static void start_build(struct node *n, struct database *db)
     if (b == NULL || p == NULL) {
         free(b);
         free(p);
-        end(db, RESTORE_FAILED, "the node is out of memory");
+        end(db, "the node is out of memory");
         return;
     }
     r->token.sequence++;
@@ -228,11 +248,12 @@ static void take_verdict(struct database *db)
     if (db->m->position.txid <= r->base.txid) {
         r->retry_us = db_now(db) + RETRY_US;
     } else if (!machine_token(db->m, r->base.txid + 1, &winner, &hash)) {
-        end(db, r->proposed.published ? RESTORE_UNKNOWN : RESTORE_FAILED,
-            "this node has fallen behind the others");
+        end(db, "this node has fallen behind the others");
     } else if (token_equal(&winner, &r->token)) {
         r->accepted = r->proposed;
         r->advanced_us = db_now(db);
+    } else {
+        r->publishing = winner.start == r->id && r->publishing;
     }
 }
 
@@ -249,17 +270,16 @@ static void advance(struct node *n, struct database *db)
 
     if (r->accepted.published) {
         if (stalled || db->copy.at.position.txid > r->base.txid) {
-            end(db, RESTORE_DONE, "");
+            end(db, "");
         }
+    } else if (r->cancelled) {
+        end(db, "it was cancelled");
     } else if (stalled) {
-        end(db,
-            r->outstanding && r->proposed.published ? RESTORE_UNKNOWN
-                                                    : RESTORE_FAILED,
-            "it has made no progress for a minute. Check marmot status");
+        end(db, "it has made no progress for a minute. Check marmot status");
     } else if (db->proposal != NULL || !chain_is_idle(db)) {
         return;
     } else if (db->m->checksum != r->accepted.checksum) {
-        end(db, RESTORE_FAILED,
+        end(db,
             "another transaction has committed meanwhile. Repeat the command");
     } else if (!n->stopping && db_now(db) >= r->retry_us && is_current(db) &&
                lease_is_good(db) && slot_claim(db) && slot_is_free(db)) {
@@ -275,7 +295,7 @@ void staging_step(struct node *n, struct database *db)
         return;
     }
     if (db->m == NULL || !uuid_equal(&db->m->uuid, &r->db)) {
-        end(db, RESTORE_FAILED, "the database was dropped");
+        end(db, "the database was dropped");
     } else if (r->outstanding && db->proposal == NULL) {
         take_verdict(db);
     }

@@ -2,6 +2,7 @@
 #ifndef NODE_COPY_STAGING_H
 #define NODE_COPY_STAGING_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -14,6 +15,8 @@ struct proposal;
  * with a line in `why`. */
 int staging_begin(struct node *n, struct database *db, const char *path,
                   char *why, size_t size);
+/* Returns true if the restore `id` will end without a visible change. */
+bool staging_cancel(struct database *db, uint64_t id);
 void staging_step(struct node *n, struct database *db);
 /* Frees db->restore. The database has no job. */
 void staging_close(struct database *db);

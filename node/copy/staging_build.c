@@ -8,6 +8,7 @@
 #include "base/err.h"
 #include "node/copy/staging.h"
 #include "replication/database.h"
+#include "vfs/shared/db_header.h"
 #include "vfs/shared/wal_format.h"
 #include "wire/entry.h"
 
@@ -101,7 +102,7 @@ static int read_new_page(const struct staged_restore *r, uint32_t number,
     if (n != (ssize_t)r->page_size) {
         return n < 0 ? -errno : ERR_CORRUPT;
     }
-    if (number == 1) {
+    if (number == 1 && !db_header_is_encrypted(image)) {
         image[VERSIONS_AT] = image[VERSIONS_AT + 1] = 2; /* WAL mode */
         put_be32(image + SCHEMA_COOKIE_AT, r->old_cookie + 1);
     }
@@ -154,11 +155,13 @@ static int add_to_runs(struct builder *b, uint32_t number)
     return 0;
 }
 
-/* The runs must fit into one transaction. Once half of that room is used, equal
+/* The last transaction needs at least one run, so page 1 is always copied.
+ *
+ * The runs must fit into one transaction. Once half of that room is used, equal
  * pages are staged as well, which makes the remaining runs long. */
 static bool needs_copy(const struct builder *b, uint32_t number, uint64_t hash)
 {
-    return hash != b->db->checksum.hashes[number - 1] ||
+    return number == 1 || hash != b->db->checksum.hashes[number - 1] ||
            b->at->n_runs > TXN_PARTS_MAX / 2 * b->part_pages;
 }
 

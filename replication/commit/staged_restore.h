@@ -51,6 +51,8 @@ struct staged_restore {
     uint32_t runs_capacity;
     struct restore_progress accepted, proposed;
     bool outstanding; /* `proposed` awaits the log's verdict. */
+    bool publishing;  /* The last transaction was proposed, and has not lost. */
+    bool cancelled;
     struct token token;
     struct position base;
     uint64_t advanced_us, retry_us;

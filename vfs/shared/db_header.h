@@ -14,6 +14,7 @@
 #include "base/bytes.h"
 
 #define DB_HEADER_BYTES 100
+#define DB_PAGES_AT 28
 
 #define DB_HEADER_ENCRYPTED_ADVICE                                           \
     "With SQLCipher, create the database with PRAGMA "                       \
@@ -51,6 +52,20 @@ static inline bool db_header_is_plain(const uint8_t *header)
 static inline bool db_header_is_wal(const uint8_t *header)
 {
     return header[18] == 2 && header[19] == 2;
+}
+
+static inline void db_header_set_wal(uint8_t *header)
+{
+    header[18] = header[19] = 2;
+}
+
+/* Returns true if only the first 32 bytes are plain text. SQLite itself leaves
+ * bytes 72 to 91 zero, and a cipher reserves bytes in each page. */
+static inline bool db_header_is_encrypted(const uint8_t *header)
+{
+    static const uint8_t zeros[20];
+
+    return header[20] != 0 && memcmp(header + 72, zeros, sizeof zeros) != 0;
 }
 
 /* Increments the change counter, so that other connections read page 1 again.

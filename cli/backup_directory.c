@@ -1,0 +1,101 @@
+#include "cli/backup_directory.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/err.h"
+#include "base/new_file.h"
+#include "base/state_file.h"
+#include "cli/import_source.h"
+#include "vfs/shared/db_header.h"
+
+#define PATH_FILE "%s/.%s.path"
+
+static void decode(const char *name, char path[FOLDER_FILE_BYTES])
+{
+    if (!folder_names_decode(name, path)) {
+        snprintf(path, FOLDER_FILE_BYTES, "%s", name);
+    }
+}
+
+int backup_directory_set_path(const char *directory, const char *name,
+                              const char *path)
+{
+    char file[PATH_MAX], decoded[FOLDER_FILE_BYTES];
+    FILE *f;
+
+    decode(name, decoded);
+    snprintf(file, sizeof file, PATH_FILE, directory, name);
+    if (strcmp(decoded, path) == 0) {
+        return unlink(file) == 0 || errno == ENOENT ? 0 : -errno;
+    }
+    f = new_file_begin(file);
+    if (f == NULL) {
+        return -errno;
+    }
+    fprintf(f, "%s\n", path);
+    return new_file_end(f, file);
+}
+
+static bool take_path(void *path, const char *line)
+{
+    return snprintf(path, FOLDER_FILE_BYTES, "%s", line) < FOLDER_FILE_BYTES;
+}
+
+int backup_directory_get_path(const char *directory, const char *name,
+                              char path[FOLDER_FILE_BYTES])
+{
+    char file[PATH_MAX];
+    int rv;
+
+    decode(name, path);
+    snprintf(file, sizeof file, PATH_FILE, directory, name);
+    rv = state_file_read(file, take_path, path);
+    return rv == ERR_NOT_FOUND ? 0 : rv;
+}
+
+static int is_backup(const struct dirent *entry)
+{
+    const char *name = entry->d_name;
+
+    return name[0] != '.' && strcmp(name, "lost+found") != 0 &&
+           folder_names_classify(name) != FOLDER_FILE_SQLITE;
+}
+
+int backup_directory_list(const char *directory, struct dirent ***out)
+{
+    return scandir(directory, out, is_backup, alphasort);
+}
+
+static bool has_magic(const char *directory, const char *name)
+{
+    char path[PATH_MAX], start[DB_HEADER_BYTES] = "";
+    int fd;
+
+    snprintf(path, sizeof path, "%s/%s", directory, name);
+    fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    if (fd >= 0) {
+        (void)!pread(fd, start, sizeof start, 0);
+        close(fd);
+    }
+    return db_header_has_magic(start) || memcmp(start, GZIP_MAGIC, 2) == 0;
+}
+
+bool backup_directory_detect(const char *directory)
+{
+    struct dirent **entries = NULL;
+    int count = backup_directory_list(directory, &entries);
+    bool files = false, directories = false;
+
+    for (int i = 0; i < count; i++) {
+        files = files || has_magic(directory, entries[i]->d_name);
+        directories = directories || entries[i]->d_type == DT_DIR;
+        free(entries[i]);
+    }
+    free(entries);
+    return files && !directories;
+}

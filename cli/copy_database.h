@@ -1,0 +1,30 @@
+/* Makes a consistent copy of a database in one file, with the commits of its
+ * WAL and without the unfinished transaction of its journal.
+ *
+ * The original may be in use or on a read-only volume, and is never changed.
+ * Its schema is not read, so it may be encrypted or need a newer SQLite. */
+#ifndef CLI_COPY_DATABASE_H
+#define CLI_COPY_DATABASE_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+struct progress;
+
+struct database_copy {
+    const char *from, *to;
+    /* This descriptor reads `from`. Closing it drops the process's locks on
+     * that file, so the caller decides when. */
+    int fd;
+    struct progress *progress; /* It may be NULL. */
+    bool (*cancelled)(void);   /* It may be NULL. */
+};
+
+/* Creates or overwrites `to`, without a sync. Returns NULL, or the reason for
+ * the failure, after which the caller removes `to`. */
+const char *copy_database(const struct database_copy *c);
+
+/* Removes a copy and its sidecars. A signal handler may call this. */
+void copy_database_remove(const char *path);
+
+#endif

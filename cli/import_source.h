@@ -1,0 +1,43 @@
+/* The first two steps of every import: read the source into a private file, and
+ * validate that file. The commands and the node (node/import/) share them.
+ *
+ * The functions return 0, ERR_CORRUPT or ERR_MISMATCH if the content is
+ * unusable, and otherwise ERR_IO. `why` completes the sentence "FILE ...". */
+#ifndef CLI_IMPORT_SOURCE_H
+#define CLI_IMPORT_SOURCE_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#define GZIP_MAGIC "\x1f\x8b"
+
+struct progress;
+
+struct import_source {
+    /* This is a database or an SQL dump, either of which may be compressed with
+     * gzip. It may be a pipe, or "-" for the standard input. */
+    const char *file;
+    uint32_t page_size;        /* The target has this page size; 0 if none. */
+    struct progress *progress; /* It may be NULL. */
+};
+
+struct import_content {
+    uint32_t page_size, pages;
+    bool encrypted;
+};
+
+/* Writes the database to `path`, which the caller removes after a failure. */
+int import_source_read(const struct import_source *s, const char *path,
+                       char *why, size_t size);
+
+/* Checks the private file at `path` for a target with `page_size`, which may be
+ * 0. The file then has exactly its pages, and the header of WAL mode. */
+int import_validate(const char *path, uint32_t page_size,
+                    struct import_content *out, char *why, size_t size);
+
+/* The page size of a database cannot change once it has one. */
+int import_check_page_size(uint32_t of_file, uint32_t of_database, char *why,
+                           size_t size);
+
+#endif

@@ -1,0 +1,323 @@
+/* The command takes the write lock and saves the old content, so no commit can
+ * fall between the saved copy and the restore. It then commits a small file as
+ * one ordinary transaction, and hands a large one to the node
+ * (replication/commit/staged_restore.h). */
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/err.h"
+#include "base/new_file.h"
+#include "base/probe.h"
+#include "base/saved_file.h"
+#include "base/sidecar.h"
+#include "cli/check_file.h"
+#include "cli/copy_database.h"
+#include "cli/restore.h"
+#include "cli/scratch.h"
+
+#define STEP_PAGES 256
+#define BUSY_MS 30000
+#define POLL_US 100000u
+/* Larger files are staged, which sends only the pages that differ. */
+#define ONE_TRANSACTION_BYTES_MAX (32u << 20)
+
+static bool cannot_write(struct restore *r, int code)
+{
+    return restore_fail(r, "cannot write %s: %s. Check marmot status", r->name,
+                        sqlite3_errstr(code));
+}
+
+/* Gives a scratch file the owner and the permissions of the database. If the
+ * group cannot be set, the file stays private. */
+static void share_like_database(const struct restore *r, int fd)
+{
+    struct stat like;
+
+    if (stat(r->path, &like) == 0 &&
+        (fchown(fd, like.st_uid, like.st_gid) == 0 ||
+         fchown(fd, (uid_t)-1, like.st_gid) == 0)) {
+        (void)fchmod(fd, like.st_mode & 0666);
+    }
+}
+
+/* ---- the old content ----------------------------------------------------- */
+
+/* Returns NULL, or the reason for the failure. */
+static const char *write_saved(struct restore *r, const char *scratch, int fd)
+{
+    struct progress progress = {.what = "save", .name = r->name};
+    struct database_copy copy = {.from = r->path,
+                                 .to = scratch,
+                                 .progress = &progress,
+                                 .cancelled = interrupt_is_pending};
+    const char *problem;
+    char name[PATH_MAX];
+    int rv;
+
+    copy.fd = r->fd = open(r->path, O_RDONLY | O_CLOEXEC);
+    problem = r->fd < 0 ? strerror(errno) : copy_database(&copy);
+    progress_end(&progress);
+    if (problem != NULL) {
+        return problem;
+    }
+    share_like_database(r, fd);
+    rv = fsync(fd) != 0 ? -errno
+                        : saved_file_make(scratch, r->path, SAVED_REPLACED,
+                                          SAVED_BY_RENAME, name);
+    if (rv == 0) {
+        memcpy(r->saved, name, sizeof r->saved);
+        rv = folder_sync_of(name);
+    }
+    return rv == 0 ? NULL : err_str(rv);
+}
+
+static bool save_old(struct restore *r)
+{
+    char scratch[PATH_MAX];
+    int fd = scratch_create(r->path, scratch);
+    const char *problem = fd < 0 ? err_str(fd) : write_saved(r, scratch, fd);
+
+    if (fd >= 0) {
+        close(fd);
+    }
+    scratch_remove(scratch);
+    return problem == NULL ||
+           restore_fail(r,
+                        "cannot save the current content of %s beside %s: %s. "
+                        "Check the disk space and the permissions of that "
+                        "directory",
+                        r->name, r->path, problem);
+}
+
+static bool has_no_bytes(const char *path)
+{
+    struct stat st;
+    int rv = probe_stat(path, &st);
+
+    return rv == 0 ? st.st_size == 0 : rv == ERR_NOT_FOUND;
+}
+
+/* Returns the number of schema objects, or -1 if SQLite cannot read them. */
+static int64_t count_objects(const struct restore *r)
+{
+    char wal[PATH_MAX + 8];
+    sqlite3 *old = NULL;
+    int64_t objects;
+
+    if (has_no_bytes(r->path) &&
+        has_no_bytes(sidecar_path(wal, sizeof wal, r->path, SIDECAR_WAL))) {
+        return 0;
+    }
+    (void)sqlite3_open_v2(r->path, &old, SQLITE_OPEN_READWRITE, "marmot");
+    sqlite3_busy_timeout(old, BUSY_MS);
+    objects = query_number(old, "SELECT count(*) FROM sqlite_master");
+    sqlite3_close(old);
+    return objects;
+}
+
+static bool protect_old(struct restore *r)
+{
+    int64_t objects = count_objects(r);
+
+    if (objects == 0 || !r->request.importing) {
+        return objects == 0 || save_old(r);
+    }
+    return restore_fail(
+        r,
+        "database %s %s. To replace it on all nodes, run `marmot restore %s "
+        "%s`. To keep both, run `marmot import %s OTHER-NAME`",
+        r->name,
+        objects > 0 ? "already has tables"
+                    : "has content that this host's SQLite cannot read",
+        r->name, r->request.file, r->request.file);
+}
+
+/* ---- as one transaction -------------------------------------------------- */
+
+/* Only the last step commits. docs/GUARANTEES.md, "When COMMIT fails", says
+ * which errors prove that it did not. */
+static void commit_pages(struct restore *r, sqlite3_backup *b)
+{
+    bool commits = false;
+    int rv = SQLITE_OK;
+
+    while (rv == SQLITE_OK && !interrupt_is_pending()) {
+        commits = sqlite3_backup_remaining(b) <= STEP_PAGES;
+        rv = sqlite3_backup_step(b, STEP_PAGES) & 0xff;
+    }
+    if (rv == SQLITE_DONE) {
+        r->result = RESULT_DONE;
+    } else if (!commits || rv == SQLITE_BUSY || rv == SQLITE_ABORT ||
+               rv == SQLITE_READONLY) {
+        cannot_write(r, rv);
+    } else {
+        r->result = RESULT_UNKNOWN;
+        restore_fail(r, "the cluster did not confirm the commit (%s)",
+                     sqlite3_errstr(rv));
+    }
+}
+
+/* ---- staged by the node -------------------------------------------------- */
+
+/* Returns a reference to the node's latest restore of the database, which may
+ * be JSON null. Returns NULL if the node does not tell. */
+static json_t *latest_restore(const struct restore *r)
+{
+    json_t *status = http_status_of(r->call, r->name);
+    json_t *restore = json_incref(
+        json_object_get(status_database(status, r->name), "restore"));
+
+    json_decref(status);
+    return restore;
+}
+
+/* The node blocks writers from the request on. Returns the id of the restore,
+ * or 0. */
+static uint64_t hand_over(struct restore *r)
+{
+    char path[3 * PATH_MAX + DB_NAME_MAX + 32];
+    int fd = open(r->file, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
+    json_t *answer;
+    uint64_t id;
+    bool refused;
+
+    if (fd >= 0) {
+        share_like_database(r, fd);
+        close(fd);
+    }
+    http_path_query(path, sizeof path, "restore", r->name, r->file);
+    answer = http_post_outcome(r->call, path, &refused);
+    unlink(r->file); /* The node has opened it by now, or never will. */
+    id = show_number(answer, "restore");
+    json_decref(answer);
+    r->result = refused ? RESULT_NOT_DONE : RESULT_UNKNOWN;
+    restore_fail(r,
+                 refused ? "the node refused to restore %s"
+                         : "the node stopped reporting on the restore of %s",
+                 r->name);
+    return id;
+}
+
+static void ask_to_cancel(const struct restore *r, uint64_t id)
+{
+    char path[DB_NAME_MAX + 64];
+    struct call quiet = *r->call;
+    json_t *answer;
+
+    quiet.quiet = true;
+    snprintf(path, sizeof path, "/restore/%s?cancel=%" PRIu64, r->name, id);
+    answer = http_post(&quiet, path);
+    if (answer == NULL) {
+        cli_fail("the node did not cancel the restore, which continues");
+    }
+    json_decref(answer);
+}
+
+/* Returns true while the restore is running. */
+static bool poll_once(struct restore *r, uint64_t id, struct progress *progress)
+{
+    json_t *restore = latest_restore(r);
+    char room[32];
+    const char *state = show_number(restore, "id") == id
+                            ? show_text(restore, "state", room)
+                            : "";
+    bool running = strcmp(state, "running") == 0;
+
+    if (running) {
+        progress_pages(progress, show_number(restore, "done"), r->content.pages,
+                       r->content.page_size);
+    } else if (state[0] != '\0') {
+        r->result = strcmp(state, "done") == 0     ? RESULT_DONE
+                    : strcmp(state, "failed") == 0 ? RESULT_NOT_DONE
+                                                   : RESULT_UNKNOWN;
+        restore_fail(r, "the restore of %s has stopped: %s", r->name,
+                     show_text(restore, "why", room));
+    }
+    json_decref(restore);
+    return running;
+}
+
+static void await_node(struct restore *r, uint64_t id)
+{
+    struct progress progress = {
+        .what = r->request.importing ? "import" : "restore", .name = r->name};
+    bool asked = false;
+
+    while (poll_once(r, id, &progress)) {
+        if (interrupt_is_pending() && !asked) {
+            progress_end(&progress);
+            ask_to_cancel(r, id);
+            asked = true;
+        } else {
+            usleep(POLL_US);
+        }
+    }
+    progress_end(&progress);
+}
+
+/* Staging needs a first page, which also fixes the page size. If another
+ * program has just written one, the transaction changes nothing. */
+static bool create_first_page(struct restore *r)
+{
+    char sql[96];
+    int rv;
+
+    snprintf(sql, sizeof sql, "PRAGMA page_size=%u; BEGIN IMMEDIATE; COMMIT",
+             r->content.page_size);
+    rv = sqlite3_exec(r->db, sql, NULL, NULL, NULL);
+    return rv == SQLITE_OK || cannot_write(r, rv);
+}
+
+/* ---- both ---------------------------------------------------------------- */
+
+/* A step of no pages takes the write lock without reading either schema. */
+static bool lock(struct restore *r, sqlite3 **from, sqlite3_backup **b)
+{
+    int rv = open_immutable(r->file, from);
+
+    if (rv == SQLITE_OK) {
+        *b = sqlite3_backup_init(r->db, "main", *from, "main");
+        rv = *b == NULL ? sqlite3_errcode(r->db) : sqlite3_backup_step(*b, 0);
+    }
+    return rv == SQLITE_OK || cannot_write(r, rv);
+}
+
+/* SQLite's backup rewrites the header, so an encrypted file is always staged.
+ */
+void restore_replace(struct restore *r)
+{
+    uint64_t bytes = (uint64_t)r->content.pages * r->content.page_size, id = 0;
+    bool needs_staging = bytes > TXN_BYTES_MAX || r->content.encrypted;
+    bool staged =
+        needs_staging || (bytes > ONE_TRANSACTION_BYTES_MAX && r->node_stages);
+    sqlite3_backup *b = NULL;
+    sqlite3 *from = NULL;
+
+    if (staged && !r->node_stages) {
+        restore_fail(r,
+                     "%s is encrypted or larger than 1 GiB, which earlier "
+                     "releases cannot restore. Upgrade all nodes first",
+                     r->request.label);
+        return;
+    }
+    if (staged && r->page_size == 0 && !create_first_page(r)) {
+        return;
+    }
+    if (lock(r, &from, &b) && restore_check_name(r) && protect_old(r) &&
+        !interrupt_is_pending()) {
+        if (staged) {
+            id = hand_over(r);
+        } else {
+            commit_pages(r, b);
+        }
+    }
+    (void)sqlite3_backup_finish(b);
+    sqlite3_close(from);
+    if (id != 0) {
+        await_node(r, id);
+    }
+}

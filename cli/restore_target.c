@@ -1,0 +1,281 @@
+/* The database that a restore replaces. The command opens it through the same
+ * library as applications do. */
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/sidecar.h"
+#include "cli/restore.h"
+#include "cli/scratch.h"
+#include "vfs/file/folder_names.h"
+#include "vfs/shared/slot_word.h"
+
+#define BUSY_STEP_US 10000u
+#define BUSY_STEPS 3000
+
+bool restore_fail(struct restore *r, const char *format, ...)
+{
+    va_list args;
+
+    va_start(args, format);
+    vsnprintf(r->why, sizeof r->why, format, args);
+    va_end(args);
+    return false;
+}
+
+/* ---- finding ------------------------------------------------------------- */
+
+static bool take_existing(struct restore *r, const json_t *database)
+{
+    char room[32];
+
+    snprintf(r->name, sizeof r->name, "%s", show_text(database, "name", room));
+    snprintf(r->path, sizeof r->path, "%s", show_text(database, "path", room));
+    sidecar_path(r->marker, sizeof r->marker, r->path, SIDECAR_SOCKET);
+    r->page_size =
+        (uint32_t)show_number(json_object_get(database, "copy"), "page_size");
+    return true;
+}
+
+static bool take_new(struct restore *r, const char *directory)
+{
+    const char *file = r->request.relative_path, *name = r->request.name;
+
+    if (file == NULL) {
+        return restore_fail(r, "the node at %s has no database %s",
+                            r->call->pane, name);
+    }
+    if (directory == NULL) {
+        return restore_fail(
+            r,
+            "the node has no database %s, and no -db-dir to create one in. "
+            "Name one of the databases in `marmot list`, or first run `marmot "
+            "attach NAME=PATH` on every node",
+            name);
+    }
+    if (folder_names_classify(file) != FOLDER_FILE_DATABASE ||
+        snprintf(r->path, sizeof r->path, "%s/%s", directory, file) >=
+            (int)sizeof r->path) {
+        return restore_fail(
+            r, "%s cannot be the name of a database in %s. Give another name",
+            file, directory);
+    }
+    snprintf(r->marker, sizeof r->marker, "%s/" FOLDER_SOCKET, directory);
+    return true;
+}
+
+static bool is_own_source(const struct restore *r)
+{
+    struct stat from, to;
+
+    return stat(r->request.file, &from) == 0 && stat(r->path, &to) == 0 &&
+           from.st_dev == to.st_dev && from.st_ino == to.st_ino;
+}
+
+bool restore_find_target(struct restore *r)
+{
+    json_t *status = http_status_of(r->call, r->request.name);
+    const json_t *node = json_object_get(status, "node");
+    const json_t *database = status_database(status, r->request.name);
+    bool found;
+
+    if (status == NULL) {
+        return restore_fail(r, "cannot look up %s", r->request.name);
+    }
+    r->node = show_number(node, "id");
+    r->node_stages = json_is_true(json_object_get(node, "staged_restore"));
+    found =
+        database != NULL
+            ? take_existing(r, database)
+            : take_new(r, json_string_value(json_object_get(node, "db_dir")));
+    json_decref(status);
+    if (found && access(r->marker, F_OK) != 0) {
+        return restore_fail(r,
+                            "%s: %s. Run the command on the host of the node "
+                            "that it asks, as root or as the node's user",
+                            r->marker, strerror(errno));
+    }
+    if (found && is_own_source(r)) {
+        return restore_fail(r, "%s is the replicated file itself",
+                            r->request.file);
+    }
+    return found;
+}
+
+/* A node that was behind may have known an old name. With the write lock, it is
+ * not behind any more. */
+bool restore_check_name(struct restore *r)
+{
+    json_t *status = http_status_of(r->call, r->name);
+    char room[32];
+    const char *path =
+        show_text(status_database(status, r->name), "path", room);
+    bool same = strcmp(path, r->path) == 0;
+
+    json_decref(status);
+    return same || restore_fail(r,
+                                "the node no longer confirms that %s is the "
+                                "name of %s. Check marmot list, and try again",
+                                r->name, r->path);
+}
+
+/* ---- creating ------------------------------------------------------------ */
+
+/* Takes `fd`. If the group cannot be set, it gets no access. */
+static void give_to_node(int fd, const struct stat *owner, mode_t mode)
+{
+    if (fchown(fd, owner->st_uid, owner->st_gid) != 0 &&
+        fchown(fd, (uid_t)-1, owner->st_gid) != 0) {
+        mode &= ~(mode_t)S_IRWXG;
+    }
+    (void)fchmod(fd, mode);
+    close(fd);
+}
+
+/* A failure shows when the file is created. */
+static void create_parents(const char *path, size_t from,
+                           const struct stat *owner)
+{
+    char parent[PATH_MAX];
+    int fd;
+
+    for (const char *at = path + from; (at = strchr(at, '/')) != NULL; at++) {
+        snprintf(parent, sizeof parent, "%.*s", (int)(at - path), path);
+        if (mkdir(parent, 0700) == 0 &&
+            (fd = open(parent, O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)) >= 0) {
+            give_to_node(fd, owner, owner->st_mode & 07777);
+        }
+    }
+}
+
+/* The file belongs to the node's user. The group can write it if the group can
+ * write -db-dir. Other users get no more access than they have to the source.
+ */
+static bool create_empty(struct restore *r, bool *created)
+{
+    size_t top = strlen(r->marker) - strlen(FOLDER_SOCKET);
+    struct stat owner, node, source;
+    char directory[PATH_MAX];
+    mode_t mode;
+    int fd;
+
+    snprintf(directory, sizeof directory, "%.*s", (int)top, r->marker);
+    if (stat(directory, &owner) != 0 || stat(r->marker, &node) != 0) {
+        return restore_fail(r, "%s: %s", r->marker, strerror(errno));
+    }
+    owner.st_uid = node.st_uid;
+    create_parents(r->path, top, &owner);
+    fd = open(r->path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (fd < 0) {
+        return errno == EEXIST || restore_fail(r, "cannot create %s: %s",
+                                               r->path, strerror(errno));
+    }
+    mode = 0600 | (owner.st_mode & 0060);
+    mode |= stat(r->request.file, &source) == 0 ? source.st_mode & 0004 : 0;
+    give_to_node(fd, &owner, mode);
+    *created = true;
+    return true;
+}
+
+/* ---- opening ------------------------------------------------------------- */
+
+static bool load_library(struct restore *r)
+{
+    const char *library = getenv("MARMOT_LIBRARY");
+    char found[PATH_MAX + 64], *why = NULL;
+
+    if (library == NULL &&
+        library_find("libmarmot.so", found, sizeof found) != 0) {
+        return restore_fail(r,
+                            "libmarmot.so is not beside this program: name it "
+                            "in MARMOT_LIBRARY");
+    }
+    library = library != NULL ? library : found;
+    if (sqlite3_open(":memory:", &r->loader) == SQLITE_OK &&
+        sqlite3_db_config(r->loader, SQLITE_DBCONFIG_ENABLE_LOAD_EXTENSION, 1,
+                          NULL) == SQLITE_OK &&
+        sqlite3_load_extension(r->loader, library, NULL, &why) == SQLITE_OK) {
+        return true;
+    }
+    restore_fail(r, "%s: %s", library,
+                 why != NULL ? why : sqlite3_errmsg(r->loader));
+    sqlite3_free(why);
+    return false;
+}
+
+static int on_busy(void *arg, int count)
+{
+    (void)arg;
+    usleep(BUSY_STEP_US);
+    return count < BUSY_STEPS && !interrupt_is_pending();
+}
+
+/* The path may belong to another node on this host than the pane does. */
+static bool check_node(struct restore *r)
+{
+    sqlite3_stmt *s = NULL;
+    const char *said = NULL, *given;
+    char start[64], name[DB_NAME_MAX + 16];
+    bool ours;
+
+    if (sqlite3_prepare_v2(r->db, "PRAGMA marmot_status", -1, &s, NULL) ==
+            SQLITE_OK &&
+        sqlite3_step(s) == SQLITE_ROW) {
+        said = (const char *)sqlite3_column_text(s, 0);
+    }
+    said = said != NULL ? said : sqlite3_errmsg(r->db);
+    if (r->name[0] == '\0' && (given = strstr(said, " db=")) != NULL) {
+        snprintf(r->name, sizeof r->name, "%.*s", (int)strcspn(given + 4, " "),
+                 given + 4);
+    }
+    snprintf(start, sizeof start, "node=%" PRIu64 " ", r->node);
+    snprintf(name, sizeof name, " db=%s ", r->name);
+    ours =
+        strncmp(said, start, strlen(start)) == 0 && strstr(said, name) != NULL;
+    if (!ours) {
+        restore_fail(r,
+                     "%s on this host does not belong to the node that was "
+                     "asked (%s). Run the command on that node's host. A "
+                     "subdirectory needs -db-subdirs",
+                     r->path, said);
+    }
+    sqlite3_finalize(s);
+    return ours;
+}
+
+bool restore_open_target(struct restore *r)
+{
+    bool created = false;
+
+    if (!load_library(r) ||
+        (r->name[0] == '\0' && !create_empty(r, &created))) {
+        return false;
+    }
+    if (sqlite3_open_v2(r->path, &r->db,
+                        SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE,
+                        "marmot") != SQLITE_OK) {
+        return restore_fail(r, "%s: %s", r->path, sqlite3_errmsg(r->db));
+    }
+    sqlite3_busy_handler(r->db, on_busy, NULL);
+    if (check_node(r)) {
+        return true;
+    }
+    if (created && r->name[0] == '\0') {
+        unlink(r->path); /* No node has taken the file. */
+    }
+    return false;
+}
+
+void restore_close_target(struct restore *r)
+{
+    sqlite3_close(r->db);
+    sqlite3_close(r->loader);
+    if (r->fd >= 0) {
+        close(r->fd);
+    }
+}

@@ -1,0 +1,188 @@
+#include "cli/sql_dump.h"
+
+#include <sqlite3.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#include "base/buf.h"
+#include "base/err.h"
+#include "cli/check_file.h"
+
+#define BYTE_ORDER_MARK "\xef\xbb\xbf"
+#define STATEMENT_BYTES_MAX 1000000000u /* This is SQLite's own limit. */
+
+struct sql_dump {
+    sqlite3 *db;
+    /* This text has not run yet. It starts with a semicolon, so that comments
+     * alone count as complete. */
+    struct buf pending;
+    unsigned long line;
+    const char *denied; /* It says why the authorizer refused a statement. */
+    char error[400];    /* It is empty until the first failure. */
+};
+
+bool sql_dump_detect(const char *start)
+{
+    static const char *const words[] = {"--",    "/*",     "PRAGMA",
+                                        "BEGIN", "CREATE", "DROP"};
+
+    start += strspn(start, BYTE_ORDER_MARK " \t\r\n");
+    for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
+        if (strncasecmp(start, words[i], strlen(words[i])) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The other pragmas tune a connection, or name files. */
+static bool affects_content(const char *pragma)
+{
+    static const char *const names[] = {
+        "application_id",     "auto_vacuum",
+        "data_version", /* FTS5 reads it. */
+        "defer_foreign_keys", "encoding",
+        "foreign_keys",       "ignore_check_constraints",
+        "legacy_alter_table", "page_size",
+        "recursive_triggers", "user_version",
+        "writable_schema"};
+
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+        if (strcasecmp(pragma, names[i]) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static int authorize(void *arg, int action, const char *first,
+                     const char *second, const char *schema,
+                     const char *trigger)
+{
+    struct sql_dump *d = arg;
+
+    (void)schema;
+    (void)trigger;
+    if (action == SQLITE_PRAGMA) {
+        return affects_content(first) ? SQLITE_OK : SQLITE_IGNORE;
+    }
+    if (action == SQLITE_ATTACH) { /* VACUUM attaches its target too. */
+        d->denied = "a dump must not use other files, by ATTACH or VACUUM";
+    } else if (action == SQLITE_FUNCTION &&
+               (strcasecmp(second, "load_extension") == 0 ||
+                strcasecmp(second, "fts3_tokenizer") == 0)) {
+        d->denied = "a dump must not load code";
+    } else if (action == SQLITE_TRANSACTION && strcmp(first, "ROLLBACK") == 0) {
+        d->denied = "it ends in ROLLBACK, as the dump of a corrupt file does";
+    }
+    return d->denied == NULL ? SQLITE_OK : SQLITE_DENY;
+}
+
+static void fail(struct sql_dump *d, const char *why)
+{
+    if (d->error[0] == '\0') {
+        snprintf(d->error, sizeof d->error, "%s", why);
+    }
+}
+
+static void run(struct sql_dump *d, const char *sql)
+{
+    if (sqlite3_exec(d->db, sql, NULL, NULL, NULL) != SQLITE_OK) {
+        fail(d, d->denied != NULL ? d->denied : sqlite3_errmsg(d->db));
+    }
+}
+
+struct sql_dump *sql_dump_begin(const char *path, uint32_t page_size)
+{
+    struct sql_dump *d = calloc(1, sizeof *d);
+    char sql[96];
+
+    if (d == NULL) {
+        return NULL;
+    }
+    d->line = 1;
+    buf_init(&d->pending, STATEMENT_BYTES_MAX);
+    (void)buf_append(&d->pending, ";", 1);
+    if (sqlite3_open_v2(path, &d->db, SQLITE_OPEN_READWRITE, "unix") !=
+        SQLITE_OK) {
+        fail(d, sqlite3_errmsg(d->db));
+        return d;
+    }
+    snprintf(sql, sizeof sql, "PRAGMA page_size=%u; PRAGMA synchronous=OFF",
+             page_size);
+    run(d, sql);
+    sqlite3_db_config(d->db, SQLITE_DBCONFIG_ENABLE_FTS3_TOKENIZER, 0, NULL);
+    sqlite3_set_authorizer(d->db, authorize, d);
+    return d;
+}
+
+/* Returns false if the pending text ends inside a statement. */
+static bool run_pending(struct sql_dump *d)
+{
+    if (buf_append(&d->pending, "", 1) != 0) {
+        fail(d, err_str(d->pending.err));
+        return false;
+    }
+    d->pending.len--;
+    if (!sqlite3_complete((const char *)d->pending.data)) {
+        return false;
+    }
+    run(d, (const char *)d->pending.data);
+    d->pending.len = 1;
+    return true;
+}
+
+static bool ends_in_semicolon(const struct buf *text)
+{
+    size_t len = text->len;
+
+    while (len > 1 && text->data[len - 1] <= ' ') {
+        len--;
+    }
+    return text->data[len - 1] == ';';
+}
+
+bool sql_dump_feed(struct sql_dump *d, const char *bytes, size_t len)
+{
+    while (len > 0 && d->error[0] == '\0') {
+        const char *end = memchr(bytes, '\n', len);
+        size_t n = end == NULL ? len : (size_t)(end - bytes) + 1;
+
+        if (memchr(bytes, '\0', n) != NULL) {
+            fail(d, "the line has a zero byte");
+        } else if (buf_append(&d->pending, bytes, n) != 0) {
+            fail(d, err_str(d->pending.err));
+        } else if (end != NULL && ends_in_semicolon(&d->pending)) {
+            (void)run_pending(d);
+        }
+        d->line += end != NULL && d->error[0] == '\0';
+        bytes += n;
+        len -= n;
+    }
+    return d->error[0] == '\0';
+}
+
+int sql_dump_end(struct sql_dump *d, char *why, size_t size)
+{
+    int rv = 0;
+
+    if (d->error[0] == '\0' &&
+        (!run_pending(d) || !sqlite3_get_autocommit(d->db))) {
+        fail(d, "it ends early, inside a statement or a transaction");
+    }
+    if (d->error[0] == '\0' &&
+        query_number(d->db, "SELECT count(*) FROM sqlite_master") == 0) {
+        fail(d, "it has created no table");
+    }
+    if (d->error[0] != '\0') {
+        snprintf(why, size, "is an SQL dump that fails at line %lu: %s",
+                 d->line, d->error);
+        rv = ERR_MISMATCH;
+    }
+    sqlite3_close(d->db);
+    buf_close(&d->pending);
+    free(d);
+    return rv;
+}

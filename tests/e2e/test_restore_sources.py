@@ -1,0 +1,173 @@
+"""Backups and restores of files as people have them."""
+
+import gzip
+import lzma
+import os
+import sqlite3
+import subprocess
+import unittest
+
+import marmot
+from test_import import RestoreCase
+from test_paths import CIPHER
+
+from pane import command
+
+VALUES = "SELECT a FROM t"
+KILLED = """import os, sqlite3, sys
+db = sqlite3.connect(sys.argv[1])
+db.executescript(f'''PRAGMA journal_mode={sys.argv[2]}; CREATE TABLE t(a);
+    INSERT INTO t VALUES('{sys.argv[2]}'); PRAGMA cache_size=2; BEGIN; UPDATE t SET a = 'open';
+    CREATE TABLE u AS SELECT randomblob(500000)''')
+os._exit(0)"""
+
+
+def contents(directory):
+    return {path.name: path.read_bytes() for path in directory.iterdir()}
+
+
+class Sources(RestoreCase):
+    def setUp(self):
+        self.one = self.cluster(1)
+        self.node, self.files = self.one[1], self.one.folder / "files"
+        self.files.mkdir()
+        self.session = self.one.session(1)
+        self.writes(self.session, "CREATE TABLE t AS SELECT 'live' AS a")
+
+    def database(self, value, more=""):
+        path = self.files / f"{value}.db"
+        marmot.make_database(path, f"CREATE TABLE t AS SELECT '{value}' AS a; {more}")
+        return path
+
+    def pipe(self, content):
+        done = subprocess.run(
+            [marmot.MARMOT, "restore", "main", "-", "-pane", f"127.0.0.1:{self.node.pane}"],
+            input=content, capture_output=True, timeout=60, check=False)
+        self.assertEqual(list(self.node.folder.glob(".marmot-restore*")), [])
+        return done.returncode, done.stderr.decode()
+
+    def test_pipes_gzip_and_dumps(self):
+        self.assertEqual(self.pipe(self.database("piped").read_bytes()), (0, ""))
+        self.assertEqual(self.session.value(VALUES), "piped")
+        packed = self.files / "packed.gz"
+        plain = self.database("packed").read_bytes()
+        packed.write_bytes(gzip.compress(plain[:5]) + gzip.compress(plain[5:]))
+        self.succeeds("restore", "main", packed, node=self.node)
+        self.assertEqual(self.session.value(VALUES), "packed")
+        source = self.database("dumped", """CREATE VIRTUAL TABLE f USING fts5(x);
+            INSERT INTO f VALUES('a;\nword'); CREATE TABLE b AS SELECT randomblob(200000);
+            CREATE TRIGGER g AFTER INSERT ON t BEGIN\nDELETE FROM b;\nEND""")
+        dump = marmot.cli(source, ".dump", preload=False).stdout + "-- the end"
+        self.assertEqual(self.pipe(gzip.compress(dump.encode())), (0, ""))
+        self.assertEqual(self.session.sql("SELECT a, x FROM t, f('word')"),
+                         [["dumped", "a;\nword"]])
+
+    def test_bad_input_changes_nothing(self):
+        whole = self.database("whole", "INSERT INTO t VALUES(randomblob(9000))").read_bytes()
+        other = bytes(self.files / "other.db")
+        for content, said in (
+                (b"", "is empty"),
+                (whole[:-10], "ends before its last page"),
+                (gzip.compress(whole)[:-4], "cannot be decompressed"),
+                (gzip.compress(whole)[:-8] + bytes(8), "cannot be decompressed"),
+                (lzma.compress(whole), "xz -dc"),
+                (b"BEGIN;\nCREATE TABLE t(a);\n", "ends early"),
+                (b"CREATE TABLE t(a);\nDELETE FROM t", "ends early"),
+                (b"CREATE TABLE t(a);\n\0DROP TABLE t;\n", "zero byte"),
+                (b"BEGIN;\nCREATE TABLE t(a);\nROLLBACK; -- due to errors\n", "ROLLBACK"),
+                (b"BEGIN;\nCOMMIT;\n", "no table"),
+                (b"CREATE TABLE t(a);\nnonsense;\n", "line 2: .*syntax error"),
+                (b"CREATE TABLE t(a); ATTACH '%s' AS o;" % other, "other files"),
+                (b"CREATE TABLE t(a); VACUUM INTO '%s';" % other, "other files"),
+                (b"CREATE TABLE t AS SELECT load_extension('%s');" % other, "load code")):
+            with self.subTest(said=said):
+                status, output = self.pipe(content)
+                self.assertRegex(output, f"{said}.*nothing was changed")
+                self.assertEqual(status, 1)
+        self.assertFalse(os.path.exists(other))
+        self.assertEqual(self.session.value(VALUES), "live")
+
+    def test_the_files_of_a_killed_program_are_recovered_in_a_copy(self):
+        for mode, suffix in ("delete", "-journal"), ("wal", "-wal"):
+            marmot.run([marmot.PYTHON, "-c", KILLED, self.files / mode, mode])
+            link = self.one.folder / mode
+            link.symlink_to(self.files / mode)
+            before = contents(self.files)
+            self.assertTrue(before[mode + suffix])
+            self.succeeds("restore", "main", link, node=self.node)
+            self.assertEqual(self.session.sql(VALUES), [[mode]])
+            self.assertEqual(contents(self.files), before)
+
+    def test_a_file_in_use_gives_its_committed_rows(self):
+        path = self.database("used")
+        db = sqlite3.connect(path)
+        self.addCleanup(db.close)
+        db.executescript("UPDATE t SET a = 'committed'; BEGIN; DELETE FROM t")
+        self.succeeds("restore", "main", path, node=self.node)
+        self.assertEqual(self.session.value(VALUES), "committed")
+
+    def test_a_schema_that_this_sqlite_cannot_parse(self):
+        newer = self.database("newer", """CREATE VIEW v AS SELECT 1; PRAGMA writable_schema=ON;
+            UPDATE sqlite_master SET sql = sql || ' WITH FUTURE SYNTAX' WHERE name = 'v'""")
+        copy = self.files / "copy.db"
+        for verb, file in ("restore", newer), ("backup", copy), ("restore", copy):
+            self.assertIn("may need a newer version",
+                          self.succeeds(verb, "main", file, node=self.node))
+        self.session.sql("PRAGMA writable_schema=ON")
+        self.assertEqual(self.session.value(VALUES), "newer")
+
+    def test_the_backup_of_a_corrupt_database_is_kept_and_reported(self):
+        self.session.script("PRAGMA writable_schema=ON; DELETE FROM sqlite_master;"
+                            "CREATE TABLE u(a)")
+        done = command("backup", "main", self.files / "copy.db", node=self.node)
+        self.assertRegex(done.stdout, "exact copy.*is corrupt")
+        self.assertEqual((done.returncode, list(contents(self.files))), (1, ["copy.db"]))
+
+
+class Directories(RestoreCase):
+    def directory_node(self):
+        node = self.cluster(1, databases=(), start=False)[1]
+        (node.folder / "dbs").mkdir()
+        return node.start("-db-dir", node.folder / "dbs", "-db-subdirs").wait_ready()
+
+    def test_all_backups_return_to_their_paths(self):
+        old, new = self.directory_node(), self.directory_node()
+        names = ["plain", "a@b.org", "acme/main", "@" * 100, "renamed"]
+        (old.folder / "dbs/acme").mkdir()
+        for name in names:
+            self.writes(old.cluster.session(1, f"dbs/{name}"),
+                        f"CREATE TABLE t AS SELECT '{name}' AS a")
+        old.cluster.session(1, "dbs/empty").script("BEGIN; CREATE TABLE t(a); ROLLBACK")
+        self.succeeds("rename", "renamed.db", "other", node=old)
+        backups = old.folder / "nightly"
+        self.succeeds("backup", "-all", backups, node=old)
+        marmot.run(["gzip", backups / "plain.db"])
+        self.succeeds("import", "-all", backups, node=new)
+        self.assertIn("5 of 5 databases failed", command("import", backups, node=new).stdout)
+        for name in names:
+            self.assertSees(new, [(name,)], VALUES, f"dbs/{name}")
+            self.writes(new.cluster.session(1, f"dbs/{name}"), "DELETE FROM t")
+        self.succeeds("restore", "-all", backups, node=new)
+        for name in names:
+            self.assertSees(new, [(name,)], VALUES, f"dbs/{name}")
+        self.succeeds("restore", "other", backups, node=old)
+        outside = command("import", backups / "other", "acme/../../out.db", node=new)
+        self.assertIn("cannot be the name of a database", outside.stdout)
+
+    @unittest.skipUnless(marmot.MODULES.exists(), "run scripts/python-modules")
+    def test_an_encrypted_database(self):
+        def run(path, script):
+            script = "PRAGMA cipher_plaintext_header_size = 32;" + script
+            return marmot.run([marmot.PYTHON, "-c", CIPHER, path, script], True).stdout
+
+        node = self.directory_node()
+        self.wait_staged_restores(node)
+        live, copy = node.path("dbs/a"), node.folder / "copy.db"
+        run(live, "CREATE TABLE t AS SELECT 1 AS a")
+        self.succeeds("backup", "a.db", copy, node=node)
+        run(live, "CREATE TABLE u(b); UPDATE t SET a = 2")
+        saved = self.succeeds("restore", "a.db", copy, node=node).split("saved as ")[1].split()[0]
+        self.succeeds("restore", "a.db", copy, node=node)
+        self.succeeds("import", saved, "b.db", node=node)
+        self.assertEqual(run(live, "UPDATE t SET a = -a;" + VALUES), "[(-1,)]\n")
+        self.assertEqual(run(node.path("dbs/b"), VALUES), "[(2,)]\n")
