@@ -1,5 +1,6 @@
 #include "node/core/disks.h"
 
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,6 +13,7 @@
 struct examination {
     uv_work_t work;
     struct node *node;
+    bool tries_writes;
     /* The first directory is that of the Raft log. The others have databases.
      */
     struct disk_list list;
@@ -25,10 +27,27 @@ static bool contains(const dev_t *devices, unsigned count, dev_t device)
     return count > 0;
 }
 
+/* A file system that has stopped after an error may still report that it is
+ * writable. Errors that do not concern the disk, such as EACCES, return 0. */
+static int try_write(const char *directory)
+{
+    int fd = open(directory, O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600);
+    int error = fd >= 0 && write(fd, "", 1) == 1 ? 0 : errno;
+
+    if (fd >= 0) {
+        close(fd);
+    }
+    if (error == ENOSPC || error == EDQUOT) {
+        return -ENOSPC;
+    }
+    return error == EROFS || error == EIO ? -EROFS : 0;
+}
+
 /* Leaves one directory of each disk in the list. */
 static void examine(uv_work_t *work)
 {
-    struct disk_list *list = &((struct examination *)work->data)->list;
+    struct examination *e = work->data;
+    struct disk_list *list = &e->list;
     dev_t devices[PANE_DISKS_MAX] = {0};
     unsigned kept = 0;
 
@@ -36,15 +55,16 @@ static void examine(uv_work_t *work)
         struct pane_disk *d = &list->each[i];
         struct statvfs fs;
         struct stat st;
+        bool known = stat(d->path, &st) == 0 && statvfs(d->path, &fs) == 0;
 
-        if (stat(d->path, &st) != 0 || statvfs(d->path, &fs) != 0) {
-            continue;
-        }
         if (i > 0 && list->error == 0) {
-            list->error = disk_error(&fs);
+            list->error = known ? disk_error(&fs) : 0;
+            if (list->error == 0 && e->tries_writes) {
+                list->error = try_write(d->path);
+            }
             memcpy(list->failed, d->path, sizeof list->failed);
         }
-        if (fs.f_blocks != 0 && !contains(devices, kept, st.st_dev)) {
+        if (known && fs.f_blocks != 0 && !contains(devices, kept, st.st_dev)) {
             d->free_bytes = (uint64_t)fs.f_bavail * fs.f_frsize;
             d->size_bytes = (uint64_t)fs.f_blocks * fs.f_frsize;
             devices[kept] = st.st_dev;
@@ -89,6 +109,9 @@ void disks_tick(struct node *n)
     }
     e->node = n;
     e->work.data = e;
+    /* Only singletons justify a write each second, and they cause one anyway.
+     */
+    e->tries_writes = !list_empty(&n->roles);
     add_directory(&e->list, o->raft_path, strlen(o->raft_path));
     add_directory(&e->list, o->db_dir, strlen(o->db_dir));
     for_each_active (db, n) {
@@ -109,7 +132,8 @@ int disks_error(const struct node *n, char *why, size_t size)
         snprintf(why, size, "the disk of %.400s is %s", found->failed,
                  found->error == -ENOSPC
                      ? "full. Free some space; the node resumes automatically"
-                     : "read-only. Check the disk, and mount it for writing");
+                     : "read-only or failing. Check the disk, and mount it for "
+                       "writing");
     }
     return found->error;
 }

@@ -231,7 +231,11 @@ static const char *reason_to_stop(const struct candidate *c, uint64_t now)
     if (c->seen.role.successor == SINGLETON_FOR_PAUSE) {
         return "a database is about to be restored";
     }
-    return c->seen.unfit || !c->started
+    if (!c->started) {
+        return "a standby takes over, because this host cannot take the write "
+               "lock. marmot status shows the open transaction on its host";
+    }
+    return c->seen.unfit
                ? "a standby takes over, because this host cannot commit"
                : "a switchover was requested";
 }

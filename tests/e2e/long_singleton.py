@@ -1,21 +1,26 @@
-"""A singleton under kills, pauses and partitions, for $MARMOT_SINGLETON_SECONDS
-(default 60) and until every fault has occurred. Prints the takeover times."""
+"""A singleton under faults of processes, disks and the network, for
+$MARMOT_SINGLETON_SECONDS (default 60) and until every fault has occurred.
+Prints the takeover times."""
 
 import collections
 import contextlib
 import itertools
 import os
 import random
+import shutil
 import signal
 import socket
 import sqlite3
 import statistics
+import tempfile
 import time
 import unittest
+from functools import partial
 
 import browser
 import marmot
 from case import Case
+from disk import Disk
 from marmot import eventually
 from partition import Network
 from singleton import TABLE, Supervisor, active_nodes, role, send
@@ -34,25 +39,52 @@ LIMITS = {
     "application paused": 10,
     "node paused": 10,
     "partition": 10,
+    "disk full": 15,
+    "disk read-only": 15,
+    "permissions lost": 15,
+    "open transaction": 15,
+    "standby's disk full": 15,
+    "standby's transaction": 15,
+    "restore": 15,
 }
+# No host can commit while an open transaction has been idle for less than this.
+IDLE_SECONDS = 5
+AS_NOBODY = "setpriv --reuid=65534 --regid=65534 --clear-groups --pdeathsig=keep"
+INSTANCES = "SELECT generation, node FROM log ORDER BY rowid"
 
 
+@unittest.skipUnless(os.geteuid() == 0, "needs root")
 class Faults(Case):
     def setUp(self):
-        self.hosts = self.cluster(3, start=False)
+        self.hosts = self.cluster(3, start=False, flags=["-idle-seconds", IDLE_SECONDS])
         self.network = Network(self.hosts)
         self.addCleanup(self.network.close)
-        marmot.make_database(self.hosts[1].path(), TABLE)
+        public = self.enterContext(tempfile.TemporaryDirectory())
+        for directory in public, self.hosts.folder:
+            os.chmod(directory, 0o755)
+        shutil.copy(marmot.PRELOAD, public)
+        self.launcher = [*AS_NOBODY.split(), shutil.copy(marmot.MARMOT, public)]
+        self.disks = {}
+        self.addCleanup(lambda: [disk.close() for disk in self.disks.values()])
+        for node in self.hosts.nodes:
+            self.insert_disk(node)
         self.supervisors = {}
         self.addCleanup(lambda: [s.kill() for s in self.supervisors.values()])
         self.restart_missing()
+
+    def insert_disk(self, node):
+        directory = node.folder / "databases"
+        self.disks[node] = Disk(directory)
+        os.chown(directory, 0, 65534)
+        directory.chmod(0o2770)
+        node.path = lambda name="main": str(directory / f"{name}.db")
 
     def restart_missing(self):
         for node in self.hosts.nodes:
             if not node.running():
                 node.start(*self.network.flags(node))
             if node not in self.supervisors or not self.supervisors[node].pids():
-                self.supervisors[node] = Supervisor(node)
+                self.supervisors[node] = Supervisor(node, launcher=self.launcher)
 
     @staticmethod
     def query(node, statement, *parameters):
@@ -75,6 +107,7 @@ class Faults(Case):
             idle = all(
                 len(s.pids()) == 1 for n, s in self.supervisors.items() if n != node
             )
+            idle = idle and role(node).get("standbys") == 2
             return idle and active_nodes(self.hosts.nodes) == [node] and rows[0][0]
 
         state = eventually(settled, 60, every=0.2)
@@ -115,18 +148,92 @@ class Faults(Case):
                 send([pid], signal.SIGCONT)
                 time.sleep(0.2)
 
+    @contextlib.contextmanager
+    def disk_full(self, node):
+        self.disks[node].fill()
+        yield
+        self.disks[node].free()
+
+    @contextlib.contextmanager
+    def disk_read_only(self, node):
+        node.process.exit_expected = True  # A node exits after a failed sync.
+        self.disks[node].fail()
+        yield
+        node.kill()
+        self.supervisors[node].kill()
+        self.disks[node].close()
+        self.insert_disk(node)
+
+    @contextlib.contextmanager
+    def permissions_lost(self, node):
+        mode = os.stat(node.path()).st_mode
+        os.chmod(node.path(), 0o440)
+        yield
+        os.chmod(node.path(), mode)
+
+    @contextlib.contextmanager
+    def open_transaction(self, node):
+        with marmot.Session(node.path(), busy_ms=20000) as other:
+            other.sql("BEGIN IMMEDIATE")
+            yield
+
+    @contextlib.contextmanager
+    def on_standby(self, fault, active):
+        """The program exits just after `fault` has hit one of the standbys."""
+        with fault(self.standbys(active)[-1]):
+            os.kill(self.supervisors[active].program(), signal.SIGKILL)
+            yield
+
+    @contextlib.contextmanager
+    def restore(self, node):
+        """The former instance must add no row to the restored ones."""
+        backup, via = self.hosts.folder / "backup.db", random.choice(self.hosts.nodes)
+        for command in "backup", "restore":
+            done = pane.command(command, "main", backup, node=via)
+            self.assertEqual(done.returncode, 0, done.stdout)
+        restored = marmot.read_plain(backup, INSTANCES)
+        yield
+        self.settle()
+        self.assertNotIn(restored[-1], self.query(node, INSTANCES)[len(restored) :])
+        for saved in self.disks[via].directory.glob("*.before-marmot-*[0-9Z]"):
+            self.assertInOrder(marmot.read_plain(saved, INSTANCES))
+            saved.unlink()
+        backup.unlink()
+
+    def inject(self, kind, node):
+        return {
+            "disk full": self.disk_full,
+            "disk read-only": self.disk_read_only,
+            "permissions lost": self.permissions_lost,
+            "open transaction": self.open_transaction,
+            "standby's disk full": partial(self.on_standby, self.disk_full),
+            "standby's transaction": partial(self.on_standby, self.open_transaction),
+            "restore": self.restore,
+        }.get(kind, partial(self.fault, kind))(node)
+
+    def standbys(self, active):
+        return [node for node in self.hosts.nodes if node != active]
+
+    def assertInOrder(self, rows):
+        """Returns the generations that have committed."""
+        runs = [generation for (generation, _), _ in itertools.groupby(rows)]
+        self.assertEqual(runs, sorted(set(runs)))
+        return runs
+
     def takeover(self, kind):
         node, generation = self.settle()
-        other = next(n for n in self.hosts.nodes if n != node)
-        first = "SELECT time FROM log WHERE generation > ? ORDER BY rowid LIMIT 1"
+        other = self.standbys(node)[0]
+        # A few commits on a standby whose disk is full do not end the outage.
+        unfit = self.standbys(node)[-1].id if kind.startswith("standby") else 0
+        first = f"SELECT time FROM log WHERE generation > ? AND node != {unfit} LIMIT 1"
         began = time.time()
-        with self.fault(kind, node):
+        with self.inject(kind, node):
             rows = eventually(lambda: self.query(other, first, generation))
             self.assertTrue(rows, f"no takeover after {kind}")
             if kind in ("partition", "node paused"):
                 self.assertEqual(len(self.supervisors[node].pids()), 1)
         successor, _ = self.settle()
-        self.assertNotEqual(successor, node, f"the role moved back after {kind}")
+        self.assertEqual(successor == node, kind == "restore", kind)
         return rows[0][0] - began
 
     def test_instances_never_interleave(self):
@@ -136,14 +243,13 @@ class Faults(Case):
                 break
             times[kind].append(self.takeover(kind))
         node, _ = self.settle()
-        rows = self.query(node, "SELECT generation, node FROM log ORDER BY rowid")
-        runs = [generation for (generation, _), _ in itertools.groupby(rows)]
+        rows = self.query(node, INSTANCES)
+        runs = self.assertInOrder(rows)
         print(f"\n{len(rows)} commits by {len(runs)} instances")
-        print("fault                count  median s  max s  limit s")
+        print("fault                  count  median s  max s  limit s")
         for kind, limit in LIMITS.items():
             middle, most = statistics.median(times[kind]), max(times[kind])
-            print(f"{kind:20} {len(times[kind]):5} {middle:9.2f} {most:6.2f} {limit:8}")
-        self.assertEqual(runs, sorted(set(runs)))
+            print(f"{kind:22} {len(times[kind]):5} {middle:9.2f} {most:6.2f} {limit:8}")
         self.assertGreater(len(runs), len(LIMITS))
         self.assertEqual([k for k in LIMITS if max(times[k]) > LIMITS[k]], [])
 
@@ -223,21 +329,74 @@ class Changes(Case):
         self.assertTrue(page.wait(rf"/main\s+active\s+1\s+1\s+active/.test({table})"))
 
     @unittest.skipUnless(marmot.RELEASE.exists(), "run scripts/build-release")
-    def test_the_program_starts_after_the_last_upgrade(self):
+    def test_released_nodes_and_supervisors_share_the_role(self):
+        released = marmot.RELEASE / "marmot"
         cluster = self.cluster(3, start=False)
         marmot.make_database(cluster[1].path(), TABLE)
-        cluster[3].program = marmot.RELEASE / "marmot"
+        cluster[3].program = released
         cluster.start()
-        supervisors = [
-            self.supervise(node, database=node.path()) for node in cluster.nodes[1:]
-        ]
-        for supervisor, why in zip(supervisors, ("upgrade the other", "too old")):
-            self.assertTrue(eventually(lambda s=supervisor, why=why: why in s.log()))
-        self.assertEqual(active_nodes(cluster.nodes[:2]), [])
-        cluster[3].stop()
-        cluster[3].program = marmot.MARMOT
-        cluster[3].start()
-        self.assertSees(cluster[1], [(1,)], "SELECT DISTINCT generation FROM log")
+        self.supervise(cluster[1])
+        self.assertActive(cluster[1])
+        for node in cluster[2], cluster[3]:
+            self.supervise(node, launcher=[released])
+            done = pane.command("switchover", "main", node.id, node=cluster[1])
+            self.assertEqual(done.returncode, 0, done.stdout)
+            self.assertActive(node)
+        self.assertIsNone(role(cluster[1])["standbys"])
+        for command in "backup", "restore":
+            done = pane.command(command, "main", cluster.folder / "b.db", node=cluster[1])
+            self.assertEqual(done.returncode, 0, done.stdout)
+        self.assertSees(cluster[1], [(5, 3)], INSTANCES + " DESC LIMIT 1")
+
+    @unittest.skipUnless(os.geteuid() == 0, "needs root")
+    def test_an_idle_standby_notices_its_failed_disk(self):
+        cluster = self.cluster(2, start=False)
+        disk = Disk(cluster[2].folder / "databases")
+        self.addCleanup(disk.close)
+        cluster[2].path = lambda name="main": str(disk.directory / f"{name}.db")
+        cluster.start()
+        for node in cluster.nodes:
+            self.supervise(node, "sleep", 600)
+            self.assertActive(cluster[1])
+        self.assertBecomes(lambda: role(cluster[1])["standbys"], 1)
+        disk.fail()
+        self.assertBecomes(lambda: role(cluster[1])["standbys"], 0)
+        self.assertRegex(role(cluster[1])["unfit"][0]["why"], "(?i)read-only")
+
+    def test_an_abandoned_pause_ends(self):
+        node = self.rows_cluster(1)[1]
+        supervisor = self.supervise(node)
+        self.assertActive(node)
+        self.assertBecomes(lambda: pane.ask(node, "/pause/main?token=7", "POST").json()["done"], True)
+        self.assertEqual((role(node)["state"], len(supervisor.pids())), ("paused", 1))
+        self.assertActive(node)
+
+    def test_the_role_rests_while_no_host_gets_the_write_lock(self):
+        cluster = self.rows_cluster(3, flags=["-idle-seconds", 0])
+        other = cluster.session(3)
+        self.writes(other, "BEGIN IMMEDIATE")
+        first = self.supervise(cluster[1])
+        self.assertBecomes(lambda: role(cluster[3])["node"], 1)
+        self.supervise(cluster[2])
+        self.assertBecomes(lambda: role(cluster[3])["node"], 2)
+        self.assertIn("cannot take the write lock", first.log())
+        self.assertFalse(eventually(lambda: role(cluster[3])["generation"] > 2, 12))
+        other.sql("COMMIT")
+        self.assertActive(cluster[2])
+
+    def test_the_program_waits_for_its_other_database(self):
+        flags = ["-max-log-bytes", "1MiB", "-image-rate", "2MiB"]
+        cluster = self.rows_cluster(3, databases=("main", "jobs"), flags=flags)
+        jobs, count = cluster.session(1, "jobs"), "SELECT 'jobs', count(*) FROM jobs"
+        self.writes(jobs, "CREATE TABLE jobs(a)")
+        self.assertSees(cluster[2], [("jobs", 0)], count, "jobs")
+        cluster[2].stop()
+        for _ in range(12):
+            self.writes(jobs, "INSERT INTO jobs VALUES(randomblob(1000000))")
+        reader = self.supervise(cluster[2], "sqlite3", cluster[2].path("jobs"), count)
+        cluster[2].start()
+        self.assertEqual(reader.process.wait(marmot.DEADLINE), 0)
+        self.assertIn("jobs|12", reader.log())
 
 
 if __name__ == "__main__":

@@ -2,19 +2,54 @@
 to expire are in long_singleton.py."""
 
 import os
+import re
+import select
 import signal
 import unittest
 
 import marmot
 from case import Case
 from marmot import eventually
-from singleton import TABLE, Supervisor, active_nodes, role
+from singleton import TABLE, WRITER, Supervisor, active_nodes, role
+from test_disk import SmallDisk
 
 import pane
 
 GENERATIONS = "SELECT DISTINCT generation, node FROM log ORDER BY rowid"
 # Ignores SIGTERM, and so does its child.
 STUBBORN = "trap '' TERM; sleep 600 & echo child $!; wait"
+# Deletes the database before it writes, with the old file still open.
+RECREATES = f"""
+import os, sqlite3, sys
+print("the file exists:", os.path.exists(sys.argv[1]), flush=True)
+old = sqlite3.connect(sys.argv[1], timeout=20, isolation_level=None)
+old.execute("CREATE TABLE old(a)")
+for suffix in "", "-wal", "-shm":
+    if os.path.exists(sys.argv[1] + suffix):
+        os.remove(sys.argv[1] + suffix)
+new = sqlite3.connect(sys.argv[1], timeout=20, isolation_level=None)
+new.execute("{TABLE}")
+old.close()
+{WRITER}"""
+# Never reopens its connection, like most servers.
+KEEPS_CONNECTION = f"""
+import contextlib, os, sqlite3, sys, time
+row = int(os.environ["MARMOT_SINGLETON"].split(":")[0]), int(sys.argv[2])
+db = sqlite3.connect(sys.argv[1], isolation_level=None)
+db.execute("{TABLE}")
+while True:
+    with contextlib.suppress(sqlite3.Error):
+        db.execute("INSERT INTO log VALUES(?, ?, 0)", row)
+    time.sleep(0.1)
+"""
+
+
+def python(code, node):
+    return marmot.PYTHON, "-S", "-c", code, node.path(), node.id
+
+
+def verdict(node):
+    return pane.command("status", node=node).stdout.splitlines()[0]
 
 
 class Singleton(Case):
@@ -26,6 +61,15 @@ class Singleton(Case):
     def assertRole(self, node, /, **expected):
         eventually(lambda: expected.items() <= role(node).items())
         self.assertLessEqual(expected.items(), role(node).items())
+
+    def succeeds(self, node, *words):
+        done = pane.command(*words, node=node)
+        self.assertEqual(done.returncode, 0, done.stdout)
+
+    def fails(self, node, *words, saying):
+        done = pane.command(*words, node=node)
+        self.assertEqual(done.returncode, 1, done.stdout)
+        self.assertRegex(done.stdout, saying)
 
     def test_the_role_moves_after_an_exit_and_a_switchover(self):
         """The database does not exist until the first instance creates it."""
@@ -101,6 +145,126 @@ class Singleton(Case):
         self.assertRefused(old, "DELETE FROM log", "SQLITE_READONLY")
         self.assertIn("lost the singleton role", old.value("PRAGMA marmot_status"))
         self.writes(cluster.session(1, busy_ms=20000), "CREATE TABLE others(a)")
+
+    def test_the_role_leaves_a_full_disk_only_for_a_fit_host(self):
+        cluster, disks = self.cluster(2, start=False), {}
+        for node in cluster.nodes:
+            disk = disks[node.id] = SmallDisk(node.folder / "databases", "8m")
+            self.addCleanup(disk.close)
+            node.path = lambda name="main", disk=disk: f"{disk.folder}/{name}.db"
+        cluster.start()
+        first = self.supervise(cluster[1])
+        self.assertSees(cluster[2], [(1, 1)], GENERATIONS)
+        self.supervise(cluster[2])
+        program = first.program()
+        for number in 2, 1:
+            disks[number].fill()
+        self.fails(cluster[1], "switchover", "main", saying="node 2 is not fit: .* full")
+        self.assertRole(cluster[1], code=503, generation=1, running=False, standbys=0)
+        self.assertEqual(first.program(), program)
+        self.assertEqual(pane.ask(cluster[1], "/health").json()["status"], "disk-full")
+        disks[2].free()
+        self.assertSees(cluster[2], [(1, 1), (2, 2)], GENERATIONS)
+        self.assertRegex(first.log(), "this host is not fit: .* is full")
+
+    def test_a_program_creates_and_recreates_its_database(self):
+        cluster = self.cluster(3)
+        first = self.supervise(cluster[1], *python(RECREATES, cluster[1]))
+        self.assertRole(cluster[2], node=1)
+        self.supervise(cluster[2], *python(RECREATES, cluster[2]))
+        self.assertSees(cluster[3], [(1, 1)], GENERATIONS)
+        self.assertIn("the file exists: False", first.log())
+        uuid = pane.status(cluster[1])["databases"][0]["uuid"]
+        self.succeeds(cluster[3], "switchover", "main")
+        self.assertSees(cluster[1], [(1,)], "SELECT count(*) > 30 FROM log WHERE node = 2")
+        self.assertSees(cluster[3], [(2, 2)], GENERATIONS)
+        self.assertRole(cluster[2], code=200, generation=2)
+        escaped = cluster.session(1, env={"MARMOT_SINGLETON": f"1:{uuid}"})
+        self.assertRefused(escaped, "DELETE FROM log", "SQLITE_READONLY")
+
+    def test_a_program_whose_file_was_replaced_is_restarted(self):
+        cluster = self.rows_cluster(2)
+        self.supervise(cluster[1], *python(KEEPS_CONNECTION, cluster[1]))
+        self.assertSees(cluster[2], [(1, 1)], GENERATIONS)
+        os.remove(cluster[1].path() + "-wal")
+        self.assertSees(cluster[2], [(1, 1), (2, 1)], GENERATIONS)
+
+    def test_a_restore_restarts_the_program(self):
+        cluster = self.rows_cluster(2, databases=("main", "other"))
+        backup = cluster.folder / "backup.db"
+        marmot.make_database(backup, TABLE)
+        self.writes(cluster.session(2, "other"), TABLE)
+        self.supervise(cluster[1])
+        self.assertSees(cluster[2], [(1, 1)], GENERATIONS)
+        self.supervise(cluster[2])
+        self.succeeds(cluster[2], "restore", "main", backup)
+        self.assertSees(cluster[2], [(3, 1)], GENERATIONS)
+        self.succeeds(cluster[2], "restore", "-online", "other", backup)
+        self.assertRole(cluster[2], generation=3)
+        self.succeeds(cluster[2], "restore", "other", backup)
+        self.assertSees(cluster[2], [(3, 1), (5, 1)], GENERATIONS)
+
+    def test_no_process_outlives_the_supervisor(self):
+        node = self.rows_cluster(1)[1]
+        only = self.supervise(node, "sh", "-c", f"(setsid sleep 600 &); {STUBBORN}")
+        self.assertTrue(eventually(lambda: "child" in only.log()))
+        processes = [os.pidfd_open(pid) for pid in only.pids()]
+        only.process.kill()
+        for process in processes:
+            self.addCleanup(os.close, process)
+            self.assertTrue(select.select([process], [], [], marmot.DEADLINE)[0])
+
+    def test_demote_and_remove_hand_over_first(self):
+        cluster = self.rows_cluster(3)
+        self.supervise(cluster[1])
+        for old, command in (1, "demote"), (2, "remove"):
+            self.assertRole(cluster[old], code=200)
+            self.supervise(cluster[old + 1])
+            self.assertRole(cluster[3], standbys=1)
+            self.succeeds(cluster[3], command, old)
+            self.assertNotEqual(role(cluster[3])["node"], old)
+        self.assertSees(cluster[3], [(3,)], "SELECT max(node) FROM log")
+
+    def test_a_switchover_to_a_broken_program_fails(self):
+        cluster = self.rows_cluster(3)
+        self.supervise(cluster[1], "sleep", 600)
+        self.assertRole(cluster[1], code=200)
+        self.supervise(cluster[2], "no-such-program")
+        self.supervise(cluster[3], "false")
+        self.fails(cluster[1], "switchover", "main", 2, saying="program is missing")
+        self.assertRole(cluster[1], code=200, generation=1)
+        self.fails(cluster[1], "switchover", "main", 3, saying="not running|not keep")
+        self.assertRole(cluster[1], code=200)
+
+    def test_every_node_reports_a_missing_standby_or_instance(self):
+        cluster = self.rows_cluster(3)
+
+        def shows(text, *values):
+            self.assertBecomes(lambda: verdict(cluster[3]), text)
+            metrics = pane.ask(cluster[3], "/metrics").body.decode()
+            found = re.findall(r'marmot_singleton_\w+{db="main"} (\d)', metrics)
+            self.assertEqual(tuple(map(int, found)), values)
+
+        supervisors = [self.supervise(cluster[1], "sleep", 600)]
+        shows("degraded: singleton main has no standby", 1, 0)
+        supervisors.append(self.supervise(cluster[2], "sleep", 600))
+        shows("healthy: 3 nodes, 1 database", 1, 1)
+        self.fails(cluster[3], "retire", "main", saying="node 1 has the role")
+        for supervisor in reversed(supervisors):
+            supervisor.process.terminate()
+            supervisor.process.wait(marmot.DEADLINE)
+        cluster[3].stop()
+        cluster[3].start()
+        shows("degraded: singleton main runs nowhere", 0, 0)
+        self.succeeds(cluster[3], "retire", "main")
+        shows("healthy: 3 nodes, 1 database")
+
+    def test_the_health_line_follows_the_verdict(self):
+        cluster = self.rows_cluster(2)
+        self.assertBecomes(lambda: pane.ask(cluster[1], "/health").status, 200)
+        cluster[2].kill()
+        self.assertTrue(eventually(lambda: "no majority" in verdict(cluster[1])))
+        self.assertIn("health: no quorum", pane.command("status", node=cluster[1]).stdout)
 
 
 if __name__ == "__main__":

@@ -11,7 +11,7 @@ from hosts import do, eventually
 from node_process import problems
 
 PATH = "/usr/sbin:/usr/bin:/sbin:/bin"
-PACKAGES = "systemd dbus openssh-server adduser curl nftables"
+PACKAGES = "systemd dbus openssh-server adduser curl nftables haproxy"
 
 
 def make_base(plain):

@@ -4,7 +4,7 @@
 Packages are installed on hosts that are made for it (hosts.py). -package is the
 one that is tested; without it `make deb` makes it. -old is the package that
 clusters are upgraded from; without it the commit RELEASED is built. -base is a folder with a Debian, which is made
-when it is missing and kept for the next time. Needs root, and what
+when it is missing and kept for the next time. Needs root, Go, and what
 `scripts/install-deps hosts` brings.
 """
 
@@ -18,6 +18,7 @@ import sys
 import unittest
 
 import booted
+import test_singleton
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 INSIDE = "MARMOT_HOSTS_INSIDE"
@@ -93,6 +94,7 @@ def main():
         package = given.package or make_package()
         make_base(given.base, package)
         booted.make_base(given.base)
+        test_singleton.build_pocketbase()
         old = given.old or make_released_package(given.base)
         os.environ[INSIDE] = os.pathsep.join([package, old])
         os.execvp(
@@ -123,7 +125,7 @@ def main():
     tests = unittest.defaultTestLoader
     tests.testNamePatterns = [f"*{p}*" for p in given.patterns] or None
     suite = tests.loadTestsFromModule(test_hosts)
-    for module in test_package, test_steps, test_kubernetes:
+    for module in test_package, test_steps, test_singleton, test_kubernetes:
         suite.addTests(tests.loadTestsFromModule(module))
     result = unittest.TextTestRunner(verbosity=2, stream=sys.stdout).run(suite)
     # These tests run as root on hosts made for them, so no skip is expected.

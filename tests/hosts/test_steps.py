@@ -28,7 +28,7 @@ ORDERS = (
 )
 
 
-class Steps(test_hosts.Case):
+class Booted(test_hosts.Case):
     def setUp(self):
         self.network = hosts.Lan(f"{test_hosts.base}-booted")
         self.addCleanup(self.network.close)
@@ -46,6 +46,33 @@ class Steps(test_hosts.Case):
         host.boot()
         return host
 
+    def install(self, package, released=False):
+        install, copy, start, status = manual.steps("GETTING-STARTED.md#three-hosts")
+        three = [self.boot(package) for _ in range(3)]
+        install.on(*three)
+        (config,) = manual.blocks("conf")["GETTING-STARTED.md#three-hosts"]
+        # The old release takes no blanks in a list, and starts all hosts at once.
+        three[0].write(
+            "/etc/marmot/marmot.conf", config.replace(", ", ",") if released else config
+        )
+        copy.on(three[0])
+        if released:
+            for host in three:
+                host.reader.begin(start.commands[0])
+            for host in three:
+                host.reader.end()
+        else:
+            start.on(three[0])
+            waiting = three[0].type("systemctl status marmot")
+            self.assertIn('Status: "waiting: 1 of 3 hosts', waiting)
+            self.assertIn("missing: db3.example", three[0].type("marmot status"))
+            start.on(three[1], three[2])
+            status.on(*three)
+        say("installed " + three[0].type("marmot version").strip())
+        return three
+
+
+class Steps(Booted):
     # ---- the checked writer
 
     def notes(self, *these):
@@ -93,31 +120,6 @@ class Steps(test_hosts.Case):
         say(f"{len(wanted)} rows acknowledged, none lost; errors: {dict(+errors)}")
 
     # ---- procedures
-
-    def install(self, package, released=False):
-        install, copy, start, status = manual.steps("GETTING-STARTED.md#three-hosts")
-        three = [self.boot(package) for _ in range(3)]
-        install.on(*three)
-        (config,) = manual.blocks("conf")["GETTING-STARTED.md#three-hosts"]
-        # The old release takes no blanks in a list, and starts all hosts at once.
-        three[0].write(
-            "/etc/marmot/marmot.conf", config.replace(", ", ",") if released else config
-        )
-        copy.on(three[0])
-        if released:
-            for host in three:
-                host.reader.begin(start.commands[0])
-            for host in three:
-                host.reader.end()
-        else:
-            start.on(three[0])
-            waiting = three[0].type("systemctl status marmot")
-            self.assertIn('Status: "waiting: 1 of 3 hosts', waiting)
-            self.assertIn("missing: db3.example", three[0].type("marmot status"))
-            start.on(three[1], three[2])
-            status.on(*three)
-        say("installed " + three[0].type("marmot version").strip())
-        return three
 
     def connect(self, *these):
         group, doctor, restart = manual.steps(

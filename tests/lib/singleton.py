@@ -56,12 +56,12 @@ def send(pids, number):
 class Supervisor:
     """Runs `command`, or WRITER, on the host of `node`."""
 
-    def __init__(self, node, *command, database="main", flags=(), env=None):
+    def __init__(self, node, *command, database="main", flags=(), env=None, launcher=(marmot.MARMOT,)):
         self.node, self.log_path = node, node.folder / "singleton.log"
         command = command or [marmot.PYTHON, "-S", "-c", WRITER, node.path(), node.id]
         with open(self.log_path, "a") as log:
             self.process = marmot.spawn(
-                [marmot.MARMOT, "run", "-singleton", database, *flags]
+                [*launcher, "run", "-singleton", database, *flags]
                 + ["-pane", f"localhost:{node.pane}", "--", *command],
                 stdin=subprocess.DEVNULL,
                 stdout=log,

@@ -63,6 +63,18 @@ static void a_new_holder_needs_the_next_generation(void **state)
     assert_false(accepts(*state, db, role));
 }
 
+static void only_the_first_entry_may_skip_generations(void **state)
+{
+    struct machine_db *db = enroll(*state, "main", 1);
+    struct singleton role = first;
+
+    role.generation = 7;
+    assert_true(accepts(*state, db, role));
+    role.version++;
+    role.generation = 9;
+    assert_false(accepts(*state, db, role));
+}
+
 static void the_role_of_a_frozen_database_does_not_change(void **state)
 {
     struct machine_db *db = enroll(*state, "main", 1);
@@ -105,6 +117,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(only_the_next_version_is_accepted),
         TEST(a_new_holder_needs_the_next_generation),
+        TEST(only_the_first_entry_may_skip_generations),
         TEST(the_role_of_a_frozen_database_does_not_change),
         TEST(a_snapshot_has_the_new_version_only_with_a_role),
     };

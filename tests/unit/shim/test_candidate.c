@@ -19,7 +19,7 @@ struct host {
     /* While it is cut off, its node shows this state and commits nothing. */
     struct singleton view;
     struct singleton delayed; /* A proposal that is still in the network. */
-    bool cut_off, ignores_sigterm;
+    bool cut_off, ignores_sigterm, unfit, never_starts;
 };
 
 struct world {
@@ -48,8 +48,12 @@ static void step_host(struct world *w, unsigned i)
 {
     struct host *h = &w->hosts[i];
     uint64_t now = w->now_us + h->offset_us;
-    struct session_singleton seen = {
-        .db = {{1}}, .node = i + 1, .ready = true, .current = true};
+    struct session_singleton seen = {.db = {{1}},
+                                     .node = i + 1,
+                                     .ready = !h->unfit,
+                                     .current = !h->unfit,
+                                     .unfit = h->unfit,
+                                     .has_standby = true};
     struct singleton next;
 
     if (!h->cut_off) {
@@ -59,6 +63,7 @@ static void step_host(struct world *w, unsigned i)
     seen.role = h->view;
     candidate_observe(&h->c, &seen, now);
     (void)candidate_start(&h->c, now);
+    h->c.started = !h->never_starts;
     if (now >= (h->ignores_sigterm ? candidate_kill_at_us(&h->c)
                                    : candidate_terminate_at_us(&h->c))) {
         h->c.running = false;
@@ -140,6 +145,35 @@ static void a_switchover_needs_a_standby_on_its_target(void **state)
     assert_int_equal(w.role.generation, 2);
 }
 
+static void an_unfit_host_keeps_the_role_until_another_is_fit(void **state)
+{
+    struct world w;
+
+    (void)state;
+    world_init(&w);
+    assert_int_equal(run(&w, TICKS_PER_S), 1);
+    w.hosts[0].unfit = w.hosts[1].unfit = w.hosts[2].unfit = true;
+    assert_int_equal(run(&w, 100 * TICKS_PER_S), 1);
+    w.hosts[2].unfit = false;
+    assert_int_equal(run(&w, TICKS_PER_S), 3);
+    assert_int_equal(w.role.generation, 2);
+}
+
+static void each_host_tries_a_start_that_stalls_once(void **state)
+{
+    struct world w;
+
+    (void)state;
+    world_init(&w);
+    for (unsigned i = 0; i < HOSTS; i++) {
+        w.hosts[i].never_starts = true;
+    }
+    assert_int_equal(run(&w, 4 * TICKS_PER_S), 1);
+    assert_in_range(run(&w, 2 * TICKS_PER_S), 2, 3);
+    (void)run(&w, 50 * TICKS_PER_S);
+    assert_int_equal(w.role.generation, HOSTS);
+}
+
 static void two_programs_never_run_under_random_faults(void **state)
 {
     unsigned seed = 1;
@@ -158,12 +192,14 @@ static void two_programs_never_run_under_random_faults(void **state)
         } else {
             h->cut_off = fault < 5;
             h->ignores_sigterm = fault % 2 == 0;
+            h->unfit = rand_r(&seed) % 5 == 0;
         }
         (void)run(&w, (unsigned)rand_r(&seed) % (10 * TICKS_PER_S));
     }
     assert_true(w.role.generation > 500);
     for (unsigned i = 0; i < HOSTS; i++) {
         w.hosts[i].cut_off = w.hosts[i].ignores_sigterm = false;
+        w.hosts[i].unfit = false;
     }
     assert_int_not_equal(run(&w, 12 * TICKS_PER_S), 0);
 }
@@ -174,6 +210,8 @@ int main(void)
         cmocka_unit_test(a_short_outage_does_not_stop_the_program),
         cmocka_unit_test(the_role_leaves_a_lost_host_and_does_not_return),
         cmocka_unit_test(a_switchover_needs_a_standby_on_its_target),
+        cmocka_unit_test(an_unfit_host_keeps_the_role_until_another_is_fit),
+        cmocka_unit_test(each_host_tries_a_start_that_stalls_once),
         cmocka_unit_test(two_programs_never_run_under_random_faults),
     };
 

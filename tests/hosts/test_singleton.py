@@ -1,0 +1,107 @@
+"""PocketBase as a singleton under systemd and behind HAProxy, as the manual sets it up."""
+
+import json
+import re
+import shutil
+import sys
+import time
+
+import hosts
+import manual
+import test_hosts
+import test_steps
+from hosts import DATABASES, do, eventually
+from test_hosts import say
+
+MAIL, PASSWORD = "a@example.org", "a-long-password"
+RECORDS = "collections/notes/records"
+RESUME_SECONDS = 15
+
+
+def build_pocketbase():
+    """Returns the path of the program. The first call needs the network."""
+    code = "import applications; print(applications.build_pocketbase())"
+    return do(sys.executable, "-c", code, cwd=hosts.ROOT / "tests/suites").stdout.strip()
+
+
+class PocketBase(test_steps.Booted):
+    def boot(self, package):
+        host = super().boot(package)
+        host.type(f"mkdir -p {DATABASES} && mount -t tmpfs -o size=32m none {DATABASES}")
+        shutil.copy(build_pocketbase(), host.path("/usr/bin/pocketbase"))
+        return host
+
+    def install_service(self, host):
+        (unit,) = manual.blocks("ini")["SINGLETON.md#start-the-program-on-every-host"]
+        (command,) = manual.blocks("console")["RECIPES.md#pocketbase"]
+        start = f"ExecStart={command.strip()} --http 0.0.0.0:8000"
+        host.write("/etc/systemd/system/app.service", re.sub("ExecStart=.*", start, unit))
+        for line in "bind-monitor 0.0.0.0:6011", "socket-dir /run/marmot":
+            host.type(f"echo {line} >> /etc/marmot/marmot.conf")
+        host.type("useradd -G marmot app && systemctl daemon-reload")
+        host.type("systemctl restart marmot")
+
+    def start_balancer(self, host):
+        (text,) = manual.blocks("haproxy")["SINGLETON.md#send-traffic-to-the-active-host"]
+        text = text.replace("=main", "=data.db").replace(" host", " db")
+        host.write("/etc/haproxy/haproxy.cfg", text)
+        host.type("systemctl restart haproxy")
+        self.balancer, self.token = host, ""
+
+    def api(self, path, **fields):
+        """Returns the answer, or None after an error."""
+        done = self.balancer.run(
+            *("curl", "-fsm", 2, "-H", f"Authorization: {self.token}"),
+            *(("--json", json.dumps(fields)) if fields else ()),
+            f"http://localhost:8080/api/{path}",
+            check=False,
+        )
+        return json.loads(done.stdout) if done.returncode == 0 else None
+
+    def create_notes(self, host):
+        self.assertTrue(eventually(lambda: self.api("health")), host.type("journalctl -u app"))
+        upsert = f"pocketbase superuser upsert {MAIL} {PASSWORD} --dir {DATABASES}"
+        host.type(f"(cd / && runuser -u app -- marmot run -- {upsert})")
+        login = "collections/_superusers/auth-with-password"
+        self.token = self.api(login, identity=MAIL, password=PASSWORD)["token"]
+        fields = [{"name": "text", "type": "text"}]
+        self.assertTrue(self.api("collections", name="notes", fields=fields))
+
+    def write_notes(self, seconds):
+        """Returns the time of each acknowledged note, by its id."""
+        written, end = {}, time.monotonic() + seconds
+        while time.monotonic() < end:
+            if note := self.api(RECORDS, text="x" * 4000):
+                written[note["id"]] = time.monotonic()
+            time.sleep(0.1)
+        return written
+
+    def role(self):
+        return json.loads(self.balancer.type("marmot status -json"))["singletons"][0]
+
+    def test_pocketbase_survives_a_full_disk(self):
+        db1, db2, db3 = self.install(test_hosts.package)
+        for host in db1, db2, db3:
+            self.install_service(host)
+        self.start_balancer(db3)
+        db1.type("systemctl start app")
+        self.create_notes(db1)
+        for host in db2, db3:
+            host.type("systemctl start app")
+        self.assertTrue(eventually(lambda: self.role()["standbys"] == 2))
+        written, first = self.write_notes(2), self.role()["node"]
+
+        db1.type(f"! cat /dev/zero > {DATABASES}/filler")
+        written |= self.write_notes(RESUME_SECONDS + 5)
+        times = [*written.values(), time.monotonic()]
+        pause = max(later - earlier for earlier, later in zip(times, times[1:]))
+        say(f"{len(written)} notes, with a longest pause of {pause:.1f} s")
+        self.assertLess(pause, RESUME_SECONDS)
+        self.assertNotEqual(self.role()["node"], first)
+        self.assertRegex(db2.type("marmot status"), r"db1.* is not fit .* is full")
+
+        db1.type(f"rm {DATABASES}/filler")
+        self.assertTrue(eventually(lambda: self.role()["standbys"] == 2))
+        db2.type(f"marmot switchover data.db {first}")
+        found = eventually(lambda: self.api(RECORDS + "?perPage=1000&fields=id"))
+        self.assertLessEqual(set(written), {note["id"] for note in found["items"]})
