@@ -134,7 +134,7 @@ const struct command commands[] = {
     {"retire", "DB", "stop monitoring a singleton that is no longer needed",
      "Stop marmot run -singleton on all hosts first. The database is not "
      "changed.",
-     retire_command, 1},
+     retire_command, -1},
     {"recover",
      "[-config FILE] [-raft-path DIR] [-from FILE [-db NAME]] [-yes]",
      "continue after the permanent loss of the majority",

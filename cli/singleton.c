@@ -8,6 +8,7 @@
 #include "base/limits.h"
 #include "cli/internal.h"
 #include "cli/node_name.h"
+#include "cli/scratch.h"
 #include "wire/ids.h"
 
 #define POLL_MS 100
@@ -25,7 +26,8 @@ uint64_t singleton_handover_ms(const struct call *c)
     return c->timeout_s * 1000ull + TAKEOVER_MS;
 }
 
-bool singleton_post_until_done(const struct call *c, const char *path, uint64_t wait_ms)
+bool singleton_post_until_done(const struct call *c, const char *path,
+                               uint64_t wait_ms)
 {
     uint64_t until_ms = clock_ms() + wait_ms;
 
@@ -34,7 +36,7 @@ bool singleton_post_until_done(const struct call *c, const char *path, uint64_t 
         bool done = json_is_true(json_object_get(answer, "done"));
 
         json_decref(answer);
-        if (done || clock_ms() >= until_ms) {
+        if (done || interrupt_is_pending() || clock_ms() >= until_ms) {
             return done;
         }
         (void)poll(NULL, 0, POLL_MS);
@@ -111,7 +113,8 @@ static void print_role(const json_t *named, const json_t *role)
     uint64_t standbys = show_number(role, "standbys");
     char name[32], node[32], state[32];
 
-    printf("singleton %s: %s", show_text(named, "name", name), show_text(role, "state", state));
+    printf("singleton %s: %s", show_text(named, "name", name),
+           show_text(role, "state", state));
     if (show_number(role, "node") != 0) {
         printf(" on node %s", show_text(role, "node", node));
     }
@@ -139,7 +142,8 @@ void singletons_print(const json_t *status)
     /* An older node shows a role only as a part of its database. */
     json_array_foreach(json_object_get(status, "databases"), i, one)
     {
-        if (roles == NULL && json_is_object(json_object_get(one, "singleton"))) {
+        if (roles == NULL &&
+            json_is_object(json_object_get(one, "singleton"))) {
             print_role(one, json_object_get(one, "singleton"));
         }
     }
@@ -159,7 +163,10 @@ bool singleton_runs_on(const struct call *c, uint64_t node)
         }
         runs = true;
         if (show_number(role, "standbys") == 0) {
-            fprintf(stderr, "warning: singleton %s runs on node %" PRIu64 ", and no standby is known\n", show_text(role, "name", name), node);
+            fprintf(stderr,
+                    "warning: singleton %s runs on node %" PRIu64
+                    ", and no standby is known\n",
+                    show_text(role, "name", name), node);
         }
     }
     json_decref(status);
@@ -183,7 +190,8 @@ static void list_unfit(const json_t *role, char *out, size_t size)
     {
         size_t used = strlen(out);
 
-        snprintf(out + used, size - used, "\nnode %" PRIu64 " is not fit: %s", show_number(host, "node"), show_text(host, "why", room));
+        snprintf(out + used, size - used, "\nnode %" PRIu64 " is not fit: %s",
+                 show_number(host, "node"), show_text(host, "why", room));
     }
 }
 
@@ -200,11 +208,12 @@ static int get_role(const struct call *c, struct role *out)
                        c->pane)
             : 0;
 
-    *out = (struct role){.node = show_number(role, "node"),
-                         .generation = show_number(role, "generation"),
-                         .requested = strcmp(state, "requested") == 0,
-                         .moving = strcmp(state, "leaving") == 0 ||
-                                   strcmp(state, "vacant") == 0, .stopped = json_is_false(json_object_get(role, "running"))};
+    *out = (struct role){
+        .node = show_number(role, "node"),
+        .generation = show_number(role, "generation"),
+        .requested = strcmp(state, "requested") == 0,
+        .moving = strcmp(state, "leaving") == 0 || strcmp(state, "vacant") == 0,
+        .stopped = json_is_false(json_object_get(role, "running"))};
     list_unfit(role, out->unfit, sizeof out->unfit);
     json_decref(health);
     return rv;
@@ -284,8 +293,11 @@ static int await_program(const struct call *c, const struct role *role)
             return 0;
         }
     } while (clock_ms() - began_ms < START_MS);
-    return cli_fail("node %" PRIu64 " got the role of %s, but the program is not running there. See marmot status, and the output of marmot run on that host%s",
-                    role->node, c->argv[0], now.unfit);
+    return cli_fail(
+        "node %" PRIu64
+        " got the role of %s, but the program is not running there. See marmot "
+        "status, and the output of marmot run on that host%s",
+        role->node, c->argv[0], now.unfit);
 }
 
 int switchover_command(const struct call *c)
@@ -354,8 +366,12 @@ int retire_command(const struct call *c)
     json_decref(answer);
     quiet.quiet = true;
     if (!singleton_post_until_done(&quiet, path, RETIRE_MS)) {
-        return cli_fail("the singleton of %s has not been retired yet. See marmot status", c->argv[0]);
+        return cli_fail(
+            "the singleton of %s has not been retired yet. See marmot status",
+            c->argv[0]);
     }
-    printf(c->json ? "{\"retired\": \"%s\"}\n" : "%s no longer has a singleton\n", c->argv[0]);
+    printf(
+        c->json ? "{\"retired\": \"%s\"}\n" : "%s no longer has a singleton\n",
+        c->argv[0]);
     return 0;
 }

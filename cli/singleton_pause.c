@@ -9,6 +9,7 @@
 
 #include "base/clock.h"
 #include "base/limits.h"
+#include "cli/scratch.h"
 
 #define POLL_MS 100
 #define RENEW_MS 1000u
@@ -85,14 +86,16 @@ static int pause_all(struct singleton_pause *p)
         const char *name = name_at(p, p->held);
 
         if (!p->call.json) {
-            fprintf(stderr, "singleton %s: stopping it for the restore\n", name);
+            fprintf(stderr, "singleton %s: stopping it for the restore\n",
+                    name);
         }
         if (!request(p, "pause", p->held, wait_ms)) {
-            return cli_fail(
-                "singleton %s was not stopped within %" PRIu64
-                " s; nothing was changed. Check marmot status for a majority "
-                "and for another restore, or raise -timeout",
-                name, wait_ms / 1000);
+            return interrupt_is_pending()
+                       ? 1
+                       : cli_fail("singleton %s was not stopped within %" PRIu64
+                                  " s. Check marmot status for a majority "
+                                  "and for another restore, or raise -timeout",
+                                  name, wait_ms / 1000);
         }
     }
     return 0;
@@ -113,8 +116,7 @@ int singleton_pause(const struct call *c, const char *db,
     json_decref(status);
     if (json_array_size(p->names) > 0 && (rv = start_renewer(p)) != 0) {
         json_decref(p->names);
-        return cli_fail("cannot stop the singletons: %s; nothing was changed",
-                        strerror(rv));
+        return cli_fail("cannot stop the singletons: %s", strerror(rv));
     }
     rv = pause_all(p);
     if (rv != 0) {

@@ -90,14 +90,14 @@ static bool needs_current_files(const struct node *n, const struct role *r,
                                        r->state.node == n->env.node_id));
 }
 
-static void assess_host(struct session *s, struct role *r,
+static void assess_host(struct database *db, struct role *r,
                         const struct session_singleton *asked,
                         struct session_singleton *answer,
                         char why[SINGLETON_WHY_BYTES])
 {
-    struct node *n = s->db->env->data;
+    struct node *n = db->env->data;
     bool speaks_for_host = note_supervisor(n, r, asked);
-    enum fitness fitness = singleton_fitness(s, r, asked, why);
+    enum fitness fitness = singleton_fitness(db, r, asked, why);
 
     answer->ready = fitness == FITNESS_FIT;
     answer->current =
@@ -106,7 +106,7 @@ static void assess_host(struct session *s, struct role *r,
     answer->why = why;
     answer->why_len = strlen(why);
     if (speaks_for_host) {
-        answer->unfit = note_fitness(s->db, &r->local, fitness);
+        answer->unfit = note_fitness(db, &r->local, fitness);
         answer->restart =
             answer->ready && asked->active_ms != 0 && r->local.read_only;
         report_host(n, r, asked, answer);
@@ -148,7 +148,7 @@ void singleton_request(struct session *s, const struct session_message *m)
     r = role_get(n, db->m != NULL ? db->m->name : db->name);
     answer.singleton = (struct session_singleton){
         .db = r->db, .role = r->state, .node = n->env.node_id};
-    assess_host(s, r, &m->singleton, &answer.singleton, why);
+    assess_host(db, r, &m->singleton, &answer.singleton, why);
     propose(db, r, &m->singleton);
     if (m->kind == SESSION_SINGLETON) {
         /* This supervisor gives up at once if the host is not ready. */

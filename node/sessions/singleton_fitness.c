@@ -6,7 +6,6 @@
 
 #include "node/core/catalog.h"
 #include "node/core/members.h"
-#include "node/sessions/server_internal.h"
 #include "replication/commit/idle_writer.h"
 
 /* A standby is unfit while a transaction has been open for this long. */
@@ -14,23 +13,23 @@
 
 /* Each of these functions returns true after it has written a reason. */
 
-static bool lacks_access(struct session *s, const struct role *r, int error,
-                         char *why)
+static bool lacks_access(const struct database *db, const struct role *r,
+                         int error, char *why)
 {
     const struct stat *denied = &r->local.denied;
     struct stat st;
 
-    if (conn_may(conn_of(s)) != MAY_WRITE ||
-        (denied->st_mode != 0 && stat(s->db->path, &st) == 0 &&
-         st.st_mode == denied->st_mode && st.st_uid == denied->st_uid &&
-         st.st_gid == denied->st_gid)) {
+    if (denied->st_mode != 0 && stat(db->path, &st) == 0 &&
+        st.st_mode == denied->st_mode && st.st_uid == denied->st_uid &&
+        st.st_gid == denied->st_gid) {
         error = EACCES;
     }
     if (error == 0 || error == ENOSPC) {
         return false;
     }
-    snprintf(why, SINGLETON_WHY_BYTES, "the program cannot write %.300s: %s. %s",
-             s->db->path, strerror(error),
+    snprintf(why, SINGLETON_WHY_BYTES,
+             "the program cannot write %.300s: %s. %s", db->path,
+             strerror(error),
              error == EACCES ? "Check the owner, group and mode of its files"
                              : "Check the disk and how it is mounted");
     return true;
@@ -131,15 +130,14 @@ static bool lacks_other_database(struct node *n, const struct role *r,
     return false;
 }
 
-enum fitness singleton_fitness(struct session *s, const struct role *r,
+enum fitness singleton_fitness(struct database *db, const struct role *r,
                                const struct session_singleton *asked,
                                char why[SINGLETON_WHY_BYTES])
 {
-    struct database *db = s->db;
     struct node *n = db->env->data;
     bool serving = asked->active_ms != 0;
 
-    if (lacks_access(s, r, asked->error, why)) {
+    if (lacks_access(db, r, asked->error, why)) {
         return FITNESS_NO_ACCESS;
     }
     return is_leaving(n, serving, why) || lacks_disk(db, asked->error, why) ||

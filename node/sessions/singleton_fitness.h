@@ -17,9 +17,9 @@ enum fitness {
     FITNESS_NO_ACCESS
 };
 
-/* `s` is the session of the supervisor that has sent `asked`. Unless the host
+/* `asked` is the request of the supervisor of `db`. Unless the host
  * is fit, `why` receives the reason. */
-enum fitness singleton_fitness(struct session *s, const struct role *r,
+enum fitness singleton_fitness(struct database *db, const struct role *r,
                                const struct session_singleton *asked,
                                char why[SINGLETON_WHY_BYTES]);
 

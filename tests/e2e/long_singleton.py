@@ -344,7 +344,9 @@ class Changes(Case):
             self.assertActive(node)
         self.assertIsNone(role(cluster[1])["standbys"])
         for command in "backup", "restore":
-            done = pane.command(command, "main", cluster.folder / "b.db", node=cluster[1])
+            done = pane.command(
+                command, "main", cluster.folder / "b.db", node=cluster[1]
+            )
             self.assertEqual(done.returncode, 0, done.stdout)
         self.assertSees(cluster[1], [(5, 3)], INSTANCES + " DESC LIMIT 1")
 
@@ -367,7 +369,9 @@ class Changes(Case):
         node = self.rows_cluster(1)[1]
         supervisor = self.supervise(node)
         self.assertActive(node)
-        self.assertBecomes(lambda: pane.ask(node, "/pause/main?token=7", "POST").json()["done"], True)
+        self.assertBecomes(
+            lambda: pane.ask(node, "/pause/main?token=7", "POST").json()["done"], True
+        )
         self.assertEqual((role(node)["state"], len(supervisor.pids())), ("paused", 1))
         self.assertActive(node)
 

@@ -159,7 +159,9 @@ class Singleton(Case):
         program = first.program()
         for number in 2, 1:
             disks[number].fill()
-        self.fails(cluster[1], "switchover", "main", saying="node 2 is not fit: .* full")
+        self.fails(
+            cluster[1], "switchover", "main", saying="node 2 is not fit: .* full"
+        )
         self.assertRole(cluster[1], code=503, generation=1, running=False, standbys=0)
         self.assertEqual(first.program(), program)
         self.assertEqual(pane.ask(cluster[1], "/health").json()["status"], "disk-full")
@@ -176,7 +178,9 @@ class Singleton(Case):
         self.assertIn("the file exists: False", first.log())
         uuid = pane.status(cluster[1])["databases"][0]["uuid"]
         self.succeeds(cluster[3], "switchover", "main")
-        self.assertSees(cluster[1], [(1,)], "SELECT count(*) > 30 FROM log WHERE node = 2")
+        self.assertSees(
+            cluster[1], [(1,)], "SELECT count(*) > 30 FROM log WHERE node = 2"
+        )
         self.assertSees(cluster[3], [(2, 2)], GENERATIONS)
         self.assertRole(cluster[2], code=200, generation=2)
         escaped = cluster.session(1, env={"MARMOT_SINGLETON": f"1:{uuid}"})
@@ -264,7 +268,9 @@ class Singleton(Case):
         self.assertBecomes(lambda: pane.ask(cluster[1], "/health").status, 200)
         cluster[2].kill()
         self.assertTrue(eventually(lambda: "no majority" in verdict(cluster[1])))
-        self.assertIn("health: no quorum", pane.command("status", node=cluster[1]).stdout)
+        self.assertIn(
+            "health: no quorum", pane.command("status", node=cluster[1]).stdout
+        )
 
 
 if __name__ == "__main__":

@@ -21,13 +21,17 @@ RESUME_SECONDS = 15
 def build_pocketbase():
     """Returns the path of the program. The first call needs the network."""
     code = "import applications; print(applications.build_pocketbase())"
-    return do(sys.executable, "-c", code, cwd=hosts.ROOT / "tests/suites").stdout.strip()
+    return do(
+        sys.executable, "-c", code, cwd=hosts.ROOT / "tests/suites"
+    ).stdout.strip()
 
 
 class PocketBase(test_steps.Booted):
     def boot(self, package):
         host = super().boot(package)
-        host.type(f"mkdir -p {DATABASES} && mount -t tmpfs -o size=32m none {DATABASES}")
+        host.type(
+            f"mkdir -p {DATABASES} && mount -t tmpfs -o size=32m none {DATABASES}"
+        )
         shutil.copy(build_pocketbase(), host.path("/usr/bin/pocketbase"))
         return host
 
@@ -35,14 +39,18 @@ class PocketBase(test_steps.Booted):
         (unit,) = manual.blocks("ini")["SINGLETON.md#start-the-program-on-every-host"]
         (command,) = manual.blocks("console")["RECIPES.md#pocketbase"]
         start = f"ExecStart={command.strip()} --http 0.0.0.0:8000"
-        host.write("/etc/systemd/system/app.service", re.sub("ExecStart=.*", start, unit))
+        host.write(
+            "/etc/systemd/system/app.service", re.sub("ExecStart=.*", start, unit)
+        )
         for line in "bind-monitor 0.0.0.0:6011", "socket-dir /run/marmot":
             host.type(f"echo {line} >> /etc/marmot/marmot.conf")
         host.type("useradd -G marmot app && systemctl daemon-reload")
         host.type("systemctl restart marmot")
 
     def start_balancer(self, host):
-        (text,) = manual.blocks("haproxy")["SINGLETON.md#send-traffic-to-the-active-host"]
+        (text,) = manual.blocks("haproxy")[
+            "SINGLETON.md#send-traffic-to-the-active-host"
+        ]
         text = text.replace("=main", "=data.db").replace(" host", " db")
         host.write("/etc/haproxy/haproxy.cfg", text)
         host.type("systemctl restart haproxy")
@@ -59,7 +67,9 @@ class PocketBase(test_steps.Booted):
         return json.loads(done.stdout) if done.returncode == 0 else None
 
     def create_notes(self, host):
-        self.assertTrue(eventually(lambda: self.api("health")), host.type("journalctl -u app"))
+        self.assertTrue(
+            eventually(lambda: self.api("health")), host.type("journalctl -u app")
+        )
         upsert = f"pocketbase superuser upsert {MAIL} {PASSWORD} --dir {DATABASES}"
         host.type(f"(cd / && runuser -u app -- marmot run -- {upsert})")
         login = "collections/_superusers/auth-with-password"

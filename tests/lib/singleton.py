@@ -56,7 +56,15 @@ def send(pids, number):
 class Supervisor:
     """Runs `command`, or WRITER, on the host of `node`."""
 
-    def __init__(self, node, *command, database="main", flags=(), env=None, launcher=(marmot.MARMOT,)):
+    def __init__(
+        self,
+        node,
+        *command,
+        database="main",
+        flags=(),
+        env=None,
+        launcher=(marmot.MARMOT,),
+    ):
         self.node, self.log_path = node, node.folder / "singleton.log"
         command = command or [marmot.PYTHON, "-S", "-c", WRITER, node.path(), node.id]
         with open(self.log_path, "a") as log:
