@@ -9,6 +9,7 @@
 #include "cli/commands.h"
 #include "cli/config.h"
 #include "cli/internal.h"
+#include "cli/singleton_pause.h"
 
 #define TIMEOUT_MAX_S 86400u
 
@@ -197,6 +198,7 @@ int cli_main(int argc, char **argv)
         return 2;
     }
     status = run(command, argc - 1, argv + 1, &storage);
+    singleton_resume();
     free(storage.tables);
     return status;
 }

@@ -66,15 +66,13 @@ static bool confirm(struct restore *r)
 /* A singleton would write the rows that it has in memory over the new ones. */
 static void replace(struct restore *r)
 {
-    struct singleton_pause pause;
-
-    if (r->request.importing) {
+    if (r->request.importing || singleton_pause(r->call, r->name) == 0) {
         restore_replace(r);
-    } else if (singleton_pause(r->call, r->name, &pause) == 0) {
-        restore_replace(r);
-        singleton_resume(&pause);
     } else {
         restore_fail(r, "cannot stop the singleton that may use %s", r->name);
+    }
+    if (interrupt_is_pending()) {
+        singleton_resume(); /* Otherwise the end of the command does it. */
     }
 }
 

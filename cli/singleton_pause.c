@@ -3,6 +3,8 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <poll.h>
+#include <pthread.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/random.h>
@@ -14,6 +16,18 @@
 #define POLL_MS 100
 #define RENEW_MS 1000u
 #define RESUME_MS 3000u
+
+struct singleton_pause {
+    struct call call;
+    json_t *names; /* These roles are paused, in this order. */
+    uint64_t token;
+    pthread_t renewer;
+    atomic_size_t held; /* The thread renews so many of `names`. */
+    atomic_bool ending;
+};
+
+/* A process has one pause, which can span several databases. */
+static struct singleton_pause current;
 
 static const char *name_at(const struct singleton_pause *p, size_t i)
 {
@@ -101,39 +115,46 @@ static int pause_all(struct singleton_pause *p)
     return 0;
 }
 
-int singleton_pause(const struct call *c, const char *db,
-                    struct singleton_pause *p)
+int singleton_pause(const struct call *c, const char *db)
 {
-    json_t *status = http_get(c, "/status?limit=0", false);
-    int rv;
+    json_t *status, *names;
+    int rv = 0;
 
+    if (c->online || current.names != NULL) {
+        return 0;
+    }
+    status = http_get(c, "/status?limit=0", false);
     if (status == NULL) {
         return 1;
     }
-    *p = (struct singleton_pause){
-        .call = *c, .names = c->online ? NULL : names_to_pause(status, db)};
-    p->call.quiet = true;
+    names = names_to_pause(status, c->all ? "" : db);
     json_decref(status);
-    if (json_array_size(p->names) > 0 && (rv = start_renewer(p)) != 0) {
-        json_decref(p->names);
-        return cli_fail("cannot stop the singletons: %s", strerror(rv));
+    current = (struct singleton_pause){.call = *c};
+    current.call.quiet = true;
+    if (json_array_size(names) == 0 || (rv = start_renewer(&current)) != 0) {
+        json_decref(names);
+        return rv == 0 ? 0
+                       : cli_fail("cannot start a thread: %s", strerror(rv));
     }
-    rv = pause_all(p);
+    current.names = names;
+    rv = pause_all(&current);
     if (rv != 0) {
-        singleton_resume(p);
+        singleton_resume();
     }
     return rv;
 }
 
-void singleton_resume(struct singleton_pause *p)
+void singleton_resume(void)
 {
-    if (json_array_size(p->names) > 0) {
-        p->ending = true;
-        pthread_join(p->renewer, NULL);
+    if (current.names == NULL) {
+        return;
     }
+    current.ending = true;
+    pthread_join(current.renewer, NULL);
     /* If a request fails, the lease ends the pause instead. */
-    for (size_t i = 0; i < p->held; i++) {
-        (void)request(p, "resume", i, RESUME_MS);
+    for (size_t i = 0; i < current.held; i++) {
+        (void)request(&current, "resume", i, RESUME_MS);
     }
-    json_decref(p->names);
+    json_decref(current.names);
+    current.names = NULL;
 }

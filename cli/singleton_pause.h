@@ -5,26 +5,14 @@
 #ifndef CLI_SINGLETON_PAUSE_H
 #define CLI_SINGLETON_PAUSE_H
 
-#include <pthread.h>
-#include <stdatomic.h>
-
 #include "cli/internal.h"
 
-struct singleton_pause {
-    struct call call;
-    json_t *names; /* These roles are paused, in this order. */
-    uint64_t token;
-    pthread_t renewer;
-    atomic_size_t held; /* The thread renews so many of `names`. */
-    atomic_bool ending;
-};
+/* Stops the singleton of database `db`. With -all, or if `db` has no singleton,
+ * all of them are stopped, because any may have it open. Does nothing during a
+ * pause. Returns 0, or 1 after a message or an interrupt. */
+int singleton_pause(const struct call *c, const char *db);
 
-/* Stops the singleton of database `db`. If `db` has none, any singleton may
- * have it open, so all are stopped. Returns 0, or 1 after a message. */
-int singleton_pause(const struct call *c, const char *db,
-                    struct singleton_pause *p);
-
-/* Call after singleton_pause() has succeeded. Lets the programs start again. */
-void singleton_resume(struct singleton_pause *p);
+/* Lets the programs start again. Does nothing without a pause. */
+void singleton_resume(void);
 
 #endif

@@ -207,6 +207,9 @@ class Singleton(Case):
         self.assertRole(cluster[2], generation=3)
         self.succeeds(cluster[2], "restore", "other", backup)
         self.assertSees(cluster[2], [(3, 1), (5, 1)], GENERATIONS)
+        for command in "backup", "restore":
+            self.succeeds(cluster[2], command, "-all", cluster.folder / "all")
+        self.assertRole(cluster[1], code=200, generation=7)
 
     def test_no_process_outlives_the_supervisor(self):
         node = self.rows_cluster(1)[1]

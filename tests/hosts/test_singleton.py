@@ -1,5 +1,6 @@
 """PocketBase as a singleton under systemd and behind HAProxy, as the manual sets it up."""
 
+import itertools
 import json
 import re
 import shutil
@@ -104,7 +105,7 @@ class PocketBase(test_steps.Booted):
         db1.type(f"! cat /dev/zero > {DATABASES}/filler")
         written |= self.write_notes(RESUME_SECONDS + 5)
         times = [*written.values(), time.monotonic()]
-        pause = max(later - earlier for earlier, later in zip(times, times[1:]))
+        pause = max(later - earlier for earlier, later in itertools.pairwise(times))
         say(f"{len(written)} notes, with a longest pause of {pause:.1f} s")
         self.assertLess(pause, RESUME_SECONDS)
         self.assertNotEqual(self.role()["node"], first)
