@@ -5,8 +5,9 @@ import signal
 import unittest
 
 import marmot
-import pane
 from members import FEW, MemberCase
+
+import pane
 
 IS_A_COPY = r"is a copy of the Raft directory of node \d"
 
