@@ -62,6 +62,7 @@ static const struct shape {
     [SESSION_SUPERVISOR_STATE] = {true, SESSION_SUPERVISOR_BYTES, TEXT_MAX},
     [SESSION_FILE] = {true, TEXT_HEAD_BYTES, TEXT_MAX},
     [SESSION_FILE_RESULT] = {true, TEXT_HEAD_BYTES, TEXT_MAX},
+    [SESSION_REPORT] = {true, TEXT_HEAD_BYTES, TEXT_MAX},
     [SESSION_WELCOME] = {true, WELCOME_BYTES, 0},
     [SESSION_REFUSED] = {true, TEXT_HEAD_BYTES, TEXT_MAX},
     [SESSION_GRANT] = {true, POSITION_BYTES, 0},
@@ -89,7 +90,7 @@ static const struct shape *shape_of(uint8_t kind)
 static bool is_text(uint8_t kind)
 {
     return kind == SESSION_REFUSED || kind == SESSION_FAILED ||
-           kind == SESSION_TEXT;
+           kind == SESSION_TEXT || kind == SESSION_REPORT;
 }
 
 /* ---- encoding ---------------------------------------------------------- */
@@ -213,6 +214,7 @@ static void put_fixed(uint8_t *p, const struct session_message *m)
         put_le32(p, m->file.code);
         break;
     case SESSION_TEXT:
+    case SESSION_REPORT:
         put_le32(p, m->text.ok);
         break;
     default: /* the others are empty */
@@ -243,8 +245,13 @@ static size_t tail_of(const struct session_message *m, const char **tail)
     if (!is_text(m->kind)) {
         return 0;
     }
-    *tail = m->kind == SESSION_TEXT ? m->text.text : m->refused.text;
-    len = m->kind == SESSION_TEXT ? m->text.len : m->refused.len;
+    if (m->kind == SESSION_TEXT || m->kind == SESSION_REPORT) {
+        *tail = m->text.text;
+        len = m->text.len;
+    } else {
+        *tail = m->refused.text;
+        len = m->refused.len;
+    }
     return len < TEXT_MAX ? len : TEXT_MAX;
 }
 
@@ -449,6 +456,7 @@ static int get_payload(const uint8_t *p, size_t tail, struct session_message *m)
             get_le32(p), (const char *)p + TEXT_HEAD_BYTES, tail};
         return 0;
     case SESSION_TEXT:
+    case SESSION_REPORT:
         return get_text(p, tail, &m->text);
     default: /* the others are empty */
         return 0;

@@ -68,6 +68,10 @@
  *   FILE                     ->   FILE_RESULT (FILE_PENDING, each second),
  *                                 then FILE_RESULT
  *
+ * The library has refused a write by itself. This needs no HELLO either:
+ *
+ *   REPORT                        (no answer) a text for the node's log
+ *
  * On the socket, the node sends CONFLICT as FAILED or REFUSED
  * (session_failure.h). Nodes of releases b3ea596 and 7e8d81b send it unchanged.
  */
@@ -107,6 +111,7 @@ enum session_kind {
     SESSION_GENERATION,
     SESSION_SUPERVISOR,
     SESSION_FILE = 30,
+    SESSION_REPORT = 32,
     SESSION_WELCOME = 64,
     SESSION_REFUSED,
     SESSION_GRANT,

@@ -1,6 +1,9 @@
 /* A datagram on DIR/.marmot holds the relative path of a file and the write end
  * of a pipe. The node writes the reason to the pipe if it refuses the file, and
- * then closes the pipe (vfs/client/guest_folder.c). */
+ * then closes the pipe (vfs/client/guest_folder.c).
+ *
+ * If a zero byte and a text follow the path, the datagram reports a refused
+ * write instead (vfs/client/guest_report.c). */
 #include "node/directory/folder_news.h"
 
 #include <fcntl.h>
@@ -33,8 +36,17 @@ static void answer(int fd, const char *why)
     close(fd);
 }
 
+static void log_refusal(struct folder_news *news, const char *name)
+{
+    const char *text = name + strlen(name) + 1;
+    char path[2 * PATH_MAX];
+
+    snprintf(path, sizeof path, "%s/%s", news->dir, name);
+    refusal_log_add(&news->refusals, path, text, strlen(text));
+}
+
 /* False: there is nothing more to read. */
-static bool take_one(const struct folder_news *news)
+static bool take_one(struct folder_news *news)
 {
     char name[PATH_MAX], why[512] = "";
     int reply = -1;
@@ -47,6 +59,8 @@ static bool take_one(const struct folder_news *news)
     name[len] = '\0';
     if (strlen(name) == (size_t)len) {
         news->request(news->arg, name, why, sizeof why);
+    } else {
+        log_refusal(news, name);
     }
     if (reply >= 0) {
         answer(reply, why);
@@ -56,7 +70,7 @@ static bool take_one(const struct folder_news *news)
 
 static void on_news(uv_poll_t *poll, int status, int events)
 {
-    const struct folder_news *news = poll->data;
+    struct folder_news *news = poll->data;
     int left = AT_ONCE;
 
     (void)status;

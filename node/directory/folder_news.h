@@ -5,6 +5,8 @@
 #include <stddef.h>
 #include <uv.h>
 
+#include "node/sessions/refusal_log.h"
+
 /* Writes to `why` only if the file is refused. */
 typedef void folder_request(void *arg, const char *file, char *why,
                             size_t size);
@@ -16,6 +18,7 @@ struct folder_news {
     const char *dir;
     folder_request *request;
     void *arg;
+    struct refusal_log refusals;
 };
 
 /* Set `dir`, `request` and `arg` first. Logs a failure; the node then finds

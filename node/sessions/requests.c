@@ -269,6 +269,11 @@ int request(struct session *s, const struct session_message *m)
         on_singleton(s, m);
         return 0;
     }
+    if (m->kind == SESSION_REPORT) {
+        refusal_log_add(&conn_of(s)->server->refusals, s->db->path,
+                        m->text.text, m->text.len);
+        return 0;
+    }
     if (!s->welcomed && m->kind != SESSION_HELLO) {
         return ERR_CORRUPT;
     }

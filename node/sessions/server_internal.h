@@ -11,6 +11,7 @@
 #include <uv.h>
 
 #include "base/buf.h"
+#include "node/sessions/refusal_log.h"
 #include "node/sessions/server.h"
 #include "node/sessions/visitors.h"
 #include "vfs/shared/rights.h"
@@ -21,6 +22,7 @@ struct server {
     struct database *db;
     unsigned connections;
     struct complaints complaints;
+    struct refusal_log refusals;
     struct {
         const void *apply; /* the open file */
         uid_t uid;

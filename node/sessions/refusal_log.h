@@ -1,0 +1,22 @@
+/* Logs the writes that the client library has refused without asking the node
+ * (vfs/client/guest_report.h). */
+#ifndef NODE_SESSIONS_REFUSAL_LOG_H
+#define NODE_SESSIONS_REFUSAL_LOG_H
+
+#include <stddef.h>
+
+#include "base/log_once.h"
+
+#define REFUSAL_LINES_MAX 20 /* per socket in ten seconds */
+
+/* Zero it before the first use. */
+struct refusal_log {
+    struct log_once period;
+    unsigned lines; /* So many were logged in this period. */
+};
+
+/* `text` comes from a program, and may contain any bytes. */
+void refusal_log_add(struct refusal_log *log, const char *path,
+                     const char *text, size_t len);
+
+#endif
