@@ -6,6 +6,7 @@
 #include "node/archive/archiver.h"
 #include "node/changes/publish.h"
 #include "node/cluster/leases.h"
+#include "node/cluster/lock_delay.h"
 #include "node/cluster/membership.h"
 #include "node/copy/verify_scan.h"
 #include "node/core/catalog.h"
@@ -155,6 +156,7 @@ static const struct route kinds[] = {
 static const struct route subtypes[] = {
     [EXTENSION_FEATURES] = {.receive = features_receive},
     [EXTENSION_SINGLETON] = {.receive = roles_heard},
+    [EXTENSION_WRITING] = {.receive = lock_delay_receive},
 };
 
 /* A message without a route comes from a later release, and is ignored. */

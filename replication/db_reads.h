@@ -38,6 +38,8 @@ struct db_reads {
     /* Writers have waited since then, or 0. node/cluster/lock_delay.c owns it.
      */
     uint64_t lock_wait_us;
+    /* The same file announces the local writer to the voters then, or 0. */
+    uint64_t announce_us;
 };
 
 static inline void db_reads_init(struct db_reads *r)

@@ -1,6 +1,17 @@
 #include "node/cluster/lock_delay.h"
 
+#include <string.h>
+
+#include "node/core/catalog.h"
+#include "node/core/features.h"
+#include "node/core/send.h"
+#include "wire/extension.h"
+#include "wire/features.h"
+
 #define CHECK_US 100000u
+/* Shorter transactions are not announced, because their commit ends the wait.
+ */
+#define ANNOUNCE_US 8000u
 /* A new leader grants no lease until those of its predecessor have expired. */
 #define NEW_LEADER_LEASES 3u
 /* A lease takes a request, a proof of leadership and perhaps a recall. */
@@ -37,10 +48,64 @@ static bool is_cluster_the_cause(struct node *n, const struct database *db,
            is_voter_silent(n, db->group);
 }
 
+static void send_writing(struct node *n, const struct database *db)
+{
+    uint64_t voters[NODES_MAX];
+    unsigned count = groups_voters(n->groups, db->group, voters);
+    struct buf out;
+
+    buf_init(&out, PACKET_BYTES_MAX);
+    (void)extension_begin(EXTENSION_WRITING, &out);
+    buf_append(&out, &db->m->uuid, sizeof db->m->uuid);
+    for (unsigned i = 0; i < count && out.err == 0; i++) {
+        if (voters[i] != n->env.node_id &&
+            features_of_member(n, voters[i], FEATURE_EXTENSION)) {
+            send_to_node(n, voters[i], MESSAGE_EXTENSION, db->group, &out);
+        }
+    }
+    buf_close(&out);
+}
+
+static void announce_writer(struct node *n, struct database *db)
+{
+    uint64_t *due_us = &db->reads.announce_us, now;
+
+    if (!db->lease.recalled || session_writing(db) == NULL || db->m == NULL) {
+        *due_us = 0;
+        return;
+    }
+    now = db_now(db);
+    if (now >= *due_us) {
+        if (*due_us != 0) {
+            send_writing(n, db);
+        }
+        *due_us = now + ANNOUNCE_US;
+    }
+    db_wake_after(db, *due_us - now);
+}
+
+void lock_delay_receive(struct node *n, uint64_t peer, const void *body,
+                        size_t len)
+{
+    struct database *db;
+    struct uuid uuid;
+
+    (void)peer;
+    if (len < sizeof uuid) {
+        return;
+    }
+    memcpy(&uuid, body, sizeof uuid);
+    db = catalog_find_uuid(n, &uuid);
+    if (db != NULL && !list_empty(&db->waiters) && !db->lease.held) {
+        slot_set_remote_write(db->slot, db_now(db));
+    }
+}
+
 void lock_delay_step(struct node *n, struct database *db)
 {
     uint64_t *since_us = &db->reads.lock_wait_us, now;
 
+    announce_writer(n, db);
     if (list_empty(&db->waiters) || session_writing(db) != NULL) {
         *since_us = 0;
         return;

@@ -32,7 +32,9 @@ int syscall_db_await_lock(struct syscall_db *d, bool first_attempt)
     struct syscall_wait *w = &d->wait;
     int rc;
 
-    w->until_us = first_attempt ? clock_us() + w->limit_ms * (uint64_t)1000 : 0;
+    w->since_us = clock_us();
+    w->until_us =
+        first_attempt ? w->since_us + w->limit_ms * (uint64_t)1000 : 0;
     rc = guest_shm_lock(d->db, SYSCALL_WRITE, 1,
                         SQLITE_SHM_LOCK | SQLITE_SHM_EXCLUSIVE);
     if (rc != SQLITE_BUSY) {
@@ -44,6 +46,16 @@ int syscall_db_await_lock(struct syscall_db *d, bool first_attempt)
     return rc;
 }
 
+/* Plain SQLite would have refused the lock, so other connections need not
+ * stall. */
+static bool blocks_reads_in_vain(const struct syscall_db *d)
+{
+    const struct guest_client *c = &d->db->client;
+
+    return atomic_load(&d->connections) > 1 && c->slot != NULL &&
+           slot_has_remote_writer(c->slot, d->wait.since_us, c->offsets.us);
+}
+
 int syscall_db_busy(void *door)
 {
     struct syscall_db *d = door;
@@ -51,7 +63,7 @@ int syscall_db_busy(void *door)
     struct pollfd turn = {.fd = c->parked ? c->fd : -1, .events = POLLIN};
     uint64_t now = clock_us();
 
-    if (now >= d->wait.until_us ||
+    if (now >= d->wait.until_us || blocks_reads_in_vain(d) ||
         (d->wait.exhausted && outage_wait_is_outage(c))) {
         return 0;
     }

@@ -204,6 +204,15 @@ bool slot_is_delayed(const struct slot_page *page, uint64_t offset_us)
     return is_before(&page->delayed_until_us, offset_us);
 }
 
+bool slot_has_remote_writer(const struct slot_page *page, uint64_t since_us,
+                            uint64_t offset_us)
+{
+    uint64_t heard = __atomic_load_n(&page->remote_write_us, __ATOMIC_SEQ_CST);
+
+    /* A node of an earlier release leaves a time from before a reboot here. */
+    return heard > since_us + offset_us && heard <= clock_us() + offset_us;
+}
+
 void slot_record(struct slot_page *page, uint64_t txid,
                  const struct wal_state *state)
 {
@@ -280,6 +289,11 @@ void slot_set_delayed(struct slot_page *page, uint64_t until_us)
     __atomic_store_n(&page->delayed_until_us, until_us, __ATOMIC_SEQ_CST);
 }
 
+void slot_set_remote_write(struct slot_page *page, uint64_t now_us)
+{
+    __atomic_store_n(&page->remote_write_us, now_us, __ATOMIC_SEQ_CST);
+}
+
 void slot_clear(struct slot_page *page)
 {
     __atomic_store_n(&page->word, 0, __ATOMIC_SEQ_CST);
@@ -292,6 +306,7 @@ void slot_reset(struct slot_page *page, uint64_t start)
     slot_rest(page, 0);
     slot_be_new(page, 0);
     slot_set_delayed(page, 0);
+    slot_set_remote_write(page, 0);
     slot_set_fresh(page, 0);
     slot_set_paused(page, 0);
     __atomic_store_n(&page->checkpoint_start, start, __ATOMIC_SEQ_CST);

@@ -96,6 +96,8 @@ struct slot_page {
     struct slot_clocks clocks; /* The node reads them for HELLO and POSITION. */
     /* `marmot run` keeps this session's turn for a program that is asleep. */
     uint64_t sleeper;
+    /* The node last heard then that a program on another node is writing. */
+    uint64_t remote_write_us;
 };
 
 enum { TICKET_NO_CHAIN, TICKET_GONE };
@@ -137,6 +139,9 @@ bool slot_rests(const struct slot_page *page, uint64_t offset_us);
 bool slot_is_new(const struct slot_page *page, uint64_t offset_us);
 /* Returns true if the cluster, and no other writer, delays the write lock. */
 bool slot_is_delayed(const struct slot_page *page, uint64_t offset_us);
+/* Returns true if a program on another node was writing after `since_us`. */
+bool slot_has_remote_writer(const struct slot_page *page, uint64_t since_us,
+                            uint64_t offset_us);
 /* What `s` has published, before it leaves. */
 void slot_record(struct slot_page *page, uint64_t txid,
                  const struct wal_state *state);
@@ -165,6 +170,8 @@ void slot_rest(struct slot_page *page, uint64_t until_us);
 void slot_be_new(struct slot_page *page, uint64_t until_us);
 /* For slot_is_delayed. */
 void slot_set_delayed(struct slot_page *page, uint64_t until_us);
+/* For slot_has_remote_writer. */
+void slot_set_remote_write(struct slot_page *page, uint64_t now_us);
 /* Forget also what an earlier start recorded; `start` is this one's. */
 void slot_reset(struct slot_page *page, uint64_t start);
 /* As seen by session `s`: FREE also when another has it. */
