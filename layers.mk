@@ -22,7 +22,7 @@ USES_node        := replication pane cli consensus archive cdc vfs integrity wir
 # directory. Every directory of node/ may include node/node.h.
 ORDER_cdc         := rows sinks
 ORDER_vfs         := shared file+file/image client+capture+chain
-ORDER_shim        := . syscall preload run
+ORDER_shim        := . syscall names preload run
 ORDER_consensus   := store transport event .
 ORDER_replication := fsm .+copy+lease+commit
-ORDER_node        := core options changes copy transfer sessions catalog+directory copy/control archive cluster admin .
+ORDER_node        := core options changes copy transfer sessions catalog+directory copy/control archive cluster files admin .

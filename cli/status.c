@@ -49,6 +49,10 @@ static void print_warnings(const json_t *health)
     {
         printf("warning: %s\n", json_string_value(one));
     }
+    json_array_foreach(json_object_get(health, "notices"), i, one)
+    {
+        printf("notice: %s\n", json_string_value(one));
+    }
 }
 
 /* A healthy node's status only repeats its role, and the reason for no-quorum

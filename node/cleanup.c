@@ -19,6 +19,7 @@
 #include "node/copy/member_file.h"
 #include "node/copy/member_record.h"
 #include "node/copy/socket_path.h"
+#include "node/directory/folder_claim.h"
 #include "node/directory/folder_walk.h"
 #include "node/node.h"
 #include "vfs/file/image/image.h"
@@ -244,10 +245,11 @@ static int forget_member(void *arg, const char *name)
 static void remove_store(struct options *o)
 {
     static const char *const files[] = {
-        "store.db",      "store.db-wal", "store.db-shm",  "store.ring",
-        "store.reserve", "members",      "members.new",   "databases",
-        "databases.new", "addresses",    "addresses.new", "founding",
-        "founding.new",  "store.mark",   "store.db.new",  "store.db.salvaged"};
+        "store.db",        "store.db-wal", "store.db-shm",  "store.ring",
+        "store.reserve",   "members",      "members.new",   "databases",
+        "databases.new",   "addresses",    "addresses.new", "founding",
+        "founding.new",    "store.mark",   "store.db.new",  "store.db.salvaged",
+        MEMBER_MOVING_FILE};
     char path[PATH_MAX + 32];
 
     (void)member_record_each(o->raft_path, forget_member, o);
@@ -269,8 +271,7 @@ static void forget_folder(const struct options *o)
     if (o->db_dir[0] != '\0') {
         snprintf(path, sizeof path, "%s/" FOLDER_SOCKET, o->db_dir);
         socket_remove(path);
-        snprintf(path, sizeof path, "%s/" CLAIM_FILE, o->db_dir);
-        unlink(path);
+        folder_claim_release(o);
     }
 }
 

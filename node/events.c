@@ -26,6 +26,7 @@
 #include "node/core/features.h"
 #include "node/core/roles.h"
 #include "node/directory/folder.h"
+#include "node/files/file_session.h"
 #include "node/messages.h"
 #include "node/new_groups.h"
 #include "node/transfer/images.h"
@@ -69,11 +70,10 @@ static void on_enrolled(void *data, struct machine_db *m)
         return;
     }
     db = catalog_find(g->node, m->name);
-    if (db == NULL) {
-        folder_enrolled(g->node, m->name); /* it meets the group by itself */
-    } else if (db->m == NULL && uuid_is_none(&db->follows)) {
+    if (db != NULL && db->m == NULL && uuid_is_none(&db->follows)) {
         db_group_attach(g, db, m);
     }
+    folder_enrolled(g->node, m->name);
 }
 
 static void on_renamed(void *data, struct machine_db *m)
@@ -214,6 +214,8 @@ int events_init(struct node *n)
         mmap(NULL, SHARDS_MAX * sizeof *n->group, PROT_READ | PROT_WRITE,
              MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 
+    list_init(&n->file_requests);
+    n->file_call = file_session_begin;
     outcomes_init(&n->outcomes);
     in_step_init(n);
     descriptors_init(n);
@@ -401,6 +403,7 @@ static void on_caught_up(struct node *n, unsigned group)
     for_group(n, group, caught_up);
     if (db_group_all_read(n)) {
         for_waiting(n);
+        folder_logs_read(n);
     }
     move_wake(n);
     if (group == 0) {

@@ -14,6 +14,7 @@
 #include "node/core/roles.h"
 #include "node/core/send.h"
 #include "node/directory/folder.h"
+#include "node/files/file_request.h"
 #include "node/sessions/outcome_query.h"
 #include "node/transfer/copies.h"
 #include "node/transfer/images.h"
@@ -155,6 +156,7 @@ static const struct route kinds[] = {
 
 static const struct route subtypes[] = {
     [EXTENSION_FEATURES] = {.receive = features_receive},
+    [EXTENSION_FILES] = {.receive = file_requests_receive},
     [EXTENSION_SINGLETON] = {.receive = roles_heard},
     [EXTENSION_WRITING] = {.receive = lock_delay_receive},
 };

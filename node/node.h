@@ -87,6 +87,10 @@ struct node {
     struct member_paths member_paths;
     struct file_watch *file_watch;            /* copy/control/file_watch.c */
     struct catalog_request *catalog_requests; /* core/catalog_change.c */
+    struct list file_requests;                /* files/file_request.c */
+    /* Sessions pass SESSION_FILE up to files/file_session.c. */
+    void (*file_call)(struct session *s, int socket,
+                      const struct session_file *m);
     struct outcomes outcomes;
     struct in_step in_step;
     struct readers readers;

@@ -13,6 +13,7 @@
 #include "node/copy/applier.h"
 #include "node/copy/control/restore.h"
 #include "node/core/catalog.h"
+#include "node/files/file_request.h"
 #include "node/node.h"
 #include "node/sessions/drain.h"
 #include "node/sessions/server.h"
@@ -93,6 +94,7 @@ void stop_step(struct node *n)
             !archiver_drain(n)) {
             return;
         }
+        file_requests_close(n);
         close_sessions(n);
     }
     if (n->groups_stopped && !busy(n)) {

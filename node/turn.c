@@ -25,6 +25,8 @@
 #include "node/core/features.h"
 #include "node/core/notify.h"
 #include "node/core/roles.h"
+#include "node/directory/relocate.h"
+#include "node/files/file_request.h"
 #include "node/messages.h"
 #include "node/new_groups.h"
 #include "node/sessions/freshness.h"
@@ -57,6 +59,7 @@ static void database_step(struct node *n, struct database *db)
     if (copy_is_leaving(db)) {
         return;
     }
+    relocate_step(n, db);
     changes_step(n, db);
     if (db->chain.direct.running) {
         chain_step(db); /* Invite first, so that the proposals can gather. */
@@ -95,7 +98,8 @@ static void say_ready(struct node *n)
             db->copy.state == DB_PLACING && db->caught_up && db->m == NULL &&
             (db->copy.kind == FILE_MISSING || db->copy.kind == FILE_EMPTY);
         if (db->copy.state != DB_READY && !waits &&
-            !(db->optional && db->copy.state == DB_REFUSED)) {
+            !(db->optional && db->copy.state == DB_REFUSED) &&
+            !health_is_dispensable(db, true)) {
             return;
         }
         (void)catalog_next(n, CURSOR_READY);
@@ -138,8 +142,10 @@ static void step_awake(struct node *n, struct list *queue)
             archiver_step(n, db);
         }
         in_step_database(n, db);
-        if (copy_is_leaving(db) && copy_step(n, db)) {
+        if (copy_is_leaving(db) && copy_step(n, db) &&
+            !relocate_replace(n, db)) {
             detach_finish(n, db, &former);
+            file_requests_detached(n, &former);
             attached_list_reattach(n, &former);
         }
         if (!list_empty(&now) && clock_us() >= end_us) {

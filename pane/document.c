@@ -84,9 +84,14 @@ static json_t *health_of_node(const struct pane_source *s,
                               const struct pane_node *n)
 {
     json_t *health = health_of(n->health, n->why), *warnings = json_array();
+    json_t *notices = json_array();
 
     s->warnings(s->of, add_warning, warnings);
     json_object_set_new(health, "warnings", warnings);
+    if (s->notices != NULL) {
+        s->notices(s->of, add_warning, notices);
+    }
+    json_object_set_new(health, "notices", notices);
     return health;
 }
 

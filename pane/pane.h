@@ -329,6 +329,9 @@ struct pane_source {
     /* What is no illness, and people should know: one line each. */
     void (*warnings)(struct node *n, void (*each)(void *arg, const char *text),
                      void *arg);
+    /* These lines may need no action. The function may be NULL. */
+    void (*notices)(struct node *n, void (*each)(void *arg, const char *text),
+                    void *arg);
     /* Hand a group to a node. 0: under way, or done when it leads already;
      * ERR_NOT_FOUND (no such group or node), ERR_READONLY (a replica),
      * ERR_NO_LEADER or ERR_CLOSED (not reachable now), with a line in `why`.

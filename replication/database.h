@@ -77,7 +77,9 @@ struct db_files {
     int64_t size, changed_ns;  /* of the file, as we left it */
     uint64_t names, names_met; /* more than one: hard links */
     uint64_t socket, slot;     /* st_ino */
+    bool no_socket;            /* The watcher has reported a fault to health. */
     int folder;                /* as inotify numbers it */
+    struct file_identity directory; /* That number stands for this one. */
     /* Sessions have connected beside this -wal and -shm before the node opened
      * them. changed.c owns these fields. */
     struct db_sidecars {
@@ -101,6 +103,8 @@ struct db_catalog {
     struct log_once name_clash_log;
     /* `whole_copy` was made from this file. */
     struct file_identity copied;
+    uint64_t move_since_us; /* Its file has had the wrong path since then. */
+    uint64_t move_retry_us; /* A move has failed, and is repeated then. */
     uint64_t features_until_us; /* A restricted file waits until then. */
     uint64_t entry_sent_us; /* This node last proposed ENROLL or HOLDS then. */
     uint64_t entry_leader;  /* That entry went to this leader. */

@@ -47,7 +47,8 @@ int entry_encode_change(const struct entry_change *e, struct buf *out)
     if (out->err != 0) {
         return out->err;
     }
-    pack_array(out, CHANGE_FIELDS + (has_file || e->access.mode != 0));
+    pack_array(out,
+               CHANGE_FIELDS + (has_file || e->access.mode != 0 ? 1u : 0u));
     pack_uint(out, ENTRY_CHANGE);
     pack_uint(out, ENTRY_VERSION);
     pack_uint(out, e->action);

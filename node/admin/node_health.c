@@ -120,6 +120,10 @@ static void look_at_databases(struct node *n, struct finding *out)
         }
         health_look(db, &d);
         say(n, db, &d, &far_said);
+        if (d.trouble != TROUBLE_NONE &&
+            health_is_dispensable(db, !n->watch.settled)) {
+            continue;
+        }
         out->settled = out->settled && db->health.settled;
         if (d.trouble == TROUBLE_NONE) {
             continue;

@@ -31,6 +31,7 @@
 #include "node/copy/staging.h"
 #include "node/core/catalog.h"
 #include "node/core/features.h"
+#include "node/directory/folder.h"
 #include "node/node.h"
 #include "node/sessions/freshness.h"
 #include "node/transfer/backup.h"
@@ -215,6 +216,7 @@ static void fill_source(struct node *n)
         .archive_now = archiver_now,
         .fresh = freshness_of_node,
         .warnings = warnings_list,
+        .notices = folder_notices,
         .recent = see_recent,
         .events = see_events,
         .move = action_move,

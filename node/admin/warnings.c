@@ -21,6 +21,8 @@
 #include "node/node.h"
 #include "node/transfer/copies.h"
 
+#define UNUSED_LISTED 5u
+
 struct teller {
     warning_told each;
     void *arg;
@@ -178,6 +180,26 @@ static void look_at_waits(struct node *n, const struct teller *t)
     }
 }
 
+/* These problems last, but do not fail the node's health. */
+static void look_at_unused(struct node *n, const struct teller *t)
+{
+    struct diagnosis d;
+    unsigned count = 0;
+
+    for_each_active (db, n) {
+        health_look(db, &d);
+        if (d.ill && health_is_dispensable(db, !n->watch.settled) &&
+            ++count <= UNUSED_LISTED) {
+            tell(t, "database %s, which no program uses here: %s", db->name,
+                 d.why);
+        }
+    }
+    if (count > UNUSED_LISTED) {
+        tell(t, "%u more unused databases have a problem: see marmot list",
+             count - UNUSED_LISTED);
+    }
+}
+
 static void look_at_names(const struct node *n, const struct teller *t)
 {
     for_each_active (db, n) {
@@ -235,6 +257,7 @@ void warnings_list(struct node *n, warning_told each, void *arg)
     if (n->groups == NULL || n->stopping) {
         return;
     }
+    look_at_unused(n, &t);
     look_at_names(n, &t);
     singleton_warnings(n, each, arg);
     changes_warnings(n, each, arg);

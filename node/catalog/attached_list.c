@@ -232,6 +232,7 @@ int attached_list_load(struct node *n)
 void attached_list_reattach(struct node *n, const struct former *f)
 {
     follow(n, f);
+    folder_path_released(n);
     if (f->attached) {
         (void)attached_list_write(n);
     }

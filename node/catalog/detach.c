@@ -42,6 +42,14 @@ void detach_begin(struct database *db, enum removal removal,
     server_stop(db);
 }
 
+void detach_if_unknown(struct database *db)
+{
+    if (db->m == NULL && uuid_is_none(&db->follows) && !copy_is_leaving(db)) {
+        log_info("detaching", "db=%s path=%s", db->name, db->path);
+        detach_begin(db, REMOVAL_DETACH, NULL);
+    }
+}
+
 /* ---- the files ----------------------------------------------------------- */
 
 /* A program may have put another file there, or made one. */
@@ -94,7 +102,8 @@ static void remember(const struct database *db, struct former *out)
     snprintf(out->path, sizeof out->path, "%s", db->path);
 }
 
-void detach_finish(struct node *n, struct database *db, struct former *left)
+static void close_and_free(struct node *n, struct database *db, bool stays,
+                           char saved[PATH_MAX])
 {
     bool ours = detach_has_file(db);
 
@@ -104,7 +113,7 @@ void detach_finish(struct node *n, struct database *db, struct former *left)
     forget_files(db);
     FAILPOINT_IF(copy_is_dropped(&db->copy), "drop.closed");
     if (db->copy.removal == REMOVAL_DROP && ours) {
-        save_dropped(n, db);
+        save_dropped(n, db, stays, saved);
     }
     FAILPOINT_IF(copy_is_dropped(&db->copy), "drop.aside");
     forget_member(n, db);
@@ -116,9 +125,22 @@ void detach_finish(struct node *n, struct database *db, struct former *left)
     pace_leave(n, db);
     catalog_remove(n, db);
     forgetting_gone(n, db);
-    remember(db, left);
     changes_close(db);
     staging_close(db);
     database_close(db);
     free(db);
+}
+
+void detach_finish(struct node *n, struct database *db, struct former *left)
+{
+    remember(db, left);
+    close_and_free(n, db, false, left->saved);
+}
+
+bool detach_replaced(struct node *n, struct database *db)
+{
+    char saved[PATH_MAX] = "";
+
+    close_and_free(n, db, true, saved);
+    return saved[0] != '\0';
 }

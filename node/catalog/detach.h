@@ -9,6 +9,7 @@ struct former {
     struct list link;
     char name[DB_NAME_MAX + 1];
     char path[PATH_MAX];
+    char saved[PATH_MAX]; /* A dropped file has this path now; or "". */
     const char *flag;
     bool attached, optional, again, drop; /* see struct database */
     char why[TEXT_MAX]; /* it cannot be here again; "": it was not tried */
@@ -21,5 +22,11 @@ void detach_begin(struct database *db, enum removal removal,
 bool detach_has_file(const struct database *db);
 /* Carries out ACTION_CLOSE and frees the database; *left says what it was. */
 void detach_finish(struct node *n, struct database *db, struct former *left);
+
+/* The same, but the file keeps its path, because the caller renames another one
+ * over it. Returns true if the file has been saved. */
+bool detach_replaced(struct node *n, struct database *db);
+/* Detaches `db` unless it is, or was, a copy of a database of the cluster. */
+void detach_if_unknown(struct database *db);
 
 #endif

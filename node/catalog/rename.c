@@ -7,6 +7,7 @@
 #include "node/catalog/dropped.h"
 #include "node/copy/member_file.h"
 #include "node/core/catalog.h"
+#include "node/directory/folder.h"
 
 #define AGAIN_US 1000000u
 
@@ -26,14 +27,20 @@ static bool is_due(const struct database *db)
 
 static bool call(struct node *n, struct database *db, const char *name)
 {
-    log_warn("renamed",
-             "db=%s to=%s path=%s why=\"the cluster renamed it. The file keeps "
-             "its path; update any flag that uses the old name\"",
-             db->name, name, db->path);
+    if (database_is_of_directory(db) && db->m->path[0] != '\0') {
+        log_info("renamed", "db=%s to=%s path=%s", db->name, name, db->path);
+    } else {
+        log_warn(
+            "renamed",
+            "db=%s to=%s path=%s why=\"the cluster renamed it. The file keeps "
+            "its path; update any flag that uses the old name\"",
+            db->name, name, db->path);
+    }
     if (!member_file_rename(n, db, name)) {
         return false;
     }
     catalog_reindex(n, db);
+    folder_path_released(n);
     if (db->attached) {
         (void)attached_list_write(n);
     }
@@ -51,8 +58,12 @@ static bool free_name(struct node *n, struct database *db,
         uuid_text(&other->m->uuid, id);
         return call(n, other, id);
     }
-    if ((other->m == NULL || strcmp(other->name, other->m->name) == 0) &&
-        log_once(&db->catalog.name_clash_log)) {
+    if (database_is_of_directory(other)) {
+        if (!copy_has_content(&other->copy)) {
+            detach_if_unknown(other);
+        }
+    } else if ((other->m == NULL || strcmp(other->name, other->m->name) == 0) &&
+               log_once(&db->catalog.name_clash_log)) {
         log_warn("name_taken",
                  "db=%s path=%s why=\"the cluster renamed it to %s, but a flag "
                  "of this node gives that name to %s. Detach that database\"",
@@ -64,7 +75,10 @@ static bool free_name(struct node *n, struct database *db,
 void rename_step(struct node *n, struct database *db)
 {
     if (is_called_otherwise(db) && !dropped_is_its(db)) {
+        const struct machine_db *m = db->m;
+
         dropped_part(n, db); /* its name is free for what is here */
+        folder_enrolled(n, m->name);
         return;
     }
     while (db != NULL && is_due(db)) {

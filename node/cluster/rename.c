@@ -10,7 +10,11 @@
 #include "node/cluster/move.h"
 #include "node/cluster/shards.h"
 #include "node/core/catalog.h"
+#include "node/core/features.h"
+#include "node/directory/location.h"
 #include "node/node.h"
+#include "vfs/file/folder_names.h"
+#include "wire/features.h"
 
 /* Is there a leader in reach of what has to agree? */
 static int check_new_name(struct node *n, const char *name, char *why,
@@ -63,6 +67,26 @@ static int check_rename(struct node *n, const char *name, const char *to,
     return rv != 0 ? rv : groups_check_quorum(n->groups, target, why, size);
 }
 
+/* The file stays in place, so a later host needs its path from the catalog. */
+static void keep_path(const struct node *n, const char *name,
+                      struct rename_file *out)
+{
+    const struct machine_db *m = catalog_lookup(n, name);
+    const struct database *db = m->local;
+    char decoded[FOLDER_FILE_BYTES];
+    const char *file = NULL;
+
+    if (db != NULL && database_is_of_directory(db)) {
+        file = location_relative(n, db->path);
+    } else if (db == NULL && folder_names_decode(name, decoded)) {
+        file = decoded;
+    }
+    if (file != NULL && m->path[0] == '\0' && strlen(file) < sizeof out->path &&
+        features_enabled(n, FEATURE_FILES)) {
+        memcpy(out->path, file, strlen(file) + 1);
+    }
+}
+
 int move_rename(struct node *n, const char *name, const char *to,
                 struct catalog_request **out, char *why, size_t size)
 {
@@ -75,6 +99,7 @@ int move_rename(struct node *n, const char *name, const char *to,
             catalog_change_of(CHANGE_RENAME, machine_find(&g->machine, name));
         snprintf(e.new_name, sizeof e.new_name, "%s", to);
         e.to = target;
+        keep_path(n, name, &e.file);
         log_info("rename", "db=%s to=%s shard=%u to_shard=%u", name, to,
                  g->group, target);
         catalog_request_begin(n, g->group, &e, out);

@@ -17,6 +17,7 @@
 #include "node/copy/socket_path.h"
 #include "node/core/job.h"
 #include "vfs/file/image/image.h"
+#include "vfs/file/wal_owner.h"
 
 #define PAUSE_US 10000u /* for how long one is looked for */
 
@@ -96,8 +97,9 @@ static int convert(struct open_job *o)
 static int open_file(struct open_job *o)
 {
     const char *path = o->job.db->path;
-    int rv = file_classify(path, &o->kind, &o->page_size);
+    int rv = wal_owner_separate(path);
 
+    rv = rv != 0 ? rv : file_classify(path, &o->kind, &o->page_size);
     if (rv == 0 && o->kind == FILE_ROLLBACK && o->convert) {
         rv = convert(o);
     }
@@ -161,7 +163,8 @@ static void run_open(struct job *job)
         let_writers_connect(job->db->path);
         job->rv = checksum_scan(&o->checksum, o->apply);
     }
-    if (job->rv == ERR_CORRUPT && o->expendable) {
+    if (o->expendable && (job->rv == ERR_CORRUPT ||
+                          (job->rv == 0 && o->kind == FILE_NOT_SQLITE))) {
         job->rv = save_malformed(o);
     }
 }
@@ -247,12 +250,12 @@ static void open_done(struct job *job)
         return;
     }
     if (o->aside[0] != '\0') {
-        log_warn(
-            "kept_aside",
-            "db=%s path=%s why=\"the file is truncated, or its -wal belongs "
-            "to another file. It was saved under this name, and the "
-            "cluster's copy is fetched\"",
-            db->name, o->aside);
+        log_warn("kept_aside",
+                 "db=%s path=%s why=\"the file is truncated or is no database, "
+                 "or its -wal belongs "
+                 "to another file. It was saved under this name, and the "
+                 "cluster's copy is fetched\"",
+                 db->name, o->aside);
     }
     FAILPOINT("file.scanned");
     db->apply = o->apply;

@@ -39,6 +39,12 @@ void changed_forget_file(struct database *db)
     db->files.inode = 0;
 }
 
+void changed_forget_path(struct database *db)
+{
+    db->files.inode = db->files.socket = 0;
+    db->files.sidecars = (struct db_sidecars){0};
+}
+
 void changed_report(struct database *db, enum path_change change)
 {
     if (!copy_file_changed(db, change)) {

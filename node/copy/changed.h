@@ -19,6 +19,8 @@ enum paths_are changed_paths(const struct database *db);
 /* Forgets the file that a session created, once the node has opened or replaced
  * it. Otherwise the node's own repair would look like a program's change. */
 void changed_forget_file(struct database *db);
+/* The node has moved the files, and makes a new socket. */
+void changed_forget_path(struct database *db);
 
 /* Look at the files of `db` now. Returns false if they cannot be examined. */
 bool changed_look(struct database *db);

@@ -74,14 +74,15 @@ static void print_state(FILE *f, const char *word, const struct db_noted *s)
 }
 
 static void print_member(FILE *f, const struct uuid *of,
-                         const struct database *db, const struct copy_record *r)
+                         const struct database *db, const struct copy_record *r,
+                         const char *path)
 {
     char cluster[UUID_TEXT_BYTES], uuid[UUID_TEXT_BYTES];
 
     uuid_text(of, cluster);
     uuid_text(&db->m->uuid, uuid);
     fprintf(f, "cluster %s\n%s %s\npath %s\n", cluster,
-            r->member ? "database" : "expects", uuid, db->path);
+            r->member ? "database" : "expects", uuid, path);
     if (db->copy.page_size != 0) {
         fprintf(f, "page_size %" PRIu32 "\n", db->copy.page_size);
     }
@@ -90,6 +91,14 @@ static void print_member(FILE *f, const struct uuid *of,
     if (replaced_checksum(db, r) != 0) {
         fprintf(f, "replaces %016" PRIx64 "\n", db->checksum.sum);
     }
+}
+
+void member_file_print(FILE *f, struct node *n, const struct database *db,
+                       const char *path)
+{
+    struct uuid of = groups_cluster(n->groups);
+
+    print_member(f, &of, db, &db->copy.record, path);
 }
 
 /* The copy learns of the record only once it is on the disk. */
@@ -110,7 +119,7 @@ static bool save_member(struct node *n, struct database *db,
     f = new_file_begin(path);
     rv = f == NULL ? -errno : 0;
     if (f != NULL) {
-        print_member(f, &of, db, r);
+        print_member(f, &of, db, r, db->path);
         FAILPOINT("file.member");
         rv = new_file_end(f, path);
     }
@@ -188,10 +197,10 @@ static int index_path(void *arg, const char *name)
     return rv == ERR_NOT_FOUND || rv == ERR_CORRUPT ? 0 : rv;
 }
 
-/* Finds a member file that has the path of `db` under another name. Returns 0,
+/* Finds a member file that has `path`, but not the name `own`. Returns 0,
  * ERR_NOT_FOUND, or the error that prevented the search. */
-static int find_path(struct node *n, const struct database *db, char *name,
-                     struct member_record *out)
+static int find_path(struct node *n, const char *path, const char *own,
+                     char *name, struct member_record *out)
 {
     int rv;
 
@@ -203,28 +212,39 @@ static int find_path(struct node *n, const struct database *db, char *name,
             return rv;
         }
     }
-    for_each_hashed (l, &n->member_paths.by_path, hash_text(db->path)) {
+    for_each_hashed (l, &n->member_paths.by_path, hash_text(path)) {
         snprintf(name, DB_NAME_MAX + 1, "%s",
                  LIST_ENTRY(l, struct member_path, by_path)->name);
-        rv = strcmp(name, db->name) == 0 ? ERR_NOT_FOUND
-                                         : read_file(n->options, name, out);
-        if (rv == 0 ? strcmp(out->path, db->path) == 0 : rv != ERR_NOT_FOUND) {
+        rv = strcmp(name, own) == 0 ? ERR_NOT_FOUND
+                                    : read_file(n->options, name, out);
+        if (rv == 0 ? strcmp(out->path, path) == 0 : rv != ERR_NOT_FOUND) {
             return rv;
         }
     }
     return ERR_NOT_FOUND;
 }
 
-void member_file_claim_path(struct node *n, struct database *db)
+int member_file_release_path(struct node *n, const char *path, const char *own)
 {
     char name[DB_NAME_MAX + 1];
+    struct member_record other;
+    int rv = find_path(n, path, own, name, &other);
+
+    if (rv == 0) {
+        member_file_forget(n->options, name);
+    }
+    return rv == ERR_NOT_FOUND ? 0 : rv;
+}
+
+void member_file_claim_path(struct node *n, struct database *db)
+{
     struct member_record said;
     bool its = (read_file(n->options, db->name, &said) == 0 &&
                 strcmp(said.path, db->path) == 0) ||
                member_file_write(n, db);
 
-    if (its && find_path(n, db, name, &said) == 0) {
-        member_file_forget(n->options, name);
+    if (its) {
+        (void)member_file_release_path(n, db->path, db->name);
     }
 }
 
@@ -256,7 +276,7 @@ int member_file_look_up(struct node *n, struct database *db, char *why,
     /* A database that is attached by a command keeps the given name. */
     if (n->groups == NULL &&
         (rv != 0 || (r.path[0] != '\0' && strcmp(r.path, db->path) != 0))) {
-        rv = find_path(n, db, name, &other);
+        rv = find_path(n, db->path, db->name, name, &other);
         if (rv == 0) {
             log_warn("renamed",
                      "db=%s to=%s path=%s why=\"the database has this name in "

@@ -42,4 +42,11 @@ void member_file_claim_path(struct node *n, struct database *db);
  * about to replace, and so has never held the database. */
 bool member_file_was_not_replaced(const struct database *db);
 
+/* Prints the member file as it will be once the file is at `path`. */
+void member_file_print(FILE *f, struct node *n, const struct database *db,
+                       const char *path);
+/* Removes a member file that has `path`, unless it has the name `own`. Returns
+ * 0, or the error that prevented the search. */
+int member_file_release_path(struct node *n, const char *path, const char *own);
+
 #endif

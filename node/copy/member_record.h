@@ -8,6 +8,8 @@
 #include "replication/database.h"
 
 #define MEMBER_PATH_BYTES (PATH_MAX + 200)
+/* See node/directory/move_journal.h. */
+#define MEMBER_MOVING_FILE "moving"
 
 /* A field is zero if the file does not have its line. */
 struct member_record {

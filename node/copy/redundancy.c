@@ -236,24 +236,55 @@ static bool is_only_on(const struct node *n, unsigned group,
     return true;
 }
 
+#define LOSS_BYTES (DB_NAME_MAX + 80)
+
+/* The content of an imported file is not in the log. */
+static bool is_only_holder(const struct node *n, const struct machine_db *m,
+                           uint64_t id)
+{
+    for (unsigned i = 0; i < n->n_members; i++) {
+        const struct groups_member *other = &n->members[i];
+
+        if (other->id != id && !other->leaving && machine_holds(m, other->id)) {
+            return false;
+        }
+    }
+    return !m->born_empty && (m->enrolled_by == id || machine_holds(m, id));
+}
+
+/* Returns false if the database loses nothing with member `id`. */
+static bool describe_loss(const struct node *n, unsigned group,
+                          const struct machine_db *m, uint64_t id,
+                          char out[LOSS_BYTES])
+{
+    uint64_t first;
+
+    if (is_only_on(n, group, m, id, &first)) {
+        snprintf(out, LOSS_BYTES,
+                 "transactions %" PRIu64 " to %" PRIu64 " of %s", first,
+                 m->position.txid, m->name);
+        return true;
+    }
+    snprintf(out, LOSS_BYTES, "the imported file of %s", m->name);
+    return is_only_holder(n, m, id);
+}
+
 bool redundancy_only_on(const struct node *n, uint64_t id, char *why,
                         size_t size)
 {
     char list[640] = "";
     size_t used = 0;
     unsigned found = 0;
-    uint64_t first;
+    char loss[LOSS_BYTES];
 
     for (unsigned i = 0; i < n->options->shards; i++) {
         const struct list *all = &n->group[i].machine.dbs;
         for (struct list *l = all->next; l != all; l = l->next) {
             const struct machine_db *m = LIST_ENTRY(l, struct machine_db, link);
-            if (is_only_on(n, i, m, id, &first) && found++ < 3 &&
+            if (describe_loss(n, i, m, id, loss) && found++ < 3 &&
                 used < sizeof list) {
-                used += (size_t)snprintf(
-                    list + used, sizeof list - used,
-                    "%stransactions %" PRIu64 " to %" PRIu64 " of %s",
-                    used > 0 ? ", " : "", first, m->position.txid, m->name);
+                used += (size_t)snprintf(list + used, sizeof list - used,
+                                         "%s%s", used > 0 ? ", " : "", loss);
             }
         }
     }

@@ -101,20 +101,24 @@ static void clear_beside(const struct database *db, const char *aside)
     unlink(from);
 }
 
-void save_dropped(const struct node *n, const struct database *db)
+void save_dropped(const struct node *n, const struct database *db, bool stays,
+                  char aside[PATH_MAX])
 {
     const char *copy = db->catalog.whole_copy;
     bool copied = copy != NULL && copy[0] != '\0';
-    char aside[PATH_MAX];
 
     if (saved_file_make(copied ? copy : db->path, db->path, SAVED_DROPPED,
-                        SAVED_BY_RENAME, aside) != 0) {
+                        stays && !copied ? SAVED_BY_LINK : SAVED_BY_RENAME,
+                        aside) != 0) {
+        aside[0] = '\0';
         return;
     }
-    if (copied) {
+    if (!copied) {
+        clear_beside(db, aside);
+    } else if (!stays) {
         (void)displace_remove(db->path, db->catalog.copied);
+        clear_beside(db, NULL);
     }
-    clear_beside(db, copied ? NULL : aside);
     (void)folder_sync_of(db->path);
     log_warn("put_aside",
              "db=%s path=%s why=\"dropped; delete this file when you no longer "

@@ -9,7 +9,10 @@
 bool save_dropped_needs_copy(const struct database *db);
 /* Starts the job that makes this copy. */
 void save_dropped_copy(struct node *n, struct database *db);
-/* The database is closed here. */
-void save_dropped(const struct node *n, const struct database *db);
+/* The database is closed here.
+ * If `stays`, the file also keeps its path. `aside` gets the new path, or "".
+ */
+void save_dropped(const struct node *n, const struct database *db, bool stays,
+                  char aside[PATH_MAX]);
 
 #endif

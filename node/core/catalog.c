@@ -8,6 +8,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/out_of_memory.h"
+
 static uint32_t hash_uuid(const struct uuid *uuid)
 {
     return hash_bytes(uuid->b, sizeof uuid->b);
@@ -98,6 +100,15 @@ void catalog_add(struct node *n, struct database *db)
                    hash_text(db->path));
     catalog_reindex(n, db);
     catalog_activate(n, db);
+}
+
+void catalog_set_path(struct node *n, struct database *db, const char *path)
+{
+    size_t bytes = strlen(path) + 1;
+
+    db->path = memcpy(must_grow(db->path, bytes), path, bytes);
+    hash_table_put(&n->catalog.by_path, &db->entry.by_path, hash_text(path));
+    catalog_note_change(n, db);
 }
 
 void catalog_remove(struct node *n, struct database *db)
@@ -192,6 +203,13 @@ struct database *catalog_find_inode(const struct node *n, uint64_t device,
         }
     }
     return NULL;
+}
+
+struct machine_db *catalog_lookup(const struct node *n, const char *name)
+{
+    struct group_state *g = catalog_group(n, name);
+
+    return g == NULL ? NULL : machine_find(&g->machine, name);
 }
 
 struct group_state *catalog_group(const struct node *n, const char *name)

@@ -12,8 +12,9 @@ void catalog_init(struct node *n);
 /* Frees the indexes, but not the databases. */
 void catalog_close(struct node *n);
 
-/* The path of `db` must not change until it is removed. */
 void catalog_add(struct node *n, struct database *db);
+/* This is the only way to change the path of a database that was added. */
+void catalog_set_path(struct node *n, struct database *db, const char *path);
 /* Also cancels the timer of `db`. */
 void catalog_remove(struct node *n, struct database *db);
 /* Call this after the name, the shard or the uuid of `db` has changed. */
@@ -45,6 +46,8 @@ struct database *catalog_find_inode(const struct node *n, uint64_t device,
                                     uint64_t inode);
 /* Returns the shard that knows this name, or NULL. */
 struct group_state *catalog_group(const struct node *n, const char *name);
+/* Returns the cluster's database of this name, or NULL. */
+struct machine_db *catalog_lookup(const struct node *n, const char *name);
 
 /* Cursors go round all databases. catalog_peek returns the database that
  * catalog_next will return and pass. Both return NULL if there is none. */

@@ -24,14 +24,19 @@
 #include "base/log.h"
 #include "base/out_of_memory.h"
 #include "base/probe.h"
+#include "node/catalog/detach.h"
 #include "node/core/catalog.h"
 #include "node/core/work.h"
 #include "node/directory/folder_attach.h"
 #include "node/directory/folder_claim.h"
 #include "node/directory/folder_walk.h"
+#include "node/directory/location.h"
+#include "node/directory/move_journal.h"
+#include "vfs/shared/managed.h"
 
 #define SCAN_MS 200u
 #define TICK_MS 1000u
+#define RECREATE_US 10000000u
 #define WALK_EVERY_US 3000000u
 #define WALK_PAUSE_FACTOR 200u /* times the duration of a long walk */
 #define WALK_BYTES_MAX (16u << 20)
@@ -80,7 +85,9 @@ static bool may_be_database(const struct folder *f, const char *file)
         return stat(path, &st) == 0 && st.st_size > 0;
     }
     content = folder_walk_content(path);
-    return content != FOLDER_CONTENT_NONE && content != FOLDER_CONTENT_OTHER;
+    /* A program that cannot reach the node's socket marks its new file. */
+    return content == FOLDER_CONTENT_NONE ? managed_is_marked(path)
+                                          : content != FOLDER_CONTENT_OTHER;
 }
 
 static void on_scan(uv_timer_t *timer);
@@ -98,6 +105,17 @@ static void enqueue(struct folder *f, const char *file, uint64_t ms)
     scan_soon(f, ms);
 }
 
+static bool is_unhosted(const struct folder *f, const char *file)
+{
+    char name[DB_NAME_MAX + 1];
+
+    if (folder_names_classify(file) != FOLDER_FILE_DATABASE) {
+        return false;
+    }
+    folder_names_encode(file, name);
+    return folder_queue_find(&f->unhosted, name) != NULL;
+}
+
 static bool examine(void *arg, const char *file)
 {
     struct folder *f = arg;
@@ -109,7 +127,7 @@ static bool examine(void *arg, const char *file)
         enqueue(f, file, SCAN_MS); /* Another file may be at its path. */
     } else if (db == NULL && may_be_database(f, file)) {
         (void)folder_consider(f, file, BY_SCAN, why);
-    } else if (folder_queue_find(&f->deferred, file) == NULL) {
+    } else if (db != NULL || !is_unhosted(f, file)) {
         folder_queue_remove(&f->skipped, folder_queue_find(&f->skipped, file));
     }
     if (f->busy.count > busy) {
@@ -161,6 +179,10 @@ static void on_scan(uv_timer_t *timer)
     if (f->node->stopping) {
         return;
     }
+    if (f->released) {
+        f->released = false;
+        folder_host_waiting(f, 4 * FILES_AT_ONCE);
+    }
     f->busy.count = 0;
     if (count > FILES_AT_ONCE) {
         scan_soon(f, 1);
@@ -187,10 +209,16 @@ static void on_events(uv_poll_t *poll, int status, int events)
         enum folder_file kind =
             e->len == 0 ? FOLDER_FILE_OWN : folder_names_classify(e->name);
         f->overflowed |= (e->mask & IN_Q_OVERFLOW) != 0;
+        if ((e->mask & IN_IGNORED) != 0 && e->wd == f->watch) {
+            f->seen.st_ino = 0; /* It was deleted or unmounted. */
+        }
         /* The delay lets a program finish the file first. */
         if (kind != FOLDER_FILE_OWN && kind != FOLDER_FILE_SQLITE &&
             (e->mask & IN_ISDIR) == 0) {
             enqueue(f, e->name, SCAN_MS);
+        } else if ((e->mask & IN_ISDIR) != 0 && e->len > 0 &&
+                   (e->mask & (IN_CREATE | IN_MOVED_TO)) != 0) {
+            folder_claim_subdirectory(f->node->options, e->name);
         }
         at += (ssize_t)(sizeof *e + e->len);
     }
@@ -206,12 +234,39 @@ static void examine_skipped(struct folder *f)
     }
 }
 
+/* Notes a file that needs a notice or a warning. */
+static bool survey_file(void *arg, const char *file)
+{
+    struct folder *f = arg;
+    char path[FOLDER_PATH_BYTES];
+    bool excluded;
+
+    if (folder_names_classify(file) != FOLDER_FILE_DATABASE) {
+        return true;
+    }
+    folder_path_of(f, file, path);
+    excluded = directory_rules_exclude(&f->node->options->rules, file);
+    if (folder_walk_has_socket(path)) {
+        if (excluded) {
+            snprintf(f->walk.excluded, sizeof f->walk.excluded, "%s", file);
+        }
+    } else if (!excluded && folder_walk_content(path) == FOLDER_CONTENT_OTHER) {
+        other_files_add(&f->walk.others, file);
+    }
+    return !atomic_load(&f->walk.cancelled);
+}
+
 static bool collect_file(void *arg, const char *file)
 {
     struct folder *f = arg;
 
-    return !atomic_load(&f->walk.cancelled) &&
-           (!may_be_database(f, file) ||
+    if (folder_walk_is_directory(file)) {
+        folder_claim_subdirectory(f->node->options, file);
+        return !atomic_load(&f->walk.cancelled);
+    }
+    return survey_file(f, file) &&
+           (directory_rules_exclude(&f->node->options->rules, file) ||
+            !may_be_database(f, file) ||
             buf_append(&f->walk.found, file, strlen(file) + 1) == 0);
 }
 
@@ -219,7 +274,10 @@ static void run_walk(uv_work_t *work)
 {
     struct folder *f = work->data;
 
+    f->walk.others = (struct other_files){0};
+    f->walk.excluded[0] = '\0';
     folder_walk_below(f->node->options, collect_file, f);
+    (void)folder_walk_top(f->node->options, survey_file, f);
 }
 
 static void walk_done(uv_work_t *work, int status)
@@ -234,6 +292,8 @@ static void walk_done(uv_work_t *work, int status)
              at += strlen(files + at) + 1) {
             (void)enqueue_if_new(f, files + at);
         }
+        f->others = f->walk.others;
+        memcpy(f->excluded, f->walk.excluded, sizeof f->excluded);
         now = f->node->env.now_us(f->node);
         pause_us = (now - f->walk.began_us) * WALK_PAUSE_FACTOR;
         f->walk.next_us =
@@ -269,118 +329,139 @@ static void on_request(void *arg, const char *file, char *refusal, size_t size)
     if (f->node->stopping) {
         return;
     }
+    if (file[0] == '/') {
+        location_directory_removed(f->node, file + 1);
+        return;
+    }
     rv = folder_consider(f, file, BY_PROGRAM, why);
     if (rv == ERR_MISMATCH || rv == ERR_FULL) {
         snprintf(refusal, size, "%s", why);
     }
 }
 
-static int add_known(struct folder *f, const char *file, const char *name)
+void folder_file_appeared(struct node *n, const char *path)
 {
-    char why[FOLDER_WHY_BYTES] = "";
-    int rv = 0;
+    const char *file = location_relative(n, path);
 
-    if (catalog_find(f->node, name) == NULL &&
-        folder_name_refusal(f, file) == NULL) {
-        rv = folder_consider(f, file, BY_CLUSTER, why);
-    }
-    if (rv == ERR_FULL) {
-        (void)folder_queue_add(&f->deferred, file);
-    }
-    return rv;
-}
-
-void folder_host(struct node *n, const char *file)
-{
-    char name[DB_NAME_MAX + 1];
-
-    if (n->folder != NULL && folder_name_refusal(n->folder, file) == NULL) {
-        folder_names_encode(file, name);
-        add_known(n->folder, file, name);
+    if (file != NULL && folder_names_classify(file) == FOLDER_FILE_DATABASE) {
+        enqueue(n->folder, file, SCAN_MS);
     }
 }
 
-void folder_enrolled(struct node *n, const char *name)
+void folder_path_released(struct node *n)
 {
-    char file[FOLDER_FILE_BYTES];
+    struct folder *f = n->folder;
+
+    if (f != NULL && folder_queue_count(&f->unhosted) > 0) {
+        f->released = true;
+        uv_timer_start(&f->scan_timer, on_scan, 0, 0);
+    }
+}
+
+void folder_logs_read(struct node *n)
+{
+    char path[PATH_MAX];
 
     if (n->folder == NULL) {
         return;
     }
-    if (folder_names_decode(name, file)) {
-        (void)add_known(n->folder, file, name);
-    } else if (folder_names_is_hashed(name)) {
-        (void)folder_queue_add(&n->folder->hashed, name);
-        folder_peers_ask(n, name);
-    }
-}
-
-void folder_heard(struct node *n, uint64_t peer, const void *payload,
-                  size_t len)
-{
-    struct folder *f = n->folder;
-    char file[FOLDER_FILE_BYTES], name[DB_NAME_MAX + 1];
-
-    if (folder_peers_heard(n, peer, payload, len, file) && f != NULL &&
-        folder_name_refusal(f, file) == NULL) {
-        folder_names_encode(file, name);
-        if (catalog_group(n, name) != NULL) {
-            (void)add_known(f, file, name);
+    folder_host_waiting(n->folder, UINT_MAX);
+    for_each_database (db, n) {
+        if (location_differs(n, db, path)) {
+            node_wake(n, db);
         }
     }
 }
 
-static void ask_for_missing_names(struct folder *f)
-{
-    unsigned count = folder_queue_count(&f->hashed);
+/* ---- the directory itself ------------------------------------------------ */
 
-    for (unsigned i = 0; i < count && i < FILES_AT_ONCE; i++) {
-        struct queued_name *next = folder_queue_rotate(&f->hashed);
-        struct group_state *g = catalog_group(f->node, next->name);
-        if (g == NULL || machine_find(&g->machine, next->name)->local != NULL) {
-            folder_queue_remove(&f->hashed, next);
-        } else {
-            folder_peers_ask(f->node, next->name);
+/* The delay lets an operator put another directory there. */
+static void recreate_if_due(struct folder *f)
+{
+    uint64_t now = f->node->env.now_us(f->node);
+
+    if (f->missing_us == 0) {
+        f->missing_us = now;
+        log_warn("db_dir",
+                 "path=%s why=\"the directory is missing. The node creates it "
+                 "again in %u s if it can, and restores the databases\"",
+                 f->node->options->db_dir, RECREATE_US / 1000000u);
+    } else if (now - f->missing_us >= RECREATE_US) {
+        location_make_directory(f->node->options->db_dir, &f->seen);
+    }
+}
+
+/* The databases have resolved paths, so they must follow a swapped link. */
+static void host_again(struct node *n)
+{
+    for_each_database (db, n) {
+        if (database_is_of_directory(db) && !copy_is_leaving(db)) {
+            detach_begin(db, REMOVAL_DETACH, NULL);
+            (void)folder_queue_add(&n->folder->unhosted,
+                                   db->m != NULL ? db->m->name : db->name);
         }
     }
 }
 
-/* A database of the cluster that did not fit may have no file to examine. */
-static void add_deferred(struct folder *f)
+static void adopt_directory(struct folder *f, const struct stat *st)
 {
-    unsigned count = folder_queue_count(&f->deferred);
+    const char *dir = f->node->options->db_dir;
+    char root[PATH_MAX];
 
-    for (unsigned i = 0; i < count && i < 4 * FILES_AT_ONCE; i++) {
-        struct queued_name *next = folder_queue_rotate(&f->deferred);
-        char name[DB_NAME_MAX + 1];
-        folder_names_encode(next->name, name);
-        if (catalog_group(f->node, name) == NULL ||
-            add_known(f, next->name, name) != ERR_FULL) {
-            folder_queue_remove(&f->deferred, next);
+    if (f->walk.running || realpath(dir, root) == NULL) {
+        return; /* The worker reads f->root. */
+    }
+    log_warn("db_dir",
+             "path=%s why=\"another directory is at this path. The node claims "
+             "it, saves each file that differs from its database, and restores "
+             "the databases\"",
+             dir);
+    if (strcmp(root, f->root) != 0) {
+        host_again(f->node);
+        memcpy(f->root, root, sizeof root);
+    }
+    f->seen = *st;
+    f->overflowed = true;
+    if (f->events_fd >= 0) {
+        (void)inotify_rm_watch(f->events_fd, f->watch);
+        f->watch = inotify_add_watch(f->events_fd, dir, EVENTS);
+    }
+}
+
+/* Returns true if there is a directory to manage. */
+static bool check_directory(struct folder *f)
+{
+    struct stat st;
+    int rv = probe_stat(f->node->options->db_dir, &st);
+
+    if (rv == ERR_NOT_FOUND) {
+        f->seen.st_ino = 0; /* The next directory may reuse the number. */
+        recreate_if_due(f);
+    } else if (rv == 0 && S_ISDIR(st.st_mode)) {
+        f->missing_us = 0;
+        (void)folder_claim_directory(f->node->options);
+        if (!folder_is_there(f->node)) {
+            adopt_directory(f, &st);
         }
     }
+    return folder_is_there(f->node);
 }
 
 static void on_tick(uv_timer_t *timer)
 {
     struct folder *f = timer->data;
-    struct node *n = f->node;
 
-    if (n->stopping || n->groups == NULL) {
+    if (f->node->stopping || f->node->groups == NULL || !check_directory(f)) {
         return;
     }
-    ask_for_missing_names(f);
-    if (folder_is_there(n)) {
-        (void)folder_claim_directory(n->options); /* it may have been deleted */
-        folder_news_repair(&f->news);
-        if (f->overflowed || f->events_fd < 0) {
-            f->overflowed = false;
-            scan_all(f, enqueue_if_new);
-        }
-        add_deferred(f);
-        examine_skipped(f);
-        walk_if_due(f);
+    folder_news_repair(&f->news);
+    folder_host_waiting(f, 4 * FILES_AT_ONCE);
+    if (f->overflowed || f->events_fd < 0 || f->watch < 0) {
+        f->overflowed = false;
+        scan_all(f, enqueue_if_new);
     }
+    examine_skipped(f);
+    walk_if_due(f);
 }
 
 /* ---- start and stop ------------------------------------------------------ */
@@ -388,8 +469,32 @@ static void on_tick(uv_timer_t *timer)
 void folder_warnings(const struct node *n,
                      void (*each)(void *arg, const char *text), void *arg)
 {
-    if (n->folder != NULL) {
-        folder_skipped_list(&n->folder->skipped, n->options->db_dir, each, arg);
+    const struct folder *f = n->folder;
+    char text[TEXT_MAX + PATH_MAX];
+
+    if (f == NULL) {
+        return;
+    }
+    folder_skipped_list(&f->skipped, n->options->db_dir, each, arg);
+    if (f->excluded[0] != '\0') {
+        snprintf(
+            text, sizeof text,
+            "%s/%s matches -db-exclude, but the cluster has it, so it stays "
+            "replicated. Run marmot drop for it, or change the pattern",
+            n->options->db_dir, f->excluded);
+        each(arg, text);
+    }
+}
+
+void folder_notices(struct node *n, void (*each)(void *arg, const char *text),
+                    void *arg)
+{
+    char text[TEXT_MAX];
+
+    if (n->folder != NULL && n->folder->others.count > 0) {
+        other_files_describe(&n->folder->others, n->options->db_dir, text,
+                             sizeof text);
+        each(arg, text);
     }
 }
 
@@ -398,7 +503,8 @@ bool folder_is_there(const struct node *n)
     struct stat st;
 
     return n->folder != NULL && stat(n->options->db_dir, &st) == 0 &&
-           st.st_dev == n->folder->device && st.st_ino == n->folder->inode;
+           st.st_dev == n->folder->seen.st_dev &&
+           st.st_ino == n->folder->seen.st_ino;
 }
 
 static int watch_events(struct folder *f, char *why, size_t size)
@@ -414,7 +520,8 @@ static int watch_events(struct folder *f, char *why, size_t size)
                  dir, err_str(-errno));
         return 0;
     }
-    if (inotify_add_watch(f->events_fd, dir, EVENTS) < 0) {
+    f->watch = inotify_add_watch(f->events_fd, dir, EVENTS);
+    if (f->watch < 0) {
         rv = -errno;
         snprintf(why, size, "-db-dir %s: %s", dir, uv_strerror(rv));
         return rv;
@@ -428,7 +535,6 @@ static int watch_events(struct folder *f, char *why, size_t size)
 static struct folder *folder_new(struct node *n)
 {
     struct folder *f = must_alloc(sizeof *f);
-    struct stat st;
 
     f->node = n;
     f->scan_timer.data = f->tick_timer.data = f->walk.work.data = f;
@@ -436,13 +542,12 @@ static struct folder *folder_new(struct node *n)
         .dir = n->options->db_dir, .request = on_request, .arg = f};
     folder_queue_init(&f->changed);
     folder_queue_init(&f->skipped);
-    folder_queue_init(&f->deferred);
-    folder_queue_init(&f->hashed);
+    folder_queue_init(&f->unhosted);
     uv_timer_init(n->loop, &f->scan_timer);
     uv_timer_init(n->loop, &f->tick_timer);
-    if (stat(n->options->db_dir, &st) == 0) {
-        f->device = st.st_dev;
-        f->inode = st.st_ino;
+    if (realpath(n->options->db_dir, f->root) == NULL ||
+        stat(f->root, &f->seen) != 0) {
+        memcpy(f->root, n->options->db_dir, sizeof f->root);
     }
     return f;
 }
@@ -458,6 +563,7 @@ int folder_watch(struct node *n, char *why, size_t size)
     }
     f = n->folder = folder_new(n);
     rv = watch_events(f, why, size);
+    rv = rv != 0 ? rv : move_journal_recover(n, why, size);
     if (rv != 0) {
         return rv;
     }
@@ -504,6 +610,5 @@ void folder_close(struct node *n)
     folder_news_close(&f->news);
     folder_queue_close(&f->changed);
     folder_queue_close(&f->skipped);
-    folder_queue_close(&f->deferred);
-    folder_queue_close(&f->hashed);
+    folder_queue_close(&f->unhosted);
 }

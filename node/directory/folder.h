@@ -9,8 +9,15 @@
 int folder_watch(struct node *n, char *why, size_t size);
 void folder_close(struct node *n);
 
-/* The cluster has a database that is not here. */
+/* Hosts the cluster's database of this name, now or when its path is free. */
 void folder_enrolled(struct node *n, const char *name);
+
+/* A database has given up a name or a path that another one may wait for. */
+void folder_path_released(struct node *n);
+/* The node has read all logs, so the catalog is current. */
+void folder_logs_read(struct node *n);
+/* Examines the file at the resolved `path` soon, if it is in the directory. */
+void folder_file_appeared(struct node *n, const char *path);
 
 /* Attaches a path, relative to the directory, whose file is still to come. */
 void folder_host(struct node *n, const char *file);
@@ -19,8 +26,7 @@ void folder_host(struct node *n, const char *file);
 void folder_heard(struct node *n, uint64_t peer, const void *payload,
                   size_t len);
 
-/* Returns true if the directory is the one that it was at the start. A missing
- * file was then deleted, and not unmounted. */
+/* Returns true if the directory is the one that the node manages. */
 bool folder_is_there(const struct node *n);
 
 /* Returns true if programs have kept a new file locked for too long. */
@@ -29,5 +35,9 @@ bool folder_waits(struct node *n, char *why, size_t size);
 /* Calls `each` with a warning for SQLite files that are not replicated. */
 void folder_warnings(const struct node *n,
                      void (*each)(void *arg, const char *text), void *arg);
+
+/* Calls `each` with a notice if the directory has other files. */
+void folder_notices(struct node *n, void (*each)(void *arg, const char *text),
+                    void *arg);
 
 #endif

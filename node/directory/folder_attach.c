@@ -8,15 +8,16 @@
 
 #include "base/err.h"
 #include "base/log.h"
-#include "base/new_file.h"
 #include "node/catalog/attach.h"
+#include "node/catalog/db_group.h"
 #include "node/copy/changed.h"
+#include "node/copy/member_record.h"
 #include "node/core/catalog.h"
 #include "node/directory/folder.h"
 #include "node/directory/folder_walk.h"
+#include "node/directory/location.h"
 #include "vfs/file/image/image.h"
 #include "vfs/shared/db_header.h"
-#include "vfs/shared/rights.h"
 
 #define LOOK_US 1000u /* how long the loop waits for a locked file */
 #define SAY_US 10000000u
@@ -25,7 +26,7 @@
 void folder_path_of(const struct folder *f, const char *file,
                     char path[FOLDER_PATH_BYTES])
 {
-    snprintf(path, FOLDER_PATH_BYTES, "%s/%s", f->node->options->db_dir, file);
+    snprintf(path, FOLDER_PATH_BYTES, "%s/%s", f->root, file);
 }
 
 /* ---- files that programs keep locked ------------------------------------- */
@@ -115,6 +116,15 @@ static bool is_hidden(const char *file)
     return file[0] == '.' || strstr(file, "/.") != NULL;
 }
 
+static bool is_being_renamed(const struct node *n, const char *name)
+{
+    const struct database *db = catalog_find(n, name);
+    char path[PATH_MAX];
+
+    return db != NULL && db->m != NULL &&
+           (strcmp(db->m->name, name) != 0 || location_differs(n, db, path));
+}
+
 /* Returns why the file cannot be attached now, or NULL. */
 static const char *state_refusal(struct folder *f, const char *file,
                                  const char *name, enum folder_source source)
@@ -122,7 +132,9 @@ static const char *state_refusal(struct folder *f, const char *file,
     struct node *n = f->node;
     char path[FOLDER_PATH_BYTES];
 
-    if (catalog_find(n, name) != NULL) {
+    /* At the start, a member file may still give the file another name. */
+    if (n->groups != NULL && catalog_find(n, name) != NULL &&
+        !is_being_renamed(n, name)) {
         return "another file on this node has its database name. Rename the "
                "file, or detach the other database";
     }
@@ -152,46 +164,36 @@ static bool must_wait_for_peers(struct folder *f, const char *file,
            catalog_group(f->node, name) == NULL;
 }
 
-/* New directories get the owner and permissions of the directory of -db-dir. */
-static void make_parents(const struct folder *f, char *path)
+/* A file that is no database is local damage if the path has held a copy. */
+static bool save_unusable(struct folder *f, const char *path, const char *name)
 {
-    const char *dir = f->node->options->db_dir;
-    struct stat like;
-    int fd;
+    struct member_record r;
+    char aside[PATH_MAX];
 
-    if (stat(dir, &like) != 0) {
-        return;
+    if (f->node->n_members < 2 || !db_group_all_read(f->node) ||
+        member_record_read(f->node->options->raft_path, name, &r, NULL, 0) !=
+            0 ||
+        image_vacate(path, aside) != 0) {
+        return false;
     }
-    for (char *slash = strchr(path + strlen(dir) + 1, '/'); slash != NULL;
-         slash = strchr(slash + 1, '/')) {
-        *slash = '\0';
-        fd = mkdir(path, 0700) == 0
-                 ? open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
-                 : -1;
-        if (fd >= 0) {
-            (void)rights_give(fd, &like, like.st_mode & 0777);
-            (void)fchmod(fd, like.st_mode & 07777);
-            close(fd);
-            (void)folder_sync_of(path);
-        }
-        *slash = '/';
-    }
+    image_report_saved(name, aside);
+    return true;
 }
 
 /* Returns what folder_consider does. */
-static int attach(struct folder *f, const char *file, enum folder_source source,
-                  char why[FOLDER_WHY_BYTES])
+static int attach(struct folder *f, const char *file, const char *name,
+                  enum folder_source source, char why[FOLDER_WHY_BYTES])
 {
-    char path[FOLDER_PATH_BYTES], name[DB_NAME_MAX + 1];
-    const char *refusal = folder_name_refusal(f, file);
+    char path[FOLDER_PATH_BYTES];
     enum folder_content content;
+    const char *refusal;
     struct database *db;
 
     folder_path_of(f, file, path);
     content = folder_walk_content(path);
-    refusal = refusal != NULL ? refusal : content_refusal(content);
-    if (refusal == NULL) {
-        folder_names_encode(file, name);
+    refusal = content_refusal(content);
+    if (refusal == NULL ||
+        (source == BY_CLUSTER && save_unusable(f, path, name))) {
         refusal = state_refusal(f, file, name, source);
     }
     if (refusal != NULL) {
@@ -203,6 +205,9 @@ static int attach(struct folder *f, const char *file, enum folder_source source,
                                catalog_group(f->node, name) != NULL,
                            why, FOLDER_WHY_BYTES)) {
         return ERR_FULL;
+    }
+    if (is_being_renamed(f->node, name)) {
+        return ERR_BUSY;
     }
     if (must_wait_for_peers(f, file, name, path)) {
         snprintf(why, FOLDER_WHY_BYTES,
@@ -220,7 +225,7 @@ static int attach(struct folder *f, const char *file, enum folder_source source,
             return ERR_BUSY;
         }
     }
-    make_parents(f, path);
+    location_make_parents(f->node, path);
     if (attach_file(f->node, name, path, &db, why, FOLDER_WHY_BYTES) != 0) {
         return ERR_MISMATCH;
     }
@@ -258,15 +263,54 @@ static bool is_hosted(const struct folder *f, const char *file)
            attach_keeps_file(f->node, path);
 }
 
-int folder_consider(struct folder *f, const char *file,
-                    enum folder_source source, char why[FOLDER_WHY_BYTES])
+static int record(struct folder *f, const char *file, int rv, const char *why)
 {
-    int rv = is_hosted(f, file) ? 0 : attach(f, file, source, why);
-
     if (rv != 0 && why[0] != '\0') {
         folder_skipped_add(&f->skipped, f->node->options->db_dir, file, why);
     } else {
         folder_queue_remove(&f->skipped, folder_queue_find(&f->skipped, file));
     }
     return rv;
+}
+
+/* A pattern does not affect a file that has been replicated before. */
+static bool is_excluded(const struct folder *f, const char *file)
+{
+    char path[FOLDER_PATH_BYTES];
+
+    folder_path_of(f, file, path);
+    return directory_rules_exclude(&f->node->options->rules, file) &&
+           !folder_walk_has_socket(path);
+}
+
+int folder_consider(struct folder *f, const char *file,
+                    enum folder_source source, char why[FOLDER_WHY_BYTES])
+{
+    const char *refusal = folder_name_refusal(f, file);
+    char name[DB_NAME_MAX + 1];
+
+    if (is_hosted(f, file)) {
+        return record(f, file, 0, "");
+    }
+    if (is_excluded(f, file)) { /* Only an earlier library asks for it. */
+        snprintf(why, FOLDER_WHY_BYTES,
+                 "it matches -db-exclude. Restart the program with the current "
+                 "library");
+        return record(f, file, ERR_MISMATCH, "");
+    }
+    if (refusal != NULL) {
+        snprintf(why, FOLDER_WHY_BYTES, "%s", refusal);
+        return record(f, file, ERR_MISMATCH, why);
+    }
+    folder_names_encode(file, name);
+    return record(f, file, attach(f, file, name, source, why), why);
+}
+
+int folder_attach_known(struct folder *f, const char *file, const char *name)
+{
+    char why[FOLDER_WHY_BYTES] = "";
+
+    return record(
+        f, file,
+        is_hosted(f, file) ? 0 : attach(f, file, name, BY_CLUSTER, why), why);
 }

@@ -1,5 +1,5 @@
-/* Decides whether one file in -db-dir becomes a database. For folder.c only.
- * File names are relative to the directory. */
+/* Decides whether one file in -db-dir becomes a database. For this directory
+ * only. File names are relative to the directory. */
 #ifndef NODE_DIRECTORY_FOLDER_ATTACH_H
 #define NODE_DIRECTORY_FOLDER_ATTACH_H
 
@@ -8,6 +8,7 @@
 #include "node/directory/folder_news.h"
 #include "node/directory/folder_peers.h"
 #include "node/directory/folder_skipped.h"
+#include "node/directory/other_files.h"
 
 #define FOLDER_PATH_BYTES (2 * (size_t)PATH_MAX)
 #define FOLDER_WHY_BYTES 512
@@ -16,8 +17,10 @@ enum folder_source { BY_SCAN, BY_PROGRAM, BY_CLUSTER };
 
 struct folder {
     struct node *node;
-    uint64_t device, inode; /* of the directory at the start */
-    int events_fd;          /* inotify */
+    char root[PATH_MAX];  /* This is -db-dir without symbolic links. */
+    struct stat seen;     /* The node manages this directory. */
+    uint64_t missing_us;  /* No directory has been at the path since; or 0. */
+    int events_fd, watch; /* These belong to inotify. */
     uv_poll_t events;
     uv_timer_t scan_timer, tick_timer;
     struct folder_news news;
@@ -25,8 +28,10 @@ struct folder {
     struct folder_queue changed;  /* files to examine soon */
     bool overflowed;              /* Some changes are not in that queue. */
     struct folder_queue skipped;  /* files that are not replicated */
-    struct folder_queue deferred; /* files of the cluster that did not fit */
-    struct folder_queue hashed;   /* database names that lack their file name */
+    struct folder_queue unhosted; /* hosting.c owns these database names. */
+    bool released;                /* One of them may have a free path now. */
+    struct other_files others;    /* The last walk found these. */
+    char excluded[FOLDER_FILE_BYTES]; /* It is replicated despite a pattern. */
     struct {
         char name[DB_NAME_MAX + 1];
         uint64_t since_us, last_us; /* when it was found locked */
@@ -36,6 +41,8 @@ struct folder {
     struct {
         uv_work_t work;
         struct buf found; /* file names; the worker owns it while it runs */
+        struct other_files others; /* The worker owns these two as well. */
+        char excluded[FOLDER_FILE_BYTES];
         bool running;
         atomic_bool cancelled;
         uint64_t began_us, next_us;
@@ -56,5 +63,11 @@ struct database *folder_database_of(const struct folder *f, const char *file);
  * ERR_MISMATCH if the file is refused. */
 int folder_consider(struct folder *f, const char *file,
                     enum folder_source source, char why[FOLDER_WHY_BYTES]);
+
+/* As folder_consider(), for the cluster's database `name`. */
+int folder_attach_known(struct folder *f, const char *file, const char *name);
+
+/* Tries the names in f->unhosted again. */
+void folder_host_waiting(struct folder *f, unsigned most);
 
 #endif

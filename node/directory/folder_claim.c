@@ -34,8 +34,8 @@ static int write_claim(const char *path, const char *text)
         return -errno;
     }
     errno = ENOSPC; /* for a short write */
-    if (write(fd, text, (size_t)len) != len || fsync(fd) != 0 ||
-        rename(draft, path) != 0) {
+    if (write(fd, text, (size_t)len) != len || fchmod(fd, 0644) != 0 ||
+        fsync(fd) != 0 || rename(draft, path) != 0) {
         rv = -errno;
         (void)unlink(draft);
     }
@@ -43,17 +43,64 @@ static int write_claim(const char *path, const char *text)
     return rv == 0 ? folder_sync_of(path) : rv;
 }
 
+static bool same_rules(const struct directory_rules *a,
+                       const struct directory_rules *b)
+{
+    return a->explicit_changes == b->explicit_changes &&
+           strcmp(a->patterns, b->patterns) == 0;
+}
+
 int folder_claim_directory(const struct options *o)
 {
-    char path[NAME_BYTES];
+    char claim[NAME_BYTES], path[NAME_BYTES], text[RULES_TEXT_BYTES];
+    struct directory_rules found;
     struct stat st;
+    int rv;
 
-    snprintf(path, sizeof path, "%s/" CLAIM_FILE, o->db_dir);
-    if (lstat(path, &st) == 0 && S_ISREG(st.st_mode) &&
-        (st.st_size > 0) == o->db_subdirs) {
+    snprintf(claim, sizeof claim, "%s/" CLAIM_FILE, o->db_dir);
+    directory_rules_read(o->db_dir, strlen(o->db_dir), &found);
+    if (lstat(claim, &st) == 0 && S_ISREG(st.st_mode) &&
+        (st.st_size > 0) == o->db_subdirs && same_rules(&found, &o->rules)) {
         return 0;
     }
-    return write_claim(path, o->db_subdirs ? "subdirectories\n" : "");
+    rv = write_claim(claim, o->db_subdirs ? "subdirectories\n" : "");
+    snprintf(path, sizeof path, "%s/" RULES_FILE, o->db_dir);
+    if (same_rules(&o->rules, &(struct directory_rules){0})) {
+        (void)unlink(path);
+        return rv;
+    }
+    directory_rules_format(&o->rules, text);
+    return rv != 0 ? rv : write_claim(path, text);
+}
+
+void folder_claim_subdirectory(const struct options *o, const char *directory)
+{
+    char path[2 * PATH_MAX];
+
+    snprintf(path, sizeof path, "%s/%s", o->db_dir, directory);
+    managed_mark_directory(
+        path, o->db_subdirs && !directory_rules_exclude(&o->rules, directory));
+}
+
+static bool claim_if_directory(void *options, const char *file)
+{
+    if (folder_walk_is_directory(file)) {
+        folder_claim_subdirectory(options, file);
+    }
+    return true;
+}
+
+void folder_claim_release(const struct options *o)
+{
+    struct options without = *o;
+    char path[NAME_BYTES];
+
+    without.db_subdirs = false;
+    (void)folder_walk_below(o, claim_if_directory, &without);
+    snprintf(path, sizeof path, "%s/" RULES_FILE, o->db_dir);
+    (void)unlink(path);
+    snprintf(path, sizeof path, "%s/" CLAIM_FILE, o->db_dir);
+    (void)unlink(path);
 }
 
 /* A socket that nobody listens on is the state of a stopped node. A file that
@@ -100,6 +147,9 @@ bool folder_claim_all(const struct options *o)
 
     if (o->db_dir[0] != '\0') {
         ok = check(o->db_dir, folder_claim_directory(o));
+    }
+    if (o->db_subdirs) {
+        (void)folder_walk_below(o, claim_if_directory, (void *)o);
     }
     for (unsigned i = 0; i < o->n_dbs; i++) {
         ok = check(o->dbs[i].path, claim_file(o->dbs[i].path)) && ok;

@@ -13,4 +13,11 @@ bool folder_claim_all(const struct options *o);
 /* Creates or corrects the claim file of -db-dir. Returns 0 or -errno. */
 int folder_claim_directory(const struct options *o);
 
+/* Marks a directory, relative to -db-dir, if the claim includes it, and
+ * otherwise removes its mark. It is safe in a worker thread. */
+void folder_claim_subdirectory(const struct options *o, const char *directory);
+
+/* Removes the claim of -db-dir, its rules and the marks of its directories. */
+void folder_claim_release(const struct options *o);
+
 #endif

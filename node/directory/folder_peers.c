@@ -78,3 +78,20 @@ bool folder_peers_heard(struct node *n, uint64_t peer, const char *message,
     }
     return message[0] == ANSWER && file[0] != '\0';
 }
+
+bool folder_peers_send(struct node *n, uint64_t to,
+                       const struct file_message *m)
+{
+    struct buf out;
+
+    if (to == n->env.node_id || !member_reached(n, to) ||
+        !features_of_member(n, to, FEATURE_FILES)) {
+        return false;
+    }
+    buf_init(&out, PACKET_BYTES_MAX);
+    if (file_message_encode(m, &out) == 0) {
+        send_to_node(n, to, MESSAGE_EXTENSION, 0, &out);
+    }
+    buf_close(&out);
+    return true;
+}

@@ -7,6 +7,7 @@
 
 #include "node/node.h"
 #include "vfs/file/folder_names.h"
+#include "wire/file_message.h"
 
 /* Asks all peers for the file name of `name`. */
 void folder_peers_ask(struct node *n, const char *name);
@@ -18,5 +19,9 @@ bool folder_peers_support(const struct node *n);
  * caller must check that name. */
 bool folder_peers_heard(struct node *n, uint64_t peer, const char *message,
                         size_t len, char file[FOLDER_FILE_BYTES]);
+
+/* Returns false if `to` is this node, is not connected or is too old. */
+bool folder_peers_send(struct node *n, uint64_t to,
+                       const struct file_message *m);
 
 #endif

@@ -96,6 +96,11 @@ int folder_walk_top(const struct options *o, folder_visit *visit, void *arg)
     return rv;
 }
 
+bool folder_walk_is_directory(const char *file)
+{
+    return file[strlen(file) - 1] == '/';
+}
+
 struct walk {
     const struct options *options;
     folder_visit *visit;
@@ -139,6 +144,10 @@ static void descend(struct walk *w, unsigned depth)
         return;
     }
     skipped = depth > 0 && is_skipped(w, dir);
+    if (depth > 0 && !skipped && space > 1) {
+        memcpy(w->path + len, "/", 2);
+        w->ended = !w->visit(w->arg, w->path + w->root_len);
+    }
     while (!skipped && !w->ended &&
            (e = probe_next_entry(dir, &w->error)) != NULL) {
         if (strcmp(e->d_name, ".") == 0 || strcmp(e->d_name, "..") == 0 ||

@@ -27,10 +27,13 @@ typedef bool folder_visit(void *arg, const char *file);
 /* Visits the files in the directory itself. Returns 0 or -errno. */
 int folder_walk_top(const struct options *o, folder_visit *visit, void *arg);
 
-/* Visits the files in all subdirectories. Skips symbolic links to directories,
- * the node's own directories, and directories that have their own claim or that
- * the node may not enter, such as lost+found. Returns 0, or -errno if another
- * directory could not be listed. */
+/* A subdirectory is visited with a trailing slash. */
+bool folder_walk_is_directory(const char *file);
+
+/* Visits all subdirectories and their files. Skips symbolic links to
+ * directories, the node's own directories, and directories that have their own
+ * claim or that the node may not enter, such as lost+found. Returns 0, or
+ * -errno if another directory could not be listed. */
 int folder_walk_below(const struct options *o, folder_visit *visit, void *arg);
 
 #endif

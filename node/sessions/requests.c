@@ -62,6 +62,7 @@ static void on_hello(struct session *s, const struct session_hello *h)
     struct database *db = s->db;
     struct session_message m = {.kind = SESSION_WELCOME};
 
+    health_used(db);
     s->dev = h->dev;
     s->inode = h->inode;
     s->pid = h->pid;
@@ -262,6 +263,21 @@ static void on_singleton(struct session *s, const struct session_message *m)
     }
 }
 
+static int on_file_call(struct session *s, const struct session_file *m)
+{
+    const struct node *n = s->db->env->data;
+    struct conn *c = conn_of(s);
+    uv_os_fd_t fd;
+
+    if (s->welcomed || c->has_called ||
+        uv_fileno((uv_handle_t *)&c->pipe, &fd) != 0) {
+        return ERR_CORRUPT;
+    }
+    c->has_called = true;
+    n->file_call(s, fd, m);
+    return 0;
+}
+
 int request(struct session *s, const struct session_message *m)
 {
     if (m->kind == SESSION_SUPERVISOR || m->kind == SESSION_SINGLETON ||
@@ -273,6 +289,9 @@ int request(struct session *s, const struct session_message *m)
         refusal_log_add(&conn_of(s)->server->refusals, s->db->path,
                         m->text.text, m->text.len);
         return 0;
+    }
+    if (m->kind == SESSION_FILE) {
+        return on_file_call(s, &m->file);
     }
     if (!s->welcomed && m->kind != SESSION_HELLO) {
         return ERR_CORRUPT;

@@ -41,6 +41,7 @@ struct conn {
     struct buf in; /* of a message that is not all here yet */
     size_t skip;   /* bytes to come of one that nobody is going to hear */
     bool closing;
+    bool has_called;        /* It has sent SESSION_FILE. */
     uint8_t request;        /* The kind of the last message received. */
     bool awaits_checkpoint; /* It waits for this writeback_request(): */
     uint32_t checkpoint;

@@ -249,7 +249,7 @@ static void begin_restoring(struct database *db, enum path_change change)
     c->change.position = position_of_file(db);
     c->change.content =
         change == PATH_WRITTEN ? CONTENT_SUSPECT : CONTENT_INTACT;
-    c->change.saved = c->change.reclaimed = false;
+    c->change.saved = c->change.reclaimed = c->change.announced = false;
     copy_become(db, DB_RESTORING);
     snprintf(text, sizeof text, "%s while the node runs", events[change]);
     (void)copy_blocked(db, BLOCKED_CHANGED, text);
@@ -269,6 +269,14 @@ bool copy_file_changed(struct database *db, enum path_change change)
         return true;
     }
     return false;
+}
+
+void copy_change_announced(struct database *db)
+{
+    if (db->copy.state == DB_RESTORING && !db->copy.change.reclaimed) {
+        db->copy_rw.change.announced = true;
+        db_wake(db);
+    }
 }
 
 void copy_content_checked(struct database *db, bool intact)

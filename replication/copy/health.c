@@ -15,9 +15,14 @@
 
 #include "base/out_of_memory.h"
 #include "replication/database.h"
+#include "vfs/file/other_users.h"
 
 /* A job on a file that takes longer hangs. */
 #define JOB_MAX_US 60000000u
+/* A program that met a problem counts as a user for this long. */
+#define USE_US 60000000u
+/* An unused file is normally restored within this time. */
+#define REPAIR_US 10000000u
 
 void health_fault(struct database *db, const char *why)
 {
@@ -225,4 +230,43 @@ void health_look(struct database *db, struct diagnosis *out)
         (out->trouble == TROUBLE_LAGGING &&
          (db->checksum.pages == 0 ||
           (out->ill && db->env->quorum_fresh(db->env->data, db->group))));
+}
+
+/* ---- whether it matters -------------------------------------------------- */
+
+void health_used(struct database *db)
+{
+    db->health.used_us = db_now(db);
+}
+
+/* A program that only reads has no session, but it holds a lock. */
+static bool is_in_use(const struct database *db)
+{
+    const struct health *h = &db->health;
+
+    if (h->since_us != 0 && h->used_us >= h->since_us &&
+        db_now(db) - h->used_us < USE_US) {
+        return true;
+    }
+    return !list_empty(&db->sessions) ||
+           (!copy_is_busy(db) && db->apply != NULL &&
+            other_users_connected(db->apply));
+}
+
+bool health_is_dispensable(const struct database *db, bool starting)
+{
+    const struct copy *c = &db->copy;
+
+    if (!database_is_of_directory(db) || is_in_use(db)) {
+        return false;
+    }
+    if (c->state == DB_RESTORING) {
+        return db_now(db) - c->change.since_us < REPAIR_US;
+    }
+    /* A backup is imported, or written in one commit. */
+    if (db->m != NULL && db->m->position.txid > 1) {
+        return false;
+    }
+    return !starting || c->state == DB_READY || database_is_refused(db) ||
+           c->blocked == BLOCKED_NO_SOURCE;
 }

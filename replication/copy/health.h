@@ -32,6 +32,7 @@ struct health {
     uint64_t behind_us;   /* since then; 0: it has all */
 
     uint64_t since_us;   /* of the trouble; 0: there is none */
+    uint64_t used_us;    /* A program last connected then; or 0. */
     uint64_t sync_txid;  /* Members wait for the file to sync this txid. */
     bool writes_refused; /* -single-copy refuse denies the write lock. */
     bool settled;        /* it was well once since the start */
@@ -65,5 +66,13 @@ void health_program(uint32_t pid, char *out, size_t size);
 /* What is the matter with it now? Times are measured from look to look, so
  * somebody has to look once a second. */
 void health_look(struct database *db, struct diagnosis *out);
+
+/* A program has connected to the database. */
+void health_used(struct database *db);
+
+/* Returns true if no program is known to depend on this file in -db-dir, so
+ * that its problem is a warning and does not fail the node's health. While the
+ * node is `starting`, no traffic can have shown what programs need. */
+bool health_is_dispensable(const struct database *db, bool starting);
 
 #endif

@@ -10,6 +10,10 @@
 #define REPORT_US 10000000u
 /* A program has this long to recreate a file that it has deleted. */
 #define RECREATE_US 5000000u
+/* The event of a change arrives within this time. */
+#define EVENT_US 100000u
+/* A file that is incomplete for this long is not being copied any more. */
+#define PARTIAL_US 60000000u
 /* The first and the longest pause after a fetched file has proved unusable. */
 #define REFETCH_US UINT64_C(10000000)
 #define REFETCH_US_MAX UINT64_C(600000000)
@@ -180,13 +184,21 @@ static bool is_vacant(const struct copy_facts *f)
     return f->path.are == PATHS_GONE || f->path.are == PATHS_EMPTY;
 }
 
-/* Returns true if what is at the path now becomes the database. A file that is
- * missing on one host takes nothing away from the others. */
+/* What a node finds on its disk is local damage, with two exceptions: the only
+ * node has no other copy, and -file-changes inferred takes a delete or rename
+ * event for a request. */
+static bool may_change_cluster(const struct copy *c, const struct copy_facts *f)
+{
+    return f->alone || (f->infers && !f->replica && c->change.announced &&
+                        !f->path.directory_gone);
+}
+
+/* Returns true if what is at the path now becomes the database. */
 static bool new_file_wins(const struct copy *c, const struct copy_facts *f)
 {
     bool outdated = !position_equal(&f->position, &c->change.position);
 
-    if (!f->enrolled || (outdated && !f->alone) ||
+    if (!may_change_cluster(c, f) || !f->enrolled || (outdated && !f->alone) ||
         (c->change.reclaimed && is_vacant(f))) {
         return false;
     }
@@ -194,7 +206,8 @@ static bool new_file_wins(const struct copy *c, const struct copy_facts *f)
     case PATHS_GONE:
         return f->alone && f->of_directory && !f->path.directory_gone;
     case PATHS_EMPTY:
-        return (f->alone && f->of_directory) || f->path.recreated;
+        return (f->alone && f->of_directory && !f->path.directory_gone) ||
+               f->path.recreated;
     case PATHS_OTHER:
         return f->path.database && (f->of_directory || f->alone);
     default:
@@ -225,10 +238,20 @@ static struct plan plan_overwritten_alone(const struct copy_facts *f)
                : act_and_poll(ACTION_REPORT_OVERWRITTEN, RESEND_US);
 }
 
+static uint64_t repair_delay_us(const struct copy *c,
+                                const struct copy_facts *f)
+{
+    if (is_vacant(f) && may_change_cluster(c, f)) {
+        return RECREATE_US;
+    }
+    return f->path.are == PATHS_BESIDE || c->change.announced ? 0 : EVENT_US;
+}
+
 static struct plan plan_restoring(const struct copy *c,
                                   const struct copy_facts *f)
 {
     bool overwritten = c->change.content == CONTENT_OVERWRITTEN;
+    uint64_t age_us = f->now_us - c->change.since_us;
 
     if (f->path.are == PATHS_UNKNOWN) {
         return wait_for(RESEND_US);
@@ -236,7 +259,8 @@ static struct plan plan_restoring(const struct copy *c,
     if (overwritten && !f->open && !f->alone) {
         return act(ACTION_FORGET_FILE);
     }
-    if (f->path.are == PATHS_OTHER && f->path.partial) {
+    if (f->path.are == PATHS_OTHER && f->path.partial &&
+        (f->alone || age_us < PARTIAL_US)) {
         return wait_for(POLL_US);
     }
     if (new_file_wins(c, f)) {
@@ -252,8 +276,7 @@ static struct plan plan_restoring(const struct copy *c,
     if (f->path.are == PATHS_OURS) {
         return act(ACTION_REOPEN);
     }
-    if (is_vacant(f) && !c->change.reclaimed &&
-        f->now_us - c->change.since_us < RECREATE_US) {
+    if (!c->change.reclaimed && age_us < repair_delay_us(c, f)) {
         return wait_for(POLL_US);
     }
     return f->open ? restore_job(ACTION_RESTORE, c, f)

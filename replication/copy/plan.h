@@ -86,7 +86,7 @@ struct path_facts {
     bool database;       /* The file at the path has an SQLite header. */
     bool partial;        /* That file is still being copied there. */
     bool recreated;      /* A session has that file open and wants to write. */
-    bool directory_gone; /* The whole of -db-dir is missing. */
+    bool directory_gone; /* The watched directory is no longer at its path. */
 };
 
 /* What lies outside the copy. All false is the plainest case. */
@@ -94,6 +94,7 @@ struct copy_facts {
     uint64_t now_us;
     bool replica;
     bool alone;        /* The cluster has no other node. */
+    bool infers;       /* -file-changes is inferred. */
     bool of_directory; /* The database is hosted because of -db-dir. */
     bool open;         /* The node has the file open. */
 

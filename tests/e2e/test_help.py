@@ -54,7 +54,8 @@ class Help(Case):
     def test_bash_completes_commands_and_flags(self):
         self.assertEqual(self.complete("sh"), ["shuffle", "shards"])
         self.assertEqual(self.complete("-secr"), ["-secret-file"])
-        self.assertEqual(self.complete("-node-id", "1", "-db"), ["-db-path", "-db-dir", "-db-subdirs"])
+        self.assertEqual(self.complete("-node-id", "1", "-db"),
+                         ["-db-path", "-db-dir", "-db-subdirs", "-db-exclude"])
         self.assertEqual(self.complete("status", "-ti"), ["-timeout"])
         self.assertEqual(self.complete("help", "ver"), ["verify", "version"])
         self.assertEqual(self.complete("backup", "f"), [])

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/inotify.h>
 #include <sys/stat.h>
 #include <unistd.h>
 #include <xxhash.h>
@@ -374,13 +375,13 @@ static void remove_name(struct directory *d, struct name *name)
     free_if_unused(i);
 }
 
-static void announce(const struct location *at, const char *what)
+static void announce(const struct location *at, const char *what, uint32_t mask)
 {
     if (sim_now->plan.print) {
         printf("%11s %u %-12s %s%s\n", "", at->node->number + 1, what, at->name,
                fs_as_program ? " (by a program)" : "");
     }
-    notifications_send(at);
+    notifications_send(at, mask);
 }
 
 int fs_link(const struct location *at, struct inode *i)
@@ -395,7 +396,7 @@ int fs_link(const struct location *at, struct inode *i)
         return -EEXIST;
     }
     add_name(at->directory, at->name, i);
-    announce(at, "link");
+    announce(at, "link", IN_CREATE);
     changed(at, is_data(at) && i->size > 0);
     return 0;
 }
@@ -408,7 +409,7 @@ int fs_unlink(const struct location *at)
         return name == NULL ? -ENOENT : -EIO;
     }
     remove_name(at->directory, name);
-    announce(at, "unlink");
+    announce(at, "unlink", IN_DELETE);
     changed(at, false);
     files_note_unlink(at->node, at->name);
     return 0;
@@ -436,8 +437,8 @@ int fs_rename(const struct location *from, const struct location *to)
     }
     add_name(to->directory, to->name, i);
     remove_name(from->directory, find(from->directory, from->name));
-    announce(from, "rename");
-    announce(to, "to");
+    announce(from, "rename", IN_MOVED_FROM);
+    announce(to, "to", IN_MOVED_TO);
     changed(to, is_data(to) && i->size > 0);
     return 0;
 }
@@ -461,8 +462,8 @@ int fs_exchange(const struct location *a, const struct location *b)
     first->inode = second->inode;
     second->inode = i;
     a->directory->version++;
-    announce(a, "exchange");
-    announce(b, "with");
+    announce(a, "exchange", IN_MOVED_TO);
+    announce(b, "with", IN_MOVED_TO);
     changed(b, is_data(b) && i->size > 0);
     return 0;
 }

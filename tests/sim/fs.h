@@ -40,6 +40,7 @@ struct inode {
     uint64_t version;    /* Every change of the bytes gives a new value. */
     int64_t modified_ns; /* Corruption does not change this time. */
     struct undo *undo;   /* These are the unsynced writes, newest first. */
+    uint8_t owner[32];   /* This is the attribute of vfs/file/wal_owner.h. */
     bool listens;        /* It is a socket with a listener. */
     /* sqlite_vfs.c owns these fields. A -shm has its data in `blocks`. */
     struct list handles, mappings;
@@ -60,6 +61,7 @@ struct directory {
     /* There are `capacity` chains. A link is an index plus one, or else 0. */
     unsigned *buckets;
     uint64_t version; /* It counts the changes of names. */
+    unsigned number;  /* It tells apart the directories of one path; < 64. */
 };
 
 /* A parsed path. An empty `name` means the directory itself. */
@@ -139,7 +141,7 @@ struct inode *syscall_inode_of(const char *path);
 unsigned descriptors_open(const struct sim_node *n);
 
 /* Tells the node's inotify instances and libuv watchers about a name. */
-void notifications_send(const struct location *at);
+void notifications_send(const struct location *at, uint32_t mask);
 ssize_t watcher_read(struct watcher *w, void *out, size_t len);
 void watcher_free(struct watcher *w);
 

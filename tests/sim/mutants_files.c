@@ -11,7 +11,8 @@
 #include "vfs/file/stamp.h"
 
 WRAP(bool, save_dropped_needs_copy, (const struct database *db));
-WRAP(void, save_dropped, (const struct node *n, const struct database *db));
+WRAP(void, save_dropped,
+     (const struct node *, const struct database *, bool, char[PATH_MAX]));
 WRAP(void, detach_begin, (struct database *, enum removal, const char *));
 WRAP(int, apply_sync_all, (struct apply * a));
 WRAP(enum foreign_write, stamp_compare, (const struct apply *a));
@@ -29,13 +30,14 @@ bool sim_save_dropped_needs_copy(const struct database *db)
 }
 
 /* The node could die between the two steps, and enroll the file again. */
-void sim_save_dropped(const struct node *n, const struct database *db)
+void sim_save_dropped(const struct node *n, const struct database *db,
+                      bool stays, char aside[PATH_MAX])
 {
     if (is(MUTANT_FORGET_FIRST)) {
         member_file_forget(n->options, db->name);
         faults_rare_moment(sim_node_of(db->env->data));
     }
-    real_save_dropped(n, db);
+    real_save_dropped(n, db, stays, aside);
 }
 
 void sim_detach_begin(struct database *db, enum removal removal,

@@ -1,7 +1,8 @@
 /* inotify, and the handles of libuv that report changes of names.
  *
  * A notification arrives up to 2 ms after the change. In every third life of a
- * node inotify is not available, so that only its timer finds a change. */
+ * node in a random run, inotify is not available, so that only its timer finds
+ * a change. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,11 +15,12 @@
 #include "tests/sim/wrap.h"
 
 #define DELAY_MAX_US (2 * MS)
-#define WATCH_NUMBER 1
 
 struct notification {
     struct sim_node *node;
     uint64_t life;
+    unsigned directory;
+    uint32_t mask;
     char name[NAME_MAX + 1];
 };
 
@@ -27,13 +29,15 @@ struct watcher {
     struct list link; /* It is in `watchers`. */
     const struct sim_node *node;
     uv_poll_t *poll;
-    const char *unread; /* This name is being delivered, or NULL. */
+    uint64_t directories; /* It has a bit for the number of each. */
+    const struct notification *unread; /* It is being delivered, or NULL. */
 };
 
 static struct list watchers = {&watchers, &watchers};
 
 WRAP(int, inotify_init1, (int flags));
 WRAP(int, inotify_add_watch, (int fd, const char *path, uint32_t mask));
+WRAP(int, inotify_rm_watch, (int fd, int watch));
 
 int sim_inotify_init1(int flags)
 {
@@ -41,7 +45,7 @@ int sim_inotify_init1(int flags)
     int fd;
 
     (void)flags;
-    if (chance(sim_now, 1, 3)) {
+    if (chance(sim_now, 1, 3) && !sim_now->plan.quiet) {
         return syscall_result(-EMFILE);
     }
     w = must_alloc(sizeof *w);
@@ -61,19 +65,27 @@ int sim_inotify_add_watch(int fd, const char *path, uint32_t mask)
         return syscall_result(-EINVAL);
     }
     d->watcher->node = at.node;
-    return WATCH_NUMBER;
+    d->watcher->directories |= UINT64_C(1) << at.directory->number;
+    return (int)at.directory->number + 1;
+}
+
+int sim_inotify_rm_watch(int fd, int watch)
+{
+    descriptor_of(fd)->watcher->directories &= ~(UINT64_C(1) << (watch - 1));
+    return 0;
 }
 
 ssize_t watcher_read(struct watcher *w, void *out, size_t len)
 {
-    struct inotify_event e = {
-        .wd = WATCH_NUMBER, .mask = IN_CREATE, .len = NAME_MAX + 1};
+    struct inotify_event e = {.len = NAME_MAX + 1};
 
     if (w->unread == NULL || len < sizeof e + e.len) {
         return syscall_result(-EAGAIN);
     }
+    e.wd = (int)w->unread->directory + 1;
+    e.mask = w->unread->mask;
     memcpy(out, &e, sizeof e);
-    memcpy((char *)out + sizeof e, w->unread, e.len);
+    memcpy((char *)out + sizeof e, w->unread->name, e.len);
     w->unread = NULL;
     return (ssize_t)(sizeof e + e.len);
 }
@@ -98,8 +110,9 @@ static void on_notification(struct sim *s, void *data)
     for (struct list *l = watchers.next; l != &watchers; l = l->next) {
         struct watcher *w = LIST_ENTRY(l, struct watcher, link);
 
-        if (w->node == n && w->poll != NULL) {
-            w->unread = e->name;
+        if (w->node == n && w->poll != NULL &&
+            (w->directories >> e->directory & 1) != 0) {
+            w->unread = e;
             w->poll->poll_cb(w->poll, 0, UV_READABLE);
             w->unread = NULL;
         }
@@ -110,7 +123,7 @@ static void on_notification(struct sim *s, void *data)
     node_turn_soon(n);
 }
 
-void notifications_send(const struct location *at)
+void notifications_send(const struct location *at, uint32_t mask)
 {
     struct sim_node *n = at->node;
     struct notification *e;
@@ -122,6 +135,8 @@ void notifications_send(const struct location *at)
                   sizeof *e);
     e->node = n;
     e->life = n->life;
+    e->directory = at->directory->number;
+    e->mask = mask;
     snprintf(e->name, sizeof e->name, "%s", at->name);
 }
 

@@ -1,5 +1,5 @@
 /* The calls of libc that take paths, on the file system of fs.h. It has no
- * subdirectories, symbolic links or extended attributes. */
+ * subdirectories or symbolic links, and only one extended attribute. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -60,7 +60,7 @@ void syscall_stat(const struct location *at, const struct inode *i,
 {
     *st = (struct stat){
         .st_dev = 2 * at->node->number + 1 + (at->directory == &at->node->data),
-        .st_ino = UINT32_MAX,
+        .st_ino = UINT32_MAX - at->directory->number,
         .st_nlink = 2,
         .st_mode = S_IFDIR | 0775,
         .st_uid = PROGRAM_UID,
@@ -188,8 +188,24 @@ static bool is_simulated(const char *path)
     return syscall_locate(path, &at);
 }
 
+static struct inode *with_attribute(const char *path, const char *name)
+{
+    struct location at;
+
+    return strcmp(name, "user.marmot-owner") == 0 && fs_locate(path, &at) &&
+                   !fs_is_dead(at.node)
+               ? fs_find(at.directory, at.name)
+               : NULL;
+}
+
 ssize_t sim_getxattr(const char *path, const char *name, void *out, size_t size)
 {
+    const struct inode *i = with_attribute(path, name);
+
+    if (i != NULL && size == sizeof i->owner) {
+        memcpy(out, i->owner, size);
+        return (ssize_t)size;
+    }
     return is_simulated(path) ? syscall_result(-ENOTSUP)
                               : real_getxattr(path, name, out, size);
 }
@@ -197,6 +213,12 @@ ssize_t sim_getxattr(const char *path, const char *name, void *out, size_t size)
 int sim_setxattr(const char *path, const char *name, const void *value,
                  size_t size, int flags)
 {
+    struct inode *i = with_attribute(path, name);
+
+    if (i != NULL && size == sizeof i->owner) {
+        memcpy(i->owner, value, size);
+        return 0;
+    }
     return is_simulated(path) ? syscall_result(-ENOTSUP)
                               : real_setxattr(path, name, value, size, flags);
 }

@@ -22,6 +22,7 @@
 #include "vfs/file/apply_internal.h"
 #include "vfs/file/cut_file.h"
 #include "vfs/file/wal_file.h"
+#include "vfs/file/wal_owner.h"
 #include "vfs/shared/sqlite_code.h"
 #include "wire/page.h"
 
@@ -252,7 +253,8 @@ int apply_open(const char *path, struct apply **out)
     if (a == NULL) {
         return -ENOMEM;
     }
-    err = base_files_open(path, &a->files);
+    err = wal_owner_separate(path);
+    err = err != 0 ? err : base_files_open(path, &a->files);
     if (err == 0) {
         err = open_index(a);
     }
@@ -265,6 +267,7 @@ int apply_open(const char *path, struct apply **out)
         WAL_WRITE_BYTES_MAX / (WAL_FRAME_HEADER_BYTES + a->files.page_size);
     wal_index_state(&a->h, &a->expected);
     stamp_take(a);
+    wal_owner_record(a->files.name);
     *out = a;
     return 0;
 }
@@ -305,6 +308,8 @@ static int checkpoint_for_close(struct apply *a)
         err = apply_checkpoint_all(a, &last);
     } else if (err == 0 && !complete) {
         err = apply_sync(a);
+    } else if (err == 0 && apply_check_identity(a) == 0) {
+        apply_empty_wal(a);
     }
     if (err == 0 && a->sync_failed) {
         err = ERR_IO;

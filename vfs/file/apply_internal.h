@@ -69,4 +69,12 @@ bool apply_is_expected(const struct apply *a);
  * transaction follows at once. a->h has been read under its lock. */
 int apply_reuse_wal(struct apply *a);
 
+/* Truncates a checkpointed WAL if no transaction is open. A WAL that programs
+ * keep open then cannot harm a file that is later put at the path. */
+void apply_empty_wal(struct apply *a);
+
+/* Returns true if a program has truncated the WAL, so that it lacks frames of
+ * the wal-index. A session may write meanwhile. */
+bool apply_wal_is_cut(const struct apply *a);
+
 #endif

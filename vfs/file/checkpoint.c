@@ -294,7 +294,7 @@ static int backfill(struct apply *a, uint32_t after, uint32_t safe,
     volatile struct wal_index_info *info = wal_index_info(&a->index);
     struct moved_page *pages;
     uint32_t count;
-    int err = apply_sync(a);
+    int err = apply_wal_is_cut(a) ? ERR_FOREIGN : apply_sync(a);
 
     if (err != 0) {
         return err;
@@ -545,6 +545,17 @@ int apply_start_over(struct apply *a)
     err = start_over(a);
     base_shm_unlock_exclusive(a->files.db, SLOT_READ0, READ_SLOTS);
     return err;
+}
+
+void apply_empty_wal(struct apply *a)
+{
+    if (base_shm_exclusive(a->files.db, SLOT_READ0, READ_SLOTS) != 0) {
+        return;
+    }
+    if (start_over(a) == 0 && a->h.frames == 0 && forget_old_frames(a) == 0) {
+        (void)a->files.wal->pMethods->xTruncate(a->files.wal, 0);
+    }
+    base_shm_unlock_exclusive(a->files.db, SLOT_READ0, READ_SLOTS);
 }
 
 bool apply_has_spare_room(const struct apply *a)

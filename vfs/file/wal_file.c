@@ -214,3 +214,14 @@ sqlite3_file *wal_file_inner(sqlite3_file *file)
 {
     return wal_of(file)->real;
 }
+
+bool wal_file_is_awake(sqlite3_file *file)
+{
+    struct wal_file *w = wal_of(file);
+    bool awake;
+
+    pthread_mutex_lock(&w->mutex);
+    awake = w->real->pMethods != NULL;
+    pthread_mutex_unlock(&w->mutex);
+    return awake;
+}

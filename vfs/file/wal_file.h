@@ -9,6 +9,7 @@
 #define VFS_WAL_FILE_H
 
 #include <sqlite3.h>
+#include <stdbool.h>
 
 /* `name` comes from sqlite3_filename_wal, and must outlive the handle. A
  * missing file is created. Returns 0, ERR_READONLY or another error. */
@@ -19,6 +20,7 @@ void wal_file_close(sqlite3_file *file);
  * file until the next call of wal_file_wake. */
 void wal_file_rest(sqlite3_file *file);
 void wal_file_wake(sqlite3_file *file);
+bool wal_file_is_awake(sqlite3_file *file);
 
 /* Returns the handle of the VFS, which is closed while the file rests. */
 sqlite3_file *wal_file_inner(sqlite3_file *file);

@@ -14,10 +14,12 @@
 
 #include "base/sidecar.h"
 #include "vfs/shared/db_header.h"
+#include "vfs/shared/directory_rules.h"
 #include "vfs/shared/marker.h"
 #include "vfs/shared/path.h"
 
 #define MARK "user.marmot"
+#define DIRECTORY_MARK "user.marmot-claim"
 #define MARK_BYTES (NAME_MAX + 32)
 #define PAGE_BYTES_MIN 512
 
@@ -90,6 +92,62 @@ static int lookup_error(void)
                : 0;
 }
 
+static bool has_directory_mark(const char *path, uint64_t inode)
+{
+    char mark[32] = "";
+
+    return getxattr(path, DIRECTORY_MARK, mark, sizeof mark - 1) > 0 &&
+           strtoull(mark, NULL, 10) == inode;
+}
+
+void managed_mark_directory(const char *path, bool claimed)
+{
+    char mark[32];
+    struct stat st;
+
+    if (stat(path, &st) != 0 ||
+        has_directory_mark(path, st.st_ino) == claimed) {
+        return;
+    }
+    snprintf(mark, sizeof mark, "%" PRIu64, (uint64_t)st.st_ino);
+    (void)(claimed ? setxattr(path, DIRECTORY_MARK, mark, strlen(mark), 0)
+                   : removexattr(path, DIRECTORY_MARK));
+}
+
+/* A mark counts only where a mount hides the claim. Elsewhere, the directory
+ * has been moved out of -db-dir. Linux reports mounts since version 5.8. */
+static bool hides_claim(const char *directory)
+{
+    struct statx st;
+
+    return getxattr(directory, DIRECTORY_MARK, NULL, 0) > 0 &&
+           statx(AT_FDCWD, directory, 0, STATX_INO, &st) == 0 &&
+           ((st.stx_attributes | ~st.stx_attributes_mask) &
+            STATX_ATTR_MOUNT_ROOT) != 0 &&
+           has_directory_mark(directory, st.stx_ino);
+}
+
+/* Searches the first `len` bytes of `path`. `name` is a buffer for them. */
+static size_t find_hidden_claim(const char *path, char *name, size_t len)
+{
+    memcpy(name, path, len);
+    for (; len > 0; len--) {
+        name[len] = '\0';
+        if (path[len - 1] == '/' && hides_claim(name)) {
+            break;
+        }
+    }
+    return len;
+}
+
+static bool is_excluded(const char *path, size_t len)
+{
+    struct directory_rules rules;
+
+    directory_rules_read(path, len, &rules);
+    return directory_rules_exclude(&rules, path + len);
+}
+
 /* The nearest claim decides. A lookup that fails sets *err, if that is 0. */
 static size_t find_claim(const char *path, int *err)
 {
@@ -112,10 +170,12 @@ static size_t find_claim(const char *path, int *err)
         }
         name[len] = '\0';
         if (S_ISREG(st.st_mode) && is_trusted(name, &st)) {
-            return len == own || st.st_size > 0 ? len : 0;
+            return (len == own || st.st_size > 0) && !is_excluded(path, len)
+                       ? len
+                       : 0;
         }
     }
-    return 0;
+    return find_hidden_claim(path, name, own);
 }
 
 size_t managed_claim_find(const char *path)

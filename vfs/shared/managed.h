@@ -25,7 +25,12 @@ bool managed_has_mark(int fd);
  * empty, the claim includes all subdirectories. */
 #define CLAIM_FILE ".marmot-claim"
 
-/* If a claim covers the absolute, resolved `path`, returns the length of the
+/* Sets or removes the mark of a subdirectory. For a program that has only this
+ * subdirectory mounted, as in a container, the mark stands for the claim. */
+void managed_mark_directory(const char *path, bool claimed);
+
+/* A claim does not cover the files that its rules exclude (directory_rules.h).
+ * If a claim covers the absolute, resolved `path`, returns the length of the
  * claimed directory in `path`, including its slash. Otherwise returns 0. */
 size_t managed_claim_find(const char *path);
 

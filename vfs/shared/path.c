@@ -21,8 +21,7 @@ static char *join(const char *folder, const char *name)
     return path;
 }
 
-/* The folder resolved, the last part as it is. NULL: errno says why. */
-static char *resolve_folder(const char *name)
+char *path_resolve_directory(const char *name)
 {
     const char *slash = strrchr(name, '/');
     const char *last = slash == NULL ? name : slash + 1;
@@ -61,7 +60,7 @@ char *path_resolve(const char *name)
     char *path = realpath(name, NULL), *to = strdup(name);
 
     for (int i = 0; path == NULL && to != NULL && i < LINKS_MAX; i++) {
-        char *here = resolve_folder(to);
+        char *here = path_resolve_directory(to);
         free(to);
         to = here == NULL ? NULL : follow(here);
         if (to == NULL) {

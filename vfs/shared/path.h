@@ -11,4 +11,8 @@
  */
 char *path_resolve(const char *name);
 
+/* The same, but the last component stays as it is, as for rename(2). Returns
+ * NULL and sets errno if the directory cannot be resolved. */
+char *path_resolve_directory(const char *name);
+
 #endif

@@ -437,3 +437,26 @@ bool rights_trust(int socket, const struct peer *p, const char *path)
     return (stat(folder, &st) == 0 && st.st_uid == p->uid) ||
            (is_there && rights_of_peer(socket, p, path) == MAY_WRITE);
 }
+
+int rights_check_unlink(int socket, const struct peer *p, const char *path)
+{
+    char folder[PATH_MAX];
+    struct stat directory, file;
+    struct access a;
+
+    if (p->uid == 0) {
+        return 0;
+    }
+    folder_of(path, folder);
+    if (look(folder, &a) != 0 || stat(folder, &directory) != 0 ||
+        (may_of_peer(&a, socket, p) & WRITES) == 0) {
+        return -EACCES;
+    }
+    if ((directory.st_mode & S_ISVTX) == 0 || directory.st_uid == p->uid) {
+        return 0;
+    }
+    if (lstat(path, &file) != 0) {
+        return errno == ENOENT ? 0 : -errno;
+    }
+    return file.st_uid == p->uid ? 0 : -EPERM;
+}

@@ -72,4 +72,8 @@ enum may rights_of_peer(int socket, const struct peer *p, const char *path);
  * anyway. */
 bool rights_trust(int socket, const struct peer *p, const char *path);
 
+/* Returns 0 if the peer may delete or replace the file at `path`, and otherwise
+ * the -errno of unlink(2). */
+int rights_check_unlink(int socket, const struct peer *p, const char *path);
+
 #endif

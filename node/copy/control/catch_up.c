@@ -7,8 +7,10 @@
 #include "base/err.h"
 #include "base/invariant.h"
 #include "base/log.h"
+#include "node/catalog/db_group.h"
 #include "node/copy/bring_file.h"
 #include "node/copy/changed.h"
+#include "node/copy/control/file_watch.h"
 #include "node/copy/member_file.h"
 #include "node/core/catalog_change.h"
 #include "node/core/features.h"
@@ -64,11 +66,17 @@ static bool has_home(const struct node *n, const char *name)
              machine_has_rule(m, from, to)));
 }
 
+/* Another shard may know this path under another name. */
+static bool may_be_renamed(const struct node *n, const struct database *db)
+{
+    return database_is_of_directory(db) && !db_group_all_read(n);
+}
+
 uint64_t catch_up_entry_wait_us(const struct node *n, const struct database *db)
 {
     /* A waiting writer must not create an empty database in the place of a file
      * that has just arrived. */
-    if (db->m == NULL && (!has_home(n, db->name) ||
+    if (db->m == NULL && (!has_home(n, db->name) || may_be_renamed(n, db) ||
                           (!list_empty(&db->waiters) && file_has_come(db)))) {
         return AGAIN_US / 5;
     }
@@ -173,6 +181,7 @@ void catch_up_follow(struct node *n, struct database *db)
     if (db->attached && !db->since_start) {
         member_file_claim_path(n, db);
     }
+    file_watch_add(n, db);
     image_forget(db->path);
     managed_mark(db->path);
     log_info("ready", "db=%s shard=%u txid=%" PRIu64 " pages=%u%s", db->name,

@@ -28,6 +28,8 @@
 #include "node/copy/socket_path.h"
 #include "node/core/catalog.h"
 #include "node/core/job.h"
+#include "node/directory/folder.h"
+#include "node/directory/location.h"
 #include "node/sessions/server.h"
 #include "replication/copy/health.h"
 #include "vfs/file/base_files.h"
@@ -41,6 +43,7 @@
 /* With more databases than this, a round takes longer than LOOK_MS. */
 #define ROUND_STEP 32u
 #define UNCHECKED_STEP 256u
+#define READS_MAX 256u /* So many reads empty a full queue of events. */
 #define NAME_EVENTS (IN_CREATE | IN_DELETE | IN_MOVE)
 
 struct file_watch {
@@ -101,12 +104,35 @@ static void look_for_content(struct node *n, struct database *db)
     }
 }
 
-static void listen_for_names(struct file_watch *w, struct database *db)
+/* The inode is 0 if the directory cannot be examined. */
+static struct file_identity directory_of(const struct database *db)
+{
+    char path[PATH_MAX];
+    struct stat st = {.st_ino = 0};
+
+    snprintf(path, sizeof path, "%.*s/",
+             (int)(strrchr(db->path, '/') - db->path), db->path);
+    (void)stat(path, &st);
+    return (struct file_identity){st.st_dev, st.st_ino};
+}
+
+bool file_watch_has_directory(const struct database *db)
+{
+    struct file_identity now = directory_of(db);
+
+    return now.inode != 0 && now.inode == db->files.directory.inode &&
+           now.device == db->files.directory.device;
+}
+
+void file_watch_add(struct node *n, struct database *db)
 {
     size_t len = (size_t)(strrchr(db->path, '/') - db->path) + 1;
+    struct file_watch *w = n->file_watch;
     struct directory *d;
 
-    if (db->files.folder != 0 || w->fd < 0) {
+    db->files.directory = directory_of(db);
+    db->files.folder = -1;
+    if (w == NULL || w->fd < 0) {
         return;
     }
     d = must_alloc(sizeof *d + len + 1);
@@ -161,6 +187,31 @@ static bool can_examine(const struct database *db, const char *suffix)
     return rv == 0 || rv == ERR_NOT_FOUND;
 }
 
+static void set_fault(struct database *db, const char *why)
+{
+    if (why != NULL && !db->files.no_socket) {
+        log_error("no_socket", "db=%s why=\"%s\"", db->name, why);
+        db_wake(db);
+    }
+    if (why != NULL || db->files.no_socket) {
+        health_fault(db, why);
+    }
+    db->files.no_socket = why != NULL;
+}
+
+/* A subdirectory of -db-dir may have been removed. */
+static void repair_directory(const struct node *n, struct database *db)
+{
+    if (!database_is_of_directory(db)) {
+        return;
+    }
+    if (db->m == NULL && db->copy.state != DB_ENROLLING) {
+        detach_if_unknown(db);
+    } else if (db->copy.state != DB_RESTORING) {
+        location_make_parents(n, db->path);
+    }
+}
+
 /* Programs find their node by them. There is one slot at any time: sessions
  * that share the one before are closed, while none of them has it. */
 static void look_at_socket(struct node *n, struct database *db)
@@ -168,33 +219,42 @@ static void look_at_socket(struct node *n, struct database *db)
     uint64_t socket = inode_of(db, ""), slot = inode_of(db, SLOT_SUFFIX);
     char why[TEXT_MAX];
 
-    if (db->files.socket == 0) {
+    if (db->files.socket == 0 && db->server != NULL) {
         db->files.socket = socket;
         db->files.slot = slot;
     }
     if (socket != 0 && socket == db->files.socket && slot != 0 &&
         slot == db->files.slot) {
+        set_fault(db, NULL);
         return;
     }
-    if (!can_examine(db, "") || !can_examine(db, SLOT_SUFFIX) ||
-        !copy_claim(db, ACCESS_EXCLUSIVE)) {
-        check_soon(n, db);
+    check_soon(n, db);
+    if (!can_examine(db, "") || !can_examine(db, SLOT_SUFFIX)) {
+        set_fault(db,
+                  "the node cannot examine the database's files. Check the "
+                  "disk, and the node's access to their directory");
         return;
     }
-    log_warn("socket_gone",
-             "db=%s path=%s-marmot why=\"the socket or its -slot file was "
-             "deleted or truncated; both are recreated\"",
-             db->name, db->path);
+    if (!copy_claim(db, ACCESS_EXCLUSIVE)) {
+        return;
+    }
+    if (db->server != NULL) {
+        log_warn("socket_gone",
+                 "db=%s path=%s-marmot why=\"the socket or its -slot file was "
+                 "deleted or truncated; both are recreated\"",
+                 db->name, db->path);
+    }
     server_stop(db);
     slot_page_close(db->slot_fd, db->slot);
     db->slot = &db->own_slot;
     db->slot_fd = -1;
     db->files.socket = 0;
     if (server_start(n, db, why, sizeof why) != 0) {
-        health_fault(db, why);
-        log_error("no_socket", "db=%s why=\"%s\"", db->name, why);
+        server_stop(db);
+        set_fault(db, why);
+        repair_directory(n, db);
     } else {
-        health_fault(db, NULL);
+        set_fault(db, NULL);
     }
 }
 
@@ -215,7 +275,9 @@ static void look_at_index(struct node *n, struct database *db)
 static void look_at(struct node *n, struct database *db)
 {
     list_remove(&db->entry.unchecked);
-    listen_for_names(n->file_watch, db);
+    if (db->files.folder == 0) {
+        file_watch_add(n, db);
+    }
     hard_links_check(n, db);
     if (copy_is_busy(db) || db->copy.state == DB_REFUSED ||
         (db->apply == NULL && db->entry.pace.state != PACE_WAITING)) {
@@ -228,7 +290,15 @@ static void look_at(struct node *n, struct database *db)
         return;
     }
     look_at_socket(n, db);
+    if (copy_is_leaving(db)) {
+        return;
+    }
     server_share(db);
+    if (db->copy.blocked == BLOCKED_NOT_ENROLLED &&
+        database_is_of_directory(db) && probe_path(db->path) == ERR_NOT_FOUND) {
+        detach_if_unknown(db);
+        return;
+    }
     if (db->copy.state == DB_REFUSED) {
         look_at_refused(db);
         return;
@@ -258,6 +328,18 @@ static struct database *owner_of(const struct node *n, char *path)
     return db;
 }
 
+/* A symbolic link that takes the file's place is not a new database. */
+static bool announces(const struct node *n, const struct database *db,
+                      const char *path, const struct inotify_event *e)
+{
+    struct stat st;
+
+    return !n->options->rules.explicit_changes &&
+           (e->mask & (IN_DELETE | IN_MOVE)) != 0 &&
+           e->wd == db->files.folder && strcmp(path, db->path) == 0 &&
+           (lstat(path, &st) != 0 || S_ISREG(st.st_mode));
+}
+
 static void on_name(struct node *n, const struct directory *d,
                     const struct inotify_event *e)
 {
@@ -269,24 +351,24 @@ static void on_name(struct node *n, const struct directory *d,
                                       : catalog_find_path(n, path);
     if (db != NULL) {
         check_soon(n, db);
+    } else if ((e->mask & IN_ATTRIB) != 0) {
+        folder_file_appeared(n, path);
     }
     if ((e->mask & NAME_EVENTS) != 0) {
-        if (db != NULL) {
-            changed_look(db);
+        if (db != NULL && changed_look(db) && announces(n, db, path, e)) {
+            copy_change_announced(db);
         }
         hard_links_meet(n, path);
     }
 }
 
-static void on_names(uv_poll_t *poll, int status, int events)
+/* Returns false if there were no events. */
+static bool read_events(struct file_watch *w)
 {
     char bytes[4096]
         __attribute__((aligned(__alignof__(struct inotify_event))));
-    struct file_watch *w = poll->data;
     ssize_t len = read(w->fd, bytes, sizeof bytes);
 
-    (void)status;
-    (void)events;
     for (ssize_t at = 0; at < len && !w->node->stopping;) {
         const struct inotify_event *e = (const void *)(bytes + at);
         struct hash_link *next =
@@ -301,6 +383,23 @@ static void on_names(uv_poll_t *poll, int status, int events)
             }
         }
         at += (ssize_t)(sizeof *e + e->len);
+    }
+    return len > 0;
+}
+
+static void on_names(uv_poll_t *poll, int status, int events)
+{
+    (void)status;
+    (void)events;
+    (void)read_events(poll->data);
+}
+
+void file_watch_read_events(const struct node *n)
+{
+    struct file_watch *w = n->file_watch;
+
+    for (unsigned i = 0;
+         w != NULL && w->fd >= 0 && i < READS_MAX && read_events(w); i++) {
     }
 }
 

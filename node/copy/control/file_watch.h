@@ -8,4 +8,11 @@
 void file_watch_init(struct node *n);
 void file_watch_close(struct node *n);
 
+/* Watches the directory that now has the file of `db`. */
+void file_watch_add(struct node *n, struct database *db);
+/* Returns true if that directory is still at its path. */
+bool file_watch_has_directory(const struct database *db);
+/* Handles the events that the kernel has queued. */
+void file_watch_read_events(const struct node *n);
+
 #endif

@@ -17,10 +17,11 @@
 #include "base/out_of_memory.h"
 #include "node/copy/applier.h"
 #include "node/copy/changed.h"
+#include "node/copy/control/file_watch.h"
 #include "node/copy/replaced.h"
 #include "node/core/catalog_change.h"
 #include "node/core/job.h"
-#include "node/directory/folder.h"
+#include "node/directory/location.h"
 #include "node/sessions/server.h"
 #include "vfs/file/image/image.h"
 
@@ -259,6 +260,7 @@ void restore_save_content(struct node *n, struct database *db)
 
 void restore_files(struct node *n, struct database *db)
 {
+    location_make_parents(n, db->path);
     copy_path_reclaimed(db, true);
     start(n, db, run_restore, restore_done);
 }
@@ -348,13 +350,14 @@ struct path_facts restore_facts(const struct node *n, struct database *db)
     if (f.are == PATHS_OTHER || db->apply == NULL) {
         int rv = classify(db->path, &f);
         /* The content matters only if it could become the database. */
-        if (rv != 0 && (n->n_members < 2 || database_is_of_directory(db))) {
+        if (rv != 0 && (n->n_members < 2 || (database_is_of_directory(db) &&
+                                             db->copy.change.announced))) {
             f.are = PATHS_UNKNOWN;
             try_later(db, rv);
         }
     }
     f.recreated = f.are == PATHS_EMPTY && is_made_anew(db);
-    f.directory_gone = f.are == PATHS_GONE && database_is_of_directory(db) &&
-                       !folder_is_there(n);
+    f.directory_gone = !file_watch_has_directory(db);
+    file_watch_read_events(n);
     return f;
 }

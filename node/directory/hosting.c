@@ -1,0 +1,112 @@
+/* Gives each database of the cluster a file in -db-dir.
+ *
+ * A name stays in folder.unhosted while its path is taken, the node is at a
+ * limit, or the name is hashed and no peer has sent the file name. */
+#include <stdio.h>
+#include <string.h>
+
+#include "base/err.h"
+#include "node/catalog/attach.h"
+#include "node/catalog/db_group.h"
+#include "node/catalog/detach.h"
+#include "node/core/catalog.h"
+#include "node/directory/folder.h"
+#include "node/directory/folder_attach.h"
+
+/* These two return false if the name has to be tried again. */
+
+static bool host_at(struct folder *f, const char *name, const char *file)
+{
+    char path[FOLDER_PATH_BYTES], real[PATH_MAX];
+    struct database *occupant;
+
+    if (folder_name_refusal(f, file) != NULL) {
+        return true;
+    }
+    folder_path_of(f, file, path);
+    /* A replayed log must not bring back the directory of a deleted tenant. */
+    if (attach_path(path, real) != 0 && !db_group_all_read(f->node)) {
+        return false;
+    }
+    occupant = catalog_find_path(f->node, real);
+    if (occupant != NULL && database_is_of_directory(occupant)) {
+        detach_if_unknown(occupant);
+        return false;
+    }
+    return folder_attach_known(f, file, name) == 0;
+}
+
+static bool host(struct folder *f, const char *name)
+{
+    struct node *n = f->node;
+    const struct machine_db *m = catalog_lookup(n, name);
+    struct database *db = catalog_find(n, name);
+    char file[FOLDER_FILE_BYTES];
+
+    if (m == NULL || m->local != NULL) {
+        return m == NULL || !copy_is_leaving(m->local);
+    }
+    if (catalog_find_uuid(n, &m->uuid) != NULL) {
+        return false; /* It is moving between shards. */
+    }
+    if (db != NULL) {
+        if (db->m == NULL && !copy_is_leaving(db)) {
+            db_group_meet(n, db);
+        }
+        return m->local != NULL;
+    }
+    if (m->path[0] != '\0' || folder_names_decode(name, file)) {
+        return host_at(f, name, m->path[0] != '\0' ? m->path : file);
+    }
+    if (folder_names_is_hashed(name)) {
+        folder_peers_ask(n, name);
+        return false;
+    }
+    return true;
+}
+
+void folder_enrolled(struct node *n, const char *name)
+{
+    if (n->folder != NULL && !host(n->folder, name)) {
+        (void)folder_queue_add(&n->folder->unhosted, name);
+    }
+}
+
+void folder_host_waiting(struct folder *f, unsigned most)
+{
+    unsigned count = folder_queue_count(&f->unhosted);
+
+    for (unsigned i = 0; i < count && i < most; i++) {
+        struct queued_name *next = folder_queue_rotate(&f->unhosted);
+
+        if (host(f, next->name)) {
+            folder_queue_remove(&f->unhosted, next);
+        }
+    }
+}
+
+void folder_host(struct node *n, const char *file)
+{
+    char name[DB_NAME_MAX + 1];
+
+    if (n->folder != NULL && folder_name_refusal(n->folder, file) == NULL) {
+        folder_names_encode(file, name);
+        if (catalog_find(n, name) == NULL) {
+            (void)folder_attach_known(n->folder, file, name);
+        }
+    }
+}
+
+void folder_heard(struct node *n, uint64_t peer, const void *payload,
+                  size_t len)
+{
+    char file[FOLDER_FILE_BYTES], name[DB_NAME_MAX + 1];
+
+    if (folder_peers_heard(n, peer, payload, len, file) &&
+        folder_names_classify(file) == FOLDER_FILE_DATABASE) {
+        folder_names_encode(file, name);
+        if (catalog_lookup(n, name) != NULL) {
+            folder_host(n, file);
+        }
+    }
+}

@@ -1,0 +1,129 @@
+#include "node/directory/location.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/err.h"
+#include "base/log.h"
+#include "base/new_file.h"
+#include "base/probe.h"
+#include "node/catalog/attach.h"
+#include "node/catalog/db_group.h"
+#include "node/directory/folder_attach.h"
+#include "vfs/shared/leftovers.h"
+#include "vfs/shared/managed.h"
+#include "vfs/shared/rights.h"
+
+const char *location_relative(const struct node *n, const char *path)
+{
+    const char *root = n->folder != NULL ? n->folder->root : "";
+    size_t len = strlen(root);
+
+    return len > 0 && strncmp(path, root, len) == 0 && path[len] == '/'
+               ? path + len + 1
+               : NULL;
+}
+
+bool location_differs(const struct node *n, const struct database *db,
+                      char out[PATH_MAX])
+{
+    char given[FOLDER_PATH_BYTES];
+    const char *now;
+
+    if (db->m == NULL || db->m->path[0] == '\0' ||
+        !database_is_of_directory(db)) {
+        return false;
+    }
+    now = location_relative(n, db->path);
+    /* A log that is being replayed has paths of the past. */
+    if (now == NULL || strcmp(now, db->m->path) == 0 || db->limbo != NULL ||
+        !db_group_all_read(n) || copy_is_leaving(db) ||
+        folder_name_refusal(n->folder, db->m->path) != NULL) {
+        return false;
+    }
+    folder_path_of(n->folder, db->m->path, given);
+    return attach_path(given, out) != -ENAMETOOLONG &&
+           strcmp(out, db->path) != 0;
+}
+
+void location_make_directory(const char *path, const struct stat *like)
+{
+    int fd = mkdir(path, 0700) == 0
+                 ? open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
+                 : -1;
+
+    if (fd >= 0) {
+        (void)rights_give(fd, like, like->st_mode & 0777);
+        (void)fchmod(fd, like->st_mode & 07777);
+        close(fd);
+        (void)folder_sync_of(path);
+    }
+}
+
+void location_make_parents(const struct node *n, const char *path)
+{
+    const char *file = location_relative(n, path);
+    char parent[PATH_MAX];
+    struct stat like;
+
+    if (file == NULL || stat(n->folder->root, &like) != 0) {
+        return;
+    }
+    for (const char *slash = strchr(file, '/'); slash != NULL;
+         slash = strchr(slash + 1, '/')) {
+        snprintf(parent, sizeof parent, "%.*s", (int)(slash - path), path);
+        location_make_directory(parent, &like);
+        managed_mark_directory(parent, true);
+    }
+}
+
+int location_check_writable(const char *path)
+{
+    char directory[PATH_MAX];
+
+    snprintf(directory, sizeof directory, "%.*s/",
+             (int)(strrchr(path, '/') - path), path);
+    return access(directory, W_OK | X_OK) == 0 ? 0 : -errno;
+}
+
+static bool find_subdirectory(const struct node *n, const char *directory,
+                              char path[FOLDER_PATH_BYTES])
+{
+    if (n->folder == NULL || !n->options->db_subdirs ||
+        folder_name_refusal(n->folder, directory) != NULL) {
+        return false;
+    }
+    folder_path_of(n->folder, directory, path);
+    return true;
+}
+
+void location_directory_removed(struct node *n, const char *directory)
+{
+    struct file_message m = {.kind = FILE_MESSAGE_RMDIR};
+    char path[FOLDER_PATH_BYTES];
+
+    if (n->env.replica || strlen(directory) >= sizeof m.path ||
+        !find_subdirectory(n, directory, path) ||
+        probe_path(path) != ERR_NOT_FOUND) {
+        return;
+    }
+    memcpy(m.path, directory, strlen(directory));
+    for (unsigned i = 0; i < n->n_members; i++) {
+        (void)folder_peers_send(n, n->members[i].id, &m);
+    }
+}
+
+void location_remove_directory(const struct node *n, const char *directory)
+{
+    char path[FOLDER_PATH_BYTES], real[PATH_MAX];
+
+    if (find_subdirectory(n, directory, path) && realpath(path, real) != NULL &&
+        strcmp(path, real) == 0 && leftovers_clear(path) && rmdir(path) == 0) {
+        log_info("directory_removed", "path=%s", path);
+    }
+}

@@ -1,0 +1,33 @@
+/* Relates the paths of this host to the relative paths in the catalog. */
+#ifndef NODE_DIRECTORY_LOCATION_H
+#define NODE_DIRECTORY_LOCATION_H
+
+#include <sys/stat.h>
+
+#include "node/node.h"
+
+/* Returns the part of the resolved `path` below -db-dir, or NULL. */
+const char *location_relative(const struct node *n, const char *path);
+
+/* Returns true if the catalog gives `db` another path than its file has, and
+ * then writes that path to `out`. */
+bool location_differs(const struct node *n, const struct database *db,
+                      char out[PATH_MAX]);
+
+/* Creates the missing directories between -db-dir and the file at `path`, with
+ * the owner and permissions of -db-dir. */
+void location_make_parents(const struct node *n, const char *path);
+
+/* Creates a directory with the owner and permissions of `like`. */
+void location_make_directory(const char *path, const struct stat *like);
+
+/* Returns 0 if the node may create a file at `path`, and otherwise -errno. */
+int location_check_writable(const char *path);
+
+/* A program on this host reports that it has removed a subdirectory, after its
+ * databases. This tells the connected peers. `directory` is relative. */
+void location_directory_removed(struct node *n, const char *directory);
+/* Removes the subdirectory on a peer, unless it has files of its own. */
+void location_remove_directory(const struct node *n, const char *directory);
+
+#endif

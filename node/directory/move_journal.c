@@ -1,0 +1,231 @@
+#include "node/directory/move_journal.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/err.h"
+#include "base/failpoint.h"
+#include "base/new_file.h"
+#include "base/probe.h"
+#include "base/sidecar.h"
+#include "base/state_file.h"
+#include "node/copy/member_file.h"
+#include "node/copy/member_record.h"
+#include "node/copy/socket_path.h"
+#include "vfs/file/image/image.h"
+
+/* SQLite read-locks this byte before a connection's first read. */
+#define PENDING_BYTE 0x40000000
+
+static const char *const sidecars[] = {SIDECAR_WAL, SIDECAR_SHM,
+                                       SIDECAR_JOURNAL};
+#define SIDECARS (sizeof sidecars / sizeof *sidecars)
+
+static char *journal_path(const struct node *n, char out[MEMBER_PATH_BYTES])
+{
+    snprintf(out, MEMBER_PATH_BYTES, "%s/" MEMBER_MOVING_FILE,
+             n->options->raft_path);
+    return out;
+}
+
+int move_journal_begin(struct node *n, const struct database *db,
+                       const char *to, struct move_journal *out)
+{
+    char path[MEMBER_PATH_BYTES];
+    struct stat st = {.st_ino = 0};
+    int rv = probe_stat(db->path, &st);
+    FILE *f;
+
+    if (rv != 0 && rv != ERR_NOT_FOUND) {
+        return rv;
+    }
+    memcpy(out->name, db->name, sizeof out->name);
+    snprintf(out->from, sizeof out->from, "%s", db->path);
+    snprintf(out->to, sizeof out->to, "%s", to);
+    out->inode = st.st_ino;
+    f = new_file_begin(journal_path(n, path));
+    if (f == NULL) {
+        return -errno;
+    }
+    member_file_print(f, n, db, to);
+    fprintf(f, "name %s\nfrom %" PRIu64 " %s\n", db->name, out->inode,
+            db->path);
+    rv = new_file_end(f, path);
+    if (rv != 0) {
+        (void)unlink(path);
+    }
+    FAILPOINT("file.move_recorded");
+    return rv;
+}
+
+static void remove_sidecars(const char *database)
+{
+    char path[PATH_MAX + 16];
+
+    for (size_t i = 0; i < SIDECARS; i++) {
+        (void)unlink(sidecar_path(path, sizeof path, database, sidecars[i]));
+    }
+}
+
+static int move_main_file(const struct move_journal *j, bool saved)
+{
+    char aside[PATH_MAX] = "";
+    struct stat st;
+    int rv = probe_stat(j->to, &st);
+
+    if (rv == 0 && st.st_size > 0 && !saved) {
+        rv = image_vacate(j->to, aside);
+        image_report_saved(j->name, aside);
+    }
+    if (rv != 0 && rv != ERR_NOT_FOUND) {
+        return rv;
+    }
+    remove_sidecars(j->to);
+    if (j->inode == 0) {
+        return unlink(j->to) == 0 || errno == ENOENT ? 0 : -errno;
+    }
+    if (rename(j->from, j->to) != 0) {
+        return -errno;
+    }
+    remove_sidecars(j->to); /* A reader of the old file may have made them. */
+    FAILPOINT("file.moved");
+    return 0;
+}
+
+static int move_sidecars(const struct move_journal *j)
+{
+    char from[PATH_MAX + 16], to[PATH_MAX + 16];
+
+    for (size_t i = 0; i < SIDECARS; i++) {
+        if (rename(sidecar_path(from, sizeof from, j->from, sidecars[i]),
+                   sidecar_path(to, sizeof to, j->to, sidecars[i])) != 0 &&
+            errno != ENOENT) {
+            return -errno;
+        }
+    }
+    return 0;
+}
+
+static int sync_if_present(const char *path)
+{
+    int rv = folder_sync_of(path);
+
+    return rv == -ENOENT ? 0 : rv;
+}
+
+static int commit(struct node *n, const struct move_journal *j)
+{
+    char path[MEMBER_PATH_BYTES], member[MEMBER_PATH_BYTES];
+    int rv;
+
+    socket_remove(sidecar_path(path, sizeof path, j->from, SIDECAR_SOCKET));
+    (void)unlink(sidecar_path(path, sizeof path, j->from, SIDECAR_SLOT));
+    rv = sync_if_present(j->from);
+    rv = rv != 0 ? rv : sync_if_present(j->to);
+    if (rv != 0) {
+        return rv;
+    }
+    member_record_path(n->options->raft_path, j->name, member);
+    member_paths_add(&n->member_paths, j->to, j->name);
+    return rename(journal_path(n, path), member) != 0 ? -errno
+                                                      : folder_sync_of(member);
+}
+
+/* A program must not begin to read before the -wal has followed the file. */
+static int hold_off_readers(const char *path)
+{
+    struct flock pending = {
+        .l_type = F_WRLCK, .l_start = PENDING_BYTE, .l_len = 1};
+    int fd = open(path, O_RDWR | O_NOFOLLOW | O_CLOEXEC);
+
+    if (fd >= 0) {
+        (void)fcntl(fd, F_OFD_SETLK, &pending);
+    }
+    return fd;
+}
+
+static int explain(const struct move_journal *j, int rv, char *why, size_t size)
+{
+    snprintf(why, size,
+             "cannot complete the rename of %.1000s to %.1000s: %s. Check the "
+             "disk and the permissions, then start the node again",
+             j->from, j->to, err_str(rv));
+    return rv;
+}
+
+int move_journal_finish(struct node *n, const struct move_journal *j,
+                        bool saved)
+{
+    char path[MEMBER_PATH_BYTES], why[TEXT_MAX];
+    int lock = hold_off_readers(j->from);
+    int rv = move_main_file(j, saved);
+    int rest = rv == 0 ? move_sidecars(j) : 0;
+
+    if (lock >= 0) {
+        close(lock);
+    }
+    if (rv != 0) {
+        (void)unlink(journal_path(n, path));
+        (void)folder_sync_of(path);
+    } else if (explain(j, rest != 0 ? rest : commit(n, j), why, sizeof why) !=
+               0) {
+        node_fatal(n, why);
+    }
+    return rv;
+}
+
+/* ---- after a crash ------------------------------------------------------- */
+
+static bool parse_line(void *arg, const char *line)
+{
+    struct move_journal *j = arg;
+    char *end;
+
+    if (strncmp(line, "name ", 5) == 0) {
+        snprintf(j->name, sizeof j->name, "%s", line + 5);
+    } else if (strncmp(line, "path ", 5) == 0) {
+        snprintf(j->to, sizeof j->to, "%s", line + 5);
+    } else if (strncmp(line, "from ", 5) == 0) {
+        j->inode = strtoull(line + 5, &end, 10);
+        snprintf(j->from, sizeof j->from, "%s", *end == ' ' ? end + 1 : "");
+    }
+    return true;
+}
+
+static int redo(struct node *n, const struct move_journal *j)
+{
+    struct stat st = {.st_ino = 0};
+    int rv = probe_stat(j->from, &st);
+
+    if (rv != 0 && rv != ERR_NOT_FOUND) {
+        return rv;
+    }
+    rv = st.st_ino == j->inode ? move_main_file(j, false) : 0;
+    rv = rv != 0 ? rv : move_sidecars(j);
+    rv = rv != 0 ? rv : member_file_release_path(n, j->to, j->name);
+    return rv != 0 ? rv : commit(n, j);
+}
+
+int move_journal_recover(struct node *n, char *why, size_t size)
+{
+    char path[MEMBER_PATH_BYTES];
+    struct move_journal j = {.inode = 0};
+    int rv = state_file_read(journal_path(n, path), parse_line, &j);
+
+    if (rv == 0 &&
+        (!db_name_valid(j.name) || j.from[0] != '/' || j.to[0] != '/')) {
+        rv = ERR_CORRUPT;
+    }
+    if (rv != 0) {
+        return rv == ERR_NOT_FOUND
+                   ? 0
+                   : state_file_explain(rv, path, "remove it", why, size);
+    }
+    rv = redo(n, &j);
+    return rv == 0 ? 0 : explain(&j, rv, why, size);
+}

@@ -1,0 +1,250 @@
+#include "node/files/file_check.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/log.h"
+#include "node/catalog/db_group.h"
+#include "node/cluster/shards.h"
+#include "node/copy/changed.h"
+#include "node/core/catalog.h"
+#include "node/core/catalog_change.h"
+#include "node/core/features.h"
+#include "node/directory/location.h"
+#include "replication/copy/file_position.h"
+#include "vfs/file/folder_names.h"
+#include "wire/features.h"
+
+/* Each check returns true if the next one may follow, and otherwise sets the
+ * result with this function. */
+static bool stop(struct file_verdict *v, uint32_t result, const char *why)
+{
+    v->result = result;
+    snprintf(v->why, sizeof v->why, "%s", why);
+    return false;
+}
+
+static bool check_shard(struct node *n, unsigned shard, struct file_verdict *v)
+{
+    if (n->env.replica) {
+        return stop(v, EROFS,
+                    "this node is a read-only replica. Rename or delete the "
+                    "file on a voter");
+    }
+    return groups_check_quorum(n->groups, shard, v->why, sizeof v->why) == 0;
+}
+
+/* Returns true if the file is no copy of a database, and will not become one.
+ */
+static bool is_only_local(const struct database *db)
+{
+    return db->copy.state == DB_REFUSED ||
+           (db->m == NULL && (database_is_refused(db) || db->env->replica)) ||
+           (database_is_empty(db) && !copy_has_content(&db->copy) &&
+            !file_has_come(db));
+}
+
+static bool check_source(struct node *n, struct database *db,
+                         struct file_verdict *v)
+{
+    char path[PATH_MAX];
+
+    if (is_only_local(db)) {
+        return stop(v, FILE_LOCAL, copy_blocked_text(&db->copy));
+    }
+    if (!check_shard(n, db->group, v)) {
+        return false;
+    }
+    if (file_has_come(db) && copy_awaits_content(db) &&
+        file_is_whole(db->path) && copy_claim(db, ACCESS_EXCLUSIVE)) {
+        changed_report(db, PATH_FILLED);
+    }
+    if (db->m == NULL) {
+        return stop(v, FILE_PENDING,
+                    "the file has not been imported yet. Close its "
+                    "connections, and see marmot status");
+    }
+    if (db->m->frozen || location_differs(n, db, path)) {
+        return stop(v, FILE_PENDING,
+                    "the database is being renamed, or moved to another shard. "
+                    "Try again");
+    }
+    v->shard = db->group;
+    return true;
+}
+
+/* The content must survive this host before it replaces another database. */
+static bool check_content(struct database *db, struct file_verdict *v)
+{
+    if (db->copy.state == DB_READY && !file_has_come(db) &&
+        list_empty(&db->copy.pending) && content_majority_holds(db)) {
+        return true;
+    }
+    database_why_closed(db, v->why, sizeof v->why);
+    v->transfer_bytes = (uint64_t)db->m->pages * db->m->page_size;
+    return false;
+}
+
+/* ---- rename -------------------------------------------------------------- */
+
+/* Returns true if a new database at this relative path is not replicated. */
+static bool is_left_alone(const struct node *n, const char *file)
+{
+    return directory_rules_exclude(&n->options->rules, file) ||
+           folder_names_classify(file) == FOLDER_FILE_SAVED ||
+           (!n->options->db_subdirs && strchr(file, '/') != NULL);
+}
+
+/* Fills in the new name, the path and the shard. */
+static bool name_target(struct node *n, const struct database *db,
+                        const char *target, struct file_verdict *v)
+{
+    const struct database *old = catalog_find_path(n, target);
+    const char *file = location_relative(n, target);
+    struct entry_change *e = &v->change;
+
+    if (file == NULL || !database_is_of_directory(db) ||
+        location_relative(n, db->path) == NULL ||
+        (old != NULL ? !database_is_of_directory(old)
+                     : is_left_alone(n, file))) {
+        return stop(v, FILE_OUTSIDE, "");
+    }
+    if (strlen(file) >= sizeof e->file.path ||
+        folder_names_classify(file) == FOLDER_FILE_TOO_LONG) {
+        return stop(
+            v, ENAMETOOLONG,
+            "the new name may have 220 bytes, and its path below -db-dir 255");
+    }
+    if (folder_names_classify(file) != FOLDER_FILE_DATABASE) {
+        return stop(
+            v, EINVAL,
+            "SQLite or Marmot reserves the new name. Choose another one");
+    }
+    if (location_check_writable(target) != 0) {
+        return stop(v, EACCES,
+                    "the node cannot write to the target directory. Give its "
+                    "user write access");
+    }
+    memcpy(e->file.path, file, strlen(file) + 1);
+    folder_names_encode(file, e->new_name);
+    if (old != NULL && old->m != NULL &&
+        (old->m->path[0] == '\0' || strcmp(old->m->path, file) == 0)) {
+        memcpy(e->new_name, old->m->name, sizeof e->new_name);
+    }
+    e->to = placement_group(e->new_name, n->options->shards);
+    return true;
+}
+
+static bool has_other_path(const struct machine_db *m, const char *target,
+                           const char *file)
+{
+    const struct database *db = m->local;
+
+    return m->path[0] != '\0' ? strcmp(m->path, file) != 0
+                              : db != NULL && strcmp(db->path, target) != 0;
+}
+
+static bool check_target(struct node *n, const struct database *db,
+                         const struct file_call *call, struct file_verdict *v)
+{
+    const struct entry_change *e = &v->change;
+    const struct machine_db *old = catalog_lookup(n, e->new_name);
+
+    if (!features_enabled(n, FEATURE_FILES)) {
+        bool as_released = call->operation == FILE_CHECK_RENAME &&
+                           (old == NULL || !n->options->rules.explicit_changes);
+        return stop(v, as_released ? FILE_LOCAL : FILE_PENDING,
+                    "a member has not run this version yet. Start or upgrade "
+                    "all nodes, or remove the ones that are lost");
+    }
+    if (shards_active(n) || n->group[db->group].machine.moves.active ||
+        (old != NULL && old->frozen)) {
+        return stop(v, FILE_PENDING,
+                    "databases are moving between shards. Try again");
+    }
+    if (old != NULL && old != db->m &&
+        has_other_path(old, call->target, e->file.path)) {
+        return stop(v, EBUSY,
+                    "a database at another path has the new name. Change its "
+                    "name with marmot rename");
+    }
+    if (old != NULL && old != db->m &&
+        call->operation == FILE_RENAME_NOREPLACE) {
+        return stop(v, EEXIST, "");
+    }
+    return check_shard(n, e->to, v);
+}
+
+static void check_rename(struct node *n, struct database *db,
+                         const struct file_call *call, struct file_verdict *v)
+{
+    struct entry_change *e = &v->change;
+
+    if (name_target(n, db, call->target, v) && check_source(n, db, v) &&
+        check_target(n, db, call, v) && check_content(db, v)) {
+        e->action = CHANGE_RENAME;
+        e->db = db->m->uuid;
+        memcpy(e->name, db->m->name, sizeof e->name);
+        e->file.replaces = call->operation == FILE_RENAME;
+    }
+}
+
+/* ---- delete -------------------------------------------------------------- */
+
+static void check_delete(struct node *n, struct database *db,
+                         enum file_operation operation, struct file_verdict *v)
+{
+    if (check_source(n, db, v) &&
+        (operation != FILE_MOVE_OUT || check_content(db, v))) {
+        v->change = catalog_change_of(CHANGE_DROP, db->m);
+    }
+}
+
+static void leave_to_program(const struct node *n, const struct database *db,
+                             struct file_verdict *v)
+{
+    if (db->m != NULL && (n->n_members > 1 || !database_is_of_directory(db))) {
+        log_warn("delete_not_replicated",
+                 "db=%s path=%s why=\"a program deletes the file. It returns "
+                 "unless it is created again within 5 s. To let programs drop "
+                 "databases, start the nodes with -file-changes explicit\"",
+                 db->name, db->path);
+    }
+    v->result = FILE_LOCAL;
+}
+
+void file_check(struct node *n, const struct file_call *call,
+                struct file_verdict *out)
+{
+    struct database *db = catalog_find_path(n, call->path);
+    enum file_operation operation = call->operation;
+    bool deletes = operation == FILE_DELETE || operation == FILE_MOVE_OUT;
+
+    *out = (struct file_verdict){.result = FILE_PENDING};
+    if (db == NULL) {
+        (void)stop(out, ENOENT,
+                   "another program has renamed or deleted the database");
+    } else if (deletes && !n->options->rules.explicit_changes) {
+        leave_to_program(n, db, out);
+    } else if (copy_is_leaving(db)) {
+        (void)stop(out, FILE_PENDING,
+                   "the database is being dropped or detached");
+    } else if (n->groups == NULL || !db_group_all_read(n)) {
+        (void)stop(out, FILE_PENDING,
+                   "the node has not reached a majority since its start. See "
+                   "marmot status");
+    } else if (deletes || operation == FILE_DROP) {
+        check_delete(n, db, operation, out);
+    } else if (operation == FILE_IMPORT) {
+        out->result = check_source(n, db, out) && check_content(db, out)
+                          ? FILE_DONE
+                          : out->result;
+    } else if (operation != FILE_CHECK_RENAME) {
+        check_rename(n, db, call, out);
+    } else if (name_target(n, db, call->target, out) &&
+               check_shard(n, db->group, out) &&
+               check_target(n, db, call, out)) {
+        out->result = FILE_DONE;
+    }
+}

@@ -1,0 +1,108 @@
+#include "node/files/file_session.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "base/log.h"
+#include "base/out_of_memory.h"
+#include "node/directory/location.h"
+#include "node/files/file_request.h"
+#include "vfs/shared/path.h"
+#include "vfs/shared/rights.h"
+
+static void send_result(int fd, uint32_t result, const char *text)
+{
+    struct session_message m = {.kind = SESSION_FILE_RESULT,
+                                .file = {result, text, strlen(text)}};
+    struct buf out;
+
+    buf_init(&out, SESSION_BYTES_MAX);
+    if (session_encode(&m, &out) == 0) {
+        (void)send(fd, out.data, out.len, MSG_DONTWAIT | MSG_NOSIGNAL);
+    }
+    buf_close(&out);
+}
+
+static void answer(void *arg, uint32_t result, const char *text)
+{
+    int *fd = arg;
+
+    send_result(*fd, result, text);
+    if (result != FILE_PENDING) {
+        close(*fd);
+        free(fd);
+    }
+}
+
+static bool resolve_target(struct file_call *call, const struct session_file *m)
+{
+    char given[PATH_MAX + TEXT_MAX + 2];
+    char *real;
+    bool fits;
+
+    snprintf(given, sizeof given, "%.*s/%.*s",
+             (int)(strrchr(call->path, '/') - call->path), call->path,
+             (int)m->len, m->text);
+    real = path_resolve_directory(given);
+    fits =
+        real != NULL && snprintf(call->target, PATH_MAX, "%s", real) < PATH_MAX;
+    free(real);
+    return fits;
+}
+
+/* Returns FILE_PENDING if the call may go on, and otherwise its result. */
+static uint32_t admit(struct session *s, int socket,
+                      const struct session_file *m, struct file_call *call)
+{
+    bool renames = m->code >= FILE_RENAME && m->code <= FILE_CHECK_RENAME;
+    struct peer peer;
+    int rv = peer_of(socket, &peer);
+
+    if (m->code < FILE_DELETE || m->code > FILE_IMPORT) {
+        return EINVAL;
+    }
+    if (session_is_deposed(s)) {
+        return EROFS;
+    }
+    rv = rv != 0 ? rv : rights_check_unlink(socket, &peer, call->path);
+    if (rv == 0 && renames && !resolve_target(call, m)) {
+        return FILE_OUTSIDE; /* The node cannot see that directory. */
+    }
+    if (rv == 0 && renames &&
+        location_relative(s->db->env->data, call->target) != NULL) {
+        rv = rights_check_unlink(socket, &peer, call->target);
+    }
+    if (rv != 0) {
+        return (uint32_t)-rv;
+    }
+    log_info("file_call", "db=%s call=%s pid=%d uid=%u", s->db->name,
+             m->code < FILE_RENAME ? "delete" : "rename", (int)peer.pid,
+             (unsigned)peer.uid);
+    return FILE_PENDING;
+}
+
+void file_session_begin(struct session *s, int socket,
+                        const struct session_file *m)
+{
+    struct file_call call = {.operation = m->code, .answer = answer};
+    uint32_t result;
+    int fd = -1;
+
+    snprintf(call.path, sizeof call.path, "%s", s->db->path);
+    result = admit(s, socket, m, &call);
+    if (result == FILE_PENDING) {
+        fd = fcntl(socket, F_DUPFD_CLOEXEC, 0);
+        result = fd < 0 ? ENFILE : result;
+    }
+    if (result != FILE_PENDING) {
+        send_result(socket, result, "");
+        return;
+    }
+    call.arg = memcpy(must_alloc(sizeof fd), &fd, sizeof fd);
+    file_request_begin(s->db->env->data, &call);
+}

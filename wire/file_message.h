@@ -1,0 +1,28 @@
+/* EXTENSION_FILES: what nodes tell each other about a program's rename or
+ * delete (docs/FORMATS.md). The catalog does not depend on these messages. */
+#ifndef WIRE_FILE_MESSAGE_H
+#define WIRE_FILE_MESSAGE_H
+
+#include "base/buf.h"
+#include "base/limits.h"
+#include "wire/ids.h"
+
+enum file_message_kind {
+    FILE_MESSAGE_QUERY = 1, /* The receiver confirms if its disk shows this. */
+    FILE_MESSAGE_CONFIRM,   /* It repeats the query's fields. */
+    FILE_MESSAGE_RMDIR      /* A program has removed the directory `path`. */
+};
+
+struct file_message {
+    enum file_message_kind kind;
+    struct uuid db;
+    char name[DB_NAME_MAX + 1];
+    char path[CATALOG_PATH_BYTES]; /* It is empty for a dropped database. */
+};
+
+/* Appends a whole extension message. Returns out->err. */
+int file_message_encode(const struct file_message *m, struct buf *out);
+/* Decodes its body. Returns 0 or ERR_*. */
+int file_message_decode(const void *body, size_t len, struct file_message *m);
+
+#endif
