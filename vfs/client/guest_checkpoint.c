@@ -170,22 +170,33 @@ bool guest_checkpoint_pauses_writers(const struct guest_db *db)
            slot_is_paused(db->client.slot, db->client.offsets.us);
 }
 
-static void checkpoint_file(int fd)
+void guest_checkpoint_note_commit(struct guest_db *db, const struct proposal *p)
 {
-    char self[32], target[PATH_MAX], *marker;
+    /* SQLite never writes the page at 1 GiB that holds its locks. */
+    db->checkpoint.rewrote |= p->count >= p->db_pages - p->db_pages / 16384;
+}
+
+void guest_checkpoint_at_close(struct guest_db *db)
+{
+    struct session_hello hello = guest_db_hello(db);
+    bool complete;
+
+    if (db->checkpoint.rewrote && db->commit_frame != 0 && !db->writer &&
+        db->program == 0 && db->pid == getpid() &&
+        guest_client_alive(&db->client)) {
+        (void)ask_to_copy(&db->client, &hello, &complete);
+    }
+}
+
+bool guest_checkpoint_path(const char *path)
+{
+    char *marker = guest_path_marker(path);
+    bool complete = false;
     struct guest_client c;
     struct stat st;
-    bool complete;
-    ssize_t len;
 
-    snprintf(self, sizeof self, "/proc/self/fd/%d", fd);
-    len = readlink(self, target, sizeof target - 1);
-    if (len <= 0 || fstat(fd, &st) != 0 || st.st_size == 0) {
-        return;
-    }
-    target[len] = '\0';
-    marker = guest_path_marker(target);
-    if (marker != NULL && guest_path_managed(marker)) {
+    if (marker != NULL && guest_path_managed(marker) && stat(path, &st) == 0 &&
+        st.st_size > 0) {
         struct session_hello hello = {
             .dev = st.st_dev, .inode = st.st_ino, .pid = (uint32_t)getpid()};
 
@@ -194,6 +205,20 @@ static void checkpoint_file(int fd)
         guest_client_close(&c);
     }
     free(marker);
+    return complete;
+}
+
+static void checkpoint_file(int fd)
+{
+    char self[32], target[PATH_MAX];
+    ssize_t len;
+
+    snprintf(self, sizeof self, "/proc/self/fd/%d", fd);
+    len = readlink(self, target, sizeof target - 1);
+    if (len > 0) {
+        target[len] = '\0';
+        (void)guest_checkpoint_path(target);
+    }
 }
 
 void guest_checkpoint_before_copy(int fd)

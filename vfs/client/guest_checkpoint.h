@@ -19,6 +19,7 @@
 #include <stdint.h>
 
 struct guest_db;
+struct proposal;
 
 /* Part of struct guest_db. */
 struct guest_checkpoint {
@@ -33,6 +34,7 @@ struct guest_checkpoint {
     bool committed;     /* The transaction that is ending has committed. */
     uint64_t due_us;    /* An automatic checkpoint may follow since then. */
     bool has_automatic; /* This connection was seen to make them. */
+    bool rewrote; /* It has created the database, or written every page. */
 };
 
 /* The functions that return an int return SQLite's code. */
@@ -56,5 +58,14 @@ bool guest_checkpoint_pauses_writers(const struct guest_db *db);
 /* The program has opened `fd` for reading, and not through SQLite. If that is a
  * replicated database, this checkpoints it, so that a copy is complete. */
 void guest_checkpoint_before_copy(int fd);
+
+/* The same for a resolved path. Returns true if the file is now complete. */
+bool guest_checkpoint_path(const char *path);
+
+/* A connection that has created or rewritten a database, as a backup does,
+ * leaves a complete file when it closes. Others do not pay for a checkpoint. */
+void guest_checkpoint_note_commit(struct guest_db *db,
+                                  const struct proposal *p);
+void guest_checkpoint_at_close(struct guest_db *db);
 
 #endif

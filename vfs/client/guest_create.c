@@ -145,6 +145,7 @@ static int propose(struct guest_db *db, const struct proposal *p)
     int err = guest_client_propose(&db->client, p);
     int rc;
 
+    guest_checkpoint_note_commit(db, p);
     if (err != 0) {
         guest_db_refused(db, "it could not be created", err);
         return guest_code_commit(err);

@@ -75,6 +75,7 @@ void guest_db_free(struct guest_db *db)
         guest_private_admit_node(
             db->path); /* the program may have used chmod */
     }
+    guest_checkpoint_at_close(db);
     guest_view_unmap(&db->view);
     guest_client_close(&db->client);
     guest_fresh_free(db->fresh_reads);
@@ -338,6 +339,7 @@ static int hook_propose(void *arg, const struct proposal *p, uint32_t frame)
         guest_db_refused(db, "a commit failed", rc);
     }
     db->client.direct.welcome = rc == 0 && db->view.active;
+    guest_checkpoint_note_commit(db, p);
     db->commit_frame = frame;
     db->checkpoint.committed = rc == 0;
     return rc;

@@ -78,8 +78,8 @@ static int ask(int file, const char *name, char *why, size_t size)
 }
 
 /* The first `dir_len` bytes of `path` are the directory and its slash. */
-static int ask_directory(const char *path, size_t dir_len, char *why,
-                         size_t size)
+static int send_to_directory(const char *path, size_t dir_len, const char *text,
+                             char *why, size_t size)
 {
     char name[PATH_MAX + sizeof FOLDER_SOCKET], target[PATH_MAX];
     int file, rv;
@@ -89,9 +89,27 @@ static int ask_directory(const char *path, size_t dir_len, char *why,
     if (file < 0) {
         return -errno;
     }
-    rv = ask(file, path + dir_len, why, size);
+    rv = ask(file, text, why, size);
     close(file);
     return rv;
+}
+
+static int ask_directory(const char *path, size_t dir_len, char *why,
+                         size_t size)
+{
+    return send_to_directory(path, dir_len, path + dir_len, why, size);
+}
+
+/* The leading slash tells the report from a request for a file. */
+void guest_folder_removed(const char *directory)
+{
+    size_t len = managed_claim_find(directory);
+    char why[8];
+
+    if (len > 0) {
+        (void)send_to_directory(directory, len, directory + len - 1, why,
+                                sizeof why);
+    }
 }
 
 /* Nodes of earlier releases do not claim their directory, and accept requests
@@ -106,6 +124,14 @@ static void tell_unclaimed(const char *path, char *why, size_t size)
     }
 }
 
+static bool sees_claim(const char *path, size_t dir_len)
+{
+    char name[PATH_MAX + sizeof CLAIM_FILE];
+
+    snprintf(name, sizeof name, "%.*s" CLAIM_FILE, (int)dir_len, path);
+    return access(name, F_OK) == 0;
+}
+
 static int tell_claimed(const char *path, size_t dir_len, char *why,
                         size_t size)
 {
@@ -115,6 +141,15 @@ static int tell_claimed(const char *path, size_t dir_len, char *why,
     rv = ask_directory(path, dir_len, why, size);
     if (rv == 0 || rv == ERR_READONLY) {
         return rv;
+    }
+    if (rv == -ENOENT && !sees_claim(path, dir_len)) {
+        managed_mark(path); /* The node's next scan takes this as a request. */
+        snprintf(why, size,
+                 "%.*s is part of a node's -db-dir, and the node has not found "
+                 "this file yet. That takes up to 4 s while the node runs. To "
+                 "avoid the wait, mount all of -db-dir",
+                 (int)dir_len, path);
+        return ERR_NOT_FOUND;
     }
     snprintf(why, size,
              "no node answers for %.*s (%s): start marmot with this directory "

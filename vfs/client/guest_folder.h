@@ -25,4 +25,7 @@ int guest_folder_tell(const char *path, char *why, size_t size);
  * guest_folder_tell, with the reason in db->refusal. */
 int guest_folder_open(struct guest_db *db, bool creates);
 
+/* Reports that this program has removed a claimed subdirectory. */
+void guest_folder_removed(const char *directory);
+
 #endif

@@ -1,0 +1,172 @@
+/* Renaming and removing a subdirectory that has databases.
+ *
+ * The catalog knows files, not directories. A directory is therefore renamed
+ * entry by entry, and the entries are moved back if one of them fails. */
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+#include <xxhash.h>
+
+#include "shim/names/internal.h"
+#include "vfs/client/guest_folder.h"
+#include "vfs/client/guest_log.h"
+#include "vfs/client/guest_sqlite.h"
+#include "vfs/shared/leftovers.h"
+
+/* This is the hash of the directory that a database has left last. Other hosts
+ * remove a directory only if it has had databases. */
+static uint64_t vacated;
+
+void directory_note_departure(const char *path)
+{
+    __atomic_store_n(&vacated,
+                     XXH3_64bits(path, (size_t)(strrchr(path, '/') - path)),
+                     __ATOMIC_RELAXED);
+}
+
+int directory_remove(const char *path)
+{
+    bool had_databases = XXH3_64bits(path, strlen(path)) ==
+                         __atomic_load_n(&vacated, __ATOMIC_RELAXED);
+    int rv;
+
+    if (!local_is_claimed_subdirectory(path)) {
+        return NAMES_PASS;
+    }
+    rv = local_unlink(path, AT_REMOVEDIR);
+    if (rv == -ENOTEMPTY && leftovers_clear(path)) {
+        had_databases = true;
+        rv = local_unlink(path, AT_REMOVEDIR);
+    }
+    if (rv == 0 && had_databases) {
+        guest_folder_removed(path);
+        directory_note_departure(path);
+    }
+    return rv;
+}
+
+/* ---- rename -------------------------------------------------------------- */
+
+static char *join(const char *directory, const char *name)
+{
+    char *path;
+
+    return asprintf(&path, "%s/%s", directory, name) < 0 ? NULL : path;
+}
+
+static int is_entry(const struct dirent *e)
+{
+    return strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0;
+}
+
+/* Calls `visit` with each entry's path in `from` and in `to`, until it returns
+ * something other than 0. Returns that, or -errno. */
+static int each_entry(const char *from, const char *to,
+                      int (*visit)(const char *from, const char *to))
+{
+    struct dirent **entries = NULL;
+    int count = scandir(from, &entries, is_entry, alphasort);
+    int rv = count < 0 ? -errno : 0;
+
+    for (int i = 0; i < count; i++) {
+        char *source = join(from, entries[i]->d_name);
+        char *target = join(to, entries[i]->d_name);
+
+        if (rv == 0) {
+            rv = source != NULL && target != NULL ? visit(source, target)
+                                                  : -ENOMEM;
+        }
+        free(source);
+        free(target);
+        free(entries[i]);
+    }
+    free((void *)entries);
+    return rv;
+}
+
+/* Returns 1 if a database is at or below `path`, 0 if not, or -errno. */
+static int find_database(const char *path, const char *unused)
+{
+    struct stat st;
+
+    if (lstat(path, &st) == 0 && S_ISDIR(st.st_mode)) {
+        return each_entry(path, unused, find_database);
+    }
+    return local_is_database(path);
+}
+
+/* The node moves the sidecars, or removes them. */
+static bool is_left_to_node(const char *path)
+{
+    size_t suffix = leftovers_sidecar_length(path);
+    char *database = suffix > 0 ? strndup(path, strlen(path) - suffix) : NULL;
+    bool is = database != NULL && local_has_socket(database);
+
+    free(database);
+    return is;
+}
+
+static int move_entry(const char *from, const char *to)
+{
+    int rv =
+        is_left_to_node(from) ? 0 : rename_path(from, to, RENAME_NOREPLACE);
+
+    rv = rv == NAMES_PASS ? local_rename(from, to, 0) : rv;
+    return rv == -ENOENT ? 0 : rv;
+}
+
+static int remove_emptied(const char *path)
+{
+    int rv = directory_remove(path);
+
+    return rv == NAMES_PASS ? local_unlink(path, AT_REMOVEDIR) : rv;
+}
+
+static int make_like(const char *from, const char *to)
+{
+    struct stat st;
+    int rv = remove_emptied(to);
+
+    if (rv != 0 && rv != -ENOENT) {
+        return rv;
+    }
+    if (stat(from, &st) != 0 || mkdir(to, 0700) != 0) {
+        return -errno;
+    }
+    if (lchown(to, st.st_uid, st.st_gid) != 0) {
+        (void)!lchown(to, (uid_t)-1, st.st_gid);
+    }
+    return chmod(to, st.st_mode & 07777) == 0 ? 0 : -errno;
+}
+
+int directory_rename(const char *from, const char *to, unsigned flags)
+{
+    size_t len = strlen(from);
+    int rv = find_database(from, to);
+
+    if (rv <= 0 || (strncmp(from, to, len) == 0 && to[len] == '/')) {
+        return rv < 0 ? rv : NAMES_PASS;
+    }
+    rv = local_check_rename(from, to, flags);
+    rv = rv != 0 ? rv : make_like(from, to);
+    if (rv != 0) {
+        return rv;
+    }
+    rv = each_entry(from, to, move_entry);
+    rv = rv != 0 ? rv : remove_emptied(from);
+    /* NOLINTNEXTLINE(readability-suspicious-call-argument): this undoes it */
+    if (rv != 0 && (rv == -EIO || each_entry(to, from, move_entry) != 0 ||
+                    remove_emptied(to) != 0)) {
+        guest_log(SQLITE_IOERR,
+                  "the rename of %s to %s was interrupted, and both may have "
+                  "files. Move the remaining ones when the cluster is healthy",
+                  from, to);
+        return -EIO;
+    }
+    return rv;
+}

@@ -1,0 +1,70 @@
+/* The parts of names.h. All paths are absolute, with resolved directories. */
+#ifndef SHIM_NAMES_INTERNAL_H
+#define SHIM_NAMES_INTERNAL_H
+
+#include <limits.h>
+#include <stdbool.h>
+
+#include "shim/names/names.h"
+#include "wire/session.h"
+
+/* ---- local.c ------------------------------------------------------------- */
+
+/* These make the system call, and return 0 or -errno. */
+int local_unlink(const char *path, int flags);
+int local_rename(const char *from, const char *to, unsigned flags);
+
+/* Returns the path, which the caller frees, or NULL and sets errno. */
+char *local_resolve(int directory, const char *name);
+/* Returns the path of `name` in the directory of `path`, or NULL. */
+char *local_sibling(const char *path, const char *name);
+
+/* Returns true if anything is at NAME-marmot. It allocates no memory, because
+ * every call of every program passes here, also from a signal handler. */
+bool local_may_have_socket(int directory, const char *name);
+bool local_has_socket(const char *path);
+/* Returns true for a regular file that has a node's socket. */
+bool local_is_database(const char *path);
+/* Returns true for a directory inside a claim that includes subdirectories. */
+bool local_is_claimed_subdirectory(const char *path);
+
+enum sidecar_state {
+    SIDECAR_IS_OTHER,
+    SIDECAR_IS_IN_USE, /* Its database is replicated and has content. */
+    SIDECAR_IS_GONE    /* The node may have removed it with its database. */
+};
+enum sidecar_state local_sidecar_state(const char *path);
+
+/* Returns the -errno with which the kernel would refuse the call, or 0. */
+int local_check_unlink(const char *path);
+int local_check_rename(const char *from, const char *to, unsigned flags);
+
+/* ---- ask.c --------------------------------------------------------------- */
+
+/* No node has taken the request, so nothing has changed. */
+#define FILE_NO_NODE 2000
+
+/* Sends SESSION_FILE for the database at `path`. `target` and `saved` may be
+ * NULL. Returns an enum file_result, FILE_NO_NODE or -errno. After a drop,
+ * `saved` has the name of the saved copy, or is empty. */
+int ask_node(const char *path, enum file_operation operation,
+             const char *target, char saved[NAME_MAX + 1]);
+
+/* Logs that the call needs the node, and returns -EBUSY. */
+int ask_without_node(const char *path);
+
+/* ---- unlink.c, rename.c, directory.c ------------------------------------- */
+
+/* As ask_node(), for FILE_DELETE or FILE_MOVE_OUT, but never FILE_NO_NODE. */
+int unlink_database(const char *path, enum file_operation operation,
+                    char saved[NAME_MAX + 1]);
+
+/* These return as names_rename(). */
+int rename_path(const char *from, const char *to, unsigned flags);
+int directory_rename(const char *from, const char *to, unsigned flags);
+int directory_remove(const char *path);
+
+/* The database or directory at `path` has left its directory on all hosts. */
+void directory_note_departure(const char *path);
+
+#endif

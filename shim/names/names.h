@@ -1,0 +1,20 @@
+/* A program's calls that remove or change a name, where they concern a
+ * replicated database (docs/PATHS.md). Needs only libc.
+ *
+ * The functions take the arguments of unlinkat(2) and renameat2(2). They return
+ * 0 if they have carried the call out, -errno if it fails, or NAMES_PASS if the
+ * caller has to make it. They can block for as long as the cluster needs. */
+#ifndef SHIM_NAMES_NAMES_H
+#define SHIM_NAMES_NAMES_H
+
+#define NAMES_PASS 1
+
+/* This directory's own system calls have this value as their sixth argument,
+ * and `marmot run` must let them pass. */
+#define NAMES_OWN_CALL 0x6d61726du
+
+int names_unlink(int directory, const char *name, int flags);
+int names_rename(int from_directory, const char *from, int to_directory,
+                 const char *to, unsigned flags);
+
+#endif

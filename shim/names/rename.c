@@ -1,0 +1,352 @@
+/* Renaming a file within, into or out of the managed paths. */
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/err.h"
+#include "base/limits.h"
+#include "base/sidecar.h"
+#include "shim/names/internal.h"
+#include "vfs/client/guest_checkpoint.h"
+#include "vfs/client/guest_folder.h"
+#include "vfs/client/guest_log.h"
+#include "vfs/client/guest_private.h"
+#include "vfs/client/guest_sqlite.h"
+#include "vfs/shared/db_header.h"
+#include "vfs/shared/leftovers.h"
+#include "vfs/shared/managed.h"
+#include "wire/page.h"
+
+#define INCOMING ".incoming-"
+
+static enum file_operation operation_of(unsigned flags)
+{
+    return flags == 0 ? FILE_RENAME : FILE_RENAME_NOREPLACE;
+}
+
+static int refuse(int error, const char *from, const char *to, const char *why)
+{
+    guest_log(SQLITE_IOERR, "cannot rename %s to %s: %s", from, to, why);
+    return -error;
+}
+
+static bool has_content(const char *path)
+{
+    struct stat st;
+
+    return lstat(path, &st) == 0 && st.st_size > 0;
+}
+
+static bool has_whole_pages(const struct stat *st)
+{
+    return S_ISREG(st->st_mode) && st->st_size > 0 &&
+           st->st_size % PAGE_SIZE_MIN == 0;
+}
+
+static bool is_sqlite(const char *path)
+{
+    uint8_t header[DB_HEADER_BYTES];
+    struct stat st;
+    int fd = lstat(path, &st) == 0 && has_whole_pages(&st)
+                 ? open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC)
+                 : -1;
+    bool is = fd >= 0 &&
+              read(fd, header, sizeof header) == (ssize_t)sizeof header &&
+              db_header_is_plain(header);
+
+    if (fd >= 0) {
+        close(fd);
+    }
+    return is;
+}
+
+/* Asks the node of -db-dir to host the path now, instead of at its next scan.
+ */
+static bool attach(const char *path)
+{
+    char why[256];
+
+    return guest_folder_tell(path, why, sizeof why) == 0 &&
+           local_has_socket(path);
+}
+
+/* ---- out ----------------------------------------------------------------- */
+
+/* The saved copy of the dropped database becomes the target. */
+static int take_saved(const char *path, const char *name, const char *to,
+                      unsigned flags)
+{
+    char from_wal[PATH_MAX], to_wal[PATH_MAX];
+    char *saved = name[0] != '\0' ? local_sibling(path, name) : NULL;
+    int rv = saved != NULL ? local_rename(saved, to, flags) : -ENOENT;
+
+    if (rv != 0) {
+        guest_log(
+            SQLITE_IOERR,
+            "%s was dropped, but its saved copy %s cannot be renamed to %s: %s",
+            path, name, to, err_str(rv));
+    } else if (has_content(
+                   sidecar_path(from_wal, PATH_MAX, saved, SIDECAR_WAL))) {
+        rv = local_rename(from_wal,
+                          sidecar_path(to_wal, PATH_MAX, to, SIDECAR_WAL), 0);
+    } else {
+        (void)local_unlink(from_wal, 0);
+    }
+    free(saved);
+    return rv == 0 ? 0 : -EIO;
+}
+
+static bool is_complete(const char *path)
+{
+    char wal[PATH_MAX];
+
+    return !has_content(sidecar_path(wal, sizeof wal, path, SIDECAR_WAL)) ||
+           guest_checkpoint_path(path);
+}
+
+static int move_locally(const char *from, const char *to, unsigned flags)
+{
+    int rv = is_complete(from)
+                 ? local_rename(from, to, flags)
+                 : refuse(EBUSY, from, to,
+                          "its -wal cannot be checkpointed. End open "
+                          "transactions, and check that the node runs");
+
+    if (rv == 0) {
+        managed_unmark(to);
+    }
+    return rv;
+}
+
+static int move_out(const char *from, const char *to, unsigned flags)
+{
+    char saved[NAME_MAX + 1] = "";
+    int rv;
+
+    if (local_has_socket(to)) { /* With this code, mv(1) copies the file. */
+        return refuse(EXDEV, from, to,
+                      "both are replicated, but not through the same -db-dir. "
+                      "Use marmot restore");
+    }
+    rv = unlink_database(from, FILE_MOVE_OUT, saved);
+    if (rv == FILE_DONE) {
+        return take_saved(from, saved, to, flags);
+    }
+    return rv < 0 ? rv : move_locally(from, to, flags);
+}
+
+/* ---- in ------------------------------------------------------------------ */
+
+/* Returns `error` if the file is back at `from`, and otherwise -EIO. */
+static int undo_import(const char *temporary, const char *from, int error)
+{
+    char saved[NAME_MAX + 1] = "";
+    int rv =
+        error == -EIO ? error : ask_node(temporary, FILE_DROP, NULL, saved);
+
+    if (rv == FILE_DONE) {
+        rv = take_saved(temporary, saved, from, 0);
+    } else if (rv == FILE_LOCAL) {
+        rv = local_rename(temporary, from, 0);
+    }
+    if (rv != 0) {
+        guest_log(SQLITE_IOERR,
+                  "the rename of %s was interrupted. Unless the cluster "
+                  "completes it, the file is at %s",
+                  from, temporary);
+    }
+    return rv == 0 ? error : -EIO;
+}
+
+static int import_through(const char *temporary, const char *from,
+                          const char *to, unsigned flags)
+{
+    int rv = attach(temporary)
+                 ? ask_node(temporary, FILE_CHECK_RENAME, to, NULL)
+                 : FILE_OUTSIDE;
+
+    rv = rv != FILE_DONE ? rv : local_rename(from, temporary, 0);
+    if (rv != 0) {
+        return rv;
+    }
+    guest_private_admit_node(temporary);
+    rv = ask_node(temporary, operation_of(flags), to, NULL);
+    if (rv > 0) {
+        rv = refuse(EACCES, from, to,
+                    "the node cannot import the file. Give its user read and "
+                    "write access, and see its log");
+    }
+    return rv == 0 ? 0 : undo_import(temporary, from, rv);
+}
+
+/* The file becomes a database under a temporary name first, so that a majority
+ * has it before it replaces anything. Returns as ask_node(). */
+static int import_into_directory(const char *from, const char *to,
+                                 unsigned flags)
+{
+    char name[sizeof INCOMING + UUID_TEXT_BYTES] = INCOMING, *temporary;
+    struct uuid id;
+    int rv;
+
+    if (uuid_random(&id) != 0) {
+        return -EAGAIN;
+    }
+    uuid_text(&id, name + strlen(INCOMING));
+    temporary = local_sibling(to, name);
+    rv = temporary == NULL ? -ENOMEM
+                           : import_through(temporary, from, to, flags);
+    free(temporary);
+    return rv;
+}
+
+/* Each host chooses the path of a -db-path, so the catalog cannot rename a file
+ * onto it. The database is dropped, and its successor imports the file. */
+static int import_at_fixed_path(const char *from, const char *to)
+{
+    int rv = ask_node(to, FILE_DROP, NULL, NULL);
+
+    if (rv < 0 || rv == FILE_NO_NODE) {
+        return rv;
+    }
+    rv = local_rename(from, to, 0);
+    guest_private_admit_node(to);
+    if (rv == 0) {
+        (void)attach(to);
+        rv = ask_node(to, FILE_IMPORT, NULL, NULL);
+    }
+    return rv == FILE_DONE
+               ? 0
+               : refuse(EIO, from, to,
+                        "the old database was dropped and saved, but the new "
+                        "one is not replicated yet. See marmot status");
+}
+
+static int move_in(const char *from, const char *to, unsigned flags)
+{
+    int rv = import_into_directory(from, to, flags);
+
+    if (rv == FILE_OUTSIDE && local_has_socket(to)) {
+        rv = import_at_fixed_path(from, to);
+    }
+    if (rv == FILE_NO_NODE && has_content(to)) {
+        return ask_without_node(to);
+    }
+    return rv > 0 ? NAMES_PASS : rv; /* The node imports a new name itself. */
+}
+
+/* ---- which of them ------------------------------------------------------- */
+
+static int move_database(const char *from, const char *to, unsigned flags)
+{
+    int rv = ask_node(from, operation_of(flags), to, NULL);
+
+    switch (rv) {
+    case FILE_DONE:
+        directory_note_departure(from);
+        return 0;
+    case FILE_OUTSIDE:
+        return move_out(from, to, flags);
+    case FILE_NO_NODE:
+        return managed_claim_find(to) > 0 || local_has_socket(to)
+                   ? ask_without_node(from)
+                   : move_out(from, to, flags);
+    case FILE_LOCAL:
+        return local_is_database(to) && has_content(to)
+                   ? refuse(EBUSY, from, to,
+                            "the file is empty, or the node cannot replicate "
+                            "it. See marmot status")
+                   : NAMES_PASS;
+    default:
+        return rv < 0 ? rv : -EIO;
+    }
+}
+
+static int rename_file(const char *from, const char *to, unsigned flags)
+{
+    bool database = local_is_database(from);
+    int rv;
+
+    if (!database && !local_has_socket(to) && managed_claim_find(to) == 0) {
+        return NAMES_PASS;
+    }
+    rv = local_check_rename(from, to, flags);
+    if (!database && !is_sqlite(from)) {
+        if (!local_is_database(to) || !has_content(to)) {
+            return NAMES_PASS;
+        }
+        return rv != 0 ? rv
+                       : refuse(EINVAL, from, to,
+                                "only an SQLite database can replace a "
+                                "replicated one. Drop that database first");
+    }
+    if (rv != 0) {
+        return rv;
+    }
+    return database || attach(from) ? move_database(from, to, flags)
+                                    : move_in(from, to, flags);
+}
+
+/* The node moves a database's sidecars with it. */
+static int rename_sidecar(const char *from, const char *to)
+{
+    if (local_sidecar_state(from) != SIDECAR_IS_OTHER) {
+        return local_check_unlink(from);
+    }
+    if (local_sidecar_state(to) != SIDECAR_IS_IN_USE) {
+        return NAMES_PASS;
+    }
+    return has_content(from) && strcmp(strrchr(to, '-'), SIDECAR_SHM) != 0
+               ? refuse(EBUSY, from, to,
+                        "the target belongs to a replicated database. "
+                        "Checkpoint a database before you move it there")
+               : local_unlink(from, 0);
+}
+
+int rename_path(const char *from, const char *to, unsigned flags)
+{
+    int rv;
+
+    if (strcmp(from, to) == 0) {
+        return NAMES_PASS;
+    }
+    if (local_is_claimed_subdirectory(from)) {
+        return directory_rename(from, to, flags);
+    }
+    rv = rename_sidecar(from, to);
+    return rv != NAMES_PASS ? rv : rename_file(from, to, flags);
+}
+
+int names_rename(int from_directory, const char *from, int to_directory,
+                 const char *to, unsigned flags)
+{
+    bool database = local_may_have_socket(from_directory, from) ||
+                    local_may_have_socket(to_directory, to);
+    struct stat st = {.st_mode = 0};
+    char *source, *target;
+    int rv;
+
+    (void)fstatat(from_directory, from, &st, AT_SYMLINK_NOFOLLOW);
+    /* The kernel refuses a trailing slash unless the source is a directory. */
+    if (from[0] == '\0' || to[0] == '\0' ||
+        (!S_ISDIR(st.st_mode) &&
+         (to[strlen(to) - 1] == '/' || from[strlen(from) - 1] == '/'))) {
+        return NAMES_PASS;
+    }
+    if (!database && !S_ISDIR(st.st_mode) && !has_whole_pages(&st) &&
+        leftovers_sidecar_length(from) == 0 &&
+        leftovers_sidecar_length(to) == 0) {
+        return NAMES_PASS;
+    }
+    source = local_resolve(from_directory, from);
+    target = source != NULL ? local_resolve(to_directory, to) : NULL;
+    rv = target != NULL ? rename_path(source, target, flags)
+         : database     ? -errno
+                        : NAMES_PASS;
+    free(source);
+    free(target);
+    return rv;
+}

@@ -1,0 +1,68 @@
+/* Deleting a database or one of its sidecars. */
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+
+#include "shim/names/internal.h"
+#include "vfs/shared/directory_rules.h"
+#include "vfs/shared/leftovers.h"
+#include "vfs/shared/managed.h"
+
+static bool needs_node(const char *path)
+{
+    size_t len = managed_claim_find(path);
+    struct directory_rules rules = {0};
+
+    if (len > 0) {
+        directory_rules_read(path, len, &rules);
+    }
+    return rules.explicit_changes;
+}
+
+int unlink_database(const char *path, enum file_operation operation,
+                    char saved[NAME_MAX + 1])
+{
+    int rv = ask_node(path, operation, NULL, saved);
+
+    if (rv == FILE_DONE) {
+        directory_note_departure(path);
+    }
+    if (rv == FILE_NO_NODE) {
+        return needs_node(path) ? ask_without_node(path) : FILE_LOCAL;
+    }
+    return rv;
+}
+
+static int unlink_file(const char *path)
+{
+    int rv;
+
+    if (local_check_unlink(path) != 0) {
+        return NAMES_PASS;
+    }
+    if (local_sidecar_state(path) != SIDECAR_IS_OTHER) {
+        return 0; /* The node removes it with the database. */
+    }
+    rv = local_is_database(path) ? unlink_database(path, FILE_DELETE, NULL)
+                                 : FILE_LOCAL;
+    return rv > 0 ? NAMES_PASS : rv;
+}
+
+int names_unlink(int directory, const char *name, int flags)
+{
+    bool database = flags == 0 && local_may_have_socket(directory, name);
+    char *path;
+    int rv;
+
+    if (!database && flags != AT_REMOVEDIR &&
+        (flags != 0 || leftovers_sidecar_length(name) == 0)) {
+        return NAMES_PASS;
+    }
+    path = local_resolve(directory, name);
+    if (path == NULL) {
+        return database ? -errno : NAMES_PASS;
+    }
+    rv = flags == 0 ? unlink_file(path) : directory_remove(path);
+    free(path);
+    return rv;
+}
