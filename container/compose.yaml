@@ -13,6 +13,7 @@ x-node: &node
     marmot -peers db1,db2,db3 -bind 0.0.0.0:8610
     -secret-file /etc/marmot/cluster/secret
     -db-dir /var/lib/marmot/databases -raft-path /var/lib/marmot/raft
+    -file-changes explicit
   depends_on: {secret: {condition: service_completed_successfully}}
   restart: unless-stopped
 

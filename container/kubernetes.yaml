@@ -57,6 +57,7 @@ spec:
         - -bind-monitor=0.0.0.0:6011
         - -secret-file=/etc/marmot/cluster/secret
         - -db-dir=/var/lib/marmot/databases
+        - -file-changes=explicit
         - -raft-path=/var/lib/marmot/raft
         securityContext: *user
         ports:
