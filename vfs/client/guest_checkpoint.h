@@ -19,7 +19,9 @@
 #include <stdint.h>
 
 struct guest_db;
+struct guest_client;
 struct proposal;
+struct session_hello;
 
 /* Part of struct guest_db. */
 struct guest_checkpoint {
@@ -67,5 +69,12 @@ bool guest_checkpoint_path(const char *path);
 void guest_checkpoint_note_commit(struct guest_db *db,
                                   const struct proposal *p);
 void guest_checkpoint_at_close(struct guest_db *db);
+
+bool guest_checkpoint_is_supported(struct guest_client *c,
+                                   const struct session_hello *hello);
+/* Sets *complete if the database file now has the whole WAL. Returns false if
+ * the node cannot be asked. */
+bool guest_checkpoint_ask(struct guest_client *c,
+                          const struct session_hello *hello, bool *complete);
 
 #endif

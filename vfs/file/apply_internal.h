@@ -74,7 +74,8 @@ int apply_reuse_wal(struct apply *a);
 void apply_empty_wal(struct apply *a);
 
 /* Returns true if a program has truncated the WAL, so that it lacks frames of
- * the wal-index. A session may write meanwhile. */
-bool apply_wal_is_cut(const struct apply *a);
+ * the wal-index. A session may write meanwhile. `seen_size` saves a system call
+ * if the caller has just seen the file, and is 0 otherwise. */
+bool apply_wal_is_cut(const struct apply *a, off_t seen_size);
 
 #endif

@@ -66,7 +66,7 @@ int apply_begin(struct apply *a, uint32_t db_pages)
     if (db_pages == 0) {
         return ERR_CORRUPT;
     }
-    err = apply_wal_is_cut(a) ? ERR_FOREIGN : load_expected(a);
+    err = apply_wal_is_cut(a, 0) ? ERR_FOREIGN : load_expected(a);
     if (err != 0) {
         return err;
     }

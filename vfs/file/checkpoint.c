@@ -294,7 +294,7 @@ static int backfill(struct apply *a, uint32_t after, uint32_t safe,
     volatile struct wal_index_info *info = wal_index_info(&a->index);
     struct moved_page *pages;
     uint32_t count;
-    int err = apply_wal_is_cut(a) ? ERR_FOREIGN : apply_sync(a);
+    int err = apply_wal_is_cut(a, 0) ? ERR_FOREIGN : apply_sync(a);
 
     if (err != 0) {
         return err;

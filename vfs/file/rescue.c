@@ -12,7 +12,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/bytes.h"
 #include "base/err.h"
 #include "base/probe.h"
 #include "base/sidecar.h"
@@ -22,7 +21,6 @@
 #include "vfs/file/displace.h"
 #include "vfs/file/image/image.h"
 #include "vfs/file/image/image_internal.h"
-#include "vfs/file/wal_file.h"
 #include "vfs/shared/sqlite_code.h"
 
 enum { DATABASE, WAL, SHM };
@@ -43,39 +41,6 @@ static bool is_ours(const struct apply *a, int which, const struct stat *st)
 {
     return st->st_dev == a->identity[which].device &&
            st->st_ino == a->identity[which].inode;
-}
-
-/* A write after a truncation restores the size, but not the header. */
-static bool has_lost_header(const struct apply *a)
-{
-    sqlite3_file *wal = a->files.wal;
-    uint8_t magic[4];
-
-    return wal_file_is_awake(wal) &&
-           wal->pMethods->xRead(wal, magic, sizeof magic, 0) == SQLITE_OK &&
-           get_be32(magic) == 0;
-}
-
-/* `size` may be older than the wal-index, so a short one is read again. */
-static bool is_cut(const struct apply *a, off_t size)
-{
-    struct wal_index_header h;
-    struct stat st;
-    off_t end;
-
-    if (wal_index_read(&a->index, &h) != 0 || h.frames == 0) {
-        return false;
-    }
-    end = (off_t)wal_frame_offset(a->files.page_size, h.frames + 1);
-    return ((size < end && look_at(a, WAL, &st) == 0 && is_ours(a, WAL, &st) &&
-             st.st_size < end) ||
-            has_lost_header(a)) &&
-           wal_index_unchanged(&a->index, &h);
-}
-
-bool apply_wal_is_cut(const struct apply *a)
-{
-    return is_cut(a, 0);
 }
 
 enum paths_are rescue_look(const struct apply *a)
@@ -101,7 +66,7 @@ enum paths_are rescue_look(const struct apply *a)
         wal_size = i == WAL ? st.st_size : wal_size;
     }
     return st.st_size < WAL_INDEX_BLOCK_BYTES || cut_file_lost(&a->index) ||
-                   is_cut(a, wal_size)
+                   apply_wal_is_cut(a, wal_size)
                ? PATHS_BESIDE
                : PATHS_OURS;
 }
@@ -167,7 +132,8 @@ static int copy_pages(struct apply *a, struct image_writer *w)
 {
     uint8_t *image = malloc(w->page_size);
     int err = image == NULL ? -ENOMEM : apply_load(a);
-    bool cut = err == 0 && apply_wal_is_cut(a); /* The file may have it all. */
+    bool cut =
+        err == 0 && apply_wal_is_cut(a, 0); /* The file may have it all. */
 
     for (uint32_t n = 1; n <= w->pages && err == 0; n++) {
         err = read_page(a, &a->h, cut, n, image);

@@ -1,0 +1,39 @@
+/* Notices a -wal that a program has truncated, as to free disk space. */
+#include "base/bytes.h"
+#include "base/untimed_stat.h"
+#include "vfs/file/apply_internal.h"
+#include "vfs/file/wal_file.h"
+
+/* A write after a truncation restores the size, but not the header. */
+static bool has_lost_header(const struct apply *a)
+{
+    sqlite3_file *wal = a->files.wal;
+    uint8_t magic[4];
+
+    return wal_file_is_awake(wal) &&
+           wal->pMethods->xRead(wal, magic, sizeof magic, 0) == SQLITE_OK &&
+           get_be32(magic) == 0;
+}
+
+static bool is_shorter(const struct apply *a, off_t size)
+{
+    const struct file_identity *ours = &a->identity[1];
+    struct stat st;
+
+    return untimed_stat(sqlite3_filename_wal(a->files.name), &st) == 0 &&
+           st.st_dev == ours->device && st.st_ino == ours->inode &&
+           st.st_size < size;
+}
+
+bool apply_wal_is_cut(const struct apply *a, off_t seen_size)
+{
+    struct wal_index_header h;
+    off_t end;
+
+    if (wal_index_read(&a->index, &h) != 0 || h.frames == 0) {
+        return false;
+    }
+    end = (off_t)wal_frame_offset(a->files.page_size, h.frames + 1);
+    return ((seen_size < end && is_shorter(a, end)) || has_lost_header(a)) &&
+           wal_index_unchanged(&a->index, &h);
+}
