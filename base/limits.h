@@ -87,6 +87,7 @@
 #define SESSIONS_MAX 4096   /* per node: one socket each */
 #define TOKEN_RING 64       /* recent (txid, token) pairs kept per database */
 #define MSGPACK_DEPTH_MAX 8 /* nesting in anything we decode */
+#define EXEC_BYTES_MAX 4096 /* the command of -exec */
 #define TEXT_MAX 4096       /* status and error texts to a session */
 
 #endif

@@ -81,6 +81,7 @@ enum node_flag {
     F_PANE_COMPAT,
     F_BIND_MONITOR,
     F_STOP_DELAY,
+    F_EXEC,
     F_DATABASE_METRICS,
     F_REPLICATE,
     F_CONFIG,

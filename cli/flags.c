@@ -214,6 +214,11 @@ const struct flag node_flags[] = {
          "serve only /health and /metrics here, without a key",
          "Use it for load balancers and Prometheus on other hosts. It speaks "
          "plain HTTP, and shows the names and paths of databases."},
+    [F_EXEC] = {"exec", "COMMAND", "",
+                "run this application once the databases are ready, and exit "
+                "with its status",
+                "It runs under marmot run, without a shell. Signals go to the "
+                "application, and the node stops after it."},
     [F_STOP_DELAY] = {"stop-delay", "DURATION", "0",
                       "how long /health reports 503 before the node stops",
                       "The node works normally meanwhile. Set it to more than "

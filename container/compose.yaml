@@ -49,7 +49,6 @@ services:
     depends_on:
       claim: {condition: service_completed_successfully}
       db1: {condition: service_started}
-    pid: service:db1  # so that the node sees whether it is at work
     environment: {LD_PRELOAD: libmarmot-preload.so}
     volumes: [db1:/var/lib/marmot]
     command: >-

@@ -31,7 +31,6 @@ spec:
     metadata:
       labels: {app: shop}
     spec:
-      shareProcessNamespace: true  # The node checks whether a writer is idle.
       securityContext:
         fsGroup: 999  # The node and the application share this group.
         fsGroupChangePolicy: OnRootMismatch

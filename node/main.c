@@ -15,6 +15,7 @@
 #include "node/copy/socket_path.h"
 #include "node/core/owner.h"
 #include "node/directory/folder_claim.h"
+#include "node/init.h"
 #include "node/node.h"
 #include "node/options/hide.h"
 #include "node/options/options.h"
@@ -95,10 +96,10 @@ int main(int argc, char **argv)
         argv[1] = (char *)"version"; /* no flag: -v is -verbose */
     }
     if (argc > 1 && argv[1][0] != '-') {
+        process_allow_plain_files();
         return cli_main(argc, argv);
     }
     options_hide_secrets(argc, argv);
-    process_raise_descriptors();
     if (options_parse(&options, argc, argv, why, sizeof why) != 0) {
         fprintf(stderr, "marmot: %s\n", why);
         options_close(&options);
@@ -109,6 +110,9 @@ int main(int argc, char **argv)
         options_close(&options);
         return 0;
     }
+    init_fork_node(&options);
+    process_allow_plain_files();
+    process_raise_descriptors();
     mallopt(M_MMAP_THRESHOLD, LARGE_BLOCK_BYTES);
     mallopt(M_TRIM_THRESHOLD, 2 * LARGE_BLOCK_BYTES);
     log_set_level(options.verbose ? LOG_DEBUG : LOG_INFO);

@@ -100,8 +100,12 @@ static int start_without_library(char **argv)
 
 int process_prepare(char **argv)
 {
-    unsetenv("MARMOT_REQUIRE");
     return open_standard_descriptors() != 0 ? -1 : start_without_library(argv);
+}
+
+void process_allow_plain_files(void)
+{
+    unsetenv("MARMOT_REQUIRE");
 }
 
 int process_again(char **argv)

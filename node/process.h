@@ -12,6 +12,9 @@
  * stderr. */
 int process_prepare(char **argv);
 
+/* Unsets MARMOT_REQUIRE, which is meant for applications. */
+void process_allow_plain_files(void);
+
 /* Begin anew, in this very process. Returns 1, with a line on stderr, when that
  * fails. */
 int process_again(char **argv);

@@ -9,6 +9,7 @@
 
 #include "base/log.h"
 #include "consensus/view.h"
+#include "node/archive/archiver.h"
 #include "node/catalog/attached_list.h"
 #include "node/changes/follow.h"
 #include "node/changes/publish.h"
@@ -22,6 +23,7 @@
 #include "replication/lease/lease.h"
 
 #define LOOK_MS 1000u
+#define EXEC_LOG_S 10u
 
 /* ---- groups -------------------------------------------------------------- */
 
@@ -307,6 +309,40 @@ bool watch_reads_work(struct node *n, char *why, size_t size)
            !is_joining(n, why, size);
 }
 
+/* Health tolerates a database that has only just begun to arrive. */
+static bool awaits_database(const struct node *n, char *why, size_t size)
+{
+    if (archiver_is_restoring(n)) {
+        snprintf(why, size, "-archive-restore is reading the archive");
+        return true;
+    }
+    for_each_active (db, n) {
+        if (db->copy.state != DB_READY && !database_is_empty(db) &&
+            !database_is_refused(db)) {
+            snprintf(why, size, "database %s is %s", db->name,
+                     database_state(db));
+            return true;
+        }
+    }
+    return false;
+}
+
+static void release_application(struct node *n)
+{
+    char why[TEXT_MAX];
+
+    if (n->options->exec[0] == '\0' || n->watch.exec_released) {
+        return;
+    }
+    if (watch_health(n, why, sizeof why) < PANE_STARTING &&
+        !awaits_database(n, why, sizeof why)) {
+        n->watch.exec_released = true;
+        notify_init();
+    } else if (n->watch.exec_waited_s++ % EXEC_LOG_S == 0) {
+        log_info("exec_waiting", "why=\"%s\"", why);
+    }
+}
+
 /* A node without a majority serves reads, so the service counts as started. */
 static void report_to_manager(struct node *n)
 {
@@ -325,6 +361,7 @@ static void on_time(uv_timer_t *timer)
 
     n->watch.second(n);
     report_to_manager(n);
+    release_application(n);
     recent_look(n);
     pane_files_look(n);
     follow_tick(n);

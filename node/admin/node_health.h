@@ -30,6 +30,8 @@ struct watch {
     struct recent recent;
     struct pane_files pane_files;
     struct stop_delay stop_delay;
+    bool exec_released; /* The application of -exec may start. */
+    unsigned exec_waited_s;
     void (*second)(struct node *n);
 };
 

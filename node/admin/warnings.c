@@ -19,6 +19,7 @@
 #include "node/core/members.h"
 #include "node/directory/folder.h"
 #include "node/node.h"
+#include "node/sessions/program.h"
 #include "node/transfer/copies.h"
 
 #define UNUSED_LISTED 5u
@@ -259,6 +260,7 @@ void warnings_list(struct node *n, warning_told each, void *arg)
     }
     look_at_unused(n, &t);
     look_at_names(n, &t);
+    program_warnings(n, each, arg);
     singleton_warnings(n, each, arg);
     changes_warnings(n, each, arg);
     archiver_warnings(n, each, arg);

@@ -13,6 +13,9 @@
 
 #define ATTEMPTS 3u
 #define DRAIN_US 2000000u
+/* Kubernetes kills a container after 30 s. */
+#define EXEC_DRAIN_US 25000000u
+#define EXEC_RETRY_US 1000000u
 
 static void on_tick(uv_timer_t *timer)
 {
@@ -159,6 +162,58 @@ static void stop(struct archiver *a)
     atomic_store(&a->upkeep.task.cancelled, true);
 }
 
+bool archiver_is_restoring(const struct node *n)
+{
+    const struct archiver *a = n->archiver;
+
+    return a != NULL && (a->auto_restores.count > 0 ||
+                         a->auto_restores.names_state != NAMES_DONE);
+}
+
+/* With -exec, the disk may vanish with the container, and the other nodes may
+ * be stopping too. This node therefore archives all commits up to now itself.
+ */
+static void demand_last_commits(struct archiver *a)
+{
+    for (struct list *l = a->behind.next; l != &a->behind; l = l->next) {
+        struct tracked *t = LIST_ENTRY(l, struct tracked, behind_link);
+
+        if (tracked_is_behind(t) && t->offer != OFFER_NONE) {
+            t->urgent = t->db->m->position.txid + 1;
+            tracked_hurry(a, t);
+        }
+    }
+}
+
+/* Repeats the uploads that have failed. Returns true while the stop must wait.
+ */
+static bool await_last_commits(struct archiver *a)
+{
+    uint64_t now = archiver_now_us(a);
+    const struct tracked *missing = NULL;
+
+    for (struct list *l = a->behind.next; l != &a->behind; l = l->next) {
+        struct tracked *t = LIST_ENTRY(l, struct tracked, behind_link);
+
+        missing = t->urgent > t->progress.point ? t : missing;
+        if (missing == t && t->due_us > now && t->failed_us != 0 &&
+            now - t->failed_us >= EXEC_RETRY_US) {
+            tracked_hurry(a, t);
+        }
+    }
+    if (missing != NULL && now >= a->drain_us + EXEC_DRAIN_US) {
+        log_error(
+            "archive_incomplete",
+            "db=%s why=\"the archive lacks the last commits. Keep this node's "
+            "volume, and start it again when the archive is available\"",
+            missing->db->name);
+        a->node->exit_status = 1;
+        return false;
+    }
+    archiver_wake_at(a, now + EXEC_RETRY_US);
+    return missing != NULL;
+}
+
 bool archiver_drain(struct node *n)
 {
     struct archiver *a = n->archiver;
@@ -169,6 +224,13 @@ bool archiver_drain(struct node *n)
     if (a->drain_us == 0) {
         a->drain_us = archiver_now_us(a);
         tracked_hurry_all(a);
+        if (n->options->exec[0] != '\0') {
+            demand_last_commits(a);
+        }
+    }
+    if (n->options->exec[0] != '\0' && n->exit_status == 0 &&
+        n->groups != NULL && await_last_commits(a)) {
+        return false;
     }
     if (n->exit_status == 0 && n->groups != NULL && has_work(a) &&
         archiver_now_us(a) < a->drain_us + DRAIN_US) {

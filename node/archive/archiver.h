@@ -36,6 +36,9 @@ void archiver_heard(struct node *n, uint64_t peer, const void *payload,
 bool archiver_may_supply(void *node, const struct database *db, char *why,
                          size_t size);
 
+/* Returns true until every database in the archive has been considered. */
+bool archiver_is_restoring(const struct node *n);
+
 /* ---- the control pane ---- */
 
 bool archiver_see(struct node *n, struct pane_archive *out);

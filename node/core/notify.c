@@ -61,6 +61,15 @@ void notify_status(const char *line)
     }
 }
 
+void notify_init(void)
+{
+    const char *fd = getenv(NOTIFY_INIT_VARIABLE);
+
+    if (fd != NULL) {
+        (void)!write((int)strtol(fd, NULL, 10), "", 1);
+    }
+}
+
 void notify_stopping(void)
 {
     notify_manager("STOPPING=1");

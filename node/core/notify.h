@@ -10,4 +10,10 @@ void notify_ready(void);
 void notify_status(const char *line);
 void notify_stopping(void);
 
+/* This variable names the descriptor of a pipe to the parent (node/init.h). */
+#define NOTIFY_INIT_VARIABLE "MARMOT_INIT_FD"
+
+/* Lets the parent start the application of -exec. */
+void notify_init(void);
+
 #endif

@@ -140,6 +140,16 @@ static int take_others(struct parse *p, enum node_flag flag, const char *arg)
     }
 }
 
+static int take_exec(struct parse *p, const char *command)
+{
+    if (command[0] == '\0' || strlen(command) >= sizeof p->o->exec) {
+        return options_bad(p, "-exec: give a command of 1 to %d bytes",
+                           EXEC_BYTES_MAX - 1);
+    }
+    memcpy(p->o->exec, command, strlen(command) + 1);
+    return 0;
+}
+
 int options_take(struct parse *p, enum node_flag flag, const char *arg)
 {
     struct options *o = p->o;
@@ -189,6 +199,8 @@ int options_take(struct parse *p, enum node_flag flag, const char *arg)
         return options_take_changes(p, flag, arg);
     case F_ARCHIVE ... F_ARCHIVE_RESTORE:
         return options_take_archive(p, flag, arg);
+    case F_EXEC:
+        return take_exec(p, arg);
     case F_CLEANUP:
         return options_parse_bool(p, "cleanup", arg, &o->cleanup);
     case F_BIND_PANE:

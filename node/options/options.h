@@ -91,6 +91,7 @@ struct options {
     char pane[ADDRESS_MAX];
     char monitor[ADDRESS_MAX]; /* This is empty without -bind-monitor. */
     uint64_t stop_delay_ms;
+    char exec[EXEC_BYTES_MAX]; /* This is "" without -exec. */
     uint32_t database_metrics;
     bool raft_path_given, role_given, pane_given, pane_compat, replicate_given,
         default_path;

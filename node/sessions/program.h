@@ -5,6 +5,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+struct node;
 struct session;
 
 /* The process `peer` has connected and says that it is `said`: the same one; a
@@ -14,5 +15,15 @@ struct session;
 uint32_t program_behind(pid_t peer, uint32_t said);
 /* db_env.cpu_us */
 uint64_t program_cpu_us(void *data, const struct session *s);
+
+/* A program in another process namespace cannot be found by its pid. This takes
+ * the descriptor of /proc/PID/stat that comes with its first message, which the
+ * read would discard. */
+void program_before_read(struct session *s);
+void program_close(struct session *s);
+
+/* Warns of a long transaction to which -idle-seconds cannot be applied. */
+void program_warnings(const struct node *n,
+                      void (*each)(void *arg, const char *text), void *arg);
 
 #endif

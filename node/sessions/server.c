@@ -19,6 +19,7 @@
 #include "node/copy/socket_path.h"
 #include "node/sessions/admission.h"
 #include "node/sessions/freshness.h"
+#include "node/sessions/program.h"
 #include "node/sessions/server_internal.h"
 #include "node/sessions/singleton.h"
 #include "replication/commit/slot.h"
@@ -40,6 +41,7 @@ static void on_conn_closed(uv_handle_t *h)
 {
     struct conn *c = h->data;
 
+    program_close(&c->session);
     buf_close(&c->in);
     free(c);
 }
@@ -265,6 +267,7 @@ static void on_alloc(uv_handle_t *h, size_t suggested, uv_buf_t *out)
     uint8_t *at = arrived;
 
     (void)suggested;
+    program_before_read(&c->session);
     if (c->in.len > 0) {
         all = c->in.len < SESSION_HEADER_BYTES ? 0 : session_length(c->in.data);
         room = all > c->in.len + READ_BYTES ? all - c->in.len : READ_BYTES;
@@ -345,6 +348,7 @@ static struct conn *conn_new(struct server *server)
 
     if (c != NULL) {
         c->server = server;
+        c->statistics = -1;
         c->session.db = db;
         c->session.id = (uint32_t)++db->next_session;
         c->pipe.data = c;

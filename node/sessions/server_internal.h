@@ -37,6 +37,7 @@ struct conn {
     struct server *server;
     uv_pipe_t pipe;
     struct peer peer;
+    int statistics; /* program.c reads this /proc/PID/stat; it may be -1. */
     struct visitor *visitor;
     struct buf in; /* of a message that is not all here yet */
     size_t skip;   /* bytes to come of one that nobody is going to hear */

@@ -80,7 +80,7 @@ static bool is_blocked(struct database *db, bool serving, char *why)
                  : db_now(db) - writer->since_us < OPEN_TRANSACTION_US)) {
         return false;
     }
-    health_program(writer->pid, program, sizeof program);
+    health_session_program(writer, program, sizeof program);
     snprintf(why, SINGLETON_WHY_BYTES,
              "%s has a write transaction open in database %s. Let it commit or "
              "roll back, or stop it",

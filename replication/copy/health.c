@@ -112,13 +112,22 @@ void health_program(uint32_t pid, char *out, size_t size)
     }
 }
 
+void health_session_program(const struct session *s, char *out, size_t size)
+{
+    if (s->seen_pid != 0) {
+        health_program(s->seen_pid, out, size);
+    } else {
+        snprintf(out, size, "pid %u of another container", s->pid);
+    }
+}
+
 static void say_late(const struct database *db, char *out, size_t size)
 {
     static const char after[] = "readers on this node do not see newer commits";
     char program[64];
 
     if (db->owner != NULL) {
-        health_program(db->owner->pid, program, sizeof program);
+        health_session_program(db->owner, program, sizeof program);
         snprintf(out, size,
                  "%s has a write transaction open, and %s. Let it commit or "
                  "roll back, or stop it",

@@ -12,6 +12,7 @@
 #include "wire/ids.h"
 
 struct database;
+struct session;
 
 /* What lasts less is a wait and no illness: an election, a write-back, a move
  * to another shard. Most programs wait as long for a lock. */
@@ -62,6 +63,8 @@ void health_heard(struct database *db, uint64_t txid);
 
 /* "pid 17 (python3)", or without the name when it cannot be learned. */
 void health_program(uint32_t pid, char *out, size_t size);
+/* The same for a session, whose own pid may be that of another namespace. */
+void health_session_program(const struct session *s, char *out, size_t size);
 
 /* What is the matter with it now? Times are measured from look to look, so
  * somebody has to look once a second. */

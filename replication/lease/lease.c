@@ -300,7 +300,7 @@ static void release_if_idle(struct database *db)
         wake_after(db, limit - idle);
         return;
     }
-    health_program(session_writing(db)->pid, program, sizeof program);
+    health_session_program(session_writing(db), program, sizeof program);
     log_warn("gave_way",
              "db=%s why=\"%s has been idle in a write transaction for %u s: "
              "another node writes now, and its commit may fail\"",

@@ -159,7 +159,6 @@ class Kubernetes(test_hosts.Case):
         self.assertEqual(stateful["serviceName"], service["metadata"]["name"])
         self.assertEqual(stateful["podManagementPolicy"], "Parallel")
         self.assertEqual(stateful["replicas"], len(self.nodes))
-        self.assertTrue(spec["shareProcessNamespace"])
         self.publish(f"{stateful['serviceName']}.{DOMAIN}", *service["spec"]["ports"])
         for node in self.nodes:
             pod = self.pods[node.name] = Pod(node, spec, self.secrets)

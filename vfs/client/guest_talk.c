@@ -1,6 +1,7 @@
 #include "vfs/client/guest_talk.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
@@ -9,6 +10,7 @@
 
 #include "base/clock.h"
 #include "base/err.h"
+#include "base/fd_passing.h"
 #include "base/limits.h"
 #include "base/sidecar.h"
 #include "vfs/client/guest_direct.h"
@@ -36,13 +38,13 @@ int guest_talk_add(struct guest_client *c, const struct session_message *m)
     return session_encode(m, &c->out);
 }
 
-int guest_talk_send(struct guest_client *c, const struct session_message *m)
+static int flush(struct guest_client *c)
 {
     struct iovec iov;
     size_t left;
-    int rc = guest_talk_add(c, m);
+    int rc = c->out.err;
 
-    if (rc == 0) {
+    if (rc == 0 && c->out.len > 0) {
         iov.iov_base = c->out.data;
         iov.iov_len = c->out.len;
         rc = guest_socket_send(c->fd, &iov, 1, guest_talk_in_ms(ANSWER_WAIT_MS),
@@ -50,6 +52,12 @@ int guest_talk_send(struct guest_client *c, const struct session_message *m)
     }
     buf_reset(&c->out);
     return rc;
+}
+
+int guest_talk_send(struct guest_client *c, const struct session_message *m)
+{
+    (void)guest_talk_add(c, m); /* An error stays in c->out. */
+    return flush(c);
 }
 
 /* Its pages stay where they were received. */
@@ -207,6 +215,26 @@ static int hear_welcome(struct guest_client *c, uint64_t wait_ms,
     return 0;
 }
 
+/* Sends what it can of c->out with a descriptor of /proc/PID/stat, from which a
+ * node in another process namespace reads the program's processor time. */
+static void send_with_statistics(struct guest_client *c)
+{
+    char path[32] = "/proc/self/stat";
+    ssize_t sent;
+    int fd;
+
+    if (c->hello.pid != (uint32_t)getpid()) {
+        snprintf(path, sizeof path, "/proc/%u/stat", c->hello.pid);
+    }
+    fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) {
+        return;
+    }
+    sent = fd_send(c->fd, c->out.data, c->out.len, fd, MSG_DONTWAIT);
+    close(fd);
+    buf_consume(&c->out, sent > 0 ? (size_t)sent : 0);
+}
+
 static int greet(struct guest_client *c)
 {
     struct session_message m = {.kind = SESSION_HELLO, .hello = c->hello};
@@ -217,7 +245,10 @@ static int greet(struct guest_client *c)
     if (guest_singleton_message(&generation)) {
         (void)guest_talk_add(c, &generation); /* an error stays in c->out */
     }
-    rc = guest_talk_send(c, &m);
+    if (guest_talk_add(c, &m) == 0) {
+        send_with_statistics(c);
+    }
+    rc = flush(c);
     return rc == 0 ? 0 : guest_talk_broken(c, rc);
 }
 

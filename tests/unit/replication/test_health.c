@@ -79,7 +79,8 @@ static void a_forgotten_transaction_in_the_way_is_named(void **state)
     assert_well(look(w));
     world_foreign(w);
     assert_well(look_for(w, 5));
-    snprintf(program, sizeof program, "pid %u has", g->session.pid);
+    snprintf(program, sizeof program, "pid %u of another container has",
+             g->session.pid);
     assert_ill(look_for(w, 1), TROUBLE_LAGGING, program);
     assert_int_equal(look(w).lag_us, 6 * SECOND);
     guest_unlock(w, g, UNLOCK_NOTHING);

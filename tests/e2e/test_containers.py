@@ -1,0 +1,199 @@
+"""-exec, and a node and its application in separate process namespaces."""
+
+import os
+import shlex
+import shutil
+import signal
+import subprocess
+import unittest
+
+import manual
+import marmot
+from case import Case
+from marmot import eventually
+from singleton import descendants
+
+import pane
+
+CONTAINER = ["unshare", "--pid", "--fork", "--kill-child", "--mount-proc"]
+needs_root = unittest.skipUnless(os.geteuid() == 0, "needs root")
+
+# Writes 20 rows at its start, and 20 more when it is asked to stop.
+APPLICATION = """
+import os, signal, sqlite3, sys
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM, signal.SIGHUP])
+print("existed:", os.path.exists(sys.argv[1]), flush=True)
+db = sqlite3.connect(sys.argv[1], timeout=20, isolation_level=None)
+db.execute("CREATE TABLE IF NOT EXISTS t(a)")
+def write():
+    for _ in range(20):
+        db.execute("INSERT INTO t VALUES(1)")
+    print("rows: %d" % db.execute("SELECT count(*) FROM t").fetchone(), flush=True)
+write()
+while signal.sigwait([signal.SIGTERM, signal.SIGHUP]) == signal.SIGHUP:
+    print("reloaded", flush=True)
+write()
+sys.exit(7)
+"""
+# Works for two seconds in one transaction, and sleeps in the next.
+WORKS_THEN_SLEEPS = """
+import sqlite3, sys, time
+db = sqlite3.connect(sys.argv[1], timeout=20)
+db.execute("INSERT INTO rows VALUES('works', 1)")
+print(flush=True)
+for _ in range(20):
+    end = time.process_time() + 0.01
+    while time.process_time() < end:
+        pass
+    time.sleep(0.1)
+db.commit()
+input()
+db.execute("INSERT INTO rows VALUES('sleeps', 1)")
+print(flush=True)
+sys.stdin.read()
+"""
+
+
+class Exec(Case):
+    def node(self):
+        return self.cluster(1, start=False)[1]
+
+    @needs_root
+    def test_an_empty_container_gets_every_row_of_a_stopped_one(self):
+        cluster = self.cluster(1, start=False, databases=())
+        node, data = cluster[1], cluster[1].folder / "databases"
+        (node.folder / "archive").mkdir()
+        (example,) = manual.blocks("console")["KUBERNETES.md#one-container"]
+        example = example.replace("s3://bucket/shop", "/data/archive").replace("\\", "")
+        flags = shlex.split(example.replace(" /data/", f" {node.folder}/"))[1:-1]
+        application = shlex.join([marmot.PYTHON, "-c", APPLICATION, f"{data}/app.db"])
+        command = node.command("-archive-every", "1h", *flags, application)
+        for rows in 20, 60:
+            node.start_command([*CONTAINER, *command]).wait_log(f"rows: {rows}")
+            self.assertIn(f"existed: {rows > 20}", node.log())
+            init = descendants(node.process.pid)[0]
+            os.kill(init, signal.SIGHUP)
+            node.wait_log("reloaded")
+            os.kill(init, signal.SIGTERM)
+            self.assertEqual(node.wait_exit(), 7)
+            shutil.rmtree(data)
+            shutil.rmtree(node.raft)
+
+    def test_the_node_repeats_its_last_upload(self):
+        node = self.node()
+        archive, away = node.folder / "archive", node.folder / "away"
+        archive.mkdir()
+        application = shlex.join([marmot.PYTHON, "-c", APPLICATION, node.path()])
+        node.start("-archive", archive, "-exec", application).wait_log("rows: 20")
+        archive.rename(away)
+        archive.touch()
+        node.process.terminate()
+        node.wait_log("exec_exited")
+        self.assertFalse(eventually(lambda: not node.running(), 2.5))
+        archive.unlink()
+        away.rename(archive)
+        self.assertEqual(node.wait_exit(), 7)
+        copy = node.folder / "copy.db"
+        done = pane.command("restore", "-o", copy, archive / "main")
+        self.assertEqual(done.returncode, 0, done.stdout)
+        self.assertEqual(marmot.read_plain(copy, "SELECT count(*) FROM t"), [(40,)])
+
+    def test_the_node_does_not_leave_its_last_commits_to_a_peer(self):
+        cluster = self.cluster(2, start=False)
+        archive, copy = cluster.folder / "archive", cluster.folder / "copy.db"
+        archive.mkdir()
+        flags = "-archive", archive, "-archive-every", "1h"
+        application = shlex.join([marmot.PYTHON, "-c", APPLICATION, cluster[2].path()])
+        cluster[1].start(*flags)
+        cluster[2].start(*flags, "-exec", application).wait_log("rows: 20")
+        cluster[2].process.terminate()
+        self.assertEqual(cluster[2].wait_exit(), 7)
+        pane.command("restore", "-o", copy, archive / "main")
+        self.assertEqual(marmot.read_plain(copy, "SELECT count(*) FROM t"), [(40,)])
+
+    def test_the_application_waits_for_a_majority(self):
+        cluster = self.cluster(2, start=False)
+        create = f"sqlite3 {cluster[1].path()} '.timeout 20000' 'CREATE TABLE t(a)'"
+        cluster[1].start("-exec", create).wait_log("exec_waiting")
+        self.assertEqual(cluster[1].stop(), 0)
+        self.assertNotIn("exec_started", cluster[1].log())
+        cluster[2].start()
+        cluster[1].start("-exec", f"LD_PRELOAD={marmot.PRELOAD} {create}")
+        self.assertEqual(cluster[1].wait_exit(), 0)
+        self.assertSees(cluster[2], [("t",)], "SELECT name FROM sqlite_master")
+
+    def test_a_singleton_stops_when_its_node_exits(self):
+        node = self.node()
+        node.env = {"MARMOT_REQUIRE": "1"}
+        script = 'trap "exit 3" TERM; echo required=$MARMOT_REQUIRE; sleep 600 & wait'
+        node.start("-exec", f"marmot run -singleton {node.path()} -- sh -c '{script}'")
+        node.wait_log("required=1")
+        os.kill(descendants(node.process.pid)[0], signal.SIGTERM)
+        self.assertEqual(node.wait_exit(), 3)
+
+    def test_a_bad_command_is_reported(self):
+        node = self.node()
+        self.assertExits(node.start("-exec", "a && b"), "use sh -c", 2)
+        self.assertExits(node.start("-exec", "no-such-program"), "No such file", 127)
+
+
+@needs_root
+class SeparateContainers(Case):
+    def start(self):
+        cluster = self.rows_cluster(2, flags=["-idle-seconds", 1])
+        cluster[1].stop()
+        cluster[1].start_command([*CONTAINER, *cluster[1].command()]).wait_ready()
+        self.addCleanup(cluster[1].kill)
+        return cluster
+
+    def open_transaction(self, cluster, *launcher):
+        """Returns a session on node 2 once a program sleeps in a transaction."""
+        program = [marmot.PYTHON, "-c", WORKS_THEN_SLEEPS, cluster[1].path()]
+        application = marmot.spawn(
+            [*CONTAINER, *launcher, *program],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            bufsize=0,
+            env=marmot.environment(False),
+        )
+        self.enterContext(application)
+        self.addCleanup(application.kill)
+        other = cluster.session(2, busy_ms=20000)
+        application.stdout.readline()
+        other.sql("INSERT INTO rows VALUES('other', 1)")
+        self.assertEqual(other.sql("SELECT tag FROM rows"), [["works"], ["other"]])
+        application.stdin.write(b"\n")
+        application.stdout.readline()
+        return other
+
+    def test_only_an_idle_writer_loses_the_write_lock(self):
+        for launcher in (
+            ("env", f"LD_PRELOAD={marmot.PRELOAD}"),
+            (marmot.MARMOT, "run", "--", "env", "-u", "LD_PRELOAD"),
+        ):
+            cluster = self.start()
+            self.open_transaction(cluster, *launcher).sql("DELETE FROM rows")
+            cluster[1].wait_log(r"gave_way .*pid \d+ of another container")
+
+    @unittest.skipUnless(marmot.RELEASE.exists(), "run scripts/build-release")
+    def test_a_writer_with_a_released_library_causes_a_warning(self):
+        cluster, library = self.start(), marmot.RELEASE / "libmarmot-preload.so"
+        self.open_transaction(cluster, "env", f"LD_PRELOAD={library}")
+
+        def warnings():
+            return str(pane.status(cluster[1])["health"]["warnings"])
+
+        self.assertTrue(eventually(lambda: "cannot tell whether" in warnings()))
+
+    def test_process_one_reaps_orphans(self):
+        node = self.start()[1]
+        before = descendants(node.process.pid)
+        enter = ["nsenter", "--pid", "--target", before[0]]
+        self.assertEqual(marmot.run([*enter, "sh", "-c", "sleep 0.1 &"]).returncode, 0)
+        self.assertBecomes(lambda: descendants(node.process.pid), before)
+        os.kill(before[0], signal.SIGTERM)
+        self.assertEqual(node.wait_exit(), 0)
+
+
+if __name__ == "__main__":
+    unittest.main()
