@@ -14,7 +14,11 @@
 #include "base/state_file.h"
 #include "node/catalog/attach.h"
 #include "node/core/catalog.h"
+#include "node/core/features.h"
 #include "node/directory/folder.h"
+#include "node/directory/location.h"
+#include "vfs/file/folder_names.h"
+#include "wire/features.h"
 
 #define LIST_PATH_BYTES (PATH_MAX + 32)
 
@@ -31,6 +35,18 @@ static int add(struct node *n, struct former *f)
         db->optional = f->optional;
     }
     return rv;
+}
+
+/* The dropped database may have been renamed, but the next one is not. */
+static void name_after_file(const struct node *n, struct former *f)
+{
+    const char *file = location_relative(n, f->path);
+
+    if (f->optional && !f->attached && file != NULL &&
+        features_enabled(n, FEATURE_FILES) &&
+        folder_names_classify(file) == FOLDER_FILE_DATABASE) {
+        folder_names_encode(file, f->name);
+    }
 }
 
 /* Whatever is to be at that path next. */
@@ -55,6 +71,7 @@ static void follow(struct node *n, const struct former *f)
         return;
     }
     *missing = *f;
+    name_after_file(n, missing);
     if (add(n, missing) == 0) {
         free(missing);
         return;

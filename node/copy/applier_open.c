@@ -283,7 +283,8 @@ void applier_open(struct node *n, struct database *db, bool convert)
     /* A program that is creating the file can make the first attempts fail. */
     o->expendable = n->n_members > 1 && db->apply == NULL &&
                     db->copy.open_failures > 1 &&
-                    (db->copy.record.member || !uuid_is_none(&db->follows));
+                    (db->copy.record.member || !uuid_is_none(&db->follows) ||
+                     (db->m != NULL && database_is_of_directory(db)));
     o->apply = db->apply;
     o->kind = db->copy.kind;
     checksum_init(&o->checksum);

@@ -11,7 +11,6 @@
 #include "node/catalog/attach.h"
 #include "node/catalog/db_group.h"
 #include "node/copy/changed.h"
-#include "node/copy/member_record.h"
 #include "node/core/catalog.h"
 #include "node/directory/folder.h"
 #include "node/directory/folder_walk.h"
@@ -164,15 +163,14 @@ static bool must_wait_for_peers(struct folder *f, const char *file,
            catalog_group(f->node, name) == NULL;
 }
 
-/* A file that is no database is local damage if the path has held a copy. */
+/* A file that is no database is local damage at the path of one. */
 static bool save_unusable(struct folder *f, const char *path, const char *name)
 {
-    struct member_record r;
+    struct stat st;
     char aside[PATH_MAX];
 
     if (f->node->n_members < 2 || !db_group_all_read(f->node) ||
-        member_record_read(f->node->options->raft_path, name, &r, NULL, 0) !=
-            0 ||
+        lstat(path, &st) != 0 || !S_ISREG(st.st_mode) ||
         image_vacate(path, aside) != 0) {
         return false;
     }

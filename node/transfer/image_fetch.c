@@ -25,6 +25,7 @@
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "base/out_of_memory.h"
+#include "node/copy/applier.h"
 #include "node/copy/member_file.h"
 #include "node/copy/scrub.h"
 #include "node/core/send.h"
@@ -388,6 +389,15 @@ void image_fetch_failed(struct node *n, struct database *db, int rv,
     }
     if (rv == ERR_FOREIGN && f->in_place) {
         read_again(db);
+        return;
+    }
+    /* The path may no longer hold what the fetch was planned for. */
+    if (f->state == FETCH_INSTALLING && !f->in_place &&
+        (rv == ERR_CORRUPT || rv == ERR_IO) &&
+        list_empty(&db->copy.gate.readers)) {
+        applier_release(db);
+        read_again(db);
+        copy_job_failed(db, AFTER_FAILURE_US);
         return;
     }
     ask_later(db, AFTER_FAILURE_US);

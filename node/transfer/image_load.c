@@ -256,7 +256,7 @@ static void run_install(struct job *job)
     if (db->copy.fetch.installed_us != 0) {
         image_writer_may_discard(f->writer, db->copy.fetch.checksum);
     }
-    applier_abandon(db);
+    applier_release(db);
     job->rv = image_writer_install(f->writer, f->version.checksum, IMAGE_KEEP,
                                    i->aside);
     i->unsynced = job->rv != 0 && image_writer_is_placed(f->writer);

@@ -46,8 +46,7 @@ void guest_checkpoint_at_close(struct guest_db *db)
     bool complete;
 
     if (db->checkpoint.rewrote && db->commit_frame != 0 && !db->writer &&
-        db->program == 0 && db->pid == getpid() &&
-        guest_client_alive(&db->client)) {
+        db->program == 0 && db->pid == getpid() && db->client.fd >= 0) {
         (void)guest_checkpoint_ask(&db->client, &hello, &complete);
     }
 }

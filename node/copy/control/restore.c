@@ -91,7 +91,7 @@ static void restore_done(struct job *job)
         replaced_record(job->node, db->name, r->aside, false);
     }
 
-    if (job->rv == ERR_MISMATCH) {
+    if (job->rv == ERR_MISMATCH || job->rv == ERR_CORRUPT) {
         copy_content_checked(db, false);
     } else if (job->rv != 0) {
         try_later(db, job->rv);
