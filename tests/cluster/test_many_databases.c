@@ -15,7 +15,6 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-#include "base/bytes.h"
 #include "base/log.h"
 #include "base/out_of_memory.h"
 #include "node/admin/database_status.h"
@@ -23,18 +22,13 @@
 #include "node/core/activity.h"
 #include "node/core/catalog.h"
 #include "pane/summary.h"
-#include "tests/scale/hosts.h"
+#include "tests/scale/value_db.h"
 
 #define WRITERS 64u
 #define LISTED 10u
 
-/* Each database has two pages. The second ends with the only value, which is
- * the number of the database and the number of its commits. */
-enum { PAGES = 2, VALUE_BYTES = 8, AT_VALUE = PAGES * SIM_PAGE - VALUE_BYTES };
-
 static struct sim *sim;
 static unsigned count;
-static uint8_t seed[PAGES * SIM_PAGE];
 static uint32_t *commits; /* These were acknowledged, by database. */
 
 static void pass(uint64_t us)
@@ -73,62 +67,24 @@ static const char *path_on(unsigned host, unsigned k)
     return path;
 }
 
-static void put_value(uint8_t *to, unsigned k, uint32_t commit)
+static uint64_t value_of(unsigned k)
 {
-    put_le32(to, k);
-    put_le32(to + 4, commit);
-}
-
-static void make_seed(void)
-{
-    sqlite3 *db;
-    int fd;
-
-    assert_int_equal(sqlite3_open("/0/seed", &db), SQLITE_OK);
-    assert_int_equal(sqlite3_exec(db,
-                                  "PRAGMA page_size=512; CREATE TABLE t(v);"
-                                  "INSERT INTO t VALUES(zeroblob(8))",
-                                  NULL, NULL, NULL),
-                     SQLITE_OK);
-    sqlite3_close(db);
-    fd = open("/0/seed", O_RDONLY);
-    assert_int_equal(read(fd, seed, sizeof seed), sizeof seed);
-    close(fd);
-    unlink("/0/seed");
+    return (uint64_t)commits[k] << 32 | k;
 }
 
 static void make_files(void)
 {
-    fs_as_program = true;
-    make_seed();
     for (unsigned k = 0; k < count; k++) {
-        int fd = open(path_on(0, k), O_RDWR | O_CREAT, 0664);
-
-        put_value(seed + AT_VALUE, k, 0);
-        assert_int_equal(write(fd, seed, sizeof seed), sizeof seed);
-        close(fd);
+        value_db_write(path_on(0, k), value_of(k));
     }
-    fs_as_program = false;
 }
 
 static void assert_copy(unsigned host, unsigned k)
 {
-    uint8_t expected[VALUE_BYTES];
-    sqlite3_stmt *select;
-    sqlite3 *db;
+    uint64_t value;
 
-    put_value(expected, k, commits[k]);
-    assert_int_equal(
-        sqlite3_open_v2(path_on(host, k), &db, SQLITE_OPEN_READONLY, NULL),
-        SQLITE_OK);
-    assert_int_equal(
-        sqlite3_prepare_v2(db, "SELECT v FROM t", -1, &select, NULL),
-        SQLITE_OK);
-    assert_int_equal(sqlite3_step(select), SQLITE_ROW);
-    assert_int_equal(sqlite3_column_bytes(select, 0), VALUE_BYTES);
-    assert_memory_equal(sqlite3_column_blob(select, 0), expected, VALUE_BYTES);
-    sqlite3_finalize(select);
-    sqlite3_close(db);
+    assert_true(value_db_read(path_on(host, k), &value));
+    assert_int_equal(value, value_of(k));
 }
 
 /* ---- the totals of /status and /metrics ---------------------------------- */
@@ -232,11 +188,9 @@ static void check_cluster(const char *phase)
             continue;
         }
         assert_totals(&sim->nodes[i].node);
-        fs_as_program = true;
         for (unsigned k = 0; k < count; k++) {
             assert_copy(i, k);
         }
-        fs_as_program = false;
     }
     report("  checked");
 }
@@ -246,9 +200,8 @@ static void start_writer(struct writer *w, struct sim_node *n, unsigned k)
     struct database *db = catalog_find_path(&n->node, path_on(n->number, k));
 
     assert_non_null(db);
-    w->page = w->db_pages = PAGES;
-    memcpy(w->image, seed + SIM_PAGE, SIM_PAGE);
-    put_value(w->image + SIM_PAGE - VALUE_BYTES, k, ++commits[k]);
+    commits[k]++;
+    value_db_prepare(w, value_of(k));
     writer_start(w, n, db);
 }
 
@@ -335,7 +288,7 @@ int main(void)
     count = wanted != NULL ? (unsigned)strtoul(wanted, NULL, 10) : 400;
     commits = must_alloc(count * sizeof *commits);
     log_set_level(LOG_ERROR);
-    sim = hosts_new();
+    sim = hosts_new(0, 0);
     /* Each log is compacted a few times. */
     sim->plan.log_entries_keep = 4 + count / SIM_SHARDS;
     failed = cmocka_run_group_tests(tests, NULL, NULL);

@@ -16,6 +16,9 @@
 
 #define CLOSE_TURNS_MAX 100000
 
+bool hosts_explicit;
+void (*hosts_after_change)(struct sim_node *n);
+
 struct due {
     struct sim_node *node;
     uint64_t life;
@@ -26,7 +29,7 @@ WRAP(void, descriptors_tick, (struct node * n));
 
 void sim_node_fatal(struct node *n, const char *why)
 {
-    if (!sim_node_of(n)->dying) {
+    if (!fs_is_dead(sim_node_of(n))) {
         violation(sim_now, "a node stops: %s", why);
     }
 }
@@ -41,6 +44,18 @@ void sim_descriptors_tick(struct node *n)
 {
     real_descriptors_tick(n);
     raise_limits(n);
+}
+
+void faults_moment(struct sim_node *n)
+{
+    if (hosts_after_change != NULL) {
+        hosts_after_change(n);
+    }
+}
+
+void faults_rare_moment(struct sim_node *n)
+{
+    faults_moment(n);
 }
 
 /* ---- the loop ------------------------------------------------------------ */
@@ -76,6 +91,8 @@ static void fill_options(const struct sim_node *n, struct options *o)
     o->max_log_bytes = o->absent_log_bytes = 64u << 20;
     o->read_your_writes = READ_YOUR_WRITES_NEVER;
     snprintf(o->db_dir, sizeof o->db_dir, "/%u", n->number);
+    o->replica = n->founds_as_replica;
+    o->rules.explicit_changes = hosts_explicit;
     members_fill(n, o);
 }
 
@@ -138,14 +155,20 @@ void host_kill(struct sim_node *n)
     host_reap(n);
 }
 
-struct sim *hosts_new(void)
+struct sim *hosts_new(uint64_t seed, unsigned replicas)
 {
-    return world_new(&(struct sim_plan){.voters = HOSTS, .quiet = true});
+    struct sim *s = world_new(&(struct sim_plan){
+        .seed = seed, .voters = HOSTS, .replicas = replicas, .quiet = true});
+
+    for (unsigned i = HOSTS; i < s->n_nodes; i++) {
+        s->nodes[i].replica = s->nodes[i].founds_as_replica = true;
+    }
+    return s;
 }
 
 void hosts_free(struct sim *s)
 {
-    for (unsigned i = 0; i < HOSTS; i++) {
+    for (unsigned i = 0; i < s->n_nodes; i++) {
         if (s->nodes[i].alive) {
             host_kill(&s->nodes[i]);
         }

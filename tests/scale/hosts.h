@@ -11,7 +11,13 @@
 
 #define HOSTS 3u
 
-struct sim *hosts_new(void);
+/* Nodes start with -file-changes explicit while this is set. */
+extern bool hosts_explicit;
+/* If it is set, it is called after each change that a node makes to a disk. */
+extern void (*hosts_after_change)(struct sim_node *n);
+
+/* The replicas follow the HOSTS voters. */
+struct sim *hosts_new(uint64_t seed, unsigned replicas);
 void hosts_free(struct sim *s);
 
 /* node_boot starts a node. */

@@ -34,14 +34,6 @@ void node_start_after(struct sim_node *n, uint64_t us)
 {
 }
 
-void faults_moment(struct sim_node *n)
-{
-}
-
-void faults_rare_moment(struct sim_node *n)
-{
-}
-
 void files_note_synced(struct sim_node *n)
 {
 }

@@ -525,8 +525,10 @@ struct directory directory_copy(const struct directory *d)
         const struct inode *from = d->names[k].inode;
         struct inode *to = inode_new(from->mode);
 
-        set_size(to, from->size);
-        inode_read(from, to->bytes, from->size, 0);
+        if (from->size <= from->capacity) { /* A -shm becomes empty. */
+            set_size(to, from->size);
+            inode_read(from, to->bytes, from->size, 0);
+        }
         add_name(&copy, d->names[k].text, to);
         inode_close(to);
     }

@@ -1,0 +1,74 @@
+/* Random runs of tests/directory/run.h. $MARMOT_SEEDS selects them, as FROM-TO
+ * or one number, and $MARMOT_TRACE prints their events. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/log.h"
+#include "tests/directory/run.h"
+#include "tests/seeds.h"
+
+static void no_outside_change_alters_a_database_on_another_host(void **state)
+{
+    const char *range = getenv("MARMOT_SEEDS");
+    unsigned long first = 1, last = seeds(100);
+    struct run_counts c = {0};
+    char why[TEXT_MAX], *end;
+    unsigned failed = 0;
+
+    (void)state;
+    if (range != NULL) {
+        first = strtoul(range, &end, 10);
+        last = *end == '-' ? strtoul(end + 1, NULL, 10) : first;
+    }
+    for (unsigned long seed = first; seed <= last; seed++) {
+        if (!directory_run(seed, false, &c, why)) {
+            printf("seed %lu: %s\n", seed, why);
+            failed++;
+        }
+        if (seed % 1000 == 0 || seed == last) {
+            printf(
+                "seeds %lu to %lu: %u failed; %u commits, %u renames (%u "
+                "replacing), %u deletes, %u unknown outcomes, %u crashes (%u "
+                "during a move), %u changed files, %u mounts\n",
+                first, seed, failed, c.commits, c.renames, c.replacements,
+                c.deletes, c.unknown, c.crashes, c.crashes_in_move, c.changes,
+                c.mounts);
+        }
+    }
+    assert_int_equal(failed, 0);
+    assert_true(range != NULL || (c.commits > 0 && c.replacements > 0 &&
+                                  c.deletes > 0 && c.crashes_in_move > 0));
+}
+
+static void a_node_that_trusts_its_disk_is_caught(void **state)
+{
+    struct run_counts counts = {0};
+    char why[TEXT_MAX];
+    uint64_t seed = 1;
+
+    (void)state;
+    unsetenv("MARMOT_TRACE");
+    log_set_level(LOG_ERROR + 1);
+    while (directory_run(seed, true, &counts, why) || why[0] != '/') {
+        assert_true(++seed <= 20);
+    }
+    assert_non_null(strstr(why, "is not the model's database"));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(no_outside_change_alters_a_database_on_another_host),
+        cmocka_unit_test(a_node_that_trusts_its_disk_is_caught)};
+
+    setlinebuf(stdout);
+    log_set_level(getenv("MARMOT_TRACE") != NULL ? LOG_INFO : LOG_ERROR + 1);
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,12 @@
+# Random runs of -db-dir, on the hosts of tests/scale/ with two shards.
+DIRECTORY_SOURCES := $(wildcard tests/directory/*.c) tests/cluster/test_directory.c \
+    $(filter-out tests/cluster/%,$(SCALE_SOURCES))
+
+$(BUILD)/tests/cluster/test_directory: $(DIRECTORY_SOURCES:%.c=$(TESTS)/obj/%.o) $(call archives,node)
+	@mkdir -p $(@D)
+	$(CC) $(LDFLAGS) $(addprefix -Wl$(COMMA)--wrap=,$(shell sed -n '$(WRAPPED)' \
+	    $(DIRECTORY_SOURCES))) -o $@ $^ $(LIBS) -lcmocka
+
+.PHONY: sim-directory
+sim-directory: $(BUILD)/tests/cluster/test_directory
+	MARMOT_SEEDS=1-$(SEEDS) $<
