@@ -39,8 +39,8 @@
 
 /* In tokens no guest counts so far: from here on the numbers are the node's. */
 #define FENCE_SEQUENCE (1ull << 63)
-/* And from here on those of an order (recover_order.h): every node keeps aside
- * what such a transaction replaces. */
+/* And from here on those of an order (node/import/pending.h): every node keeps
+ * aside what such a transaction replaces. */
 #define ORDER_SEQUENCE (FENCE_SEQUENCE | 1ull << 62)
 
 /* Is it one of the attempts of that order? */

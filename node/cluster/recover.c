@@ -16,8 +16,8 @@
 #include "cli/node_name.h"
 #include "consensus/store/recover.h"
 #include "node/cluster/recover.h"
-#include "node/cluster/recover_from.h"
 #include "node/core/owner.h"
+#include "node/import/recover_from.h"
 #include "node/node.h"
 #include "wire/entry.h"
 

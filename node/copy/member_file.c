@@ -17,7 +17,7 @@
 #include "base/log.h"
 #include "base/new_file.h"
 #include "node/copy/member_record.h"
-#include "node/copy/recover_order.h"
+#include "node/import/pending.h"
 #include "node/node.h"
 
 static int read_file(const struct options *o, const char *name,

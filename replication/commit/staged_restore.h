@@ -9,7 +9,7 @@
  * The last transaction copies the third range into the first (PAGE_COPY), which
  * includes the header, and cuts the file. Until then nothing visible has
  * changed, so a crash leaves only unused pages. Meanwhile this node keeps the
- * lease and grants no write lock. node/copy/staging.c does the work and
+ * lease and grants no write lock. node/import/staging.c does the work and
  * owns the fields. */
 #ifndef REPLICATION_COMMIT_STAGED_RESTORE_H
 #define REPLICATION_COMMIT_STAGED_RESTORE_H

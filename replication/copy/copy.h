@@ -86,7 +86,7 @@ enum fetch_mode {
     FETCH_MODE_PATCH    /* The pages that differ become one transaction. */
 };
 
-/* The progress of an import (node/copy/recover_order.h). */
+/* The progress of an import (node/import/pending.h). */
 enum import_phase {
     IMPORT_NONE,
     IMPORT_PENDING,   /* The file counts as no version of the log. */

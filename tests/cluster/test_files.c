@@ -11,7 +11,7 @@
 #include "node/catalog/commands.h"
 #include "node/copy/changed.h"
 #include "node/copy/replaced.h"
-#include "node/copy/staging.h"
+#include "node/import/staging.h"
 #include "replication/copy/health.h"
 #include "tests/cluster/pass.h"
 #include "tests/sim/file_faults.h"

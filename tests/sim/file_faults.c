@@ -20,7 +20,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "node/copy/recover_order.h"
+#include "node/import/pending.h"
 #include "tests/sim/guest.h"
 
 #define PAUSE_MAX_US (2 * SECOND)

@@ -21,7 +21,7 @@
 
 #include "base/new_file.h"
 #include "node/cluster/roster.h"
-#include "node/copy/recover_order.h"
+#include "node/import/pending.h"
 
 #define CONTENT_MAX 1024
 #define FILES_MAX 16

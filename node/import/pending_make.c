@@ -1,5 +1,5 @@
-/* Writing an order down (recover_order.h): a database is looked at, copied
- * beside the store, and named in the order. */
+/* Writing an order down (node/import/pending.h): a database is looked at,
+ * copied beside the store, and named in the order. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -10,7 +10,7 @@
 
 #include "base/err.h"
 #include "cli/check_file.h"
-#include "node/copy/recover_order.h"
+#include "node/import/pending.h"
 #include "vfs/file/apply.h"
 #include "vfs/file/image/image.h"
 #include "wire/page.h"

@@ -1,4 +1,4 @@
-/* What becomes of an order (recover_order.h), at the node that has it.
+/* What becomes of an order (node/import/pending.h), at the node that has it.
  *
  *   pending --the file here gets the content, the one before is kept aside-->
  *   installed --the lease; the attempt is written down--> proposed
@@ -12,7 +12,7 @@
  * placed as any other. The others append the entry, which brings every page,
  * and keep what they had aside; those whose file is in an unknown state fetch
  * an image from here. */
-#include "node/copy/recover_order.h"
+#include "node/import/pending.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,6 +1,6 @@
 /* Carries out a staged restore (replication/commit/staged_restore.h). */
-#ifndef NODE_COPY_STAGING_H
-#define NODE_COPY_STAGING_H
+#ifndef NODE_IMPORT_STAGING_H
+#define NODE_IMPORT_STAGING_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -6,7 +6,7 @@
 
 #include "base/bytes.h"
 #include "base/err.h"
-#include "node/copy/staging.h"
+#include "node/import/staging.h"
 #include "replication/database.h"
 #include "vfs/shared/db_header.h"
 #include "vfs/shared/wal_format.h"

@@ -1,6 +1,6 @@
 /* marmot recover -from FILE: a file becomes the truth. */
-#ifndef NODE_CLUSTER_RECOVER_FROM_H
-#define NODE_CLUSTER_RECOVER_FROM_H
+#ifndef NODE_IMPORT_RECOVER_FROM_H
+#define NODE_IMPORT_RECOVER_FROM_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -2,7 +2,7 @@
  * database of the cluster, once the node runs and there is a majority.
  *
  * A node gives itself one when a program has made the file without the library,
- * and nobody has written to the database yet (bring_file.h).
+ * and nobody has written to the database yet (node/import/initial.h).
  *
  * Two files beside the store: the order, and the content as a database of its
  * own (docs/FORMATS.md). The order counts until one of its attempts is seen in
@@ -40,7 +40,7 @@ struct order {
     bool outrun; /* Another transaction has followed the last attempt's base. */
 };
 
-/* ---- recover_order_file.c ---- */
+/* ---- pending_file.c ---- */
 
 /* Returns 0, ERR_NOT_FOUND or ERR_CORRUPT. */
 int order_read(const char *folder, const char *name, struct order *o);
@@ -51,7 +51,7 @@ void order_remove(const char *folder, const char *name);
 void order_content(const char *folder, const char *name,
                    char out[ORDER_PATH_BYTES]);
 
-/* ---- recover_order_make.c ---- */
+/* ---- pending_make.c ---- */
 
 /* May the database `from`, as it is now, become a content? Fills the sizes.
  * Returns 0, or < 0 with a line in `why`. */
@@ -65,7 +65,7 @@ int order_make(const char *folder, const char *name, sqlite3 *from,
 int order_make_of(const char *folder, const char *name, struct apply *a,
                   struct order *o);
 
-/* ---- recover_order.c ---- */
+/* ---- pending.c ---- */
 
 void order_begin(struct database *db, const struct order *o);
 /* Reads the pending import of `name`, and leaves `o` unchanged if there is no
@@ -84,7 +84,7 @@ void order_try(struct node *n, struct database *db);
 void order_end(struct node *n, struct database *db,
                enum import_outcome outcome);
 
-/* ---- recover_order_propose.c ---- */
+/* ---- pending_propose.c ---- */
 
 /* Build the transaction on the pool and leave it in db->proposal. The attempt
  * has been written down. */

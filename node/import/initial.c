@@ -1,12 +1,12 @@
-#include "node/copy/bring_file.h"
+#include "node/import/initial.h"
 
 #include <stdlib.h>
 
 #include "base/err.h"
 #include "base/log.h"
 #include "base/out_of_memory.h"
-#include "node/copy/recover_order.h"
 #include "node/core/job.h"
+#include "node/import/pending.h"
 
 struct bring_job {
     struct job job;

@@ -9,7 +9,7 @@ struct node;
 struct database;
 
 /* The file is open, in WAL mode. What it holds is copied on the pool, and an
- * order is given for it (recover_order.h). */
+ * order is given for it (node/import/pending.h). */
 void bring_file(struct node *n, struct database *db);
 
 #endif

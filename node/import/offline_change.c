@@ -1,8 +1,9 @@
 /* With SQLite alone, what somebody wrote to the file is in the database. So it
  * is here when no other node has a copy to compare with or to fetch: the file
  * is made the next change of the log, as by `marmot recover -from`
- * (recover_order.h). A damaged one is not: a good copy may be somewhere. */
-#include "node/copy/lone_file.h"
+ * (node/import/pending.h). A damaged one is not: a good copy may be somewhere.
+ */
+#include "node/import/offline_change.h"
 
 #include <sqlite3.h>
 #include <stdio.h>
@@ -12,8 +13,8 @@
 #include "base/log.h"
 #include "base/out_of_memory.h"
 #include "node/copy/applier.h"
-#include "node/copy/recover_order.h"
 #include "node/core/job.h"
+#include "node/import/pending.h"
 
 #define BUSY_MS 10000
 

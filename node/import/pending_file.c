@@ -9,7 +9,7 @@
 #include "base/failpoint.h"
 #include "base/new_file.h"
 #include "base/state_file.h"
-#include "node/copy/recover_order.h"
+#include "node/import/pending.h"
 #include "wire/page.h"
 
 static void order_path(const char *folder, const char *name, const char *suffix,

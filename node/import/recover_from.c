@@ -1,8 +1,9 @@
 /* marmot recover -from FILE: writes down, beside the store of a node that does
- * not run, that FILE is to become the content of a database (recover_order.h).
- * The cluster's history is not touched: the node, once it runs, makes a
- * transaction of it, upon whatever position the database has then. */
-#include "node/cluster/recover_from.h"
+ * not run, that FILE is to become the content of a database
+ * (node/import/pending.h). The cluster's history is not touched: the node, once
+ * it runs, makes a transaction of it, upon whatever position the database has
+ * then. */
+#include "node/import/recover_from.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -18,7 +19,7 @@
 #include "base/probe.h"
 #include "base/sidecar.h"
 #include "node/copy/member_record.h"
-#include "node/copy/recover_order.h"
+#include "node/import/pending.h"
 #include "vfs/file/apply.h"
 #include "wire/page.h"
 

@@ -1,6 +1,6 @@
 /* Each transaction is a proposal without a session. The next one is built when
  * the local file has the previous one, so at most one is in memory. */
-#include "node/copy/staging.h"
+#include "node/import/staging.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -9,8 +9,8 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "base/out_of_memory.h"
-#include "node/copy/recover_order.h"
 #include "node/core/job.h"
+#include "node/import/pending.h"
 #include "replication/commit/proposals.h"
 #include "wire/entry.h"
 
