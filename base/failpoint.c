@@ -108,6 +108,7 @@ static const struct point {
     {"order.install", "an order's content is about to get the file's place"},
     {"order.installed", "the file holds an order's content"},
     {"order.tried", "an order's attempt is written down, not proposed"},
+    {"order.enroll", "an import is about to enroll its file"},
     {"order.accepted", "an order is done, and not removed"},
     {"restore.stage", "a transaction of a staged restore is about to be built"},
     {"restore.publish", "the last one is built, and not yet proposed"},

@@ -27,8 +27,11 @@
 
 static bool cannot_write(struct restore *r, int code)
 {
-    return restore_fail(r, "cannot write %s: %s. Check marmot status", r->name,
-                        sqlite3_errstr(code));
+    return restore_fail(
+        r, "cannot write %s: %s. %s", r->name, sqlite3_errstr(code),
+        code == SQLITE_READONLY
+            ? "Run the command on a voter, as a user who can write the file"
+            : "Check marmot status");
 }
 
 /* Gives a scratch file the owner and the permissions of the database. If the

@@ -9,6 +9,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/err.h"
+#include "base/probe.h"
 #include "base/sidecar.h"
 #include "cli/restore.h"
 #include "cli/scratch.h"
@@ -113,15 +115,19 @@ bool restore_check_name(struct restore *r)
 {
     json_t *status = http_status_of(r->call, r->name);
     char room[32];
-    const char *path =
-        show_text(status_database(status, r->name), "path", room);
+    const json_t *database = status_database(status, r->name);
+    const char *path = show_text(database, "path", room);
     bool same = strcmp(path, r->path) == 0;
 
+    if (status == NULL) {
+        restore_fail(r, "cannot look up %s", r->name);
+    } else if (database == NULL) {
+        restore_fail(r, "the node has no database %s any more", r->name);
+    } else if (!same) {
+        restore_fail(r, "%s has just become the name of %s", r->name, path);
+    }
     json_decref(status);
-    return same || restore_fail(r,
-                                "the node no longer confirms that %s is the "
-                                "name of %s. Check marmot list, and try again",
-                                r->name, r->path);
+    return same;
 }
 
 /* ---- creating ------------------------------------------------------------ */
@@ -240,8 +246,7 @@ static bool check_node(struct restore *r)
     if (!ours) {
         restore_fail(r,
                      "%s on this host does not belong to the node that was "
-                     "asked (%s). Run the command on that node's host. A "
-                     "subdirectory needs -db-subdirs",
+                     "asked (%s). Run the command on that node's host",
                      r->path, said);
     }
     sqlite3_finalize(s);
@@ -250,6 +255,7 @@ static bool check_node(struct restore *r)
 
 bool restore_open_target(struct restore *r)
 {
+    char socket[PATH_MAX + 16];
     bool created = false;
 
     if (!load_library(r) ||
@@ -259,16 +265,21 @@ bool restore_open_target(struct restore *r)
     if (sqlite3_open_v2(r->path, &r->db,
                         SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE,
                         "marmot") != SQLITE_OK) {
-        return restore_fail(r, "%s: %s", r->path, sqlite3_errmsg(r->db));
+        restore_fail(r, "%s: %s", r->path, sqlite3_errmsg(r->db));
+        if (created &&
+            probe_path(sidecar_path(socket, sizeof socket, r->path,
+                                    SIDECAR_SOCKET)) == ERR_NOT_FOUND) {
+            unlink(r->path);
+            restore_fail(r,
+                         "the node does not replicate %s. Check its log. A "
+                         "subdirectory needs -db-subdirs, and the name must "
+                         "not match -db-exclude",
+                         r->path);
+        }
+        return false;
     }
     sqlite3_busy_handler(r->db, on_busy, NULL);
-    if (check_node(r)) {
-        return true;
-    }
-    if (created && r->name[0] == '\0') {
-        unlink(r->path); /* No node has taken the file. */
-    }
-    return false;
+    return check_node(r);
 }
 
 void restore_close_target(struct restore *r)

@@ -143,7 +143,7 @@ static void on_accepted(void *data, struct machine_db *m,
     }
     archiver_accepted(g->node, db, a);
     visibility_accepted(db, a->position.txid, a->txn->token.node);
-    order_saw(db, a);
+    import_saw(db, a);
     file_position_accepted(db, a);
     proposal_judge(db);
 }

@@ -70,7 +70,7 @@ static void database_step(struct node *n, struct database *db)
         applier_step(n, db);
         scrub_step(n, db);
     }
-    staging_step(n, db);
+    staging_step(db);
     archiver_step(n, db);
     gate_step(db);
     image_send_step(db);

@@ -56,7 +56,7 @@ void database_close(struct database *db)
     direct_close(db);
     db_reads_close(&db->reads);
     list_remove(&db->wake_link);
-    free(db->order);
+    free(db->import);
     free(db->catalog.whole_copy);
     slot_page_close(db->slot_fd, db->slot);
     checksum_close(&db->checksum);

@@ -64,7 +64,7 @@ struct pending {
 };
 
 struct image_fetch;
-struct order;
+struct pending_import;
 struct capture;
 struct tracked;
 
@@ -224,10 +224,10 @@ struct database {
     struct db_standby standby;
     struct db_scrub scrub;
     struct db_wal wal;
-    uint64_t slow_until_us;  /* appending goes to the pool */
-    struct capture *capture; /* changes.h; NULL: nobody wants its rows */
-    struct tracked *archive; /* node/archive/ owns it; it may be NULL. */
-    struct order *order;     /* marmot recover -from; NULL: there is none */
+    uint64_t slow_until_us;        /* appending goes to the pool */
+    struct capture *capture;       /* changes.h; NULL: nobody wants its rows */
+    struct tracked *archive;       /* node/archive/ owns it; it may be NULL. */
+    struct pending_import *import; /* It is NULL if there is none. */
     struct image_fetch *fetch;
     struct db_image image;
     struct list image_asks;

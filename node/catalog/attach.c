@@ -125,7 +125,7 @@ static const char *flag_of(const struct node *n, const char *path,
 int attach_file(struct node *n, const char *name, const char *path,
                 struct database **out, char *why, size_t size)
 {
-    struct order pending = {0};
+    struct pending_import pending = {0};
     struct database *db;
     int rv;
 
@@ -146,7 +146,7 @@ int attach_file(struct node *n, const char *name, const char *path,
         rv = member_file_look_up(n, db, why, size);
     }
     if (rv == 0) {
-        rv = order_load(n, db->name, &pending, why, size);
+        rv = import_load(n, db->name, &pending, why, size);
     }
     if (rv == 0) {
         db->group = placement_group(db->name, n->options->shards);
@@ -171,7 +171,7 @@ int attach_file(struct node *n, const char *name, const char *path,
     db->since_start = n->groups == NULL;
     db->flag = flag_of(n, db->path, name);
     if (pending.pages > 0) {
-        order_begin(db, &pending);
+        import_begin(db, &pending);
     }
     db_group_meet(n, db);
     if (out != NULL) {

@@ -193,7 +193,8 @@ bool db_group_waits(struct node *n, struct database *db)
     if (dropped_meanwhile(n, db)) {
         return true;
     }
-    if (!db->since_start) { /* or the next start takes it for the dropped one */
+    /* The next start must not take it for the dropped one. */
+    if (!db->since_start && db->import == NULL) {
         member_file_forget(n->options, db->name);
     }
     memset(&db->follows, 0, sizeof db->follows);

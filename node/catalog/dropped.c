@@ -26,6 +26,7 @@
 #include "node/copy/member_file.h"
 #include "node/copy/replaced.h"
 #include "node/core/catalog.h"
+#include "node/import/pending.h"
 #include "replication/copy/file_position.h"
 #include "replication/lease/lease.h"
 #include "wire/placement.h"
@@ -88,8 +89,10 @@ void dropped_now(struct node *n, struct database *db)
 {
     bool foreign = !has_its_content(db) || awaits_first_install(db);
 
-    /* A database that has moved can be in use before this log has been read. */
-    if (!n->group[db->group].caught_up && !has_been_in_use(&db->copy)) {
+    /* A database that has moved can be in use before this log has been read.
+     * The file of a large import stays, to be enrolled next. */
+    if ((!n->group[db->group].caught_up && !has_been_in_use(&db->copy)) ||
+        (db->import != NULL && db->import->recreate)) {
         dropped_part(n, db);
         return;
     }
@@ -107,7 +110,7 @@ void dropped_now(struct node *n, struct database *db)
  * its database; and so does who gives an order about it. */
 bool dropped_meanwhile(struct node *n, struct database *db)
 {
-    if (!db->since_start || db->order != NULL ||
+    if (!db->since_start || db->import != NULL ||
         !member_file_is_of_cluster(n, db)) {
         return false;
     }

@@ -15,7 +15,7 @@
 static bool is_called_otherwise(const struct database *db)
 {
     return db->m != NULL && !copy_is_leaving(db) && !copy_is_busy(db) &&
-           db->limbo == NULL && db->order == NULL &&
+           db->limbo == NULL && db->import == NULL &&
            strcmp(db->name, db->m->name) != 0;
 }
 

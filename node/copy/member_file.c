@@ -166,7 +166,7 @@ void member_file_forget(const struct options *o, const char *name)
 
     member_record_path(o->raft_path, name, path);
     unlink(path);
-    order_remove(o->raft_path, name);
+    import_remove(o->raft_path, name);
 }
 
 /* ---- at the start -------------------------------------------------------- */

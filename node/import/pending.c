@@ -1,49 +1,47 @@
-/* What becomes of an order (node/import/pending.h), at the node that has it.
+/* The node first saves its file and installs the content. It then either
  *
- *   pending --the file here gets the content, the one before is kept aside-->
- *   installed --the lease; the attempt is written down--> proposed
- *                                ^                           |
- *                                +------- a conflict --------+--accepted-->
- * done
+ *   - proposes all pages as one transaction, until one attempt is accepted, or
+ *   - drops the database and enrolls the file, which the other nodes then
+ * fetch.
  *
- * Until then the file here is in no state of the cluster, whatever the log says
- * (copy.import): it is neither written to nor given to others. With the entry
- * that is accepted, its checksum is the one that the log names, and the file is
- * placed as any other. The others append the entry, which brings every page,
- * and keep what they had aside; those whose file is in an unknown state fetch
- * an image from here. */
+ * Until then the file is no version of the database, whatever its checksum is
+ * (copy.import). Programs cannot write it, and other nodes do not get it. The
+ * other nodes save their old content in both cases. */
 #include "node/import/pending.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <unistd.h>
+#include <string.h>
 
+#include "base/bytes.h"
 #include "base/err.h"
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "base/out_of_memory.h"
+#include "cli/import_source.h"
 #include "node/copy/applier.h"
+#include "node/copy/member_file.h"
+#include "node/core/catalog_change.h"
 #include "node/core/job.h"
+#include "node/import/transaction.h"
 #include "replication/lease/lease.h"
 #include "vfs/file/image/image.h"
-#include "wire/page.h"
 
 #define INSTALLS_MAX 3u /* something else writes to the file */
 #define AGAIN_US 1000000u
 #define LEASE_AGAIN_US 50000u
 
-static const char *whose(const struct order *o)
+static const char *whose(const struct pending_import *o)
 {
     return o->first ? "made without the library" : "marmot recover -from";
 }
 
-void order_begin(struct database *db, const struct order *o)
+void import_begin(struct database *db, const struct pending_import *o)
 {
-    db->order = must_alloc(sizeof *db->order);
-    *db->order = *o;
+    db->import = must_alloc(sizeof *db->import);
+    *db->import = *o;
     copy_import(db, o->number);
     log_warn("order",
              "db=%s pages=%u why=\"%s: once there is a majority, this becomes "
@@ -51,10 +49,10 @@ void order_begin(struct database *db, const struct order *o)
              db->name, o->pages, whose(o));
 }
 
-int order_load(const struct node *n, const char *name, struct order *o,
-               char *why, size_t size)
+int import_load(const struct node *n, const char *name,
+                struct pending_import *o, char *why, size_t size)
 {
-    int rv = order_read(n->options->raft_path, name, o);
+    int rv = import_read(n->options->raft_path, name, o);
 
     if (rv == ERR_CORRUPT) {
         log_error("order_ignored",
@@ -73,11 +71,16 @@ int order_load(const struct node *n, const char *name, struct order *o,
 
 /* ---- the end ------------------------------------------------------------- */
 
+static bool has_enrolled(const struct database *db)
+{
+    return db->m != NULL && get_le64(db->m->uuid.b) == db->import->number;
+}
+
 static void end(struct node *n, struct database *db)
 {
-    order_remove(n->options->raft_path, db->name);
-    free(db->order);
-    db->order = NULL;
+    import_remove(n->options->raft_path, db->name);
+    free(db->import);
+    db->import = NULL;
     copy_import_ended(db);
 }
 
@@ -85,11 +88,12 @@ static void end(struct node *n, struct database *db)
 static void give_up(struct node *n, struct database *db, const char *why)
 {
     log_error("order_given_up", "db=%s why=\"%s: %s\"", db->name,
-              whose(db->order), why);
+              whose(db->import), why);
     end(n, db);
 }
 
-void order_end(struct node *n, struct database *db, enum import_outcome outcome)
+void import_end(struct node *n, struct database *db,
+                enum import_outcome outcome)
 {
     static const char *const reasons[] = {
         [IMPORT_ON_REPLICA] =
@@ -99,27 +103,32 @@ void order_end(struct node *n, struct database *db, enum import_outcome outcome)
              "transactions. Check the data, and repeat the command if needed"),
         [IMPORT_OVERTAKEN] =
             "another node has written meanwhile: the copies are compared",
+        [IMPORT_RENAMED] = "the database was renamed. Repeat the command",
         [IMPORT_CONTENDED] = "another program keeps writing to the file",
     };
-    char why[256];
+    char why[256] = "the file ";
 
     switch (outcome) {
     case IMPORT_DONE:
         FAILPOINT("order.accepted");
+        /* With the old member file, a restart would treat the file as dropped.
+         */
+        if (has_enrolled(db) && !member_file_write(n, db)) {
+            db_wake_after(db, AGAIN_US);
+            break;
+        }
         log_info("order_done",
                  "db=%s why=\"%s: the cluster now has this content\"", db->name,
-                 whose(db->order));
+                 whose(db->import));
         end(n, db);
         break;
     case IMPORT_OBSOLETE:
         end(n, db);
         break;
     case IMPORT_WRONG_PAGE_SIZE:
-        snprintf(why, sizeof why,
-                 "the file has pages of %u bytes, the database of %u: rewrite "
-                 "it first, by `PRAGMA journal_mode=DELETE; PRAGMA "
-                 "page_size=%u; VACUUM` in a copy",
-                 db->order->page_size, db->m->page_size, db->m->page_size);
+        (void)import_check_page_size(db->import->page_size, db->m->page_size,
+                                     why + strlen(why),
+                                     sizeof why - strlen(why));
         give_up(n, db, why);
         break;
     default:
@@ -132,40 +141,40 @@ void order_end(struct node *n, struct database *db, enum import_outcome outcome)
 
 struct install_job {
     struct job job;
-    char content[ORDER_PATH_BYTES];
     char aside[PATH_MAX];
 };
 
-static int copy_pages(const char *content, const struct order *o,
-                      struct image_writer *w)
+static int each_page(const struct job *job,
+                     int (*visit)(void *, uint32_t, const uint8_t *), void *arg)
 {
-    uint8_t page[PAGE_SIZE_MAX];
-    int fd = open(content, O_RDONLY | O_CLOEXEC), rv = fd < 0 ? -errno : 0;
+    const struct pending_import *o = job->db->import;
+    char path[IMPORT_PATH_BYTES];
+    uint64_t checksum;
+    int rv;
 
-    for (uint32_t n = 1; rv == 0 && n <= o->pages; n++) {
-        ssize_t got =
-            pread(fd, page, o->page_size, (off_t)(n - 1) * o->page_size);
-        rv = got < 0 ? -errno : got != (ssize_t)o->page_size ? ERR_CORRUPT : 0;
-        rv = rv == 0 ? image_writer_page(w, n, page) : rv;
-    }
-    if (fd >= 0) {
-        close(fd);
-    }
-    return rv;
+    import_path(job->node->options->raft_path, job->db->name, IMPORT_CONTENT,
+                path);
+    rv = import_each_page(path, o, visit, arg, &checksum);
+    return rv == 0 && checksum != o->checksum ? ERR_CORRUPT : rv;
+}
+
+static int write_page(void *writer, uint32_t number, const uint8_t *image)
+{
+    return image_writer_page(writer, number, image);
 }
 
 static void run_install(struct job *job)
 {
     struct install_job *i = LIST_ENTRY(job, struct install_job, job);
     struct database *db = job->db;
-    const struct order *o = db->order;
+    const struct pending_import *o = db->import;
     struct image_writer *w;
 
     job->rv = image_writer_open(db->path, o->page_size, o->pages, &w);
     if (job->rv != 0) {
         return;
     }
-    job->rv = copy_pages(i->content, o, w);
+    job->rv = each_page(job, write_page, w);
     FAILPOINT("order.install");
     if (job->rv == 0) {
         job->rv = image_writer_install(w, o->checksum, IMAGE_KEEP, i->aside);
@@ -194,37 +203,36 @@ static void install_done(struct job *job)
     } else {
         log_warn("order_waits", "db=%s path=%s why=\"%s\": tried again",
                  db->name, db->path, err_str(job->rv));
-        db->order->installed--;
+        db->import->installed--;
         copy_job_failed(db, AGAIN_US);
     }
     free(i);
 }
 
-void order_install(struct node *n, struct database *db)
+void import_install(struct node *n, struct database *db)
 {
     struct install_job *i = must_alloc(sizeof *i);
 
-    order_content(n->options->raft_path, db->name, i->content);
     applier_release(db);
-    db->order->installed++;
+    db->import->installed++;
     job_start(n, db, &i->job, run_install, install_done);
 }
 
 static bool is_installed(const struct database *db)
 {
     return db->copy.kind == FILE_WAL &&
-           db->copy.page_size == db->order->page_size &&
-           db->checksum.sum == db->order->checksum &&
-           db->checksum.pages == db->order->pages;
+           db->copy.page_size == db->import->page_size &&
+           db->checksum.sum == db->import->checksum &&
+           db->checksum.pages == db->import->pages;
 }
 
 /* ---- the cluster --------------------------------------------------------- */
 
 /* The state machine forgets the token after TOKEN_RING more transactions, which
  * a node that is catching up can apply in one step. */
-void order_saw(struct database *db, const struct machine_accept *a)
+void import_saw(struct database *db, const struct machine_accept *a)
 {
-    struct order *o = db->order;
+    struct pending_import *o = db->import;
 
     if (o != NULL && a->position.txid == o->base.txid + 1) {
         o->outrun =
@@ -232,33 +240,44 @@ void order_saw(struct database *db, const struct machine_accept *a)
     }
 }
 
-/* An attempt may have been in flight when the node died, or when a snapshot
- * replaced the entries. */
-static enum attempt last_attempt(const struct node *n,
-                                 const struct database *db)
+bool import_may_enroll(const struct database *db)
 {
-    const struct order *o = db->order;
-    struct token token;
-    uint64_t hash;
-
-    if (db->m == NULL || o->tried == 0 || o->outrun ||
-        db->m->position.txid <= o->base.txid) {
-        return ATTEMPT_NOT_ACCEPTED;
-    }
-    if (!machine_token(db->m, o->base.txid + 1, &token, &hash)) {
-        return ATTEMPT_FORGOTTEN;
-    }
-    return token_of_order(&token, n->env.node_id, o->number)
-               ? ATTEMPT_ACCEPTED
-               : ATTEMPT_NOT_ACCEPTED;
+    return db->import != NULL && !db->import->first && db->import->tried == 0;
 }
 
-struct import_facts order_facts(const struct node *n, const struct database *db)
+void import_choose_id(const struct database *db, struct uuid *id)
 {
-    const struct order *o = db->order;
+    if (db->import != NULL) {
+        FAILPOINT("order.enroll");
+        (void)uuid_random(id);
+        put_le64(id->b, db->import->number);
+    }
+}
+
+/* An attempt may have been in flight when the node died, or when a snapshot
+ * replaced the entries. A database that was dropped has taken the verdict
+ * along. */
+static enum attempt last_attempt(const struct database *db)
+{
+    const struct pending_import *o = db->import;
+
+    if (o->tried > 0 && db->m == NULL) {
+        return ATTEMPT_FORGOTTEN;
+    }
+    return o->tried == 0 || o->outrun
+               ? ATTEMPT_NOT_ACCEPTED
+               : transaction_verdict(db, &o->base, o->number);
+}
+
+struct import_facts import_facts_of(const struct database *db)
+{
+    const struct pending_import *o = db->import;
 
     return (struct import_facts){
-        .attempt = last_attempt(n, db),
+        .attempt = last_attempt(db),
+        .enrolled = has_enrolled(db),
+        .renamed = db->m != NULL && strcmp(db->m->name, db->name) != 0,
+        .recreate = o->recreate,
         .first = o->first,
         .installed = is_installed(db),
         .contended = o->installed == INSTALLS_MAX,
@@ -267,18 +286,64 @@ struct import_facts order_facts(const struct node *n, const struct database *db)
         .in_flight = db->proposal != NULL || !chain_is_idle(db)};
 }
 
-void order_try(struct node *n, struct database *db)
+/* A drop that meets a newer commit is rejected, so it needs the lease too. */
+static bool begin_attempt(struct database *db)
 {
-    struct order *o = db->order;
-
-    if (!lease_is_good(db) || db_now(db) < o->not_before_us) {
+    if (!lease_is_good(db) || db_now(db) < db->import->not_before_us) {
         db_wake_after(db, LEASE_AGAIN_US);
+        return false;
+    }
+    db->import->not_before_us = db_now(db) + AGAIN_US;
+    db_wake_after(db, AGAIN_US);
+    return true;
+}
+
+void import_drop(struct node *n, struct database *db)
+{
+    struct entry_change e = catalog_change_of(CHANGE_REPLACE, db->m);
+
+    if (begin_attempt(db)) {
+        (void)catalog_propose(n, db->group, &e);
+    }
+}
+
+static int add_page(void *transaction, uint32_t number, const uint8_t *image)
+{
+    return transaction_add_page(transaction, number, image);
+}
+
+static int fill(struct transaction *t)
+{
+    const struct pending_import *o = t->job.db->import;
+    int rv = each_page(&t->job, add_page, t);
+
+    return rv == 0 ? transaction_end(t, o->pages, o->checksum) : rv;
+}
+
+static void filled(struct transaction *t, int rv)
+{
+    const struct database *db = t->job.db;
+
+    if (rv != 0) {
+        log_error("order_waits", "db=%s path=%s why=\"%s\": tried again",
+                  db->name, t->job.node->options->raft_path, err_str(rv));
+    } else if (copy_is_importing(&db->copy)) {
+        (void)transaction_propose(t);
+    }
+}
+
+void import_propose(struct node *n, struct database *db)
+{
+    static const struct transaction_source source = {fill, filled};
+    struct pending_import *o = db->import;
+    struct token token = {.node = n->env.node_id, .start = o->number};
+
+    if (!begin_attempt(db)) {
         return;
     }
-    o->not_before_us = db_now(db) + AGAIN_US;
     o->tried++;
     o->base = db->m->position;
-    if (order_write(n->options->raft_path, db->name, o) != 0) {
+    if (import_write(n->options->raft_path, db->name, o) != 0) {
         log_warn("order_waits",
                  "db=%s why=\"%s cannot be written to\": tried "
                  "again",
@@ -288,5 +353,6 @@ void order_try(struct node *n, struct database *db)
     }
     o->outrun = false;
     FAILPOINT("order.tried");
-    order_propose(n, db);
+    token.sequence = ORDER_SEQUENCE + o->tried;
+    transaction_start(n, db, &source, &token, o->page_size);
 }

@@ -1,18 +1,13 @@
-/* An order of `marmot recover -from`: a file is to become the content of a
- * database of the cluster, once the node runs and there is a majority.
+/* A pending import: a file becomes the content of a database once the node runs
+ * and has a majority. It needs no valid copy of the old content.
  *
- * A node gives itself one when a program has made the file without the library,
- * and nobody has written to the database yet (node/import/initial.h).
- *
- * Two files beside the store: the order, and the content as a database of its
- * own (docs/FORMATS.md). The order counts until one of its attempts is seen in
- * the log: all of them have its number in their tokens, so that it is known
- * after any crash whether one was accepted, and none is accepted twice. */
-#ifndef NODE_FILES_RECOVER_ORDER_H
-#define NODE_FILES_RECOVER_ORDER_H
+ * The record and the content are two files in the Raft directory
+ * (docs/FORMATS.md, "NAME.order"). Every attempt carries the record's number,
+ * so after a crash the log tells whether one was accepted. */
+#ifndef NODE_IMPORT_PENDING_H
+#define NODE_IMPORT_PENDING_H
 
 #include <limits.h>
-#include <sqlite3.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -20,74 +15,85 @@
 #include "replication/copy/plan.h"
 #include "wire/ids.h"
 
-#define ORDER_PATH_BYTES (PATH_MAX + DB_NAME_MAX + 32)
+#define IMPORT_PATH_BYTES (PATH_MAX + DB_NAME_MAX + 32)
+/* These are suffixes for import_path(). */
+#define IMPORT_CONTENT ".db"
+#define IMPORT_DRAFT ".db.new"
 
-struct apply;
 struct node;
 struct database;
+struct import_source;
 struct machine_accept;
 
-struct order {
-    uint64_t number; /* random; `start` of its tokens */
+struct pending_import {
+    uint64_t number; /* It is random. */
     uint32_t page_size, pages;
     uint64_t checksum;
-    uint64_t tried;       /* attempts so far, */
-    struct position base; /* of the last one */
-    bool first;           /* it counts only until somebody has written */
-    /* Not in the file: */
-    unsigned installed; /* times, since the start */
+    uint64_t tried;       /* So many transactions have been attempted. */
+    struct position base; /* The last one had this base. */
+    bool first;           /* It counts only while the database is empty. */
+    /* The content is too large for one transaction. The node drops the database
+     * and enrolls the file instead. */
+    bool recreate;
+
+    /* The remaining fields are not stored. */
+    unsigned installed; /* The content was put at the path so many times. */
     uint64_t not_before_us;
     bool outrun; /* Another transaction has followed the last attempt's base. */
 };
 
-/* ---- pending_file.c ---- */
+/* ---- pending_file.c. `directory` is the Raft directory. ---- */
 
-/* Returns 0, ERR_NOT_FOUND or ERR_CORRUPT. */
-int order_read(const char *folder, const char *name, struct order *o);
-/* Durable when it returns 0; otherwise < 0, and what was there before is. */
-int order_write(const char *folder, const char *name, const struct order *o);
-/* The order first, then its content. */
-void order_remove(const char *folder, const char *name);
-void order_content(const char *folder, const char *name,
-                   char out[ORDER_PATH_BYTES]);
+/* Returns `out`. */
+char *import_path(const char *directory, const char *name, const char *suffix,
+                  char out[IMPORT_PATH_BYTES]);
+/* Returns 0, ERR_NOT_FOUND, ERR_CORRUPT or -errno. */
+int import_read(const char *directory, const char *name,
+                struct pending_import *o);
+/* Returns 0 when the record is durable. An error leaves the previous one. */
+int import_write(const char *directory, const char *name,
+                 const struct pending_import *o);
+void import_remove(const char *directory, const char *name);
 
-/* ---- pending_make.c ---- */
+/* Reads the source into the draft, validates it and sets the sizes. The result
+ * and `why` are as in cli/import_source.h. A failure leaves no draft. */
+int import_draft(const char *directory, const char *name,
+                 const struct import_source *source, struct pending_import *o,
+                 char *why, size_t size);
+/* Turns the draft into the pending import, in place of any earlier one. Returns
+ * 0 or a negative error, and leaves no draft. */
+int import_record(const char *directory, const char *name,
+                  struct pending_import *o);
 
-/* May the database `from`, as it is now, become a content? Fills the sizes.
- * Returns 0, or < 0 with a line in `why`. */
-int order_look(sqlite3 *from, struct order *o, char *why, size_t size);
-/* Copy it, and write the order; one that was there before is replaced. Returns
- * as above; then nothing was changed. */
-int order_make(const char *folder, const char *name, sqlite3 *from,
-               struct order *o, char *why, size_t size);
-/* The same for what a node has open: the file here is the content. Returns 0 or
- * < 0; then there is no order. */
-int order_make_of(const char *folder, const char *name, struct apply *a,
-                  struct order *o);
+/* Passes each page of the file to `visit`, which may be NULL, and sets
+ * *checksum. Returns 0, or the first error. */
+int import_each_page(const char *path, const struct pending_import *o,
+                     int (*visit)(void *arg, uint32_t number,
+                                  const uint8_t *image),
+                     void *arg, uint64_t *checksum);
 
 /* ---- pending.c ---- */
 
-void order_begin(struct database *db, const struct order *o);
+void import_begin(struct database *db, const struct pending_import *o);
 /* Reads the pending import of `name`, and leaves `o` unchanged if there is no
  * valid one. Returns 0, or -errno with a line in `why`: an import that was
  * skipped now would replace newer commits at a later start. */
-int order_load(const struct node *n, const char *name, struct order *o,
-               char *why, size_t size);
+int import_load(const struct node *n, const char *name,
+                struct pending_import *o, char *why, size_t size);
 /* Call for each transaction that the log accepts for the database. */
-void order_saw(struct database *db, const struct machine_accept *a);
-/* Describes the order for copy_plan(). */
-struct import_facts order_facts(const struct node *n,
-                                const struct database *db);
+void import_saw(struct database *db, const struct machine_accept *a);
+/* Describes the import for copy_plan(). */
+struct import_facts import_facts_of(const struct database *db);
+/* Returns true if an import enrolls its file when the name is unknown. */
+bool import_may_enroll(const struct database *db);
+/* Sets the id for an enrollment, if that belongs to an import. */
+void import_choose_id(const struct database *db, struct uuid *id);
+
 /* These carry out the ACTION_IMPORT_* of the plan. */
-void order_install(struct node *n, struct database *db);
-void order_try(struct node *n, struct database *db);
-void order_end(struct node *n, struct database *db,
-               enum import_outcome outcome);
-
-/* ---- pending_propose.c ---- */
-
-/* Build the transaction on the pool and leave it in db->proposal. The attempt
- * has been written down. */
-void order_propose(struct node *n, struct database *db);
+void import_install(struct node *n, struct database *db);
+void import_propose(struct node *n, struct database *db);
+void import_drop(struct node *n, struct database *db);
+void import_end(struct node *n, struct database *db,
+                enum import_outcome outcome);
 
 #endif

@@ -8,7 +8,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <sqlite3.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,10 +17,9 @@
 #include "base/err.h"
 #include "base/probe.h"
 #include "base/sidecar.h"
+#include "cli/import_source.h"
 #include "node/copy/member_record.h"
 #include "node/import/pending.h"
-#include "vfs/file/apply.h"
-#include "wire/page.h"
 
 #define NAMES_BYTES 2048
 
@@ -29,8 +27,7 @@ struct source {
     const struct recover_from *given;
     char name[DB_NAME_MAX + 1];
     struct member_record member;
-    sqlite3 *db;
-    struct order order;
+    struct pending_import import;
     uint64_t wal_bytes;
 };
 
@@ -95,53 +92,24 @@ static int choose(struct source *s)
 
 /* ---- looking at FILE ----------------------------------------------------- */
 
-static int check(struct source *s)
-{
-    uint32_t want = s->member.page_size;
-    char why[TEXT_MAX];
-
-    if (order_look(s->db, &s->order, why, sizeof why) != 0) {
-        return fail(s->given->file, why);
-    }
-    if (want != 0 && want != s->order.page_size) {
-        snprintf(why, sizeof why,
-                 "it has pages of %u bytes, the database %s of %u: rewrite it "
-                 "first, by `PRAGMA journal_mode=DELETE; PRAGMA page_size=%u; "
-                 "VACUUM` in a copy",
-                 s->order.page_size, s->name, want, want);
-        return fail(s->given->file, why);
-    }
-    return 0;
-}
-
 static int look_at_file(struct source *s)
 {
-    const char *file = s->given->file;
-    char wal[PATH_MAX + 8];
+    const struct import_source source = {.file = s->given->file,
+                                         .page_size = s->member.page_size};
+    char wal[PATH_MAX + 8], why[TEXT_MAX] = "it ";
     struct stat st;
-    int rv;
 
-    if (stat(file, &st) != 0) {
-        return fail(file, strerror(errno));
+    if (strcmp(source.file, "-") == 0 && !s->given->yes) {
+        return fail("-from -", "the standard input needs -yes");
     }
-    if (!S_ISREG(st.st_mode)) {
-        return fail(file, "it is not a file");
+    if (stat(sidecar_path(wal, sizeof wal, source.file, SIDECAR_WAL), &st) ==
+        0) {
+        s->wal_bytes = (uint64_t)st.st_size;
     }
-    if (strlen(file) >= PATH_MAX) {
-        return fail(file, strerror(ENAMETOOLONG));
-    }
-    sidecar_path(wal, sizeof wal, file, SIDECAR_WAL);
-    rv = probe_stat(wal, &st);
-    if (rv != 0 && rv != ERR_NOT_FOUND) {
-        return fail(wal, err_str(rv));
-    }
-    s->wal_bytes = rv == 0 ? (uint64_t)st.st_size : 0;
-    if (sqlite3_open_v2(file, &s->db, SQLITE_OPEN_READONLY, NULL) !=
-        SQLITE_OK) {
-        return fail(file, sqlite3_errmsg(s->db));
-    }
-    sqlite3_busy_timeout(s->db, 10000);
-    return check(s);
+    return import_draft(s->given->raft_path, s->name, &source, &s->import,
+                        why + strlen(why), sizeof why - strlen(why)) == 0
+               ? 0
+               : fail(source.file, why);
 }
 
 /* ---- asking -------------------------------------------------------------- */
@@ -149,12 +117,12 @@ static int look_at_file(struct source *s)
 static void explain(const struct source *s)
 {
     const struct recover_from *g = s->given;
-    struct order before;
+    struct pending_import before;
 
     printf("Database %s of node %" PRIu64 ", in %s\n", s->name, g->node_id,
            g->raft_path);
-    printf("FILE %s: %u pages of %u bytes, intact\n\n", g->file, s->order.pages,
-           s->order.page_size);
+    printf("FILE %s: %u pages of %u bytes\n\n", g->file, s->import.pages,
+           s->import.page_size);
     if (s->wal_bytes > 0) {
         printf("%s-wal has %" PRIu64
                " bytes, which count as part of the content. If that "
@@ -164,11 +132,17 @@ static void explain(const struct source *s)
     }
     printf(
         "When this node runs and has a majority, FILE as it is now replaces "
-        "the content of\n%s on all nodes, in one transaction. This includes "
-        "everything that programs write\nuntil then. Each node saves its old "
-        "content as PATH.before-marmot-TIME.\n\n",
-        s->name);
-    if (order_read(g->raft_path, s->name, &before) != ERR_NOT_FOUND) {
+        "the content of\n%s on all nodes. This includes everything that "
+        "programs write until then.\n%s\n\n",
+        s->name,
+        s->import.recreate
+            ? "FILE is larger than 1 GiB, so the database is dropped and "
+              "created "
+              "again, and\nprograms must reopen it. This node saves its old "
+              "content as\n"
+              "PATH.before-marmot-TIME, and the others as PATH.dropped-TIME."
+            : "Each node saves its old content as PATH.before-marmot-TIME.");
+    if (import_read(g->raft_path, s->name, &before) != ERR_NOT_FOUND) {
         printf(
             "An earlier import is still pending on this node, and this one "
             "replaces it.\n\n");
@@ -191,18 +165,20 @@ static bool confirmed(const struct source *s)
     return strcmp(line, s->name) == 0;
 }
 
-static int order(struct source *s)
+static int record(struct source *s)
 {
-    char why[TEXT_MAX];
+    char draft[IMPORT_PATH_BYTES];
+    int rv;
 
     explain(s);
     if (!confirmed(s)) {
+        unlink(import_path(s->given->raft_path, s->name, IMPORT_DRAFT, draft));
         printf("Nothing was changed.\n");
         return 1;
     }
-    if (order_make(s->given->raft_path, s->name, s->db, &s->order, why,
-                   sizeof why) != 0) {
-        return fail(s->given->raft_path, why);
+    rv = import_record(s->given->raft_path, s->name, &s->import);
+    if (rv != 0) {
+        return fail(s->given->raft_path, err_str(rv));
     }
     printf("Start node %" PRIu64
            " with its usual flags, and start the other nodes. It logs "
@@ -221,8 +197,7 @@ int recover_from(const struct recover_from *given)
         status = look_at_file(&s);
     }
     if (status == 0) {
-        status = order(&s);
+        status = record(&s);
     }
-    sqlite3_close(s.db);
     return status;
 }

@@ -15,8 +15,10 @@
 #include "base/err.h"
 #include "base/failpoint.h"
 #include "base/log.h"
+#include "cli/import_source.h"
 #include "node/core/features.h"
 #include "node/core/job.h"
+#include "node/import/transaction.h"
 #include "replication/commit/proposals.h"
 #include "replication/commit/slot_kept.h"
 #include "replication/lease/lease.h"
@@ -28,14 +30,13 @@
 #define RETRY_US 1000000u
 /* A restore blocks all writers, so it gives up if it makes no progress. */
 #define STALL_US 60000000u
-#define HEADER_BYTES 100
 
 /* ---- start and end ------------------------------------------------------- */
 
 /* Sets the sizes. Returns NULL, or what is wrong with the file. */
 static const char *inspect(struct staged_restore *r)
 {
-    uint8_t header[HEADER_BYTES];
+    uint8_t header[DB_HEADER_BYTES];
     struct stat st;
     ssize_t got = pread(r->fd, header, sizeof header, 0);
 
@@ -46,7 +47,7 @@ static const char *inspect(struct staged_restore *r)
         return "it is not an SQLite database";
     }
     r->page_size = db_header_page_size(header);
-    r->pages = get_be32(header + 28);
+    r->pages = get_be32(header + DB_PAGES_AT);
     if (!page_size_valid(r->page_size) || r->pages == 0 ||
         (uint64_t)st.st_size != (uint64_t)r->pages * r->page_size) {
         return "its size does not match its header";
@@ -58,6 +59,7 @@ static int open_content(struct staged_restore *r, const char *path,
                         uint32_t page_size, char *why, size_t size)
 {
     const char *name = strrchr(path, '/'), *problem;
+    size_t used;
     struct stat st;
 
     if (name == NULL ||
@@ -74,15 +76,9 @@ static int open_content(struct staged_restore *r, const char *path,
         snprintf(why, size, "cannot restore from %s: %s", path, problem);
         return -EINVAL;
     }
-    if (r->page_size != page_size) {
-        snprintf(why, size,
-                 "the file has pages of %u bytes, and the database of %u. Run "
-                 "`PRAGMA journal_mode=DELETE; PRAGMA page_size=%u; VACUUM` "
-                 "on a copy of the file first",
-                 r->page_size, page_size, page_size);
-        return ERR_MISMATCH;
-    }
-    return 0;
+    used = (size_t)snprintf(why, size, "the file ");
+    return import_check_page_size(r->page_size, page_size, why + used,
+                                  size - used);
 }
 
 static void release(struct staged_restore *r)
@@ -179,91 +175,68 @@ static void end(struct database *db, const char *why)
 
 /* ---- one transaction ----------------------------------------------------- */
 
-struct build_job {
-    struct job job;
-    struct proposal *proposal;
-};
-
-static void run_build(struct job *job)
+static void filled(struct transaction *t, int rv)
 {
-    FAILPOINT("restore.stage");
-    job->rv = staging_build(job->db,
-                            LIST_ENTRY(job, struct build_job, job)->proposal);
-}
-
-static void build_done(struct job *job)
-{
-    struct build_job *b = LIST_ENTRY(job, struct build_job, job);
-    struct database *db = job->db;
+    struct database *db = t->job.db;
     struct staged_restore *r = db->restore;
-    struct proposal *p = b->proposal;
 
     r->advanced_us = db_now(db);
-    if (job->rv == 0 && p->n_entries > 0 && db->proposal == NULL &&
-        !r->cancelled) {
-        p->complete = true;
-        p->since_us = db_now(db);
-        db->proposal = p;
+    if (rv != 0) {
+        end(db, err_str(rv));
+    } else if (t->proposal->n_entries == 0) {
+        r->accepted = r->proposed;
+    } else if (!r->cancelled && transaction_propose(t)) {
         r->outstanding = true;
         r->publishing = r->proposed.published;
         FAILPOINT_IF(r->publishing, "restore.publish");
-    } else {
-        if (job->rv != 0) {
-            end(db, err_str(job->rv));
-        } else if (p->n_entries == 0) {
-            r->accepted = r->proposed;
-        }
-        proposal_destroy(p);
     }
-    free(b);
 }
 
-static void start_build(struct node *n, struct database *db)
+bool staging_is_due(const struct node *n, struct database *db)
 {
-    struct staged_restore *r = db->restore;
-    struct build_job *b = calloc(1, sizeof *b);
-    struct proposal *p = calloc(1, sizeof *p);
+    const struct staged_restore *r = db->restore;
 
-    if (b == NULL || p == NULL) {
-        free(b);
-        free(p);
-        end(db, "the node is out of memory");
-        return;
+    return restore_is_running(r) && !r->outstanding && !r->cancelled &&
+           !r->accepted.published && !n->stopping &&
+           db_now(db) >= r->retry_us && db->copy.state == DB_READY &&
+           db->m != NULL && db->m->checksum == r->accepted.checksum &&
+           position_equal(&db->copy.at.position, &db->m->position) &&
+           lease_is_good(db);
+}
+
+void staging_continue(struct node *n, struct database *db)
+{
+    static const struct transaction_source source = {staging_build, filled};
+    struct staged_restore *r = db->restore;
+
+    if (slot_is_free(db)) {
+        r->token.sequence++;
+        r->base = db->m->position;
+        transaction_start(n, db, &source, &r->token, r->page_size);
     }
-    r->token.sequence++;
-    p->token = r->token;
-    p->base = r->base = db->m->position;
-    b->proposal = p;
-    job_start(n, db, &b->job, run_build, build_done);
 }
 
 /* The proposal is gone. If it was not accepted, it is built again. */
 static void take_verdict(struct database *db)
 {
     struct staged_restore *r = db->restore;
-    struct token winner;
-    uint64_t hash;
+    enum attempt verdict = transaction_verdict(db, &r->base, r->id);
 
     r->outstanding = false;
-    if (db->m->position.txid <= r->base.txid) {
-        r->retry_us = db_now(db) + RETRY_US;
-    } else if (!machine_token(db->m, r->base.txid + 1, &winner, &hash)) {
-        end(db, "this node has fallen behind the others");
-    } else if (token_equal(&winner, &r->token)) {
+    db_wake(db);
+    if (verdict == ATTEMPT_ACCEPTED) {
         r->accepted = r->proposed;
         r->advanced_us = db_now(db);
+    } else if (verdict == ATTEMPT_FORGOTTEN) {
+        end(db, "this node has fallen behind the others");
+    } else if (db->m->position.txid > r->base.txid) {
+        r->publishing = false;
     } else {
-        r->publishing = winner.start == r->id && r->publishing;
+        r->retry_us = db_now(db) + RETRY_US;
     }
 }
 
-static bool is_current(const struct database *db)
-{
-    return db->copy.state == DB_READY &&
-           position_equal(&db->copy.at.position, &db->m->position);
-}
-
-static void advance(struct node *n, struct database *db)
+static void end_if_over(struct database *db)
 {
     struct staged_restore *r = db->restore;
     bool stalled = db_now(db) - r->advanced_us > STALL_US;
@@ -276,18 +249,14 @@ static void advance(struct node *n, struct database *db)
         end(db, "it was cancelled");
     } else if (stalled) {
         end(db, "it has made no progress for a minute. Check marmot status");
-    } else if (db->proposal != NULL || !chain_is_idle(db)) {
-        return;
-    } else if (db->m->checksum != r->accepted.checksum) {
+    } else if (db->proposal == NULL && chain_is_idle(db) &&
+               db->m->checksum != r->accepted.checksum) {
         end(db,
             "another transaction has committed meanwhile. Repeat the command");
-    } else if (!n->stopping && db_now(db) >= r->retry_us && is_current(db) &&
-               lease_is_good(db) && slot_claim(db) && slot_is_free(db)) {
-        start_build(n, db);
     }
 }
 
-void staging_step(struct node *n, struct database *db)
+void staging_step(struct database *db)
 {
     struct staged_restore *r = db->restore;
 
@@ -300,7 +269,7 @@ void staging_step(struct node *n, struct database *db)
         take_verdict(db);
     }
     if (restore_is_running(r)) {
-        advance(n, db);
+        end_if_over(db);
         db_wake_after(db, POLL_US);
     }
 }

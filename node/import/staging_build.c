@@ -1,12 +1,12 @@
 /* Builds the transactions of a staged restore. */
 #include <errno.h>
 #include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
 
 #include "base/bytes.h"
 #include "base/err.h"
+#include "base/failpoint.h"
 #include "node/import/staging.h"
+#include "node/import/transaction.h"
 #include "replication/database.h"
 #include "vfs/shared/db_header.h"
 #include "vfs/shared/wal_format.h"
@@ -17,78 +17,27 @@
 #define STAGE_BYTES (8u << 20)
 #define READ_BYTES (64u << 20)
 
-/* Offsets in the database header. */
-enum {
-    VERSIONS_AT = 18,
-    CHANGE_COUNTER_AT = 24,
-    PAGES_AT = 28,
-    SCHEMA_COOKIE_AT = 40,
-    VALID_FOR_AT = 92
-};
-
 struct builder {
     struct database *db;
     struct staged_restore *r;
     struct restore_progress *at;
-    struct proposal *p;
-    uint32_t part_pages; /* One entry holds this many pages or runs. */
-    uint8_t *images;     /* These are the pages of the entry being filled. */
-    uint32_t *numbers;
-    uint32_t count;
+    struct transaction *t;
 };
-
-static int add_entry(struct builder *b, const struct page_run *runs,
-                     uint32_t count, bool last)
-{
-    struct proposal *p = b->p;
-    struct entry_txn e = {
-        .db = b->r->db,
-        .base = p->base,
-        .token = p->token,
-        .pages = {.page_size = p->page_size, .count = count, .runs = runs}};
-    struct payload **entries =
-        realloc(p->entries, (p->n_entries + 1) * sizeof(struct payload *));
-    struct buf out;
-    int rv;
-
-    if (entries == NULL) {
-        return -ENOMEM;
-    }
-    p->entries = entries;
-    if (last) {
-        e.db_pages = p->db_pages = b->at->end;
-        e.parts = p->n_entries;
-        e.checksum = b->at->checksum;
-    } else {
-        e.number = p->n_entries;
-    }
-    buf_init(&out, PACKET_BYTES_MAX);
-    rv = entry_encode_txn(last ? ENTRY_TXN : ENTRY_PART, &e, b->numbers,
-                          b->images, &out);
-    if (rv == 0) {
-        entries[p->n_entries++] = payload_take(&out);
-    }
-    buf_close(&out);
-    return rv;
-}
 
 /* Pages that an interrupted restore has left behind are not counted. */
 static int read_old_header(struct builder *b)
 {
     const struct checksum *file = &b->db->checksum;
-    const uint8_t *header = b->images;
-    int rv = apply_read(b->db->apply, 1, b->images);
-    uint32_t pages = get_be32(header + PAGES_AT);
+    uint8_t header[PAGE_SIZE_MAX];
+    int rv = apply_read(b->db->apply, 1, header);
+    uint32_t pages;
 
     if (rv != 0) {
         return rv;
     }
-    if (pages == 0 || pages > file->pages ||
-        memcmp(header + CHANGE_COUNTER_AT, header + VALID_FOR_AT, 4) != 0) {
-        pages = file->pages;
-    }
-    b->r->old_pages = pages;
-    b->r->old_cookie = get_be32(header + SCHEMA_COOKIE_AT);
+    pages = db_header_pages(header);
+    b->r->old_pages = pages == 0 || pages > file->pages ? file->pages : pages;
+    b->r->old_cookie = get_be32(header + DB_SCHEMA_AT);
     return 0;
 }
 
@@ -96,37 +45,23 @@ static int read_old_header(struct builder *b)
 static int read_new_page(const struct staged_restore *r, uint32_t number,
                          uint8_t *image)
 {
-    ssize_t n =
-        pread(r->fd, image, r->page_size, (off_t)(number - 1) * r->page_size);
+    int rv = transaction_read_page(r->fd, r->page_size, number, image);
 
-    if (n != (ssize_t)r->page_size) {
-        return n < 0 ? -errno : ERR_CORRUPT;
+    if (rv == 0 && number == 1 && !db_header_is_encrypted(image)) {
+        db_header_set_wal(image);
+        put_be32(image + DB_SCHEMA_AT, r->old_cookie + 1);
     }
-    if (number == 1 && !db_header_is_encrypted(image)) {
-        image[VERSIONS_AT] = image[VERSIONS_AT + 1] = 2; /* WAL mode */
-        put_be32(image + SCHEMA_COOKIE_AT, r->old_cookie + 1);
-    }
-    return 0;
+    return rv;
 }
 
 /* Adds a page at the end of the file. */
 static int stage(struct builder *b, const uint8_t *image)
 {
-    uint32_t size = b->r->page_size;
-    int rv = 0;
-
     if (b->at->end == PAGE_NUMBER_MAX) {
         return ERR_TOO_BIG;
     }
-    if (b->count == b->part_pages) {
-        rv = add_entry(b, NULL, b->count, false);
-        b->count = 0;
-    }
-    memcpy(b->images + (size_t)b->count * size, image, size);
-    b->numbers[b->count++] = ++b->at->end;
-    b->at->checksum ^= page_hash(b->at->end, image, size);
-    b->p->raw_bytes += size;
-    return rv;
+    b->at->checksum ^= page_hash(++b->at->end, image, b->r->page_size);
+    return transaction_add_page(b->t, b->at->end, image);
 }
 
 /* Notes that page `number` is to be copied from the page staged last. */
@@ -162,7 +97,7 @@ static int add_to_runs(struct builder *b, uint32_t number)
 static bool needs_copy(const struct builder *b, uint32_t number, uint64_t hash)
 {
     return number == 1 || hash != b->db->checksum.hashes[number - 1] ||
-           b->at->n_runs > TXN_PARTS_MAX / 2 * b->part_pages;
+           b->at->n_runs > TXN_PARTS_MAX / 2 * b->t->part_pages;
 }
 
 /* The pages beyond the old size come first, because the file has no holes. */
@@ -209,50 +144,29 @@ static int build_stage(struct builder *b)
             checksum_preview(&b->db->checksum, NULL, NULL, 0, b->at->end);
     }
     while (rv == 0 && b->at->read < r->pages && budget-- > 0 &&
-           b->p->raw_bytes < STAGE_BYTES) {
+           b->t->proposal->raw_bytes < STAGE_BYTES) {
         rv = stage_next(b);
     }
-    if (b->count == 0) {
+    if (b->t->count == 0) {
         b->at->checksum = r->accepted.checksum;
         return rv;
     }
-    return rv == 0 ? add_entry(b, NULL, b->count, true) : rv;
+    return rv == 0 ? transaction_end(b->t, b->at->end, b->at->checksum) : rv;
 }
 
-static int build_last(struct builder *b)
+int staging_build(struct transaction *t)
 {
-    uint32_t done = 0, all = b->at->n_runs;
-    int rv = 0;
+    struct staged_restore *r = t->job.db->restore;
+    struct builder b = {.db = t->job.db, .r = r, .at = &r->proposed, .t = t};
 
-    b->at->end = b->r->pages;
-    b->at->checksum = b->at->content;
-    b->at->published = true;
-    while (rv == 0 && done < all) {
-        uint32_t n = all - done < b->part_pages ? all - done : b->part_pages;
-        rv = add_entry(b, b->r->runs + done, n, done + n == all);
-        done += n;
-    }
-    return rv;
-}
-
-int staging_build(struct database *db, struct proposal *p)
-{
-    struct staged_restore *r = db->restore;
-    struct builder b = {.db = db,
-                        .r = r,
-                        .at = &r->proposed,
-                        .p = p,
-                        .part_pages = PART_BYTES_MAX / r->page_size};
-    int rv = -ENOMEM;
-
+    FAILPOINT("restore.stage");
     r->proposed = r->accepted;
-    p->page_size = r->page_size;
-    b.images = malloc(PART_BYTES_MAX);
-    b.numbers = malloc(b.part_pages * sizeof *b.numbers);
-    if (b.images != NULL && b.numbers != NULL) {
-        rv = r->accepted.read < r->pages ? build_stage(&b) : build_last(&b);
+    if (r->accepted.read < r->pages) {
+        return build_stage(&b);
     }
-    free(b.images);
-    free(b.numbers);
-    return rv;
+    b.at->end = r->pages;
+    b.at->checksum = b.at->content;
+    b.at->published = true;
+    return transaction_end_with_runs(t, r->runs, b.at->n_runs, r->pages,
+                                     b.at->content);
 }

@@ -69,6 +69,7 @@ void copy_begin(struct database *db, enum copy_action action)
         copy_become(db, DB_OPENING);
         break;
     case ACTION_IMPORT_PROPOSE:
+    case ACTION_IMPORT_DROP:
         c->import.phase = IMPORT_PROPOSING;
         break;
     default: /* The job of the action reports its result as a fact. */

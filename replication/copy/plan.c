@@ -22,6 +22,7 @@ static const enum copy_access access_of[ACTION_COUNT] = {
     [ACTION_OPEN] = ACCESS_EXCLUSIVE,
     [ACTION_CONVERT] = ACCESS_EXCLUSIVE,
     [ACTION_IMPORT_FILE] = ACCESS_EXCLUSIVE,
+    [ACTION_STAGE] = ACCESS_EXCLUSIVE,
     [ACTION_RELOCATE] = ACCESS_EXCLUSIVE,
     [ACTION_FETCH_CORRUPT] = ACCESS_BACKGROUND,
     [ACTION_FETCH_MISSING] = ACCESS_REPLACE,
@@ -166,7 +167,7 @@ static struct plan plan_ready(const struct copy *c, const struct copy_facts *f)
     if (c->n_corrupt > 0) {
         return act(f->alone ? ACTION_REPORT_CORRUPT : ACTION_FETCH_CORRUPT);
     }
-    return act(ACTION_SERVE);
+    return act(f->staging_due ? ACTION_STAGE : ACTION_SERVE);
 }
 
 /* ---- files that change beneath the node ---------------------------------- */
@@ -294,7 +295,7 @@ static struct plan plan_import(const struct copy *c, const struct copy_facts *f)
 {
     const struct import_facts *i = &f->import;
 
-    if (c->import.phase == IMPORT_ACCEPTED) {
+    if (c->import.phase == IMPORT_ACCEPTED || (i->enrolled && i->installed)) {
         return end_import(IMPORT_DONE);
     }
     if (f->log_unread || i->in_flight) {
@@ -310,6 +311,9 @@ static struct plan plan_import(const struct copy *c, const struct copy_facts *f)
     if (i->first && f->position.txid > 0) {
         return end_import(IMPORT_OVERTAKEN);
     }
+    if (i->recreate && i->renamed) {
+        return end_import(IMPORT_RENAMED);
+    }
     if (i->wrong_page_size) {
         return end_import(IMPORT_WRONG_PAGE_SIZE);
     }
@@ -319,8 +323,10 @@ static struct plan plan_import(const struct copy *c, const struct copy_facts *f)
     if (!i->installed) {
         return act(ACTION_IMPORT_INSTALL);
     }
-    /* If the name is unknown, the installed file is enrolled like any other. */
-    return f->enrolled ? act(ACTION_IMPORT_PROPOSE) : end_import(IMPORT_DONE);
+    if (!f->enrolled) {
+        return i->first ? end_import(IMPORT_OBSOLETE) : plan_unknown_name(c, f);
+    }
+    return act(i->recreate ? ACTION_IMPORT_DROP : ACTION_IMPORT_PROPOSE);
 }
 
 static struct plan plan_removal(const struct copy *c,

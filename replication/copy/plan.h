@@ -25,6 +25,7 @@ enum copy_action {
     /* The file has been located in the log. */
     ACTION_FOLLOW,   /* Begin to follow the log. */
     ACTION_SERVE,    /* Keep following it. */
+    ACTION_STAGE,    /* Build the next transaction of a staged restore. */
     ACTION_RELOCATE, /* Stop following it, because the log has a gap. */
     ACTION_REPORT_CORRUPT,
 
@@ -50,7 +51,8 @@ enum copy_action {
     /* An import is under way. */
     ACTION_IMPORT_INSTALL, /* Put its content at the path. */
     ACTION_IMPORT_PROPOSE,
-    ACTION_IMPORT_END, /* plan.outcome says why. */
+    ACTION_IMPORT_DROP, /* Make way for the enrollment of its file. */
+    ACTION_IMPORT_END,  /* plan.outcome says why. */
 
     /* The database leaves this node. */
     ACTION_SAVE_DROPPED, /* Merge the file and its WAL into one copy. */
@@ -66,6 +68,7 @@ enum import_outcome {
     IMPORT_UNDECIDABLE, /* The log has forgotten its last attempt. */
     IMPORT_OVERTAKEN,   /* Another node has written the first content. */
     IMPORT_WRONG_PAGE_SIZE,
+    IMPORT_RENAMED,  /* It would enroll its file under an outdated name. */
     IMPORT_CONTENDED /* A program keeps modifying the installed file. */
 };
 
@@ -75,9 +78,12 @@ enum attempt { ATTEMPT_NOT_ACCEPTED, ATTEMPT_ACCEPTED, ATTEMPT_FORGOTTEN };
 struct import_facts {
     enum attempt attempt;
     bool first;     /* The import counts only while the database is empty. */
+    bool recreate;  /* Its content does not fit into one transaction. */
+    bool enrolled;  /* The cluster's database is its enrolled file. */
     bool installed; /* The local file has its content. */
     bool contended; /* The content has been installed too often. */
     bool wrong_page_size;
+    bool renamed;   /* The cluster has another name for the database. */
     bool in_flight; /* A proposal of this node is undecided. */
 };
 
@@ -112,6 +118,7 @@ struct copy_facts {
     bool too_large;         /* The file does not fit into one transaction. */
     uint64_t entry_wait_us; /* The node must not propose before then. */
 
+    bool staging_due; /* A staged restore is ready for its next transaction. */
     struct path_facts path;     /* These matter in DB_RESTORING. */
     struct import_facts import; /* These matter during an import. */
     bool wal_unmerged; /* A dropped file needs its -wal and has no copy yet. */

@@ -85,7 +85,7 @@ void copy_check(const struct database *db)
     ASSERT(c->state != DB_ENROLLING || db->m == NULL);
     ASSERT(c->state == DB_FETCHING || db->fetch == NULL);
     ASSERT(c->n_corrupt == 0 || is_in(c, STATE(READY) | STATE(FETCHING)));
-    ASSERT((c->import.phase == IMPORT_NONE) == (db->order == NULL));
+    ASSERT((c->import.phase == IMPORT_NONE) == (db->import == NULL));
     ASSERT(c->successor == NULL || copy_is_dropped(c));
     ASSERT(c->durable.txid <= c->at.position.txid);
 }

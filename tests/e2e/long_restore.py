@@ -49,6 +49,22 @@ class LongRestore(RestoreCase):
         self.assertIntact(cluster[2])
         self.succeeds("verify", "main", node=cluster[1], timeout=300)
 
+    def test_recover_from_a_large_file_without_a_valid_copy(self):
+        cluster = self.rows_cluster(2)
+        cluster.stop()
+        for node in cluster.nodes:
+            os.unlink(node.path())
+        large = make_large(cluster.folder / "large.db", "t", MEGABYTES)
+        done = marmot.run(
+            [marmot.MARMOT, "recover", "-yes", "-from", large, "-raft-path", cluster[1].raft],
+            timeout=300,
+        )
+        self.assertEqual(done.returncode, 0, done.stdout)
+        cluster.start(timeout=300)
+        self.assertSees(cluster[2], [(MEGABYTES,)], COUNT, timeout=300)
+        self.writes(cluster.session(2), "INSERT INTO t VALUES(1)", timeout=300)
+        self.assertSees(cluster[1], [(MEGABYTES + 1,)], COUNT)
+
     def test_a_restore_whose_node_dies_changes_no_row(self):
         cluster = self.with_rows(3, 40)
         second = make_large(cluster.folder / "second.db", "u", 200)

@@ -13,6 +13,7 @@ import time
 import unittest
 
 import marmot
+import pane
 from case import ROWS, Case
 from failpoints import STATUS_KILLED, FailCase
 
@@ -43,6 +44,7 @@ def rows(tag, count=50):
 def asides(node, name="main"):
     return sorted(path for path in
                   glob.glob(node.path(name) + ".before-marmot-*")
+                  + glob.glob(node.path(name) + ".dropped-*")
                   if not path.endswith(("-wal", "-shm")))
 
 
@@ -282,10 +284,10 @@ class RecoverFrom(Orders, Case):
         other = cluster.folder / "pages.db"
         marmot.make_database(other, f"PRAGMA page_size=8192; {ROWS}", "delete")
         for file, why in ((cluster.folder / "none.db", "No such file"),
-                          (cluster.folder, "not a file"),
+                          (cluster.folder, "Is a directory"),
                           (text, "not a database"), (empty, "empty"),
                           (torn, "corrupt"),
-                          (other, "8192 bytes, the database main of 4096")):
+                          (other, "8192 bytes, and the database of 4096")):
             done = self.recover(node, file)
             self.assertEqual(done.returncode, 1, file)
             self.assertRegex(done.stderr, why)
@@ -305,18 +307,17 @@ class RecoverFrom(Orders, Case):
         self.assertIn("in use by a running node", running.stderr)
         self.assertGoesOn(cluster, [("old", 0)])
 
-    def test_a_file_too_large_for_one_transaction_is_refused(self):
-        cluster = self.stopped(n=1)
-        large = cluster.folder / "large.db"
-        marmot.make_database(large, ROWS, "delete")
-        with open(large, "r+b") as file:
-            file.truncate(1145 << 20)
-            file.seek(28)  # the number of pages
-            file.write(((1145 << 20) // 4096).to_bytes(4, "big"))
-        done = self.recover(cluster[1], large)
-        self.assertEqual(done.returncode, 1, done.stdout)
-        self.assertRegex(done.stderr, "has 1145 MiB, and one transaction at "
-                                      "most 1024")
+    def test_a_database_that_was_dropped_meanwhile_returns(self):
+        cluster = self.stopped()
+        self.order(cluster[3], make(cluster.folder / "new.db", "new"))
+        cluster[1].start()
+        cluster[2].start().wait_ready()
+        dropped = pane.command("drop", "main", "-yes", node=cluster[2])
+        self.assertEqual(dropped.returncode, 0, dropped.stdout)
+        cluster[3].start().wait_log("order_done")
+        for node in cluster.nodes:
+            self.assertSees(node, rows("new"), ALL)
+        self.assertGoesOn(cluster, rows("new"))
 
     def test_a_replica_is_not_asked(self):
         cluster = self.stopped(n=2, replicas=1)
@@ -435,6 +436,26 @@ class Dies(Orders, FailCase):
 
     def test_another_node_with_the_old_content_aside(self):
         self.dies_at("file.aside", 1)
+
+    def test_a_large_import_drops_and_enrolls(self):
+        """The record selects the method, so the file need not be large. A writer
+        creates the database again while the node is dead."""
+        for point in None, "order.enroll", "order.accepted":
+            cluster, made = self.begin()
+            self.order(cluster[2], made)
+            with open(cluster[2].raft / "main.order", "a") as record:
+                record.write("recreate\n")
+            for node in cluster[1], cluster[3]:
+                node.start()
+            if point:
+                self.dies_starting(cluster[2], f"{point}:1:kill")
+            if point == "order.enroll":
+                cluster[1].wait_log("detached db=main")
+                self.writes(cluster.session(1), ROWS)
+                cluster.close_sessions()
+            cluster[2].env = {}
+            cluster[2].start().wait_log("order_done")
+            self.finish(cluster)
 
     def test_the_command_itself(self):
         cluster, made = self.begin()

@@ -65,8 +65,8 @@ static const char *what_is_missing(struct sim_node *n, unsigned i)
            : file_now(&n->files[i])->sum !=
                    model_state(m, m->position.txid)->sum
                ? "the file differs"
-           : db->order != NULL ? "an import is pending"
-                               : what_is_unhealthy(node_db(n, i));
+           : db->import != NULL ? "an import is pending"
+                                : what_is_unhealthy(node_db(n, i));
 }
 
 bool check_drained(struct sim *s)

@@ -60,7 +60,7 @@ static bool is_repaired(struct file *f)
     const struct model_state *state;
 
     if (db == NULL || db->m == NULL || !node_is_ready(f->node, f->place) ||
-        copy_is_busy(db) || db->order != NULL || db->copy.stale ||
+        copy_is_busy(db) || db->import != NULL || db->copy.stale ||
         !file_is_open_by_node(f)) {
         return false;
     }

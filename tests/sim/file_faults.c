@@ -20,6 +20,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "cli/import_source.h"
 #include "node/import/pending.h"
 #include "tests/sim/guest.h"
 
@@ -176,13 +177,31 @@ void fault_write_while_down(struct file *f)
     check_must_keep(f, &next);
 }
 
+static int take_page(void *arg, uint32_t number, const uint8_t *image)
+{
+    memcpy(((struct file_state *)arg)->images[number - 1], image, SIM_PAGE);
+    return 0;
+}
+
+/* An import changes the header, and may enroll exactly these pages. */
+static void note_recorded(struct sim *s, const char *raft_path,
+                          const char *name, const struct pending_import *import)
+{
+    struct file_state recorded = {.pages = import->pages};
+    char path[IMPORT_PATH_BYTES];
+
+    (void)import_each_page(import_path(raft_path, name, IMPORT_CONTENT, path),
+                           import, take_page, &recorded, &recorded.sum);
+    check_brought(s, &recorded);
+}
+
 /* This is what `marmot recover -from` does after its questions. */
 void fault_import(struct file *f, const char *name,
                   const struct file_state *content)
 {
     char path[SIM_PATH_BYTES], raft_path[16], why[TEXT_MAX];
-    struct order order = {0};
-    sqlite3 *from = NULL;
+    struct pending_import import;
+    const struct import_source source = {.file = path};
 
     note(f, "fault_import", FAULT_IMPORT);
     check_tampered(f);
@@ -191,13 +210,11 @@ void fault_import(struct file *f, const char *name,
     (void)file_location(f, ".import", path);
     snprintf(raft_path, sizeof raft_path, "%u", f->node->number);
     fs_as_program = true;
-    if (sqlite3_open_v2(path, &from, SQLITE_OPEN_READWRITE, NULL) !=
-            SQLITE_OK ||
-        order_look(from, &order, why, sizeof why) != 0 ||
-        order_make(raft_path, name, from, &order, why, sizeof why) != 0) {
+    if (import_draft(raft_path, name, &source, &import, why, sizeof why) != 0 ||
+        import_record(raft_path, name, &import) != 0) {
         violation(f->node->sim, "%s cannot be imported: %s", path, why);
     }
-    sqlite3_close(from);
+    note_recorded(f->node->sim, raft_path, name, &import);
     fs_as_program = false;
     delete_part(f, ".import");
 }

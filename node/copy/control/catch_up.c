@@ -13,7 +13,8 @@
 #include "node/copy/member_file.h"
 #include "node/core/catalog_change.h"
 #include "node/core/features.h"
-#include "node/import/initial.h"
+#include "node/import/local_file.h"
+#include "node/import/pending.h"
 #include "node/node.h"
 #include "node/sessions/server.h"
 #include "node/transfer/images.h"
@@ -120,6 +121,7 @@ void catch_up_enroll(struct node *n, struct database *db)
         return;
     }
     memcpy(e.name, db->name, sizeof e.name);
+    import_choose_id(db, &e.token);
     log_info("enrolling", "db=%s pages=%u page_size=%u", db->name, e.pages,
              e.page_size);
     note_proposed(db, catalog_propose(n, db->group, &e));
@@ -128,7 +130,7 @@ void catch_up_enroll(struct node *n, struct database *db)
 void catch_up_import_file(struct node *n, struct database *db)
 {
     note_proposed(db, 0);
-    bring_file(n, db);
+    import_initial(n, db);
 }
 
 /* Tells the cluster that this node holds the content. */

@@ -10,8 +10,9 @@
 #include "node/copy/member_file.h"
 #include "node/copy/save_dropped.h"
 #include "node/copy/scrub.h"
-#include "node/import/offline_change.h"
+#include "node/import/local_file.h"
 #include "node/import/pending.h"
+#include "node/import/staging.h"
 #include "node/sessions/singleton.h"
 #include "node/transfer/images.h"
 #include "replication/copy/file_position.h"
@@ -86,13 +87,17 @@ static bool observe(struct node *n, struct database *db)
     if ((db->copy.state == DB_PLACING || db->copy.stale) && !copy_is_busy(db)) {
         changed_look(db);
     }
-    if (!is_placing(db) || db->order != NULL) {
+    if (!is_placing(db)) {
         return false;
+    }
+    if (db->import != NULL && !import_may_enroll(db)) {
+        db_wake_after(db, REREAD_US);
+        return db->m == NULL && !db_group_all_read(n);
     }
     if (db_group_waits(n, db)) {
         return true;
     }
-    return db->m != NULL && !locate(n, db);
+    return db->m != NULL && db->import == NULL && !locate(n, db);
 }
 
 static void add_placing_facts(struct node *n, const struct database *db,
@@ -106,8 +111,8 @@ static void add_placing_facts(struct node *n, const struct database *db,
     f->too_large =
         (uint64_t)db->checksum.pages * db->copy.page_size > TXN_BYTES_MAX;
     f->entry_wait_us = catch_up_entry_wait_us(n, db);
-    if (db->order != NULL) {
-        f->import = order_facts(n, db);
+    if (db->import != NULL) {
+        f->import = import_facts_of(db);
     }
 }
 
@@ -133,6 +138,7 @@ static struct copy_facts gather_facts(struct node *n, struct database *db)
         return f; /* The rest depends on the file, which the job owns. */
     }
     f.open = db->apply != NULL;
+    f.staging_due = staging_is_due(n, db);
     if (db->copy.removal == REMOVAL_DROP) {
         f.wal_unmerged = save_dropped_needs_copy(db) && detach_has_file(db);
     } else if (is_placing(db)) {
@@ -180,7 +186,7 @@ static void (*const handlers[ACTION_COUNT])(struct node *,
     [ACTION_FETCH_CORRUPT] = scrub_report,
     [ACTION_FETCH_REPLACE] = catch_up_fetch_replace,
     [ACTION_TRANSFER] = image_fetch_step,
-    [ACTION_ADOPT_FILE] = lone_file_take,
+    [ACTION_ADOPT_FILE] = import_offline_change,
     [ACTION_CHECK_CONTENT] = restore_check_content,
     [ACTION_SAVE_CONTENT] = restore_save_content,
     [ACTION_RECREATE] = restore_recreate,
@@ -188,8 +194,10 @@ static void (*const handlers[ACTION_COUNT])(struct node *,
     [ACTION_RELEASE_FILE] = restore_release_file,
     [ACTION_REOPEN] = restore_reopen,
     [ACTION_REPORT_OVERWRITTEN] = restore_report_overwritten,
-    [ACTION_IMPORT_INSTALL] = order_install,
-    [ACTION_IMPORT_PROPOSE] = order_try,
+    [ACTION_IMPORT_INSTALL] = import_install,
+    [ACTION_IMPORT_PROPOSE] = import_propose,
+    [ACTION_IMPORT_DROP] = import_drop,
+    [ACTION_STAGE] = staging_continue,
     [ACTION_SAVE_DROPPED] = save_before_detach,
 };
 
@@ -242,7 +250,7 @@ static enum copy_action act(struct node *n, struct database *db)
         db_wake_after(db, plan.again_us);
     }
     if (plan.action == ACTION_IMPORT_END) {
-        order_end(n, db, plan.outcome);
+        import_end(n, db, plan.outcome);
     } else if (handlers[plan.action] != NULL) {
         handlers[plan.action](n, db);
     }

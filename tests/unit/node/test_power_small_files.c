@@ -123,9 +123,10 @@ static int write_roster(unsigned which)
 
 static int write_order(unsigned which)
 {
-    struct order o = {.number = 1 + which, .page_size = 4096, .pages = 1};
+    struct pending_import o = {
+        .number = 1 + which, .page_size = 4096, .pages = 1};
 
-    return order_write(disk.folder, "main", &o);
+    return import_write(disk.folder, "main", &o);
 }
 
 static void begin(const char *name)

@@ -370,6 +370,9 @@ static void an_import_is_installed_and_then_proposed(void **state)
     assert_int_equal(plan_import(MEMBER, i).action, ACTION_IMPORT_INSTALL);
     i.installed = true;
     assert_int_equal(plan_import(MEMBER, i).action, ACTION_IMPORT_PROPOSE);
+    i.recreate = true;
+    assert_int_equal(plan_import(MEMBER, i).action, ACTION_IMPORT_DROP);
+    assert_int_equal(plan_import(UNKNOWN_NAME, i).action, ACTION_ENROLL);
     i.in_flight = true;
     assert_int_equal(plan_import(MEMBER, i).action, ACTION_WAIT);
 }
@@ -381,13 +384,15 @@ static void an_import_ends_for_each_of_its_reasons(void **state)
         struct import_facts facts;
         enum import_outcome outcome;
     } rows[] = {
-        {UNKNOWN_NAME, {.installed = true}, IMPORT_DONE},
+        {0, {.installed = true, .enrolled = true}, IMPORT_DONE},
+        {UNKNOWN_NAME, {.installed = true, .first = true}, IMPORT_OBSOLETE},
         {0, {.attempt = ATTEMPT_ACCEPTED}, IMPORT_OBSOLETE},
         {EMPTY_NAME, {.first = true}, IMPORT_OBSOLETE},
         {REPLICA, {.installed = true}, IMPORT_ON_REPLICA},
         {0, {.attempt = ATTEMPT_FORGOTTEN}, IMPORT_UNDECIDABLE},
         {0, {.first = true, .installed = true}, IMPORT_OVERTAKEN},
         {0, {.wrong_page_size = true}, IMPORT_WRONG_PAGE_SIZE},
+        {0, {.recreate = true, .renamed = true}, IMPORT_RENAMED},
         {0, {.contended = true}, IMPORT_CONTENDED},
     };
 
