@@ -23,32 +23,50 @@
 #define SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV (1UL << 5)
 #endif
 
-/* Where there is only openat(). */
+/* Newer processors have only the "at" forms. */
 #ifdef SYS_open
 #define OLD_OPEN SYS_open
+#define OLD_UNLINK SYS_unlink
+#define OLD_RMDIR SYS_rmdir
+#define OLD_RENAME SYS_rename
 #else
 #define OLD_OPEN SYS_openat
+#define OLD_UNLINK SYS_unlinkat
+#define OLD_RMDIR SYS_unlinkat
+#define OLD_RENAME SYS_renameat
 #endif
 
 #define DESCRIPTORS_MIN 64
+#define LOW_NUMBERS_MAX 8192
+
+/* The kernel makes a process's table as large as its highest number. */
+static void divide(int first[REGIONS + 1], rlim_t limit, int max)
+{
+    int end = limit > (rlim_t)max ? max : (int)limit;
+    int size = end / 4;
+
+    first[REGION_MAIN] = end - size;
+    first[REGION_SHM] = end - size * 3 / 4;
+    first[REGION_WAL] = end - size / 2;
+    first[REGION_LIFE] = end - size / 8;
+    first[REGIONS] = end;
+}
 
 bool filter_regions(struct regions *r)
 {
+    int *high = r->first[BAND_HIGH], *low = r->first[BAND_LOW];
     struct rlimit limit;
-    int end, size;
 
     if (getrlimit(RLIMIT_NOFILE, &limit) != 0 ||
         limit.rlim_cur < DESCRIPTORS_MIN) {
         return false;
     }
-    /* The kernel makes tables as large as the highest number. */
-    end = limit.rlim_cur > NUMBERS_MAX ? NUMBERS_MAX : (int)limit.rlim_cur;
-    size = end / 4;
-    r->first[REGION_MAIN] = end - size;
-    r->first[REGION_SHM] = end - size * 3 / 4;
-    r->first[REGION_WAL] = end - size / 2;
-    r->first[REGION_LIFE] = end - size / 8;
-    r->first[REGIONS] = end;
+    divide(high, limit.rlim_max, NUMBERS_MAX);
+    divide(low, limit.rlim_cur, LOW_NUMBERS_MAX);
+    if (low[REGIONS] > high[0]) {
+        divide(high, limit.rlim_cur, NUMBERS_MAX);
+        divide(low, limit.rlim_cur, NUMBERS_MAX);
+    }
     return true;
 }
 
@@ -65,32 +83,46 @@ enum {
     IS_FCNTL,
     IS_PWRITE,
     IS_WRITE,
+    IS_WRITEV,
+    IS_PWRITEV,
+    IS_PWRITEV2,
     IS_FSYNC,
     IS_FDATASYNC,
     IS_FTRUNCATE,
+    IS_UNLINKAT,
+    IS_RENAMEAT2,
+    IS_UNLINK,
+    IS_RMDIR,
+    IS_RENAME,
+    IS_RENAMEAT,
+    NAME_MARK,
+    NAME_IS_OWN,
     OPENAT_FLAGS,
     OPENAT_GO,
     OPEN_FLAGS,
-    OPEN_MASK,
+    OPEN_LIBC,
+    OPEN_BOTH,
     OPEN_WRITES,
+    OPEN_ADDS,
     LOCK_COMMAND,
     LOCK_SETS,
     LOCK_WAITS,
     LOCK_OFD,
+    LOCK_OFD_WAITS,
     LOCK_FILE,
-    LOCK_FROM,
-    LOCK_TO,
+    LOCK_HIGH_END,
+    LOCK_HIGH,
+    LOCK_LOW_END,
+    LOCK_LOW,
     WRITE_FILE,
-    WRITE_FROM,
-    WRITE_TO,
-    WRITE_SHM,
-    WRITE_WAL,
-    SYNC_FILE,
-    SYNC_FROM,
-    SYNC_MAIN,
-    CUT_FILE,
-    CUT_FROM,
-    CUT_TO,
+    WRITE_ANY,
+    HIGH_LIFE,
+    HIGH_WAL,
+    HIGH_SHM,
+    HIGH_MAIN,
+    LOW_LIFE,
+    LOW_WAL,
+    LOW_SHM,
     STOP,
     PASS,
     INSTRUCTIONS
@@ -105,55 +137,8 @@ enum {
                       (unsigned char)((no) - (here)-1))
 #define RETURN(here, action) [here] = BPF_STMT(BPF_RET | BPF_K, (action))
 
-int filter_install(const struct regions *r)
+static int install(struct sock_fprog program)
 {
-    const int *at = r->first;
-    struct sock_filter code[INSTRUCTIONS] = {
-        GET(GET_ARCH, arch),
-        IF(IS_ARCH, BPF_JEQ, ARCH, GET_CALL, PASS),
-        GET(GET_CALL, nr),
-        IF(IS_OPENAT, BPF_JEQ, SYS_openat, OPENAT_FLAGS, IS_OPEN),
-        IF(IS_OPEN, BPF_JEQ, OLD_OPEN, OPEN_FLAGS, IS_FCNTL),
-        IF(IS_FCNTL, BPF_JEQ, SYS_fcntl, LOCK_COMMAND, IS_PWRITE),
-        IF(IS_PWRITE, BPF_JEQ, SYS_pwrite64, WRITE_FILE, IS_WRITE),
-        IF(IS_WRITE, BPF_JEQ, SYS_write, WRITE_FILE, IS_FSYNC),
-        IF(IS_FSYNC, BPF_JEQ, SYS_fsync, SYNC_FILE, IS_FDATASYNC),
-        IF(IS_FDATASYNC, BPF_JEQ, SYS_fdatasync, SYNC_FILE, IS_FTRUNCATE),
-        IF(IS_FTRUNCATE, BPF_JEQ, SYS_ftruncate, CUT_FILE, PASS),
-
-        GET(OPENAT_FLAGS, args[2]),
-        [OPENAT_GO] = BPF_STMT(BPF_JMP | BPF_JA, OPEN_MASK - OPENAT_GO - 1),
-        GET(OPEN_FLAGS, args[1]),
-        [OPEN_MASK] =
-            BPF_STMT(BPF_ALU | BPF_AND | BPF_K, O_ACCMODE | OPEN_BY_LIBC),
-        IF(OPEN_WRITES, BPF_JEQ, O_RDWR, STOP, PASS),
-
-        GET(LOCK_COMMAND, args[1]),
-        IF(LOCK_SETS, BPF_JEQ, F_SETLK, LOCK_FILE, LOCK_WAITS),
-        IF(LOCK_WAITS, BPF_JEQ, F_SETLKW, LOCK_FILE, LOCK_OFD),
-        IF(LOCK_OFD, BPF_JEQ, F_OFD_SETLK, LOCK_FILE, PASS),
-        GET(LOCK_FILE, args[0]),
-        IF(LOCK_FROM, BPF_JGE, at[REGION_MAIN], LOCK_TO, PASS),
-        IF(LOCK_TO, BPF_JGE, at[REGION_WAL], PASS, STOP),
-
-        GET(WRITE_FILE, args[0]),
-        IF(WRITE_FROM, BPF_JGE, at[REGION_MAIN], WRITE_TO, PASS),
-        IF(WRITE_TO, BPF_JGE, at[REGION_LIFE], PASS, WRITE_SHM),
-        IF(WRITE_SHM, BPF_JGE, at[REGION_SHM], WRITE_WAL, STOP),
-        IF(WRITE_WAL, BPF_JGE, at[REGION_WAL], STOP, PASS),
-
-        GET(SYNC_FILE, args[0]),
-        IF(SYNC_FROM, BPF_JGE, at[REGION_MAIN], SYNC_MAIN, PASS),
-        IF(SYNC_MAIN, BPF_JGE, at[REGION_SHM], CUT_FROM, STOP),
-
-        GET(CUT_FILE, args[0]),
-        IF(CUT_FROM, BPF_JGE, at[REGION_WAL], CUT_TO, PASS),
-        IF(CUT_TO, BPF_JGE, at[REGION_LIFE], PASS, STOP),
-
-        RETURN(STOP, SECCOMP_RET_USER_NOTIF),
-        RETURN(PASS, SECCOMP_RET_ALLOW),
-    };
-    struct sock_fprog program = {.len = INSTRUCTIONS, .filter = code};
     int fd;
 
     /* A root that may does without: set-user-id programs go on to work. */
@@ -169,4 +154,68 @@ int filter_install(const struct regions *r)
                           &program);
     }
     return fd < 0 ? -errno : fd;
+}
+
+int filter_install(const struct regions *r)
+{
+    const int *high = r->first[BAND_HIGH], *low = r->first[BAND_LOW];
+    struct sock_filter code[INSTRUCTIONS] = {
+        GET(GET_ARCH, arch),
+        IF(IS_ARCH, BPF_JEQ, ARCH, GET_CALL, PASS),
+        GET(GET_CALL, nr),
+        IF(IS_OPENAT, BPF_JEQ, SYS_openat, OPENAT_FLAGS, IS_OPEN),
+        IF(IS_OPEN, BPF_JEQ, OLD_OPEN, OPEN_FLAGS, IS_FCNTL),
+        IF(IS_FCNTL, BPF_JEQ, SYS_fcntl, LOCK_COMMAND, IS_PWRITE),
+        IF(IS_PWRITE, BPF_JEQ, SYS_pwrite64, WRITE_FILE, IS_WRITE),
+        IF(IS_WRITE, BPF_JEQ, SYS_write, WRITE_FILE, IS_WRITEV),
+        IF(IS_WRITEV, BPF_JEQ, SYS_writev, WRITE_FILE, IS_PWRITEV),
+        IF(IS_PWRITEV, BPF_JEQ, SYS_pwritev, WRITE_FILE, IS_PWRITEV2),
+        IF(IS_PWRITEV2, BPF_JEQ, SYS_pwritev2, WRITE_FILE, IS_FSYNC),
+        IF(IS_FSYNC, BPF_JEQ, SYS_fsync, WRITE_FILE, IS_FDATASYNC),
+        IF(IS_FDATASYNC, BPF_JEQ, SYS_fdatasync, WRITE_FILE, IS_FTRUNCATE),
+        IF(IS_FTRUNCATE, BPF_JEQ, SYS_ftruncate, WRITE_FILE, IS_UNLINKAT),
+        IF(IS_UNLINKAT, BPF_JEQ, SYS_unlinkat, NAME_MARK, IS_RENAMEAT2),
+        IF(IS_RENAMEAT2, BPF_JEQ, SYS_renameat2, NAME_MARK, IS_UNLINK),
+        IF(IS_UNLINK, BPF_JEQ, OLD_UNLINK, STOP, IS_RMDIR),
+        IF(IS_RMDIR, BPF_JEQ, OLD_RMDIR, STOP, IS_RENAME),
+        IF(IS_RENAME, BPF_JEQ, OLD_RENAME, STOP, IS_RENAMEAT),
+        IF(IS_RENAMEAT, BPF_JEQ, SYS_renameat, STOP, PASS),
+
+        GET(NAME_MARK, args[5]),
+        IF(NAME_IS_OWN, BPF_JEQ, NAMES_OWN_CALL, PASS, STOP),
+
+        GET(OPENAT_FLAGS, args[2]),
+        [OPENAT_GO] = BPF_STMT(BPF_JMP | BPF_JA, OPEN_LIBC - OPENAT_GO - 1),
+        GET(OPEN_FLAGS, args[1]),
+        IF(OPEN_LIBC, BPF_JSET, OPEN_BY_LIBC, PASS, OPEN_BOTH),
+        IF(OPEN_BOTH, BPF_JSET, O_RDWR, STOP, OPEN_WRITES),
+        IF(OPEN_WRITES, BPF_JSET, O_WRONLY, OPEN_ADDS, PASS),
+        IF(OPEN_ADDS, BPF_JSET, O_APPEND | O_EXCL, PASS, STOP),
+
+        GET(LOCK_COMMAND, args[1]),
+        IF(LOCK_SETS, BPF_JEQ, F_SETLK, LOCK_FILE, LOCK_WAITS),
+        IF(LOCK_WAITS, BPF_JEQ, F_SETLKW, LOCK_FILE, LOCK_OFD),
+        IF(LOCK_OFD, BPF_JEQ, F_OFD_SETLK, LOCK_FILE, LOCK_OFD_WAITS),
+        IF(LOCK_OFD_WAITS, BPF_JEQ, F_OFD_SETLKW, LOCK_FILE, PASS),
+        GET(LOCK_FILE, args[0]),
+        IF(LOCK_HIGH_END, BPF_JGE, high[REGION_WAL], PASS, LOCK_HIGH),
+        IF(LOCK_HIGH, BPF_JGE, high[REGION_MAIN], STOP, LOCK_LOW_END),
+        IF(LOCK_LOW_END, BPF_JGE, low[REGION_WAL], PASS, LOCK_LOW),
+        IF(LOCK_LOW, BPF_JGE, low[REGION_MAIN], STOP, PASS),
+
+        GET(WRITE_FILE, args[0]),
+        IF(WRITE_ANY, BPF_JGE, low[REGION_MAIN], HIGH_LIFE, PASS),
+        IF(HIGH_LIFE, BPF_JGE, high[REGION_LIFE], PASS, HIGH_WAL),
+        IF(HIGH_WAL, BPF_JGE, high[REGION_WAL], STOP, HIGH_SHM),
+        IF(HIGH_SHM, BPF_JGE, high[REGION_SHM], PASS, HIGH_MAIN),
+        IF(HIGH_MAIN, BPF_JGE, high[REGION_MAIN], STOP, LOW_LIFE),
+        IF(LOW_LIFE, BPF_JGE, low[REGION_LIFE], PASS, LOW_WAL),
+        IF(LOW_WAL, BPF_JGE, low[REGION_WAL], STOP, LOW_SHM),
+        IF(LOW_SHM, BPF_JGE, low[REGION_SHM], PASS, STOP),
+
+        RETURN(STOP, SECCOMP_RET_USER_NOTIF),
+        RETURN(PASS, SECCOMP_RET_ALLOW),
+    };
+
+    return install((struct sock_fprog){.len = INSTRUCTIONS, .filter = code});
 }

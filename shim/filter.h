@@ -1,8 +1,9 @@
 /* Which system calls of a program are stopped, to be answered by marmot run.
  *
- * Those that open a file for reading and writing; and on the descriptors that
- * are given for a managed database, which have high numbers of their own,
- * locks, writes and syncs. Everything else goes by. */
+ * The filter stops the calls that open a file for writing, or that rename or
+ * delete one. The files of managed databases get descriptor numbers from
+ * reserved ranges, and the filter also stops locks, writes and syncs on those
+ * numbers. All other calls pass. */
 #ifndef SHIM_FILTER_H
 #define SHIM_FILTER_H
 
@@ -10,19 +11,34 @@
 
 enum region { REGION_MAIN, REGION_SHM, REGION_WAL, REGION_LIFE, REGIONS };
 
-/* Numbers from first[r] to first[r + 1] - 1 are region r. */
+/* The high band is below the hard limit of descriptors, far from a server's
+ * sockets. The low band serves programs that keep their soft limit. The two are
+ * equal or do not overlap. */
+enum band { BAND_HIGH, BAND_LOW, BANDS };
+
+/* In band b, region r has the numbers first[b][r] to first[b][r + 1] - 1. */
 struct regions {
-    int first[REGIONS + 1];
+    int first[BANDS][REGIONS + 1];
 };
 
 /* A flag that the kernel ignores: libc.c takes care of this file. */
 #define OPEN_BY_LIBC 0x40000000
 
+/* The calls that shim/names/ makes itself have this sixth argument, and pass.
+ */
+#define NAMES_OWN_CALL 0x6d61726du
+
 /* All of them are below. */
-#define NUMBERS_MAX 8192
+#define NUMBERS_MAX 65536
 
 /* By how many descriptors this process may have; false: too few. */
 bool filter_regions(struct regions *r);
+
+/* Returns the bounds of the regions in the band that has the number `fd`. */
+static inline const int *filter_band_of(const struct regions *r, int fd)
+{
+    return r->first[fd >= r->first[BAND_HIGH][0] ? BAND_HIGH : BAND_LOW];
+}
 
 /* For this thread and all that comes from it. Returns the descriptor on which
  * the calls are announced, or -errno. */

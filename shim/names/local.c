@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/sidecar.h"
+#include "shim/filter.h"
 #include "shim/names/internal.h"
 #include "vfs/client/guest_db.h"
 #include "vfs/shared/leftovers.h"

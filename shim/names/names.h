@@ -9,10 +9,6 @@
 
 #define NAMES_PASS 1
 
-/* This directory's own system calls have this value as their sixth argument,
- * and `marmot run` must let them pass. */
-#define NAMES_OWN_CALL 0x6d61726du
-
 int names_unlink(int directory, const char *name, int flags);
 int names_rename(int from_directory, const char *from, int to_directory,
                  const char *to, unsigned flags);

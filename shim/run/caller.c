@@ -15,6 +15,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "shim/run/program.h"
+
 #define NAME_BYTES 64
 
 /* The supervisor. Unlike other callers, it always has a `root` descriptor. */
@@ -106,10 +108,7 @@ static ino_t user_namespace(pid_t tid)
 
 static bool open_root(struct caller *c, pid_t tid, struct statx *root)
 {
-    char name[NAME_BYTES];
-
-    snprintf(name, sizeof name, "/proc/%d/root", tid);
-    c->root = open(name, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    c->root = program_open(tid, "root", O_PATH | O_DIRECTORY);
     return c->root >= 0 && statx(c->root, "", AT_EMPTY_PATH,
                                  STATX_INO | STATX_MNT_ID, root) == 0;
 }

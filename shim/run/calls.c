@@ -4,17 +4,25 @@
 #include <fcntl.h>
 #include <stdint.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/uio.h>
 #include <unistd.h>
 
+#include "base/sidecar.h"
 #include "shim/run/caller.h"
+#include "shim/run/hidden.h"
+#include "shim/run/name_call.h"
 #include "shim/run/open_call.h"
 #include "shim/run/program.h"
 #include "shim/run/reply.h"
 #include "shim/run/run.h"
 #include "shim/run/served.h"
 #include "shim/syscall/syscall_db.h"
+#include "shim/syscall/syscall_db_file.h"
+#include "shim/syscall/unlocked.h"
+#include "vfs/client/guest_report.h"
 #include "vfs/shared/wal_format.h"
 
 /* More than SQLite writes at once: a page and what is before it. */
@@ -32,7 +40,7 @@ static enum region region_of(int fd)
 {
     enum region r = REGION_MAIN;
 
-    while (r < REGION_LIFE && fd >= regions.first[r + 1]) {
+    while (r < REGION_LIFE && fd >= filter_band_of(&regions, fd)[r + 1]) {
         r++;
     }
     return r;
@@ -43,10 +51,9 @@ static enum region region_of(int fd)
 static void lend_life(const struct seccomp_notif *call, struct use *u)
 {
     int life = syscall_db_life(u->door);
-    int number = life < 0 ? -1 : reply_free_number(call, REGION_LIFE);
 
-    if (number >= 0) {
-        (void)reply_lend(call, life, number, O_CLOEXEC, false);
+    if (life >= 0) {
+        (void)reply_lend(call, life, REGION_LIFE, O_CLOEXEC);
     }
 }
 
@@ -70,13 +77,20 @@ static bool have_file(struct use *u, const struct seccomp_notif *call,
 static int lock_as_caller(const struct seccomp_notif *call, struct use *u,
                           const struct flock *l, enum region region)
 {
+    int number = (int)call->data.args[0], command = (int)call->data.args[1];
     int what;
 
     if (!reply_is_awaited(call) || !caller_enter(&u->caller)) {
         return -EAGAIN;
     }
-    what = region == REGION_MAIN ? syscall_db_lock_main(u->door, u->main, l)
-                                 : syscall_db_lock_shm(u->door, u->shm, l);
+    if (command == F_OFD_SETLK || command == F_OFD_SETLKW) {
+        what = region == REGION_MAIN
+                   ? syscall_db_ofd_main(u->door, u->main, l, number)
+                   : syscall_db_ofd_shm(u->door, u->shm, l, number);
+    } else {
+        what = region == REGION_MAIN ? syscall_db_lock_main(u->door, u->main, l)
+                                     : syscall_db_lock_shm(u->door, u->shm, l);
+    }
     caller_leave(&u->caller);
     return what;
 }
@@ -92,7 +106,12 @@ static int lock(const struct seccomp_notif *call, const struct flock *l,
     if (u->has_vfs) {
         return SYSCALL_PASS;
     }
+    if (l->l_type == F_WRLCK) {
+        syscall_db_connections(u->door, served_count(u));
+    }
     if (region == REGION_MAIN) {
+        u->foreign = l->l_type != F_UNLCK && !syscall_db_is_file_lock(l);
+        u->fillable = u->fillable && !syscall_db_is_file_lock(l);
         supervisor_may_wait();
         return have_file(u, call, &u->main) ? lock_as_caller(call, u, l, region)
                                             : -EAGAIN;
@@ -102,9 +121,6 @@ static int lock(const struct seccomp_notif *call, const struct flock *l,
         if (!have_file(u, call, &u->shm)) {
             return -EAGAIN;
         }
-        syscall_db_connections(u->door,
-                               served_count(u, regions.first[REGION_WAL],
-                                            regions.first[REGION_WAL + 1]));
     }
     if (l->l_type == F_RDLCK && syscall_db_checks_reads(u->door)) {
         supervisor_may_wait();
@@ -135,7 +151,6 @@ static int write_pages(const struct seccomp_notif *call, struct use *u,
         bytes = malloc(WRITE_MAX);
     }
     if (bytes == NULL || !have_file(u, call, ours) || at < 0 ||
-        c->args[2] > WRITE_MAX ||
         !program_read(tid, c->args[1], bytes, c->args[2])) {
         return -EIO;
     }
@@ -150,18 +165,103 @@ static int write_pages(const struct seccomp_notif *call, struct use *u,
     return what;
 }
 
-static int write_or_sync_main(const struct seccomp_notif *call, struct use *u,
-                              bool writes)
+static bool is_vectored(int nr)
+{
+    return nr == SYS_writev || nr == SYS_pwritev || nr == SYS_pwritev2;
+}
+
+/* Runs a function of syscall_db with the program's identity. */
+static int ask(const struct seccomp_notif *call, struct use *u,
+               int (*question)(struct syscall_db *d))
 {
     int what;
 
     if (!reply_is_awaited(call) || !caller_enter(&u->caller)) {
         return -EIO;
     }
-    what = writes ? syscall_db_write_main(u->door)
-                  : syscall_db_sync_main(u->door, u->main);
+    what = question(u->door);
     caller_leave(&u->caller);
     return what;
+}
+
+static int sync_main(const struct seccomp_notif *call, struct use *u)
+{
+    int what;
+
+    supervisor_may_wait();
+    if (!reply_is_awaited(call) || !caller_enter(&u->caller)) {
+        return -EIO;
+    }
+    what = syscall_db_sync_main(u->door, u->main);
+    caller_leave(&u->caller);
+    return what;
+}
+
+/* Returns false only if a write to a fillable file is certainly no commit. */
+static bool may_commit(const struct seccomp_notif *call, struct use *u)
+{
+    const struct seccomp_data *c = &call->data;
+    struct iovec first = {(void *)(uintptr_t)c->args[1], c->args[2]};
+    bool positional =
+        c->nr != SYS_write && c->nr != SYS_writev && (int64_t)c->args[3] >= 0;
+    pid_t tid = (pid_t)call->pid;
+    uint8_t head[DB_HEADER_BYTES] = {0};
+    bool commits;
+
+    if (c->args[2] == 0 || (positional && c->args[3] != 0)) {
+        return false;
+    }
+    if ((is_vectored(c->nr) &&
+         !program_read(tid, c->args[1], &first, sizeof first)) ||
+        (first.iov_len >= sizeof head &&
+         !program_read(tid, (uintptr_t)first.iov_base, head, sizeof head))) {
+        return true;
+    }
+    if (!unlocked_is_first_page(head, first.iov_len) ||
+        (!positional && program_place(tid, (int)c->args[0]) > 0)) {
+        return false;
+    }
+    if (!caller_enter(&u->caller)) {
+        return true;
+    }
+    commits = unlocked_is_commit(syscall_db_path(u->door), positional);
+    caller_leave(&u->caller);
+    return commits;
+}
+
+static int decide_write(const struct seccomp_notif *call, struct use *u,
+                        enum region region)
+{
+    bool captured = region == REGION_WAL || syscall_db_is_creating(u->door);
+
+    if (captured && !is_vectored(call->data.nr) &&
+        call->data.args[2] <= WRITE_MAX) {
+        return write_pages(call, u, region);
+    }
+    return !captured && u->fillable && !may_commit(call, u)
+               ? SYSCALL_PASS
+               : ask(call, u, syscall_db_write_other);
+}
+
+/* A daemon has inherited the -shm from a parent that has exited, and the
+ * parent's descriptors are forgotten. */
+static bool refuses_orphan(pid_t tid, int fd)
+{
+    char path[PATH_MAX];
+    char *suffix = program_path(tid, fd, path) ? strrchr(path, '-') : NULL;
+
+    if (suffix == NULL || strcmp(suffix, SIDECAR_SHM) != 0) {
+        return false;
+    }
+    *suffix = '\0';
+    if (!unlocked_is_hosted(path)) {
+        return false;
+    }
+    guest_report_refusal(
+        path, tid,
+        "the connection was opened by a parent process that has exited. "
+        "Run the program in the foreground, or open the database after fork()");
+    return true;
 }
 
 /* A reader begins or ends a transaction: there are many of these calls. */
@@ -178,13 +278,17 @@ static void on_lock(const struct seccomp_notif *call, enum region region)
     bool ours = false;
     struct flock l = {0};
 
-    if (program_read(tid, call->data.args[2], &l, sizeof l) &&
-        l.l_whence == SEEK_SET) {
+    if (!program_read(tid, call->data.args[2], &l, sizeof l)) {
+        hidden_report(tid);
+        ours = true;
+    } else if (l.l_whence == SEEK_SET) {
         u = region == REGION_SHM && is_readers(&l) ? served_find_again(tid, fd)
                                                    : NULL;
         u = u != NULL ? u : served_find(tid, fd, &ours);
     }
     if (u == NULL) {
+        ours = ours || (l.l_type == F_WRLCK && l.l_start == SYSCALL_SHM_LOCKS &&
+                        refuses_orphan(tid, fd));
         reply_with(call, ours ? -EAGAIN : SYSCALL_PASS, 0);
         return;
     }
@@ -200,19 +304,15 @@ static int decide(const struct seccomp_notif *call, struct use *u,
         return SYSCALL_PASS;
     }
     switch (call->data.nr) {
-    case SYS_write:
-    case SYS_pwrite64:
-        return region == REGION_MAIN && !syscall_db_is_creating(u->door)
-                   ? write_or_sync_main(call, u, true)
-                   : write_pages(call, u, region);
     case SYS_ftruncate:
-        return region == REGION_WAL ? SYSCALL_DONE : SYSCALL_PASS;
+        return region == REGION_WAL ? SYSCALL_DONE
+               : u->fillable        ? SYSCALL_PASS
+                                    : ask(call, u, syscall_db_truncate_main);
+    case SYS_fsync:
+    case SYS_fdatasync:
+        return region == REGION_WAL ? SYSCALL_DONE : sync_main(call, u);
     default:
-        if (region != REGION_MAIN) {
-            return SYSCALL_DONE;
-        }
-        supervisor_may_wait();
-        return write_or_sync_main(call, u, false);
+        return decide_write(call, u, region);
     }
 }
 
@@ -224,6 +324,9 @@ static void on_file(const struct seccomp_notif *call, enum region region)
     bool writes = call->data.nr == SYS_write || call->data.nr == SYS_pwrite64;
 
     if (u == NULL) {
+        if (ours) {
+            hidden_report((pid_t)call->pid);
+        }
         reply_with(call, ours ? -EIO : SYSCALL_PASS, 0);
         return;
     }
@@ -252,6 +355,8 @@ void calls_answer(const struct seccomp_notif *call)
         on_lock(call, region_of((int)c->args[0]));
         break;
     default:
-        on_file(call, region_of((int)c->args[0]));
+        if (!name_call_answer(call)) {
+            on_file(call, region_of((int)c->args[0]));
+        }
     }
 }

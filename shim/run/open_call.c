@@ -12,12 +12,16 @@
 
 #include "base/err.h"
 #include "shim/run/caller.h"
+#include "shim/run/hidden.h"
 #include "shim/run/program.h"
 #include "shim/run/reply.h"
 #include "shim/run/run.h"
 #include "shim/run/served.h"
 #include "shim/syscall/syscall_db.h"
+#include "shim/syscall/unlocked.h"
 #include "vfs/client/guest_log.h"
+#include "vfs/client/guest_report.h"
+#include "vfs/client/guest_settings.h"
 #include "vfs/client/guest_sqlite.h"
 #include "vfs/shared/managed.h"
 #include "vfs/shared/marker.h"
@@ -101,7 +105,30 @@ struct open_request {
     struct caller caller;
     char base[PATH_MAX]; /* The database that the file belongs to. */
     enum region region;
+    bool hosted; /* This is the result of unlocked_is_hosted() for `base`. */
+    pid_t tid;
 };
+
+static int refuse(const struct open_request *r, int err, const char *why)
+{
+    pid_t pid = program_of(r->tid);
+
+    if (caller_enter(&r->caller)) {
+        guest_report_refusal(r->base, pid, why);
+        caller_leave(&r->caller);
+    }
+    return err;
+}
+
+/* After any error but EISDIR, SQLite silently opens the file read-only. */
+static int refuse_for_limit(const struct open_request *r)
+{
+    return refuse(r, -EISDIR,
+                  "the program has too many open files or database connections "
+                  "for marmot run. "
+                  "Limit its connection pool, or raise the hard limit of open "
+                  "files (LimitNOFILE) to 65536");
+}
 
 /* Returns a descriptor or -errno. `opening` also protects the umask. */
 static int open_as_caller(const struct open_request *r)
@@ -131,25 +158,28 @@ static int give_file(const struct seccomp_notif *call, struct use *u,
     int *place = r->region == REGION_WAL   ? &u->wal
                  : r->region == REGION_SHM ? &u->shm
                                            : &u->main;
-    int number = reply_free_number(call, r->region);
     struct stat st;
-    bool kept;
-    int rc;
+    int number =
+        fstat(fd, &st) != 0
+            ? -1
+            : reply_lend(call, fd, r->region, (uint32_t)r->flags & O_CLOEXEC);
 
-    if (number < 0 || fstat(fd, &st) != 0) {
+    if (number < 0) {
         close(fd);
-        return -EMFILE;
+        return reply_is_awaited(call) ? refuse_for_limit(r) : -ESRCH;
     }
     if (r->region == REGION_MAIN) {
         syscall_db_identify(u->door, &st);
+        u->fillable = !r->hosted;
+    } else if (r->region == REGION_WAL) {
+        syscall_db_connection(u->door, 0);
     }
     served_give(u, number, &st);
-    kept = keeps(u, place, fd, &st);
-    rc = reply_lend(call, fd, number, (uint32_t)r->flags & O_CLOEXEC, true);
-    if (!kept) {
+    if ((r->flags & (O_WRONLY | O_APPEND)) != 0 || !keeps(u, place, fd, &st)) {
         close(fd);
     }
-    return rc == 0 ? 0 : -EMFILE;
+    reply_with(call, SYSCALL_DONE, number);
+    return 0;
 }
 
 /* Returns 0 if the call has been answered, or -errno. */
@@ -162,14 +192,20 @@ static int open_managed(const struct seccomp_notif *call,
     int rc;
 
     if (fd < 0) {
-        return fd;
+        return fd == -EMFILE ? refuse_for_limit(r) : fd;
     }
     u = served_open(pid, r->base, &r->caller);
     if (u == NULL) {
         close(fd);
-        return -EMFILE;
+        return refuse_for_limit(r);
     }
-    rc = give_file(call, u, r, fd);
+    /* Another engine may write the WAL with io_uring, which we cannot see. */
+    if (r->region == REGION_WAL && u->foreign) {
+        close(fd);
+        rc = refuse(r, -EACCES, UNLOCKED_REFUSAL);
+    } else {
+        rc = give_file(call, u, r, fd);
+    }
     served_done(u);
     return rc;
 }
@@ -201,38 +237,92 @@ static bool is_refused(const char *path)
     return memcmp(head, magic, sizeof magic) == 0;
 }
 
+/* A database that is not managed shows itself by its journal or its WAL. */
+static void trace_unmanaged(const char *name)
+{
+    char base[PATH_MAX], *path;
+
+    if (guest_settings_trace() == NULL ||
+        (!ends_in(name, "-wal") && !ends_in(name, "-journal"))) {
+        return;
+    }
+    snprintf(base, sizeof base, "%.*s", (int)(strrchr(name, '-') - name), name);
+    path = path_resolve(base);
+    if (path != NULL && managed_confirm_absence(path) == 0) {
+        guest_report_trace(TRACE_UNMANAGED, TRACE_SUPERVISOR, path, "");
+    }
+    free(path);
+}
+
+/* We cannot act as the program, but can see its files through /proc. */
+static int classify_from_outside(const struct open_request *r)
+{
+    char path[PATH_MAX + 32];
+
+    snprintf(path, sizeof path, "/proc/self/fd/%d%s", r->caller.root, r->name);
+    if (r->caller.root < 0) {
+        snprintf(path, sizeof path, "%s", r->name);
+    }
+    if (!unlocked_is_hosted(path) &&
+        ((r->flags & O_WRONLY) != 0 || managed_confirm_absence(path) == 0)) {
+        return SYSCALL_PASS;
+    }
+    guest_report_refusal(path, program_of(r->tid),
+                         "marmot run cannot open the file with the program's "
+                         "user and root directory. "
+                         "Start marmot run inside the sandbox, as that user");
+    return -EACCES;
+}
+
 /* Returns SYSCALL_DONE for a file of a managed database, SYSCALL_PASS for any
- * other file, or -errno. If the supervisor cannot act as the caller, the call
- * passes, and the node's locks keep the program from writing. */
+ * other file, or -errno. */
 static int classify(struct open_request *r)
 {
-    int what = SYSCALL_DONE;
+    bool reads = (r->flags & O_WRONLY) == 0;
+    int what = SYSCALL_PASS;
 
     if (!caller_enter(&r->caller) &&
         !(r->caller.root >= 0 && caller_share_root(&r->caller, r->name) &&
           caller_enter(&r->caller))) {
-        return SYSCALL_PASS;
+        return classify_from_outside(r);
     }
-    if (!belongs(r->name, r->base, &r->region)) {
-        what = r->region == REGION_MAIN && is_refused(r->name) ? -EACCES
-                                                               : SYSCALL_PASS;
+    if (belongs(r->name, r->base, &r->region)) {
+        r->hosted = unlocked_is_hosted(r->base);
+        what = reads || r->hosted ? SYSCALL_DONE : SYSCALL_PASS;
+    } else if (reads && r->region == REGION_MAIN && is_refused(r->name)) {
+        what = -EACCES;
+    } else {
+        trace_unmanaged(r->name);
     }
     caller_leave(&r->caller);
-    return what;
+    return r->hosted && (r->flags & O_TRUNC) != 0
+               ? refuse(r, -EACCES, UNLOCKED_REFUSAL)
+               : what;
+}
+
+/* The name or the caller is unknown. No database engine opens its files only
+ * for writing, as temporary files or exclusively, so those calls pass. */
+static int classify_blindly(pid_t tid, int flags)
+{
+    if ((flags & (O_WRONLY | O_EXCL | O_DIRECTORY)) != 0) {
+        return SYSCALL_PASS;
+    }
+    hidden_report(tid);
+    return -EPERM;
 }
 
 void open_call_answer(const struct seccomp_notif *call, int folder,
                       uint64_t name_at, int flags, int mode)
 {
-    struct open_request r = {.flags = flags, .mode = (mode_t)mode};
     pid_t tid = (pid_t)call->pid;
+    struct open_request r = {.flags = flags, .mode = (mode_t)mode, .tid = tid};
     char said[PATH_MAX];
     int what;
 
     if (!program_read_text(tid, name_at, said, sizeof said) ||
         !program_name(tid, folder, said, r.name, sizeof r.name) ||
         !caller_init(&r.caller, tid)) {
-        reply_with(call, SYSCALL_PASS, 0);
+        reply_with(call, classify_blindly(tid, flags), 0);
         return;
     }
     what = classify(&r);

@@ -1,10 +1,12 @@
 #include "shim/run/program.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/fsuid.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
 #include <unistd.h>
@@ -14,13 +16,80 @@
 #define KNOWN 64
 #define ANCESTORS_MAX 256
 
+/* Without CAP_SYS_PTRACE, which containers lack, even root can inspect a
+ * process only with that process's user and group. Call this after an access
+ * has failed. If it returns true, repeat the access and call drop_owner(). */
+static bool become_owner(pid_t tid)
+{
+    char name[NAME_BYTES];
+    struct stat st;
+
+    if (errno != EACCES) {
+        return false;
+    }
+    snprintf(name, sizeof name, "/proc/%d", tid);
+    if (stat(name, &st) != 0) {
+        return false;
+    }
+    (void)setfsgid(st.st_gid);
+    (void)setfsuid(st.st_uid);
+    return true;
+}
+
+/* These calls affect only the current thread, and do not set errno. */
+static void drop_owner(void)
+{
+    (void)setfsuid(geteuid());
+    (void)setfsgid(getegid());
+}
+
+static int open_entry(pid_t tid, const char *name, int flags)
+{
+    int fd = open(name, flags | O_CLOEXEC);
+
+    if (fd < 0 && become_owner(tid)) {
+        fd = open(name, flags | O_CLOEXEC);
+        drop_owner();
+    }
+    return fd;
+}
+
+int program_open(pid_t tid, const char *entry, int flags)
+{
+    char name[NAME_BYTES];
+
+    snprintf(name, sizeof name, "/proc/%d/%s", tid, entry);
+    return open_entry(tid, name, flags);
+}
+
+bool program_is_hidden(pid_t tid)
+{
+    int fd = program_open(tid, "mem", O_RDONLY);
+
+    if (fd >= 0) {
+        close(fd);
+    }
+    return fd < 0 && (errno == EACCES || errno == EPERM);
+}
+
+static FILE *open_text(pid_t tid, const char *name)
+{
+    FILE *f = fopen(name, "re");
+
+    if (f == NULL && become_owner(tid)) {
+        f = fopen(name, "re");
+        drop_owner();
+    }
+    return f;
+}
+
 /* The number after `key` in a file of /proc; -1: it is not there. */
-static int64_t number_in(const char *file, const char *key)
+static int64_t number_in(pid_t tid, const char *file, const char *key)
 {
     size_t len = strlen(key);
     int64_t number = -1;
     char line[256];
-    FILE *f = fopen(file, "re");
+    FILE *f = open_text(tid, file);
 
     while (f != NULL && fgets(line, sizeof line, f) != NULL) {
         if (strncmp(line, key, len) == 0) {
@@ -48,7 +117,7 @@ pid_t program_of(pid_t tid)
         return known[i].pid;
     }
     snprintf(name, sizeof name, "/proc/%d/status", tid);
-    pid = number_in(name, "Tgid:");
+    pid = number_in(tid, name, "Tgid:");
     known[i].tid = tid;
     known[i].pid = pid > 0 ? (pid_t)pid : 0;
     return known[i].pid;
@@ -60,7 +129,7 @@ bool program_descends_from(pid_t pid, pid_t ancestor)
 
     for (int i = 0; i < ANCESTORS_MAX && pid > 1; i++) {
         snprintf(name, sizeof name, "/proc/%d/status", pid);
-        pid = (pid_t)number_in(name, "PPid:");
+        pid = (pid_t)number_in(pid, name, "PPid:");
         if (pid == ancestor) {
             return true;
         }
@@ -71,8 +140,14 @@ bool program_descends_from(pid_t pid, pid_t ancestor)
 bool program_read(pid_t tid, uint64_t at, void *to, size_t len)
 {
     struct iovec here = {to, len}, there = {(void *)(uintptr_t)at, len};
+    ssize_t n = process_vm_readv(tid, &here, 1, &there, 1, 0);
+    int fd = n < 0 && errno == EPERM ? program_open(tid, "mem", O_RDONLY) : -1;
 
-    return process_vm_readv(tid, &here, 1, &there, 1, 0) == (ssize_t)len;
+    if (fd >= 0) {
+        n = pread(fd, to, len, (off_t)at);
+        close(fd);
+    }
+    return n == (ssize_t)len;
 }
 
 /* Page by page: what follows the text may not be there. */
@@ -95,10 +170,14 @@ bool program_read_text(pid_t tid, uint64_t at, char *to, size_t size)
     return false;
 }
 
-static bool read_link(const char *name, char to[PATH_MAX])
+static bool read_link(pid_t tid, const char *name, char to[PATH_MAX])
 {
     ssize_t len = readlink(name, to, PATH_MAX - 1);
 
+    if (len < 0 && become_owner(tid)) {
+        len = readlink(name, to, PATH_MAX - 1);
+        drop_owner();
+    }
     to[len < 0 ? 0 : len] = '\0';
     return to[0] == '/';
 }
@@ -110,7 +189,7 @@ static const char *directory_of(pid_t tid, int folder, char path[PATH_MAX])
     size_t len;
 
     snprintf(name, sizeof name, "/proc/%d/root", tid);
-    if (!read_link(name, root)) {
+    if (!read_link(tid, name, root)) {
         return NULL;
     }
     if (folder == AT_FDCWD) {
@@ -119,7 +198,7 @@ static const char *directory_of(pid_t tid, int folder, char path[PATH_MAX])
         snprintf(name, sizeof name, "/proc/%d/fd/%d", tid, folder);
     }
     len = root[1] == '\0' ? 0 : strlen(root);
-    return read_link(name, path) && strncmp(path, root, len) == 0 &&
+    return read_link(tid, name, path) && strncmp(path, root, len) == 0 &&
                    (path[len] == '/' || path[len] == '\0')
                ? path + len
                : NULL;
@@ -143,12 +222,26 @@ static void name_of(pid_t tid, const char *what, int fd, char name[NAME_BYTES])
     snprintf(name, NAME_BYTES, "/proc/%d/%s/%d", tid, what, fd);
 }
 
-bool program_stat(pid_t tid, int fd, struct stat *st)
+bool program_path(pid_t tid, int fd, char path[PATH_MAX])
 {
     char name[NAME_BYTES];
 
     name_of(tid, "fd", fd, name);
-    return stat(name, st) == 0;
+    return read_link(tid, name, path);
+}
+
+bool program_stat(pid_t tid, int fd, struct stat *st)
+{
+    char name[NAME_BYTES];
+    int rv;
+
+    name_of(tid, "fd", fd, name);
+    rv = stat(name, st);
+    if (rv != 0 && become_owner(tid)) {
+        rv = stat(name, st);
+        drop_owner();
+    }
+    return rv == 0;
 }
 
 struct description {
@@ -164,7 +257,7 @@ static bool describe(pid_t tid, int fd, struct description *d)
     int n;
 
     name_of(tid, "fdinfo", fd, name);
-    f = fopen(name, "re");
+    f = open_text(tid, name);
     if (f == NULL) {
         return false;
     }
@@ -181,7 +274,7 @@ int program_reopen(pid_t tid, int fd)
     int copy;
 
     name_of(tid, "fd", fd, name);
-    copy = open(name, O_RDWR | O_CLOEXEC);
+    copy = open_entry(tid, name, O_RDWR);
     if (copy >= 0 &&
         !(describe(tid, fd, &theirs) && describe(getpid(), copy, &ours) &&
           (theirs.flags & O_ACCMODE) == O_RDWR && theirs.mount == ours.mount &&
@@ -197,5 +290,5 @@ int64_t program_place(pid_t tid, int fd)
     char name[NAME_BYTES];
 
     name_of(tid, "fdinfo", fd, name);
-    return number_in(name, "pos:");
+    return number_in(tid, name, "pos:");
 }

@@ -3,6 +3,7 @@
 #ifndef SHIM_PROGRAM_H
 #define SHIM_PROGRAM_H
 
+#include <limits.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -15,6 +16,11 @@ pid_t program_of(pid_t tid);
 /* Returns true if `pid` is a child, or a later descendant, of `ancestor`. */
 bool program_descends_from(pid_t pid, pid_t ancestor);
 
+/* Opens /proc/TID/`entry`. Returns a descriptor, or -1 with errno. */
+int program_open(pid_t tid, const char *entry, int flags);
+/* Returns true if the kernel forbids us to inspect the thread. */
+bool program_is_hidden(pid_t tid);
+
 /* Copy from its memory; false when not all of it is there. */
 bool program_read(pid_t tid, uint64_t at, void *to, size_t len);
 /* A C string of at most `size` - 1 characters. */
@@ -26,7 +32,9 @@ bool program_read_text(pid_t tid, uint64_t at, char *to, size_t size);
 bool program_name(pid_t tid, int folder, const char *name, char *to,
                   size_t size);
 
-/* What is behind its descriptor; false: nothing. */
+/* Finds the path behind its descriptor, under our root directory. */
+bool program_path(pid_t tid, int fd, char path[PATH_MAX]);
+/* Examines its descriptor. errno is ENOENT if that is not open. */
 bool program_stat(pid_t tid, int fd, struct stat *st);
 /* Open the same file for reading and writing. Returns -1 unless the program's
  * own descriptor allows both. */

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <sys/ioctl.h>
+#include <sys/resource.h>
 
 #include "shim/run/program.h"
 #include "shim/syscall/syscall_db.h"
@@ -35,28 +36,49 @@ void reply_with(const struct seccomp_notif *call, int what, int64_t value)
     (void)ioctl(listener, SECCOMP_IOCTL_NOTIF_SEND, &reply);
 }
 
-int reply_free_number(const struct seccomp_notif *call, enum region region)
+/* The kernel refuses a number above the program's soft limit. */
+static int lend_in(const struct seccomp_notif *call,
+                   struct seccomp_notif_addfd *add, const int bounds[2])
 {
     struct stat st;
 
-    for (int n = regions.first[region]; n < regions.first[region + 1]; n++) {
-        if (!program_stat((pid_t)call->pid, n, &st)) {
-            return n;
+    for (int n = bounds[0]; n < bounds[1]; n++) {
+        if (!program_stat((pid_t)call->pid, n, &st) && errno == ENOENT) {
+            add->newfd = (uint32_t)n;
+            return ioctl(listener, SECCOMP_IOCTL_NOTIF_ADDFD, add);
         }
     }
     return -1;
 }
 
-int reply_lend(const struct seccomp_notif *call, int fd, int number,
-               uint32_t flags, bool as_answer)
+/* This is the last resort, because select() relies on a low limit. */
+static bool raise_limit(pid_t tid)
 {
-    struct seccomp_notif_addfd add = {
-        .id = call->id,
-        .flags = SECCOMP_ADDFD_FLAG_SETFD |
-                 (as_answer ? SECCOMP_ADDFD_FLAG_SEND : 0),
-        .srcfd = (uint32_t)fd,
-        .newfd = (uint32_t)number,
-        .newfd_flags = flags};
+    rlim_t needed = (rlim_t)regions.first[BAND_HIGH][REGIONS];
+    struct rlimit limit;
 
-    return ioctl(listener, SECCOMP_IOCTL_NOTIF_ADDFD, &add) < 0 ? -errno : 0;
+    if (prlimit(tid, RLIMIT_NOFILE, NULL, &limit) != 0 ||
+        limit.rlim_cur >= needed) {
+        return false;
+    }
+    limit.rlim_cur = needed;
+    return prlimit(tid, RLIMIT_NOFILE, &limit, NULL) == 0;
+}
+
+int reply_lend(const struct seccomp_notif *call, int fd, enum region region,
+               uint32_t flags)
+{
+    struct seccomp_notif_addfd add = {.id = call->id,
+                                      .flags = SECCOMP_ADDFD_FLAG_SETFD,
+                                      .srcfd = (uint32_t)fd,
+                                      .newfd_flags = flags};
+    int number = lend_in(call, &add, &regions.first[BAND_HIGH][region]);
+
+    if (number < 0) {
+        number = lend_in(call, &add, &regions.first[BAND_LOW][region]);
+    }
+    if (number < 0 && reply_is_awaited(call) && raise_limit((pid_t)call->pid)) {
+        number = lend_in(call, &add, &regions.first[BAND_HIGH][region]);
+    }
+    return number;
 }

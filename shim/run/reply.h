@@ -19,13 +19,10 @@ bool reply_is_awaited(const struct seccomp_notif *call);
  * returns `value`. */
 void reply_with(const struct seccomp_notif *call, int what, int64_t value);
 
-/* The first descriptor number in a region that the program does not use, or
- * -1. */
-int reply_free_number(const struct seccomp_notif *call, enum region region);
-
-/* Give the program our descriptor `fd` as its descriptor `number`. With
- * `as_answer`, the call returns that number. Returns 0 or -errno. */
-int reply_lend(const struct seccomp_notif *call, int fd, int number,
-               uint32_t flags, bool as_answer);
+/* Gives the program a copy of our descriptor `fd`, with a free number of the
+ * region. `flags` is O_CLOEXEC or 0. Returns that number, or -1 if there is
+ * none. */
+int reply_lend(const struct seccomp_notif *call, int fd, enum region region,
+               uint32_t flags);
 
 #endif

@@ -1,5 +1,6 @@
 #include "shim/run/served.h"
 
+#include <errno.h>
 #include <limits.h>
 #include <poll.h>
 #include <pthread.h>
@@ -16,6 +17,7 @@
 static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER; /* for all below */
 static struct use *uses;
 static struct served *all;
+static struct regions regions;
 static int news;
 
 /* Which descriptors have been given to programs, and what they were. */
@@ -35,8 +37,9 @@ static _Thread_local struct {
     struct use *use;
 } last;
 
-void served_begin(struct served *served)
+void served_begin(struct served *served, const struct regions *r)
 {
+    regions = *r;
     all = served;
     news = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 }
@@ -73,6 +76,10 @@ static void close_use(struct use *u)
     pid_t *place = place_of(u->pid);
 
     if (u->door != NULL) {
+        if (caller_enter(&u->caller)) {
+            syscall_db_report_mode(u->door);
+            caller_leave(&u->caller);
+        }
         syscall_db_free(u->door); /* the node sees the session end */
     }
     for (size_t i = 0; i < sizeof fds / sizeof fds[0]; i++) {
@@ -197,10 +204,12 @@ void served_replace(struct use *u, int *place, int fd)
 
 void served_give(struct use *u, int fd, const struct stat *file)
 {
+    int span = fd + 1 - filter_band_of(&regions, fd)[REGION_WAL];
     struct given *g;
 
     pthread_mutex_lock(&mutex);
     age++;
+    u->wal_span = span > u->wal_span ? span : u->wal_span;
     for (g = given[fd]; g != NULL && g->use->pid != u->pid; g = g->next) {
     }
     if (g == NULL) {
@@ -255,8 +264,10 @@ struct use *served_find(pid_t tid, int fd, bool *ours)
     struct use *u, *parent;
     struct stat file;
 
-    *ours = false;
-    if (pid <= 0 || fd >= NUMBERS_MAX || !program_stat(tid, fd, &file)) {
+    if (pid <= 0 || !program_stat(tid, fd, &file)) {
+        /* The descriptor of a hidden process may be any that we have given. */
+        *ours = (pid <= 0 || errno != ENOENT) &&
+                __atomic_load_n(&given[fd], __ATOMIC_RELAXED) != NULL;
         return NULL;
     }
     pthread_mutex_lock(&mutex);
@@ -287,20 +298,35 @@ void served_done(struct use *u)
     pthread_mutex_unlock(&mutex);
 }
 
-int served_count(const struct use *u, int from, int to)
+static int count_in(const struct use *u, enum band band)
 {
+    const int *first = regions.first[band];
     struct stat st;
     int n = 0;
 
-    pthread_mutex_lock(&mutex);
-    for (int fd = from; fd < to && n < 2; fd++) {
+    for (int fd = first[REGION_WAL];
+         n < 2 && fd < first[REGION_WAL] + u->wal_span &&
+         fd < first[REGION_LIFE];
+         fd++) {
         for (const struct given *g = given[fd]; g != NULL; g = g->next) {
             n += g->use == u && program_stat(u->pid, fd, &st) &&
                  st.st_dev == g->dev && st.st_ino == g->inode;
         }
     }
-    pthread_mutex_unlock(&mutex);
     return n;
+}
+
+int served_count(const struct use *u)
+{
+    int n;
+
+    pthread_mutex_lock(&mutex);
+    n = count_in(u, BAND_HIGH);
+    if (regions.first[BAND_LOW][0] != regions.first[BAND_HIGH][0]) {
+        n += count_in(u, BAND_LOW);
+    }
+    pthread_mutex_unlock(&mutex);
+    return n < 2 ? n : 2;
 }
 
 static bool has_ended(const struct use *u)

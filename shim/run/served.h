@@ -4,6 +4,7 @@
 #define SHIM_SERVED_H
 
 #include <poll.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <sys/stat.h>
@@ -23,12 +24,19 @@ struct use {
     int main, shm, wal; /* the program's files, held by us as well; -1 */
     int *old;           /* what they were before, with `olds` descriptors */
     unsigned olds;
-    bool has_vfs;  /* its SQLite has our VFS: all passes */
+    bool has_vfs; /* its SQLite has our VFS: all passes */
+    /* The file had no replicated content when the program last opened it, and
+     * SQLite has not locked it since (shim/syscall/unlocked.h). */
+    atomic_bool fillable;
+    atomic_bool
+        foreign;   /* Its last lock on the file was not one of SQLite's. */
+    int wal_span;  /* Its WALs are among so many first numbers of their region.
+                    */
     unsigned busy; /* calls that are being answered */
     struct use *next;
 };
 
-void served_begin(struct served *served);
+void served_begin(struct served *served, const struct regions *r);
 
 /* The use that process `pid` makes of the database at `path` (without links);
  * it stays until served_done. `caller` is copied. NULL: no memory, or too many
@@ -48,8 +56,8 @@ struct use *served_find(pid_t tid, int fd, bool *ours);
 /* The same as the last time, if it is remembered; otherwise NULL. */
 struct use *served_find_again(pid_t tid, int fd);
 void served_done(struct use *u);
-/* How many of the descriptors from `from` to `to` it has open, up to 2. */
-int served_count(const struct use *u, int from, int to);
+/* Returns how many connections have the WAL open, up to 2. */
+int served_count(const struct use *u);
 
 /* Somebody may wait for his turn: look again. */
 void served_changed(void);

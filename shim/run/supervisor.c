@@ -18,6 +18,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
+#include <sys/resource.h>
 #include <sys/signalfd.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -25,6 +26,7 @@
 
 #include "shim/no_sqlite.h"
 #include "shim/run/calls.h"
+#include "shim/run/hidden.h"
 #include "shim/run/instance.h"
 #include "shim/run/program.h"
 #include "shim/run/run.h"
@@ -187,15 +189,28 @@ static void let_go(int *news)
 {
     const char *log = getenv("MARMOT_LOG");
     int errors = log != NULL && strcmp(log, "stderr") == 0 ? 2 : -1;
+    int output = open("/proc/self/fd/2", O_PATH | O_CLOEXEC);
     int null;
 
-    keep_descriptors((int *const[]){&listener, news}, 2, errors);
+    keep_descriptors((int *const[]){&listener, news, &output}, 3, errors);
+    hidden_setup(output);
     null = open("/dev/null", O_RDWR);
     while (null >= 0 && null < 3) {
         null = dup(null);
     }
     close(null);
     (void)!chdir("/");
+}
+
+/* We hold several descriptors for each database of each process. */
+static void raise_own_limit(void)
+{
+    struct rlimit limit;
+
+    if (getrlimit(RLIMIT_NOFILE, &limit) == 0) {
+        limit.rlim_cur = limit.rlim_max;
+        (void)setrlimit(RLIMIT_NOFILE, &limit);
+    }
 }
 
 _Noreturn void supervise(int from, const struct regions *regions, pid_t program,
@@ -205,10 +220,11 @@ _Noreturn void supervise(int from, const struct regions *regions, pid_t program,
     pthread_t guard;
 
     listener = from;
+    raise_own_limit();
     let_go(&news);
     (void)ioctl(listener, SECCOMP_IOCTL_NOTIF_SET_FLAGS, wake_here);
     no_sqlite();
-    served_begin(served);
+    served_begin(served, regions);
     calls_begin(listener, regions);
     if (served->owner != 0 &&
         pthread_create(&guard, NULL, kill_after_owner, served) != 0) {

@@ -115,7 +115,7 @@ void marmot_preload_covers(const void *code)
     pthread_mutex_unlock(&mutex);
 }
 
-static bool is_covered(const void *caller)
+bool files_is_covered(const void *caller)
 {
     for (const struct range *r = __atomic_load_n(&covered, __ATOMIC_ACQUIRE);
          r != NULL; r = r->next) {
@@ -287,7 +287,7 @@ void files_opened(int fd, const char *name, const void *caller)
         files_closed(fd); /* what was closed past us */
     }
     if ((kind == SHM && strcmp(end, "-shm") != 0) || len >= sizeof base ||
-        is_covered(caller) || managed_is_misnamed(name)) {
+        files_is_covered(caller) || managed_is_misnamed(name)) {
         return;
     }
     snprintf(base, sizeof base, "%.*s", (int)(len - 4), name);
@@ -298,23 +298,58 @@ void files_opened(int fd, const char *name, const void *caller)
     }
 }
 
-struct shim_file *files_locked(int fd, const void *caller)
+bool files_has_database(const char *path)
 {
-    char name[64], path[PATH_MAX];
+    const struct shared_door *d;
+
+    pthread_once(&once, install);
+    pthread_mutex_lock(&mutex);
+    for (d = doors; d != NULL && !syscall_db_is(d->door, path, NULL);) {
+        d = d->next;
+    }
+    pthread_mutex_unlock(&mutex);
+    return d != NULL;
+}
+
+/* A program may exit after a failed pragma without closing its connection. */
+__attribute__((destructor)) static void report_at_exit(void)
+{
+    if (files_any() && pthread_mutex_trylock(&mutex) == 0) {
+        struct shared_door *d = doors;
+
+        /* They stay allocated, so the report can run without the mutex. */
+        for (struct shared_door *kept = d; kept != NULL; kept = kept->next) {
+            kept->files++;
+        }
+        pthread_mutex_unlock(&mutex);
+        for (; d != NULL; d = d->next) {
+            syscall_db_report_mode(d->door);
+        }
+    }
+}
+
+bool files_path(int fd, char path[PATH_MAX])
+{
+    char name[64];
+    ssize_t len;
+
+    snprintf(name, sizeof name, "/proc/self/fd/%d", fd);
+    /* NOLINTNEXTLINE(readability-suspicious-call-argument): as meant */
+    len = readlink(name, path, PATH_MAX - 1);
+    path[len < 0 ? 0 : len] = '\0';
+    return path[0] == '/';
+}
+
+struct shim_file *files_locked(int fd)
+{
+    char path[PATH_MAX];
     struct stat st;
     ssize_t len;
 
-    if (is_covered(caller) || fstat(fd, &st) != 0 || !S_ISREG(st.st_mode)) {
+    if (fstat(fd, &st) != 0 || !S_ISREG(st.st_mode) || !files_path(fd, path)) {
         return NULL;
     }
-    snprintf(name, sizeof name, "/proc/self/fd/%d", fd);
-    /* NOLINTNEXTLINE(readability-suspicious-call-argument): as meant */
-    len = readlink(name, path, sizeof path - 1);
-    if (len <= 0) {
-        return NULL;
-    }
-    path[len] = '\0';
-    len -= (ssize_t)strlen(DELETED);
+    len = (ssize_t)strlen(path) - (ssize_t)strlen(DELETED);
     if (len > 0 && strcmp(path + len, DELETED) == 0) {
         path[len] = '\0';
     }
@@ -377,11 +412,18 @@ int files_write(struct shim_file *f, int fd, const void *bytes, size_t len,
         return syscall_db_is_creating(f->door->door)
                    ? syscall_db_write_first(f->door->door, fd, bytes, len,
                                             offset)
-                   : syscall_db_write_main(f->door->door);
+                   : syscall_db_write_other(f->door->door);
     }
     return offset < 0
                ? -EIO
                : syscall_db_write_wal(f->door->door, fd, bytes, len, offset);
+}
+
+int files_write_vector(struct shim_file *f, int fd)
+{
+    return f->kind == SHM || !files_is_still(f, fd)
+               ? SYSCALL_PASS
+               : syscall_db_write_other(f->door->door);
 }
 
 bool files_managed_now(struct shim_file *f)
@@ -400,6 +442,9 @@ int files_truncate(int fd)
 {
     const struct shim_file *f = files_get(fd);
 
+    if (f != NULL && f->kind == MAIN && files_is_still(f, fd)) {
+        return syscall_db_truncate_main(f->door->door);
+    }
     return f != NULL && is_nodes(f, fd) ? SYSCALL_DONE : SYSCALL_PASS;
 }
 

@@ -8,6 +8,7 @@
 #define SHIM_FILES_H
 
 #include <fcntl.h>
+#include <limits.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <sys/types.h>
@@ -21,16 +22,25 @@ struct shim_file *files_get(int fd);
 /* Is it still the file that was opened? */
 bool files_is_still(const struct shim_file *f, int fd);
 
+/* Returns true if the code at `caller` is an SQLite that has our VFS. */
+bool files_is_covered(const void *caller);
+/* Returns true if an SQLite without our VFS has locked the database. */
+bool files_has_database(const char *path);
+/* Finds the path of any descriptor. That of a deleted file has a suffix. */
+bool files_path(int fd, char path[PATH_MAX]);
+
 /* `name` was opened for writing by the code at `caller`. */
 void files_opened(int fd, const char *name, const void *caller);
-/* SQLite begins to read the database at `fd`. NULL: it has our VFS. */
-struct shim_file *files_locked(int fd, const void *caller);
+/* An SQLite without our VFS locks the database `fd`. Returns NULL on errors. */
+struct shim_file *files_locked(int fd);
 void files_closed(int fd);
 
 /* Return enum syscall_answer or -errno. */
 int files_lock(struct shim_file *f, int fd, const struct flock *l);
 int files_write(struct shim_file *f, int fd, const void *bytes, size_t len,
                 off_t offset);
+/* SQLite makes no vectored writes. */
+int files_write_vector(struct shim_file *f, int fd);
 int files_sync(int fd);
 int files_truncate(int fd);
 

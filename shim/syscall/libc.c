@@ -3,7 +3,7 @@
  *
  * Of all that a program opens only what SQLite opens is remembered: files that
  * end in -wal or -shm, and those that it locks as SQLite does. Everything else
- * passes with a look at a table that is mostly not there.
+ * passes unless it would write to a managed database (guard.h).
  *
  * An SQLite that has our VFS is left alone (shim_covers): the VFS calls libc
  * for its files, too. */
@@ -14,14 +14,17 @@
 #include <stdarg.h>
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/prctl.h>
+#include <sys/uio.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "shim/filter.h"
 #include "shim/lookup.h"
 #include "shim/syscall/files.h"
+#include "shim/syscall/guard.h"
 #include "shim/syscall/syscall_db.h"
 #include "vfs/client/guest_checkpoint.h"
 
@@ -45,17 +48,42 @@ enum {
     FTRUNCATE64,
     NANOSLEEP,
     USLEEP,
+    OPENAT,
+    OPENAT64,
+    FOPEN,
+    FOPEN64,
+    WRITEV,
+    PWRITEV,
+    PWRITEV64,
+    PWRITEV2,
+    PWRITEV64V2,
     FUNCTIONS
 };
 
 static const char *const names[FUNCTIONS] = {
-    [OPEN] = "open",           [OPEN64] = "open64",
-    [CLOSE] = "close",         [FCNTL] = "fcntl",
-    [FCNTL64] = "fcntl64",     [WRITE] = "write",
-    [PWRITE] = "pwrite",       [PWRITE64] = "pwrite64",
-    [FSYNC] = "fsync",         [FDATASYNC] = "fdatasync",
-    [FTRUNCATE] = "ftruncate", [FTRUNCATE64] = "ftruncate64",
-    [NANOSLEEP] = "nanosleep", [USLEEP] = "usleep",
+    [OPEN] = "open",
+    [OPEN64] = "open64",
+    [CLOSE] = "close",
+    [FCNTL] = "fcntl",
+    [FCNTL64] = "fcntl64",
+    [WRITE] = "write",
+    [PWRITE] = "pwrite",
+    [PWRITE64] = "pwrite64",
+    [FSYNC] = "fsync",
+    [FDATASYNC] = "fdatasync",
+    [FTRUNCATE] = "ftruncate",
+    [FTRUNCATE64] = "ftruncate64",
+    [NANOSLEEP] = "nanosleep",
+    [USLEEP] = "usleep",
+    [OPENAT] = "openat",
+    [OPENAT64] = "openat64",
+    [FOPEN] = "fopen",
+    [FOPEN64] = "fopen64",
+    [WRITEV] = "writev",
+    [PWRITEV] = "pwritev",
+    [PWRITEV64] = "pwritev64",
+    [PWRITEV2] = "pwritev2",
+    [PWRITEV64V2] = "pwritev64v2",
 };
 static void *found[FUNCTIONS];
 
@@ -80,10 +108,18 @@ static int fail(int answer)
 
 /* ---- open, close --------------------------------------------------------- */
 
+static bool may_write(int flags)
+{
+    return (flags & O_ACCMODE) != O_RDONLY;
+}
+
 static int opened(int fd, const char *name, int flags, const void *caller)
 {
     int error = errno;
 
+    if (may_write(flags)) {
+        guard_opened(fd);
+    }
     if (fd >= 0 && (flags & O_ACCMODE) == O_RDWR) {
         files_opened(fd, name, caller);
     } else if (fd >= 0 && (flags & (O_ACCMODE | O_NOFOLLOW | O_DIRECTORY |
@@ -99,7 +135,7 @@ static int unseen(int flags)
 {
     static int filtered = -1;
 
-    if ((flags & O_ACCMODE) != O_RDWR) {
+    if (!may_write(flags)) {
         return flags;
     }
     if (filtered < 0) {
@@ -118,14 +154,23 @@ static int unseen(int flags)
         va_end(args);                                   \
     } while (0)
 
+static int open_path(int which, const char *name, int flags, mode_t mode,
+                     const void *caller)
+{
+    if (may_write(flags) && guard_refuses_open(name, flags, caller)) {
+        return fail(-EACCES);
+    }
+    return opened(
+        NEXT(which, int, const char *, int, ...)(name, unseen(flags), mode),
+        name, flags, caller);
+}
+
 EXPORT int open(const char *name, int flags, ...)
 {
     mode_t mode = 0;
 
     MODE(flags, mode);
-    return opened(
-        NEXT(OPEN, int, const char *, int, ...)(name, unseen(flags), mode),
-        name, flags, CALLER);
+    return open_path(OPEN, name, flags, mode, CALLER);
 }
 
 EXPORT int open64(const char *name, int flags, ...)
@@ -133,9 +178,103 @@ EXPORT int open64(const char *name, int flags, ...)
     mode_t mode = 0;
 
     MODE(flags, mode);
-    return opened(
-        NEXT(OPEN64, int, const char *, int, ...)(name, unseen(flags), mode),
-        name, flags, CALLER);
+    return open_path(OPEN64, name, flags, mode, CALLER);
+}
+
+static int open_below(int which, int directory, const char *name, int flags,
+                      mode_t mode, const void *caller)
+{
+    char below[PATH_MAX + 32];
+    const char *path = name;
+
+    if (!may_write(
+            flags)) { /* tar passes O_NOFOLLOW, as SQLite does in open(). */
+        return opened(NEXT(which, int, int, const char *, int, ...)(
+                          directory, name, flags, mode),
+                      name, flags & ~O_NOFOLLOW, caller);
+    }
+    if (directory != AT_FDCWD && name[0] != '/') {
+        snprintf(below, sizeof below, "/proc/self/fd/%d/%s", directory, name);
+        path = below;
+    }
+    if (guard_refuses_open(path, flags, caller)) {
+        return fail(-EACCES);
+    }
+    return opened(NEXT(which, int, int, const char *, int, ...)(
+                      directory, name, unseen(flags), mode),
+                  path, flags, caller);
+}
+
+EXPORT int openat(int directory, const char *name, int flags, ...)
+{
+    mode_t mode = 0;
+
+    MODE(flags, mode);
+    return open_below(OPENAT, directory, name, flags, mode, CALLER);
+}
+
+EXPORT int openat64(int directory, const char *name, int flags, ...)
+{
+    mode_t mode = 0;
+
+    MODE(flags, mode);
+    return open_below(OPENAT64, directory, name, flags, mode, CALLER);
+}
+
+/* With _FORTIFY_SOURCE, calls without a mode have these names. */
+EXPORT int fortified_open(const char *name, int flags) __asm__("__open_2");
+EXPORT int fortified_open64(const char *name, int flags) __asm__("__open64_2");
+EXPORT int fortified_openat(int directory, const char *name,
+                            int flags) __asm__("__openat_2");
+EXPORT int fortified_openat64(int directory, const char *name,
+                              int flags) __asm__("__openat64_2");
+
+int fortified_open(const char *name, int flags)
+{
+    return open_path(OPEN, name, flags, 0, CALLER);
+}
+
+int fortified_open64(const char *name, int flags)
+{
+    return open_path(OPEN64, name, flags, 0, CALLER);
+}
+
+int fortified_openat(int directory, const char *name, int flags)
+{
+    return open_below(OPENAT, directory, name, flags, 0, CALLER);
+}
+
+int fortified_openat64(int directory, const char *name, int flags)
+{
+    return open_below(OPENAT64, directory, name, flags, 0, CALLER);
+}
+
+/* The writes of a stream do not come here, so it counts as an overwrite. Mode
+ * "a" passes, because programs use it to make sure that a file exists. */
+static FILE *open_stream(int which, const char *name, const char *mode)
+{
+    FILE *stream;
+
+    if ((mode[0] == 'w' || (mode[0] == 'r' && strchr(mode, '+') != NULL)) &&
+        guard_refuses_open(name, O_WRONLY | O_TRUNC, NULL)) {
+        errno = EACCES;
+        return NULL;
+    }
+    stream = NEXT(which, FILE *, const char *, const char *)(name, mode);
+    if (stream != NULL && mode[0] == 'r') {
+        (void)opened(fileno(stream), name, O_RDONLY, NULL);
+    }
+    return stream;
+}
+
+EXPORT FILE *fopen(const char *name, const char *mode)
+{
+    return open_stream(FOPEN, name, mode);
+}
+
+EXPORT FILE *fopen64(const char *name, const char *mode)
+{
+    return open_stream(FOPEN64, name, mode);
 }
 
 EXPORT int close(int fd)
@@ -143,6 +282,7 @@ EXPORT int close(int fd)
     if (files_any()) {
         files_closed(fd);
     }
+    guard_closed(fd);
     return NEXT(CLOSE, int, int)(fd);
 }
 
@@ -154,8 +294,12 @@ static int lock(int which, int fd, int command, struct flock *l,
     struct shim_file *f = files_get(fd);
     int answer;
 
-    if (syscall_db_is_first_lock(l) && (f == NULL || !files_is_still(f, fd))) {
-        f = files_locked(fd, caller);
+    /* A connection skips the first lock if another one is reading. */
+    if (f == NULL && files_is_covered(caller)) {
+        guard_exempt(fd);
+    } else if (f == NULL ||
+               (syscall_db_is_first_lock(l) && !files_is_still(f, fd))) {
+        f = files_is_covered(caller) ? NULL : files_locked(fd);
     }
     answer = f == NULL ? SYSCALL_PASS : files_lock(f, fd, l);
     if (answer == SYSCALL_PASS) {
@@ -176,7 +320,7 @@ static int control(int which, int fd, int command, void *argument,
                    const void *caller)
 {
     if ((command == F_SETLK || command == F_SETLKW) && argument != NULL &&
-        (files_get(fd) != NULL || syscall_db_is_first_lock(argument))) {
+        (files_get(fd) != NULL || syscall_db_is_file_lock(argument))) {
         return lock(which, fd, command, argument, caller);
     }
     return NEXT(which, int, int, int, ...)(fd, command, argument);
@@ -198,53 +342,106 @@ int shim_fcntl64(int fd, int command, void *argument)
     return control(FCNTL64, fd, command, argument, CALLER);
 }
 
-/* ---- the WAL ------------------------------------------------------------- */
+/* ---- writes -------------------------------------------------------------- */
 
-/* True when it has been done, with its result in *n. */
-static bool wrote(int fd, const void *bytes, size_t len, off_t offset,
-                  ssize_t *n)
+/* `offset` is -1 for the file position. SQLite has just moved there, and moves
+ * again before its next write. Returns enum syscall_answer or -errno. */
+static int decide_write(int fd, const void *bytes, size_t len, off_t offset)
 {
     struct shim_file *f = files_get(fd);
-    int answer =
-        f == NULL ? SYSCALL_PASS : files_write(f, fd, bytes, len, offset);
 
-    if (answer == SYSCALL_PASS) {
-        return false;
+    if (f != NULL) {
+        return files_write(f, fd, bytes, len,
+                           offset < 0 ? files_place(fd) : offset);
     }
-    *n = answer == SYSCALL_DONE ? (ssize_t)len : fail(answer);
-    return true;
+    return guard_refuses_write(fd, bytes, len, offset) ? -EIO : SYSCALL_PASS;
+}
+
+static ssize_t written(int answer, size_t len)
+{
+    return answer == SYSCALL_DONE ? (ssize_t)len : fail(answer);
 }
 
 EXPORT ssize_t pwrite(int fd, const void *bytes, size_t len, off_t offset)
 {
-    ssize_t n;
+    int answer = decide_write(fd, bytes, len, offset);
 
-    return files_any() && wrote(fd, bytes, len, offset, &n)
-               ? n
-               : NEXT(PWRITE, ssize_t, int, const void *, size_t, off_t)(
-                     fd, bytes, len, offset);
+    return answer != SYSCALL_PASS ? written(answer, len)
+                                  : NEXT(PWRITE, ssize_t, int, const void *,
+                                         size_t, off_t)(fd, bytes, len, offset);
 }
 
 EXPORT ssize_t pwrite64(int fd, const void *bytes, size_t len, off_t offset)
 {
-    ssize_t n;
+    int answer = decide_write(fd, bytes, len, offset);
 
-    return files_any() && wrote(fd, bytes, len, offset, &n)
-               ? n
-               : NEXT(PWRITE64, ssize_t, int, const void *, size_t, off_t)(
-                     fd, bytes, len, offset);
+    return answer != SYSCALL_PASS ? written(answer, len)
+                                  : NEXT(PWRITE64, ssize_t, int, const void *,
+                                         size_t, off_t)(fd, bytes, len, offset);
 }
 
-/* SQLite has just moved to the place, and moves again before the next one. */
 EXPORT ssize_t write(int fd, const void *bytes, size_t len)
 {
-    ssize_t n;
+    int answer = decide_write(fd, bytes, len, -1);
 
-    return files_any() && files_get(fd) != NULL &&
-                   wrote(fd, bytes, len, files_place(fd), &n)
-               ? n
-               : NEXT(WRITE, ssize_t, int, const void *, size_t)(fd, bytes,
-                                                                 len);
+    return answer != SYSCALL_PASS ? written(answer, len)
+                                  : NEXT(WRITE, ssize_t, int, const void *,
+                                         size_t)(fd, bytes, len);
+}
+
+static bool refuses_vector(int fd, const struct iovec *parts, int count,
+                           off_t offset)
+{
+    struct shim_file *f = files_get(fd);
+
+    return f != NULL
+               ? files_write_vector(f, fd) != SYSCALL_PASS
+               : count > 0 && guard_refuses_write(fd, parts[0].iov_base,
+                                                  parts[0].iov_len, offset);
+}
+
+EXPORT ssize_t writev(int fd, const struct iovec *parts, int count)
+{
+    return refuses_vector(fd, parts, count, -1)
+               ? fail(-EIO)
+               : NEXT(WRITEV, ssize_t, int, const struct iovec *, int)(
+                     fd, parts, count);
+}
+
+EXPORT ssize_t pwritev(int fd, const struct iovec *parts, int count,
+                       off_t offset)
+{
+    return refuses_vector(fd, parts, count, offset)
+               ? fail(-EIO)
+               : NEXT(PWRITEV, ssize_t, int, const struct iovec *, int, off_t)(
+                     fd, parts, count, offset);
+}
+
+EXPORT ssize_t pwritev64(int fd, const struct iovec *parts, int count,
+                         off_t offset)
+{
+    return refuses_vector(fd, parts, count, offset)
+               ? fail(-EIO)
+               : NEXT(PWRITEV64, ssize_t, int, const struct iovec *, int,
+                      off_t)(fd, parts, count, offset);
+}
+
+EXPORT ssize_t pwritev2(int fd, const struct iovec *parts, int count,
+                        off_t offset, int flags)
+{
+    return refuses_vector(fd, parts, count, offset)
+               ? fail(-EIO)
+               : NEXT(PWRITEV2, ssize_t, int, const struct iovec *, int, off_t,
+                      int)(fd, parts, count, offset, flags);
+}
+
+EXPORT ssize_t pwritev64v2(int fd, const struct iovec *parts, int count,
+                           off_t offset, int flags)
+{
+    return refuses_vector(fd, parts, count, offset)
+               ? fail(-EIO)
+               : NEXT(PWRITEV64V2, ssize_t, int, const struct iovec *, int,
+                      off_t, int)(fd, parts, count, offset, flags);
 }
 
 /* True when it has been done, or not, with its result in *result. */
@@ -272,18 +469,26 @@ EXPORT int fdatasync(int fd)
                : NEXT(FDATASYNC, int, int)(fd);
 }
 
+static int resize(int which, int fd, off_t size)
+{
+    int result;
+
+    if (files_get(fd) == NULL && guard_refuses_truncate(fd)) {
+        return fail(-EIO);
+    }
+    return done(files_truncate(fd), &result)
+               ? result
+               : NEXT(which, int, int, off_t)(fd, size);
+}
+
 EXPORT int ftruncate(int fd, off_t size)
 {
-    return files_any() && files_truncate(fd) == SYSCALL_DONE
-               ? 0
-               : NEXT(FTRUNCATE, int, int, off_t)(fd, size);
+    return resize(FTRUNCATE, fd, size);
 }
 
 EXPORT int ftruncate64(int fd, off_t size)
 {
-    return files_any() && files_truncate(fd) == SYSCALL_DONE
-               ? 0
-               : NEXT(FTRUNCATE64, int, int, off_t)(fd, size);
+    return resize(FTRUNCATE64, fd, size);
 }
 
 /* ---- the busy handler ---------------------------------------------------- */

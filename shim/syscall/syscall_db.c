@@ -29,6 +29,7 @@
 #include "shim/syscall/syscall_db_main.h"
 #include "shim/syscall/syscall_db_state.h"
 #include "shim/syscall/syscall_db_wait.h"
+#include "shim/syscall/unlocked.h"
 #include "vfs/capture/guest_resum.h"
 #include "vfs/client/guest_db.h"
 #include "vfs/client/guest_folder.h"
@@ -36,6 +37,7 @@
 #include "vfs/client/guest_inherit.h"
 #include "vfs/client/guest_lock.h"
 #include "vfs/client/guest_log.h"
+#include "vfs/client/guest_report.h"
 #include "vfs/client/guest_settings.h"
 #include "vfs/client/guest_wal.h"
 #include "vfs/shared/managed.h"
@@ -134,6 +136,7 @@ bool syscall_db_managed(struct syscall_db *d, bool look)
 void syscall_db_connection(struct syscall_db *d, int change)
 {
     atomic_fetch_add(&d->connections, change);
+    syscall_db_forget_exclusive(d);
 }
 
 /* A child goes on with what it inherited, if that was not in the middle of
@@ -305,6 +308,7 @@ int syscall_db_lock_shm(struct syscall_db *d, int fd, const struct flock *l)
     if (!syscall_db_managed(d, syscall_db_checks_reads(d))) {
         return SYSCALL_PASS;
     }
+    syscall_db_report_mode(d);
     if (l->l_type == F_RDLCK && l->l_start >= SHM_READ0) {
         return !adopt(d) || syscall_db_admits_reader(d) ? SYSCALL_PASS
                                                         : -EAGAIN;
@@ -375,7 +379,7 @@ static int admit(struct syscall_db *d, int fd)
     return 0;
 }
 
-int syscall_db_lock_main(struct syscall_db *d, int fd, const struct flock *l)
+static int lock_main(struct syscall_db *d, int fd, const struct flock *l)
 {
     int answer;
 
@@ -415,10 +419,51 @@ int syscall_db_lock_main(struct syscall_db *d, int fd, const struct flock *l)
     return leave(d, answer);
 }
 
-int syscall_db_write_main(struct syscall_db *d)
+int syscall_db_lock_main(struct syscall_db *d, int fd, const struct flock *l)
 {
-    return syscall_db_managed(d, false) ? syscall_db_main_write(d->db)
-                                        : SYSCALL_PASS;
+    int answer = lock_main(d, fd, l);
+
+    if (syscall_db_is_first_lock(l) && !atomic_exchange(&d->has_read, true)) {
+        guest_db_trace(d->db, syscall_db_managed(d, false) ? TRACE_OPENED
+                                                           : TRACE_UNMANAGED);
+    } else if (l->l_type == F_UNLCK) {
+        syscall_db_forget_exclusive(d);
+    } else if (l->l_type == F_WRLCK && answer == -EAGAIN) {
+        if (!syscall_db_is_file_lock(l)) {
+            guest_report_refusal(d->db->path, d->db->program, UNLOCKED_REFUSAL);
+        } else if (l->l_start != SYSCALL_RESERVED) {
+            syscall_db_note_exclusive(d);
+        }
+    }
+    return answer;
+}
+
+/* A program that has taken none of SQLite's locks has not been admitted. */
+static bool may_write_locally(struct syscall_db *d)
+{
+    if (d->allowed != SYSCALL_MAY_WRITE && !syscall_db_managed(d, false) &&
+        managed_confirm_absence(d->db->path) == 0) {
+        d->allowed = SYSCALL_MAY_WRITE;
+    }
+    return d->allowed == SYSCALL_MAY_WRITE && !syscall_db_managed(d, false);
+}
+
+int syscall_db_write_other(struct syscall_db *d)
+{
+    if (may_write_locally(d)) {
+        return SYSCALL_PASS;
+    }
+    if (d->db->fresh.active && d->db->fresh.accepted) {
+        syscall_db_report_exclusive_mode(d);
+    } else {
+        guest_report_refusal(d->db->path, d->db->program, UNLOCKED_REFUSAL);
+    }
+    return -EIO;
+}
+
+int syscall_db_truncate_main(struct syscall_db *d)
+{
+    return syscall_db_is_creating(d) ? SYSCALL_PASS : syscall_db_write_other(d);
 }
 
 bool syscall_db_is_creating(const struct syscall_db *d)
@@ -454,11 +499,14 @@ int syscall_db_write_wal(struct syscall_db *d, int fd, const void *bytes,
     bool accepted;
     int rc;
 
-    if (!atomic_load(&d->managed)) {
+    if (may_write_locally(d)) {
         return SYSCALL_PASS;
     }
     if (!enter(d, true)) {
         return -EIO;
+    }
+    if (!db->writer || d->held_until_us != 0) {
+        return leave(d, syscall_db_write_other(d));
     }
     d->wal.fd = fd;
     note_writer(d);

@@ -28,6 +28,9 @@ enum syscall_answer {
 /* Is this the lock with which SQLite begins to read a database file? */
 bool syscall_db_is_first_lock(const struct flock *l);
 
+/* Returns true for the bytes of a database file that SQLite locks. */
+bool syscall_db_is_file_lock(const struct flock *l);
+
 /* Is it one of those that readers hold? */
 bool syscall_db_is_read_lock(const struct flock *l);
 
@@ -71,8 +74,7 @@ int syscall_db_turn(struct syscall_db *d);
 int syscall_db_hold(struct syscall_db *d);
 
 /* The program has opened a -wal (1), as each connection does, or closed it
- * (-1).
- */
+ * (-1). A supervisor, which counts them when needed, passes 0 for an open. */
 void syscall_db_connection(struct syscall_db *d, int change);
 
 /* Returns true if a read lock may wait for the node, because of MARMOT_READ. */
@@ -84,12 +86,24 @@ bool syscall_db_checks_reads(const struct syscall_db *d);
 int syscall_db_lock_main(struct syscall_db *d, int fd, const struct flock *l);
 int syscall_db_lock_shm(struct syscall_db *d, int fd, const struct flock *l);
 
-/* A write to the database file, and a sync of it. */
-int syscall_db_write_main(struct syscall_db *d);
+/* The same for F_OFD_SETLK. `connection` is the program's descriptor number. */
+int syscall_db_ofd_main(struct syscall_db *d, int fd, const struct flock *l,
+                        int connection);
+int syscall_db_ofd_shm(struct syscall_db *d, int fd, const struct flock *l,
+                       int connection);
+
+/* Reports a refused change of the journal or locking mode, if there was one.
+ * Call it when the program exits. */
+void syscall_db_report_mode(struct syscall_db *d);
+
+/* Decides about a write to the database or its WAL that cannot be part of a
+ * replicated transaction. It passes only if the database is not managed. */
+int syscall_db_write_other(struct syscall_db *d);
+int syscall_db_truncate_main(struct syscall_db *d);
 int syscall_db_sync_main(struct syscall_db *d, int fd);
 
 /* Returns true during the first transaction of an empty managed database. Its
- * writes go to syscall_db_write_first instead of syscall_db_write_main. */
+ * writes go to syscall_db_write_first instead of syscall_db_write_other. */
 bool syscall_db_is_creating(const struct syscall_db *d);
 int syscall_db_write_first(struct syscall_db *d, int fd, const void *bytes,
                            size_t len, int64_t offset);

@@ -35,13 +35,9 @@
 #include "shim/syscall/syscall_db_file.h"
 #include "vfs/client/guest_create.h"
 #include "vfs/client/guest_log.h"
+#include "vfs/client/guest_report.h"
 #include "vfs/client/guest_wal.h"
 #include "vfs/shared/db_header.h"
-
-/* Where SQLite locks (os.h). */
-#define PENDING 0x40000000
-#define RESERVED (PENDING + 1)
-#define SHARED_FIRST (PENDING + 2)
 
 /* In page 1 (https://sqlite.org/fileformat2.html#the_database_header). */
 #define PAGE_SIZE_AT 16
@@ -53,7 +49,13 @@ static const uint8_t journal_magic[8] = {0xd9, 0xd5, 0x05, 0xf9,
 
 bool syscall_db_is_first_lock(const struct flock *l)
 {
-    return l->l_type == F_RDLCK && l->l_start == PENDING && l->l_len == 1;
+    return l->l_type == F_RDLCK && l->l_start == SYSCALL_PENDING &&
+           l->l_len == 1;
+}
+
+bool syscall_db_is_file_lock(const struct flock *l)
+{
+    return l->l_start >= SYSCALL_PENDING && l->l_start <= SYSCALL_SHARED_FIRST;
 }
 
 static void journal_name(const struct guest_db *db, char name[PATH_MAX + 16])
@@ -195,13 +197,6 @@ int syscall_db_main_sync(struct guest_db *db)
                : -EIO;
 }
 
-int syscall_db_main_write(const struct guest_db *db)
-{
-    return !db->managed || (db->fresh.active && !db->fresh.accepted)
-               ? SYSCALL_PASS
-               : -EIO;
-}
-
 /* Returns the size that the database has after the commit, from `page` if that
  * is page 1 and from the file otherwise. Returns 0 before the commit. */
 static int64_t final_size(struct guest_db *db, const uint8_t *page, size_t len,
@@ -228,10 +223,10 @@ static bool may_commit(struct guest_db *db, const uint8_t *page, size_t len)
         return true;
     }
     /* The cache has spilled the last page, so no write marks the end. */
-    guest_log(SQLITE_IOERR,
-              "%s: cannot replicate a first transaction that exceeds the page "
-              "cache and is not synced. Commit a small transaction first",
-              db->path);
+    guest_report_refusal(
+        db->path, db->program,
+        "cannot replicate a first transaction that exceeds the page "
+        "cache and is not synced. Commit a small transaction first");
     return false;
 }
 
@@ -290,7 +285,7 @@ static int begin_to_read(struct guest_db *db)
 int syscall_db_main(struct guest_db *db, const struct flock *l)
 {
     if (db->fresh.active) {
-        if (l->l_type == F_RDLCK && l->l_start == SHARED_FIRST) {
+        if (l->l_type == F_RDLCK && l->l_start == SYSCALL_SHARED_FIRST) {
             return end_first(db);
         }
         if (l->l_type == F_UNLCK) {
@@ -304,5 +299,5 @@ int syscall_db_main(struct guest_db *db, const struct flock *l)
     if (l->l_type != F_WRLCK || (!guest_db_managed_empty(db) && !db->managed)) {
         return SYSCALL_PASS;
     }
-    return l->l_start == RESERVED ? begin_first(db) : -EAGAIN;
+    return l->l_start == SYSCALL_RESERVED ? begin_first(db) : -EAGAIN;
 }

@@ -24,7 +24,7 @@ bool syscall_db_is_read_lock(const struct flock *l)
 
 bool syscall_db_is_vfs(const struct flock *l)
 {
-    return l->l_type == F_RDLCK &&
+    return l->l_type == F_RDLCK && l->l_len == 1 &&
            l->l_start == SYSCALL_SHM_LOCKS + SYSCALL_WRITE;
 }
 

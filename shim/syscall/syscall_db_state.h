@@ -13,6 +13,7 @@
 #include "vfs/client/guest_db.h"
 
 #define SYSCALL_WRITE 0 /* the slot of the -shm that is the write lock */
+#define SYSCALL_CHECKPOINT 1
 
 struct syscall_db {
     pthread_mutex_t mutex; /* of everything below; held for a whole commit */
@@ -32,6 +33,13 @@ struct syscall_db {
     uint64_t refused_us;       /* the write lock, last; 0: it was granted */
     uint64_t held_until_us; /* taken for the program, which does not know it */
     uint32_t lent;          /* the session whose life it has */
+    atomic_bool has_read;   /* This process has taken SQLite's first lock. */
+    atomic_bool exclusive_refused; /* syscall_db_mode.c owns it. */
+    /* These connections hold or request a lock; 0 is none (syscall_db_ofd.c).
+     */
+    struct {
+        atomic_int file, write, checkpoint;
+    } holders;
 };
 
 /* The thread that asks: this one, or the one that it speaks for. */
@@ -53,6 +61,12 @@ bool syscall_db_resume_checkpoint(struct syscall_db *d);
 /* Under the mutex. Returns as syscall_db_lock_shm(), or SYSCALL_NOT_CHECKPOINT.
  */
 int syscall_db_checkpoint(struct syscall_db *d, const struct flock *l);
+
+/* An exclusive lock on the database file was refused. */
+void syscall_db_note_exclusive(struct syscall_db *d);
+/* That request came from a connection that was closing. */
+void syscall_db_forget_exclusive(struct syscall_db *d);
+void syscall_db_report_exclusive_mode(const struct syscall_db *d);
 
 /* Under the mutex. */
 int syscall_db_unlock_write(struct syscall_db *d);

@@ -344,11 +344,16 @@ class Run(Case):
             self.assertSees(node, [("here", 5)], COUNT)
 
     def test_where_programs_may_not_be_looked_at(self):
-        for call in "seccomp", "process_vm_readv":
-            container = self.container(f"-DALSO=SYS_{call}")
-            done = marmot.run([container, marmot.MARMOT, "run", "--", "echo", "ran"])
-            self.assertEqual(done.returncode, 126)
-            self.assertRegex(done.stdout, "^marmot: echo: .*LD_PRELOAD instead")
+        command = [marmot.MARMOT, "run", "--", "echo", "ran"]
+        done = marmot.run([self.container("-DALSO=SYS_seccomp"), *command])
+        self.assertEqual(done.returncode, 126)
+        self.assertRegex(done.stdout, "^marmot: echo: .*LD_PRELOAD instead")
+
+    def test_it_works_without_process_vm_readv(self):
+        node = self.rows_cluster(1)[1]
+        container = self.container("-DALSO=SYS_process_vm_readv")
+        done = marmot.run([container, marmot.MARMOT, "run", "--", self.writer, node.path(), "x", 2])
+        self.assertEqual((done.returncode, done.stdout), (0, "0\n1\n"))
 
     def test_where_there_is_a_supervisor_already(self):
         process = self.start(marmot.MARMOT, "run", "--", "/bin/true")

@@ -30,6 +30,7 @@
 #include "vfs/client/guest_code.h"
 #include "vfs/client/guest_folder.h"
 #include "vfs/client/guest_log.h"
+#include "vfs/client/guest_report.h"
 #include "vfs/client/guest_wait.h"
 #include "vfs/shared/db_header.h"
 #include "vfs/shared/rights.h"
@@ -151,6 +152,7 @@ static int propose(struct guest_db *db, const struct proposal *p)
         return guest_code_commit(err);
     }
     db->fresh.accepted = true;
+    guest_db_trace(db, TRACE_COMMITTED);
     FAILPOINT("guest.creating");
     rc = write_pages(db, p);
     if (rc != SQLITE_OK) {
@@ -169,9 +171,10 @@ bool guest_create_accepts(struct guest_db *db, const uint8_t *header)
     if (db_header_is_plain(header)) {
         return true;
     }
-    snprintf(db->client.text, sizeof db->client.text,
-             "its header is encrypted. " DB_HEADER_ENCRYPTED_ADVICE);
-    guest_db_refused(db, "it cannot be replicated", ERR_READONLY);
+    snprintf(db->refusal, sizeof db->refusal,
+             "it cannot be replicated: its header is "
+             "encrypted. " DB_HEADER_ENCRYPTED_ADVICE);
+    guest_report_refusal(db->path, db->program, db->refusal);
     return false;
 }
 

@@ -17,6 +17,7 @@
 #include "vfs/client/guest_inherit.h"
 #include "vfs/client/guest_log.h"
 #include "vfs/client/guest_private.h"
+#include "vfs/client/guest_report.h"
 #include "vfs/client/guest_wait.h"
 #include "vfs/client/guest_wal.h"
 #include "vfs/shared/managed.h"
@@ -183,6 +184,17 @@ static struct session_hello hello_of(struct guest_db *db)
     return guest_db_hello(db);
 }
 
+void guest_db_trace(const struct guest_db *db, enum trace_event event)
+{
+    enum trace_method method = db->program != 0       ? TRACE_SUPERVISOR
+                               : db->compiled_in      ? TRACE_LIBC
+                               : db->client.has_views ? TRACE_VFS_GROUP
+                                                      : TRACE_VFS;
+
+    guest_report_trace(event, method, db->path,
+                       event == TRACE_FAILED ? db->refusal : "");
+}
+
 void guest_db_refused(struct guest_db *db, const char *what, int err)
 {
     /* SQLite itself logs nothing while a writer waits for another one. */
@@ -193,6 +205,9 @@ void guest_db_refused(struct guest_db *db, const char *what, int err)
     if (log_once_per(log, clock_ms(), REFUSAL_LOG_MS)) {
         guest_log(queued ? SQLITE_OK : SQLITE_WARNING, "%s: %s: %s (%s)",
                   db->path, what, db->refusal, err_str(err));
+    }
+    if (!queued) {
+        guest_db_trace(db, TRACE_FAILED);
     }
 }
 
@@ -337,6 +352,8 @@ static int hook_propose(void *arg, const struct proposal *p, uint32_t frame)
     }
     if (rc != 0) {
         guest_db_refused(db, "a commit failed", rc);
+    } else {
+        guest_db_trace(db, TRACE_COMMITTED);
     }
     db->client.direct.welcome = rc == 0 && db->view.active;
     guest_checkpoint_note_commit(db, p);

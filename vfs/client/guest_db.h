@@ -22,6 +22,7 @@
 #include "vfs/client/guest_sqlite.h"
 #include "vfs/client/outage_wait.h"
 #include "wire/session.h"
+#include "wire/trace.h"
 
 /* One of the two copies at the start of the wal-index. */
 #define INDEX_HEADER_BYTES 48
@@ -117,6 +118,9 @@ int guest_db_grant(struct guest_db *db, struct position *position);
 
 /* Ask the node whether the empty file is all that there is; as above. */
 int guest_db_read_empty(struct guest_db *db);
+
+/* Records an event for marmot doctor -run. */
+void guest_db_trace(const struct guest_db *db, enum trace_event event);
 
 /* Note and log, not too often, why the node said no: client.text. */
 void guest_db_refused(struct guest_db *db, const char *what, int err);

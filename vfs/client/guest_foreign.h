@@ -7,8 +7,18 @@
 
 #include "vfs/client/guest_sqlite.h"
 
-/* Until the open main file `file` is closed, its write locks are busy. Returns
- * SQLITE_OK or SQLITE_NOMEM. */
-int guest_foreign_guard(sqlite3_file *file);
+/* From now on, guards the files that SQLite's own "unix" VFSs open for writing
+ * under a managed path. This includes attached and new databases. Call it once.
+ */
+void guest_foreign_watch(void);
+
+/* Calls xOpen of `vfs` for our own VFS, whose files need no guard. */
+int guest_foreign_open_own(sqlite3_vfs *vfs, const char *name,
+                           sqlite3_file *file, int flags, int *out_flags);
+
+/* Until the open `file` is closed, its write locks are busy and its writes
+ * fail. `name` is the database's path, and is copied. Returns SQLITE_OK or
+ * SQLITE_NOMEM. */
+int guest_foreign_guard(sqlite3_file *file, const char *name);
 
 #endif

@@ -10,6 +10,7 @@
 #include "vfs/client/guest_file.h"
 #include "vfs/client/guest_foreign.h"
 #include "vfs/client/guest_log.h"
+#include "vfs/client/guest_report.h"
 #include "vfs/client/guest_unopened.h"
 #include "vfs/client/guest_vfs.h"
 #include "vfs/shared/path.h"
@@ -85,6 +86,7 @@ static int past_us(sqlite3 *db, sqlite3_file *file, const char *name,
         return SQLITE_OK;
     }
     if (guest_opened_blind(name, vfs->zName, why)) {
+        guest_report_refusal(name, 0, why);
         return refuse(message, why);
     }
     if (is_in_front(db)) {
@@ -92,6 +94,7 @@ static int past_us(sqlite3 *db, sqlite3_file *file, const char *name,
                  "%s is managed by a node and cannot be opened with vfs=%s in "
                  "front of marmot: have the program register it before marmot",
                  name, vfs->zName);
+        guest_report_refusal(name, 0, why);
         return refuse(message, why);
     }
     if (!atomic_flag_test_and_set(&said)) {
@@ -100,7 +103,7 @@ static int past_us(sqlite3 *db, sqlite3_file *file, const char *name,
                   "be read, but writes find it locked; use vfs=marmot",
                   name, vfs->zName);
     }
-    return guest_foreign_guard(file);
+    return guest_foreign_guard(file, name);
 }
 
 static int refuse_version(const char *name, char **message)

@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "wire/trace.h"
+
 #define WAITS_MAGIC 0x3153544941574d4dull
 #define WAIT_DEFAULT_MS 5000u
 #define MS_DIGITS_MAX 9
@@ -69,8 +71,19 @@ bool guest_settings_require(void)
     return at_load.require || env_require();
 }
 
+const char *guest_settings_trace(void)
+{
+    size_t len = strlen(TRACE_PREFIX);
+
+    return strncmp(at_load.log, TRACE_PREFIX, len) == 0 ? at_load.log + len
+                                                        : NULL;
+}
+
 const char *guest_settings_log(void)
 {
+    if (guest_settings_trace() != NULL) {
+        return NULL;
+    }
     return at_load.log[0] != '\0' ? at_load.log : env_log();
 }
 

@@ -27,6 +27,9 @@ bool guest_settings_require(void);
 /* Returns the path of the log file, "stderr", or NULL. */
 const char *guest_settings_log(void);
 
+/* Returns the path of the trace (wire/trace.h), or NULL. */
+const char *guest_settings_trace(void);
+
 #define GUEST_READ_USAGE \
     "MARMOT_READ must be now, age:MS, now,TIMEOUT_MS or age:MS,TIMEOUT_MS"
 

@@ -11,10 +11,12 @@
 #include "vfs/capture/guest_order.h"
 #include "vfs/client/guest_file.h"
 #include "vfs/client/guest_folder.h"
+#include "vfs/client/guest_foreign.h"
 #include "vfs/client/guest_fork.h"
 #include "vfs/client/guest_inherit.h"
 #include "vfs/client/guest_log.h"
 #include "vfs/client/guest_opened.h"
+#include "vfs/client/guest_report.h"
 #include "vfs/client/guest_settings.h"
 #include "vfs/client/guest_unopened.h"
 #include "vfs/client/guest_wait.h"
@@ -102,7 +104,7 @@ static int open_real(const char *name, int flags, int *out_flags,
         return SQLITE_NOMEM;
     }
     errno = 0;
-    rc = base->xOpen(base, name, real, flags, out_flags);
+    rc = guest_foreign_open_own(base, name, real, flags, out_flags);
     if (rc == SQLITE_OK) {
         *out = real;
         return SQLITE_OK;
@@ -176,14 +178,19 @@ static int open_main(const sqlite3_vfs *vfs, const char *name,
 {
     struct guest_db *db = new_db(name);
     char why[UNOPENED_WHY_BYTES];
-    bool attached, said;
+    bool attached, refused, said;
     int rc;
 
     if (db == NULL) {
         return SQLITE_NOMEM;
     }
     watch_opens();
-    if (refuses(vfs, db, name, flags, why, &attached)) {
+    refused = refuses(vfs, db, name, flags, why, &attached);
+    guest_db_trace(db, db->managed ? TRACE_OPENED : TRACE_UNMANAGED);
+    if (refused) {
+        if (db->managed) {
+            guest_report_refusal(db->path, 0, why);
+        }
         guest_db_free(db);
         return leave_unopened(name, file, flags, out_flags, why, attached);
     }
@@ -455,6 +462,10 @@ static int register_locked(int as_default)
         by_default = vfs_named(NAME "-default");
         if (marmot_preload_covers != NULL) {
             marmot_preload_covers((const void *)sqlite3_libversion);
+        }
+        if (sqlite3_vfs_find(NAME) ==
+            NULL) { /* no other copy of this library */
+            guest_foreign_watch();
         }
         guest_order_find();
     }

@@ -78,7 +78,7 @@ static ssize_t seen_pwrite(int fd, const void *bytes, size_t len, off_t offset)
                  : kinds[fd] != MAIN ? SYSCALL_PASS
                  : syscall_db_is_creating(door)
                      ? syscall_db_write_first(door, fd, bytes, len, offset)
-                     : syscall_db_write_main(door);
+                     : syscall_db_write_other(door);
 
     if (answer == SYSCALL_PASS) {
         return pwrite(fd, bytes, len, offset);

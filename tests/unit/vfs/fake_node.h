@@ -378,6 +378,8 @@ static inline void fake_message(struct fake_node *f, int i,
     case SESSION_WAIT:
         fake_wait(f, i, &m->wait);
         break;
+    case SESSION_REPORT:
+        break;
     default:
         assert(!"a message that no session sends");
     }

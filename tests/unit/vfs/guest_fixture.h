@@ -15,6 +15,7 @@
 #include "tests/unit/folder.h"
 #include "tests/unit/vfs/fake_node.h"
 #include "vfs/client/guest_file.h"
+#include "vfs/client/guest_foreign.h"
 #include "vfs/client/marmot.h"
 
 struct fixture {
@@ -114,11 +115,27 @@ static inline void settle(sqlite3 *db)
     text_of(db, "PRAGMA marmot_status");
 }
 
+static inline int open_unguarded(sqlite3_vfs *vfs, const char *name,
+                                 sqlite3_file *file, int flags, int *out_flags)
+{
+    (void)vfs;
+    return guest_foreign_open_own(sqlite3_vfs_find("unix"), name, file, flags,
+                                  out_flags);
+}
+
 /* Opens the file as another process would, unseen by this library's VFS. */
 static inline sqlite3 *open_elsewhere(const char *path)
 {
+    static sqlite3_vfs vfs;
+
+    if (vfs.zName == NULL) {
+        vfs = *sqlite3_vfs_find("unix");
+        vfs.zName = "elsewhere";
+        vfs.xOpen = open_unguarded;
+        assert_int_equal(sqlite3_vfs_register(&vfs, 0), SQLITE_OK);
+    }
     sqlite3_reset_auto_extension();
-    return open_with(path, "unix");
+    return open_with(path, vfs.zName);
 }
 
 /* A folder and a path in it; no file. */

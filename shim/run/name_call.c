@@ -1,0 +1,114 @@
+#include "shim/run/name_call.h"
+
+#include <fcntl.h>
+#include <limits.h>
+#include <sys/syscall.h>
+
+#include "shim/names/names.h"
+#include "shim/run/caller.h"
+#include "shim/run/program.h"
+#include "shim/run/reply.h"
+#include "shim/run/run.h"
+#include "shim/syscall/syscall_db.h"
+
+struct name {
+    int directory;
+    uint64_t at; /* This is its address in the program, or 0 for no name. */
+};
+
+struct name_request {
+    struct name from, to;
+    unsigned flags;
+};
+
+static bool decode(const struct seccomp_data *c, struct name_request *r)
+{
+    switch (c->nr) {
+#ifdef SYS_unlink
+    case SYS_unlink:
+    case SYS_rmdir:
+        r->from = (struct name){AT_FDCWD, c->args[0]};
+        r->flags = c->nr == SYS_rmdir ? AT_REMOVEDIR : 0;
+        return true;
+    case SYS_rename:
+        r->to = (struct name){AT_FDCWD, c->args[1]};
+        r->from = (struct name){AT_FDCWD, r->to.at == 0 ? 0 : c->args[0]};
+        return true;
+#endif
+    case SYS_unlinkat:
+        r->from = (struct name){(int)c->args[0], c->args[1]};
+        r->flags = (unsigned)c->args[2];
+        return true;
+    case SYS_renameat:
+    case SYS_renameat2:
+        r->to = (struct name){(int)c->args[2], c->args[3]};
+        r->from =
+            (struct name){(int)c->args[0], r->to.at == 0 ? 0 : c->args[1]};
+        r->flags = c->nr == SYS_renameat2 ? (unsigned)c->args[4] : 0;
+        return true;
+    default:
+        return false;
+    }
+}
+
+static bool read_path(pid_t tid, const struct name *name, char path[PATH_MAX])
+{
+    char text[PATH_MAX];
+
+    return program_read_text(tid, name->at, text, sizeof text) &&
+           text[0] != '\0' &&
+           program_name(tid, name->directory, text, path, PATH_MAX);
+}
+
+static bool enter(struct caller *caller, const char *from, const char *to)
+{
+    struct caller other;
+    bool shared;
+
+    if (caller_enter(caller)) {
+        return true;
+    }
+    if (caller->root < 0 || !caller_copy(&other, caller)) {
+        return false;
+    }
+    shared = caller_share_root(&other, to) && caller_share_root(caller, from);
+    caller_close(&other);
+    return shared && caller_enter(caller);
+}
+
+/* A call that cannot be examined passes. The node then treats its effect like
+ * that of a program without Marmot. */
+static int decide(const struct seccomp_notif *call,
+                  const struct name_request *r)
+{
+    char from[PATH_MAX], to[PATH_MAX];
+    pid_t tid = (pid_t)call->pid;
+    bool renames = r->to.at != 0;
+    struct caller caller;
+    int rv = NAMES_PASS;
+
+    if (!read_path(tid, &r->from, from) ||
+        (renames && !read_path(tid, &r->to, to)) ||
+        !caller_init(&caller, tid)) {
+        return SYSCALL_PASS;
+    }
+    supervisor_may_wait();
+    if (reply_is_awaited(call) && enter(&caller, from, renames ? to : from)) {
+        rv = renames ? names_rename(AT_FDCWD, from, AT_FDCWD, to, r->flags)
+                     : names_unlink(AT_FDCWD, from, (int)r->flags);
+        caller_leave(&caller);
+    }
+    caller_close(&caller);
+    return rv == NAMES_PASS ? SYSCALL_PASS : rv;
+}
+
+bool name_call_answer(const struct seccomp_notif *call)
+{
+    struct name_request r = {0};
+
+    if (!decode(&call->data, &r)) {
+        return false;
+    }
+    reply_with(call, decide(call, &r), 0);
+    return true;
+}

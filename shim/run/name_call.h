@@ -1,0 +1,13 @@
+/* Answers a stopped call that renames or deletes a file (shim/names/names.h).
+ */
+#ifndef SHIM_RUN_NAME_CALL_H
+#define SHIM_RUN_NAME_CALL_H
+
+#include <stdbool.h>
+
+struct seccomp_notif;
+
+/* Returns false, without an answer, for any other call. */
+bool name_call_answer(const struct seccomp_notif *call);
+
+#endif

@@ -1,0 +1,174 @@
+#include "shim/syscall/guard.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/sidecar.h"
+#include "shim/no_sqlite.h"
+#include "shim/syscall/files.h"
+#include "shim/syscall/unlocked.h"
+#include "vfs/client/guest_report.h"
+#include "vfs/shared/managed.h"
+#include "vfs/shared/path.h"
+
+/* Higher descriptors are always UNKNOWN. */
+#define DESCRIPTORS_MAX (1 << 20)
+
+enum state {
+    UNKNOWN, /* It was inherited or duplicated, or is a socket or a pipe. */
+    OPENED,  /* It is a file that has not been written yet. */
+    CHECKED, /* It was no hosted database at its first write. */
+    EXEMPT
+};
+
+/* Only the pages that are used take memory. */
+static uint8_t states[DESCRIPTORS_MAX];
+
+static enum state state_of(int fd)
+{
+    return (unsigned)fd < DESCRIPTORS_MAX
+               ? __atomic_load_n(&states[fd], __ATOMIC_RELAXED)
+               : UNKNOWN;
+}
+
+static void set_state(int fd, enum state state)
+{
+    if ((unsigned)fd < DESCRIPTORS_MAX && state_of(fd) != state) {
+        __atomic_store_n(&states[fd], (uint8_t)state, __ATOMIC_RELAXED);
+    }
+}
+
+void guard_opened(int fd)
+{
+    set_state(fd, OPENED);
+}
+
+void guard_exempt(int fd)
+{
+    set_state(fd, EXEMPT);
+}
+
+void guard_closed(int fd)
+{
+    set_state(fd, UNKNOWN);
+}
+
+static bool refuse(const char *path)
+{
+    no_sqlite();
+    guest_report_refusal(path, 0, UNLOCKED_REFUSAL);
+    return true;
+}
+
+static bool has_pages(const struct stat *st)
+{
+    return S_ISREG(st->st_mode) && st->st_size > 0 &&
+           st->st_size % UNLOCKED_PAGE_BYTES_MIN == 0;
+}
+
+/* ---- opening ------------------------------------------------------------- */
+
+/* SQLite locks a database before it opens the WAL. Refusing the WAL to others
+ * also stops an engine whose writes bypass libc, as with io_uring. */
+static bool refuses_wal(const char *name, size_t len, int flags)
+{
+    bool copies = (flags & (O_WRONLY | O_TRUNC | O_EXCL)) != 0;
+    char *base = strndup(name, len);
+    char *path = base == NULL ? NULL : path_resolve(base);
+    bool refused = path != NULL &&
+                   (copies ? unlocked_is_hosted(path)
+                           : !files_has_database(path) &&
+                                 managed_confirm_absence(path) != 0 &&
+                                 !managed_is_misnamed(name)) &&
+                   refuse(path);
+
+    free(path);
+    free(base);
+    return refused;
+}
+
+static bool refuses_overwrite(const char *name)
+{
+    struct stat st;
+    char *path =
+        stat(name, &st) == 0 && has_pages(&st) ? path_resolve(name) : NULL;
+    bool refused = path != NULL && unlocked_is_hosted(path) && refuse(path);
+
+    free(path);
+    return refused;
+}
+
+bool guard_refuses_open(const char *name, int flags, const void *caller)
+{
+    /* libc answers a null name with EFAULT. */
+    const char *suffix = name == NULL ? NULL : strrchr(name, '-');
+    int error = errno;
+    bool refused =
+        suffix != NULL && strcmp(suffix, SIDECAR_WAL) == 0
+            ? !files_is_covered(caller) &&
+                  refuses_wal(name, (size_t)(suffix - name), flags)
+            : name != NULL && (flags & O_TRUNC) != 0 && refuses_overwrite(name);
+
+    errno = error;
+    return refused;
+}
+
+/* ---- writing ----
+ * A signal handler may write on a small stack, so the functions with a path
+ * have frames of their own. */
+
+__attribute__((noinline)) static bool refuses_hosted(int fd)
+{
+    char path[PATH_MAX];
+
+    return files_path(fd, path) && unlocked_is_hosted(path) && refuse(path);
+}
+
+__attribute__((noinline)) static bool refuses_commit(int fd, bool positional)
+{
+    char path[PATH_MAX];
+    int error = errno;
+    bool refused = (positional || lseek(fd, 0, SEEK_CUR) == 0) &&
+                   files_path(fd, path) &&
+                   unlocked_is_commit(path, positional) && refuse(path);
+
+    errno = error;
+    return refused;
+}
+
+bool guard_refuses_truncate(int fd)
+{
+    struct stat st;
+    int error = errno;
+
+    if (state_of(fd) >= CHECKED) {
+        return false;
+    }
+    if (fstat(fd, &st) == 0 && has_pages(&st) && refuses_hosted(fd)) {
+        return true;
+    }
+    set_state(fd, CHECKED);
+    errno = error;
+    return false;
+}
+
+bool guard_refuses_write(int fd, const void *bytes, size_t len, off_t offset)
+{
+    enum state state = state_of(fd);
+
+    /* A server must not pay a system call for each socket. */
+    if (state == UNKNOWN && offset < 0 && len % UNLOCKED_PAGE_BYTES_MIN != 0) {
+        set_state(fd, CHECKED);
+        return false;
+    }
+    return (state < CHECKED && guard_refuses_truncate(fd)) ||
+           (state != EXEMPT && offset <= 0 &&
+            unlocked_is_first_page(bytes, len) &&
+            refuses_commit(fd, offset == 0));
+}

@@ -1,0 +1,41 @@
+/* The rules for writes that come without SQLite's locks, as those of another
+ * database engine or of a file copy do. Such writes cannot be replicated.
+ *
+ * - A database that a node hosts, and that has content, accepts none of them.
+ * - Any other file under a managed path can be filled by a copy, and the node
+ *   imports the result. It accepts no commit. A commit either goes to the WAL,
+ *   or writes page 1 by itself.
+ *
+ * Each `path` is absolute and has no symbolic links. */
+#ifndef SHIM_SYSCALL_UNLOCKED_H
+#define SHIM_SYSCALL_UNLOCKED_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#include "vfs/shared/db_header.h"
+
+#define UNLOCKED_REFUSAL                                                      \
+    "the program writes the database without SQLite's file locks, which "     \
+    "cannot be replicated. "                                                  \
+    "Use a supported SQLite driver without nolock=1, or replace the content " \
+    "with marmot restore"
+
+/* Every database file has a multiple of this size. */
+#define UNLOCKED_PAGE_BYTES_MIN 512
+
+/* Returns true if a node hosts the database, and its file is not empty. */
+bool unlocked_is_hosted(const char *path);
+
+/* Returns true if a write of `len` bytes that begin with `head` is page 1. */
+static inline bool unlocked_is_first_page(const void *head, size_t len)
+{
+    return len >= UNLOCKED_PAGE_BYTES_MIN && (len & (len - 1)) == 0 &&
+           db_header_has_magic(head) && db_header_page_size(head) == len;
+}
+
+/* Returns true if writing that page at the start of `path` would be a commit
+ * under a managed path. `positional` is true for pwrite() and its variants. */
+bool unlocked_is_commit(const char *path, bool positional);
+
+#endif

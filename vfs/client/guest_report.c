@@ -1,0 +1,152 @@
+#include "vfs/client/guest_report.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/uio.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/limits.h"
+#include "base/sidecar.h"
+#include "vfs/client/guest_log.h"
+#include "vfs/client/guest_settings.h"
+#include "vfs/client/guest_socket.h"
+#include "vfs/client/guest_sqlite.h"
+#include "vfs/shared/managed.h"
+#include "vfs/shared/marker.h"
+#include "vfs/shared/slot_word.h"
+#include "wire/session.h"
+
+#define REPEAT_MS 10000
+#define REPORT_BYTES 512
+
+static struct iovec with_terminator(const char *text)
+{
+    return (struct iovec){(void *)(uintptr_t)text, strlen(text) + 1};
+}
+
+void guest_report_trace(enum trace_event event, enum trace_method method,
+                        const char *path, const char *why)
+{
+    const char *trace = guest_settings_trace();
+    int error = errno;
+    int fd = trace == NULL ? -1 : open(trace, O_WRONLY | O_APPEND | O_CLOEXEC);
+
+    if (fd >= 0) {
+        char head[] = {(char)event, (char)method};
+        const struct iovec record[] = {
+            {head, sizeof head}, with_terminator(path), with_terminator(why)};
+
+        (void)!writev(fd, record, 3);
+        close(fd);
+    }
+    errno = error;
+}
+
+static uint64_t hash_text(uint64_t hash, const char *text)
+{
+    for (; *text != '\0'; text++) {
+        hash = hash * 31 + (uint8_t)*text;
+    }
+    return hash;
+}
+
+/* A busy handler or a retry loop meets the same refusal many times. */
+static bool is_repetition(const char *path, pid_t program, const char *why)
+{
+    static _Atomic uint64_t last;
+    uint64_t key = (uint64_t)program << 32 | clock_ms() / REPEAT_MS;
+
+    key = hash_text(hash_text(key, path), why);
+    return atomic_exchange(&last, key) == key;
+}
+
+static void describe(pid_t program, const char *why, char text[REPORT_BYTES])
+{
+    char file[32], name[32] = "";
+    int fd;
+
+    snprintf(file, sizeof file, "/proc/%d/comm", program);
+    fd = open(file, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
+    if (fd >= 0) {
+        (void)!read(fd, name, sizeof name - 1);
+        close(fd);
+    }
+    name[strcspn(name, "\n")] = '\0';
+    snprintf(text, REPORT_BYTES, "%s (pid %d): %s",
+             name[0] != '\0' ? name : "a program", program, why);
+}
+
+static bool send_to_database(const char *path, const char *text)
+{
+    const struct session_message m = {.kind = SESSION_REPORT,
+                                      .text = {false, text, strlen(text)}};
+    char marker[PATH_MAX + 16];
+    struct buf out;
+    int fd;
+
+    sidecar_path(marker, sizeof marker, path, SIDECAR_SOCKET);
+    if (guest_socket_connect(marker, &fd) != 0) {
+        return false;
+    }
+    buf_init(&out, TEXT_MAX);
+    if (session_encode(&m, &out) == 0) {
+        (void)send(fd, out.data, out.len, MSG_DONTWAIT | MSG_NOSIGNAL);
+    }
+    buf_close(&out);
+    close(fd);
+    return true;
+}
+
+/* A new file has no socket of its own (node/directory/folder_news.c). */
+static void send_to_directory(const char *path, const char *text)
+{
+    size_t len = managed_claim_find(path);
+    struct iovec parts[] = {with_terminator(path + len), with_terminator(text)};
+    struct sockaddr_un to = {.sun_family = AF_UNIX};
+    const struct msghdr m = {.msg_name = &to,
+                             .msg_namelen = sizeof to,
+                             .msg_iov = parts,
+                             .msg_iovlen = 2};
+    char name[PATH_MAX + sizeof FOLDER_SOCKET], target[PATH_MAX];
+    int file, fd;
+
+    snprintf(name, sizeof name, "%.*s" FOLDER_SOCKET, (int)len, path);
+    file = len == 0 ? -1
+                    : open(marker_socket(name, target),
+                           O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    if (file < 0) {
+        return;
+    }
+    snprintf(to.sun_path, sizeof to.sun_path, "/proc/self/fd/%d", file);
+    fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    if (fd >= 0) {
+        (void)sendmsg(fd, &m, MSG_DONTWAIT);
+        close(fd);
+    }
+    close(file);
+}
+
+void guest_report_refusal(const char *path, pid_t program, const char *why)
+{
+    pid_t pid = program != 0 ? program : getpid();
+    char text[REPORT_BYTES];
+    int error = errno;
+
+    if (is_repetition(path, pid, why)) {
+        return;
+    }
+    guest_log(SQLITE_WARNING, "%s: %s", path, why);
+    guest_report_trace(TRACE_REFUSED, TRACE_NO_METHOD, path, why);
+    describe(pid, why, text);
+    if (!send_to_database(path, text)) {
+        send_to_directory(path, text);
+    }
+    errno = error;
+}

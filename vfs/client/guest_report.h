@@ -1,0 +1,20 @@
+/* Tells the operator what the library does with a program's databases. Both
+ * functions are thread-safe, wait for no answer and preserve errno. */
+#ifndef VFS_CLIENT_GUEST_REPORT_H
+#define VFS_CLIENT_GUEST_REPORT_H
+
+#include <sys/types.h>
+
+#include "wire/trace.h"
+
+/* Reports a write that the library refuses without asking the node. `why` gives
+ * the cause and the remedy. It goes to the library's log and, if the node of
+ * `path` is running, to that node's log. `program` is 0 for this process. */
+void guest_report_refusal(const char *path, pid_t program, const char *why);
+
+/* Records an event for `marmot doctor -run`, if that has started the program.
+ * `why` is "" unless something has failed. */
+void guest_report_trace(enum trace_event event, enum trace_method method,
+                        const char *path, const char *why);
+
+#endif

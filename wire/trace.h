@@ -1,0 +1,30 @@
+/* What the client library records for `marmot doctor -run`.
+ *
+ * The command sets MARMOT_LOG to TRACE_PREFIX and the path of a file.
+ * Each record is one write: a byte for the event, a byte for the method, the
+ * database's path and a reason. Both strings end with a zero byte. The command
+ * and the library are of the same release, so the format has no version. */
+#ifndef WIRE_TRACE_H
+#define WIRE_TRACE_H
+
+#define TRACE_PREFIX "marmot-trace:"
+
+enum trace_event {
+    TRACE_OPENED = 1, /* The program uses a managed database. */
+    TRACE_UNMANAGED,  /* It uses a database that no node manages. */
+    TRACE_COMMITTED,  /* A majority has a commit. */
+    TRACE_FAILED,     /* A request to the node has failed; a retry may work. */
+    TRACE_REFUSED,    /* The library does not support what the program does. */
+    TRACE_EVENTS
+};
+
+enum trace_method {
+    TRACE_NO_METHOD = 1,
+    TRACE_LIBC,       /* LD_PRELOAD sees the calls of a compiled-in SQLite. */
+    TRACE_SUPERVISOR, /* marmot run sees its system calls. */
+    TRACE_VFS,
+    TRACE_VFS_GROUP, /* The connection can take part in group commit. */
+    TRACE_METHODS
+};
+
+#endif
