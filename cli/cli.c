@@ -108,6 +108,9 @@ static int parse(const struct command *command, int argc, char **argv,
         case C_ONLINE:
             c->online = true;
             break;
+        case C_RUN:
+            c->run = true;
+            break;
         case C_SINGLETON:
             c->singleton = optarg;
             break;

@@ -106,11 +106,13 @@ const struct command commands[] = {
      "status is 0 if all copies are intact. With -archive, it checks that the "
      "archive restores to the live checksum.",
      verify_command, -1},
-    {"doctor", "COMMAND [ARGUMENT]...",
+    {"doctor", "[-run] COMMAND [ARGUMENT]...",
      "check whether a program's writes will be replicated",
      "Finds the file that COMMAND finally executes, and checks how its SQLite "
      "can be replicated. The program is not run, but a Python interpreter is "
-     "asked for its modules. "
+     "asked for its modules. With -run, it runs the program instead, and "
+     "reports "
+     "the databases that it opened, the method, and the replicated commits. "
      "Then checks that the node answers, and that the current user can write "
      "its databases, or those among the arguments. "
      "The exit status is 0 if writes will be replicated, and 1 if they will "

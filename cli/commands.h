@@ -102,6 +102,7 @@ enum command_flag {
     C_FOLLOW,
     C_TABLES,
     C_ALL,
+    C_RUN,
     C_SINGLETON,
     C_ONLINE,
     C_AT,

@@ -1,6 +1,6 @@
 /* marmot doctor CMD: will what this program writes be replicated? It looks at
  * files, asks the loader for a program's libraries and Python for its modules;
- * the program itself is not run. */
+ * the program itself is run only with -run. */
 #include "cli/doctor.h"
 
 #include <errno.h>
@@ -116,7 +116,7 @@ int doctor_run(char *const argv[], char *out, size_t size)
 
 static enum finding verdict(const struct doctor *d)
 {
-    if (d->denied) {
+    if (d->denied || (d->call->run && d->count[FINDING_NOT] > 0)) {
         return FINDING_NOT;
     }
     if (d->count[FINDING_WORKS] > 0 && d->count[FINDING_NOT] == 0 &&
@@ -150,30 +150,36 @@ static void print(const struct doctor *d)
 static void conclude(const struct doctor *d, const char *library)
 {
     const char *command = d->call->argv[0];
+    enum finding is = verdict(d);
 
-    switch (verdict(d)) {
-    case FINDING_WORKS:
-        if (d->needs_run) {
-            printf(
-                "\n%s is replicated when it is started with marmot run -- %s\n",
-                command, command);
-        } else {
-            printf("\n%s is replicated when it is started with LD_PRELOAD=%s\n",
-                   command, library);
-        }
-        break;
-    case FINDING_NOT:
+    if (is == FINDING_NOT) {
         printf(d->denied ? "\n%s cannot write the databases as this user.\n"
-                         : "\n%s will not be replicated.\n",
+               : d->call->run
+                   ? "\nWrites of %s were refused or not replicated.\n"
+                   : "\n%s will not be replicated.\n",
                command);
-        break;
-    default:
+        return;
+    }
+    if (is == FINDING_WORKS) {
+        printf(d->call->run
+                   ? "\nThese commits were replicated. Start %s with %s%s\n"
+                   : "\nThe SQLite above is replicated. Start %s with %s%s\n",
+               command, d->needs_run ? "marmot run -- " : "LD_PRELOAD=",
+               d->needs_run ? command : library);
+    } else if (d->call->run) {
         printf(
-            "\nWhether %s is replicated cannot be determined from its files. "
-            "Run\n  LD_PRELOAD=%s MARMOT_REQUIRE=1 %s ...\non a database that "
-            "no node manages. If the program is supported, it fails to open "
-            "that database.\n",
-            command, library, command);
+            "\nThis run does not show whether %s is replicated. Check marmot "
+            "status, and let the program write to its database.\n",
+            command);
+    } else {
+        printf(
+            "\nWhether %s is replicated cannot be determined from its files.\n",
+            command);
+    }
+    if (!d->call->run) {
+        printf(
+            "To see what the program really does: marmot doctor -run %s ...\n",
+            command);
     }
 }
 
@@ -185,9 +191,10 @@ static int report(struct doctor *d, const char *library)
     json_t *said;
 
     if (d->call->json) {
-        said = json_pack("{s:s, s:s, s:s, s:b, s:O}", "program", d->program,
-                         "verdict", words[is], "library", library, "needs_run",
-                         d->needs_run, "findings", d->findings);
+        said = json_pack("{s:s, s:s, s:s, s:b, s:O, s:O*}", "program",
+                         d->program, "verdict", words[is], "library", library,
+                         "needs_run", d->needs_run, "findings", d->findings,
+                         "databases", d->databases);
         show_json(said);
         json_decref(said);
     } else {
@@ -213,11 +220,16 @@ int doctor_command(const struct call *c)
         doctor_say(&d, FINDING_NOTE, library, "make install",
                    "is neither beside this program nor in ../lib");
     }
-    if (doctor_find(&d, c->argv[0])) {
+    if (c->run) {
+        doctor_trace(&d);
+    } else if (doctor_find(&d, c->argv[0])) {
         doctor_program(&d);
     }
-    doctor_node(&d);
+    if (d.count[FINDING_WORKS] == 0 || !c->run) {
+        doctor_node(&d);
+    }
     status = report(&d, library);
     json_decref(d.findings);
+    json_decref(d.databases);
     return status;
 }

@@ -3,6 +3,7 @@
  *   doctor.c          the command, the report
  *   doctor_program.c  which file is run, and what it and its libraries are
  *   doctor_modules.c  what an interpreter loads only later
+ *   doctor_trace.c    what the program does when it runs
  *   doctor_node.c     the node, its databases, permissions */
 #ifndef CLI_DOCTOR_H
 #define CLI_DOCTOR_H
@@ -24,6 +25,7 @@ struct doctor {
     char program[PATH_MAX]; /* what is run in the end */
     char script[PATH_MAX];  /* what was asked for, if that is a script */
     json_t *findings;
+    json_t *databases; /* With -run, it maps paths to what was seen; or NULL. */
     unsigned count[FINDING_NOTE + 1];
     bool denied;    /* The user lacks permission to write a database. */
     bool needs_run; /* LD_PRELOAD does not reach it, `marmot run` does */
@@ -63,6 +65,11 @@ void doctor_settings_compiled_in(struct doctor *d, const char *path,
 void doctor_settings_module(struct doctor *d, const char *path);
 /* `name` is the base name of d->program. */
 void doctor_settings_interpreter(struct doctor *d, const char *name);
+
+/* ---- doctor_trace.c ---- */
+
+/* Runs the program until it exits, and fills d->program and d->databases. */
+void doctor_trace(struct doctor *d);
 
 /* ---- doctor_node.c ---- */
 void doctor_node(struct doctor *d);

@@ -21,7 +21,7 @@ static const char *base_name(const char *path)
 /* A line a module: its name, a tab, the file; no file: it is built in. */
 static char python_asks[] =
     "import importlib.util as u, glob, os\n"
-    "for m in ('_sqlite3', 'apsw', 'pysqlite3', 'sqlcipher3'):\n"
+    "for m in ('_sqlite3', 'apsw', 'pysqlite3', 'sqlcipher3', 'turso'):\n"
     "    s = u.find_spec(m)\n"
     "    o = s.origin if s else None\n"
     "    if o and o.endswith('.py'):\n"
@@ -32,11 +32,14 @@ static void python_module(struct doctor *d, const char *name, const char *file)
 {
     if (strcmp(name, "sqlcipher3") == 0) {
         doctor_cipher(d, FINDING_NOTE, file);
+    } else if (strcmp(name, "turso") == 0) {
+        doctor_say(d, FINDING_UNKNOWN, file,
+                   "use the module sqlite3 for replicated databases",
+                   "Turso is not SQLite: if the program uses it, its writes "
+                   "are refused");
     } else if (strcmp(name, "_sqlite3") != 0) {
         doctor_say(d, FINDING_NOTE, file, NULL,
-                   "Python's module %s has an SQLite of its own, as a rule: it "
-                   "is reached as well",
-                   name);
+                   "Python's module %s usually has SQLite compiled in", name);
         doctor_settings_module(d, file);
     } else if (file[0] != '\0') {
         doctor_module(d, file, "Python's module sqlite3");
@@ -98,15 +101,15 @@ static void node(struct doctor *d)
 
     node_packages(d);
     if (d->count[FINDING_NOT] + d->count[FINDING_WORKS] == before) {
-        doctor_say(d, FINDING_WORKS, d->program, NULL,
-                   "packages for Node are reached, whichever SQLite they have");
+        doctor_say(d, FINDING_UNKNOWN, d->program, NULL,
+                   "no known SQLite package is beside the script, and "
+                   "WebAssembly builds of SQLite are refused");
         doctor_settings_interpreter(d, "node");
     }
 }
 
 /* ---- others -------------------------------------------------------------- */
 
-/* What they load calls a shared SQLite, or libc. */
 static bool loads_modules(const char *name)
 {
     static const char *const patterns[] = {
@@ -136,9 +139,8 @@ bool doctor_modules(struct doctor *d)
         return true;
     }
     if (loads_modules(name)) {
-        doctor_say(d, FINDING_WORKS, d->program, NULL,
-                   "the modules that it loads are supported, whichever SQLite "
-                   "they use");
+        doctor_say(d, FINDING_UNKNOWN, d->program, NULL,
+                   "the modules that it loads are not known before it runs");
         doctor_settings_interpreter(d, name);
         return true;
     }

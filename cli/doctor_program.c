@@ -339,7 +339,8 @@ void doctor_program(struct doctor *d)
     }
     said = look_at(d, d->program);
     said += look_at_libraries(d, d->program, e.interp);
-    if (said > 0 || doctor_modules(d)) {
+    /* An interpreter that contains SQLite may still load another engine. */
+    if (doctor_modules(d) || said > 0) {
         return;
     }
     if (e.names) {

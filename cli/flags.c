@@ -265,6 +265,9 @@ const struct flag command_flags[] = {
     [C_ALL] = {"all", "", "",
                "for status, backup, import and restore: include every database",
                ""},
+    [C_RUN] =
+        {"run", "", "", "for doctor: run the program and report what it did",
+         "The program runs as under marmot run, and its writes are real."},
     [C_SINGLETON] =
         {"singleton", "DB", "",
          "for run: run the program on one host at a time",

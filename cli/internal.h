@@ -54,6 +54,7 @@ struct call {
     bool quiet;                  /* nothing is said when it fails */
     const char *after, *tables;  /* -after, -tables; NULL */
     bool follow, all, online;
+    bool run;              /* -run */
     const char *singleton; /* The value of -singleton, or NULL. */
     struct archive_call archive;
     unsigned timeout_s;

@@ -109,7 +109,7 @@ class Doctor(Case):
     def test_java(self):
         java = self.folder / "java"
         shutil.copy("/bin/true", java)
-        self.assertSays([str(java)], "works", "modules that it loads")
+        self.assertSays([str(java)], "cannot tell", "modules that it loads")
 
     def test_sqlite_compiled_in(self):
         program = self.built("inside", "-Wl,-Bstatic", "-lsqlite3",
@@ -179,7 +179,7 @@ class Doctor(Case):
         shutil.copy("/bin/true", node)
         app = self.folder / "app.js"
         app.touch()
-        self.assertSays([str(node), str(app)], "works", "whichever SQLite")
+        self.assertSays([str(node), str(app)], "cannot tell", "WebAssembly")
         package = self.folder / "node_modules/better-sqlite3/build/Release"
         package.mkdir(parents=True)
         module = self.built("module", "-shared", "-fPIC", "-Wl,-Bstatic",

@@ -1,0 +1,235 @@
+/* marmot doctor -run: runs the program, and reports what its library recorded
+ * (wire/trace.h). */
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "cli/doctor.h"
+#include "wire/trace.h"
+
+static const struct {
+    const char *key, *text;
+} methods[TRACE_METHODS] = {
+    [TRACE_LIBC] = {"libc", "a compiled-in SQLite and LD_PRELOAD"},
+    [TRACE_SUPERVISOR] = {"run", "the supervisor of marmot run"},
+    [TRACE_VFS] = {"vfs", "a shared SQLite and LD_PRELOAD"},
+    [TRACE_VFS_GROUP] = {"vfs", "a shared SQLite and LD_PRELOAD"},
+};
+
+static const char *text_of(const json_t *db, const char *key)
+{
+    return json_string_value(json_object_get(db, key));
+}
+
+/* JSON cannot hold a file name that is not UTF-8. */
+static char *printable(char *text)
+{
+    json_t *valid = json_string(text);
+
+    for (char *at = text; valid == NULL && *at != '\0'; at++) {
+        if ((unsigned char)*at > '~') {
+            *at = '?';
+        }
+    }
+    json_decref(valid);
+    return text;
+}
+
+static json_t *database_at(struct doctor *d, const char *path)
+{
+    if (json_object_get(d->databases, path) == NULL) {
+        json_object_set_new(
+            d->databases, path,
+            json_pack("{s:b, s:n, s:b, s:i, s:n, s:n}", "managed", true,
+                      "method", "group_commit", false, "commits", 0, "refused",
+                      "last_failure"));
+    }
+    return json_object_get(d->databases, path);
+}
+
+static void add_event(struct doctor *d, json_t *db, enum trace_event event,
+                      enum trace_method method, const char *why)
+{
+    json_t *commits = json_object_get(db, "commits");
+
+    if (method != TRACE_NO_METHOD &&
+        (event == TRACE_COMMITTED || text_of(db, "method") == NULL)) {
+        json_object_set_new(db, "method", json_string(methods[method].key));
+    }
+    if (method == TRACE_VFS_GROUP) {
+        json_object_set_new(db, "group_commit", json_true());
+    }
+    if (event == TRACE_COMMITTED) {
+        json_integer_set(commits, json_integer_value(commits) + 1);
+        d->needs_run = d->needs_run || method == TRACE_SUPERVISOR;
+    } else if (event == TRACE_FAILED || event == TRACE_REFUSED) {
+        json_object_set_new(db,
+                            event == TRACE_FAILED ? "last_failure" : "refused",
+                            json_string(why));
+    } else {
+        json_object_set_new(db, "managed", json_boolean(event == TRACE_OPENED));
+    }
+}
+
+/* Returns true if any commit was replicated. */
+static bool read_trace(struct doctor *d, FILE *trace)
+{
+    char *head = NULL, *why = NULL;
+    size_t head_size = 0, why_size = 0;
+    bool committed = false;
+
+    while (getdelim(&head, &head_size, '\0', trace) > 2 &&
+           getdelim(&why, &why_size, '\0', trace) > 0 &&
+           (uint8_t)head[0] < TRACE_EVENTS &&
+           (uint8_t)head[1] < TRACE_METHODS) {
+        add_event(d, database_at(d, printable(head + 2)), (uint8_t)head[0],
+                  (uint8_t)head[1], printable(why));
+        committed = committed || head[0] == TRACE_COMMITTED;
+    }
+    if (!feof(trace)) {
+        doctor_say(d, FINDING_UNKNOWN, d->program, "run it again",
+                   "its trace is corrupt, so this report is incomplete");
+    }
+    free(head);
+    free(why);
+    return committed;
+}
+
+static const char *method_text(const json_t *db)
+{
+    const char *key = text_of(db, "method");
+
+    for (int i = TRACE_LIBC; key != NULL && i < TRACE_METHODS; i++) {
+        if (strcmp(methods[i].key, key) == 0) {
+            return methods[i].text;
+        }
+    }
+    return "an unknown method";
+}
+
+/* A program may keep a local cache beside its replicated databases. */
+static void judge(struct doctor *d, const char *path, const json_t *db,
+                  bool any_commit)
+{
+    json_int_t commits = json_integer_value(json_object_get(db, "commits"));
+    const char *failure = text_of(db, "last_failure");
+
+    if (commits > 0) {
+        doctor_say(
+            d, FINDING_WORKS, path, NULL,
+            "%lld %s replicated through %s, %s group commit", commits,
+            commits == 1 ? "commit was" : "commits were", method_text(db),
+            json_is_true(json_object_get(db, "group_commit")) ? "with"
+                                                              : "without");
+    }
+    if (text_of(db, "refused") != NULL) {
+        doctor_say(d, FINDING_NOT, path, NULL, "refused: %s",
+                   text_of(db, "refused"));
+    } else if (json_is_false(json_object_get(db, "managed"))) {
+        doctor_say(d, any_commit ? FINDING_NOTE : FINDING_NOT, path,
+                   "to replicate it, move it into -db-dir or run marmot attach",
+                   "was opened through %s, but no node manages it",
+                   method_text(db));
+    } else if (failure != NULL) {
+        doctor_say(d, commits > 0 ? FINDING_NOTE : FINDING_UNKNOWN, path, NULL,
+                   "a request to the node failed: %s", failure);
+    } else if (commits == 0) {
+        doctor_say(d, FINDING_NOTE, path, NULL,
+                   "was opened through %s, and nothing was committed",
+                   method_text(db));
+    }
+}
+
+/* Returns the wait status, or -1. A signal that asks us to stop goes to the
+ * program, so that a server can be examined too. */
+static int run_traced(const struct call *c, const char *trace)
+{
+    char setting[sizeof TRACE_PREFIX + PATH_MAX];
+    sigset_t awaited, before;
+    siginfo_t received;
+    int status = -1;
+    pid_t child;
+
+    sigemptyset(&awaited);
+    sigaddset(&awaited, SIGCHLD);
+    sigaddset(&awaited, SIGINT);
+    sigaddset(&awaited, SIGTERM);
+    signal(SIGCHLD, SIG_DFL);
+    sigprocmask(SIG_BLOCK, &awaited, &before);
+    child = fork();
+    if (child == 0) {
+        sigprocmask(SIG_SETMASK, &before, NULL);
+        snprintf(setting, sizeof setting, TRACE_PREFIX "%s", trace);
+        setenv("MARMOT_LOG", setting, 1);
+        dup2(c->json ? STDERR_FILENO : STDOUT_FILENO, STDOUT_FILENO);
+        _exit(run_command(c));
+    }
+    while (child > 0 && waitpid(child, &status, WNOHANG) == 0) {
+        /* A signal from the terminal has reached the program already. */
+        if (sigwaitinfo(&awaited, &received) > 0 && received.si_code <= 0) {
+            kill(child, received.si_signo);
+        }
+    }
+    return status;
+}
+
+static void observe(struct doctor *d, const char *file, FILE *trace)
+{
+    int status = run_traced(d->call, file);
+    bool committed = read_trace(d, trace);
+    const char *path;
+    json_t *db;
+
+    json_object_foreach(d->databases, path, db)
+    {
+        judge(d, path, db, committed);
+    }
+    if (status > 0) {
+        doctor_say(
+            d, FINDING_NOTE, d->program, NULL, "%s %d",
+            WIFEXITED(status) ? "exited with status" : "was stopped by signal",
+            WIFEXITED(status) ? WEXITSTATUS(status) : WTERMSIG(status));
+    }
+    if (json_object_size(d->databases) == 0) {
+        doctor_say(d, FINDING_UNKNOWN, d->program, NULL,
+                   status < 0 ? "could not be started"
+                              : "was not seen to open an SQLite database");
+    }
+}
+
+/* The program may change its user, so the trace is writable for all who know
+ * its name. Only the program's environment has that name. */
+void doctor_trace(struct doctor *d)
+{
+    char directory[] = P_tmpdir "/marmot-doctor-XXXXXX",
+         file[sizeof directory + 8];
+    FILE *trace = NULL;
+    int fd = -1;
+
+    snprintf(d->program, sizeof d->program, "%s", d->call->argv[0]);
+    d->databases = json_object();
+    if (mkdtemp(directory) != NULL && chmod(directory, 0711) == 0) {
+        snprintf(file, sizeof file, "%s/XXXXXX", directory);
+        fd = mkostemp(file, O_CLOEXEC);
+    }
+    if (fd >= 0 && fchmod(fd, 0622) == 0) {
+        trace = fdopen(fd, "r");
+    }
+    if (trace == NULL) {
+        doctor_say(d, FINDING_UNKNOWN, P_tmpdir, "make this directory writable",
+                   "cannot create the trace: %s", strerror(errno));
+    } else {
+        observe(d, file, trace);
+    }
+    if (fd >= 0) {
+        (void)(trace != NULL ? fclose(trace) : close(fd));
+        unlink(file);
+    }
+    rmdir(directory);
+}
