@@ -29,6 +29,18 @@ const char *location_relative(const struct node *n, const char *path)
                : NULL;
 }
 
+const struct machine_db *location_owner(const struct node *n, const char *path)
+{
+    const char *file = location_relative(n, path);
+    const struct machine_db *m = NULL;
+
+    for (unsigned i = 0; file != NULL && m == NULL && i < n->options->shards;
+         i++) {
+        m = machine_find_path(&n->group[i].machine, file);
+    }
+    return m;
+}
+
 bool location_differs(const struct node *n, const struct database *db,
                       char out[PATH_MAX])
 {

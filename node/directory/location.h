@@ -9,6 +9,10 @@
 /* Returns the part of the resolved `path` below -db-dir, or NULL. */
 const char *location_relative(const struct node *n, const char *path);
 
+/* Returns the database for which a rename has recorded the resolved `path`, or
+ * NULL. After marmot rename, its name is not the file's. */
+const struct machine_db *location_owner(const struct node *n, const char *path);
+
 /* Returns true if the catalog gives `db` another path than its file has, and
  * then writes that path to `out`. */
 bool location_differs(const struct node *n, const struct database *db,

@@ -134,7 +134,7 @@ void relocate_step(struct node *n, struct database *db)
 
 bool relocate_replace(struct node *n, struct database *db)
 {
-    const struct machine_db *m = catalog_lookup(n, db->name);
+    const struct machine_db *m = location_owner(n, db->path);
     struct database *successor = m != NULL ? m->local : NULL;
     char to[PATH_MAX];
 

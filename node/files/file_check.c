@@ -101,6 +101,7 @@ static bool name_target(struct node *n, const struct database *db,
                         const char *target, struct file_verdict *v)
 {
     const struct database *old = catalog_find_path(n, target);
+    const struct machine_db *owner = location_owner(n, target);
     const char *file = location_relative(n, target);
     struct entry_change *e = &v->change;
 
@@ -128,9 +129,13 @@ static bool name_target(struct node *n, const struct database *db,
     }
     memcpy(e->file.path, file, strlen(file) + 1);
     folder_names_encode(file, e->new_name);
-    if (old != NULL && old->m != NULL &&
-        (old->m->path[0] == '\0' || strcmp(old->m->path, file) == 0)) {
-        memcpy(e->new_name, old->m->name, sizeof e->new_name);
+    /* A rename before FEATURE_FILES has recorded no path. */
+    if (owner == NULL && old != NULL && old->m != NULL &&
+        old->m->path[0] == '\0') {
+        owner = old->m;
+    }
+    if (owner != NULL) {
+        memcpy(e->new_name, owner->name, sizeof e->new_name);
     }
     e->to = placement_group(e->new_name, n->options->shards);
     return true;

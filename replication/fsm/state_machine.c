@@ -41,6 +41,7 @@ void machine_close(struct machine *m)
         free(db);
     }
     hash_table_close(&m->by_name);
+    hash_table_close(&m->by_path);
     hash_table_close(&m->by_uuid);
 }
 
@@ -51,6 +52,26 @@ struct machine_db *machine_find(struct machine *m, const char *name)
     for_each_hashed (l, &m->by_name, hash_text(name)) {
         struct machine_db *db = LIST_ENTRY(l, struct machine_db, by_name);
         if (strcmp(db->name, name) == 0) {
+            return db;
+        }
+    }
+    return NULL;
+}
+
+void machine_set_path(struct machine *m, struct machine_db *db,
+                      const char *path)
+{
+    if (path[0] != '\0') {
+        memcpy(db->path, path, strlen(path) + 1);
+        hash_table_put(&m->by_path, &db->by_path, hash_text(path));
+    }
+}
+
+struct machine_db *machine_find_path(struct machine *m, const char *path)
+{
+    for_each_hashed (l, &m->by_path, hash_text(path)) {
+        struct machine_db *db = LIST_ENTRY(l, struct machine_db, by_path);
+        if (strcmp(db->path, path) == 0) {
             return db;
         }
     }
@@ -180,6 +201,7 @@ void machine_forget(struct machine *m, struct machine_db *db)
     list_remove(&db->link);
     m->n_dbs--;
     hash_table_remove(&m->by_name, &db->by_name);
+    hash_table_remove(&m->by_path, &db->by_path);
     hash_table_remove(&m->by_uuid, &db->by_uuid);
     free(db);
 }

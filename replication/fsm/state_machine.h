@@ -33,7 +33,7 @@ struct machine_part {
 
 struct machine_db {
     struct list link;
-    struct hash_link by_name, by_uuid;
+    struct hash_link by_name, by_path, by_uuid;
     char name[DB_NAME_MAX + 1];
     /* The file has this path in the -db-dir of every node. It is empty until a
      * rename records it, and a new copy then takes its path from the name. */
@@ -124,7 +124,7 @@ struct machine_events {
 struct machine {
     struct list dbs;
     unsigned n_dbs;
-    struct hash_table by_name, by_uuid;
+    struct hash_table by_name, by_path, by_uuid;
     struct uuid cluster; /* none: not named here */
     uint32_t shards;
     struct registry registry; /* group 0 only */
@@ -153,6 +153,8 @@ int machine_snapshot(const struct machine *m, struct buf *out);
 int machine_restore(struct machine *m, const void *bytes, size_t len);
 
 struct machine_db *machine_find(struct machine *m, const char *name);
+/* Finds only a database whose path a rename has recorded. */
+struct machine_db *machine_find_path(struct machine *m, const char *path);
 struct machine_db *machine_find_uuid(struct machine *m, const struct uuid *u);
 
 /* Who took the database to `txid`, and the position's hash there. False when

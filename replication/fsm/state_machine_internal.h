@@ -50,4 +50,8 @@ void machine_move_file(struct machine *m, const struct entry_move *e,
 bool machine_may_rename(struct machine *m, const struct machine_db *db,
                         const char *name, const struct rename_file *file);
 
+/* An empty path changes nothing. */
+void machine_set_path(struct machine *m, struct machine_db *db,
+                      const char *path);
+
 #endif

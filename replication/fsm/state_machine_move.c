@@ -69,20 +69,13 @@ static void drop_replaced(struct machine *m, struct machine_db *db)
     }
 }
 
-static void take_path(char *path, const struct rename_file *file)
-{
-    if (file->path[0] != '\0') {
-        memcpy(path, file->path, sizeof file->path);
-    }
-}
-
 static void rename_db(struct machine *m, struct machine_db *db,
                       const char *name, const struct rename_file *file)
 {
     if (strcmp(db->name, name) != 0) {
         drop_replaced(m, machine_find(m, name));
     }
-    take_path(db->path, file);
+    machine_set_path(m, db, file->path);
     machine_release_name(m, db->name);
     machine_set_name(m, db, name);
     m->events->renamed(m->events->data, db);
@@ -215,7 +208,9 @@ int machine_encode_adopt(const struct machine *m, bool adopt, struct buf *out)
             machine_describe(db, &state);
             e.renamed = strcmp(db->name, v->name) != 0;
             e.replaces = v->file.replaces;
-            take_path(state.path, &v->file);
+            if (v->file.path[0] != '\0') {
+                memcpy(state.path, v->file.path, sizeof state.path);
+            }
             memcpy(state.name, v->name, sizeof state.name);
             memcpy(state.holders, v->held, sizeof state.holders);
             state.n_holders = v->n_held;

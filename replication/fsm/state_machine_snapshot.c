@@ -70,7 +70,7 @@ void machine_become(struct machine *m, struct machine_db *db,
 
     machine_drop_parts(&db->parts);
     machine_set_name(m, db, s->name);
-    memcpy(db->path, s->path, sizeof db->path);
+    machine_set_path(m, db, s->path);
     db->position = s->position;
     db->filed.txid = s->position.txid; /* or no log can help */
     db->page_size = s->page_size;
