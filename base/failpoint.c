@@ -103,6 +103,8 @@ static const struct point {
     {"file.scanned", "the checksum of a database is known"},
     {"file.closing", "a database is checkpointed and about to be closed"},
     {"file.member", "the member file is about to be renamed"},
+    {"file.move_recorded", "a rename is in the journal, but not made"},
+    {"file.moved", "a file has its new name, but its -wal has not"},
     {"file.aside", "what another content replaces is kept aside"},
     {"file.order", "an order's file is about to be renamed"},
     {"order.install", "an order's content is about to get the file's place"},

@@ -13,6 +13,7 @@
 #include "node/copy/member_file.h"
 #include "node/core/catalog_change.h"
 #include "node/core/features.h"
+#include "node/directory/location.h"
 #include "node/import/local_file.h"
 #include "node/import/pending.h"
 #include "node/node.h"
@@ -70,7 +71,8 @@ static bool has_home(const struct node *n, const char *name)
 /* Another shard may know this path under another name. */
 static bool may_be_renamed(const struct node *n, const struct database *db)
 {
-    return database_is_of_directory(db) && !db_group_all_read(n);
+    return database_is_of_directory(db) &&
+           (!db_group_all_read(n) || location_owner(n, db->path) != NULL);
 }
 
 uint64_t catch_up_entry_wait_us(const struct node *n, const struct database *db)

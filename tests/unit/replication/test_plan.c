@@ -68,6 +68,7 @@ static void set_copy(struct copy *c, unsigned is)
     c->retry_us = is & FAILED ? NOW + SECOND : 0;
     c->change.since_us = NOW - (is & LATER ? 5 : 4) * SECOND;
     c->change.position.txid = is & OUTDATED ? 4 : 5;
+    c->change.announced = true;
     c->change.saved = is & SAVED;
     c->change.reclaimed = is & RECLAIMED;
     c->change.content = is & SUSPECT       ? CONTENT_SUSPECT
@@ -82,6 +83,7 @@ static void set_scene(struct scene *s, enum db_state state, unsigned is)
         .facts = {.now_us = NOW,
                   .replica = is & REPLICA,
                   .alone = is & ALONE,
+                  .infers = true,
                   .of_directory = is & DIRECTORY,
                   .open = !(is & (CLOSED | NO_FILE)),
                   .log_unread = is & LOG_UNREAD,
@@ -256,6 +258,24 @@ static void a_new_file_never_replaces_newer_commits(void **state)
 
     (void)state;
     CHECK(DB_RESTORING, rows);
+}
+
+static void only_an_event_on_a_voter_that_infers_changes_the_cluster(
+    void **state)
+{
+    (void)state;
+    for (unsigned doubt = 0; doubt < 32; doubt++) {
+        struct scene s;
+
+        set_scene(&s, DB_RESTORING, DIRECTORY | RECREATED | SAVED);
+        s.facts.path.are = doubt & 1 ? PATHS_EMPTY : PATHS_OTHER;
+        s.facts.infers = !(doubt & 2);
+        s.facts.replica = doubt & 4;
+        s.facts.path.directory_gone = doubt & 8;
+        s.copy.change.announced = !(doubt & 16);
+        assert_int_equal(plan_in(&s).action,
+                         doubt < 2 ? ACTION_RECREATE : ACTION_RESTORE);
+    }
 }
 
 static void a_path_that_the_node_vacated_is_no_deletion(void **state)
@@ -435,6 +455,7 @@ int main(void)
         T(a_ready_copy_stays_ready_unless_it_lacks_something),
         T(changed_files_follow_their_table),
         T(a_new_file_never_replaces_newer_commits),
+        T(only_an_event_on_a_voter_that_infers_changes_the_cluster),
         T(a_path_that_the_node_vacated_is_no_deletion),
         T(on_a_single_node_the_file_at_the_path_is_the_database),
         T(every_delay_says_when_to_plan_again),
