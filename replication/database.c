@@ -73,7 +73,7 @@ void database_why_locked(struct database *db, char *out, size_t size)
         return;
     }
     if (session_writing(db) != NULL) {
-        health_program(session_writing(db)->pid, program, sizeof program);
+        health_session_program(session_writing(db), program, sizeof program);
         snprintf(out, size, "%s on this node is writing", program);
     } else if (!list_empty(&db->waiters) && !lease_is_good(db)) {
         snprintf(out, size, "another node is writing");
