@@ -88,7 +88,8 @@ static bool pause_role(struct node *n, const struct role *r, uint64_t instance)
     bool held = role_is_held(n, r);
 
     if (held && next.instance != instance) {
-        if (!singleton_is_paused(&next) && next.successor != SINGLETON_FOR_PAUSE) {
+        if (!singleton_is_paused(&next) &&
+            next.successor != SINGLETON_FOR_PAUSE) {
             propose_phase(n, r, SINGLETON_LEAVING, SINGLETON_FOR_PAUSE);
         }
         return false;
@@ -120,8 +121,6 @@ static bool resume_role(struct node *n, const struct role *r, uint64_t instance)
 static int retire(struct node *n, const struct role *r, bool *done, char *why,
                   size_t size)
 {
-    struct singleton next = {.generation = r->state.generation + 1};
-
     if (role_is_held(n, r)) {
         snprintf(why, size,
                  "node %" PRIu64
@@ -132,7 +131,7 @@ static int retire(struct node *n, const struct role *r, bool *done, char *why,
     }
     *done = !singleton_is_used(&r->state);
     if (!*done) {
-        role_propose(n, r, &next);
+        role_retire(n, r);
     }
     return 0;
 }

@@ -124,6 +124,30 @@ void roles_scan(struct group_state *g)
     }
 }
 
+/* If a program renames its file, the role is carried along, but the supervisor
+ * stays at its path and renews the role there. */
+static bool is_left_behind(const struct node *n, const struct role *r)
+{
+    if (r->state.node != n->env.node_id || r->state.version == 0 ||
+        r->state.phase == SINGLETON_VACANT || singleton_is_paused(&r->state)) {
+        return false;
+    }
+    for_each_role (other, n) {
+        if (other->state.instance == r->state.instance &&
+            other->state.version != 0 &&
+            other->state.renewed_us > r->state.renewed_us) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void role_retire(struct node *n, const struct role *r)
+{
+    role_propose(n, r,
+                 &(struct singleton){.generation = r->state.generation + 1});
+}
+
 void roles_tick(struct node *n)
 {
     struct role *next;
@@ -135,6 +159,8 @@ void roles_tick(struct node *n)
             role_report_of(n, r, n->env.node_id) == NULL) {
             list_remove(&r->link);
             free(r);
+        } else if (n->groups != NULL && is_left_behind(n, r)) {
+            role_retire(n, r);
         }
     }
 }

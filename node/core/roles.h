@@ -51,7 +51,7 @@ static inline struct role *role_after(const struct node *n,
 }
 
 /* NOLINTBEGIN(bugprone-macro-parentheses) */
-#define for_each_role(r, n)                                       \
+#define for_each_role(r, n)                                      \
     for (struct role *r = role_after(n, &(n)->roles); r != NULL; \
          r = role_after(n, &r->link))
 /* NOLINTEND(bugprone-macro-parentheses) */
@@ -75,6 +75,8 @@ void roles_close(struct node *n);
 /* Proposes `next` as the successor of r->state. The proposal may be lost. */
 void role_propose(struct node *n, const struct role *r,
                   const struct singleton *next);
+/* Proposes that the database has no singleton any more. */
+void role_retire(struct node *n, const struct role *r);
 
 /* Returns true, with the reason in `why`, if no role of `shard` can change. */
 bool roles_unavailable(const struct node *n, unsigned shard, char *why,

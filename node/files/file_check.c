@@ -4,13 +4,16 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/err.h"
 #include "base/log.h"
+#include "base/probe.h"
 #include "node/catalog/db_group.h"
 #include "node/cluster/shards.h"
 #include "node/copy/changed.h"
 #include "node/core/catalog.h"
 #include "node/core/catalog_change.h"
 #include "node/core/features.h"
+#include "node/core/roles.h"
 #include "node/directory/location.h"
 #include "replication/copy/file_position.h"
 #include "vfs/file/folder_names.h"
@@ -150,6 +153,17 @@ static bool has_other_path(const struct machine_db *m, const char *target,
                               : db != NULL && strcmp(db->path, target) != 0;
 }
 
+/* A singleton's role keeps its database enrolled, even without a file. */
+static bool may_replace(const struct node *n, const struct file_call *call,
+                        const char *name)
+{
+    const struct machine_db *old = catalog_lookup(n, name);
+
+    return call->operation == FILE_RENAME ||
+           (role_find(n, name) != NULL && (old == NULL || old->pages == 0) &&
+            probe_path(call->target) == ERR_NOT_FOUND);
+}
+
 static bool check_target(struct node *n, const struct database *db,
                          const struct file_call *call, struct file_verdict *v)
 {
@@ -175,7 +189,8 @@ static bool check_target(struct node *n, const struct database *db,
                     "name with marmot rename");
     }
     if (old != NULL && old != db->m &&
-        call->operation == FILE_RENAME_NOREPLACE) {
+        call->operation == FILE_RENAME_NOREPLACE &&
+        !may_replace(n, call, e->new_name)) {
         return stop(v, EEXIST, "");
     }
     return check_shard(n, e->to, v);
@@ -191,7 +206,7 @@ static void check_rename(struct node *n, struct database *db,
         e->action = CHANGE_RENAME;
         e->db = db->m->uuid;
         memcpy(e->name, db->m->name, sizeof e->name);
-        e->file.replaces = call->operation == FILE_RENAME;
+        e->file.replaces = may_replace(n, call, e->new_name);
     }
 }
 

@@ -178,7 +178,8 @@ static struct role *role_of(const struct session *s)
         return NULL;
     }
     for_each_role (r, n) {
-        if (uuid_equal(&s->singleton.db, &r->db)) {
+        if (uuid_equal(&s->singleton.db, &r->db) &&
+            singleton_is_used(&r->state)) {
             return r;
         }
         if (uuid_equal(&s->singleton.db, &r->local.origin)) {
@@ -208,8 +209,9 @@ bool singleton_is_deposed(void *data, const struct session *s)
             return true; /* The generations may have begun again at 1. */
         }
     }
-    return generation < role->generation ||
-           (generation == role->generation && role->phase == SINGLETON_VACANT);
+    return singleton_is_used(role) &&
+           (generation < role->generation || (generation == role->generation &&
+                                              role->phase == SINGLETON_VACANT));
 }
 
 void singleton_file_moved(const struct session *s)

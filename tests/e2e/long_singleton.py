@@ -23,7 +23,7 @@ from case import Case
 from disk import Disk
 from marmot import eventually
 from partition import Network
-from singleton import TABLE, Supervisor, active_nodes, role, send
+from singleton import TABLE, WRITER, Supervisor, active_nodes, role, send
 
 import pane
 
@@ -364,6 +364,47 @@ class Changes(Case):
         disk.fail()
         self.assertBecomes(lambda: role(cluster[1])["standbys"], 0)
         self.assertRegex(role(cluster[1])["unfit"][0]["why"], "(?i)read-only")
+
+    def keeps_the_role(self, prepare, mode="explicit"):
+        """Each start runs the shell command `prepare` in -db-dir, and then writes."""
+        cluster = self.cluster(3, start=False, databases=())
+        script = f"""set -e; cd "${{3%/*}}"
+            create() {{ sqlite3 $1 '.timeout 20000' 'CREATE TABLE old(a)'; }}
+            {prepare}; exec "$1" -c "$2" "$3" "$4" """
+        for node in cluster.nodes:
+            directory = node.folder / "databases"
+            node.path = lambda name="main", at=directory: str(at / name)
+            node.start("-db-dir", directory, "-file-changes", mode)
+        for node in cluster[1], cluster[2]:
+            writer = marmot.PYTHON, WRITER, node.wait_ready().path(), node.id
+            self.supervise(
+                node, "sh", "-c", script, "sh", *writer, database=node.path()
+            )
+            self.assertActive(cluster[1])
+        settled = "SELECT generation, node FROM log GROUP BY 1 HAVING count(*) > 40"
+        self.assertSees(cluster[3], [(1, 1)], settled)
+        done = pane.command("switchover", "main", node=cluster[3])
+        self.assertEqual(done.returncode, 0, done.stdout)
+        self.assertSees(cluster[3], [(2, 2)], settled)
+        self.assertBecomes(
+            lambda: [
+                (r["name"], r["generation"], r["problem"])
+                for r in pane.status(cluster[3])["singletons"]
+            ],
+            [("main", 2, None)],
+        )
+
+    def test_the_role_survives_a_delete_for_longer_than_its_lease(self):
+        self.keeps_the_role("create main; rm main; sleep 9; test ! -e main")
+
+    def test_the_role_survives_an_inferred_delete(self):
+        self.keeps_the_role("create main; rm -f main main-wal main-shm", "inferred")
+
+    def test_the_role_stays_with_the_path_when_the_file_is_renamed(self):
+        self.keeps_the_role("create main; mv main broken$4; sleep 3; rm -f broken1")
+
+    def test_the_role_survives_a_rename_onto_its_database(self):
+        self.keeps_the_role("create new; mv new main")
 
     def test_an_abandoned_pause_ends(self):
         node = self.rows_cluster(1)[1]
