@@ -8,6 +8,7 @@
 #include "base/flags.h"
 #include "cli/commands.h"
 #include "cli/config.h"
+#include "cli/database_argument.h"
 #include "cli/internal.h"
 #include "cli/singleton_pause.h"
 
@@ -15,6 +16,7 @@
 
 /* The texts that a call borrows. */
 struct storage {
+    json_t *status; /* It has the names that replace paths in the arguments. */
     const char *config_path; /* NULL without -config */
     struct config config;
     char pane[ADDRESS_MAX];
@@ -187,6 +189,9 @@ static int run(const struct command *command, int argc, char **argv,
     if (rv == 0) {
         rv = find_pane(&c, s);
     }
+    if (rv == 0) {
+        rv = database_arguments_resolve(command->name, &c, &s->status);
+    }
     return rv != 0 ? rv : command->run(&c);
 }
 
@@ -202,6 +207,7 @@ int cli_main(int argc, char **argv)
     }
     status = run(command, argc - 1, argv + 1, &storage);
     singleton_resume();
+    json_decref(storage.status);
     free(storage.tables);
     return status;
 }

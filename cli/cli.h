@@ -14,4 +14,7 @@ int cli_main(int argc, char **argv);
 /* What `marmot -help` prints. */
 void cli_help(void);
 
+/* Prints an example and the commands. Returns the status of a usage error. */
+int cli_usage(void);
+
 #endif

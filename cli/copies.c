@@ -1,4 +1,4 @@
-/* On which nodes each database is, as a table. */
+/* On which nodes each database is, as cells of a table. */
 #include <stdio.h>
 #include <string.h>
 
@@ -49,7 +49,7 @@ static void add_nodes(struct table *t, const json_t *copies)
                                  used == 0 ? "" : ", ",
                                  show_text(copy, "node", room), about);
     }
-    table_add(t, text);
+    table_add(t, json_array_size(copies) == 0 ? "-" : text);
 }
 
 static void add_count(struct table *t, const json_t *copies)
@@ -65,34 +65,15 @@ static void add_count(struct table *t, const json_t *copies)
             is_whole(copy) && json_is_true(json_object_get(copy, "connected"));
     }
     snprintf(text, sizeof text, "%u of %zu", whole, json_array_size(copies));
-    table_add(t, text);
+    table_add(t, json_array_size(copies) == 0 ? "-" : text);
 }
 
-void copies_print(const json_t *databases)
+void copies_add_cells(struct table *t, const json_t *database)
 {
-    bool any = false;
-    struct table t;
+    const json_t *copies = json_object_get(database, "copies");
     char room[32];
-    json_t *d;
-    size_t i;
 
-    table_init(&t, "DATABASE COPIES MAY-LOSE ON-NODES");
-    json_array_foreach(databases, i, d)
-    {
-        const json_t *copies = json_object_get(d, "copies");
-        if (json_array_size(copies) == 0) {
-            continue; /* the cluster does not know it yet, or an old node */
-        }
-        any = true;
-        table_add(&t, show_text(d, "name", room));
-        add_count(&t, copies);
-        table_add(&t, show_text(d, "may_lose", room));
-        add_nodes(&t, copies);
-    }
-    if (any) {
-        putchar('\n');
-        table_print(&t, stdout);
-    } else {
-        table_free(&t);
-    }
+    add_count(t, copies);
+    table_add(t, show_text(database, "may_lose", room));
+    add_nodes(t, copies);
 }

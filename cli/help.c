@@ -71,21 +71,38 @@ static void print_flags(const struct flag *flag, bool at_length)
     }
 }
 
-void cli_help(void)
+static void print_commands(void)
 {
     puts(
-        "usage: marmot -node-id N [FLAG]...\n"
-        "       marmot COMMAND [FLAG]...\n\n"
-        "Replicates SQLite databases between nodes. The first form runs a "
-        "node. Flags\ntake one or two dashes, and their value after `=` or a "
-        "space:\n");
-    print_flags(node_flags, false);
-    puts("\nCommands (`marmot help COMMAND` describes one):\n");
+        "usage: marmot COMMAND [FLAG]...\n"
+        "       marmot -node-id N [FLAG]...\n\n"
+        "Replicates SQLite databases between hosts. The second form runs a "
+        "node:\n\n"
+        "  marmot -node-id 1 -db-path app.db -raft-path raft -exec \"sqlite3 "
+        "app.db\"\n\n"
+        "Commands (`marmot help COMMAND` describes one):\n");
     for (const struct command *c = commands; c->name != NULL; c++) {
         print_entry("", c->name, c->arguments, c->brief);
     }
-    puts("\nFlags of the commands:\n");
+    puts("\nGive a database by its name, or by a path that contains a slash.");
+}
+
+int cli_usage(void)
+{
+    print_commands();
+    puts("`marmot help` also lists the flags.");
+    return 2;
+}
+
+void cli_help(void)
+{
+    print_commands();
+    puts(
+        "\nFlags of the commands, with one or two dashes, and a value after "
+        "`=` or a space:\n");
     print_flags(command_flags, false);
+    puts("\nFlags of a node:\n");
+    print_flags(node_flags, false);
 }
 
 void help_print_command(const struct command *c)

@@ -125,8 +125,9 @@ int show_list(const struct call *c);
 
 /* ---- copies.c ---- */
 
-/* A table, when the node says where they are. */
-void copies_print(const json_t *databases);
+struct table;
+/* Adds the cells COPIES, FAILURES-TOLERATED and ON-NODES. */
+void copies_add_cells(struct table *t, const json_t *database);
 
 /* ---- sinks.c ---- */
 

@@ -25,10 +25,8 @@ static void print_safety(const json_t *overview, const json_t *peers)
     printf("nodes: %zu of %zu connected; ", here, json_array_size(peers));
     if (!json_is_true(json_object_get(overview, "majority"))) {
         printf("no majority: writes fail, and reads may be out of date\n");
-    } else if (n == 0) {
-        printf("none may be lost\n");
     } else {
-        printf("%" JSON_INTEGER_FORMAT " more may be lost\n", n);
+        printf("failures tolerated: %" JSON_INTEGER_FORMAT "\n", n);
     }
 }
 

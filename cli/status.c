@@ -210,11 +210,6 @@ static void print_groups(const json_t *groups, const json_t *databases)
     }
 }
 
-static const char *writer(const json_t *writing)
-{
-    return json_is_true(json_object_get(writing, "lease_here")) ? "here" : "-";
-}
-
 /* What is wrong with it, or who is writing. */
 static const char *trouble(const json_t *database)
 {
@@ -267,11 +262,12 @@ static void print_databases(const json_t *databases, const json_t *groups)
     json_t *d;
     size_t i;
 
-    table_init(&t, "DATABASE SHARD STATE LAG SIZE WAL LEASE SLOT POSITION WHY");
+    table_init(&t,
+               "DATABASE SHARD STATE LAG SIZE COPIES FAILURES-TOLERATED "
+               "ON-NODES POSITION WHY");
     json_array_foreach(databases, i, d)
     {
         const json_t *copy = json_object_get(d, "copy");
-        const json_t *writing = json_object_get(d, "writing");
         add(&t, d, "name");
         add(&t, d, "shard");
         table_add(&t, state(d, groups, room));
@@ -282,9 +278,7 @@ static void print_databases(const json_t *databases, const json_t *groups)
         }
         add_bytes(&t,
                   show_number(copy, "page_size") * show_number(copy, "pages"));
-        add(&t, copy, "wal_frames");
-        table_add(&t, writer(writing));
-        add(&t, writing, "slot");
+        copies_add_cells(&t, d);
         add(&t, copy, "position");
         table_add(&t, trouble(d));
     }
@@ -342,17 +336,16 @@ int show_status(const struct call *c)
         show_json(document);
     } else if (!waiting_print(document)) {
         print_node(document);
-        copies_print(json_object_get(document, "databases"));
+        putchar('\n');
+        print_databases(json_object_get(document, "databases"),
+                        json_object_get(document, "groups"));
+        print_omitted(document);
         putchar('\n');
         print_peers(json_object_get(document, "peers"));
         overview_events(document);
         putchar('\n');
         print_groups(json_object_get(document, "groups"),
                      json_object_get(document, "databases"));
-        putchar('\n');
-        print_databases(json_object_get(document, "databases"),
-                        json_object_get(document, "groups"));
-        print_omitted(document);
         sinks_print(document);
         archive_print(document);
     }

@@ -75,8 +75,11 @@ int main(int argc, char **argv)
     char why[1024];
     int status;
 
+    if (argc < 2) {
+        return cli_usage();
+    }
     cli_move_command_first(argc, argv);
-    if (argc > 1 && strcmp(argv[1], "run") == 0) {
+    if (strcmp(argv[1], "run") == 0) {
         return cli_main(argc,
                         argv); /* leaves all as the program is to have it */
     }
@@ -85,7 +88,7 @@ int main(int argc, char **argv)
     }
     signal(SIGPIPE, SIG_IGN);
     cut_file_survive();
-    if (argc > 1 && strcmp(argv[1], "recover") == 0) {
+    if (strcmp(argv[1], "recover") == 0) {
         return recover_run(argc - 1, argv + 1);
     }
     if (argc == 2 && strcmp(argv[1], "secret") == 0) {
@@ -95,7 +98,7 @@ int main(int argc, char **argv)
                       strcmp(argv[1], "-version") == 0)) {
         argv[1] = (char *)"version"; /* no flag: -v is -verbose */
     }
-    if (argc > 1 && argv[1][0] != '-') {
+    if (argv[1][0] != '-') {
         process_allow_plain_files();
         return cli_main(argc, argv);
     }

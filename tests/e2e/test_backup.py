@@ -80,7 +80,7 @@ class Backup(Case):
         for words, expected, said in (
                 (["backup"], 2, "usage"),
                 (["backup", "main"], 2, "usage"),
-                (["backup", "a/b", "x"], 2, "usage"),
+                (["backup", "a/b", "x"], 2, "no database at a/b"),
                 (["backup", "other", str(cluster.folder / "x")], 1,
                  "no database other"),
                 (["backup", "main", existing], 1, "exists"),

@@ -43,9 +43,9 @@ class Answers:
 class Commands(Case):
     def remove(self, *answers):
         members = {"peers": [{"id": 3, "address": "db3.example:8610"}]}
-        pane = Answers(self, (200, {}, members), *answers)
+        pane = Answers(self, (200, {}, members), (200, {}, {"singletons": []}), *answers)
         done = marmot.run([marmot.MARMOT, "remove", "db3", "-pane", pane.address])
-        return done, pane.asked[1:]
+        return done, pane.asked[2:]
 
     def test_what_has_a_chance_soon_is_asked_again(self):
         done, asked = self.remove(

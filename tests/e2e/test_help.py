@@ -37,6 +37,32 @@ class Help(Case):
             done = marmot.run([marmot.MARMOT, name, "-help"])
             self.assertIn(f"usage: marmot {name}", done.stdout)
 
+    def test_the_example_of_the_bare_command_works(self):
+        done, node = marmot.run([marmot.MARMOT]), self.cluster(1, start=False)[1]
+        self.assertEqual(done.returncode, 2)
+        self.assertTrue(printed("help").startswith(done.stdout.rsplit("\n", 2)[0]))
+        example = done.stdout.split("\n  marmot ")[1].splitlines()[0]
+        script = f"""cd {node.folder} && echo 'CREATE TABLE t(a); PRAGMA marmot_status' |
+            {marmot.MARMOT} {example} -bind {node.address()} -bind-pane none"""
+        done = marmot.run(["sh", "-c", script])
+        self.assertEqual(done.returncode, 0, done.stdout)
+        self.assertRegex(done.stdout, r"(?m)^node=1 ")
+
+    def test_commands_take_the_path_of_a_database(self):
+        node = self.rows_cluster(1)[1]
+        (node.folder / "link").symlink_to(node.folder)
+        path, copy = node.folder / "link/main.db", node.folder / "copy.db"
+        pane = "-pane", f"localhost:{node.pane}"
+        for command in "list", "verify":
+            self.assertIn("main", printed(command, path, *pane))
+        for command in "backup", "restore":
+            self.assertIn("main", printed(command, path, copy, *pane))
+        self.assertEqual(printed("status", path, *pane).count("\nmain "), 1)
+        done = marmot.run([marmot.MARMOT, "drop", "-yes", copy, *pane])
+        self.assertIn(f"no database at {copy}", done.stdout)
+        printed("rename", path, "other", *pane)
+        self.assertIn("other", printed("drop", "-yes", path, *pane))
+
     def test_the_version_in_every_way_to_ask(self):
         version = printed("version")
         self.assertRegex(version, r"^marmot \d+\.\d+\.\d+\+\d+\.\w+(\.modified)?\n$")

@@ -507,8 +507,8 @@ class Copies(Case):
         self.assertSeen(node, "ready none none", 0, "solo")
         self.assertSeen(node, "ready ready ready", 1)
         said = command("status", node=node).stdout
-        self.assertRegex(said, r"(?m)^solo +1 of 3 +0 +1$")
-        self.assertRegex(said, r"(?m)^main +3 of 3 +1 +1, 2, 3$")
+        self.assertRegex(said, r"(?m)^solo .* 1 of 3 +0 +1 ")
+        self.assertRegex(said, r"(?m)^main .* 3 of 3 +1 +1, 2, 3 ")
         self.assertRegex(said, r"(?m)^warning: database solo has one copy only,"
                                " on node 1")
         health = ask(node, "/health")
@@ -544,7 +544,7 @@ class Copies(Case):
                          int(position.split(":")[0]))
         self.assertSeen(cluster[2], "ready ready away", 0)
         said = command("status", node=cluster[2]).stdout
-        self.assertRegex(said, r"(?m)^main +2 of 3 +0 +1, 2, 3 \(down\)$")
+        self.assertRegex(said, r"(?m)^main .* 2 of 3 +0 +1, 2, 3 \(down\) ")
         self.assertRegex(said, r"(?m)^warning: not connected: node 3 \(127")
         cluster[3].start().wait_ready()
         self.assertSeen(cluster[2], "ready ready ready", 1)

@@ -1,0 +1,83 @@
+#include "cli/database_argument.h"
+
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* Returns true if argument `i` of the command stands for a database. */
+static bool is_database(const char *command, const struct call *c, int i)
+{
+    static const char *const first[] = {"status",     "list",   "detach",
+                                        "drop",       "rename", "changes",
+                                        "switchover", "retire"};
+
+    for (size_t k = 0; k < sizeof first / sizeof *first; k++) {
+        if (strcmp(command, first[k]) == 0) {
+            return i == 0;
+        }
+    }
+    if (strcmp(command, "backup") == 0 || strcmp(command, "restore") == 0) {
+        return i == 0 && c->argc == 2 && !c->all;
+    }
+    return strcmp(command, "verify") == 0 ||
+           (strcmp(command, "history") == 0 && i == 1);
+}
+
+/* The node shows paths without symbolic links. The file may be missing, and so
+ * may its directory if the node is on another host. */
+static void resolve(const char *path, char out[2 * PATH_MAX])
+{
+    const char *file = strrchr(path, '/');
+    char directory[PATH_MAX], real[PATH_MAX];
+
+    if (realpath(path, out) != NULL) {
+        return;
+    }
+    snprintf(directory, sizeof directory, "%.*s", (int)(file - path), path);
+    snprintf(out, 2 * (size_t)PATH_MAX, "%s%s",
+             realpath(directory, real) != NULL ? real : directory, file);
+}
+
+static const char *name_at(const json_t *status, const char *path)
+{
+    char resolved[2 * PATH_MAX], room[32];
+    const json_t *database;
+    size_t i;
+
+    resolve(path, resolved);
+    json_array_foreach(json_object_get(status, "databases"), i, database)
+    {
+        if (strcmp(show_text(database, "path", room), resolved) == 0) {
+            return json_string_value(json_object_get(database, "name"));
+        }
+    }
+    return NULL;
+}
+
+int database_arguments_resolve(const char *command, struct call *c,
+                               json_t **status)
+{
+    for (int i = 0; i < c->argc; i++) {
+        const char *name;
+
+        if (strchr(c->argv[i], '/') == NULL || !is_database(command, c, i)) {
+            continue;
+        }
+        if (*status == NULL &&
+            (*status = http_get(c, "/status", false)) == NULL) {
+            return 1;
+        }
+        name = name_at(*status, c->argv[i]);
+        if (name == NULL) {
+            cli_fail(
+                "the node at %s has no database at %s. marmot list shows the "
+                "names and paths",
+                c->pane, c->argv[i]);
+            /* These are the statuses of an invalid name. */
+            return strcmp(command, "restore") == 0 ? 1 : 2;
+        }
+        c->argv[i] = (char *)name;
+    }
+    return 0;
+}

@@ -1,0 +1,14 @@
+/* Lets a command take the path of a database in the place of its name. */
+#ifndef CLI_DATABASE_ARGUMENT_H
+#define CLI_DATABASE_ARGUMENT_H
+
+#include "cli/internal.h"
+
+/* Replaces each argument of `command` that stands for a database and contains a
+ * slash with the name of the database at that path. The names are borrowed from
+ * *status, which starts as NULL and which the caller releases. Returns 0, or
+ * the exit status after a message. */
+int database_arguments_resolve(const char *command, struct call *c,
+                               json_t **status);
+
+#endif
