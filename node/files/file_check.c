@@ -15,6 +15,7 @@
 #include "node/core/features.h"
 #include "node/core/roles.h"
 #include "node/directory/location.h"
+#include "replication/commit/slot_kept.h"
 #include "replication/copy/file_position.h"
 #include "vfs/file/folder_names.h"
 #include "wire/features.h"
@@ -80,6 +81,11 @@ static bool check_source(struct node *n, struct database *db,
 /* The content must survive this host before it replaces another database. */
 static bool check_content(struct database *db, struct file_verdict *v)
 {
+    slot_look(db);
+    if (session_writing(db) != NULL) {
+        return stop(v, FILE_PENDING,
+                    "a write transaction is open. Commit it first");
+    }
     if (db->copy.state == DB_READY && !file_has_come(db) &&
         list_empty(&db->copy.pending) && content_majority_holds(db)) {
         return true;

@@ -26,6 +26,7 @@
 #include "base/log.h"
 #include "base/out_of_memory.h"
 #include "node/copy/applier.h"
+#include "node/copy/changed.h"
 #include "node/copy/member_file.h"
 #include "node/copy/scrub.h"
 #include "node/core/send.h"
@@ -387,7 +388,7 @@ void image_fetch_failed(struct node *n, struct database *db, int rv,
     if (rv != ERR_MISMATCH && rv != ERR_CORRUPT) {
         image_load_drop(f);
     }
-    if (rv == ERR_FOREIGN && f->in_place) {
+    if (f->in_place && (rv == ERR_FOREIGN || changed_paths(db) != PATHS_OURS)) {
         read_again(db);
         return;
     }

@@ -13,6 +13,7 @@
 #include "replication/lease/lease.h"
 
 /* Of a session whose connection is closed while it still writes. */
+#define DROPPED_US 1000000u
 #define ORPHAN_US 2000u
 
 static uint32_t number_of(const struct session *s)
@@ -126,9 +127,18 @@ static void look_at_offered(struct database *db)
     }
 }
 
+/* An open transaction of a dropped database can never commit. The delay lets a
+ * session finish writing an accepted one, for the saved copy. */
+static bool is_long_dropped(const struct database *db)
+{
+    return copy_is_dropped(&db->copy) &&
+           db_now(db) - db->copy.removal_us >= DROPPED_US;
+}
+
 static void look_at_orphan(struct database *db)
 {
-    if (slot_state_of(db->slot, db->orphan) == SLOT_OWNED &&
+    if (!is_long_dropped(db) &&
+        slot_state_of(db->slot, db->orphan) == SLOT_OWNED &&
         slot_session_lives(db->slot_fd, db->orphan)) {
         db->env->wake_after(db->env->data, db, ORPHAN_US);
         return;

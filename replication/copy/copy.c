@@ -400,6 +400,7 @@ void copy_remove(struct database *db, enum removal removal,
     /* A drop overrides a detach, but not the other way round. */
     if (removal != REMOVAL_DETACH || db->copy.removal == REMOVAL_NONE) {
         db->copy_rw.removal = removal;
+        db->copy_rw.removal_us = db_now(db);
         db->copy_rw.successor = successor;
     }
     db_wake(db);

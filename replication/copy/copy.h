@@ -119,6 +119,7 @@ struct copy {
     char *blocked_text; /* It is for people, and NULL unless `blocked`. */
     uint64_t retry_us;  /* A job has failed; the next waits until then. */
     enum removal removal;
+    uint64_t removal_us;   /* The removal began then. */
     const char *successor; /* After a drop, this name is attached here. */
     struct gate gate;
 

@@ -299,5 +299,10 @@ int syscall_db_main(struct guest_db *db, const struct flock *l)
     if (l->l_type != F_WRLCK || (!guest_db_managed_empty(db) && !db->managed)) {
         return SYSCALL_PASS;
     }
-    return l->l_start == SYSCALL_RESERVED ? begin_first(db) : -EAGAIN;
+    if (l->l_start == SYSCALL_RESERVED) {
+        return begin_first(db);
+    }
+    guest_checkpoint_at_close(
+        db); /* SQLite asks for EXCLUSIVE when it closes. */
+    return -EAGAIN;
 }

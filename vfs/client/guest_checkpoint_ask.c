@@ -46,7 +46,8 @@ void guest_checkpoint_at_close(struct guest_db *db)
     bool complete;
 
     if (db->checkpoint.rewrote && db->commit_frame != 0 && !db->writer &&
-        db->program == 0 && db->pid == getpid() && db->client.fd >= 0) {
+        db->client.fd >= 0) {
+        db->checkpoint.rewrote = false;
         (void)guest_checkpoint_ask(&db->client, &hello, &complete);
     }
 }

@@ -76,7 +76,6 @@ void guest_db_free(struct guest_db *db)
         guest_private_admit_node(
             db->path); /* the program may have used chmod */
     }
-    guest_checkpoint_at_close(db);
     guest_view_unmap(&db->view);
     guest_client_close(&db->client);
     guest_fresh_free(db->fresh_reads);

@@ -60,6 +60,7 @@ static int file_close(sqlite3_file *file)
     rc = f->real->pMethods->xClose(f->real);
     switch (f->kind) {
     case GUEST_MAIN:
+        guest_checkpoint_at_close(db);
         guest_db_free(db);
         break;
     case GUEST_WAL:

@@ -30,6 +30,16 @@ static void log_to_file(const char *path, const char *line, size_t len)
     }
 }
 
+/* A program such as mv(1) has the library, but no SQLite. */
+static bool has_sqlite(void)
+{
+#ifdef MARMOT_EXTENSION
+    return sqlite3_api != NULL;
+#else
+    return true;
+#endif
+}
+
 void guest_log(int code, const char *format, ...)
 {
     const char *path = guest_settings_log();
@@ -41,7 +51,7 @@ void guest_log(int code, const char *format, ...)
     va_start(ap, format);
     vsnprintf(text, sizeof text, format, ap);
     va_end(ap);
-    if (code != SQLITE_OK) {
+    if (code != SQLITE_OK && has_sqlite()) {
         sqlite3_log(code, "marmot: %s", text);
     }
     if (path != NULL) {
