@@ -2,4 +2,7 @@
 differential: all
 	MARMOT_BUILD=$(BUILD) python3 tests/differential/run.py --seeds $(SEEDS)
 
-.PHONY: differential
+differential-files: all
+	MARMOT_BUILD=$(BUILD) python3 tests/differential/run.py --files --jobs 16 --seeds $(SEEDS)
+
+.PHONY: differential differential-files

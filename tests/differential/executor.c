@@ -9,11 +9,14 @@
  * A call on a handle that is not open returns NO_HANDLE, so every subset of a
  * list of calls is valid. With EXTENSION, the program loads that library and
  * opens the databases in its working directory with vfs=marmot. */
+#include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <sqlite3.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 #include <xxhash.h>
 
 enum { CONNECTIONS = 8, CURSORS = 2, FIELDS = 8 };
@@ -417,6 +420,40 @@ static const struct operation {
     {NULL, NULL},
 };
 
+static int copy_file(const char *from, const char *to)
+{
+    static char bytes[1 << 16];
+    int in = open(from, O_RDONLY);
+    int out = in < 0 ? -1 : open(to, O_WRONLY | O_CREAT | O_EXCL, 0644);
+    ssize_t len = out < 0 ? -1 : 1;
+    int error;
+
+    while (len > 0 && (len = read(in, bytes, sizeof bytes)) > 0) {
+        len = write(out, bytes, (size_t)len);
+    }
+    error = len < 0 ? errno : 0;
+    close(in);
+    close(out);
+    return error;
+}
+
+/* These need no connection, and their result is an errno:
+ * copy FROM TO, remove PATH, and rename FROM TO replace|keep. */
+static int operate_on_files(const char *name, char **args)
+{
+    unsigned flags = strcmp(args[2], "keep") == 0 ? RENAME_NOREPLACE : 0;
+
+    if (strcmp(name, "copy") == 0) {
+        return copy_file(args[0], args[1]);
+    }
+    if (strcmp(name, "remove") == 0) {
+        return remove(args[0]) == 0 ? 0 : errno;
+    }
+    require(strcmp(name, "rename") == 0, "find the operation");
+    return renameat2(AT_FDCWD, args[0], AT_FDCWD, args[1], flags) == 0 ? 0
+                                                                       : errno;
+}
+
 static void print_result(sqlite3 *db, int rc)
 {
     printf("\t%d\t", rc);
@@ -453,7 +490,10 @@ static void execute(char *line)
     while (op->name != NULL && strcmp(op->name, fields[2]) != 0) {
         op++;
     }
-    require(op->name != NULL, "find the operation");
+    if (op->name == NULL) {
+        print_result(NULL, operate_on_files(fields[2], fields + 3));
+        return;
+    }
     if (c->db != NULL) {
         sqlite3_busy_timeout(c->db, timeout_ms);
     }

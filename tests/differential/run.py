@@ -17,10 +17,11 @@ import tempfile
 import time
 
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+import comparison
 import executors
+import files
+import generator
 import marmot
-from comparison import Comparison, node_differences
-from generator import generate
 from minimizer import minimize
 from sides import Testbed
 
@@ -36,6 +37,7 @@ def parse_arguments():
     add("--seeds", type=int, default=1, help="the number of seeds (1)")
     add("--first", type=int, default=1, help="the first seed (1)")
     add("--method", choices=executors.METHODS, help="without it, the methods alternate")
+    add("--files", action="store_true", help="create, copy, rename and delete databases")
     add(
         "--jobs",
         type=int,
@@ -52,27 +54,30 @@ def parse_arguments():
     options = parser.parse_args()
     if options.seeds < 1 or options.jobs < 1:
         parser.error("--seeds and --jobs must be at least 1")
+    options.generate = (files if options.files else generator).generate
+    options.compare = (files if options.files else comparison).Comparison
+    options.flags = files.FLAGS if options.files else ()
     return options
 
 
 def method_of(seed, options):
-    methods = list(executors.METHODS)
+    methods = files.FILE_METHODS if options.files else list(executors.METHODS)
     return options.method or methods[seed % len(methods)]
 
 
 def side_by_side(generators):
     """Runs each generator in its own process, and yields the values as they arrive."""
 
-    def work(generator, pipe):
-        with contextlib.closing(generator):
-            for value in generator:
+    def work(values, pipe):
+        with contextlib.closing(values):
+            for value in values:
                 pipe.send(value)
 
     context, workers = multiprocessing.get_context("fork"), {}
-    for generator in generators:
+    for values in generators:
         reader, writer = context.Pipe(duplex=False)
         workers[reader] = context.Process(
-            target=work, args=(generator, writer), daemon=True
+            target=work, args=(values, writer), daemon=True
         )
         workers[reader].start()
         writer.close()
@@ -97,31 +102,31 @@ def run_seeds(programs, options, seeds):
     """Yields (seed, number of calls, whether the sides diverged, differences)."""
     remaining = collections.deque(seeds)
     while remaining:
-        with contextlib.closing(Testbed(programs)) as testbed:
+        with contextlib.closing(Testbed(programs, options.flags)) as testbed:
             usable = True
             while remaining and usable:
                 seed = remaining.popleft()
-                run = Comparison(
-                    testbed, method_of(seed, options), seed, generate(seed)
+                run = options.compare(
+                    testbed, method_of(seed, options), seed, options.generate(seed)
                 )
                 yield seed, len(run.trace), run.diverged, run.differences
                 usable = testbed.is_usable()
             testbed.cluster.stop()
-            yield seed, 0, False, node_differences(testbed)
+            yield seed, 0, False, comparison.node_differences(testbed)
 
 
 def explain(programs, options, seed, difference):
     """Yields a report with the shortest list of calls that shows the difference."""
-    method, script = method_of(seed, options), generate(seed)
+    method, script = method_of(seed, options), options.generate(seed)
     listing = ["all calls (no shorter list failed):", *map(str, script.calls())]
-    testbed = Testbed(programs)
+    testbed = Testbed(programs, options.flags)
 
     def fails(candidate):
         nonlocal testbed, listing, difference
         if not testbed.is_usable():
             testbed.close()
-            testbed = Testbed(programs)
-        run = Comparison(testbed, method, seed, candidate, MINIMIZING_MS)
+            testbed = Testbed(programs, options.flags)
+        run = options.compare(testbed, method, seed, candidate, MINIMIZING_MS)
         same = [d for d in run.differences if d.kind == difference.kind]
         if same:
             difference = same[0]
@@ -140,7 +145,7 @@ def print_failure(options, seed, difference):
     print(
         f"FAIL seed {seed}: {difference.kind}\n  {difference.detail}\n"
         f"  replay: MARMOT_BUILD={marmot.BUILD} python3 tests/differential/run.py"
-        f" --first {seed} --method {method_of(seed, options)}"
+        f" --first {seed} --method {method_of(seed, options)}" + " --files" * options.files
     )
 
 

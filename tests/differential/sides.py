@@ -1,7 +1,9 @@
 """The two sides that execute a script: plain files, and a cluster of three nodes."""
 
 import itertools
+import os
 import re
+import shutil
 import sqlite3
 import time
 
@@ -32,10 +34,10 @@ def own_calls(*calls):
 class Testbed:
     """A cluster and programs that run one script after another, on new databases."""
 
-    def __init__(self, programs):
+    def __init__(self, programs, flags=()):
         self.programs, self.executors, self.runs = programs, {}, 0
         self.has_reported_errors = False
-        self.cluster = tenants.cluster(3, ["-shards", 2, "-idle-seconds", 0])
+        self.cluster = tenants.cluster(3, ["-shards", 2, "-idle-seconds", 0, *flags])
         self.plain = self.cluster.folder / "plain" / "host" / "databases"
         self.scratch = [self.plain, self.plain / LOCAL, self.directory(1) / LOCAL]
         for directory in self.scratch:
@@ -50,7 +52,7 @@ class Testbed:
         """Deletes the unreplicated files, and returns a new prefix for file names."""
         for directory in self.scratch:
             for path in directory.iterdir():
-                path.unlink()
+                (shutil.rmtree if path.is_dir() else os.unlink)(path)
         self.runs += 1
         return f"seed{seed}-{self.runs}-"
 

@@ -25,14 +25,16 @@ class SameAsPlainSqlite(unittest.TestCase):
     slow = True
 
     def compare(self, method, first):
-        command = [sys.executable, RUNNER, "--method", method, "--jobs", 2]
-        command += ["--first", first, "--seeds", SEEDS_PER_METHOD]
+        self.run_seeds(SEEDS_PER_METHOD, "--method", method, "--first", first)
+
+    def run_seeds(self, seeds, *flags):
+        command = [sys.executable, RUNNER, "--jobs", 2, "--seeds", seeds, *flags]
         with marmot.spawn(
             command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
         ) as process:
             output = process.stdout.read()
         self.assertEqual(process.returncode, 0, output)
-        self.assertIn(f"{SEEDS_PER_METHOD} of {SEEDS_PER_METHOD} seeds", output)
+        self.assertIn(f"{seeds} of {seeds} seeds", output)
 
     def test_with_ld_preload_and_a_shared_sqlite(self):
         self.compare("preload", 1)
@@ -45,6 +47,9 @@ class SameAsPlainSqlite(unittest.TestCase):
 
     def test_with_marmot_run_and_a_static_program(self):
         self.compare("run", 301)
+
+    def test_file_operations_with_each_method(self):
+        self.run_seeds(12, "--files")
 
 
 class Detection(unittest.TestCase):

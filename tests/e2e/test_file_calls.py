@@ -1,0 +1,273 @@
+"""A program's rename and delete reach all hosts, and nothing else does.
+
+tests/differential/files.py covers the calls that succeed on a healthy cluster.
+"""
+
+import os
+import shutil
+import sqlite3
+import sys
+import time
+
+import marmot
+import tenants
+from case import Case
+
+import pane
+
+PRELUDE = """
+import errno, os, shutil, sqlite3, sys
+os.chdir(sys.argv[1])
+def build(name, rows):
+    db = sqlite3.connect(name, timeout=30)
+    db.execute("CREATE TABLE IF NOT EXISTS t(a)")
+    db.executemany("INSERT INTO t VALUES(?)", [(n,) for n in range(rows)])
+    db.commit()
+    return db
+def error_of(function, *arguments):
+    try:
+        function(*arguments)
+    except OSError as error:
+        return errno.errorcode[error.errno]
+"""
+EXPLICIT = "-file-changes", "explicit"
+
+
+def count(path):
+    try:
+        return marmot.read_plain(path, "SELECT count(*) FROM t")[0][0] if os.path.exists(path) else None
+    except sqlite3.Error as error:
+        return str(error)
+
+
+def plain_file(path, rows):
+    marmot.make_database(str(path), "CREATE TABLE t(a);" + "INSERT INTO t VALUES(1);" * rows)
+    return path
+
+
+class DirectoryCase(Case):
+    def start(self, *flags, **options):
+        self.nodes = self.cluster(3, databases=(), flags=["-shards", 2, *flags], start=False, **options)
+        for node in self.nodes.nodes:
+            tenants.use_folder(node)
+        self.nodes.start()
+        self.program("build('a.db', 5).close()")
+        self.assertRows("a.db", 5)
+
+    def path(self, name, node=1):
+        return tenants.folder(self.nodes[node]) / name
+
+    def program(self, code, node=1):
+        done = marmot.run([sys.executable, "-c", PRELUDE + code, self.path("", node)], preload=True)
+        self.assertEqual(done.returncode, 0, done.stdout)
+        return done.stdout.split()
+
+    def assertRows(self, name, rows):
+        for node in self.nodes.nodes:
+            self.assertBecomes(lambda node=node: count(self.path(name, node.id)), rows)
+
+    def health(self, node=1):
+        return pane.ask(self.nodes[node], "/health").json()
+
+
+class Calls(DirectoryCase):
+    def test_readers_find_a_whole_database_during_each_replacement(self):
+        self.start(*EXPLICIT)
+        seen = self.program(f"""
+import threading
+done, seen = False, set()
+def read():
+    while not done:
+        try:
+            db = sqlite3.connect("file:{self.path("a.db", 2)}?mode=ro", uri=True, timeout=30)
+            seen.add(db.execute("SELECT count(*) FROM t").fetchone()[0])
+            db.close()
+        except sqlite3.Error as error:
+            seen.add(error.sqlite_errorname)
+reader = threading.Thread(target=read)
+reader.start()
+for rows in range(6, 12):
+    build("next.db", rows).close()
+    os.replace("next.db", "a.db")
+done = True
+reader.join()
+print(*seen)""")
+        self.assertLessEqual(set(seen), set(map(str, range(5, 12))))
+        self.assertRows("a.db", 11)
+        saved = self.path("", 3).glob("a.db.dropped-*")
+        self.assertEqual(sorted(map(count, list(saved))), list(range(5, 11)))
+
+    def test_open_connections_do_not_block_a_call(self):
+        self.start(*EXPLICIT)
+        self.program("""
+db = build("a.db", 1)
+cursor = db.execute("SELECT * FROM t")
+build("a.db", 1).close()
+os.rename("a.db", "b.db")
+db = build("c.db", 1)
+db.execute("INSERT INTO t VALUES(1)")
+os.remove("c.db")
+build("c.db", 3).close()""")
+        self.assertRows("b.db", 7)
+        self.assertRows("c.db", 3)
+        self.assertRows("a.db", None)
+
+    def test_a_refused_call_changes_nothing(self):
+        self.start(*EXPLICIT, replicas=1)
+        plain_file(self.nodes.folder / "new.db", 1)
+        calls = """print(error_of(os.remove, "a.db"), error_of(os.rename, "a.db", "b.db"),
+            error_of(os.rename, "../../new.db", "a.db"), error_of(os.rename, "a.db", "../out.db"))"""
+        self.assertEqual(self.program(calls, 4), ["EROFS"] * 4)
+        self.nodes[3].stop()
+        self.assertEqual(self.program(calls, 3), ["EBUSY"] * 4)
+        self.path("notes").write_text("no database")
+        self.assertEqual(self.program('print(error_of(os.rename, "notes", "a.db"))'), ["EINVAL"])
+        self.assertRows("a.db", 5)
+        self.assertEqual(count(self.nodes.folder / "new.db"), 1)
+
+    def test_deleting_the_sidecars_loses_nothing(self):
+        self.start()
+        self.program("""
+db = build("a.db", 1)
+os.remove("a.db-wal"); os.remove("a.db-shm")
+db.execute("INSERT INTO t VALUES(1)"); db.commit()""")
+        self.assertRows("a.db", 7)
+
+    def test_a_tenant_is_moved_and_removed_with_its_directory(self):
+        self.start(*EXPLICIT, "-db-subdirs")
+        self.program("""
+os.makedirs("old/deep")
+build("old/a.db", 1).close(); build("old/deep/b.db", 2).close()
+open("old/logo", "w").close()
+assert os.system("mv old new") == 0 and os.path.exists("new/logo")""")
+        self.assertRows("new/deep/b.db", 2)
+        self.program('shutil.rmtree("new")')
+        self.nodes[2].stop()
+        self.nodes[2].start().wait_ready()
+        for node in 1, 2, 3:
+            top = self.path("", node)
+            self.assertBecomes(lambda top=top: [p for p in top.iterdir() if p.is_dir()], [])
+            self.assertEqual(sorted(map(count, list(top.glob("new.*dropped*")))), [1, 2])
+
+    def test_a_deleted_database_returns_if_changes_are_inferred(self):
+        self.start()
+        self.program('os.rename("a.db", "../out.db"); build("../out.db", 1).close()')
+        self.nodes[1].wait_log("delete_not_replicated .*-file-changes explicit")
+        self.assertIn(self.health()["status"], ("ok", "leader"))
+        self.assertRows("a.db", 5)
+        self.assertEqual(count(self.path("../out.db")), 6)
+
+    def test_a_file_replaces_a_database_at_a_fixed_path(self):
+        cluster = self.cluster(3)
+        cluster.session(1, busy_ms=30000).sql("CREATE TABLE t(a)")
+        done = marmot.run(["mv", plain_file(cluster.folder / "new", 3), cluster[1].path()], preload=True)
+        self.assertEqual(done.returncode, 0, done.stdout)
+        self.assertBecomes(lambda: [count(node.path()) for node in cluster.nodes], [3] * 3)
+
+    def test_a_closed_backup_is_complete_for_any_program(self):
+        self.start()
+        for rows in 6, 7:
+            self.program("""
+backup = sqlite3.connect("a.bak", timeout=30)
+build("a.db", 1).backup(backup); backup.close()
+assert os.system("LD_PRELOAD= cp a.bak ../copy") == 0""")
+            self.assertEqual(count(self.path("../copy")), rows)
+
+    def test_a_later_host_gets_the_path_of_a_renamed_database(self):
+        self.start("-max-log-entries", 16)
+        self.program('os.rename("a.db", "b.db")')  # It waits for the cluster's features.
+        self.assertEqual(pane.command("rename", "b.db", "shop", node=self.nodes[1]).returncode, 0)
+        self.program("for _ in range(80): build('b.db', 1).close()")
+        tenants.use_folder(self.nodes.add(4, [self.nodes[1]])).start().wait_ready()
+        self.assertRows("b.db", 85)
+        self.assertRows("shop", None)
+
+
+class LocalDamage(DirectoryCase):
+    def assertRepaired(self, rows):
+        self.assertRows("a.db", rows)
+        self.program("build('a.db', 1).close(); build('later.db', 1).close()")
+        self.assertRows("a.db", rows + 1)
+        self.assertRows("later.db", 1)
+
+    def test_an_older_directory_takes_the_place(self):
+        self.start()
+        self.path("../older").mkdir()
+        plain_file(self.path("../older/a.db"), 2)
+        top = self.path("")
+        top.rename(top.with_name("away"))
+        top.symlink_to("older")
+        self.nodes[1].wait_log("another directory is at this path")
+        self.assertRepaired(5)
+        self.assertIn(2, map(count, list(top.glob("a.db.before-marmot-*"))))
+
+    def test_the_directory_is_deleted(self):
+        self.start(*EXPLICIT)
+        self.path("").rename(self.nodes.folder / "away")
+        self.assertRepaired(5)
+
+    def test_the_wal_is_emptied(self):
+        self.start()
+        os.truncate(self.path("a.db-wal"), 0)
+        self.program("build('a.db', 1).close()", 2)
+        self.nodes[1].wait_log("files_changed")
+        self.assertRepaired(6)
+
+    def replace_while_down(self, stop, put):
+        self.start()
+        backup = plain_file(self.nodes.folder / "backup", 2)
+        content = backup.read_bytes()
+        with marmot.Session(str(self.path("a.db")), busy_ms=30000) as session:
+            session.sql("INSERT INTO t VALUES(1)")
+            stop(self.nodes[1])
+            session.kill()
+        put(backup, self.path("a.db"))
+        self.nodes[1].start().wait_ready()
+        self.assertRepaired(6)
+        saved = self.path("").glob("a.db.before-marmot-*")
+        self.assertEqual([path.read_bytes() for path in saved], [content])
+
+    def test_a_backup_that_is_copied_in_after_a_stop_is_saved_unchanged(self):
+        self.replace_while_down(marmot.Node.stop, shutil.copyfile)
+
+    def test_a_backup_that_is_moved_in_after_a_crash_is_saved_unchanged(self):
+        self.replace_while_down(marmot.Node.kill, os.rename)
+
+
+class OtherFiles(DirectoryCase):
+    def test_a_pattern_leaves_new_files_alone_but_detaches_nothing(self):
+        self.start()
+        for name in "index.bin", "debug.log":
+            self.path(name).write_text("no database")
+        self.nodes[1].stop()
+        self.nodes[1].start("-db-exclude=*.db", "-db-exclude=*.log").wait_ready()
+        self.program("build('local.db', 1).close(); build('a.db', 1).close()")
+        self.assertRows("a.db", 6)
+        self.assertBecomes(lambda: len(self.health()["notices"]), 1)
+        status = pane.command("status", node=self.nodes[1]).stdout
+        self.assertRegex(status, r"notice: .*: index.bin\. ")
+        self.assertRegex(status, "warning: .*a.db matches -db-exclude")
+        self.assertFalse(self.path("local.db-marmot").exists())
+
+    def test_a_conflicting_file_fails_health_only_once_it_is_used(self):
+        self.start()
+        self.nodes[2].stop()
+        for node in 1, 2:
+            plain_file(self.nodes.folder / "bak", node).rename(self.path("a.bak", node))
+        self.assertBecomes(lambda: count(self.path("a.bak", 3)), 1)
+        self.nodes[2].start().wait_log("refused db=a.bak")
+        self.assertBecomes(lambda: self.health(2)["why"], None)
+        self.assertIn("a.bak, which no program uses", str(self.health(2)["warnings"]))
+        with marmot.Session(str(self.path("a.bak", 2))) as session:
+            session.sql("SELECT * FROM t")
+            self.assertEqual(self.health(2)["status"], "locked")
+
+    def test_removing_the_only_holder_of_an_import_needs_confirmation(self):
+        cluster = self.cluster(3)
+        path = plain_file(cluster[3].folder / "only.db", 1)
+        pane.command("attach", f"only={path}", node=cluster[3])
+        cluster[3].wait_log("ready db=only")
+        time.sleep(1)  # Node 1 does not host the database, and logs nothing about it.
+        cluster[3].kill()
+        done = pane.command("remove", 3, node=cluster[1])
+        self.assertRegex(done.stdout, "the imported file of only.*-yes")
