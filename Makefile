@@ -107,6 +107,9 @@ $(BUILD)/ext/%.o: %.c
 	@mkdir -p $(@D)
 	$(CC) $(CFLAGS) -DMARMOT_EXTENSION -c -o $@ $<
 
+# dlsym and dlopen work only as tail calls, whatever OPT says.
+$(BUILD)/ext/shim/preload/preload.o: override CFLAGS += -O2
+
 # Where `make install` puts the libraries.
 $(BUILD)/obj/cli/library.o: override CFLAGS += -DLIBDIR='"$(LIBDIR)"'
 
@@ -194,6 +197,7 @@ help:
 	@echo "conformance  SQLite's own tests on replicated databases; FILES=wal selects some"
 	@echo "read-your-writes  ROUNDS=10000 writes, each read at once on the other nodes"
 	@echo "soak       MINUTES=30 of faults under load, and what became of the data"
+	@echo "drivers    fifteen SQLite drivers on three nodes and on a plain file"
 	@echo "recipes    Django, Rails, Gitea and other applications on three nodes"
 	@echo "singleton  MINUTES=10 of faults under marmot run -singleton, and takeover times"
 	@echo "cluster    build/tests/sim/sim: whole clusters in one process"

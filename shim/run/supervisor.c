@@ -167,12 +167,12 @@ static void watch(pid_t program, int news)
         while (read(p[1].fd, &s, sizeof s) > 0) {
         }
         look_at_children(&program, &news);
-        if (p[0].fd < 0 && program == 0) {
-            return;
-        }
         p[2] = (struct pollfd){.fd = news};
         timeout_ms = program > 0 ? -1 : 1000;
         n = served_look(p + 4, WAITED_MAX - 4, &timeout_ms);
+        if (p[0].fd < 0 && program == 0) {
+            return;
+        }
         p[3] = (struct pollfd){.fd = served_news(), .events = POLLIN};
         poll(p, (nfds_t)n + 4, timeout_ms);
         if (program > 0 && (p[2].revents & POLLERR) != 0) {
