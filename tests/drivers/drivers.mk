@@ -1,0 +1,10 @@
+# One scenario with every driver of docs/DRIVERS.md (`scripts/install-deps
+# drivers`). DRIVERS selects some by a part of their name.
+MARMOT_DRIVERS_DIR ?= $(BUILD)/drivers
+
+drivers: all
+	tests/drivers/install $(MARMOT_DRIVERS_DIR)
+	MARMOT_BUILD=$(BUILD) PYTHONPATH=tests/lib /usr/bin/python3 tests/drivers/run.py \
+	    $(MARMOT_DRIVERS_DIR) $(DRIVERS)
+
+.PHONY: drivers
