@@ -3,7 +3,6 @@
 #include <fcntl.h>
 #include <stdatomic.h>
 #include <stdio.h>
-#include <string.h>
 #include <syslog.h>
 #include <unistd.h>
 
@@ -41,20 +40,13 @@ static void print(const char *text)
 void hidden_report(pid_t tid)
 {
     static _Atomic pid_t reported;
-    char name[32] = "", text[sizeof MESSAGE + 64];
-    pid_t pid = program_of(tid);
-    int fd;
+    struct guest_program program = guest_report_program(program_of(tid));
+    char text[sizeof MESSAGE + 64];
 
-    if (!program_is_hidden(tid) || atomic_exchange(&reported, pid) == pid) {
-        return;
+    if (program_is_hidden(tid) &&
+        atomic_exchange(&reported, program.pid) != program.pid) {
+        snprintf(text, sizeof text, MESSAGE, program.name, program.pid);
+        print(text);
+        guest_report_trace(TRACE_REFUSED, TRACE_NO_METHOD, program.name, text);
     }
-    fd = program_open(pid, "comm", O_RDONLY);
-    if (fd >= 0) {
-        (void)!read(fd, name, sizeof name - 1);
-        close(fd);
-    }
-    name[strcspn(name, "\n")] = '\0';
-    snprintf(text, sizeof text, MESSAGE, name, pid);
-    print(text);
-    guest_report_trace(TRACE_REFUSED, TRACE_NO_METHOD, name, text);
 }

@@ -24,8 +24,11 @@ void syscall_db_report_mode(struct syscall_db *d)
 {
     if (atomic_load_explicit(&d->exclusive_refused, memory_order_relaxed) &&
         atomic_exchange(&d->exclusive_refused, false)) {
-        guest_report_refusal(
-            d->db->path, d->db->program,
+        struct guest_program program =
+            d->shm.remote ? d->served : guest_report_program(0);
+
+        guest_report_refusal_of(
+            d->db->path, &program,
             "a compiled-in SQLite needs PRAGMA journal_mode=WAL and "
             "locking_mode=NORMAL, and the program "
             "asked for another mode. Remove that pragma, or link the program "

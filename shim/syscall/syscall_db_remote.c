@@ -32,6 +32,7 @@ void syscall_db_serve(struct syscall_db *d, pid_t program)
 {
     d->shm.remote = true;
     d->db->program = program;
+    d->served = guest_report_program(program);
     d->db->client.lends = true;
 }
 

@@ -11,6 +11,7 @@
 #include "shim/syscall/syscall_db_file.h"
 #include "shim/syscall/syscall_db_wait.h"
 #include "vfs/client/guest_db.h"
+#include "vfs/client/guest_report.h"
 
 #define SYSCALL_WRITE 0 /* the slot of the -shm that is the write lock */
 #define SYSCALL_CHECKPOINT 1
@@ -35,6 +36,7 @@ struct syscall_db {
     uint32_t lent;          /* the session whose life it has */
     atomic_bool has_read;   /* This process has taken SQLite's first lock. */
     atomic_bool exclusive_refused; /* syscall_db_mode.c owns it. */
+    struct guest_program served;   /* It is set only in a supervisor. */
     /* These connections hold or request a lock; 0 is none (syscall_db_ofd.c).
      */
     struct {

@@ -67,20 +67,20 @@ static bool is_repetition(const char *path, pid_t program, const char *why)
     return atomic_exchange(&last, key) == key;
 }
 
-static void describe(pid_t program, const char *why, char text[REPORT_BYTES])
+struct guest_program guest_report_program(pid_t pid)
 {
-    char file[32], name[32] = "";
+    struct guest_program program = {pid != 0 ? pid : getpid(), "a program"};
+    char file[32];
     int fd;
 
-    snprintf(file, sizeof file, "/proc/%d/comm", program);
+    snprintf(file, sizeof file, "/proc/%d/comm", program.pid);
     fd = open(file, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
     if (fd >= 0) {
-        (void)!read(fd, name, sizeof name - 1);
+        (void)!read(fd, program.name, sizeof program.name - 1);
         close(fd);
     }
-    name[strcspn(name, "\n")] = '\0';
-    snprintf(text, REPORT_BYTES, "%s (pid %d): %s",
-             name[0] != '\0' ? name : "a program", program, why);
+    program.name[strcspn(program.name, "\n")] = '\0';
+    return program;
 }
 
 static bool send_to_database(const char *path, const char *text)
@@ -133,20 +133,27 @@ static void send_to_directory(const char *path, const char *text)
     close(file);
 }
 
-void guest_report_refusal(const char *path, pid_t program, const char *why)
+void guest_report_refusal_of(const char *path,
+                             const struct guest_program *program,
+                             const char *why)
 {
-    pid_t pid = program != 0 ? program : getpid();
     char text[REPORT_BYTES];
-    int error = errno;
 
-    if (is_repetition(path, pid, why)) {
+    if (is_repetition(path, program->pid, why)) {
         return;
     }
     guest_log(SQLITE_WARNING, "%s: %s", path, why);
     guest_report_trace(TRACE_REFUSED, TRACE_NO_METHOD, path, why);
-    describe(pid, why, text);
+    snprintf(text, sizeof text, "%s (pid %d): %s", program->name, program->pid,
+             why);
     if (!send_to_database(path, text)) {
         send_to_directory(path, text);
     }
-    errno = error;
+}
+
+void guest_report_refusal(const char *path, pid_t program, const char *why)
+{
+    struct guest_program named = guest_report_program(program);
+
+    guest_report_refusal_of(path, &named, why);
 }

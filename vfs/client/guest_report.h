@@ -1,5 +1,5 @@
-/* Tells the operator what the library does with a program's databases. Both
- * functions are thread-safe, wait for no answer and preserve errno. */
+/* Tells the operator what the library does with a program's databases. The
+ * functions are thread-safe and wait for no answer. */
 #ifndef VFS_CLIENT_GUEST_REPORT_H
 #define VFS_CLIENT_GUEST_REPORT_H
 
@@ -11,6 +11,17 @@
  * the cause and the remedy. It goes to the library's log and, if the node of
  * `path` is running, to that node's log. `program` is 0 for this process. */
 void guest_report_refusal(const char *path, pid_t program, const char *why);
+
+/* A supervisor reads this early, to report on a process that has exited. */
+struct guest_program {
+    pid_t pid;
+    char name[32];
+};
+
+struct guest_program guest_report_program(pid_t pid);
+void guest_report_refusal_of(const char *path,
+                             const struct guest_program *program,
+                             const char *why);
 
 /* Records an event for `marmot doctor -run`, if that has started the program.
  * `why` is "" unless something has failed. */
