@@ -202,6 +202,7 @@ void fault_import(struct file *f, const char *name,
     char path[SIM_PATH_BYTES], raft_path[16], why[TEXT_MAX];
     struct pending_import import;
     const struct import_source source = {.file = path};
+    int rv;
 
     note(f, "fault_import", FAULT_IMPORT);
     check_tampered(f);
@@ -210,8 +211,10 @@ void fault_import(struct file *f, const char *name,
     (void)file_location(f, ".import", path);
     snprintf(raft_path, sizeof raft_path, "%u", f->node->number);
     fs_as_program = true;
-    if (import_draft(raft_path, name, &source, &import, why, sizeof why) != 0 ||
-        import_record(raft_path, name, &import) != 0) {
+    rv = import_draft(raft_path, name, &source, &import, why, sizeof why);
+    /* Where databases may be dropped, some imports act like large ones. */
+    import.recreate = f->node->sim->plan.names && content->sum % 2 == 0;
+    if (rv != 0 || import_record(raft_path, name, &import) != 0) {
         violation(f->node->sim, "%s cannot be imported: %s", path, why);
     }
     note_recorded(f->node->sim, raft_path, name, &import);
