@@ -18,6 +18,7 @@
 #include <unistd.h>
 
 #include "shim/lookup.h"
+#include "shim/preload/imports.h"
 #include "vfs/client/guest_settings.h"
 #include "vfs/client/guest_singleton.h"
 
@@ -109,6 +110,16 @@ static bool take_over(struct copy *c, const char *path)
     return c->make_default != NULL && c->make_default(1) == SQLITE_OK;
 }
 
+/* With RTLD_DEEPBIND, SQLite would call libc's open() directly. `marmot run`
+ * would then supervise files that the VFS already serves, and both would wait
+ * for the write lock of a new database. */
+static void *our_open(const char *name)
+{
+    return strcmp(name, "open") == 0 || strcmp(name, "open64") == 0
+               ? (void *)open64
+               : NULL;
+}
+
 static void load_extension(struct copy *c, const char *path)
 {
     struct sqlite3 *db = NULL;
@@ -120,7 +131,9 @@ static void load_extension(struct copy *c, const char *path)
         rc = c->load(db, path, ENTRY, &message);
     }
     c->registered = rc == SQLITE_OK && take_over(c, path);
-    if (!c->registered) {
+    if (c->registered) {
+        imports_redirect(lookup_module(c->module), our_open);
+    } else {
         c->log(SQLITE_WARNING, "marmot: cannot load %s: %s", path,
                message != NULL ? message : "no reason given");
     }

@@ -144,8 +144,12 @@ class Deployment:
             assert int(program.call("drain")) >= len(self.acknowledged)
 
     def back_up(self, target):
-        self.programs[2].call("exec", f"VACUUM INTO '{target}'")
-        self.verify([target])
+        """A backup beside the database is replicated too."""
+        beside = [f"{path}.copy" for path in self.paths]
+        self.programs[2].call("exec", "PRAGMA wal_checkpoint(TRUNCATE)")
+        for path in target, beside[2]:
+            self.programs[2].call("exec", f"VACUUM INTO '{path}'")
+        self.verify([target, *beside])
 
     def close(self):
         while self.programs:

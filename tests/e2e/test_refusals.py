@@ -165,6 +165,24 @@ ctypes.CDLL(None).exit(0)  # The connection stays open."""
     def test_per_connection_locks_exclude_each_other(self):
         self.assertPasses(RUN, PER_CONNECTION_LOCKS, self.path)
 
+    def test_a_module_that_binds_like_php_creates_a_database(self):
+        script = "import os, sys; sys.setdlopenflags(os.RTLD_NOW | os.RTLD_DEEPBIND)" + PRELUDE
+        done = marmot.run([*RUN[:3], marmot.PYTHON, "-c", f"{script}connect().execute({ROWS!r})",
+                           self.dbs / "new.db"])
+        self.assertEqual((done.returncode, done.stdout), (0, ""))
+
+    def test_a_daemon_cannot_write_locally_with_its_parents_connection(self):
+        self.node.stop()
+        said = self.assertPasses(RUN, f"""
+db = connect()
+db.executescript("PRAGMA busy_timeout=0; {COUNT}")
+if os.fork():
+    os._exit(0)
+time.sleep(0.3)  # The supervisor forgets the parent.
+print(fails(lambda: db.execute(INSERT)), flush=True)
+os._exit(0)""", self.path)
+        self.assertEqual(said, "True\n")
+
     def test_a_busy_server_keeps_writing(self):
         if resource.getrlimit(resource.RLIMIT_NOFILE)[1] < 16384:
             self.skipTest("needs a hard limit of 16,384 descriptors")
