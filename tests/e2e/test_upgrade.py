@@ -3,10 +3,14 @@
 scripts/build-release builds that release. Its library stays with
 the programs that had it, as on a host whose package is replaced."""
 
+import json
+import subprocess
+import sys
 import time
 import unittest
 
 import marmot
+import tenants
 from case import Case
 
 OLDEST = marmot.ROOT / "build" / "sqlite-3.40.0"
@@ -74,3 +78,76 @@ class Upgrade(Case):
 
         marmot.eventually(lambda: acknowledged <= present())
         self.assertEqual(acknowledged - present(), set(), f"node {node.id}")
+
+
+# Creates and renames tenants until `finish` exists. For each acknowledged tenant,
+# it prints the names of which exactly one must have its row.
+SIGN_UP = """
+import errno, json, os, sqlite3, sys, time
+directory, tag, finish = sys.argv[1:]
+os.chdir(directory)
+for n in range(1000):
+    last = os.path.exists(finish)
+    old, new = f"{tag}{n}-trial.db", f"{tag}{n}.db"
+    db = sqlite3.connect(old, timeout=60)
+    db.execute(f"CREATE TABLE t AS SELECT '{new}'")
+    db.close()
+    try:
+        os.rename(old, new)
+        names = [new]
+    except OSError as error:
+        names = [old, new] if error.errno == errno.EIO else [old]
+    print(json.dumps([new, names]))
+    if last:
+        break
+    time.sleep(0.2)
+"""
+
+
+@unittest.skipUnless(marmot.RELEASE.exists(), "run scripts/build-release")
+class Tenants(Case):
+    slow = True
+
+    def test_tenants_are_created_and_renamed_during_the_upgrade(self):
+        cluster = self.cluster(3, databases=(), flags=["-shards", 2], start=False)
+        for node in cluster.nodes:
+            tenants.use_folder(node).program = marmot.RELEASE / "marmot"
+        cluster.start()
+        finish = cluster.folder / "finish"
+        programs = [
+            marmot.spawn(
+                [sys.executable, "-c", SIGN_UP, tenants.folder(node), f"n{node.id}-", finish],
+                env=marmot.environment(True),
+                stdout=subprocess.PIPE,
+            )
+            for node in cluster.nodes
+        ]
+        for node in cluster.nodes:
+            self.wait_for_more_tenants(cluster[3])
+            self.assertEqual(node.stop(), 0)
+            node.program = marmot.MARMOT
+            node.start("-file-changes", "explicit").wait_ready()
+        self.wait_for_more_tenants(cluster[3])
+        finish.touch()
+        for program in programs:
+            lines = list(map(json.loads, program.communicate(timeout=120)[0].splitlines()))
+            self.assertEqual(program.returncode, 0)
+            self.assertEqual(lines[-1][1], [lines[-1][0]], "the last rename must succeed")
+            print(f"     {len(lines)} tenants, {sum([t] == n for t, n in lines)} renamed")
+            for tenant, names in lines:
+                for node in cluster.nodes:
+                    self.assertTenant(node, tenant, names)
+
+    def wait_for_more_tenants(self, node):
+        def count():
+            return len(list(tenants.folder(node).glob("*.db")))
+
+        wanted = count() + 6
+        self.assertTrue(marmot.eventually(lambda: count() >= wanted))
+
+    def assertTenant(self, node, tenant, names):
+        paths = [tenants.folder(node) / name for name in names]
+        self.assertBecomes(
+            lambda: [marmot.read_plain(p, "SELECT * FROM t") for p in paths if p.exists()],
+            [[(tenant,)]],
+        )
