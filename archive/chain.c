@@ -13,8 +13,7 @@
 void ltx_chain_init(struct ltx_chain *c, struct storage *s,
                     const char *directory)
 {
-    *c =
-        (struct ltx_chain){.storage = s, .bucket_layout = storage_is_bucket(s)};
+    *c = (struct ltx_chain){.storage = s};
     snprintf(c->directory, sizeof c->directory, "%s", directory);
 }
 
@@ -25,17 +24,17 @@ void ltx_chain_close(struct ltx_chain *c)
     c->count = c->capacity = 0;
 }
 
-void ltx_chain_level_key(const struct ltx_chain *c, unsigned level,
+void ltx_chain_level_key(const struct ltx_chain *c, unsigned level, bool moved,
                          char key[STORAGE_KEY_BYTES])
 {
     snprintf(key, STORAGE_KEY_BYTES, "%s%s%u/", c->directory,
-             c->bucket_layout ? "000" : "ltx/", level);
+             storage_is_bucket(c->storage) != moved ? "000" : "ltx/", level);
 }
 
 void ltx_chain_key(const struct ltx_chain *c, const struct ltx_file *f,
                    char key[STORAGE_KEY_BYTES])
 {
-    ltx_chain_level_key(c, f->level, key);
+    ltx_chain_level_key(c, f->level, f->moved, key);
     ltx_name(f->first, f->last, key + strlen(key));
 }
 
@@ -44,7 +43,8 @@ void ltx_chain_key(const struct ltx_chain *c, const struct ltx_file *f,
 struct listing {
     struct ltx_chain *chain;
     unsigned level;
-    unsigned levels; /* A bit is set for each level that may exist. */
+    bool moved;
+    unsigned levels[2]; /* By `moved`, each level that may exist has a bit. */
     bool has_generations;
 };
 
@@ -52,8 +52,10 @@ static int add_file(void *arg, const struct storage_entry *entry)
 {
     const struct listing *l = arg;
     struct ltx_chain *c = l->chain;
-    struct ltx_file f = {
-        .bytes = entry->bytes, .time_ms = -1, .level = (uint8_t)l->level};
+    struct ltx_file f = {.bytes = entry->bytes,
+                         .time_ms = -1,
+                         .level = (uint8_t)l->level,
+                         .moved = l->moved};
     const char *rest = ltx_name_parse(entry->name, &f.first, &f.last);
 
     if (entry->is_directory || rest == NULL || *rest != '\0') {
@@ -76,34 +78,40 @@ static int add_file(void *arg, const struct storage_entry *entry)
     return 0;
 }
 
-int ltx_chain_load_level(struct ltx_chain *c, unsigned level)
+static int list_level(struct ltx_chain *c, unsigned level, bool moved)
 {
-    struct listing l = {.chain = c, .level = level};
+    struct listing l = {.chain = c, .level = level, .moved = moved};
     char key[STORAGE_KEY_BYTES];
     int rv;
 
-    ltx_chain_level_key(c, level, key);
+    ltx_chain_level_key(c, level, moved, key);
     rv = storage_list(c->storage, key, add_file, &l);
     plan_sort(c->files, c->count);
     return rv;
+}
+
+int ltx_chain_load_level(struct ltx_chain *c, unsigned level)
+{
+    int rv = list_level(c, level, false);
+
+    return rv == 0 ? list_level(c, level, true) : rv;
 }
 
 static int note_entry(void *arg, const struct storage_entry *entry)
 {
     struct listing *l = arg;
     const char *name = entry->name;
+    bool in_bucket = storage_is_bucket(l->chain->storage);
 
     if (!entry->is_directory) {
         l->chain->is_ours |= strcmp(name, "about.json") == 0;
     } else if (strcmp(name, "generations") == 0) {
         l->has_generations = true;
-    } else if (strcmp(name, "ltx") == 0 && l->levels == 0) {
-        l->chain->bucket_layout = false;
-        l->levels = ALL_LEVELS;
+    } else if (strcmp(name, "ltx") == 0) {
+        l->levels[in_bucket] = ALL_LEVELS;
     } else if (strlen(name) == 4 && strncmp(name, "000", 3) == 0 &&
                name[3] >= '0' && name[3] <= '9') {
-        l->chain->bucket_layout = true;
-        l->levels |= 1u << (name[3] - '0');
+        l->levels[!in_bucket] |= 1u << (name[3] - '0');
     }
     return 0;
 }
@@ -116,7 +124,10 @@ int ltx_chain_load(struct ltx_chain *c)
     int rv = storage_list(c->storage, c->directory, note_entry, &l);
 
     for (unsigned level = LEVEL_FULL + 1; rv == 0 && level-- > 0;) {
-        rv = l.levels & 1u << level ? ltx_chain_load_level(c, level) : 0;
+        for (unsigned moved = 0; rv == 0 && moved < 2; moved++) {
+            rv =
+                l.levels[moved] & 1u << level ? list_level(c, level, moved) : 0;
+        }
     }
     if (rv == 0 && c->count == 0 && l.has_generations) {
         return storage_fail(c->storage, ERR_VERSION,
@@ -131,13 +142,18 @@ static int add_file_of_tree(void *arg, const struct storage_entry *entry)
 {
     struct listing *l = arg;
     struct storage_entry file = *entry;
+    const char *digit;
 
-    if (strncmp(file.name, "000", 3) != 0 || file.name[3] < '0' ||
-        file.name[3] > '9' || file.name[4] != '/') {
+    l->moved = strncmp(file.name, "ltx/", 4) == 0;
+    if (!l->moved && strncmp(file.name, "000", 3) != 0) {
         return 0;
     }
-    l->level = (unsigned)(file.name[3] - '0');
-    file.name += 5;
+    digit = file.name + (l->moved ? 4 : 3);
+    if (*digit < '0' || *digit > '9' || digit[1] != '/') {
+        return 0;
+    }
+    l->level = (unsigned)(*digit - '0');
+    file.name = digit + 2;
     return add_file(l, &file);
 }
 
@@ -201,11 +217,22 @@ int ltx_chain_read_time(struct ltx_chain *c, struct ltx_file *f)
     return f->bad || f->time_ms >= 0 ? 0 : ltx_chain_read_header(c, f, &header);
 }
 
-int ltx_chain_find_time(struct ltx_chain *c, int64_t time_ms,
-                        struct ltx_file **found)
+void clock_steps_add(struct clock_steps *steps, uint64_t point)
 {
-    size_t low = 0, high = c->count;
+    if (steps->count > 0 && point <= steps->points[steps->count - 1]) {
+        return;
+    }
+    if (steps->count == CLOCK_STEPS_MAX) {
+        steps->count--;
+        memmove(steps->points, steps->points + 1, steps->count * sizeof point);
+    }
+    steps->points[steps->count++] = point;
+}
 
+/* Searches the files from `low` up to `high`, whose times ascend. */
+static int search_run(struct ltx_chain *c, size_t low, size_t high,
+                      int64_t time_ms, struct ltx_file **found)
+{
     *found = NULL;
     while (low < high) {
         size_t middle = low + (high - low) / 2, i = middle;
@@ -226,4 +253,39 @@ int ltx_chain_find_time(struct ltx_chain *c, int64_t time_ms,
         }
     }
     return 0;
+}
+
+/* Each run between two clock steps has a candidate. A later candidate wins if
+ * it is closer to the time, or if the earlier run was over by then. */
+int ltx_chain_find_time(struct ltx_chain *c, int64_t time_ms,
+                        struct ltx_file **found, struct ltx_file **other)
+{
+    bool run_was_over = false;
+    size_t high = 0;
+    int rv = 0;
+
+    *found = *other = NULL;
+    for (size_t run = 0; rv == 0 && run <= c->steps.count; run++) {
+        size_t low = high;
+        struct ltx_file *f;
+        bool closer;
+        while (high < c->count &&
+               (run == c->steps.count ||
+                c->files[high].last < c->steps.points[run])) {
+            high++;
+        }
+        rv = search_run(c, low, high, time_ms, &f);
+        if (f == NULL) {
+            continue;
+        }
+        closer = *found == NULL || f->time_ms >= (*found)->time_ms;
+        if (closer || run_was_over) {
+            *other = closer && run_was_over ? *other : *found;
+            *found = f;
+            run_was_over = f == &c->files[high - 1];
+        } else {
+            *other = f;
+        }
+    }
+    return rv;
 }

@@ -14,11 +14,20 @@
 #define LTX_CHAIN_DIRECTORY_BYTES 256
 #define LTX_CHAIN_FILES_MAX (4u << 20)
 
+#define CLOCK_STEPS_MAX 32u /* The oldest steps make way. */
+
+/* Times ascend from file to file, except at these ascending points. */
+struct clock_steps {
+    uint64_t points[CLOCK_STEPS_MAX];
+    size_t count;
+};
+
+void clock_steps_add(struct clock_steps *steps, uint64_t point);
+
 struct ltx_chain {
     struct storage *storage;
     char directory[LTX_CHAIN_DIRECTORY_BYTES]; /* "", or ends with a slash */
-    /* Levels are named 0009/ as in a bucket, and not ltx/9/. */
-    bool bucket_layout;
+    struct clock_steps steps;
     /* Marmot wrote the files: their numbers are txid + 1, and their headers
      * hold the database's checksum. */
     bool is_ours;
@@ -26,7 +35,6 @@ struct ltx_chain {
     size_t count, capacity;
 };
 
-/* Prepares an empty chain, with the layout that is native to the storage. */
 void ltx_chain_init(struct ltx_chain *c, struct storage *s,
                     const char *directory);
 void ltx_chain_close(struct ltx_chain *c);
@@ -37,10 +45,12 @@ int ltx_chain_load(struct ltx_chain *c);
 /* Lists a history that a node wrote to this storage, with the fewest requests.
  */
 int ltx_chain_load_native(struct ltx_chain *c);
-/* Adds the files of one level. */
+/* Adds the files of one level, in both layouts. */
 int ltx_chain_load_level(struct ltx_chain *c, unsigned level);
 
-void ltx_chain_level_key(const struct ltx_chain *c, unsigned level,
+/* A level is named 0009/ in a bucket and ltx/9/ in a directory, or the other
+ * way round if it was `moved`. */
+void ltx_chain_level_key(const struct ltx_chain *c, unsigned level, bool moved,
                          char key[STORAGE_KEY_BYTES]);
 void ltx_chain_key(const struct ltx_chain *c, const struct ltx_file *f,
                    char key[STORAGE_KEY_BYTES]);
@@ -53,9 +63,9 @@ int ltx_chain_read_header(struct ltx_chain *c, struct ltx_file *f,
 int ltx_chain_read_time(struct ltx_chain *c, struct ltx_file *f);
 
 /* Sets *found to the newest file that is not later than `time_ms`, or to NULL.
- */
+ * Sets *other to a file that fits too because a clock was wrong, or to NULL. */
 int ltx_chain_find_time(struct ltx_chain *c, int64_t time_ms,
-                        struct ltx_file **found);
+                        struct ltx_file **found, struct ltx_file **other);
 
 /* Converts a number in a file's name to the txid that users see. */
 static inline uint64_t ltx_chain_txid(const struct ltx_chain *c,

@@ -1,22 +1,38 @@
 #include "archive/history.h"
 
 #include <errno.h>
-#include <jansson.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "archive/document.h"
 #include "archive/timestamp.h"
 #include "base/err.h"
 
-#define ABOUT_FORMAT 1
-#define ABOUT_BYTES_MAX 16384u
 #define NAMES_BYTES_MAX (256u << 20)
 
 bool history_id_valid(const char *text)
 {
     return strspn(text, "0123456789abcdef") == HISTORY_ID_BYTES - 1 &&
            text[HISTORY_ID_BYTES - 1] == '\0';
+}
+
+bool history_choice_valid(const char *text)
+{
+    for (;; text++) {
+        size_t len = strcspn(text, ",");
+        char id[UUID_TEXT_BYTES + 1];
+        struct uuid cluster;
+        snprintf(id, sizeof id, "%.*s", (int)len, text);
+        if (!history_id_valid(id) && !uuid_parse(id, &cluster)) {
+            return false;
+        }
+        text += len;
+        if (*text == '\0') {
+            return true;
+        }
+    }
 }
 
 void history_directory(const struct history *h,
@@ -27,11 +43,31 @@ void history_directory(const struct history *h,
 
 /* ---- about.json ---------------------------------------------------------- */
 
-static const char *text_of(const json_t *about, const char *key)
-{
-    const char *text = json_string_value(json_object_get(about, key));
+static const char *const origin_names[] = {"unrecorded", "created", "restored",
+                                           "chosen", "diverged"};
 
-    return text != NULL ? text : "";
+json_t *history_origin_encode(const struct history_origin *origin)
+{
+    return json_pack("{s:s, s:s?, s:I, s:o}", "kind",
+                     origin_names[origin->kind], "parent",
+                     origin->parent[0] != '\0' ? origin->parent : NULL, "txid",
+                     (json_int_t)origin->txid, "checksum",
+                     json_sprintf("%016" PRIx64, origin->checksum));
+}
+
+void history_origin_decode(const json_t *object, struct history_origin *out)
+{
+    *out = (struct history_origin){
+        .txid = (uint64_t)json_integer_value(json_object_get(object, "txid")),
+        .checksum = strtoull(document_text(object, "checksum"), NULL, 16)};
+    for (unsigned i = 0; i <= ORIGIN_DIVERGED; i++) {
+        if (strcmp(document_text(object, "kind"), origin_names[i]) == 0) {
+            out->kind = (enum origin_kind)i;
+        }
+    }
+    if (history_id_valid(document_text(object, "parent"))) {
+        memcpy(out->parent, document_text(object, "parent"), HISTORY_ID_BYTES);
+    }
 }
 
 /* A file name need not be UTF-8, so about.json holds it percent-encoded. */
@@ -62,87 +98,74 @@ static void decode_file(const char *text, char out[HISTORY_FILE_BYTES])
 
 static int decode(const json_t *about, struct history *out)
 {
-    json_int_t format = json_integer_value(json_object_get(about, "format"));
-    const char *ended = text_of(about, "ended");
+    const json_t *steps = json_object_get(about, "clock_steps");
+    const char *ended = document_text(about, "ended");
     struct history h = {.began_ms = 0};
     struct uuid cluster;
 
-    if (format > ABOUT_FORMAT) {
-        return ERR_VERSION;
-    }
-    if (format != ABOUT_FORMAT || !db_name_valid(text_of(about, "database")) ||
-        !history_id_valid(text_of(about, "history")) ||
-        !uuid_parse(text_of(about, "cluster"), &cluster) ||
-        !timestamp_parse(text_of(about, "began"), 0, &h.began_ms, NULL) ||
+    if (!db_name_valid(document_text(about, "database")) ||
+        !history_id_valid(document_text(about, "history")) ||
+        !uuid_parse(document_text(about, "cluster"), &cluster) ||
+        !timestamp_parse(document_text(about, "began"), 0, &h.began_ms, NULL) ||
         (*ended != '\0' && !timestamp_parse(ended, 0, &h.ended_ms, NULL))) {
         return ERR_CORRUPT;
     }
-    snprintf(h.name, sizeof h.name, "%s", text_of(about, "database"));
-    snprintf(h.id, sizeof h.id, "%s", text_of(about, "history"));
-    snprintf(h.why, sizeof h.why, "%s", text_of(about, "why"));
-    if (db_name_valid(text_of(about, "renamed_to"))) {
+    snprintf(h.name, sizeof h.name, "%s", document_text(about, "database"));
+    snprintf(h.id, sizeof h.id, "%s", document_text(about, "history"));
+    snprintf(h.why, sizeof h.why, "%s", document_text(about, "why"));
+    if (db_name_valid(document_text(about, "renamed_to"))) {
         snprintf(h.new_name, sizeof h.new_name, "%s",
-                 text_of(about, "renamed_to"));
+                 document_text(about, "renamed_to"));
     }
-    if (*text_of(about, "mode") != '\0') {
+    if (*document_text(about, "mode") != '\0') {
         h.access.mode =
-            (strtoul(text_of(about, "mode"), NULL, 8) & 0060) | 0600;
+            (strtoul(document_text(about, "mode"), NULL, 8) & 0060) | 0600;
         snprintf(h.access.owner, sizeof h.access.owner, "%s",
-                 text_of(about, "owner"));
+                 document_text(about, "owner"));
     }
+    if (db_name_valid(document_text(about, "renamed_from"))) {
+        snprintf(h.old_name, sizeof h.old_name, "%s",
+                 document_text(about, "renamed_from"));
+    }
+    for (size_t i = 0; i < json_array_size(steps); i++) {
+        clock_steps_add(&h.steps,
+                        (uint64_t)json_integer_value(json_array_get(steps, i)));
+    }
+    h.claim = (uint8_t)json_integer_value(json_object_get(about, "claim"));
+    history_origin_decode(json_object_get(about, "origin"), &h.origin);
     uuid_text(&cluster, h.cluster);
-    decode_file(text_of(about, "file"), h.file);
+    decode_file(document_text(about, "file"), h.file);
     *out = h;
-    return 0;
-}
-
-static int append(void *arg, const uint8_t *bytes, size_t len)
-{
-    (void)buf_append(arg, bytes, len);
     return 0;
 }
 
 int history_read(struct storage *s, const char *directory, struct history *out)
 {
     char key[STORAGE_KEY_BYTES];
-    struct buf text;
+    json_t *about;
     int rv;
 
     snprintf(key, sizeof key, "%sabout.json", directory);
-    buf_init(&text, ABOUT_BYTES_MAX);
-    rv = storage_get(s, key, ABOUT_BYTES_MAX, append, &text);
-    if (rv == 0) {
-        json_t *about;
-        errno = 0; /* Jansson reports few of its failed allocations. */
-        about = json_loadb((const char *)text.data, text.len, 0, NULL);
-        rv = text.err != 0                      ? text.err
-             : about == NULL && errno == ENOMEM ? -ENOMEM
-                                                : decode(about, out);
-        json_decref(about);
-        if (rv != 0) {
-            storage_fail(s, rv, "cannot use %s/%s: %s", s->url, key,
-                         rv == ERR_VERSION
-                             ? "a newer version wrote it. Upgrade marmot"
-                             : err_str(rv));
-        }
+    rv = document_read(s, key, &about);
+    if (rv == 0 && decode(about, out) != 0) {
+        rv = storage_fail(s, ERR_CORRUPT, "%s/%s is corrupt", s->url, key);
     }
-    buf_close(&text);
+    json_decref(about);
     return rv;
 }
 
 int history_write(struct storage *s, const struct history *h)
 {
     char began[TIMESTAMP_BYTES], ended[TIMESTAMP_BYTES];
-    char key[STORAGE_KEY_BYTES], file[3 * HISTORY_FILE_BYTES], *text;
-    json_t *about;
-    int rv;
+    char key[STORAGE_KEY_BYTES], file[3 * HISTORY_FILE_BYTES];
+    json_t *about, *steps = json_array();
 
     encode_file(h->file, file);
     about =
-        json_pack("{s:i, s:s, s:s, s:s, s:s?, s:s, s:s?, s:s?, s:s?}", "format",
-                  ABOUT_FORMAT, "database", h->name, "history", h->id,
-                  "cluster", h->cluster, "file", file[0] != '\0' ? file : NULL,
-                  "began", timestamp_utc(h->began_ms, began), "ended",
+        json_pack("{s:i, s:s, s:s, s:s, s:s?, s:s, s:s?, s:s?, s:s?}", "claim",
+                  h->claim, "database", h->name, "history", h->id, "cluster",
+                  h->cluster, "file", file[0] != '\0' ? file : NULL, "began",
+                  timestamp_utc(h->began_ms, began), "ended",
                   h->ended_ms != 0 ? timestamp_utc(h->ended_ms, ended) : NULL,
                   "why", h->ended_ms != 0 ? h->why : NULL, "renamed_to",
                   h->new_name[0] != '\0' ? h->new_name : NULL);
@@ -150,13 +173,17 @@ int history_write(struct storage *s, const struct history *h)
         json_object_set_new(about, "mode", json_sprintf("%o", h->access.mode));
         json_object_set_new(about, "owner", json_string(h->access.owner));
     }
-    text = json_dumps(about, JSON_INDENT(2));
+    if (h->old_name[0] != '\0') {
+        json_object_set_new(about, "renamed_from", json_string(h->old_name));
+    }
+    for (size_t i = 0; i < h->steps.count; i++) {
+        json_array_append_new(steps,
+                              json_integer((json_int_t)h->steps.points[i]));
+    }
+    json_object_set_new(about, "clock_steps", steps);
+    json_object_set_new(about, "origin", history_origin_encode(&h->origin));
     snprintf(key, sizeof key, "%s/%s/about.json", h->name, h->id);
-    rv = text == NULL ? storage_fail(s, -ENOMEM, "out of memory")
-                      : storage_put_text(s, key, text);
-    free(text);
-    json_decref(about);
-    return rv;
+    return document_write(s, key, about);
 }
 
 /* ---- listing ------------------------------------------------------------- */
@@ -261,4 +288,34 @@ int histories_load(struct storage *s, const char *directory,
         qsort(out->list, out->count, sizeof *out->list, newest_first);
     }
     return rv;
+}
+
+const struct history *histories_find(const struct histories *all,
+                                     const char *id)
+{
+    for (size_t i = 0; i < all->count; i++) {
+        if (strcmp(all->list[i].id, id) == 0) {
+            return &all->list[i];
+        }
+    }
+    return NULL;
+}
+
+const struct history *histories_parent(const struct histories *all,
+                                       const struct history *h)
+{
+    const struct history *parent = histories_find(all, h->origin.parent);
+
+    return parent != NULL && parent > h ? parent : NULL;
+}
+
+int history_load_chain(struct storage *s, const char *directory,
+                       const struct history *h, struct ltx_chain *out)
+{
+    char path[LTX_CHAIN_DIRECTORY_BYTES];
+
+    snprintf(path, sizeof path, "%s%s/", directory, h->id);
+    ltx_chain_init(out, s, path);
+    out->steps = h->steps;
+    return ltx_chain_load(out);
 }

@@ -4,6 +4,8 @@
 #ifndef ARCHIVE_HISTORY_H
 #define ARCHIVE_HISTORY_H
 
+#include <jansson.h>
+
 #include "archive/chain.h"
 #include "base/buf.h"
 #include "base/limits.h"
@@ -12,6 +14,31 @@
 
 #define HISTORY_ID_BYTES 17
 #define HISTORY_FILE_BYTES 1024
+
+enum origin_kind {
+    ORIGIN_UNRECORDED,
+    ORIGIN_CREATED,  /* The parent, if any, only had the name before. */
+    ORIGIN_RESTORED, /* A new cluster has continued the parent's content. */
+    ORIGIN_CHOSEN,   /* It has done so after the operator chose the parent. */
+    ORIGIN_DIVERGED  /* A copy of the same cluster has continued the parent. */
+};
+
+struct history_origin {
+    enum origin_kind kind;
+    char parent[HISTORY_ID_BYTES]; /* It is "" if there is none. */
+    uint64_t txid, checksum; /* This state of the parent is the fork point. */
+};
+
+/* archive/lineage.h derives these fields, which are not stored. */
+struct history_standing {
+    bool concurrent; /* The manifest says so of the history's cluster. */
+    bool matters; /* The history is more than an unused copy of its parent. */
+    bool is_head;
+    /* The newest state is read only if a decision may depend on it. */
+    bool is_empty;
+    uint64_t txid, checksum, bytes;
+    int64_t time_ms;
+};
 
 struct history {
     char name[DB_NAME_MAX + 1], id[HISTORY_ID_BYTES];
@@ -23,6 +50,11 @@ struct history {
     int64_t ended_ms; /* It is 0 unless the database was dropped or renamed. */
     char why[16];     /* "dropped", "renamed", or "" */
     char new_name[DB_NAME_MAX + 1]; /* It is "" unless it was renamed. */
+    char old_name[DB_NAME_MAX + 1]; /* The history began under it; or "". */
+    uint8_t claim; /* struct archive_progress explains this counter. */
+    struct clock_steps steps;
+    struct history_origin origin;
+    struct history_standing standing;
 };
 
 struct histories {
@@ -31,6 +63,18 @@ struct histories {
 };
 
 bool history_id_valid(const char *text);
+
+/* Returns true if `text` is a list of history and cluster ids, with commas. */
+bool history_choice_valid(const char *text);
+
+/* Returns true if the history began with its parent's content. */
+static inline bool history_has_fork(const struct history *h)
+{
+    return h->origin.kind >= ORIGIN_RESTORED;
+}
+
+json_t *history_origin_encode(const struct history_origin *origin);
+void history_origin_decode(const json_t *object, struct history_origin *out);
 
 /* Writes NAME/HISTORY/. */
 void history_directory(const struct history *h,
@@ -49,5 +93,16 @@ int history_names(struct storage *s, const char *directory, struct buf *out);
  * first file. Free out->list with free(). */
 int histories_load(struct storage *s, const char *directory,
                    struct histories *out);
+
+/* These two return NULL if `all` has no such history. A parent is older. */
+const struct history *histories_find(const struct histories *all,
+                                     const char *id);
+const struct history *histories_parent(const struct histories *all,
+                                       const struct history *h);
+
+/* Lists the files of a history in `directory`, as ltx_chain_load() does. Close
+ * `out` also after an error. */
+int history_load_chain(struct storage *s, const char *directory,
+                       const struct history *h, struct ltx_chain *out);
 
 #endif

@@ -13,7 +13,8 @@ struct ltx_file {
     uint64_t first, last, bytes;
     int64_t time_ms; /* It is -1 until the header has been read. */
     uint8_t level;
-    bool bad; /* The file is corrupt or has disappeared. */
+    bool moved; /* It has the layout of the other kind of storage. */
+    bool bad;   /* The file is corrupt or has disappeared. */
 };
 
 /* The other functions need the files in this order: ascending by `last`. */

@@ -209,15 +209,20 @@ static int outside(struct ltx_chain *c, bool before)
 }
 
 /* Sets *exact if no lost file could be closer to the target than *found. */
-static int find_point(struct ltx_chain *c, const struct rebuild_target *t,
+static int find_point(struct run *r, const struct rebuild_target *t,
                       struct ltx_file **found, bool *exact)
 {
+    struct ltx_chain *c = r->chain;
     struct ltx_file *f = c->count == 0 ? NULL : &c->files[c->count - 1];
     int rv = 0;
 
     *exact = true;
     if (f != NULL && t->kind == REBUILD_TIME) {
-        rv = ltx_chain_find_time(c, t->time_ms, &f);
+        struct ltx_file *other;
+        rv = ltx_chain_find_time(c, t->time_ms, &f, &other);
+        r->result.time_is_uncertain = other != NULL;
+        r->result.other_txid =
+            other != NULL ? ltx_chain_txid(c, other->last) : 0;
         *exact = f != NULL && f->time_ms == t->time_ms;
     } else if (f != NULL && t->kind == REBUILD_TXID) {
         if (t->txid > ltx_chain_txid(c, f->last)) {
@@ -264,7 +269,7 @@ static int run_plans(struct run *r, const struct rebuild_target *target,
     struct ltx_chain *c = r->chain;
     struct ltx_file *point = NULL;
     bool exact, gap;
-    int rv = find_point(c, target, &point, &exact);
+    int rv = find_point(r, target, &point, &exact);
 
     if (rv != 0 || point == NULL) {
         return rv;

@@ -29,6 +29,9 @@ struct rebuild_result {
     uint32_t page_size, pages;
     uint64_t checksum; /* as in wire/page.h */
     size_t files;
+    /* A clock was wrong, so the state `other_txid` also fits the time. */
+    bool time_is_uncertain;
+    uint64_t other_txid;
     /* This file was unusable, and other files took its place; or "". */
     char skipped[STORAGE_KEY_BYTES];
 };

@@ -7,11 +7,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "archive/lineage.h"
+#include "archive/timestamp.h"
 #include "base/err.h"
 #include "wire/ltx.h"
 
 #define NAMES_BYTES_MAX (256u << 20)
 #define LISTED_ENOUGH 1
+#define STILL_RENAMED 2
 
 struct doomed {
     uint64_t before; /* Files that end before this point are deleted. */
@@ -36,7 +39,7 @@ static int note_file(void *arg, const struct storage_entry *entry)
     return 0;
 }
 
-static int delete_level(const struct ltx_chain *c, unsigned level,
+static int delete_level(const struct ltx_chain *c, unsigned level, bool moved,
                         uint64_t before, uint64_t *deleted)
 {
     struct doomed d = {.before = before};
@@ -44,7 +47,7 @@ static int delete_level(const struct ltx_chain *c, unsigned level,
     size_t len;
     int rv;
 
-    ltx_chain_level_key(c, level, key);
+    ltx_chain_level_key(c, level, moved, key);
     len = strlen(key);
     buf_init(&d.names, NAMES_BYTES_MAX);
     rv = storage_list(c->storage, key, note_file, &d);
@@ -64,10 +67,31 @@ static int delete_level(const struct ltx_chain *c, unsigned level,
 static int delete_before(const struct ltx_chain *c, uint64_t before,
                          uint64_t *deleted)
 {
-    int rv = delete_level(c, LEVEL_INTERVAL, before, deleted);
+    static const unsigned levels[] = {LEVEL_INTERVAL, LEVEL_MERGED, LEVEL_FULL};
+    int rv = 0;
 
-    rv = rv == 0 ? delete_level(c, LEVEL_MERGED, before, deleted) : rv;
-    return rv == 0 ? delete_level(c, LEVEL_FULL, before, deleted) : rv;
+    for (size_t i = 0; rv == 0 && i < sizeof levels / sizeof *levels; i++) {
+        rv = delete_level(c, levels[i], true, before, deleted);
+        rv = rv == 0 ? delete_level(c, levels[i], false, before, deleted) : rv;
+    }
+    return rv;
+}
+
+/* The search stops at the first file that has not expired, so a later one from
+ * a slow clock deletes nothing early. It passes over times in the future. */
+static int find_oldest_kept(struct ltx_chain *c, int64_t before_ms,
+                            struct ltx_file **out)
+{
+    for (size_t i = 0; i < c->count; i++) {
+        struct ltx_file *f = &c->files[i];
+        int rv = ltx_chain_read_time(c, f);
+        if (rv != 0 ||
+            (f->time_ms > before_ms && f->time_ms <= timestamp_now())) {
+            return rv;
+        }
+        *out = !f->bad && f->time_ms <= before_ms ? f : *out;
+    }
+    return 0;
 }
 
 int retention_prune(struct storage *s, const struct history *h,
@@ -81,7 +105,7 @@ int retention_prune(struct storage *s, const struct history *h,
     history_directory(h, directory);
     ltx_chain_init(&c, s, directory);
     rv = ltx_chain_load_level(&c, LEVEL_FULL);
-    rv = rv == 0 ? ltx_chain_find_time(&c, before_ms, &oldest_kept) : rv;
+    rv = rv == 0 ? find_oldest_kept(&c, before_ms, &oldest_kept) : rv;
     if (rv == 0 && oldest_kept != NULL && oldest_kept != c.files) {
         rv = delete_before(&c, oldest_kept->last, deleted);
     }
@@ -92,25 +116,32 @@ int retention_prune(struct storage *s, const struct history *h,
 int retention_end(struct storage *s, const struct history *h)
 {
     char directory[LTX_CHAIN_DIRECTORY_BYTES], marker[STORAGE_KEY_BYTES];
-    struct history stored = {.ended_ms = 0}, ended = *h;
+    struct history about = *h;
+    struct histories all;
     int rv;
 
     history_directory(h, directory);
-    rv = history_read(s, directory, &stored);
-    if (rv != 0 && rv != ERR_NOT_FOUND && rv != ERR_CORRUPT) {
-        return rv;
-    }
-    if (stored.ended_ms == 0) {
-        ended.began_ms = rv == 0 ? stored.began_ms : h->began_ms;
-        rv = history_write(s, &ended);
+    rv = history_read(s, directory, &about);
+    if (rv == ERR_NOT_FOUND || rv == ERR_CORRUPT) {
+        snprintf(directory, sizeof directory, "%s/", h->name);
+        rv = lineage_load(s, directory, &all);
+        rv = rv == 0 ? lineage_attach(s, &all, &about) : rv;
+        rv = rv == 0 ? history_write(s, &about) : rv;
+        free(all.list);
+    } else if (rv == 0 && about.ended_ms == 0) {
+        about.ended_ms = h->ended_ms;
+        memcpy(about.why, h->why, sizeof about.why);
+        memcpy(about.new_name, h->new_name, sizeof about.new_name);
+        rv = history_write(s, &about);
     }
     snprintf(marker, sizeof marker, "@ended/%s/%s.%s", h->cluster, h->id,
              h->name);
     return rv == 0 ? storage_put_text(s, marker, "") : rv;
 }
 
-/* While the name has an older history that never ended, about.json stays.
- * -archive-restore would otherwise bring a dropped database back. */
+/* While the name has a history that this one replaces or competes with,
+ * about.json stays. -archive-restore would otherwise bring a dropped database
+ * back. Returns STILL_RENAMED if it stays because it leads to the new name. */
 static int delete_history(struct storage *s, const struct history *h,
                           uint64_t *deleted)
 {
@@ -123,11 +154,22 @@ static int delete_history(struct storage *s, const struct history *h,
     history_directory(h, directory);
     ltx_chain_init(&c, s, directory);
     rv = delete_before(&c, UINT64_MAX, deleted);
+    if (rv == 0 && h->new_name[0] != '\0') {
+        struct history next;
+        snprintf(key, sizeof key, "%s/%s/", h->new_name, h->id);
+        rv = history_read(s, key, &next);
+        if (rv != ERR_NOT_FOUND) {
+            return rv == 0 || rv == ERR_CORRUPT ? STILL_RENAMED : rv;
+        }
+        rv = 0;
+    }
     snprintf(key, sizeof key, "%s/", h->name);
     rv = rv == 0 ? histories_load(s, key, &all) : rv;
     for (size_t i = 0; i < all.count; i++) {
+        const struct history *other = &all.list[i];
         hides_another |=
-            all.list[i].ended_ms == 0 && all.list[i].began_ms <= h->began_ms;
+            other->ended_ms == 0 &&
+            (other->began_ms <= h->began_ms || history_has_fork(other));
     }
     free(all.list);
     snprintf(key, sizeof key, "%sabout.json", directory);
@@ -155,6 +197,9 @@ static int sweep_one(struct storage *s, const char *cluster, const char *marker,
             rv = delete_history(s, &h, deleted);
         }
     }
+    if (rv == STILL_RENAMED) {
+        return 0;
+    }
     snprintf(key, sizeof key, "@ended/%s/%s", cluster, marker);
     return rv == 0 || rv == ERR_NOT_FOUND || rv == ERR_CORRUPT
                ? storage_delete(s, key)
@@ -172,21 +217,26 @@ static int note_marker(void *arg, const struct storage_entry *entry)
     return 0;
 }
 
-int retention_sweep(struct storage *s, const char *cluster, int64_t before_ms,
-                    uint64_t *deleted)
+int retention_list_ended(struct storage *s, const char *cluster,
+                         struct buf *markers)
 {
     char directory[STORAGE_KEY_BYTES];
-    struct buf markers;
-    int rv;
 
     snprintf(directory, sizeof directory, "@ended/%s/", cluster);
-    buf_init(&markers, NAMES_BYTES_MAX);
-    rv = storage_list(s, directory, note_marker, &markers);
-    for (size_t at = 0; rv == 0 && at < markers.len;) {
-        const char *marker = (const char *)markers.data + at;
+    buf_init(markers, NAMES_BYTES_MAX);
+    return storage_list(s, directory, note_marker, markers);
+}
+
+int retention_sweep(struct storage *s, const char *cluster,
+                    const struct buf *markers, int64_t before_ms,
+                    uint64_t *deleted)
+{
+    int rv = 0;
+
+    for (size_t at = 0; rv == 0 && at < markers->len;) {
+        const char *marker = (const char *)markers->data + at;
         rv = sweep_one(s, cluster, marker, before_ms, deleted);
         at += strlen(marker) + 1;
     }
-    buf_close(&markers);
     return rv;
 }

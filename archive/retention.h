@@ -14,8 +14,14 @@ int retention_prune(struct storage *s, const struct history *h,
  * already, and schedules the history for retention_sweep(). */
 int retention_end(struct storage *s, const struct history *h);
 
-/* Deletes the histories of `cluster` that ended before `before_ms`. */
-int retention_sweep(struct storage *s, const char *cluster, int64_t before_ms,
+/* Initializes `markers` with a terminated HISTORY.NAME for each ended history.
+ */
+int retention_list_ended(struct storage *s, const char *cluster,
+                         struct buf *markers);
+
+/* Deletes those of these histories that ended before `before_ms`. */
+int retention_sweep(struct storage *s, const char *cluster,
+                    const struct buf *markers, int64_t before_ms,
                     uint64_t *deleted);
 
 #endif

@@ -79,6 +79,7 @@ static int put_and_complete(struct s3 *s, const struct s3_request *whole,
                                              .key = whole->key,
                                              .query = id_query,
                                              .paced = true,
+                                             .slow = true,
                                              .text = (const char *)list.data});
     }
     if (rv == 0 && strstr((const char *)s->answer.data,
@@ -279,7 +280,7 @@ int s3_open(const char *url, const char *keys_file, struct storage **out,
                  "-archive-keys");
         rv = -EINVAL;
     } else if (s->curl != NULL && (keys_file == NULL || s->keys_file != NULL)) {
-        rv = s3_settings_load(keys_file, &s->settings, why, size);
+        rv = 0;
     }
     if (rv != 0) {
         s3_close(&s->storage);

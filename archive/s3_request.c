@@ -1,8 +1,5 @@
-/* libcurl signs the requests. Version 7.88 imposes three rules: the caller sets
- * x-amz-content-sha256, the caller sorts and encodes the query, and no header
- * is suppressed with an empty value, because it would be signed but not sent.
- *
- * Every body also has a Content-MD5, since some servers ignore the SHA-256.
+/* Every upload has a Content-MD5, even an empty one: Object Lock requires a
+ * checksum, and some servers ignore the signed SHA-256.
  * Redirects are not followed, so requests go only to the configured endpoint.
  */
 #include "archive/s3_request.h"
@@ -14,14 +11,18 @@
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
+#include <time.h>
 #include <unistd.h>
 
+#include "archive/s3_sign.h"
 #include "archive/s3_xml.h"
 #include "archive/timestamp.h"
+#include "base/clock.h"
 #include "base/err.h"
 
 #define CONNECT_SECONDS 10L
-#define STALL_SECONDS 30L
+#define SILENCE_MS 30000u
+#define SLOW_SILENCE_MS 600000u
 #define FIRST_PAUSE_US 100000u
 #define RECEIVE_BYTES (256L << 10)
 #define URL_BYTES 16384
@@ -30,6 +31,9 @@ struct transfer {
     struct s3 *s3;
     const struct s3_request *request;
     char sha256[65], md5[32];
+    char checksum[48]; /* This SHA-256 replaces the MD5 in FIPS mode. */
+    curl_off_t moved;  /* This attempt has sent and received so many bytes. */
+    uint64_t moved_ms; /* The last of them moved then. */
     uint64_t sent;
     uint64_t delivered; /* The callback has these bytes, from all attempts. */
     uint64_t position;  /* The answer continues at this offset of the object. */
@@ -91,8 +95,10 @@ static int digest_body(struct transfer *t)
     for (size_t i = 0; ok && i < 32; i++) {
         snprintf(t->sha256 + 2 * i, 3, "%02x", chunk[i]);
     }
-    if (ok && has_md5 && bytes > 0 &&
-        EVP_DigestFinal_ex(md5, chunk, NULL) == 1) {
+    if (ok && !has_md5 && t->request->query == NULL) {
+        EVP_EncodeBlock((unsigned char *)t->checksum, chunk, 32);
+    }
+    if (ok && has_md5 && EVP_DigestFinal_ex(md5, chunk, NULL) == 1) {
         EVP_EncodeBlock((unsigned char *)t->md5, chunk, 16);
     }
     EVP_MD_CTX_free(sha);
@@ -188,11 +194,23 @@ static size_t on_header(const char *line, size_t size, size_t count, void *arg)
     return len;
 }
 
-static int on_progress(void *arg, curl_off_t a, curl_off_t b, curl_off_t c,
-                       curl_off_t d)
+static bool is_silent(const struct transfer *t)
 {
-    (void)a, (void)b, (void)c, (void)d;
-    return storage_sleep(arg, 0) != 0;
+    return clock_ms() - t->moved_ms >
+           (t->request->slow ? SLOW_SILENCE_MS : SILENCE_MS);
+}
+
+static int on_progress(void *arg, curl_off_t to_receive, curl_off_t received,
+                       curl_off_t to_send, curl_off_t sent)
+{
+    struct transfer *t = arg;
+
+    (void)to_receive, (void)to_send;
+    if (received + sent != t->moved) {
+        t->moved = received + sent;
+        t->moved_ms = clock_ms();
+    }
+    return storage_sleep(&t->s3->storage, 0) != 0 || is_silent(t);
 }
 
 /* ---- one attempt --------------------------------------------------------- */
@@ -212,30 +230,64 @@ static bool add_header(struct curl_slist **list, const char *name,
     return longer != NULL;
 }
 
-static bool add_headers(const struct transfer *t, struct curl_slist **list)
+/* `url` has no query. */
+static bool add_signed_headers(const struct transfer *t, const char *url,
+                               struct curl_slist **list)
 {
     const struct s3_request *r = t->request;
-    char when[TIMESTAMP_BYTES] = "", range[64] = "";
+    const char *authority = strstr(url, "://") + 3;
+    size_t host_len = strcspn(authority, "/");
+    char host[S3_ADDRESS_BYTES], date[32], when[TIMESTAMP_BYTES];
+    char authorization[S3_AUTHORIZATION_BYTES];
+    bool has_body = strcmp(r->method, "PUT") == 0 || r->text != NULL, ok;
+    const struct s3_header headers[] = {
+        {"content-md5", has_body ? t->md5 : ""},
+        {"host", host},
+        {"x-amz-checksum-sha256", has_body ? t->checksum : ""},
+        {"x-amz-content-sha256", t->sha256},
+        {"x-amz-date", date},
+        {"x-amz-meta-litestream-timestamp",
+         r->time_ms != 0 ? timestamp_utc(r->time_ms, when) : ""},
+        {"x-amz-security-token", t->s3->settings.token}};
+    const struct s3_message message = {
+        .method = r->method,
+        .path = authority[host_len] != '\0' ? authority + host_len : "/",
+        .query = r->query != NULL ? r->query : "",
+        .date = date,
+        .sha256 = t->sha256,
+        .headers = headers,
+        .n_headers = sizeof headers / sizeof *headers};
+    time_t now = (time_t)(timestamp_now() / 1000);
+    struct tm utc;
 
-    if (r->time_ms != 0) {
-        timestamp_utc(r->time_ms, when);
+    snprintf(host, sizeof host, "%.*s", (int)host_len, authority);
+    strftime(date, sizeof date, "%Y%m%dT%H%M%SZ", gmtime_r(&now, &utc));
+    ok = s3_sign(&t->s3->settings, &message, authorization);
+    for (size_t i = 0; ok && i < message.n_headers; i++) {
+        ok = add_header(list, headers[i].name, headers[i].value);
     }
+    return ok && add_header(list, "Authorization", authorization);
+}
+
+static bool add_range(const struct transfer *t, struct curl_slist **list)
+{
+    const struct s3_request *r = t->request;
+    char range[64] = "";
+
     if (r->limit != 0) {
         snprintf(range, sizeof range, "bytes=%" PRIu64 "-%" PRIu64,
                  t->delivered, r->limit - 1);
     } else if (t->delivered != 0) {
         snprintf(range, sizeof range, "bytes=%" PRIu64 "-", t->delivered);
     }
-    return add_header(list, "x-amz-content-sha256", t->sha256) &&
-           add_header(list, "Content-MD5", t->md5) &&
-           add_header(list, "x-amz-security-token", t->s3->settings.token) &&
-           add_header(list, "x-amz-meta-litestream-timestamp", when) &&
-           add_header(list, "Range", range);
+    return add_header(list, "Range", range);
 }
 
-static void set_target(const struct s3 *s, const struct s3_request *r)
+static bool set_target(const struct transfer *t, struct curl_slist **headers)
 {
-    char url[URL_BYTES], provider[128];
+    const struct s3 *s = t->s3;
+    const struct s3_request *r = t->request;
+    char url[URL_BYTES];
     size_t len;
 
     s3_settings_address(&s->settings, s->bucket, url);
@@ -244,19 +296,19 @@ static void set_target(const struct s3 *s, const struct s3_request *r)
         s3_append_encoded(url, s->prefix, true);
         s3_append_encoded(url, r->key, true);
     }
+    if (!add_signed_headers(t, url, headers) || !add_range(t, headers)) {
+        return false;
+    }
     len = strlen(url);
     if (r->query != NULL) {
         snprintf(url + len, sizeof url - len, "?%s", r->query);
     }
-    snprintf(provider, sizeof provider, "aws:amz:%s:s3", s->settings.region);
     curl_easy_setopt(s->curl, CURLOPT_URL, url);
     curl_easy_setopt(s->curl, CURLOPT_PROTOCOLS_STR, "http,https");
-    curl_easy_setopt(s->curl, CURLOPT_AWS_SIGV4, provider);
-    curl_easy_setopt(s->curl, CURLOPT_USERNAME, s->settings.key_id);
-    curl_easy_setopt(s->curl, CURLOPT_PASSWORD, s->settings.secret);
     if (s->settings.ca_bundle[0] != '\0') {
         curl_easy_setopt(s->curl, CURLOPT_CAINFO, s->settings.ca_bundle);
     }
+    return true;
 }
 
 static void set_transfer(struct transfer *t)
@@ -279,13 +331,11 @@ static void set_transfer(struct transfer *t)
     curl_easy_setopt(curl, CURLOPT_HEADERFUNCTION, on_header);
     curl_easy_setopt(curl, CURLOPT_HEADERDATA, t);
     curl_easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, on_progress);
-    curl_easy_setopt(curl, CURLOPT_XFERINFODATA, &t->s3->storage);
+    curl_easy_setopt(curl, CURLOPT_XFERINFODATA, t);
     curl_easy_setopt(curl, CURLOPT_NOPROGRESS, 0L);
     curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
     curl_easy_setopt(curl, CURLOPT_BUFFERSIZE, RECEIVE_BYTES);
     curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT, CONNECT_SECONDS);
-    curl_easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, 1L);
-    curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME, STALL_SECONDS);
 }
 
 static const char *advice_for(long status, const char *code)
@@ -295,6 +345,12 @@ static const char *advice_for(long status, const char *code)
     }
     if (strcmp(code, "RequestTimeTooSkewed") == 0) {
         return ". Correct the clock of this host";
+    }
+    if (strcmp(code, "ExpiredToken") == 0) {
+        return ". Renew the temporary credentials";
+    }
+    if (strstr(code, "Quota") != NULL || status == 507) {
+        return ". Add space, or shorten -archive-keep";
     }
     if (status / 100 == 3 ||
         strcmp(code, "AuthorizationHeaderMalformed") == 0) {
@@ -357,6 +413,7 @@ static int judge(struct transfer *t, CURLcode code)
     if (code == CURLE_OK && buf_append(&s->answer, "", 1) == 0) {
         return judge_answer(t);
     }
+    code = is_silent(t) ? CURLE_OPERATION_TIMEDOUT : code;
     t->retry = !untrusted;
     s3_settings_address(&s->settings, s->bucket, address);
     return storage_fail(
@@ -374,12 +431,13 @@ static int attempt(struct transfer *t)
     CURLcode code = CURLE_OUT_OF_MEMORY;
 
     t->sent = t->position = 0;
+    t->moved = 0;
+    t->moved_ms = clock_ms();
     s->etag[0] = '\0';
     buf_reset(&s->answer);
     curl_easy_reset(s->curl);
-    set_target(s, t->request);
     set_transfer(t);
-    if (add_headers(t, &headers)) {
+    if (set_target(t, &headers)) {
         curl_easy_setopt(s->curl, CURLOPT_HTTPHEADER, headers);
         code = curl_easy_perform(s->curl);
     }
@@ -394,9 +452,9 @@ int s3_send(struct s3 *s, const struct s3_request *request)
     int rv = digest_body(&t);
 
     /* The file is small, so it is simply read again for each request. */
-    if (rv == 0 && s->keys_file != NULL) {
-        rv = s3_settings_load(s->keys_file, &s->settings, storage->why,
-                              sizeof storage->why);
+    if (rv == 0 && s3_settings_load(s->keys_file, &s->settings, storage->why,
+                                    sizeof storage->why) != 0) {
+        rv = ERR_IO;
     }
     for (unsigned failures = 0; rv == 0;) {
         uint64_t before = t.delivered;

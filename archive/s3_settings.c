@@ -1,10 +1,12 @@
 #include "archive/s3_settings.h"
 
 #include <errno.h>
+#include <jansson.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "base/text.h"
 
@@ -15,16 +17,19 @@
 /* If two variables set one field, the later row takes precedence. */
 static const struct variable {
     const char *name;
+    const char *alias; /* JSON or a profile uses this name. */
     size_t offset, size;
     bool is_credential;
-} variables[] = {{"AWS_ACCESS_KEY_ID", FIELD(key_id), true},
-                 {"AWS_SECRET_ACCESS_KEY", FIELD(secret), true},
-                 {"AWS_SESSION_TOKEN", FIELD(token), true},
-                 {"AWS_DEFAULT_REGION", FIELD(region), false},
-                 {"AWS_REGION", FIELD(region), false},
-                 {"AWS_ENDPOINT_URL", FIELD(endpoint), false},
-                 {"AWS_ENDPOINT_URL_S3", FIELD(endpoint), false},
-                 {"AWS_CA_BUNDLE", FIELD(ca_bundle), false}};
+} variables[] = {
+    {"AWS_ACCESS_KEY_ID", "AccessKeyId", FIELD(key_id), true},
+    {"AWS_SECRET_ACCESS_KEY", "SecretAccessKey", FIELD(secret), true},
+    {"AWS_SESSION_TOKEN", "SessionToken", FIELD(token), true},
+    {"AWS_DEFAULT_REGION", "region", FIELD(region), false},
+    {"AWS_REGION", "region", FIELD(region), false},
+    {"AWS_ENDPOINT_URL", "endpoint_url", FIELD(endpoint), false},
+    {"AWS_ENDPOINT_URL_S3", "endpoint_url", FIELD(endpoint), false},
+    {"AWS_S3_ADDRESSING_STYLE", "addressing_style", FIELD(addressing), false},
+    {"AWS_CA_BUNDLE", "ca_bundle", FIELD(ca_bundle), false}};
 
 #define VARIABLES (sizeof variables / sizeof variables[0])
 
@@ -61,12 +66,62 @@ static bool parse_line(char *line, const char *values[VARIABLES])
         value++;
     }
     for (size_t i = 0; i < VARIABLES; i++) {
-        if (strcmp(line, variables[i].name) == 0) {
+        if (strcasecmp(line, variables[i].name) == 0 ||
+            strcmp(line, variables[i].alias) == 0) {
             values[i] = value;
             return true;
         }
     }
-    return strcmp(line, "AWS_EC2_METADATA_DISABLED") == 0;
+    return strcmp(line, "AWS_EC2_METADATA_DISABLED") == 0 ||
+           strcmp(line, "AWS_CREDENTIAL_EXPIRATION") == 0 ||
+           strcmp(line, "AWS_ACCOUNT_ID") == 0;
+}
+
+static bool is_wanted_profile(const char *heading)
+{
+    const char *wanted = getenv("AWS_PROFILE");
+
+    wanted = wanted != NULL && wanted[0] != '\0' ? wanted : "default";
+    heading += strncmp(heading, "[profile ", 9) == 0 ? 9 : 1;
+    return strncmp(heading, wanted, strlen(wanted)) == 0 &&
+           heading[strlen(wanted)] == ']';
+}
+
+/* A profile may have any settings for other programs. */
+static bool parse_lines(struct text *text, const char *values[VARIABLES])
+{
+    bool in_profile = false, wanted = true;
+    char *line;
+
+    while ((line = text_next(text)) != NULL) {
+        if (line[0] == '[') {
+            in_profile = true;
+            wanted = is_wanted_profile(line);
+        } else if (wanted && line[0] != ';' && !parse_line(line, values) &&
+                   !in_profile) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Reads the output of `aws configure export-credentials` or `aws sts`. The
+ * values replace the text in `bytes`, which is longer than they are. */
+static bool parse_json(char *bytes, const char *values[VARIABLES])
+{
+    json_t *top = json_loads(bytes, 0, NULL);
+    const json_t *nested = json_object_get(top, "Credentials");
+
+    for (size_t i = 0; variables[i].is_credential; i++) {
+        const char *value = json_string_value(
+            json_object_get(nested != NULL ? nested : top, variables[i].alias));
+        if (value != NULL) {
+            values[i] = memcpy(bytes, value, strlen(value) + 1);
+            bytes += strlen(value) + 1;
+        }
+    }
+    json_decref(top);
+    return values[0] != NULL;
 }
 
 static int read_file(const char *file, char bytes[FILE_BYTES_MAX + 1],
@@ -76,7 +131,6 @@ static int read_file(const char *file, char bytes[FILE_BYTES_MAX + 1],
     size_t len = f == NULL ? 0 : fread(bytes, 1, FILE_BYTES_MAX, f);
     int error = f == NULL || ferror(f) ? errno : 0;
     struct text text = {0};
-    char *line;
     bool valid;
 
     if (f != NULL) {
@@ -88,10 +142,11 @@ static int read_file(const char *file, char bytes[FILE_BYTES_MAX + 1],
         return -EINVAL;
     }
     bytes[len] = '\0';
-    valid = text_open(&text, bytes, len) == 0;
-    while (valid && (line = text_next(&text)) != NULL) {
-        valid = parse_line(line, values);
+    if (bytes[0] == '{') {
+        snprintf(why, size, "%s is not JSON with an AccessKeyId", file);
+        return parse_json(bytes, values) ? 0 : -EINVAL;
     }
+    valid = text_open(&text, bytes, len) == 0 && parse_lines(&text, values);
     if (!valid) {
         snprintf(why, size,
                  "%s, line %u: expected NAME=VALUE, where NAME is "
@@ -111,7 +166,13 @@ static const char *check(struct s3_settings *s)
     }
     if (s->key_id[0] == '\0' || s->secret[0] == '\0') {
         return "S3 needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Set both "
-               "in the environment, or both in the file of -archive-keys";
+               "in the environment, or both in the file of -archive-keys. In a "
+               "file with profiles, AWS_PROFILE selects one";
+    }
+    if (strcmp(s->addressing, "auto") != 0 &&
+        strcmp(s->addressing, "path") != 0 &&
+        strcmp(s->addressing, "virtual") != 0) {
+        return "AWS_S3_ADDRESSING_STYLE must be auto, path or virtual";
     }
     if (s->region[strspn(s->region,
                          "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
@@ -132,7 +193,7 @@ int s3_settings_load(const char *file, struct s3_settings *out, char *why,
 {
     char bytes[FILE_BYTES_MAX + 1];
     const char *values[VARIABLES] = {0}, *fault;
-    struct s3_settings s = {.region = "us-east-1"};
+    struct s3_settings s = {.region = "us-east-1", .addressing = "auto"};
     int rv = file == NULL ? 0 : read_file(file, bytes, values, why, size);
     /* The key, its secret and its token must come from one source. */
     bool file_has_key = values[0] != NULL || values[1] != NULL;
@@ -160,10 +221,15 @@ void s3_settings_address(const struct s3_settings *s, const char *bucket,
 {
     const char *domain = strncmp(s->region, "cn-", 3) == 0 ? "amazonaws.com.cn"
                                                            : "amazonaws.com";
+    const char *host = strstr(s->endpoint, "://");
 
-    if (s->endpoint[0] != '\0') {
+    if (host != NULL && strcmp(s->addressing, "virtual") == 0) {
+        snprintf(out, S3_ADDRESS_BYTES, "%.*s://%s.%s",
+                 (int)(host - s->endpoint), s->endpoint, bucket, host + 3);
+    } else if (host != NULL) {
         snprintf(out, S3_ADDRESS_BYTES, "%s/%s", s->endpoint, bucket);
-    } else if (strpbrk(bucket, "._") != NULL) {
+    } else if (strpbrk(bucket, "._") != NULL ||
+               strcmp(s->addressing, "path") == 0) {
         /* The service's certificate does not cover such a host name. */
         snprintf(out, S3_ADDRESS_BYTES, "https://s3.%s.%s/%s", s->region,
                  domain, bucket);

@@ -12,10 +12,12 @@
 struct s3_settings {
     char key_id[256], secret[256], token[4096];
     char region[64], endpoint[512], ca_bundle[PATH_MAX];
+    char addressing[16]; /* It is "auto", "path" or "virtual". */
 };
 
-/* `file` holds NAME=VALUE lines, which take precedence over the variables, or
- * is NULL. Returns 0, or < 0 with a line in `why` that quotes no value. */
+/* `file` may be NULL, and takes precedence over the variables. It has
+ * NAME=VALUE lines, the profiles of an AWS credentials file, or exported JSON.
+ * Returns 0, or < 0 with a line in `why` that quotes no value. */
 int s3_settings_load(const char *file, struct s3_settings *out, char *why,
                      size_t size);
 

@@ -87,6 +87,7 @@ int storage_sleep(struct storage *s, uint64_t us)
 
     while (s->cancelled == NULL || !atomic_load(s->cancelled)) {
         uint64_t now = clock_us();
+        atomic_store(&s->active_us, now);
         if (now >= end) {
             return 0;
         }

@@ -43,6 +43,7 @@ struct storage {
     const struct storage_ops *ops;
     char url[STORAGE_URL_BYTES]; /* without a trailing slash */
     char why[STORAGE_WHY_BYTES];
+    _Atomic uint64_t active_us; /* The running call was last seen alive then. */
     /* The caller may change the remaining fields between calls. */
     unsigned attempts; /* A request is tried this often. */
     /* If it becomes true, the running call fails soon with ERR_CLOSED. */
@@ -56,7 +57,7 @@ struct storage {
 bool storage_is_url(const char *text);
 
 /* `url` is s3://BUCKET[/PREFIX], file://PATH or a path. `keys_file` may be
- * NULL. Checks the settings but contacts nothing. Returns 0, or < 0 with `why`.
+ * NULL. Checks only the form of the URL. Returns 0, or < 0 with `why`.
  */
 int storage_open(const char *url, const char *keys_file, struct storage **out,
                  char *why, size_t size);

@@ -2,6 +2,7 @@
  *
  *   archive_source.c   finds a database in an archive; asks the node to archive
  *   archive_history.c  marmot history
+ *   archive_select.c   chooses the history for a restore
  *   archive_restore.c  marmot restore from an archive
  *   archive_status.c   its part of marmot status, and marmot verify -archive
  *
@@ -10,21 +11,37 @@
 #ifndef CLI_ARCHIVE_H
 #define CLI_ARCHIVE_H
 
-#include "archive/history.h"
+#include "archive/lineage.h"
 #include "archive/rebuild.h"
 #include "cli/internal.h"
 
 int archive_open(const struct call *c, const char *url, struct storage **out);
 
-/* Loads the histories of database `name`, or those directly under the URL if
- * `name` is NULL or has none. `directory` becomes their parent. */
-int archive_histories(struct storage *s, const char *name,
-                      char directory[LTX_CHAIN_DIRECTORY_BYTES],
-                      struct histories *out);
+/* If the URL ends with a database's name, replaces *s with the whole archive
+ * and writes that name. Otherwise `name` becomes "". */
+int archive_open_parent(const struct call *c, struct storage **s,
+                        char name[DB_NAME_MAX + 1]);
 
-/* Loads the files of one history. The result is that of ltx_chain_load(). */
-int archive_load_history(struct storage *s, const char *directory,
-                         const char *id, struct ltx_chain *out);
+/* What a restore reads. The caller sets the first four fields. */
+struct selection {
+    struct storage *storage;
+    struct rebuild_target target;
+    const char *choice; /* It is the value of -history, or NULL. */
+    /* The live database writes to this history; or "". */
+    char live[HISTORY_ID_BYTES];
+
+    bool has_histories;
+    bool is_chosen;         /* `choice` names one of them. */
+    struct history history; /* Its id is "" if none was selected. */
+    struct ltx_chain chain; /* The caller closes it. */
+    bool had_begun;         /* The history had begun by the target's time. */
+    bool had_ended;         /* Its name was dropped or renamed by then. */
+};
+
+/* Selects among the histories of `name`, or those directly under the URL if it
+ * is "". It starts from the chosen history, the live one or the only head, and
+ * goes back to the ancestor that covers the time. */
+int archive_select(struct selection *s, const char *name);
 
 /* Asks the node to archive the database as it is now, with a full file if
  * `full` is set, and waits for that. Returns the node's answer (docs/PANE.md),

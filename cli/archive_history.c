@@ -61,29 +61,39 @@ static int add_chain(struct ltx_chain *c, const struct history *h,
         bytes += c->files[i].bytes;
     }
     json_array_append_new(
-        list, json_pack("{s:s?, s:s?, s:s?, s:s, s:b, s:I, s:I, s:o}",
+        list, json_pack("{s:s?, s:s?, s:s?, s:s, s:b, s:I, s:I, s:o, s:o?}",
                         "database", h != NULL && h->name[0] ? h->name : NULL,
                         "history", h != NULL ? h->id : NULL, "cluster",
                         h != NULL && h->cluster[0] ? h->cluster : NULL, "state",
                         state, "gaps", broken, "files", (json_int_t)c->count,
-                        "bytes", (json_int_t)bytes, "ranges", ranges));
+                        "bytes", (json_int_t)bytes, "ranges", ranges, "origin",
+                        h != NULL ? history_origin_encode(&h->origin) : NULL));
     return rv;
+}
+
+static const char *state_of(const struct history *h, bool ambiguous)
+{
+    if (h->ended_ms != 0) {
+        return h->why;
+    }
+    return !h->standing.is_head ? "superseded"
+           : ambiguous          ? "ambiguous"
+                                : "current";
 }
 
 /* Frees all->list. */
 static int add_histories(struct storage *s, const char *directory,
                          struct histories *all, json_t *list)
 {
+    const struct history *head;
+    bool ambiguous = lineage_choose(s, all, NULL, "", &head) != 0;
     int rv = 0;
 
     for (size_t i = all->count; rv == 0 && i-- > 0;) {
         const struct history *h = &all->list[i];
-        const char *state = h->ended_ms != 0 ? h->why
-                            : i == 0         ? "current"
-                                             : "superseded";
         struct ltx_chain c;
-        rv = archive_load_history(s, directory, h->id, &c) == 0
-                 ? add_chain(&c, h, state, list)
+        rv = history_load_chain(s, directory, h, &c) == 0
+                 ? add_chain(&c, h, state_of(h, ambiguous), list)
                  : cli_fail("%s", s->why);
         ltx_chain_close(&c);
     }
@@ -97,7 +107,7 @@ static int add_database(struct storage *s, const char *name, json_t *list)
     struct histories all;
 
     snprintf(directory, sizeof directory, "%s%s", name, name[0] ? "/" : "");
-    return histories_load(s, directory, &all) == 0
+    return lineage_load(s, directory, &all) == 0
                ? add_histories(s, directory, &all, list)
                : cli_fail("%s", s->why);
 }
@@ -188,6 +198,7 @@ static void print_table(const json_t *list)
 
 int history_command(const struct call *c)
 {
+    char name[DB_NAME_MAX + 1];
     struct storage *s = NULL;
     json_t *list;
     int rv;
@@ -201,8 +212,12 @@ int history_command(const struct call *c)
         return 1;
     }
     list = json_array();
-    rv = c->argc == 2 ? add_database(s, c->argv[1], list)
-                      : add_everything(s, list);
+    if (c->argc == 2) {
+        rv = add_database(s, c->argv[1], list);
+    } else if ((rv = archive_open_parent(c, &s, name)) == 0) {
+        rv = name[0] != '\0' ? add_database(s, name, list)
+                             : add_everything(s, list);
+    }
     if (rv == 0 && json_array_size(list) == 0) {
         rv = cli_fail("%s has no archive of %s. Check the URL", s->url,
                       c->argc == 2 ? c->argv[1] : "any database");

@@ -1,12 +1,10 @@
-/* marmot restore DB URL, and marmot restore -o FILE URL/DB.
+/* marmot restore from an archive: one database or all, to the node or to files.
  *
- * Both rebuild the database in a temporary file. The first then hands that file
- * to restore_file(), and the second renames it. A failure changes nothing. */
+ * Each database is rebuilt in a temporary file, which is then handed to
+ * restore_run() or renamed. A failure leaves that database unchanged. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <signal.h>
-#include <sqlite3.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,63 +17,21 @@
 #include "base/probe.h"
 #include "cli/archive.h"
 #include "cli/check_file.h"
+#include "cli/restore.h"
+#include "cli/scratch.h"
+#include "vfs/file/folder_names.h"
 
 #define RUN_BYTES (1u << 20)
+#define RENAMES_MAX 16u
 
 struct source {
     const char *url, *name; /* `name` may be NULL. */
-    struct rebuild_target target;
-    struct storage *storage;
-    struct ltx_chain chain;
-    char history[HISTORY_ID_BYTES]; /* It is "" if the URL names the files. */
+    struct selection from;
+    char temporary[PATH_MAX];
     struct rebuild_result result;
 };
 
 /* ---- the temporary file -------------------------------------------------- */
-
-/* These are static for the signal handler. SQLite may add the last two. A node
- * ignores such names in the directory of -db-dir. */
-static char temporary[3][PATH_MAX + 40];
-
-static void remove_temporary(void)
-{
-    for (size_t i = 0; i < 3 && temporary[0][0] != '\0'; i++) {
-        unlink(temporary[i]);
-    }
-}
-
-static void on_signal(int number)
-{
-    remove_temporary();
-    signal(number, SIG_DFL);
-    raise(number);
-}
-
-static int create_temporary(const char *beside)
-{
-    static const int signals[] = {SIGINT, SIGTERM, SIGHUP};
-    const char *slash = strrchr(beside, '/');
-    int len = slash == NULL ? 0 : (int)(slash - beside) + 1, fd;
-
-    snprintf(temporary[0], PATH_MAX + 32, "%.*s.marmot-restore-XXXXXX", len,
-             beside);
-    fd = mkostemp(temporary[0], O_CLOEXEC);
-    if (fd < 0) {
-        temporary[0][0] = '\0';
-        cli_fail("cannot create a file beside %s: %s", beside, strerror(errno));
-        return -1;
-    }
-    snprintf(temporary[1], sizeof *temporary, "%.*s-wal", PATH_MAX + 32,
-             temporary[0]);
-    snprintf(temporary[2], sizeof *temporary, "%.*s-shm", PATH_MAX + 32,
-             temporary[0]);
-    for (size_t i = 0; i < sizeof signals / sizeof *signals; i++) {
-        if (signal(signals[i], on_signal) == SIG_IGN) {
-            signal(signals[i], SIG_IGN);
-        }
-    }
-    return fd;
-}
 
 struct output {
     struct progress progress; /* archive_progress() needs it first. */
@@ -133,20 +89,15 @@ static int on_page(void *arg, uint32_t number, const uint8_t *image)
 /* Litestream's files carry no checksum of the whole database. */
 static int check_integrity(const struct source *s)
 {
-    sqlite3 *db = NULL;
     char why[512];
-    int rv = sqlite3_open_v2(temporary[0], &db, SQLITE_OPEN_READONLY, NULL);
+    int rv = check_path(s->temporary, why, sizeof why);
 
-    if (rv != SQLITE_OK) {
-        cli_fail("cannot open %s: %s. Nothing was changed", temporary[0],
-                 sqlite3_errmsg(db));
-    } else if ((rv = check_file(db, why, sizeof why)) != 0) {
+    if (rv != 0) {
         cli_fail("at txid %" PRIu64
                  ", the database in %s %s. Nothing was changed%s",
-                 s->result.txid, s->storage->url, why,
+                 s->result.txid, s->from.storage->url, why,
                  rv == ERR_CORRUPT ? ". Try an earlier point with -at" : "");
     }
-    sqlite3_close(db);
     return rv != 0;
 }
 
@@ -156,15 +107,18 @@ static int rebuild_beside(struct source *s, const char *beside, bool durable)
     const struct rebuild_sink sink = {o, on_begin, on_page, archive_progress};
     int rv;
 
-    if (o == NULL || (o->fd = create_temporary(beside)) < 0) {
+    rv = o == NULL ? -ENOMEM : scratch_create(beside, s->temporary);
+    if (o == NULL || rv < 0) {
         free(o);
-        return 1;
+        return cli_fail("cannot create a file beside %s: %s", beside,
+                        err_str(rv));
     }
+    o->fd = rv;
     o->progress = (struct progress){.what = "download", .name = s->url};
-    rv = rebuild(&s->chain, &s->target, &sink, &s->result);
+    rv = rebuild(&s->from.chain, &s->from.target, &sink, &s->result);
     progress_end(&o->progress);
     if (rv != 0) {
-        rv = cli_fail("%s. Nothing was changed", s->storage->why);
+        rv = cli_fail("%s. Nothing was changed", s->from.storage->why);
     } else if ((rv = flush(o)) != 0 || (durable && fsync(o->fd) != 0)) {
         rv = cli_fail("cannot write beside %s: %s. Nothing was changed", beside,
                       err_str(rv != 0 ? rv : -errno));
@@ -174,15 +128,22 @@ static int rebuild_beside(struct source *s, const char *beside, bool durable)
     if (rv == 0 && s->result.skipped[0] != '\0') {
         cli_fail(
             "warning: %s/%s is corrupt or missing; other files replaced it",
-            s->storage->url, s->result.skipped);
+            s->from.storage->url, s->result.skipped);
     }
-    if (rv == 0 && s->target.kind == REBUILD_TXID && s->chain.is_ours &&
-        s->result.txid < s->target.txid) {
+    if (rv == 0 && s->from.target.kind == REBUILD_TXID &&
+        s->from.chain.is_ours && s->result.txid < s->from.target.txid) {
         cli_fail("warning: the archive has no state at txid %" PRIu64
                  "; using the last one before it, txid %" PRIu64,
-                 s->target.txid, s->result.txid);
+                 s->from.target.txid, s->result.txid);
     }
-    return rv == 0 && !s->chain.is_ours ? check_integrity(s) : rv;
+    if (rv == 0 && s->result.time_is_uncertain) {
+        cli_fail(
+            "warning: a node's clock was wrong, so two states fit that time; "
+            "using txid %" PRIu64
+            ". For the other, use -history %s -txid %" PRIu64,
+            s->result.txid, s->from.history.id, s->result.other_txid);
+    }
+    return rv;
 }
 
 /* ---- what to restore ----------------------------------------------------- */
@@ -208,6 +169,11 @@ static int parse_target(const struct call *c, struct rebuild_target *out)
                                   : REBUILD_NEWEST;
     if (a->at != NULL && a->txid != NULL) {
         cli_fail("give either -at or -txid");
+    } else if (a->history != NULL && !history_choice_valid(a->history)) {
+        return cli_fail(
+            "-history %s: not the id of a history or a cluster. `marmot "
+            "history` lists them",
+            a->history);
     } else if (a->txid != NULL && !parse_txid(a->txid, &out->txid)) {
         cli_fail("-txid %s: must be a number", a->txid);
     } else if (a->at != NULL && !timestamp_parse(a->at, timestamp_now(),
@@ -228,91 +194,87 @@ static int parse_target(const struct call *c, struct rebuild_target *out)
     return 2;
 }
 
-/* Sets *fits if the loaded history has begun by the time of the target. */
-static int history_fits(struct source *s, bool *fits)
+/* Before a rename, the files of the same history are under the old name. */
+static int follow_renames(struct selection *from)
 {
-    struct ltx_chain *c = &s->chain;
-    size_t first = 0, last;
     int rv = 0;
 
-    *fits = c->count > 0;
-    if (s->target.kind == REBUILD_TIME &&
-        plan_next_range(c->files, c->count, &first, &last)) {
-        rv = ltx_chain_read_time(c, &c->files[first]);
-        *fits = c->files[first].time_ms <= s->target.time_ms;
+    for (unsigned i = 0; rv == 0 && i < RENAMES_MAX && !from->had_begun &&
+                         from->history.old_name[0] != '\0';
+         i++) {
+        const struct history later = from->history;
+        struct selection earlier = {.storage = from->storage,
+                                    .target = from->target,
+                                    .choice = later.id};
+        rv = archive_select(&earlier, later.old_name);
+        if (rv != 0 || !earlier.is_chosen) {
+            ltx_chain_close(&earlier.chain);
+            break;
+        }
+        ltx_chain_close(&from->chain);
+        earlier.choice = from->choice;
+        *from = earlier;
     }
     return rv;
 }
 
-/* Takes the wanted history, or else the newest that fits, or else the oldest.
- */
-static int choose_history(struct source *s, const char *directory,
-                          const struct histories *all, const char *wanted)
+/* The URL names the files of a single history, or Litestream's. */
+static int select_files(struct source *s)
 {
-    bool fits = false;
+    struct history about;
 
-    for (size_t i = 0; i < all->count && !fits; i++) {
-        if (wanted != NULL && strcmp(wanted, all->list[i].id) != 0) {
-            continue;
-        }
-        memcpy(s->history, all->list[i].id, sizeof s->history);
-        ltx_chain_close(&s->chain);
-        if (archive_load_history(s->storage, directory, s->history,
-                                 &s->chain) != 0 ||
-            history_fits(s, &fits) != 0) {
-            return cli_fail("%s", s->storage->why);
-        }
+    ltx_chain_init(&s->from.chain, s->from.storage, "");
+    if (ltx_chain_load(&s->from.chain) != 0) {
+        return cli_fail("%s", s->from.storage->why);
     }
-    if (s->history[0] == '\0') {
-        return cli_fail("%s has no history %s. `marmot history` lists them",
-                        s->storage->url, wanted);
+    if (s->from.chain.count == 0) {
+        return cli_fail(
+            "%s has no archive of %s. `marmot history` lists the databases",
+            s->url,
+            s->name != NULL
+                ? s->name
+                : "a single database; add the database's name to the URL");
     }
-    if (all->count > 1 && wanted == NULL) {
-        fprintf(stderr,
-                "marmot: using history %s, one of %zu; -history selects "
-                "another\n",
-                s->history, all->count);
+    if (s->from.chain.is_ours &&
+        history_read(s->from.storage, "", &about) == 0) {
+        s->from.chain.steps = about.steps;
     }
     return 0;
 }
 
 static int find_source(const struct call *c, struct source *s)
 {
-    char directory[LTX_CHAIN_DIRECTORY_BYTES];
-    struct histories all = {0};
-    int rv = archive_open(c, s->url, &s->storage);
+    struct selection *from = &s->from;
+    char name[DB_NAME_MAX + 1];
+    int rv = s->name != NULL && db_name_valid(s->name)
+                 ? archive_select(from, s->name)
+                 : 0;
 
-    rv = rv == 0 ? archive_histories(s->storage, s->name, directory, &all) : rv;
-    if (rv == 0 && (all.count > 0 || c->archive.history != NULL)) {
-        rv = choose_history(s, directory, &all, c->archive.history);
-    } else if (rv == 0) {
-        ltx_chain_init(&s->chain, s->storage, "");
-        if (ltx_chain_load(&s->chain) != 0) {
-            rv = cli_fail("%s", s->storage->why);
-        } else if (s->chain.count == 0) {
-            rv = cli_fail(
-                "%s has no archive of %s. `marmot history` lists the databases",
-                s->storage->url,
-                s->name != NULL ? s->name
-                                : "a single database; add the database's name "
-                                  "to the URL");
-        }
+    if (rv == 0 && !from->has_histories) {
+        rv = archive_open_parent(c, &from->storage, name);
+        rv = rv == 0 ? archive_select(from, name) : rv;
     }
-    free(all.list);
-    return rv;
+    if (rv != 0) {
+        return rv;
+    }
+    if (from->choice != NULL && !from->is_chosen) {
+        return cli_fail("%s has no history %s. `marmot history` lists them",
+                        s->url, from->choice);
+    }
+    return from->history.id[0] != '\0' ? follow_renames(from) : select_files(s);
 }
 
-/* ---- the two commands ---------------------------------------------------- */
+/* ---- one database -------------------------------------------------------- */
 
 static json_t *describe(const struct source *s, char *label, size_t size)
 {
     char when[TIMESTAMP_BYTES];
 
-    snprintf(label, size, "%s as of %s (txid %" PRIu64 ")", s->storage->url,
+    snprintf(label, size, "%s as of %s (txid %" PRIu64 ")", s->url,
              timestamp_local(s->result.time_ms, when), s->result.txid);
     return json_pack("{s:s?, s:I, s:s, s:o}", "history",
-                     s->history[0] != '\0' ? s->history : NULL, "txid",
-                     (json_int_t)s->result.txid, "time",
+                     s->from.history.id[0] != '\0' ? s->from.history.id : NULL,
+                     "txid", (json_int_t)s->result.txid, "time",
                      timestamp_utc(s->result.time_ms, when), "checksum",
                      json_sprintf("%016" PRIx64, s->result.checksum));
 }
@@ -338,22 +300,19 @@ static int check_unused(const char *file)
     return 0;
 }
 
-static int restore_to_file(const struct call *c, struct source *s)
+static int write_file(const struct call *c, struct source *s, const char *file)
 {
-    const char *file = c->archive.output;
     char label[STORAGE_URL_BYTES + 128];
     json_t *answer;
-    int rv = check_unused(file);
+    int rv = rebuild_beside(s, file, true);
 
-    rv = rv == 0 ? find_source(c, s) : rv;
-    rv = rv == 0 ? rebuild_beside(s, file, true) : rv;
+    rv = rv == 0 && !s->from.chain.is_ours ? check_integrity(s) : rv;
     if (rv != 0) {
         return rv;
     }
-    if (renameat2(AT_FDCWD, temporary[0], AT_FDCWD, file, RENAME_NOREPLACE) !=
-            0 &&
-        link(temporary[0], file) != 0) {
-        return cli_fail("cannot create %s: %s", file, strerror(errno));
+    rv = file_publish(s->temporary, file);
+    if (rv != 0) {
+        return cli_fail("cannot create %s: %s", file, err_str(rv));
     }
     (void)folder_sync_of(file);
     answer = describe(s, label, sizeof label);
@@ -367,70 +326,233 @@ static int restore_to_file(const struct call *c, struct source *s)
     return 0;
 }
 
-static int locate(const struct call *c, const char *name, char path[PATH_MAX])
+static int restore_to_file(const struct call *c, struct source *s)
 {
-    json_t *status = http_status_of(c, name);
-    const json_t *d = status_database(status, name);
-    char room[32];
+    int rv = check_unused(c->archive.output);
 
-    snprintf(path, PATH_MAX, "%s", d != NULL ? show_text(d, "path", room) : "");
-    if (status != NULL && path[0] == '\0') {
-        cli_fail(
-            "the node at %s has no database %s. To bring back a dropped "
-            "database, restore it to a file with -o, and import that file",
-            c->pane, name);
-    }
-    json_decref(status);
-    return path[0] == '\0';
+    rv = rv == 0 ? find_source(c, s) : rv;
+    return rv == 0 ? write_file(c, s, c->archive.output) : rv;
 }
 
-/* Returns the txid that undoes the restore, or -1. A failure is not an error,
- * because restore_file() also saves the previous content. */
-static int64_t archive_present(const struct call *c, const struct source *s)
+/* `holder` is a database in /status, or the answer of archive_now(). */
+static const char *history_in(const json_t *holder)
+{
+    const char *id = json_string_value(
+        json_object_get(json_object_get(holder, "archive"), "history"));
+
+    return id != NULL ? id : "";
+}
+
+/* Archives the present state, and sets the live history. Returns the txid, or
+ * -1. A failure is not an error, because restore_run() also saves the content.
+ */
+static int64_t archive_present(const struct call *c, struct source *s)
 {
     struct call quiet = *c;
-    const json_t *archived;
     json_t *answer;
     int64_t txid = -1;
-    char room[32];
 
     quiet.quiet = true;
     answer = archive_now(&quiet, s->name, false);
-    archived = json_object_get(answer, "archive");
-    if (answer != NULL && s->history[0] != '\0' &&
-        strcmp(show_text(archived, "history", room), s->history) == 0) {
-        txid = (int64_t)show_number(archived, "txid");
+    if (answer != NULL) {
+        snprintf(s->from.live, sizeof s->from.live, "%s", history_in(answer));
+        txid = (int64_t)show_number(json_object_get(answer, "archive"), "txid");
     }
     json_decref(answer);
     return txid;
 }
 
-static int restore_to_node(const struct call *c, struct source *s)
+static void note_live(const struct call *c, struct source *s,
+                      const json_t *database)
 {
-    char path[PATH_MAX], label[STORAGE_URL_BYTES + 128];
-    int64_t undo;
-    json_t *more;
-    int rv = locate(c, s->name, path);
-
-    if (rv == 0 && s->target.kind != REBUILD_NEWEST) {
+    snprintf(s->from.live, sizeof s->from.live, "%s", history_in(database));
+    if (database != NULL && s->from.target.kind != REBUILD_NEWEST) {
         (void)archive_present(c, s); /* The target may be very recent. */
     }
-    rv = rv == 0 ? find_source(c, s) : rv;
-    rv = rv == 0 ? rebuild_beside(s, path, false) : rv;
+}
+
+/* `relative_path` is that of struct restore_request. */
+static int replace_live(const struct call *c, struct source *s,
+                        const char *beside, const char *relative_path)
+{
+    char label[STORAGE_URL_BYTES + 128];
+    int64_t undo;
+    json_t *more;
+    int rv = rebuild_beside(s, beside, false);
+
     if (rv != 0) {
         return rv;
     }
     undo = archive_present(c, s);
+    undo = strcmp(s->from.live, s->from.history.id) == 0 ? undo : -1;
     more = describe(s, label, sizeof label);
     json_object_set_new(more, "undo_txid",
                         undo < 0 ? json_null() : json_integer(undo));
-    rv = restore_file(c, s->name, temporary[0], label, more);
+    rv =
+        restore_run(c, &(struct restore_request){.name = s->name,
+                                                 .relative_path = relative_path,
+                                                 .file = s->temporary,
+                                                 .is_scratch = true,
+                                                 .label = label,
+                                                 .more = more});
     if (rv == 0 && undo >= 0 && !c->json) {
         printf("%s: to undo this, run: marmot restore %s %s -txid %" PRId64
                "\n",
-               s->name, s->name, s->storage->url, undo);
+               s->name, s->name, s->from.storage->url, undo);
     }
     json_decref(more);
+    return rv;
+}
+
+static int restore_to_node(const struct call *c, struct source *s)
+{
+    json_t *status = http_status_of(c, s->name);
+    const json_t *database = status_database(status, s->name);
+    char room[32];
+    int rv = 1;
+
+    if (database != NULL) {
+        note_live(c, s, database);
+        rv = find_source(c, s);
+        rv = rv == 0
+                 ? replace_live(c, s, show_text(database, "path", room), NULL)
+                 : rv;
+    } else if (status != NULL) {
+        cli_fail(
+            "the node at %s has no database %s. To bring back a dropped "
+            "database, restore it to a file with -o, and import that file",
+            c->pane, s->name);
+    }
+    json_decref(status);
+    return rv;
+}
+
+/* ---- all databases ------------------------------------------------------- */
+
+static int write_below(const struct call *c, struct source *s, const char *file)
+{
+    size_t top = strlen(c->archive.output);
+    char path[PATH_MAX];
+
+    if (snprintf(path, sizeof path, "%s/%s", c->archive.output, file) >=
+        (int)sizeof path) {
+        return cli_fail("the path of %s is too long", s->name);
+    }
+    for (char *slash = path + top; slash != NULL;
+         slash = strchr(slash + 1, '/')) {
+        int rv;
+        *slash = '\0';
+        rv = folder_make(path);
+        if (rv != 0) {
+            return cli_fail("cannot create %s: %s", path, err_str(rv));
+        }
+        *slash = '/';
+    }
+    return check_unused(path) != 0 ? 1 : write_file(c, s, path);
+}
+
+/* A database that has been renamed since is restored under its present name. */
+static int replace_or_create(const struct call *c, struct source *s,
+                             const json_t *status, const char *file)
+{
+    const json_t *databases = json_object_get(status, "databases");
+    const json_t *database = status_database(status, s->name);
+    const char *directory = json_string_value(
+        json_object_get(json_object_get(status, "node"), "db_dir"));
+    char beside[PATH_MAX], room[32];
+
+    for (size_t i = 0; database == NULL && i < json_array_size(databases);
+         i++) {
+        if (strcmp(history_in(json_array_get(databases, i)),
+                   s->from.history.id) == 0) {
+            database = json_array_get(databases, i);
+            s->name = json_string_value(json_object_get(database, "name"));
+        }
+    }
+    if (database != NULL) {
+        return replace_live(c, s, show_text(database, "path", room), NULL);
+    }
+    if (directory == NULL) {
+        return cli_fail(
+            "the node has no database %s, and no -db-dir to create it in. "
+            "Restore it to a file with -o",
+            s->name);
+    }
+    snprintf(beside, sizeof beside, "%s/%s", directory, s->name);
+    return replace_live(c, s, beside, file);
+}
+
+/* Restores the database if it existed at the time. `done` holds the histories
+ * that have been restored, since a renamed one appears under two names. */
+static int restore_one_of_all(const struct call *c, struct source *s,
+                              const json_t *status, json_t *done)
+{
+    struct history *h = &s->from.history;
+    const json_t *database = status_database(status, s->name);
+
+    note_live(c, s, database);
+    if (archive_select(&s->from, s->name) != 0) {
+        return 1;
+    }
+    if (h->began_ms <= s->from.target.time_ms &&
+        follow_renames(&s->from) != 0) {
+        return 1;
+    }
+    if (strcmp(h->name, s->name) != 0) {
+        s->from.had_ended = false; /* The new name had no file yet. */
+    }
+    if (!s->from.had_begun || s->from.had_ended ||
+        json_object_get(done, h->id) != NULL ||
+        (h->old_name[0] != '\0' && h->began_ms > s->from.target.time_ms)) {
+        if (database != NULL) {
+            cli_fail("%s: no database had this name at that time", s->name);
+        }
+        return 0;
+    }
+    json_object_set_new(done, h->id, json_true());
+    if (folder_names_classify(h->file) != FOLDER_FILE_DATABASE &&
+        !folder_names_decode(s->name, h->file)) {
+        snprintf(h->file, sizeof h->file, "%s", s->name);
+    }
+    return status != NULL ? replace_or_create(c, s, status, h->file)
+                          : write_below(c, s, h->file);
+}
+
+/* One failure does not keep the other databases from being restored. */
+static int restore_all(const struct call *c, const struct source *common)
+{
+    struct storage *storage = common->from.storage;
+    json_t *status = NULL, *done;
+    struct buf names;
+    unsigned failed = 0;
+    int rv;
+
+    if (c->archive.output == NULL &&
+        (status = http_get(c, "/status", false)) == NULL) {
+        return 1;
+    }
+    done = json_object();
+    rv = history_names(storage, "", &names) == 0 ? 0
+                                                 : cli_fail("%s", storage->why);
+    for (size_t at = 0; rv == 0 && at < names.len;) {
+        struct source s = *common;
+        s.name = (const char *)names.data + at;
+        at += strlen(s.name) + 1;
+        failed += restore_one_of_all(c, &s, status, done) != 0;
+        scratch_remove(s.temporary);
+        ltx_chain_close(&s.from.chain);
+    }
+    if (failed > 0) {
+        rv = cli_fail("%u of the databases failed; see above", failed);
+    } else if (rv == 0 && json_object_size(done) == 0) {
+        rv = cli_fail(
+            "%s has no database for that time. `marmot history` lists what can "
+            "be restored",
+            common->url);
+    }
+    buf_close(&names);
+    json_decref(done);
+    json_decref(status);
     return rv;
 }
 
@@ -438,31 +560,37 @@ bool restore_is_from_archive(const struct call *c)
 {
     const struct archive_call *a = &c->archive;
 
-    return a->output != NULL || a->at != NULL || a->txid != NULL ||
+    return c->all || a->output != NULL || a->at != NULL || a->txid != NULL ||
            a->history != NULL || (c->argc == 2 && storage_is_url(c->argv[1]));
 }
 
 int restore_from_archive(const struct call *c)
 {
-    bool to_file = c->archive.output != NULL;
-    struct source s = {.url = NULL};
+    const char *output = c->archive.output;
+    struct source s = {
+        .from = {.choice = c->archive.history, .target.time_ms = INT64_MAX}};
     int rv;
 
-    if (c->argc != (to_file ? 1 : 2) ||
-        (to_file && strlen(c->archive.output) >= PATH_MAX)) {
+    if (c->argc != (output != NULL || c->all ? 1 : 2) ||
+        (c->all && c->archive.txid != NULL) ||
+        (output != NULL && (output[0] == '\0' || strlen(output) >= PATH_MAX))) {
         cli_fail(
             "usage: marmot restore DB URL, or marmot restore -o FILE URL/DB; "
-            "both take -at TIME or -txid N");
+            "both take -at TIME or -txid N. For all databases: marmot restore "
+            "-all [-o DIR] URL [-at TIME]");
         return 2;
     }
     s.url = c->argv[c->argc - 1];
-    s.name = to_file ? NULL : c->argv[0];
-    rv = parse_target(c, &s.target);
-    if (rv == 0) {
-        rv = to_file ? restore_to_file(c, &s) : restore_to_node(c, &s);
+    s.name = c->argc == 2 ? c->argv[0] : NULL;
+    rv = parse_target(c, &s.from.target);
+    rv = rv == 0 ? archive_open(c, s.url, &s.from.storage) : rv;
+    if (rv == 0 && c->all) {
+        rv = restore_all(c, &s);
+    } else if (rv == 0) {
+        rv = output != NULL ? restore_to_file(c, &s) : restore_to_node(c, &s);
     }
-    remove_temporary();
-    ltx_chain_close(&s.chain);
-    storage_close(s.storage);
+    scratch_remove(s.temporary);
+    ltx_chain_close(&s.from.chain);
+    storage_close(s.from.storage);
     return rv;
 }

@@ -24,32 +24,28 @@ int archive_open(const struct call *c, const char *url, struct storage **out)
                : cli_fail("%s", why);
 }
 
-int archive_histories(struct storage *s, const char *name,
-                      char directory[LTX_CHAIN_DIRECTORY_BYTES],
-                      struct histories *out)
+int archive_open_parent(const struct call *c, struct storage **s,
+                        char name[DB_NAME_MAX + 1])
 {
-    int rv = 0;
+    const char *url = (*s)->url, *slash = strrchr(url, '/');
+    const char *last = slash != NULL ? slash + 1 : url;
+    char parent[STORAGE_URL_BYTES];
+    struct histories all;
 
-    *out = (struct histories){0};
-    if (name != NULL && db_name_valid(name)) {
-        snprintf(directory, LTX_CHAIN_DIRECTORY_BYTES, "%s/", name);
-        rv = histories_load(s, directory, out);
+    name[0] = '\0';
+    if (histories_load(*s, "", &all) != 0) {
+        return cli_fail("%s", (*s)->why);
     }
-    if (rv == 0 && out->count == 0) {
-        directory[0] = '\0';
-        rv = histories_load(s, directory, out);
+    free(all.list);
+    if (all.count == 0 || !db_name_valid(last) ||
+        (storage_is_bucket(*s) && last == url + strlen("s3://"))) {
+        return 0;
     }
-    return rv == 0 ? 0 : cli_fail("%s", s->why);
-}
-
-int archive_load_history(struct storage *s, const char *directory,
-                         const char *id, struct ltx_chain *out)
-{
-    char path[LTX_CHAIN_DIRECTORY_BYTES];
-
-    snprintf(path, sizeof path, "%s%s/", directory, id);
-    ltx_chain_init(out, s, path);
-    return ltx_chain_load(out);
+    snprintf(name, DB_NAME_MAX + 1, "%.*s", DB_NAME_MAX, last);
+    snprintf(parent, sizeof parent, "%.*s", (int)(last - url), url);
+    storage_close(*s);
+    *s = NULL;
+    return archive_open(c, slash != NULL ? parent : ".", s);
 }
 
 void archive_progress(void *arg, uint64_t done_bytes, uint64_t all_bytes)

@@ -224,7 +224,7 @@ static int back_up(const struct call *c, const char *name, const char *file)
 
 /* A first transaction that was rolled back leaves a ready copy without pages.
  */
-static bool is_empty(const json_t *database)
+bool status_has_no_pages(const json_t *database)
 {
     const json_t *copy = json_object_get(database, "copy");
     char room[32];
@@ -271,7 +271,7 @@ static int back_up_all(const struct call *c, const char *directory)
     json_array_foreach(json_object_get(status, "databases"), i, d)
     {
         const char *name = show_text(d, "name", room);
-        if (is_empty(d)) {
+        if (status_has_no_pages(d)) {
             fprintf(stderr, "%s: empty, so there is nothing to back up\n",
                     name);
             continue;

@@ -83,7 +83,8 @@ const struct command commands[] = {
      "marmot backup -all.\n"
      "URL is an archive, or a replica of Litestream 0.5; -at or -txid selects "
      "the point. "
-     "marmot restore -o FILE URL/DB writes a file and needs no node.",
+     "marmot restore -o FILE URL/DB writes a file and needs no node. marmot "
+     "restore -all URL restores every database of an archive.",
      restore_command, -1},
     {"history", "URL [DB]", "list what an archive can restore",
      "Shows the oldest and the newest state of each database. Between them, "

@@ -188,11 +188,16 @@ const struct flag node_flags[] = {
         {"archive-keys", "FILE", "the environment",
          "a file that sets AWS_ACCESS_KEY_ID and the other S3 variables",
          "Changes to the file take effect without a restart."},
+    [F_ARCHIVE_RESTORE_FROM] =
+        {"archive-restore-from", "URL", "",
+         "like -archive-restore, from an archive that is only read",
+         "Use it to rehearse a recovery. It does not need -archive."},
     [F_ARCHIVE_RESTORE] =
         {"archive-restore", "", "",
          "restore from the archive any database that the cluster lacks",
          "Give it on all nodes. Programs wait until the archive has answered, "
-         "also when they create a database."},
+         "also when they create a database. If the archive is ambiguous, "
+         "-archive-restore=ID chooses a history or a cluster."},
     [F_ACCEPT_CLUSTER_COPY] =
         {"accept-cluster-copy", "", "",
          "replace a local database that differs from the cluster's",
@@ -283,10 +288,11 @@ const struct flag command_flags[] = {
     [C_TXID] = {"txid", "N", "",
                 "for restore: the last archived state up to this transaction",
                 ""},
-    [C_HISTORY] = {"history", "ID", "the newest that covers the time",
-                   "for restore: the history to restore from", ""},
+    [C_HISTORY] = {"history", "ID", "the database's own",
+                   "for restore: the history or cluster to restore from", ""},
     [C_OUTPUT] = {"o", "FILE", "",
-                  "for restore: write a new file, without any node", ""},
+                  "for restore: write a new file, without any node",
+                  "With -all, it names a directory."},
     [C_ARCHIVE] = {"archive", "", "",
                    "for verify: check the archive instead of the nodes' copies",
                    ""},

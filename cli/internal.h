@@ -170,11 +170,8 @@ int shards_command(const struct call *c);
 
 int backup_command(const struct call *c);
 int restore_command(const struct call *c);
-/* Replaces the content of database `name` with `file`, which messages call
- * `label`. The keys of `more`, if any, are added to a JSON answer. Returns the
- * exit status. */
-int restore_file(const struct call *c, const char *name, const char *file,
-                 const char *label, const json_t *more);
+/* Returns true if a database of /status has never had any pages. */
+bool status_has_no_pages(const json_t *database);
 int import_command(const struct call *c);
 int verify_command(const struct call *c);
 int follow_command(const struct call *c);

@@ -190,13 +190,3 @@ int restore_run(const struct call *c, const struct restore_request *request)
     }
     return r.result != RESULT_DONE;
 }
-
-int restore_file(const struct call *c, const char *name, const char *file,
-                 const char *label, const json_t *more)
-{
-    return restore_run(c, &(struct restore_request){.name = name,
-                                                    .file = file,
-                                                    .is_scratch = true,
-                                                    .label = label,
-                                                    .more = more});
-}

@@ -8,12 +8,15 @@
 int archived_encode(const struct archived *report, struct buf *out)
 {
     const struct archive_progress *p = &report->progress;
-    uint8_t bytes[ARCHIVED_BYTES] = {[96] = (uint8_t)report->offer,
-                                     report->asks,
-                                     report->known,
-                                     p->level,
-                                     p->files[0],
-                                     p->files[1]};
+    uint8_t bytes[ARCHIVED_BYTES] = {
+        [96] = (uint8_t)report->offer,
+        report->asks,
+        report->known,
+        p->level,
+        p->files[0],
+        p->files[1],
+        report->branch,
+        (uint8_t)(p->claim + p->claimed * ARCHIVE_CLAIMS)};
 
     memcpy(bytes, report->db.b, 16);
     put_le64(bytes + 16, report->place);
@@ -44,6 +47,8 @@ int archived_decode(const uint8_t *bytes, struct archived *out)
         .after = {get_le64(bytes + 64), get_le64(bytes + 72)},
         .full_ms = (int64_t)get_le64(bytes + 80),
         .prune_ms = (int64_t)get_le64(bytes + 88),
+        .claim = bytes[103] % ARCHIVE_CLAIMS,
+        .claimed = bytes[103] >= ARCHIVE_CLAIMS,
         .level = bytes[99],
         .files = {bytes[100], bytes[101]}};
 
@@ -56,6 +61,7 @@ int archived_decode(const uint8_t *bytes, struct archived *out)
     *out = (struct archived){.place = get_le64(bytes + 16),
                              .overdue = get_le64(bytes + 24),
                              .offer = (enum archive_offer)bytes[96],
+                             .branch = bytes[102],
                              .asks = bytes[97] != 0,
                              .known = bytes[98] != 0,
                              .progress = p};

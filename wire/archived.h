@@ -11,6 +11,7 @@
 #include "wire/ids.h"
 
 #define ARCHIVED_BYTES 104u
+#define ARCHIVE_CLAIMS 128u
 
 enum archive_offer {
     OFFER_NONE, /* The node has no usable copy. */
@@ -32,6 +33,11 @@ struct archive_progress {
     uint8_t files[2];
     int64_t full_ms;  /* The newest full file has this time. */
     int64_t prune_ms; /* Nothing needs to be deleted before this time. */
+    /* about.json has this counter, modulo ARCHIVE_CLAIMS. A cluster that has
+     * taken its progress from a listing increments it before its first upload,
+     * so a copy of that cluster knows that it must list again. */
+    uint8_t claim;
+    bool claimed; /* This cluster has set the counter. */
 };
 
 struct archived {
@@ -40,8 +46,9 @@ struct archived {
     /* If it is not 0, the sender has long waited for this point. */
     uint64_t overdue;
     enum archive_offer offer;
-    bool asks;  /* The receiver should answer with its own report. */
-    bool known; /* `progress` is valid. */
+    uint8_t branch; /* The progress is that of this branch of the history. */
+    bool asks;      /* The receiver should answer with its own report. */
+    bool known;     /* `progress` is valid. */
     struct archive_progress progress;
 };
 

@@ -5,7 +5,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 
 #include "base/clock.h"
 #include "base/log.h"
@@ -49,17 +48,18 @@ static uint64_t pace(void *arg)
     return mine - now;
 }
 
-static int open_task(struct archiver *a, struct task *t, bool paced, char *why,
+static int open_task(struct archiver *a, struct task *t, bool writes, char *why,
                      size_t size)
 {
     const struct archive_options *o = a->options;
     struct storage *s;
-    int rv = storage_open(o->url, o->keys[0] != '\0' ? o->keys : NULL, &s, why,
-                          size);
+    bool uses_url = o->url[0] != '\0' && (writes || o->restore_from[0] == '\0');
+    int rv = storage_open(uses_url ? o->url : o->restore_from,
+                          o->keys[0] != '\0' ? o->keys : NULL, &s, why, size);
 
     if (rv == 0) {
         s->attempts = ATTEMPTS;
-        s->pace = paced ? pace : NULL;
+        s->pace = writes ? pace : NULL;
         s->pace_arg = a;
         task_init(t, &a->tasks, s);
     }
@@ -87,7 +87,7 @@ int archiver_start(struct node *n, char *why, size_t size)
     char reason[STORAGE_WHY_BYTES];
     struct archiver *a;
 
-    if (o->url[0] == '\0') {
+    if (o->url[0] == '\0' && !o->restore) {
         return 0;
     }
     a = n->archiver = calloc(1, sizeof *a);
@@ -118,14 +118,18 @@ int archiver_start(struct node *n, char *why, size_t size)
         snprintf(why, size, "-archive: %s", reason);
         return -EINVAL;
     }
+    archiver_wake_at(a, 0);
+    if (o->url[0] == '\0') {
+        return 0;
+    }
     memcpy(a->url, a->upkeep.task.storage->url, sizeof a->url);
     /* With -archive-restore, a missing directory must not read as empty. */
-    if (!storage_is_bucket(a->upkeep.task.storage) && !o->restore) {
-        (void)mkdir(a->url, 0700);
+    if (!storage_is_bucket(a->upkeep.task.storage) &&
+        !auto_restore_reads_own_archive(a)) {
+        upkeep_create_directory(a);
     }
     log_info("archive", "url=%s every_ms=%" PRIu64 " keep_hours=%" PRIu64,
              a->url, o->every_ms, o->keep_ms / 3600000);
-    archiver_wake_at(a, 0);
     return 0;
 }
 
@@ -158,6 +162,14 @@ static void stop(struct archiver *a)
     }
     for (unsigned i = 0; i < AUTO_RESTORES_MAX; i++) {
         atomic_store(&a->auto_restores.slots[i].task.cancelled, true);
+    }
+    /* A restore that hangs must not keep its database from being closed. */
+    for (unsigned i = 0; i < AUTO_RESTORES_MAX; i++) {
+        struct auto_restore *r = &a->auto_restores.slots[i];
+        if (r->task.storage != NULL && task_is_running(&r->task) &&
+            !task_finish_now(&r->task)) {
+            copy_release(&r->request);
+        }
     }
     atomic_store(&a->upkeep.task.cancelled, true);
 }
@@ -263,7 +275,8 @@ void archiver_free(struct node *n)
 {
     struct archiver *a = n->archiver;
 
-    if (a == NULL) {
+    n->archiver = NULL;
+    if (a == NULL || a->tasks.has_abandoned) {
         return;
     }
     for (unsigned i = 0; i < UPLOADS_MAX; i++) {
@@ -281,7 +294,8 @@ void archiver_free(struct node *n)
     buf_close(&a->reports);
     free(a->auto_restores.problem);
     free(a->problem);
-    free(a->older_history);
+    for (unsigned i = 0; i < NOTICES; i++) {
+        free(a->notices[i]);
+    }
     free(a);
-    n->archiver = NULL;
 }

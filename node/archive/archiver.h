@@ -6,8 +6,8 @@
 
 #include "node/node.h"
 
-/* Checks the settings, but does not wait for the storage. Returns 0, or < 0
- * with a line in `why`. */
+/* Checks the URL, but touches neither the storage nor the keys. Returns 0, or <
+ * 0 with a line in `why`. */
 int archiver_start(struct node *n, char *why, size_t size);
 /* During an orderly stop, archives what is waiting. Returns true when that is
  * done or has taken too long. */

@@ -13,6 +13,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "archive/lineage.h"
+#include "archive/manifest.h"
 #include "archive/rebuild.h"
 #include "archive/timestamp.h"
 #include "base/err.h"
@@ -36,6 +38,12 @@
 static struct auto_restore *auto_restore_of(struct task *task)
 {
     return LIST_ENTRY(task, struct auto_restore, task);
+}
+
+bool auto_restore_reads_own_archive(const struct archiver *a)
+{
+    return a->options->restore &&
+           strcmp(a->auto_restores.slots[0].task.storage->url, a->url) == 0;
 }
 
 static bool is_undecided(const struct archiver *a, const struct database *db)
@@ -86,8 +94,8 @@ static int on_begin(void *arg, bool full, uint32_t page_size, uint32_t pages)
         image_writer_cancel(r->writer);
         r->writer = NULL;
     }
-    return image_writer_create(r->path, page_size, pages, &r->history.access,
-                               &r->writer);
+    return image_writer_create(r->path, page_size, pages,
+                               &r->lookup.history.access, &r->writer);
 }
 
 static int on_page(void *arg, uint32_t number, const uint8_t *image)
@@ -123,6 +131,25 @@ static int install(struct auto_restore *r, uint64_t checksum)
     return 0;
 }
 
+/* A full or read-only archive must not prevent a recovery. Without the note,
+ * the next recovery asks which history to use. */
+static void note_origin(struct auto_restore *r,
+                        const struct rebuild_result *result)
+{
+    const struct history *h = &r->lookup.history;
+    struct history_origin origin = {
+        .kind = r->lookup.chosen ? ORIGIN_CHOSEN : ORIGIN_RESTORED,
+        .txid = result->txid,
+        .checksum = result->checksum};
+
+    memcpy(origin.parent, h->id, sizeof origin.parent);
+    if (auto_restore_reads_own_archive(r->archiver)) {
+        (void)manifest_adopt(r->task.storage, h->cluster);
+        (void)lineage_note_restore(r->task.storage, r->cluster, r->name,
+                                   &origin);
+    }
+}
+
 static int download(struct auto_restore *r)
 {
     const struct rebuild_sink sink = {r, on_begin, on_page, on_progress};
@@ -132,7 +159,7 @@ static int download(struct auto_restore *r)
     struct ltx_chain c;
     int rv;
 
-    history_directory(&r->history, directory);
+    history_directory(&r->lookup.history, directory);
     ltx_chain_init(&c, r->task.storage, directory);
     rv = ltx_chain_load(&c);
     c.is_ours = true; /* This holds even if about.json is lost. */
@@ -140,6 +167,7 @@ static int download(struct auto_restore *r)
     if (rv == 0) {
         r->txid = result.txid;
         r->time_ms = result.time_ms;
+        note_origin(r, &result);
         rv = install(r, result.checksum);
     }
     if (r->writer != NULL) {
@@ -150,14 +178,36 @@ static int download(struct auto_restore *r)
     return rv;
 }
 
+static int look_up(const struct auto_restore *r, const char *name,
+                   struct lookup *out)
+{
+    return lookup_history(r->task.storage, name, r->cluster,
+                          r->archiver->options->choice, out);
+}
+
+/* Writes the name that the history's file has in -db-dir, or "". */
+static void name_of_file(const struct history *h, char name[DB_NAME_MAX + 1])
+{
+    name[0] = '\0';
+    if (folder_names_classify(h->file) == FOLDER_FILE_DATABASE) {
+        folder_names_encode(h->file, name);
+    }
+}
+
 static int run_restore(struct task *task)
 {
     struct auto_restore *r = auto_restore_of(task);
-    int rv = lookup_history(task->storage, r->name, r->cluster, &r->history,
-                            &r->found);
+    char name[DB_NAME_MAX + 1];
+    int rv = look_up(r, r->name, &r->lookup);
 
-    return r->found && r->path[0] != '\0' &&
-                   strcmp(r->history.name, r->name) == 0
+    /* If the file has moved with the rename, the old name is free. */
+    name_of_file(&r->lookup.history, name);
+    if (name[0] != '\0' && strcmp(name, r->name) != 0 &&
+        strcmp(r->lookup.history.name, r->name) != 0) {
+        r->lookup.found = false;
+    }
+    return r->lookup.found && r->path[0] != '\0' &&
+                   strcmp(r->lookup.history.name, r->name) == 0
                ? download(r)
                : rv;
 }
@@ -167,21 +217,21 @@ static int run_restore(struct task *task)
 static int run_probe(struct task *task)
 {
     struct auto_restore *r = auto_restore_of(task);
-    struct history *h = &r->history, other;
-    char name[DB_NAME_MAX + 1] = "";
-    bool fits = false;
-    int rv = lookup_history(task->storage, r->name, r->cluster, h, &r->found);
+    struct history *h = &r->lookup.history;
+    struct lookup other;
+    char name[DB_NAME_MAX + 1];
+    bool fits;
+    int rv = look_up(r, r->name, &r->lookup);
 
-    r->found = r->found && strcmp(h->name, r->name) == 0;
-    if (r->found && folder_names_classify(h->file) == FOLDER_FILE_DATABASE) {
-        folder_names_encode(h->file, name);
-        fits = strcmp(name, r->name) == 0;
+    r->lookup.found = r->lookup.found && strcmp(h->name, r->name) == 0;
+    name_of_file(h, name);
+    fits = strcmp(name, r->name) == 0;
+    if (r->lookup.found && name[0] != '\0' && !fits) {
+        rv = look_up(r, name, &other);
+        fits = other.found && strcmp(other.history.name, r->name) == 0;
     }
-    if (name[0] != '\0' && !fits) {
-        rv = lookup_history(task->storage, name, r->cluster, &other, &fits);
-        fits = fits && strcmp(other.name, r->name) == 0;
-    }
-    r->found = r->found && (fits || folder_names_decode(r->name, h->file));
+    r->lookup.found =
+        r->lookup.found && (fits || folder_names_decode(r->name, h->file));
     return rv;
 }
 
@@ -285,14 +335,14 @@ static bool note_outcome(struct auto_restore *r)
 static void follow_rename(struct auto_restore *r, struct tracked *t)
 {
     struct archiver *a = r->archiver;
-    size_t size = strlen(r->history.name) + 1;
+    size_t size = strlen(r->lookup.history.name) + 1;
     struct new_name *name = malloc(sizeof *name + size);
 
     if (name == NULL) {
         pause_database(a, t, STORAGE_RETRY_US);
         return;
     }
-    memcpy(name->text, r->history.name, size);
+    memcpy(name->text, r->lookup.history.name, size);
     list_push(&a->auto_restores.new_names, &name->link);
     log_warn(
         "renamed",
@@ -307,11 +357,9 @@ static void follow_rename(struct auto_restore *r, struct tracked *t)
 static void meet_renamed(struct auto_restore *r, struct tracked *t)
 {
     struct archiver *a = r->archiver;
-    char text[TEXT_MAX], name[DB_NAME_MAX + 1] = "";
+    char text[TEXT_MAX], name[DB_NAME_MAX + 1];
 
-    if (folder_names_classify(r->history.file) == FOLDER_FILE_DATABASE) {
-        folder_names_encode(r->history.file, name);
-    }
+    name_of_file(&r->lookup.history, name);
     if (strcmp(name, r->name) != 0) {
         become(a, t, AUTO_RESTORE_ABSENT);
         return;
@@ -321,11 +369,23 @@ static void meet_renamed(struct auto_restore *r, struct tracked *t)
              "%s belongs to database %s, which this node hosts as %.1000s. To "
              "move it back, "
              "run marmot detach %s on this node and delete that file",
-             r->history.file, r->history.name,
-             catalog_find(a->node, r->history.name)->path, r->history.name);
+             r->lookup.history.file, r->lookup.history.name,
+             catalog_find(a->node, r->lookup.history.name)->path,
+             r->lookup.history.name);
     if (archiver_set_text(&a->auto_restores.problem, text)) {
         log_error("archive_restore_failed", "db=%s why=\"%s\"", r->name, text);
     }
+}
+
+static void warn_of_nothing(struct auto_restore *r)
+{
+    bool named = r->name[0] != '\0';
+
+    archiver_notice(r->archiver, NOTICE_NOTHING_RESTORED, named ? r->name : "-",
+                    "-archive-restore found no database%s%s in %s. That is "
+                    "normal for a first deployment. For a recovery, check the "
+                    "URL and the mount, and repeat it with empty directories",
+                    named ? " " : "", r->name, r->task.storage->url);
 }
 
 static void on_restored(struct task *task)
@@ -334,13 +394,14 @@ static void on_restored(struct task *task)
     struct archiver *a = r->archiver;
     struct tracked *t = r->tracked;
     bool succeeded = note_outcome(r);
-    bool renamed = r->found && strcmp(r->history.name, r->name) != 0;
+    bool renamed =
+        r->lookup.found && strcmp(r->lookup.history.name, r->name) != 0;
     char when[TIMESTAMP_BYTES];
 
     if (r->installed) {
         log_warn("archive_restored",
                  "db=%s path=%s history=%s txid=%" PRIu64 " time=%s", r->name,
-                 r->path, r->history.id, r->txid,
+                 r->path, r->lookup.history.id, r->txid,
                  timestamp_utc(r->time_ms, when));
     }
     copy_release(&r->request);
@@ -350,9 +411,13 @@ static void on_restored(struct task *task)
     }
     if (!succeeded) {
         pause_database(a, t, task->rv == ERR_IO ? POLL_US : OTHER_RETRY_US);
-    } else if (!r->found) {
+    } else if (!r->lookup.found) {
+        if (!r->lookup.known && a->node->options->db_dir[0] == '\0') {
+            warn_of_nothing(r);
+        }
         become(a, t, AUTO_RESTORE_ABSENT);
-    } else if (renamed && catalog_find(a->node, r->history.name) != NULL) {
+    } else if (renamed &&
+               catalog_find(a->node, r->lookup.history.name) != NULL) {
         meet_renamed(r, t);
     } else if (renamed) {
         follow_rename(r, t);
@@ -367,14 +432,18 @@ static void on_probed(struct task *task)
     struct auto_restore *r = auto_restore_of(task);
     struct node *n = r->archiver->node;
 
-    if (!note_outcome(r)) {
+    if (task->rv == ERR_MISMATCH) {
+        archiver_notice(r->archiver, NOTICE_AMBIGUOUS, r->name,
+                        "%s was not restored: %s", r->name, task->storage->why);
+        archiver_wake_at(r->archiver, 0);
+    } else if (!note_outcome(r)) {
         (void)buf_append(&r->archiver->auto_restores.names, r->name,
                          strlen(r->name) + 1);
         r->archiver->auto_restores.retry_us =
             archiver_now_us(r->archiver) + STORAGE_RETRY_US;
-    } else if (r->found && !r->archiver->stopped && !n->stopping &&
+    } else if (r->lookup.found && !r->archiver->stopped && !n->stopping &&
                catalog_find(n, r->name) == NULL) {
-        folder_host(n, r->history.file);
+        folder_host(n, r->lookup.history.file);
     }
 }
 
@@ -386,6 +455,8 @@ static void on_listed(struct task *task)
     all->names_state = note_outcome(r) ? NAMES_LISTED : NAMES_WANTED;
     if (all->names_state == NAMES_WANTED) {
         all->retry_us = archiver_now_us(r->archiver) + STORAGE_RETRY_US;
+    } else if (all->names.len == 0) {
+        warn_of_nothing(r);
     }
 }
 
@@ -396,7 +467,7 @@ static void begin(struct auto_restore *r, const char *name,
 
     snprintf(r->name, sizeof r->name, "%s", name);
     uuid_text(&cluster, r->cluster);
-    r->found = r->installed = false;
+    r->lookup.found = r->installed = false;
     atomic_store(&r->percent, 0);
     atomic_store(&r->task.cancelled, false);
     task_start(&r->task, run, done);

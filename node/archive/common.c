@@ -1,4 +1,5 @@
 /* The archiver's timer, and its record of failures. */
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -77,5 +78,39 @@ void archiver_succeeded(struct archiver *a, const struct tracked *t)
     if (a->problem != NULL && a->problem_of == (t == NULL ? 0 : t->place)) {
         (void)archiver_set_text(&a->problem, NULL);
         log_info("archive_resumed", "url=%s", a->url);
+    }
+}
+
+/* ---- warnings ------------------------------------------------------------ */
+
+void archiver_notice(struct archiver *a, enum archive_notice kind,
+                     const char *db, const char *format, ...)
+{
+    static const char *const events[NOTICES] = {
+        [NOTICE_NOT_SHARED] = "archive_not_shared",
+        [NOTICE_NEW_HISTORY] = "archive_new_history",
+        [NOTICE_OTHER_WRITER] = "archive_other_writer",
+        [NOTICE_NOTHING_RESTORED] = "archive_nothing_restored",
+        [NOTICE_AMBIGUOUS] = "archive_restore_failed"};
+    char text[TEXT_MAX];
+    va_list args;
+
+    va_start(args, format);
+    vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    log_warn(events[kind], "db=%s why=\"%s\"", db, text);
+    if (a->notices[kind] == NULL) {
+        (void)archiver_set_text(&a->notices[kind], text);
+    }
+}
+
+void archiver_met_cluster(struct archiver *a, const char *other)
+{
+    if (other[0] != '\0' && a->notices[NOTICE_OTHER_WRITER] == NULL) {
+        archiver_notice(a, NOTICE_OTHER_WRITER, "-",
+                        "cluster %s also writes to the archive %s. Give each "
+                        "cluster its own prefix, rehearse with "
+                        "-archive-restore-from, and run marmot verify -archive",
+                        other, a->url);
     }
 }

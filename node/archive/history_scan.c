@@ -1,11 +1,15 @@
 #include "node/archive/history_scan.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "archive/lineage.h"
 #include "base/err.h"
+#include "node/archive/branch.h"
 #include "node/archive/schedule.h"
+#include "node/core/history.h"
 #include "wire/ltx.h"
 
 int history_scan_confirm(struct storage *s, const struct history *h,
@@ -37,7 +41,8 @@ static int read_newest(struct ltx_chain *c, struct archive_progress *p)
     p->checksum = header.node;
     p->time_ms = header.time_ms;
     p->full_ms = full->time_ms > 0 ? full->time_ms : 0;
-    if (newest->bad || full->bad) {
+    /* Litestream reads one layout, so it needs a full file after a move. */
+    if (newest->bad || full->bad || newest->moved) {
         p->after[0] = p->after[1] = 0;
     }
     return rv;
@@ -61,54 +66,144 @@ static int read_progress(struct storage *s, const struct history *h,
     return rv;
 }
 
-/* Creates or reopens the history. */
-static int begin(struct storage *s, const struct history *h,
-                 struct archive_progress *out, struct history *older)
+/* `marmot recover` keeps the database and changes the cluster id. */
+static int find_recovered(struct storage *s, const char *directory,
+                          struct histories *all, struct history_scan *scan)
+{
+    struct history_origin *origin = &scan->history.origin;
+
+    for (size_t i = 0; i < all->count; i++) {
+        struct history *old = &all->list[i];
+        struct uuid cluster;
+        uint8_t branch = 0;
+        uint64_t base;
+        if (old->ended_ms != 0 || !uuid_parse(old->cluster, &cluster)) {
+            continue;
+        }
+        base = history_of(&cluster, &scan->db);
+        if (strcmp(old->cluster, scan->history.cluster) != 0 &&
+            branch_load(scan->raft_path, base, &branch) == 0 &&
+            branch_history(base, branch) == strtoull(old->id, NULL, 16)) {
+            int rv = lineage_read_newest(s, directory, old);
+            origin->kind = ORIGIN_RESTORED;
+            origin->txid = old->standing.txid;
+            origin->checksum = old->standing.checksum;
+            memcpy(origin->parent, old->id, sizeof origin->parent);
+            return rv;
+        }
+    }
+    return 0;
+}
+
+/* Writes about.json for a history that is new, has lost it, or is reopened. */
+static int begin(struct storage *s, struct history_scan *scan)
 {
     char directory[LTX_CHAIN_DIRECTORY_BYTES];
-    const struct history *own = NULL;
-    struct history about = *h;
+    struct history *h = &scan->history;
+    const struct history *own;
     struct histories all;
     int rv;
 
     snprintf(directory, sizeof directory, "%s/", h->name);
-    rv = histories_load(s, directory, &all);
-    for (size_t i = 0; i < all.count; i++) {
-        own = strcmp(all.list[i].id, h->id) == 0 ? &all.list[i] : own;
-    }
+    rv = lineage_load(s, directory, &all);
+    own = histories_find(&all, h->id);
     if (own != NULL) {
-        rv = read_progress(s, h, out);
-    } else if (all.count > 0 && all.list[0].ended_ms == 0 &&
-               strcmp(all.list[0].cluster, h->cluster) != 0) {
-        *older = all.list[0];
+        h->steps = own->steps;
+        h->origin = own == all.list ? own->origin : h->origin;
+        rv = read_progress(s, h, &scan->progress);
+    } else if (rv == 0) {
+        rv = find_recovered(s, directory, &all, scan);
     }
-    if (rv == 0 &&
-        (own == NULL || own->ended_ms != 0 || own->cluster[0] == '\0')) {
-        /* This history must be the newest, whatever the clocks say. */
-        if (all.count > 0 && all.list[0].began_ms >= about.began_ms) {
-            about.began_ms = all.list[0].began_ms + 1;
+    rv = rv == 0 ? lineage_attach(s, &all, h) : rv;
+    for (size_t i = all.count; h->origin.parent[0] == '\0' && i-- > 0;) {
+        const struct history *other = &all.list[i];
+        if (other != own && other->standing.is_head && other->ended_ms == 0) {
+            memcpy(scan->unrelated, other->id, sizeof scan->unrelated);
         }
-        rv = history_write(s, &about);
     }
+    h->claim = 1;
+    scan->progress.claimed = own == NULL;
     free(all.list);
-    return rv;
+    return rv == 0 ? history_write(s, h) : rv;
 }
 
-int history_scan(struct storage *s, const struct history *h,
-                 struct archive_progress *out, struct history *older)
+/* Returns ERR_NOT_FOUND if the database has been renamed back to the name under
+ * which its history has ended. */
+static int check_renamed(struct storage *s, const struct history *stored)
+{
+    char directory[LTX_CHAIN_DIRECTORY_BYTES];
+    struct history next;
+    int rv;
+
+    snprintf(directory, sizeof directory, "%s/%s/", stored->new_name,
+             stored->id);
+    rv = history_read(s, directory, &next);
+    return rv == 0 && next.new_name[0] != '\0' ? ERR_NOT_FOUND : rv;
+}
+
+/* Returns ERR_NOT_FOUND if about.json has to be written. */
+static int read_about(struct storage *s, struct history *h)
 {
     char directory[LTX_CHAIN_DIRECTORY_BYTES];
     struct history stored;
     int rv;
 
-    *out = (struct archive_progress){0};
-    older->id[0] = '\0';
     history_directory(h, directory);
     rv = history_read(s, directory, &stored);
-    if (rv == 0 && stored.ended_ms == 0) {
-        return read_progress(s, h, out);
+    if (rv == 0 && stored.new_name[0] != '\0') {
+        rv = h->old_name[0] != '\0' ? ERR_NOT_FOUND : check_renamed(s, &stored);
     }
-    return rv == 0 || rv == ERR_NOT_FOUND || rv == ERR_CORRUPT
-               ? begin(s, h, out, older)
-               : rv;
+    if (rv == 0) {
+        memcpy(stored.name, h->name, sizeof stored.name);
+        memcpy(stored.id, h->id, sizeof stored.id);
+        *h = stored;
+    }
+    return rv == ERR_CORRUPT ? ERR_NOT_FOUND : rv;
+}
+
+int history_scan(struct storage *s, struct history_scan *scan)
+{
+    const struct history *h = &scan->history;
+    int rv = read_about(s, &scan->history);
+    bool exists = rv == 0;
+
+    if (exists && !scan->listed && h->ended_ms == 0 &&
+        h->claim == scan->progress.claim) {
+        rv = scan->confirms ? history_scan_confirm(s, h, &scan->progress) : 0;
+        if (rv == 0) {
+            return 0;
+        }
+    }
+    if (rv != 0 && rv != ERR_NOT_FOUND) {
+        return rv;
+    }
+    scan->listed = true;
+    scan->progress = (struct archive_progress){0};
+    rv = exists ? read_progress(s, h, &scan->progress) : begin(s, scan);
+    scan->progress.claim = h->claim % ARCHIVE_CLAIMS;
+    return rv;
+}
+
+int history_scan_branch(struct storage *s, struct history *h, uint64_t base,
+                        uint8_t *branch)
+{
+    char directory[LTX_CHAIN_DIRECTORY_BYTES];
+    struct histories all;
+    int rv;
+
+    snprintf(directory, sizeof directory, "%s/", h->name);
+    rv = histories_load(s, directory, &all);
+    do {
+        ++*branch;
+        snprintf(h->id, sizeof h->id, "%016" PRIx64,
+                 branch_history(base, *branch));
+    } while (*branch != 0 && histories_find(&all, h->id) != NULL);
+    if (rv == 0 && *branch == 0) {
+        rv = storage_fail(
+            s, ERR_TOO_BIG,
+            "its history has diverged too often. Give -archive a new prefix");
+    }
+    rv = rv == 0 ? lineage_attach(s, &all, h) : rv;
+    free(all.list);
+    return rv == 0 ? history_write(s, h) : rv;
 }

@@ -10,9 +10,26 @@
 int history_scan_confirm(struct storage *s, const struct history *h,
                          const struct archive_progress *p);
 
-/* If the history is new and hides the live history of another cluster, `older`
- * receives that one. Otherwise older->id becomes "". */
-int history_scan(struct storage *s, const struct history *h,
-                 struct archive_progress *out, struct history *older);
+struct history_scan {
+    const char *raft_path;
+    struct uuid db;
+    /* The caller describes the history, and receives its about.json. It has
+     * ended if a peer or a copy of the cluster has dropped or renamed it. */
+    struct history history;
+    /* The progress comes from a listing if the caller sets `listed`, or if the
+     * storage contradicts the caller's progress. */
+    struct archive_progress progress;
+    bool listed;
+    bool confirms; /* The newest file of the caller's progress is looked up. */
+    /* A new history has begun beside this live one, without its data; or "". */
+    char unrelated[HISTORY_ID_BYTES];
+};
+
+int history_scan(struct storage *s, struct history_scan *scan);
+
+/* Creates `h` as the first unused branch of `base` after *branch, and sets
+ * *branch and h->id. */
+int history_scan_branch(struct storage *s, struct history *h, uint64_t base,
+                        uint8_t *branch);
 
 #endif

@@ -1,7 +1,7 @@
 /* The archiver's state, for the files of this directory.
  *
  *   archiver.c  start, stop, and the tick that begins all work
- *   common.c    the timer and failures
+ *   common.c    the timer, failures and warnings
  *   tracked.c   one database: its stamps, its history, and when it is due
  *   peers.c     MESSAGE_ARCHIVED, and which node archives a database
  *   upload.c    one database's turn: survey, read, upload
@@ -13,8 +13,11 @@
 
 #include "archive/history.h"
 #include "node/archive/archiver.h"
+#include "node/archive/history_scan.h"
+#include "node/archive/lookup.h"
 #include "node/archive/schedule.h"
 #include "node/archive/spool.h"
+#include "node/archive/states.h"
 #include "node/archive/task.h"
 #include "replication/copy/gate.h"
 
@@ -35,19 +38,22 @@ struct tracked {
     struct database *db;
     struct uuid uuid; /* Everything below describes this database. */
     struct stamps stamps;
+    struct states states;
+    char *old_name;     /* This node has seen a rename from it; or NULL. */
     int64_t changed_ms; /* The newest transaction was accepted then; or 0. */
 
     /* These are set once the copy is ready. `name` is NULL until then. */
     char *name;
-    uint64_t history, place;
+    uint64_t base, place;
+    uint8_t branch; /* It gives the history id together with `base`. */
     int64_t began_ms;
-    uint64_t ready_point,
-        ready_checksum; /* The database had this state then. */
+    uint64_t ready_point; /* The database had this state then. */
 
     bool known; /* `progress` is valid. */
     struct archive_progress progress;
     bool from_peer; /* This node has not seen the newest file. */
     bool wants_full;
+    uint64_t doubt_us;  /* The history has been ahead since then; or 0. */
     uint64_t urgent;    /* This node itself is to archive this point at once. */
     uint64_t failed_us; /* The last attempt failed then; or 0. */
 
@@ -77,10 +83,11 @@ struct upload {
     bool quiet;              /* Its database came from archiver.quiet. */
     struct tracked *tracked; /* It is NULL once the database has left. */
     uint64_t started_us, read_us;
-    struct history history;
-    struct archive_progress progress;
-    bool surveys;         /* `progress` is to be read from the storage. */
-    struct history older; /* The survey found this other history. */
+    struct history_scan scan;
+    bool registers; /* The survey also updates the manifest. */
+    char other_cluster[UUID_TEXT_BYTES]; /* manifest_register() sets it. */
+    uint64_t base;
+    uint8_t branch; /* It is the database's branch, and then the new one. */
     struct copy_request request;
     struct next_file file;
     struct spool spool;
@@ -88,10 +95,13 @@ struct upload {
 
 struct upkeep {
     struct task task;
-    struct list chores;    /* Endings come first. */
-    struct chore *running; /* It is NULL during a sweep. */
-    char cluster[UUID_TEXT_BYTES];
-    uint64_t sweep_us, retry_us;
+    struct list endings, chores; /* Endings come first. */
+    struct chore *running;
+    /* These are the results of a sweep. */
+    struct buf ended;
+    char other_cluster[UUID_TEXT_BYTES];
+    /* Each kind of work waits until its time. */
+    uint64_t sweep_us, retry_us, reclaim_us, confirm_us;
     uint64_t deleted;
     char *problem; /* The last deletion failed for this reason; or NULL. */
 };
@@ -103,8 +113,8 @@ struct auto_restore {
     struct copy_request request;
     char name[DB_NAME_MAX + 1], cluster[UUID_TEXT_BYTES];
     char path[PATH_MAX]; /* It is "" if nothing is to be restored here. */
-    bool found, installed;
-    struct history history;
+    bool installed;
+    struct lookup lookup;
     struct image_writer *writer;
     uint64_t txid;
     int64_t time_ms;
@@ -129,10 +139,20 @@ struct auto_restores {
     char *problem; /* The last attempt failed for this reason; or NULL. */
 };
 
+/* Apart from the first, these warnings last until a restart. */
+enum archive_notice {
+    NOTICE_NOT_SHARED,
+    NOTICE_NEW_HISTORY,
+    NOTICE_OTHER_WRITER,
+    NOTICE_NOTHING_RESTORED,
+    NOTICE_AMBIGUOUS,
+    NOTICES
+};
+
 struct archiver {
     struct node *node;
     const struct archive_options *options;
-    char url[STORAGE_URL_BYTES];
+    char url[STORAGE_URL_BYTES]; /* It is "" if the node only restores. */
     uv_timer_t timer;
     uv_timer_cb tick;
     uint64_t timer_us; /* The timer fires then; or 0. */
@@ -163,7 +183,8 @@ struct archiver {
     char *problem;       /* An upload has failed for this reason; or NULL. */
     uint64_t problem_of; /* That was the history of this `place`. */
     uint64_t logged_us;
-    char *older_history; /* This warning lasts until a restart; or NULL. */
+    char *notices[NOTICES]; /* Each is owned, or NULL. */
+    uint64_t register_us;   /* The manifest is next read then. */
     uint64_t files, bytes, failures;
 
     uint64_t drain_us; /* The final uploads began then; or 0. */
@@ -184,6 +205,12 @@ bool archiver_set_text(char **owned, const char *text);
 void archiver_failed(struct archiver *a, const struct tracked *t,
                      bool of_storage, const char *why);
 void archiver_succeeded(struct archiver *a, const struct tracked *t);
+/* Logs a warning about `db`, and shows the first of its kind in health. */
+void archiver_notice(struct archiver *a, enum archive_notice kind,
+                     const char *db, const char *format, ...)
+    __attribute__((format(printf, 4, 5)));
+/* Reports the result of manifest_register(). */
+void archiver_met_cluster(struct archiver *a, const char *other);
 /* Files are kept for -archive-keep and this much longer. */
 int64_t archiver_grace_ms(const struct archiver *a);
 
@@ -192,6 +219,8 @@ int64_t archiver_grace_ms(const struct archiver *a);
 void tracked_free(struct archiver *a, struct tracked *t);
 void tracked_describe(const struct archiver *a, const struct tracked *t,
                       struct history *out);
+/* Leaves the history, and any upload to it, for a later branch. */
+void tracked_set_branch(struct archiver *a, struct tracked *t, uint8_t branch);
 /* Returns true if the archive may lack transactions of the database. */
 bool tracked_is_behind(const struct tracked *t);
 /* Brings the offer and the queues up to date after any change. */
@@ -230,8 +259,13 @@ void upload_abandon(struct upload *u);
 void upkeep_init(struct archiver *a);
 void upkeep_close(struct archiver *a);
 void upkeep_prune(struct archiver *a, const struct history *h);
+/* Deletes everything that has expired, in case the storage is full. */
+void upkeep_reclaim(struct archiver *a);
+/* Checks now and then that this node sees the file that a peer has reported. */
+void upkeep_confirm(struct archiver *a, const struct tracked *t);
+void upkeep_create_directory(struct archiver *a);
 /* `new_name` is NULL if the database was dropped. */
-void upkeep_end(struct archiver *a, const struct history *history,
+void upkeep_end(struct archiver *a, const struct tracked *t,
                 const char *new_name);
 /* The history is in use again, after a rename back to its name. */
 void upkeep_cancel_end(struct archiver *a, const struct history *h);
@@ -242,6 +276,8 @@ void upkeep_dispatch(struct archiver *a);
 
 /* ---- auto_restore.c ---- */
 
+/* Returns true if the node restores from the archive that it writes to. */
+bool auto_restore_reads_own_archive(const struct archiver *a);
 void auto_restore_step(struct archiver *a, struct tracked *t);
 /* Dequeues the database, or cancels its restore. */
 void auto_restore_abandon(struct archiver *a, struct tracked *t);

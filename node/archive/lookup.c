@@ -4,7 +4,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "archive/lineage.h"
+
 #define RENAMES_MAX 16u
+#define REMEDY                                                                 \
+    "Restart every node with -archive-restore=ID, where ID is the history or " \
+    "the cluster to restore"
 
 static int has_files(struct storage *s, const struct history *h, bool *out)
 {
@@ -23,72 +28,109 @@ static int has_files(struct storage *s, const struct history *h, bool *out)
     return rv;
 }
 
-/* Finds the history that decides about the name. It may have ended. */
-static int find_deciding(struct storage *s, const char *name,
-                         const char *cluster, struct history *out, bool *found)
+static int load(struct storage *s, const char *name, struct histories *out)
 {
     char directory[LTX_CHAIN_DIRECTORY_BYTES];
-    struct histories all;
-    int rv;
 
     snprintf(directory, sizeof directory, "%s/", name);
-    rv = histories_load(s, directory, &all);
-    *found = false;
-    for (size_t i = 0; rv == 0 && !*found && i < all.count &&
-                       strcmp(all.list[i].cluster, cluster) != 0;
-         i++) {
-        *out = all.list[i];
-        *found = out->ended_ms != 0;
-        rv = *found ? 0 : has_files(s, out, found);
+    return lineage_load(s, directory, out);
+}
+
+static int choose(struct storage *s, const struct histories *all,
+                  const char *choice, const struct history **head, bool *chosen)
+{
+    const struct history *unaided;
+    int rv;
+
+    (void)lineage_choose(s, all, NULL, REMEDY, &unaided);
+    rv = lineage_choose(s, all, choice, REMEDY, head);
+    *chosen = *head != NULL &&
+              (*head != unaided || strstr(choice, (*head)->id) != NULL);
+    return rv;
+}
+
+/* Finds the history that decides about the name. It may have ended. */
+static int find_deciding(struct storage *s, const char *name,
+                         const char *cluster, const char *choice,
+                         struct lookup *out)
+{
+    const struct history *head = NULL;
+    struct histories all;
+    bool own = false;
+    int rv = load(s, name, &all);
+
+    out->known = all.count > 0;
+    for (size_t i = 0; i < all.count; i++) {
+        own = own || strcmp(all.list[i].cluster, cluster) == 0;
+    }
+    rv = rv == 0 && !own ? choose(s, &all, choice, &head, &out->chosen) : rv;
+    if (head != NULL) {
+        out->history = *head;
+        out->found = head->ended_ms != 0;
+        rv = out->found ? 0 : has_files(s, head, &out->found);
     }
     free(all.list);
     return rv;
 }
 
-/* Replaces *h, which ended in a rename, with its continuation. If the new name
- * has no files of it yet, *h itself is what can be restored. */
-static int follow(struct storage *s, struct history *h, bool *found)
+/* Returns the last history on the way to `head` that is the same database as
+ * history `id`, or NULL. */
+static const struct history *continuation(const struct histories *all,
+                                          const struct history *head,
+                                          const char *id)
 {
-    char directory[LTX_CHAIN_DIRECTORY_BYTES];
-    const struct history *next = NULL;
-    struct histories all;
-    bool continues = false, dropped = false;
-    int rv;
-
-    snprintf(directory, sizeof directory, "%s/", h->new_name);
-    rv = histories_load(s, directory, &all);
-    for (size_t i = 0; i < all.count && next == NULL; i++) {
-        const struct history *other = &all.list[i];
-        dropped =
-            dropped || (other->ended_ms != 0 && other->new_name[0] == '\0');
-        next = strcmp(other->id, h->id) == 0 ? other : NULL;
+    for (const struct history *h = head; h != NULL;
+         h = histories_parent(all, h)) {
+        const struct history *parent = histories_parent(all, h);
+        if (strcmp(h->id, id) == 0) {
+            return head;
+        }
+        if (parent != NULL && parent->ended_ms != 0 && !history_has_fork(h)) {
+            head = parent;
+        }
     }
+    return NULL;
+}
+
+/* Replaces the history, which ended in a rename, with its continuation. If the
+ * new name has no files of it yet, the history itself can be restored. */
+static int follow(struct storage *s, const char *choice, struct lookup *out)
+{
+    struct history *h = &out->history;
+    const struct history *head = NULL, *next;
+    struct histories all;
+    bool continues = false, chosen;
+    int rv = load(s, h->new_name, &all);
+
+    rv = rv == 0 ? choose(s, &all, choice, &head, &chosen) : rv;
+    next = continuation(&all, head, h->id);
     if (next != NULL) {
         continues = next->ended_ms != 0;
         rv = continues ? 0 : has_files(s, next, &continues);
-        *found = !dropped;
     }
     if (continues) {
         *h = *next;
-    } else if (rv == 0 && *found) {
+    } else if (rv == 0) {
         h->ended_ms = 0;
         h->new_name[0] = '\0';
-        rv = has_files(s, h, found);
+        rv = has_files(s, h, &out->found);
     }
     free(all.list);
     return rv;
 }
 
 int lookup_history(struct storage *s, const char *name, const char *cluster,
-                   struct history *out, bool *found)
+                   const char *choice, struct lookup *out)
 {
-    int rv = find_deciding(s, name, cluster, out, found);
+    int rv;
 
-    for (unsigned i = 0;
-         rv == 0 && *found && out->new_name[0] != '\0' && i < RENAMES_MAX;
+    *out = (struct lookup){.found = false};
+    rv = find_deciding(s, name, cluster, choice, out);
+    for (unsigned i = 0; rv == 0 && out->found &&
+                         out->history.new_name[0] != '\0' && i < RENAMES_MAX;
          i++) {
-        rv = follow(s, out, found);
+        rv = follow(s, choice, out);
     }
-    *found = rv == 0 && *found && out->ended_ms == 0;
+    out->found = rv == 0 && out->found && out->history.ended_ms == 0;
     return rv;
 }

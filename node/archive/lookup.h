@@ -5,12 +5,20 @@
 
 #include "archive/history.h"
 
-/* Finds the history that a new cluster continues: the newest one that has
- * files. There is none if a newer history was dropped or belongs to `cluster`
- * itself. Renames are followed, so out->name may differ from `name`.
+struct lookup {
+    bool known;  /* The name has histories. */
+    bool found;  /* `history` is to be restored. */
+    bool chosen; /* The operator's choice has decided that. */
+    struct history history;
+};
+
+/* Finds the history that the new cluster `cluster` continues. There is none if
+ * the database was dropped, or if that cluster has had the name itself. Renames
+ * are followed, so the history may have another name.
  *
- * Sets *found, and returns 0 or an error of the storage. */
+ * Returns 0, ERR_MISMATCH as lineage_choose() does, or an error of the storage.
+ */
 int lookup_history(struct storage *s, const char *name, const char *cluster,
-                   struct history *out, bool *found);
+                   const char *choice, struct lookup *out);
 
 #endif

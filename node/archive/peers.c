@@ -49,6 +49,7 @@ void peers_report(struct archiver *a, const struct tracked *t, bool asks,
                                              .place = t->place,
                                              .overdue = overdue,
                                              .offer = t->offer,
+                                             .branch = t->branch,
                                              .asks = asks,
                                              .known = t->known,
                                              .progress = t->progress},
@@ -112,22 +113,30 @@ static void take_report(struct archiver *a, struct tracked *t, uint64_t bit,
                         const struct archived *r)
 {
     uint64_t now = archiver_now_us(a);
+    bool known = r->known && r->branch >= t->branch;
 
-    if (r->known && r->progress.full_ms > t->progress.full_ms) {
+    if (r->branch > t->branch) {
+        tracked_set_branch(a, t, r->branch);
+    }
+    if (known && r->progress.full_ms > t->progress.full_ms) {
         t->wants_full = false;
     }
     t->offering =
         r->offer != OFFER_NONE ? t->offering | bit : t->offering & ~bit;
     t->good = r->offer == OFFER_GOOD ? t->good | bit : t->good & ~bit;
-    if (r->known && (schedule_merge(&t->progress, &r->progress) || !t->known)) {
+    if (known && (schedule_merge(&t->progress, &r->progress) || !t->known)) {
         t->known = t->from_peer = true;
         if (now - t->failed_us >= FAILURE_MEMORY_US) {
             t->failed_us = 0;
         }
         tracked_advanced(a, t, now);
+        upkeep_confirm(a, t);
     }
     if (r->overdue > t->stamps.upto + 1 && !tracked_is_behind(t)) {
         t->failed_us = now; /* This node does not receive the log. */
+    }
+    if (t->upload != NULL && task_is_stuck(&t->upload->task)) {
+        t->failed_us = now; /* The weak offer lets another node take over. */
     }
     tracked_review(a, t);
     if (r->asks) {

@@ -5,7 +5,13 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include "base/clock.h"
+
 #define NICE 10 /* Commits come first. */
+#define STUCK_US 30000000u
+/* libcurl looks for a cancellation once a second. */
+#define CANCEL_US 1500000u
+#define POLL_US 1000u
 
 static void *thread_main(void *arg)
 {
@@ -13,8 +19,9 @@ static void *thread_main(void *arg)
 
     (void)setpriority(PRIO_PROCESS, (id_t)gettid(), NICE);
     t->rv = t->run(t);
-    atomic_store(&t->finished, true);
-    uv_async_send(&t->all->finished);
+    if (!atomic_exchange(&t->finished, true)) {
+        uv_async_send(&t->all->finished);
+    }
     return NULL;
 }
 
@@ -52,6 +59,32 @@ void tasks_init(struct tasks *all, uv_loop_t *loop)
     all->finished.data = all;
 }
 
+static bool is_silent_for(const struct task *t, uint64_t us)
+{
+    return atomic_load(&t->storage->active_us) + us < clock_us();
+}
+
+bool task_is_stuck(const struct task *t)
+{
+    return task_is_running(t) && is_silent_for(t, STUCK_US);
+}
+
+bool task_finish_now(struct task *t)
+{
+    atomic_store(&t->cancelled, true);
+    while (!atomic_load(&t->finished) && !is_silent_for(t, CANCEL_US)) {
+        usleep(POLL_US);
+    }
+    if (atomic_exchange(&t->finished, true)) {
+        finish(t);
+        return true;
+    }
+    pthread_detach(t->thread);
+    list_remove(&t->link);
+    t->all->has_abandoned = true;
+    return false;
+}
+
 void tasks_close(struct tasks *all)
 {
     struct list *l;
@@ -60,7 +93,7 @@ void tasks_close(struct tasks *all)
         atomic_store(&LIST_ENTRY(l, struct task, link)->cancelled, true);
     }
     while ((l = list_first(&all->running)) != NULL) {
-        finish(LIST_ENTRY(l, struct task, link));
+        (void)task_finish_now(LIST_ENTRY(l, struct task, link));
     }
     uv_close((uv_handle_t *)&all->finished, NULL);
 }
@@ -81,6 +114,7 @@ void task_start(struct task *t, int (*run)(struct task *t),
     assert(!task_is_running(t));
     t->run = run;
     t->done = done;
+    atomic_store(&t->storage->active_us, clock_us());
     atomic_store(&t->finished, false);
     list_push(&t->all->running, &t->link);
     error = pthread_create(&t->thread, NULL, thread_main, t);

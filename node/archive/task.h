@@ -12,6 +12,8 @@
 struct tasks {
     uv_async_t finished;
     struct list running;
+    bool has_abandoned; /* A thread still uses its task, which must not be
+                           freed. */
 };
 
 /* It is reused for one piece of work after another. */
@@ -27,11 +29,12 @@ struct task {
     void (*done)(struct task *t);
     pthread_t thread;
     bool has_thread;
-    atomic_bool finished;
+    atomic_bool finished; /* The thread sets it, or the loop to abandon it. */
 };
 
 void tasks_init(struct tasks *all, uv_loop_t *loop);
-/* Cancels the running tasks, waits for them and calls their `done`. */
+/* Cancels the running tasks, waits for them and calls their `done`. It abandons
+ * those that hang, for example on a network share. */
 void tasks_close(struct tasks *all);
 
 /* Takes the storage. */
@@ -40,6 +43,13 @@ void task_init(struct task *t, struct tasks *all, struct storage *storage);
  * fails, the storage's `why` has the reason. */
 void task_start(struct task *t, int (*run)(struct task *t),
                 void (*done)(struct task *t));
+
+/* Does for one task what tasks_close() does. Returns false if it is abandoned.
+ */
+bool task_finish_now(struct task *t);
+
+/* Returns true if a call of the storage has been blocked for a long time. */
+bool task_is_stuck(const struct task *t);
 
 static inline bool task_is_running(const struct task *t)
 {

@@ -12,7 +12,10 @@
 #include <xxhash.h>
 
 #include "archive/timestamp.h"
+#include "base/err.h"
+#include "base/log.h"
 #include "base/out_of_memory.h"
+#include "node/archive/branch.h"
 #include "node/archive/internal.h"
 #include "node/core/history.h"
 
@@ -180,6 +183,8 @@ void tracked_review(struct archiver *a, struct tracked *t)
 
 void tracked_advanced(struct archiver *a, struct tracked *t, uint64_t as_of_us)
 {
+    states_forget_before(&t->states, t->progress.point);
+    t->doubt_us = 0;
     dequeue(t);
     clear_behind(a, t);
     if (tracked_is_behind(t)) {
@@ -197,7 +202,10 @@ void tracked_describe(const struct archiver *a, const struct tracked *t,
 
     *out = (struct history){.began_ms = t->began_ms};
     snprintf(out->name, sizeof out->name, "%s", t->name);
-    snprintf(out->id, sizeof out->id, "%016" PRIx64, t->history);
+    snprintf(out->id, sizeof out->id, "%016" PRIx64,
+             branch_history(t->base, t->branch));
+    snprintf(out->old_name, sizeof out->old_name, "%s",
+             t->old_name != NULL ? t->old_name : "");
     uuid_text(&cluster, out->cluster);
     if (t->db->m != NULL) {
         out->access = t->db->m->access;
@@ -213,25 +221,62 @@ static void begin_history(struct archiver *a, struct tracked *t)
 {
     const struct machine_db *m = t->db->m;
     struct uuid cluster = groups_cluster(a->node->groups);
+    const char *raft_path = a->node->options->raft_path;
     struct history h;
+    int rv;
 
     if (uuid_is_none(&cluster)) {
         db_wake_after(t->db, SETTLE_US / 10);
+        return;
+    }
+    t->base = history_of(&cluster, &m->uuid);
+    rv = branch_load(raft_path, t->base, &t->branch);
+    if (rv != 0) {
+        char text[TEXT_MAX];
+        snprintf(text, sizeof text,
+                 "database %s: cannot read %.1000s/%016" PRIx64
+                 ".branch: %s. Copy the file from another node",
+                 m->name, raft_path, t->base, err_str(rv));
+        (void)archiver_set_text(&a->problem, text);
+        db_wake_after(t->db, SETTLE_US);
         return;
     }
     t->name = strdup(m->name);
     if (t->name == NULL) {
         out_of_memory(strlen(m->name));
     }
-    t->history = history_of(&cluster, &m->uuid);
     t->place = XXH3_64bits_withSeed(
         m->name, strlen(m->name),
-        XXH3_64bits_withSeed(a->url, strlen(a->url), t->history));
+        XXH3_64bits_withSeed(a->url, strlen(a->url), t->base));
     t->began_ms = timestamp_now();
     t->ready_point = m->position.txid + 1;
-    t->ready_checksum = m->checksum;
     tracked_describe(a, t, &h);
     upkeep_cancel_end(a, &h);
+}
+
+void tracked_set_branch(struct archiver *a, struct tracked *t, uint8_t branch)
+{
+    int rv = branch_save(a->node->options->raft_path, t->base, branch);
+
+    if (rv != 0) {
+        log_warn("archive_failed",
+                 "db=%s why=\"cannot record its new history in %s: %s\"",
+                 t->name, a->node->options->raft_path, err_str(rv));
+    }
+    archiver_notice(a, NOTICE_OTHER_WRITER, t->name,
+                    "a copy of this cluster has written to history %016" PRIx64
+                    " of database %s in the archive, or this cluster was "
+                    "rolled back. This cluster continues in history %016" PRIx64
+                    ". Stop the copy, and run marmot verify -archive",
+                    branch_history(t->base, t->branch), t->name,
+                    branch_history(t->base, branch));
+    if (t->upload != NULL) {
+        upload_abandon(t->upload);
+    }
+    t->branch = branch;
+    t->progress = (struct archive_progress){0};
+    t->doubt_us = t->failed_us = 0;
+    tracked_review(a, t);
 }
 
 static void leave_history(struct archiver *a, struct tracked *t)
@@ -253,16 +298,14 @@ static void leave_history(struct archiver *a, struct tracked *t)
     t->name = NULL;
     t->known = t->from_peer = t->wants_full = false;
     t->progress = (struct archive_progress){0};
-    t->urgent = t->failed_us = t->offering = t->good = 0;
+    t->urgent = t->doubt_us = t->failed_us = t->offering = t->good = 0;
 }
 
 static void end_history(struct archiver *a, struct tracked *t,
                         const char *new_name)
 {
-    struct history h;
-
-    tracked_describe(a, t, &h);
-    upkeep_end(a, &h, new_name);
+    upkeep_end(a, t, new_name);
+    (void)archiver_set_text(&t->old_name, new_name != NULL ? t->name : NULL);
     leave_history(a, t);
 }
 
@@ -272,6 +315,8 @@ void tracked_free(struct archiver *a, struct tracked *t)
         auto_restore_abandon(a, t);
         leave_history(a, t);
         stamps_close(&t->stamps);
+        states_clear(&t->states);
+        free(t->old_name);
         t->db->archive = NULL;
         free(t);
     }
@@ -300,6 +345,8 @@ static struct tracked *track(struct archiver *a, struct database *db)
         auto_restore_abandon(a, t);
         leave_history(a, t);
         stamps_lose(&t->stamps);
+        states_clear(&t->states);
+        (void)archiver_set_text(&t->old_name, NULL);
         t->uuid = *uuid;
     }
     return t;
@@ -320,6 +367,10 @@ void archiver_step(struct node *n, struct database *db)
         auto_restore_step(a, t);
         return;
     }
+    if (a->url[0] == '\0') {
+        return;
+    }
+    states_add(&t->states, db->m->position.txid + 1, db->m->checksum);
     stamps_follow(&t->stamps, db->m->position.txid);
     if (t->name != NULL && strcmp(t->name, db->m->name) != 0) {
         end_history(a, t, db->m->name);
@@ -335,9 +386,10 @@ void archiver_accepted(struct node *n, struct database *db,
 {
     struct tracked *t = track(n->archiver, db);
 
-    if (t == NULL) {
+    if (t == NULL || n->archiver->url[0] == '\0') {
         return;
     }
+    states_add(&t->states, accept->position.txid + 1, accept->txn->checksum);
     t->changed_ms = timestamp_now();
     stamps_begin(&t->stamps, accept->position.txid);
     for (const struct list *l = accept->parts->next; l != accept->parts;

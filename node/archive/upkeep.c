@@ -5,21 +5,38 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
+#include "archive/manifest.h"
 #include "archive/retention.h"
 #include "archive/timestamp.h"
+#include "base/err.h"
 #include "base/log.h"
 #include "base/out_of_memory.h"
+#include "node/archive/branch.h"
 #include "node/archive/internal.h"
+#include "node/core/catalog.h"
 
 #define FIRST_SWEEP_MS 3600000u
 #define SWEEP_EVERY_MS 86400000u
 #define RETRY_US 5000000u
+#define RECLAIM_EVERY_MS 3600000u
+#define CONFIRM_EVERY_US 60000000u
 
-/* It ends the history if that has an `ended_ms`, and otherwise prunes it. */
+enum chore_kind {
+    CHORE_END,
+    CHORE_PRUNE,
+    CHORE_SWEEP,
+    CHORE_CONFIRM,
+    CHORE_CREATE_DIRECTORY
+};
+
 struct chore {
     struct list link;
-    struct history history;
+    enum chore_kind kind;
+    struct history history; /* A sweep uses only its cluster. */
+    /* This file is to be confirmed, or the history ends at this point. */
+    struct archive_progress progress;
 };
 
 static struct archiver *archiver_of(struct task *task)
@@ -32,23 +49,26 @@ static struct chore *chore_of(const struct list *link)
     return LIST_ENTRY(link, struct chore, link);
 }
 
-static void schedule_sweep(struct archiver *a, uint64_t ms)
+/* Returns the time after `ms`, or after -archive-keep if that is shorter. */
+static uint64_t after_at_most(const struct archiver *a, uint64_t ms)
 {
-    ms = ms < a->options->keep_ms ? ms : a->options->keep_ms;
-    a->upkeep.sweep_us = archiver_now_us(a) + ms * 1000;
+    return archiver_now_us(a) +
+           1000 * (ms < a->options->keep_ms ? ms : a->options->keep_ms);
 }
 
 void upkeep_init(struct archiver *a)
 {
+    list_init(&a->upkeep.endings);
     list_init(&a->upkeep.chores);
-    schedule_sweep(a, FIRST_SWEEP_MS);
+    a->upkeep.sweep_us = after_at_most(a, FIRST_SWEEP_MS);
 }
 
 void upkeep_close(struct archiver *a)
 {
     struct list *l;
 
-    while ((l = list_pop(&a->upkeep.chores)) != NULL) {
+    while ((l = list_pop(&a->upkeep.endings)) != NULL ||
+           (l = list_pop(&a->upkeep.chores)) != NULL) {
         free(chore_of(l));
     }
     free(a->upkeep.problem);
@@ -57,45 +77,84 @@ void upkeep_close(struct archiver *a)
 
 /* ---- the queue ----------------------------------------------------------- */
 
-static struct chore *chore_new(struct archiver *a, const struct history *h)
+static struct chore *add_chore(struct archiver *a, enum chore_kind kind)
 {
-    struct chore *c = malloc(sizeof *c);
+    struct chore *c = calloc(1, sizeof *c);
 
     if (c == NULL) {
         out_of_memory(sizeof *c);
     }
-    c->history = *h;
+    c->kind = kind;
+    list_push(kind == CHORE_END ? &a->upkeep.endings : &a->upkeep.chores,
+              &c->link);
     archiver_wake_at(a, 0);
     return c;
 }
 
-void upkeep_prune(struct archiver *a, const struct history *h)
+void upkeep_create_directory(struct archiver *a)
 {
-    list_push(&a->upkeep.chores, &chore_new(a, h)->link);
+    (void)add_chore(a, CHORE_CREATE_DIRECTORY);
 }
 
-void upkeep_end(struct archiver *a, const struct history *history,
+void upkeep_prune(struct archiver *a, const struct history *h)
+{
+    add_chore(a, CHORE_PRUNE)->history = *h;
+}
+
+void upkeep_reclaim(struct archiver *a)
+{
+    struct upkeep *k = &a->upkeep;
+
+    if (archiver_now_us(a) < k->reclaim_us || !list_empty(&k->chores)) {
+        return;
+    }
+    k->reclaim_us = after_at_most(a, RECLAIM_EVERY_MS);
+    k->sweep_us = 0;
+    for_each_database (db, a->node) {
+        const struct tracked *t = db->archive;
+        if (t != NULL && t->name != NULL && t->doubt_us == 0) {
+            tracked_describe(a, t, &add_chore(a, CHORE_PRUNE)->history);
+        }
+    }
+}
+
+void upkeep_confirm(struct archiver *a, const struct tracked *t)
+{
+    struct upkeep *k = &a->upkeep;
+
+    if (t->progress.point != 0 && archiver_now_us(a) >= k->confirm_us &&
+        !storage_is_bucket(k->task.storage)) {
+        struct chore *c = add_chore(a, CHORE_CONFIRM);
+        tracked_describe(a, t, &c->history);
+        c->progress = t->progress;
+        k->confirm_us = UINT64_MAX;
+    }
+}
+
+void upkeep_end(struct archiver *a, const struct tracked *t,
                 const char *new_name)
 {
-    struct history h = *history;
+    struct upkeep *k = &a->upkeep;
+    struct chore *c = add_chore(a, CHORE_END);
+    struct history *h = &c->history;
 
-    h.ended_ms = timestamp_now();
-    snprintf(h.why, sizeof h.why, "%s",
+    tracked_describe(a, t, h);
+    c->progress.point = t->db->m->position.txid + 1;
+    h->ended_ms = timestamp_now();
+    snprintf(h->why, sizeof h->why, "%s",
              new_name != NULL ? "renamed" : "dropped");
-    snprintf(h.new_name, sizeof h.new_name, "%s",
+    snprintf(h->new_name, sizeof h->new_name, "%s",
              new_name != NULL ? new_name : "");
-    list_push_front(&a->upkeep.chores, &chore_new(a, &h)->link);
-    if (task_is_running(&a->upkeep.task) && a->upkeep.running == NULL) {
-        a->upkeep.sweep_us =
-            0; /* The sweep yields, and continues afterwards. */
-        atomic_store(&a->upkeep.task.cancelled, true);
+    if (k->running != NULL && k->running->kind == CHORE_SWEEP) {
+        k->sweep_us = 0; /* The sweep yields, and continues afterwards. */
+        atomic_store(&k->task.cancelled, true);
     }
 }
 
 /* `name` and `id` may be NULL to match any. */
 static bool is_ending(const struct chore *c, const char *name, const char *id)
 {
-    return c != NULL && c->history.ended_ms != 0 &&
+    return c != NULL && c->kind == CHORE_END &&
            (name == NULL || strcmp(c->history.name, name) == 0) &&
            (id == NULL || strcmp(c->history.id, id) == 0);
 }
@@ -103,8 +162,8 @@ static bool is_ending(const struct chore *c, const char *name, const char *id)
 static struct chore *find_ending(const struct upkeep *k, const char *name,
                                  const char *id)
 {
-    for (const struct list *l = k->chores.next;
-         l != &k->chores && chore_of(l)->history.ended_ms != 0; l = l->next) {
+    for (const struct list *l = k->endings.next; l != &k->endings;
+         l = l->next) {
         if (is_ending(chore_of(l), name, id)) {
             return chore_of(l);
         }
@@ -133,21 +192,111 @@ bool upkeep_is_ending(const struct archiver *a, const char *name)
 
 /* ---- the work ------------------------------------------------------------ */
 
+/* Returns ERR_MISMATCH if a copy of this cluster has taken the history further.
+ */
+static int end_own_history(struct storage *s, const struct chore *c)
+{
+    char directory[LTX_CHAIN_DIRECTORY_BYTES];
+    struct ltx_chain chain;
+    int rv;
+
+    history_directory(&c->history, directory);
+    ltx_chain_init(&chain, s, directory);
+    rv = ltx_chain_load_native(&chain);
+    if (rv == 0 && chain.count > 0 &&
+        chain.files[chain.count - 1].last > c->progress.point) {
+        rv = ERR_MISMATCH;
+    }
+    ltx_chain_close(&chain);
+    return rv == 0 ? retention_end(s, &c->history) : rv;
+}
+
 static int run_chore(struct task *task)
 {
     struct archiver *a = archiver_of(task);
     struct upkeep *k = &a->upkeep;
+    struct storage *s = task->storage;
+    const struct history *h = &k->running->history;
     int64_t before_ms =
         timestamp_now() - (int64_t)a->options->keep_ms - archiver_grace_ms(a);
+    int rv;
 
-    if (k->running == NULL) {
-        return retention_sweep(task->storage, k->cluster, before_ms,
-                               &k->deleted);
+    switch (k->running->kind) {
+    case CHORE_END:
+        (void)manifest_register(s, h->cluster, k->other_cluster);
+        return end_own_history(s, k->running);
+    case CHORE_PRUNE:
+        return retention_prune(s, h, before_ms, &k->deleted);
+    case CHORE_SWEEP:
+        (void)manifest_register(s, h->cluster, k->other_cluster);
+        rv = retention_list_ended(s, h->cluster, &k->ended);
+        return rv == 0 ? retention_sweep(s, h->cluster, &k->ended, before_ms,
+                                         &k->deleted)
+                       : rv;
+    case CHORE_CONFIRM:
+        return history_scan_confirm(s, h, &k->running->progress);
+    default:
+        (void)mkdir(s->url, 0700); /* The first upload reports a failure. */
+        return 0;
     }
-    return k->running->history.ended_ms != 0
-               ? retention_end(task->storage, &k->running->history)
-               : retention_prune(task->storage, &k->running->history, before_ms,
-                                 &k->deleted);
+}
+
+/* A copy of this cluster may have ended the history of an idle database. */
+static void rescue_ended(struct archiver *a)
+{
+    struct buf *ended = &a->upkeep.ended;
+
+    for (size_t at = 0; !a->stopped && at < ended->len;) {
+        const char *marker = (const char *)ended->data + at;
+        struct database *db = catalog_find(a->node, marker + HISTORY_ID_BYTES);
+        struct tracked *t = db != NULL ? db->archive : NULL;
+        if (t != NULL && t->name != NULL &&
+            branch_history(t->base, t->branch) == strtoull(marker, NULL, 16)) {
+            t->wants_full = true;
+            tracked_review(a, t);
+        }
+        at += strlen(marker) + 1;
+    }
+    buf_close(ended);
+}
+
+static void note_confirmation(struct archiver *a, const struct chore *c, int rv)
+{
+    a->upkeep.confirm_us =
+        archiver_now_us(a) + (rv == 0 ? CONFIRM_EVERY_US : 0);
+    if (rv == 0) {
+        (void)archiver_set_text(&a->notices[NOTICE_NOT_SHARED], NULL);
+    } else if (!a->stopped && a->notices[NOTICE_NOT_SHARED] == NULL) {
+        archiver_notice(
+            a, NOTICE_NOT_SHARED, c->history.name,
+            "this node cannot read a file that another node has archived: %s. "
+            "Mount the same directory at %s on every host",
+            a->upkeep.task.storage->why, a->url);
+    }
+}
+
+/* Returns true if the chore has failed. */
+static bool note_result(struct archiver *a, const struct chore *c)
+{
+    struct upkeep *k = &a->upkeep;
+    const char *why = k->task.storage->why;
+    bool failed = k->task.rv != 0 && !atomic_load(&k->task.cancelled);
+
+    if (k->deleted > 0) {
+        log_info("archive_pruned", "db=%s files=%" PRIu64,
+                 c->kind == CHORE_PRUNE ? c->history.name : "-", k->deleted);
+        a->paused_until_us = 0; /* An upload may fit now. */
+    }
+    if (failed && c->kind != CHORE_END && a->storage_failures > 0) {
+        return true; /* The failed uploads are reported already. */
+    }
+    if (failed && k->problem == NULL) {
+        log_warn("archive_upkeep_failed", "why=\"%s\"", why);
+    }
+    if (failed || k->deleted > 0 || c->kind == CHORE_END) {
+        (void)archiver_set_text(&k->problem, failed ? why : NULL);
+    }
+    return failed;
 }
 
 static void on_chore_done(struct task *task)
@@ -155,27 +304,25 @@ static void on_chore_done(struct task *task)
     struct archiver *a = archiver_of(task);
     struct upkeep *k = &a->upkeep;
     struct chore *c = k->running;
-    bool failed = task->rv != 0 && !atomic_load(&task->cancelled);
 
     k->running = NULL;
-    if (k->deleted > 0) {
-        log_info("archive_pruned", "db=%s files=%" PRIu64,
-                 c != NULL ? c->history.name : "-", k->deleted);
-    }
-    if (failed && k->problem == NULL) {
-        log_warn("archive_upkeep_failed", "why=\"%s\"", task->storage->why);
-    }
-    if (failed || k->deleted > 0 || is_ending(c, NULL, NULL)) {
-        (void)archiver_set_text(&k->problem,
-                                failed ? task->storage->why : NULL);
-    }
-    if (failed && is_ending(c, NULL, NULL)) {
-        list_push_front(&k->chores, &c->link);
-        k->retry_us = archiver_now_us(a) + RETRY_US;
-    } else {
-        free(c);
-    }
     archiver_wake_at(a, 0);
+    archiver_met_cluster(a, k->other_cluster);
+    rescue_ended(a);
+    if (c->kind == CHORE_CONFIRM) {
+        note_confirmation(a, c, task->rv);
+    } else if (task->rv == ERR_MISMATCH) {
+        archiver_notice(a, NOTICE_OTHER_WRITER, c->history.name,
+                        "database %s was %s, but its history %s stays in the "
+                        "archive, because a copy of this cluster has continued "
+                        "it. Give each cluster its own prefix",
+                        c->history.name, c->history.why, c->history.id);
+    } else if (note_result(a, c) && c->kind == CHORE_END) {
+        list_push(&k->endings, &c->link);
+        k->retry_us = archiver_now_us(a) + RETRY_US;
+        return;
+    }
+    free(c);
 }
 
 static bool is_lowest(const struct archiver *a)
@@ -204,26 +351,28 @@ void upkeep_dispatch(struct archiver *a)
     struct upkeep *k = &a->upkeep;
     struct uuid cluster = groups_cluster(a->node->groups);
     uint64_t now = archiver_now_us(a);
-    bool sweeps = false;
 
-    if (task_is_running(&k->task) || has_abandoned_upload(a)) {
+    if (a->url[0] == '\0' || task_is_running(&k->task) ||
+        has_abandoned_upload(a)) {
         return;
     }
-    if (now < k->retry_us) {
-        archiver_wake_at(a, k->retry_us);
-        return;
+    if (now >= k->sweep_us && list_empty(&k->chores)) {
+        k->sweep_us = after_at_most(a, SWEEP_EVERY_MS);
+        if (is_lowest(a) && !uuid_is_none(&cluster) &&
+            a->node->env.quorum_fresh(a->node, 0)) {
+            uuid_text(&cluster, add_chore(a, CHORE_SWEEP)->history.cluster);
+        }
     }
-    if (!list_empty(&k->chores)) {
+    if (!list_empty(&k->endings) && now >= k->retry_us) {
+        k->running = chore_of(list_pop(&k->endings));
+    } else if (!list_empty(&k->chores)) {
         k->running = chore_of(list_pop(&k->chores));
-    } else if (now >= k->sweep_us) {
-        sweeps = is_lowest(a) && !uuid_is_none(&cluster);
-        schedule_sweep(a, SWEEP_EVERY_MS);
-    }
-    if (k->running == NULL && !sweeps) {
-        archiver_wake_at(a, k->sweep_us);
+    } else {
+        archiver_wake_at(a,
+                         list_empty(&k->endings) ? k->sweep_us : k->retry_us);
         return;
     }
-    uuid_text(&cluster, k->cluster);
+    k->other_cluster[0] = '\0';
     k->deleted = 0;
     atomic_store(&k->task.cancelled, false);
     task_start(&k->task, run_chore, on_chore_done);

@@ -1,23 +1,31 @@
 /* One database's turn:
  *
- *   survey, if needed --> the gate grants a snapshot --> spool --> store
+ *   survey -------------> the gate grants a snapshot --> spool --> store
  *        (thread)                 (loop)                (thread)  (thread)
  *
  * The snapshot ends with the spooling, so a slow store never holds up the
- * checkpoints. Any failure ends the turn, and the next file covers more. */
+ * checkpoints. Any failure ends the turn, and the next file covers more.
+ *
+ * The survey reads about.json, and lists the history if its claim has changed.
+ * If a copy of the cluster has written there, the turn creates a branch. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "archive/manifest.h"
 #include "archive/timestamp.h"
 #include "base/err.h"
 #include "base/log.h"
 #include "base/out_of_memory.h"
 #include "node/archive/history_scan.h"
 #include "node/archive/internal.h"
-#include "node/core/history.h"
+
+#define CLOCK_SKEW_MS 1000
+/* A node with a majority catches up with its peers' uploads within this time.
+ */
+#define DOUBT_US 10000000u
 
 static struct upload *upload_of(struct task *task)
 {
@@ -106,31 +114,54 @@ void upload_abandon(struct upload *u)
 
 /* ---- storing ------------------------------------------------------------- */
 
+/* Records the claim and a step of the clock, before the file appears. */
+static int update_about(struct upload *u)
+{
+    struct archive_progress *p = &u->scan.progress;
+    struct history *h = &u->scan.history;
+    bool stepped = u->spool.header.time_ms < p->time_ms;
+
+    if (p->claimed && !stepped) {
+        return 0;
+    }
+    if (stepped) {
+        clock_steps_add(&h->steps, u->file.last);
+    }
+    h->claim = p->claim = (uint8_t)((h->claim + 1u) % ARCHIVE_CLAIMS);
+    p->claimed = true;
+    return history_write(u->task.storage, h);
+}
+
 static int run_store(struct task *task)
 {
-    const struct upload *u = upload_of(task);
+    struct upload *u = upload_of(task);
     const struct ltx_file f = {
         .first = u->file.first, .last = u->file.last, .level = u->file.level};
     char directory[LTX_CHAIN_DIRECTORY_BYTES], key[STORAGE_KEY_BYTES];
     struct ltx_chain c;
+    int rv = update_about(u);
 
-    history_directory(&u->history, directory);
+    history_directory(&u->scan.history, directory);
     ltx_chain_init(&c, task->storage, directory);
     ltx_chain_key(&c, &f, key);
-    return storage_put(task->storage, key, &u->spool.file);
+    return rv == 0 ? storage_put(task->storage, key, &u->spool.file) : rv;
 }
 
 static void schedule_pruning(struct upload *u, bool first_file)
 {
     struct archiver *a = u->archiver;
     int64_t now_ms = timestamp_now();
+    int64_t latest_ms =
+        now_ms + (int64_t)a->options->keep_ms + archiver_grace_ms(a);
 
+    /* A later time comes from a wrong clock or a longer -archive-keep. */
     if (first_file) {
-        u->progress.prune_ms =
-            now_ms + (int64_t)a->options->keep_ms + archiver_grace_ms(a);
-    } else if (u->file.level == LEVEL_FULL && now_ms >= u->progress.prune_ms) {
-        u->progress.prune_ms = now_ms + archiver_grace_ms(a);
-        upkeep_prune(a, &u->history);
+        u->scan.progress.prune_ms = latest_ms;
+    } else if (u->file.level == LEVEL_FULL &&
+               (now_ms >= u->scan.progress.prune_ms ||
+                u->scan.progress.prune_ms > latest_ms)) {
+        u->scan.progress.prune_ms = now_ms + archiver_grace_ms(a);
+        upkeep_prune(a, &u->scan.history);
     }
 }
 
@@ -139,8 +170,11 @@ static void on_stored(struct task *task)
     struct upload *u = upload_of(task);
     struct archiver *a = u->archiver;
     struct tracked *t = u->tracked;
-    bool first_file = u->progress.point == 0;
+    bool first_file = u->scan.progress.point == 0;
 
+    if (task->rv != 0 && t != NULL) {
+        upkeep_reclaim(a);
+    }
     if (task->rv != 0 || t == NULL) {
         fail(u, true, task->storage->why);
         return;
@@ -150,10 +184,10 @@ static void on_stored(struct task *task)
     log_line(u->file.level == LEVEL_FULL && u->large ? LOG_INFO : LOG_DEBUG,
              "archived", "db=%s txid=%" PRIu64 " level=%u bytes=%" PRIu64,
              t->name, u->file.last - 1, u->file.level, u->spool.file.bytes);
-    schedule_stored(&u->progress, &u->file, u->spool.header.node,
+    schedule_stored(&u->scan.progress, &u->file, u->spool.header.node,
                     u->spool.header.time_ms);
     schedule_pruning(u, first_file);
-    if (schedule_merge(&t->progress, &u->progress)) {
+    if (schedule_merge(&t->progress, &u->scan.progress)) {
         t->from_peer = false;
     }
     t->wants_full = t->wants_full && u->file.level != LEVEL_FULL;
@@ -216,12 +250,16 @@ static void choose_pages(struct upload *u)
 }
 
 /* The time is that of the last commit and not that of the read, so a node that
- * was cut off cannot give an old state a new time. It never goes back. */
+ * was cut off cannot give an old state a new time. It goes back only if a clock
+ * was wrong by more than the usual skew. */
 static int64_t time_of_file(const struct tracked *t)
 {
     int64_t ms = t->changed_ms != 0 ? t->changed_ms : timestamp_now();
 
-    return ms > t->progress.time_ms ? ms : t->progress.time_ms + 1;
+    return ms > t->progress.time_ms ||
+                   timestamp_now() < t->progress.time_ms - CLOCK_SKEW_MS
+               ? ms
+               : t->progress.time_ms + 1;
 }
 
 static bool other_is_large(const struct upload *u)
@@ -268,7 +306,7 @@ static bool on_granted(struct copy_request *request)
         at->position.txid > t->stamps.upto || at->pages == 0) {
         return false;
     }
-    u->progress = t->progress;
+    u->scan.progress = t->progress;
     u->file = schedule_next(
         &t->progress, &t->stamps, point, at->pages,
         t->wants_full ? INT64_MAX
@@ -325,93 +363,166 @@ static int run_survey(struct task *task)
 {
     struct upload *u = upload_of(task);
 
-    if (!u->surveys) {
-        int rv = history_scan_confirm(task->storage, &u->history, &u->progress);
-        if (rv != ERR_NOT_FOUND) {
-            return rv;
-        }
-        u->surveys = true;
+    /* A failure must not hold up the commits, and a later turn tries again. */
+    if (u->registers) {
+        (void)manifest_register(task->storage, u->scan.history.cluster,
+                                u->other_cluster);
     }
-    return history_scan(task->storage, &u->history, &u->progress, &u->older);
+    return history_scan(task->storage, &u->scan);
 }
 
-/* The data of the older history is not lost if the database came from the
- * archive, or if `marmot recover` has given it a new cluster id. */
-static bool continues_older(const struct upload *u)
+static int run_branch(struct task *task)
 {
-    struct uuid cluster;
+    struct upload *u = upload_of(task);
 
-    return u->archiver->options->restore ||
-           (uuid_parse(u->older.cluster, &cluster) &&
-            history_of(&cluster, &u->tracked->uuid) ==
-                strtoull(u->older.id, NULL, 16));
+    return history_scan_branch(task->storage, &u->scan.history, u->base,
+                               &u->branch);
 }
 
-static void warn_of_older(struct upload *u)
+static void on_branched(struct task *task)
+{
+    struct upload *u = upload_of(task);
+    struct tracked *t = u->tracked;
+
+    if (task->rv != 0 || t == NULL) {
+        fail(u, true, task->storage->why);
+        return;
+    }
+    tracked_set_branch(u->archiver, t, u->branch);
+    peers_report(u->archiver, t, false, 0);
+    tracked_hurry(u->archiver, t);
+}
+
+static void begin_branch(struct upload *u)
+{
+    const struct tracked *t = u->tracked;
+    struct history *h = &u->scan.history;
+    uint64_t shared =
+        t->progress.point != 0 ? t->progress.point : t->ready_point;
+
+    if (h->ended_ms == 0 && shared >= u->scan.progress.point) {
+        shared = u->scan.progress.point - 1;
+    }
+    tracked_describe(u->archiver, t, h);
+    h->began_ms = timestamp_now();
+    h->origin.kind = ORIGIN_DIVERGED;
+    h->origin.txid = shared > 0 ? shared - 1 : 0;
+    memcpy(h->origin.parent, h->id, sizeof h->id);
+    u->base = t->base;
+    u->branch = t->branch;
+    task_start(&u->task, run_branch, on_branched);
+}
+
+/* The history is further than the database. Either this node lags behind its
+ * peers, or a copy of the cluster has written. A cluster that has nothing of
+ * its own to archive leaves the prefix alone, since it may itself be the copy.
+ */
+static void doubt(struct upload *u)
+{
+    struct node *n = u->archiver->node;
+    struct tracked *t = u->tracked;
+    uint64_t now = archiver_now_us(u->archiver), txid = t->db->m->position.txid;
+    bool needs_history = t->wants_full || u->scan.history.ended_ms != 0 ||
+                         txid >= t->ready_point;
+
+    if (t->doubt_us == 0 || !n->env.quorum_fresh(n, t->db->group) ||
+        t->db->health.heard_txid > txid) {
+        t->doubt_us = now;
+    }
+    if (n->n_members > 1 && now - t->doubt_us < DOUBT_US) {
+        peers_ask(u->archiver, t);
+        fail(u, false, NULL);
+    } else if (needs_history) {
+        begin_branch(u);
+    } else {
+        fail(
+            u, false,
+            "the archive has newer transactions than this node. If this "
+            "cluster is a copy or was rolled back, give -archive a new prefix");
+    }
+}
+
+static enum state_verdict judge_listing(const struct upload *u)
+{
+    struct tracked *t = u->tracked;
+    const struct machine_db *m = t->db->m;
+    const struct archive_progress *p = &u->scan.progress;
+
+    if (u->scan.history.ended_ms != 0) {
+        return STATE_LATER;
+    }
+    /* A corrupt header gives no checksum to compare. */
+    if (p->checksum == 0 && p->point <= m->position.txid + 1) {
+        return STATE_EARLIER;
+    }
+    if (p->point == t->progress.point) {
+        return p->checksum == t->progress.checksum ? STATE_SAME
+                                                   : STATE_DIFFERENT;
+    }
+    if (p->point < t->progress.point) {
+        return STATE_EARLIER;
+    }
+    states_add(&t->states, m->position.txid + 1, m->checksum);
+    return states_compare(&t->states, p->point, p->checksum);
+}
+
+/* Only a state whose checksum this node has seen is extended by its changes. */
+static void adopt_listing(struct upload *u, bool seen)
 {
     struct archiver *a = u->archiver;
-    char text[STORAGE_URL_BYTES + 3 * DB_NAME_MAX + 400];
+    struct tracked *t = u->tracked;
+    struct archive_progress p = u->scan.progress;
 
-    snprintf(text, sizeof text,
-             "database %s began a new history in the archive, and the earlier "
-             "history %s of another cluster was not restored. If you need its "
-             "data, run: marmot restore %s %s -history %s",
-             u->history.name, u->older.id, u->history.name, a->url,
-             u->older.id);
-    log_warn("archive_new_history", "db=%s why=\"%s\"", u->history.name, text);
-    if (a->older_history == NULL) {
-        (void)archiver_set_text(&a->older_history, text);
-    }
-}
-
-/* All nodes may have been rolled back, for example to a disk snapshot, so a
- * listed state counts only if this node has seen its checksum. Returns false if
- * the txids that come next are taken. */
-static bool adopt_survey(struct tracked *t, struct archive_progress p)
-{
-    const struct machine_db *m = t->db->m;
-    uint64_t point = m->position.txid + 1;
-    bool is_current = p.point == point && p.checksum == m->checksum;
-
-    if (p.point >= point && !is_current) {
-        return false;
-    }
-    if (!is_current &&
-        (p.point != t->ready_point || p.checksum != t->ready_checksum)) {
+    if (!seen) {
         p.after[0] = p.after[1] = 0;
     }
     t->wants_full = t->wants_full || p.after[0] == 0;
     (void)schedule_merge(&t->progress, &p);
+    t->progress.claim = p.claim;
+    t->progress.claimed = p.claimed;
     t->known = true;
-    return true;
+    t->doubt_us = 0;
+    if (!t->wants_full) {
+        t->failed_us = 0;
+        peers_report(a, t, false, 0);
+    }
+    if (!tracked_is_behind(t)) {
+        archiver_succeeded(a, NULL);
+    }
+    if (u->scan.unrelated[0] != '\0') {
+        archiver_notice(
+            a, NOTICE_NEW_HISTORY, t->name,
+            "database %s began a new history in the archive, and the earlier "
+            "history %s of another cluster was not restored. If you need its "
+            "data, run: marmot restore %s %s -history %s",
+            t->name, u->scan.unrelated, t->name, a->url, u->scan.unrelated);
+    }
 }
 
 static void on_surveyed(struct task *task)
 {
     struct upload *u = upload_of(task);
-    struct tracked *t = u->tracked;
+    const struct tracked *t = u->tracked;
+    enum state_verdict verdict;
 
+    archiver_met_cluster(u->archiver, u->other_cluster);
     if (task->rv != 0 || t == NULL || t->db->m == NULL) {
         fail(u, true, task->rv != 0 ? task->storage->why : NULL);
         return;
     }
-    if (u->surveys && u->progress.point < t->progress.point) {
-        t->wants_full = true; /* The storage lacks what was reported. */
-    } else if (u->surveys && !adopt_survey(t, u->progress)) {
-        fail(u, false,
-             "the archive has newer transactions than this node. If the whole "
-             "cluster was rolled back, give -archive a new prefix");
+    if (!u->scan.listed) {
+        request_snapshot(u);
         return;
     }
-    if (u->surveys && !t->wants_full) {
-        t->failed_us = 0;
-        archiver_succeeded(u->archiver, NULL);
-        peers_report(u->archiver, t, false, 0);
+    verdict = judge_listing(u);
+    if (verdict == STATE_LATER) {
+        doubt(u);
+    } else if (verdict == STATE_DIFFERENT) {
+        begin_branch(u);
+    } else {
+        adopt_listing(u, verdict == STATE_SAME);
+        request_snapshot(u);
     }
-    if (u->surveys && u->older.id[0] != '\0' && !continues_older(u)) {
-        warn_of_older(u);
-    }
-    request_snapshot(u);
 }
 
 /* A successor checks that it sees its predecessor's file. A directory is
@@ -426,16 +537,21 @@ void upload_begin(struct upload *u, struct tracked *t, bool quiet)
     t->upload = u;
     u->started_us = archiver_now_us(a);
     u->read_us = 0;
-    u->progress = t->progress;
-    u->surveys = !t->known || t->progress.point == 0;
+    u->scan = (struct history_scan){
+        .raft_path = a->node->options->raft_path,
+        .db = t->uuid,
+        .progress = t->progress,
+        .listed = !t->known || t->progress.point == 0 || t->wants_full,
+        .confirms = t->from_peer || !storage_is_bucket(u->task.storage)};
+    u->other_cluster[0] = '\0';
+    u->registers = u->started_us >= a->register_us ||
+                   t->urgent > t->progress.point || t->wants_full;
+    if (u->registers) {
+        a->register_us = u->started_us + a->options->every_ms * 1000;
+    }
     u->spool =
         (struct spool){.directory = a->node->options->raft_path, .file.fd = -1};
     atomic_store(&u->task.cancelled, false);
-    tracked_describe(a, t, &u->history);
-    if (u->surveys || t->from_peer || t->wants_full ||
-        !storage_is_bucket(u->task.storage)) {
-        task_start(&u->task, run_survey, on_surveyed);
-    } else {
-        request_snapshot(u);
-    }
+    tracked_describe(a, t, &u->scan.history);
+    task_start(&u->task, run_survey, on_surveyed);
 }

@@ -3,8 +3,11 @@
 #include <stdio.h>
 
 #include "base/err.h"
+#include "node/archive/branch.h"
 #include "node/archive/internal.h"
 #include "node/core/catalog.h"
+
+#define STUCK "the archive does not respond. Check its disk or its file server"
 
 static uint64_t behind_ms(const struct archiver *a, const struct tracked *t)
 {
@@ -13,18 +16,27 @@ static uint64_t behind_ms(const struct archiver *a, const struct tracked *t)
                : (archiver_now_us(a) - t->behind_since_us) / 1000;
 }
 
+static bool is_stuck(const struct archiver *a)
+{
+    const struct list *oldest = list_first(&a->tasks.running);
+
+    return oldest != NULL &&
+           task_is_stuck(LIST_ENTRY(oldest, struct task, link));
+}
+
 static const char *problem_of(const struct archiver *a)
 {
-    return a->auto_restores.problem != NULL ? a->auto_restores.problem
-           : a->problem != NULL             ? a->problem
-                                            : "";
+    if (a->auto_restores.problem != NULL) {
+        return a->auto_restores.problem;
+    }
+    return is_stuck(a) ? STUCK : a->problem != NULL ? a->problem : "";
 }
 
 bool archiver_see(struct node *n, struct pane_archive *out)
 {
     const struct archiver *a = n->archiver;
 
-    if (a == NULL) {
+    if (a == NULL || a->url[0] == '\0') {
         return false;
     }
     *out = (struct pane_archive){.url = a->url,
@@ -49,7 +61,7 @@ void archiver_see_database(const struct node *n, const struct database *db,
 
     *out = (struct pane_archived){.tracked = t != NULL && t->name != NULL};
     if (out->tracked) {
-        out->history = t->history;
+        out->history = branch_history(t->base, t->branch);
         out->node = peers_archiver_of(n->archiver, t);
         out->stored = t->progress.point != 0;
         out->txid = t->progress.point - 1;
@@ -83,8 +95,13 @@ void archiver_warnings(const struct node *n,
                  a->upkeep.problem);
         each(arg, text);
     }
-    if (a->older_history != NULL) {
-        each(arg, a->older_history);
+    if (is_stuck(a)) {
+        each(arg, STUCK);
+    }
+    for (unsigned i = 0; i < NOTICES; i++) {
+        if (a->notices[i] != NULL) {
+            each(arg, a->notices[i]);
+        }
     }
 }
 
@@ -94,10 +111,11 @@ int archiver_now(struct node *n, const char *name, struct pane_archive_now *now,
     struct archiver *a = n->archiver;
     struct database *db = catalog_find(n, name);
     struct tracked *t = db != NULL ? db->archive : NULL;
+    bool archives = a != NULL && a->url[0] != '\0';
 
-    if (a == NULL || db == NULL) {
+    if (!archives || db == NULL) {
         snprintf(why, size,
-                 a == NULL ? "this node runs without -archive"
+                 !archives ? "this node runs without -archive"
                            : "this node has no such database");
         return ERR_NOT_FOUND;
     }

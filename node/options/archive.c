@@ -3,6 +3,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "archive/history.h"
 #include "node/options/values.h"
 
 #define EVERY_MS 10000u
@@ -13,9 +14,10 @@
 #define RATE_MAX 10000u
 
 /* A relative directory is made absolute, since `marmot status` shows it. */
-static int take_url(struct parse *p, const char *text)
+static int take_url(struct parse *p, const char *flag, const char *text,
+                    char *url)
 {
-    char *url = p->o->archive.url, cwd[PATH_MAX];
+    char cwd[PATH_MAX];
     size_t size = sizeof p->o->archive.url;
     bool relative = text[0] != '/' && strstr(text, "://") == NULL &&
                     getcwd(cwd, sizeof cwd) != NULL;
@@ -23,7 +25,7 @@ static int take_url(struct parse *p, const char *text)
                        relative ? "/" : "", text);
 
     return text[0] == '\0' || (size_t)len >= size
-               ? options_bad(p, "-archive: the URL is empty or too long")
+               ? options_bad(p, "-%s: the URL is empty or too long", flag)
                : 0;
 }
 
@@ -54,6 +56,24 @@ static int take_keep(struct parse *p, const char *text)
                                   36500 * DAY_MS, &p->o->archive.keep_ms);
 }
 
+static int take_restore(struct parse *p, const char *text)
+{
+    struct archive_options *o = &p->o->archive;
+
+    if (text != NULL && strlen(text) < sizeof o->choice &&
+        history_choice_valid(text)) {
+        snprintf(o->choice, sizeof o->choice, "%s", text);
+        o->restore = true;
+    } else if (options_parse_bool(p, "archive-restore", text, &o->restore) !=
+               0) {
+        return options_bad(p,
+                           "-archive-restore %s: must be true or false, or ids "
+                           "of histories or clusters, separated by commas",
+                           text);
+    }
+    return 0;
+}
+
 int options_take_archive(struct parse *p, enum node_flag flag, const char *arg)
 {
     struct archive_options *o = &p->o->archive;
@@ -73,9 +93,11 @@ int options_take_archive(struct parse *p, enum node_flag flag, const char *arg)
         snprintf(o->keys, sizeof o->keys, "%s", arg);
         return 0;
     case F_ARCHIVE_RESTORE:
-        return options_parse_bool(p, "archive-restore", arg, &o->restore);
+        return take_restore(p, arg);
+    case F_ARCHIVE_RESTORE_FROM:
+        return take_url(p, "archive-restore-from", arg, o->restore_from);
     default:
-        return take_url(p, arg);
+        return take_url(p, "archive", arg, o->url);
     }
 }
 
@@ -89,7 +111,9 @@ int options_check_archive(struct parse *p)
                        : o->keys[0] != '\0' ? "keys"
                                             : NULL;
 
-    if (o->url[0] == '\0' && flag != NULL) {
+    if (o->restore_from[0] != '\0') {
+        o->restore = true;
+    } else if (o->url[0] == '\0' && flag != NULL) {
         return options_bad(p, "-archive-%s needs -archive URL", flag);
     }
     o->every_ms = o->every_ms != 0 ? o->every_ms : EVERY_MS;

@@ -33,6 +33,8 @@ struct archive_options {
     char keys[PATH_MAX]; /* It is empty without -archive-keys. */
     uint64_t every_ms, keep_ms, rate;
     bool restore;
+    char restore_from[768]; /* It is empty if `url` is the source. */
+    char choice[4096]; /* It lists the ids that -archive-restore prefers. */
 };
 
 enum read_your_writes {

@@ -179,7 +179,7 @@ class Archive(ArchiveCase):
         cluster.session(1).sql(ROWS)
         cluster[1].wait_log(f"archive_new_history .*-history {old}")
         self.archived(cluster[1])
-        self.assertEqual(self.restored(COUNT), [(0,)])
+        self.assertIn(old, self.refused())
         self.assertEqual(self.restored(COUNT, "-history", old), [(1,)])
 
     def test_a_restart_continues_the_files_and_a_rollback_is_noticed(self):
@@ -201,7 +201,9 @@ class Archive(ArchiveCase):
         for _ in range(3):
             app.sql("INSERT INTO other VALUES(1)")
         self.archived(node)
-        self.assertEqual(self.restored(COUNT), [(0,)])
+        new = state(node)[0]["history"]
+        self.assertIn(new, self.refused())
+        self.assertEqual(self.restored(COUNT, "-history", new), [(0,)])
 
     def test_expired_files_and_dropped_databases_are_deleted(self):
         cluster = self.started(1, flags=[*FAST, "-archive-keep", "1s"])
@@ -216,7 +218,7 @@ class Archive(ArchiveCase):
         self.assertEqual(self.restored(COUNT), [(app.value(COUNT),)])
         cluster.close_sessions()
         self.command("drop", "main", "-yes", node=cluster[1])
-        self.assertTrue(eventually(lambda: not [*pathlib.Path(self.url).iterdir()]))
+        self.assertTrue(eventually(lambda: not [*pathlib.Path(self.url).glob("*/*")]))
 
     def test_mistakes_on_the_command_line(self):
         self.env = {

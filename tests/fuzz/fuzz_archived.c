@@ -2,8 +2,6 @@
 #include "tests/fuzz/fuzz.h"
 #include "wire/archived.h"
 
-#define PADDING_BYTES 2
-
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct archived report;
@@ -14,7 +12,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     buf_init(&out, ARCHIVED_BYTES);
     CHECK(archived_encode(&report, &out) == 0);
-    CHECK(memcmp(out.data, data, ARCHIVED_BYTES - PADDING_BYTES) == 0);
+    CHECK(memcmp(out.data, data, ARCHIVED_BYTES) == 0);
     buf_close(&out);
     return 0;
 }

@@ -100,6 +100,13 @@ class ArchiveCase(Case):
         self.command("restore", "-o", out, f"{self.url}/{name}", *flags)
         return marmot.read_plain(out, statement)
 
+    def refused(self, name="main"):
+        """The message of a restore that needs a choice."""
+        url = f"{self.url}/{name}"
+        said = self.command("restore", "-o", self.output(), url, status=1)
+        self.assertIn("is ambiguous", said)
+        return said
+
     def erase(self, cluster):
         cluster.close_sessions()
         for node in cluster.nodes:

@@ -229,9 +229,12 @@ static size_t sweep(struct world *w, const char *cluster, int64_t before_ms)
 {
     struct histories all;
     uint64_t deleted = 0;
+    struct buf ended;
 
-    assert_int_equal(retention_sweep(w->storage, cluster, before_ms, &deleted),
-                     0);
+    assert_int_equal(retention_list_ended(w->storage, cluster, &ended), 0);
+    assert_int_equal(
+        retention_sweep(w->storage, cluster, &ended, before_ms, &deleted), 0);
+    buf_close(&ended);
     assert_int_equal(histories_load(w->storage, "app/", &all), 0);
     assert_true(all.count == 0 ||
                 strcmp(all.list[0].file, w->history.file) == 0);

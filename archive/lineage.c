@@ -1,0 +1,320 @@
+#include "archive/lineage.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "archive/document.h"
+#include "archive/manifest.h"
+#include "archive/timestamp.h"
+#include "base/err.h"
+
+#define HEADS_LISTED_MAX 6u
+
+static bool same_cluster(const struct history *a, const struct history *b)
+{
+    return strcmp(a->cluster, b->cluster) == 0;
+}
+
+/* ---- heads --------------------------------------------------------------- */
+
+/* Without a record, a history follows its cluster's previous one, or else the
+ * one that began before it. */
+static void infer_parent(struct histories *all, size_t index)
+{
+    struct history *h = &all->list[index];
+
+    for (size_t i = index + 1; i < all->count; i++) {
+        bool same = same_cluster(h, &all->list[i]);
+        if (same || i == index + 1) {
+            memcpy(h->origin.parent, all->list[i].id, HISTORY_ID_BYTES);
+        }
+        if (same) {
+            break;
+        }
+    }
+}
+
+/* Returns true if the parent was still in use after `child` had begun. */
+static bool has_outlived(const struct history *parent,
+                         const struct history *child)
+{
+    if (child->standing.concurrent && !same_cluster(parent, child)) {
+        return true;
+    }
+    switch (child->origin.kind) {
+    case ORIGIN_UNRECORDED:
+        return !same_cluster(parent, child) &&
+               (parent->standing.time_ms > child->began_ms ||
+                parent->ended_ms > child->began_ms);
+    case ORIGIN_CREATED:
+        return false;
+    case ORIGIN_DIVERGED:
+        return true;
+    default:
+        return parent->ended_ms != 0 ||
+               parent->standing.txid > child->origin.txid;
+    }
+}
+
+/* Returns true if the history holds no state of its own. */
+static bool is_unchanged(const struct history *h)
+{
+    const struct history_origin *o = &h->origin;
+
+    return h->ended_ms == 0 && o->kind != ORIGIN_DIVERGED &&
+           (h->standing.is_empty ||
+            (history_has_fork(h) && h->standing.checksum == o->checksum));
+}
+
+/* Children are newer, so they have been judged before their parent. */
+static void judge(struct histories *all, size_t index)
+{
+    struct history *h = &all->list[index];
+    const struct history *parent = histories_parent(all, h);
+    bool has_child = false, taken_over = false;
+
+    for (size_t i = 0; i < index; i++) {
+        const struct history *child = &all->list[i];
+        if (child->standing.matters &&
+            strcmp(child->origin.parent, h->id) == 0) {
+            has_child = true;
+            taken_over = taken_over || !has_outlived(h, child);
+        }
+    }
+    h->standing.matters =
+        has_child || !is_unchanged(h) ||
+        (!h->standing.is_empty && (parent == NULL || !has_outlived(parent, h)));
+    h->standing.is_head = h->standing.matters && !taken_over;
+}
+
+void lineage_find_heads(struct histories *all)
+{
+    bool settled = false;
+
+    for (size_t i = 0; i < all->count; i++) {
+        struct history *h = &all->list[i];
+        if (h->origin.kind == ORIGIN_UNRECORDED) {
+            infer_parent(all, i);
+        }
+        judge(all, i);
+        h->standing.is_head = h->standing.is_head && !settled;
+        /* The operator has rejected the heads that existed then. */
+        settled = settled || (h->origin.kind == ORIGIN_CHOSEN &&
+                              h->standing.matters && !h->standing.concurrent);
+    }
+}
+
+int lineage_read_newest(struct storage *s, const char *directory,
+                        struct history *h)
+{
+    struct history_standing *out = &h->standing;
+    struct ltx_header header = {0};
+    struct ltx_chain c;
+    int rv = history_load_chain(s, directory, h, &c);
+
+    out->is_empty = c.count == 0;
+    if (rv == 0 && c.count > 0) {
+        rv = ltx_chain_read_header(&c, &c.files[c.count - 1], &header);
+        out->txid = c.files[c.count - 1].last - 1;
+        out->time_ms = header.time_ms;
+        out->checksum = header.node;
+        out->bytes = (uint64_t)header.pages * header.page_size;
+    }
+    ltx_chain_close(&c);
+    return rv;
+}
+
+int lineage_load(struct storage *s, const char *directory,
+                 struct histories *out)
+{
+    struct manifest manifest = {.count = 0};
+    int rv = histories_load(s, directory, out);
+
+    if (rv == 0 && out->count > 0) {
+        rv = manifest_read(s, &manifest);
+    }
+    for (size_t i = 0; rv == 0 && i < out->count; i++) {
+        struct history *h = &out->list[i];
+        h->standing.concurrent = manifest_is_concurrent(&manifest, h->cluster);
+        if (h->ended_ms == 0 && (out->count > 1 || h->standing.concurrent)) {
+            rv = lineage_read_newest(s, directory, h);
+        }
+    }
+    if (rv != 0) {
+        free(out->list);
+        *out = (struct histories){0};
+    }
+    lineage_find_heads(out);
+    return rv;
+}
+
+/* ---- the choice ---------------------------------------------------------- */
+
+static bool is_listed(const char *id, const char *choice)
+{
+    return choice != NULL && id[0] != '\0' && strstr(choice, id) != NULL;
+}
+
+static void describe(const struct history *h, char *out, size_t size)
+{
+    char began[TIMESTAMP_BYTES], last[TIMESTAMP_BYTES], state[160];
+
+    if (h->ended_ms != 0) {
+        snprintf(state, sizeof state, "%s %s", h->why,
+                 timestamp_utc(h->ended_ms, last));
+    } else if (h->standing.is_empty) {
+        snprintf(state, sizeof state, "no files");
+    } else {
+        snprintf(state, sizeof state, "last written %s, %" PRIu64 " KiB",
+                 timestamp_utc(h->standing.time_ms, last),
+                 h->standing.bytes >> 10);
+    }
+    snprintf(out, size, " %s (cluster %s, began %s%s, %s);", h->id,
+             h->cluster[0] != '\0' ? h->cluster : "unknown",
+             timestamp_utc(h->began_ms, began),
+             h->standing.concurrent ? " beside a running cluster" : "", state);
+}
+
+static int refuse(struct storage *s, const struct histories *all,
+                  const char *remedy)
+{
+    char heads[STORAGE_WHY_BYTES] = "";
+    unsigned listed = 0;
+
+    for (size_t i = all->count; i-- > 0 && listed < HEADS_LISTED_MAX;) {
+        if (all->list[i].standing.is_head) {
+            size_t len = strlen(heads);
+            describe(&all->list[i], heads + len, sizeof heads - len);
+            listed++;
+        }
+    }
+    return storage_fail(
+        s, ERR_MISMATCH,
+        "more than one cluster wrote to the archive, so the history of %s is "
+        "ambiguous. %s. The candidates are:%s `marmot history` lists all",
+        all->list[0].name, remedy, heads);
+}
+
+/* A choice also stands for the histories that have taken over since it was
+ * made, so one that remains in the configuration never discards later commits.
+ */
+static bool continues_choice(const struct histories *all,
+                             const struct history *h, const char *choice)
+{
+    while (!is_listed(h->id, choice) && !is_listed(h->cluster, choice)) {
+        const struct history *parent = histories_parent(all, h);
+        if (parent == NULL || has_outlived(parent, h) ||
+            (is_listed(parent->id, choice) &&
+             h->origin.kind == ORIGIN_RESTORED)) {
+            return false;
+        }
+        h = parent;
+    }
+    return true;
+}
+
+/* Counts the heads that continue `choice`, or all if it is NULL. */
+static unsigned count_heads(const struct histories *all, const char *choice,
+                            const struct history **one)
+{
+    unsigned count = 0;
+
+    for (size_t i = 0; i < all->count; i++) {
+        const struct history *h = &all->list[i];
+        if (h->standing.is_head &&
+            (choice == NULL || continues_choice(all, h, choice))) {
+            *one = h;
+            count++;
+        }
+    }
+    return count;
+}
+
+int lineage_choose(struct storage *s, const struct histories *all,
+                   const char *choice, const char *remedy,
+                   const struct history **out)
+{
+    const struct history *h = NULL;
+    unsigned count = choice != NULL ? count_heads(all, choice, &h) : 0;
+
+    for (size_t i = 0; count != 1 && i < all->count; i++) {
+        if (is_listed(all->list[i].id, choice) &&
+            (count == 0 || all->list[i].standing.is_head)) {
+            h = &all->list[i];
+            count = 1;
+        }
+    }
+    if (count != 1 &&
+        (count_heads(all, NULL, &h) > 1 ||
+         (h != NULL && h->standing.concurrent && h->ended_ms == 0))) {
+        *out = NULL;
+        return refuse(s, all, remedy);
+    }
+    *out = h;
+    return 0;
+}
+
+/* ---- new histories ------------------------------------------------------- */
+
+static void restore_key(const char *cluster, const char *name,
+                        char key[STORAGE_KEY_BYTES])
+{
+    snprintf(key, STORAGE_KEY_BYTES, "%s/restored-by-%s.json", name, cluster);
+}
+
+int lineage_note_restore(struct storage *s, const char *cluster,
+                         const char *name, const struct history_origin *origin)
+{
+    char key[STORAGE_KEY_BYTES];
+
+    restore_key(cluster, name, key);
+    return document_write(s, key, history_origin_encode(origin));
+}
+
+static int find_origin(struct storage *s, const struct histories *all,
+                       struct history *h)
+{
+    const struct history *before = NULL;
+    char key[STORAGE_KEY_BYTES];
+    json_t *note;
+    int rv;
+
+    for (size_t i = all->count; i-- > 0;) {
+        before = same_cluster(&all->list[i], h) &&
+                         strcmp(all->list[i].id, h->id) != 0
+                     ? &all->list[i]
+                     : before;
+    }
+    if (before == NULL) {
+        restore_key(h->cluster, h->name, key);
+        rv = document_read(s, key, &note);
+        if (rv == 0) {
+            history_origin_decode(note, &h->origin);
+            json_decref(note);
+        }
+        if (rv != ERR_NOT_FOUND && rv != ERR_CORRUPT) {
+            return rv;
+        }
+        (void)lineage_choose(s, all, NULL, "", &before);
+        before = before != NULL && before->ended_ms != 0 ? before : NULL;
+    }
+    if (before != NULL) {
+        memcpy(h->origin.parent, before->id, HISTORY_ID_BYTES);
+    }
+    return 0;
+}
+
+int lineage_attach(struct storage *s, const struct histories *all,
+                   struct history *h)
+{
+    if (all->count > 0 && all->list[0].began_ms >= h->began_ms) {
+        h->began_ms = all->list[0].began_ms + 1;
+    }
+    if (h->origin.kind != ORIGIN_UNRECORDED) {
+        return 0;
+    }
+    h->origin.kind = ORIGIN_CREATED;
+    return all->count > 0 ? find_origin(s, all, h) : 0;
+}

@@ -1,0 +1,40 @@
+/* Decides which of a name's histories is the database's present. Errors leave
+ * an explanation in the storage's `why`.
+ *
+ * The histories form trees. A head is a history that no other one has taken
+ * over from. If there are several heads, only the operator can choose. */
+#ifndef ARCHIVE_LINEAGE_H
+#define ARCHIVE_LINEAGE_H
+
+#include "archive/history.h"
+
+/* Does what histories_load() does, and sets each history's `standing`. */
+int lineage_load(struct storage *s, const char *directory,
+                 struct histories *out);
+
+/* Sets standing.is_head from the other fields. It is a pure function. */
+void lineage_find_heads(struct histories *all);
+
+/* Reads the newest state into h->standing. */
+int lineage_read_newest(struct storage *s, const char *directory,
+                        struct history *h);
+
+/* Sets *out to the history that a recovery uses, which may have ended, or to
+ * NULL. `choice` lists preferred history and cluster ids, or is NULL. Returns
+ * ERR_MISMATCH, and lists the heads, if a choice is needed; `remedy` tells the
+ * operator how to make it. */
+int lineage_choose(struct storage *s, const struct histories *all,
+                   const char *choice, const char *remedy,
+                   const struct history **out);
+
+/* Records that `cluster` restores its database `name` from this origin. Any of
+ * its nodes may later create the history. */
+int lineage_note_restore(struct storage *s, const char *cluster,
+                         const char *name, const struct history_origin *origin);
+
+/* Prepares `h`, which is new, for history_write(): finds its parent in `all`
+ * unless it has one, and dates it after them, whatever the clocks say. */
+int lineage_attach(struct storage *s, const struct histories *all,
+                   struct history *h);
+
+#endif

@@ -1,0 +1,104 @@
+/* Chooses the history and the files that a restore reads. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "cli/archive.h"
+
+/* If a history's oldest file is this much later than its beginning, earlier
+ * files have expired, and its parent cannot stand in for them. */
+#define FIRST_FILE_MS 60000
+
+/* Loads the files of `h` up to `last_txid`. */
+static int load(struct selection *s, const char *directory,
+                const struct history *h, uint64_t last_txid)
+{
+    struct ltx_chain *c = &s->chain;
+    bool by_time = s->target.kind == REBUILD_TIME;
+    size_t first = 0, last;
+    int rv;
+
+    ltx_chain_close(c);
+    rv = history_load_chain(s->storage, directory, h, c);
+    while (c->count > 0 && c->files[c->count - 1].last - 1 > last_txid) {
+        c->count--;
+    }
+    s->history = *h;
+    s->had_ended = h->ended_ms != 0 && last_txid == UINT64_MAX &&
+                   (!by_time || h->ended_ms <= s->target.time_ms);
+    s->had_begun =
+        c->count > 0 ||
+        (h->ended_ms != 0 && (!by_time || h->began_ms <= s->target.time_ms));
+    if (rv == 0 && by_time &&
+        plan_next_range(c->files, c->count, &first, &last)) {
+        struct ltx_file *found = NULL, *other;
+        rv = ltx_chain_read_time(c, &c->files[first]);
+        rv = rv == 0 ? ltx_chain_find_time(c, s->target.time_ms, &found, &other)
+                     : rv;
+        s->had_begun = found != NULL ||
+                       (h->began_ms <= s->target.time_ms &&
+                        c->files[first].time_ms > h->began_ms + FIRST_FILE_MS);
+    }
+    return rv;
+}
+
+static int go_back(struct selection *s, const char *directory,
+                   const struct histories *all, const struct history *h)
+{
+    uint64_t last_txid = UINT64_MAX;
+    int rv = load(s, directory, h, last_txid);
+
+    /* A txid has no meaning outside its history. */
+    while (rv == 0 && !s->had_begun && s->target.kind != REBUILD_TXID &&
+           histories_parent(all, h) != NULL) {
+        last_txid = history_has_fork(h) ? h->origin.txid : UINT64_MAX;
+        h = histories_parent(all, h);
+        rv = load(s, directory, h, last_txid);
+    }
+    return rv;
+}
+
+/* A choice names a history, or the cluster that wrote it. */
+static const struct history *find_chosen(const struct histories *all,
+                                         const char *choice)
+{
+    const struct history *newest = NULL;
+    bool diverged = false;
+
+    for (size_t i = 0; i < all->count; i++) {
+        const struct history *h = &all->list[i];
+        if (strstr(choice, h->id) != NULL) {
+            return h;
+        }
+        if (h->cluster[0] != '\0' && strstr(choice, h->cluster) != NULL) {
+            newest = newest != NULL ? newest : h;
+            diverged = diverged || h->origin.kind == ORIGIN_DIVERGED;
+        }
+    }
+    return diverged ? NULL : newest;
+}
+
+int archive_select(struct selection *s, const char *name)
+{
+    char directory[LTX_CHAIN_DIRECTORY_BYTES];
+    const struct history *head;
+    struct histories all;
+    int rv;
+
+    snprintf(directory, sizeof directory, "%s%s", name, name[0] ? "/" : "");
+    rv = lineage_load(s->storage, directory, &all);
+    s->has_histories = all.count > 0;
+    head = s->choice != NULL ? find_chosen(&all, s->choice) : NULL;
+    s->is_chosen = head != NULL;
+    head = head != NULL ? head : histories_find(&all, s->live);
+    if (rv == 0 && head == NULL) {
+        rv = lineage_choose(s->storage, &all, NULL,
+                            "Choose a history or a cluster with -history ID",
+                            &head);
+    }
+    if (rv == 0 && head != NULL) {
+        rv = go_back(s, directory, &all, head);
+    }
+    free(all.list);
+    return rv == 0 ? 0 : cli_fail("%s", s->storage->why);
+}
