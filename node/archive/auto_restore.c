@@ -436,6 +436,12 @@ static void on_probed(struct task *task)
         archiver_notice(r->archiver, NOTICE_AMBIGUOUS, r->name,
                         "%s was not restored: %s", r->name, task->storage->why);
         archiver_wake_at(r->archiver, 0);
+        /* Programs must wait for the choice, and not find an empty database. */
+        if (!n->stopping && catalog_find(n, r->name) == NULL &&
+            folder_names_classify(r->lookup.history.file) ==
+                FOLDER_FILE_DATABASE) {
+            folder_host(n, r->lookup.history.file);
+        }
     } else if (!note_outcome(r)) {
         (void)buf_append(&r->archiver->auto_restores.names, r->name,
                          strlen(r->name) + 1);

@@ -68,6 +68,8 @@ static int find_deciding(struct storage *s, const char *name,
         out->history = *head;
         out->found = head->ended_ms != 0;
         rv = out->found ? 0 : has_files(s, head, &out->found);
+    } else if (rv != 0 && all.count > 0) {
+        out->history = all.list[0];
     }
     free(all.list);
     return rv;

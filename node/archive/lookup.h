@@ -6,10 +6,10 @@
 #include "archive/history.h"
 
 struct lookup {
-    bool known;  /* The name has histories. */
-    bool found;  /* `history` is to be restored. */
-    bool chosen; /* The operator's choice has decided that. */
-    struct history history;
+    bool known;             /* The name has histories. */
+    bool found;             /* `history` is to be restored. */
+    bool chosen;            /* The operator's choice has decided that. */
+    struct history history; /* If a choice is needed, it gives the file. */
 };
 
 /* Finds the history that the new cluster `cluster` continues. There is none if

@@ -42,7 +42,7 @@ static void name_after_file(const struct node *n, struct former *f)
 {
     const char *file = location_relative(n, f->path);
 
-    if (f->optional && !f->attached && file != NULL &&
+    if (f->optional && !f->attached && !f->renamed && file != NULL &&
         features_enabled(n, FEATURE_FILES) &&
         folder_names_classify(file) == FOLDER_FILE_DATABASE) {
         folder_names_encode(file, f->name);

@@ -99,6 +99,7 @@ static void remember(const struct database *db, struct former *out)
                            .drop = copy_is_dropped(&db->copy)};
     snprintf(out->name, sizeof out->name, "%s",
              db->copy.successor != NULL ? db->copy.successor : db->name);
+    out->renamed = strcmp(out->name, db->name) != 0;
     snprintf(out->path, sizeof out->path, "%s", db->path);
 }
 

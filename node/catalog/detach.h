@@ -12,6 +12,7 @@ struct former {
     char saved[PATH_MAX]; /* A dropped file has this path now; or "". */
     const char *flag;
     bool attached, optional, again, drop; /* see struct database */
+    bool renamed;       /* The path is to have another name than it had. */
     char why[TEXT_MAX]; /* it cannot be here again; "": it was not tried */
 };
 
