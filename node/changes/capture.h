@@ -25,6 +25,7 @@ struct schema_report {
 };
 
 struct capture {
+    struct uuid of;             /* The events belong to this database. */
     char name[DB_NAME_MAX + 1]; /* of the database */
     struct skip skip;
     struct schema_report *new_report; /* A job leaves its report here. */

@@ -301,6 +301,16 @@ static void step_ready(struct node *n, struct database *db)
     }
 }
 
+/* A file can pass from a dropped database to its successor without a detach. */
+static void forget_predecessor(struct database *db)
+{
+    if (db->capture != NULL && db->m != NULL &&
+        !uuid_equal(&db->capture->of, &db->m->uuid) && !copy_is_busy(db) &&
+        !changes_busy(db)) {
+        changes_close(db);
+    }
+}
+
 static bool begin(struct node *n, struct database *db)
 {
     const struct uuid cluster = groups_cluster(n->groups);
@@ -311,6 +321,7 @@ static bool begin(struct node *n, struct database *db)
             node_fatal(n, "out of memory");
             return false;
         }
+        db->capture->of = db->m->uuid;
         snprintf(db->capture->name, sizeof db->capture->name, "%s", db->name);
     }
     if (strcmp(db->capture->name, db->name) != 0) {
@@ -341,6 +352,7 @@ bool changes_may_show(void *data, struct database *db, uint64_t txid)
     if (!is_on(n)) {
         return true;
     }
+    forget_predecessor(db);
     if ((db->capture == NULL || !db->capture->open) && n->groups != NULL &&
         db->m != NULL && !copy_is_busy(db)) {
         (void)begin(n, db);
@@ -365,6 +377,7 @@ void changes_step(struct node *n, struct database *db)
     if (!is_on(n) || n->groups == NULL || db->m == NULL) {
         return;
     }
+    forget_predecessor(db);
     if (!copy_is_busy(db) && !changes_busy(db) && begin(n, db)) {
         step_without_job(n, db);
     }

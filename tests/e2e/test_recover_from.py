@@ -319,6 +319,21 @@ class RecoverFrom(Orders, Case):
             self.assertSees(node, rows("new"), ALL)
         self.assertGoesOn(cluster, rows("new"))
 
+    def test_change_events_follow_a_large_import(self):
+        cluster = self.stopped(n=1)
+        node = cluster[1]
+        cluster.flags += ["-changes", node.folder / "changes"]
+        node.start().wait_ready()
+        cluster.session(1).script("INSERT INTO rows VALUES('old', 1);" * 5)
+        cluster.close_sessions()
+        node.stop()
+        self.order(node, make(cluster.folder / "new.db", "new"))
+        with open(node.raft / "main.order", "a") as record:
+            print("recreate", file=record)
+        node.start().wait_log("order_done")
+        self.writes(cluster.session(1), "INSERT INTO rows VALUES('later', 1)")
+        self.assertIn('"later"', pane.command("changes", "main", "-after", 0, node=node).stdout)
+
     def test_a_replica_is_not_asked(self):
         cluster = self.stopped(n=2, replicas=1)
         made = make(cluster.folder / "new.db", "new")
