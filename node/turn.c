@@ -56,10 +56,10 @@ static void database_step(struct node *n, struct database *db)
     rename_step(n, db);
     resume_identify_file(db);
     (void)copy_step(n, db);
+    relocate_step(n, db);
     if (copy_is_leaving(db)) {
         return;
     }
-    relocate_step(n, db);
     changes_step(n, db);
     if (db->chain.direct.running) {
         chain_step(db); /* Invite first, so that the proposals can gather. */

@@ -33,7 +33,9 @@ static bool host_at(struct folder *f, const char *name, const char *file)
         detach_if_unknown(occupant);
         return false;
     }
-    return folder_attach_known(f, file, name) == 0;
+    /* An old member file can make the new copy follow another database. */
+    return folder_attach_known(f, file, name) == 0 &&
+           catalog_lookup(f->node, name)->local != NULL;
 }
 
 static bool host(struct folder *f, const char *name)

@@ -122,6 +122,11 @@ void relocate_step(struct node *n, struct database *db)
         c->move_retry_us = c->move_since_us = 0;
         return;
     }
+    if (db->copy.state == DB_REFUSED) { /* The file is no copy, and stays. */
+        detach_begin(db, REMOVAL_DROP_FOREIGN, NULL);
+        folder_enrolled(n, db->m->name);
+        return;
+    }
     c->move_since_us = c->move_since_us != 0 ? c->move_since_us : db_now(db);
     db_wake_after(db, POLL_US);
     occupant = catalog_find_path(n, to);
