@@ -6,9 +6,13 @@
 #include <dlfcn.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/syscall.h>
+#include <sys/uio.h>
+#include <unistd.h>
 
 #define SQLITE_SONAME "libsqlite3.so.0"
 
+#ifdef __GLIBC__
 /* The version that glibc began with, which it keeps. */
 #ifdef __x86_64__
 #define FIRST_VERSION "GLIBC_2.2.5"
@@ -37,6 +41,46 @@ void *lookup_next(const char *name)
 {
     return lookup_dlsym()(RTLD_NEXT, name);
 }
+#else
+/* musl has no dlvsym, so this library does not replace dlsym there. */
+lookup_fn *lookup_dlsym(void)
+{
+    return dlsym;
+}
+
+static ssize_t raw_pwritev2(int fd, const struct iovec *parts, int count,
+                            off_t offset, int flags)
+{
+    return syscall(SYS_pwritev2, fd, parts, count, offset, 0L, flags);
+}
+
+static int raw_renameat2(int from_directory, const char *from, int to_directory,
+                         const char *to, unsigned flags)
+{
+    return (int)syscall(SYS_renameat2, from_directory, from, to_directory, to,
+                        flags);
+}
+
+/* A program can find every function that this library exports, so each must
+ * work, also if musl lacks it. */
+void *lookup_next(const char *name)
+{
+    const char *suffix = strstr(name, "64");
+    char plain[32];
+
+    if (strcmp(name, "pwritev2") == 0 || strcmp(name, "pwritev64v2") == 0) {
+        return (void *)raw_pwritev2;
+    }
+    if (strcmp(name, "renameat2") == 0) {
+        return (void *)raw_renameat2;
+    }
+    if (suffix == NULL || strncmp(name, "sqlite3", strlen("sqlite3")) == 0) {
+        return dlsym(RTLD_NEXT, name);
+    }
+    snprintf(plain, sizeof plain, "%.*s", (int)(suffix - name), name);
+    return dlsym(RTLD_NEXT, plain);
+}
+#endif
 
 const void *lookup_base(const void *address)
 {

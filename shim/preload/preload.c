@@ -71,6 +71,10 @@ int sqlite3_open_v2(const char *name, struct sqlite3 **db, int flags,
     return copy == NULL ? refuse(db) : copy_open_v2(copy, name, db, flags, vfs);
 }
 
+/* With musl, a program that uses dlsym is replicated like a compiled-in SQLite,
+ * and RTLD_DEEPBIND does not exist. */
+#ifdef __GLIBC__
+
 /* ---- dlsym --------------------------------------------------------------- */
 
 struct door {
@@ -223,3 +227,4 @@ EXPORT void *dlopen(const char *name, int flags)
     }
     return handle;
 }
+#endif

@@ -15,13 +15,14 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "base/linux_calls.h"
 #include "shim/run/program.h"
 
 #define NAME_BYTES 64
 
 /* The supervisor. Unlike other callers, it always has a `root` descriptor. */
 static struct caller self;
-static struct statx self_root;
+static struct linux_statx self_root;
 static ino_t self_namespace;
 
 /* ---- reading an identity ------------------------------------------------- */
@@ -106,11 +107,12 @@ static ino_t user_namespace(pid_t tid)
     return stat(name, &st) == 0 ? st.st_ino : 0;
 }
 
-static bool open_root(struct caller *c, pid_t tid, struct statx *root)
+static bool open_root(struct caller *c, pid_t tid, struct linux_statx *root)
 {
     c->root = program_open(tid, "root", O_PATH | O_DIRECTORY);
-    return c->root >= 0 && statx(c->root, "", AT_EMPTY_PATH,
-                                 STATX_INO | STATX_MNT_ID, root) == 0;
+    return c->root >= 0 &&
+           linux_statx(c->root, "", AT_EMPTY_PATH,
+                       LINUX_STATX_INO | LINUX_STATX_MNT_ID, root) == 0;
 }
 
 static void close_root(struct caller *c)
@@ -130,7 +132,7 @@ bool caller_setup(void)
 
 bool caller_init(struct caller *c, pid_t tid)
 {
-    struct statx root;
+    struct linux_statx root;
 
     *c = (struct caller){.root = -1};
     if (!read_status(c, tid) || !open_root(c, tid, &root)) {

@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "base/fd_passing.h"
+#include "base/linux_calls.h"
 #include "shim/run/caller.h"
 #include "shim/run/program.h"
 #include "shim/run/service.h"
@@ -40,7 +41,7 @@ static int complain(const char *what, const char *why)
 static void close_between(int after, int before)
 {
     if (after + 1 < before) {
-        close_range((unsigned)after + 1, (unsigned)before - 1, 0);
+        linux_close_range((unsigned)after + 1, (unsigned)before - 1);
     }
 }
 
@@ -67,7 +68,7 @@ void keep_descriptors(int *const keep[], int count, int errors)
             last = *keep[i];
         }
     }
-    close_range((unsigned)last + 1, ~0u, 0);
+    linux_close_range((unsigned)last + 1, ~0u);
 }
 
 /* ---- a descriptor from one process to another ---------------------------- */

@@ -12,6 +12,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/linux_calls.h"
 #include "shim/run/program.h"
 
 /* The limits of systemd and of the kernel for one notification. */
@@ -228,7 +229,7 @@ static void forward_from_other(const struct service *s,
     if (middle == 0) {
         if (fork() == 0) {
             send_to_manager(s, n->text, n->fds, n->n_fds);
-            close_range(0, ~0u, 0);
+            linux_close_range(0, ~0u);
             sleep(1);
         }
         _exit(0);

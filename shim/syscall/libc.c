@@ -144,14 +144,14 @@ static int unseen(int flags)
     return filtered ? flags | OPEN_BY_LIBC : flags;
 }
 
-#define MODE(flags, mode)                               \
-    do {                                                \
-        va_list args;                                   \
-        va_start(args, flags);                          \
-        if (((flags) & (O_CREAT | __O_TMPFILE)) != 0) { \
-            (mode) = va_arg(args, mode_t);              \
-        }                                               \
-        va_end(args);                                   \
+#define MODE(flags, mode)                                              \
+    do {                                                               \
+        va_list args;                                                  \
+        va_start(args, flags);                                         \
+        if (((flags) & (O_CREAT | (O_TMPFILE & ~O_DIRECTORY))) != 0) { \
+            (mode) = va_arg(args, mode_t);                             \
+        }                                                              \
+        va_end(args);                                                  \
     } while (0)
 
 static int open_path(int which, const char *name, int flags, mode_t mode,

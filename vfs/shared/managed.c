@@ -12,6 +12,7 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include "base/linux_calls.h"
 #include "base/sidecar.h"
 #include "vfs/shared/db_header.h"
 #include "vfs/shared/directory_rules.h"
@@ -118,12 +119,12 @@ void managed_mark_directory(const char *path, bool claimed)
  * has been moved out of -db-dir. Linux reports mounts since version 5.8. */
 static bool hides_claim(const char *directory)
 {
-    struct statx st;
+    struct linux_statx st;
 
     return getxattr(directory, DIRECTORY_MARK, NULL, 0) > 0 &&
-           statx(AT_FDCWD, directory, 0, STATX_INO, &st) == 0 &&
+           linux_statx(AT_FDCWD, directory, 0, LINUX_STATX_INO, &st) == 0 &&
            ((st.stx_attributes | ~st.stx_attributes_mask) &
-            STATX_ATTR_MOUNT_ROOT) != 0 &&
+            LINUX_STATX_ATTR_MOUNT_ROOT) != 0 &&
            has_directory_mark(directory, st.stx_ino);
 }
 

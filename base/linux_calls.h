@@ -1,0 +1,34 @@
+/* System calls that glibc 2.28 or musl 1.2 do not wrap. The client libraries
+ * run with both. Each function returns 0, or -1 with errno. */
+#ifndef BASE_LINUX_CALLS_H
+#define BASE_LINUX_CALLS_H
+
+#include <stdint.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+enum {
+    LINUX_STATX_INO = 0x100,
+    LINUX_STATX_MNT_ID = 0x1000,
+    LINUX_STATX_ATTR_MOUNT_ROOT = 0x2000
+};
+
+/* The fields of statx(2) that Marmot reads. */
+struct linux_statx {
+    uint64_t unused_0, stx_attributes, unused_16[2], stx_ino, unused_40[2];
+    uint64_t stx_attributes_mask, unused_64[10], stx_mnt_id, unused_152[13];
+};
+_Static_assert(sizeof(struct linux_statx) == 256, "the kernel's size");
+
+static inline int linux_statx(int directory, const char *path, int flags,
+                              unsigned mask, struct linux_statx *out)
+{
+    return (int)syscall(SYS_statx, directory, path, flags, mask, out);
+}
+
+static inline int linux_close_range(unsigned first, unsigned last)
+{
+    return (int)syscall(SYS_close_range, first, last, 0);
+}
+
+#endif
