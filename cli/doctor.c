@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "cli/library.h"
 
 #define RUN_MS 10000u
 

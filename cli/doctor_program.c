@@ -307,18 +307,19 @@ static unsigned look_at_libraries(struct doctor *d, const char *path,
     return said;
 }
 
-/* This program's own loader is that of every native library. */
-static const char *own_loader(void)
+/* Returns the loader of the examined program, which also loads its modules. */
+static const char *module_loader(const struct doctor *d)
 {
-    static struct elf_look self;
+    static struct elf_look program;
 
-    return elf_look("/proc/self/exe", &self) == 0 ? self.interp : "";
+    return elf_look(d->program, &program) == 0 ? program.interp : "";
 }
 
 void doctor_module(struct doctor *d, const char *path, const char *what)
 {
     doctor_say(d, FINDING_NOTE, path, NULL, "%s", what);
-    if (!look_at(d, path) && look_at_libraries(d, path, own_loader()) == 0) {
+    if (!look_at(d, path) &&
+        look_at_libraries(d, path, module_loader(d)) == 0) {
         doctor_say(d, FINDING_UNKNOWN, path, NULL, "no SQLite was found in it");
     }
 }

@@ -210,11 +210,6 @@ uint64_t singleton_handover_ms(const struct call *c);
 bool singleton_post_until_done(const struct call *c, const char *path,
                                uint64_t wait_ms);
 
-/* ---- library.c ---- */
-
-/* Where a library of Marmot is. Returns 0, or 1: nowhere near. */
-int library_find(const char *name, char *out, size_t size);
-
 /* ---- progress.c ---- */
 
 /* "backup main: 45 % of 1.2 GiB, 80.0 MiB/s" on a terminal, now and then. */

@@ -12,6 +12,7 @@
 #include "base/err.h"
 #include "base/probe.h"
 #include "base/sidecar.h"
+#include "cli/library.h"
 #include "cli/restore.h"
 #include "cli/scratch.h"
 #include "vfs/file/folder_names.h"
@@ -192,26 +193,10 @@ static bool create_empty(struct restore *r, bool *created)
 
 static bool load_library(struct restore *r)
 {
-    const char *library = getenv("MARMOT_LIBRARY");
-    char found[PATH_MAX + 64], *why = NULL;
+    char why[PATH_MAX + 512];
 
-    if (library == NULL &&
-        library_find("libmarmot.so", found, sizeof found) != 0) {
-        return restore_fail(r,
-                            "libmarmot.so is not beside this program: name it "
-                            "in MARMOT_LIBRARY");
-    }
-    library = library != NULL ? library : found;
-    if (sqlite3_open(":memory:", &r->loader) == SQLITE_OK &&
-        sqlite3_db_config(r->loader, SQLITE_DBCONFIG_ENABLE_LOAD_EXTENSION, 1,
-                          NULL) == SQLITE_OK &&
-        sqlite3_load_extension(r->loader, library, NULL, &why) == SQLITE_OK) {
-        return true;
-    }
-    restore_fail(r, "%s: %s", library,
-                 why != NULL ? why : sqlite3_errmsg(r->loader));
-    sqlite3_free(why);
-    return false;
+    return library_load_vfs(&r->loader, why, sizeof why) ||
+           restore_fail(r, "%s", why);
 }
 
 static int on_busy(void *arg, int count)

@@ -1,0 +1,36 @@
+/* How commands find and use the client libraries. */
+#ifndef CLI_LIBRARY_H
+#define CLI_LIBRARY_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#define LIBRARY_PRELOAD "libmarmot-preload.so"
+
+struct sqlite3;
+
+/* Writes the path of a library to `out`. Returns 0, or 1 if it is missing. */
+int library_find(const char *name, char *out, size_t size);
+
+/* Adds LIBRARY_PRELOAD to LD_PRELOAD, if the loader can reach it. Otherwise the
+ * supervisor alone serves the program. Returns 0, or -1 without memory. */
+int library_preload(void);
+
+/* The entry points of shim/run/run.h. */
+struct library_runner {
+    int (*run)(char *const argv[]);
+    int (*singleton)(const char *database, unsigned grace_s,
+                     char *const argv[]);
+};
+
+/* library_load.c implements the next two functions with dlopen(). A static
+ * program links dist/builtin_library.c instead. */
+
+/* Returns 0, or the exit status after printing an error. */
+int library_load_runner(struct library_runner *out);
+
+/* Registers the VFS "marmot". The caller closes *loader in any case. Returns
+ * false with the cause in `why`. */
+bool library_load_vfs(struct sqlite3 **loader, char *why, size_t size);
+
+#endif
