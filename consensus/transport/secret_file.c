@@ -1,15 +1,21 @@
 #include "consensus/transport/secret_file.h"
 
 #include <errno.h>
+#include <fcntl.h>
+#include <libgen.h>
+#include <limits.h>
 #include <openssl/core_names.h>
 #include <openssl/crypto.h>
 #include <openssl/kdf.h>
 #include <openssl/params.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/linux_calls.h"
 #include "base/text.h"
 
 #define FILE_BYTES_MAX 65536u
@@ -52,12 +58,40 @@ static int make_key(const char *line, size_t len, struct key *out)
 
 /* ---- the file ------------------------------------------------------------ */
 
+static bool is_mount_point(const char *path)
+{
+    struct linux_statx st;
+
+    return linux_statx(AT_FDCWD, path, 0, 0, &st) == 0 &&
+           (st.stx_attributes & LINUX_STATX_ATTR_MOUNT_ROOT) != 0;
+}
+
+/* Docker and Podman mount a secret's file, and Kubernetes mounts its directory
+ * read-only. The mount then limits who sees it, and the node's user can change
+ * neither its owner nor its mode. A read-only file system alone proves nothing,
+ * because systemd's ProtectSystem= makes all of them read-only. */
+static bool is_mounted_secret(const char *path)
+{
+    char copy[PATH_MAX];
+    const char *directory;
+    struct statvfs fs;
+
+    snprintf(copy, sizeof copy, "%s", path);
+    directory = dirname(copy);
+    return is_mount_point(path) ||
+           (is_mount_point(directory) && statvfs(directory, &fs) == 0 &&
+            (fs.f_flag & ST_RDONLY) != 0);
+}
+
 int secret_file_check(const struct stat *st, const char *path, char *why,
                       size_t size)
 {
     if (!S_ISREG(st->st_mode)) {
         snprintf(why, size, "%s is not a regular file", path);
         return ERR_MISMATCH;
+    }
+    if ((st->st_mode & 022) == 0 && is_mounted_secret(path)) {
+        return 0;
     }
     if (st->st_uid != geteuid() && st->st_uid != 0) {
         snprintf(why, size,
@@ -66,8 +100,10 @@ int secret_file_check(const struct stat *st, const char *path, char *why,
         return ERR_MISMATCH;
     }
     if ((st->st_mode & (st->st_uid == 0 ? 027 : 077)) != 0) {
-        snprintf(why, size, "%s is readable by other users. Run chmod 600 %s",
-                 path, path);
+        bool own = st->st_uid == geteuid();
+        snprintf(why, size, "%s is readable by other users. Run chmod %s %s%s",
+                 path, own ? "600" : "640", path,
+                 own ? "" : ", and give it the group of this node");
         return ERR_MISMATCH;
     }
     return 0;
