@@ -1,10 +1,14 @@
 # Marmot: build, tests, checks. `make help` lists the targets.
 
-# C-Raft 0.22.1: other releases of its event core differ in who frees what. Where
-# the system has none, Debian 13's is linked statically.
-ifeq ($(shell pkg-config --modversion raft 2>/dev/null),0.22.1)
-RAFT_FLAGS := $(shell pkg-config --cflags raft)
-RAFT_LIBS  := $(shell pkg-config --libs raft)
+PKG_CONFIG ?= pkg-config
+
+# C-Raft 0.22.1: other releases of its event core differ in who frees what. A
+# native build on a Debian without it links Debian 13's statically.
+NATIVE_DEBIAN := $(shell [ "$(PKG_CONFIG)$$PKG_CONFIG_LIBDIR" = pkg-config ] && \
+                 grep -qsx ID=debian /etc/os-release && command -v apt-get)
+ifeq ($(and $(NATIVE_DEBIAN),$(shell $(PKG_CONFIG) --exists 'raft = 0.22.1' || echo no)),)
+RAFT_FLAGS := $(shell $(PKG_CONFIG) --silence-errors --cflags raft)
+RAFT_LIBS  := $(shell $(PKG_CONFIG) --silence-errors --libs raft)
 else
 RAFT_DEV   := build/raft
 RAFT_FLAGS := -isystem $(RAFT_DEV)/usr/include
@@ -13,8 +17,8 @@ endif
 
 # libnats 3.4 (Debian 12) cannot use TLS with a server that also allows plain
 # connections, so Debian 13's is linked statically there as well.
-NATS_LIBS := $(shell pkg-config --silence-errors --libs libnats)
-ifneq ($(and $(RAFT_DEV),$(shell pkg-config --exists 'libnats < 3.10' && echo old)),)
+NATS_LIBS := $(shell $(PKG_CONFIG) --silence-errors --libs libnats)
+ifneq ($(and $(RAFT_DEV),$(shell $(PKG_CONFIG) --exists 'libnats < 3.10' && echo old)),)
 NATS_DEV  := build/nats
 NATS_LIBS := $(NATS_DEV)/libnats.a -lprotobuf-c -lsodium -lssl -lcrypto -lpthread
 endif
@@ -26,8 +30,12 @@ LIBDIR  ?= $(PREFIX)/lib
 MANDIR  ?= $(PREFIX)/share/man
 # msgpack-c has two names, one on each side of its version 6.
 PKGS    := sqlite3 libuv $(firstword $(foreach name,msgpack msgpack-c,$(shell \
-           pkg-config --exists $(name) && echo $(name))) msgpack) libxxhash liblz4 \
-           libmicrohttpd jansson libcurl zlib
+           $(PKG_CONFIG) --exists $(name) && echo $(name))) msgpack) libxxhash liblz4 \
+           libmicrohttpd jansson libcurl zlib openssl
+PKG_FLAGS := $(RAFT_FLAGS) $(shell $(PKG_CONFIG) --silence-errors --cflags $(PKGS))
+REQUIRED := $(patsubst libcurl,'libcurl >= 7.85',$(PKGS:openssl='openssl >= 3')) \
+           $(if $(RAFT_DEV),,'raft = 0.22.1')
+MISSING := $(shell $(PKG_CONFIG) --exists $(REQUIRED) || echo missing-dependencies)
 
 WARN    := -Wall -Wextra -Wshadow -Wconversion -Wstrict-prototypes \
            -Wmissing-prototypes -Wpointer-arith -Wvla -Wformat=2
@@ -37,15 +45,14 @@ SYMBOLS ?= -g
 HARDEN  := $(if $(SANITIZE),,-fstack-protector-strong \
            $(if $(findstring FORTIFY,$(CPPFLAGS) $(CFLAGS)),,-D_FORTIFY_SOURCE=2))
 # What any reader of the sources has to know.
-FIND    := -D_GNU_SOURCE -DXXH_INLINE_ALL -I. $(RAFT_FLAGS) \
-           $(shell pkg-config --cflags $(PKGS))
+FIND    := -D_GNU_SOURCE -DXXH_INLINE_ALL -I. $(PKG_FLAGS)
 # What a packager gives stands behind ours and so counts more.
 override CFLAGS  := -std=gnu11 -pipe $(SYMBOLS) $(OPT) $(WARN) $(HARDEN) -fvisibility=hidden \
            -fPIC $(FIND) -MMD -MP $(SANITIZE) $(FAILPOINTS) \
            $(CPPFLAGS) $(CFLAGS)
 override LDFLAGS := $(if $(SANITIZE),,-Wl,-z,relro,-z,now) $(SANITIZE) $(LDFLAGS)
-LIBS    := -Wl,--as-needed $(RAFT_LIBS) $(shell pkg-config --libs sqlite3 libuv liblz4 \
-           libmicrohttpd jansson libcurl zlib openssl) -lresolv -lpthread -ldl
+LIBS    := -Wl,--as-needed $(RAFT_LIBS) $(shell $(PKG_CONFIG) --silence-errors --libs \
+           sqlite3 libuv liblz4 libmicrohttpd jansson libcurl zlib openssl) -lresolv -lpthread -ldl
 
 include layers.mk
 
@@ -77,11 +84,18 @@ obj = $(call objects,$(1),obj)
 ext = $(call objects,$(1),ext)
 
 # marmot-nats is built where libnats-dev is installed.
-NATS := $(if $(shell pkg-config --exists libnats && echo y),$(BUILD)/marmot-nats)
+NATS := $(if $(shell $(PKG_CONFIG) --exists libnats && echo y),$(BUILD)/marmot-nats)
 PRODUCTS := $(BUILD)/marmot $(BUILD)/libmarmot.so $(BUILD)/libmarmot-preload.so \
             $(NATS)
 
 all: $(PRODUCTS)
+libraries: $(filter %.so,$(PRODUCTS))
+
+missing-dependencies:
+	@echo "Cannot build: $(PKG_CONFIG) does not find these libraries:" >&2
+	@for name in $(REQUIRED); do $(PKG_CONFIG) --exists "$$name" || echo "  $$name"; done >&2
+	@echo "Install their development packages." >&2
+	@exit 1
 
 # Beside its shared library, which -lraft would take.
 $(RAFT_DEV)/libraft.a:
@@ -99,11 +113,11 @@ $(call obj,$(SINKS_NATS)): $(NATS_DEV)/libnats.a
 $(call obj,$(SINKS_NATS)): override CFLAGS += -isystem $(NATS_DEV)/usr/include
 endif
 
-$(BUILD)/obj/%.o: %.c | $(filter %.a,$(RAFT_LIBS))
+$(BUILD)/obj/%.o: %.c | $(MISSING) $(filter %.a,$(RAFT_LIBS))
 	@mkdir -p $(@D)
 	$(CC) $(CFLAGS) $(PRECOMPILED) -c -o $@ $<
 
-$(BUILD)/ext/%.o: %.c
+$(BUILD)/ext/%.o: %.c | $(MISSING)
 	@mkdir -p $(@D)
 	$(CC) $(CFLAGS) -DMARMOT_EXTENSION -c -o $@ $<
 
@@ -129,12 +143,14 @@ $(BUILD)/version: FORCE
 $(BUILD)/version.o: base/version.c base/version.h $(BUILD)/version
 	$(CC) $(CFLAGS) -DMARMOT_VERSION=\"$$(cat $(BUILD)/version)\" -c -o $@ $<
 
-$(BUILD)/marmot: $(call obj,$(filter-out base/version.c,$(NODE))) $(BUILD)/version.o \
-                 $(BUILD)/obj/pane/page_html.o
+NODE_OBJECTS := $(call obj,$(filter-out base/version.c,$(NODE))) $(BUILD)/version.o \
+                $(BUILD)/obj/pane/page_html.o
+$(BUILD)/marmot: $(NODE_OBJECTS)
 	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
 
-$(BUILD)/marmot-nats: $(call obj,$(SINKS_NATS) $(SINKS) cdc/rows/line.c base/buf.c \
-                      base/fd_passing.c) $(BUILD)/version.o
+NATS_OBJECTS := $(call obj,$(SINKS_NATS) $(SINKS) cdc/rows/line.c base/buf.c \
+                base/fd_passing.c) $(BUILD)/version.o
+$(BUILD)/marmot-nats: $(NATS_OBJECTS)
 	$(CC) $(LDFLAGS) -o $@ $^ $(NATS_LIBS) -lpthread
 
 $(BUILD)/libmarmot.so: $(call ext,$(GUEST)) vfs/client/libmarmot.map
@@ -218,5 +234,5 @@ help:
 	@echo "format lint install uninstall clean"
 
 -include $(shell find $(BUILD) -name '*.d' 2>/dev/null)
-.PHONY: FORCE all unit cluster sim-coverage sim-tenants test long pauses read-your-writes recipes singleton soak power hosts asan-build asan-faults model failpoint-build failpoints asan tsan fuzz bench bench-full format lint install uninstall deb clean help
+.PHONY: FORCE libraries missing-dependencies all unit cluster sim-coverage sim-tenants test long pauses read-your-writes recipes singleton soak power hosts asan-build asan-faults model failpoint-build failpoints asan tsan fuzz bench bench-full format lint install uninstall deb clean help
 .SECONDARY:
