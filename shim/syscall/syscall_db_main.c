@@ -277,6 +277,14 @@ static int begin_first(struct guest_db *db)
 
 static int begin_to_read(struct guest_db *db)
 {
+    /* SQLite would go on to open the -wal of the file that has the path now. */
+    if (db->managed && guest_db_has_moved(db) && !guest_db_empty(db)) {
+        guest_log(
+            SQLITE_IOERR,
+            "%s was replaced or deleted after it was opened. Open it again",
+            db->path);
+        return -ESTALE;
+    }
     return !guest_db_managed_empty(db) || guest_create_read(db) == SQLITE_OK
                ? SYSCALL_PASS
                : -EAGAIN;

@@ -112,6 +112,16 @@ build("c.db", 3).close()""")
         self.assertRows("c.db", 3)
         self.assertRows("a.db", None)
 
+    def test_a_connection_that_has_not_read_yet_gets_the_new_file(self):
+        self.start()
+        rows = self.program("""
+early = sqlite3.connect("a.db", timeout=30)
+build("next.db", 3000).close()
+os.replace("next.db", "a.db")
+build("a.db", 1).close()
+print(len(early.execute("SELECT * FROM t").fetchall()))""")
+        self.assertEqual(rows, ["3001"])
+
     def test_a_refused_call_changes_nothing(self):
         self.start(*EXPLICIT, replicas=1)
         plain_file(self.nodes.folder / "new.db", 1)

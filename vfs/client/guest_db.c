@@ -98,6 +98,15 @@ void guest_db_identify(struct guest_db *db)
     }
 }
 
+bool guest_db_has_moved(const struct guest_db *db)
+{
+    struct stat st;
+
+    return stat(db->path, &st) == 0
+               ? st.st_dev != db->dev || st.st_ino != db->inode
+               : errno == ENOENT;
+}
+
 bool guest_db_look(struct guest_db *db)
 {
     db->managed = db->managed || guest_path_managed(db->marker);

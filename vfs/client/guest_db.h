@@ -44,6 +44,8 @@ struct guest_db {
     char *marker;          /* the socket: path + "-marmot" */
     pid_t pid;             /* of the process whose connection it is */
     pid_t program;         /* that we stand in for; 0: this one */
+    int open_flags;        /* The main file was opened with these. */
+    bool has_read;         /* SQLite has locked the main file at least once. */
     struct log_once fork_log;
     bool reads_by_offset; /* or by the place that a child shares with it */
     bool managed;
@@ -141,5 +143,8 @@ bool guest_db_index_header(const struct guest_db *db,
 
 /* Returns true if no other connection has committed since the snapshot. */
 bool guest_db_snapshot_is_current(const struct guest_db *db);
+
+/* Returns true if the open file is known to have left its path. */
+bool guest_db_has_moved(const struct guest_db *db);
 
 #endif

@@ -2,11 +2,58 @@
  * connection closes or the journal mode changes. That would delete the WAL, so
  * it is refused. */
 #include "vfs/client/guest_create.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
 #include "vfs/client/guest_fresh.h"
 #include "vfs/client/guest_lock.h"
 
 /* SQLite has read nothing yet, and waits here as long as its busy handler does.
  */
+/* Nothing has been read, so this is the same as a later open. */
+static int open_again(struct guest_db *db)
+{
+    sqlite3_vfs *vfs = db->view.vfs;
+    sqlite3_file *file = calloc(1, (size_t)vfs->szOsFile);
+    int rc = file == NULL
+                 ? SQLITE_NOMEM
+                 : vfs->xOpen(vfs, db->client.sqlite_name, file,
+                              db->open_flags & ~SQLITE_OPEN_CREATE, NULL);
+
+    if (rc == SQLITE_OK) {
+        db->main->pMethods->xClose(db->main);
+        memcpy(db->main, file, (size_t)vfs->szOsFile);
+        guest_client_drop(&db->client);
+        guest_db_identify(db);
+    }
+    free(file);
+    return rc;
+}
+
+/* SQLite opens the -wal by name at the first read. If another file has taken
+ * the path since the open, that -wal would corrupt what the connection reads.
+ */
+static int follow_path(struct guest_db *db)
+{
+    bool unread = !db->has_read || db->maybe_empty;
+    int moved = 0;
+
+    if (db->managed && db->wal == NULL && unread) {
+        (void)db->main->pMethods->xFileControl(db->main, SQLITE_FCNTL_HAS_MOVED,
+                                               &moved);
+    }
+    if (!moved) {
+        return SQLITE_OK;
+    }
+    /* Only the unix VFS is known to keep no pointer to its sqlite3_file. */
+    if (strcmp(db->view.vfs->zName, "unix") == 0 &&
+        access(db->path, F_OK) == 0) {
+        return open_again(db);
+    }
+    return db->maybe_empty ? SQLITE_OK : SQLITE_READONLY_DBMOVED;
+}
+
 static int lock_shared(struct guest_db *db)
 {
     int rc;
@@ -40,7 +87,11 @@ int guest_lock(struct guest_db *db, int level)
         return SQLITE_MISUSE;
     }
     if (level == SQLITE_LOCK_SHARED) {
-        return lock_shared(db);
+        int rc = follow_path(db);
+
+        rc = rc == SQLITE_OK ? lock_shared(db) : rc;
+        db->has_read |= rc == SQLITE_OK;
+        return rc;
     }
     if (level == SQLITE_LOCK_RESERVED) {
         return lock_reserved(db);

@@ -206,6 +206,7 @@ static int open_main(const sqlite3_vfs *vfs, const char *name,
                     : rc;
     }
     guest_view_init(&db->view, base, db->main);
+    db->open_flags = flags;
     guest_db_identify(db);
     __atomic_store_n(&db->client.sqlite_name, name, __ATOMIC_RELEASE);
     guest_file_begin(file, db->main, GUEST_MAIN, db);
