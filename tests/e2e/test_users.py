@@ -1,6 +1,7 @@
 """Nodes, and programs of other users. Needs root, to be all of them."""
 
 import contextlib
+import errno
 import os
 import shutil
 import socket
@@ -66,6 +67,26 @@ class Users(Case):
         for node in cluster.nodes:
             node.wait_ready()
         return cluster
+
+    def test_a_drop_needs_write_permission_on_the_directory(self):
+        node = self.packaged(1)[1]
+        self.assertEqual(self.sql(WEB, node.path(), "CREATE TABLE t(a)").stdout, "")
+
+        def drop(*identity):
+            """Sends SESSION_FILE without the library's own check."""
+            with acting_as(*identity), socket.socket(socket.AF_UNIX) as line:
+                line.connect(f"{node.path()}-marmot")
+                line.sendall(struct.pack("<IBBHI", 4, 1, 30, 0, 3))
+                kind, result = 0, 1000
+                while result == 1000:
+                    _, _, kind, _, result = struct.unpack("<IBBHI", line.recv(12))
+                return kind, result
+
+        node.wait_log("ready db=main .*txid=1")
+        self.assertEqual(drop(OTHER), (90, errno.EACCES))
+        node.folder.chmod(0o3775)
+        self.assertEqual(drop(OTHER, GROUP), (90, errno.EPERM))
+        self.assertEqual(drop(WEB, GROUP), (90, 0))
 
     def sql(self, user, path, statement, umask="022", group=GROUP):
         return marmot.run(

@@ -1,6 +1,7 @@
 /* MESSAGE_EXTENSION: a message that decodes must encode to the same bytes. */
 #include "tests/fuzz/fuzz.h"
 #include "wire/extension.h"
+#include "wire/file_message.h"
 #include "wire/singleton_report.h"
 
 static void check_singleton(const struct extension *e)
@@ -22,6 +23,24 @@ static void check_singleton(const struct extension *e)
     buf_close(&out);
 }
 
+static void check_files(const struct extension *e)
+{
+    struct file_message m, again;
+    struct extension encoded;
+    struct buf out;
+
+    if (file_message_decode(e->body, e->len, &m) != 0) {
+        return;
+    }
+    buf_init(&out, e->len + sizeof e->subtype);
+    CHECK(file_message_encode(&m, &out) == 0);
+    CHECK(extension_decode(out.data, out.len, &encoded) == 0);
+    CHECK(file_message_decode(encoded.body, encoded.len, &again) == 0);
+    CHECK(again.kind == m.kind && uuid_equal(&again.db, &m.db) &&
+          strcmp(again.name, m.name) == 0 && strcmp(again.path, m.path) == 0);
+    buf_close(&out);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct extension e;
@@ -32,6 +51,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
     }
     check_singleton(&e);
+    check_files(&e);
     buf_init(&out, size);
     if (e.subtype == EXTENSION_FEATURES &&
         extension_decode_features(e.body, e.len, &features) == 0) {

@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "tests/unit/replication/machine_world.h"
+#include "wire/snapshot.h"
 
 static void on_database(void *data, struct machine_db *db)
 {
@@ -109,6 +110,48 @@ static void a_command_is_decided_once_even_after_its_verdict_is_gone(
     assert_int_equal(w->machine.n_dbs, 1);
 }
 
+/* Returns the version of the snapshot. */
+static unsigned copy_by_snapshot(const struct world *from, struct world *to)
+{
+    struct buf out;
+    unsigned version;
+
+    to->events.moving = on_moving;
+    buf_init(&out, SNAPSHOT_BYTES_MAX);
+    assert_int_equal(machine_snapshot(&from->machine, &out), 0);
+    assert_int_equal(machine_restore(&to->machine, out.data, out.len), 0);
+    version = out.data[1];
+    buf_close(&out);
+    return version;
+}
+
+static void a_rename_replaces_only_if_asked_and_records_the_path(void **state)
+{
+    struct world *w = *state, older, newer;
+    struct entry_change second = change_of(CHANGE_ENROLL, 2);
+    struct entry_change rename = change_of(CHANGE_RENAME, 3);
+
+    second.name[0] = 'b';
+    second.access = (struct file_access){0600, "app"};
+    submit(w, change_of(CHANGE_ENROLL, 1));
+    submit(w, second);
+    world_init(&older);
+    assert_int_equal(copy_by_snapshot(w, &older), SNAPSHOT_VERSION_EXTENDED);
+    rename.file = (struct rename_file){"shop/b", false};
+    assert_int_equal(submit(&older, rename), CHANGE_NAME_TAKEN);
+    rename.token = uuid_of(4);
+    rename.file.replaces = true;
+    assert_int_equal(submit(&older, rename), CHANGE_ACCEPTED);
+    world_init(&newer);
+    assert_int_equal(copy_by_snapshot(&older, &newer), SNAPSHOT_VERSION_PATHS);
+    assert_int_equal(newer.machine.n_dbs, 1);
+    assert_non_null(machine_find_path(&newer.machine, "shop/b"));
+    assert_true(
+        uuid_equal(&machine_find(&newer.machine, "b")->uuid, &rename.db));
+    machine_close(&older.machine);
+    machine_close(&newer.machine);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
 int main(void)
@@ -116,6 +159,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(a_drop_by_a_former_name_is_rejected),
         TEST(a_replacement_never_discards_a_later_commit),
+        TEST(a_rename_replaces_only_if_asked_and_records_the_path),
         TEST(a_late_enrollment_does_not_revive_a_name),
         TEST(a_command_is_decided_once_even_after_its_verdict_is_gone),
     };
