@@ -41,9 +41,12 @@ class Script(NamedTuple):
     def calls(self):
         # If a read-only connection closes last, the next one recovers the WAL. SQLite
         # 3.40 can then lose commits that followed a ROLLBACK TO.
-        modes = {c.connection: c.arguments[1] for c in self.body if c.operation == "open"}
+        modes = {
+            c.connection: c.arguments[1] for c in self.body if c.operation == "open"
+        }
         connections = sorted(
-            {call.connection for call in self.body}, key=lambda c: (modes.get(c) != "ro", c)
+            {call.connection for call in self.body},
+            key=lambda c: (modes.get(c) != "ro", c),
         )
         return self.setup + self.body + [Call(c, "close") for c in connections]
 

@@ -118,7 +118,9 @@ class Comparison:
         for schema in schemas:
             expected = self.plain.dump(FILES[schema])
             if expected.code != OK or not expected.rows.startswith("ok;"):
-                print(f"{self.plain.prefix}{schema}: SQLite has corrupted the plain file")
+                print(
+                    f"{self.plain.prefix}{schema}: SQLite has corrupted the plain file"
+                )
                 self.diverged = True
                 continue
             for node in NODES:

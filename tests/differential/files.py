@@ -104,7 +104,13 @@ def expand(call, method):
         ]
     if call.operation == "copy" and method == "run":  # See docs/CHECKPOINTS.md.
         checkpoint = "checkpoint", "main", "FULL", "api"
-        return [("open", name, "rw"), ("dump",), checkpoint, ("close",), ("copy", name, *rest)]
+        return [
+            ("open", name, "rw"),
+            ("dump",),
+            checkpoint,
+            ("close",),
+            ("copy", name, *rest),
+        ]
     return [(call.operation, name, *rest)]
 
 
@@ -147,7 +153,10 @@ class Comparison:
         return None
 
     def listing(self, directory):
-        paths = [*directory.glob(f"{self.prefix}*"), *directory.glob(f"{self.prefix}*/*")]
+        paths = [
+            *directory.glob(f"{self.prefix}*"),
+            *directory.glob(f"{self.prefix}*/*"),
+        ]
         names = (str(path.relative_to(directory)) for path in paths)
         return sorted(name for name in names if name.endswith(".db"))
 
@@ -178,5 +187,7 @@ class Comparison:
                 host = "the calling" if node == caller else "another"
                 actual = self.view(directory, call)
                 detail = f"{call}\n  plain:  {expected}\n  node {node}: {actual}"
-                return Difference(f"{call.operation}: other files on {host} host", detail)
+                return Difference(
+                    f"{call.operation}: other files on {host} host", detail
+                )
         return None

@@ -37,7 +37,9 @@ def parse_arguments():
     add("--seeds", type=int, default=1, help="the number of seeds (1)")
     add("--first", type=int, default=1, help="the first seed (1)")
     add("--method", choices=executors.METHODS, help="without it, the methods alternate")
-    add("--files", action="store_true", help="create, copy, rename and delete databases")
+    add(
+        "--files", action="store_true", help="create, copy, rename and delete databases"
+    )
     add(
         "--jobs",
         type=int,
@@ -145,7 +147,9 @@ def print_failure(options, seed, difference):
     print(
         f"FAIL seed {seed}: {difference.kind}\n  {difference.detail}\n"
         f"  replay: MARMOT_BUILD={marmot.BUILD} python3 tests/differential/run.py"
-        f" --first {seed} --method {method_of(seed, options)}" + " --files" * options.files
+        f" --first {seed} --method {method_of(seed, options)}"
+        + " --files"
+        * options.files
     )
 
 

@@ -35,19 +35,27 @@ EXPLICIT = "-file-changes", "explicit"
 
 def count(path):
     try:
-        return marmot.read_plain(path, "SELECT count(*) FROM t")[0][0] if os.path.exists(path) else None
+        return (
+            marmot.read_plain(path, "SELECT count(*) FROM t")[0][0]
+            if os.path.exists(path)
+            else None
+        )
     except sqlite3.Error as error:
         return str(error)
 
 
 def plain_file(path, rows):
-    marmot.make_database(str(path), "CREATE TABLE t(a);" + "INSERT INTO t VALUES(1);" * rows)
+    marmot.make_database(
+        str(path), "CREATE TABLE t(a);" + "INSERT INTO t VALUES(1);" * rows
+    )
     return path
 
 
 class DirectoryCase(Case):
     def start(self, *flags, **options):
-        self.nodes = self.cluster(3, databases=(), flags=["-shards", 2, *flags], start=False, **options)
+        self.nodes = self.cluster(
+            3, databases=(), flags=["-shards", 2, *flags], start=False, **options
+        )
         for node in self.nodes.nodes:
             tenants.use_folder(node)
         self.nodes.start()
@@ -58,7 +66,9 @@ class DirectoryCase(Case):
         return tenants.folder(self.nodes[node]) / name
 
     def program(self, code, node=1):
-        done = marmot.run([sys.executable, "-c", PRELUDE + code, self.path("", node)], preload=True)
+        done = marmot.run(
+            [sys.executable, "-c", PRELUDE + code, self.path("", node)], preload=True
+        )
         self.assertEqual(done.returncode, 0, done.stdout)
         return done.stdout.split()
 
@@ -131,7 +141,9 @@ print(len(early.execute("SELECT * FROM t").fetchall()))""")
         self.nodes[3].stop()
         self.assertEqual(self.program(calls, 3), ["EBUSY"] * 4)
         self.path("notes").write_text("no database")
-        self.assertEqual(self.program('print(error_of(os.rename, "notes", "a.db"))'), ["EINVAL"])
+        self.assertEqual(
+            self.program('print(error_of(os.rename, "notes", "a.db"))'), ["EINVAL"]
+        )
         self.assertRows("a.db", 5)
         self.assertEqual(count(self.nodes.folder / "new.db"), 1)
 
@@ -156,8 +168,12 @@ assert os.system("mv old new") == 0 and os.path.exists("new/logo")""")
         self.nodes[2].start().wait_ready()
         for node in 1, 2, 3:
             top = self.path("", node)
-            self.assertBecomes(lambda top=top: [p for p in top.iterdir() if p.is_dir()], [])
-            self.assertEqual(sorted(map(count, list(top.glob("new.*dropped*")))), [1, 2])
+            self.assertBecomes(
+                lambda top=top: [p for p in top.iterdir() if p.is_dir()], []
+            )
+            self.assertEqual(
+                sorted(map(count, list(top.glob("new.*dropped*")))), [1, 2]
+            )
 
     def test_a_deleted_database_returns_if_changes_are_inferred(self):
         self.start()
@@ -170,9 +186,14 @@ assert os.system("mv old new") == 0 and os.path.exists("new/logo")""")
     def test_a_file_replaces_a_database_at_a_fixed_path(self):
         cluster = self.cluster(3)
         cluster.session(1, busy_ms=30000).sql("CREATE TABLE t(a)")
-        done = marmot.run(["mv", plain_file(cluster.folder / "new", 3), cluster[1].path()], preload=True)
+        done = marmot.run(
+            ["mv", plain_file(cluster.folder / "new", 3), cluster[1].path()],
+            preload=True,
+        )
         self.assertEqual(done.returncode, 0, done.stdout)
-        self.assertBecomes(lambda: [count(node.path()) for node in cluster.nodes], [3] * 3)
+        self.assertBecomes(
+            lambda: [count(node.path()) for node in cluster.nodes], [3] * 3
+        )
 
     def test_a_closed_backup_is_complete_for_any_program(self):
         self.start()
@@ -185,8 +206,12 @@ assert os.system("LD_PRELOAD= cp a.bak ../copy") == 0""")
 
     def test_a_later_host_gets_the_path_of_a_renamed_database(self):
         self.start("-max-log-entries", 16)
-        self.program('os.rename("a.db", "b.db")')  # It waits for the cluster's features.
-        self.assertEqual(pane.command("rename", "b.db", "shop", node=self.nodes[1]).returncode, 0)
+        self.program(
+            'os.rename("a.db", "b.db")'
+        )  # It waits for the cluster's features.
+        self.assertEqual(
+            pane.command("rename", "b.db", "shop", node=self.nodes[1]).returncode, 0
+        )
         self.program("for _ in range(80): build('b.db', 1).close()")
         tenants.use_folder(self.nodes.add(4, [self.nodes[1]])).start().wait_ready()
         self.assertRows("b.db", 85)
