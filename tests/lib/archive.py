@@ -8,6 +8,7 @@ import json
 import os
 import pathlib
 import shutil
+import signal
 import socket
 import subprocess
 import tempfile
@@ -113,6 +114,76 @@ class ArchiveCase(Case):
             node.kill()
         for node in cluster.nodes:
             node.wipe()
+
+
+def values(path):
+    return tuple(v for (v,) in marmot.read_plain(path, "SELECT v FROM t"))
+
+
+class SiteCase(ArchiveCase):
+    """Clusters with -db-dir, whose databases have one table of values."""
+
+    def site(self, n, *flags, start=True, archives=True):
+        archiving = ["-archive", self.url, *FAST] if archives else []
+        flags = ["-shards", 1, *archiving, *flags]
+        cluster = self.cluster(n, start=False, databases=(), flags=flags)
+        for node in cluster.nodes:
+            node.env = self.env
+        return self.start_site(cluster) if start else cluster
+
+    def start_site(self, cluster):
+        for node in cluster.nodes:
+            (node.folder / "data").mkdir(exist_ok=True)
+            node.start("-db-dir", node.folder / "data")
+        for node in cluster.nodes:
+            node.wait_ready()
+        return cluster
+
+    def clone(self, cluster):
+        """A disk snapshot of a running cluster of one. It has not started."""
+        clone = self.cluster(1, start=False, databases=(), flags=cluster.flags)
+        node = cluster[1]
+        node.process.send_signal(signal.SIGSTOP)
+        marmot.run(["cp", "-a", node.raft, node.folder / "data", clone[1].folder])
+        node.process.send_signal(signal.SIGCONT)
+        # On another host, the recorded paths would lead to the copies.
+        for record in clone[1].raft.iterdir():
+            if record.is_file() and not record.name.startswith("store."):
+                text = record.read_bytes()
+                record.write_bytes(text.replace(bytes(node.folder), bytes(clone[1].folder)))
+        clone[1].env = self.env
+        return clone
+
+    def add(self, node, file, value):
+        with marmot.Session(node.folder / "data" / file, busy_ms=30000) as app:
+            app.script(
+                "BEGIN IMMEDIATE; CREATE TABLE IF NOT EXISTS t(v);"
+                f"INSERT INTO t VALUES('{value}'); COMMIT"
+            )
+
+    def assert_values(self, node, file, expected):
+        name = "data/" + file.removesuffix(".db")
+        self.assertSees(node, [(v,) for v in expected], "SELECT v FROM t", name)
+
+    def flush(self, node, name):
+        """Has the node archive the database at once. Returns the txid."""
+
+        def done():
+            answer = pane.ask(node, f"/archive/{name}", "POST")
+            return answer.status == 202 and answer.json()["done"]
+
+        self.assertTrue(eventually(done), f"{name} is not archived")
+        return self.archived(node, name)
+
+    def wait_ended(self, name, history):
+        def ended():
+            try:
+                about = pathlib.Path(self.url, name, history, "about.json")
+                return json.loads(about.read_text())["ended"]
+            except FileNotFoundError:
+                return True  # It has expired already.
+
+        self.assertTrue(eventually(ended), f"{name}/{history} has not ended")
 
 
 @functools.cache
