@@ -26,6 +26,9 @@ class ArchiveManual(unittest.TestCase):
         self.follow("ARCHIVE.md#recover-deleted-rows")
         self.follow("ARCHIVE.md#restore-a-whole-database")
         self.type("marmot verify -archive")
+        self.follow("ARCHIVE.md#restore-all-databases")
+        spare, *_ = self.follow("ARCHIVE.md#rehearse-a-recovery")
+        spare.terminate()
         node.terminate()
         self.follow("ARCHIVE.md#recover-from-the-loss-of-all-hosts")
 
