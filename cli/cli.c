@@ -16,6 +16,7 @@
 
 /* The texts that a call borrows. */
 struct storage {
+    const struct flag *node_flags;
     json_t *status; /* It has the names that replace paths in the arguments. */
     const char *config_path; /* NULL without -config */
     struct config config;
@@ -173,7 +174,8 @@ static int find_pane(struct call *c, struct storage *s)
 static int run(const struct command *command, int argc, char **argv,
                struct storage *s)
 {
-    struct call c = {.config = &s->config, .timeout_s = 30};
+    struct call c = {
+        .node_flags = s->node_flags, .config = &s->config, .timeout_s = 30};
     int rv = parse(command, argc, argv, &c, s);
 
     if (rv != 0) {
@@ -195,10 +197,10 @@ static int run(const struct command *command, int argc, char **argv,
     return rv != 0 ? rv : command->run(&c);
 }
 
-int cli_main(int argc, char **argv)
+int cli_main(int argc, char **argv, const struct flag *node_flags)
 {
     const struct command *command = command_find(argv[1]);
-    struct storage storage = {.config_path = NULL};
+    struct storage storage = {.node_flags = node_flags};
     int status;
 
     if (command == NULL) {

@@ -1,4 +1,5 @@
-/* The reference: every command and every flag, with what is said about it.
+/* The reference: every command and its flags. node/options/table.c has the
+ * flags of a node.
  *
  * The command line is read by these tables, `marmot help` prints them, and
  * scripts/reference makes docs/REFERENCE.md and the lists of the manual page of
@@ -31,66 +32,6 @@ struct flag {
     const char *more;
 };
 
-/* Places in node_flags. */
-enum node_flag {
-    F_NODE_ID,
-    F_DB_PATH,
-    F_DB_DIR,
-    F_DB_SUBDIRS,
-    F_DB_EXCLUDE,
-    F_FILE_CHANGES,
-    F_CLAIM,
-    F_SOCKET_DIR,
-    F_BIND,
-    F_ADVERTISE,
-    F_SECRET_FILE,
-    F_TLS_DIR,
-    F_INSECURE,
-    F_BOOTSTRAP,
-    F_JOIN,
-    F_PEERS,
-    F_EXPECT,
-    F_ROLE,
-    F_LEAD,
-    F_WRITE_THROUGH,
-    F_SHARDS,
-    F_RAFT_PATH,
-    F_MAX_LOG_BYTES,
-    F_MAX_LOG_ENTRIES,
-    F_ABSENT_LOG_BYTES,
-    F_SINGLE_COPY,
-    F_IMAGE_RATE,
-    F_SCRUB_HOURS,
-    F_IDLE_SECONDS,
-    F_GROUP_COMMIT,
-    F_READ_YOUR_WRITES,
-    F_CHANGES,
-    F_CHANGES_KEEP,
-    F_CHANGES_SKIP,
-    F_PUBLISH,
-    F_PUBLISH_TIMEOUT,
-    F_ARCHIVE,
-    F_ARCHIVE_EVERY,
-    F_ARCHIVE_KEEP,
-    F_ARCHIVE_RATE,
-    F_ARCHIVE_KEYS,
-    F_ARCHIVE_RESTORE_FROM,
-    F_ARCHIVE_RESTORE,
-    F_ACCEPT_CLUSTER_COPY,
-    F_CLEANUP,
-    F_BIND_PANE,
-    F_PANE_COMPAT,
-    F_BIND_MONITOR,
-    F_STOP_DELAY,
-    F_EXEC,
-    F_DATABASE_METRICS,
-    F_REPLICATE,
-    F_CONFIG,
-    F_VERBOSE,
-    F_HELP,
-    NODE_FLAGS
-};
-
 /* Places in command_flags. */
 enum command_flag {
     C_PANE,
@@ -118,7 +59,6 @@ enum command_flag {
 
 /* Each ends with an entry whose name is NULL. */
 extern const struct command commands[];
-extern const struct flag node_flags[];    /* of `marmot -node-id N` */
 extern const struct flag command_flags[]; /* of commands that ask a node */
 
 /* NULL: there is none. */

@@ -94,7 +94,7 @@ int cli_usage(void)
     return 2;
 }
 
-void cli_help(void)
+void cli_help(const struct flag *node_flags)
 {
     print_commands();
     puts(
@@ -155,7 +155,7 @@ int help_command(const struct call *c)
     json_t *all;
 
     if (c->json) {
-        all = json_pack("{s:o, s:o, s:o}", "flags", flags_json(node_flags),
+        all = json_pack("{s:o, s:o, s:o}", "flags", flags_json(c->node_flags),
                         "commands", commands_json(), "command_flags",
                         flags_json(command_flags));
         show_json(all);
@@ -163,7 +163,7 @@ int help_command(const struct call *c)
         return 0;
     }
     if (c->argc == 0) {
-        cli_help();
+        cli_help(c->node_flags);
         return 0;
     }
     about = c->argc == 1 ? command_find(c->argv[0]) : NULL;

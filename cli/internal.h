@@ -44,15 +44,16 @@ struct archive_call {
 
 /* What was given besides the command. */
 struct call {
-    const char *pane;            /* host:port or URL */
-    const char *ca;              /* file; NULL: the system's */
-    bool pinned;                 /* `ca` is the pane's own certificate. */
-    const char *key;             /* The AUTH_KEY may be NULL. */
-    const struct config *config; /* It describes this host's node. */
-    bool json;                   /* answers for programs */
-    bool yes;                    /* nothing is asked back */
-    bool quiet;                  /* nothing is said when it fails */
-    const char *after, *tables;  /* -after, -tables; NULL */
+    const struct flag *node_flags; /* `help` lists them. */
+    const char *pane;              /* host:port or URL */
+    const char *ca;                /* file; NULL: the system's */
+    bool pinned;                   /* `ca` is the pane's own certificate. */
+    const char *key;               /* The AUTH_KEY may be NULL. */
+    const struct config *config;   /* It describes this host's node. */
+    bool json;                     /* answers for programs */
+    bool yes;                      /* nothing is asked back */
+    bool quiet;                    /* nothing is said when it fails */
+    const char *after, *tables;    /* -after, -tables; NULL */
     bool follow, all, online;
     bool run;              /* -run */
     const char *singleton; /* The value of -singleton, or NULL. */

@@ -19,6 +19,7 @@
 #include "node/node.h"
 #include "node/options/hide.h"
 #include "node/options/options.h"
+#include "node/options/table.h"
 #include "node/process.h"
 #include "vfs/file/cut_file.h"
 
@@ -80,8 +81,8 @@ int main(int argc, char **argv)
     }
     cli_move_command_first(argc, argv);
     if (strcmp(argv[1], "run") == 0) {
-        return cli_main(argc,
-                        argv); /* leaves all as the program is to have it */
+        /* The program inherits the process unchanged. */
+        return cli_main(argc, argv, node_flag_texts());
     }
     if (process_prepare(argv) != 0) {
         return 1;
@@ -100,7 +101,7 @@ int main(int argc, char **argv)
     }
     if (argv[1][0] != '-') {
         process_allow_plain_files();
-        return cli_main(argc, argv);
+        return cli_main(argc, argv, node_flag_texts());
     }
     options_hide_secrets(argc, argv);
     if (options_parse(&options, argc, argv, why, sizeof why) != 0) {
@@ -109,7 +110,7 @@ int main(int argc, char **argv)
         return 2;
     }
     if (options.help) {
-        cli_help();
+        cli_help(node_flag_texts());
         options_close(&options);
         return 0;
     }

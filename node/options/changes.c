@@ -7,8 +7,6 @@
 #include "node/options/values.h"
 
 #define PUBLISH_MAX 16
-#define SECONDS_MAX 86400
-#define KEEP_MIN (UINT64_C(1) << 20)
 
 static int add(struct parse *p, const char *text, char ***list, unsigned *n)
 {
@@ -22,7 +20,7 @@ static int add(struct parse *p, const char *text, char ***list, unsigned *n)
     return (*list)[(*n)++] != NULL ? 0 : options_bad(p, "out of memory");
 }
 
-static int add_skip(struct parse *p, const char *pattern)
+int options_take_skip(struct parse *p, const char *pattern)
 {
     struct capture_skip *skip = &p->o->changes_skip;
 
@@ -50,7 +48,7 @@ static bool is_url(const char *text)
            has_scheme(text, "tls://");
 }
 
-static int add_url(struct parse *p, const char *url)
+int options_take_publish(struct parse *p, const char *url)
 {
     struct publish_urls *urls = &p->o->publish;
     char shown[200];
@@ -67,30 +65,6 @@ static int add_url(struct parse *p, const char *url)
         return options_bad(p, "-publish: at most %d", PUBLISH_MAX);
     }
     return add(p, url, &urls->list, &urls->n);
-}
-
-int options_take_changes(struct parse *p, enum node_flag flag, const char *arg)
-{
-    struct options *o = p->o;
-
-    switch (flag) {
-    case F_CHANGES_KEEP:
-        return options_parse_size(p, "changes-keep", arg, KEEP_MIN, INT64_MAX,
-                                  &o->changes_keep);
-    case F_CHANGES_SKIP:
-        return add_skip(p, arg);
-    case F_PUBLISH:
-        return add_url(p, arg);
-    case F_PUBLISH_TIMEOUT:
-        return options_parse_duration(p, "publish-timeout", arg, 1000, 0,
-                                      SECONDS_MAX, &o->publish_timeout_s);
-    default: /* F_CHANGES */
-        if (*arg == '\0' || strlen(arg) >= PATH_MAX - DB_NAME_MAX - 64) {
-            return options_bad(p, "-changes %s: not a usable path", arg);
-        }
-        snprintf(o->changes, sizeof o->changes, "%s", arg);
-        return 0;
-    }
 }
 
 int options_check_changes(struct parse *p)

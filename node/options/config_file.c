@@ -8,55 +8,37 @@
 #include "base/flags.h"
 #include "base/text.h"
 
-#define BIT(flag) (UINT64_C(1) << (flag))
-/* What is done once cannot stand where every start reads it. */
-#define ONCE (BIT(F_CONFIG) | BIT(F_CLEANUP) | BIT(F_HELP))
-#define REPEATABLE                                           \
-    (BIT(F_DB_PATH) | BIT(F_DB_EXCLUDE) | BIT(F_BOOTSTRAP) | \
-     BIT(F_CHANGES_SKIP) | BIT(F_PUBLISH))
-
-/* NODE_FLAGS: there is none. */
-static enum node_flag find_flag(const char *name)
-{
-    int i = 0;
-
-    while (i < NODE_FLAGS && strcmp(node_flags[i].name, name) != 0) {
-        i++;
-    }
-    return (enum node_flag)i;
-}
-
 /* "db-path /srv/a.db", "-db-path=/srv/a.db" */
 static int take_line(struct parse *p, char *line, uint64_t *seen)
 {
     const char *fault = text_fault(line);
     char *value;
     const char *name = text_setting(line, &value);
-    enum node_flag flag = find_flag(name);
+    const struct node_flag *flag = node_flag_find(name);
 
     if (fault != NULL) {
         return options_bad(p, "holds %s: type the line again", fault);
     }
-    if (flag == NODE_FLAGS || (BIT(flag) & ONCE) != 0) {
+    if (flag == NULL || flag->one_time) {
         return options_bad(p, "%s: %s", name,
-                           flag == NODE_FLAGS ? "unknown flag; see marmot -help"
-                                              : "only on the command line");
+                           flag == NULL ? "unknown flag; see marmot -help"
+                                        : "only on the command line");
     }
-    if ((*seen & BIT(flag) & ~REPEATABLE) != 0) {
-        return options_bad(p, "%s is given twice", node_flags[flag].name);
+    if ((*seen & node_flag_bit(flag)) != 0 && !flag->repeatable) {
+        return options_bad(p, "%s is given twice", name);
     }
-    *seen |= BIT(flag);
-    if (options_is_list(flag)) {
+    *seen |= node_flag_bit(flag);
+    if (flag->list) {
         flags_trim_list(value);
     }
     if (*value == '"' || *value == '\'') {
         return options_bad(
             p, "remove the quotes: a value extends to the end of its line");
     }
-    if (*value == '\0' && *node_flags[flag].value != '\0') {
-        return options_bad(p, "%s needs a value", node_flags[flag].name);
+    if (*value == '\0' && *flag->text.value != '\0') {
+        return options_bad(p, "%s needs a value", name);
     }
-    return (p->given & BIT(flag)) != 0
+    return (p->given & node_flag_bit(flag)) != 0
                ? 0
                : options_take(p, flag, *value != '\0' ? value : "true");
 }

@@ -1,7 +1,5 @@
 #include "node/options/options.h"
 
-#include <errno.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,215 +9,22 @@
 #include "base/flags.h"
 #include "base/probe.h"
 #include "node/options/config_file.h"
-#include "node/options/directory.h"
 #include "node/options/network.h"
 #include "node/options/values.h"
-#include "wire/ids.h"
 
-static bool name_is_good(const char *text, size_t len)
+static int check_witness(struct parse *p)
 {
-    char name[DB_NAME_MAX + 1];
+    const struct options *o = p->o;
 
-    return len <= DB_NAME_MAX &&
-           snprintf(name, sizeof name, "%.*s", (int)len, text) >= 0 &&
-           db_name_valid(name);
-}
-
-static int check_db(struct parse *p, const struct option_db *db)
-{
-    for (unsigned i = 0; i < p->o->n_dbs; i++) {
-        if (strcmp(p->o->dbs[i].name, db->name) == 0) {
-            return options_bad(
-                p,
-                "-db-path: two databases are called %s; name them: "
-                "-db-path NAME=PATH",
-                db->name);
-        }
-        if (strcmp(p->o->dbs[i].path, db->path) == 0) {
-            return options_bad(p, "-db-path: %s is named twice", db->path);
-        }
+    if (o->witness && (o->n_dbs > 0 || o->db_dir[0] != '\0')) {
+        return options_bad(p,
+                           "a witness hosts no database: remove %s, or "
+                           "use -role voter",
+                           o->n_dbs > 0 ? "-db-path" : "-db-dir");
     }
-    return 0;
-}
-
-static int add_db(struct parse *p, const char *text)
-{
-    struct options *o = p->o;
-    const char *eq = strchr(text, '=');
-    const char *slash = strchr(text, '/');
-    struct option_db db = {.name = "main"};
-    struct option_db *dbs;
-    size_t len;
-
-    if (eq != NULL && (slash == NULL || eq < slash)) {
-        len = (size_t)(eq - text);
-        if (!name_is_good(text, len)) {
-            return options_bad(
-                p,
-                "-db-path %s: a name has 1 to %d of the characters "
-                "A-Z a-z 0-9 . _ -",
-                text, DB_NAME_MAX);
-        }
-        snprintf(db.name, sizeof db.name, "%.*s", (int)len, text);
-        text = eq + 1;
-    }
-    if (*text == '\0' || strlen(text) >= sizeof db.path - 32 ||
-        strchr(text, '\n') != NULL) {
-        return options_bad(p, "-db-path %s: not a usable path", text);
-    }
-    snprintf(db.path, sizeof db.path, "%s", text);
-    if (o->n_dbs == DATABASES_MAX) {
-        return options_bad(p, "-db-path: at most %d databases", DATABASES_MAX);
-    }
-    if (check_db(p, &db) != 0) {
-        return -1;
-    }
-    dbs = realloc(o->dbs, (o->n_dbs + 1) * sizeof *dbs);
-    if (dbs == NULL) {
-        return options_bad(p, "out of memory");
-    }
-    dbs[o->n_dbs++] = db;
-    o->dbs = dbs;
-    return 0;
-}
-
-static int parse_unsigned(struct parse *p, const char *flag, const char *text,
-                          uint64_t min, uint64_t max, unsigned *out)
-{
-    uint64_t n = 0;
-    int rv = options_parse_number(p, flag, text, min, max, &n);
-
-    *out = (unsigned)n;
-    return rv;
-}
-
-static int copy_path(struct parse *p, const char *flag, const char *text,
-                     char out[PATH_MAX])
-{
-    if (*text == '\0' || strlen(text) >= PATH_MAX - 64) {
-        return options_bad(p, "-%s %s: not a usable path", flag, text);
-    }
-    snprintf(out, PATH_MAX, "%s", text);
-    return 0;
-}
-
-/* Who the others are, and what this node is to them. */
-static int take_others(struct parse *p, enum node_flag flag, const char *arg)
-{
-    struct options *o = p->o;
-
-    switch (flag) {
-    case F_NODE_ID:
-        return options_parse_number(p, "node-id", arg, 1, INT64_MAX,
-                                    &o->node_id);
-    case F_SHARDS:
-        o->shards_given = true;
-        return parse_unsigned(p, "shards", arg, 1, SHARDS_MAX, &o->shards);
-    case F_BIND:
-        return options_copy_address(p, "bind", arg, PEER_PORT, o->bind);
-    case F_ADVERTISE:
-        snprintf(p->advertise, sizeof p->advertise, "%s", arg);
-        return options_copy_address(p, "advertise", arg, PEER_PORT,
-                                    o->advertise);
-    case F_BOOTSTRAP:
-        return options_take_bootstrap(p, arg);
-    case F_JOIN:
-        return options_take_join(p, arg);
-    case F_PEERS:
-        return options_take_peers(p, arg);
-    case F_EXPECT:
-        return parse_unsigned(p, "expect", arg, 1, NODES_MAX, &o->expect);
-    case F_SECRET_FILE:
-        return copy_path(p, "secret-file", arg, o->secret_file);
-    case F_TLS_DIR:
-        return copy_path(p, "tls-dir", arg, o->tls_dir);
-    case F_INSECURE:
-        return options_parse_bool(p, "insecure", arg, &o->insecure);
-    default:
-        return options_take_role(p, flag, arg);
-    }
-}
-
-static int take_exec(struct parse *p, const char *command)
-{
-    if (command[0] == '\0' || strlen(command) >= sizeof p->o->exec) {
-        return options_bad(p, "-exec: give a command of 1 to %d bytes",
-                           EXEC_BYTES_MAX - 1);
-    }
-    memcpy(p->o->exec, command, strlen(command) + 1);
-    return 0;
-}
-
-int options_take(struct parse *p, enum node_flag flag, const char *arg)
-{
-    struct options *o = p->o;
-
-    switch (flag) {
-    case F_DB_PATH:
-        return add_db(p, arg);
-    case F_DB_DIR:
-    case F_DB_SUBDIRS:
-    case F_DB_EXCLUDE:
-    case F_FILE_CHANGES:
-    case F_SOCKET_DIR:
-    case F_CLAIM:
-        return options_take_directory(p, flag, arg);
-    case F_NODE_ID:
-    case F_SHARDS:
-    case F_BIND:
-    case F_ADVERTISE:
-    case F_BOOTSTRAP:
-    case F_JOIN:
-    case F_PEERS:
-    case F_EXPECT:
-    case F_SECRET_FILE:
-    case F_TLS_DIR:
-    case F_INSECURE:
-    case F_ROLE:
-    case F_LEAD:
-    case F_WRITE_THROUGH:
-        return take_others(p, flag, arg);
-    case F_RAFT_PATH:
-        o->raft_path_given = true;
-        return copy_path(p, "raft-path", arg, o->raft_path);
-    case F_MAX_LOG_BYTES:
-    case F_MAX_LOG_ENTRIES:
-    case F_ABSENT_LOG_BYTES:
-    case F_SINGLE_COPY:
-    case F_IMAGE_RATE:
-    case F_SCRUB_HOURS:
-    case F_IDLE_SECONDS:
-    case F_GROUP_COMMIT:
-    case F_READ_YOUR_WRITES:
-        return options_take_bound(p, flag, arg);
-    case F_ACCEPT_CLUSTER_COPY:
-        return options_parse_bool(p, "accept-cluster-copy", arg,
-                                  &o->accept_cluster_copy);
-    case F_CHANGES ... F_PUBLISH_TIMEOUT:
-        return options_take_changes(p, flag, arg);
-    case F_ARCHIVE ... F_ARCHIVE_RESTORE:
-        return options_take_archive(p, flag, arg);
-    case F_EXEC:
-        return take_exec(p, arg);
-    case F_CLEANUP:
-        return options_parse_bool(p, "cleanup", arg, &o->cleanup);
-    case F_BIND_PANE:
-    case F_BIND_MONITOR:
-    case F_STOP_DELAY:
-    case F_DATABASE_METRICS:
-    case F_PANE_COMPAT:
-        return options_take_pane(p, flag, arg);
-    case F_REPLICATE:
-        o->replicate_given = true;
-        return 0;
-    case F_VERBOSE:
-        return options_parse_bool(p, "verbose", arg, &o->verbose);
-    case F_HELP:
-        o->help = true;
-        return 0;
-    case F_CONFIG: /* read before */
-    case NODE_FLAGS:
-        break;
+    if (o->witness && o->raft_path[0] == '\0') {
+        return options_bad(
+            p, "a witness needs a directory for its log: add -raft-path DIR");
     }
     return 0;
 }
@@ -348,12 +153,12 @@ static int finish(struct parse *p)
     if (o->rules.patterns[0] != '\0' && o->db_dir[0] == '\0') {
         return options_bad(p, "-db-exclude needs -db-dir");
     }
-    if (options_check_witness(p) != 0) {
+    if (check_witness(p) != 0) {
         return -1;
     }
     if (o->n_dbs == 0 && o->db_dir[0] == '\0' && !o->witness) {
         o->default_path = true;
-        if (add_db(p, "/tmp/marmot.db") != 0) {
+        if (options_take_db(p, "/tmp/marmot.db") != 0) {
             return -1;
         }
     }
@@ -380,44 +185,41 @@ static int finish(struct parse *p)
 /* ---- the command line ---------------------------------------------------- */
 
 /* What is on the command line: its flags take the place of those in a file. */
-static int note(struct parse *p, enum node_flag flag, const char *value)
+static int note(struct parse *p, const struct node_flag *flag,
+                const char *value)
 {
-    uint64_t bit = UINT64_C(1) << flag;
-
-    if (flag == F_CONFIG) {
+    if (flag == node_flag_find("config")) {
         p->config = value;
     }
-    p->o->role_twice =
-        p->o->role_twice || (flag == F_ROLE && (p->given & bit) != 0);
-    p->given |= bit;
-    return 0;
+    p->given |= node_flag_bit(flag);
+    return flag->one_time ? options_take(p, flag, value) : 0;
 }
 
 static int read_words(struct parse *p, int argc, char **argv,
-                      int (*take)(struct parse *p, enum node_flag flag,
+                      int (*take)(struct parse *p, const struct node_flag *flag,
                                   const char *value))
 {
-    /* -role counts at the first start only, where two are refused. */
-    static const int repeatable[] = {FLAG_FIRST + F_DB_PATH,
-                                     FLAG_FIRST + F_DB_EXCLUDE,
-                                     FLAG_FIRST + F_BOOTSTRAP,
-                                     FLAG_FIRST + F_ROLE,
-                                     FLAG_FIRST + F_CHANGES_SKIP,
-                                     FLAG_FIRST + F_PUBLISH,
-                                     0};
-    struct option known[NODE_FLAGS + 2];
+    int repeatable[NODE_FLAGS_MAX + 1] = {0}, flag;
+    struct option known[NODE_FLAGS_MAX + 2];
     struct flags flags = {.known = known, .repeatable = repeatable};
-    int flag;
 
-    flags_known(node_flags, optional_argument, known);
+    for (int i = 0, n = 0; node_flags[i].text.name != NULL; i++) {
+        /* -role counts at the first start only, where two are refused. */
+        if (node_flags[i].repeatable ||
+            node_flags[i].take == options_take_role) {
+            repeatable[n++] = FLAG_FIRST + i;
+        }
+    }
+    flags_known(node_flag_texts(), optional_argument, known);
     while ((flag = flags_next(&flags, argc, argv, p->why, p->why_size)) != -1) {
-        enum node_flag which = (enum node_flag)(flag - FLAG_FIRST);
+        const struct node_flag *which;
         char *list;
         int rv;
         if (flag == FLAG_WRONG) {
             return -1;
         }
-        list = options_is_list(which) ? flags_list(argc, argv) : NULL;
+        which = &node_flags[flag - FLAG_FIRST];
+        list = which->list ? flags_list(argc, argv) : NULL;
         rv = take(p, which, list != NULL ? list : optarg);
         free(list);
         if (rv != 0) {
@@ -446,8 +248,7 @@ int options_parse(struct options *o, int argc, char **argv, char *why,
     snprintf(o->bind, sizeof o->bind, "127.0.0.1:" PEER_PORT);
     snprintf(o->pane, sizeof o->pane, "localhost:" PANE_PORT);
     if (read_words(&p, argc, argv, note) != 0 ||
-        (p.config != NULL && (p.given & (UINT64_C(1) << F_HELP)) == 0 &&
-         config_file_read(&p) != 0) ||
+        (p.config != NULL && !o->help && config_file_read(&p) != 0) ||
         read_words(&p, argc, argv, options_take) != 0) {
         return -1;
     }

@@ -28,16 +28,80 @@ int options_parse_number(struct parse *p, const char *flag, const char *text,
     return 0;
 }
 
-int options_parse_bool(struct parse *p, const char *flag, const char *text,
-                       bool *out)
+int options_take(struct parse *p, const struct node_flag *flag,
+                 const char *value)
+{
+    p->flag = flag;
+    if (flag->given != 0) {
+        *(bool *)((char *)p->o + flag->given) = true;
+    }
+    return flag->take != NULL ? flag->take(p, value) : 0;
+}
+
+void *options_destination(const struct parse *p)
+{
+    return (char *)p->o + p->flag->offset;
+}
+
+static int store(struct parse *p, uint64_t number)
+{
+    if (p->flag->size == sizeof(bool)) {
+        *(bool *)options_destination(p) = number != 0;
+    } else if (p->flag->size == sizeof(unsigned)) {
+        *(unsigned *)options_destination(p) = (unsigned)number;
+    } else {
+        *(uint64_t *)options_destination(p) = number;
+    }
+    return 0;
+}
+
+int options_take_number(struct parse *p, const char *text)
+{
+    const struct node_flag *f = p->flag;
+    uint64_t n = 0;
+    int rv = options_parse_number(p, f->text.name, text, f->min, f->max, &n);
+
+    return rv != 0 ? rv : store(p, n);
+}
+
+int options_take_switch(struct parse *p, const char *text)
 {
     if (text == NULL || strcmp(text, "true") == 0 || strcmp(text, "1") == 0) {
-        *out = true;
-    } else if (strcmp(text, "false") == 0 || strcmp(text, "0") == 0) {
-        *out = false;
-    } else {
-        return options_bad(p, "-%s %s: must be true or false", flag, text);
+        return store(p, true);
     }
+    if (strcmp(text, "false") == 0 || strcmp(text, "0") == 0) {
+        return store(p, false);
+    }
+    return options_bad(p, "-%s %s: must be true or false", p->flag->text.name,
+                       text);
+}
+
+int options_take_choice(struct parse *p, const char *text)
+{
+    char words[64], listed[2 * sizeof words] = "", *rest = words;
+
+    snprintf(words, sizeof words, "%s", p->flag->text.value);
+    for (unsigned i = 0; rest != NULL; i++) {
+        const char *word = strsep(&rest, "|");
+        const char *separator = rest != NULL ? ", " : " or ";
+        size_t len = strlen(listed);
+        if (strcmp(word, text) == 0) {
+            return store(p, i);
+        }
+        snprintf(listed + len, sizeof listed - len, "%s%s",
+                 i > 0 ? separator : "", word);
+    }
+    return options_bad(p, "-%s %s: must be %s", p->flag->text.name, text,
+                       listed);
+}
+
+int options_take_path(struct parse *p, const char *text)
+{
+    if (*text == '\0' || strlen(text) > p->flag->max) {
+        return options_bad(p, "-%s %s: not a usable path", p->flag->text.name,
+                           text);
+    }
+    snprintf(options_destination(p), p->flag->size, "%s", text);
     return 0;
 }
 
@@ -52,13 +116,14 @@ static void print_size(uint64_t bytes, char out[32])
     snprintf(out, 32, "%llu%s", (unsigned long long)bytes, units[i]);
 }
 
-int options_parse_size(struct parse *p, const char *flag, const char *text,
-                       uint64_t min, uint64_t max, uint64_t *out)
+int options_take_size(struct parse *p, const char *text)
 {
+    const char *flag = p->flag->text.name;
+    uint64_t min = p->flag->min, max = p->flag->max, bytes;
     char least[32], most[32];
 
-    if (flags_size(text, min, max, out)) {
-        return 0;
+    if (flags_size(text, min, max, &bytes)) {
+        return store(p, bytes);
     }
     print_size(min, least);
     print_size(max, most);
@@ -86,18 +151,24 @@ static void print_duration(uint64_t ms, char out[32])
              ms == 0 ? "" : units[i].name);
 }
 
-/* NOLINTNEXTLINE(readability-function-size): options_parse_number and a unit */
-int options_parse_duration(struct parse *p, const char *flag, const char *text,
-                           uint64_t unit_ms, uint64_t min, uint64_t max,
-                           uint64_t *out)
+int options_take_duration(struct parse *p, const char *text)
 {
+    const struct node_flag *f = p->flag;
+    const char *flag = f->text.name;
+    bool bare = text[strspn(text, "0123456789")] == '\0';
+    uint64_t unit_ms = bare ? f->bare_unit_ms : f->unit_ms, min, n;
     char least[32], most[32], step[32];
 
-    if (flags_duration(text, unit_ms, min, max, out)) {
-        return 0;
+    if (unit_ms == 0) {
+        return options_bad(p, "-%s %s: add a unit, as in 7d or 36h", flag,
+                           text);
+    }
+    min = (f->min + unit_ms - 1) / unit_ms;
+    if (flags_duration(text, unit_ms, min, f->max / unit_ms, &n)) {
+        return store(p, n * unit_ms / f->unit_ms);
     }
     print_duration(min * unit_ms, least);
-    print_duration(max * unit_ms, most);
+    print_duration(f->max, most);
     print_duration(unit_ms, step);
     return options_bad(
         p, "-%s %s: must be a duration from %s to %s, in steps of %s", flag,
@@ -118,8 +189,58 @@ int options_copy_address(struct parse *p, const char *flag, const char *text,
     return options_parse_number(p, flag, port, 1, 65535, &number);
 }
 
-bool options_is_list(enum node_flag flag)
+int options_take_address(struct parse *p, const char *text)
 {
-    return flag == F_BOOTSTRAP || flag == F_JOIN || flag == F_PEERS ||
-           flag == F_REPLICATE;
+    return options_copy_address(p, p->flag->text.name, text, p->flag->port,
+                                options_destination(p));
+}
+
+int options_take_address_or_none(struct parse *p, const char *text)
+{
+    *(char *)options_destination(p) = '\0';
+    return strcmp(text, "none") == 0 ? 0 : options_take_address(p, text);
+}
+
+int options_take_advertise(struct parse *p, const char *text)
+{
+    snprintf(p->advertise, sizeof p->advertise, "%s", text);
+    return options_copy_address(p, "advertise", text, PEER_PORT,
+                                p->o->advertise);
+}
+
+int options_take_role(struct parse *p, const char *text)
+{
+    struct options *o = p->o;
+
+    o->role_twice = o->role_given;
+    o->role_given = true;
+    o->replica = strcmp(text, "replica") == 0;
+    o->witness = strcmp(text, "witness") == 0;
+    return o->replica || o->witness || strcmp(text, "voter") == 0
+               ? 0
+               : options_bad(p, "-role %s: must be voter, replica or witness",
+                             text);
+}
+
+int options_take_exec(struct parse *p, const char *text)
+{
+    if (text[0] == '\0' || strlen(text) >= sizeof p->o->exec) {
+        return options_bad(p, "-exec: give a command of 1 to %d bytes",
+                           EXEC_BYTES_MAX - 1);
+    }
+    memcpy(p->o->exec, text, strlen(text) + 1);
+    return 0;
+}
+
+int options_take_metrics(struct parse *p, const char *text)
+{
+    uint64_t n = strcmp(text, "all") == 0 ? UINT32_MAX : 0;
+
+    if (n == 0 && strcmp(text, "none") != 0 &&
+        !flags_number(text, 0, UINT32_MAX, &n)) {
+        return options_bad(
+            p, "-database-metrics %s: must be all, none or a number", text);
+    }
+    p->o->database_metrics = (uint32_t)n;
+    return 0;
 }

@@ -1,0 +1,104 @@
+/* -db-path, -db-exclude and -socket-dir. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "node/options/values.h"
+#include "vfs/shared/path.h"
+#include "wire/ids.h"
+
+static bool name_is_good(const char *text, size_t len)
+{
+    char name[DB_NAME_MAX + 1];
+
+    return len <= DB_NAME_MAX &&
+           snprintf(name, sizeof name, "%.*s", (int)len, text) >= 0 &&
+           db_name_valid(name);
+}
+
+static int check_db(struct parse *p, const struct option_db *db)
+{
+    for (unsigned i = 0; i < p->o->n_dbs; i++) {
+        if (strcmp(p->o->dbs[i].name, db->name) == 0) {
+            return options_bad(
+                p,
+                "-db-path: two databases are called %s; name them: "
+                "-db-path NAME=PATH",
+                db->name);
+        }
+        if (strcmp(p->o->dbs[i].path, db->path) == 0) {
+            return options_bad(p, "-db-path: %s is named twice", db->path);
+        }
+    }
+    return 0;
+}
+
+int options_take_db(struct parse *p, const char *text)
+{
+    struct options *o = p->o;
+    const char *eq = strchr(text, '=');
+    const char *slash = strchr(text, '/');
+    struct option_db db = {.name = "main"};
+    struct option_db *dbs;
+    size_t len;
+
+    if (eq != NULL && (slash == NULL || eq < slash)) {
+        len = (size_t)(eq - text);
+        if (!name_is_good(text, len)) {
+            return options_bad(
+                p,
+                "-db-path %s: a name has 1 to %d of the characters "
+                "A-Z a-z 0-9 . _ -",
+                text, DB_NAME_MAX);
+        }
+        snprintf(db.name, sizeof db.name, "%.*s", (int)len, text);
+        text = eq + 1;
+    }
+    if (*text == '\0' || strlen(text) >= sizeof db.path - 32 ||
+        strchr(text, '\n') != NULL) {
+        return options_bad(p, "-db-path %s: not a usable path", text);
+    }
+    snprintf(db.path, sizeof db.path, "%s", text);
+    if (o->n_dbs == DATABASES_MAX) {
+        return options_bad(p, "-db-path: at most %d databases", DATABASES_MAX);
+    }
+    if (check_db(p, &db) != 0) {
+        return -1;
+    }
+    dbs = realloc(o->dbs, (o->n_dbs + 1) * sizeof *dbs);
+    if (dbs == NULL) {
+        return options_bad(p, "out of memory");
+    }
+    dbs[o->n_dbs++] = db;
+    o->dbs = dbs;
+    return 0;
+}
+
+int options_take_socket_dir(struct parse *p, const char *text)
+{
+    struct options *o = p->o;
+    char *path = *text == '\0' ? NULL : path_resolve(text);
+    bool usable = path != NULL && path[0] == '/' &&
+                  strlen(path) < sizeof o->socket_dir - 64;
+
+    if (usable) {
+        snprintf(o->socket_dir, sizeof o->socket_dir, "%s", path);
+    }
+    free(path);
+    return usable ? 0
+                  : options_bad(p,
+                                "-socket-dir %s: not a usable path. Give "
+                                "an absolute one",
+                                text);
+}
+
+int options_take_exclude(struct parse *p, const char *text)
+{
+    return directory_rules_add(&p->o->rules, text)
+               ? 0
+               : options_bad(
+                     p,
+                     "-db-exclude %s: give a name or a path relative to "
+                     "-db-dir. All patterns together may have %zu bytes",
+                     text, sizeof p->o->rules.patterns - 1);
+}
