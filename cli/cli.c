@@ -152,13 +152,11 @@ static int find_pane(struct call *c, struct storage *s)
                 s->config_path);
         }
         c->pane = "localhost"; /* Another node may run on this host. */
-    } else if (c->pane == NULL && config->pane[0] != '\0') {
+    } else if (c->pane == NULL) {
         c->pane = config->pane;
         c->key = c->key != NULL && c->key[0] != '\0' ? c->key : config->key;
         c->pinned = c->ca == NULL && config->certificate[0] != '\0';
         c->ca = c->pinned ? config->certificate : c->ca;
-    } else if (c->pane == NULL) {
-        c->pane = "localhost";
     }
     if (strlen(c->pane) > 512) {
         cli_fail("-pane: too long");

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/addresses.h"
+#include "base/environment.h"
 #include "base/err.h"
 #include "base/text.h"
 #include "cli/internal.h"
@@ -20,7 +21,7 @@ static void set_pane(struct config *c, const char *bind)
                            : NULL;
 
     if (port == NULL || strcmp(bind, "none") == 0) {
-        snprintf(c->pane, sizeof c->pane, "%s", bind);
+        snprintf(c->pane, sizeof c->pane, "%.*s", ADDRESS_MAX, bind);
     } else if (host[0] == '\0' || strcmp(host, "0.0.0.0") == 0) {
         snprintf(c->pane, sizeof c->pane, "%s127.0.0.1:%s", scheme, port);
     } else if (strcmp(host, "::") == 0) {
@@ -30,26 +31,50 @@ static void set_pane(struct config *c, const char *bind)
     }
 }
 
-static void take_settings(struct config *c, struct text *text)
-{
-    const char *bind = "localhost";
-    char *line, *value;
+struct setting {
+    const char *name;
+    char *value; /* It holds PATH_MAX bytes. */
+};
 
-    while ((line = text_next(text)) != NULL) {
-        const char *name = text_setting(line, &value);
-        if (strcmp(name, "bind-pane") == 0) {
-            bind = value;
-        } else if (strcmp(name, "tls-dir") == 0) {
-            snprintf(c->certificate, PATH_MAX, "%s/pane.crt", value);
-        } else if (strcmp(name, "db-dir") == 0) {
-            snprintf(c->db_dir, PATH_MAX, "%s", value);
-        } else if (strcmp(name, "archive-keys") == 0) {
-            snprintf(c->archive_keys, PATH_MAX, "%s", value);
-        } else if (strcmp(name, "raft-path") == 0) {
-            snprintf(c->raft_path, PATH_MAX, "%s", value);
+/* A command may lack the node's variables. The value then stays as written, so
+ * that a message about it shows the variable. */
+static void take_line(const struct setting *settings, char *line)
+{
+    char *value, why[256];
+    const char *name = text_setting(line, &value);
+    char *expanded = environment_expand(value, why, sizeof why);
+
+    for (const struct setting *s = settings; s->name != NULL; s++) {
+        if (strcmp(name, s->name) == 0) {
+            snprintf(s->value, PATH_MAX, "%s",
+                     expanded != NULL ? expanded : value);
         }
     }
-    if (access(c->certificate, R_OK) != 0) {
+    free(expanded);
+}
+
+/* `text` is NULL without a file. Variables override it, as in the node. */
+static void take_settings(struct config *c, struct text *text)
+{
+    char bind[PATH_MAX] = "localhost", tls_dir[PATH_MAX] = "", *line;
+    const struct setting settings[] = {
+        {"bind-pane", bind},         {"tls-dir", tls_dir},
+        {"db-dir", c->db_dir},       {"archive-keys", c->archive_keys},
+        {"raft-path", c->raft_path}, {NULL, NULL}};
+
+    while (text != NULL && (line = text_next(text)) != NULL) {
+        take_line(settings, line);
+    }
+    for (const struct setting *s = settings; s->name != NULL; s++) {
+        const char *value = environment_flag(s->name);
+        if (value != NULL) {
+            snprintf(s->value, PATH_MAX, "%s", value);
+        }
+    }
+    if (tls_dir[0] == '\0' ||
+        snprintf(c->certificate, PATH_MAX, "%s/pane.crt", tls_dir) >=
+            PATH_MAX ||
+        access(c->certificate, R_OK) != 0) {
         c->certificate[0] = '\0';
     }
     set_pane(c, bind);
@@ -95,11 +120,13 @@ int config_read(struct config *c, const char *path)
 {
     struct text text;
     char *bytes;
-    int rv = text_read(&text, path != NULL ? path : CONFIG_PATH, &bytes);
+    const char *variable = environment_flag("config");
+    const char *usual = variable != NULL ? variable : CONFIG_PATH;
+    int rv = text_read(&text, path != NULL ? path : usual, &bytes);
 
     memset(c, 0, sizeof *c);
+    take_settings(c, rv == 0 ? &text : NULL);
     if (rv == 0) {
-        take_settings(c, &text);
         read_key(c);
     }
     free(bytes);

@@ -18,9 +18,10 @@ struct config {
     char db_dir[PATH_MAX], raft_path[PATH_MAX], archive_keys[PATH_MAX];
 };
 
-/* Reads `path`, or the package's file if `path` is NULL and the user can read
- * that file. Unknown lines are ignored, so a command works while the file is
- * being edited. Returns 0, or the exit status after printing an error. */
+/* Reads `path`, or MARMOT_CONFIG or the package's file if `path` is NULL and
+ * the user can read that file. Unknown lines are ignored, so a command works
+ * while the file is being edited. Returns 0, or the exit status after printing
+ * an error. */
 int config_read(struct config *config, const char *path);
 
 #endif

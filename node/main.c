@@ -76,11 +76,11 @@ int main(int argc, char **argv)
     char why[1024];
     int status;
 
-    if (argc < 2) {
+    if (argc < 2 && !options_in_environment()) {
         return cli_usage();
     }
     cli_move_command_first(argc, argv);
-    if (strcmp(argv[1], "run") == 0) {
+    if (argc > 1 && strcmp(argv[1], "run") == 0) {
         /* The program inherits the process unchanged. */
         return cli_main(argc, argv, node_flag_texts());
     }
@@ -89,7 +89,7 @@ int main(int argc, char **argv)
     }
     signal(SIGPIPE, SIG_IGN);
     cut_file_survive();
-    if (strcmp(argv[1], "recover") == 0) {
+    if (argc > 1 && strcmp(argv[1], "recover") == 0) {
         return recover_run(argc - 1, argv + 1);
     }
     if (argc == 2 && strcmp(argv[1], "secret") == 0) {
@@ -99,7 +99,7 @@ int main(int argc, char **argv)
                       strcmp(argv[1], "-version") == 0)) {
         argv[1] = (char *)"version"; /* no flag: -v is -verbose */
     }
-    if (argv[1][0] != '-') {
+    if (argc > 1 && argv[1][0] != '-') {
         process_allow_plain_files();
         return cli_main(argc, argv, node_flag_texts());
     }

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/environment.h"
 #include "base/err.h"
 #include "base/flags.h"
 #include "base/probe.h"
@@ -91,6 +92,10 @@ static int parse(int argc, char **argv, struct recovery *r)
             return complain(
                 "-node-id: must be a positive number or a host name");
         }
+    }
+    if (r->raft_path == NULL && r->config == NULL) {
+        r->raft_path = environment_flag("raft-path");
+        r->config = environment_flag("config");
     }
     if (r->raft_path == NULL && r->config == NULL &&
         probe_path(CONFIG_PATH) != ERR_NOT_FOUND) {

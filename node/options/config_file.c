@@ -4,9 +4,36 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/environment.h"
 #include "base/err.h"
 #include "base/flags.h"
 #include "base/text.h"
+#include "cdc/sinks/url.h"
+
+static int take_value(struct parse *p, const struct node_flag *flag,
+                      const char *text)
+{
+    char *value;
+    int rv;
+
+    /* Its shell expands the command, with variables such as MARMOT_DB. */
+    if (flag->take == options_take_publish &&
+        strncmp(url_target(text), "exec:", strlen("exec:")) == 0) {
+        return options_take(p, flag, text);
+    }
+    value = environment_expand(text, p->why, p->why_size);
+    if (value == NULL) {
+        return -1;
+    }
+    if (flag->list) {
+        flags_trim_list(value);
+    }
+    rv = *value != '\0' ? options_take(p, flag, value)
+                        : options_bad(p, "%s needs a value, but %s is empty",
+                                      flag->text.name, text);
+    free(value);
+    return rv;
+}
 
 /* "db-path /srv/a.db", "-db-path=/srv/a.db" */
 static int take_line(struct parse *p, char *line, uint64_t *seen)
@@ -28,9 +55,6 @@ static int take_line(struct parse *p, char *line, uint64_t *seen)
         return options_bad(p, "%s is given twice", name);
     }
     *seen |= node_flag_bit(flag);
-    if (flag->list) {
-        flags_trim_list(value);
-    }
     if (*value == '"' || *value == '\'') {
         return options_bad(
             p, "remove the quotes: a value extends to the end of its line");
@@ -40,7 +64,7 @@ static int take_line(struct parse *p, char *line, uint64_t *seen)
     }
     return (p->given & node_flag_bit(flag)) != 0
                ? 0
-               : options_take(p, flag, *value != '\0' ? value : "true");
+               : take_value(p, flag, *value != '\0' ? value : "true");
 }
 
 /* Whatever is said of a line stands behind its place. */

@@ -248,6 +248,7 @@ int options_parse(struct options *o, int argc, char **argv, char *why,
     snprintf(o->bind, sizeof o->bind, "127.0.0.1:" PEER_PORT);
     snprintf(o->pane, sizeof o->pane, "localhost:" PANE_PORT);
     if (read_words(&p, argc, argv, note) != 0 ||
+        (!o->help && options_read_variables(&p) != 0) ||
         (p.config != NULL && !o->help && config_file_read(&p) != 0) ||
         read_words(&p, argc, argv, options_take) != 0) {
         return -1;

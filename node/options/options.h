@@ -101,10 +101,13 @@ struct options {
 };
 
 /* Returns 0, or -1 with one line in `why` that says what is wrong and what to
- * do. Reads the file of -config, if there is one; does not print. */
+ * do. Also reads the environment and the file of -config; does not print. */
 int options_parse(struct options *o, int argc, char **argv, char *why,
                   size_t why_size);
 void options_close(struct options *o);
+
+/* Returns true if the environment alone can configure a node. */
+bool options_in_environment(void);
 
 /* What a removed node with these options needs to join its cluster again. */
 const char *options_rejoin_advice(const struct options *o);

@@ -49,6 +49,9 @@ options_take_fn options_take_db, options_take_exclude, options_take_socket_dir,
     options_take_publish, options_take_archive_url, options_take_restore,
     options_take_exec, options_take_metrics;
 
+/* Takes the variables of the flags that are not in p->given, and adds them. */
+int options_read_variables(struct parse *p);
+
 /* The checks between flags. */
 int options_check_peers(struct parse *p);
 int options_check_changes(struct parse *p);

@@ -40,6 +40,7 @@ static int teardown(void **state)
     struct file *f = *state;
 
     options_close(&f->o);
+    clearenv();
     unlink(f->path);
     free(f);
     return 0;
@@ -194,6 +195,55 @@ static void a_file_that_cannot_be_read_is_named(void **state)
     memcpy(f->path, path, sizeof path);
 }
 
+static void variables_in_values_are_expanded_once(void **state)
+{
+    struct file *f = *state;
+
+    setenv("DATA", "/a #${B}", 1);
+    setenv("EMPTY", "", 1);
+    good(f, "node-id 1\ndb-dir ${DATA}/$x/$${DATA}${EMPTY} # ${NO}\n", "");
+    assert_string_equal(f->o.db_dir, "/a #${B}/$x/${DATA}");
+    bad(f, "node-id 1\ndb-dir ${NO}/x\n", ":2: the variable NO is not set");
+    bad(f, "db-dir ${DATA\n", ":1: write ${NAME}");
+    bad(f, "db-dir ${DATA:-/x}\n", ":1: write ${NAME}");
+    bad(f, "insecure ${EMPTY}\n", ":1: insecure needs a value");
+    good(f, "node-id 1\ndb-dir ${NO}\n", "-db-dir /b");
+}
+
+static void a_publisher_s_command_is_left_to_its_shell(void **state)
+{
+    struct file *f = *state;
+
+    setenv("HOOK", "host", 1);
+    good(f,
+         "node-id 1\nchanges /c\npublish exec:cat >${MARMOT_DB}\n"
+         "publish debezium+exec:a '${HOOK}' ${B:-c}\npublish http://${HOOK}\n",
+         "");
+    assert_string_equal(f->o.publish.list[0], "exec:cat >${MARMOT_DB}");
+    assert_string_equal(f->o.publish.list[1],
+                        "debezium+exec:a '${HOOK}' ${B:-c}");
+    assert_string_equal(f->o.publish.list[2], "http://host");
+}
+
+static void a_variable_ranks_between_the_flag_and_the_file(void **state)
+{
+    struct file *f = *state;
+
+    setenv("MARMOT_NODE_ID", "2", 1);
+    setenv("MARMOT_DB_PATH", "a=/a.db\nb=/b.db\n", 1);
+    setenv("MARMOT_VERBOSE", "false", 1);
+    setenv("MARMOT_SHARDS", "", 1);
+    setenv("MARMOT_CLEANUP", "true", 1);
+    good(f, "node-id 1\ndb-path /c.db\nverbose\nshards 4\n", "-node-id 3");
+    assert_int_equal(f->o.node_id, 3);
+    assert_int_equal(f->o.n_dbs, 2);
+    assert_int_equal(f->o.shards, 4);
+    assert_false(f->o.verbose || f->o.cleanup);
+    setenv("MARMOT_SHARDS", "many", 1);
+    assert_int_equal(start(f, ""), -1);
+    assert_non_null(strstr(f->why, "MARMOT_SHARDS: -shards many: must be"));
+}
+
 int main(void)
 {
 #define T(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -202,6 +252,9 @@ int main(void)
         T(the_command_line_takes_the_place_of_lines),
         T(the_line_that_is_wrong_is_named),
         T(what_stands_on_the_command_line_is_no_line_s_fault),
+        T(variables_in_values_are_expanded_once),
+        T(a_publisher_s_command_is_left_to_its_shell),
+        T(a_variable_ranks_between_the_flag_and_the_file),
         T(a_file_that_cannot_be_read_is_named),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,55 @@
+/* Flags from the environment, such as MARMOT_DB_DIR. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/environment.h"
+#include "base/flags.h"
+#include "node/options/values.h"
+
+bool options_in_environment(void)
+{
+    return environment_flag("node-id") != NULL ||
+           environment_flag("peers") != NULL ||
+           environment_flag("config") != NULL;
+}
+
+/* A repeatable flag has one value on each line. */
+static int take_values(struct parse *p, const struct node_flag *flag,
+                       const char *text)
+{
+    char *copy = strdup(text), *rest = copy, *value;
+    int rv = copy == NULL ? options_bad(p, "out of memory") : 0;
+
+    while (rv == 0 &&
+           (value = strsep(&rest, flag->repeatable ? "\n" : "")) != NULL) {
+        if (flag->list) {
+            flags_trim_list(value);
+        }
+        rv = *value == '\0' ? 0 : options_take(p, flag, value);
+    }
+    free(copy);
+    return rv;
+}
+
+int options_read_variables(struct parse *p)
+{
+    char name[ENVIRONMENT_NAME_BYTES], cause[1024];
+
+    if (p->config == NULL) {
+        p->config = environment_flag("config");
+    }
+    for (const struct node_flag *f = node_flags; f->text.name != NULL; f++) {
+        const char *text = environment_flag(f->text.name);
+        if (text == NULL || f->one_time || (p->given & node_flag_bit(f)) != 0) {
+            continue;
+        }
+        p->given |= node_flag_bit(f);
+        if (take_values(p, f, text) != 0) {
+            environment_name(f->text.name, name);
+            snprintf(cause, sizeof cause, "%s", p->why);
+            return options_bad(p, "%s: %s", name, cause);
+        }
+    }
+    return 0;
+}
