@@ -4,8 +4,14 @@
 #define BASE_LINUX_CALLS_H
 
 #include <stdint.h>
+#include <stdio.h>
 #include <sys/syscall.h>
 #include <unistd.h>
+
+#ifndef RENAME_NOREPLACE
+#define RENAME_NOREPLACE (1 << 0)
+#define RENAME_EXCHANGE (1 << 1)
+#endif
 
 enum {
     LINUX_STATX_INO = 0x100,

@@ -12,6 +12,7 @@
 #include <unistd.h>
 #include <xxhash.h>
 
+#include "base/linux_calls.h"
 #include "shim/names/internal.h"
 #include "vfs/client/guest_folder.h"
 #include "vfs/client/guest_log.h"

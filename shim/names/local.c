@@ -8,6 +8,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "base/linux_calls.h"
 #include "base/sidecar.h"
 #include "shim/filter.h"
 #include "shim/names/internal.h"

@@ -9,6 +9,7 @@
 
 #include "base/err.h"
 #include "base/limits.h"
+#include "base/linux_calls.h"
 #include "base/sidecar.h"
 #include "shim/names/internal.h"
 #include "vfs/client/guest_checkpoint.h"

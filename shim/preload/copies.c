@@ -110,13 +110,16 @@ static bool take_over(struct copy *c, const char *path)
     return c->make_default != NULL && c->make_default(1) == SQLITE_OK;
 }
 
+/* With _FORTIFY_SOURCE, the name "open" may mean an inline wrapper. */
+int exported_open(const char *name, int flags, ...) __asm__("open64");
+
 /* With RTLD_DEEPBIND, SQLite would call libc's open() directly. `marmot run`
  * would then supervise files that the VFS already serves, and both would wait
  * for the write lock of a new database. */
 static void *our_open(const char *name)
 {
     return strcmp(name, "open") == 0 || strcmp(name, "open64") == 0
-               ? (void *)open64
+               ? (void *)exported_open
                : NULL;
 }
 
