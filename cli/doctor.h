@@ -1,6 +1,7 @@
 /* marmot doctor: the parts.
  *
  *   doctor.c          the command, the report
+ *   doctor_common.c   findings, and asking other programs
  *   doctor_program.c  which file is run, and what it and its libraries are
  *   doctor_modules.c  what an interpreter loads only later
  *   doctor_trace.c    what the program does when it runs
@@ -30,6 +31,10 @@ struct doctor {
     bool denied;    /* The user lacks permission to write a database. */
     bool needs_run; /* LD_PRELOAD does not reach it, `marmot run` does */
 };
+
+/* ---- doctor_common.c ---- */
+
+extern const char *const doctor_words[FINDING_NOTE + 1];
 
 /* One line of the report: `about` a file, mostly; what to do, or NULL. */
 void doctor_say(struct doctor *d, enum finding finding, const char *about,
