@@ -111,6 +111,9 @@ static int lock(const struct seccomp_notif *call, const struct flock *l,
     }
     if (region == REGION_MAIN) {
         u->foreign = l->l_type != F_UNLCK && !syscall_db_is_file_lock(l);
+        if (l->l_type == F_RDLCK || l->l_len == 0) {
+            u->opening = l->l_type == F_RDLCK;
+        }
         u->fillable = u->fillable && !syscall_db_is_file_lock(l);
         supervisor_may_wait();
         return have_file(u, call, &u->main) ? lock_as_caller(call, u, l, region)

@@ -169,10 +169,11 @@ static int give_file(const struct seccomp_notif *call, struct use *u,
         return reply_is_awaited(call) ? refuse_for_limit(r) : -ESRCH;
     }
     if (r->region == REGION_MAIN) {
-        syscall_db_identify(u->door, &st);
         u->fillable = !r->hosted;
     } else if (r->region == REGION_WAL) {
         syscall_db_connection(u->door, 0);
+    } else {
+        u->opening = false;
     }
     served_give(u, number, &st);
     if ((r->flags & (O_WRONLY | O_APPEND)) != 0 || !keeps(u, place, fd, &st)) {
@@ -194,7 +195,8 @@ static int open_managed(const struct seccomp_notif *call,
     if (fd < 0) {
         return fd == -EMFILE ? refuse_for_limit(r) : fd;
     }
-    u = served_open(pid, r->base, &r->caller);
+    u = served_open(pid, r->base, r->region == REGION_MAIN ? fd : -1,
+                    &r->caller);
     if (u == NULL) {
         close(fd);
         return refuse_for_limit(r);

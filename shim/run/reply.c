@@ -36,19 +36,45 @@ void reply_with(const struct seccomp_notif *call, int what, int64_t value)
     (void)ioctl(listener, SECCOMP_IOCTL_NOTIF_SEND, &reply);
 }
 
+static bool is_free(pid_t tid, int number)
+{
+    struct stat st;
+
+    return !program_stat(tid, number, &st) && errno == ENOENT;
+}
+
+/* Returns a low free number below `end`, or -1. Each probe is a system call,
+ * and the numbers in use mostly form one run from `first`. */
+static int find_free(pid_t tid, int first, int end)
+{
+    int used = first - 1, unused = first;
+
+    for (int step = 1; !is_free(tid, unused); step *= 2) {
+        if (unused == end - 1) {
+            while (first < end && !is_free(tid, first)) {
+                first++;
+            }
+            return first < end ? first : -1;
+        }
+        used = unused;
+        unused = used + step < end ? used + step : end - 1;
+    }
+    while (unused - used > 1) {
+        int middle = (used + unused) / 2;
+
+        *(is_free(tid, middle) ? &unused : &used) = middle;
+    }
+    return unused;
+}
+
 /* The kernel refuses a number above the program's soft limit. */
 static int lend_in(const struct seccomp_notif *call,
                    struct seccomp_notif_addfd *add, const int bounds[2])
 {
-    struct stat st;
+    int number = find_free((pid_t)call->pid, bounds[0], bounds[1]);
 
-    for (int n = bounds[0]; n < bounds[1]; n++) {
-        if (!program_stat((pid_t)call->pid, n, &st) && errno == ENOENT) {
-            add->newfd = (uint32_t)n;
-            return ioctl(listener, SECCOMP_IOCTL_NOTIF_ADDFD, add);
-        }
-    }
-    return -1;
+    add->newfd = (uint32_t)number;
+    return number < 0 ? -1 : ioctl(listener, SECCOMP_IOCTL_NOTIF_ADDFD, add);
 }
 
 /* This is the last resort, because select() relies on a low limit. */

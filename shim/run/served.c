@@ -1,6 +1,7 @@
 #include "shim/run/served.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <limits.h>
 #include <poll.h>
 #include <pthread.h>
@@ -72,7 +73,7 @@ static pid_t *place_of(pid_t pid)
 
 static void close_use(struct use *u)
 {
-    const int fds[] = {u->main, u->shm, u->wal, u->pidfd};
+    const int fds[] = {u->main, u->shm, u->wal, u->pidfd, u->pin};
     pid_t *place = place_of(u->pid);
 
     if (u->door != NULL) {
@@ -98,23 +99,20 @@ static void close_use(struct use *u)
     free(u);
 }
 
-static struct syscall_db *new_door(const char *path, const struct caller *c)
+static struct syscall_db *new_door(const char *path, const struct use *u)
 {
     struct syscall_db *door;
-    struct stat st;
 
-    if (!caller_enter(c)) {
+    if (!caller_enter(&u->caller)) {
         return NULL;
     }
-    if (stat(path, &st) != 0) {
-        memset(&st, 0, sizeof st); /* it is about to be made */
-    }
-    door = syscall_db_new(path, &st);
-    caller_leave(c);
+    door = syscall_db_new(path, &u->file);
+    caller_leave(&u->caller);
     return door;
 }
 
-static struct use *make(pid_t pid, const char *path, const struct caller *c)
+static struct use *make(pid_t pid, const char *path, int file,
+                        const struct caller *c)
 {
     struct use *u = calloc(1, sizeof *u);
     pid_t *place = place_of(0);
@@ -125,7 +123,10 @@ static struct use *make(pid_t pid, const char *path, const struct caller *c)
     }
     u->pidfd = (int)syscall(SYS_pidfd_open, pid, 0);
     u->main = u->shm = u->wal = -1;
-    u->door = new_door(path, c);
+    u->pin = file < 0 ? -1 : fcntl(file, F_DUPFD_CLOEXEC, 0);
+    if (file < 0 || fstat(u->pin, &u->file) == 0) {
+        u->door = new_door(path, u);
+    }
     if (u->pidfd < 0 || u->door == NULL) {
         close_use(u);
         return NULL;
@@ -139,25 +140,57 @@ static struct use *make(pid_t pid, const char *path, const struct caller *c)
     return u;
 }
 
-static struct use *find_or_make(pid_t pid, const char *path,
-                                const struct caller *c)
+static bool is_at(const struct use *u, pid_t pid, const char *path)
 {
-    struct use *u = uses;
-
-    while (u != NULL &&
-           (u->pid != pid || !syscall_db_is(u->door, path, NULL))) {
-        u = u->next;
-    }
-    return u != NULL ? u : make(pid, path, c);
+    return u->pid == pid && syscall_db_is(u->door, path, NULL);
 }
 
-struct use *served_open(pid_t pid, const char *path,
+static struct use *find_or_make(pid_t pid, const char *path, int file,
+                                const struct caller *c)
+{
+    for (struct use *u = uses; u != NULL; u = u->next) {
+        if (is_at(u, pid, path) &&
+            (file < 0 || served_is_file(file, &u->file))) {
+            return u;
+        }
+    }
+    for (struct use *u = uses; u != NULL; u = u->next) {
+        u->replaced = u->replaced || is_at(u, pid, path);
+    }
+    return make(pid, path, file, c);
+}
+
+/* A connection to a replaced file opens the sidecars of the new one. It must
+ * keep its old identity, so that the node refuses its writes. */
+static struct use *find_for_sidecar(pid_t pid, const char *path,
+                                    const struct caller *c)
+{
+    struct use *oldest = NULL;
+    int file;
+
+    for (struct use *u = uses; u != NULL; u = u->next) {
+        oldest = u->opening && is_at(u, pid, path) ? u : oldest;
+    }
+    if (oldest != NULL || !caller_enter(c)) {
+        return oldest;
+    }
+    file = open(path, O_PATH | O_CLOEXEC);
+    caller_leave(c);
+    oldest = find_or_make(pid, path, file, c);
+    if (file >= 0) {
+        close(file);
+    }
+    return oldest;
+}
+
+struct use *served_open(pid_t pid, const char *path, int file,
                         const struct caller *caller)
 {
     struct use *u;
 
     pthread_mutex_lock(&mutex);
-    u = find_or_make(pid, path, caller);
+    u = file >= 0 ? find_or_make(pid, path, file, caller)
+                  : find_for_sidecar(pid, path, caller);
     if (u != NULL) {
         u->busy++;
     }
@@ -218,8 +251,11 @@ void served_give(struct use *u, int fd, const struct stat *file)
             g->next = given[fd];
             given[fd] = g;
         }
+    } else {
+        g->use->given--;
     }
     if (g != NULL) {
+        u->given++;
         g->use = u;
         g->dev = file->st_dev;
         g->inode = file->st_ino;
@@ -229,7 +265,7 @@ void served_give(struct use *u, int fd, const struct stat *file)
 
 static void take_all(const struct use *u)
 {
-    for (int fd = 0; fd < NUMBERS_MAX; fd++) {
+    for (int fd = 0; u->given > 0 && fd < NUMBERS_MAX; fd++) {
         for (struct given **at = &given[fd], *g; (g = *at) != NULL;) {
             if (g->use == u) {
                 *at = g->next;
@@ -275,10 +311,8 @@ struct use *served_find(pid_t tid, int fd, bool *ours)
     *ours = u != NULL;
     if (u != NULL && u->pid != pid) {
         parent = u;
-        u = find_or_make(pid, syscall_db_path(parent->door), &parent->caller);
-        if (u != NULL) {
-            syscall_db_identify_as(u->door, parent->door);
-        }
+        u = find_or_make(pid, syscall_db_path(parent->door), parent->pin,
+                         &parent->caller);
     }
     if (u != NULL) {
         u->busy++;
@@ -336,6 +370,16 @@ static bool has_ended(const struct use *u)
     return poll(&p, 1, 0) == 1;
 }
 
+/* All its numbers have been reused, so the process has closed the file. A
+ * database that is still at its path keeps its session for the next open. */
+static bool is_obsolete(const struct use *u)
+{
+    struct stat st;
+
+    return u->given == 0 && (u->replaced || u->fillable ||
+                             (fstat(u->pin, &st) == 0 && st.st_nlink == 0));
+}
+
 /* What a door does meanwhile may take a moment. */
 static int hold(struct use *u)
 {
@@ -359,7 +403,7 @@ int served_look(struct pollfd *p, int max, int *timeout_ms)
 
     pthread_mutex_lock(&mutex);
     while ((u = *at) != NULL) {
-        if (u->busy == 0 && has_ended(u)) {
+        if (u->busy == 0 && (has_ended(u) || is_obsolete(u))) {
             *at = u->next;
             age++;
             take_all(u);

@@ -18,6 +18,14 @@ struct use {
     pid_t pid;
     int pidfd;
     struct syscall_db *door;
+    /* Another file at the same path gets another use. `pin` keeps this one's
+     * inode number from being reused; it is -1 if the path was empty. */
+    struct stat file;
+    int pin;
+    bool replaced;  /* The process has opened another file at the path. */
+    unsigned given; /* So many descriptor numbers lead to this use. */
+    atomic_bool
+        opening; /* SQLite has locked the file, and opens its WAL next. */
     /* The identity with which the database was first opened. Like a descriptor,
      * it survives a later change of user. Calls into `door` run with it. */
     struct caller caller;
@@ -38,10 +46,11 @@ struct use {
 
 void served_begin(struct served *served, const struct regions *r);
 
-/* The use that process `pid` makes of the database at `path` (without links);
- * it stays until served_done. `caller` is copied. NULL: no memory, or too many
- * processes. */
-struct use *served_open(pid_t pid, const char *path,
+/* Returns the use that process `pid` makes of the database at the resolved
+ * `path`, which stays until served_done. `file` is our descriptor of the
+ * database, or -1 if the process opens a sidecar. `caller` is copied. Returns
+ * NULL without memory or descriptors, or beyond SERVED_MAX uses. */
+struct use *served_open(pid_t pid, const char *path, int file,
                         const struct caller *caller);
 /* Whether our descriptor `fd`, which may be -1, is open on `file`. */
 bool served_is_file(int fd, const struct stat *file);

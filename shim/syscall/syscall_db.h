@@ -57,8 +57,7 @@ void syscall_db_serve(struct syscall_db *d, pid_t program);
 void syscall_db_connections(struct syscall_db *d, int count);
 /* For which of its threads this thread asks from now on. */
 void syscall_db_speak_for(pid_t thread);
-/* It has opened this file, or the same one as another program. */
-void syscall_db_identify(struct syscall_db *d, const struct stat *file);
+/* The process has inherited the file of `as`. */
 void syscall_db_identify_as(struct syscall_db *d, const struct syscall_db *as);
 const char *syscall_db_path(const struct syscall_db *d);
 /* What says that its session lives, to be lent to the program; -1: there is

@@ -46,18 +46,6 @@ void syscall_db_speak_for(pid_t thread)
     speaks_for = (uint64_t)thread;
 }
 
-void syscall_db_identify(struct syscall_db *d, const struct stat *file)
-{
-    if (d->db->dev == (uint64_t)file->st_dev &&
-        d->db->inode == (uint64_t)file->st_ino) {
-        return; /* nobody waits here for a commit */
-    }
-    pthread_mutex_lock(&d->mutex);
-    d->db->dev = file->st_dev;
-    d->db->inode = file->st_ino;
-    pthread_mutex_unlock(&d->mutex);
-}
-
 void syscall_db_identify_as(struct syscall_db *d, const struct syscall_db *as)
 {
     d->db->dev = as->db->dev;

@@ -14,9 +14,10 @@ import sys
 import time
 
 import marmot
-import pane
 import table
 from scenario import Deployment, tags_in
+
+import pane
 
 OUTAGE_SECONDS = 10
 HOLD_SECONDS = 1

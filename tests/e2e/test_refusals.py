@@ -229,6 +229,28 @@ os.rename(path, path + "2")
 assert os.path.exists(path + "2-marmot")""", self.path)
         self.assertEqual(marmot.read_plain(f"{self.path}2", COUNT), [(1,)])
 
+    def test_a_new_file_at_an_old_path_is_another_database(self):
+        self.assertPasses(RUN, f"""
+old, unused = connect(), connect()
+old.execute(INSERT)
+os.rename(path, path + "2")
+new = connect()
+new.execute({ROWS!r})
+new.execute(INSERT)
+for db in old, unused:
+    db.execute("PRAGMA busy_timeout=0")
+    assert fails(lambda: db.execute(INSERT))
+    db.close()
+new.execute(INSERT)""", self.path)
+        self.assertEqual(marmot.read_plain(self.path, COUNT), [(2,)])
+
+    def test_ordinary_files_do_not_exhaust_the_supervisor(self):
+        self.assertPasses(["prlimit", "--nofile=256", *RUN], """
+for number in range(300):
+    with open(f"{path}.{number}", "w+") as file:
+        file.write("text")
+connect().execute(INSERT)""", self.path)
+
     def doctor(self, before, way, script, path):
         done = subprocess.run(
             [*before, marmot.MARMOT, "doctor", "-run", "-json", "-pane", f"localhost:{self.node.pane}",
