@@ -278,6 +278,12 @@ int ltx_chain_find_time(struct ltx_chain *c, int64_t time_ms,
         if (f == NULL) {
             continue;
         }
+        if (*found == NULL && low > 0) {
+            *other = c->files; /* The time may be before all the files. */
+            *found = f;
+            run_was_over = f == &c->files[high - 1];
+            continue;
+        }
         closer = *found == NULL || f->time_ms >= (*found)->time_ms;
         if (closer || run_was_over) {
             *other = closer && run_was_over ? *other : *found;

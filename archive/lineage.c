@@ -238,6 +238,7 @@ int lineage_choose(struct storage *s, const struct histories *all,
 {
     const struct history *h = NULL;
     unsigned count = choice != NULL ? count_heads(all, choice, &h) : 0;
+    bool undecided;
 
     for (size_t i = 0; count != 1 && i < all->count; i++) {
         if (is_listed(all->list[i].id, choice) &&
@@ -246,9 +247,14 @@ int lineage_choose(struct storage *s, const struct histories *all,
             count = 1;
         }
     }
-    if (count != 1 &&
-        (count_heads(all, NULL, &h) > 1 ||
-         (h != NULL && h->standing.concurrent && h->ended_ms == 0))) {
+    if (count != 1) {
+        undecided = count_heads(all, NULL, &h) > 1 ||
+                    (h != NULL && h->standing.concurrent && h->ended_ms == 0);
+    } else {
+        /* The id of a renamed history may be meant for its old name only. */
+        undecided = h != NULL && !h->standing.is_head && h->old_name[0] != '\0';
+    }
+    if (undecided) {
         *out = NULL;
         return refuse(s, all, remedy);
     }

@@ -230,8 +230,8 @@ static int run_probe(struct task *task)
         rv = look_up(r, name, &other);
         fits = other.found && strcmp(other.history.name, r->name) == 0;
     }
-    r->lookup.found =
-        r->lookup.found && (fits || folder_names_decode(r->name, h->file));
+    r->lookup.found = rv == 0 && r->lookup.found &&
+                      (fits || folder_names_decode(r->name, h->file));
     return rv;
 }
 

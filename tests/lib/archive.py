@@ -55,8 +55,8 @@ class ArchiveCase(Case):
         self.addCleanup(shutil.rmtree, self.folder, ignore_errors=True)
         self.url, self.env = str(self.folder / "archive"), {}
 
-    def use_s3(self, **options):
-        s3 = S3(self.folder / "s3", **options)
+    def use_s3(self, server=None, **options):
+        s3 = (server or S3)(self.folder / "s3", **options)
         self.addCleanup(s3.close)
         self.url, self.env = "s3://bucket/my prod+1", s3.environment()
         return s3
@@ -299,3 +299,50 @@ class S3:
             "no_proxy": "*",
             "NO_PROXY": "*",
         }
+
+
+class Minio(S3):
+    """MinIO, whose bucket has Object Lock and also answers as bucket.localhost.
+    It neither looks for updates nor reports to its makers."""
+
+    LOCK = (
+        "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule>"
+        "<DefaultRetention><Mode>COMPLIANCE</Mode><Days>1</Days></DefaultRetention>"
+        "</Rule></ObjectLockConfiguration>"
+    )
+
+    def start(self):
+        with open(self.folder / "log", "a") as log:
+            self.process = marmot.spawn_cheaply(
+                [tool("minio"), "server", "--quiet", self.folder / "drive"]
+                + ["--address", f"127.0.0.1:{self.port}"],
+                stdout=log,
+                stderr=log,
+                env={
+                    "HOME": str(self.folder),
+                    "AWS_EC2_METADATA_DISABLED": "true",
+                    "MINIO_ROOT_USER": KEY_ID,
+                    "MINIO_ROOT_PASSWORD": SECRET,
+                    "MINIO_DOMAIN": "localhost",
+                    "MINIO_BROWSER": "off",
+                    "MINIO_UPDATE": "off",
+                    "MINIO_CALLHOME_ENABLE": "off",
+                },
+            )
+        locking = "x-amz-bucket-object-lock-enabled: true"
+        if not (
+            eventually(lambda: self.put("bucket", "", "-H", locking), every=0.3)
+            and self.put("bucket?object-lock=", self.LOCK)
+        ):
+            self.stop()
+            raise AssertionError((self.folder / "log").read_text())
+
+    def put(self, path, body, *flags):
+        sha256 = hashlib.sha256(body.encode()).hexdigest()
+        done = marmot.run(
+            ["curl", "-sf", "--noproxy", "*", "-X", "PUT", "-d", body, *flags]
+            + ["--aws-sigv4", "aws:amz:us-east-1:s3", "-u", f"{KEY_ID}:{SECRET}"]
+            + ["-H", f"x-amz-content-sha256: {sha256}", "-H", "Content-Type: text/xml"]
+            + [f"http://127.0.0.1:{self.port}/{path}"]
+        )
+        return done.returncode == 0

@@ -152,8 +152,7 @@ class Drill(SiteCase):
             self.assert_values(node, db.file, db.rows)
 
     def choice(self):
-        ids = [db.history for db in self.databases + self.dropped]
-        return "-archive-restore=" + ",".join(ids)
+        return "-archive-restore=" + ",".join(self.points)
 
     def misuse(self, node, db):
         if self.random.random() < 0.3:

@@ -3,6 +3,7 @@
 #include <time.h>
 
 #include "archive/s3_settings.h"
+#include "archive/s3_sign.h"
 #include "archive/s3_xml.h"
 #include "archive/timestamp.h"
 #include "base/err.h"
@@ -118,6 +119,48 @@ static void keys_come_from_one_source_and_are_never_quoted(void **state)
     }
 }
 
+static void keys_are_read_as_the_aws_tools_write_them(void **state)
+{
+    const char *forms[] = {
+        ("export AWS_ACCESS_KEY_ID=id\nexport AWS_SECRET_ACCESS_KEY=s\nexport "
+         "AWS_CREDENTIAL_EXPIRATION=2099-01-01T00:00:00+00:00\n"),
+        ("[default]\naws_access_key_id = id\naws_secret_access_key = s\noutput "
+         "= json\n[other]\naws_access_key_id = wrong\n"),
+        "{\"AccessKeyId\": \"id\", \"SecretAccessKey\": \"s\"}",
+        ("{\"Credentials\": {\"AccessKeyId\": \"id\", \"SecretAccessKey\": "
+         "\"s\"}}")};
+    struct s3_settings s;
+    char why[512];
+
+    (void)state;
+    unsetenv("AWS_PROFILE");
+    for (size_t i = 0; i < sizeof forms / sizeof *forms; i++) {
+        assert_int_equal(load(forms[i], &s, why), 0);
+        assert_string_equal(s.key_id, "id");
+        assert_string_equal(s.secret, "s");
+    }
+}
+
+/* The expected signature was computed with Python's hmac module. */
+static void an_encoded_plus_is_signed_unchanged(void **state)
+{
+    const struct s3_settings s = {.key_id = "id", .secret = "s", .region = "r"};
+    const struct s3_header headers[] = {{"content-md5", ""}, {"host", "h"}};
+    const struct s3_message m = {
+        "GET",   "/b", "continuation-token=a%2Bb", "20260101T000000Z", "00",
+        headers, 2};
+    char out[S3_AUTHORIZATION_BYTES];
+
+    (void)state;
+    assert_true(s3_sign(&s, &m, out));
+    assert_string_equal(
+        out,
+        "AWS4-HMAC-SHA256 Credential=id/20260101/r/s3/aws4_request, "
+        "SignedHeaders=host, "
+        "Signature="
+        "86a9e017fab09de01cd1345f97094ca073423defdf852d46ad080769d3475d42");
+}
+
 static int note(void *arg, const struct storage_entry *entry)
 {
     char *seen = arg;
@@ -157,6 +200,8 @@ int main(void)
         cmocka_unit_test(times_are_read_as_people_write_them),
         cmocka_unit_test(the_address_follows_from_region_and_endpoint),
         cmocka_unit_test(keys_come_from_one_source_and_are_never_quoted),
+        cmocka_unit_test(keys_are_read_as_the_aws_tools_write_them),
+        cmocka_unit_test(an_encoded_plus_is_signed_unchanged),
         cmocka_unit_test(only_a_complete_listing_counts),
     };
 

@@ -1,0 +1,96 @@
+"""Recovery with real S3 servers, and situations that involve long waits."""
+
+import time
+
+import marmot
+from marmot import eventually
+from test_archive_recovery import RecoveryCase
+
+import pane
+from archive import Minio, state
+
+LARGE = "CREATE TABLE large AS SELECT randomblob(70000000)"
+
+
+class Servers(RecoveryCase):
+    def test_minio_with_object_lock_and_a_virtual_host(self):
+        s3 = self.use_s3(Minio, relayed=True)
+        self.env["AWS_ENDPOINT_URL"] = f"http://localhost:{s3.relay.server_port}"
+        self.env["AWS_S3_ADDRESSING_STYLE"] = "virtual"
+        cluster = self.site(1, "-archive-keep", "2s")
+        self.write(cluster[1], "a", "dropped.db")
+        self.command("drop", "dropped.db", "-yes", node=cluster[1])
+        cluster[1].wait_log("archive_pruned db=-")
+        cluster.session(1, "data/a").sql(LARGE)
+        self.write(cluster[1], "a")
+        self.command("verify", "-archive", node=cluster[1])
+        self.assertNotRegex(cluster[1].log(), r"archive\w*_failed")
+        cluster[1].kill()
+        self.assert_values(self.site(1, "-archive-restore")[1], "a.db", "a")
+        paths = [path for _, _, path in s3.requests]
+        self.assertTrue(any("partNumber" in path for path in paths))
+        self.assertFalse(any(path.startswith("/bucket") for path in paths))
+
+        self.env["AWS_S3_ADDRESSING_STYLE"] = "path"
+        self.assertNotIn("dropped.db", self.command("history", self.url))
+
+    def test_the_completion_of_an_upload_may_be_slow(self):
+        s3, completions = self.use_s3(relayed=True), []
+
+        def delay(kind, path):
+            if kind == "POST" and "uploadId" in path:
+                completions.append(path)
+                time.sleep(40)
+
+        s3.fault = delay
+        cluster = self.archiving(1)
+        marmot.make_database(cluster[1].path(), LARGE)
+        self.archived(cluster.start()[1], timeout=90)
+        self.assertEqual(len(completions), 1)
+
+    def test_a_full_bucket_recovers_with_a_shorter_retention(self):
+        s3, cluster = self.use_s3(relayed=True), self.site(1)
+
+        def copies():
+            return len([*s3.bucket.glob("**/0009/*.ltx")])
+
+        self.write(cluster[1], "a")
+        self.write(cluster[1], "b")
+        pane.ask(cluster[1], "/archive/a.db?full=1", "POST")
+        self.assertTrue(eventually(lambda: copies() == 2))
+        cluster.stop()
+        full = 403, b"<Error><Code>QuotaExceeded</Code></Error>"
+        s3.fault = lambda kind, _: full if kind == "PUT" and copies() > 1 else None
+        cluster.flags += ["-archive-keep", "1s"]
+        self.write(self.start_site(cluster)[1], "c")
+        self.assertEqual(self.text(), "abc")
+
+
+class Clones(RecoveryCase):
+    def test_three_nodes_agree_on_a_branch_after_their_clone_has_run_ahead(self):
+        self.use_s3()
+        cluster = self.site(3)
+        early = self.write(cluster[1], "a")
+        base = state(cluster[1], "a.db")[0]["history"]
+        cluster.stop()
+        for node in cluster.nodes:
+            original = node.folder.rename(f"{node.folder}-original")
+            marmot.run(["cp", "-a", original, node.folder])
+        self.start_site(cluster)
+        for value in "wxyz":
+            self.write(cluster[1], value)
+        cluster.stop()
+        for node in cluster.nodes:
+            node.folder.rename(f"{node.folder}-clone")
+            node.folder.with_name(f"{node.folder.name}-original").rename(node.folder)
+
+        self.write(self.start_site(cluster)[2], "b")
+        for node in cluster.nodes:
+            self.assert_warns(node, "a copy of this cluster")
+        cluster.stop()
+        self.write(self.start_site(cluster)[3], "c")
+        (branch,) = {state(node, "a.db")[0]["history"] for node in cluster.nodes}
+        self.assertIn(branch, self.refused("a.db"))
+        self.assertEqual(self.text("-history", base), "awxyz")
+        self.assertEqual(self.text("-history", branch), "abc")
+        self.assertEqual(self.text("-history", branch, "-at", early), "a")

@@ -1,0 +1,205 @@
+"""Other clusters in the archive, and an archive that is in trouble."""
+
+import datetime
+import os
+import pathlib
+import shutil
+import time
+import unittest
+
+import drill
+import marmot
+from marmot import eventually
+
+import pane
+from archive import SiteCase, state
+
+VALUES = "SELECT group_concat(v, '') FROM t"
+
+
+class Drill(drill.Drill):
+    """long_drill.py runs more seeds."""
+
+
+drill.add_seeds(Drill, [1, 2, 9, 10])
+
+
+class RecoveryCase(SiteCase):
+    def write(self, node, value, file="a.db"):
+        """Returns a time at which the archive has the value."""
+        self.add(node, file, value)
+        self.flush(node, file)
+        time.sleep(0.005)
+        return datetime.datetime.now(datetime.UTC).isoformat()
+
+    def text(self, *flags, name="a.db"):
+        return self.restored(VALUES, *flags, name=name)[0][0]
+
+    def assert_warns(self, node, text):
+        def warnings():
+            return " ".join(pane.status(node)["health"]["warnings"])
+
+        eventually(lambda: text in warnings())
+        self.assertIn(text, warnings())
+
+    def contents(self):
+        files = [p for p in pathlib.Path(self.url).rglob("*") if p.is_file()]
+        return {path: path.read_bytes() for path in files}
+
+
+class OtherClusters(RecoveryCase):
+    def test_a_rehearsal_and_an_unused_clone_write_nothing(self):
+        cluster = self.site(1)
+        self.write(cluster[1], "a")
+        clone = self.clone(cluster)
+        self.write(cluster[1], "b")
+        before = self.contents()
+        self.assert_warns(self.start_site(clone)[1], "has newer transactions")
+        self.command("drop", "a.db", "-yes", node=clone[1])
+        own = self.folder / "staging"
+        flags = "-archive-restore-from", self.url, "-archive", own
+        staging = self.site(1, *flags)
+        self.write(staging[1], "x")
+        self.assertEqual(clone.stop() + staging.stop(), [0, 0])
+        self.assertEqual(self.contents(), before)
+        self.url = own
+        self.assertEqual(self.text(), "abx")
+
+    def test_a_second_writer_fails_verify_until_its_history_is_moved_away(self):
+        node = self.site(1)[1]
+        self.write(node, "a")
+        spare = self.site(1, "-archive-restore")[1]
+        self.write(spare, "x")
+        other = state(spare, "a.db")[0]["history"]
+        self.assertIn("another cluster", self.command("verify", "-archive", node=node, status=1))
+        self.assert_warns(node, "also writes to the archive")
+        self.assertIn(other, self.refused("a.db"))
+        shutil.rmtree(f"{self.url}/a.db/{other}")
+        self.command("verify", "-archive", node=node)
+
+    def test_an_idle_database_survives_its_drop_by_a_clone(self):
+        cluster = self.site(1, "-archive-keep", "2s")
+        self.write(cluster[1], "a")
+        clone = self.start_site(self.clone(cluster))[1]
+        self.flush(clone, "a.db")
+        self.command("drop", "a.db", "-yes", node=clone)
+        self.assert_warns(cluster[1], "a copy of this cluster")
+        self.archived(cluster[1], "a.db")
+        self.assertEqual(self.text("-history", state(cluster[1], "a.db")[0]["history"]), "a")
+
+    def test_a_failed_recovery_does_not_hide_the_data_from_the_next(self):
+        old = self.site(1)[1]
+        self.write(old, "a")
+        cluster_id = self.command_json("history", self.url)[0]["cluster"]
+        old.kill()
+        disk = pathlib.Path(self.url).rename(self.folder / "disk")
+        os.mkdir(self.url)
+        first = self.site(1, "-archive-restore")[1]
+        self.assert_warns(first, "found no database")
+        self.write(first, "x")
+        shutil.rmtree(self.url)
+        disk.rename(self.url)
+        self.write(first, "y")
+        first.kill()
+        second = self.site(1, "-archive-restore")
+        self.assert_warns(second[1], cluster_id)
+        self.assertRefused(second.session(1, "data/a", busy_ms=100), "SELECT * FROM sqlite_schema")
+        second[1].kill()
+        third = self.site(1, f"-archive-restore={cluster_id}")[1]
+        self.write(third, "b")
+        self.assertEqual(self.text(), "ab")
+
+    @unittest.skipUnless(marmot.RELEASE.exists(), "run scripts/build-release")
+    def test_an_archive_of_the_release_is_restored_and_continued(self):
+        released, times = marmot.RELEASE / "marmot", {}
+        for text, flags in ("a", []), ("ab", ["-archive-restore"]):
+            cluster = self.site(3, *flags, start=False)
+            for node in cluster.nodes:
+                node.program = released
+            times[text] = self.write(self.start_site(cluster)[1], text[-1])
+            cluster.stop()
+        self.assertEqual(self.text(), "ab")
+        cluster[1].program = marmot.MARMOT
+        times["abc"] = self.write(self.start_site(cluster)[1], "c")
+        times["abcd"] = self.write(cluster[2], "d")
+        self.command("verify", "-archive", node=cluster[1])
+        cluster.stop()
+        times["abcde"] = self.write(self.site(1, "-archive-restore")[1], "e")
+        self.assertEqual([self.text("-at", at) for at in times.values()], [*times])
+        out = self.output()
+        marmot.run([released, "restore", "-o", out, f"{self.url}/a.db"])
+        self.assertEqual(marmot.read_plain(out, VALUES), [("abcde",)])
+
+
+class Restores(RecoveryCase):
+    def test_all_live_databases_return_to_one_time(self):
+        node = self.site(1)[1]
+        files = "a.db", "dropped.db", "renamed.db"
+        *_, at = (self.write(node, "a", file) for file in files)
+        for file in *files, "later.db":
+            self.write(node, "b", file)
+        self.command("drop", "dropped.db", "-yes", node=node)
+        self.command("rename", "renamed.db", "new", node=node)
+        self.command("restore", "-all", self.url, "-at", at, node=node)
+        for file in files:
+            self.assert_values(node, file, "a")
+        self.assert_values(node, "later.db", "b")
+
+    def test_a_renamed_database_keeps_its_path_after_the_old_name_expires(self):
+        node = self.site(1, "-archive-keep", "1s")[1]
+        self.write(node, "a")
+        self.command("rename", "a.db", "new", node=node)
+        self.flush(node, "new")
+        node.wait_log("archive_pruned db=-")
+        node.kill()
+        self.assert_values(self.site(1, "-archive-restore")[1], "a.db", "a")
+
+    def test_a_file_that_a_program_has_renamed_returns_at_its_new_path(self):
+        node = self.site(1)[1]
+        self.write(node, "a")
+        history, data = state(node, "a.db")[0]["history"], node.folder / "data"
+        marmot.run(["mv", data / "a.db", data / "b.db"], preload=True)
+        self.write(node, "b", "b.db")
+        self.wait_ended("a.db", history)
+        node.kill()
+        node = self.site(1, "-archive-restore")[1]
+        self.write(node, "c")
+        self.assert_values(node, "a.db", "c")
+        self.assert_values(node, "b.db", "ab")
+
+    def test_files_from_a_bucket_are_continued_in_a_directory(self):
+        cluster = self.site(1)
+        early = self.write(cluster[1], "a")
+        self.write(cluster[1], "b")
+        cluster.stop()
+        for level in [*pathlib.Path(self.url).glob("*/*/ltx/*")]:
+            level.rename(level.parent.parent / f"000{level.name}")
+        self.write(self.start_site(cluster)[1], "c")
+        self.assertEqual((self.text("-at", early), self.text()), ("a", "abc"))
+
+
+class Trouble(RecoveryCase):
+    def test_keys_that_are_invalid_or_hang_do_not_hold_up_the_node(self):
+        keys, self.url = self.folder / "keys", "s3://bucket/prod"
+        self.env = {"AWS_ENDPOINT_URL": f"http://127.0.0.1:{marmot.free_port()}"}
+        keys.touch()
+        cluster = self.site(1, "-archive-keys", keys)
+        self.add(cluster[1], "a.db", "a")
+        self.assert_warns(cluster[1], "S3 needs AWS_ACCESS_KEY_ID")
+        cluster.stop()
+        keys.unlink()
+        os.mkfifo(keys)  # Opening it blocks, like a file on a share that hangs.
+        cluster.flags += ["-archive-restore", "-db-path", f"new={cluster[1].path()}"]
+        self.add(self.start_site(cluster)[1], "a.db", "b")
+        self.assertEqual(cluster[1].stop(15), 0)
+
+    def test_a_node_that_sees_another_directory_warns(self):
+        self.url = "/proc/self/cwd/archive"
+        cluster = self.site(2, start=False)
+        for node in cluster.nodes:
+            (node.folder / "data").mkdir()
+            node.spare_reserve()
+            command = node.command("-db-dir", node.folder / "data")
+            node.start_command(["env", "-C", node.folder, *command])
+        self.add(cluster[1].wait_ready(), "a.db", "a")
+        self.assert_warns(cluster[2], "Mount the same directory")
