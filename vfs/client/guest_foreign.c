@@ -9,6 +9,7 @@
 #include "vfs/client/guest_report.h"
 #include "vfs/shared/managed.h"
 #include "vfs/shared/path.h"
+#include "wire/restore.h"
 
 enum { WRITE = 0, READ0 = 3 };
 
@@ -117,6 +118,15 @@ int guest_foreign_guard(sqlite3_file *file, const char *name)
     return SQLITE_OK;
 }
 
+/* Commands build such files beside a database, and nodes ignore them. */
+static bool is_scratch(const char *path)
+{
+    const char *slash = strrchr(path, '/');
+
+    return slash != NULL && strncmp(slash + 1, RESTORE_FILE_PREFIX,
+                                    strlen(RESTORE_FILE_PREFIX)) == 0;
+}
+
 static int watched_open(sqlite3_vfs *vfs, const char *name, sqlite3_file *file,
                         int flags, int *out_flags)
 {
@@ -132,7 +142,8 @@ static int watched_open(sqlite3_vfs *vfs, const char *name, sqlite3_file *file,
     }
     base = strndup(name, strlen(name) - suffix);
     path = base == NULL ? NULL : path_resolve(base);
-    if (path == NULL || managed_confirm_absence(path) != 0) {
+    if (path == NULL ||
+        (!is_scratch(path) && managed_confirm_absence(path) != 0)) {
         rc = path == NULL ? SQLITE_NOMEM : guest_foreign_guard(file, path);
     }
     if (rc != SQLITE_OK) {
