@@ -54,11 +54,11 @@ static void conclude(const struct doctor *d, const char *library)
         return;
     }
     if (is == FINDING_WORKS) {
-        printf(d->call->run
-                   ? "\nThese commits were replicated. Start %s with %s%s\n"
-                   : "\nThe SQLite above is replicated. Start %s with %s%s\n",
-               command, d->needs_run ? "marmot run -- " : "LD_PRELOAD=",
+        printf("\n%s is replicated when it is started with %s%s\n", command,
+               d->needs_run ? "marmot run -- " : "LD_PRELOAD=",
                d->needs_run ? command : library);
+        puts(d->call->run ? "This applies to the commits above."
+                          : "This applies only if it uses the SQLite above.");
     } else if (d->call->run) {
         printf(
             "\nThis run does not show whether %s is replicated. Check marmot "

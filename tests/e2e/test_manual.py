@@ -90,6 +90,7 @@ class Typed(unittest.TestCase):
         self.assertComes("app.db", "SELECT a, b FROM t", ["1|", "2|", "3|"])
         position = self.type(f"{SQLITE} app.db 'PRAGMA marmot_position'")
         self.assertRegex(position, r"^4:")  # none went past the node
+        self.follow("APPLICATIONS.md#check-a-program")
 
     def test_a_secret(self):
         self.follow("PEERS.md#one-secret-for-all-nodes")
