@@ -118,7 +118,7 @@ int doctor_command(const struct call *c)
     } else if (doctor_find(&d, c->argv[0])) {
         doctor_program(&d);
     }
-    if (d.count[FINDING_WORKS] == 0 || !c->run) {
+    if (!c->run || verdict(&d) == FINDING_UNKNOWN) {
         doctor_node(&d);
     }
     status = report(&d, library);

@@ -121,12 +121,13 @@ static void judge(struct doctor *d, const char *path, const json_t *db,
     const char *failure = text_of(db, "last_failure");
 
     if (commits > 0) {
-        doctor_say(
-            d, FINDING_WORKS, path, NULL,
-            "%lld %s replicated through %s, %s group commit", commits,
-            commits == 1 ? "commit was" : "commits were", method_text(db),
-            json_is_true(json_object_get(db, "group_commit")) ? "with"
-                                                              : "without");
+        doctor_say(d, FINDING_WORKS, path, NULL,
+                   "%lld %s replicated through %s%s", commits,
+                   commits == 1 ? "commit was" : "commits were",
+                   method_text(db),
+                   json_is_true(json_object_get(db, "group_commit"))
+                       ? ", with group commit"
+                       : "");
     }
     if (text_of(db, "refused") != NULL) {
         doctor_say(d, FINDING_NOT, path, NULL, "refused: %s",

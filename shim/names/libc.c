@@ -24,6 +24,10 @@ static void *next(void **cache, const char *name)
 
 #define NEXT(cache, name) ((__typeof__(name) *)next(&(cache), #name))
 
+/* Under `marmot run`, a signal can interrupt a call before the supervisor has
+ * received it. Programs do not expect EINTR from these functions. */
+#define RESTARTED(call) ((int)TEMP_FAILURE_RETRY(call))
+
 /* libc declares the names as never NULL, but the kernel answers EFAULT. */
 static bool is_null(const char *name)
 {
@@ -60,7 +64,7 @@ EXPORT int unlink(const char *name)
     static void *cache;
     int rv = try_unlink(AT_FDCWD, name, 0);
 
-    return rv == NAMES_PASS ? NEXT(cache, unlink)(name) : rv;
+    return rv == NAMES_PASS ? RESTARTED(NEXT(cache, unlink)(name)) : rv;
 }
 
 EXPORT int unlinkat(int directory, const char *name, int flags)
@@ -68,8 +72,9 @@ EXPORT int unlinkat(int directory, const char *name, int flags)
     static void *cache;
     int rv = try_unlink(directory, name, flags);
 
-    return rv == NAMES_PASS ? NEXT(cache, unlinkat)(directory, name, flags)
-                            : rv;
+    return rv == NAMES_PASS
+               ? RESTARTED(NEXT(cache, unlinkat)(directory, name, flags))
+               : rv;
 }
 
 EXPORT int rmdir(const char *name)
@@ -77,7 +82,7 @@ EXPORT int rmdir(const char *name)
     static void *cache;
     int rv = try_unlink(AT_FDCWD, name, AT_REMOVEDIR);
 
-    return rv == NAMES_PASS ? NEXT(cache, rmdir)(name) : rv;
+    return rv == NAMES_PASS ? RESTARTED(NEXT(cache, rmdir)(name)) : rv;
 }
 
 /* libc's own remove() would not call the two functions above. */
@@ -93,7 +98,7 @@ EXPORT int rename(const char *from, const char *to)
     static void *cache;
     int rv = try_rename(AT_FDCWD, from, AT_FDCWD, to, 0);
 
-    return rv == NAMES_PASS ? NEXT(cache, rename)(from, to) : rv;
+    return rv == NAMES_PASS ? RESTARTED(NEXT(cache, rename)(from, to)) : rv;
 }
 
 EXPORT int renameat(int from_directory, const char *from, int to_directory,
@@ -102,9 +107,9 @@ EXPORT int renameat(int from_directory, const char *from, int to_directory,
     static void *cache;
     int rv = try_rename(from_directory, from, to_directory, to, 0);
 
-    return rv == NAMES_PASS
-               ? NEXT(cache, renameat)(from_directory, from, to_directory, to)
-               : rv;
+    return rv == NAMES_PASS ? RESTARTED(NEXT(cache, renameat)(
+                                  from_directory, from, to_directory, to))
+                            : rv;
 }
 
 EXPORT int renameat2(int from_directory, const char *from, int to_directory,
@@ -113,7 +118,8 @@ EXPORT int renameat2(int from_directory, const char *from, int to_directory,
     static void *cache;
     int rv = try_rename(from_directory, from, to_directory, to, flags);
 
-    return rv == NAMES_PASS ? NEXT(cache, renameat2)(from_directory, from,
-                                                     to_directory, to, flags)
-                            : rv;
+    return rv == NAMES_PASS
+               ? RESTARTED(NEXT(cache, renameat2)(from_directory, from,
+                                                  to_directory, to, flags))
+               : rv;
 }

@@ -4,6 +4,8 @@
 #include <stdlib.h>
 
 #include "shim/names/internal.h"
+#include "shim/syscall/unlocked.h"
+#include "vfs/client/guest_report.h"
 #include "vfs/shared/directory_rules.h"
 #include "vfs/shared/leftovers.h"
 #include "vfs/shared/managed.h"
@@ -42,6 +44,10 @@ static int unlink_file(const char *path)
     }
     if (local_sidecar_state(path) != SIDECAR_IS_OTHER) {
         return 0; /* The node removes it with the database. */
+    }
+    /* Node's copyFile and cp -f delete a target that they could not write. */
+    if (guest_report_was_refused(path) && unlocked_is_hosted(path)) {
+        return -EACCES;
     }
     rv = local_is_database(path) ? unlink_database(path, FILE_DELETE, NULL)
                                  : FILE_LOCAL;

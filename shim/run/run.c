@@ -98,7 +98,9 @@ static const char *why_not(int err)
                "every program that calls libc";
     case EBUSY:
         return "it would run under another supervisor of system calls "
-               "(seccomp), and only one is allowed. Use LD_PRELOAD instead, "
+               "(seccomp), and only one is allowed. If that is marmot run or "
+               "marmot doctor -run, remove this inner marmot run. Otherwise "
+               "use LD_PRELOAD, "
                "which supports every program that calls libc";
     case EINVAL:
     case ENOSYS:

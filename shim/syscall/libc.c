@@ -17,6 +17,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/prctl.h>
+#include <sys/stat.h>
 #include <sys/uio.h>
 #include <time.h>
 #include <unistd.h>
@@ -249,6 +250,15 @@ int fortified_openat64(int directory, const char *name, int flags)
     return open_below(OPENAT64, directory, name, flags, 0, CALLER);
 }
 
+/* Under `marmot run`, a signal can interrupt any open that libc makes itself.
+ * Programs expect that only of a FIFO or a device. */
+static bool is_spurious_interrupt(const char *name)
+{
+    struct stat st;
+
+    return errno == EINTR && (stat(name, &st) != 0 || S_ISREG(st.st_mode));
+}
+
 /* The writes of a stream do not come here, so it counts as an overwrite. Mode
  * "a" passes, because programs use it to make sure that a file exists. */
 static FILE *open_stream(int which, const char *name, const char *mode)
@@ -260,7 +270,9 @@ static FILE *open_stream(int which, const char *name, const char *mode)
         errno = EACCES;
         return NULL;
     }
-    stream = NEXT(which, FILE *, const char *, const char *)(name, mode);
+    do {
+        stream = NEXT(which, FILE *, const char *, const char *)(name, mode);
+    } while (stream == NULL && is_spurious_interrupt(name));
     if (stream != NULL && mode[0] == 'r') {
         (void)opened(fileno(stream), name, O_RDONLY, NULL);
     }

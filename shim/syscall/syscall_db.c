@@ -454,7 +454,7 @@ int syscall_db_write_other(struct syscall_db *d)
         return SYSCALL_PASS;
     }
     if (d->db->fresh.active && d->db->fresh.accepted) {
-        syscall_db_report_exclusive_mode(d);
+        syscall_db_refuse_second_commit(d);
     } else {
         guest_report_refusal(d->db->path, d->db->program, UNLOCKED_REFUSAL);
     }

@@ -5,19 +5,32 @@
  * The last connection asks for the same lock when it closes, and ignores the
  * refusal. So the refusal is reported only if the connection stays open. */
 #include <limits.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "base/sidecar.h"
+#include "shim/filter.h"
 #include "shim/syscall/syscall_db_state.h"
 #include "vfs/client/guest_report.h"
 
-void syscall_db_report_exclusive_mode(const struct syscall_db *d)
+static void report_exclusive_mode(const struct syscall_db *d)
 {
     guest_report_refusal(
         d->db->path, d->db->program,
         "PRAGMA locking_mode=EXCLUSIVE cannot be used with a compiled-in "
         "SQLite. "
         "Remove the pragma, or link the program to the shared SQLite");
+}
+
+/* The file is unchanged, but SQLite's rollback will fail too and leave a hot
+ * journal. The next program would then write an obsolete page 1 from it. */
+void syscall_db_refuse_second_commit(const struct syscall_db *d)
+{
+    char journal[PATH_MAX + 16];
+
+    sidecar_path(journal, sizeof journal, d->db->path, SIDECAR_JOURNAL);
+    (void)syscall(SYS_unlinkat, AT_FDCWD, journal, 0, 0, 0, NAMES_OWN_CALL);
+    report_exclusive_mode(d);
 }
 
 void syscall_db_report_mode(struct syscall_db *d)
@@ -53,7 +66,7 @@ void syscall_db_note_exclusive(struct syscall_db *d)
     }
     sidecar_path(journal, sizeof journal, d->db->path, SIDECAR_JOURNAL);
     if (connections == 0 && access(journal, F_OK) != 0) {
-        syscall_db_report_exclusive_mode(d);
+        report_exclusive_mode(d);
     } else if (connections == 1) {
         syscall_db_report_mode(d);
         atomic_store(&d->exclusive_refused, true);

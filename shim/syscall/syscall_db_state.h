@@ -68,7 +68,8 @@ int syscall_db_checkpoint(struct syscall_db *d, const struct flock *l);
 void syscall_db_note_exclusive(struct syscall_db *d);
 /* That request came from a connection that was closing. */
 void syscall_db_forget_exclusive(struct syscall_db *d);
-void syscall_db_report_exclusive_mode(const struct syscall_db *d);
+/* SQLite has kept the lock of its first transaction, and writes again. */
+void syscall_db_refuse_second_commit(const struct syscall_db *d);
 
 /* Under the mutex. */
 int syscall_db_unlock_write(struct syscall_db *d);

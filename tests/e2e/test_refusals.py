@@ -40,6 +40,7 @@ assert fails(lambda: os.ftruncate(os.open(path, os.O_RDWR), 0))
 directory, name = os.open(os.path.dirname(path), os.O_RDONLY), os.path.basename(path)
 assert fails(lambda: os.open(name, os.O_WRONLY | os.O_TRUNC, dir_fd=directory))
 assert not ctypes.CDLL(None).fopen(path.encode(), b"w")
+assert fails(lambda: os.unlink(path))  # A failed copy deletes its target.
 open(path, "a").close()
 """
 COPIES = """
@@ -161,6 +162,27 @@ db = connect()
 assert fails(lambda: db.executescript(f"PRAGMA busy_timeout=0; {before}; PRAGMA {pragma}; {{INSERT}}"))
 ctypes.CDLL(None).exit(0)  # The connection stays open."""
                 self.assertLogged(way, script, self.path, pragma.split("=")[0])
+
+    def test_exclusive_mode_leaves_no_hot_journal_in_a_new_database(self):
+        for name, way in self.ways.items():
+            self.assertLogged(way, f"""
+db = connect()
+db.executescript("PRAGMA locking_mode=EXCLUSIVE; {ROWS}")
+assert fails(lambda: db.execute(INSERT))
+assert not os.path.exists(path + "-journal")""", self.dbs / name, "locking_mode")
+            self.assertPasses(way, "connect().execute(INSERT)", self.dbs / name)
+        self.assertNotIn("unknown_state", self.node.log())
+
+    def test_signals_do_not_interrupt_calls_on_ordinary_files(self):
+        self.assertPasses(RUN[:3], """
+import signal
+signal.signal(signal.SIGALRM, lambda *_: None)
+signal.setitimer(signal.ITIMER_REAL, 0.0002, 0.0002)
+for _ in range(500):
+    open(path, "w").close()
+    os.rename(path, path + "2")
+    os.unlink(path + "2")
+signal.setitimer(signal.ITIMER_REAL, 0)""", self.node.folder / "ordinary")
 
     def test_per_connection_locks_exclude_each_other(self):
         self.assertPasses(RUN, PER_CONNECTION_LOCKS, self.path)

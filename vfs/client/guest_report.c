@@ -25,6 +25,14 @@
 
 #define REPEAT_MS 10000
 #define REPORT_BYTES 512
+#define RECENT_MS 2000
+#define RECENT_MAX 64
+
+/* This ring has the latest refusals, by the hash of their path. */
+static struct {
+    _Atomic uint64_t path, until_ms;
+} recent[RECENT_MAX];
+static atomic_uint refusals;
 
 static struct iovec with_terminator(const char *text)
 {
@@ -55,6 +63,18 @@ static uint64_t hash_text(uint64_t hash, const char *text)
         hash = hash * 31 + (uint8_t)*text;
     }
     return hash;
+}
+
+bool guest_report_was_refused(const char *path)
+{
+    uint64_t hash = hash_text(0, path);
+
+    for (unsigned i = 0; i < RECENT_MAX; i++) {
+        if (recent[i].path == hash && clock_ms() < recent[i].until_ms) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* A busy handler or a retry loop meets the same refusal many times. */
@@ -137,8 +157,11 @@ void guest_report_refusal_of(const char *path,
                              const struct guest_program *program,
                              const char *why)
 {
+    unsigned next = atomic_fetch_add(&refusals, 1) % RECENT_MAX;
     char text[REPORT_BYTES];
 
+    recent[next].path = hash_text(0, path);
+    recent[next].until_ms = clock_ms() + RECENT_MS;
     if (is_repetition(path, program->pid, why)) {
         return;
     }

@@ -3,6 +3,7 @@
 #ifndef VFS_CLIENT_GUEST_REPORT_H
 #define VFS_CLIENT_GUEST_REPORT_H
 
+#include <stdbool.h>
 #include <sys/types.h>
 
 #include "wire/trace.h"
@@ -22,6 +23,9 @@ struct guest_program guest_report_program(pid_t pid);
 void guest_report_refusal_of(const char *path,
                              const struct guest_program *program,
                              const char *why);
+
+/* Returns true for two seconds after this process has refused a write. */
+bool guest_report_was_refused(const char *path);
 
 /* Records an event for `marmot doctor -run`, if that has started the program.
  * `why` is "" unless something has failed. */
