@@ -79,7 +79,7 @@ static int parse_line(struct caller *c, char *line)
 static bool read_status(struct caller *c, pid_t tid)
 {
     enum { FIELDS = 5 };
-    char name[NAME_BYTES], *line = NULL;
+    char name[NAME_BYTES], buffer[4096], *line = NULL;
     size_t size = 0;
     int found = 0;
     FILE *status;
@@ -89,6 +89,8 @@ static bool read_status(struct caller *c, pid_t tid)
     if (status == NULL) {
         return false;
     }
+    (void)setvbuf(status, buffer, _IOFBF,
+                  sizeof buffer); /* One read suffices. */
     while (found < FIELDS && getline(&line, &size, status) > 0) {
         found += parse_line(c, line);
     }
@@ -100,11 +102,29 @@ static bool read_status(struct caller *c, pid_t tid)
 /* Returns 0 on a kernel without user namespaces. */
 static ino_t user_namespace(pid_t tid)
 {
-    char name[NAME_BYTES];
-    struct stat st;
+    char name[NAME_BYTES], target[NAME_BYTES] = "";
 
+    /* The link reads "user:[INODE]". Following it would take much longer. */
     snprintf(name, sizeof name, "/proc/%d/ns/user", tid);
-    return stat(name, &st) == 0 ? st.st_ino : 0;
+    (void)!readlink(name, target, sizeof target - 1);
+    return strtoul(target + strlen("user:["), NULL, 10);
+}
+
+static bool is_our_root(const struct linux_statx *root)
+{
+    return root->stx_mnt_id == self_root.stx_mnt_id &&
+           root->stx_ino == self_root.stx_ino;
+}
+
+/* This is the usual case, and takes one system call. */
+static bool has_our_root(pid_t tid, struct linux_statx *root)
+{
+    char name[NAME_BYTES];
+
+    snprintf(name, sizeof name, "/proc/%d/root", tid);
+    return linux_statx(AT_FDCWD, name, 0, STATX_INO | STATX_MNT_ID, root) ==
+               0 &&
+           is_our_root(root);
 }
 
 static bool open_root(struct caller *c, pid_t tid, struct linux_statx *root)
@@ -135,15 +155,15 @@ bool caller_init(struct caller *c, pid_t tid)
     struct linux_statx root;
 
     *c = (struct caller){.root = -1};
-    if (!read_status(c, tid) || !open_root(c, tid, &root)) {
+    if (!read_status(c, tid) ||
+        (!has_our_root(tid, &root) && !open_root(c, tid, &root))) {
         caller_close(c);
         return false;
     }
     /* Capabilities in another user namespace do not apply in this one. */
     c->capabilities &=
         user_namespace(tid) == self_namespace ? self.capabilities : 0;
-    if (root.stx_mnt_id == self_root.stx_mnt_id &&
-        root.stx_ino == self_root.stx_ino) {
+    if (is_our_root(&root)) {
         close_root(c);
     }
     return true;

@@ -57,8 +57,10 @@ static bool may_be_kept(const char *path)
 }
 
 /* Which database does the file belong to that is opened as `name`, and as what?
- * False: none that is managed. */
-static bool belongs(const char *name, char base[PATH_MAX], enum region *region)
+ * False: none that is managed. *found gets the result of
+ * managed_confirm_absence(), which is too slow to repeat. */
+static bool belongs(const char *name, char base[PATH_MAX], enum region *region,
+                    int *found)
 {
     char marker[PATH_MAX + 16];
     char *path;
@@ -78,12 +80,15 @@ static bool belongs(const char *name, char base[PATH_MAX], enum region *region)
     path = path_resolve(marker);
     if (path == NULL || path[0] != '/' || strlen(path) >= PATH_MAX) {
         free(path);
+        *found = managed_confirm_absence(name);
         return false;
     }
     snprintf(base, PATH_MAX, "%s", path);
     free(path);
     snprintf(marker, sizeof marker, "%s-marmot", base);
-    return is_marker(marker) || managed_claim_applies(base) ||
+    *found = managed_confirm_absence(base);
+    return (*found != 0 &&
+            (is_marker(marker) || managed_claim_applies(base))) ||
            (*region == REGION_MAIN && may_be_kept(base));
 }
 
@@ -214,12 +219,12 @@ static int open_managed(const struct seccomp_notif *call,
 
 /* May only be read: it belongs to a node that is not there, or MARMOT_REQUIRE=1
  * asks for one. SQLite then opens it for reading. */
-static bool is_refused(const char *path)
+static bool is_refused(const char *path, int err)
 {
     static const char magic[] = "SQLite format 3";
     const char *require = getenv("MARMOT_REQUIRE");
     char head[sizeof magic] = "";
-    int fd, err = managed_confirm_absence(path);
+    int fd;
 
     if (err < 0) {
         guest_log(SQLITE_IOERR, "%s: " MANAGED_UNKNOWN_FORMAT, path,
@@ -281,17 +286,18 @@ static int classify_from_outside(const struct open_request *r)
 static int classify(struct open_request *r)
 {
     bool reads = (r->flags & O_WRONLY) == 0;
-    int what = SYSCALL_PASS;
+    int what = SYSCALL_PASS, found = 0;
 
     if (!caller_enter(&r->caller) &&
         !(r->caller.root >= 0 && caller_share_root(&r->caller, r->name) &&
           caller_enter(&r->caller))) {
         return classify_from_outside(r);
     }
-    if (belongs(r->name, r->base, &r->region)) {
+    if (belongs(r->name, r->base, &r->region, &found)) {
         r->hosted = unlocked_is_hosted(r->base);
         what = reads || r->hosted ? SYSCALL_DONE : SYSCALL_PASS;
-    } else if (reads && r->region == REGION_MAIN && is_refused(r->name)) {
+    } else if (reads && r->region == REGION_MAIN &&
+               is_refused(r->name, found)) {
         what = -EACCES;
     } else {
         trace_unmanaged(r->name);
