@@ -122,8 +122,8 @@ static bool has_our_root(pid_t tid, struct linux_statx *root)
     char name[NAME_BYTES];
 
     snprintf(name, sizeof name, "/proc/%d/root", tid);
-    return linux_statx(AT_FDCWD, name, 0, STATX_INO | STATX_MNT_ID, root) ==
-               0 &&
+    return linux_statx(AT_FDCWD, name, 0, LINUX_STATX_INO | LINUX_STATX_MNT_ID,
+                       root) == 0 &&
            is_our_root(root);
 }
 
