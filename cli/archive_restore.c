@@ -494,6 +494,9 @@ static int restore_one_of_all(const struct call *c, struct source *s,
     if (archive_select(&s->from, s->name) != 0) {
         return 1;
     }
+    if (s->from.choice != NULL && !s->from.is_chosen) {
+        cli_fail("warning: -history names no history of %s", s->name);
+    }
     if (h->began_ms <= s->from.target.time_ms &&
         follow_renames(&s->from) != 0) {
         return 1;

@@ -5,8 +5,8 @@
 
 #include "cli/archive.h"
 
-/* If a history's oldest file is this much later than its beginning, earlier
- * files have expired, and its parent cannot stand in for them. */
+/* A new database gets its first file within this time. If its oldest file is
+ * later, earlier ones have expired. */
 #define FIRST_FILE_MS 60000
 
 /* Loads the files of `h` up to `last_txid`. */
@@ -35,9 +35,12 @@ static int load(struct selection *s, const char *directory,
         rv = ltx_chain_read_time(c, &c->files[first]);
         rv = rv == 0 ? ltx_chain_find_time(c, s->target.time_ms, &found, &other)
                      : rv;
-        s->had_begun = found != NULL ||
-                       (h->began_ms <= s->target.time_ms &&
-                        c->files[first].time_ms > h->began_ms + FIRST_FILE_MS);
+        /* A predecessor must not stand in for files that have expired. */
+        s->had_begun =
+            found != NULL ||
+            (h->began_ms <= s->target.time_ms &&
+             (h->origin.parent[0] != '\0' || h->old_name[0] != '\0' ||
+              c->files[first].time_ms > h->began_ms + FIRST_FILE_MS));
     }
     return rv;
 }

@@ -71,7 +71,9 @@ class OtherClusters(RecoveryCase):
         spare = self.site(1, "-archive-restore")[1]
         self.write(spare, "x")
         other = state(spare, "a.db")[0]["history"]
-        self.assertIn("another cluster", self.command("verify", "-archive", node=node, status=1))
+        self.assertIn(
+            "another cluster", self.command("verify", "-archive", node=node, status=1)
+        )
         self.assert_warns(node, "also writes to the archive")
         self.assertIn(other, self.refused("a.db"))
         shutil.rmtree(f"{self.url}/a.db/{other}")
@@ -85,7 +87,9 @@ class OtherClusters(RecoveryCase):
         self.command("drop", "a.db", "-yes", node=clone)
         self.assert_warns(cluster[1], "a copy of this cluster")
         self.archived(cluster[1], "a.db")
-        self.assertEqual(self.text("-history", state(cluster[1], "a.db")[0]["history"]), "a")
+        self.assertEqual(
+            self.text("-history", state(cluster[1], "a.db")[0]["history"]), "a"
+        )
 
     def test_a_failed_recovery_does_not_hide_the_data_from_the_next(self):
         old = self.site(1)[1]
@@ -103,7 +107,9 @@ class OtherClusters(RecoveryCase):
         first.kill()
         second = self.site(1, "-archive-restore")
         self.assert_warns(second[1], cluster_id)
-        self.assertRefused(second.session(1, "data/a", busy_ms=100), "SELECT * FROM sqlite_schema")
+        self.assertRefused(
+            second.session(1, "data/a", busy_ms=100), "SELECT * FROM sqlite_schema"
+        )
         second[1].kill()
         third = self.site(1, f"-archive-restore={cluster_id}")[1]
         self.write(third, "b")

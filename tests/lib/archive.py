@@ -150,7 +150,9 @@ class SiteCase(ArchiveCase):
         for record in clone[1].raft.iterdir():
             if record.is_file() and not record.name.startswith("store."):
                 text = record.read_bytes()
-                record.write_bytes(text.replace(bytes(node.folder), bytes(clone[1].folder)))
+                record.write_bytes(
+                    text.replace(bytes(node.folder), bytes(clone[1].folder))
+                )
         clone[1].env = self.env
         return clone
 

@@ -177,7 +177,9 @@ class Drill(SiteCase):
             node = self.site(1)[1]
             self.add(node, db.file, "foreign")
         else:
-            node = self.site(1, self.choice() if self.intruded else "-archive-restore")[1]
+            node = self.site(1, self.choice() if self.intruded else "-archive-restore")[
+                1
+            ]
             self.assert_has_production(node)
         self.flush(node, db.name)
         self.misuse(node, db)
@@ -245,7 +247,9 @@ class Drill(SiteCase):
             self.assertEqual(rows, expected, said)
 
     def moment_of(self, db):
-        return self.random.choice([(at, rows[db]) for at, rows in self.moments if db in rows])
+        return self.random.choice(
+            [(at, rows[db]) for at, rows in self.moments if db in rows]
+        )
 
     def check_restore(self):
         db = self.pick()
@@ -265,7 +269,9 @@ class Drill(SiteCase):
 
     def restore_all(self):
         out = self.folder / "all"
-        at, rows = self.random.choice(self.moments[-1:] if self.may_have_expired() else self.moments)
+        at, rows = self.random.choice(
+            self.moments[-1:] if self.may_have_expired() else self.moments
+        )
         shutil.rmtree(out, ignore_errors=True)
         done = pane.command("restore", "-all", "-o", out, self.url, "-at", at)
         found = {path.name: values(path) for path in out.glob("*.db")}
