@@ -329,10 +329,11 @@ int switchover_command(const struct call *c)
         return 1;
     }
     if (role.node == 0 || (to != 0 ? role.node != to : role.node == from)) {
-        return cli_fail("%s has left node %" PRIu64
-                        ", but the standby did "
-                        "not keep the role. See marmot status",
-                        c->argv[0], from);
+        return cli_fail(
+            "%s was stopped on node %" PRIu64
+            ", but the standby did not get or did not keep the role. A restore "
+            "may have intervened. See marmot status",
+            c->argv[0], from);
     }
     if (await_program(c, &role) != 0) {
         return 1;

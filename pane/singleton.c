@@ -1,5 +1,7 @@
 #include "pane/singleton.h"
 
+#include <inttypes.h>
+
 #include "base/flags.h"
 #include "pane/answer.h"
 #include "pane/metrics_text.h"
@@ -77,6 +79,12 @@ static void put_standbys(void *out, const struct pane_singleton *role)
     }
 }
 
+static void put_generation(void *out, const struct pane_singleton *role)
+{
+    put(out, "marmot_singleton_generation{db=\"%s\"} %" PRIu64 "\n", role->name,
+        role->generation);
+}
+
 void singleton_metrics(const struct pane_source *s, struct buf *out)
 {
     head(out, "marmot_singleton_running", "gauge",
@@ -85,6 +93,9 @@ void singleton_metrics(const struct pane_source *s, struct buf *out)
     head(out, "marmot_singleton_standbys", "gauge",
          "Hosts that are fit to take the role over.");
     s->singletons(s->of, put_standbys, out);
+    head(out, "marmot_singleton_generation", "gauge",
+         "How often the role was taken.");
+    s->singletons(s->of, put_generation, out);
 }
 
 enum MHD_Result singleton_answer_health(const struct pane_options *o,

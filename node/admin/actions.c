@@ -16,6 +16,7 @@
 #include "node/cluster/shards.h"
 #include "node/copy/redundancy.h"
 #include "node/core/members.h"
+#include "node/core/roles.h"
 #include "node/node.h"
 
 static void prefer(struct node *n, unsigned group,
@@ -194,6 +195,16 @@ int action_attach(struct node *n, const char *name, const char *path, char *why,
 
 int action_detach(struct node *n, const char *name, char *why, size_t size)
 {
+    const struct role *r = role_find(n, name);
+
+    /* The supervisor would lose its role, or attach the file again. */
+    if (r != NULL && role_report_of(n, r, n->env.node_id) != NULL) {
+        snprintf(why, size,
+                 "cannot detach %s: marmot run -singleton uses it on this "
+                 "host. Stop it first",
+                 name);
+        return ERR_BUSY;
+    }
     return is_stopping(n, why, size) ? ERR_CLOSED
                                      : commands_detach(n, name, why, size);
 }

@@ -199,12 +199,15 @@ bool roles_unavailable(const struct node *n, unsigned shard, char *why,
     if (n->groups == NULL || !n->group[shard].caught_up) {
         snprintf(why, size, "the node has not read the Raft log yet");
     } else if (!n->env.quorum_fresh(n->env.data, shard)) {
-        snprintf(why, size, "the node cannot reach a majority");
+        if (!groups_disk_full(n->groups, why, size)) {
+            snprintf(why, size, "the node %s",
+                     n->removed ? "was removed from the cluster"
+                                : "cannot reach a majority");
+        }
     } else if (!features_enabled(n, FEATURE_APPLICATIONS)) {
-        snprintf(
-            why, size,
-            "singletons are enabled only after all nodes have run a "
-            "version that supports them. Start or upgrade the other nodes");
+        snprintf(why, size,
+                 "not all nodes are known to support singletons yet. If this "
+                 "lasts, start or upgrade the other nodes");
     } else {
         return false;
     }

@@ -34,10 +34,11 @@ struct role {
     struct role_local {
         struct uuid origin;  /* The program has this uuid in its environment. */
         uint64_t generation; /* The last program belongs to this generation. */
-        uint64_t running_until_us; /* Its supervisor speaks for the host. */
-        uint64_t active_until_us;  /* The program may get traffic. */
-        uint64_t unfit_since_us;   /* This is 0 while the host is fit. */
-        uint64_t enroll_until_us;  /* The role waits for a database. */
+        uint64_t running_until_us;  /* Its supervisor speaks for the host. */
+        uint64_t active_until_us;   /* The program may get traffic. */
+        uint64_t unfit_since_us;    /* This is 0 while the host is fit. */
+        uint64_t enroll_until_us;   /* The role waits for a database. */
+        uint64_t log_full_until_us; /* The Raft log was full a moment ago. */
         bool read_only;     /* The program has lost a connection for writes. */
         struct stat denied; /* It was refused the file with these attributes. */
     } local;

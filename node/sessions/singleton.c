@@ -14,6 +14,9 @@
 /* A supervisor repeats its request well within this time. */
 #define REQUEST_VALID_US 1000000u
 
+/* A full Raft log frees its reserve, and then works again for moments. */
+#define LOG_FULL_US 5000000u
+
 /* ---- supervisors --------------------------------------------------------- */
 
 /* Returns false for a standby on the host of the active instance. */
@@ -139,8 +142,12 @@ void singleton_request(struct session *s, const struct session_message *m)
     struct node *n = db->env->data;
     struct session_message answer = {.kind = SESSION_SUPERVISOR_STATE};
     char why[SINGLETON_WHY_BYTES] = "";
-    struct role *r;
+    struct role *r = role_find(n, db->name);
 
+    if (r != NULL && n->groups != NULL &&
+        groups_disk_full(n->groups, NULL, 0)) {
+        r->local.log_full_until_us = lease_clock_us(db->env) + LOG_FULL_US;
+    }
     if (roles_unavailable(n, db->group, why, sizeof why)) {
         session_refuse(s, REASON_BUSY, why);
         return;
@@ -223,7 +230,7 @@ void singleton_file_moved(const struct session *s)
     }
 }
 
-/* The supervisor cannot check the access of a program that changes its user. */
+/* The supervisor does not know the user of every process of the program. */
 void singleton_write_denied(const struct session *s)
 {
     struct role *r = role_of(s);

@@ -7,6 +7,7 @@
 #include "node/core/catalog.h"
 #include "node/core/members.h"
 #include "replication/commit/idle_writer.h"
+#include "replication/lease/lease.h"
 
 /* A standby is unfit while a transaction has been open for this long. */
 #define OPEN_TRANSACTION_US 2000000u
@@ -35,13 +36,16 @@ static bool lacks_access(const struct database *db, const struct role *r,
     return true;
 }
 
-static bool lacks_disk(const struct database *db, int error, char *why)
+static bool lacks_disk(const struct database *db, const struct role *r,
+                       int error, char *why)
 {
     const struct node *n = db->env->data;
 
-    if (error == ENOSPC) {
+    if (error == ENOSPC ||
+        lease_clock_us(db->env) < r->local.log_full_until_us) {
         snprintf(why, SINGLETON_WHY_BYTES,
-                 "the disk of %.400s is full. Free some space", db->path);
+                 "the disk of %.400s is full. Free some space",
+                 error == ENOSPC ? db->path : n->options->raft_path);
         return true;
     }
     return disks_error(n, why, SINGLETON_WHY_BYTES) != 0 ||
@@ -140,7 +144,8 @@ enum fitness singleton_fitness(struct database *db, const struct role *r,
     if (lacks_access(db, r, asked->error, why)) {
         return FITNESS_NO_ACCESS;
     }
-    return is_leaving(n, serving, why) || lacks_disk(db, asked->error, why) ||
+    return is_leaving(n, serving, why) ||
+                   lacks_disk(db, r, asked->error, why) ||
                    is_blocked(db, serving, why) ||
                    is_unhealthy(db, serving, why) ||
                    lacks_other_database(n, r, serving, why)

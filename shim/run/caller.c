@@ -145,6 +145,8 @@ static void close_root(struct caller *c)
 
 bool caller_setup(void)
 {
+    free(self.groups); /* A parent process may have called this already. */
+    self = (struct caller){.root = -1};
     self_namespace = user_namespace(getpid());
     return read_status(&self, getpid()) &&
            open_root(&self, getpid(), &self_root);

@@ -24,7 +24,7 @@ struct caller {
     int root;
 };
 
-/* Record the supervisor's own identity. Call once, before the others. */
+/* Record the supervisor's own identity. Call it before the others. */
 bool caller_setup(void);
 
 /* Read the identity of thread `tid`. Returns false if the thread has exited or

@@ -1,29 +1,38 @@
 #include "shim/run/host_check.h"
 
+#include <dirent.h>
+#include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
+#include "base/clock.h"
 #include "base/disk.h"
 #include "base/sidecar.h"
 
-static int write_error(const char *path, const char *suffix)
+#define SEARCH_US 1000000u
+#define WRAPPERS_MAX 8
+
+static int write_error(const char *path, const char *suffix, int flags)
 {
     char name[PATH_MAX + 8];
 
     sidecar_path(name, sizeof name, path, suffix);
-    return access(name, R_OK | W_OK) == 0 || errno == ENOENT ? 0 : errno;
+    return faccessat(AT_FDCWD, name, R_OK | W_OK, flags) == 0 || errno == ENOENT
+               ? 0
+               : errno;
 }
 
-int host_check_database(const char *path)
+static int database_error(const char *path, int flags)
 {
     static const char *const suffixes[] = {"", SIDECAR_WAL, SIDECAR_SHM};
     char directory[PATH_MAX];
     struct statvfs fs;
 
     for (size_t i = 0; i < sizeof suffixes / sizeof *suffixes; i++) {
-        int error = write_error(path, suffixes[i]);
+        int error = write_error(path, suffixes[i], flags);
 
         if (error != 0) {
             return error;
@@ -34,6 +43,89 @@ int host_check_database(const char *path)
     return statvfs(path, &fs) == 0 || statvfs(directory, &fs) == 0
                ? -disk_error(&fs)
                : errno;
+}
+
+/* Returns 0 unless the process has exactly one child. */
+static pid_t only_child(pid_t pid)
+{
+    char name[64], text[32] = "", *end;
+    long child;
+    int fd;
+
+    snprintf(name, sizeof name, "/proc/%d/task/%d/children", pid, pid);
+    fd = open(name, O_RDONLY | O_CLOEXEC);
+    if (fd >= 0) {
+        (void)!read(fd, text, sizeof text - 1);
+        close(fd);
+    }
+    child = strtol(text, &end, 10);
+    return strtol(end, NULL, 10) == 0 ? (pid_t)child : 0;
+}
+
+static bool has_open(pid_t pid, const char *path)
+{
+    char name[64], target[PATH_MAX];
+    size_t len = strlen(path);
+    const struct dirent *e;
+    bool found = false;
+    DIR *fds;
+
+    snprintf(name, sizeof name, "/proc/%d/fd", pid);
+    fds = opendir(name);
+    if (fds == NULL) {
+        return false;
+    }
+    while (!found && (e = readdir(fds)) != NULL) {
+        found = readlinkat(dirfd(fds), e->d_name, target, sizeof target) ==
+                    (ssize_t)len &&
+                memcmp(target, path, len) == 0;
+    }
+    closedir(fds);
+    return found;
+}
+
+/* Follows the wrappers below the two processes of `marmot run` (run.h). */
+static void find_user(struct host_check *h, const char *path, pid_t instance)
+{
+    pid_t pid = only_child(instance);
+
+    for (int i = 0; i < WRAPPERS_MAX && (pid = only_child(pid)) != 0; i++) {
+        if (!has_open(pid, path)) {
+            continue;
+        }
+        if (caller_init(&h->user, pid)) {
+            h->knows_user = h->user.user != 0 && h->user.root < 0;
+            if (!h->knows_user) {
+                caller_close(&h->user);
+            }
+        }
+        return;
+    }
+}
+
+int host_check_database(struct host_check *h, const char *path, pid_t instance)
+{
+    int error;
+
+    if (instance != 0 && !h->knows_user && geteuid() == 0 &&
+        clock_us() >= h->search_at_us &&
+        (h->search_at_us != 0 || caller_setup())) {
+        h->search_at_us = clock_us() + SEARCH_US;
+        find_user(h, path, instance);
+    }
+    if (!h->knows_user || !caller_enter(&h->user)) {
+        return database_error(path, 0);
+    }
+    error = database_error(path, AT_EACCESS);
+    caller_leave(&h->user);
+    return error;
+}
+
+void host_check_close(struct host_check *h)
+{
+    if (h->knows_user) {
+        caller_close(&h->user);
+    }
 }
 
 bool host_check_program(const char *program)

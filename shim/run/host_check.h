@@ -5,9 +5,21 @@
 
 #include <stdbool.h>
 
-/* Returns 0 if this process could write or create the database at the absolute
- * `path`, and otherwise an errno. */
-int host_check_database(const char *path);
+#include "shim/run/caller.h"
+
+/* A zeroed one is valid. */
+struct host_check {
+    /* The program has opened the database as this user, after a wrapper such as
+     * gosu has given up root. The user is remembered when the program stops. */
+    struct caller user;
+    bool knows_user;
+    uint64_t search_at_us;
+};
+
+/* Returns 0 if the program could write the database at the absolute `path`, and
+ * otherwise an errno. `instance` is the child that runs the program, or 0. */
+int host_check_database(struct host_check *h, const char *path, pid_t instance);
+void host_check_close(struct host_check *h);
 
 /* Returns false if execvp() would find no executable file for `program`. */
 bool host_check_program(const char *program);

@@ -43,8 +43,8 @@ static int broken(struct role_link *l)
 {
     disconnect(l);
     snprintf(l->why, sizeof l->why,
-             "the node closed the connection. It is restarting, or it is too "
-             "old for this version of marmot run");
+             "the node closed the connection. It is restarting, has closed the "
+             "database, or is too old for this version of marmot run");
     return ERR_CLOSED;
 }
 
@@ -106,7 +106,8 @@ int role_link_receive(struct role_link *l, struct session_singleton *answer)
     }
     if (rv == 0 && m.kind == SESSION_SUPERVISOR_STATE) {
         *answer = m.singleton;
-        snprintf(l->why, sizeof l->why, "%.*s", (int)answer->why_len, answer->why);
+        snprintf(l->why, sizeof l->why, "%.*s", (int)answer->why_len,
+                 answer->why);
         answer->why = l->why;
     } else if (rv == 0 && m.kind == SESSION_REFUSED) {
         snprintf(l->why, sizeof l->why, "%.*s", (int)m.refused.len,

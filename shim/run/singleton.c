@@ -43,6 +43,7 @@ struct supervisor {
     struct candidate candidate;
     struct role_link link;
     struct instance instance;
+    struct host_check host;
     struct service service;
     int signals;
     uint64_t ask_at_us, watchdog_at_us;
@@ -128,7 +129,8 @@ static void ask(struct supervisor *s, uint64_t now)
     struct session_singleton request = {
         .db = c->seen.db,
         .origin = s->options.db,
-        .error = (uint16_t)host_check_database(s->options.path)};
+        .error = (uint16_t)host_check_database(&s->host, s->options.path,
+                                               s->instance.pid)};
     uint64_t until = candidate_terminate_at_us(c);
     int rv;
 
@@ -429,6 +431,7 @@ int marmot_preload_singleton(const char *database, unsigned grace_s,
     service_notify(&s.service, "READY=1");
     supervise_role(&s);
     role_link_close(&s.link);
+    host_check_close(&s.host);
     service_close(&s.service);
     free(path);
     return exit_like(s.status);

@@ -24,6 +24,7 @@ from disk import Disk
 from marmot import eventually
 from partition import Network
 from singleton import TABLE, WRITER, Supervisor, active_nodes, role, send
+from test_disk import SmallDisk
 
 import pane
 
@@ -405,6 +406,32 @@ class Changes(Case):
 
     def test_the_role_survives_a_rename_onto_its_database(self):
         self.keeps_the_role("create new; mv new main")
+
+    def test_the_role_leaves_a_full_raft_log(self):
+        cluster = self.cluster(3, start=False)
+        disk = SmallDisk(cluster[1].raft, "100m")
+        self.addCleanup(disk.close)
+        cluster.start()
+        for node in cluster[1], cluster[2]:
+            self.supervise(node)
+            self.assertActive(cluster[1])
+        disk.fill()
+        cluster[1].wait_log("disk_full", 120)
+        self.assertTrue(eventually(lambda: role(cluster[2])["code"] == 200, 15))
+
+    @unittest.skipUnless(os.geteuid() == 0, "needs root")
+    def test_a_wrapper_changes_to_a_user_that_may_not_write(self):
+        cluster = self.rows_cluster(1)
+        node = cluster[1]
+        cluster.folder.chmod(0o755)
+        script = f"exec sleep 600 < {node.path()}"
+        only = self.supervise(node, *AS_NOBODY.split(), "sh", "-c", script)
+        self.assertTrue(eventually(lambda: "the program cannot write" in only.log()))
+        self.assertEqual(role(node)["code"], 503)
+        for file in node.folder.glob("main.db*"):
+            file.chmod(0o666)
+        self.assertBecomes(lambda: role(node)["generation"], 2)
+        self.assertActive(node)
 
     def test_an_abandoned_pause_ends(self):
         node = self.rows_cluster(1)[1]

@@ -253,16 +253,19 @@ class Singleton(Case):
             self.assertEqual(tuple(map(int, found)), values)
 
         supervisors = [self.supervise(cluster[1], "sleep", 600)]
-        shows("degraded: singleton main has no standby", 1, 0)
+        shows("degraded: singleton main has no standby", 1, 0, 1)
         supervisors.append(self.supervise(cluster[2], "sleep", 600))
-        shows("healthy: 3 nodes, 1 database", 1, 1)
+        shows("healthy: 3 nodes, 1 database", 1, 1, 1)
+        self.assertIn(
+            b"Stop it first", pane.ask(cluster[2], "/detach/main", "POST").body
+        )
         self.fails(cluster[3], "retire", "main", saying="node 1 has the role")
         for supervisor in reversed(supervisors):
             supervisor.process.terminate()
             supervisor.process.wait(marmot.DEADLINE)
         cluster[3].stop()
         cluster[3].start()
-        shows("degraded: singleton main runs nowhere", 0, 0)
+        shows("degraded: singleton main runs nowhere", 0, 0, 1)
         self.succeeds(cluster[3], "retire", "main")
         shows("healthy: 3 nodes, 1 database")
 
