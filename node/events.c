@@ -352,12 +352,6 @@ static void on_leader(struct node *n, unsigned group, uint64_t leader,
     }
 }
 
-static void caught_up(struct database *db)
-{
-    db->caught_up = true;
-    db->env->wake(db->env->data, db);
-}
-
 /* Until then a file may have to be looked for in what the own log named. */
 static bool all_scanned(const struct node *n)
 {
@@ -400,7 +394,7 @@ static void on_caught_up(struct node *n, unsigned group)
     n->group[group].caught_up = true;
     reports_mark_all(n, group);
     place_files(n);
-    for_group(n, group, caught_up);
+    for_group(n, group, db_group_caught_up);
     if (db_group_all_read(n)) {
         for_waiting(n);
         folder_logs_read(n);

@@ -4,6 +4,7 @@
 
 #include "base/failpoint.h"
 #include "base/log.h"
+#include "node/catalog/db_group.h"
 #include "node/cluster/membership.h"
 #include "node/cluster/move.h"
 #include "node/core/catalog.h"
@@ -95,9 +96,7 @@ void new_groups_begin(struct node *n)
     }
     for_each_database (db, n) {
         if (db->m == NULL) {
-            db->group = placement_group(db->name, n->options->shards);
-            db->caught_up = n->group[db->group].caught_up;
-            catalog_reindex(n, db);
+            db_group_place_by_name(n, db);
         }
         node_wake(n, db);
     }

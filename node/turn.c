@@ -43,8 +43,17 @@
 #define ROUND_US 5000u
 #define ROUNDS_MAX 4u /* of woken databases, before the loop polls again */
 
-/* What is due for one database. Every event only notes what happened and wakes
- * it; the decisions are taken here, from the loop, in one order. */
+/* An event only records a fact and wakes the database. This function decides,
+ * and its order matters:
+ *
+ * - chain_receive() and slot_look() read what sessions have done through shared
+ *   memory, so that the rest sees who has the write lock.
+ * - The shard and the name are settled before the copy is planned.
+ * - copy_step() clears the gate's wish for the write lock, so every other user
+ *   of the gate follows it.
+ * - Change events are captured before the applier overwrites the old pages.
+ * - Jobs claim the write lock before slot_step() grants it to a session.
+ * - Waiting readers are answered after the file has advanced. */
 static void database_step(struct node *n, struct database *db)
 {
     chain_receive(db);
@@ -98,7 +107,7 @@ static void say_ready(struct node *n)
             db->copy.state == DB_PLACING && db->caught_up && db->m == NULL &&
             (db->copy.kind == FILE_MISSING || db->copy.kind == FILE_EMPTY);
         if (db->copy.state != DB_READY && !waits &&
-            !(db->optional && db->copy.state == DB_REFUSED) &&
+            !(db->origin != ORIGIN_FLAG && db->copy.state == DB_REFUSED) &&
             !health_is_dispensable(db, true)) {
             return;
         }
@@ -133,8 +142,7 @@ static void step_awake(struct node *n, struct list *queue)
     list_init(&now);
     move_all(&now, queue);
     while ((l = list_pop(&now)) != NULL) {
-        struct database *db = LIST_ENTRY(l, struct database, wake_link);
-        db->wake_queued = false;
+        struct database *db = wake_take(l);
         if (!n->groups_stopped && !copy_is_leaving(db)) {
             database_step(n, db);
         }

@@ -1,6 +1,5 @@
 /* The links by which the node finds a database without a search. This is part
- * of struct database, and node/core/ writes it unless a field says otherwise.
- */
+ * of struct database, and node/core/ writes it. */
 #ifndef REPLICATION_CATALOG_ENTRY_H
 #define REPLICATION_CATALOG_ENTRY_H
 
@@ -47,21 +46,7 @@ struct catalog_entry {
     struct list active;    /* An idle database is in no such list. */
     bool woken;            /* It was woken since the last activity_tick. */
     struct deadline timer; /* node_wake_after sets it. */
-    struct list open;      /* node/catalog/descriptors.c owns these links */
-    struct list mapped;
-    uint32_t used_tick; /* and the time of the last use. */
     struct totals_entry totals;
-    /* node/copy/writeback.c owns the place in its queues. */
-    enum {
-        QUEUED_NOT,
-        QUEUED_SMALL,
-        QUEUED_LARGE,
-        QUEUED_CALLED
-    } checkpoint_queue;
-    struct list checkpoint;
-    /* node/admin/recent.c has counted the transactions before this txid. It is
-     * 0 before the first look. */
-    uint64_t uncounted_txid;
 };
 
 #endif

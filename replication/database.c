@@ -45,8 +45,8 @@ void database_init(struct database *db, const struct db_env *env,
 
 void database_close(struct database *db)
 {
-    free(db->catalog.saved);
-    db->catalog.saved = NULL;
+    free(db->saved.before_swap);
+    db->saved.before_swap = NULL;
     copy_close(db);
     health_fault(db, NULL);
     while (proposal_next(db, NULL) != NULL) {
@@ -57,7 +57,7 @@ void database_close(struct database *db)
     db_reads_close(&db->reads);
     list_remove(&db->wake_link);
     free(db->import);
-    free(db->catalog.whole_copy);
+    free(db->saved.whole_copy);
     slot_page_close(db->slot_fd, db->slot);
     checksum_close(&db->checksum);
     free(db->limbo);

@@ -6,8 +6,8 @@
  * is on the loop's thread, except that a job which has passed the gate
  * (copy/gate.h) owns `apply` and `checksum` until it ends.
  *
- * Each module keeps its state in one struct. scripts/check-state limits the
- * number of fields of struct database itself. */
+ * One directory owns each member, and others change it through that directory's
+ * functions. scripts/check-state has the table of owners. */
 #ifndef REPLICATION_DATABASE_H
 #define REPLICATION_DATABASE_H
 
@@ -73,12 +73,11 @@ struct tracked;
 struct db_files {
     uint64_t absent_us; /* No file has been at the path since then; or 0. */
     struct log_once failure_log;
-    uint64_t device, inode;    /* of the last session, while none is open */
-    int64_t size, changed_ns;  /* of the file, as we left it */
-    uint64_t names, names_met; /* more than one: hard links */
-    uint64_t socket, slot;     /* st_ino */
-    bool no_socket;            /* The watcher has reported a fault to health. */
-    int folder;                /* as inotify numbers it */
+    uint64_t device, inode; /* of the last session, while none is open */
+    uint64_t names_met;     /* hard_links.c has handled this many links. */
+    uint64_t socket, slot;  /* st_ino */
+    bool no_socket;         /* The watcher has reported a fault to health. */
+    int folder;             /* as inotify numbers it */
     struct file_identity directory; /* That number stands for this one. */
     /* Sessions have connected beside this -wal and -shm before the node opened
      * them. changed.c owns these fields. */
@@ -92,24 +91,58 @@ struct db_files {
     uint64_t replaces;
 };
 
-/* The database's dealings with the catalog (node/catalog/). */
+/* The file at the path, as the node last left or saw it (node/core/job.c). */
+struct db_seen {
+    int64_t size, changed_ns;
+    uint64_t names; /* This is the number of its hard links. */
+};
+
+/* Why this node hosts the database. Only the file of a flag stops the node if
+ * it cannot be used. */
+enum db_origin { ORIGIN_FLAG, ORIGIN_DIRECTORY, ORIGIN_COMMAND };
+
+/* What the catalog has done to the database (node/catalog/). */
 struct db_catalog {
     struct position old_base; /* copy.base in the shard before a move. */
-    char *saved;        /* Owned path of the content saved before a swap. */
-    char *whole_copy;   /* Owned path of a dropped file's copy; "": none. */
-    bool name_reused;   /* A former database may have had its name. */
-    bool replaced;      /* The cluster dropped it for a swapped file. */
-    bool name_released; /* Its name was dropped in the replayed log. */
+    bool name_reused;         /* A former database may have had its name. */
+    bool replaced;            /* The cluster dropped it for a swapped file. */
+    bool name_released;       /* Its name was dropped in the replayed log. */
     struct log_once name_clash_log;
-    /* `whole_copy` was made from this file. */
-    struct file_identity copied;
-    uint64_t move_since_us; /* Its file has had the wrong path since then. */
-    uint64_t move_retry_us; /* A move has failed, and is repeated then. */
+};
+
+/* Its place in the lists of node/catalog/descriptors.h. */
+struct db_descriptors {
+    struct list open, mapped;
+    uint32_t used_tick;
+};
+
+/* A rename that the file has yet to follow (node/directory/relocate.c). */
+struct db_relocation {
+    uint64_t since_us; /* The file has had the wrong path since then. */
+    uint64_t retry_us; /* A move has failed, and is repeated then. */
+};
+
+/* The owned paths of copies that precede a drop (node/copy/). */
+struct db_saved {
+    char *before_swap; /* It has the content that a swapped file replaces. */
+    char
+        *whole_copy; /* It merges the file and its WAL; "" if none is needed. */
+    struct file_identity copied; /* `whole_copy` was made from this file. */
+};
+
+/* The catalog entries that the copy proposes (node/copy/control/). */
+struct db_enrollment {
     uint64_t features_until_us; /* A restricted file waits until then. */
     uint64_t entry_sent_us; /* This node last proposed ENROLL or HOLDS then. */
     uint64_t entry_leader;  /* That entry went to this leader. */
     uint64_t drop_sent_us;  /* It last proposed RECREATE or REPLACE then. */
     uint64_t unknown_us;    /* A replica has waited since then for ENROLL. */
+};
+
+/* What monitoring has already reported (node/admin/). */
+struct db_admin {
+    uint64_t uncounted_txid; /* Earlier commits are counted; 0 at first. */
+    bool logged_unhealthy;
 };
 
 /* Log compaction waits for the file (node/copy/before_forgetting.c). */
@@ -119,7 +152,9 @@ struct db_forgetting {
     struct position upto; /* The file must be durable up to here. */
     uint64_t since_us;
     struct log_once wait_log;
-    uint64_t retry_us; /* A sync has failed; the next one waits until then. */
+    uint64_t sync_txid;  /* Members wait for the file to sync this txid. */
+    bool writes_refused; /* -single-copy refuse denies the write lock. */
+    uint64_t retry_us;   /* A sync has failed; the next one waits until then. */
 };
 
 /* The stream of commits into an unused file (node/copy/apply_batching.c). */
@@ -169,6 +204,8 @@ struct db_wal {
     uint32_t serving, goal;     /* That one is to copy so many frames. */
     bool complete;              /* The last one has copied the whole WAL. */
     uint64_t urgent_us;         /* The last copy outside a round began then. */
+    enum { QUEUED_NOT, QUEUED_SMALL, QUEUED_LARGE, QUEUED_CALLED } queue;
+    struct list queue_link;
     struct db_wal_limit limit;
     uint64_t not_before_us;
 };
@@ -206,11 +243,13 @@ struct database {
     struct machine_db *limbo; /* `m` between two groups, ours (db_group.c) */
     bool caught_up;      /* the group's log has been read as far as it goes */
     struct uuid follows; /* as a member file said at the start; or none */
-    bool attached;       /* by hand */
-    const char *flag;    /* the name that a flag gives it; NULL: none */
-    bool optional;       /* the node lives on when this file cannot be kept */
-    bool since_start;    /* kept since then: what happened before counts */
+    enum db_origin origin;
+    const char *flag; /* the name that a flag gives it; NULL: none */
+    bool since_start; /* kept since then: what happened before counts */
     struct db_catalog catalog;
+    struct db_enrollment enrollment;
+    struct db_relocation relocation;
+    struct db_descriptors descriptors;
 
     /* The local file. */
     union {
@@ -220,6 +259,8 @@ struct database {
     struct apply *apply;      /* NULL: no file yet */
     struct checksum checksum; /* of the local state */
     struct db_files files;
+    struct db_seen seen;
+    struct db_saved saved;
     struct db_forgetting forgetting;
     struct db_standby standby;
     struct db_scrub scrub;
@@ -257,6 +298,7 @@ struct database {
     struct catalog_entry entry;
     void *server; /* node/sessions/server.c */
     struct db_stats stats;
+    struct db_admin admin;
 };
 
 static inline uint64_t db_now(const struct database *db)
@@ -289,12 +331,20 @@ static inline bool copy_is_leaving(const struct database *db)
 /* Returns true if the database is hosted because it lies in -db-dir. */
 static inline bool database_is_of_directory(const struct database *db)
 {
-    return db->optional && !db->attached;
+    return db->origin == ORIGIN_DIRECTORY;
 }
 
 /* ---- database.c ---- */
 void database_init(struct database *db, const struct db_env *env,
                    const char *name, unsigned group);
+/* Puts the database into a shard. `m` is its state there, or NULL. */
+static inline void database_bind(struct database *db, unsigned group,
+                                 struct machine_db *m)
+{
+    db->group = group;
+    db->m = m;
+}
+
 /* Asserts the invariants that hold between the steps of a database. */
 void database_check(const struct database *db);
 /* Everything must be idle: no job, no session. */

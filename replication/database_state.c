@@ -110,7 +110,7 @@ void database_why_closed(struct database *db, char *out, size_t size)
         snprintf(out, size, "%s", copy_blocked_text(&db->copy));
     } else if (db->copy.state != DB_READY || db->m == NULL) {
         snprintf(out, size, "the local copy is %s", database_state(db));
-    } else if (db->health.writes_refused) {
+    } else if (db->forgetting.writes_refused) {
         snprintf(
             out, size,
             "new commits would be on one disk only, which -single-copy refuse "

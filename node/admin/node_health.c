@@ -88,11 +88,11 @@ static void say(const struct node *n, struct database *db,
         return;
     }
     *far_said = *far_said || far;
-    if (d->ill && !db->health.said && is_its_own(n, db)) {
-        db->health.said = true;
+    if (d->ill && !db->admin.logged_unhealthy && is_its_own(n, db)) {
+        db->admin.logged_unhealthy = true;
         log_warn("not_healthy", "db=%s why=\"%s\"", db->name, d->why);
-    } else if (d->trouble == TROUBLE_NONE && db->health.said) {
-        db->health.said = false;
+    } else if (d->trouble == TROUBLE_NONE && db->admin.logged_unhealthy) {
+        db->admin.logged_unhealthy = false;
         log_info("healthy", "db=%s", db->name);
     }
 }
@@ -118,7 +118,7 @@ static void look_at_databases(struct node *n, struct finding *out)
     for_each_active (db, n) {
         if (!db->health.settled && db->entry.pace.state == PACE_WAITING) {
             /* The time in the queue does not count against a new copy. */
-            db->health.since_us = db->health.behind_us = 0;
+            health_restart_clock(db);
         }
         health_look(db, &d);
         say(n, db, &d, &far_said);

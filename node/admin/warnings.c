@@ -204,7 +204,7 @@ static void look_at_unused(struct node *n, const struct teller *t)
 static void look_at_names(const struct node *n, const struct teller *t)
 {
     for_each_active (db, n) {
-        if (db->files.names > 1) {
+        if (db->seen.names > 1) {
             tell(
                 t,
                 "%s has a hard link, and writes through that link do not reach "

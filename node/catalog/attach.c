@@ -14,7 +14,6 @@
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "base/new_file.h"
-#include "base/out_of_memory.h"
 #include "node/catalog/allowed_file.h"
 #include "node/catalog/db_group.h"
 #include "node/copy/member_file.h"
@@ -59,16 +58,15 @@ bool attach_keeps_file(const struct node *n, const char *path)
 /* ---- adding -------------------------------------------------------------- */
 
 /* A file that is open here is not looked at: that would cost its locks. */
-static int look_at_file(const struct node *n, struct database *db,
-                        const char *path, char *why, size_t size)
+static int look_at_file(struct node *n, struct database *db, const char *path,
+                        char *why, size_t size)
 {
     enum file_kind kind = FILE_MISSING;
     uint32_t page_size = 0;
     char real[PATH_MAX] = "";
     int rv = attach_path(path, real);
-    size_t bytes = strlen(real) + 1;
 
-    db->path = memcpy(must_grow(db->path, bytes), real, bytes);
+    catalog_set_path(n, db, real);
     if (rv == 0 && allowed_file(n, db->path, why, size) != 0) {
         return ERR_MISMATCH;
     }
@@ -149,7 +147,7 @@ int attach_file(struct node *n, const char *name, const char *path,
         rv = import_load(n, db->name, &pending, why, size);
     }
     if (rv == 0) {
-        db->group = placement_group(db->name, n->options->shards);
+        database_bind(db, placement_group(db->name, n->options->shards), db->m);
         rv = uuid_is_none(&db->follows) ? allowed_new_file(db->path, why, size)
                                         : 0;
     }
@@ -178,4 +176,15 @@ int attach_file(struct node *n, const char *name, const char *path,
         *out = db;
     }
     return 0;
+}
+
+int attach_in_directory(struct node *n, const char *name, const char *path,
+                        struct database **out, char *why, size_t size)
+{
+    int rv = attach_file(n, name, path, out, why, size);
+
+    if (rv == 0) {
+        (*out)->origin = ORIGIN_DIRECTORY;
+    }
+    return rv;
 }

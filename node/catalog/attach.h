@@ -11,6 +11,9 @@
 /* From now on this database is kept. Returns < 0 with a line in `why`. */
 int attach_file(struct node *n, const char *name, const char *path,
                 struct database **out, char *why, size_t size);
+/* The same for a file in -db-dir. */
+int attach_in_directory(struct node *n, const char *name, const char *path,
+                        struct database **out, char *why, size_t size);
 /* `path` as it is kept: without symbolic links. The file itself need not exist,
  * its folder must. Returns 0 or -errno. */
 int attach_path(const char *path, char out[PATH_MAX]);

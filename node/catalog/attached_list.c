@@ -31,8 +31,7 @@ static int add(struct node *n, struct former *f)
 
     if (rv == 0) {
         db->flag = f->flag;
-        db->attached = f->attached;
-        db->optional = f->optional;
+        db->origin = f->origin;
     }
     return rv;
 }
@@ -42,7 +41,7 @@ static void name_after_file(const struct node *n, struct former *f)
 {
     const char *file = location_relative(n, f->path);
 
-    if (f->optional && !f->attached && !f->renamed && file != NULL &&
+    if (f->origin == ORIGIN_DIRECTORY && !f->renamed && file != NULL &&
         features_enabled(n, FEATURE_FILES) &&
         folder_names_classify(file) == FOLDER_FILE_DATABASE) {
         folder_names_encode(file, f->name);
@@ -59,7 +58,7 @@ static void follow(struct node *n, const struct former *f)
     }
     if (!f->again) {
         /* One of a folder: is there another one of that name already? */
-        if (f->drop && f->optional && !f->attached &&
+        if (f->drop && f->origin == ORIGIN_DIRECTORY &&
             catalog_group(n, f->name) != NULL) {
             folder_enrolled(n, f->name);
         }
@@ -143,7 +142,7 @@ static void write_missing(const struct node *n, FILE *out)
     for (const struct list *l = n->watch.missing.next; l != &n->watch.missing;
          l = l->next) {
         const struct former *f = LIST_ENTRY(l, const struct former, link);
-        if (f->attached) {
+        if (f->origin == ORIGIN_COMMAND) {
             fprintf(out, "%s %s\n", f->name, f->path);
         }
     }
@@ -165,7 +164,7 @@ static int write_list(struct node *n)
         return -errno;
     }
     for_each_database (db, n) {
-        if (db->attached) {
+        if (db->origin == ORIGIN_COMMAND) {
             fprintf(f, "%s %s\n", db->name, db->path);
         }
     }
@@ -232,7 +231,7 @@ int attached_list_explain(int rv, const char *directory, char *why, size_t size)
 /* One that cannot be kept any more stops none of the others. */
 static void add_listed(void *n, const char *name, const char *path)
 {
-    struct former f = {.attached = true, .optional = true, .again = true};
+    struct former f = {.origin = ORIGIN_COMMAND, .again = true};
 
     if (catalog_find(n, name) == NULL) { /* no flag names it, too */
         snprintf(f.name, sizeof f.name, "%s", name);
@@ -250,7 +249,7 @@ void attached_list_reattach(struct node *n, const struct former *f)
 {
     follow(n, f);
     folder_path_released(n);
-    if (f->attached) {
+    if (f->origin == ORIGIN_COMMAND) {
         (void)attached_list_write(n);
     }
 }

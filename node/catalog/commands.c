@@ -45,7 +45,7 @@ int commands_attach(struct node *n, const char *name, const char *path,
     if (rv != 0) {
         return rv;
     }
-    db->attached = db->optional = true;
+    db->origin = ORIGIN_COMMAND;
     rv = attached_list_write(n);
     if (rv != 0) { /* A restart would forget the database. */
         snprintf(why, size,

@@ -60,7 +60,7 @@ static void meet(struct group_state *g, struct database *db,
                  struct machine_db *m)
 {
     ASSERT(db->m == NULL && db->limbo == NULL);
-    db->group = g->group;
+    database_bind(db, g->group, db->m);
     db->catalog.name_reused =
         g->machine.catalog.releases[catalog_bucket(m->name)] > 0;
     file_position_enrolled(db, m);
@@ -96,7 +96,7 @@ static void change_group(struct group_state *g, struct database *db,
     forgetting_gone(n, db);
     db->catalog.old_base = db->copy.base.position;
     db_group_place(n, db); /* what comes now may be far ahead of the file */
-    db->group = g->group;
+    database_bind(db, g->group, db->m);
     file_position_switched(db, m);
     catalog_reindex(n, db);
     end_limbo(db);
@@ -197,7 +197,7 @@ bool db_group_waits(struct node *n, struct database *db)
     if (!db->since_start && db->import == NULL) {
         member_file_forget(n->options, db->name);
     }
-    memset(&db->follows, 0, sizeof db->follows);
+    member_file_disregard(db);
     db_group_meet(n, db);
     return false;
 }
@@ -221,7 +221,8 @@ void db_group_left(struct group_state *g, struct machine_db *m, uint32_t to)
     list_init(&copy->parts);
     m->local = NULL;
     end_limbo(db);
-    db->limbo = db->m = copy;
+    db->limbo = copy;
+    database_bind(db, db->group, copy);
     log_debug("left", "db=%s from=%u to=%u", db->name, g->group, to);
     seek(g->node, db, &copy->uuid);
     node_wake(g->node, db);
@@ -270,4 +271,17 @@ void db_group_meet(struct node *n, struct database *db)
         }
     }
     node_wake(n, db);
+}
+
+void db_group_place_by_name(struct node *n, struct database *db)
+{
+    database_bind(db, placement_group(db->name, n->options->shards), NULL);
+    db->caught_up = n->group[db->group].caught_up;
+    catalog_reindex(n, db);
+}
+
+void db_group_caught_up(struct database *db)
+{
+    db->caught_up = true;
+    db_wake(db);
 }

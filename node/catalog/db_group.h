@@ -31,4 +31,9 @@ void db_group_place(struct node *n, struct database *db);
 /* What is due for a database between two groups. */
 void db_group_step(struct node *n, struct database *db);
 
+/* Puts a database that no shard knows into the shard of its name. */
+void db_group_place_by_name(struct node *n, struct database *db);
+/* The node has read the log of its shard to the end. */
+void db_group_caught_up(struct database *db);
+
 #endif

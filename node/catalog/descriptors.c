@@ -66,8 +66,8 @@ static bool is_in_use(const struct database *db)
 
 static void leave_open(struct node *n, struct database *db)
 {
-    if (!list_empty(&db->entry.open)) {
-        list_remove(&db->entry.open);
+    if (!list_empty(&db->descriptors.open)) {
+        list_remove(&db->descriptors.open);
         n->descriptors.n_open--;
     }
 }
@@ -75,7 +75,7 @@ static void leave_open(struct node *n, struct database *db)
 void descriptors_forget(struct node *n, struct database *db)
 {
     leave_open(n, db);
-    list_remove(&db->entry.mapped);
+    list_remove(&db->descriptors.mapped);
 }
 
 static uint64_t most_open(const struct descriptors *d)
@@ -85,7 +85,8 @@ static uint64_t most_open(const struct descriptors *d)
 
 static struct database *oldest(const struct node *n)
 {
-    return LIST_ENTRY(n->descriptors.open.next, struct database, entry.open);
+    return LIST_ENTRY(n->descriptors.open.next, struct database,
+                      descriptors.open);
 }
 
 static void rest(struct node *n, struct database *db)
@@ -109,9 +110,9 @@ void descriptors_step(struct node *n, struct database *db)
     if (is_in_use(db)) {
         return;
     }
-    db->entry.used_tick = d->ticks;
-    list_push(&d->open, &db->entry.open);
-    list_push(&d->mapped, &db->entry.mapped);
+    db->descriptors.used_tick = d->ticks;
+    list_push(&d->open, &db->descriptors.open);
+    list_push(&d->mapped, &db->descriptors.mapped);
     if (++d->n_open > most_open(d)) {
         rest(n, oldest(n));
     }
@@ -122,8 +123,9 @@ static void release_indexes(struct descriptors *d, uint32_t unused_ticks)
     struct list *l;
 
     while ((l = list_first(&d->mapped)) != NULL) {
-        struct database *db = LIST_ENTRY(l, struct database, entry.mapped);
-        if (d->ticks - db->entry.used_tick < unused_ticks) {
+        struct database *db =
+            LIST_ENTRY(l, struct database, descriptors.mapped);
+        if (d->ticks - db->descriptors.used_tick < unused_ticks) {
             return;
         }
         list_remove(l);
@@ -140,7 +142,7 @@ void descriptors_tick(struct node *n)
     read_limits(d);
     d->ticks++;
     while (d->n_open > 0 &&
-           d->ticks - oldest(n)->entry.used_tick >= REST_TICKS) {
+           d->ticks - oldest(n)->descriptors.used_tick >= REST_TICKS) {
         rest(n, oldest(n));
     }
     release_indexes(

@@ -92,8 +92,7 @@ static void forget_member(struct node *n, struct database *db)
 
 static void remember(const struct database *db, struct former *out)
 {
-    *out = (struct former){.attached = db->attached,
-                           .optional = db->optional,
+    *out = (struct former){.origin = db->origin,
                            .flag = db->flag,
                            .again = db->copy.successor != NULL,
                            .drop = copy_is_dropped(&db->copy)};

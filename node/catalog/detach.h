@@ -11,7 +11,8 @@ struct former {
     char path[PATH_MAX];
     char saved[PATH_MAX]; /* A dropped file has this path now; or "". */
     const char *flag;
-    bool attached, optional, again, drop; /* see struct database */
+    enum db_origin origin;
+    bool again, drop;
     bool renamed;       /* The path is to have another name than it had. */
     char why[TEXT_MAX]; /* it cannot be here again; "": it was not tried */
 };

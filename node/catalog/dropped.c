@@ -54,8 +54,7 @@ void dropped_part(struct node *n, struct database *db)
     forgetting_gone(n, db);
     file_position_parted(db);
     lease_moved(db); /* what takes its place has none */
-    db->group = placement_group(db->name, n->options->shards);
-    catalog_reindex(n, db);
+    db_group_place_by_name(n, db);
     db_group_meet(n, db); /* not this one, which has a `local` yet */
     m->local = NULL;
 }
@@ -66,7 +65,7 @@ static void let_go(struct database *db, enum removal removal, bool again)
     log_warn("dropped", "db=%s path=%s why=\"the cluster has dropped it\"",
              db->name, db->path);
     detach_begin(db, removal, again ? db->name : db->flag);
-    db->m = NULL;
+    database_bind(db, db->group, NULL);
 }
 
 /* Before the start, an install over a foreign file was announced, but not made.
@@ -97,8 +96,8 @@ void dropped_now(struct node *n, struct database *db)
         return;
     }
     db->catalog.replaced = db->m->replaced;
-    if (db->m->replaced && db->catalog.saved != NULL) {
-        replaced_record(n, db->name, db->catalog.saved, true);
+    if (db->m->replaced && db->saved.before_swap != NULL) {
+        replaced_record(n, db->name, db->saved.before_swap, true);
     }
     /* A file that was being compared with it stays, and so does its place in a
      * folder that is kept. */

@@ -41,7 +41,7 @@ static bool call(struct node *n, struct database *db, const char *name)
     }
     catalog_reindex(n, db);
     folder_path_released(n);
-    if (db->attached) {
+    if (db->origin == ORIGIN_COMMAND) {
         (void)attached_list_write(n);
     }
     return true;

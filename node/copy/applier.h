@@ -26,4 +26,7 @@ void applier_release(struct database *db);
 /* At the end: write everything back and let the file go. */
 void applier_close(struct database *db);
 
+/* `sum` describes the file now. The database takes over its memory. */
+void applier_take_checksum(struct database *db, const struct checksum *sum);
+
 #endif

@@ -35,11 +35,17 @@ void applier_refused(struct node *n, const struct database *db)
 {
     const char *why = copy_blocked_text(&db->copy);
 
-    if (db->optional) {
+    if (db->origin != ORIGIN_FLAG) {
         log_error("refused", "db=%s why=\"%s\"", db->name, why);
     } else {
         node_fatal(n, why);
     }
+}
+
+void applier_take_checksum(struct database *db, const struct checksum *sum)
+{
+    checksum_close(&db->checksum);
+    db->checksum = *sum;
 }
 
 void applier_abandon(struct database *db)
@@ -262,8 +268,7 @@ static void open_done(struct job *job)
     if (db->apply != NULL) {
         changed_forget_file(db);
     }
-    checksum_close(&db->checksum);
-    db->checksum = o->checksum;
+    applier_take_checksum(db, &o->checksum);
     /* A rollback-mode file differs in its header from any copy in the group:
      * its checksum matches nothing. */
     if (o->kind == FILE_ROLLBACK) {

@@ -169,7 +169,7 @@ static void look_at(struct node *n, struct database *db)
 /* Syncs the file if a member needs it to. Returns true until that is done. */
 static bool sync_for_peers(struct node *n, struct database *db)
 {
-    uint64_t target = db->health.sync_txid;
+    uint64_t target = db->forgetting.sync_txid;
 
     if (db->copy.durable.txid >= target || db->copy.at.position.txid < target ||
         db->copy.state != DB_READY || db->apply == NULL) {
@@ -279,9 +279,9 @@ static void review(struct node *n, unsigned group, struct machine_db *m)
     if (db == NULL) {
         return;
     }
-    db->health.sync_txid = redundancy_sync_target(n, group, m);
-    if (db->health.sync_txid > db->copy.durable.txid ||
-        db->health.writes_refused) {
+    db->forgetting.sync_txid = redundancy_sync_target(n, group, m);
+    if (db->forgetting.sync_txid > db->copy.durable.txid ||
+        db->forgetting.writes_refused) {
         node_wake(n, db);
     }
 }
@@ -326,7 +326,7 @@ static void look_again(struct database *db)
 
 void forgetting_step(struct node *n, struct database *db)
 {
-    db->health.writes_refused = redundancy_refuses_writes(n, db);
+    db->forgetting.writes_refused = redundancy_refuses_writes(n, db);
     if (sync_for_peers(n, db)) {
         look_again(db);
     }

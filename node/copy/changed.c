@@ -52,7 +52,7 @@ void changed_report(struct database *db, enum path_change change)
     }
     log_warn("files_changed", "db=%s path=%s why=\"%s\"", db->name, db->path,
              copy_blocked_text(&db->copy));
-    db->catalog.drop_sent_us = 0;
+    db->enrollment.drop_sent_us = 0;
     log_once_reset(&db->files.failure_log);
     if (db->apply != NULL &&
         (change == PATH_EMPTIED || change == PATH_REPLACED)) {

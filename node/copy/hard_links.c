@@ -126,12 +126,12 @@ void hard_links_check(struct node *n, struct database *db)
     struct stat st;
     DIR *names;
 
-    if (db->files.names == db->files.names_met ||
+    if (db->seen.names == db->files.names_met ||
         began_us < n->catalog.next_scan_us) {
         return;
     }
-    db->files.names_met = db->files.names;
-    if (db->files.names < 2 || lstat(db->path, &st) != 0) {
+    db->files.names_met = db->seen.names;
+    if (db->seen.names < 2 || lstat(db->path, &st) != 0) {
         return;
     }
     snprintf(folder, sizeof folder, "%.*s",

@@ -320,3 +320,8 @@ bool member_file_rename(struct node *n, struct database *db, const char *name)
     }
     return true;
 }
+
+void member_file_disregard(struct database *db)
+{
+    db->follows = (struct uuid){{0}};
+}

@@ -49,4 +49,7 @@ void member_file_print(FILE *f, struct node *n, const struct database *db,
  * 0, or the error that prevented the search. */
 int member_file_release_path(struct node *n, const char *path, const char *own);
 
+/* The database that the member file names is gone, so the file is a new one. */
+void member_file_disregard(struct database *db);
+
 #endif

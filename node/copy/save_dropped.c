@@ -62,9 +62,9 @@ static void copy_done(struct job *job)
                  db->name, db->path, err_str(job->rv));
         c->copy[0] = '\0';
     }
-    db->catalog.copied = c->source;
-    db->catalog.whole_copy = strdup(c->copy);
-    if (db->catalog.whole_copy == NULL) {
+    db->saved.copied = c->source;
+    db->saved.whole_copy = strdup(c->copy);
+    if (db->saved.whole_copy == NULL) {
         node_fatal(job->node, "out of memory");
     }
     node_wake(job->node, db);
@@ -73,7 +73,7 @@ static void copy_done(struct job *job)
 
 bool save_dropped_needs_copy(const struct database *db)
 {
-    return db->catalog.whole_copy == NULL && db->apply != NULL && is_in_two(db);
+    return db->saved.whole_copy == NULL && db->apply != NULL && is_in_two(db);
 }
 
 void save_dropped_copy(struct node *n, struct database *db)
@@ -104,7 +104,7 @@ static void clear_beside(const struct database *db, const char *aside)
 void save_dropped(const struct node *n, const struct database *db, bool stays,
                   char aside[PATH_MAX])
 {
-    const char *copy = db->catalog.whole_copy;
+    const char *copy = db->saved.whole_copy;
     bool copied = copy != NULL && copy[0] != '\0';
 
     if (saved_file_make(copied ? copy : db->path, db->path, SAVED_DROPPED,
@@ -116,7 +116,7 @@ void save_dropped(const struct node *n, const struct database *db, bool stays,
     if (!copied) {
         clear_beside(db, aside);
     } else if (!stays) {
-        (void)displace_remove(db->path, db->catalog.copied);
+        (void)displace_remove(db->path, db->saved.copied);
         clear_beside(db, NULL);
     }
     (void)folder_sync_of(db->path);

@@ -255,12 +255,10 @@ static bool is_idle(const struct database *db, uint32_t frames,
 /* A database keeps its place in a queue until it needs a better one. */
 static bool is_queued(const struct database *db, uint32_t frames)
 {
-    uint32_t enough = db->entry.checkpoint_queue == QUEUED_LARGE
-                          ? 2 * CHECKPOINT_DUE_FRAMES
-                          : QUIET_FRAMES;
+    uint32_t enough = db->wal.queue == QUEUED_LARGE ? 2 * CHECKPOINT_DUE_FRAMES
+                                                    : QUIET_FRAMES;
 
-    return (db->entry.checkpoint_queue == QUEUED_SMALL ||
-            db->entry.checkpoint_queue == QUEUED_LARGE) &&
+    return (db->wal.queue == QUEUED_SMALL || db->wal.queue == QUEUED_LARGE) &&
            frames < enough && !db->wal.written_back;
 }
 
@@ -324,7 +322,7 @@ static bool is_its_turn(const struct node *n, const struct database *db)
     if (n->writing_back > 0 || !is_small(db)) {
         return n->writing_back == 0;
     }
-    return db->entry.checkpoint_queue == QUEUED_CALLED ||
+    return db->wal.queue == QUEUED_CALLED ||
            (list_empty(&n->catalog.small_checkpoints) &&
             small_wait_us(n, now(db)) == 0);
 }
@@ -364,8 +362,8 @@ static void start_over(struct database *db)
 
 static void dequeue(struct database *db)
 {
-    list_remove(&db->entry.checkpoint);
-    db->entry.checkpoint_queue = QUEUED_NOT;
+    list_remove(&db->wal.queue_link);
+    db->wal.queue = QUEUED_NOT;
 }
 
 /* Thousands of databases may wait, so they have no timers. */
@@ -373,10 +371,10 @@ static void enqueue(struct node *n, struct database *db)
 {
     bool large = !is_small(db);
 
-    db->entry.checkpoint_queue = large ? QUEUED_LARGE : QUEUED_SMALL;
+    db->wal.queue = large ? QUEUED_LARGE : QUEUED_SMALL;
     list_push(
         large ? &n->catalog.large_checkpoints : &n->catalog.small_checkpoints,
-        &db->entry.checkpoint);
+        &db->wal.queue_link);
 }
 
 void writeback_wake_next(struct node *n)
@@ -389,14 +387,14 @@ void writeback_wake_next(struct node *n)
     if (l == NULL || n->writing_back > 0 || n->stopping) {
         return;
     }
-    db = LIST_ENTRY(l, struct database, entry.checkpoint);
+    db = LIST_ENTRY(l, struct database, wal.queue_link);
     wait_us = is_small(db) ? small_wait_us(n, now(db)) : 0;
     if (wait_us > 0) {
         node_wake_after(n, db, wait_us);
         return;
     }
     list_remove(l);
-    db->entry.checkpoint_queue = QUEUED_CALLED;
+    db->wal.queue = QUEUED_CALLED;
     node_wake(n, db);
 }
 

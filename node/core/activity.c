@@ -16,7 +16,7 @@ static bool has_work(const struct database *db)
 static bool is_healthy(const struct database *db)
 {
     return db->health.settled && db->health.since_us == 0 &&
-           db->health.behind_us == 0 && db->files.names <= 1;
+           db->health.behind_us == 0 && db->seen.names <= 1;
 }
 
 void activity_tick(struct node *n)

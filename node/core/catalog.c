@@ -88,9 +88,9 @@ void catalog_add(struct node *n, struct database *db)
     list_init(&db->entry.in_shard);
     list_init(&db->entry.leased);
     list_init(&db->entry.active);
-    list_init(&db->entry.open);
-    list_init(&db->entry.mapped);
-    list_init(&db->entry.checkpoint);
+    list_init(&db->descriptors.open);
+    list_init(&db->descriptors.mapped);
+    list_init(&db->wal.queue_link);
     list_push(&n->catalog.unchecked, &db->entry.unchecked);
     list_push(&n->databases, &db->link);
     totals_enter(&n->catalog.totals, &db->entry.totals);
@@ -107,8 +107,11 @@ void catalog_set_path(struct node *n, struct database *db, const char *path)
     size_t bytes = strlen(path) + 1;
 
     db->path = memcpy(must_grow(db->path, bytes), path, bytes);
-    hash_table_put(&n->catalog.by_path, &db->entry.by_path, hash_text(path));
-    catalog_note_change(n, db);
+    if (db->entry.listed) {
+        hash_table_put(&n->catalog.by_path, &db->entry.by_path,
+                       hash_text(path));
+        catalog_note_change(n, db);
+    }
 }
 
 void catalog_remove(struct node *n, struct database *db)
@@ -125,7 +128,7 @@ void catalog_remove(struct node *n, struct database *db)
     leave_shard(c, db);
     list_remove(&db->entry.active);
     list_remove(&db->entry.unchecked);
-    list_remove(&db->entry.checkpoint);
+    list_remove(&db->wal.queue_link);
     totals_leave(&c->totals, &db->entry.totals);
     hash_table_remove(&c->by_inode, &db->entry.by_inode);
     hash_table_remove(&c->by_name, &db->entry.by_name);

@@ -13,7 +13,7 @@ void catalog_init(struct node *n);
 void catalog_close(struct node *n);
 
 void catalog_add(struct node *n, struct database *db);
-/* This is the only way to change the path of a database that was added. */
+/* Sets the path, before or after the database is added. */
 void catalog_set_path(struct node *n, struct database *db, const char *path);
 /* Also cancels the timer of `db`. */
 void catalog_remove(struct node *n, struct database *db);

@@ -20,8 +20,8 @@ bool job_file_changed(struct database *db)
         return false; /* The next call compares with the same values. */
     }
     changed = (int64_t)st.st_mtim.tv_sec * 1000000000 + st.st_mtim.tv_nsec;
-    other = db->files.size != st.st_size || db->files.changed_ns != changed;
-    if (st.st_nlink > 1 && db->files.names <= 1) {
+    other = db->seen.size != st.st_size || db->seen.changed_ns != changed;
+    if (st.st_nlink > 1 && db->seen.names <= 1) {
         log_warn("hard_link",
                  "db=%s path=%s why=\"the file has a hard link, and writes "
                  "through that link do not reach the database\"",
@@ -33,9 +33,9 @@ bool job_file_changed(struct database *db)
             catalog_activate(db->env->data, db); /* for the warning */
         }
     }
-    db->files.names = st.st_nlink;
-    db->files.size = st.st_size;
-    db->files.changed_ns = changed;
+    db->seen.names = st.st_nlink;
+    db->seen.size = st.st_size;
+    db->seen.changed_ns = changed;
     return other;
 }
 

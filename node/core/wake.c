@@ -141,3 +141,11 @@ void node_fatal(struct node *n, const char *why)
     n->exit_status = 1;
     stop_begin(n);
 }
+
+struct database *wake_take(struct list *link)
+{
+    struct database *db = LIST_ENTRY(link, struct database, wake_link);
+
+    db->wake_queued = false;
+    return db;
+}

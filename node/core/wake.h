@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 struct database;
+struct list;
 struct node;
 
 /* `turn` does what is due for those that are awake. */
@@ -33,5 +34,8 @@ void node_wake_after_sync(struct node *n, struct database *db);
 void stop_begin(struct node *n);
 /* The same with an error line and exit status 1. */
 void node_fatal(struct node *n, const char *why);
+
+/* Returns the database of a link that has left a queue of woken databases. */
+struct database *wake_take(struct list *link);
 
 #endif

@@ -224,10 +224,10 @@ static int attach(struct folder *f, const char *file, const char *name,
         }
     }
     location_make_parents(f->node, path);
-    if (attach_file(f->node, name, path, &db, why, FOLDER_WHY_BYTES) != 0) {
+    if (attach_in_directory(f->node, name, path, &db, why, FOLDER_WHY_BYTES) !=
+        0) {
         return ERR_MISMATCH;
     }
-    db->optional = true;
     log_info("attached", "db=%s path=%s", db->name, path);
     return 0;
 }

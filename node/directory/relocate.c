@@ -27,10 +27,10 @@ static void report_failure(struct database *db, const char *to,
              "the file was renamed in the cluster, but this node cannot rename "
              "%.400s to %.400s: %s. It tries again every second",
              db->path, to, reason);
-    if (db->catalog.move_retry_us == 0) {
+    if (db->relocation.retry_us == 0) {
         log_error("not_renamed", "db=%s why=\"%s\"", db->name, why);
     }
-    db->catalog.move_retry_us = db_now(db) + RETRY_US;
+    db->relocation.retry_us = db_now(db) + RETRY_US;
     health_fault(db, why);
 }
 
@@ -38,7 +38,7 @@ static void report_failure(struct database *db, const char *to,
 static bool claim(const struct node *n, struct database *db)
 {
     return !n->stopping && db->copy.state == DB_READY &&
-           db_now(db) >= db->catalog.move_retry_us &&
+           db_now(db) >= db->relocation.retry_us &&
            copy_claim(db, ACCESS_REPLACE) && changed_look(db) &&
            db->copy.state == DB_READY && !db->copy.stale;
 }
@@ -100,7 +100,7 @@ static void wait_for_occupant(struct node *n, struct database *db,
         }
     } else if (!database_is_of_directory(occupant) ||
                (occupant->m != NULL && !occupant->m->frozen &&
-                db_now(db) - db->catalog.move_since_us > HEALTH_PATIENCE_US)) {
+                db_now(db) - db->relocation.since_us > HEALTH_PATIENCE_US)) {
         report_failure(
             db, occupant->path,
             "another database has that path. Drop or detach one of them");
@@ -111,15 +111,15 @@ static void wait_for_occupant(struct node *n, struct database *db,
 
 void relocate_step(struct node *n, struct database *db)
 {
-    struct db_catalog *c = &db->catalog;
+    struct db_relocation *c = &db->relocation;
     struct database *occupant;
     char to[PATH_MAX];
 
     if (!location_differs(n, db, to)) {
-        if (c->move_retry_us != 0) {
+        if (c->retry_us != 0) {
             health_fault(db, NULL);
         }
-        c->move_retry_us = c->move_since_us = 0;
+        c->retry_us = c->since_us = 0;
         return;
     }
     if (db->copy.state == DB_REFUSED) { /* The file is no copy, and stays. */
@@ -127,7 +127,7 @@ void relocate_step(struct node *n, struct database *db)
         folder_enrolled(n, db->m->name);
         return;
     }
-    c->move_since_us = c->move_since_us != 0 ? c->move_since_us : db_now(db);
+    c->since_us = c->since_us != 0 ? c->since_us : db_now(db);
     db_wake_after(db, POLL_US);
     occupant = catalog_find_path(n, to);
     if (occupant != NULL) {

@@ -120,9 +120,7 @@ bool transaction_propose(struct transaction *t)
     if (db->m == NULL || db->proposal != NULL) {
         return false;
     }
-    t->proposal->complete = true;
-    t->proposal->since_us = db_now(db);
-    db->proposal = t->proposal;
+    proposal_submit(db, t->proposal);
     t->proposal = NULL;
     return true;
 }

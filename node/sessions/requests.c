@@ -115,7 +115,7 @@ static void on_lock(struct session *s, void (*lock)(struct session *s))
 /* A session that had kept the slot did not ask: the file is checked now. */
 static void on_propose(struct session *s, const struct session_propose *p)
 {
-    struct chain_direct *direct = &s->db->chain.direct;
+    const struct chain_direct *direct = &s->db->chain.direct;
 
     slot_look(s->db);
     if (s->turn == TURN_OWNED &&
@@ -123,7 +123,7 @@ static void on_propose(struct session *s, const struct session_propose *p)
         changed_refuses_commit(s)) {
         return;
     }
-    direct->has_checked_file = true;
+    s->db->chain.direct.has_checked_file = true;
     if (s->turn == TURN_OWNED && session_is_deposed(s)) {
         proposal_refuse(s, REASON_READONLY, deposed_text);
         return;

@@ -27,4 +27,12 @@ void server_drop_sessions(struct database *db);
  * database has neither a session nor an orphan. */
 void server_rest(struct database *db);
 
+/* Unmaps the slot file without reading it, so it may have been truncated. */
+static inline void server_close_slot_file(struct database *db)
+{
+    slot_page_close(db->slot_fd, db->slot);
+    db->slot = &db->own_slot;
+    db->slot_fd = -1;
+}
+
 #endif

@@ -33,9 +33,7 @@ void server_rest(struct database *db)
     direct_close(db);
     if (db->slot_fd >= 0) {
         db->own_slot = *db->slot;
-        slot_page_close(db->slot_fd, db->slot);
-        db->slot = &db->own_slot;
-        db->slot_fd = -1;
+        server_close_slot_file(db);
     }
 }
 

@@ -220,8 +220,7 @@ static int commit_patch(struct database *db)
 
     if (rv == 0) {
         f->patch = NULL;
-        checksum_close(&db->checksum);
-        db->checksum = sum;
+        applier_take_checksum(db, &sum);
     }
     return rv;
 }

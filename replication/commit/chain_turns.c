@@ -33,7 +33,7 @@ static bool may_go_on(struct database *db)
            chain_leads_to(db, &c->position) && lease_allows_lock(db) &&
            !lease_is_due_back(db) && !slot_rests(db->slot, 0) &&
            !database_disk_full(db, NULL, 0) && session_may_begin(db) &&
-           !db->health.writes_refused && !restore_is_running(db->restore) &&
+           !db->forgetting.writes_refused && !restore_is_running(db->restore) &&
            env->quorum_fresh(env->data, db->group);
 }
 

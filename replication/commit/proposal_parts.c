@@ -309,3 +309,10 @@ void proposal_part(struct session *s, const struct session_propose *m)
         proposal_step(db);
     }
 }
+
+void proposal_submit(struct database *db, struct proposal *p)
+{
+    p->complete = true;
+    p->since_us = db_now(db);
+    db->proposal = p;
+}

@@ -45,4 +45,8 @@ void proposal_drop(struct database *db, struct proposal *p);
 /* The same of db->proposal, if there is one. */
 void proposal_free(struct database *db);
 
+/* Takes a whole transaction that the node has built. No other may be pending.
+ */
+void proposal_submit(struct database *db, struct proposal *p);
+
 #endif

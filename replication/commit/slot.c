@@ -57,7 +57,7 @@ static bool file_is_current(const struct database *db)
 {
     return list_empty(&db->copy.pending) && db->m != NULL && !db->m->frozen &&
            position_equal(&db->copy.at.position, &db->m->position) &&
-           content_majority_holds(db) && !db->health.writes_refused &&
+           content_majority_holds(db) && !db->forgetting.writes_refused &&
            !restore_is_running(db->restore);
 }
 
@@ -236,7 +236,7 @@ static void lock(struct session *s)
         session_refuse(s, REASON_BUSY, why);
         return;
     }
-    if (db->health.writes_refused || lease_is_too_far(db, NULL, 0)) {
+    if (db->forgetting.writes_refused || lease_is_too_far(db, NULL, 0)) {
         database_why_closed(db, why, sizeof why);
         session_refuse(s, REASON_BUSY, why);
         return;

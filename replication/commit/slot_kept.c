@@ -215,7 +215,7 @@ static bool may_keep(struct database *db)
     const struct db_env *env = db->env;
 
     return !database_disk_full(db, NULL, 0) && db->copy.state == DB_READY &&
-           db_env_may_write(env) && !db->health.writes_refused &&
+           db_env_may_write(env) && !db->forgetting.writes_refused &&
            !restore_is_running(db->restore) && !db->copy.stale &&
            list_empty(&db->copy.pending) &&
            env->quorum_fresh(env->data, db->group) && lease_allows_lock(db);

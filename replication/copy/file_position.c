@@ -184,7 +184,7 @@ void file_position_enrolled(struct database *db, struct machine_db *m)
     if (db->m != NULL && db->m != m) {
         db->m->local = NULL; /* another one of the same name */
     }
-    db->m = m;
+    database_bind(db, db->group, m);
     m->local = db;
     db->copy_rw.located = false;
     if (db->copy.state == DB_ENROLLING) {
@@ -198,7 +198,7 @@ void file_position_parted(struct database *db)
 {
     struct copy *c = &db->copy_rw;
 
-    db->m = NULL;
+    database_bind(db, db->group, NULL);
     pending_drop(db, UINT64_MAX);
     c->located = false;
     c->record = (struct copy_record){0};
@@ -227,7 +227,7 @@ void file_position_switched(struct database *db, struct machine_db *m)
     if (db->m->local == db) {
         db->m->local = NULL;
     }
-    db->m = m;
+    database_bind(db, db->group, m);
     m->local = db;
     check_history(db);
     if (!(ahead && db->copy.located) && !position_equal(&end, &m->position)) {

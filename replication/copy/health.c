@@ -214,6 +214,11 @@ static enum trouble find(struct database *db, bool late, char *out, size_t size)
     return cannot_write(db, out, size);
 }
 
+void health_restart_clock(struct database *db)
+{
+    db->health.since_us = db->health.behind_us = 0;
+}
+
 void health_look(struct database *db, struct diagnosis *out)
 {
     uint64_t now = db->env->now_us(db->env->data);

@@ -32,12 +32,9 @@ struct health {
     uint64_t behind_txid; /* the file does not have this one, */
     uint64_t behind_us;   /* since then; 0: it has all */
 
-    uint64_t since_us;   /* of the trouble; 0: there is none */
-    uint64_t used_us;    /* A program last connected then; or 0. */
-    uint64_t sync_txid;  /* Members wait for the file to sync this txid. */
-    bool writes_refused; /* -single-copy refuse denies the write lock. */
-    bool settled;        /* it was well once since the start */
-    bool said;           /* that it is not well, in the log */
+    uint64_t since_us; /* of the trouble; 0: there is none */
+    uint64_t used_us;  /* A program last connected then; or 0. */
+    bool settled;      /* it was well once since the start */
 };
 
 struct diagnosis {
@@ -77,5 +74,8 @@ void health_used(struct database *db);
  * that its problem is a warning and does not fail the node's health. While the
  * node is `starting`, no traffic can have shown what programs need. */
 bool health_is_dispensable(const struct database *db, bool starting);
+
+/* The time until now does not count towards a problem or a lag. */
+void health_restart_clock(struct database *db);
 
 #endif

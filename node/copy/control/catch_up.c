@@ -34,7 +34,7 @@
 /* A former leader may have dropped the entry, so a new one gets it at once. */
 static uint64_t resend_wait_us(const struct database *db)
 {
-    const struct db_catalog *c = &db->catalog;
+    const struct db_enrollment *c = &db->enrollment;
     uint64_t age = db_now(db) - c->entry_sent_us;
 
     return c->entry_sent_us != 0 && age < AGAIN_US &&
@@ -46,8 +46,8 @@ static uint64_t resend_wait_us(const struct database *db)
 /* If the entry has not left this node, it is repeated sooner. */
 static void note_proposed(struct database *db, int rv)
 {
-    db->catalog.entry_sent_us = rv == 0 ? db_now(db) : 0;
-    db->catalog.entry_leader = db->env->leader(db->env->data, db->group);
+    db->enrollment.entry_sent_us = rv == 0 ? db_now(db) : 0;
+    db->enrollment.entry_leader = db->env->leader(db->env->data, db->group);
     db_wake_after(db, rv == 0 ? AGAIN_US : AGAIN_US / 10);
 }
 
@@ -95,10 +95,10 @@ static bool add_permissions(struct node *n, struct database *db,
     if (e->access.mode == 0 || features_enabled(n, FEATURE_APPLICATIONS)) {
         return true;
     }
-    if (db->catalog.features_until_us == 0) {
-        db->catalog.features_until_us = db_now(db) + FEATURES_WAIT_US;
+    if (db->enrollment.features_until_us == 0) {
+        db->enrollment.features_until_us = db_now(db) + FEATURES_WAIT_US;
     }
-    if (db_now(db) < db->catalog.features_until_us) {
+    if (db_now(db) < db->enrollment.features_until_us) {
         return false;
     }
     log_warn("permissions_not_replicated",
@@ -178,11 +178,11 @@ void catch_up_follow(struct node *n, struct database *db)
     if (changed_sidecars_moved(db)) {
         server_drop_sessions(db);
     }
-    db->catalog.entry_sent_us = 0;
+    db->enrollment.entry_sent_us = 0;
     if (db->copy.fetch.installed_us != 0) {
         (void)member_file_note(n, db); /* It may be ahead of the own log. */
     }
-    if (db->attached && !db->since_start) {
+    if (db->origin == ORIGIN_COMMAND && !db->since_start) {
         member_file_claim_path(n, db);
     }
     file_watch_add(n, db);
@@ -266,10 +266,10 @@ void catch_up_report_shard_full(struct node *n, struct database *db)
 void catch_up_report_replica(struct node *n, struct database *db)
 {
     (void)n;
-    if (db->catalog.unknown_us == 0) {
-        db->catalog.unknown_us = db_now(db);
+    if (db->enrollment.unknown_us == 0) {
+        db->enrollment.unknown_us = db_now(db);
     }
-    if (db_now(db) - db->catalog.unknown_us >= REPLICA_US) {
+    if (db_now(db) - db->enrollment.unknown_us >= REPLICA_US) {
         cannot_enroll(db,
                       "the cluster does not know this database, and a replica "
                       "cannot import it. Import it on a voter");

@@ -74,7 +74,7 @@ static void check_soon(struct node *n, struct database *db)
 /* Has the file that could not be used been changed or taken away? */
 static void look_at_refused(struct database *db)
 {
-    if (job_file_changed(db) || db->files.size <= 0) {
+    if (job_file_changed(db) || db->seen.size <= 0) {
         changed_report(db, PATH_WRITTEN);
     }
 }
@@ -94,7 +94,7 @@ static void look_for_content(struct node *n, struct database *db)
         }
     } else if (db->files.absent_us == 0) {
         db->files.absent_us = db_now(db);
-    } else if (db->m == NULL && db->optional && !db->attached &&
+    } else if (db->m == NULL && db->origin == ORIGIN_DIRECTORY &&
                list_empty(&db->sessions) &&
                !database_awaits_archive(db, NULL, 0) &&
                (db_now(db) - db->files.absent_us >= FORGET_US ||
@@ -245,9 +245,7 @@ static void look_at_socket(struct node *n, struct database *db)
                  db->name, db->path);
     }
     server_stop(db);
-    slot_page_close(db->slot_fd, db->slot);
-    db->slot = &db->own_slot;
-    db->slot_fd = -1;
+    server_close_slot_file(db);
     db->files.socket = 0;
     if (server_start(n, db, why, sizeof why) != 0) {
         server_stop(db);

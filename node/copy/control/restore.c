@@ -73,12 +73,13 @@ static void run_restore(struct job *job)
  * back at its path now, so the copy is redundant. */
 static void remove_unused_copy(struct database *db)
 {
-    if (db->catalog.saved != NULL && is_outdated(db) &&
-        unlink(db->catalog.saved) == 0) {
-        log_info("copy_removed", "db=%s path=%s", db->name, db->catalog.saved);
+    if (db->saved.before_swap != NULL && is_outdated(db) &&
+        unlink(db->saved.before_swap) == 0) {
+        log_info("copy_removed", "db=%s path=%s", db->name,
+                 db->saved.before_swap);
     }
-    free(db->catalog.saved);
-    db->catalog.saved = NULL;
+    free(db->saved.before_swap);
+    db->saved.before_swap = NULL;
 }
 
 static void restore_done(struct job *job)
@@ -228,8 +229,8 @@ static void keep_done(struct job *job)
         try_later(db, job->rv);
     } else {
         copy_content_saved(db);
-        free(db->catalog.saved);
-        db->catalog.saved = strdup(r->aside);
+        free(db->saved.before_swap);
+        db->saved.before_swap = strdup(r->aside);
         log_warn("kept_aside",
                  "db=%s path=%s why=\"this is the content from before the "
                  "database was recreated\"",
@@ -296,8 +297,8 @@ void restore_recreate(struct node *n, struct database *db)
     struct entry_change e =
         catalog_change_of(swapped ? CHANGE_REPLACE : CHANGE_RECREATE, db->m);
 
-    if (db->catalog.drop_sent_us != 0 &&
-        db_now(db) - db->catalog.drop_sent_us < AGAIN_US) {
+    if (db->enrollment.drop_sent_us != 0 &&
+        db_now(db) - db->enrollment.drop_sent_us < AGAIN_US) {
         db_wake_after(db, AGAIN_US);
         return;
     }
@@ -305,9 +306,9 @@ void restore_recreate(struct node *n, struct database *db)
         e.position = db->copy.change.position;
     }
     if (catalog_propose(n, db->group, &e) == 0) {
-        db->catalog.drop_sent_us = db_now(db);
+        db->enrollment.drop_sent_us = db_now(db);
     }
-    db_wake_after(db, db->catalog.drop_sent_us == 0 ? SOON_US : AGAIN_US);
+    db_wake_after(db, db->enrollment.drop_sent_us == 0 ? SOON_US : AGAIN_US);
 }
 
 /* ---- facts --------------------------------------------------------------- */
