@@ -40,6 +40,8 @@ static bool change_valid(const struct entry_change *e)
 int entry_encode_change(const struct entry_change *e, struct buf *out)
 {
     bool has_file = e->action == CHANGE_RENAME && e->file.path[0] != '\0';
+    bool has_path = e->action == CHANGE_ENROLL && e->file.path[0] != '\0';
+    bool has_access = has_path || (!has_file && e->access.mode != 0);
 
     if (out->err == 0 && !change_valid(e)) {
         out->err = ERR_CORRUPT;
@@ -47,8 +49,8 @@ int entry_encode_change(const struct entry_change *e, struct buf *out)
     if (out->err != 0) {
         return out->err;
     }
-    pack_array(out,
-               CHANGE_FIELDS + (has_file || e->access.mode != 0 ? 1u : 0u));
+    pack_array(out, CHANGE_FIELDS + (has_access ? 1u : 0u) +
+                        (has_file || has_path ? 1u : 0u));
     pack_uint(out, ENTRY_CHANGE);
     pack_uint(out, ENTRY_VERSION);
     pack_uint(out, e->action);
@@ -65,10 +67,11 @@ int entry_encode_change(const struct entry_change *e, struct buf *out)
     pack_uint(out, e->page_size);
     pack_uint(out, e->pages);
     pack_uint(out, e->checksum);
-    if (has_file) {
-        rename_file_pack(out, &e->file);
-    } else if (e->access.mode != 0) {
+    if (has_access) {
         file_access_pack(out, &e->access);
+    }
+    if (has_file || has_path) {
+        rename_file_pack(out, &e->file);
     }
     return out->err;
 }
@@ -76,7 +79,7 @@ int entry_encode_change(const struct entry_change *e, struct buf *out)
 int entry_decode_change(struct unpack *u, uint32_t fields,
                         struct entry_change *e)
 {
-    if (fields != CHANGE_FIELDS && fields != CHANGE_FIELDS + 1) {
+    if (fields < CHANGE_FIELDS || fields > CHANGE_FIELDS + 2) {
         return ERR_CORRUPT;
     }
     e->action = (enum change_action)unpack_uint(u, CHANGE_SHARDS);
@@ -97,6 +100,12 @@ int entry_decode_change(struct unpack *u, uint32_t fields,
         rename_file_unpack(u, &e->file);
     } else if (fields > CHANGE_FIELDS) {
         file_access_unpack(u, &e->access);
+    }
+    if (fields == CHANGE_FIELDS + 2) {
+        if (e->action != CHANGE_ENROLL) {
+            return ERR_CORRUPT;
+        }
+        rename_file_unpack(u, &e->file);
     }
     if (u->err != 0) {
         return u->err;

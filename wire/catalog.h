@@ -55,7 +55,7 @@ struct entry_change {
     uint32_t page_size, pages; /* ENROLL, like the next field. */
     uint64_t checksum;
     struct file_access access; /* ENROLL. It needs FEATURE_APPLICATIONS. */
-    struct rename_file file;   /* RENAME. */
+    struct rename_file file;   /* RENAME; ENROLL may have the path. */
 };
 
 struct catalog_verdict {

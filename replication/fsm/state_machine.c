@@ -161,7 +161,8 @@ void machine_add_holder(struct machine_db *db, uint64_t node)
 }
 
 /* Accepted iff the name is unknown: the first node to enrol it wins. */
-void machine_enroll(struct machine *m, const struct entry_enroll *e)
+void machine_enroll(struct machine *m, const struct entry_enroll *e,
+                    const char *path)
 {
     struct machine_db *db;
 
@@ -179,6 +180,7 @@ void machine_enroll(struct machine *m, const struct entry_enroll *e)
     db->enrolled_by = e->node;
     db->born_empty = e->pages == 0;
     db->access = e->access;
+    machine_set_path(m, db, path);
     machine_add_holder(db, e->node);
     m->events->enrolled(m->events->data, db);
 }
@@ -405,7 +407,7 @@ int machine_apply(struct machine *m, struct piece entry)
         machine_apply_cluster(m, &e.cluster);
         break;
     case ENTRY_ENROLL:
-        machine_enroll(m, &e.enroll);
+        machine_enroll(m, &e.enroll, "");
         break;
     case ENTRY_HOLDS:
         apply_holds(m, &e.holds);

@@ -85,7 +85,7 @@ static void enroll(struct machine *m, const struct entry_change *e)
                                   .access = e->access};
 
     memcpy(enroll.name, e->name, sizeof enroll.name);
-    machine_enroll(m, &enroll);
+    machine_enroll(m, &enroll, e->file.path);
 }
 
 static void carry_out(struct machine *m, const struct entry_change *e)

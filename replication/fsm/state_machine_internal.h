@@ -14,7 +14,8 @@ void machine_apply_cluster(struct machine *m, const struct entry_cluster *e);
 /* Free it; nobody is told. */
 void machine_forget(struct machine *m, struct machine_db *db);
 void machine_drop_db(struct machine *m, struct machine_db *db);
-void machine_enroll(struct machine *m, const struct entry_enroll *e);
+void machine_enroll(struct machine *m, const struct entry_enroll *e,
+                    const char *path);
 
 /* ---- state_machine_catalog.c ---- */
 void machine_change(struct machine *m, const struct entry_change *e);

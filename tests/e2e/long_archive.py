@@ -328,14 +328,7 @@ class Operations(Long):
             shutil.rmtree(node.folder / "data")
             start(node, *(["-archive-restore"] if node.id < 3 else []))
         cluster[3].wait_log("ready db=new")
-        self.assertEqual(cluster[3].stop(), 0)
-        start(cluster[3], "-archive-restore")
-        cluster[3].wait_ready()
-        app = cluster.session(3, "data/old", busy_ms=500)
-        self.assertRefused(app, ROWS)
-        cluster[3].wait_log("archive_restore_failed .*marmot detach new")
-        self.command("detach", "new", node=cluster[3])
-        (cluster[3].folder / "data/new").unlink()
+        app = cluster.session(3, "data/old")
         self.writes(app, INSERT)
         self.assertEqual(app.value(COUNT), 2)
 
@@ -595,6 +588,7 @@ class ManyDatabases(Long):
             shutil.rmtree(node.folder / "data")
             (node.folder / "data").mkdir()
             node.start("-db-dir", node.folder / "data", "-archive-restore")
+            node.wait_log("started node=")
         settle(cluster.nodes)
         for i in range(count):
             self.assertSees(cluster[1 + i % 3], [(2,)], COUNT, f"data/{i}")
