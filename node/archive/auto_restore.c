@@ -19,8 +19,10 @@
 #include "archive/timestamp.h"
 #include "base/err.h"
 #include "base/log.h"
+#include "base/out_of_memory.h"
 #include "node/archive/internal.h"
 #include "node/archive/lookup.h"
+#include "node/archive/pending_name.h"
 #include "node/catalog/db_group.h"
 #include "node/catalog/detach.h"
 #include "node/core/catalog.h"
@@ -270,11 +272,43 @@ static void become(struct archiver *a, struct tracked *t,
     }
 }
 
+/* Detaches the path, keeping any file, and attaches it again as `text`. */
+static void attach_as(struct archiver *a, struct database *db, const char *text)
+{
+    size_t size = strlen(text) + 1;
+    struct new_name *name = malloc(sizeof *name + size);
+
+    if (name == NULL) {
+        out_of_memory(size);
+    }
+    memcpy(name->text, text, size);
+    list_push(&a->auto_restores.new_names, &name->link);
+    detach_begin(db, REMOVAL_DROP_FOREIGN, name->text);
+}
+
+/* The node may have stopped between the restore and the enrolment. Returns true
+ * if the path gets another name. */
+static bool resume_rename(struct archiver *a, struct database *db)
+{
+    char name[DB_NAME_MAX + 1] = "";
+
+    if (pending_name_load(a->node->options->raft_path, db->path, name) != 0 ||
+        name[0] == '\0' || catalog_find(a->node, name) != NULL) {
+        return false;
+    }
+    attach_as(a, db, name);
+    return true;
+}
+
 void auto_restore_step(struct archiver *a, struct tracked *t)
 {
     const struct database *db = t->db;
     uint64_t now = archiver_now_us(a);
 
+    if (a->options->restore && t->auto_restore == AUTO_RESTORE_UNCHECKED &&
+        uuid_is_none(&db->follows) && resume_rename(a, t->db)) {
+        return;
+    }
     if (t->auto_restore == AUTO_RESTORE_PAUSED && now < t->due_us) {
         db_wake_after(t->db, t->due_us - now);
     } else if ((t->auto_restore == AUTO_RESTORE_UNCHECKED ||
@@ -335,21 +369,22 @@ static bool note_outcome(struct auto_restore *r)
 static void follow_rename(struct auto_restore *r, struct tracked *t)
 {
     struct archiver *a = r->archiver;
-    size_t size = strlen(r->lookup.history.name) + 1;
-    struct new_name *name = malloc(sizeof *name + size);
+    const char *name = r->lookup.history.name;
+    int rv = pending_name_save(a->node->options->raft_path, t->db->path, name);
 
-    if (name == NULL) {
-        pause_database(a, t, STORAGE_RETRY_US);
+    if (rv != 0) {
+        log_error("archive_restore_failed",
+                  "db=%s why=\"cannot write to -raft-path: %s\"", r->name,
+                  err_str(rv));
+        pause_database(a, t, RENAMED_RETRY_US);
         return;
     }
-    memcpy(name->text, r->lookup.history.name, size);
-    list_push(&a->auto_restores.new_names, &name->link);
     log_warn(
         "renamed",
         "db=%s to=%s path=%s why=\"the cluster that wrote the archive renamed "
         "it. The file keeps its path; update any flag that uses the old name\"",
-        r->name, name->text, t->db->path);
-    detach_begin(t->db, REMOVAL_DROP_FOREIGN, name->text);
+        r->name, name, t->db->path);
+    attach_as(a, t->db, name);
 }
 
 /* The renamed database is hosted at another path, so its old name is free. But

@@ -17,6 +17,7 @@
 #include "base/out_of_memory.h"
 #include "node/archive/branch.h"
 #include "node/archive/internal.h"
+#include "node/archive/pending_name.h"
 #include "node/core/history.h"
 
 /* Peers get this long to report before this node lists the storage itself. */
@@ -348,6 +349,9 @@ static struct tracked *track(struct archiver *a, struct database *db)
         states_clear(&t->states);
         (void)archiver_set_text(&t->old_name, NULL);
         t->uuid = *uuid;
+        if (a->options->restore) {
+            pending_name_remove(a->node->options->raft_path, db->path);
+        }
     }
     return t;
 }

@@ -160,6 +160,19 @@ class Restores(RecoveryCase):
         node.kill()
         self.assert_values(self.site(1, "-archive-restore")[1], "a.db", "a")
 
+    def test_a_renamed_database_returns_on_all_hosts_despite_a_restart(self):
+        node = self.site(1)[1]
+        self.write(node, "a")
+        self.command("rename", "a.db", "new", node=node)
+        self.flush(node, "new")
+        node.stop()
+        cluster = self.site(3, "-archive-restore")
+        cluster[1].wait_log("archive_restored|ready db=new")
+        cluster.stop()
+        for node in self.start_site(cluster).nodes:
+            self.archived(node, "new")
+            self.assert_values(node, "a.db", "a")
+
     def test_a_file_that_a_program_has_renamed_returns_at_its_new_path(self):
         node = self.site(1)[1]
         self.write(node, "a")
