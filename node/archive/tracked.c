@@ -19,6 +19,7 @@
 #include "node/archive/internal.h"
 #include "node/archive/pending_name.h"
 #include "node/core/history.h"
+#include "node/directory/location.h"
 
 /* Peers get this long to report before this node lists the storage itself. */
 #define SETTLE_US 1000000u
@@ -197,9 +198,8 @@ void tracked_advanced(struct archiver *a, struct tracked *t, uint64_t as_of_us)
 void tracked_describe(const struct archiver *a, const struct tracked *t,
                       struct history *out)
 {
-    const char *dir = a->node->options->db_dir, *path = t->db->path;
+    const char *file = location_relative(a->node, t->db->path);
     struct uuid cluster = groups_cluster(a->node->groups);
-    size_t len = strlen(dir);
 
     *out = (struct history){.began_ms = t->began_ms};
     snprintf(out->name, sizeof out->name, "%s", t->name);
@@ -211,9 +211,9 @@ void tracked_describe(const struct archiver *a, const struct tracked *t,
     if (t->db->m != NULL) {
         out->access = t->db->m->access;
     }
-    if (len > 0 && strncmp(path, dir, len) == 0 && path[len] == '/') {
+    if (file != NULL) {
         snprintf(out->file, sizeof out->file, "%.*s", HISTORY_FILE_BYTES - 1,
-                 path + len + 1);
+                 file);
     }
 }
 

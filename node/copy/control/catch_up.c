@@ -19,6 +19,7 @@
 #include "node/node.h"
 #include "node/sessions/server.h"
 #include "node/transfer/images.h"
+#include "vfs/file/folder_names.h"
 #include "vfs/file/image/image.h"
 #include "vfs/file/restricted.h"
 #include "vfs/shared/managed.h"
@@ -27,6 +28,7 @@
 #define RECORD_AGAIN_US 1000000u
 #define AGAIN_US 1000000u /* An entry that is not seen by then is repeated. */
 #define FEATURES_WAIT_US 2000000u
+#define PATH_EXTRA_WAIT_US 8000000u /* FEATURE_FILES is enabled later. */
 #define REPLICA_US 10000000u /* A voter has this long to enroll a database. */
 
 /* ---- entries ------------------------------------------------------------- */
@@ -87,7 +89,40 @@ uint64_t catch_up_entry_wait_us(const struct node *n, const struct database *db)
 }
 
 /* A new cluster enables its features shortly after all members have connected.
- * Returns false if the enrolment should wait for that. */
+ */
+static bool awaits_features(struct database *db, uint64_t extra_us)
+{
+    if (db->enrollment.features_until_us == 0) {
+        db->enrollment.features_until_us = db_now(db) + FEATURES_WAIT_US;
+    }
+    return db_now(db) < db->enrollment.features_until_us + extra_us;
+}
+
+/* A renamed database that comes from the archive is not named after its file.
+ * Returns false if the enrolment should wait. */
+static bool add_path(struct node *n, struct database *db,
+                     struct entry_change *e)
+{
+    const char *file =
+        database_is_of_directory(db) ? location_relative(n, db->path) : NULL;
+    char name[DB_NAME_MAX + 1];
+
+    if (file == NULL || strlen(file) >= sizeof e->file.path ||
+        folder_names_classify(file) != FOLDER_FILE_DATABASE) {
+        return true;
+    }
+    folder_names_encode(file, name);
+    if (strcmp(name, db->name) == 0) {
+        return true;
+    }
+    if (!features_enabled(n, FEATURE_FILES)) {
+        return !awaits_features(db, PATH_EXTRA_WAIT_US);
+    }
+    memcpy(e->file.path, file, strlen(file) + 1);
+    return true;
+}
+
+/* Returns false if the enrolment should wait. */
 static bool add_permissions(struct node *n, struct database *db,
                             struct entry_change *e)
 {
@@ -95,10 +130,7 @@ static bool add_permissions(struct node *n, struct database *db,
     if (e->access.mode == 0 || features_enabled(n, FEATURE_APPLICATIONS)) {
         return true;
     }
-    if (db->enrollment.features_until_us == 0) {
-        db->enrollment.features_until_us = db_now(db) + FEATURES_WAIT_US;
-    }
-    if (db_now(db) < db->enrollment.features_until_us) {
+    if (awaits_features(db, 0)) {
         return false;
     }
     log_warn("permissions_not_replicated",
@@ -118,7 +150,7 @@ void catch_up_enroll(struct node *n, struct database *db)
                              .checksum = db->checksum.sum};
 
     ASSERT(db->m == NULL && !db->env->replica);
-    if (!add_permissions(n, db, &e)) {
+    if (!add_path(n, db, &e) || !add_permissions(n, db, &e)) {
         note_proposed(db, ERR_BUSY);
         return;
     }
