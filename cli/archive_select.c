@@ -16,10 +16,12 @@ static int load(struct selection *s, const char *directory,
     struct ltx_chain *c = &s->chain;
     bool by_time = s->target.kind == REBUILD_TIME;
     size_t first = 0, last;
+    bool had_files;
     int rv;
 
     ltx_chain_close(c);
     rv = history_load_chain(s->storage, directory, h, c);
+    had_files = c->count > 0 || h->ended_ms != 0;
     while (c->count > 0 && c->files[c->count - 1].last - 1 > last_txid) {
         c->count--;
     }
@@ -28,7 +30,7 @@ static int load(struct selection *s, const char *directory,
                    (!by_time || h->ended_ms <= s->target.time_ms);
     s->had_begun =
         c->count > 0 ||
-        (h->ended_ms != 0 && (!by_time || h->began_ms <= s->target.time_ms));
+        (had_files && (!by_time || h->began_ms <= s->target.time_ms));
     if (rv == 0 && by_time &&
         plan_next_range(c->files, c->count, &first, &last)) {
         struct ltx_file *found = NULL, *other;
