@@ -49,6 +49,17 @@ static int choose(struct storage *s, const struct histories *all,
     return rv;
 }
 
+static const struct history *newest_of(const struct histories *all,
+                                       const char *cluster)
+{
+    for (size_t i = 0; i < all->count; i++) {
+        if (strcmp(all->list[i].cluster, cluster) == 0) {
+            return &all->list[i];
+        }
+    }
+    return NULL;
+}
+
 /* Finds the history that decides about the name. It may have ended. */
 static int find_deciding(struct storage *s, const char *name,
                          const char *cluster, const char *choice,
@@ -56,14 +67,12 @@ static int find_deciding(struct storage *s, const char *name,
 {
     const struct history *head = NULL;
     struct histories all;
-    bool own = false;
     int rv = load(s, name, &all);
 
     out->known = all.count > 0;
-    for (size_t i = 0; i < all.count; i++) {
-        own = own || strcmp(all.list[i].cluster, cluster) == 0;
+    if (rv == 0 && newest_of(&all, cluster) == NULL) {
+        rv = choose(s, &all, choice, &head, &out->chosen);
     }
-    rv = rv == 0 && !own ? choose(s, &all, choice, &head, &out->chosen) : rv;
     if (head != NULL) {
         out->history = *head;
         out->found = head->ended_ms != 0;
@@ -96,7 +105,8 @@ static const struct history *continuation(const struct histories *all,
 
 /* Replaces the history, which ended in a rename, with its continuation. If the
  * new name has no files of it yet, the history itself can be restored. */
-static int follow(struct storage *s, const char *choice, struct lookup *out)
+static int follow(struct storage *s, const char *cluster, const char *choice,
+                  struct lookup *out)
 {
     struct history *h = &out->history;
     const struct history *head = NULL, *next;
@@ -104,8 +114,12 @@ static int follow(struct storage *s, const char *choice, struct lookup *out)
     bool continues = false, chosen;
     int rv = load(s, h->new_name, &all);
 
-    rv = rv == 0 ? choose(s, &all, choice, &head, &chosen) : rv;
-    next = continuation(&all, head, h->id);
+    /* If this cluster has continued the database, no other one matters. */
+    next = continuation(&all, newest_of(&all, cluster), h->id);
+    if (rv == 0 && (next == NULL || next->standing.is_empty)) {
+        rv = choose(s, &all, choice, &head, &chosen);
+        next = continuation(&all, head, h->id);
+    }
     if (next != NULL) {
         continues = next->ended_ms != 0;
         rv = continues ? 0 : has_files(s, next, &continues);
@@ -131,7 +145,7 @@ int lookup_history(struct storage *s, const char *name, const char *cluster,
     for (unsigned i = 0; rv == 0 && out->found &&
                          out->history.new_name[0] != '\0' && i < RENAMES_MAX;
          i++) {
-        rv = follow(s, choice, out);
+        rv = follow(s, cluster, choice, out);
     }
     out->found = rv == 0 && out->found && out->history.ended_ms == 0;
     return rv;
