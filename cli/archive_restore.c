@@ -279,27 +279,6 @@ static json_t *describe(const struct source *s, char *label, size_t size)
                      json_sprintf("%016" PRIx64, s->result.checksum));
 }
 
-/* SQLite would apply a leftover -wal or -journal to the new file. */
-static int check_unused(const char *file)
-{
-    static const char *const suffixes[] = {"", "-wal", "-journal"};
-    char path[PATH_MAX + 16];
-
-    for (size_t i = 0; i < sizeof suffixes / sizeof *suffixes; i++) {
-        int rv;
-        snprintf(path, sizeof path, "%s%s", file, suffixes[i]);
-        rv = probe_path(path);
-        if (rv != 0 && rv != ERR_NOT_FOUND) {
-            return cli_fail("cannot use %s: %s", path, err_str(rv));
-        }
-        if (rv == 0) {
-            return cli_fail("%s exists. Remove it, or give -o another file",
-                            path);
-        }
-    }
-    return 0;
-}
-
 static int write_file(const struct call *c, struct source *s, const char *file)
 {
     char label[STORAGE_URL_BYTES + 128];

@@ -180,8 +180,8 @@ static int to_file(const struct call *c, struct backup *b, const char *file)
 {
     int rv;
 
-    if (access(file, F_OK) == 0) {
-        return cli_fail("%s exists: name another file, or remove it", file);
+    if (check_unused(file) != 0) {
+        return 1;
     }
     snprintf(b->part, sizeof b->part, "%s.part", file);
     b->fd = open(b->part, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);

@@ -1,9 +1,13 @@
 #include "cli/check_file.h"
 
+#include <limits.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "base/err.h"
+#include "base/probe.h"
+#include "base/sidecar.h"
+#include "cli/internal.h"
 #include "integrity/sqlite_check.h"
 #include "vfs/shared/db_header.h"
 
@@ -144,4 +148,23 @@ int check_path(const char *path, char *why, size_t size)
     }
     sqlite3_close(db);
     return rv;
+}
+
+int check_unused(const char *file)
+{
+    static const char *const suffixes[] = {"", SIDECAR_WAL, SIDECAR_JOURNAL};
+    char path[PATH_MAX + 16];
+
+    for (size_t i = 0; i < sizeof suffixes / sizeof *suffixes; i++) {
+        int rv;
+        snprintf(path, sizeof path, "%s%s", file, suffixes[i]);
+        rv = probe_path(path);
+        if (rv != 0 && rv != ERR_NOT_FOUND) {
+            return cli_fail("cannot use %s: %s", path, err_str(rv));
+        }
+        if (rv == 0) {
+            return cli_fail("%s exists. Remove it, or name another file", path);
+        }
+    }
+    return 0;
 }

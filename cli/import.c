@@ -51,33 +51,66 @@ static int restore_as(const struct call *c, const char *file, const char *name,
     return restore_run(c, &request);
 }
 
-/* One failure does not keep the other databases from being restored. */
-static int restore_directory(const struct call *given, bool importing)
-{
-    const char *directory = given->argv[0];
-    struct dirent **entries = NULL;
-    int count = backup_directory_list(directory, &entries), failed = 0;
-    struct call c = *given;
-    char file[PATH_MAX];
+struct walk {
+    struct call call;
+    bool importing;
+    int count, failed;
+    json_t *directories; /* These are visited in turn, after the top one. */
+};
 
-    if (count <= 0) {
-        return cli_fail("cannot read backups from %s: %s", directory,
-                        count < 0 ? strerror(errno) : "it is empty");
+/* `below` is empty, or a relative path that ends in a slash. One failure does
+ * not keep the other databases from being restored. */
+static void restore_below(struct walk *w, const char *below)
+{
+    char file[2 * PATH_MAX], name[PATH_MAX];
+    struct dirent **entries = NULL;
+    struct stat st;
+    int count;
+
+    snprintf(file, sizeof file, "%s/%s", w->call.argv[0], below);
+    count = backup_directory_list(file, &entries);
+    if (count < 0) {
+        w->count++;
+        w->failed += cli_fail("cannot read %s: %s", file, strerror(errno));
     }
-    c.all = true;
     for (int i = 0; i < count; i++) {
-        char *name = entries[i]->d_name;
-        snprintf(file, sizeof file, "%s/%s", directory, name);
-        (void)cut_suffix(name, ".gz");
-        failed += cut_suffix(name, ".part")
-                      ? cli_fail("%s is an incomplete backup", file)
-                      : restore_as(&c, file, name, importing);
+        snprintf(name, sizeof name, "%s%s", below, entries[i]->d_name);
+        snprintf(file, sizeof file, "%s/%s", w->call.argv[0], name);
         free(entries[i]);
+        if (lstat(file, &st) == 0 && S_ISDIR(st.st_mode)) {
+            snprintf(file, sizeof file, "%s/", name);
+            if (json_array_append_new(w->directories,
+                                      json_string_nocheck(file)) != 0) {
+                w->failed += cli_fail("cannot list %s: out of memory", name);
+            }
+            continue;
+        }
+        (void)cut_suffix(name, ".gz");
+        w->count++;
+        w->failed += cut_suffix(name, ".part")
+                         ? cli_fail("%s is an incomplete backup", file)
+                         : restore_as(&w->call, file, name, w->importing);
     }
     free(entries);
-    return failed == 0 ? 0
-                       : cli_fail("%d of %d databases failed; see above",
-                                  failed, count);
+}
+
+static int restore_directory(const struct call *c, bool importing)
+{
+    struct walk w = {.call = *c, .importing = importing};
+
+    w.call.all = true;
+    w.directories = json_array();
+    restore_below(&w, "");
+    for (size_t i = 0; i < json_array_size(w.directories); i++) {
+        restore_below(&w, json_string_value(json_array_get(w.directories, i)));
+    }
+    json_decref(w.directories);
+    if (w.count == 0) {
+        return cli_fail("%s has no backups", c->argv[0]);
+    }
+    return w.failed == 0 ? 0
+                         : cli_fail("%d of %d databases failed; see above",
+                                    w.failed, w.count);
 }
 
 /* A node that has one database and no -db-dir imports into that database.

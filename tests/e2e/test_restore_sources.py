@@ -116,6 +116,13 @@ class Sources(RestoreCase):
         self.session.sql("PRAGMA writable_schema=ON")
         self.assertEqual(self.session.value(VALUES), "newer")
 
+    def test_no_backup_is_written_beside_a_leftover_log(self):
+        for name, suffix in ("a", "-wal"), ("b", "-journal"):
+            (self.files / (name + suffix)).touch()
+            done = command("backup", "main", self.files / name, node=self.node)
+            self.assertIn(f"{name}{suffix} exists", done.stdout)
+            self.assertFalse((self.files / name).exists())
+
     def test_the_backup_of_a_corrupt_database_is_kept_and_reported(self):
         self.session.script("PRAGMA writable_schema=ON; DELETE FROM sqlite_master;"
                             "CREATE TABLE u(a)")
@@ -151,6 +158,9 @@ class Directories(RestoreCase):
         for name in names:
             self.assertSees(new, [(name,)], VALUES, f"dbs/{name}")
         self.succeeds("restore", "other", backups, node=old)
+        marmot.make_database(old.folder / "tree/a/b/c.db", "CREATE TABLE t AS SELECT 1 AS a")
+        self.succeeds("import", "-all", old.folder / "tree", node=new)
+        self.assertSees(new, [(1,)], VALUES, "dbs/a/b/c")
         outside = command("import", backups / "other", "acme/../../out.db", node=new)
         self.assertIn("cannot be the name of a database", outside.stdout)
 
