@@ -94,7 +94,7 @@ libraries: $(filter %.so,$(PRODUCTS))
 missing-dependencies:
 	@echo "Cannot build: $(PKG_CONFIG) does not find these libraries:" >&2
 	@for name in $(REQUIRED); do $(PKG_CONFIG) --exists "$$name" || echo "  $$name"; done >&2
-	@echo "Install their development packages." >&2
+	@echo "Install their development packages. See docs/INSTALL.md." >&2
 	@exit 1
 
 # Beside its shared library, which -lraft would take.
@@ -161,6 +161,7 @@ $(BUILD)/libmarmot-preload.so: $(call ext,$(SHIM) $(GUEST)) shim/preload.map
 	$(CC) $(LDFLAGS) -shared -Wl,--version-script=shim/preload.map \
 	    -Wl,--no-undefined -o $@ $(filter %.o,$^) -ldl -lpthread
 
+include dist/dist.mk
 include tests/tests.mk
 
 # ---- checks ----------------------------------------------------------------
@@ -230,6 +231,9 @@ help:
 	@echo "bench-compare  against PostgreSQL and dqlite, and between distant nodes: 10 minutes"
 	@echo "bench-tenants  the cost of 500 and 5000 databases (TENANTS=\"500 5000\")"
 	@echo "bench-full all of it: half an hour on a quiet machine"
+	@echo "dist       portable tarballs for amd64 and arm64 in build/dist; tarball: for one ARCH"
+	@echo "image      a container image of the portable release"
+	@echo "dist-test dist-e2e dist-speed  the tests of the portable release"
 	@echo "deb        a Debian package of this state, beside the folder"
 	@echo "format lint install uninstall clean"
 

@@ -1,40 +1,41 @@
 # Three nodes, and an application that writes through the first:
-#     podman compose -f container/compose.yaml up
-#     podman compose -f container/compose.yaml exec db2 marmot status
-# On three machines the same command starts each node, with names that they know
-# each other by. To reach the dashboard from outside of a container, set AUTH_KEY
-# and publish the port of -bind-pane: docs/PANE.md.
+#     make image
+#     podman-compose -f container/compose.yaml up -d
+#     podman-compose -f container/compose.yaml exec db2 marmot status
+# To reach the dashboard from outside, set AUTH_KEY and MARMOT_BIND_PANE, and
+# publish that port. See docs/KUBERNETES.md and docs/PANE.md.
 name: marmot
 
 x-node: &node
   image: marmot
-  build: {context: .., dockerfile: container/Containerfile}
-  command: >-
-    marmot -peers db1,db2,db3 -bind 0.0.0.0:8610
-    -secret-file /etc/marmot/cluster/secret
-    -db-dir /var/lib/marmot/databases -raft-path /var/lib/marmot/raft
-    -file-changes explicit
-  depends_on: {secret: {condition: service_completed_successfully}}
+  environment:
+    MARMOT_PEERS: db1,db2,db3
+    MARMOT_BIND: 0.0.0.0:8610
+    MARMOT_SECRET_FILE: /etc/marmot/cluster/secret
+    MARMOT_DB_DIR: /var/lib/marmot/databases
+    MARMOT_RAFT_PATH: /var/lib/marmot/raft
+  command: -file-changes explicit
+  depends_on: {setup: {condition: service_completed_successfully}}
+  read_only: true
   restart: unless-stopped
 
 services:
-  secret:  # is made once, for all of them
+  # Creates the secret once, and copies the launcher for the application. The
+  # claim keeps the application from writing before its node has started.
+  setup:
     image: marmot
-    build: {context: .., dockerfile: container/Containerfile}
     working_dir: /etc/marmot/cluster
-    command: sh -c '[ -s secret ] || (umask 077 && marmot secret >secret)'
-    volumes: [secret:/etc/marmot/cluster]
-  claim:  # keeps the application from writing before its node has started
-    image: marmot
-    build: {context: .., dockerfile: container/Containerfile}
-    command: marmot -claim -db-dir /var/lib/marmot/databases
-    volumes: [db1:/var/lib/marmot]
+    command:
+    - sh
+    - -ec
+    - |
+      [ -s secret ] || (umask 077 && marmot secret >secret)
+      install-launcher /marmot
+      marmot -claim -db-dir /var/lib/marmot/databases -file-changes explicit
+    volumes: [secret:/etc/marmot/cluster, launcher:/marmot, db1:/var/lib/marmot]
   db1:
     <<: *node
     hostname: db1
-    depends_on:  # after claim, which writes to the same volume
-      secret: {condition: service_completed_successfully}
-      claim: {condition: service_completed_successfully}
     volumes: [secret:/etc/marmot/cluster:ro, db1:/var/lib/marmot]
   db2:
     <<: *node
@@ -44,16 +45,25 @@ services:
     <<: *node
     hostname: db3
     volumes: [secret:/etc/marmot/cluster:ro, db3:/var/lib/marmot]
-  application:  # any program with SQLite: it shares the files with a node
-    image: marmot
-    depends_on:
-      claim: {condition: service_completed_successfully}
-      db1: {condition: service_started}
-    environment: {LD_PRELOAD: libmarmot-preload.so}
-    volumes: [db1:/var/lib/marmot]
-    command: >-
-      sh -c 'while sleep 1; do sqlite3 -cmd ".timeout 20000"
-      /var/lib/marmot/databases/shop.db "CREATE TABLE IF NOT EXISTS visits(at);
-      INSERT INTO visits VALUES(datetime()); SELECT count(*) FROM visits"; done'
+  # Replace the image and the command. The image may have glibc, musl or no libc.
+  application:
+    image: docker.io/library/python:3-slim
+    depends_on: {setup: {condition: service_completed_successfully}}
+    user: "1000:999"  # Any user works, in the node's group.
+    volumes: [db1:/var/lib/marmot, launcher:/marmot:ro]
+    restart: unless-stopped
+    entrypoint: [/marmot/bin/marmot-run, --]
+    command:
+    - python3
+    - -uc
+    - |
+      import sqlite3, time
+      db = sqlite3.connect("/var/lib/marmot/databases/shop.db", 60, isolation_level=None)
+      db.execute("CREATE TABLE IF NOT EXISTS visits(at)")
+      while True:
+          at = time.time_ns()
+          db.execute("INSERT INTO visits VALUES(?)", [at])
+          print("visit", at)
+          time.sleep(0.2)
 
-volumes: {secret: , db1: , db2: , db3: }
+volumes: {secret: , launcher: , db1: , db2: , db3: }

@@ -34,18 +34,25 @@ spec:
       securityContext:
         fsGroup: 999  # The node and the application share this group.
         fsGroupChangePolicy: OnRootMismatch
+        runAsNonRoot: true
+        runAsUser: 999  # A container may choose another user.
+        runAsGroup: 999
+        seccompProfile: {type: RuntimeDefault}
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
           - labelSelector: {matchLabels: {app: shop}}
             topologyKey: kubernetes.io/hostname
       initContainers:
-      - name: library
+      - name: launcher
         image: marmot
-        command: [sh, -c, "cp /usr/lib/*/marmot/*.so /marmot/"]
-        securityContext: &user {runAsUser: 999, runAsGroup: 999}
+        command: [install-launcher, /marmot]
+        securityContext: &restricted
+          allowPrivilegeEscalation: false
+          capabilities: {drop: [ALL]}
+          readOnlyRootFilesystem: true
         volumeMounts:
-        - {name: library, mountPath: /marmot}
+        - {name: launcher, mountPath: /marmot}
       - name: marmot
         image: marmot
         restartPolicy: Always  # A sidecar starts first and stops last.
@@ -58,7 +65,7 @@ spec:
         - -db-dir=/var/lib/marmot/databases
         - -file-changes=explicit
         - -raft-path=/var/lib/marmot/raft
-        securityContext: *user
+        securityContext: *restricted
         ports:
         - {name: marmot, containerPort: 8610}
         - {name: monitor, containerPort: 6011}
@@ -72,16 +79,21 @@ spec:
         volumeMounts:
         - {name: data, mountPath: /var/lib/marmot}
         - {name: secret, mountPath: /etc/marmot/cluster, readOnly: true}
+        - {name: tmp, mountPath: /tmp}
       containers:
       - name: shop
         image: shop  # It opens /var/lib/marmot/databases/shop.db.
-        env:
-        - {name: LD_PRELOAD, value: /marmot/libmarmot-preload.so}
+        command: [/marmot/bin/marmot-run, --, shop]  # Your command follows "--".
+        securityContext:
+          runAsUser: 1000
+          allowPrivilegeEscalation: false
+          capabilities: {drop: [ALL]}
         volumeMounts:
         - {name: data, mountPath: /var/lib/marmot}
-        - {name: library, mountPath: /marmot, readOnly: true}
+        - {name: launcher, mountPath: /marmot, readOnly: true}
       volumes:
-      - {name: library, emptyDir: {}}
+      - {name: launcher, emptyDir: {}}
+      - {name: tmp, emptyDir: {}}
       - {name: secret, secret: {secretName: marmot, defaultMode: 0440}}
   volumeClaimTemplates:
   - metadata:

@@ -4,6 +4,7 @@ import os
 import unittest
 
 import marmot
+import skips
 from case import ROWS, Case
 
 COUNT = "SELECT count(*) FROM rows"
@@ -104,6 +105,8 @@ class UnreadableFiles(Case):
 
 class FailingStat(Case):
     def setUp(self):
+        if skips.static_node():
+            self.skipTest("a static node ignores LD_PRELOAD")
         self.nodes = self.cluster(1, databases=(), start=False)
         self.node = self.nodes[1]
         self.link = self.nodes.folder / "failing"

@@ -2,7 +2,6 @@
 
 import collections
 import pathlib
-import shlex
 import socket
 import tempfile
 import time
@@ -10,7 +9,6 @@ import unittest
 
 import hosts
 import marmot
-import yaml
 from hosts import SHOP, eventually, notes_of
 
 package = old = base = None  # run.py sets them
@@ -184,54 +182,6 @@ class Package(Case):
         node.run("sqlite3", "/tmp/copy.db", "CREATE TABLE restored(a)", user="app")
         node.run("marmot", "restore", "shop.db", "/tmp/copy.db", user="app")
         self.assertEqual(node.run(*write, ".tables").stdout.strip(), "restored")
-
-
-class Compose(Case):
-    """The commands of container/compose.yaml, each in a host that has the name of
-    its service."""
-
-    def test_three_nodes_and_an_application(self):
-        path = hosts.ROOT / "container" / "compose.yaml"
-        services = yaml.safe_load(path.read_text("utf-8"))["services"]
-        lan = self.lan()
-        nodes = [lan.add(package) for _ in range(3)]
-        shared = lan.folder / "secret"
-        shared.mkdir()
-        for node in nodes:
-            node.path("/etc/marmot/secret").unlink()
-            node.path("/etc/marmot/cluster").mkdir()
-            hosts.do("mount", "--bind", shared, node.path("/etc/marmot/cluster"))
-        nodes[0].run("chown", "marmot:marmot", "/etc/marmot/cluster")
-        make = services["secret"]
-        for _ in range(2):  # the second time there is one
-            nodes[0].run(
-                "env",
-                "-C",
-                make["working_dir"],
-                *shlex.split(make["command"]),
-                user="marmot",
-            )
-        nodes[0].path(CLAIM).unlink()  # as in a volume from an earlier image
-        nodes[0].run(*shlex.split(services["claim"]["command"]), user="marmot")
-        self.assertTrue(nodes[0].path(CLAIM).exists())
-        for node in nodes:
-            self.assertEqual(services[node.name]["hostname"], node.name)
-            node.start(command=shlex.split(services[node.name]["command"]))
-        self.wait_ready(nodes)
-        application = services["application"]
-        with open(lan.folder / "visits", "wb") as out:
-            program = nodes[0].inside(
-                shlex.split(application["command"]),
-                "marmot",
-                **application["environment"],
-            )
-            process = hosts.spawn(program, stdout=out)
-        self.addCleanup(process.kill)
-        count = ["sqlite3", SHOP, "SELECT count(*) FROM visits"]
-        self.assertTrue(
-            eventually(lambda: nodes[2].run(*count, check=False).stdout.strip() >= "5")
-        )
-        say(f"ready after {max(n.took for n in nodes):.1f} s; the visits are on db3")
 
 
 class Upgrade(Case):

@@ -17,7 +17,13 @@ from hosts import SHOP, do, eventually
 from test_hosts import say
 
 DOMAIN = "shop.svc.cluster.test"
-APPLICATION_USER = {"runAsUser": 1234, "runAsGroup": 1234}  # from its image
+# The package stands in for the image, which `make dist-test` covers.
+INSTALL_LAUNCHER = """#!/bin/sh -e
+mkdir -p "$1/bin"
+cp /usr/lib/*/marmot/*.so "$1"
+echo "shift; LD_PRELOAD=$1/libmarmot-preload.so" 'exec "$@"' >"$1/bin/marmot-run"
+chmod +x "$1/bin/marmot-run"
+"""
 PROBE = "import sys, urllib.request as r; r.urlopen(sys.argv[1], timeout=2)"
 
 
@@ -71,7 +77,7 @@ class Pod:
                 f"mount --mkdir --bind -o {mode} "
                 f"{self.host.folder}/volume-{mount['name']} {root}{mount['mountPath']}"
             )
-        user = container.get("securityContext", APPLICATION_USER)
+        user = self.spec["securityContext"] | container["securityContext"]
         return [
             *("nsenter", "-t", self.host.holder.pid, "-n", "-u", "unshare", "-m"),
             *("sh", "-ec", "; ".join([*script, 'exec "$@"']), "sh", "chroot", root),
@@ -79,6 +85,7 @@ class Pod:
             *(f"--regid={user['runAsGroup']}", f"--groups={self.group}"),
             *("env", "-i", "PATH=/usr/bin:/bin"),
             *(f"{e['name']}={e['value']}" for e in container.get("env", [])),
+            *(container["command"][:-1] if name == "shop" else []),
             *words,
         ]
 
@@ -197,6 +204,8 @@ class Kubernetes(test_hosts.Case):
         self.nodes = [lan.add(test_hosts.package, name=f"shop-{i}") for i in range(3)]
         for node in self.nodes:  # as in the image
             node.path("/etc/marmot/secret").unlink()
+            node.write("/usr/bin/install-launcher", INSTALL_LAUNCHER)
+            node.path("/usr/bin/install-launcher").chmod(0o755)
         self.secrets, self.pods, self.notes = {}, {}, {}
         deploy, status = manual.steps("KUBERNETES.md#deploy-on-kubernetes")
         deploy.run_with(self.kubectl)

@@ -17,6 +17,8 @@ import subprocess
 import sys
 import tempfile
 
+import marmot
+
 
 def not_root():
     """needs root"""
@@ -61,6 +63,10 @@ def on_debian_12():
     return platform.freedesktop_os_release().get("VERSION_CODENAME") == "bookworm"
 
 
+def static_node():
+    return "INTERP" not in marmot.run(["readelf", "-l", marmot.MARMOT]).stdout
+
+
 def through_system_calls():
     return bool(os.environ.get("MARMOT_VIA"))
 
@@ -71,6 +77,7 @@ REASONS = {
     r"^system calls alone |^a failed write has one code": through_system_calls,
     r"^this host has no address but loopback": no_default_route,
     r"^users may not create namespaces": no_user_namespaces,
+    r"^a static node ignores": static_node,
     r"^no access lists here": no_access_lists,
     r"Debian 12 does not package": on_debian_12,
 }

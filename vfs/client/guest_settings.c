@@ -41,7 +41,7 @@ static void load(char *field, size_t size, bool inherited, const char *name)
     }
 }
 
-__attribute__((constructor)) static void read_settings(void)
+__attribute__((constructor)) void guest_settings_load(void)
 {
     const char *log = env_log();
     bool inherited;

@@ -45,6 +45,9 @@ struct guest_read_setting guest_settings_read(void);
 /* Returns how long a compiled-in SQLite waits for the cluster to recover. */
 uint32_t guest_settings_lock_wait_ms(void);
 
+/* Reads the variables. It runs when the library is loaded. */
+void guest_settings_load(void);
+
 /* Returns what this copy of the code read when it was loaded. */
 const struct guest_settings *guest_settings_at_load(void);
 

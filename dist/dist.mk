@@ -1,0 +1,94 @@
+# The portable release and the container image. The Makefile includes this file.
+
+HOST_ARCH  := $(subst x86_64,amd64,$(subst aarch64,arm64,$(shell uname -m)))
+ARCH       ?= $(HOST_ARCH)
+DIST_CACHE ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/marmot
+ENGINE     ?= podman
+IMAGE      ?= marmot
+
+CPU      := $(subst amd64,x86_64,$(subst arm64,aarch64,$(ARCH)))
+PORTABLE := build/portable/$(ARCH)
+# A change to the pinned versions or to their recipe starts a new sysroot.
+SYSROOT  := $(DIST_CACHE)/sysroot-$(ARCH)-$(firstword \
+            $(shell cat dist/dependencies.txt dist/sysroot | cksum))
+ZIG_VERSION := 0.14.1
+ZIG      := $(DIST_CACHE)/zig-$(ZIG_VERSION)/ziglang
+
+dist:
+	$(MAKE) tarball ARCH=amd64
+	$(MAKE) tarball ARCH=arm64
+
+tarball: portable-static portable-musl
+	dist/package $(ARCH) $(SYSROOT) $(ZIG)
+
+# Podman keeps a health check only with Docker's media types.
+image: tarball
+	dist/image-root $(ARCH) $(SYSROOT)
+	BUILDAH_FORMAT=docker $(ENGINE) build --platform linux/$(ARCH) -t $(IMAGE) \
+	    -f container/Containerfile $(PORTABLE)/image
+
+dist-tools:
+	@scripts/install-deps dist
+
+$(SYSROOT)/versions: | dist-tools
+	dist/sysroot $(ARCH) $(SYSROOT)
+
+$(ZIG)/zig: | dist-tools
+	/usr/bin/python3 -m pip install --quiet --disable-pip-version-check \
+	    --root-user-action ignore --target $(dir $(ZIG)) ziglang==$(ZIG_VERSION)
+
+# Objects do not record the system headers that they were compiled with.
+$(PORTABLE)/$(notdir $(SYSROOT)): $(SYSROOT)/versions $(ZIG)/zig
+	rm -rf $(@D)
+	mkdir -p $(@D)
+	touch $@
+
+IN_SYSROOT := OPT=-O2 SYMBOLS=-g0 PKG_CONFIG='env PKG_CONFIG_PATH= \
+    PKG_CONFIG_SYSROOT_DIR=$(SYSROOT) \
+    PKG_CONFIG_LIBDIR=$(SYSROOT)/usr/lib/$(CPU)-linux-gnu/pkgconfig pkg-config --static'
+
+# Zig provides the headers and symbol versions of each libc. The libraries also
+# define glibc's names, such as open64, for which musl has no prototypes, and
+# musl gives ioctl() and struct msghdr other integer types.
+TARGET_glibc := $(CPU)-linux-gnu.2.28
+TARGET_musl  := $(CPU)-linux-musl
+WARN_musl    := -Wno-missing-prototypes -Wno-conversion -Wno-sign-compare
+portable-glibc portable-musl: portable-%: $(SYSROOT)/versions $(ZIG)/zig \
+    $(PORTABLE)/$(notdir $(SYSROOT))
+	$(MAKE) $(IN_SYSROOT) BUILD=$(PORTABLE)/$* CC='$(ZIG)/zig cc -target $(TARGET_$*)' \
+	    PKG_FLAGS='-idirafter $(SYSROOT)/usr/include $(WARN_$*)' \
+	    LDFLAGS='-s -Wl,--undefined-version' libraries
+
+portable-static: portable-glibc
+	$(MAKE) $(IN_SYSROOT) BUILD=$(PORTABLE)/static PKG_FLAGS= \
+	    CC='clang --target=$(CPU)-linux-gnu --sysroot=$(SYSROOT)' \
+	    $(addprefix $(PORTABLE)/bin/,marmot marmot-nats marmot-run)
+
+# ---- the static programs, which portable-static builds ---------------------
+STATIC   := -static-pie -fuse-ld=lld -s -Wl,--gc-sections
+ANY_HOST := -Wl,--wrap=X509_get_default_cert_file,--wrap=X509_get_default_cert_dir
+BUILTIN  := $(filter-out shim/preload/% shim/lookup.c %/libc.c base/real_clock.c, \
+            $(SHIM) $(GUEST))
+
+# As in the shared libraries, only the entry points are visible to the node.
+$(PORTABLE)/client.o: $(BUILTIN:%.c=$(PORTABLE)/glibc/ext/%.o)
+	ld.lld -r -o $@ $^
+	llvm-objcopy -G sqlite3_marmot_init -G marmot_preload_run -G marmot_preload_singleton \
+	    -G guest_settings_load $@
+
+$(PORTABLE)/bin/marmot: $(filter-out %/cli/library_load.o,$(NODE_OBJECTS)) \
+    $(call obj,dist/builtin_library.c dist/any_host.c) $(PORTABLE)/client.o
+	@mkdir -p $(@D)
+	$(CC) $(LDFLAGS) $(STATIC) $(ANY_HOST) -o $@ $^ $(LIBS)
+
+$(PORTABLE)/bin/marmot-nats: $(NATS_OBJECTS) $(call obj,dist/any_host.c)
+	@mkdir -p $(@D)
+	$(CC) $(LDFLAGS) $(STATIC) $(ANY_HOST) -o $@ $^ -lnats_static -lprotobuf-c -lsodium \
+	    $(shell $(PKG_CONFIG) --libs openssl)
+
+$(PORTABLE)/bin/marmot-run: $(call obj,dist/launcher.c cli/library.c base/flags.c) \
+    $(PORTABLE)/client.o
+	@mkdir -p $(@D)
+	$(CC) $(LDFLAGS) $(STATIC) -o $@ $^
+
+.PHONY: dist dist-tools tarball image portable-static portable-glibc portable-musl

@@ -1,0 +1,59 @@
+/* marmot-run: `marmot run` as a small static program, for application images.
+ */
+#include <stdio.h>
+#include <string.h>
+
+#include "base/flags.h"
+#include "cli/library.h"
+#include "shim/run/run.h"
+
+#define GRACE_S 30
+#define GRACE_S_MAX 86400
+
+static int usage(const char *why)
+{
+    fprintf(stderr,
+            "marmot-run: %s\n"
+            "usage: marmot-run [-singleton PATH] [-timeout SECONDS] -- PROGRAM "
+            "[ARGUMENT]...\n",
+            why);
+    return 2;
+}
+
+int main(int argc, char **argv)
+{
+    static const struct option known[] = {
+        {"singleton", required_argument, NULL, 's'},
+        {"timeout", required_argument, NULL, 't'},
+        {NULL, 0, NULL, 0},
+    };
+    struct flags flags = {.known = known, .in_order = true};
+    const char *database = NULL;
+    uint64_t grace_s = GRACE_S;
+    char why[512];
+    int flag;
+
+    while ((flag = flags_next(&flags, argc, argv, why, sizeof why)) != -1) {
+        if (flag == FLAG_WRONG) {
+            return usage(why);
+        }
+        if (flag == 's') {
+            database = optarg;
+        } else if (!flags_duration(optarg, 1000, 1, GRACE_S_MAX, &grace_s)) {
+            return usage("-timeout must be a duration from 1s to 1d");
+        }
+    }
+    if (database != NULL && strchr(database, '/') == NULL) {
+        return usage("-singleton needs the path of a database, with a slash");
+    }
+    if (optind == argc) {
+        return usage("the program is missing");
+    }
+    if (library_preload() != 0) {
+        perror("marmot-run: cannot set LD_PRELOAD");
+        return 1;
+    }
+    return database == NULL ? marmot_preload_run(argv + optind)
+                            : marmot_preload_singleton(
+                                  database, (unsigned)grace_s, argv + optind);
+}

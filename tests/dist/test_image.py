@@ -1,0 +1,274 @@
+"""The image and the files in container/, under Podman and a Kubernetes API server."""
+
+import functools
+import os
+import pathlib
+import re
+import sys
+import tempfile
+import unittest
+
+import manual
+import yaml
+from marmot import ROOT, read_plain
+from release import PREPARED, Case, run
+
+COMPOSE = ROOT / "container/compose.yaml"
+MANIFEST = ROOT / "container/kubernetes.yaml"
+APPLICATION = yaml.safe_load(COMPOSE.read_text("utf-8"))["services"]["application"]
+PATHS = "-db-dir=/var/lib/marmot/databases", "-raft-path=/var/lib/marmot/raft"
+SHELL_VISITS = """set -e; while sleep 0.2; do
+sqlite3 -cmd '.timeout 60000' /var/lib/marmot/databases/shop.db \
+    'CREATE TABLE IF NOT EXISTS visits(at); INSERT INTO visits VALUES(abs(random()))' \
+    "SELECT 'visit ' || at FROM visits WHERE rowid = last_insert_rowid()"; done"""
+# The image and the command for each prepared root.
+APPLICATIONS = {
+    "debian": (APPLICATION["image"], APPLICATION["command"]),
+    "musl": ("localhost/musl", ["sh", "-c", SHELL_VISITS]),
+    "static": ("localhost/static", ["sh", "-c", SHELL_VISITS]),
+}
+# These settings work without systemd, and with either version of cgroups.
+CONTAINERS_CONF = """
+[containers]
+default_ulimits = ["nofile=4096:4096", "nproc=4096:4096"]
+log_driver = "k8s-file"
+[engine]
+cgroup_manager = "cgroupfs"
+events_logger = "file"
+runtime = "runc"
+lock_type = "file"
+[network]
+network_backend = "netavark"
+network_config_dir = "/run/networks"
+"""
+
+
+def podman(*words, **options):
+    return run("podman", *words, **options)
+
+
+def setUpModule():
+    top = pathlib.Path(unittest.enterModuleContext(tempfile.TemporaryDirectory()))
+    storage = (
+        f'[storage]\ndriver="vfs"\nrunroot="/run/storage"\ngraphroot="{top}/graph"\n'
+    )
+    for name, text in ("CONF", CONTAINERS_CONF), ("STORAGE_CONF", storage):
+        (top / name).write_text(text, "utf-8")
+        os.environ[f"CONTAINERS_{name}"] = str(top / name)
+    os.environ["DISABLE_HC_SYSTEMD"] = "true"
+    podman(
+        *("build", "--format=docker", "-t", "marmot"),
+        *("-f", ROOT / "container/Containerfile", ROOT / "build/portable/amd64/image"),
+    )
+
+
+@functools.cache
+def application_of(system):
+    """Imports a prepared root. Returns the image and the command."""
+    script = 'tar -c -C "$0" . | podman import - "$1"'
+    run("sh", "-c", script, PREPARED / system, APPLICATIONS[system][0])
+    return APPLICATIONS[system]
+
+
+def logs(container):
+    return podman("logs", container)
+
+
+def acknowledged(container):
+    return {int(at) for at in re.findall(r"^visit (\d+)\n", logs(container), re.MULTILINE)}
+
+
+class Containers(Case):
+    def tearDown(self):
+        podman("pod", "rm", "--all", "--force", "--time=0")
+        podman("rm", "--all", "--force", "--depend", "--time=0")
+        podman("volume", "rm", "--all")
+
+    def wait_healthy(self, node):
+        self.wait_for(
+            lambda: podman("healthcheck", "run", node, check=False) == "",
+            lambda: logs(node),
+        )
+
+    def wait_writes(self, application):
+        wanted = len(acknowledged(application)) + 3
+        self.wait_for(
+            lambda: len(acknowledged(application)) >= wanted, lambda: logs(application)
+        )
+
+    def assert_has(self, volume, rows):
+        def missing():
+            found = read_plain(f"{volume}/databases/shop.db", "SELECT at FROM visits")
+            return rows - {at for (at,) in found}
+
+        self.wait_for(lambda: not missing(), missing)
+
+
+class Image(Containers):
+    def test_size(self):
+        self.assertLess(int(podman("image", "inspect", "-f{{.Size}}", "marmot")), 50e6)
+
+    def test_the_example_of_the_manual(self):
+        (block,) = manual.blocks("console")["KUBERNETES.md#the-image"]
+        start, status = block.strip().rsplit("\n", 1)
+        run("sh", "-c", start)
+        self.wait_healthy("db")
+        self.assertRegex(run("sh", "-c", status), "^healthy")
+
+    def test_any_user_with_a_read_only_root_and_a_secret(self):
+        secret = self.directory / "secret"
+        secret.write_text(podman("run", "marmot", "secret"), "utf-8")
+        podman("secret", "create", "cluster", secret)
+        podman(
+            *("run", "-d", "--name=node", "--user=54321:54321"),
+            "--secret=cluster,target=/etc/marmot/secret",
+            *("--read-only", "--read-only-tmpfs=false", "--cap-drop=all", "marmot"),
+            *("-node-id=1", *PATHS),
+            "-secret-file=/etc/marmot/secret",
+        )
+        self.wait_healthy("node")
+        podman("stop", "node")
+        self.assertEqual(podman("wait", "node"), "0\n")
+
+    def test_the_health_check_fails_without_a_majority(self):
+        podman(
+            *("run", "-d", "--name=node", "marmot", "-node-id=1"),
+            *("-bootstrap=2@127.0.0.1:8612", *PATHS),
+        )
+        status = "exec", "node", "marmot", "status"
+        self.wait_for(
+            lambda: "unhealthy" in podman(*status, check=False), lambda: logs("node")
+        )
+        self.assertIn("unhealthy", podman("healthcheck", "run", "node", check=False))
+
+
+class Compose(Containers):
+    def survives_kills(self, system, services):
+        image, command = application_of(system)
+        override = self.directory / "override.yaml"
+        changes = {"services": {"application": {"image": image, "command": command}}}
+        override.write_text(yaml.safe_dump(changes), "utf-8")
+        run(
+            *(sys.executable, "-c", "import podman_compose; podman_compose.main()"),
+            *("-f", COMPOSE, "-f", override, "up", "-d"),
+        )
+        application = "marmot_application_1"
+        self.wait_writes(application)
+        for service in services:
+            container = f"marmot_{service}_1"
+            podman("stop", "--time=0", container)
+            self.assertEqual(podman("wait", container), "137\n")
+            if service in ("db2", "db3"):
+                self.wait_writes(application)
+            podman("start", container)
+            if container != application:
+                self.wait_healthy(container)
+            self.wait_writes(application)
+        for node in "db1", "db2", "db3":
+            volume = podman("volume", "inspect", "-f{{.Mountpoint}}", f"marmot_{node}")
+            self.assert_has(volume.strip(), acknowledged(application))
+
+    def test_debian(self):
+        self.survives_kills("debian", ["db1", "db2", "db3", "application"])
+
+    def test_musl(self):
+        self.survives_kills("musl", ["db1"])
+
+    def test_static(self):
+        self.survives_kills("static", ["db1"])
+
+
+class Kubernetes(Containers):
+    def setUp(self):
+        super().setUp()
+        *_, stateful_set = yaml.safe_load_all(MANIFEST.read_text("utf-8"))
+        self.spec = stateful_set["spec"]["template"]["spec"]
+
+    def start(self, pod, container, *arguments):
+        """Runs a container with its security context and volumes, as a kubelet does."""
+        context = self.spec["securityContext"] | container["securityContext"]
+        flags = [
+            *("--entrypoint=", "--cap-drop=all", "--security-opt=no-new-privileges"),
+            *("--user={runAsUser}:{runAsGroup}".format(**context), "--network=pods"),
+            f"--read-only={context.get('readOnlyRootFilesystem', False)}",
+        ]
+        for mount in container["volumeMounts"]:
+            volume = self.directory / pod / mount["name"]
+            volume.mkdir(parents=True, exist_ok=True)
+            os.chown(volume, 0, context["fsGroup"])
+            volume.chmod(0o2775)
+            mode = "ro" if mount.get("readOnly") else "rw"
+            flags.append(f"-v{volume}:{mount['mountPath']}:{mode}")
+        podman("run", *flags, *arguments)
+
+    def test_pods_with_each_kind_of_application(self):
+        launcher, node, shop = self.spec["initContainers"] + self.spec["containers"]
+        podman("network", "create", "pods")
+        secret = podman("run", "marmot", "secret")
+        # Podman's name server has no SRV records.
+        peers = "-peers=" + ",".join(APPLICATIONS)
+        words = [peers if w.startswith("-peers=") else w for w in node["command"]]
+        for pod in APPLICATIONS:
+            (self.directory / pod / "secret").mkdir(parents=True)
+            (self.directory / pod / "secret/secret").write_text(secret, "utf-8")
+            self.start(pod, launcher, "marmot", *launcher["command"])
+            self.start(pod, node, "-d", "--name", pod, "-h", pod, "marmot", *words)
+        rows = set()
+        for pod in APPLICATIONS:
+            image, command = application_of(pod)
+            self.wait_healthy(pod)
+            words = shop["command"][:-1] + command
+            self.start(pod, shop, "-d", f"--name={pod}-shop", image, *words)
+            self.wait_writes(f"{pod}-shop")
+            rows |= acknowledged(f"{pod}-shop")
+        for pod in APPLICATIONS:
+            self.assert_has(self.directory / pod / "data", rows)
+
+    def start_api_server(self):
+        """Returns the command for kubectl."""
+        at, tools = self.directory, PREPARED / "tools/bin"
+        run("openssl", "genrsa", "-out", at / "key")
+        (at / "tokens").write_text("test,admin,1,system:masters\n", "utf-8")
+        self.spawn(tools / "etcd", f"--data-dir={at}/etcd")
+        log = self.spawn(
+            *(tools / "kube-apiserver", "--etcd-servers=http://127.0.0.1:2379"),
+            *("--bind-address=127.0.0.1", "--advertise-address=127.0.0.1"),
+            *("--endpoint-reconciler-type=none", "--service-account-issuer=test"),
+            *(f"--cert-dir={at}", f"--token-auth-file={at}/tokens"),
+            f"--service-account-key-file={at}/key",
+            f"--service-account-signing-key-file={at}/key",
+            "--disable-admission-plugins=ServiceAccount",
+        )
+        kubectl = [
+            *(tools / "kubectl", "--kubeconfig=/dev/null", f"--cache-dir={at}/cache"),
+            *("--server=https://127.0.0.1:6443", "--token=test", "--namespace=shop"),
+            f"--certificate-authority={at}/apiserver.crt",
+        ]
+        self.wait_for(
+            lambda: run(*kubectl, "get", "--raw=/readyz", check=False) == "ok",
+            log.read_text,
+        )
+        return kubectl
+
+    def test_pod_security_restricted(self):
+        kubectl = self.start_api_server()
+        levels = [
+            f"pod-security.kubernetes.io/{m}=restricted" for m in ("enforce", "warn")
+        ]
+        run(*kubectl, "create", "namespace", "shop")
+        run(*kubectl, "label", "namespace", "shop", *levels)
+        said = run(*kubectl, "apply", "--validate=strict", "-f", MANIFEST)
+        self.assertNotIn("PodSecurity", said)
+
+        # No controller runs, so the test creates the StatefulSet's pod itself.
+        def create(name):
+            pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}}
+            path = self.directory / "pod.yaml"
+            path.write_text(yaml.safe_dump(pod | {"spec": self.spec}), "utf-8")
+            return run(*kubectl, "create", "-f", path, check=False)
+
+        claim = {"name": "data", "persistentVolumeClaim": {"claimName": "data"}}
+        self.spec["volumes"].append(claim)
+        self.assertEqual(create("shop-0"), "pod/shop-0 created\n")
+        del self.spec["securityContext"]["seccompProfile"]
+        self.assertIn("violates PodSecurity", create("shop-1"))
