@@ -3,6 +3,7 @@
 #ifndef BASE_LINUX_CALLS_H
 #define BASE_LINUX_CALLS_H
 
+#include <errno.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <sys/syscall.h>
@@ -11,6 +12,17 @@
 #ifndef RENAME_NOREPLACE
 #define RENAME_NOREPLACE (1 << 0)
 #define RENAME_EXCHANGE (1 << 1)
+#endif
+
+#ifndef TEMP_FAILURE_RETRY
+#define TEMP_FAILURE_RETRY(call)                   \
+    __extension__({                                \
+        long result_;                              \
+        do {                                       \
+            result_ = (long)(call);                \
+        } while (result_ == -1 && errno == EINTR); \
+        result_;                                   \
+    })
 #endif
 
 enum {

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "base/linux_calls.h"
 #include "shim/lookup.h"
 #include "shim/names/names.h"
 

@@ -75,7 +75,9 @@ def logs(container):
 
 
 def acknowledged(container):
-    return {int(at) for at in re.findall(r"^visit (\d+)\n", logs(container), re.MULTILINE)}
+    return {
+        int(at) for at in re.findall(r"^visit (\d+)\n", logs(container), re.MULTILINE)
+    }
 
 
 class Containers(Case):

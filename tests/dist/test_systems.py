@@ -34,7 +34,9 @@ class Systems(Case):
     def inside(self, root, *command):
         namespace = "unshare", "--mount", "--pid", "--fork", "--kill-child"
         script = f"export PATH=/opt/marmot/bin:/bin; {MOUNT}; {shlex.join(command)}"
-        return run(*namespace, "chroot", root, "/bin/sh", "-ec", script)
+        return run(
+            *namespace, "chroot", root, "/bin/env", "-i", "/bin/sh", "-ec", script
+        )
 
     def replicates(self, root, *shells):
         shells += "marmot run sqlite3", "marmot-run sqlite3"
