@@ -39,7 +39,13 @@ static int fail(struct storage *s, const char *verb, const char *path, int rv)
         return storage_fail(s, rv, "cannot %s %s: %s", verb, s->url,
                             err_str(rv));
     }
-    if (rv != 0 || !S_ISDIR(st.st_mode)) {
+    if (rv == 0 && !S_ISDIR(st.st_mode)) {
+        return storage_fail(s, ERR_IO,
+                            "%s is a file, and not an archive. Restore a "
+                            "backup file without -at, -txid, -history and -o",
+                            s->url);
+    }
+    if (rv != 0) {
         return storage_fail(s, ERR_IO,
                             "the directory %s does not exist. Check the path "
                             "and the database name, or mount or create it",

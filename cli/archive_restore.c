@@ -430,7 +430,22 @@ static int write_below(const struct call *c, struct source *s, const char *file)
     return check_unused(path) != 0 ? 1 : write_file(c, s, path);
 }
 
-/* A database that has been renamed since is restored under its present name. */
+/* Returns true if `database` is in `directory`, but no longer at `file`. */
+static bool has_moved(const json_t *database, const char *directory,
+                      const char *file)
+{
+    char real[PATH_MAX], room[32];
+    const char *path = show_text(database, "path", room);
+    size_t len = directory != NULL && realpath(directory, real) != NULL
+                     ? strlen(real)
+                     : 0;
+
+    return len > 0 && strncmp(path, real, len) == 0 && path[len] == '/' &&
+           strcmp(path + len + 1, file) != 0;
+}
+
+/* After marmot rename, the file is restored under its present name. A file that
+ * a program has moved returns at its old path. */
 static int replace_or_create(const struct call *c, struct source *s,
                              const json_t *status, const char *file)
 {
@@ -442,9 +457,10 @@ static int replace_or_create(const struct call *c, struct source *s,
 
     for (size_t i = 0; database == NULL && i < json_array_size(databases);
          i++) {
-        if (strcmp(history_in(json_array_get(databases, i)),
-                   s->from.history.id) == 0) {
-            database = json_array_get(databases, i);
+        const json_t *other = json_array_get(databases, i);
+        if (strcmp(history_in(other), s->from.history.id) == 0 &&
+            !has_moved(other, directory, file)) {
+            database = other;
             s->name = json_string_value(json_object_get(database, "name"));
         }
     }

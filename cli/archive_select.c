@@ -47,15 +47,29 @@ static int load(struct selection *s, const char *directory,
     return rv;
 }
 
+/* The first file after a rename can have a time before that rename. The name
+ * then still belonged to the database that was replaced, if there was one. */
+static bool needs_parent(const struct selection *s, const struct history *h,
+                         const struct history *parent)
+{
+    /* A txid has no meaning outside its history. */
+    if (parent == NULL || s->target.kind == REBUILD_TXID) {
+        return false;
+    }
+    if (h->old_name[0] == '\0' || history_has_fork(h)) {
+        return !s->had_begun;
+    }
+    return h->began_ms > s->target.time_ms &&
+           (parent->ended_ms == 0 || parent->ended_ms > s->target.time_ms);
+}
+
 static int go_back(struct selection *s, const char *directory,
                    const struct histories *all, const struct history *h)
 {
     uint64_t last_txid = UINT64_MAX;
     int rv = load(s, directory, h, last_txid);
 
-    /* A txid has no meaning outside its history. */
-    while (rv == 0 && !s->had_begun && s->target.kind != REBUILD_TXID &&
-           histories_parent(all, h) != NULL) {
+    while (rv == 0 && needs_parent(s, h, histories_parent(all, h))) {
         last_txid = history_has_fork(h) ? h->origin.txid : UINT64_MAX;
         h = histories_parent(all, h);
         rv = load(s, directory, h, last_txid);
@@ -96,10 +110,17 @@ int archive_select(struct selection *s, const char *name)
     head = s->choice != NULL ? find_chosen(&all, s->choice) : NULL;
     s->is_chosen = head != NULL;
     head = head != NULL ? head : histories_find(&all, s->live);
-    if (rv == 0 && head == NULL) {
+    if (rv == 0 && !s->is_chosen) {
+        const struct history *only;
         rv = lineage_choose(s->storage, &all, NULL,
                             "Choose a history or a cluster with -history ID",
-                            &head);
+                            &only);
+        if (rv != 0 && head != NULL) {
+            cli_fail("warning: using the database's own history %s, but %s",
+                     head->id, s->storage->why);
+            rv = 0;
+        }
+        head = head != NULL ? head : only;
     }
     if (rv == 0 && head != NULL) {
         rv = go_back(s, directory, &all, head);

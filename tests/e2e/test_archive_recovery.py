@@ -104,6 +104,7 @@ class OtherClusters(RecoveryCase):
         shutil.rmtree(self.url)
         disk.rename(self.url)
         self.write(first, "y")
+        self.assertIn(cluster_id, self.command("restore", "a.db", self.url, node=first))
         first.kill()
         second = self.site(1, "-archive-restore")
         self.assert_warns(second[1], cluster_id)
@@ -150,6 +151,18 @@ class Restores(RecoveryCase):
         for file in files:
             self.assert_values(node, file, "a")
         self.assert_values(node, "later.db", "b")
+
+    def test_a_time_before_a_swap_gives_each_name_its_own_content(self):
+        node = self.site(1)[1]
+        data = node.folder / "data"
+        self.write(node, "a")
+        at = self.write(node, "n", "next.db")
+        marmot.run(["mv", data / "next.db", data / "a.db"], preload=True)
+        self.flush(node, "a.db")
+        self.assertEqual((self.text("-at", at), self.text()), ("a", "n"))
+        self.command("restore", "-all", self.url, "-at", at, node=node)
+        self.assert_values(node, "a.db", "a")
+        self.assert_values(node, "next.db", "n")
 
     def test_a_renamed_database_keeps_its_path_after_the_old_name_expires(self):
         node = self.site(1, "-archive-keep", "1s")[1]
