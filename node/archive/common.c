@@ -88,6 +88,7 @@ void archiver_notice(struct archiver *a, enum archive_notice kind,
 {
     static const char *const events[NOTICES] = {
         [NOTICE_NOT_SHARED] = "archive_not_shared",
+        [NOTICE_OTHER_DIRECTORY] = "archive_directory_changed",
         [NOTICE_NEW_HISTORY] = "archive_new_history",
         [NOTICE_OTHER_WRITER] = "archive_other_writer",
         [NOTICE_NOTHING_RESTORED] = "archive_nothing_restored",

@@ -53,6 +53,7 @@ struct tracked {
     struct archive_progress progress;
     bool from_peer; /* This node has not seen the newest file. */
     bool wants_full;
+    bool wants_listing; /* The storage may lack what `progress` says. */
     uint64_t doubt_us;  /* The history has been ahead since then; or 0. */
     uint64_t urgent;    /* This node itself is to archive this point at once. */
     uint64_t failed_us; /* The last attempt failed then; or 0. */
@@ -86,6 +87,7 @@ struct upload {
     struct history_scan scan;
     bool registers; /* The survey also updates the manifest. */
     char other_cluster[UUID_TEXT_BYTES]; /* manifest_register() sets it. */
+    uint64_t directory; /* The survey sets it, as in struct archiver. */
     uint64_t base;
     uint8_t branch; /* It is the database's branch, and then the new one. */
     struct copy_request request;
@@ -142,6 +144,7 @@ struct auto_restores {
 /* Apart from the first, these warnings last until a restart. */
 enum archive_notice {
     NOTICE_NOT_SHARED,
+    NOTICE_OTHER_DIRECTORY,
     NOTICE_NEW_HISTORY,
     NOTICE_OTHER_WRITER,
     NOTICE_NOTHING_RESTORED,
@@ -153,6 +156,7 @@ struct archiver {
     struct node *node;
     const struct archive_options *options;
     char url[STORAGE_URL_BYTES]; /* It is "" if the node only restores. */
+    uint64_t directory; /* It identifies the directory last seen there; or 0. */
     uv_timer_t timer;
     uv_timer_cb tick;
     uint64_t timer_us; /* The timer fires then; or 0. */

@@ -125,7 +125,7 @@ bool tracked_is_behind(const struct tracked *t)
     const struct machine_db *m = t->db->m;
 
     return t->name != NULL && m != NULL && m->pages > 0 &&
-           (!t->known || t->wants_full ||
+           (!t->known || t->wants_full || t->wants_listing ||
             t->progress.point <= m->position.txid);
 }
 
@@ -297,7 +297,7 @@ static void leave_history(struct archiver *a, struct tracked *t)
     archiver_succeeded(a, t);
     free(t->name);
     t->name = NULL;
-    t->known = t->from_peer = t->wants_full = false;
+    t->known = t->from_peer = t->wants_full = t->wants_listing = false;
     t->progress = (struct archive_progress){0};
     t->urgent = t->doubt_us = t->failed_us = t->offering = t->good = 0;
 }
@@ -423,7 +423,8 @@ void archiver_dropped(struct node *n, struct database *db)
 /* Returns false if the database has to wait for a free upload. */
 static bool take_turn(struct archiver *a, struct tracked *t, uint64_t now)
 {
-    bool urgent = t->wants_full || t->urgent > t->progress.point;
+    bool urgent =
+        t->wants_full || t->wants_listing || t->urgent > t->progress.point;
     bool mine = t->offer != OFFER_NONE &&
                 (urgent || peers_archiver_of(a, t) == a->node->env.node_id);
     bool quiet = t->queue == &a->quiet;

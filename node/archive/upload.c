@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "archive/manifest.h"
@@ -362,7 +363,12 @@ static void request_snapshot(struct upload *u)
 static int run_survey(struct task *task)
 {
     struct upload *u = upload_of(task);
+    struct stat st;
 
+    u->directory =
+        !storage_is_bucket(task->storage) && stat(task->storage->url, &st) == 0
+            ? (uint64_t)st.st_dev << 32 ^ st.st_ino
+            : 0;
     /* A failure must not hold up the commits, and a later turn tries again. */
     if (u->registers) {
         (void)manifest_register(task->storage, u->scan.history.cluster,
@@ -481,6 +487,7 @@ static void adopt_listing(struct upload *u, bool seen)
     t->progress.claim = p.claim;
     t->progress.claimed = p.claimed;
     t->known = true;
+    t->wants_listing = false;
     t->doubt_us = 0;
     if (!t->wants_full) {
         t->failed_us = 0;
@@ -499,12 +506,35 @@ static void adopt_listing(struct upload *u, bool seen)
     }
 }
 
+/* After a mount or an unmount, any database's last files may be elsewhere. */
+static void note_directory(struct archiver *a, uint64_t directory)
+{
+    if (directory == 0 || a->stopped) {
+        return;
+    }
+    if (a->directory != 0 && a->directory != directory) {
+        archiver_notice(a, NOTICE_OTHER_DIRECTORY, "-",
+                        "another directory has appeared at %s, so the node "
+                        "archives again what it lacks. Check the mount, and "
+                        "then run marmot verify -archive",
+                        a->url);
+        for_each_database (db, a->node) {
+            if (db->archive != NULL) {
+                db->archive->wants_listing = true;
+                tracked_review(a, db->archive);
+            }
+        }
+    }
+    a->directory = directory;
+}
+
 static void on_surveyed(struct task *task)
 {
     struct upload *u = upload_of(task);
     const struct tracked *t = u->tracked;
     enum state_verdict verdict;
 
+    note_directory(u->archiver, u->directory);
     archiver_met_cluster(u->archiver, u->other_cluster);
     if (task->rv != 0 || t == NULL || t->db->m == NULL) {
         fail(u, true, task->rv != 0 ? task->storage->why : NULL);
@@ -541,7 +571,8 @@ void upload_begin(struct upload *u, struct tracked *t, bool quiet)
         .raft_path = a->node->options->raft_path,
         .db = t->uuid,
         .progress = t->progress,
-        .listed = !t->known || t->progress.point == 0 || t->wants_full,
+        .listed = !t->known || t->wants_listing || t->progress.point == 0 ||
+                  t->wants_full,
         .confirms = t->from_peer || !storage_is_bucket(u->task.storage)};
     u->other_cluster[0] = '\0';
     u->registers = u->started_us >= a->register_us ||

@@ -225,6 +225,19 @@ class Trouble(RecoveryCase):
         self.add(self.start_site(cluster)[1], "a.db", "b")
         self.assertEqual(cluster[1].stop(15), 0)
 
+    def test_a_commit_during_a_lost_mount_reaches_the_real_archive(self):
+        node = self.site(1)[1]
+        self.write(node, "a")
+        self.write(node, "a", "busy.db")
+        disk = pathlib.Path(self.url).rename(self.folder / "disk")
+        os.mkdir(self.url)
+        self.write(node, "b")
+        self.assert_warns(node, "Check the mount")
+        os.rename(self.url, self.folder / "hidden")
+        disk.rename(self.url)
+        self.write(node, "b", "busy.db")
+        self.assertBecomes(self.text, "ab")
+
     def test_a_node_that_sees_another_directory_warns(self):
         self.url = "/proc/self/cwd/archive"
         cluster = self.site(2, start=False)

@@ -193,7 +193,10 @@ class Drill(SiteCase):
         self.start_site(clone)[1].wait_log(f"ready db={db.name}")
         self.misuse(clone[1], db)
         self.intruded = True
+        before = self.points[db.history]
         self.write(db)
+        # A branch continues the txids, and may begin before that write.
+        self.points[db.history] = before | self.points[db.history]
 
     # ---- restores ----
 
