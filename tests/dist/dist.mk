@@ -14,8 +14,9 @@ dist-test: dist
 	tests/dist/run $(DIST_CACHE)/test $(ONLY)
 
 # The suite expects one directory. Its tests with failpoints use their own build.
-dist-e2e: dist-unpacked failpoint-build
-	ln -sr $(UNPACKED)/bin/* build/failpoints build/sqlite $(UNPACKED)/lib
+dist-e2e: dist-unpacked all failpoint-build
+	ln $(UNPACKED)/bin/* $(UNPACKED)/lib
+	ln -sr build/failpoints build/sqlite $(UNPACKED)/lib
 	MARMOT_BUILD=$(UNPACKED)/lib \
 	    /usr/bin/python3 tests/e2e/run.py $(ONLY)
 
