@@ -178,6 +178,13 @@ static bool save_unusable(struct folder *f, const char *path, const char *name)
     return true;
 }
 
+static bool is_directory(const char *path)
+{
+    struct stat st;
+
+    return lstat(path, &st) == 0 && S_ISDIR(st.st_mode);
+}
+
 /* Returns what folder_consider does. */
 static int attach(struct folder *f, const char *file, const char *name,
                   enum folder_source source, char why[FOLDER_WHY_BYTES])
@@ -188,8 +195,15 @@ static int attach(struct folder *f, const char *file, const char *name,
     struct database *db;
 
     folder_path_of(f, file, path);
+    /* The node may have been down when a program removed the directory. */
+    if (source == BY_CLUSTER && is_directory(path) &&
+        db_group_all_read(f->node)) {
+        location_remove_directory(f->node, file);
+    }
     content = folder_walk_content(path);
-    refusal = content_refusal(content);
+    refusal = is_directory(path) ? "a directory is at the path of this "
+                                   "database. Move or remove the directory"
+                                 : content_refusal(content);
     if (refusal == NULL ||
         (source == BY_CLUSTER && save_unusable(f, path, name))) {
         refusal = state_refusal(f, file, name, source);

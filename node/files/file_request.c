@@ -8,6 +8,7 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "base/out_of_memory.h"
+#include "base/probe.h"
 #include "node/core/catalog.h"
 #include "node/core/catalog_change.h"
 #include "node/directory/folder_peers.h"
@@ -57,6 +58,17 @@ static void on_closed(uv_handle_t *handle)
     free(handle->data);
 }
 
+/* Returns true if no file will arrive at the temporary path of an import. */
+static bool is_abandoned(const struct database *db,
+                         enum file_operation operation, uint32_t result)
+{
+    if (operation == FILE_DROP) {
+        return result == FILE_LOCAL && probe_path(db->path) == ERR_NOT_FOUND;
+    }
+    return operation == FILE_CHECK_RENAME && result != FILE_DONE &&
+           copy_awaits_content(db);
+}
+
 static void finish(struct file_request *r, uint32_t result, const char *text)
 {
     struct database *db = catalog_find_path(r->node, r->call.path);
@@ -66,9 +78,8 @@ static void finish(struct file_request *r, uint32_t result, const char *text)
                  "path=%s target=%s error=\"%s\" why=\"%s\"", r->call.path,
                  r->call.target, strerror((int)result), text);
     }
-    /* No file will arrive at the temporary path. */
-    if (r->call.operation == FILE_CHECK_RENAME && result != FILE_DONE &&
-        db != NULL && database_is_of_directory(db) && copy_awaits_content(db)) {
+    if (db != NULL && database_is_of_directory(db) &&
+        is_abandoned(db, r->call.operation, result)) {
         detach_if_unknown(db);
     }
     enter(r, CHECKING);

@@ -397,6 +397,13 @@ static int explain(struct database *db, int rv, char *why, size_t size)
                  "another marmot node manages %s (its socket %s-marmot is "
                  "answered): stop that node or use another -db-path",
                  db->path, db->path);
+    } else if (rv == -EACCES) {
+        snprintf(
+            why, size,
+            "cannot listen at %s-marmot: %s. The node runs as uid %u, gid %u. "
+            "Give it write access to the directory (chgrp %u, chmod g+rwxs), "
+            "and create directories with umask 002",
+            db->path, err_str(rv), geteuid(), getegid(), getegid());
     } else {
         snprintf(why, size, "cannot listen at %s-marmot: %s", db->path,
                  err_str(rv));

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "base/err.h"
 #include "base/failpoint.h"
@@ -267,6 +268,17 @@ static void run_install(struct job *job)
     }
 }
 
+/* The checksum has no pages if the node has not scanned the file. */
+static uint32_t file_pages(const struct database *db)
+{
+    struct stat st;
+
+    return db->checksum.pages == 0 && db->copy.page_size > 0 &&
+                   stat(db->path, &st) == 0
+               ? (uint32_t)(st.st_size / db->copy.page_size)
+               : db->checksum.pages;
+}
+
 /* A database of one page has no tables, and is never offered as a choice. */
 static void describe_choices(const struct database *db, char *out, size_t size)
 {
@@ -276,7 +288,7 @@ static void describe_choices(const struct database *db, char *out, size_t size)
     bool cluster_has_tables = db->fetch->version.pages > 1;
     int used = 0;
 
-    if (db->checksum.pages > 1 || !cluster_has_tables) {
+    if (file_pages(db) > 1 || !cluster_has_tables) {
         used = snprintf(out, size,
                         " To keep this file, move it elsewhere, start the node "
                         "and run `marmot restore %s FILE`.",
@@ -296,7 +308,7 @@ static void refuse(struct node *n, struct database *db, const char *difference)
              "%.4000s holds another database than the cluster's `%s` (%.200s; "
              "the file has %u pages, the cluster's %u at txid %" PRIu64
              "). Nothing was changed.%s",
-             db->path, db->name, difference, db->checksum.pages,
+             db->path, db->name, difference, file_pages(db),
              db->fetch->version.pages, db->fetch->version.position.txid,
              choices);
     if (db->fetch->writer != NULL) {

@@ -1,4 +1,4 @@
-/* Renaming and removing a subdirectory that has databases.
+/* Renaming, importing and removing a subdirectory that has databases.
  *
  * The catalog knows files, not directories. A directory is therefore renamed
  * entry by entry, and the entries are moved back if one of them fails. */
@@ -12,12 +12,17 @@
 #include <unistd.h>
 #include <xxhash.h>
 
+#include "base/err.h"
 #include "base/linux_calls.h"
+#include "base/saved_file.h"
 #include "shim/names/internal.h"
+#include "shim/syscall/unlocked.h"
 #include "vfs/client/guest_folder.h"
 #include "vfs/client/guest_log.h"
+#include "vfs/client/guest_private.h"
 #include "vfs/client/guest_sqlite.h"
 #include "vfs/shared/leftovers.h"
+#include "vfs/shared/managed.h"
 
 /* This is the hash of the directory that a database has left last. Other hosts
  * remove a directory only if it has had databases. */
@@ -106,7 +111,7 @@ static bool is_left_to_node(const char *path)
 {
     size_t suffix = leftovers_sidecar_length(path);
     char *database = suffix > 0 ? strndup(path, strlen(path) - suffix) : NULL;
-    bool is = database != NULL && local_has_socket(database);
+    bool is = database != NULL && unlocked_has_node(database);
 
     free(database);
     return is;
@@ -170,4 +175,74 @@ int directory_rename(const char *from, const char *to, unsigned flags)
         return -EIO;
     }
     return rv;
+}
+
+/* ---- a directory from outside -------------------------------------------- */
+
+static bool is_directory(const char *path)
+{
+    struct stat st;
+
+    return lstat(path, &st) == 0 && S_ISDIR(st.st_mode);
+}
+
+/* Returns 1 if the node has to import a file at or below `path`, or else 0. */
+static int find_import(const char *path, const char *unused)
+{
+    const char *name = strrchr(path, '/') + 1;
+
+    if (name[0] == '.' || saved_file_matches(name) ||
+        managed_claim_find(path) == 0) {
+        return 0;
+    }
+    return is_directory(path) ? each_entry(path, unused, find_import) > 0
+                              : unlocked_is_sqlite(path);
+}
+
+static int share_entry(const char *path, const char *unused)
+{
+    if (find_import(path, unused) == 0) {
+        return 0;
+    }
+    guest_private_share(path);
+    return is_directory(path) ? each_entry(path, unused, share_entry) : 0;
+}
+
+/* A node that cannot be reached imports the file at its next scan. */
+static int import_entry(const char *path, const char *unused)
+{
+    char why[512] =
+        "give the node's user read and write access, and see marmot status";
+    int rv;
+
+    if (find_import(path, unused) == 0) {
+        return 0;
+    }
+    if (is_directory(path)) {
+        return each_entry(path, unused, import_entry);
+    }
+    rv = guest_folder_tell(path, why, sizeof why);
+    if (rv == ERR_NOT_FOUND ||
+        (rv == 0 && ask_node(path, FILE_IMPORT, NULL, NULL) == FILE_DONE)) {
+        return 0;
+    }
+    guest_log(SQLITE_IOERR, "%s was moved, but is not replicated yet: %s", path,
+              why);
+    return -EIO;
+}
+
+/* The directory moves as a whole, so that each database keeps its -wal. */
+int directory_move_in(const char *from, const char *to, unsigned flags)
+{
+    int rv;
+
+    if (!is_directory(from) || managed_claim_find(to) == 0 ||
+        (flags & ~(unsigned)RENAME_NOREPLACE) != 0) {
+        return NAMES_PASS;
+    }
+    rv = local_rename(from, to, flags);
+    if (rv != 0 || !local_is_claimed_subdirectory(to)) {
+        return rv;
+    }
+    return share_entry(to, "") == 0 && import_entry(to, "") == 0 ? 0 : -EIO;
 }

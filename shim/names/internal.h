@@ -22,7 +22,6 @@ char *local_sibling(const char *path, const char *name);
 /* Returns true if anything is at NAME-marmot. It allocates no memory, because
  * every call of every program passes here, also from a signal handler. */
 bool local_may_have_socket(int directory, const char *name);
-bool local_has_socket(const char *path);
 /* Returns true for a regular file that has a node's socket. */
 bool local_is_database(const char *path);
 /* Returns true for a directory inside a claim that includes subdirectories. */
@@ -62,6 +61,7 @@ int unlink_database(const char *path, enum file_operation operation,
 /* These return as names_rename(). */
 int rename_path(const char *from, const char *to, unsigned flags);
 int directory_rename(const char *from, const char *to, unsigned flags);
+int directory_move_in(const char *from, const char *to, unsigned flags);
 int directory_remove(const char *path);
 
 /* The database or directory at `path` has left its directory on all hosts. */

@@ -12,7 +12,7 @@
 #include "base/sidecar.h"
 #include "shim/filter.h"
 #include "shim/names/internal.h"
-#include "vfs/client/guest_db.h"
+#include "shim/syscall/unlocked.h"
 #include "vfs/shared/leftovers.h"
 #include "vfs/shared/managed.h"
 #include "vfs/shared/path.h"
@@ -71,20 +71,12 @@ bool local_may_have_socket(int directory, const char *name)
     return fstatat(directory, marker, &st, 0) == 0;
 }
 
-bool local_has_socket(const char *path)
-{
-    char marker[PATH_MAX];
-
-    return guest_path_managed(
-        sidecar_path(marker, sizeof marker, path, SIDECAR_SOCKET));
-}
-
 bool local_is_database(const char *path)
 {
     struct stat st;
 
     return lstat(path, &st) == 0 && S_ISREG(st.st_mode) &&
-           local_has_socket(path);
+           unlocked_has_node(path);
 }
 
 bool local_is_claimed_subdirectory(const char *path)
@@ -115,11 +107,11 @@ enum sidecar_state local_sidecar_state(const char *path)
              path);
     /* SQLite itself deletes a stale -wal beside an empty file. */
     if (stat(database, &st) == 0) {
-        return st.st_size > 0 && local_has_socket(database) ? SIDECAR_IS_IN_USE
-                                                            : SIDECAR_IS_OTHER;
+        return st.st_size > 0 && unlocked_has_node(database) ? SIDECAR_IS_IN_USE
+                                                             : SIDECAR_IS_OTHER;
     }
     return lstat(path, &st) != 0 && errno == ENOENT &&
-                   (local_has_socket(database) ||
+                   (unlocked_has_node(database) ||
                     managed_claim_find(database) > 0)
                ? SIDECAR_IS_GONE
                : SIDECAR_IS_OTHER;

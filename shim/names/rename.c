@@ -12,15 +12,14 @@
 #include "base/linux_calls.h"
 #include "base/sidecar.h"
 #include "shim/names/internal.h"
+#include "shim/syscall/unlocked.h"
 #include "vfs/client/guest_checkpoint.h"
 #include "vfs/client/guest_folder.h"
 #include "vfs/client/guest_log.h"
 #include "vfs/client/guest_private.h"
 #include "vfs/client/guest_sqlite.h"
-#include "vfs/shared/db_header.h"
 #include "vfs/shared/leftovers.h"
 #include "vfs/shared/managed.h"
-#include "wire/page.h"
 
 #define INCOMING ".incoming-"
 
@@ -42,29 +41,6 @@ static bool has_content(const char *path)
     return lstat(path, &st) == 0 && st.st_size > 0;
 }
 
-static bool has_whole_pages(const struct stat *st)
-{
-    return S_ISREG(st->st_mode) && st->st_size > 0 &&
-           st->st_size % PAGE_SIZE_MIN == 0;
-}
-
-static bool is_sqlite(const char *path)
-{
-    uint8_t header[DB_HEADER_BYTES];
-    struct stat st;
-    int fd = lstat(path, &st) == 0 && has_whole_pages(&st)
-                 ? open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC)
-                 : -1;
-    bool is = fd >= 0 &&
-              read(fd, header, sizeof header) == (ssize_t)sizeof header &&
-              db_header_is_plain(header);
-
-    if (fd >= 0) {
-        close(fd);
-    }
-    return is;
-}
-
 /* Asks the node of -db-dir to host the path now, instead of at its next scan.
  */
 static bool attach(const char *path)
@@ -72,7 +48,7 @@ static bool attach(const char *path)
     char why[256];
 
     return guest_folder_tell(path, why, sizeof why) == 0 &&
-           local_has_socket(path);
+           unlocked_has_node(path);
 }
 
 /* ---- out ----------------------------------------------------------------- */
@@ -128,7 +104,7 @@ static int move_out(const char *from, const char *to, unsigned flags)
     char saved[NAME_MAX + 1] = "";
     int rv;
 
-    if (local_has_socket(to)) { /* With this code, mv(1) copies the file. */
+    if (unlocked_has_node(to)) { /* With this code, mv(1) copies the file. */
         return refuse(EXDEV, from, to,
                       "both are replicated, but not through the same -db-dir. "
                       "Use marmot restore");
@@ -142,6 +118,12 @@ static int move_out(const char *from, const char *to, unsigned flags)
 
 /* ---- in ------------------------------------------------------------------ */
 
+/* Makes the node detach the temporary path, which has no file. */
+static void release(const char *temporary)
+{
+    (void)ask_node(temporary, FILE_DROP, NULL, NULL);
+}
+
 /* Returns `error` if the file is back at `from`, and otherwise -EIO. */
 static int undo_import(const char *temporary, const char *from, int error)
 {
@@ -153,6 +135,9 @@ static int undo_import(const char *temporary, const char *from, int error)
         rv = take_saved(temporary, saved, from, 0);
     } else if (rv == FILE_LOCAL) {
         rv = local_rename(temporary, from, 0);
+        if (rv == 0) {
+            release(temporary);
+        }
     }
     if (rv != 0) {
         guest_log(SQLITE_IOERR,
@@ -166,14 +151,25 @@ static int undo_import(const char *temporary, const char *from, int error)
 static int import_through(const char *temporary, const char *from,
                           const char *to, unsigned flags)
 {
-    int rv = attach(temporary)
-                 ? ask_node(temporary, FILE_CHECK_RENAME, to, NULL)
-                 : FILE_OUTSIDE;
+    char why[512];
+    int rv = guest_folder_tell(temporary, why, sizeof why);
 
-    rv = rv != FILE_DONE ? rv : local_rename(from, temporary, 0);
-    if (rv != 0) {
+    if (rv == ERR_READONLY && managed_claim_find(to) > 0 &&
+        !unlocked_has_node(to)) {
+        return refuse(EACCES, from, to, why);
+    }
+    rv = rv == 0 && unlocked_has_node(temporary)
+             ? ask_node(temporary, FILE_CHECK_RENAME, to, NULL)
+             : FILE_OUTSIDE;
+    if (rv != FILE_DONE) {
         return rv;
     }
+    rv = local_rename(from, temporary, 0);
+    if (rv != 0) {
+        release(temporary);
+        return rv;
+    }
+    guest_private_share(temporary);
     guest_private_admit_node(temporary);
     rv = ask_node(temporary, operation_of(flags), to, NULL);
     if (rv > 0) {
@@ -214,6 +210,7 @@ static int import_at_fixed_path(const char *from, const char *to)
         return rv;
     }
     rv = local_rename(from, to, 0);
+    guest_private_share(to);
     guest_private_admit_node(to);
     if (rv == 0) {
         (void)attach(to);
@@ -230,7 +227,7 @@ static int move_in(const char *from, const char *to, unsigned flags)
 {
     int rv = import_into_directory(from, to, flags);
 
-    if (rv == FILE_OUTSIDE && local_has_socket(to)) {
+    if (rv == FILE_OUTSIDE && unlocked_has_node(to)) {
         rv = import_at_fixed_path(from, to);
     }
     if (rv == FILE_NO_NODE && has_content(to)) {
@@ -252,7 +249,7 @@ static int move_database(const char *from, const char *to, unsigned flags)
     case FILE_OUTSIDE:
         return move_out(from, to, flags);
     case FILE_NO_NODE:
-        return managed_claim_find(to) > 0 || local_has_socket(to)
+        return managed_claim_find(to) > 0 || unlocked_has_node(to)
                    ? ask_without_node(from)
                    : move_out(from, to, flags);
     case FILE_LOCAL:
@@ -271,11 +268,11 @@ static int rename_file(const char *from, const char *to, unsigned flags)
     bool database = local_is_database(from);
     int rv;
 
-    if (!database && !local_has_socket(to) && managed_claim_find(to) == 0) {
+    if (!database && !unlocked_has_node(to) && managed_claim_find(to) == 0) {
         return NAMES_PASS;
     }
     rv = local_check_rename(from, to, flags);
-    if (!database && !is_sqlite(from)) {
+    if (!database && !unlocked_is_sqlite(from)) {
         if (!local_is_database(to) || !has_content(to)) {
             return NAMES_PASS;
         }
@@ -317,7 +314,8 @@ int rename_path(const char *from, const char *to, unsigned flags)
     if (local_is_claimed_subdirectory(from)) {
         return directory_rename(from, to, flags);
     }
-    rv = rename_sidecar(from, to);
+    rv = directory_move_in(from, to, flags);
+    rv = rv != NAMES_PASS ? rv : rename_sidecar(from, to);
     return rv != NAMES_PASS ? rv : rename_file(from, to, flags);
 }
 
@@ -337,7 +335,7 @@ int names_rename(int from_directory, const char *from, int to_directory,
          (to[strlen(to) - 1] == '/' || from[strlen(from) - 1] == '/'))) {
         return NAMES_PASS;
     }
-    if (!database && !S_ISDIR(st.st_mode) && !has_whole_pages(&st) &&
+    if (!database && !S_ISDIR(st.st_mode) && !unlocked_has_pages(&st) &&
         leftovers_sidecar_length(from) == 0 &&
         leftovers_sidecar_length(to) == 0) {
         return NAMES_PASS;

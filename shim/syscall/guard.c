@@ -66,12 +66,6 @@ static bool refuse(const char *path)
     return true;
 }
 
-static bool has_pages(const struct stat *st)
-{
-    return S_ISREG(st->st_mode) && st->st_size > 0 &&
-           st->st_size % UNLOCKED_PAGE_BYTES_MIN == 0;
-}
-
 /* ---- opening ------------------------------------------------------------- */
 
 /* SQLite locks a database before it opens the WAL. Refusing the WAL to others
@@ -96,8 +90,9 @@ static bool refuses_wal(const char *name, size_t len, int flags)
 static bool refuses_overwrite(const char *name)
 {
     struct stat st;
-    char *path =
-        stat(name, &st) == 0 && has_pages(&st) ? path_resolve(name) : NULL;
+    char *path = stat(name, &st) == 0 && unlocked_has_pages(&st)
+                     ? path_resolve(name)
+                     : NULL;
     bool refused = path != NULL && unlocked_is_hosted(path) && refuse(path);
 
     free(path);
@@ -150,7 +145,7 @@ bool guard_refuses_truncate(int fd)
     if (state_of(fd) >= CHECKED) {
         return false;
     }
-    if (fstat(fd, &st) == 0 && has_pages(&st) && refuses_hosted(fd)) {
+    if (fstat(fd, &st) == 0 && unlocked_has_pages(&st) && refuses_hosted(fd)) {
         return true;
     }
     set_state(fd, CHECKED);

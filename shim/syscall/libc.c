@@ -24,6 +24,7 @@
 
 #include "shim/filter.h"
 #include "shim/lookup.h"
+#include "shim/syscall/copied.h"
 #include "shim/syscall/files.h"
 #include "shim/syscall/guard.h"
 #include "shim/syscall/syscall_db.h"
@@ -120,6 +121,7 @@ static int opened(int fd, const char *name, int flags, const void *caller)
 
     if (may_write(flags)) {
         guard_opened(fd);
+        copied_opened(fd, flags);
     }
     if (fd >= 0 && (flags & O_ACCMODE) == O_RDWR) {
         files_opened(fd, name, caller);
@@ -295,6 +297,7 @@ EXPORT int close(int fd)
         files_closed(fd);
     }
     guard_closed(fd);
+    copied_closing(fd);
     return NEXT(CLOSE, int, int)(fd);
 }
 

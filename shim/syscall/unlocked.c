@@ -1,7 +1,12 @@
 #include "shim/syscall/unlocked.h"
 
+#include <errno.h>
+#include <fcntl.h>
 #include <limits.h>
+#include <stdio.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/un.h>
 #include <unistd.h>
 
 #include "base/sidecar.h"
@@ -15,12 +20,64 @@ static bool has_content(const char *path)
     return stat(path, &st) == 0 && st.st_size > 0;
 }
 
-bool unlocked_is_hosted(const char *path)
+bool unlocked_has_pages(const struct stat *st)
+{
+    return S_ISREG(st->st_mode) && st->st_size > 0 &&
+           st->st_size % UNLOCKED_PAGE_BYTES_MIN == 0;
+}
+
+bool unlocked_is_sqlite(const char *path)
+{
+    uint8_t header[DB_HEADER_BYTES];
+    struct stat st;
+    int fd = lstat(path, &st) == 0 && unlocked_has_pages(&st)
+                 ? open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC)
+                 : -1;
+    bool is = fd >= 0 &&
+              read(fd, header, sizeof header) == (ssize_t)sizeof header &&
+              db_header_is_plain(header);
+
+    if (fd >= 0) {
+        close(fd);
+    }
+    return is;
+}
+
+/* A node's stream socket answers EPROTOTYPE, and the node notices nothing. */
+static bool is_unbound_socket(const char *marker)
+{
+    struct sockaddr_un to = {.sun_family = AF_UNIX};
+    int file = open(marker, O_PATH | O_CLOEXEC), fd;
+    bool unbound = false;
+    struct stat st;
+
+    if (file < 0) {
+        return false;
+    }
+    snprintf(to.sun_path, sizeof to.sun_path, "/proc/self/fd/%d", file);
+    fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    if (fd >= 0) {
+        unbound = fstat(file, &st) == 0 && S_ISSOCK(st.st_mode) &&
+                  connect(fd, (struct sockaddr *)&to, sizeof to) != 0 &&
+                  errno == ECONNREFUSED;
+        close(fd);
+    }
+    close(file);
+    return unbound;
+}
+
+bool unlocked_has_node(const char *path)
 {
     char marker[PATH_MAX + 16];
 
     sidecar_path(marker, sizeof marker, path, SIDECAR_SOCKET);
-    return guest_path_managed(marker) && has_content(path);
+    return guest_path_managed(marker) &&
+           !(managed_lacks_own_mark(path) > 0 && is_unbound_socket(marker));
+}
+
+bool unlocked_is_hosted(const char *path)
+{
+    return unlocked_has_node(path) && has_content(path);
 }
 
 /* A copy may use a buffer of one page, but it appends and has no journal. */

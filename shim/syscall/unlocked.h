@@ -12,6 +12,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <sys/stat.h>
 
 #include "vfs/shared/db_header.h"
 
@@ -23,6 +24,16 @@
 
 /* Every database file has a multiple of this size. */
 #define UNLOCKED_PAGE_BYTES_MIN 512
+
+/* Returns true for a regular file that has the size of a database. */
+bool unlocked_has_pages(const struct stat *st);
+/* Returns true if the file also has SQLite's header. This opens the file. */
+bool unlocked_is_sqlite(const char *path);
+
+/* Returns true if the path has the socket of a running or stopped node. A
+ * socket that cp or rsync has copied with the database does not count. This
+ * decides about file operations only: such a copy accepts no commit either. */
+bool unlocked_has_node(const char *path);
 
 /* Returns true if a node hosts the database, and its file is not empty. */
 bool unlocked_is_hosted(const char *path);

@@ -73,6 +73,51 @@ static void copy_permissions(const char *path, const char *suffix)
     }
 }
 
+static void inherit_permissions(int fd, const struct stat *st,
+                                const struct stat *parent)
+{
+    mode_t mode = st->st_mode & 07777;
+    char name[32];
+
+    if (st->st_gid != parent->st_gid &&
+        ((mode & S_IROTH) == 0 || (parent->st_mode & S_IWGRP) == 0 ||
+         fchownat(fd, "", (uid_t)-1, parent->st_gid, AT_EMPTY_PATH) != 0)) {
+        return;
+    }
+    mode |= S_ISDIR(st->st_mode) ? parent->st_mode & S_ISGID : 0;
+    snprintf(name, sizeof name, "/proc/self/fd/%d", fd);
+    (void)chmod(name, rights_of_new(parent->st_mode, mode));
+}
+
+void guest_private_share(const char *path)
+{
+    char directory[NAME_BYTES];
+    struct stat st, parent;
+    uid_t node;
+    int fd;
+
+    snprintf(directory, sizeof directory, "%.*s/",
+             (int)(strrchr(path, '/') - path), path);
+    if (!find_node_user(path, &node) || node == 0 ||
+        stat(directory, &parent) != 0) {
+        return;
+    }
+    fd = open(path, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    if (fd < 0) {
+        return;
+    }
+    if (fstat(fd, &st) == 0 && st.st_uid != node &&
+        (st.st_mode & S_IWUSR) != 0 &&
+        (S_ISDIR(st.st_mode) || (S_ISREG(st.st_mode) && st.st_nlink == 1))) {
+        inherit_permissions(fd, &st, &parent);
+        if (S_ISREG(st.st_mode)) {
+            copy_permissions(path, SIDECAR_WAL);
+            copy_permissions(path, SIDECAR_SHM);
+        }
+    }
+    close(fd);
+}
+
 void guest_private_admit_node(const char *path)
 {
     struct stat st;

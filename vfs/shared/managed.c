@@ -72,6 +72,18 @@ bool managed_is_marked(const char *path)
            (*end == ' ' && strcmp(end + 1, name_of(path)) == 0);
 }
 
+int managed_lacks_own_mark(const char *path)
+{
+    char mark[MARK_BYTES + 1] = "";
+    struct stat st;
+
+    if (getxattr(path, MARK, mark, MARK_BYTES) < 0) {
+        return errno == ENODATA ? 1 : -errno;
+    }
+    return stat(path, &st) == 0 ? strtoull(mark, NULL, 10) != st.st_ino
+                                : -errno;
+}
+
 /* In a directory such as /tmp, one user must not block the databases of all
  * others. */
 static bool is_trusted(const char *directory, const struct stat *claim)

@@ -18,6 +18,9 @@
 void managed_mark(const char *path);
 void managed_unmark(const char *path);
 bool managed_is_marked(const char *path);
+/* Returns 0 if the mark has the file's inode, 1 if there is no mark or it was
+ * copied from another file, or -errno. */
+int managed_lacks_own_mark(const char *path);
 /* Returns true if the open file has any mark, even that of another file. */
 bool managed_has_mark(int fd);
 

@@ -1,0 +1,133 @@
+"""cp, install, mv, tar and rm with Marmot, under nodes with their own user."""
+
+import os
+import shutil
+import unittest
+
+import marmot
+from case import Case
+from test_file_calls import EXPLICIT, count, plain_file
+from test_private import GROUP, SERVICE, WEB, as_user
+
+import pane
+
+CREATE = "'CREATE TABLE t(a); INSERT INTO t VALUES(1)'"
+INSERT = "'INSERT INTO t VALUES(1)'"
+IMPATIENT = "sqlite3 -cmd '.timeout 1'"
+SQLITE = "sqlite3 -cmd '.timeout 20000'"
+
+
+@unittest.skipIf(os.geteuid() != 0, "needs root, to start programs as other users")
+class Tools(Case):
+    def setUp(self):
+        flags = ["-shards", 2, "-db-subdirs", *EXPLICIT]
+        self.hosts = self.cluster(3, start=False, databases=(), flags=flags)
+        self.hosts.folder.chmod(0o755)
+        for product in marmot.MARMOT, marmot.PRELOAD, marmot.BUILD / "libmarmot.so":
+            shutil.copy(product, self.hosts.folder)
+        for node in self.hosts.nodes:
+            node.program, node.dbs = self.hosts.folder / "marmot", node.folder / "d"
+            node.dbs.mkdir()
+            for directory in node.folder, node.dbs:
+                os.chown(directory, SERVICE, GROUP)
+                directory.chmod(0o2775)
+            self.start(node)
+        for node in self.hosts.nodes:
+            node.wait_ready()
+        self.succeed(f"mkdir -m 2775 d/s; {SQLITE} d/s/a.db {CREATE}")
+        self.assertRows("s/a.db", 1)
+
+    @staticmethod
+    def start(node):
+        command = node.command("-db-dir", node.dbs)
+        return node.start_command([*as_user(SERVICE), *command])
+
+    def shell(self, script, user=0):
+        node = self.hosts[1]
+        script = f"cd {node.folder}; umask 022; export MARMOT_LOG=stderr; {script}"
+        command = [node.program, "run", "--", "sh", "-ec", script]
+        return marmot.run([*as_user(user), *command])
+
+    def succeed(self, script):
+        done = self.shell(script)
+        self.assertEqual(done.returncode, 0, done.stdout)
+
+    def refused(self, script, user=0):
+        done = self.shell(script, user)
+        self.assertNotEqual(done.returncode, 0, script)
+        return done.stdout
+
+    def source(self, name, rows):
+        plain_file(self.hosts.folder / name, rows).chmod(0o644)
+        return self.hosts.folder / name
+
+    def assertRows(self, name, rows):
+        for node in reversed(self.hosts.nodes):
+            self.assertBecomes(lambda node=node: count(node.dbs / name), rows)
+
+    def test_a_backup_can_be_made_repeated_and_removed(self):
+        for copy in "cp -aT d copy", "cp -rT d copy", "cp -aT d/s copy":
+            self.succeed(f"{copy}; {copy}; rm -r copy")
+        self.succeed("cp -a d/s copy")
+        self.assertIn("-cleanup", self.refused(f"{IMPATIENT} copy/a.db {INSERT}"))
+        copy = self.hosts[1].folder / "copy/a.db"
+        marmot.run([marmot.MARMOT, "-cleanup", "-db-path", copy])
+        self.succeed(f"sqlite3 copy/a.db {INSERT}")
+        self.assertRows("s/a.db", 1)
+        self.hosts[1].stop()
+        self.refused("cp copy/a.db d/s/a.db")
+        self.refused("rm d/s/a.db")
+        self.refused(f"{IMPATIENT} d/s/a.db {INSERT}")
+
+    def test_a_file_that_is_deleted_and_copied_again_is_replicated(self):
+        self.succeed("tar cf s.tar d/s")
+        self.refused(f"cp -f {self.source('new.db', 9)} d/s/a.db")
+        self.assertRows("s/a.db", 1)
+        self.succeed(f"{SQLITE} d/b.db {CREATE}")
+        tools = "cp --remove-destination", "cp -p --remove-destination", "install"
+        for rows, tool in enumerate(tools, 2):
+            self.succeed(f"{tool} {self.source(f'{rows}.db', rows)} d/b.db")
+            self.assertRows("b.db", rows)
+        self.succeed(f"{SQLITE} d/s/a.db {INSERT}")
+        self.assertRows("s/a.db", 2)
+        self.succeed(
+            "tar xf s.tar --exclude='*-wal' --exclude='*-shm' --exclude='*-marmot*'"
+        )
+        self.assertRows("s/a.db", 1)
+
+    def test_a_move_is_replicated_or_fails(self):
+        (self.hosts.folder / "t").mkdir(0o755)
+        self.succeed(f"mv {self.source('t/y.db', 2).parent} {self.source('z.db', 3)} d")
+        self.assertRows("t/y.db", 2)
+        self.assertRows("z.db", 3)
+        self.succeed(f"mkdir u; install -m 444 {self.source('x.db', 1)} u")
+        self.refused("mv u/x.db d")
+        self.assertBecomes(
+            lambda: "incoming" in pane.command("list", node=self.hosts[1]).stdout, False
+        )
+        self.assertIn("not replicated yet", self.refused("mv u d"))
+
+    def test_a_directory_that_the_node_cannot_write_has_a_remedy(self):
+        remedy = f"uid {SERVICE}.*chmod g"
+        output = self.refused(f"mkdir d/w; sqlite3 d/w/a.db {CREATE}", WEB)
+        self.assertRegex(output, remedy)
+        self.assertRegex(self.refused(f"mv {self.source('x.db', 1)} d/w"), remedy)
+
+    def test_a_database_replaces_a_directory_while_a_node_is_down(self):
+        self.hosts[3].stop()
+        self.succeed(f"rm -r d/s; {SQLITE} d/s {CREATE}")
+        self.start(self.hosts[3])
+        self.assertBecomes((self.hosts[3].dbs / "s").is_file, True)
+        self.assertRows("s", 1)
+
+    def test_a_conflict_reports_the_size_of_the_file(self):
+        node = self.hosts[1]
+        self.source("c.db", 2).rename(node.dbs / "c.db")
+        node.wait_log("forbidden db=c.db")
+        self.succeed(f"{SQLITE} {self.hosts[2].dbs}/c.db {CREATE}")
+        (node.dbs / "c.db").chmod(0o666)
+        node.wait_log("the file has 2 pages.*marmot restore")
+
+
+if __name__ == "__main__":
+    unittest.main()
