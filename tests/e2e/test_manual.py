@@ -81,6 +81,38 @@ class Typed(unittest.TestCase):
         eventually(lambda: self.type(command).split() == rows)
         self.assertEqual(self.type(command).split(), rows, path)
 
+    def test_excluded_files_are_writable_and_not_replicated(self):
+        (patterns,) = manual.blocks("conf")["PATHS.md#exclude-files"]
+        self.type(f"printf %s {shlex.quote(patterns)} > conf")
+        self.type("mkdir -p data/cache data/shop")
+        self.reader.start("marmot -node-id 1 -db-dir data -db-subdirs -config conf")
+        self.reader.wait_for_nodes()
+        excluded = ["app.bak", "shop/app.bak", "cache/app.db"]
+        replicated = ["app.db", "cache/app.sqlite", "shop/app.db"]
+        for file in excluded + replicated:
+            self.type(f"{SQLITE} data/{file} '.timeout 20000' 'CREATE TABLE t AS SELECT 1'")
+            self.assertComes(f"data/{file}", "SELECT * FROM t", ["1"])
+        listed = re.findall(r"data/(\S+)", self.type("marmot list"))
+        self.assertCountEqual(listed, replicated)
+
+    def test_a_tar_archive_is_extracted_over_a_tenant(self):
+        for me, other in (1, 2), (2, 1):
+            self.type(f"mkdir -p data{me}/tenant")
+            self.reader.start(
+                f"marmot -node-id {me} -bind 127.0.0.{me} -bind-pane none "
+                f"-bootstrap {other}@127.0.0.{other} -raft-path raft{me} "
+                f"-db-dir data{me} -db-subdirs -file-changes explicit"
+            )
+        self.reader.wait_for_nodes()
+        write = f"{SQLITE} tenant/app.db '.timeout 20000'"
+        self.type(f"cd data1; {write} 'CREATE TABLE t AS SELECT 1 AS a'")
+        self.type("marmot run -- tar cf tenant.tar tenant")
+        self.assertIn("app.db-wal", self.type("tar tf tenant.tar"))
+        self.type(f"{write} 'UPDATE t SET a = 2'")
+        self.assertComes("../data2/tenant/app.db", "SELECT a FROM t", ["2"])
+        self.follow("PATHS.md#copy-the-directory")
+        self.assertComes("file:../data2/tenant/app.db?mode=ro", "SELECT a FROM t", ["1"])
+
     def test_the_ways_in(self):
         self.follow("APPLICATIONS.md#choose-an-integration-method")
         self.follow("APPLICATIONS.md#ld_preload")
