@@ -8,6 +8,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 
 #include "base/err.h"
 #include "base/failpoint.h"
@@ -84,6 +85,7 @@ struct open_job {
     uint32_t page_size;
     struct apply *apply; /* found open, or opened by the job */
     struct checksum checksum;
+    struct file_activity activity; /* It is set if the file is forbidden. */
 };
 
 static int convert(struct open_job *o)
@@ -150,6 +152,34 @@ static int save_malformed(struct open_job *o)
     return 0;
 }
 
+static bool is_forbidden(int rv)
+{
+    return rv == -EACCES || rv == -EPERM || rv == ERR_READONLY;
+}
+
+static uint64_t modified_ns(const struct stat *st)
+{
+    return (uint64_t)st->st_mtim.tv_sec * 1000000000 +
+           (uint64_t)st->st_mtim.tv_nsec;
+}
+
+static void read_activity(const char *path, struct file_activity *out)
+{
+    char wal[PATH_MAX + 32];
+    struct stat st;
+
+    *out = (struct file_activity){0};
+    if (stat(path, &st) == 0) {
+        out->inode = st.st_ino;
+        out->size = (uint64_t)st.st_size;
+        out->modified_ns = modified_ns(&st);
+    }
+    sidecar_path(wal, sizeof wal, path, SIDECAR_WAL);
+    if (stat(wal, &st) == 0 && st.st_size > 0) {
+        out->wal_modified_ns = modified_ns(&st);
+    }
+}
+
 static void run_open(struct job *job)
 {
     struct open_job *o = LIST_ENTRY(job, struct open_job, job);
@@ -173,6 +203,9 @@ static void run_open(struct job *job)
                           (job->rv == 0 && o->kind == FILE_NOT_SQLITE))) {
         job->rv = save_malformed(o);
     }
+    if (is_forbidden(job->rv)) {
+        read_activity(job->db->path, &o->activity);
+    }
 }
 
 static void report_locked(struct database *db)
@@ -192,11 +225,12 @@ static void report_forbidden(struct database *db)
 {
     char why[PATH_MAX + 256];
 
-    snprintf(why, sizeof why,
-             "this node may not write %s, its -wal or its -shm. Give them a "
-             "group that both the node's user and the program's user are in, "
-             "and run chmod g+rw",
-             db->path);
+    snprintf(
+        why, sizeof why,
+        "this node may not write %s, its -wal or its -shm. Give them a "
+        "group that both the node's user and the program's user are in, "
+        "and run chmod g+rw. Start the program with marmot run or the library",
+        db->path);
     if (copy_open_failed(db, BLOCKED_PERMISSION, why)) {
         log_error("forbidden", "db=%s why=\"%s\"", db->name, why);
     }
@@ -233,7 +267,8 @@ static void open_failed(struct open_job *o)
         report_locked(db);
     } else if (rv == ERR_FULL || rv == -ENOSPC) {
         applier_disk_full(db, "to open it");
-    } else if (rv == -EACCES || rv == -EPERM || rv == ERR_READONLY) {
+    } else if (is_forbidden(rv)) {
+        health_forbidden_file(db, &o->activity);
         report_forbidden(db);
     } else {
         /* A program may have changed the files during the job. */

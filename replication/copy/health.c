@@ -253,6 +253,20 @@ void health_used(struct database *db)
     db->health.used_us = db_now(db);
 }
 
+/* A commit writes in place or to the WAL. A file that is being copied grows. */
+void health_forbidden_file(struct database *db, const struct file_activity *now)
+{
+    struct file_activity *last = &db->health.forbidden;
+    bool in_place =
+        now->size == last->size && now->modified_ns > last->modified_ns;
+
+    if (now->inode == last->inode &&
+        (in_place || now->wal_modified_ns > last->wal_modified_ns)) {
+        health_used(db);
+    }
+    *last = *now;
+}
+
 /* A program that only reads has no session, but it holds a lock. */
 static bool is_in_use(const struct database *db)
 {

@@ -25,6 +25,11 @@ enum trouble {
 };
 
 /* What is kept of each database between two looks. */
+/* What stat() shows of a database. The times of missing files are 0. */
+struct file_activity {
+    uint64_t inode, size, modified_ns, wal_modified_ns;
+};
+
 struct health {
     char *fault;          /* See health_fault(). It is owned, or NULL. */
     struct uuid heard_db; /* see health_heard */
@@ -35,6 +40,8 @@ struct health {
     uint64_t since_us; /* of the trouble; 0: there is none */
     uint64_t used_us;  /* A program last connected then; or 0. */
     bool settled;      /* it was well once since the start */
+
+    struct file_activity forbidden; /* See health_forbidden_file(). */
 };
 
 struct diagnosis {
@@ -69,6 +76,11 @@ void health_look(struct database *db, struct diagnosis *out);
 
 /* A program has connected to the database. */
 void health_used(struct database *db);
+
+/* The node may not open the file, so only changes between two calls can show
+ * that a program uses it. */
+void health_forbidden_file(struct database *db,
+                           const struct file_activity *now);
 
 /* Returns true if no program is known to depend on this file in -db-dir, so
  * that its problem is a warning and does not fail the node's health. While the

@@ -120,6 +120,16 @@ class Tools(Case):
         self.assertBecomes((self.hosts[3].dbs / "s").is_file, True)
         self.assertRows("s", 1)
 
+    def test_a_forbidden_file_fails_health_once_a_program_writes_to_it(self):
+        node = self.hosts[1]
+        path = self.source("c.db", 2).rename(node.dbs / "c.db")
+        node.wait_log("not_healthy db=c.db")
+        self.assertIn("health: ok", pane.command("status", node=node).stdout)
+        marmot.cli(path, "INSERT INTO t VALUES(1)", preload=False).check_returncode()
+        self.assertBecomes(
+            lambda: "health: locked" in pane.command("status", node=node).stdout, True
+        )
+
     def test_a_conflict_reports_the_size_of_the_file(self):
         node = self.hosts[1]
         self.source("c.db", 2).rename(node.dbs / "c.db")
