@@ -174,12 +174,13 @@ UNUSED static void stand_in_front(sqlite3_vfs *vfs, const char *name)
 }
 
 static sqlite3_vfs real_handles;
+static const sqlite3_vfs *front_of_node;
 
 static int w_open_handle(sqlite3_vfs *vfs, const char *name, sqlite3_file *f,
                          int flags, int *out)
 {
     (void)vfs;
-    return sqlite3_vfs_find("unix")->xOpen == w_open
+    return sqlite3_vfs_find("unix") == front_of_node
                ? open_watched(&real_handles, name, f, flags, out)
                : real_handles.xOpen(&real_handles, name, f, flags, out);
 }
@@ -191,6 +192,7 @@ UNUSED static void stand_in_front_of_node(sqlite3_vfs *vfs)
     sqlite3_vfs *handles = db_handle_vfs();
 
     stand_in_front(vfs, "unix");
+    front_of_node = vfs;
     if (handles->xOpen != w_open_handle) {
         real_handles = *handles;
         handles->szOsFile += (int)sizeof(struct watched);
