@@ -454,7 +454,9 @@ bool forgetting_may_take(struct node *n, unsigned group)
 bool forgetting_may_restore(struct node *n, unsigned group)
 {
     for_each_in_shard (db, n, group) {
-        if (db->copy.state == DB_OPENING || !db->copy.scanned) {
+        /* A file that cannot be opened must not stop the rest of its shard. */
+        if ((db->copy.state == DB_OPENING || !db->copy.scanned) &&
+            db->copy.blocked == BLOCKED_NONE) {
             return false;
         }
     }

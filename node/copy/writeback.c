@@ -24,6 +24,7 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "node/copy/changed.h"
 #include "node/copy/wal_limit.h"
 #include "node/core/job.h"
 #include "replication/commit/slot_kept.h"
@@ -74,7 +75,12 @@ static void note_failure(const struct job *job)
     }
     log_warn("checkpoint_failed", "db=%s path=%s why=\"%s\"", job->db->name,
              job->db->path, err_str(job->rv));
-    if (job->rv == ERR_IO) {
+    /* A -wal that was truncated fails to be read. That is no fault of the
+     * disk, and the file is fetched or restored as a whole. */
+    if (job->rv == ERR_IO && job->db->apply != NULL) {
+        (void)changed_look(job->db);
+    }
+    if (job->rv == ERR_IO && job->db->copy.state != DB_RESTORING) {
         writeback_lost(job->node, job->db);
     }
 }

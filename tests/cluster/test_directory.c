@@ -47,6 +47,24 @@ static void no_outside_change_alters_a_database_on_another_host(void **state)
                                   c.deletes > 0 && c.crashes_in_move > 0));
 }
 
+/* A refused file that outlives a rename, a locked file that holds up a
+ * snapshot, and a -wal that is truncated before a checkpoint. */
+static void rare_orders_of_events_are_survived(void **state)
+{
+    static const uint64_t rare[] = {8074, 8592, 10437, 17337};
+    struct run_counts counts = {0};
+    char why[TEXT_MAX];
+
+    (void)state;
+    unsetenv("MARMOT_TRACE");
+    log_set_level(LOG_ERROR + 1);
+    for (size_t i = 0; i < sizeof rare / sizeof *rare; i++) {
+        if (!directory_run(rare[i], false, &counts, why)) {
+            fail_msg("%s", why);
+        }
+    }
+}
+
 static void a_node_that_trusts_its_disk_is_caught(void **state)
 {
     struct run_counts counts = {0};
@@ -66,6 +84,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(no_outside_change_alters_a_database_on_another_host),
+        cmocka_unit_test(rare_orders_of_events_are_survived),
         cmocka_unit_test(a_node_that_trusts_its_disk_is_caught)};
 
     setlinebuf(stdout);
