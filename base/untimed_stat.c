@@ -9,9 +9,9 @@ int untimed_stat(const char *path, struct stat *st)
     struct statx found;
 
     /* Older container runtimes forbid statx, with various error codes. */
-    if (statx(AT_FDCWD, path, 0, wanted, &found) != 0 ||
+    if (statx(AT_FDCWD, path, AT_SYMLINK_NOFOLLOW, wanted, &found) != 0 ||
         (found.stx_mask & wanted) != wanted) {
-        return stat(path, st);
+        return lstat(path, st);
     }
     *st = (struct stat){
         .st_dev = makedev(found.stx_dev_major, found.stx_dev_minor),

@@ -9,7 +9,7 @@
 
 #include <sys/stat.h>
 
-/* Works like stat(), but sets only st_dev, st_ino and st_size. */
+/* Works like lstat(), but sets only st_dev, st_ino and st_size. */
 int untimed_stat(const char *path, struct stat *st);
 
 #endif

@@ -94,6 +94,16 @@ class Named(Case):
             self.writes(session, "INSERT INTO rows VALUES('meanwhile', 1)")
         self.assertHeals(cluster, [("first",), ("meanwhile",)])
 
+    def test_a_link_to_the_moved_file_is_replaced_by_the_database(self):
+        cluster = self.begin()
+        node, moved = cluster[1], cluster.folder / "moved.db"
+        os.rename(node.path(), moved)
+        os.symlink(moved, node.path())
+        node.wait_log(r" I restored db=main")
+        self.assertHeals(cluster)
+        self.assertFalse(os.path.islink(node.path()))
+        self.assertTrue(moved.exists())
+
     def test_a_deleted_file_comes_back_where_no_other_node_has_it(self):
         cluster = self.begin(1)
         delete(cluster[1], "", "-wal", "-shm")

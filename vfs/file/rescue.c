@@ -43,6 +43,22 @@ static bool is_ours(const struct apply *a, int which, const struct stat *st)
            st->st_ino == a->identity[which].inode;
 }
 
+/* A symbolic link may lead to our file. Programs that follow it use the -wal
+ * beside its target, not ours. */
+static enum paths_are look_at_other(const struct apply *a)
+{
+    struct stat st;
+    int err = probe_stat(a->files.name, &st);
+
+    if (err != 0) {
+        return err == ERR_NOT_FOUND ? PATHS_GONE : PATHS_UNKNOWN;
+    }
+    if (is_ours(a, DATABASE, &st)) {
+        return PATHS_BESIDE;
+    }
+    return st.st_size == 0 ? PATHS_EMPTY : PATHS_OTHER;
+}
+
 enum paths_are rescue_look(const struct apply *a)
 {
     struct stat st;
@@ -53,7 +69,7 @@ enum paths_are rescue_look(const struct apply *a)
         return err == ERR_NOT_FOUND ? PATHS_GONE : PATHS_UNKNOWN;
     }
     if (!is_ours(a, DATABASE, &st)) {
-        return st.st_size == 0 ? PATHS_EMPTY : PATHS_OTHER;
+        return look_at_other(a);
     }
     for (int i = WAL; i <= SHM; i++) {
         err = look_at(a, i, &st);
@@ -230,12 +246,27 @@ static int take_path(struct apply *a, struct image_writer *w, uint64_t checksum,
                : image_take_path(w, checksum, a->identity[DATABASE]);
 }
 
+/* The path was resolved at the open, so a link there is new. The image would
+ * follow it, and replace the file that the user has moved away. */
+static int remove_link(const struct apply *a)
+{
+    enum paths_are what = rescue_look(a);
+    struct stat st;
+
+    if ((what != PATHS_BESIDE && what != PATHS_GONE) ||
+        lstat(a->files.name, &st) != 0 || !S_ISLNK(st.st_mode)) {
+        return 0;
+    }
+    return unlink(a->files.name) == 0 ? 0 : -errno;
+}
+
 int rescue_restore(struct apply *a, uint64_t checksum, char *aside)
 {
     struct image_writer *w;
-    int err = copy(a, &w);
+    int err = remove_link(a);
 
     aside[0] = '\0';
+    err = err != 0 ? err : copy(a, &w);
     if (err != 0) {
         return err;
     }
