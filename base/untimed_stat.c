@@ -3,15 +3,15 @@
 #include <fcntl.h>
 #include <sys/sysmacros.h>
 
-int untimed_stat(const char *path, struct stat *st)
+int untimed_stat(const char *path, int flags, struct stat *st)
 {
     const unsigned wanted = STATX_INO | STATX_SIZE;
     struct statx found;
 
     /* Older container runtimes forbid statx, with various error codes. */
-    if (statx(AT_FDCWD, path, AT_SYMLINK_NOFOLLOW, wanted, &found) != 0 ||
+    if (statx(AT_FDCWD, path, flags, wanted, &found) != 0 ||
         (found.stx_mask & wanted) != wanted) {
-        return lstat(path, st);
+        return flags != 0 ? lstat(path, st) : stat(path, st);
     }
     *st = (struct stat){
         .st_dev = makedev(found.stx_dev_major, found.stx_dev_minor),

@@ -9,7 +9,8 @@
 
 #include <sys/stat.h>
 
-/* Works like lstat(), but sets only st_dev, st_ino and st_size. */
-int untimed_stat(const char *path, struct stat *st);
+/* Works like stat(), but sets only st_dev, st_ino and st_size. `flags` is 0 or
+ * AT_SYMLINK_NOFOLLOW. */
+int untimed_stat(const char *path, int flags, struct stat *st);
 
 #endif

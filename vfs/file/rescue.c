@@ -5,6 +5,7 @@
 #include "vfs/file/rescue.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -31,10 +32,11 @@ static const char *const suffixes[IDENTITIES] = {"", SIDECAR_WAL, SIDECAR_SHM};
 /* Returns 0, ERR_NOT_FOUND or -errno. */
 static int look_at(const struct apply *a, int which, struct stat *st)
 {
+    int flags = which == DATABASE ? AT_SYMLINK_NOFOLLOW : 0;
     char name[PATH_MAX + 8];
 
     snprintf(name, sizeof name, "%s%s", a->files.name, suffixes[which]);
-    return untimed_stat(name, st) == 0 ? 0 : probe_error(errno);
+    return untimed_stat(name, flags, st) == 0 ? 0 : probe_error(errno);
 }
 
 static bool is_ours(const struct apply *a, int which, const struct stat *st)

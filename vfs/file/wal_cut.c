@@ -20,7 +20,7 @@ static bool is_shorter(const struct apply *a, off_t size)
     const struct file_identity *ours = &a->identity[1];
     struct stat st;
 
-    return untimed_stat(sqlite3_filename_wal(a->files.name), &st) == 0 &&
+    return untimed_stat(sqlite3_filename_wal(a->files.name), 0, &st) == 0 &&
            st.st_dev == ours->device && st.st_ino == ours->inode &&
            st.st_size < size;
 }
