@@ -9,6 +9,7 @@
 
 #include "base/err.h"
 #include "base/new_file.h"
+#include "base/unsupervised.h"
 #include "cli/check_file.h"
 #include "cli/copy_database.h"
 #include "cli/sql_dump.h"
@@ -289,7 +290,8 @@ static int normalize(int fd, struct import_content *c, char *why, size_t size)
 int import_validate(const char *path, uint32_t page_size,
                     struct import_content *out, char *why, size_t size)
 {
-    int fd = open(path, O_RDWR | O_NOFOLLOW | O_CLOEXEC), rv;
+    int fd = open(path, O_RDWR | O_NOFOLLOW | O_CLOEXEC | OPEN_UNSUPERVISED);
+    int rv;
 
     if (fd < 0) {
         return cannot_read(why, size);

@@ -101,6 +101,7 @@ int main(int argc, char **argv)
     }
     if (argc > 1 && argv[1][0] != '-') {
         process_allow_plain_files();
+        process_open_unsupervised();
         return cli_main(argc, argv, node_flag_texts());
     }
     options_hide_secrets(argc, argv);

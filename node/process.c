@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <signal.h>
+#include <sqlite3.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "base/unsupervised.h"
 
 #define LIBRARY "libmarmot-preload.so"
 
@@ -106,6 +108,21 @@ int process_prepare(char **argv)
 void process_allow_plain_files(void)
 {
     unsetenv("MARMOT_REQUIRE");
+}
+
+static int open_unsupervised(const char *path, int flags, int mode)
+{
+    return open(path, flags | OPEN_UNSUPERVISED, (mode_t)mode);
+}
+
+void process_open_unsupervised(void)
+{
+    sqlite3_vfs *vfs = sqlite3_vfs_find("unix");
+
+    if (vfs != NULL) {
+        (void)vfs->xSetSystemCall(vfs, "open",
+                                  (sqlite3_syscall_ptr)open_unsupervised);
+    }
 }
 
 int process_again(char **argv)

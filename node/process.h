@@ -15,6 +15,11 @@ int process_prepare(char **argv);
 /* Unsets MARMOT_REQUIRE, which is meant for applications. */
 void process_allow_plain_files(void);
 
+/* Keeps the SQLite files of a command away from an enclosing `marmot run`. A
+ * command replicates through the VFS, so the supervisor would compete with it
+ * for the write lock, and would take its scratch files for new databases. */
+void process_open_unsupervised(void);
+
 /* Begin anew, in this very process. Returns 1, with a line on stderr, when that
  * fails. */
 int process_again(char **argv);

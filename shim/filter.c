@@ -11,6 +11,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "base/unsupervised.h"
+
 #if defined(__x86_64__)
 #define ARCH AUDIT_ARCH_X86_64
 #elif defined(__aarch64__)
@@ -187,7 +189,7 @@ int filter_install(const struct regions *r)
         GET(OPENAT_FLAGS, args[2]),
         [OPENAT_GO] = BPF_STMT(BPF_JMP | BPF_JA, OPEN_LIBC - OPENAT_GO - 1),
         GET(OPEN_FLAGS, args[1]),
-        IF(OPEN_LIBC, BPF_JSET, OPEN_BY_LIBC, PASS, OPEN_BOTH),
+        IF(OPEN_LIBC, BPF_JSET, OPEN_UNSUPERVISED, PASS, OPEN_BOTH),
         IF(OPEN_BOTH, BPF_JSET, O_RDWR, STOP, OPEN_WRITES),
         IF(OPEN_WRITES, BPF_JSET, O_WRONLY, OPEN_ADDS, PASS),
         IF(OPEN_ADDS, BPF_JSET, O_APPEND | O_EXCL, PASS, STOP),

@@ -21,9 +21,6 @@ struct regions {
     int first[BANDS][REGIONS + 1];
 };
 
-/* A flag that the kernel ignores: libc.c takes care of this file. */
-#define OPEN_BY_LIBC 0x40000000
-
 /* The calls that shim/names/ makes itself have this sixth argument, and pass.
  */
 #define NAMES_OWN_CALL 0x6d61726du

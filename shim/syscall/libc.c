@@ -22,7 +22,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "shim/filter.h"
+#include "base/unsupervised.h"
 #include "shim/lookup.h"
 #include "shim/syscall/copied.h"
 #include "shim/syscall/files.h"
@@ -144,7 +144,7 @@ static int unseen(int flags)
     if (filtered < 0) {
         filtered = prctl(PR_GET_SECCOMP) == SECCOMP_MODE_FILTER;
     }
-    return filtered ? flags | OPEN_BY_LIBC : flags;
+    return filtered ? flags | OPEN_UNSUPERVISED : flags;
 }
 
 #define MODE(flags, mode)                                              \

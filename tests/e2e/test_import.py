@@ -35,6 +35,26 @@ class RestoreCase(Case):
 
 
 class Import(RestoreCase):
+    def test_import_and_restore_work_under_marmot_run(self):
+        refused = command("run", "--", "/bin/true")
+        if refused.returncode != 0:
+            self.skipTest(refused.stdout.strip())
+        cluster = self.cluster(1, databases=(), start=False)
+        node = cluster[1]
+        (node.folder / "dbs").mkdir()
+        node.start("-db-dir", node.folder / "dbs").wait_ready()
+        source = make_large(cluster.folder / "shop.db", "t", 1)
+        dump = cluster.folder / "shop.sql"
+        dump.write_text("CREATE TABLE t(a); INSERT INTO t VALUES(1), (2);\n")
+        for words, rows, require in (
+            (("import", source), 1, "0"),
+            (("restore", "shop.db", dump), 2, "0"),
+            (("restore", "shop.db", source), 1, "1"),
+        ):
+            self.succeeds("run", "--", marmot.MARMOT, *words, node=node,
+                          env={"MARMOT_REQUIRE": require})
+            self.assertSees(node, [(rows,)], COUNT, "dbs/shop")
+
     def test_into_a_directory_and_never_over_tables(self):
         cluster = self.cluster(3, databases=(), start=False)
         for node in cluster.nodes:
