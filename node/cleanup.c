@@ -1,7 +1,10 @@
 /* -cleanup: forget the cluster. Everything that this node replicated stays, as
  * plain SQLite files: what the flags name, and what the node has written down,
  * since no other start will know that either. Nothing is changed while a flag
- * names what is no database. */
+ * names what is no database.
+ *
+ * A copy of a node's directories still records the paths of the original. In a
+ * copy, only the files that the flags name are changed. */
 #include "node/cleanup.h"
 
 #include <errno.h>
@@ -31,7 +34,8 @@
 
 struct found {
     const struct options *options;
-    int error; /* A visitor has failed to add a path. */
+    int error;    /* A visitor has failed to add a path. */
+    bool is_copy; /* The recorded paths may belong to another node. */
     char **paths;
     unsigned n, room;
 };
@@ -111,6 +115,49 @@ static int add_named(struct found *f, const struct options *o, const char *path)
     return add(f, path);
 }
 
+static bool are_two_files(const char *one, const char *other)
+{
+    struct stat a, b;
+
+    return probe_stat(one, &a) == 0 && probe_stat(other, &b) == 0 &&
+           (a.st_dev != b.st_dev || a.st_ino != b.st_ino);
+}
+
+/* Returns true if the flags lead to a second file of the database `name`. */
+static bool is_copied(const struct options *o, const char *name,
+                      const char *recorded)
+{
+    size_t top = managed_claim_find(recorded);
+    char path[2 * PATH_MAX];
+
+    for (unsigned i = 0; !o->default_path && i < o->n_dbs; i++) {
+        if (strcmp(o->dbs[i].name, name) == 0) {
+            return are_two_files(o->dbs[i].path, recorded);
+        }
+    }
+    snprintf(path, sizeof path, "%s/%s", o->db_dir, recorded + top);
+    return top > 0 && o->db_dir[0] != '\0' && are_two_files(path, recorded);
+}
+
+/* add_member() reports a record that cannot be read. */
+static int detect_copy(void *arg, const char *name)
+{
+    struct found *f = arg;
+    struct member_record r;
+
+    if (!f->is_copy &&
+        member_record_read(f->options->raft_path, name, &r, NULL, 0) == 0 &&
+        r.path[0] != '\0' && is_copied(f->options, name, r.path)) {
+        f->is_copy = true;
+        log_warn("cleanup",
+                 "path=%s why=\"the flags name a copy of this file, so only "
+                 "the files of -db-path and -db-dir are released. For any "
+                 "other file, run marmot -cleanup -db-path FILE\"",
+                 r.path);
+    }
+    return 0;
+}
+
 static int add_member(void *arg, const char *name)
 {
     struct found *f = arg;
@@ -122,7 +169,7 @@ static int add_member(void *arg, const char *name)
     if (rv != 0 && rv != ERR_NOT_FOUND) {
         f->error = refuse(f->options->raft_path, why);
     }
-    return r.path[0] == '\0' ? 0 : add(f, r.path);
+    return r.path[0] == '\0' || f->is_copy ? 0 : add(f, r.path);
 }
 
 static void add_attached(void *arg, const char *name, const char *path)
@@ -130,7 +177,7 @@ static void add_attached(void *arg, const char *name, const char *path)
     struct found *f = arg;
 
     (void)name;
-    f->error = f->error != 0 ? f->error : add(f, path);
+    f->error = f->error != 0 || f->is_copy ? f->error : add(f, path);
 }
 
 /* In a -db-dir: one that no application has made yet has nothing else. */
@@ -151,8 +198,11 @@ static bool add_marked(void *arg, const char *file)
 static int add_unnamed(struct found *f, const struct options *o)
 {
     char why[TEXT_MAX];
-    int rv = member_record_each(o->raft_path, add_member, f);
+    int rv = member_record_each(o->raft_path, detect_copy, f);
 
+    if (rv == 0) {
+        rv = member_record_each(o->raft_path, add_member, f);
+    }
     if (rv != 0) {
         return refuse(o->raft_path, err_str(rv));
     }

@@ -56,6 +56,26 @@ class Clones(MemberCase):
         clones[1].start().wait_ready()
         self.writes(clones.session(1), "INSERT INTO rows VALUES('recovered', 1)")
 
+    def test_cleanup_of_a_copy_on_the_same_host_spares_the_original(self):
+        for flag, value in ("-db-dir", "dbs"), ("-db-path", "dbs/a.db"):
+            with self.subTest(flag=flag):
+                cluster = self.cluster(1, databases=(), start=False)
+                node, copy = cluster[1], cluster.folder / "copy"
+                (node.folder / "dbs").mkdir()
+                marmot.make_database(node.path("dbs/a"), "CREATE TABLE t(a)")
+                node.start(flag, node.folder / value).wait_ready()
+                self.writes(cluster.session(1, "dbs/a"), "INSERT INTO t VALUES(1)")
+                done = pane.command("attach", f"b={node.path('b')}", node=node)
+                self.assertEqual(done.returncode, 0, done.stdout)
+                self.assertEqual(node.stop(), 0)
+                marmot.run(["cp", "-aT", node.folder, copy])
+                before = sorted(node.folder.rglob("*"))
+                done = pane.command("-cleanup", flag, copy / value,
+                                    "-raft-path", copy / node.raft.name)
+                self.assertEqual(done.returncode, 0, done.stdout)
+                self.assertEqual(sorted(node.folder.rglob("*")), before)
+                self.assertEqual(list(copy.glob("dbs/*-marmot*")), [])
+
     def test_a_staging_copy_is_another_cluster(self):
         production = self.begin(3)
         staging = self.clone(production)
