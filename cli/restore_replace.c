@@ -18,7 +18,9 @@
 #include "cli/copy_database.h"
 #include "cli/restore.h"
 #include "cli/scratch.h"
+#include "vfs/shared/db_header.h"
 
+#define TEXT_ENCODING_AT 56
 #define STEP_PAGES 256
 #define BUSY_MS 30000
 #define POLL_US 100000u
@@ -289,6 +291,35 @@ static bool lock(struct restore *r, sqlite3 **from, sqlite3_backup **b)
     return rv == SQLITE_OK || cannot_write(r, rv);
 }
 
+/* Returns 0 if the file is missing or encrypted, or has no encoding yet. */
+static uint32_t text_encoding(const char *path)
+{
+    uint8_t header[DB_HEADER_BYTES];
+    int fd = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
+    bool known = fd >= 0 && read(fd, header, sizeof header) == sizeof header &&
+                 !db_header_is_encrypted(header);
+
+    if (fd >= 0) {
+        close(fd);
+    }
+    return known ? get_be32(header + TEXT_ENCODING_AT) : 0;
+}
+
+/* An SQLite connection keeps the text encoding that it has first read. */
+static void warn_of_encoding(const struct restore *r, uint32_t encoding)
+{
+    uint32_t old = text_encoding(r->saved);
+
+    if (r->result == RESULT_DONE && old != 0 && encoding != 0 &&
+        old != encoding) {
+        cli_fail(
+            "warning: the text encoding of %s has changed, so statements on "
+            "open connections fail. Restart the programs that use it, on all "
+            "nodes",
+            r->name);
+    }
+}
+
 /* SQLite's backup rewrites the header, so an encrypted file is always staged.
  */
 void restore_replace(struct restore *r)
@@ -297,6 +328,7 @@ void restore_replace(struct restore *r)
     bool needs_staging = bytes > TXN_BYTES_MAX || r->content.encrypted;
     bool staged =
         needs_staging || (bytes > ONE_TRANSACTION_BYTES_MAX && r->node_stages);
+    uint32_t encoding = text_encoding(r->file);
     sqlite3_backup *b = NULL;
     sqlite3 *from = NULL;
 
@@ -323,4 +355,5 @@ void restore_replace(struct restore *r)
     if (id != 0) {
         await_node(r, id);
     }
+    warn_of_encoding(r, encoding);
 }

@@ -12,6 +12,19 @@ from pane import command
 
 
 class RestoreSaves(Case):
+    def test_a_change_of_the_text_encoding_is_reported(self):
+        cluster = self.cluster(1)
+        self.writes(cluster.session(1), "CREATE TABLE t(a)")
+        source = cluster.folder / "utf16.db"
+        marmot.make_database(
+            source, "PRAGMA encoding=utf16; CREATE TABLE t AS SELECT 'wide' AS a",
+            journal="delete")
+        for changes in True, False:
+            done = command("restore", "main", source, node=cluster[1])
+            self.assertEqual(done.returncode, 0, done.stdout)
+            self.assertEqual("text encoding" in done.stdout, changes, done.stdout)
+        self.assertEqual(cluster.session(1).value("SELECT a FROM t"), "wide")
+
     def test_the_old_content_is_saved_and_a_terminal_is_asked(self):
         cluster = self.cluster(1)
         node, backup = cluster[1], str(cluster.folder / "backup.db")
