@@ -255,6 +255,19 @@ static const char *state(const json_t *database, const json_t *groups,
                : word;
 }
 
+/* A node reports position 0 until it has located the file in the log. */
+static void add_position(struct table *t, const json_t *copy)
+{
+    char room[32];
+    const char *word = show_text(copy, "state", room);
+    bool locating =
+        strcmp(word, "opening") == 0 || strcmp(word, "catching-up") == 0;
+    const char *position = show_text(copy, "position", room);
+
+    table_add(
+        t, locating && strncmp(position, "0:", 2) == 0 ? "unknown" : position);
+}
+
 static void print_databases(const json_t *databases, const json_t *groups)
 {
     struct table t;
@@ -279,7 +292,7 @@ static void print_databases(const json_t *databases, const json_t *groups)
         add_bytes(&t,
                   show_number(copy, "page_size") * show_number(copy, "pages"));
         copies_add_cells(&t, d);
-        add(&t, copy, "position");
+        add_position(&t, copy);
         table_add(&t, trouble(d));
     }
     table_print(&t, stdout);

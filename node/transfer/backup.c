@@ -85,6 +85,16 @@ static int check(struct node *n, const char *name, char *why, size_t size)
         return ERR_NOT_FOUND;
     }
     obstacle = n->stopping ? "being closed" : database_why_no_snapshot(db);
+    if (obstacle != NULL && !n->stopping && !db->caught_up &&
+        !db->env->quorum_fresh(db->env->data, db->group)) {
+        snprintf(why, size,
+                 "database %s is %s, and needs a majority to verify its file: "
+                 "try again later. "
+                 "If the other voters are lost permanently, run marmot recover "
+                 "first",
+                 name, obstacle);
+        return ERR_BUSY;
+    }
     if (obstacle != NULL) {
         snprintf(why, size, "database %s is %s: try again later", name,
                  obstacle);

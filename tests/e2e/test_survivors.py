@@ -1,0 +1,40 @@
+"""Comparing and backing up nodes that have restarted without a majority."""
+
+import marmot
+from case import Case
+
+from pane import command, status
+
+
+class Survivors(Case):
+    def test_each_has_a_position_and_a_backup_after_recover(self):
+        cluster = self.cluster(3)
+        session = cluster.session(1)
+        self.writes(session, "CREATE TABLE t(a)")
+        self.assertSees(cluster[2], [(0,)], "SELECT count(*) FROM t")
+        cluster[2].stop()
+        self.writes(session, "INSERT INTO t VALUES(1)")
+        cluster[3].kill()
+        cluster[1].kill()
+
+        txids = []
+        for node, rows in (cluster[1], [(1,)]), (cluster[2], []):
+            backup = cluster.folder / f"backup{node.id}.db"
+            node.start()
+            self.assertTrue(marmot.eventually(
+                lambda node=node: "catching-up" in command("status", node=node).stdout))
+            self.assertNotIn(" 0:0000", command("status", node=node).stdout)
+            refused = command("backup", "main", backup, node=node)
+            self.assertIn("marmot recover", refused.stdout)
+
+            node.stop()
+            done = command("recover", "-yes", "-raft-path", node.raft)
+            self.assertEqual(done.returncode, 0, done.stdout)
+            node.start().wait_ready()
+            self.assertSees(node, rows, "SELECT a FROM t")
+            done = command("backup", "main", backup, node=node)
+            self.assertEqual(done.returncode, 0, done.stdout)
+            self.assertEqual(marmot.read_plain(backup, "SELECT a FROM t"), rows)
+            txids.append(int(status(node)["databases"][0]["position"].split(":")[0]))
+            node.stop()
+        self.assertGreater(txids[0], txids[1])
