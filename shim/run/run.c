@@ -301,7 +301,7 @@ int run_program(char *const argv[], pid_t owner)
 {
     struct served *served = mmap(NULL, sizeof *served, PROT_READ | PROT_WRITE,
                                  MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-    struct regions regions;
+    struct regions regions = {0};
     struct inherited inherited;
     sigset_t all;
     int news[2], signals, rv;
