@@ -7,8 +7,10 @@
 #define SIDECAR_WAL "-wal"
 #define SIDECAR_SHM "-shm"
 #define SIDECAR_JOURNAL "-journal"
-#define SIDECAR_SOCKET "-marmot"    /* It marks the database as replicated. */
-#define SIDECAR_SLOT "-marmot-slot" /* It holds the state of the write lock. */
+#define SIDECAR_SOCKET "-marmot" /* It marks the database as replicated. */
+#define SIDECAR_SLOT                                        \
+    "-marmot-slot" /* It holds the state of the write lock. \
+                    */
 
 /* Writes the path of a sidecar to `out`, and returns `out`. If the path does
  * not fit, `out` is empty: a truncated path could name the database itself. */

@@ -17,8 +17,8 @@ enum MHD_Result singleton_answer_health(const struct pane_options *o,
                                         struct MHD_Connection *c,
                                         const char *name);
 enum MHD_Result singleton_answer_change(const struct pane_source *s,
-                                            struct MHD_Connection *c,
-                                            const struct route *route);
+                                        struct MHD_Connection *c,
+                                        const struct route *route);
 
 /* Returns the array `singletons` of /status, and adds it to `summary`. */
 json_t *singletons_json(const struct pane_source *s, struct summary *summary);

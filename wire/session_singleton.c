@@ -39,14 +39,24 @@ int session_singleton_get(const uint8_t *p, struct session_singleton *s)
                : 0;
 }
 
-enum { CURRENT = 1, UNFIT = 2, RESTART = 4, HAS_STANDBY = 8, SERVED = 16, ALL_FLAGS = 31 };
+enum {
+    CURRENT = 1,
+    UNFIT = 2,
+    RESTART = 4,
+    HAS_STANDBY = 8,
+    SERVED = 16,
+    ALL_FLAGS = 31
+};
 
 void session_supervisor_put(uint8_t *p, const struct session_singleton *s)
 {
     session_singleton_put(p, s);
     memcpy(p + 92, s->origin.b, sizeof s->origin.b);
     put_le16(p + 108, s->error);
-    put_le16(p + 110, (uint16_t)(s->current * CURRENT + s->unfit * UNFIT + s->restart * RESTART + s->has_standby * HAS_STANDBY + s->served * SERVED));
+    put_le16(p + 110,
+             (uint16_t)(s->current * CURRENT + s->unfit * UNFIT +
+                        s->restart * RESTART + s->has_standby * HAS_STANDBY +
+                        s->served * SERVED));
 }
 
 int session_supervisor_get(const uint8_t *p, size_t why_len,

@@ -50,7 +50,8 @@ static struct problem problem_of(const struct node *n, const struct role *r)
     }
     if (role_standbys(n, r) == 0 && n->n_members > 1) {
         return (struct problem){
-            "has no standby", "Start marmot run -singleton on another fit host"};
+            "has no standby",
+            "Start marmot run -singleton on another fit host"};
     }
     return (struct problem){NULL, NULL};
 }

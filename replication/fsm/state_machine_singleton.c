@@ -9,7 +9,8 @@ static bool may_follow(const struct singleton *now,
     if (next->version != now->version + 1) {
         return false;
     }
-    return (now->version == 0 && next->generation != 0) || next->generation == now->generation + 1 ||
+    return (now->version == 0 && next->generation != 0) ||
+           next->generation == now->generation + 1 ||
            (next->generation == now->generation &&
             now->phase != SINGLETON_VACANT && next->node == now->node &&
             next->instance == now->instance);

@@ -75,7 +75,7 @@ static bool decide_as_holder(const struct candidate *c, uint64_t now_us,
                              struct singleton *next)
 {
     if (!c->running && (c->exiting || next->generation <= c->generation ||
-c->seen.unfit || next->phase == SINGLETON_LEAVING)) {
+                        c->seen.unfit || next->phase == SINGLETON_LEAVING)) {
         if (next->phase != SINGLETON_LEAVING) {
             next->successor = c->seen.ready && !c->exiting ? next->node : 0;
         }
@@ -104,7 +104,8 @@ static bool may_take(const struct candidate *c, uint64_t now_us)
     const struct singleton *role = &c->seen.role;
 
     if (role->phase != SINGLETON_VACANT) {
-        return now_us - c->lease_seen_us >= SINGLETON_LEASE_US + SINGLETON_DRIFT_US;
+        return now_us - c->lease_seen_us >=
+               SINGLETON_LEASE_US + SINGLETON_DRIFT_US;
     }
     return role->successor == 0 || role->successor == c->seen.node ||
            now_us - c->phase_seen_us >= SUCCESSOR_US;
@@ -128,7 +129,8 @@ static bool decide_as_standby(const struct candidate *c, uint64_t now_us,
         return true;
     }
     if (next->phase != SINGLETON_REQUESTED || next->node == node ||
-        (next->successor != 0 && next->successor != node) || !c->seen.current || c->lacks_program || candidate_has_stalled(c, now_us)) {
+        (next->successor != 0 && next->successor != node) || !c->seen.current ||
+        c->lacks_program || candidate_has_stalled(c, now_us)) {
         return false;
     }
     next->phase = SINGLETON_LEAVING;
@@ -158,8 +160,9 @@ bool candidate_start(struct candidate *c, uint64_t now_us)
 {
     const struct singleton *role = &c->seen.role;
 
-    if (c->running || c->exiting || !candidate_holds(c) || !c->seen.current || role->version == 0 ||
-        role->generation <= c->generation || role->phase == SINGLETON_LEAVING ||
+    if (c->running || c->exiting || !candidate_holds(c) || !c->seen.current ||
+        role->version == 0 || role->generation <= c->generation ||
+        role->phase == SINGLETON_LEAVING ||
         now_us - role->renewed_us >= SINGLETON_LEASE_US / 2) {
         return false;
     }

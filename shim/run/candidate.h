@@ -33,7 +33,7 @@ struct candidate {
     bool lacks_program;    /* This host could not execute the program. */
     uint64_t taken_us;     /* The present generation was first seen then. */
     uint64_t stalled_until_us; /* A start on this host has taken too long. */
-    bool exiting;          /* The supervisor wants the role no longer. */
+    bool exiting;              /* The supervisor wants the role no longer. */
 };
 
 /* Records an answer of the node. */
