@@ -25,6 +25,15 @@ static inline uint64_t clock_boot_us(void)
     return (uint64_t)t.tv_sec * 1000000u + (uint64_t)t.tv_nsec / 1000u;
 }
 
+/* Returns the processor time that the calling thread has used. */
+static inline uint64_t clock_thread_us(void)
+{
+    struct timespec t;
+
+    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &t);
+    return (uint64_t)t.tv_sec * 1000000u + (uint64_t)t.tv_nsec / 1000u;
+}
+
 static inline uint64_t clock_ms(void)
 {
     return clock_us() / 1000u;

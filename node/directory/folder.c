@@ -20,6 +20,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/err.h"
 #include "base/log.h"
 #include "base/out_of_memory.h"
@@ -38,7 +39,7 @@
 #define TICK_MS 1000u
 #define RECREATE_US 10000000u
 #define WALK_EVERY_US 3000000u
-#define WALK_PAUSE_FACTOR 200u /* times the duration of a long walk */
+#define WALK_PAUSE_FACTOR 200u /* times the CPU time of a long walk */
 #define WALK_BYTES_MAX (16u << 20)
 /* A busy program pauses for moments only. They are looked for by the loop,
  * which has other things to do as well. */
@@ -273,11 +274,13 @@ static bool collect_file(void *arg, const char *file)
 static void run_walk(uv_work_t *work)
 {
     struct folder *f = work->data;
+    uint64_t began_us = clock_thread_us();
 
     f->walk.others = (struct other_files){0};
     f->walk.excluded[0] = '\0';
     folder_walk_below(f->node->options, collect_file, f);
     (void)folder_walk_top(f->node->options, survey_file, f);
+    f->walk.cpu_us = clock_thread_us() - began_us;
 }
 
 static void walk_done(uv_work_t *work, int status)
@@ -295,7 +298,7 @@ static void walk_done(uv_work_t *work, int status)
         f->others = f->walk.others;
         memcpy(f->excluded, f->walk.excluded, sizeof f->excluded);
         now = f->node->env.now_us(f->node);
-        pause_us = (now - f->walk.began_us) * WALK_PAUSE_FACTOR;
+        pause_us = f->walk.cpu_us * WALK_PAUSE_FACTOR;
         f->walk.next_us =
             now + (pause_us > WALK_EVERY_US ? pause_us : WALK_EVERY_US);
     }
@@ -311,7 +314,6 @@ static void walk_if_due(struct folder *f)
     uint64_t now = f->node->env.now_us(f->node);
 
     if (!f->walk.running && now >= f->walk.next_us) {
-        f->walk.began_us = now;
         buf_init(&f->walk.found, WALK_BYTES_MAX);
         f->walk.running = true;
         work_queue(f->node->loop, &f->walk.work, run_walk, walk_done);

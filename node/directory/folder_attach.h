@@ -45,7 +45,7 @@ struct folder {
         char excluded[FOLDER_FILE_BYTES];
         bool running;
         atomic_bool cancelled;
-        uint64_t began_us, next_us;
+        uint64_t cpu_us, next_us;
     } walk;
 };
 
