@@ -155,6 +155,8 @@ class Compose(Containers):
             *("-f", COMPOSE, "-f", override, "up", "-d"),
         )
         application = "marmot_application_1"
+        for node in "db1", "db2", "db3":
+            self.wait_healthy(f"marmot_{node}_1")
         self.wait_writes(application)
         for service in services:
             container = f"marmot_{service}_1"
