@@ -211,6 +211,8 @@ help:
 	@echo "test       unit, cluster and e2e tests, a short run with faults"
 	@echo "long       the end-to-end tests that take too long for scripts/test"
 	@echo "differential  SEEDS=300 lists of random SQLite calls, on a cluster and on plain files"
+	@echo "differential-files  SEEDS=300 lists of creates, copies, renames and deletes"
+	@echo "sim-directory  SEEDS=300 simulated runs of -db-dir with mounts and crashes"
 	@echo "conformance  SQLite's own tests on replicated databases; FILES=wal selects some"
 	@echo "read-your-writes  ROUNDS=10000 writes, each read at once on the other nodes"
 	@echo "soak       MINUTES=30 of faults under load, and what became of the data"
