@@ -66,7 +66,7 @@ static bool is_abandoned(const struct database *db,
         return result == FILE_LOCAL && probe_path(db->path) == ERR_NOT_FOUND;
     }
     return operation == FILE_CHECK_RENAME && result != FILE_DONE &&
-           copy_awaits_content(db);
+           (copy_awaits_content(db) || probe_path(db->path) == ERR_NOT_FOUND);
 }
 
 static void finish(struct file_request *r, uint32_t result, const char *text)

@@ -249,8 +249,8 @@ static void look_at_socket(struct node *n, struct database *db)
     db->files.socket = 0;
     if (server_start(n, db, why, sizeof why) != 0) {
         server_stop(db);
-        set_fault(db, why);
         repair_directory(n, db);
+        set_fault(db, copy_is_leaving(db) ? NULL : why);
     } else {
         set_fault(db, NULL);
     }
