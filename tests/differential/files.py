@@ -16,6 +16,7 @@ FLAGS = "-file-changes", "explicit", "-db-subdirs", "-db-exclude", "*.tmp"
 # The loadable extension does not see a program's rename or delete.
 FILE_METHODS = [method for method in METHODS if method != "vfs"]
 OPERATIONS = 14
+LOG_LINES = 20
 NAMES = "$a.db", "$b.db", "$c d.db"
 OUTSIDE = f"{LOCAL}/$x.db", f"{LOCAL}/$y.db"
 
@@ -148,7 +149,10 @@ class Comparison:
         self.trace.append(Step(call, expected[-1], {}))
         for (part, _), one, other in zip(calls, expected, actual, strict=True):
             if part.operation != "checkpoint" and (kind := mismatch(one, other)):
-                detail = f"{call}: {part}{contrast(one, other)}"
+                log = self.testbed.cluster[call.connection.node].log().splitlines()
+                detail = "\n  ".join(
+                    [f"{call}: {part}{contrast(one, other)}", *log[-LOG_LINES:]]
+                )
                 return Difference(f"{call.operation}: {kind}", detail)
         return None
 
