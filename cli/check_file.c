@@ -156,13 +156,16 @@ int check_unused(const char *file)
     char path[PATH_MAX + 16];
 
     for (size_t i = 0; i < sizeof suffixes / sizeof *suffixes; i++) {
+        struct stat st;
         int rv;
+
         snprintf(path, sizeof path, "%s%s", file, suffixes[i]);
-        rv = probe_path(path);
+        rv = probe_stat(path, &st);
         if (rv != 0 && rv != ERR_NOT_FOUND) {
             return cli_fail("cannot use %s: %s", path, err_str(rv));
         }
-        if (rv == 0) {
+        /* A read-only connection leaves an empty -wal, which does no harm. */
+        if (rv == 0 && (i == 0 || st.st_size > 0)) {
             return cli_fail("%s exists. Remove it, or name another file", path);
         }
     }

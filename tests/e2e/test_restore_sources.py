@@ -118,10 +118,17 @@ class Sources(RestoreCase):
 
     def test_no_backup_is_written_beside_a_leftover_log(self):
         for name, suffix in ("a", "-wal"), ("b", "-journal"):
-            (self.files / (name + suffix)).touch()
+            (self.files / (name + suffix)).write_bytes(b"pages")
             done = command("backup", "main", self.files / name, node=self.node)
             self.assertIn(f"{name}{suffix} exists", done.stdout)
             self.assertFalse((self.files / name).exists())
+
+    def test_the_name_of_a_backup_that_was_read_can_be_used_again(self):
+        backup = self.files / "nightly.db"
+        for _ in range(2):
+            self.succeeds("backup", "main", backup, node=self.node)
+            self.assertEqual(marmot.read_plain(backup, VALUES), [("live",)])
+            backup.unlink()
 
     def test_the_backup_of_a_corrupt_database_is_kept_and_reported(self):
         self.session.script("PRAGMA writable_schema=ON; DELETE FROM sqlite_master;"
