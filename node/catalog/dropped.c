@@ -26,9 +26,11 @@
 #include "node/copy/member_file.h"
 #include "node/copy/replaced.h"
 #include "node/core/catalog.h"
+#include "node/directory/location.h"
 #include "node/import/pending.h"
 #include "replication/copy/file_position.h"
 #include "replication/lease/lease.h"
+#include "vfs/file/folder_names.h"
 #include "wire/placement.h"
 
 /* Also when it has just come from another node and is not open yet. */
@@ -44,6 +46,20 @@ bool dropped_is_its(const struct database *db)
     return db->copy.state == DB_FETCHING || has_its_content(db);
 }
 
+/* Only files of -db-dir are expected to be. */
+static bool is_named_after_its_file(const struct node *n,
+                                    const struct database *db)
+{
+    const char *file = location_relative(n, db->path);
+    char name[sizeof db->name];
+
+    if (file == NULL || !database_is_of_directory(db)) {
+        return true;
+    }
+    folder_names_encode(file, name);
+    return strcmp(name, db->name) == 0;
+}
+
 void dropped_part(struct node *n, struct database *db)
 {
     struct machine_db *m = db->m;
@@ -57,6 +73,10 @@ void dropped_part(struct node *n, struct database *db)
     db_group_place_by_name(n, db);
     db_group_meet(n, db); /* not this one, which has a `local` yet */
     m->local = NULL;
+    if (db->import == NULL && !m->made_anew &&
+        !is_named_after_its_file(n, db)) {
+        detach_if_unknown(db); /* The next scan gives it its own name. */
+    }
 }
 
 /* `again`: another one of its name follows. */

@@ -8,8 +8,6 @@
 #include "node/copy/member_file.h"
 #include "node/core/catalog.h"
 #include "node/directory/folder.h"
-#include "node/directory/location.h"
-#include "vfs/file/folder_names.h"
 
 #define AGAIN_US 1000000u
 
@@ -74,29 +72,12 @@ static bool free_name(struct node *n, struct database *db,
     return false;
 }
 
-/* Only files of -db-dir are expected to be. */
-static bool is_named_after_its_file(const struct node *n,
-                                    const struct database *db)
-{
-    const char *file = location_relative(n, db->path);
-    char name[sizeof db->name];
-
-    if (file == NULL || !database_is_of_directory(db)) {
-        return true;
-    }
-    folder_names_encode(file, name);
-    return strcmp(name, db->name) == 0;
-}
-
 void rename_step(struct node *n, struct database *db)
 {
     if (is_called_otherwise(db) && !dropped_is_its(db)) {
         const struct machine_db *m = db->m;
 
         dropped_part(n, db); /* its name is free for what is here */
-        if (!is_named_after_its_file(n, db)) {
-            detach_if_unknown(db); /* The next scan gives it its own name. */
-        }
         folder_enrolled(n, m->name);
         return;
     }
