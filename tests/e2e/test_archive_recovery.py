@@ -124,10 +124,14 @@ class OtherClusters(RecoveryCase):
             for node in cluster.nodes:
                 node.program = released
             times[text] = self.write(self.start_site(cluster)[1], text[-1])
-            cluster.stop()
+            if not flags:
+                cluster.stop()
         self.assertEqual(self.text(), "ab")
+        # The others keep running: the release cannot restart on Debian 13.
+        cluster[1].stop()
         cluster[1].program = marmot.MARMOT
-        times["abc"] = self.write(self.start_site(cluster)[1], "c")
+        cluster[1].start("-db-dir", cluster[1].folder / "data").wait_ready()
+        times["abc"] = self.write(cluster[1], "c")
         times["abcd"] = self.write(cluster[2], "d")
         self.command("verify", "-archive", node=cluster[1])
         cluster.stop()

@@ -176,6 +176,7 @@ class Singleton(Case):
         self.supervise(cluster[2], *python(RECREATES, cluster[2]))
         self.assertSees(cluster[3], [(1, 1)], GENERATIONS)
         self.assertIn("the file exists: False", first.log())
+        self.assertRole(cluster[2], standbys=1)  # All versions are known now.
         uuid = pane.status(cluster[1])["databases"][0]["uuid"]
         self.succeeds(cluster[3], "switchover", "main")
         self.assertSees(
