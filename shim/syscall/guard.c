@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "base/sidecar.h"
@@ -145,7 +146,10 @@ bool guard_refuses_truncate(int fd)
     if (state_of(fd) >= CHECKED) {
         return false;
     }
-    if (fstat(fd, &st) == 0 && unlocked_has_pages(&st) && refuses_hosted(fd)) {
+    /* Another preloaded library may get here while it initializes, and its
+     * fstat() would wait for that to end. */
+    if (syscall(SYS_fstat, fd, &st) == 0 && unlocked_has_pages(&st) &&
+        refuses_hosted(fd)) {
         return true;
     }
     set_state(fd, CHECKED);
