@@ -7,7 +7,7 @@
  *
  * | here  | in the code                                  |
  * |-------|----------------------------------------------|
- * | ask   | replication/lease/lease_ask.c ask            |
+ * | ask   | replication/lease/lease.c ask                |
  * | grant | node/cluster/leases.c proves_leadership      |
  * | wait  | node/cluster/leases.c leases_leader_changed  |
  *
