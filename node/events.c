@@ -115,6 +115,7 @@ static void on_jumped(void *data, struct machine_db *m)
 
     if (db != NULL) {
         forgetting_unread(g->node, db);
+        db_group_note_jump(db);
         file_position_jumped(db);
         proposal_judge(db);
     }

@@ -75,6 +75,13 @@ static void meet(struct group_state *g, struct database *db,
     }
 }
 
+void db_group_note_jump(struct database *db)
+{
+    if (!db->copy.scanned && db->catalog.old_base.txid == 0) {
+        db->catalog.old_base = db->copy.base.position;
+    }
+}
+
 void db_group_place(struct node *n, struct database *db)
 {
     for (unsigned i = 0; i < n->options->shards && !db->copy.located; i++) {

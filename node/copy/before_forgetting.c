@@ -35,6 +35,9 @@
 #define LOOK_US 50000u
 #define RETRY_US 1000000u
 #define DRAIN_US 1000000u
+#define BLOCKED_US                                            \
+    15000000u /* An interrupted COMMIT ends within this time. \
+               */
 /* A file that cannot be written to for so long is worth a word. */
 #define PATIENCE_US 30000000u
 
@@ -117,12 +120,24 @@ static bool may_still_move(const struct database *db)
            now(db) - db->forgetting.since_us < DRAIN_US;
 }
 
+/* A peer's snapshot waits until the file is open, because it replaces the log
+ * entries that locate the file and give its change events. But a file that
+ * cannot be opened must not stop the rest of its shard forever. */
+static bool stays_blocked(const struct database *db)
+{
+    return db->copy.blocked != BLOCKED_NONE &&
+           (db->copy.state != DB_OPENING ||
+            now(db) - db->copy.blocked_us >= BLOCKED_US);
+}
+
 /* As far as the next start must find it again. */
 static bool is_noteworthy(const struct database *db)
 {
-    return !follows(db) ||
-           (db->copy.state != DB_OPENING && !may_still_move(db) &&
-            db->copy.durable.txid == db->copy.at.position.txid);
+    if (follows(db) && db->copy.state == DB_OPENING) {
+        return stays_blocked(db);
+    }
+    return !follows(db) || (!may_still_move(db) &&
+                            db->copy.durable.txid == db->copy.at.position.txid);
 }
 
 static bool has_content(const struct machine_db *m)
@@ -454,9 +469,8 @@ bool forgetting_may_take(struct node *n, unsigned group)
 bool forgetting_may_restore(struct node *n, unsigned group)
 {
     for_each_in_shard (db, n, group) {
-        /* A file that cannot be opened must not stop the rest of its shard. */
         if ((db->copy.state == DB_OPENING || !db->copy.scanned) &&
-            db->copy.blocked == BLOCKED_NONE) {
+            !stays_blocked(db)) {
             return false;
         }
     }

@@ -116,8 +116,9 @@ struct copy_record {
 struct copy {
     enum db_state state;
     enum blocked blocked;
-    char *blocked_text; /* It is for people, and NULL unless `blocked`. */
-    uint64_t retry_us;  /* A job has failed; the next waits until then. */
+    char *blocked_text;  /* It is for people, and NULL unless `blocked`. */
+    uint64_t blocked_us; /* That obstacle was met then. */
+    uint64_t retry_us;   /* A job has failed; the next waits until then. */
     enum removal removal;
     uint64_t removal_us;   /* The removal began then. */
     const char *successor; /* After a drop, this name is attached here. */

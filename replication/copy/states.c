@@ -138,6 +138,7 @@ bool copy_blocked(struct database *db, enum blocked reason, const char *text)
     }
     clear_blocked(c);
     c->blocked = reason;
+    c->blocked_us = db_now(db);
     c->blocked_text = memcpy(must_alloc(size), text, size);
     db_wake(db);
     return true;

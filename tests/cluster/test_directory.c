@@ -51,7 +51,7 @@ static void no_outside_change_alters_a_database_on_another_host(void **state)
  * a snapshot, and a -wal that is truncated before a checkpoint. */
 static void rare_orders_of_events_are_survived(void **state)
 {
-    static const uint64_t rare[] = {3593, 8074, 8592, 10437, 17337};
+    static const uint64_t rare[] = {3593, 5438, 8074, 8592, 10437, 17337};
     struct run_counts counts = {0};
     char why[TEXT_MAX];
 

@@ -13,7 +13,7 @@ import lines
 import marmot
 from test_disk import SmallDisk
 
-from pane import placed_leaders
+from pane import placed_leaders, status
 
 # How long nodes die under load, and how.
 SECONDS = float(os.environ.get("MARMOT_KILL_SECONDS", "4"))
@@ -343,6 +343,37 @@ class Changes(lines.LinesCase):
     def ask_changes(self, node, *flags):
         pane = f"localhost:{node.pane}"
         return marmot.run([marmot.MARMOT, "changes", "main", "-pane", pane, *flags])
+
+    def check_lock_during_snapshot(self, seconds):
+        """Returns True if the node took the snapshot before the lock ended."""
+        cluster, session = self.image_cluster()
+        session.call("random", seed=2, count=40)
+        self.assertSamePages(cluster)
+        holder = cluster.session(3, busy_ms=20000)
+        holder.sql("CREATE TABLE held(a)")
+        holder.sql("BEGIN IMMEDIATE")
+        cluster[3].kill()
+        for i in range(60):
+            self.writes(session, f"INSERT INTO held VALUES({i})")
+        self.wait_compacted(cluster)
+        self.start(cluster[3]).wait_log("a program still holds a lock")
+
+        def applied(node):
+            return max(group["applied"] for group in status(node)["groups"])
+
+        goal = applied(cluster[1])
+        taken = marmot.eventually(lambda: applied(cluster[3]) >= goal, seconds, 0.5)
+        holder.sql("ROLLBACK")
+        cluster[3].wait_log("image_installed")
+        self.assertNotIn("unknown_state", cluster[3].log())
+        self.check_replay(cluster)
+        return taken
+
+    def test_a_snapshot_waits_for_a_file_that_is_locked_briefly(self):
+        self.assertFalse(self.check_lock_during_snapshot(2))
+
+    def test_a_file_that_stays_locked_does_not_hold_up_its_shard(self):
+        self.assertTrue(self.check_lock_during_snapshot(60))
 
     def test_an_image_is_told_as_one_step(self):
         """A node that was away for longer than the logs reach. Whoever comes to it
