@@ -103,7 +103,7 @@ enum db_origin { ORIGIN_FLAG, ORIGIN_DIRECTORY, ORIGIN_COMMAND };
 
 /* What the catalog has done to the database (node/catalog/). */
 struct db_catalog {
-    struct position old_base; /* copy.base in the shard before a move. */
+    struct position old_base; /* copy.base before a move or a snapshot. */
     bool name_reused;         /* A former database may have had its name. */
     bool replaced;            /* The cluster dropped it for a swapped file. */
     bool name_released;       /* Its name was dropped in the replayed log. */
@@ -203,6 +203,7 @@ struct db_wal {
     uint32_t requested, served; /* These number the programs' checkpoints. */
     uint32_t serving, goal;     /* That one is to copy so many frames. */
     bool complete;              /* The last one has copied the whole WAL. */
+    bool stopped;               /* The last one has ended before its goal. */
     uint64_t urgent_us;         /* The last copy outside a round began then. */
     enum { QUEUED_NOT, QUEUED_SMALL, QUEUED_LARGE, QUEUED_CALLED } queue;
     struct list queue_link;

@@ -89,6 +89,9 @@
 #define SESSION_VERSION 1
 #define SESSION_HEADER_BYTES 8
 
+/* The text that answers CHECKPOINT if a later request can copy more. */
+#define SESSION_CHECKPOINT_DELAYED "delayed"
+
 enum session_kind {
     SESSION_HELLO = 1,
     SESSION_LOCK,

@@ -28,6 +28,7 @@
 #include "node/copy/wal_limit.h"
 #include "node/core/job.h"
 #include "replication/commit/slot_kept.h"
+#include "vfs/file/other_users.h"
 
 #define QUIET_FRAMES 1000u /* as SQLite's own wal_autocheckpoint */
 #define QUIET_US 100000u
@@ -174,6 +175,7 @@ static void urgent_copy_done(struct job *job)
     if (backfilled <= c->before || backfilled >= wal->goal) {
         wal->served = wal->serving;
         wal->complete = backfilled == frames;
+        wal->stopped = backfilled < wal->goal;
     }
     free(c);
 }
@@ -441,6 +443,19 @@ bool writeback_is_served(const struct database *db, uint32_t request,
 
     *complete = ready && db->wal.complete;
     return !ready || (int32_t)(db->wal.served - request) >= 0;
+}
+
+bool writeback_is_delayed(const struct database *db)
+{
+    if (db->copy.state != DB_READY) {
+        return db->copy.state == DB_OPENING && db->copy.blocked == BLOCKED_NONE;
+    }
+    if (gate_is_exclusive(&db->copy.gate)) {
+        return db->wal.stopped;
+    }
+    return db->wal.stopped && db->apply != NULL &&
+           (!list_empty(&db->copy.gate.readers) ||
+            !other_users_connected(db->apply));
 }
 
 void writeback_step(struct node *n, struct database *db)

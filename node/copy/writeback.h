@@ -22,6 +22,9 @@ uint32_t writeback_request(struct database *db);
  * database file has the whole WAL. */
 bool writeback_is_served(const struct database *db, uint32_t request,
                          bool *complete);
+/* Returns true if the node's own work, such as a transfer to a peer, is what
+ * has left that checkpoint incomplete. */
+bool writeback_is_delayed(const struct database *db);
 
 /* A sync of the file or its WAL has failed, and is not tried again: the node
  * stops, the next start reads the file and compares it with the log. */

@@ -215,14 +215,18 @@ static void on_checkpoint(struct session *s)
 bool request_answer_checkpoint(struct session *s)
 {
     struct conn *c = conn_of(s);
-    bool complete;
+    bool complete, delayed;
 
     if (!c->awaits_checkpoint ||
         !writeback_is_served(s->db, c->checkpoint, &complete)) {
         return false;
     }
     c->awaits_checkpoint = false;
-    send_text(s, complete, "");
+    /* SQLite promises a complete file only when no other program has it open.
+     */
+    delayed = !complete && s->db->sessions.next == s->db->sessions.prev &&
+              writeback_is_delayed(s->db);
+    send_text(s, complete, delayed ? SESSION_CHECKPOINT_DELAYED : "");
     return true;
 }
 

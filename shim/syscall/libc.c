@@ -115,6 +115,15 @@ static bool may_write(int flags)
     return (flags & O_ACCMODE) != O_RDONLY;
 }
 
+/* SQLite passes both flags. cp -a and rsync pass only O_NOFOLLOW. */
+static bool is_plain_read(int flags)
+{
+    const int of_sqlite = O_NOFOLLOW | O_CLOEXEC;
+
+    return (flags & (O_ACCMODE | O_DIRECTORY | O_PATH)) == O_RDONLY &&
+           (flags & of_sqlite) != of_sqlite;
+}
+
 static int opened(int fd, const char *name, int flags, const void *caller)
 {
     int error = errno;
@@ -125,9 +134,11 @@ static int opened(int fd, const char *name, int flags, const void *caller)
     }
     if (fd >= 0 && (flags & O_ACCMODE) == O_RDWR) {
         files_opened(fd, name, caller);
-    } else if (fd >= 0 && (flags & (O_ACCMODE | O_NOFOLLOW | O_DIRECTORY |
-                                    O_PATH)) == O_RDONLY) {
-        guest_checkpoint_before_copy(fd); /* SQLite passes O_NOFOLLOW. */
+    } else if (fd >= 0 && is_plain_read(flags) &&
+               !guest_checkpoint_before_copy(fd)) {
+        close(fd);
+        fd = -1;
+        error = EBUSY;
     }
     errno = error;
     return fd;
@@ -266,6 +277,7 @@ static bool is_spurious_interrupt(const char *name)
 static FILE *open_stream(int which, const char *name, const char *mode)
 {
     FILE *stream;
+    int error;
 
     if ((mode[0] == 'w' || (mode[0] == 'r' && strchr(mode, '+') != NULL)) &&
         guard_refuses_open(name, O_WRONLY | O_TRUNC, NULL)) {
@@ -275,9 +287,14 @@ static FILE *open_stream(int which, const char *name, const char *mode)
     do {
         stream = NEXT(which, FILE *, const char *, const char *)(name, mode);
     } while (stream == NULL && is_spurious_interrupt(name));
-    if (stream != NULL && mode[0] == 'r') {
-        (void)opened(fileno(stream), name, O_RDONLY, NULL);
+    error = errno;
+    if (stream != NULL && mode[0] == 'r' &&
+        !guest_checkpoint_before_copy(fileno(stream))) {
+        (void)fclose(stream);
+        stream = NULL;
+        error = EBUSY;
     }
+    errno = error;
     return stream;
 }
 

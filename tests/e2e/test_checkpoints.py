@@ -2,7 +2,10 @@
 
 import os
 import shutil
+import signal
+import subprocess
 import unittest
+import urllib.request
 
 import marmot
 from marmot import eventually
@@ -87,6 +90,30 @@ class Checkpoints(ReadsCase):
         writer.sql("BEGIN IMMEDIATE")
         marmot.run([marmot.PYTHON, "-S", "-c", COPY, path, path + ".now"], True)
         self.assertEqual(marmot.read_plain(path + ".now", COUNT), [(2,)])
+
+    def assertCopyWaits(self, path, release, rows):
+        copier = marmot.spawn(["cp", "-a", path, path + ".now"],
+                              env=marmot.environment(True))
+        try:
+            self.assertRaises(subprocess.TimeoutExpired, copier.wait, 1)
+        finally:
+            release()
+        self.assertEqual(copier.wait(60), 0)
+        self.assertEqual(rows_in_copy(path + ".now"), rows)
+        os.unlink(path + ".now")
+
+    def test_a_copy_waits_while_the_node_holds_up_the_checkpoint(self):
+        node = self.rows_cluster(1)[1]
+        node.cluster.close_sessions()
+        marmot.cli(node.path(), "INSERT INTO rows VALUES(zeroblob(20000000), 1)")
+        unread = urllib.request.urlopen(f"http://127.0.0.1:{node.pane}/backup/main")
+        marmot.cli(node.path(), "INSERT INTO rows VALUES('a', 2)")
+        self.assertCopyWaits(node.path(), unread.close, 2)
+
+        marmot.cli(node.path(), "INSERT INTO rows VALUES('a', 3)")
+        send_signal = node.process.send_signal
+        send_signal(signal.SIGSTOP)
+        self.assertCopyWaits(node.path(), lambda: send_signal(signal.SIGCONT), 3)
 
     def test_health_names_a_reader_that_prevents_the_reset(self):
         cluster = self.rows_cluster(1)

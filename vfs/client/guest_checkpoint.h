@@ -58,8 +58,10 @@ void guest_checkpoint_after_commit(struct guest_db *db);
 bool guest_checkpoint_pauses_writers(const struct guest_db *db);
 
 /* The program has opened `fd` for reading, and not through SQLite. If that is a
- * replicated database, this checkpoints it, so that a copy is complete. */
-void guest_checkpoint_before_copy(int fd);
+ * replicated database, this checkpoints it, so that a copy is complete. Returns
+ * false if the node has prevented that for too long: the open must then fail.
+ */
+bool guest_checkpoint_before_copy(int fd);
 
 /* The same for a resolved path. Returns true if the file is now complete. */
 bool guest_checkpoint_path(const char *path);

@@ -1,18 +1,31 @@
 /* Asks the node for a checkpoint, so that the database file alone is complete.
  */
+#include <poll.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/limits.h"
 #include "base/sidecar.h"
 #include "vfs/client/guest_checkpoint.h"
 #include "vfs/client/guest_db.h"
+#include "vfs/client/guest_log.h"
 #include "vfs/client/guest_talk.h"
 #include "vfs/shared/managed.h"
 #include "vfs/shared/marker.h"
 
 #define COPY_WAIT_MS 30000u
+#define ASK_AGAIN_MS 10
+
+enum answer {
+    ANSWER_NONE, /* No node that supports the request is running. */
+    ANSWER_LATE, /* The node runs, but has not answered in time. */
+    ANSWER_DELAYED,
+    ANSWER_INCOMPLETE,
+    ANSWER_COMPLETE
+};
 
 bool guest_checkpoint_is_supported(struct guest_client *c,
                                    const struct session_hello *hello)
@@ -21,16 +34,57 @@ bool guest_checkpoint_is_supported(struct guest_client *c,
            slot_checkpoints(c->slot, c->token.start);
 }
 
-bool guest_checkpoint_ask(struct guest_client *c,
-                          const struct session_hello *hello, bool *complete)
+static enum answer ask(struct guest_client *c,
+                       const struct session_hello *hello)
 {
     const struct session_wait wait = {.timeout_ms = COPY_WAIT_MS};
     char text[TEXT_MAX + 1];
+    bool complete;
+    int rc;
 
     c->parked = false; /* An offer of the write lock may be skipped here. */
-    return guest_checkpoint_is_supported(c, hello) &&
-           guest_client_ask(c, hello, SESSION_CHECKPOINT, &wait, text,
-                            complete) == 0;
+    rc = guest_client_ready(c, hello);
+    if (rc == 0 && !guest_checkpoint_is_supported(c, hello)) {
+        return ANSWER_NONE;
+    }
+    if (rc == 0) {
+        rc = guest_client_ask(c, hello, SESSION_CHECKPOINT, &wait, text,
+                              &complete);
+    }
+    if (rc != 0) {
+        return guest_talk_timed_out(c, rc) ? ANSWER_LATE : ANSWER_NONE;
+    }
+    if (strcmp(text, SESSION_CHECKPOINT_DELAYED) == 0) {
+        return ANSWER_DELAYED;
+    }
+    return complete ? ANSWER_COMPLETE : ANSWER_INCOMPLETE;
+}
+
+static bool is_final(enum answer answer)
+{
+    return answer != ANSWER_LATE && answer != ANSWER_DELAYED;
+}
+
+static enum answer await_checkpoint(struct guest_client *c,
+                                    const struct session_hello *hello)
+{
+    uint64_t until_us = guest_talk_in_ms(COPY_WAIT_MS);
+    enum answer answer = ask(c, hello);
+
+    while (!is_final(answer) && clock_us() < until_us) {
+        (void)poll(NULL, 0, ASK_AGAIN_MS);
+        answer = ask(c, hello);
+    }
+    return answer;
+}
+
+bool guest_checkpoint_ask(struct guest_client *c,
+                          const struct session_hello *hello, bool *complete)
+{
+    enum answer answer = ask(c, hello);
+
+    *complete = answer == ANSWER_COMPLETE;
+    return answer != ANSWER_NONE && answer != ANSWER_LATE;
 }
 
 void guest_checkpoint_note_commit(struct guest_db *db, const struct proposal *p)
@@ -43,19 +97,18 @@ void guest_checkpoint_at_close(struct guest_db *db)
 {
     struct session_hello hello = {
         .dev = db->dev, .inode = db->inode, .pid = (uint32_t)db->pid};
-    bool complete;
 
     if (db->checkpoint.rewrote && db->commit_frame != 0 && !db->writer &&
         db->client.fd >= 0) {
         db->checkpoint.rewrote = false;
-        (void)guest_checkpoint_ask(&db->client, &hello, &complete);
+        (void)await_checkpoint(&db->client, &hello);
     }
 }
 
-bool guest_checkpoint_path(const char *path)
+static enum answer checkpoint_path(const char *path)
 {
     char marker[PATH_MAX + 16];
-    bool complete = false;
+    enum answer answer = ANSWER_NONE;
     struct guest_client c;
     struct stat st;
 
@@ -66,32 +119,47 @@ bool guest_checkpoint_path(const char *path)
             .dev = st.st_dev, .inode = st.st_ino, .pid = (uint32_t)getpid()};
 
         guest_client_init(&c, marker);
-        (void)guest_checkpoint_ask(&c, &hello, &complete);
+        answer = await_checkpoint(&c, &hello);
         guest_client_close(&c);
     }
-    return complete;
+    return answer;
 }
 
-static void checkpoint_file(int fd)
+bool guest_checkpoint_path(const char *path)
+{
+    return checkpoint_path(path) == ANSWER_COMPLETE;
+}
+
+static bool checkpoint_file(int fd)
 {
     char self[32], target[PATH_MAX];
     ssize_t len;
 
     snprintf(self, sizeof self, "/proc/self/fd/%d", fd);
     len = readlink(self, target, sizeof target - 1);
-    if (len > 0) {
-        target[len] = '\0';
-        (void)guest_checkpoint_path(target);
+    if (len <= 0) {
+        return true;
     }
+    target[len] = '\0';
+    if (is_final(checkpoint_path(target))) {
+        return true;
+    }
+    guest_log(SQLITE_BUSY,
+              "%s cannot be copied now, because its node is too busy to "
+              "checkpoint it. Try again, or use marmot backup",
+              target);
+    return false;
 }
 
-void guest_checkpoint_before_copy(int fd)
+bool guest_checkpoint_before_copy(int fd)
 {
     static _Thread_local bool busy; /* The request itself opens files. */
+    bool may_read = true;
 
     if (managed_has_mark(fd) && !busy) {
         busy = true;
-        checkpoint_file(fd);
+        may_read = checkpoint_file(fd);
         busy = false;
     }
+    return may_read;
 }

@@ -21,6 +21,7 @@
 #include "vfs/shared/rights.h"
 
 #define REST_WAIT_MS 10
+#define NO_ANSWER "the node does not answer"
 
 uint64_t guest_talk_in_ms(uint64_t ms)
 {
@@ -182,10 +183,14 @@ int guest_talk_broken(struct guest_client *c, int err)
             c, ERR_VERSION,
             "the node speaks another version of the session protocol");
     }
-    return guest_talk_fail(c, ERR_NOT_FOUND,
-                           err == -ETIMEDOUT
-                               ? "the node does not answer"
-                               : "the connection to the node broke");
+    return guest_talk_fail(
+        c, ERR_NOT_FOUND,
+        err == -ETIMEDOUT ? NO_ANSWER : "the connection to the node broke");
+}
+
+bool guest_talk_timed_out(const struct guest_client *c, int err)
+{
+    return err == ERR_NOT_FOUND && strcmp(c->text, NO_ANSWER) == 0;
 }
 
 /* Also of a greeting that was sent earlier. */
@@ -197,7 +202,7 @@ static int hear_welcome(struct guest_client *c, uint64_t wait_ms,
 
     if (rc == -ETIMEDOUT) {
         c->greeting = true;
-        return guest_talk_fail(c, ERR_NOT_FOUND, "the node does not answer");
+        return guest_talk_fail(c, ERR_NOT_FOUND, NO_ANSWER);
     }
     c->greeting = false;
     if (rc != 0) {
