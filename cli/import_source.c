@@ -253,29 +253,40 @@ int import_check_page_size(uint32_t of_file, uint32_t of_database, char *why,
 
 /* SQLite reads the missing part of a last page as zeros, so its check does not
  * notice every truncation. */
-static int normalize(int fd, struct import_content *c, char *why, size_t size)
+int import_check_header(const uint8_t *header, uint64_t bytes,
+                        struct import_content *c, char *why, size_t size)
 {
-    uint8_t header[DB_HEADER_BYTES] = {0};
-    struct stat st;
-
-    if (fstat(fd, &st) != 0 || pread(fd, header, sizeof header, 0) < 0) {
-        return cannot_read(why, size);
-    }
     c->page_size = db_header_page_size(header);
     if (!db_header_is_plain(header) || c->page_size == 0) {
         return explain(ERR_MISMATCH, "is ",
-                       st.st_size == 0 ? "empty" : "not a database", why, size);
+                       bytes == 0 ? "empty" : "not a database", why, size);
     }
     c->encrypted = db_header_is_encrypted(header);
     c->pages =
         c->encrypted ? get_be32(header + DB_PAGES_AT) : db_header_pages(header);
     if (c->pages == 0) {
-        c->pages = (uint32_t)((st.st_size - 1) / c->page_size + 1);
+        c->pages = (uint32_t)((bytes - 1) / c->page_size + 1);
     }
-    if (st.st_size < (off_t)c->pages * c->page_size) {
+    if (bytes < (uint64_t)c->pages * c->page_size) {
         return explain(ERR_CORRUPT,
                        "is corrupt: ", "it ends before its last page", why,
                        size);
+    }
+    return 0;
+}
+
+static int normalize(int fd, struct import_content *c, char *why, size_t size)
+{
+    uint8_t header[DB_HEADER_BYTES] = {0};
+    struct stat st;
+    int rv;
+
+    if (fstat(fd, &st) != 0 || pread(fd, header, sizeof header, 0) < 0) {
+        return cannot_read(why, size);
+    }
+    rv = import_check_header(header, (uint64_t)st.st_size, c, why, size);
+    if (rv != 0) {
+        return rv;
     }
     put_be32(header + DB_PAGES_AT, c->pages);
     db_header_set_wal(header);

@@ -14,6 +14,9 @@
 
 struct progress;
 
+/* Whether an import has given the database its new content. */
+enum import_result { RESULT_NOT_DONE, RESULT_DONE, RESULT_UNKNOWN };
+
 struct import_source {
     /* This is a database or an SQL dump, either of which may be compressed with
      * gzip. It may be a pipe, or "-" for the standard input. */
@@ -35,6 +38,10 @@ int import_source_read(const struct import_source *s, const char *path,
  * 0. The file then has exactly its pages, and the header of WAL mode. */
 int import_validate(const char *path, uint32_t page_size,
                     struct import_content *out, char *why, size_t size);
+
+/* Checks that a file of `bytes` with this header is a complete database. */
+int import_check_header(const uint8_t *header, uint64_t bytes,
+                        struct import_content *c, char *why, size_t size);
 
 /* The page size of a database cannot change once it has one. */
 int import_check_page_size(uint32_t of_file, uint32_t of_database, char *why,

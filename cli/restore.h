@@ -34,12 +34,10 @@ int restore_run(const struct call *c, const struct restore_request *request);
 
 /* ---- between the three restore files ---- */
 
-enum restore_result { RESULT_NOT_DONE, RESULT_DONE, RESULT_UNKNOWN };
-
 struct restore {
     const struct call *call;
     struct restore_request request;
-    enum restore_result result;
+    enum import_result result;
     char why[2 * PATH_MAX]; /* It explains a result other than RESULT_DONE. */
 
     /* restore_target.c sets these fields. */

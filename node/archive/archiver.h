@@ -36,6 +36,11 @@ void archiver_heard(struct node *n, uint64_t peer, const void *payload,
 bool archiver_may_supply(void *node, const struct database *db, char *why,
                          size_t size);
 
+/* Returns true if the archive has the database, and a thread is reserved for
+ * its download. copy_plan() then schedules archiver_download(). */
+bool archiver_download_is_due(const struct database *db);
+void archiver_download(struct node *n, struct database *db);
+
 /* Returns true until every database in the archive has been considered. */
 bool archiver_is_restoring(const struct node *n);
 

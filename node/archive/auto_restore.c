@@ -1,7 +1,7 @@
 /* -archive-restore. A name that the cluster does not know and that has no local
  * content is looked up in the archive before anyone may create it. If it is
- * there, it is rebuilt, installed at its path, and enrolled like any other
- * file.
+ * there, copy_plan() schedules its download (node/import/download.h), and the
+ * file is enrolled like any other.
  *
  * Several nodes do this at once and get equal files. If the cluster learns the
  * name meanwhile, the work is cancelled and the copy is fetched from a peer.
@@ -15,7 +15,6 @@
 
 #include "archive/lineage.h"
 #include "archive/manifest.h"
-#include "archive/rebuild.h"
 #include "archive/timestamp.h"
 #include "base/err.h"
 #include "base/log.h"
@@ -27,15 +26,14 @@
 #include "node/catalog/detach.h"
 #include "node/core/catalog.h"
 #include "node/directory/folder.h"
+#include "replication/copy/plan.h"
 #include "vfs/file/folder_names.h"
-#include "vfs/file/image/image.h"
 
 #define POLL_US 100000u
 #define STORAGE_RETRY_US 1000000u
 /* Any other failure would repeat a whole download. */
 #define OTHER_RETRY_US 60000000u
 #define RENAMED_RETRY_US 10000000u
-#define INSTALL_TRIES 300u
 
 static struct auto_restore *auto_restore_of(struct task *task)
 {
@@ -75,63 +73,15 @@ bool archiver_may_supply(void *node, const struct database *db, char *why,
     for (unsigned i = 0; i < AUTO_RESTORES_MAX; i++) {
         const struct auto_restore *r = &a->auto_restores.slots[i];
         if (r->tracked != NULL && r->tracked == db->archive &&
-            atomic_load(&r->percent) > 0) {
+            atomic_load(&r->download.percent) > 0) {
             snprintf(why, size, "it is being restored from the archive: %u%%",
-                     atomic_load(&r->percent));
+                     atomic_load(&r->download.percent));
         }
     }
     return true;
 }
 
 /* ---- in the thread ------------------------------------------------------- */
-
-static int on_begin(void *arg, bool full, uint32_t page_size, uint32_t pages)
-{
-    struct auto_restore *r = arg;
-
-    if (!full) {
-        return image_writer_resize(r->writer, pages);
-    }
-    if (r->writer != NULL) {
-        image_writer_cancel(r->writer);
-        r->writer = NULL;
-    }
-    return image_writer_create(r->path, page_size, pages,
-                               &r->lookup.history.access, &r->writer);
-}
-
-static int on_page(void *arg, uint32_t number, const uint8_t *image)
-{
-    return image_writer_page(((struct auto_restore *)arg)->writer, number,
-                             image);
-}
-
-static void on_progress(void *arg, uint64_t done_bytes, uint64_t all_bytes)
-{
-    atomic_store(&((struct auto_restore *)arg)->percent,
-                 (unsigned)(100 * done_bytes / (all_bytes + 1)));
-}
-
-/* Waiting programs lock the empty file for moments. */
-static int install(struct auto_restore *r, uint64_t checksum)
-{
-    struct storage *s = r->task.storage;
-    int rv = ERR_BUSY;
-
-    for (unsigned i = 0; rv == ERR_BUSY && i < INSTALL_TRIES; i++) {
-        rv = storage_sleep(s, i == 0 ? 0 : POLL_US);
-        if (rv == 0) {
-            rv = image_writer_install(r->writer, checksum, IMAGE_NEW, NULL);
-        }
-    }
-    if (rv != 0) {
-        return storage_fail(s, rv, "cannot create %s: %s", r->path,
-                            err_str(rv));
-    }
-    r->writer = NULL;
-    r->installed = true;
-    return 0;
-}
 
 /* A full or read-only archive must not prevent a recovery. Without the note,
  * the next recovery asks which history to use. */
@@ -152,32 +102,16 @@ static void note_origin(struct auto_restore *r,
     }
 }
 
-static int download(struct auto_restore *r)
+static int run_download(struct task *task)
 {
-    const struct rebuild_sink sink = {r, on_begin, on_page, on_progress};
-    const struct rebuild_target newest = {.kind = REBUILD_NEWEST};
-    char directory[LTX_CHAIN_DIRECTORY_BYTES];
-    struct rebuild_result result;
-    struct ltx_chain c;
-    int rv;
+    struct auto_restore *r = auto_restore_of(task);
+    int rv = download_read(&r->download);
 
-    history_directory(&r->lookup.history, directory);
-    ltx_chain_init(&c, r->task.storage, directory);
-    rv = ltx_chain_load(&c);
-    c.is_ours = true; /* This holds even if about.json is lost. */
-    rv = rv == 0 ? rebuild(&c, &newest, &sink, &result) : rv;
-    if (rv == 0) {
-        r->txid = result.txid;
-        r->time_ms = result.time_ms;
-        note_origin(r, &result);
-        rv = install(r, result.checksum);
+    if (rv != 0) {
+        return rv;
     }
-    if (r->writer != NULL) {
-        image_writer_cancel(r->writer);
-        r->writer = NULL;
-    }
-    ltx_chain_close(&c);
-    return rv;
+    note_origin(r, &r->download.content);
+    return download_install(&r->download);
 }
 
 static int look_up(const struct auto_restore *r, const char *name,
@@ -196,7 +130,7 @@ static void name_of_file(const struct history *h, char name[DB_NAME_MAX + 1])
     }
 }
 
-static int run_restore(struct task *task)
+static int run_lookup(struct task *task)
 {
     struct auto_restore *r = auto_restore_of(task);
     char name[DB_NAME_MAX + 1];
@@ -208,10 +142,7 @@ static int run_restore(struct task *task)
         strcmp(r->lookup.history.name, r->name) != 0) {
         r->lookup.found = false;
     }
-    return r->lookup.found && r->path[0] != '\0' &&
-                   strcmp(r->lookup.history.name, r->name) == 0
-               ? download(r)
-               : rv;
+    return rv;
 }
 
 /* Leaves in history.file the file that the name gets. A renamed database has
@@ -250,7 +181,7 @@ static int run_list(struct task *task)
 static bool is_counted(enum auto_restore_state state)
 {
     return state == AUTO_RESTORE_QUEUED || state == AUTO_RESTORE_RUNNING ||
-           state == AUTO_RESTORE_PAUSED;
+           state == AUTO_RESTORE_FOUND || state == AUTO_RESTORE_PAUSED;
 }
 
 static void become(struct archiver *a, struct tracked *t,
@@ -300,6 +231,13 @@ static bool resume_rename(struct archiver *a, struct database *db)
     return true;
 }
 
+static void pause_database(struct archiver *a, struct tracked *t, uint64_t us)
+{
+    become(a, t, AUTO_RESTORE_PAUSED);
+    t->due_us = archiver_now_us(a) + us;
+    db_wake_after(t->db, us);
+}
+
 void auto_restore_step(struct archiver *a, struct tracked *t)
 {
     const struct database *db = t->db;
@@ -309,7 +247,11 @@ void auto_restore_step(struct archiver *a, struct tracked *t)
         uuid_is_none(&db->follows) && resume_rename(a, t->db)) {
         return;
     }
-    if (t->auto_restore == AUTO_RESTORE_PAUSED && now < t->due_us) {
+    if (t->auto_restore == AUTO_RESTORE_FOUND) {
+        /* The plan has declined, so another database can use the thread. */
+        auto_restore_abandon(a, t);
+        pause_database(a, t, STORAGE_RETRY_US);
+    } else if (t->auto_restore == AUTO_RESTORE_PAUSED && now < t->due_us) {
         db_wake_after(t->db, t->due_us - now);
     } else if ((t->auto_restore == AUTO_RESTORE_UNCHECKED ||
                 t->auto_restore == AUTO_RESTORE_PAUSED) &&
@@ -326,16 +268,10 @@ void auto_restore_abandon(struct archiver *a, struct tracked *t)
         if (r->tracked == t) {
             r->tracked = NULL;
             atomic_store(&r->task.cancelled, true);
+            archiver_wake_at(a, 0);
         }
     }
     become(a, t, AUTO_RESTORE_UNCHECKED);
-}
-
-static void pause_database(struct archiver *a, struct tracked *t, uint64_t us)
-{
-    become(a, t, AUTO_RESTORE_PAUSED);
-    t->due_us = archiver_now_us(a) + us;
-    db_wake_after(t->db, us);
 }
 
 /* Returns true if the task has succeeded. */
@@ -423,7 +359,61 @@ static void warn_of_nothing(struct auto_restore *r)
                     named ? " " : "", r->name, r->task.storage->url);
 }
 
-static void on_restored(struct task *task)
+static void retry_later(const struct auto_restore *r, struct tracked *t)
+{
+    pause_database(r->archiver, t,
+                   r->task.rv == ERR_IO ? POLL_US : OTHER_RETRY_US);
+}
+
+static void on_downloaded(struct task *task)
+{
+    struct auto_restore *r = auto_restore_of(task);
+    const struct download *d = &r->download;
+    struct tracked *t = r->tracked;
+    char when[TIMESTAMP_BYTES];
+
+    (void)note_outcome(r);
+    if (d->result == RESULT_DONE) {
+        log_warn("archive_restored",
+                 "db=%s path=%s history=%s txid=%" PRIu64 " time=%s", r->name,
+                 d->path, d->history->id, d->content.txid,
+                 timestamp_utc(d->content.time_ms, when));
+    }
+    if (d->result != RESULT_NOT_DONE) {
+        copy_downloaded(r->request.db);
+    }
+    copy_release(&r->request);
+    r->tracked = NULL;
+    if (t != NULL && d->result == RESULT_NOT_DONE) {
+        retry_later(r, t);
+    } else if (t != NULL) {
+        become(r->archiver, t, AUTO_RESTORE_UNCHECKED);
+    }
+}
+
+bool archiver_download_is_due(const struct database *db)
+{
+    return db->archive != NULL &&
+           db->archive->auto_restore == AUTO_RESTORE_FOUND;
+}
+
+void archiver_download(struct node *n, struct database *db)
+{
+    struct auto_restore *r = n->archiver->auto_restores.slots;
+
+    while (r->tracked != db->archive) {
+        r++;
+    }
+    r->download = (struct download){.storage = r->task.storage,
+                                    .history = &r->lookup.history};
+    snprintf(r->download.path, sizeof r->download.path, "%s", db->path);
+    r->request = (struct copy_request){0};
+    copy_hold(db, ACCESS_REPLACE, &r->request);
+    become(n->archiver, db->archive, AUTO_RESTORE_RUNNING);
+    task_start(&r->task, run_download, on_downloaded);
+}
+
+static void on_looked_up(struct task *task)
 {
     struct auto_restore *r = auto_restore_of(task);
     struct archiver *a = r->archiver;
@@ -431,21 +421,16 @@ static void on_restored(struct task *task)
     bool succeeded = note_outcome(r);
     bool renamed =
         r->lookup.found && strcmp(r->lookup.history.name, r->name) != 0;
-    char when[TIMESTAMP_BYTES];
 
-    if (r->installed) {
-        log_warn("archive_restored",
-                 "db=%s path=%s history=%s txid=%" PRIu64 " time=%s", r->name,
-                 r->path, r->lookup.history.id, r->txid,
-                 timestamp_utc(r->time_ms, when));
-    }
-    copy_release(&r->request);
     r->tracked = NULL;
     if (t == NULL) {
         return;
     }
-    if (!succeeded) {
-        pause_database(a, t, task->rv == ERR_IO ? POLL_US : OTHER_RETRY_US);
+    db_wake(t->db);
+    if (a->stopped || copy_is_leaving(t->db) || !is_undecided(a, t->db)) {
+        become(a, t, AUTO_RESTORE_UNCHECKED);
+    } else if (!succeeded) {
+        retry_later(r, t);
     } else if (!r->lookup.found) {
         if (!r->lookup.known && a->node->options->db_dir[0] == '\0') {
             warn_of_nothing(r);
@@ -456,9 +441,11 @@ static void on_restored(struct task *task)
         meet_renamed(r, t);
     } else if (renamed) {
         follow_rename(r, t);
+    } else if (a->node->env.replica) {
+        become(a, t, AUTO_RESTORE_BY_VOTER);
     } else {
-        become(a, t,
-               r->installed ? AUTO_RESTORE_UNCHECKED : AUTO_RESTORE_BY_VOTER);
+        r->tracked = t;
+        become(a, t, AUTO_RESTORE_FOUND);
     }
 }
 
@@ -508,8 +495,8 @@ static void begin(struct auto_restore *r, const char *name,
 
     snprintf(r->name, sizeof r->name, "%s", name);
     uuid_text(&cluster, r->cluster);
-    r->lookup.found = r->installed = false;
-    atomic_store(&r->percent, 0);
+    r->lookup.found = false;
+    atomic_store(&r->download.percent, 0);
     atomic_store(&r->task.cancelled, false);
     task_start(&r->task, run, done);
 }
@@ -524,20 +511,12 @@ static void begin_database(struct auto_restore *r, struct tracked *t)
     } else if (upkeep_is_ending(a, db->name)) {
         become(a, t, AUTO_RESTORE_ABSENT); /* This node has just seen it go. */
         db_wake(db);
-    } else if (!copy_awaits_content(db) || !copy_claim(db, ACCESS_REPLACE)) {
+    } else if (!copy_awaits_content(db)) {
         pause_database(a, t, POLL_US);
     } else {
-        /* The copy keeps the commits that arrive meanwhile, scans the file when
-         * the gate is released, and prefers the cluster's copy if they differ.
-         */
-        (void)copy_file_changed(db, PATH_FILLED);
-        r->request = (struct copy_request){0};
-        copy_hold(db, ACCESS_REPLACE, &r->request);
         become(a, t, AUTO_RESTORE_RUNNING);
         r->tracked = t;
-        snprintf(r->path, sizeof r->path, "%s",
-                 a->node->env.replica ? "" : db->path);
-        begin(r, db->name, run_restore, on_restored);
+        begin(r, db->name, run_lookup, on_looked_up);
     }
 }
 
@@ -566,6 +545,11 @@ static bool begin_next(struct auto_restore *r)
     return true;
 }
 
+static bool is_in_use(const struct auto_restore *r)
+{
+    return task_is_running(&r->task) || r->tracked != NULL;
+}
+
 void auto_restore_dispatch(struct archiver *a)
 {
     struct auto_restores *all = &a->auto_restores;
@@ -585,9 +569,9 @@ void auto_restore_dispatch(struct archiver *a)
     }
     for (unsigned i = 0; i < AUTO_RESTORES_MAX; i++) {
         struct auto_restore *r = &all->slots[i];
-        while (!task_is_running(&r->task) && begin_next(r)) {
+        while (!is_in_use(r) && begin_next(r)) {
         }
-        running = running || task_is_running(&r->task);
+        running = running || is_in_use(r);
     }
     if (!running && all->names_state == NAMES_LISTED) {
         all->names_state = NAMES_DONE;

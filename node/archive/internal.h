@@ -19,6 +19,7 @@
 #include "node/archive/spool.h"
 #include "node/archive/states.h"
 #include "node/archive/task.h"
+#include "node/import/download.h"
 #include "replication/copy/gate.h"
 
 #define UPLOADS_MAX 4u
@@ -27,7 +28,8 @@
 enum auto_restore_state {
     AUTO_RESTORE_UNCHECKED,
     AUTO_RESTORE_QUEUED,
-    AUTO_RESTORE_RUNNING,
+    AUTO_RESTORE_RUNNING,  /* It is being looked up or downloaded. */
+    AUTO_RESTORE_FOUND,    /* Its next step plans the download. */
     AUTO_RESTORE_PAUSED,   /* It is queued again at `due_us`. */
     AUTO_RESTORE_BY_VOTER, /* The archive has it, but this node is a replica. */
     AUTO_RESTORE_ABSENT    /* The archive has nothing to restore. */
@@ -114,13 +116,8 @@ struct auto_restore {
     struct tracked *tracked; /* It is NULL for a name that is only looked up. */
     struct copy_request request;
     char name[DB_NAME_MAX + 1], cluster[UUID_TEXT_BYTES];
-    char path[PATH_MAX]; /* It is "" if nothing is to be restored here. */
-    bool installed;
     struct lookup lookup;
-    struct image_writer *writer;
-    uint64_t txid;
-    int64_t time_ms;
-    atomic_uint percent;
+    struct download download;
 };
 
 /* detach_begin() borrows a name, so it is kept until the node stops. */

@@ -65,6 +65,7 @@ void copy_begin(struct database *db, enum copy_action action)
         break;
     case ACTION_REOPEN:
     case ACTION_ADOPT_FILE:
+    case ACTION_DOWNLOAD:
     case ACTION_IMPORT_INSTALL:
         copy_become(db, DB_OPENING);
         break;
@@ -151,6 +152,11 @@ bool copy_open_failed(struct database *db, enum blocked reason,
         copy_become(db, DB_REFUSED);
     }
     return copy_blocked(db, reason, text);
+}
+
+void copy_downloaded(struct database *db)
+{
+    db->copy_rw.foreign = true;
 }
 
 void copy_synced(struct database *db, const struct position *position)

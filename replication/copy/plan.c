@@ -28,6 +28,7 @@ static const enum copy_access access_of[ACTION_COUNT] = {
     [ACTION_FETCH_MISSING] = ACCESS_REPLACE,
     [ACTION_FETCH_REPLACE] = ACCESS_REPLACE,
     [ACTION_FETCH_COMPARE] = ACCESS_REPLACE,
+    [ACTION_DOWNLOAD] = ACCESS_REPLACE,
     [ACTION_ADOPT_FILE] = ACCESS_REPLACE,
     [ACTION_CHECK_CONTENT] = ACCESS_REPLACE,
     [ACTION_SAVE_CONTENT] = ACCESS_REPLACE,
@@ -93,6 +94,9 @@ static struct plan plan_unknown_name(const struct copy *c,
     }
     if (c->kind == FILE_ROLLBACK) {
         return convert(c, f);
+    }
+    if (!copy_has_content(c) && f->download_due) {
+        return act(ACTION_DOWNLOAD);
     }
     if (!copy_has_content(c) && (!f->writer_waits || f->awaits_archive)) {
         return act(ACTION_WAIT);

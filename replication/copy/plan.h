@@ -17,6 +17,7 @@ enum copy_action {
     /* The cluster does not know the name, or has no content for it. */
     ACTION_ENROLL,
     ACTION_IMPORT_FILE, /* Make the file the first transaction. */
+    ACTION_DOWNLOAD,    /* Put the archived content at the vacant path. */
     ACTION_REPORT_REPLICA,
     ACTION_REPORT_LEAVING,
     ACTION_REPORT_SHARD_FULL,
@@ -113,6 +114,7 @@ struct copy_facts {
     /* These matter in DB_PLACING and DB_ENROLLING. */
     bool writer_waits;
     bool awaits_archive; /* The archive may still supply the content. */
+    bool download_due;   /* The archive has it, and a download can begin. */
     bool node_leaving;   /* The node is being removed from the cluster. */
     bool shard_full;
     bool too_large;         /* The file does not fit into one transaction. */
@@ -135,5 +137,8 @@ struct plan copy_plan(const struct copy *c, const struct copy_facts *f);
 
 /* The node has begun the action. This makes its transition, if it has one. */
 void copy_begin(struct database *db, enum copy_action action);
+/* ACTION_DOWNLOAD has put a file at the path. If the cluster has meanwhile got
+ * other content, that content wins. */
+void copy_downloaded(struct database *db);
 
 #endif

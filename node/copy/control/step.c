@@ -1,6 +1,7 @@
 /* This file decides nothing about the copy: replication/copy/plan.c does. */
 #include "node/copy/control/step.h"
 
+#include "node/archive/archiver.h"
 #include "node/catalog/db_group.h"
 #include "node/catalog/detach.h"
 #include "node/copy/applier.h"
@@ -106,6 +107,7 @@ static void add_placing_facts(struct node *n, const struct database *db,
     f->writer_waits =
         !list_empty(&db->waiters) || singleton_awaits_database(db);
     f->awaits_archive = database_awaits_archive(db, NULL, 0);
+    f->download_due = archiver_download_is_due(db);
     f->node_leaving = n->removed;
     f->shard_full = n->group[db->group].machine.n_dbs >= GROUP_DATABASES_MAX;
     f->too_large =
@@ -174,6 +176,7 @@ static void (*const handlers[ACTION_COUNT])(struct node *,
     [ACTION_CONVERT] = convert_file,
     [ACTION_ENROLL] = catch_up_enroll,
     [ACTION_IMPORT_FILE] = catch_up_import_file,
+    [ACTION_DOWNLOAD] = archiver_download,
     [ACTION_REPORT_REPLICA] = catch_up_report_replica,
     [ACTION_REPORT_LEAVING] = catch_up_report_leaving,
     [ACTION_REPORT_SHARD_FULL] = catch_up_report_shard_full,

@@ -358,6 +358,21 @@ static void a_writer_does_not_create_what_the_archive_may_supply(void **state)
     assert_int_equal(plan_in(&s).action, ACTION_WAIT);
 }
 
+static void a_download_needs_a_vacant_path_and_an_unknown_name(void **state)
+{
+    static const unsigned changes[] = {0,       UNKNOWN_NAME, NO_FILE,
+                                       REPLICA, LOG_UNREAD,   BUSY};
+    struct scene s;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof changes / sizeof *changes; i++) {
+        set_scene(&s, DB_PLACING, (UNKNOWN_NAME | NO_FILE) ^ changes[i]);
+        s.facts.awaits_archive = s.facts.download_due = true;
+        assert_int_equal(plan_in(&s).action == ACTION_DOWNLOAD, i == 0);
+        assert_true(i > 0 || plan_in(&s).access == ACCESS_REPLACE);
+    }
+}
+
 static void a_corrupt_file_on_a_single_node_is_tried_once(void **state)
 {
     struct scene s;
@@ -461,6 +476,7 @@ int main(void)
         T(every_delay_says_when_to_plan_again),
         T(an_idle_copy_needs_no_timer_and_no_access),
         T(a_writer_does_not_create_what_the_archive_may_supply),
+        cmocka_unit_test(a_download_needs_a_vacant_path_and_an_unknown_name),
         T(a_corrupt_file_on_a_single_node_is_tried_once),
         T(an_import_is_installed_and_then_proposed),
         T(an_import_ends_for_each_of_its_reasons),

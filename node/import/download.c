@@ -1,0 +1,106 @@
+#include "node/import/download.h"
+
+#include <string.h>
+
+#include "base/err.h"
+#include "vfs/file/image/image.h"
+
+#define INSTALL_PAUSE_US 100000u
+#define INSTALL_TRIES 300u
+
+static void discard(struct download *d)
+{
+    if (d->writer != NULL) {
+        image_writer_cancel(d->writer);
+        d->writer = NULL;
+    }
+}
+
+static int on_begin(void *arg, bool full, uint32_t page_size, uint32_t pages)
+{
+    struct download *d = arg;
+
+    if (!full) {
+        return image_writer_resize(d->writer, pages);
+    }
+    discard(d);
+    return image_writer_create(d->path, page_size, pages, &d->history->access,
+                               &d->writer);
+}
+
+static int on_page(void *arg, uint32_t number, const uint8_t *image)
+{
+    struct download *d = arg;
+
+    if (number == 1) {
+        memcpy(d->header, image, sizeof d->header);
+    }
+    return image_writer_page(d->writer, number, image);
+}
+
+static void on_progress(void *arg, uint64_t done_bytes, uint64_t all_bytes)
+{
+    atomic_store(&((struct download *)arg)->percent,
+                 (unsigned)(100 * done_bytes / (all_bytes + 1)));
+}
+
+static int validate(const struct download *d)
+{
+    struct import_content content;
+    char why[256];
+    int rv = import_check_header(
+        d->header, (uint64_t)d->content.pages * d->content.page_size, &content,
+        why, sizeof why);
+
+    return rv == 0 ? 0
+                   : storage_fail(d->storage, rv,
+                                  "the newest state of history %s %s. Restore "
+                                  "an earlier one with marmot restore -o -at",
+                                  d->history->id, why);
+}
+
+int download_read(struct download *d)
+{
+    const struct rebuild_sink sink = {d, on_begin, on_page, on_progress};
+    const struct rebuild_target newest = {.kind = REBUILD_NEWEST};
+    char directory[LTX_CHAIN_DIRECTORY_BYTES];
+    struct ltx_chain c;
+    int rv;
+
+    history_directory(d->history, directory);
+    ltx_chain_init(&c, d->storage, directory);
+    rv = ltx_chain_load(&c);
+    c.is_ours = true; /* This holds even if about.json is lost. */
+    rv = rv == 0 ? rebuild(&c, &newest, &sink, &d->content) : rv;
+    ltx_chain_close(&c);
+    rv = rv == 0 ? validate(d) : rv;
+    if (rv != 0) {
+        discard(d);
+    }
+    return rv;
+}
+
+/* Waiting programs lock the empty file for moments. */
+int download_install(struct download *d)
+{
+    int rv = ERR_BUSY;
+
+    for (unsigned i = 0; rv == ERR_BUSY && i < INSTALL_TRIES; i++) {
+        rv = storage_sleep(d->storage, i == 0 ? 0 : INSTALL_PAUSE_US);
+        if (rv == 0) {
+            rv = image_writer_install(d->writer, d->content.checksum, IMAGE_NEW,
+                                      NULL);
+        }
+    }
+    if (rv == 0) {
+        d->writer = NULL;
+        d->result = RESULT_DONE;
+        return 0;
+    }
+    d->result =
+        image_writer_is_placed(d->writer) ? RESULT_UNKNOWN : RESULT_NOT_DONE;
+    discard(d);
+    return storage_fail(d->storage, rv, "cannot %s %s: %s. Check the disk",
+                        d->result == RESULT_UNKNOWN ? "sync" : "create",
+                        d->path, err_str(rv));
+}
