@@ -258,6 +258,9 @@ int apply_open(const char *path, struct apply **out)
     if (err == 0) {
         err = open_index(a);
     }
+    if (err == 0) {
+        err = wal_owner_record(a->files.name, a->identity[0].inode);
+    }
     if (err != 0) {
         release(a);
         return err;
@@ -267,7 +270,6 @@ int apply_open(const char *path, struct apply **out)
         WAL_WRITE_BYTES_MAX / (WAL_FRAME_HEADER_BYTES + a->files.page_size);
     wal_index_state(&a->h, &a->expected);
     stamp_take(a);
-    wal_owner_record(a->files.name);
     *out = a;
     return 0;
 }

@@ -8,9 +8,11 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
+#include "base/err.h"
 #include "base/log.h"
 #include "base/saved_file.h"
 #include "base/sidecar.h"
+#include "vfs/shared/wal_format.h"
 
 #define ATTRIBUTE "user.marmot-owner"
 #define IDENTITY_BYTES 16
@@ -42,15 +44,32 @@ static int describe(const char *database, const char *wal, struct record *out)
     return rv != 0 ? rv : identify(wal, out->wal);
 }
 
-void wal_owner_record(const char *database)
+static bool read_record(const char *wal, struct record *out)
+{
+    return getxattr(wal, ATTRIBUTE, out, sizeof *out) == (ssize_t)sizeof *out;
+}
+
+static bool has_other_owner(const struct record *was, const struct record *now)
+{
+    return memcmp(was->wal, now->wal, IDENTITY_BYTES) == 0 &&
+           memcmp(was->database, now->database, IDENTITY_BYTES) != 0;
+}
+
+int wal_owner_record(const char *database, uint64_t inode)
 {
     char wal[PATH_MAX + 8];
-    struct record now;
+    struct record was, now = {0};
 
     sidecar_path(wal, sizeof wal, database, SIDECAR_WAL);
-    if (describe(database, wal, &now) == 0) {
-        (void)setxattr(wal, ATTRIBUTE, &now, sizeof now, 0);
+    if (describe(database, wal, &now) != 0) {
+        return 0;
     }
+    if (get_le64(now.database) != inode ||
+        (read_record(wal, &was) && has_other_owner(&was, &now))) {
+        return ERR_BUSY;
+    }
+    (void)setxattr(wal, ATTRIBUTE, &now, sizeof now, 0);
+    return 0;
 }
 
 static int save(const char *wal)
@@ -59,14 +78,14 @@ static int save(const char *wal)
     struct stat st;
     int rv;
 
-    if (stat(wal, &st) == 0 && st.st_size == 0) {
+    if (stat(wal, &st) == 0 && st.st_size <= (off_t)WAL_HEADER_BYTES) {
         return unlink(wal) == 0 ? 0 : -errno;
     }
     rv = saved_file_make(wal, wal, SAVED_REPLACED, SAVED_BY_RENAME, saved);
     if (rv == 0) {
         log_warn("kept_aside",
-                 "path=%s why=\"this -wal belongs to the file that was at the "
-                 "database's path before, so it is not applied. If you kept "
+                 "path=%s why=\"this -wal belongs to another file than the one "
+                 "at the database's path, so it is not applied. If you have "
                  "that file, rename this one to FILE-wal\"",
                  saved);
     }
@@ -80,14 +99,30 @@ int wal_owner_separate(const char *database)
     int rv;
 
     sidecar_path(wal, sizeof wal, database, SIDECAR_WAL);
-    if (getxattr(wal, ATTRIBUTE, &was, sizeof was) != (ssize_t)sizeof was) {
+    if (!read_record(wal, &was)) {
         return 0;
     }
     rv = describe(database, wal, &now);
-    if (rv != 0 || memcmp(was.wal, now.wal, IDENTITY_BYTES) != 0 ||
-        memcmp(was.database, now.database, IDENTITY_BYTES) == 0) {
+    if (rv != 0 || !has_other_owner(&was, &now)) {
         return rv == -ENOENT ? 0 : rv;
     }
     (void)unlink(sidecar_path(shm, sizeof shm, database, SIDECAR_SHM));
     return save(wal);
+}
+
+int wal_owner_save_foreign(const char *database)
+{
+    uint8_t identity[IDENTITY_BYTES] = {0};
+    char wal[PATH_MAX + 8];
+    struct record was;
+    int rv = identify(sidecar_path(wal, sizeof wal, database, SIDECAR_WAL),
+                      identity);
+
+    if (rv != 0) {
+        return rv == -ENOENT ? 0 : rv;
+    }
+    if (read_record(wal, &was)) {
+        return memcmp(was.wal, identity, IDENTITY_BYTES) == 0 ? 0 : save(wal);
+    }
+    return errno == ENOTSUP || errno == ENOENT ? 0 : save(wal);
 }

@@ -6,11 +6,19 @@
 #ifndef VFS_FILE_WAL_OWNER_H
 #define VFS_FILE_WAL_OWNER_H
 
-/* Does nothing if the file system has no extended attributes. */
-void wal_owner_record(const char *database);
+#include <stdint.h>
+
+/* The caller has opened the file `inode` at the path `database`. Returns
+ * ERR_BUSY if a file was moved there since wal_owner_separate(), and otherwise
+ * 0. Records nothing if the file system has no extended attributes. */
+int wal_owner_record(const char *database, uint64_t inode);
 
 /* If the -wal beside `database` belongs to another file, saves it under a name
  * that pairs with no file, and removes the -shm. Returns 0 or -errno. */
 int wal_owner_separate(const char *database);
+
+/* Call this before deleting the -wal beside `database`. If no node has opened
+ * that -wal, it came with a user's file and is saved. Returns 0 or -errno. */
+int wal_owner_save_foreign(const char *database);
 
 #endif

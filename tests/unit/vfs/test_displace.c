@@ -5,8 +5,10 @@
 #include <errno.h>
 #include <glob.h>
 
+#include "base/err.h"
 #include "base/saved_file.h"
 #include "vfs/file/displace.h"
+#include "vfs/file/wal_owner.h"
 
 struct place {
     char folder[PATH_MAX], path[PATH_MAX], image[PATH_MAX];
@@ -131,6 +133,45 @@ static void a_missing_replacement_changes_nothing(void **state)
     assert_int_equal(count_files(p->folder, "app.db"), 1);
 }
 
+static void a_wal_is_saved_unless_a_node_has_opened_it(void **state)
+{
+    struct place *p = *state;
+    char wal[PATH_MAX], pattern[PATH_MAX];
+    const char *frames = "a header of 32 bytes, and then some frames";
+    glob_t found;
+
+    join(wal, p->folder, "app.db-wal");
+    write_text(wal, "ours");
+    assert_int_equal(wal_owner_record(p->path, p->old.inode), 0);
+    assert_int_equal(wal_owner_save_foreign(p->path), 0);
+    assert_text(wal, "ours");
+
+    write_text(p->image, frames);
+    assert_int_equal(rename(p->image, wal), 0);
+    assert_int_equal(wal_owner_save_foreign(p->path), 0);
+    join(pattern, p->folder, "app.db-wal.*");
+    assert_int_equal(glob(pattern, 0, NULL, &found), 0);
+    assert_text(found.gl_pathv[0], frames);
+    globfree(&found);
+}
+
+static void a_file_that_arrives_during_an_open_gets_no_old_wal(void **state)
+{
+    struct place *p = *state;
+    char wal[PATH_MAX];
+    struct stat st;
+
+    join(wal, p->folder, "app.db-wal");
+    write_text(wal, "ours");
+    assert_int_equal(wal_owner_record(p->path, p->old.inode), 0);
+    assert_int_equal(rename(p->image, p->path), 0);
+    assert_int_equal(stat(p->path, &st), 0);
+    assert_int_equal(wal_owner_record(p->path, p->old.inode), ERR_BUSY);
+    assert_int_equal(wal_owner_record(p->path, st.st_ino), ERR_BUSY);
+    assert_int_equal(wal_owner_separate(p->path), 0);
+    assert_int_not_equal(access(wal, F_OK), 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -142,6 +183,8 @@ int main(void)
         TEST(another_file_is_saved_when_it_is_replaced),
         TEST(a_vacant_path_is_no_error),
         TEST(a_missing_replacement_changes_nothing),
+        TEST(a_wal_is_saved_unless_a_node_has_opened_it),
+        TEST(a_file_that_arrives_during_an_open_gets_no_old_wal),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

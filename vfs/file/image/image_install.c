@@ -29,6 +29,7 @@
 #include "vfs/file/displace.h"
 #include "vfs/file/image/image.h"
 #include "vfs/file/image/image_internal.h"
+#include "vfs/file/wal_owner.h"
 #include "vfs/shared/db_header.h"
 #include "vfs/shared/sqlite_code.h"
 #include "vfs/shared/wal_format.h"
@@ -51,7 +52,11 @@ static int delete_leftovers(const struct image_writer *w)
 {
     static const char *const suffixes[] = {SIDECAR_JOURNAL, SIDECAR_WAL,
                                            SIDECAR_SHM};
+    int rv = wal_owner_save_foreign(w->path);
 
+    if (rv != 0) {
+        return rv;
+    }
     for (int i = 0; i < 3; i++) {
         char *name = sqlite3_mprintf("%s%s", w->path, suffixes[i]);
         int err = name == NULL ? -ENOMEM : unlink(name) != 0 ? -errno : 0;
