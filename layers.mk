@@ -25,4 +25,4 @@ ORDER_vfs         := shared file+file/image client+capture+chain
 ORDER_shim        := . syscall names preload run
 ORDER_consensus   := store transport event .
 ORDER_replication := fsm .+copy+lease+commit
-ORDER_node        := core options changes copy+import transfer sessions catalog+directory archive copy/control cluster files admin .
+ORDER_node        := core peers options changes copy+import transfer sessions catalog+directory archive copy/control cluster files admin .

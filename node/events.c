@@ -423,6 +423,7 @@ static void on_peer(struct node *n, uint64_t peer, bool up)
         }
         node_wake(n, db);
     }
+    n->peer_epoch++;
     archiver_peer(n, peer, up);
     if (up) {
         features_announce(n, peer);

@@ -16,9 +16,9 @@
 #include "node/core/catalog_index.h"
 #include "node/core/disks.h"
 #include "node/core/pace.h"
-#include "node/core/reports.h"
 #include "node/core/wake.h"
 #include "node/options/options.h"
+#include "node/peers/reports.h"
 #include "node/sessions/read_index.h"
 #include "node/transfer/image_pace.h"
 #include "pane/pane.h"
@@ -75,6 +75,7 @@ struct node {
     uint64_t voter_ids[NODES_MAX];
     struct groups_member members[NODES_MAX]; /* as far as is known now */
     unsigned n_members;
+    unsigned peer_epoch; /* It counts the connections that come and go. */
     struct member_info told[NODES_MAX]; /* members, as a peer says */
     unsigned n_told;
     bool removed; /* said that this node is out */

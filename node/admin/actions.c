@@ -17,6 +17,7 @@
 #include "node/copy/redundancy.h"
 #include "node/core/members.h"
 #include "node/core/roles.h"
+#include "node/core/send.h"
 #include "node/node.h"
 
 static void prefer(struct node *n, unsigned group,
@@ -26,12 +27,7 @@ static void prefer(struct node *n, unsigned group,
 
     buf_init(&out, PACKET_BYTES_MAX);
     if (prefer_message_encode(p, &out) == 0) {
-        for (unsigned i = 0; i < n->n_members; i++) {
-            if (n->members[i].id != n->env.node_id) {
-                (void)groups_send(n->groups, n->members[i].id, MESSAGE_PREFER,
-                                  group, out.data, out.len);
-            }
-        }
+        send_to_node(n, ALL_PEERS, MESSAGE_PREFER, group, &out);
     }
     buf_close(&out);
     (void)groups_prefer(n->groups, group, p->node, p->stand_in != 0);

@@ -17,7 +17,8 @@
 #include "node/core/catalog.h"
 #include "node/core/features.h"
 #include "node/core/members.h"
-#include "node/core/send.h"
+#include "node/peers/batch.h"
+#include "node/peers/candidate.h"
 #include "wire/features.h"
 #include "wire/publishers.h"
 
@@ -26,7 +27,6 @@
 #define SAVE_TICK_US 20000u   /* The loop writes .sent files for so long, */
 #define SAVE_STOP_US 2000000u /* and a stopping node for so long. */
 #define ROUND_STEP 64u /* Each tick checks so many sleeping publishers. */
-#define TOLD_BYTES_MAX 65536u
 #define UPGRADE_WAIT_US 60000000u /* for a publisher that is being upgraded */
 #define HOLE_WAIT_US                                         \
     10000000u /* for a node that may have the missing events \
@@ -300,44 +300,32 @@ static void set_mark(struct publisher *p, const struct database *db)
     }
 }
 
-static void send_told(struct node *n, struct buf *out)
-{
-    for (unsigned i = 0; out->err == 0 && out->len > 0 && i < n->n_members;
-         i++) {
-        if (n->members[i].id != n->env.node_id) {
-            send_to_node(n, n->members[i].id, MESSAGE_PUBLISHERS, 0, out);
-        }
-    }
-    buf_reset(out);
-}
-
 /* A new publisher speaks once even with a hole, to wake those of its peers. */
 static void tell(struct node *n)
 {
     struct list *awake = &n->publishing->awake;
-    struct buf out;
+    struct peer_batch batch;
 
-    buf_init(&out, PACKET_BYTES_MAX);
+    peer_batch_init(&batch, n, MESSAGE_PUBLISHERS);
     for (struct list *l = awake->next; l != awake; l = l->next) {
         struct publisher *p = LIST_ENTRY(l, struct publisher, awake);
         const struct publisher_told told = {p->db, p->hash,
                                             p->begun ? p->safe : 0, p->leads};
         if ((p->hole == 0 || !p->announced) && !waits_for_upgrade(p)) {
-            (void)publisher_encode(&told, &out);
+            (void)publisher_encode(&told, peer_batch_next(&batch));
             p->announced = true;
         }
-        if (out.len >= TOLD_BYTES_MAX) {
-            send_told(n, &out);
-        }
     }
-    send_told(n, &out);
-    buf_close(&out);
+    peer_batch_send(&batch);
+    peer_batch_close(&batch);
 }
 
 void publish_heard(struct node *n, uint64_t peer, const void *payload,
                    size_t len)
 {
     int count = publishers_count(payload, len);
+    bool precedes = candidate_precedes((struct candidate){peer, 1},
+                                       (struct candidate){n->env.node_id, 1});
 
     for (int i = 0; n->publishing != NULL && i < count; i++) {
         struct publisher_told told;
@@ -347,7 +335,7 @@ void publish_heard(struct node *n, uint64_t peer, const void *payload,
         if (p == NULL) {
             continue;
         }
-        if (peer > n->env.node_id || told.txid < p->safe) {
+        if (!precedes || told.txid < p->safe) {
             wake(p); /* The peer must hear from this node. */
         }
         p->peer_us = n->env.now_us(n);
@@ -361,7 +349,7 @@ void publish_heard(struct node *n, uint64_t peer, const void *payload,
         } else if (p->other == peer) {
             p->other = 0;
         }
-        if (peer < n->env.node_id) {
+        if (precedes) {
             p->lower_us = n->env.now_us(n);
             if (told.active) {
                 publish_stop(p);
@@ -396,18 +384,15 @@ static void open_publishing(struct node *n)
 /* A released node expects every publisher to speak each second. */
 static bool must_wake_all(struct node *n)
 {
-    uint64_t before = n->publishing->reached, reached = 0;
-    bool released = false;
+    bool all = n->publishing->epoch != n->peer_epoch;
 
+    n->publishing->epoch = n->peer_epoch;
     for (unsigned i = 0; i < n->n_members; i++) {
         uint64_t id = n->members[i].id;
-        if (id != n->env.node_id && member_reached(n, id)) {
-            reached |= 1ull << i;
-            released |= !features_of_member(n, id, FEATURE_REPORT_CHANGES);
-        }
+        all |= id != n->env.node_id && member_reached(n, id) &&
+               !features_of_member(n, id, FEATURE_REPORT_CHANGES);
     }
-    n->publishing->reached = reached;
-    return released || reached != before;
+    return all;
 }
 
 static void check_sleepers(struct node *n)

@@ -35,7 +35,7 @@ struct publishing {
     struct list failed;  /* Every publisher with `why` or `lost` is here. */
     struct list unsaved; /* The files of these publishers are out of date. */
     struct list round;   /* All publishers, in the order of their next check. */
-    uint64_t reached;    /* These members were connected at the last tick. */
+    unsigned epoch;      /* This was node.peer_epoch at the last tick. */
     unsigned n_receivers;
     struct receiver receivers[];
 };

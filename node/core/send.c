@@ -19,11 +19,24 @@ static void post(struct node *n, uint8_t kind, unsigned group,
     node_wake(n, NULL);
 }
 
+static void broadcast(struct node *n, uint8_t kind, unsigned group,
+                      const struct buf *out)
+{
+    for (unsigned i = 0; n->groups != NULL && i < n->n_members; i++) {
+        if (n->members[i].id != n->env.node_id) {
+            (void)groups_send(n->groups, n->members[i].id, kind, group,
+                              out->data, out->len);
+        }
+    }
+}
+
 void send_to_node(struct node *n, uint64_t to, uint8_t kind, unsigned group,
                   const struct buf *out)
 {
     if (to == n->env.node_id) {
         post(n, kind, group, out);
+    } else if (to == ALL_PEERS) {
+        broadcast(n, kind, group, out);
     } else if (to != 0 && n->groups != NULL) {
         /* Lost when the link is down: everything here is asked again. */
         (void)groups_send(n->groups, to, kind, group, out->data, out->len);

@@ -15,6 +15,9 @@ struct letter {
     uint8_t bytes[];
 };
 
+/* As `to`, this stands for every member but this node. */
+#define ALL_PEERS UINT64_MAX
+
 /* What *out holds. */
 void send_to_node(struct node *n, uint64_t to, uint8_t kind, unsigned group,
                   const struct buf *out);

@@ -24,12 +24,7 @@ static void send_text(struct node *n, uint64_t to, char kind, const char *text)
 
 void folder_peers_ask(struct node *n, const char *name)
 {
-    for (unsigned i = 0; i < n->n_members; i++) {
-        uint64_t id = n->members[i].id;
-        if (id != n->env.node_id && member_reached(n, id)) {
-            send_text(n, id, QUESTION, name);
-        }
-    }
+    send_text(n, ALL_PEERS, QUESTION, name);
 }
 
 bool folder_peers_support(const struct node *n)

@@ -30,11 +30,7 @@ bool outcome_query(void *node, struct database *db, uint64_t txid,
     }
     if (now - *asked_us >= ASK_AGAIN_US) {
         *asked_us = now;
-        for (unsigned i = 0; i < n->n_members; i++) {
-            if (n->members[i].id != n->env.node_id) {
-                send_outcome(n, n->members[i].id, db->group, &question);
-            }
-        }
+        send_outcome(n, ALL_PEERS, db->group, &question);
     }
     node_wake_after(n, db, ASK_AGAIN_US);
     return false;

@@ -1,7 +1,7 @@
 /* On which nodes is each database, and how far is each copy?
  *
  * The log says who had the content once. What holds now, each node reports to
- * the others (node/core/reports.h). Once a second, a node reviews the active
+ * the others (node/peers/reports.h). Once a second, a node reviews the active
  * and the marked databases. For a member that sends no reports, the log counts.
  */
 #include "node/transfer/copies.h"

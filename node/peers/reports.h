@@ -6,8 +6,8 @@
  * always sent the whole list.
  *
  * The last list of a peer stays valid while the peer is down. */
-#ifndef NODE_CORE_REPORTS_H
-#define NODE_CORE_REPORTS_H
+#ifndef NODE_PEERS_REPORTS_H
+#define NODE_PEERS_REPORTS_H
 
 #include "wire/report_list.h"
 

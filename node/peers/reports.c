@@ -1,4 +1,4 @@
-#include "node/core/reports.h"
+#include "node/peers/reports.h"
 
 #include <stdlib.h>
 #include <string.h>
