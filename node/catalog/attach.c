@@ -18,6 +18,7 @@
 #include "node/catalog/db_group.h"
 #include "node/copy/member_file.h"
 #include "node/core/catalog.h"
+#include "node/directory/location.h"
 #include "node/import/pending.h"
 #include "node/node.h"
 #include "node/sessions/server.h"
@@ -120,6 +121,20 @@ static const char *flag_of(const struct node *n, const char *path,
     return NULL;
 }
 
+/* Until a rename has moved a database's file, a stray file in -db-dir can have
+ * the new name. The scan at the start may come to the stray file first. */
+static bool is_name_taken(const struct node *n, const struct database *db,
+                          const char *name)
+{
+    char own[PATH_MAX];
+
+    return catalog_find(n, db->name) != NULL ||
+           (n->groups == NULL && location_relative(n, db->path) != NULL &&
+            flag_of(n, db->path, name) == NULL &&
+            member_file_was_at(n->options, db, own) &&
+            location_relative(n, own) != NULL);
+}
+
 int attach_file(struct node *n, const char *name, const char *path,
                 struct database **out, char *why, size_t size)
 {
@@ -151,8 +166,9 @@ int attach_file(struct node *n, const char *name, const char *path,
         rv = uuid_is_none(&db->follows) ? allowed_new_file(db->path, why, size)
                                         : 0;
     }
-    if (rv == 0 && catalog_find(n, db->name) != NULL) {
-        snprintf(why, size, "%s is already attached as database %s", path,
+    if (rv == 0 && is_name_taken(n, db, name)) {
+        snprintf(why, size,
+                 "%s: another file is already attached as database %s", path,
                  db->name);
         rv = ERR_MISMATCH;
     }
