@@ -1,0 +1,4 @@
+release-check:
+	scripts/release-check $(SUITES)
+
+.PHONY: release-check
