@@ -4,7 +4,7 @@
 Packages are installed on hosts that are made for it (hosts.py). -package is the
 one that is tested; without it `make deb` makes it. -old is the package that
 clusters are upgraded from; without it the commit RELEASED is built. -base is a folder with a Debian, which is made
-when it is missing and kept for the next time. Needs root, Go, and what
+when it is missing and kept for the next time. Needs root, and what
 `scripts/install-deps hosts` brings.
 """
 
