@@ -1,5 +1,6 @@
-/* What an operator asks of the cluster, through the pane: the functions of
- * struct pane_source. They begin it and do not wait. */
+/* The operations that an operator requests through the control pane. They
+ * implement struct pane_source. Each starts its operation and does not wait for
+ * the result. */
 #ifndef NODE_ADMIN_ACTIONS_H
 #define NODE_ADMIN_ACTIONS_H
 

@@ -42,7 +42,7 @@ static uint32_t slot_pid(const struct database *db)
                                 : 0;
 }
 
-/* A job on the pool has the file for itself. */
+/* Keeps the previous counts while a job on the pool is using the file. */
 static void look_at_wal(struct database *db)
 {
     if (!copy_is_busy(db) && db->apply != NULL) {

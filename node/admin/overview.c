@@ -131,7 +131,7 @@ static void read_totals(const struct node *n, struct summary *s)
 struct lister {
     struct node *node;
     const char *match;
-    uint32_t left; /* So many more databases may be listed. */
+    uint32_t left; /* The listing has room for this many more databases. */
     void (*each)(void *arg, const struct pane_database *db);
     void *arg;
 };
@@ -192,7 +192,8 @@ unsigned overview_see(struct node *n, const char *match, uint32_t limit,
     record_changes(n, totals);
     read_totals(n, totals);
     for (enum condition c = 0; c < CONDITIONS; c++) {
-        /* Healthy ones are only reached if fewer than `limit` are not. */
+        /* Healthy databases are listed only if the others do not fill
+         * `limit`. */
         if (visits_all || c == CONDITION_HEALTHY) {
             list_in_order(&l, c);
         } else {

@@ -1,5 +1,5 @@
-/* New files are tried before they are used: while they are no good the old ones
- * stay, and that is said once an hour. */
+/* New files are validated before they are used. While they are invalid, the
+ * node keeps the previous certificate and logs an error once an hour. */
 #include "node/admin/pane_files.h"
 
 #include <errno.h>
@@ -28,7 +28,7 @@ static void path_of(const struct node *n, int i, char out[PATH_MAX + 16])
     snprintf(out, PATH_MAX + 16, "%s/%s", n->options->tls_dir, names[i]);
 }
 
-/* Returns NULL with a line in `why`. */
+/* Returns the file's content, or NULL with a message in `why`. */
 static char *read_text(const char *path, char *why, size_t size)
 {
     FILE *f = fopen(path, "re");
@@ -59,7 +59,7 @@ void pane_files_free(char *certificate, char *key)
     free(key);
 }
 
-static void note(const struct node *n, struct stat out[2])
+static void stat_files(const struct node *n, struct stat out[2])
 {
     char path[PATH_MAX + 16];
 
@@ -80,7 +80,7 @@ int pane_files_read(struct node *n, char **certificate, char **key, char *why,
     int64_t expires;
     int rv;
 
-    note(n, f->seen);
+    stat_files(n, f->seen);
     *certificate = *key = NULL;
     path_of(n, 0, path[0]);
     path_of(n, 1, path[1]);
@@ -105,7 +105,7 @@ int pane_files_read(struct node *n, char **certificate, char **key, char *why,
     return 0;
 }
 
-static void warn_of_the_end(const struct node *n, struct pane_files *f)
+static void warn_of_expiry(const struct node *n, struct pane_files *f)
 {
     int64_t now = time(NULL);
 
@@ -119,13 +119,14 @@ static void warn_of_the_end(const struct node *n, struct pane_files *f)
     }
 }
 
-/* Is there something to read, or to be said again? */
+/* Returns true if the files have changed, or if a failed reload is due to be
+ * retried and logged again. */
 static bool has_changed(const struct node *n, const struct pane_files *f)
 {
     struct stat now[2];
     bool same = true;
 
-    note(n, now);
+    stat_files(n, now);
     for (int i = 0; i < 2; i++) {
         same = same && now[i].st_ino == f->seen[i].st_ino &&
                now[i].st_size == f->seen[i].st_size &&
@@ -173,5 +174,5 @@ void pane_files_look(struct node *n)
     if (has_changed(n, f)) {
         renew(n);
     }
-    warn_of_the_end(n, f);
+    warn_of_expiry(n, f);
 }

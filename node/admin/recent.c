@@ -1,7 +1,9 @@
-/* Commits are counted by what the groups have accepted, whichever node wrote;
- * their latency is that of applications here. Disks are asked on the pool,
- * since one that hangs must not hold up the loop. A version is told to whoever
- * has just come, and again after a while in case it was lost. */
+/* The commit count covers all transactions that the shards have accepted, from
+ * any node. The latency covers only this host's applications. Disks are
+ * examined on the pool, so that a hung disk cannot block the loop.
+ *
+ * The node sends its version to each peer whose version it does not know yet,
+ * and periodically to all peers in case a message was lost. */
 #include "node/admin/recent.h"
 
 #include <stdio.h>
@@ -66,7 +68,7 @@ static void end_slice(struct node *n)
 
 /* ---- versions ------------------------------------------------------------ */
 
-static void tell_version(struct node *n, bool all)
+static void send_version(struct node *n, bool all)
 {
     struct buf text;
 
@@ -93,7 +95,7 @@ void recent_heard_version(struct node *n, uint64_t peer, const void *text,
             return;
         }
     }
-    /* Its own place, or a free one. */
+    /* Use the peer's existing entry, or else a free entry. */
     for (unsigned i = NODES_MAX; i > 0; i--) {
         uint64_t id = r->versions[i - 1].node;
         if (id == peer) {
@@ -141,7 +143,7 @@ void recent_look(struct node *n)
         r->slice_us = now;
     }
     disks_tick(n);
-    tell_version(n, r->told_us == 0 || now - r->told_us >= TELL_US);
+    send_version(n, r->told_us == 0 || now - r->told_us >= TELL_US);
     if (now - r->told_us >= TELL_US) {
         r->told_us = now;
     }

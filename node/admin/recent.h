@@ -1,5 +1,5 @@
-/* What happened lately: commits and their latency over the last minutes, and
- * versions of the other nodes. Looked at once a second. */
+/* Recent statistics, updated once a second: the number and latency of commits
+ * in the last minutes, and the versions of the other nodes. */
 #ifndef NODE_ADMIN_RECENT_H
 #define NODE_ADMIN_RECENT_H
 
@@ -19,10 +19,12 @@ struct recent {
     /* The commit times of the active databases move here once a second. */
     struct histogram commit_times;
     struct recent_sums {
-        uint64_t commits;         /* These were made on any node. */
-        uint64_t local, local_us; /* These were made here, in so much time. */
-    } sums;                       /* of the present slice */
-    uint64_t slice_us;            /* when it began; 0: there was none */
+        uint64_t commits; /* This counts the commits of all nodes. */
+        /* These are the number and the total duration of local commits. */
+        uint64_t local, local_us;
+    } sums; /* The sums cover the current slice. */
+    /* The current slice began at this time; 0 before the first slice. */
+    uint64_t slice_us;
     uint64_t told_us;
     struct {
         uint64_t node;
@@ -32,10 +34,10 @@ struct recent {
 
 void recent_look(struct node *n);
 
-/* A MESSAGE_VERSION. */
+/* Handles MESSAGE_VERSION. */
 void recent_heard_version(struct node *n, uint64_t peer, const void *text,
                           size_t len);
-/* "" when that node has told none. */
+/* Returns the version of node `id`, or "" if it has not reported one. */
 const char *recent_version(const struct node *n, uint64_t id);
 
 #endif

@@ -1,5 +1,5 @@
-/* Lines come from any thread. What happens to many groups or databases at the
- * same moment is one piece of news: the last line, and how many there were. */
+/* Any thread may log. If the same event occurs for many shards or databases at
+ * about the same time, one entry holds the last line and a count. */
 #include "node/admin/recent_events.h"
 
 #include <pthread.h>
@@ -17,12 +17,12 @@ static struct news_line {
     enum log_level level;
     char what[32], text[400];
     unsigned more;
-} kept[KEPT]; /* the newest first */
+} kept[KEPT]; /* The newest entry is first. */
 static unsigned n_kept;
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 
-/* Warnings always are; of the rest these. */
-static bool is_news(enum log_level level, const char *what)
+/* Returns true for warnings, errors and the listed informational events. */
+static bool is_notable(enum log_level level, const char *what)
 {
     static const char *const events[] = {
         "attached",   "detached",        "disk_answers",    "disk_has_room",
@@ -44,8 +44,8 @@ static bool is_news(enum log_level level, const char *what)
     return false;
 }
 
-/* Which line the new one takes the place of. */
-static unsigned place(const char *what, int64_t now, unsigned *more)
+/* Returns the index of the entry that the new line replaces. */
+static unsigned entry_to_replace(const char *what, int64_t now, unsigned *more)
 {
     for (unsigned i = 0; i < n_kept && now - kept[i].time <= SAME_S; i++) {
         if (strcmp(kept[i].what, what) == 0) {
@@ -62,11 +62,11 @@ static void on_line(enum log_level level, const char *what, const char *text)
     int64_t now = time(NULL);
     unsigned at, more;
 
-    if (!is_news(level, what)) {
+    if (!is_notable(level, what)) {
         return;
     }
     pthread_mutex_lock(&lock);
-    at = place(what, now, &more);
+    at = entry_to_replace(what, now, &more);
     memmove(&kept[1], &kept[0], at * sizeof kept[0]);
     kept[0] = (struct news_line){.time = now, .level = level, .more = more};
     snprintf(kept[0].what, sizeof kept[0].what, "%s", what);
