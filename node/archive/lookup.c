@@ -60,7 +60,8 @@ static const struct history *newest_of(const struct histories *all,
     return NULL;
 }
 
-/* Finds the history that decides about the name. It may have ended. */
+/* Finds the history that determines what is restored under the name. That
+ * history may have ended. */
 static int find_deciding(struct storage *s, const char *name,
                          const char *cluster, const char *choice,
                          struct lookup *out)

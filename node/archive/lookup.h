@@ -8,7 +8,7 @@
 struct lookup {
     bool known;             /* The name has histories. */
     bool found;             /* `history` is to be restored. */
-    bool chosen;            /* The operator's choice has decided that. */
+    bool chosen;            /* The operator has chosen the history. */
     struct history history; /* If a choice is needed, it gives the file. */
 };
 

@@ -31,7 +31,7 @@ void stamps_follow(struct stamps *s, uint64_t txid);
 /* Transaction `txid` has been accepted. Call stamps_set() for its pages. */
 void stamps_begin(struct stamps *s, uint64_t txid);
 void stamps_set(struct stamps *s, uint32_t page);
-/* Does that for all pages of a decoded entry. */
+/* Calls stamps_set() for all pages of a decoded entry. */
 void stamps_set_entry(struct stamps *s, const struct entry_pages *pages);
 /* The pages of the newest transaction are not all known. */
 void stamps_lose(struct stamps *s);
