@@ -58,7 +58,8 @@ bool attach_keeps_file(const struct node *n, const char *path)
 
 /* ---- adding -------------------------------------------------------------- */
 
-/* A file that is open here is not looked at: that would cost its locks. */
+/* A file that this process has open is not examined, because closing a second
+ * descriptor would release its locks. */
 static int look_at_file(struct node *n, struct database *db, const char *path,
                         char *why, size_t size)
 {
@@ -77,7 +78,8 @@ static int look_at_file(struct node *n, struct database *db, const char *path,
                  : file_classify(db->path, &kind, &page_size);
     }
     if (rv == -EACCES) {
-        kind = FILE_WAL; /* the applier says so, and waits for the rights */
+        /* The applier reports the error and waits for the permissions. */
+        kind = FILE_WAL;
         rv = 0;
     }
     if (rv == ERR_BUSY) {
@@ -104,7 +106,8 @@ static int look_at_file(struct node *n, struct database *db, const char *path,
     return 0;
 }
 
-/* At the start the flags themselves are added: `name` is one of them. */
+/* Returns the name in the -db-path flag for this file, or NULL. During startup
+ * the flags' own databases are attached, so `name` points into the options. */
 static const char *flag_of(const struct node *n, const char *path,
                            const char *name)
 {

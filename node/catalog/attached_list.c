@@ -1,5 +1,5 @@
-/* What was attached by hand is kept in a file beside the store, so that a
- * restart finds it: a line NAME PATH each. */
+/* Manually attached databases are listed in the file `databases` of the Raft
+ * directory, so that they survive a restart. Each line is NAME PATH. */
 #include "node/catalog/attached_list.h"
 
 #include <errno.h>
@@ -22,7 +22,7 @@
 
 #define LIST_PATH_BYTES (PATH_MAX + 32)
 
-/* ---- what could not be kept ---------------------------------------------- */
+/* ---- databases that could not be attached -------------------------------- */
 
 static int add(struct node *n, struct former *f)
 {
@@ -36,7 +36,8 @@ static int add(struct node *n, struct former *f)
     return rv;
 }
 
-/* The dropped database may have been renamed, but the next one is not. */
+/* The dropped database may have been renamed, but its successor is named after
+ * the file. */
 static void name_after_file(const struct node *n, struct former *f)
 {
     const char *file = location_relative(n, f->path);
@@ -48,8 +49,8 @@ static void name_after_file(const struct node *n, struct former *f)
     }
 }
 
-/* Whatever is to be at that path next. */
-static void follow(struct node *n, const struct former *f)
+/* Attaches the next database for the path of `f`, if there is to be one. */
+static void attach_successor(struct node *n, const struct former *f)
 {
     struct former *missing;
 
@@ -57,7 +58,7 @@ static void follow(struct node *n, const struct former *f)
         return;
     }
     if (!f->again) {
-        /* One of a folder: is there another one of that name already? */
+        /* In -db-dir, host a new database that has already taken the name. */
         if (f->drop && f->origin == ORIGIN_DIRECTORY &&
             catalog_group(n, f->name) != NULL) {
             folder_enrolled(n, f->name);
@@ -136,7 +137,7 @@ void attached_list_forget(struct node *n)
 
 /* ---- the file ------------------------------------------------------------ */
 
-/* Those that were attached by hand. */
+/* Writes the manually attached databases that are waiting for a retry. */
 static void write_missing(const struct node *n, FILE *out)
 {
     for (const struct list *l = n->watch.missing.next; l != &n->watch.missing;
@@ -228,15 +229,16 @@ int attached_list_explain(int rv, const char *directory, char *why, size_t size)
         size);
 }
 
-/* One that cannot be kept any more stops none of the others. */
+/* A database that cannot be attached does not stop the others. */
 static void add_listed(void *n, const char *name, const char *path)
 {
     struct former f = {.origin = ORIGIN_COMMAND, .again = true};
 
-    if (catalog_find(n, name) == NULL) { /* no flag names it, too */
+    /* A flag may have attached the database already. */
+    if (catalog_find(n, name) == NULL) {
         snprintf(f.name, sizeof f.name, "%s", name);
         snprintf(f.path, sizeof f.path, "%s", path);
-        follow(n, &f);
+        attach_successor(n, &f);
     }
 }
 
@@ -247,7 +249,7 @@ int attached_list_load(struct node *n)
 
 void attached_list_reattach(struct node *n, const struct former *f)
 {
-    follow(n, f);
+    attach_successor(n, f);
     folder_path_released(n);
     if (f->origin == ORIGIN_COMMAND) {
         (void)attached_list_write(n);

@@ -1,5 +1,5 @@
-/* What this node is to keep: also after a restart, and also what it could not
- * keep yet. */
+/* The databases that this node must attach after a restart, and those that it
+ * has failed to attach so far. */
 #ifndef NODE_CATALOG_ATTACHED_LIST_H
 #define NODE_CATALOG_ATTACHED_LIST_H
 
@@ -13,21 +13,23 @@ int attached_list_read(const char *directory, attached_list_visit *visit,
                        void *arg);
 /* Attaches the listed databases. Returns the result of attached_list_read. */
 int attached_list_load(struct node *n);
-/* Returns such a result, and describes it in `why` if it is an error. */
+/* Returns `rv`, a result of attached_list_read(), and describes it in `why` if
+ * it is an error. */
 int attached_list_explain(int rv, const char *directory, char *why,
                           size_t size);
 /* Writes the list of attached databases. After a failure, which is logged,
  * attached_list_retry repeats the write. */
 int attached_list_write(struct node *n);
 
-/* One is gone: whatever is to be at that path next. */
+/* Call this after a detach. Attaches the path's next database, if any. */
 void attached_list_reattach(struct node *n, const struct former *f);
-/* What could not be kept again is tried once a second; meanwhile the node is
- * not healthy. */
+/* Retries the failed attachments. Call this once a second. The node is
+ * unhealthy until they succeed. */
 void attached_list_retry(struct node *n);
-/* Returns false when there is none. */
+/* Returns true, with the reason in `why`, if a database could not be
+ * attached. */
 bool attached_list_missing(const struct node *n, char *why, size_t size);
-/* True when there was one of that name, which is not waited for any more. */
+/* Stops retrying to attach `name`. Returns true if a retry was pending. */
 bool attached_list_give_up(struct node *n, const char *name);
 void attached_list_forget(struct node *n);
 

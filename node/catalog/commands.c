@@ -30,7 +30,7 @@ int commands_attach(struct node *n, const char *name, const char *path,
     }
     if (db != NULL && !copy_is_leaving(db) && attach_path(path, real) == 0 &&
         strcmp(real, db->path) == 0) {
-        return 0; /* a flag names it, say */
+        return 0; /* It is already attached, for example by a flag. */
     }
     if (db != NULL) {
         snprintf(why, size, "database %s is already attached at %s", name,
@@ -89,7 +89,7 @@ int commands_detach(struct node *n, const char *name, char *why, size_t size)
     return 0;
 }
 
-/* To a node that is behind, a name may mean another database than it does. */
+/* A node that is behind may resolve a name to the wrong database. */
 static int check_names(const struct node *n, unsigned group, char *why,
                        size_t size)
 {

@@ -1,5 +1,5 @@
-/* Databases that come and go by a command. All return 0, or < 0 with a line in
- * `why`. */
+/* The attach, detach and drop commands. All functions return 0, or < 0 with a
+ * message in `why`. */
 #ifndef NODE_CATALOG_COMMANDS_H
 #define NODE_CATALOG_COMMANDS_H
 
@@ -8,10 +8,12 @@
 
 int commands_attach(struct node *n, const char *name, const char *path,
                     char *why, size_t size);
-/* Let it go here; it stays in the cluster, and the file stays as it is.
- * Returns ERR_BUSY while the shard has not decided the import of the file. */
+/* Detaches the database from this node. It stays in the cluster, and its file
+ * is unchanged. Returns ERR_BUSY while the shard has not decided the import of
+ * the file. */
 int commands_detach(struct node *n, const char *name, char *why, size_t size);
-/* Let it go everywhere; each node puts its file aside. */
+/* Drops the database from the cluster. Each node saves its file as
+ * PATH.dropped-<time>. */
 int commands_drop(struct node *n, const char *name,
                   struct catalog_request **out, char *why, size_t size);
 

@@ -1,10 +1,10 @@
-/* The group that a database of this node belongs to, as the groups' logs say.
+/* Binds each hosted database to its shard, according to the shards' logs.
  *
- * A database may change its group (cluster/move.c), and then follows from one
- * group's state to another's. A node reads its groups one by one, so it may see
- * that a database has left before it sees it arrive; meanwhile the database has
- * a copy of its last state (limbo). The group whose state is the newest has it:
- * a chain of transactions is one, wherever they were accepted. */
+ * A database can move to another shard (cluster/move.c). A node reads each
+ * shard's log separately, so it may see the departure before the arrival. In
+ * between, the database uses a copy of its last state (db->limbo). The shard
+ * with the newest state owns the database, because its transactions form a
+ * single chain, whichever shards accepted them. */
 #include "node/catalog/db_group.h"
 
 #include <inttypes.h>
@@ -25,7 +25,8 @@
 
 #define SEEK_AGAIN_US 200000u
 
-/* Who here is, or was before the start, this database? */
+/* Returns the local database that has this uuid, or had it before the node
+ * started; or NULL. */
 static struct database *local_of(struct node *n, const struct uuid *uuid)
 {
     struct database *db = catalog_find_uuid(n, uuid);
@@ -33,7 +34,8 @@ static struct database *local_of(struct node *n, const struct uuid *uuid)
     return db != NULL ? db : catalog_find_follower(n, uuid);
 }
 
-/* Is it somebody else here, by what the groups say? */
+/* Returns true if a shard has bound `uuid` to a local database other than
+ * `db`. */
 static bool is_another(struct node *n, const struct database *db,
                        const struct uuid *uuid)
 {
@@ -42,7 +44,8 @@ static bool is_another(struct node *n, const struct database *db,
     return local != NULL && local->m != NULL && local != db;
 }
 
-/* Is `a` a later state of the same database, or the one that goes on? */
+/* Compares two states of one database. Returns true if `a` is later, or if the
+ * txids are equal and only `b` is frozen. */
 static bool is_later(const struct machine_db *a, const struct machine_db *b)
 {
     return b == NULL || a->position.txid > b->position.txid ||
@@ -55,9 +58,9 @@ static void end_limbo(struct database *db)
     db->limbo = NULL;
 }
 
-/* It had no group yet. */
-static void meet(struct group_state *g, struct database *db,
-                 struct machine_db *m)
+/* Binds a database that had no shard yet. */
+static void bind_first_shard(struct group_state *g, struct database *db,
+                             struct machine_db *m)
 {
     ASSERT(db->m == NULL && db->limbo == NULL);
     database_bind(db, g->group, db->m);
@@ -68,7 +71,7 @@ static void meet(struct group_state *g, struct database *db,
     if (m->position.txid == 0 || db->copy.located) {
         return;
     }
-    known_positions_place(g, db, NULL); /* a snapshot has brought it */
+    known_positions_place(g, db, NULL); /* The state came from a snapshot. */
     if (db->copy.located) {
         forgetting_unread(g->node, db);
         forgetting_note(g->node, db);
@@ -90,7 +93,7 @@ void db_group_place(struct node *n, struct database *db)
     }
 }
 
-/* It goes on in this group. */
+/* Moves the database from its former shard to `g`. */
 static void change_group(struct group_state *g, struct database *db,
                          struct machine_db *m)
 {
@@ -102,7 +105,8 @@ static void change_group(struct group_state *g, struct database *db,
              m->name, db->group, g->group, m->position.txid);
     forgetting_gone(n, db);
     db->catalog.old_base = db->copy.base.position;
-    db_group_place(n, db); /* what comes now may be far ahead of the file */
+    /* The new shard's state may be far ahead of the file. */
+    db_group_place(n, db);
     database_bind(db, g->group, db->m);
     file_position_switched(db, m);
     catalog_reindex(n, db);
@@ -111,7 +115,7 @@ static void change_group(struct group_state *g, struct database *db,
     proposal_judge(db);
     proposal_send_again(db);
     if (db->copy.located && db->copy.at.position.txid < m->position.txid) {
-        /* The log that it was found in may be forgotten. */
+        /* The log in which the file's position was found may be compacted. */
         forgetting_note(n, db);
     }
 }
@@ -124,7 +128,7 @@ void db_group_attach(struct group_state *g, struct database *db,
         return;
     }
     if (db->m == NULL) {
-        meet(g, db, m);
+        bind_first_shard(g, db, m);
     } else {
         change_group(g, db, m);
     }
@@ -144,7 +148,8 @@ bool db_group_follow(struct group_state *g, struct machine_db *m)
 
 static void seek(struct node *n, struct database *db, const struct uuid *uuid)
 {
-    const struct uuid wanted = *uuid; /* it may be part of what is freed */
+    /* `uuid` may point into db->limbo, which the loop can free. */
+    const struct uuid wanted = *uuid;
 
     for (unsigned i = 0; i < n->options->shards; i++) {
         struct machine_db *m = machine_find_uuid(&n->group[i].machine, &wanted);
@@ -164,7 +169,8 @@ bool db_group_all_read(const struct node *n)
     return true;
 }
 
-/* Has it left a group for one that is still to be read? */
+/* Returns true if the database has left a shard, and this node has not yet read
+ * the outcome in the destination's log. */
 static bool is_awaited(const struct node *n, const struct uuid *uuid)
 {
     for (unsigned i = 0; i < n->options->shards; i++) {
@@ -200,7 +206,7 @@ bool db_group_waits(struct node *n, struct database *db)
     if (dropped_meanwhile(n, db)) {
         return true;
     }
-    /* The next start must not take it for the dropped one. */
+    /* The next start must not mistake the file for the dropped database. */
     if (!db->since_start && db->import == NULL) {
         member_file_forget(n->options, db->name);
     }
@@ -209,7 +215,7 @@ bool db_group_waits(struct node *n, struct database *db)
     return false;
 }
 
-/* Its group has let it go: until the other one is read. */
+/* The database stays in limbo until the destination's log has been read. */
 void db_group_left(struct group_state *g, struct machine_db *m, uint32_t to)
 {
     struct database *db = m->local;
@@ -222,7 +228,7 @@ void db_group_left(struct group_state *g, struct machine_db *m, uint32_t to)
     if (copy == NULL) {
         out_of_memory(sizeof *copy);
     }
-    m->frozen = true; /* whatever it was: nothing follows it any more */
+    m->frozen = true; /* No transaction can follow this state in this shard. */
     *copy = *m;
     list_init(&copy->link);
     list_init(&copy->parts);
@@ -245,7 +251,7 @@ void db_group_step(struct node *n, struct database *db)
         return;
     }
     if (db_group_all_read(n) && !is_awaited(n, &db->limbo->uuid)) {
-        dropped_now(n, db); /* where it went */
+        dropped_now(n, db); /* It was dropped in the destination shard. */
         end_limbo(db);
     } else {
         db->env->wake_after(db->env->data, db, SEEK_AGAIN_US);

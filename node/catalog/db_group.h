@@ -1,34 +1,36 @@
-/* The group that a database of this node belongs to. */
+/* Tracks which shard each hosted database belongs to. */
 #ifndef NODE_DATABASES_DB_GROUP_H
 #define NODE_DATABASES_DB_GROUP_H
 
 #include "node/node.h"
 
-/* ---- what the machine of a group says ---- */
+/* ---- events of a shard's state machine ---- */
 
-/* Is the database here? Then it follows that group, if the group has the newest
- * state of it. */
+/* Returns true if this node hosts `m`. The database is then bound to `g` if
+ * that shard has its newest state. */
 bool db_group_follow(struct group_state *g, struct machine_db *m);
-/* This one is it. */
+/* Like db_group_follow(), for a caller that knows that `db` is the copy of
+ * `m`. */
 void db_group_attach(struct group_state *g, struct database *db,
                      struct machine_db *m);
-/* It has left for the group `to`. */
+/* Call this when the database has left `g` for shard `to`. */
 void db_group_left(struct group_state *g, struct machine_db *m, uint32_t to);
-/* Something was decided about its move. */
+/* Call this when a shard has decided a step of the database's move. */
 void db_group_moved(struct node *n, const struct uuid *uuid);
 
-/* ---- what is known here ---- */
+/* ---- local events and queries ---- */
 
-/* It has come: perhaps a group knows its name already. */
+/* Binds a newly attached database to the shard that already knows it, if
+ * any. */
 void db_group_meet(struct node *n, struct database *db);
-/* Has the node read the logs of all groups as far as they go? */
+/* Returns true if the node has read the logs of all shards to the end. */
 bool db_group_all_read(const struct node *n);
-/* Not known to a group, yet not new either: is it still to be found out which
- * database it follows? */
+/* Returns true if the member file names a database that no shard knows, and the
+ * node is still searching for it or has begun to detach it as dropped. */
 bool db_group_waits(struct node *n, struct database *db);
-/* Put a scanned file where the own log of any group says that it stands. */
+/* Looks up the position of a scanned file in this node's logs of all shards. */
 void db_group_place(struct node *n, struct database *db);
-/* What is due for a database between two groups. */
+/* Advances a database that is moving between two shards. */
 void db_group_step(struct node *n, struct database *db);
 
 /* Puts a database that no shard knows into the shard of its name. */

@@ -1,10 +1,10 @@
-/* A database leaves this node. */
+/* Detaches a database from this node. */
 #ifndef NODE_DATABASES_DETACH_H
 #define NODE_DATABASES_DETACH_H
 
 #include "node/node.h"
 
-/* How a database was kept here, once it is freed. */
+/* Describes how a database was hosted, for use after it has been freed. */
 struct former {
     struct list link;
     char name[DB_NAME_MAX + 1];
@@ -13,8 +13,9 @@ struct former {
     const char *flag;
     enum db_origin origin;
     bool again, drop;
-    bool renamed;       /* The path is to have another name than it had. */
-    char why[TEXT_MAX]; /* it cannot be here again; "": it was not tried */
+    bool renamed; /* The path is to have another name than it had. */
+    /* Reattaching failed for this reason; "" if it was not attempted. */
+    char why[TEXT_MAX];
 };
 
 /* Ends its sessions and begins the removal (copy_remove). */
@@ -22,7 +23,7 @@ void detach_begin(struct database *db, enum removal removal,
                   const char *successor);
 /* Returns true if the file at the path is still the database's. */
 bool detach_has_file(const struct database *db);
-/* Carries out ACTION_CLOSE and frees the database; *left says what it was. */
+/* Carries out ACTION_CLOSE, describes the database in *left, and frees it. */
 void detach_finish(struct node *n, struct database *db, struct former *left);
 
 /* The same, but the file keeps its path, because the caller renames another one

@@ -4,19 +4,19 @@
 
 #include "node/node.h"
 
-/* The group of a database that is here says so. */
+/* Call this when the shard of a hosted database drops it. */
 void dropped_now(struct node *n, struct database *db);
 
-/* The file follows a database that is in no group, and all logs were read to
- * their ends. True: it was dropped while the node did not run, and is let go
- * now. */
+/* Call this when all logs have been read and no shard knows the database that
+ * the file followed. Returns true if it was dropped while the node was down;
+ * its detach has then begun. */
 bool dropped_meanwhile(struct node *n, struct database *db);
 
-/* Does the file have, or is it to have, the content of `db->m`? Otherwise they
- * have a name in common, which has been another one's before. */
+/* Returns true if the file has the content of `db->m`, or is fetching it.
+ * Otherwise the two only share a name, which another database had before. */
 bool dropped_is_its(const struct database *db);
 
-/* The file has nothing to do with `db->m`. */
+/* Unbinds `db` from `db->m`, of which its file is not a copy. */
 void dropped_part(struct node *n, struct database *db);
 
 #endif

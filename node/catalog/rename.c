@@ -11,21 +11,21 @@
 
 #define AGAIN_US 1000000u
 
-/* An order is kept by the old name until it is done. */
-static bool is_called_otherwise(const struct database *db)
+/* A pending import is stored under the old name, so the rename waits for it. */
+static bool name_differs(const struct database *db)
 {
     return db->m != NULL && !copy_is_leaving(db) && !copy_is_busy(db) &&
            db->limbo == NULL && db->import == NULL &&
            strcmp(db->name, db->m->name) != 0;
 }
 
-/* A log that is still being read tells of names of the past. */
+/* A log that is still being replayed may give outdated names. */
 static bool is_due(const struct database *db)
 {
-    return is_called_otherwise(db) && db->caught_up && dropped_is_its(db);
+    return name_differs(db) && db->caught_up && dropped_is_its(db);
 }
 
-static bool call(struct node *n, struct database *db, const char *name)
+static bool set_name(struct node *n, struct database *db, const char *name)
 {
     if (database_is_of_directory(db) && db->m->path[0] != '\0') {
         log_info("renamed", "db=%s to=%s path=%s", db->name, name, db->path);
@@ -47,8 +47,8 @@ static bool call(struct node *n, struct database *db, const char *name)
     return true;
 }
 
-/* `other` has the name that `db` is to get. They may have changed places, so
- * it goes by its id for a moment. */
+/* `other` has the name that `db` needs. The two may have swapped names, so
+ * `other` temporarily uses its uuid as its name. */
 static bool free_name(struct node *n, struct database *db,
                       struct database *other)
 {
@@ -56,7 +56,7 @@ static bool free_name(struct node *n, struct database *db,
 
     if (is_due(other)) {
         uuid_text(&other->m->uuid, id);
-        return call(n, other, id);
+        return set_name(n, other, id);
     }
     if (database_is_of_directory(other)) {
         if (!copy_has_content(&other->copy)) {
@@ -74,17 +74,17 @@ static bool free_name(struct node *n, struct database *db,
 
 void rename_step(struct node *n, struct database *db)
 {
-    if (is_called_otherwise(db) && !dropped_is_its(db)) {
+    if (name_differs(db) && !dropped_is_its(db)) {
         const struct machine_db *m = db->m;
 
-        dropped_part(n, db); /* its name is free for what is here */
+        dropped_part(n, db); /* The old name is now free for the local file. */
         folder_enrolled(n, m->name);
         return;
     }
     while (db != NULL && is_due(db)) {
         struct database *other = catalog_find(n, db->m->name);
         if ((other != NULL && !free_name(n, db, other)) ||
-            !call(n, db, db->m->name)) {
+            !set_name(n, db, db->m->name)) {
             db->env->wake_after(db->env->data, db, AGAIN_US);
             return;
         }

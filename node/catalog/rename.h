@@ -1,10 +1,10 @@
-/* A database whose name has changed in the cluster. */
+/* Applies the cluster's rename of a database on this node. */
 #ifndef NODE_DATABASES_RENAME_H
 #define NODE_DATABASES_RENAME_H
 
 #include "node/node.h"
 
-/* Here it is called otherwise than in the cluster, which decides. */
+/* If the local name differs from the cluster's, adopts the cluster's name. */
 void rename_step(struct node *n, struct database *db);
 
 #endif
