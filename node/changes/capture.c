@@ -80,7 +80,7 @@ void capture_free(struct capture *c)
 struct telling {
     struct capture *c;
     struct rows_source source;
-    int io; /* why no more is written */
+    int io; /* This error has stopped the writing; or 0. */
 };
 
 static struct rows_source source_of(const struct capture *c, uint64_t txid)
@@ -113,7 +113,7 @@ static int on_count(void *arg, const struct rows_change *change)
     return held->err != 0 ? 0 : rv;
 }
 
-static int tell_held(struct telling *t)
+static int emit_held(struct telling *t)
 {
     const struct buf *held = &t->c->held;
     struct buf *out = &t->c->lines.out;
@@ -141,8 +141,8 @@ static int on_change(void *arg, const struct rows_change *change)
     return rv != 0 ? rv : t->io;
 }
 
-/* Nothing tells the rows that were there when the cluster took the database. */
-static int tell_older(struct capture *c, struct telling *t)
+/* Emits a gap for the rows that existed at the import, which have no events. */
+static int emit_initial_gap(struct capture *c, struct telling *t)
 {
     struct rows_source source = t->source;
 
@@ -152,8 +152,8 @@ static int tell_older(struct capture *c, struct telling *t)
                          &c->lines.out);
 }
 
-/* Without a disk the decoder has to follow nevertheless. */
-static int tell_rows(struct capture *c, const struct rows_pages *pages,
+/* The decoder must process the transaction even after a write error (*io). */
+static int emit_rows(struct capture *c, const struct rows_pages *pages,
                      const uint32_t *numbers, uint32_t n,
                      const struct rows_source *source, int *io)
 {
@@ -175,12 +175,12 @@ static int tell_rows(struct capture *c, const struct rows_pages *pages,
         *io = event_log_begin(&c->lines, source->txid);
     }
     if (rv == 0 && *io == 0 && older) {
-        *io = tell_older(c, &t);
+        *io = emit_initial_gap(c, &t);
     }
     if (rv == 0 && *io == 0 && t.source.rows == 0) {
         *io = rows_json_none(source, &c->lines.out);
     } else if (rv == 0 && *io == 0 && c->held.err == 0) {
-        *io = tell_held(&t);
+        *io = emit_held(&t);
     } else if (rv == 0 && *io == 0) {
         rv = rows_each(c->rows, on_change, &t);
         *io = t.io;
@@ -191,7 +191,7 @@ static int tell_rows(struct capture *c, const struct rows_pages *pages,
     return rv;
 }
 
-/* ---- several ------------------------------------------------------------- */
+/* ---- several transactions ------------------------------------------------ */
 
 int capture_gap(struct capture *c, uint64_t upto, const char *why)
 {
@@ -221,16 +221,17 @@ int capture_learn(struct capture *c, const struct rows_pages *pages,
     if (!c->learnt || c->learnt_at != from) {
         c->skip.jumped = true;
         rv = rows_learn(c->rows, pages);
-        (void)skip_save(&c->skip); /* tell_rows() retries before any event. */
+        (void)skip_save(&c->skip); /* emit_rows() retries before any event. */
     }
     c->learnt = rv == 0;
     c->learnt_at = from;
     return rv;
 }
 
-/* A node that was killed may have told what its file never got, and then
- * fetched a newer state: that is told as a step from the file on. Nobody has
- * seen those lines. */
+/* A node that was killed may have written events for transactions that never
+ * reached its file, and then fetched a newer state. That state is emitted as
+ * one step from the file's position, so those events are removed. No reader has
+ * seen them. */
 static int begin_at(struct capture *c, const struct rows_pages *pages,
                     uint64_t from, int *io)
 {
@@ -247,7 +248,8 @@ static int begin_at(struct capture *c, const struct rows_pages *pages,
     return rv;
 }
 
-/* All up to `last` has been told, as far as that went well. */
+/* Syncs the events up to `last`. After a decoding error (`rv`) or a write error
+ * (`io`), discards them instead. */
 static int finish(struct capture *c, uint64_t last, int rv, int io, char *why,
                   size_t size)
 {
@@ -275,12 +277,13 @@ int capture_txns(struct capture *c, struct txn_pages *t, uint64_t from,
     const uint32_t *numbers;
     int io, rv;
 
-    (void)txn_pages_at(t, done, &numbers); /* where it begins */
+    /* Select the first new transaction. */
+    (void)txn_pages_at(t, done, &numbers);
     rv = begin_at(c, &t->pages, from + done, &io);
     for (unsigned i = done; rv == 0 && i < t->n; i++) {
         const struct rows_source source = source_of(c, from + 1 + i);
         uint32_t n = txn_pages_at(t, i, &numbers);
-        rv = tell_rows(c, &t->pages, numbers, n, &source, &io);
+        rv = emit_rows(c, &t->pages, numbers, n, &source, &io);
     }
     return finish(c, from + t->n, rv, io, why, size);
 }
@@ -296,7 +299,7 @@ int capture_image(struct capture *c, const struct rows_pages *pages,
     source.several = true;
     source.since = from;
     if (rv == 0) {
-        rv = tell_rows(c, pages, numbers, n, &source, &io);
+        rv = emit_rows(c, pages, numbers, n, &source, &io);
     }
     return finish(c, to, rv, io, why, size);
 }

@@ -1,8 +1,8 @@
-/* The rows that accepted transactions change, written down as lines.
+/* Writes the rows that accepted transactions change as change events.
  *
- * Runs on the pool or on the loop, one call at a time for a database. When the
- * disk takes no lines, transactions go on, and a "gap" line says what is
- * missing as soon as there is room. */
+ * The functions run on the pool or on the loop, one call at a time for each
+ * database. If events cannot be written, commits continue, and a "gap" event
+ * reports the missing transactions once there is disk space again. */
 #ifndef NODE_CAPTURE_H
 #define NODE_CAPTURE_H
 
@@ -26,27 +26,32 @@ struct schema_report {
 
 struct capture {
     struct uuid of;             /* The events belong to this database. */
-    char name[DB_NAME_MAX + 1]; /* of the database */
+    char name[DB_NAME_MAX + 1]; /* This is the database's name. */
     struct skip skip;
     struct schema_report *new_report; /* A job leaves its report here. */
     struct schema_report *report;     /* The loop owns this report. */
-    struct list unreadable;           /* problems.c owns this link */
-    bool assumed_counted;             /* and this flag. */
+    struct list unreadable;           /* problems.c owns this link. */
+    bool assumed_counted;             /* problems.c owns this flag. */
     struct rows_reader reader;
     struct rows_diff *rows;
-    bool learnt; /* `rows` knows the database as it is after this txid: */
+    bool learnt; /* `rows` knows the database as of txid `learnt_at`. */
     uint64_t learnt_at;
     struct buf held; /* The unfinished events of one transaction. */
     struct event_log lines;
-    bool open;       /* `lines` is */
-    uint64_t upto;   /* transactions that may be shown: told, or given up */
-    uint64_t events; /* lines since the start, */
-    uint64_t lost;   /* and transactions that a gap stands for */
+    bool open; /* `lines` is open. */
+    /* Transactions up to this txid may become visible, because their events
+     * have been written or given up. */
+    uint64_t upto;
+    uint64_t events; /* This counts the events written since the start. */
+    uint64_t lost;   /* This counts the transactions that gaps cover. */
     struct {
         uint64_t events, lost;
-    } counted;                /* the loop's, as `shown` */
-    struct lines_shown shown; /* the loop's, while a job uses `lines` */
-    struct lines_shown next;  /* waits until that is applied */
+    } counted; /* This is the loop's copy of the two counters. */
+    /* Readers may read this far. The loop owns this copy of the position,
+     * because a job may be using `lines`. */
+    struct lines_shown shown;
+    /* This becomes `shown` once the file has its last transaction. */
+    struct lines_shown next;
     struct log_once failure_log;
     uint64_t slow_until_us, open_at_us;
     struct {
@@ -57,31 +62,35 @@ struct capture {
     /* The job runs beside other jobs. The flag is cleared only while there is
      * no job on the file, so those jobs may read it. */
     bool detached;
-    uint64_t read_at; /* txid + 1 at which it was read ahead last */
+    uint64_t read_at; /* This is 1 plus the txid of the last read-ahead. */
 };
 
-/* NULL: out of memory. */
+/* Returns NULL if memory runs out. */
 struct capture *capture_new(const struct capture_skip *skip);
 void capture_free(struct capture *c);
 
-/* Read the whole database, as it is after `from`: the first transaction need
- * not wait for that. `pages` is looked at on the side before. */
+/* Reads the whole database as of txid `from`, so that the first transaction
+ * need not wait for that scan. Uses the ROWS_BEFORE side of `pages`. */
 int capture_learn(struct capture *c, const struct rows_pages *pages,
                   uint64_t from);
 
-/* The transactions of `t` follow upon `from`, and an earlier call has handled
- * the first `done` of them. Returns 0: their lines are durable. ERR_BUSY: a
- * page cannot be read now, and nothing has happened. Anything else: they have
- * no lines, and `why` says it. */
+/* Writes the events of the transactions in `t`, which follow txid `from`. An
+ * earlier call has handled the first `done` of them.
+ *
+ * Returns 0 once the events are durable. Returns ERR_BUSY, without effect, if a
+ * page cannot be read now. After any other error the transactions have no
+ * events, and `why` has the reason. */
 int capture_txns(struct capture *c, struct txn_pages *t, uint64_t from,
                  unsigned done, char *why, size_t size);
 
-/* The same for one step from `from` to `to`, which writes these pages. */
+/* Like capture_txns(), for one step from txid `from` to `to` that writes the
+ * pages in `numbers`. */
 int capture_image(struct capture *c, const struct rows_pages *pages,
                   const uint32_t *numbers, uint32_t n, uint64_t from,
                   uint64_t to, char *why, size_t size);
 
-/* Say what is missing up to `upto`. Returns 0 or -errno. */
+/* Writes a gap event for the missing transactions up to `upto`. Returns 0 or
+ * -errno. */
 int capture_gap(struct capture *c, uint64_t upto, const char *why);
 
 #endif

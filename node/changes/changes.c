@@ -21,11 +21,15 @@
 #include "node/core/wake.h"
 #include "replication/commit/proposals.h"
 
-#define KEEP_BYTES (1ull << 30) /* where no flag says it */
-#define WAIT_MAX_US 5000000u    /* for an answer, while nothing can be told */
-#define DETACH_US 3000000u      /* A writer waits this long for an event job. */
-#define RETRY_FULL_US 1000000u  /* there was no room for lines */
-#define SEEN_US 2000u /* a program here shows its commit, and says nothing */
+#define KEEP_BYTES (1ull << 30) /* This is the default of -changes-keep. */
+/* A commit waits this long for its answer while no event job can start. */
+#define WAIT_MAX_US 5000000u
+#define DETACH_US 3000000u /* A writer waits this long for an event job. */
+/* Writing events is retried after this delay, for example on a full disk. */
+#define RETRY_FULL_US 1000000u
+/* A local program makes its commit visible without notifying the node, which
+ * therefore polls at this interval. */
+#define SEEN_US 2000u
 
 static bool is_on(const struct node *n)
 {
@@ -96,7 +100,6 @@ static void history_text(const struct node *n, const struct database *db,
              history_of(&cluster, &db->m->uuid));
 }
 
-/* Said once until it works again. */
 void changes_say_lost(struct capture *c, const char *why)
 {
     if (log_once(&c->failure_log)) {
@@ -114,7 +117,7 @@ static int path_of(const struct node *n, const char *name, char path[PATH_MAX])
     return len > 0 && len < PATH_MAX ? 0 : -ENAMETOOLONG;
 }
 
-/* The database has another name now, and so have its lines. */
+/* Renames the directory of events after the database has been renamed. */
 static void follow_name(struct node *n, struct database *db)
 {
     struct capture *c = db->capture;
@@ -128,13 +131,14 @@ static void follow_name(struct node *n, struct database *db)
     c->learnt = false; /* Other patterns may match the new name. */
     if (path_of(n, c->name, old) == 0 && path_of(n, db->name, new) == 0 &&
         probe_path(new) == ERR_NOT_FOUND) {
-        (void)rename(old, new); /* otherwise the new ones begin with a gap */
+        /* If this fails, the new events begin with a gap. */
+        (void)rename(old, new);
     }
     snprintf(c->name, sizeof c->name, "%s", db->name);
 }
 
-/* Who listens gets what is durable once the rows can be read here, too: whoever
- * looks them up after a line finds them. */
+/* Readers receive durable events only once the local file has the transaction,
+ * so a query that follows an event finds its rows. */
 void changes_show(struct node *n, struct database *db)
 {
     struct capture *c = db->capture;
@@ -197,11 +201,12 @@ static bool open_lines(struct node *n, struct database *db)
     return true;
 }
 
-/* ---- when ---------------------------------------------------------------- */
+/* ---- scheduling ---------------------------------------------------------- */
 
-/* A session that asks what became of its transaction, which is accepted: it
- * does nothing before it is answered. */
-static const struct session *who_resumes(const struct database *db)
+/* Returns a session that is asking for the outcome of an accepted transaction
+ * whose events are not written yet, or NULL. The session blocks until it gets
+ * the answer. */
+static const struct session *resuming_session(const struct database *db)
 {
     for (const struct list *l = db->sessions.next; l != &db->sessions;
          l = l->next) {
@@ -214,8 +219,9 @@ static const struct session *who_resumes(const struct database *db)
     return NULL;
 }
 
-/* What the file has, and no lines tell: an image has brought it. */
-static void say_gap(struct node *n, struct database *db)
+/* Writes a gap for transactions that the file has but that have no events,
+ * because they arrived in a full copy. */
+static void emit_gap(struct node *n, struct database *db)
 {
     struct capture *c = db->capture;
     int rv = capture_gap(c, c->upto, NULL);
@@ -235,7 +241,7 @@ static bool is_placed(const struct database *db)
 
 static bool commit_waits(const struct database *db)
 {
-    return proposal_waits(db) || who_resumes(db) != NULL;
+    return proposal_waits(db) || resuming_session(db) != NULL;
 }
 
 /* Returns true if a writer has waited `limit_us` for the same events. */
@@ -295,7 +301,7 @@ static void step_ready(struct node *n, struct database *db)
         (changes_pending(db, applied + 1) != NULL || proposal_waits(db))) {
         changes_tell_pending(n, db);
     } else if (c->lines.last < c->upto) {
-        say_gap(n, db);
+        emit_gap(n, db);
     } else if (applied == c->upto && list_empty(&db->copy.pending)) {
         changes_read_ahead(n, db);
     }
@@ -327,7 +333,7 @@ static bool begin(struct node *n, struct database *db)
     if (strcmp(db->capture->name, db->name) != 0) {
         follow_name(n, db);
     }
-    if (uuid_is_none(&cluster)) { /* it is about to learn which it is */
+    if (uuid_is_none(&cluster)) { /* The cluster id will be known soon. */
         db->env->wake_after(db->env->data, db, RETRY_US);
         return false;
     }
@@ -362,7 +368,7 @@ bool changes_may_show(void *data, struct database *db, uint64_t txid)
 
 static void step_without_job(struct node *n, struct database *db)
 {
-    const struct session *s = who_resumes(db);
+    const struct session *s = resuming_session(db);
 
     db->capture->detached = false;
     if (is_placed(db)) {

@@ -1,35 +1,38 @@
-/* What changes.c (when) and jobs.c (how) share. */
+/* Internal interfaces: changes.c decides when events are written, and jobs.c
+ * writes them. */
 #ifndef NODE_CHANGES_INTERNAL_H
 #define NODE_CHANGES_INTERNAL_H
 
 #include "node/node.h"
 
-#define RETRY_US 10000u /* a page could not be read */
+#define RETRY_US 10000u /* A failed page read is retried after this delay. */
 
-/* The transaction of that txid that waits to be applied, or NULL. */
+/* Returns the transaction `txid` if it is waiting to be applied, or NULL. */
 struct pending *changes_pending(const struct database *db, uint64_t txid);
 
 /* ---- jobs.c ---- */
 
-/* What is pending, from the state of the file on. During a job_beside, it does
- * nothing unless the loop itself can write the events. */
+/* Writes the events of the pending transactions that follow the file's
+ * position. While another job uses the file, it does nothing unless the loop
+ * itself can write the events. */
 void changes_tell_pending(struct node *n, struct database *db);
 /* Starts a job for the transaction after `base` without using db->apply. Either
- * a session keeps the file from being opened, or a job_beside is running. */
+ * a session keeps the file from being opened, or a job without exclusive access
+ * is running. */
 void changes_tell_beside(struct node *n, struct database *db, uint64_t base);
 /* Lets commits continue until the current round of capture.job ends. */
 void changes_detach_job(struct database *db);
 /* Gives new transactions to capture.job, if commits continue beside it. */
 void changes_admit(struct database *db);
-/* Read the database, so that the first transaction need not wait for it: once
- * for each state that has come other than by a transaction. */
+/* Scans the database so that the first transaction need not wait for the scan.
+ * This happens once for each state that did not result from a transaction. */
 void changes_read_ahead(struct node *n, struct database *db);
 
 /* ---- changes.c ---- */
 
-/* Said once until it works again. */
+/* Logs the loss of events, only once until writing succeeds again. */
 void changes_say_lost(struct capture *c, const char *why);
-/* Who listens may have what is durable and applied. */
+/* Makes the events that are durable and applied available to readers. */
 void changes_show(struct node *n, struct database *db);
 
 /* ---- skip_names.c ---- */

@@ -27,7 +27,7 @@ static int path_of(const struct event_log *l, uint64_t first,
     return n > 0 && n < PATH_MAX ? 0 : -ENAMETOOLONG;
 }
 
-/* ---- what is there ------------------------------------------------------- */
+/* ---- existing files ------------------------------------------------------ */
 
 uint64_t event_log_file(const char *name)
 {
@@ -40,7 +40,8 @@ uint64_t event_log_file(const char *name)
                : 0;
 }
 
-/* The txid of the line that holds `at`, and where the next one begins. */
+/* Returns the txid of the line that contains offset `at`, and sets *next to the
+ * offset of the next line. */
 static uint64_t txid_at(const char *bytes, size_t len, size_t at, size_t *next)
 {
     const char *end = memchr(bytes + at, '\n', len - at);
@@ -61,7 +62,8 @@ static uint64_t txid_at(const char *bytes, size_t len, size_t at, size_t *next)
 
 size_t event_log_find(const char *bytes, size_t len, uint64_t after)
 {
-    size_t low = 0, high = len; /* lines before `low` are not behind it */
+    /* The lines before `low` have txids of at most `after`. */
+    size_t low = 0, high = len;
 
     while (low < high) {
         size_t middle = low + (high - low) / 2, next;
@@ -79,7 +81,7 @@ struct found {
     unsigned n;
 };
 
-static int look(const struct event_log *l, struct found *f)
+static int scan_directory(const struct event_log *l, struct found *f)
 {
     DIR *dir = opendir(l->dir);
     const struct dirent *e;
@@ -105,8 +107,8 @@ static int look(const struct event_log *l, struct found *f)
     return rv;
 }
 
-/* Where the last complete transaction of the `len` bytes ends. Only its last
- * line says row + 1 == rows. */
+/* Returns the offset at which the last complete transaction ends. Only the last
+ * event of a transaction has row + 1 == rows. */
 static size_t complete_end(const char *bytes, size_t len,
                            struct rows_place *place)
 {
@@ -130,7 +132,8 @@ static size_t complete_end(const char *bytes, size_t len,
     return 0;
 }
 
-/* Cut off what is incomplete, and learn where the lines end. */
+/* Opens the file, truncates an incomplete transaction, and sets *end to the
+ * position of the last event. */
 static int open_newest(struct event_log *l, uint64_t first,
                        struct rows_place *end)
 {
@@ -167,7 +170,7 @@ static int open_newest(struct event_log *l, uint64_t first,
     return 0;
 }
 
-static void let_go(struct event_log *l)
+static void close_file(struct event_log *l)
 {
     if (l->fd >= 0) {
         close(l->fd);
@@ -175,19 +178,20 @@ static void let_go(struct event_log *l)
     }
 }
 
-/* The newest file with a complete transaction; one without is removed. */
+/* Opens the newest file with a complete transaction, and deletes newer
+ * files. */
 static int find_end(struct event_log *l, struct rows_place *end)
 {
     struct found f;
     int rv;
 
-    while ((rv = look(l, &f)) == 0 && f.n > 0) {
+    while ((rv = scan_directory(l, &f)) == 0 && f.n > 0) {
         char path[PATH_MAX];
         rv = open_newest(l, f.newest, end);
         if (rv != 0 || l->size > 0) {
             break;
         }
-        let_go(l);
+        close_file(l);
         rv = path_of(l, f.newest, path);
         if (rv != 0 || unlink(path) != 0) {
             return rv != 0 ? rv : -errno;
@@ -196,13 +200,14 @@ static int find_end(struct event_log *l, struct rows_place *end)
     return rv;
 }
 
-/* The txids of another history mean other transactions. */
-static int set_aside(struct event_log *l, const char *history)
+/* Renames the directory to DIR.HISTORY.N and creates an empty one, because the
+ * txids of another history identify different transactions. */
+static int save_other_history(struct event_log *l, const char *history)
 {
     char aside[PATH_MAX];
     int n = 0, rv = EEXIST;
 
-    let_go(l);
+    close_file(l);
     for (unsigned i = 1; i < ASIDE_MAX && (rv == EEXIST || rv == ENOTEMPTY);
          i++) {
         n = snprintf(aside, sizeof aside, "%s.%s.%u", l->dir, history, i);
@@ -214,11 +219,11 @@ static int set_aside(struct event_log *l, const char *history)
     return rv != 0 ? -rv : folder_make(l->dir);
 }
 
-/* What find_end() has found is what there is. */
+/* Updates `l` from the result of find_end() and the files that remain. */
 static int take_end(struct event_log *l, const struct rows_place *end)
 {
     struct found f;
-    int rv = look(l, &f);
+    int rv = scan_directory(l, &f);
 
     if (rv == 0) {
         l->last = end->txid;
@@ -244,7 +249,7 @@ int event_log_open(struct event_log *l, const char *dir, const char *history,
         rv = find_end(l, &end);
     }
     if (rv == 0 && end.txid != 0 && strcmp(end.history, history) != 0) {
-        rv = set_aside(l, end.history);
+        rv = save_other_history(l, end.history);
         end.txid = 0;
         l->size = 0;
     }
@@ -252,7 +257,7 @@ int event_log_open(struct event_log *l, const char *dir, const char *history,
         rv = take_end(l, &end);
     }
     if (rv != 0) {
-        let_go(l);
+        close_file(l);
         return rv;
     }
     buf_init(&l->out, LINE_BYTES_MAX);
@@ -261,11 +266,11 @@ int event_log_open(struct event_log *l, const char *dir, const char *history,
 
 void event_log_close(struct event_log *l)
 {
-    let_go(l);
+    close_file(l);
     buf_close(&l->out);
 }
 
-/* ---- taking back --------------------------------------------------------- */
+/* ---- truncating ---------------------------------------------------------- */
 
 static int cut_file(const struct event_log *l, uint64_t first, uint64_t txid)
 {
@@ -304,7 +309,7 @@ static int reopen(struct event_log *l)
 void event_log_rest(struct event_log *l)
 {
     if (l->pending == 0 && l->out.len == 0 && l->size > 0) {
-        let_go(l);
+        close_file(l);
         buf_close(&l->out);
     }
 }
@@ -316,7 +321,7 @@ int event_log_cut(struct event_log *l, uint64_t txid)
     while (rv == 0 && l->last > txid) {
         struct rows_place end = {0};
         rv = l->fd < 0 ? -EBADF : cut_file(l, l->first, txid);
-        let_go(l);
+        close_file(l);
         l->size = 0;
         if (rv == 0) {
             rv = find_end(l, &end);
@@ -347,7 +352,7 @@ static int next_file(struct event_log *l, uint64_t txid)
         close(fd);
         return rv;
     }
-    let_go(l);
+    close_file(l);
     l->fd = fd;
     l->first = txid;
     l->size = 0;
@@ -402,19 +407,19 @@ int event_log_flush(struct event_log *l)
     return l->out.len < FLUSH_BYTES && l->out.err == 0 ? 0 : write_out(l);
 }
 
-/* The oldest files, but never the one that is written to. */
-static void make_room(struct event_log *l)
+/* Deletes the oldest files until the rest fit, but never the current file. */
+static void delete_oldest(struct event_log *l)
 {
     struct found f;
     char path[PATH_MAX];
     struct stat st;
 
-    while (l->bytes > l->keep && look(l, &f) == 0 && f.n > 1 &&
+    while (l->bytes > l->keep && scan_directory(l, &f) == 0 && f.n > 1 &&
            path_of(l, f.oldest, path) == 0 && stat(path, &st) == 0 &&
            unlink(path) == 0) {
         l->bytes = f.bytes - (uint64_t)st.st_size;
     }
-    if (look(l, &f) == 0 && f.n > 0) {
+    if (scan_directory(l, &f) == 0 && f.n > 0) {
         l->oldest = f.oldest;
     }
 }
@@ -435,7 +440,7 @@ int event_log_sync(struct event_log *l, uint64_t txid)
     l->pending = 0;
     l->last = txid;
     if (l->bytes > l->keep) {
-        make_room(l);
+        delete_oldest(l);
     }
     return 0;
 }
@@ -445,6 +450,6 @@ void event_log_abort(struct event_log *l)
     buf_reset(&l->out);
     l->pending = 0;
     if (l->fd >= 0 && ftruncate(l->fd, (off_t)l->size) != 0) {
-        let_go(l); /* cut off when it is opened again */
+        close_file(l); /* reopen() truncates the file. */
     }
 }

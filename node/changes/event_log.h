@@ -1,8 +1,8 @@
-/* The lines of one database: files of a folder, each named by its first txid
- * (20 digits), to which whole transactions are appended.
+/* The stored change events of one database. Whole transactions are appended to
+ * files in one directory, each named after its first txid (20 digits).
  *
- * What a crash leaves of a transaction is cut off when the folder is opened.
- * The oldest files go when all together are too large. */
+ * Opening the log truncates a transaction that a crash has left incomplete. The
+ * oldest files are deleted when the total size exceeds the limit. */
 #ifndef NODE_CHANGES_EVENT_LOG_H
 #define NODE_CHANGES_EVENT_LOG_H
 
@@ -16,27 +16,29 @@
 #define EVENT_LOG_FILE_BYTES (64u << 20)
 #define EVENT_LOG_NAME "%020" PRIu64 ".jsonl"
 
-/* The txid in the name of a file; 0: it is none of these. */
+/* Returns the txid in a file name, or 0 if it does not name an event file. */
 uint64_t event_log_file(const char *name);
 
-/* Where the first line behind `after` begins. */
+/* Returns the offset of the first line whose txid is above `after`. */
 size_t event_log_find(const char *bytes, size_t len, uint64_t after);
 
 struct event_log {
     char dir[PATH_MAX];
     char history[ROWS_HISTORY_BYTES];
-    uint64_t keep;        /* bytes of all files */
-    uint64_t last;        /* all up to that txid is told; 0: nothing yet */
-    int fd;               /* of the last file; -1: none is open */
-    uint64_t first, size; /* its name, and its bytes without what follows: */
-    uint64_t pending;     /* bytes of the transactions that are not synced */
-    struct buf out;       /* and those that are not written */
-    uint64_t bytes;       /* of all files */
-    uint64_t oldest;      /* the name of the first one; 0: there is none */
+    uint64_t keep; /* This is the limit for `bytes`. */
+    uint64_t last; /* Events are durable up to this txid; 0 if none are. */
+    int fd;        /* This is the newest file, or -1 if it is closed. */
+    /* These are the newest file's first txid and its synced size in bytes. */
+    uint64_t first, size;
+    uint64_t pending; /* This many bytes are written but not synced. */
+    struct buf out;   /* These events are not written yet. */
+    uint64_t bytes;   /* This is the total size of all files. */
+    uint64_t oldest;  /* The oldest file begins at this txid; or 0. */
 };
 
-/* The folder is made when it is missing. What another history has left there is
- * set aside. Returns 0 or -errno; then there is nothing to close. */
+/* Creates the directory if it is missing. A directory with the events of
+ * another history is first renamed to DIR.HISTORY.N. Returns 0 or -errno. After
+ * an error there is nothing to close. */
 int event_log_open(struct event_log *l, const char *dir, const char *history,
                    uint64_t keep);
 void event_log_close(struct event_log *l);
@@ -44,16 +46,16 @@ void event_log_close(struct event_log *l);
 /* Closes the descriptor until the next call that needs it. */
 void event_log_rest(struct event_log *l);
 
-/* What is told behind that transaction is taken back. */
+/* Removes the events of all transactions after `txid`. */
 int event_log_cut(struct event_log *l, uint64_t txid);
 
-/* The next transaction begins. Its lines are appended to `l->out`, with
- * event_log_flush now and then. Returns 0 or -errno. */
+/* Begins a transaction. The caller appends its events to `l->out` and calls
+ * event_log_flush() periodically. Returns 0 or -errno. */
 int event_log_begin(struct event_log *l, uint64_t txid);
 int event_log_flush(struct event_log *l);
 
-/* All since the last call is durable, up to `txid`; or, when it fails, as if it
- * had never been. */
+/* Makes the events appended since the last call durable, up to `txid`. On
+ * failure, discards them all. */
 int event_log_sync(struct event_log *l, uint64_t txid);
 void event_log_abort(struct event_log *l);
 

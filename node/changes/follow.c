@@ -15,19 +15,21 @@
 
 #define LISTENERS_MAX 32u
 #define QUIET_US 10000000u
-#define QUIET ": nothing new yet\n\n" /* more than a byte a second */
+/* This keep-alive comment amounts to more than one byte per second. */
+#define QUIET ": nothing new yet\n\n"
 
 struct pane_lines {
     struct list link; /* in node->listeners */
     struct node *node;
     char name[DB_NAME_MAX + 1];
-    char *tables;                     /* NULL: all */
-    char history[ROWS_HISTORY_BYTES]; /* it goes on in; "": in any */
+    char *tables; /* NULL selects all tables. */
+    /* The client is resuming this history; "" accepts any. */
+    char history[ROWS_HISTORY_BYTES];
     void (*wake)(void *arg);
     void *arg;
     struct lines_reader reader;
-    struct lines_shown shown; /* when it was filled last */
-    size_t sent;              /* of reader.out */
+    struct lines_shown shown; /* The last fill could read this far. */
+    size_t sent;              /* This many bytes of reader.out were sent. */
     uint64_t spoke_us;
     uint64_t pass_upto; /* copied to the reader before each fill */
     uv_work_t work;
@@ -36,7 +38,7 @@ struct pane_lines {
     int rv;
 };
 
-/* What is durable, as the loop knows it. */
+/* Returns the loop's view of how far the events may be read. */
 static struct lines_shown shown_of(const struct node *n, const char *name)
 {
     const struct database *db = catalog_find(n, name);
@@ -71,8 +73,8 @@ static unsigned count_listeners(const struct node *n)
     return count;
 }
 
-/* The txids that it knows mean other transactions here. */
-static bool is_elsewhere(const struct pane_lines *l)
+/* Returns true if the client's txids belong to another history. */
+static bool history_differs(const struct pane_lines *l)
 {
     const struct database *db = catalog_find(l->node, l->name);
 
@@ -87,7 +89,7 @@ static int open_reader(struct pane_lines *l, uint64_t after, uint64_t last,
     char dir[PATH_MAX];
     int rv;
 
-    if (is_elsewhere(l)) {
+    if (history_differs(l)) {
         snprintf(why, size,
                  "%s has another history now. Download /backup/NAME, and "
                  "continue after its X-Marmot-Position",
@@ -265,8 +267,8 @@ static void on_done(uv_work_t *w, int status)
     }
 }
 
-/* Ends when the database is not here any more, or lines are missing: who asks
- * again is told why. */
+/* The stream ends if the database is detached or events are missing. The client
+ * receives the reason when it reconnects. */
 long follow_read(struct pane_lines *l, void *out, size_t max)
 {
     struct buf *events = &l->reader.out;
@@ -289,7 +291,7 @@ long follow_read(struct pane_lines *l, void *out, size_t max)
         catalog_find(l->node, l->name) == NULL) {
         return l->rv != 0 ? l->rv : ERR_CLOSED;
     }
-    if (is_elsewhere(l)) {
+    if (history_differs(l)) {
         return ERR_MISMATCH;
     }
     shown = end_of(l);
@@ -314,7 +316,7 @@ void follow_close(struct pane_lines *l)
 
 void follow_wake(struct node *n, const struct database *db)
 {
-    struct list *next; /* who is woken may go */
+    struct list *next; /* A callback may free its listener. */
 
     for (struct list *i = n->listeners.next; i != &n->listeners; i = next) {
         struct pane_lines *l = LIST_ENTRY(i, struct pane_lines, link);
@@ -338,7 +340,8 @@ void follow_tick(struct node *n)
             buf_append(&l->reader.out, QUIET, strlen(QUIET));
         }
         if (!l->closed && !l->working) {
-            l->wake(l->arg); /* also when its database is gone */
+            /* This also ends the stream of a detached database. */
+            l->wake(l->arg);
         }
     }
 }

@@ -1,10 +1,10 @@
-/* Who listens to the lines of a database, through the pane. */
+/* Streams the change events of a database to clients of the control pane. */
 #ifndef NODE_FOLLOW_H
 #define NODE_FOLLOW_H
 
 #include "node/node.h"
 
-/* For struct pane_source. */
+/* These implement the change streams of struct pane_source. */
 int follow_open(struct node *n, const struct pane_lines_wanted *wanted,
                 struct pane_lines **out, struct pane_lines_head *head,
                 char *why, size_t size);
@@ -23,7 +23,8 @@ void follow_strict(struct pane_lines *l);
 /* Returns the txid up to which a strict reader has nothing for a receiver that
  * has acknowledged `acknowledged`, or 0. */
 uint64_t follow_skipped(const struct pane_lines *l, uint64_t acknowledged);
-/* All lines up to that txid have been read, or will be with the next calls. */
+/* Returns the txid up to which all events have been read, or are buffered for
+ * the next calls of follow_read(). */
 uint64_t follow_after(const struct pane_lines *l);
 /* Makes the reader ignore the events that are written from now on. */
 void follow_freeze(struct pane_lines *l);
@@ -32,9 +33,9 @@ bool follow_is_at_end(const struct pane_lines *l);
 long follow_read(struct pane_lines *l, void *out, size_t max);
 void follow_close(struct pane_lines *l);
 
-/* There are more lines of it. */
+/* Wakes the readers of `db`, which has new events. */
 void follow_wake(struct node *n, const struct database *db);
-/* About once a second: those that have heard nothing for long get a comment. */
+/* Sends a keep-alive comment on idle streams. Call this about once a second. */
 void follow_tick(struct node *n);
 
 #endif

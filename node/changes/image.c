@@ -9,10 +9,12 @@
 #include "base/log.h"
 #include "node/changes/capture.h"
 
-/* Where the new pages are, by number. */
+/* Locates the new pages by page number. */
 struct step {
     struct apply *apply;
-    uint32_t *frame; /* [page]: in the open transaction, from 1 on; 0: none */
+    /* This maps a page number to its 1-based frame in the open transaction, or
+     * to 0 if the page was not written. */
+    uint32_t *frame;
     uint32_t before, after;
     uint32_t *numbers, n;
 };
@@ -57,7 +59,7 @@ static int find_pages(struct step *s)
     return rv;
 }
 
-static int tell(struct database *db, struct step *s, uint64_t txid)
+static int emit_step(struct database *db, struct step *s, uint64_t txid)
 {
     struct rows_pages pages = {.data = s,
                                .get = get_page,
@@ -86,7 +88,7 @@ void changes_of_image(struct database *db, uint32_t pages, uint64_t txid)
     s.before = apply_pages(db->apply);
     rv = find_pages(&s);
     if (rv == 0) {
-        rv = tell(db, &s, txid);
+        rv = emit_step(db, &s, txid);
     }
     if (rv != 0) {
         log_warn("changes_of_image", "db=%s txid=%" PRIu64 " why=\"%s\"",

@@ -25,10 +25,13 @@
 #include "replication/commit/slot_kept.h"
 #include "replication/copy/file_position.h"
 
-#define JOB_BYTES (16u << 20)  /* encoded, at once */
-#define JOB_COUNT 4096u        /* transactions */
-#define HERE_BYTES (64u << 10) /* so few are told by the loop itself */
-#define SLOW_US 20000u         /* but not after one took so long: */
+/* A job starts with up to this many bytes of encoded transactions. */
+#define JOB_BYTES (16u << 20)
+#define JOB_COUNT 4096u /* A job starts with up to this many transactions. */
+/* The loop itself handles transactions up to this total size. */
+#define HERE_BYTES (64u << 10)
+/* If a job on the loop takes longer, jobs use the pool for SLOW_FOR_US. */
+#define SLOW_US 20000u
 #define SLOW_FOR_US 1000000u
 /* A small transaction can drop a large table. The loop then abandons the job
  * after this time, and the pool repeats it. */
@@ -307,7 +310,8 @@ void changes_detach_job(struct database *db)
 
 /* ---- starting ------------------------------------------------------------ */
 
-/* A few lines take less than a change of threads, unless the disk is slow. */
+/* Writing a few events costs less than a thread switch, unless the disk is
+ * slow. */
 static bool may_run_here(struct node *n, const struct database *db,
                          size_t bytes)
 {
@@ -403,7 +407,6 @@ static void learn_done(struct job *job)
     free_job(LIST_ENTRY(job, struct capture_job, job));
 }
 
-/* Once for each state that comes other than by a transaction. */
 void changes_read_ahead(struct node *n, struct database *db)
 {
     struct capture *c = db->capture;

@@ -1,4 +1,4 @@
-/* What the schema reports of all databases add up to (problems.c). */
+/* Totals over the schema reports of all databases (problems.c). */
 #ifndef NODE_CHANGES_PROBLEMS_H
 #define NODE_CHANGES_PROBLEMS_H
 
@@ -7,9 +7,9 @@
 /* Part of struct node. It is valid only with -changes. */
 struct changes_problems {
     struct list unreadable; /* These captures have an unreadable table. */
-    unsigned
-        *matches; /* Each -changes-skip pattern matches so many databases. */
-    unsigned assumed; /* So many databases have an assumed name. */
+    /* matches[i] counts the databases that -changes-skip pattern i matches. */
+    unsigned *matches;
+    unsigned assumed; /* This many databases have an assumed name. */
 };
 
 #endif

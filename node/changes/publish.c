@@ -24,13 +24,15 @@
 
 #define SILENT_US 3000000u
 #define AWAKE_US (SILENT_US + 2000000u) /* This is enough for an election. */
-#define SAVE_TICK_US 20000u   /* The loop writes .sent files for so long, */
-#define SAVE_STOP_US 2000000u /* and a stopping node for so long. */
-#define ROUND_STEP 64u /* Each tick checks so many sleeping publishers. */
-#define UPGRADE_WAIT_US 60000000u /* for a publisher that is being upgraded */
-#define HOLE_WAIT_US                                         \
-    10000000u /* for a node that may have the missing events \
-               */
+/* Each tick may spend this long writing .sent files. */
+#define SAVE_TICK_US 20000u
+/* A stopping node may spend this long writing .sent files. */
+#define SAVE_STOP_US 2000000u
+#define ROUND_STEP 64u /* Each tick checks this many sleeping publishers. */
+/* A node waits this long for a publisher that is being upgraded. */
+#define UPGRADE_WAIT_US 60000000u
+/* A node waits this long for a peer that may have the missing events. */
+#define HOLE_WAIT_US 10000000u
 
 static void path_of(const struct publisher *p, char path[PATH_MAX])
 {
@@ -39,7 +41,7 @@ static void path_of(const struct publisher *p, char path[PATH_MAX])
              p->hash);
 }
 
-/* ---- how far it is ------------------------------------------------------- */
+/* ---- the acknowledged position ------------------------------------------- */
 
 static bool parse_safe(void *arg, const char *line)
 {
@@ -89,7 +91,8 @@ static void write_safe(struct publisher *p)
     }
 }
 
-/* A file that is out of date only makes events be repeated. */
+/* Saves positions for at most `us`. An outdated .sent file only causes events
+ * to be repeated. */
 static void save_for(struct node *n, uint64_t us)
 {
     uint64_t end_us = n->env.now_us(n) + us;
@@ -108,7 +111,8 @@ static void save_later(struct publisher *p)
     }
 }
 
-/* The silence of the peers while this publisher slept means nothing. */
+/* The peers' timeouts restart, because peers need not report while the
+ * publisher sleeps. */
 static void wake(struct publisher *p)
 {
     uint64_t now = p->node->env.now_us(p->node);
@@ -139,7 +143,7 @@ void publish_is_safe(struct publisher *p, uint64_t txid)
     }
 }
 
-/* ---- who does it --------------------------------------------------------- */
+/* ---- choosing the publishing node ---------------------------------------- */
 
 static void note_version(struct publisher *p, uint64_t peer, bool active)
 {
@@ -176,9 +180,9 @@ static bool waits_for_upgrade(const struct publisher *p)
                         : now - u->heard_us <= UPGRADE_WAIT_US);
 }
 
-/* Returns the txid at which the hole ends that comes next, or 0. A running
- * program must first acknowledge the events before the hole, because the next
- * publisher may lack those. */
+/* Returns the txid at which the next hole ends, or 0. A running program must
+ * first acknowledge the events before the hole, because the next publisher may
+ * lack those. */
 static uint64_t next_hole(const struct publisher *p, uint64_t oldest)
 {
     if (p->sink != NULL) {
@@ -200,7 +204,8 @@ static void decide(struct publisher *p, uint64_t oldest)
     bool alone;
 
     if (hole != 0 && p->peer_us == 0 && p->begun && p->node->n_members > 1) {
-        p->peer_us = now; /* the others may be starting, or waiting for us */
+        /* The peers may be starting, or waiting for this node. */
+        p->peer_us = now;
     }
     alone = p->peer_us == 0 || now - p->peer_us > HOLE_WAIT_US;
     p->hole = alone ? 0 : hole;
@@ -248,7 +253,8 @@ static void forget(struct publisher *p)
     free(p);
 }
 
-static void meet(struct node *n, const struct database *db, struct receiver *r)
+static void ensure_publisher(struct node *n, const struct database *db,
+                             struct receiver *r)
 {
     struct publisher *p = publish_find(n, &db->m->uuid, r->hash);
 
@@ -291,7 +297,8 @@ void publish_wake(struct node *n, const struct database *db)
     }
 }
 
-/* How long has what is not sent been waiting? */
+/* Samples the newest txid, to measure how long undelivered events have
+ * waited. */
 static void set_mark(struct publisher *p, const struct database *db)
 {
     if (p->safe >= p->mark && db->capture != NULL) {
@@ -300,8 +307,9 @@ static void set_mark(struct publisher *p, const struct database *db)
     }
 }
 
-/* A new publisher speaks once even with a hole, to wake those of its peers. */
-static void tell(struct node *n)
+/* A new publisher is announced once even if it has a hole, to wake the
+ * publishers of its peers. */
+static void report_to_peers(struct node *n)
 {
     struct list *awake = &n->publishing->awake;
     struct peer_batch batch;
@@ -381,7 +389,8 @@ static void open_publishing(struct node *n)
     n->publishing = all;
 }
 
-/* A released node expects every publisher to speak each second. */
+/* A node of an earlier release expects every publisher to report each
+ * second. */
 static bool must_wake_all(struct node *n)
 {
     bool all = n->publishing->epoch != n->peer_epoch;
@@ -446,7 +455,7 @@ void publish_tick(struct node *n)
     for_each_active (db, n) {
         bool told = db->m != NULL && db->capture != NULL && db->capture->open;
         for (unsigned i = 0; told && i < all->n_receivers; i++) {
-            meet(n, db, &all->receivers[i]);
+            ensure_publisher(n, db, &all->receivers[i]);
         }
     }
     check_sleepers(n);
@@ -464,7 +473,7 @@ void publish_tick(struct node *n)
         publish_share_slots(&all->receivers[i]);
     }
     save_for(n, SAVE_TICK_US);
-    tell(n);
+    report_to_peers(n);
 }
 
 static void on_closed(uv_handle_t *timer)

@@ -1,13 +1,14 @@
-/* -publish: lines for a program, one of its kind in the cluster.
+/* -publish: one node of the cluster delivers a database's events to a receiver.
  *
- *   WAITS --nobody with a lower number for 3 s--> PUBLISHES
- *     ^                                              |
- *     +-- one of those publishes, or it has ended ---+
+ *   WAITS --no node with a lower id reports for 3 s--> PUBLISHES
+ *     ^                                                    |
+ *     +--- such a node publishes, or the program exits ----+
  *
- * Each second a node tells the others what it would publish, what it does, and
- * what was acknowledged; each writes that down, and goes on from there. Two at
- * once, in a partition, send the same lines with the same ids. A node that
- * lacks the next events stays silent while another node offers to publish.
+ * Each second, a node reports to its peers what it offers to publish, what it
+ * is publishing, and which txid was acknowledged. Every node stores that txid
+ * and resumes from it. If two nodes publish during a partition, they send the
+ * same events with the same ids. A node that lacks the next events stays silent
+ * while another node offers to publish.
  *
  * A publisher without events to deliver falls asleep after some seconds, keeps
  * its role, and is no longer mentioned. New events wake it, and so does a peer
@@ -17,16 +18,16 @@
 
 #include "node/node.h"
 
-/* About once a second. */
+/* Call this about once a second. */
 void publish_tick(struct node *n);
 /* The database has new events. */
 void publish_wake(struct node *n, const struct database *db);
-/* MESSAGE_PUBLISHERS. */
+/* Handles MESSAGE_PUBLISHERS. */
 void publish_heard(struct node *n, uint64_t peer, const void *payload,
                    size_t len);
-/* The programs are told to end. */
+/* Saves the positions and asks the programs to exit. */
 void publish_close(struct node *n);
-/* For struct pane_source. */
+/* Describes the publishers for struct pane_source. */
 void publish_status(struct node *n, const char *name, uint32_t limit,
                     void (*each)(void *arg, const struct pane_sink *sink),
                     void *arg);

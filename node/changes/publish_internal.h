@@ -1,5 +1,5 @@
-/* What publish.c (who sends), publish_run.c (the program that does) and
- * publish_status.c (what the pane shows of it) share. */
+/* The state shared by publish.c (which node publishes), publish_run.c (the
+ * program that delivers) and publish_status.c (the control pane's view). */
 #ifndef NODE_PUBLISH_INTERNAL_H
 #define NODE_PUBLISH_INTERNAL_H
 
@@ -16,20 +16,20 @@ struct publish_upgrade {
     uint64_t node;       /* the last such node that published; 0: none */
     uint64_t heard_us;   /* when `node` was last heard, in either version */
     bool upgraded;       /* `node` is back in the new version */
-    uint64_t upto;       /* and has no old events after this txid */
+    uint64_t upto;       /* `node` has no old events after this txid */
 };
 
 /* One value of -publish. */
 struct receiver {
     struct sender sender;
-    uint64_t hash;       /* of the URL */
-    struct list open;    /* These publishers have a sink, */
-    struct list waiting; /* and these wait for a slot. */
+    uint64_t hash;       /* This is the hash of the URL. */
+    struct list open;    /* These publishers have a sink. */
+    struct list waiting; /* These publishers wait for a slot. */
     unsigned n_open;
 };
 
 struct publishing {
-    uv_timer_t timer; /* publish_slots.c */
+    uv_timer_t timer; /* publish_slots.c uses this timer. */
     struct hash_table by_database;
     struct list awake;
     struct list failed;  /* Every publisher with `why` or `lost` is here. */
@@ -40,42 +40,51 @@ struct publishing {
     struct receiver receivers[];
 };
 
-/* One database and one URL. */
+/* Delivers the events of one database to one URL. */
 struct publisher {
     struct list link; /* in node->publishers */
-    struct list awake, failed, unsaved,
-        round;        /* in the lists of struct publishing */
+    /* These are links in the lists of struct publishing. */
+    struct list awake, failed, unsaved, round;
     struct list slot; /* in a list of the receiver */
     struct hash_link by_database;
     struct receiver *receiver;
-    bool leads;                  /* This node delivers the events. */
-    bool announced;              /* The peers have been told of it once. */
-    uint64_t sleep_us;           /* It stays awake until this time. */
-    uint64_t opened_us, used_us; /* of the sink */
+    bool leads;        /* This node delivers the events. */
+    bool announced;    /* It has been reported to the peers. */
+    uint64_t sleep_us; /* It stays awake until this time. */
+    /* The sink was opened and last used at these times. */
+    uint64_t opened_us, used_us;
     struct node *node;
     struct uuid db;
     const char *url;
     char shown[PANE_SINK_TEXT]; /* the URL without secrets */
-    uint64_t hash;              /* of the URL */
-    uint64_t safe;              /* txid: what comes after it is to be sent; */
-    bool begun;                 /* otherwise all that is kept */
-    uint64_t noted;             /* of it, in the file */
-    uint64_t lower_us; /* when a node with a lower number spoke last, or could
-                          first have been heard */
-    uint64_t other, other_us; /* another node that sends, and when it said so */
-    struct sink *sink;        /* It exists only while it has a slot. */
-    uint64_t peer_us; /* when another node last offered to publish; 0: never */
+    uint64_t hash;              /* This is the hash of the URL. */
+    /* The receiver has acknowledged the events up to this txid. */
+    uint64_t safe;
+    /* `safe` is valid. Otherwise all stored events are to be sent. */
+    bool begun;
+    uint64_t noted; /* The .sent file has this value of `safe`. */
+    /* A node with a lower id last reported at this time, or this publisher woke
+     * up and began to listen for one. */
+    uint64_t lower_us;
+    /* Node `other` reported at `other_us` that it is publishing. */
+    uint64_t other, other_us;
+    struct sink *sink; /* It is NULL unless the publisher has a slot. */
+    uint64_t peer_us;  /* when another node last offered to publish; 0: never */
     /* This node lacks the events after `safe` up to this txid, and leaves them
      * to the other nodes. It is 0 if the node offers to publish. */
     uint64_t hole;
     uint64_t gap_upto; /* the last hole that was passed for a strict receiver */
     struct publish_upgrade upgrade;
     uint64_t not_before_us, delay_us;
-    uint64_t patience_us;   /* with a program that says nothing; 0: as given */
-    uint64_t mark, mark_us; /* the last txid some time ago: not sent yet? */
-    uint64_t lost;          /* transactions that were not kept long enough, */
-    uint64_t lost_upto;     /* counted up to that txid */
-    char why[PANE_SINK_TEXT]; /* of the last failure, until a line is safe */
+    /* The program may be silent for this long; 0 means -publish-timeout. */
+    uint64_t patience_us;
+    /* `mark` was the newest txid at `mark_us`. The two measure the lag. */
+    uint64_t mark, mark_us;
+    /* This many transactions were deleted before they were delivered. */
+    uint64_t lost;
+    uint64_t lost_upto; /* `lost` is counted up to this txid. */
+    /* This describes the last failure, until the next acknowledgment. */
+    char why[PANE_SINK_TEXT];
     char name[DB_NAME_MAX + 1];
     char history[ROWS_HISTORY_BYTES];
 };
@@ -109,8 +118,8 @@ void publish_back_off(struct publisher *p);
 void publish_pass(struct publisher *p, uint64_t txid);
 /* Leaves the events to the other nodes. */
 void publish_stop(struct publisher *p);
-/* A program that hangs is ended, and started again. Lines are kept from the
- * txid `oldest` on. */
+/* Terminates a program that hangs, so that it is restarted. `oldest` is the
+ * first txid whose events are still stored. */
 void publish_watch(struct publisher *p, uint64_t oldest);
 
 #endif

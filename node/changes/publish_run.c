@@ -1,4 +1,4 @@
-/* The program that sends: it is started, watched, and started again. */
+/* Starts, monitors and restarts the program that delivers events. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,7 +11,8 @@
 
 #define DELAY_MIN_US 1000000u
 #define DELAY_MAX_US 60000000u
-#define AWAY_US 10000000u /* while what it lacks is deleted */
+/* A program may be silent for this long once its next events are deleted. */
+#define AWAY_US 10000000u
 #define PATIENCE_MAX_US 3600000000u
 
 static void list_as_failed(struct publisher *p)
@@ -75,8 +76,9 @@ static void on_ended(void *data, const char *why)
     try_later(p, why);
 }
 
-/* The receiver gets a gap line, from `safe` on each time that it is told. */
-static void say_lost(struct publisher *p, uint64_t lost)
+/* Each restart sends the receiver a gap that begins at `safe`, so only the new
+ * part of the gap is counted. */
+static void report_lost(struct publisher *p, uint64_t lost)
 {
     uint64_t upto = p->safe + lost;
     uint64_t from = p->lost_upto > p->safe ? p->lost_upto : p->safe;
@@ -127,7 +129,7 @@ void publish_start(struct publisher *p)
     list_push(&p->receiver->open, &p->slot);
     p->receiver->n_open++;
     p->opened_us = p->used_us = p->node->env.now_us(p->node);
-    say_lost(p, lost);
+    report_lost(p, lost);
 }
 
 /* A strict program learns of a gap from its environment, so it is restarted
@@ -160,9 +162,10 @@ void publish_stop(struct publisher *p)
     p->leads = false;
 }
 
-/* One that is only slow gets through in the end: it is given twice as long each
- * time. Web servers and NATS have time-outs in their own programs. */
-static void bound_silence(struct publisher *p)
+/* The timeout doubles each time, so that a program that is merely slow
+ * eventually succeeds. The senders for HTTP and NATS have their own
+ * timeouts. */
+static void enforce_timeout(struct publisher *p)
 {
     uint64_t given_us = p->node->options->publish_timeout_s * 1000000u;
     char why[100];
@@ -191,6 +194,6 @@ void publish_watch(struct publisher *p, uint64_t oldest)
         sink_end(p->sink, "the next events are no longer stored");
     }
     if (p->sink != NULL) {
-        bound_silence(p);
+        enforce_timeout(p);
     }
 }

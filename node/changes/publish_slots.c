@@ -8,7 +8,7 @@
 /* A program of exec: needs two descriptors of the node. */
 #define PROGRAMS_MAX 256u
 #define DESCRIPTORS_EACH 64u
-/* Beyond so many programs, those that have been idle for long are ended. */
+/* Beyond this many programs, those that have long been idle are terminated. */
 #define PROGRAMS_KEPT 16u
 #define IDLE_US 60000000u
 

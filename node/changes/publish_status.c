@@ -1,11 +1,13 @@
-/* What the pane shows of those who get the lines. */
+/* Describes the receivers of -publish for the control pane. */
 #include "cdc/sinks/url.h"
 #include "node/changes/publish.h"
 #include "node/changes/publish_internal.h"
 #include "node/core/catalog.h"
 #include "node/core/members.h"
 
-#define TOLD_US 5000000u /* a node that sends says so each second */
+/* A publishing node reports each second, and a report is valid for this
+ * long. */
+#define TOLD_US 5000000u
 
 /* Returns false if publish_tick is going to remove the publisher. */
 static bool describe(const struct publisher *p, struct pane_sink *s)

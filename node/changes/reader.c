@@ -33,10 +33,10 @@ static int open_file(const struct lines_reader *r, uint64_t first)
     return fd < 0 ? -errno : fd;
 }
 
-/* ---- which file ---------------------------------------------------------- */
+/* ---- finding the file ---------------------------------------------------- */
 
-/* The last file that begins at or before `txid`, and the first one behind it;
- * 0: there is none. */
+/* Sets *with to the last file that begins at or before `txid`, and *behind to
+ * the first file that begins after it. Each is 0 if there is no such file. */
 static int find_files(const struct lines_reader *r, uint64_t txid,
                       uint64_t *with, uint64_t *behind)
 {
@@ -60,8 +60,8 @@ static int find_files(const struct lines_reader *r, uint64_t txid,
     return rv;
 }
 
-/* The first line at `bytes` stands for several transactions: up to *place, and
- * all after `since`. */
+/* Returns true if the first line at `bytes` belongs to a step, which covers all
+ * transactions after *since up to *place at once. */
 static bool is_step(const char *bytes, size_t len, struct rows_place *place,
                     uint64_t *since)
 {
@@ -77,7 +77,7 @@ static bool is_step(const char *bytes, size_t len, struct rows_place *place,
     return origin.several;
 }
 
-/* NULL: errno says why. */
+/* Returns NULL and sets errno on failure. */
 static const char *map_file(int fd, uint64_t size)
 {
     void *bytes = mmap(NULL, size, PROT_READ, MAP_SHARED, fd, 0);
@@ -140,7 +140,7 @@ static void note_end(struct lines_reader *r, const char *bytes, size_t len)
     r->end_len = keep + len;
 }
 
-/* `upto`: a transaction of which all is read; NULL: it is not. */
+/* `upto` is the transaction that this event completes, or NULL. */
 static void end_event(struct lines_reader *r, const struct rows_place *upto)
 {
     char id[64] = "\n";
@@ -189,13 +189,14 @@ static void add_events(struct lines_reader *r, const char *bytes, size_t len)
     }
 }
 
-/* ---- where in it --------------------------------------------------------- */
+/* ---- finding the offset -------------------------------------------------- */
 
-/* A node that was away has one step for many transactions. Who has a state of
- * between, from another node, cannot get on by it: it is a gap to him. Of who
- * gets raw lines nobody knows what others have sent to him meanwhile. */
-static bool is_useless(const struct lines_reader *r, const char *bytes,
-                       size_t len, struct rows_place *place)
+/* A node that was offline has one step for many transactions. A client that got
+ * an intermediate state from another node cannot apply that step, and receives
+ * a gap instead. A raw reader always gets the gap, because it is unknown what
+ * other nodes have sent to its receiver meanwhile. */
+static bool becomes_gap(const struct lines_reader *r, const char *bytes,
+                        size_t len, struct rows_place *place)
 {
     uint64_t since;
 
@@ -225,7 +226,7 @@ static int pass_step(struct lines_reader *r, const char *bytes, uint64_t size)
         r->hole = place.txid;
         return 0;
     }
-    if (!is_useless(r, bytes + r->at, size - r->at, &place)) {
+    if (!becomes_gap(r, bytes + r->at, size - r->at, &place)) {
         return 0;
     }
     buf_init(&gap, CHUNK_BYTES);
@@ -268,7 +269,7 @@ static int seek(struct lines_reader *r, uint64_t size)
 
 /* ---- reading ------------------------------------------------------------- */
 
-static void let_go(struct lines_reader *r)
+static void close_file(struct lines_reader *r)
 {
     if (r->fd >= 0) {
         close(r->fd);
@@ -301,11 +302,11 @@ int lines_reader_open(struct lines_reader *r, const char *dir, uint64_t after)
 
 void lines_reader_close(struct lines_reader *r)
 {
-    let_go(r);
+    close_file(r);
     buf_close(&r->out);
 }
 
-/* Returns 0, also when there is none yet. */
+/* Opens the next file. Also returns 0 if there is no next file yet. */
 static int next_file(struct lines_reader *r)
 {
     uint64_t with, behind, next;
@@ -319,14 +320,14 @@ static int next_file(struct lines_reader *r)
     if (rv != 0) {
         return rv;
     }
-    let_go(r);
+    close_file(r);
     rv = open_file(r, next);
     if (rv < 0) {
         return rv == -ENOENT ? ERR_NOT_FOUND : rv;
     }
     r->fd = rv;
     r->first = next;
-    r->at = UINT64_MAX; /* to be found */
+    r->at = UINT64_MAX; /* seek() finds the offset. */
     return 0;
 }
 
@@ -346,8 +347,9 @@ static int size_of(const struct lines_reader *r,
     return 0;
 }
 
-/* Where the line at `at` ends, or a chunk of it: no more is read at once, and
- * who looked for the end of a long one each time would never get there. */
+/* Returns the end of the line at `at`, but looks at most one chunk ahead. Only
+ * one chunk is read at a time, so searching a long line to its end for every
+ * chunk would take quadratic time. */
 static uint64_t end_of_some(const char *bytes, uint64_t at, uint64_t size)
 {
     uint64_t len = size - at < CHUNK_BYTES ? size - at : CHUNK_BYTES;
@@ -356,8 +358,9 @@ static uint64_t end_of_some(const char *bytes, uint64_t at, uint64_t size)
     return end == NULL ? at + len : (uint64_t)(end - bytes) + 1;
 }
 
-/* Goes over lines that are left out, and says so by an id alone. *upto is where
- * those end that come next: a chunk of them, or the rest of one. */
+/* Skips the events that the table filter excludes, and emits only an id for
+ * them. Sets *upto to the end of the wanted events that follow: about one
+ * chunk, or the rest of the current line. */
 static void choose(struct lines_reader *r, const char *bytes, uint64_t size,
                    uint64_t *upto)
 {
@@ -390,7 +393,7 @@ static void choose(struct lines_reader *r, const char *bytes, uint64_t size,
     }
 }
 
-/* *upto is where the next step begins, or a chunk ends. */
+/* Sets *upto to the start of the next step, or to the end of a chunk. */
 static int pass_steps(struct lines_reader *r, const char *bytes, uint64_t size,
                       uint64_t *upto)
 {
@@ -429,7 +432,7 @@ static int find_wanted(struct lines_reader *r, uint64_t size, uint64_t *upto)
     return rv;
 }
 
-/* Go on in the file at hand. */
+/* Reads the next chunk of the current file. */
 static int read_some(struct lines_reader *r, uint64_t size)
 {
     uint64_t upto = size;

@@ -1,12 +1,13 @@
-/* The lines of a database as server-sent events, from a txid on.
+/* Reads a database's change events as server-sent events, from a given txid.
  *
  *   data: {"op":"c",...}
  *   id: 9c1f03aa52d07e11:1042
  *
- * The id stands with the last line of a transaction, or alone, when what came
- * up to there is left out.
+ * The id accompanies the last event of a transaction. It is sent alone if the
+ * events before it were filtered out.
  *
- * Reads files only; the writer may append to them, and delete the oldest. */
+ * The reader uses only the files. The writer may append to them and delete the
+ * oldest at the same time. */
 #ifndef NODE_READER_H
 #define NODE_READER_H
 
@@ -17,11 +18,12 @@
 #include "base/buf.h"
 #include "cdc/rows/line.h"
 
-/* How far lines are durable. */
+/* The range of events that are durable. */
 struct lines_shown {
-    uint64_t last;        /* txid */
-    uint64_t first, size; /* the file that is written to */
-    uint64_t oldest;      /* txid from which on they are kept */
+    uint64_t last; /* This is the newest txid. */
+    /* These are the first txid and the size of the file being written. */
+    uint64_t first, size;
+    uint64_t oldest; /* Events are stored from this txid on. */
 };
 
 /* The state of reader_strict.c. */
@@ -35,31 +37,36 @@ struct strict_state {
 
 struct lines_reader {
     struct strict_state strict;
-    bool raw; /* lines alone; steps are gaps. May be set after the opening */
-    const char *tables; /* likewise; as for rows_line_wanted. NULL: all */
+    /* A raw reader emits JSON lines without framing, and turns steps into gaps.
+     * The caller may set this after lines_reader_open(). */
+    bool raw;
+    /* This is the filter for rows_line_wanted(), or NULL for all tables. The
+     * caller may set it after lines_reader_open(). */
+    const char *tables;
     /* A raw reader stops before a gap or a step that ends after `pass_upto`,
      * and sets `hole` to its txid. By default it never stops. */
     uint64_t pass_upto, hole;
     char dir[PATH_MAX];
-    uint64_t after; /* all up to that is sent */
-    bool anywhere;  /* the first line may begin where it wants */
-    int fd;         /* -1: none is open */
+    uint64_t after; /* All events up to this txid have been emitted. */
+    bool anywhere;  /* The first event need not directly follow `after`. */
+    int fd;         /* It is -1 if no file is open. */
     uint64_t first, at;
-    struct buf out; /* events */
+    struct buf out; /* The caller takes the events from here. */
     bool in_line;
     size_t end_len;
-    char end[128]; /* of the line at hand, so far */
+    char end[128]; /* These are the last bytes read of the current line. */
 };
 
-/* READ_OLDEST: all that is kept. Returns 0, or ERR_NOT_FOUND: what came after
- * `after` is not kept any more. */
+/* Opens a reader for the events after txid `after`, or for all stored events
+ * with READ_OLDEST. Returns 0, or ERR_NOT_FOUND if the events that follow
+ * `after` are no longer stored. */
 #define READ_OLDEST UINT64_MAX
 int lines_reader_open(struct lines_reader *r, const char *dir, uint64_t after);
 void lines_reader_close(struct lines_reader *r);
 
-/* Append what comes next to r->out, some 100 KiB at once; nothing: that is all
- * for now. May run on the pool. Returns 0, ERR_NOT_FOUND as above, or another
- * error. */
+/* Appends the next events to r->out, about 100 KiB at a time, or nothing if
+ * there are none yet. May run on the pool. Returns 0, ERR_NOT_FOUND as above,
+ * or another error. */
 int lines_reader_fill(struct lines_reader *r, const struct lines_shown *shown);
 
 #endif

@@ -37,7 +37,8 @@ void sender_close(struct sender *s)
     }
 }
 
-/* Its streams end too, and their publishers start the next process. */
+/* The process's streams end with it, and their publishers start a new
+ * process. */
 static void on_exit_of(uv_process_t *handle, int64_t status, int signal)
 {
     const struct sender_process *p = handle->data;

@@ -18,27 +18,33 @@
 #include "node/changes/sink_program.h"
 
 #define BLOCK_BYTES 65536u
-#define KILL_MS 5000u /* after it was asked to end */
+#define KILL_MS 5000u /* SIGKILL follows SIGTERM after this delay. */
 
 struct sink {
     struct node *node;
     struct sink_events events;
     uv_process_t process;
-    uv_pipe_t in, out; /* its standard input and output */
+    uv_pipe_t in, out; /* These are the program's standard input and output. */
     uv_timer_t killing;
-    unsigned open; /* handles */
+    unsigned open; /* This many handles are not closed yet. */
     struct pane_lines *lines;
     uv_write_t write;
     bool writing, closed;
-    bool ending, killed, over; /* it was told to, by force; and it has */
-    bool gap_pending;          /* the program has not acknowledged MARMOT_GAP */
-    bool shared, drains;       /* It is a stream of a sender; see sink_drain. */
+    /* In this order: SIGTERM was sent, SIGKILL was sent, the program exited. */
+    bool ending, killed, over;
+    bool gap_pending; /* the program has not acknowledged MARMOT_GAP */
+    /* `shared` means that the sink is a stream of a sender. sink_drain() sets
+     * `drains`. */
+    bool shared, drains;
     pid_t group;
-    uint64_t given, said; /* txids: all lines up to it, and the answer */
-    uint64_t life_us;     /* when it took lines or said a txid */
-    char why[100];        /* of its end */
+    /* Events were sent up to txid `given`, and acknowledged up to `said`. */
+    uint64_t given, said;
+    /* The program last accepted events or printed a txid at this time. */
+    uint64_t life_us;
+    char why[100]; /* sink_end() was called for this reason. */
     char block[BLOCK_BYTES];
-    char answer[256], line[PANE_SINK_TEXT]; /* what it says, and the last one */
+    /* `answer` buffers the program's output, and `line` its current line. */
+    char answer[256], line[PANE_SINK_TEXT];
     size_t line_len;
 };
 
@@ -51,7 +57,7 @@ static void on_closed(uv_handle_t *h)
     }
 }
 
-/* ---- its end ------------------------------------------------------------- */
+/* ---- stopping ------------------------------------------------------------ */
 
 static void kill_group(uv_timer_t *timer)
 {
@@ -64,7 +70,7 @@ static void kill_group(uv_timer_t *timer)
     }
 }
 
-/* What the program's shell has begun ends with it. */
+/* Signals the process group, so that the children of the shell exit too. */
 static void terminate(struct sink *s)
 {
     if (s->process.pid > 0 && !s->ending) {
@@ -83,15 +89,16 @@ static void close_process(struct sink *s)
     if (s->process.loop != NULL) {
         uv_close((uv_handle_t *)&s->process, on_closed);
     } else {
-        s->open--; /* the start failed before it was a handle */
+        s->open--; /* The start failed before the handle was initialized. */
     }
     if (!waits) {
         uv_close((uv_handle_t *)&s->killing, on_closed);
     }
 }
 
-/* Its status is waited for, but not by the end of this node. */
-static void let_go(struct sink *s)
+/* The loop still collects the program's exit status, but that does not delay
+ * the node's own exit. */
+static void release(struct sink *s)
 {
     if (s->closed) {
         return;
@@ -113,7 +120,7 @@ static void let_go(struct sink *s)
 
 void sink_close(struct sink *s)
 {
-    let_go(s);
+    release(s);
 }
 
 static void end(struct sink *s, const char *why)
@@ -122,7 +129,7 @@ static void end(struct sink *s, const char *why)
         struct sink_events events = s->events;
         char text[sizeof s->why];
         snprintf(text, sizeof text, "%s", s->why[0] != '\0' ? s->why : why);
-        let_go(s);
+        release(s);
         events.ended(events.data, text);
     }
 }
@@ -180,12 +187,12 @@ uint64_t sink_given(const struct sink *s)
     return s->given;
 }
 
-static void lives(struct sink *s)
+static void note_progress(struct sink *s)
 {
     s->life_us = s->node->env.now_us(s->node);
 }
 
-/* ---- lines to it --------------------------------------------------------- */
+/* ---- writing events ------------------------------------------------------ */
 
 static void pump(void *arg);
 
@@ -195,8 +202,9 @@ static void on_written(uv_write_t *w, int status)
 
     s->writing = false;
     if (!s->closed && status == 0) {
-        lives(s);
-        pump(s); /* a program that is gone tells so by its end */
+        note_progress(s);
+        /* A failed write is ignored, because on_ended() reports the exit. */
+        pump(s);
     }
 }
 
@@ -204,7 +212,7 @@ static void write_block(struct sink *s, size_t len)
 {
     uv_buf_t buf = uv_buf_init(s->block, (unsigned)len);
 
-    lives(s);
+    note_progress(s);
     s->write.data = s;
     s->writing =
         uv_write(&s->write, (uv_stream_t *)&s->in, &buf, 1, on_written) == 0;
@@ -221,7 +229,7 @@ static void acknowledge_skipped(struct sink *s)
     }
 }
 
-/* A full pipe is waited for: no more is read meanwhile. */
+/* Sends the next events. While the pipe is full, no more events are read. */
 static void pump(void *arg)
 {
     struct sink *s = arg;
@@ -253,9 +261,9 @@ void sink_pass(struct sink *s, uint64_t txid)
     pump(s);
 }
 
-/* ---- what it says -------------------------------------------------------- */
+/* ---- reading acknowledgments --------------------------------------------- */
 
-static void on_room(uv_handle_t *h, size_t wanted, uv_buf_t *out)
+static void on_alloc(uv_handle_t *h, size_t wanted, uv_buf_t *out)
 {
     struct sink *s = h->data;
 
@@ -263,11 +271,12 @@ static void on_room(uv_handle_t *h, size_t wanted, uv_buf_t *out)
     *out = uv_buf_init(s->answer, sizeof s->answer);
 }
 
-/* One that it cannot know of would hide all lines up to there. */
+/* Ignores a txid that the program has not been sent. Accepting it would skip
+ * all events up to that txid. */
 static void take_txid(struct sink *s, uint64_t txid)
 {
     if (txid <= s->given) {
-        lives(s);
+        note_progress(s);
         s->said = txid;
         s->gap_pending = false;
         s->events.safe(s->events.data, txid);
@@ -308,11 +317,12 @@ static void on_answer(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
     }
 }
 
-/* ---- its start ----------------------------------------------------------- */
+/* ---- starting ------------------------------------------------------------ */
 
-/* The first line, where what came after `since` is gone: up to `txid`. */
-static void say_gap(struct sink *s, const struct sink_wanted *wanted,
-                    uint64_t txid)
+/* Sends a gap as the first event, because the events after wanted->after up to
+ * `txid` have been deleted. */
+static void send_gap(struct sink *s, const struct sink_wanted *wanted,
+                     uint64_t txid)
 {
     struct timespec t;
     struct buf out;
@@ -373,7 +383,7 @@ static uint64_t begin_strict(struct sink *s, const struct sink_wanted *wanted,
     follow_strict(s->lines);
     follow_pass(s->lines, upto);
     s->gap_pending = upto != 0;
-    lives(s);
+    note_progress(s);
     return upto;
 }
 
@@ -436,13 +446,13 @@ int sink_open(struct node *n, const struct sink_wanted *wanted,
              ? sink_program_start(n->loop, &s->process, &program, why, size)
              : open_stream(s, wanted, &program, why, size);
     if (rv != 0) {
-        let_go(s);
+        release(s);
         return rv;
     }
-    uv_read_start((uv_stream_t *)&s->out, on_room, on_answer);
+    uv_read_start((uv_stream_t *)&s->out, on_alloc, on_answer);
     *out = s;
     if (*lost > 0 && !strict) {
-        say_gap(s, wanted, s->said);
+        send_gap(s, wanted, s->said);
     } else {
         pump(s);
     }

@@ -1,5 +1,6 @@
-/* A program that lines are written to, and that prints the txid up to which
- * they are safe, a line each. Any other line is why it does not get on.
+/* A sink is a program that reads change events. It acknowledges them by
+ * printing a line with the txid up to which they are safe. Any other line is an
+ * error message.
  *
  *   sink_open -> safe, safe, ... -> ended         by itself, or by sink_end
  *                                -> sink_close    no event follows
@@ -17,28 +18,31 @@ struct sink;
 struct sink_wanted {
     const char *db, *history;
     struct sender *sender; /* It is not used for exec:. */
-    const char *url;       /* one of -publish */
+    const char *url;       /* This is one value of -publish. */
     uint64_t after;        /* a txid, or PANE_LINES_OLDEST */
     uint64_t gap_upto; /* A strict program receives a gap up to this txid. */
     struct sink_events {
         void *data;
         void (*safe)(void *data, uint64_t txid);
         void (*said)(void *data, const char *why); /* printable ASCII */
-        /* The program has ended, or the lines have: the sink is gone. */
+        /* The program has exited or the event stream has ended. The sink must
+         * not be used any more. */
         void (*ended)(void *data, const char *why);
     } events;
 };
 
-/* Where what follows upon `after` is not kept any more, a gap line says so, and
- * *lost is the number of transactions that it stands for. Returns 0, or < 0: it
- * did not begin, and `why` says it. */
+/* If the events that follow `after` are no longer stored, the program receives
+ * a gap, and *lost is the number of transactions in that gap. Returns 0, or < 0
+ * with a message in `why` if the program did not start. */
 int sink_open(struct node *n, const struct sink_wanted *wanted,
               struct sink **out, uint64_t *lost, char *why, size_t size);
-/* For how long it has had lines, and has neither taken more nor said a txid. */
+/* Returns how long the program has had unacknowledged events without reading
+ * more or printing a txid. */
 uint64_t sink_silent_us(const struct sink *s);
-/* It has lines up to that txid, or is about to get them. */
+/* Returns the txid up to which events have been sent, or are about to be. */
 uint64_t sink_given(const struct sink *s);
-/* Returns the txid at which the hole ends that the sink waits at, or 0. */
+/* If the sink is waiting at a hole, returns the hole's last txid; otherwise
+ * 0. */
 uint64_t sink_hole(const struct sink *s);
 /* Sends the holes up to `txid` as gaps. */
 void sink_pass(struct sink *s, uint64_t txid);

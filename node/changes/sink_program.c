@@ -17,7 +17,6 @@
 #define VARIABLES_MAX 5u
 #define FOR_EVER_S 86400u
 
-/* What is executed. */
 struct command {
     char path[PATH_MAX];
     const char *args[ARGS_MAX];
@@ -27,7 +26,7 @@ struct command {
     bool no_memory;
 };
 
-/* A program of its own lies beside this one, or where the PATH has it. */
+/* Looks for a sender's executable next to the node's own, and then in PATH. */
 static void find_beside(const char *name, char path[PATH_MAX])
 {
     ssize_t n = readlink("/proc/self/exe", path, PATH_MAX - 32);

@@ -14,7 +14,8 @@ struct cached_page {
     uint8_t image[];
 };
 
-/* As the file has it. It may have grown by pages that nobody has written. */
+/* Reads a page as it was before the transactions. A page beyond the file's end
+ * is zero, because a database can grow by pages that are never written. */
 static int from_file(void *data, uint32_t number, uint8_t *image)
 {
     struct txn_pages *t = data;
@@ -114,7 +115,7 @@ static int gather(struct txn_pages *t, struct pending *const *list)
     return rv;
 }
 
-/* As the last transaction leaves it. */
+/* Measures the pages as they are after the last transaction. */
 static int measure(struct txn_pages *t)
 {
     const uint32_t *numbers;
