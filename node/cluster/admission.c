@@ -1,9 +1,10 @@
-/* A newcomer gets the number above the highest that was ever used. Two that are
- * told the same one at a time: the registry takes the first, and the other asks
- * again.
+/* A joining node gets the id after the highest that was ever used. If two nodes
+ * are given the same id at once, the registry accepts the first, and the other
+ * node asks again.
  *
- * A host that lost its disk comes with another store and the address that it
- * had. The member that was there is taken out first, as by hand. */
+ * A host that lost its disk returns with a new Raft directory and its old
+ * address. The former member at that address is removed first, as if an
+ * operator had removed it. */
 #include "node/cluster/admission.h"
 
 #include <inttypes.h>
@@ -29,10 +30,11 @@ static int introduce(const struct node *n, struct buf *out)
 
     snprintf(m.address, sizeof m.address, "%s", n->options->advertise);
     store_set_add(&m.seen, &m.store);
-    /* It has begun, so all who found the cluster have promised to. */
+    /* This node has started, so all initial members have made their promise. */
     for (unsigned i = 0; uuid_is_none(&m.cluster) && i < n->n_members; i++) {
         if (uuid_is_none(&n->members[i].store)) {
-            m.promised.n = 0; /* -bootstrap names no stores */
+            /* -bootstrap does not give the ids of the Raft directories. */
+            m.promised.n = 0;
             break;
         }
         store_set_add(&m.promised, &n->members[i].store);
@@ -63,7 +65,8 @@ static bool replace(struct node *n, uint64_t id, const char *address, char *why,
     return true;
 }
 
-/* Nobody else is at its address. Otherwise `why` says who, and what follows. */
+/* Returns true if no member has `address`. Otherwise `why` names the member and
+ * says what happens next. A member that has long been silent is removed. */
 static bool is_free(struct node *n, const char *address, char *why, size_t size)
 {
     const struct registry *r = &n->group[0].machine.registry;
@@ -103,8 +106,9 @@ static uint64_t next_id(const struct registry *r)
     return last + 1;
 }
 
-/* The cluster gets the voters that the newcomer expects, and then replicas. */
-static bool will_follow(const struct registry *r, const struct meet *who)
+/* Returns true if the node joins as a replica. Unless it asks for a role, it
+ * does so once the cluster has as many voters as its -expect. */
+static bool joins_as_replica(const struct registry *r, const struct meet *who)
 {
     unsigned voters = 0;
 
@@ -115,9 +119,10 @@ static bool will_follow(const struct registry *r, const struct meet *who)
            (who->role == MEET_ANY && voters >= who->expect);
 }
 
-/* The member with this store, or the one that it is to become. */
-static bool find_place(struct node *n, const struct meet *who,
-                       struct member_info *m, char *why, size_t size)
+/* Sets the id and role in `m` from the member that has this Raft directory, or
+ * chooses them for a new member. */
+static bool assign_member(struct node *n, const struct meet *who,
+                          struct member_info *m, char *why, size_t size)
 {
     const struct registry *r = &n->group[0].machine.registry;
 
@@ -130,7 +135,7 @@ static bool find_place(struct node *n, const struct meet *who,
     }
     for (unsigned i = 0; i < r->n_departed; i++) {
         if (uuid_equal(&r->departed[i].store, &who->store)) {
-            m->id = r->departed[i].id; /* which is refused */
+            m->id = r->departed[i].id; /* membership_join() refuses this id. */
             return true;
         }
     }
@@ -142,7 +147,7 @@ static bool find_place(struct node *n, const struct meet *who,
         return false;
     }
     m->id = next_id(r);
-    m->replica = will_follow(r, who);
+    m->replica = joins_as_replica(r, who);
     if (m->id > INT64_MAX) {
         snprintf(why, size, "no node id is left: remove node %" PRIu64,
                  INT64_MAX);
@@ -162,10 +167,10 @@ uint8_t admission_answer(struct node *n, const struct meet *who,
     }
     if (!n->group[0].caught_up || n->group[0].machine.registry.n == 0 ||
         !groups_quorum_fresh(n->groups, 0)) {
-        return PACKET_JOINED; /* in a moment */
+        return PACKET_JOINED; /* An empty answer makes the node ask again. */
     }
     snprintf(m.address, sizeof m.address, "%s", who->address);
-    return find_place(n, who, &m, why, size) &&
+    return assign_member(n, who, &m, why, size) &&
                    membership_join(n, &m, out, why, size)
                ? PACKET_JOINED
                : PACKET_REFUSED;

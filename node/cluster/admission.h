@@ -1,4 +1,4 @@
-/* What a member tells a node that knows no cluster, and the number it gives. */
+/* Answers a node that has no cluster yet, and assigns its node id. */
 #ifndef NODE_CLUSTER_ADMISSION_H
 #define NODE_CLUSTER_ADMISSION_H
 

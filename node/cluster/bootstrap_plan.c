@@ -17,7 +17,7 @@ static bool is_there(const struct met *o, uint64_t now_us)
     return !o->moved && now_us - o->at_us < BOOTSTRAP_PLAN_SEEN_US;
 }
 
-/* Its place in m->others; -1: it was never heard. */
+/* Returns the index in m->others, or -1 if the node has never been seen. */
 static int find(const struct bootstrap_plan *m, const struct uuid *store)
 {
     for (unsigned i = 0; i < m->n; i++) {
@@ -28,10 +28,11 @@ static int find(const struct bootstrap_plan *m, const struct uuid *store)
     return -1;
 }
 
-/* ---- hearing ------------------------------------------------------------- */
+/* ---- receiving ----------------------------------------------------------- */
 
-/* What a store of our own promise has said is kept for good: it holds. */
-static struct met *room(struct bootstrap_plan *m, uint64_t now_us)
+/* Returns an entry for a new node, or NULL. The entries of the nodes in this
+ * node's promise are never reused, because their promises stay valid. */
+static struct met *unused_entry(struct bootstrap_plan *m, uint64_t now_us)
 {
     if (m->n < NODES_MAX) {
         return &m->others[m->n++];
@@ -46,7 +47,7 @@ static struct met *room(struct bootstrap_plan *m, uint64_t now_us)
     return NULL;
 }
 
-/* A host that lost its disk answers with another store. */
+/* A host that lost its disk answers with a new store id. */
 static void note_moved(struct bootstrap_plan *m, const struct meet *said)
 {
     for (unsigned i = 0; i < m->n; i++) {
@@ -72,7 +73,7 @@ bool bootstrap_plan_receive(struct bootstrap_plan *m, uint64_t now_us,
            !store_set_equal(&o->said.seen, &said->seen) ||
            !store_set_equal(&o->said.promised, &said->promised);
     if (o == NULL) {
-        o = room(m, now_us);
+        o = unused_entry(m, now_us);
     }
     if (o == NULL) {
         return false;
@@ -85,8 +86,8 @@ bool bootstrap_plan_receive(struct bootstrap_plan *m, uint64_t now_us,
 
 /* ---- deciding ------------------------------------------------------------ */
 
-/* Who follows only has no say in this. */
-static void look_around(struct bootstrap_plan *m, uint64_t now_us)
+/* Recomputes self.seen. Replicas take no part in creating the cluster. */
+static void update_seen(struct bootstrap_plan *m, uint64_t now_us)
 {
     m->self.seen.n = 0;
     store_set_add(&m->self.seen, &m->self.store);
@@ -98,7 +99,8 @@ static void look_around(struct bootstrap_plan *m, uint64_t now_us)
     }
 }
 
-/* The first member that answers, and the first one of another cluster. */
+/* Returns how many clusters answer, at most 2, with a member of each in
+ * `of`. */
 static unsigned clusters(const struct bootstrap_plan *m, uint64_t now_us,
                          const struct met *of[2])
 {
@@ -119,8 +121,8 @@ static bool same_flags(const struct meet *a, const struct meet *b)
     return a->expect == b->expect && a->shards == b->shards;
 }
 
-/* Hosts that were copied have one name, and would never find each other. */
-static bool same_place(const struct meet *a, const struct meet *b)
+/* Cloned hosts advertise the same address, and could never reach each other. */
+static bool same_address(const struct meet *a, const struct meet *b)
 {
     return strcmp(a->address, b->address) == 0;
 }
@@ -135,7 +137,7 @@ static bool all_see_the_same(const struct bootstrap_plan *m)
     for (unsigned i = 0; i < m->n; i++) {
         const struct meet *o = &m->others[i].said;
         if (store_set_has(seen, &o->store) &&
-            (!same_flags(o, &m->self) || same_place(o, &m->self) ||
+            (!same_flags(o, &m->self) || same_address(o, &m->self) ||
              !store_set_equal(&o->seen, seen) ||
              (o->promised.n > 0 && !store_set_equal(&o->promised, seen)))) {
             return false;
@@ -144,7 +146,8 @@ static bool all_see_the_same(const struct bootstrap_plan *m)
     return true;
 }
 
-/* Each has said so, or one that knew it from all of them has begun. */
+/* Returns true if every node of the set has reported the same promise, or if
+ * one has started as a member, which proves that it saw all the promises. */
 static bool all_have_promised(const struct bootstrap_plan *m)
 {
     const struct store_set *set = &m->self.promised;
@@ -166,7 +169,7 @@ enum bootstrap_plan_next bootstrap_plan_step(struct bootstrap_plan *m,
     const struct met *of[2];
     unsigned n = clusters(m, now_us, of);
 
-    look_around(m, now_us);
+    update_seen(m, now_us);
     if (n > 0) {
         return n == 1 && m->asked ? BOOTSTRAP_PLAN_JOIN : BOOTSTRAP_PLAN_LOOK;
     }
@@ -185,18 +188,18 @@ void bootstrap_plan_promise(struct bootstrap_plan *m)
     m->self.promised = m->self.seen;
 }
 
-/* ---- what is in the way -------------------------------------------------- */
+/* ---- explaining the wait ------------------------------------------------- */
 
-static bool say_flags(const struct bootstrap_plan *m, uint64_t now_us,
-                      char *out, size_t size)
+static bool explain_flags(const struct bootstrap_plan *m, uint64_t now_us,
+                          char *out, size_t size)
 {
     for (unsigned i = 0; i < m->n; i++) {
         const struct meet *o = &m->others[i].said;
         if (!is_there(&m->others[i], now_us) || o->id != 0 ||
-            (same_flags(o, &m->self) && !same_place(o, &m->self))) {
+            (same_flags(o, &m->self) && !same_address(o, &m->self))) {
             continue;
         }
-        if (same_place(o, &m->self)) {
+        if (same_address(o, &m->self)) {
             snprintf(out, size,
                      "another host also advertises %s. Give each host its own "
                      "name, or use -advertise",
@@ -217,9 +220,9 @@ static bool say_flags(const struct bootstrap_plan *m, uint64_t now_us,
     return false;
 }
 
-/* A promise that cannot be kept. */
-static bool say_promise(const struct bootstrap_plan *m, uint64_t now_us,
-                        char *out, size_t size)
+/* Returns true, with a message in `out`, if a promise cannot be fulfilled. */
+static bool explain_promise(const struct bootstrap_plan *m, uint64_t now_us,
+                            char *out, size_t size)
 {
     const struct store_set *set = &m->self.promised;
 
@@ -250,8 +253,8 @@ static bool say_promise(const struct bootstrap_plan *m, uint64_t now_us,
     return false;
 }
 
-static void say_count(const struct bootstrap_plan *m, uint64_t now_us,
-                      const char *where, char *out, size_t size)
+static void explain_count(const struct bootstrap_plan *m, uint64_t now_us,
+                          const char *where, char *out, size_t size)
 {
     const struct store_set *set = &m->self.promised;
     unsigned n = m->self.seen.n, there = 1;
@@ -293,8 +296,8 @@ void bootstrap_plan_why(const struct bootstrap_plan *m, uint64_t now_us,
                  where, of[0]->said.address, of[1]->said.address);
     } else if (m->unclear[0] != '\0') {
         snprintf(out, size, "%s", m->unclear);
-    } else if (!say_flags(m, now_us, out, size) &&
-               !say_promise(m, now_us, out, size)) {
-        say_count(m, now_us, where, out, size);
+    } else if (!explain_flags(m, now_us, out, size) &&
+               !explain_promise(m, now_us, out, size)) {
+        explain_count(m, now_us, where, out, size);
     }
 }

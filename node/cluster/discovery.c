@@ -1,4 +1,5 @@
-/* What a node that looks for its cluster writes down, and what it waits for. */
+/* Stores the decisions of a node that is searching for its cluster, and reports
+ * what it is waiting for. */
 #include "node/cluster/discovery_internal.h"
 
 #include <inttypes.h>
@@ -27,7 +28,7 @@ static void end(struct asker *a, int status, const char *why)
     survey_stop(&a->survey);
 }
 
-/* ---- what is decided ----------------------------------------------------- */
+/* ---- carrying out decisions ---------------------------------------------- */
 
 static const char *address_of(const struct asker *a, const struct uuid *store)
 {
@@ -41,7 +42,8 @@ static const char *address_of(const struct asker *a, const struct uuid *store)
     return m->self.address;
 }
 
-/* The numbers follow from the stores: they are the same for all. */
+/* The node ids follow from the store ids, so all nodes compute the same
+ * ones. */
 static void promise(struct asker *a)
 {
     const struct store_set *set = &a->meeting.self.seen;
@@ -74,15 +76,16 @@ static void begin(struct asker *a, const struct roster *r)
     end(a, rv, err_str(rv));
 }
 
-/* Others do not count on it from now on. */
-static void stop_founding(struct asker *a)
+/* The other nodes no longer count this node as a possible initial member. */
+static void leave_bootstrap(struct asker *a)
 {
     a->meeting.self.role = MEET_REPLICA;
 }
 
-/* Who may be a member of a cluster promises nothing any more, and a member lets
- * nobody in who has promised. So it is by that promise when a cluster has a
- * store that promised. */
+/* Records that this node asks to join. It may be a member from now on, so it
+ * never makes a promise. Members in turn admit no new node that has made one.
+ * If a member has made a promise, that promise therefore created its
+ * cluster. */
 static void note_asking(struct asker *a)
 {
     int rv;
@@ -96,7 +99,7 @@ static void note_asking(struct asker *a)
         end(a, rv, err_str(rv));
         return;
     }
-    stop_founding(a);
+    leave_bootstrap(a);
 }
 
 void discovery_step(struct asker *a)
@@ -118,8 +121,8 @@ void discovery_step(struct asker *a)
     }
 }
 
-/* A cluster has us as a member. Who has promised to found it begins as the
- * other founders did: the first entry of the log names just these. */
+/* A node that promised to create this cluster starts like the other initial
+ * members, because the first log entry names exactly those members. */
 void discovery_join(struct asker *a, const struct join_answer *answer)
 {
     static struct roster r;
@@ -187,10 +190,11 @@ void discovery_report(struct asker *a)
     }
 }
 
-/* ---- beginning ----------------------------------------------------------- */
+/* ---- starting ------------------------------------------------------------ */
 
-/* The id of the store is durable before anybody hears it. */
-static int name_store(struct asker *a)
+/* Loads or creates the id of the Raft directory. The id is durable before any
+ * other node receives it. */
+static int ensure_store_id(struct asker *a)
 {
     const struct options *o = a->options;
     int rv = folder_make(o->raft_path);
@@ -210,7 +214,8 @@ static int name_store(struct asker *a)
     if (rv != 0) {
         return rv;
     }
-    a->promise.store = a->result->store; /* of -join */
+    /* An earlier -join may have chosen the id. */
+    a->promise.store = a->result->store;
     a->promise.joining = a->result->joining;
     if (!a->result->joining && uuid_random(&a->promise.store) != 0) {
         snprintf(a->why, a->why_size, "the kernel provides no random numbers");
@@ -241,7 +246,7 @@ static void introduce(struct asker *a)
     a->role = self.role;
     bootstrap_plan_init(&a->meeting, &self);
     if (a->promise.joining) {
-        stop_founding(a);
+        leave_bootstrap(a);
     }
 }
 
@@ -257,7 +262,7 @@ int discovery_run(const struct options *o, struct roster *r, char *why,
     a.result = r;
     a.why = why;
     a.why_size = size;
-    rv = name_store(&a);
+    rv = ensure_store_id(&a);
     if (rv == 0 && (with.secret_file != NULL || with.tls_dir != NULL)) {
         rv = secrets_open(&with, &a.survey.secrets, why, size);
     }

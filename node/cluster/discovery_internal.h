@@ -1,9 +1,8 @@
-/* The parts of a node that looks for its cluster.
+/* The state of a node that is searching for its cluster.
  *
- *   discovery.c        what is written, said to the user and waited for
- *   discovery_talk.c   questions, and answers to others
- *   bootstrap_plan.c     what follows from what was heard (knows none of these)
- */
+ *   discovery.c       stores decisions, and reports the wait to the operator
+ *   discovery_talk.c  queries other nodes, and answers their queries
+ *   bootstrap_plan.c  decides from the answers; depends on neither file */
 #ifndef NODE_CLUSTER_DISCOVERY_INTERNAL_H
 #define NODE_CLUSTER_DISCOVERY_INTERNAL_H
 
@@ -14,15 +13,17 @@
 struct asker {
     struct survey survey;
     const struct options *options;
-    struct roster promise; /* as in its file */
+    struct roster promise; /* This mirrors the stored promise. */
     struct roster *result;
-    uint32_t role; /* enum meet_role: what it wants to be */
+    uint32_t role; /* The node asks for this enum meet_role. */
     struct bootstrap_plan meeting;
 
-    bool news, joins;                     /* a cluster is there */
-    char unclear[BOOTSTRAP_PLAN_UNCLEAR]; /* of this round: see struct
-                                             bootstrap_plan */
-    char refused[512];                    /* what the cluster said last */
+    /* `news` is set if this round has changed anything, and `joins` if there is
+     * a cluster to join. */
+    bool news, joins;
+    /* This becomes bootstrap_plan.unclear at the end of the round. */
+    char unclear[BOOTSTRAP_PLAN_UNCLEAR];
+    char refused[512]; /* This is the cluster's last refusal. */
 
     char said[768];
     uint64_t said_us;
@@ -33,11 +34,12 @@ struct asker {
 
 /* ---- discovery.c ---- */
 
-/* Something was heard, or a round has ended. */
+/* Call this after a message from another node, and at the end of a round. */
 void discovery_step(struct asker *a);
-/* A member has answered that there is a place, and who belongs to it. */
+/* Handles an answer that admits this node and lists the cluster's members. */
 void discovery_join(struct asker *a, const struct join_answer *answer);
-/* Tell the user what is waited for, if that is new or long ago. */
+/* Reports what the node is waiting for. The reason is logged when it changes,
+ * and repeated periodically. */
 void discovery_report(struct asker *a);
 
 /* ---- discovery_talk.c ---- */

@@ -1,7 +1,8 @@
-/* The questions and answers of a node that looks for its cluster with -peers.
- * It listens where the node will, and asks all that it finds who they are.
+/* The messages of a node that searches for its cluster with -peers. It listens
+ * at -bind, and asks every address that it finds to identify itself.
  *
- * A round begins a second after the last one, or soon if something was new. */
+ * A round begins a second after the last one, or sooner after new
+ * information. */
 #include <stdio.h>
 #include <string.h>
 
@@ -10,7 +11,7 @@
 
 #define ROUND_MS 1000u
 #define SOON_MS 100u
-#define ASK_MS 300u /* while a member is to let us in */
+#define ASK_MS 300u /* This interval applies while waiting for admission. */
 
 static void on_round_ended(struct survey *s)
 {
@@ -71,7 +72,8 @@ static bool on_asked(struct survey *s, struct conn *conn,
         return true;
     }
     if (packet->kind == PACKET_JOIN) {
-        conn_send(conn, PACKET_JOINED, 0, NULL, 0); /* in a moment */
+        /* An empty answer makes the sender ask again. */
+        conn_send(conn, PACKET_JOINED, 0, NULL, 0);
     }
     return packet->kind == PACKET_JOIN;
 }

@@ -44,10 +44,10 @@ void in_step_flush(struct node *n);
 void in_step_tick(struct node *n);
 
 void in_step_link(struct node *n, uint64_t peer, bool up);
-/* Takes MESSAGE_VISIBLE. */
+/* Handles MESSAGE_VISIBLE. */
 void in_step_receive(struct node *n, uint64_t peer, const void *payload,
                      size_t len);
-/* db_env.send_visible */
+/* Implements db_env.send_visible. */
 void in_step_send(void *data, uint64_t to, const struct visible *record);
 
 /* Reports the local copies that are out of step, in one line. */
