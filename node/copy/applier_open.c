@@ -1,5 +1,5 @@
-/* The job that opens the local file and scans it, and what is said when the
- * file cannot be had. */
+/* The job that opens and scans the local file, and the errors that are reported
+ * if the file cannot be opened. */
 #include "node/copy/applier.h"
 #include "node/copy/changed.h"
 #include "vfs/file/rescue.h"
@@ -20,7 +20,8 @@
 #include "vfs/file/image/image.h"
 #include "vfs/file/wal_owner.h"
 
-#define PAUSE_US 10000u /* for how long one is looked for */
+/* The switch to WAL mode waits this long for a pause between transactions. */
+#define PAUSE_US 10000u
 
 void applier_disk_full(struct database *db, const char *for_what)
 {
@@ -78,14 +79,16 @@ bool applier_owns_path(const struct database *db)
 struct open_job {
     struct job job;
     bool convert;
-    bool brought;         /* a program's file, that the cluster may get */
-    bool expendable;      /* A malformed file may be saved and fetched again. */
-    char aside[PATH_MAX]; /* It was saved under this name, or this is empty. */
+    bool brought; /* A program made the file, and the cluster may import it. */
+    bool expendable; /* A malformed file may be saved and fetched again. */
+    /* A malformed file was saved under this name; or "". */
+    char aside[PATH_MAX];
     enum file_kind kind;
     uint32_t page_size;
-    struct apply *apply; /* found open, or opened by the job */
+    struct apply *apply; /* It was already open, or the job has opened it. */
     struct checksum checksum;
-    struct file_activity activity; /* It is set if the file is forbidden. */
+    /* It is set if access to the file is denied. */
+    struct file_activity activity;
 };
 
 static int convert(struct open_job *o)
@@ -96,7 +99,8 @@ static int convert(struct open_job *o)
     if (rv == 0) {
         rv = file_classify(path, &o->kind, &o->page_size);
     }
-    if (rv == 0 && o->kind == FILE_ROLLBACK) { /* a program died in a commit */
+    if (rv == 0 && o->kind == FILE_ROLLBACK) {
+        /* A program crashed during a commit. */
         rv = file_convert_to_wal(path);
     }
     return rv == 0 ? file_classify(path, &o->kind, &o->page_size) : rv;
@@ -115,12 +119,13 @@ static int open_file(struct open_job *o)
         rv = apply_open(path, &o->apply);
     }
     if (rv == 0 && o->apply != NULL && o->brought) {
-        rv = apply_sync_all(o->apply); /* nobody else may have it */
+        rv = apply_sync_all(o->apply); /* This may be the only copy. */
     }
     return rv;
 }
 
-/* Before there was a file, everybody who may make one could connect. */
+/* Gives the socket and the slot file the database's permissions. Until the
+ * database existed, any user who could create it could connect. */
 static void let_writers_connect(const char *like)
 {
     char path[PATH_MAX + 32];
@@ -131,7 +136,7 @@ static void let_writers_connect(const char *like)
     socket_like(path, like);
 }
 
-/* The -wal belongs to another file, or the file has lost its end. */
+/* Saves a file that is truncated, or whose -wal belongs to another file. */
 static int save_malformed(struct open_job *o)
 {
     int rv;

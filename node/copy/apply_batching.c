@@ -2,7 +2,7 @@
 #include "node/copy/wal_limit.h"
 #include "replication/copy/file_position.h"
 
-/* A file is not in use when nobody has read it for so long. */
+/* A file counts as unused if no program has read it for this long. */
 #define UNREAD_US 60000000u
 /* Commits form a stream if each follows within BATCH_US. Batching starts after
  * this many, or as soon as this many bytes of a stream are pending. */

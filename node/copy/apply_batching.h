@@ -1,11 +1,12 @@
-/* A file that nobody uses here gets a stream of commits in batches: a page that
- * many of them change is then read, written and synced once. */
+/* If no local program uses a file, a stream of commits is applied in batches. A
+ * page that many commits change is then read, written and synced only once. */
 #ifndef NODE_COPY_APPLY_BATCHING_H
 #define NODE_COPY_APPLY_BATCHING_H
 
 #include "node/node.h"
 
-/* For how long what is pending may yet wait for more; 0: it is appended now. */
+/* Returns how much longer the pending transactions may wait for more, or 0 if
+ * they must be appended now. */
 uint64_t apply_batching_wait_us(const struct node *n, struct database *db);
 
 #endif

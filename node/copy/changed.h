@@ -1,10 +1,8 @@
-/* What others do to the files of a database while this node has them open.
+/* Detects changes by other programs to the files that this node has open.
  *
- * Deleted, replaced or written over, the files at the paths are no longer those
- * that are open here. From then on the database is RESTORING: nobody writes
- * here, and health says so, until the files are in order
- * (copy/control/restore.h).
- */
+ * If a database's files are deleted, replaced or overwritten, the database
+ * becomes RESTORING. Local writes are refused, and health reports the state,
+ * until the files are repaired (copy/control/restore.h). */
 #ifndef NODE_FILES_CHANGED_H
 #define NODE_FILES_CHANGED_H
 
@@ -14,7 +12,7 @@
 
 #define CHANGED_MOVED_TEXT "the database file at this path was replaced"
 
-/* What is at the path now? */
+/* Compares the files at the database's path with those that the node knows. */
 enum paths_are changed_paths(const struct database *db);
 /* Forgets the file that a session created, once the node has opened or replaced
  * it. Otherwise the node's own repair would look like a program's change. */
@@ -22,15 +20,16 @@ void changed_forget_file(struct database *db);
 /* The node has moved the files, and makes a new socket. */
 void changed_forget_path(struct database *db);
 
-/* Look at the files of `db` now. Returns false if they cannot be examined. */
+/* Checks the files of `db` for changes. Returns false if they cannot be
+ * examined. */
 bool changed_look(struct database *db);
 
 /* Reports a change to the copy, and logs it if it interrupts the service. */
 void changed_report(struct database *db, enum path_change change);
 
-/* Does the session have the file that is at the path of its database? Then it
- * may wait for the write lock with it. `lately`: the session has been asked
- * about before. */
+/* Returns true if the session has opened the file that is now at the database's
+ * path, and so may wait for the write lock. Set `lately` if the session has
+ * been checked before. */
 bool changed_has_file(const struct session *s, bool lately);
 
 /* Returns true only if the session's file is known to have left the path. */
@@ -54,12 +53,13 @@ bool changed_refuses_commit(struct session *s);
 
 /* ---- files that programs make ---- */
 
-/* Is there a database, and all of it? One that is being copied to the path
- * begins with a page that says how large it is going to be. */
+/* Returns true if `path` is a complete database. A file that is still being
+ * copied is shorter than the size in its header. */
 bool file_is_whole(const char *path);
 
-/* Has a program put something at the path of a database that had no file? It is
- * looked at once it is whole and nobody writes to it. */
+/* Returns true if a program has put content at the path of a database whose
+ * file was missing or empty. The node examines that file once it is complete
+ * and has no writer. */
 bool file_has_come(const struct database *db);
 
 #endif

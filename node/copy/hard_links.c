@@ -15,9 +15,9 @@
 #include "node/core/catalog.h"
 #include "vfs/shared/rights.h"
 
-/* The eight locks of a -shm, and behind them the one that says that it is in
- * use: otherwise the next program would make it new, and try for ten seconds.
- */
+/* A -shm has eight lock bytes, followed by one that marks the file as in use.
+ * Without that last lock, the next program would reinitialize the -shm and
+ * retry for ten seconds. */
 #define SHM_LOCKS 120
 #define SHM_LOCK_COUNT 8
 #define SHM_BYTES 32768
@@ -153,7 +153,7 @@ void hard_links_check(struct node *n, struct database *db)
     }
 }
 
-static void let_go(struct other_name *o)
+static void release_link(struct other_name *o)
 {
     char shm[PATH_MAX + 8];
 
@@ -172,7 +172,7 @@ void hard_links_forget(struct node *n)
         next = l->next;
         if (!is_at(o->path, o->device, o->inode) ||
             catalog_find_inode(n, o->device, o->inode) == NULL) {
-            let_go(o);
+            release_link(o);
         }
     }
 }
@@ -180,6 +180,6 @@ void hard_links_forget(struct node *n)
 void hard_links_close(struct node *n)
 {
     while (!list_empty(&n->other_names)) {
-        let_go(LIST_ENTRY(n->other_names.next, struct other_name, link));
+        release_link(LIST_ENTRY(n->other_names.next, struct other_name, link));
     }
 }

@@ -1,11 +1,10 @@
 /* Hard links to databases.
  *
- * SQLite looks for the -wal and the -shm beside the name by which it was
- * opened: through another name of the file a program would write past the
- * cluster, and read half of what is there. So the node takes all locks of the
- * -shm beside that name, and the program hears that the database is locked.
- * Names in other folders than the database's are not found; health warns of
- * them as well. */
+ * SQLite derives the paths of the -wal and -shm from the name that it opened.
+ * Through a hard link, a program would bypass replication and read incomplete
+ * data. The node therefore takes all locks of the link's -shm, so that the
+ * program finds the database locked. Links outside the database's directory are
+ * not found, but health warns of them too. */
 #ifndef NODE_COPY_HARD_LINKS_H
 #define NODE_COPY_HARD_LINKS_H
 
@@ -14,11 +13,10 @@
 /* Locks `path` if it is another name of a database. */
 void hard_links_meet(struct node *n, const char *path);
 
-/* Look through the folder, when the file has more or fewer names than before.
- */
+/* Searches the database's directory for links if its link count has changed. */
 void hard_links_check(struct node *n, struct database *db);
 
-/* Give up the locks beside names that are those of no database any more. */
+/* Releases the locks for paths that are no longer links to a database. */
 void hard_links_forget(struct node *n);
 void hard_links_close(struct node *n);
 

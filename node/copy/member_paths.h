@@ -1,5 +1,5 @@
-/* Which member files name a path. The answers are hints: the caller reads the
- * file to confirm one. */
+/* An index from a path to the member files that name it. The results are hints:
+ * the caller reads the member file to confirm one. */
 #ifndef NODE_COPY_MEMBER_PATHS_H
 #define NODE_COPY_MEMBER_PATHS_H
 
@@ -9,7 +9,7 @@
 struct member_path {
     struct list link;
     struct hash_link by_path;
-    char name[]; /* of the database */
+    char name[]; /* This is the database's name. */
 };
 
 /* Part of struct node. A zeroed one is valid and not loaded. */

@@ -1,5 +1,5 @@
-/* A voter counts as a host until it reports that it is none, so a voter that
- * was down when a database was created is waited for.
+/* A voter is assumed to host a database until it reports otherwise, so the log
+ * waits for a voter that was down when the database was created.
  *
  * Hosts wait too, although their own files are complete. Otherwise a returning
  * host would be sent a snapshot, and could no longer use the log of a third

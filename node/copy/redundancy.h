@@ -1,4 +1,4 @@
-/* Are the transactions that leave the log in enough files?
+/* Checks that enough files have a transaction before the log is compacted.
  *
  * The log keeps a transaction until it is synced in the files of a majority of
  * the voters, or of all voters that host the database if they are fewer. The
@@ -9,11 +9,12 @@
 
 #include "node/node.h"
 
-/* Do enough files have transaction `txid` for the log to drop it? */
+/* Returns true if enough files have transaction `txid` for the log to drop
+ * it. */
 bool redundancy_is_enough(const struct node *n, unsigned group,
                           const struct machine_db *m, uint64_t txid);
 
-/* Has the log grown so much that it must be compacted regardless? */
+/* Returns true if the log is so large that it must be compacted regardless. */
 bool redundancy_bound_passed(const struct node *n);
 
 /* Records that the log drops everything up to m->filed.wanted. If that leaves
@@ -28,14 +29,15 @@ uint64_t redundancy_sync_target(const struct node *n, unsigned group,
 /* Updates m->filed.single_copy and logs a change. Call it once a second. */
 void redundancy_update(struct node *n, unsigned group, struct machine_db *m);
 
-/* Must -single-copy refuse deny the write lock of this database now? */
+/* Returns true if "-single-copy refuse" currently denies this database's write
+ * lock. */
 bool redundancy_refuses_writes(const struct node *n, const struct database *db);
 
 /* Returns how many databases are on one disk, and describes the first. */
 unsigned redundancy_single_copies(const struct node *n, char *why, size_t size);
 
-/* Might member `id` be the only one that has some transactions? If so, `why`
- * names them. */
+/* Returns true if member `id` may have the only copy of some transactions, and
+ * names them in `why`. */
 bool redundancy_only_on(const struct node *n, uint64_t id, char *why,
                         size_t size);
 

@@ -1,7 +1,7 @@
-/* It stays as one whole file, PATH.dropped-<time>, which nobody opens by
- * mistake. Programs that still read keep a part of it in the -wal: then a copy
- * is made of both together. Where there is no room for one, the -wal goes along
- * under the new name. */
+/* A dropped database is saved as one complete file, PATH.dropped-<time>, which
+ * no program opens by mistake. If readers keep part of the content in the -wal,
+ * the file and the -wal are merged into a copy. If there is no disk space for
+ * the copy, the -wal is renamed together with the file. */
 #include "node/copy/save_dropped.h"
 
 #include <stdio.h>
@@ -27,9 +27,9 @@ struct copy_job {
     struct file_identity source;
 };
 
-/* ---- a copy -------------------------------------------------------------- */
+/* ---- copying ------------------------------------------------------------- */
 
-static bool is_in_two(const struct database *db)
+static bool needs_checkpoint(const struct database *db)
 {
     uint32_t frames, backfilled;
 
@@ -73,7 +73,8 @@ static void copy_done(struct job *job)
 
 bool save_dropped_needs_copy(const struct database *db)
 {
-    return db->saved.whole_copy == NULL && db->apply != NULL && is_in_two(db);
+    return db->saved.whole_copy == NULL && db->apply != NULL &&
+           needs_checkpoint(db);
 }
 
 void save_dropped_copy(struct node *n, struct database *db)
@@ -83,10 +84,10 @@ void save_dropped_copy(struct node *n, struct database *db)
     job_start(n, db, &c->job, run_copy, copy_done);
 }
 
-/* ---- the names ----------------------------------------------------------- */
+/* ---- renaming ------------------------------------------------------------ */
 
-/* What stays would be taken for the next database's. */
-static void clear_beside(const struct database *db, const char *aside)
+/* A -wal or -shm left at the path would be mistaken for the next database's. */
+static void clear_sidecars(const struct database *db, const char *aside)
 {
     char from[PATH_MAX + 8], to[PATH_MAX + 72];
 
@@ -114,10 +115,10 @@ void save_dropped(const struct node *n, const struct database *db, bool stays,
         return;
     }
     if (!copied) {
-        clear_beside(db, aside);
+        clear_sidecars(db, aside);
     } else if (!stays) {
         (void)displace_remove(db->path, db->saved.copied);
-        clear_beside(db, NULL);
+        clear_sidecars(db, NULL);
     }
     (void)folder_sync_of(db->path);
     log_warn("put_aside",

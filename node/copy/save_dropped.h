@@ -1,4 +1,4 @@
-/* The file of a database that the cluster has dropped. */
+/* Saves the file of a database that the cluster has dropped. */
 #ifndef NODE_COPY_SAVE_DROPPED_H
 #define NODE_COPY_SAVE_DROPPED_H
 
@@ -9,9 +9,8 @@
 bool save_dropped_needs_copy(const struct database *db);
 /* Starts the job that makes this copy. */
 void save_dropped_copy(struct node *n, struct database *db);
-/* The database is closed here.
- * If `stays`, the file also keeps its path. `aside` gets the new path, or "".
- */
+/* Saves the file, which the node must have closed. If `stays`, the file also
+ * keeps its path. `aside` receives the new path, or "". */
 void save_dropped(const struct node *n, const struct database *db, bool stays,
                   char aside[PATH_MAX]);
 

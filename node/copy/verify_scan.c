@@ -22,7 +22,7 @@
 
 struct scan {
     struct consistent_read read;
-    uint64_t peer; /* This node has asked. */
+    uint64_t peer; /* This is the id of the requesting node. */
     struct verify_answer answer;
     /* These hold the result of the last chunk. */
     struct image_found found;

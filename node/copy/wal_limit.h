@@ -20,7 +20,7 @@ bool wal_limit_step(struct database *db, uint32_t frames, uint32_t backfilled);
 /* Returns true if accepted transactions are not to be appended now. */
 bool wal_limit_holds_appends(const struct database *db);
 
-/* Takes VISIBLE_PAUSE. */
+/* Handles VISIBLE_PAUSE. */
 void wal_limit_pause_for(struct database *db, uint64_t node, uint64_t us);
 
 void wal_limit_warnings(const struct node *n,

@@ -1,5 +1,5 @@
-/* The files of all databases are looked at again and again: have programs
- * deleted, replaced or written over them, or made one that was missing? */
+/* Watches the files of all databases, to detect when a program deletes,
+ * replaces or overwrites a file, or creates a missing one. */
 #ifndef NODE_DATABASES_FILE_WATCH_H
 #define NODE_DATABASES_FILE_WATCH_H
 

@@ -1,6 +1,6 @@
-/* A database whose files are no longer what this node has open
- * (copy/changed.h) gets them in order again. What that means is in
- * docs/ARCHITECTURE.md, "Files that change beneath the node". */
+/* Repairs a database whose files are no longer those that this node has open
+ * (copy/changed.h). See docs/ARCHITECTURE.md, "Files that change beneath the
+ * node". */
 #ifndef NODE_DATABASES_RESTORE_H
 #define NODE_DATABASES_RESTORE_H
 
@@ -19,8 +19,9 @@ void restore_release_file(struct node *n, struct database *db);
 void restore_reopen(struct node *n, struct database *db);
 void restore_report_overwritten(struct node *n, struct database *db);
 
-/* The node is about to close the files: what only they still hold, and nobody
- * wanted to be gone, is put back now. */
+/* Call this before a stopping node closes the files. Content that survives only
+ * through the open descriptors is restored to its path, unless it was removed
+ * on purpose. */
 void restore_at_stop(struct database *db);
 
 #endif
