@@ -3,7 +3,7 @@
 #include "node/core/catalog.h"
 #include "replication/commit/slot_kept.h"
 
-/* Returns true if an event of a peer or the stop of the node may concern it. */
+/* Returns true if a peer's event or the node's stop may affect the database. */
 static bool has_work(const struct database *db)
 {
     return db->wake_queued || copy_is_leaving(db) ||

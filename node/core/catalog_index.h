@@ -20,10 +20,12 @@ struct catalog_index {
     struct totals totals;
     /* These wait for their turn in copy/writeback.c, by the size of the WAL. */
     struct list small_checkpoints, large_checkpoints;
-    uint64_t small_checkpoint_us; /* The last small one began at this time, */
-    uint64_t wal_grown_us;        /* and some WAL last grew at this time. */
+    /* The last small checkpoint began at this time. */
+    uint64_t small_checkpoint_us;
+    uint64_t wal_grown_us; /* A WAL last grew at this time. */
     struct list unchecked; /* copy/control/file_watch.c looks at these soon. */
-    uint64_t next_scan_us; /* copy/hard_links.c reads no directory before. */
+    /* copy/hard_links.c reads no directory before this time. */
+    uint64_t next_scan_us;
     struct list *cursors[CURSORS]; /* These point into node.databases. */
 };
 

@@ -5,14 +5,14 @@
 #include "base/addresses.h"
 #include "node/node.h"
 
-/* NULL: no such member. */
+/* Returns NULL if there is no such member. */
 struct groups_member *member_find(const struct node *n, uint64_t id);
 
 /* Writes "node 2 (db2.example)" for a message, and returns `out`. */
 const char *member_label(const struct node *n, uint64_t id,
                          char out[NODE_LABEL_BYTES]);
 
-/* Is the link to that node up, or is it this one? */
+/* Returns true if `id` is this node or a connected peer. */
 bool member_reached(const struct node *n, uint64_t id);
 
 #endif

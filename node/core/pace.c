@@ -4,7 +4,9 @@
 #include "replication/copy/file_position.h"
 
 #define RUNNING_MAX 16u
-#define DESCRIPTORS_EACH 64u /* of the limit, for one running database */
+/* One database may run for each this many descriptors of the process's
+ * limit. */
+#define DESCRIPTORS_EACH 64u
 #define STALLED_US 3000000u
 
 void pace_init(struct node *n)

@@ -27,8 +27,10 @@ struct role {
     struct singleton state;
     struct uuid db; /* It is none while the cluster has no such database. */
     unsigned shard;
-    uint64_t renewed_us; /* This node first saw the last renewal then. */
-    uint64_t changed_us; /* It first saw this phase and generation then. */
+    /* This node first saw the last renewal at this time. */
+    uint64_t renewed_us;
+    /* This node first saw the current phase and generation at this time. */
+    uint64_t changed_us;
     struct role_host hosts[NODES_MAX];
     /* node/sessions/singleton*.c own what concerns this host's supervisor. */
     struct role_local {

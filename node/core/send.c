@@ -9,7 +9,7 @@ static void post(struct node *n, uint8_t kind, unsigned group,
     struct letter *l = malloc(sizeof *l + out->len);
 
     if (l == NULL) {
-        return; /* as a lost packet: asked again */
+        return; /* The request is repeated, as after a lost packet. */
     }
     l->kind = kind;
     l->group = group;
@@ -38,7 +38,7 @@ void send_to_node(struct node *n, uint64_t to, uint8_t kind, unsigned group,
     } else if (to == ALL_PEERS) {
         broadcast(n, kind, group, out);
     } else if (to != 0 && n->groups != NULL) {
-        /* Lost when the link is down: everything here is asked again. */
+        /* The message is lost if the link is down. All requests are retried. */
         (void)groups_send(n->groups, to, kind, group, out->data, out->len);
     }
 }

@@ -16,8 +16,10 @@ struct totals {
     struct list by_condition[CONDITIONS];
     unsigned conditions[CONDITIONS];
     unsigned shards[SHARDS_MAX];
-    unsigned may_lose[NODES_MAX]; /* So many databases have each value. */
-    unsigned reported[NODES_MAX]; /* Each member has reported so many copies. */
+    /* may_lose[i] counts the databases whose `may_lose` is i. */
+    unsigned may_lose[NODES_MAX];
+    /* reported[i] counts the copies that member i has reported. */
+    unsigned reported[NODES_MAX];
     unsigned freshness_unknown;
     uint64_t bytes;
     /* The shares of each shard were recorded in this state of the cluster. */

@@ -4,7 +4,7 @@
 #include "node/node.h"
 #include "replication/commit/slot_kept.h"
 
-/* While there are groups they have their turn at the end of the loop's. */
+/* Once n->groups exists, it runs the turn at the end of each loop iteration. */
 static void on_idle(uv_idle_t *h)
 {
     struct node *n = h->data;
@@ -48,7 +48,7 @@ void node_wake_after_sync(struct node *n, struct database *db)
     uv_idle_start(&n->idle, on_idle);
 }
 
-/* ---- at a time ----------------------------------------------------------- */
+/* ---- timers -------------------------------------------------------------- */
 
 static void on_timer(uv_timer_t *h);
 
@@ -116,7 +116,7 @@ void wake_close(struct node *n)
     uv_close((uv_handle_t *)&n->timer, NULL);
 }
 
-/* ---- the end ------------------------------------------------------------- */
+/* ---- stopping ------------------------------------------------------------ */
 
 void stop_begin(struct node *n)
 {

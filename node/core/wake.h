@@ -1,6 +1,5 @@
-/* Whoever has something to say about a database wakes it. Its turn (turn.c)
- * comes at the end of that of the loop, or when the time is over that it asked
- * for. */
+/* Code that has an event for a database wakes it. The database's step (turn.c)
+ * then runs at the end of the loop iteration, or after the requested delay. */
 #ifndef NODE_CORE_WAKE_H
 #define NODE_CORE_WAKE_H
 
@@ -11,18 +10,19 @@ struct database;
 struct list;
 struct node;
 
-/* `turn` does what is due for those that are awake. */
+/* `turn` runs the steps of the woken databases. */
 void wake_init(struct node *n, void (*turn)(struct node *n));
 void wake_close(struct node *n);
 
-/* Look at a database (NULL: at the letters) from the loop, not from inside this
- * call. */
+/* Schedules a step of `db`, which runs from the loop and never inside this
+ * call. With NULL, only schedules a turn, which delivers the node's messages to
+ * itself. */
 void node_wake(struct node *n, struct database *db);
-/* The same in so many microseconds, or earlier. */
+/* Wakes `db` after `us` microseconds, or earlier. */
 void node_wake_after(struct node *n, struct database *db, uint64_t us);
 
-/* Is this turn going to wait for the disk, and others for that? What they do
- * not need comes after it. */
+/* Returns true if this turn is going to sync the Raft log. Others are waiting
+ * for that sync, so work that they do not need should run after it. */
 bool node_will_sync(const struct node *n);
 void node_wake_after_sync(struct node *n, struct database *db);
 
@@ -30,9 +30,9 @@ void node_wake_after_sync(struct node *n, struct database *db);
  * of the stop, this stays below the 10 s that container runtimes allow. */
 #define DRAIN_TRANSACTIONS_US 5000000u
 
-/* Begin the orderly stop (stop.c). */
+/* Begins the orderly stop (stop.c). */
 void stop_begin(struct node *n);
-/* The same with an error line and exit status 1. */
+/* Logs an error and begins the orderly stop, with exit status 1. */
 void node_fatal(struct node *n, const char *why);
 
 /* Returns the database of a link that has left a queue of woken databases. */
