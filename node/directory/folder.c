@@ -39,13 +39,14 @@
 #define TICK_MS 1000u
 #define RECREATE_US 10000000u
 #define WALK_EVERY_US 3000000u
-#define WALK_PAUSE_FACTOR 200u /* times the CPU time of a long walk */
+/* The pause after a long walk is this multiple of the walk's CPU time. */
+#define WALK_PAUSE_FACTOR 200u
 #define WALK_BYTES_MAX (16u << 20)
-/* A busy program pauses for moments only. They are looked for by the loop,
- * which has other things to do as well. */
+/* A busy program releases its lock only briefly. The loop has other work too,
+ * so it polls for such a moment at this interval. */
 #define LOOK_AGAIN_MS 20u
 
-/* The loop examines so many files before it turns to other work. */
+/* The loop examines this many files before it turns to other work. */
 #define FILES_AT_ONCE 64u
 #define EVENTS \
     (IN_ATTRIB | IN_CREATE | IN_DELETE | IN_MODIFY | IN_MOVE | IN_ONLYDIR)
@@ -132,7 +133,7 @@ static bool examine(void *arg, const char *file)
         folder_queue_remove(&f->skipped, folder_queue_find(&f->skipped, file));
     }
     if (f->busy.count > busy) {
-        /* A program that has not paused for long is not about to. */
+        /* A file that has long been locked is unlikely to be released soon. */
         enqueue(f, file, f->busy.said ? SCAN_MS : LOOK_AGAIN_MS);
     }
     return true;

@@ -20,7 +20,8 @@
 
 #define LOOK_US 1000u /* how long the loop waits for a locked file */
 #define SAY_US 10000000u
-#define PAUSED_US 1000000u /* not seen busy for so long */
+/* A file no longer counts as locked if it was not seen locked for this long. */
+#define PAUSED_US 1000000u
 
 void folder_path_of(const struct folder *f, const char *file,
                     char path[FOLDER_PATH_BYTES])
@@ -45,7 +46,7 @@ bool folder_waits(struct node *n, char *why, size_t size)
     return true;
 }
 
-/* One file at a time is named, and once. */
+/* Only one locked file is reported at a time, and only once. */
 static void note_busy(struct folder *f, const char *name)
 {
     uint64_t now = f->node->env.now_us(f->node);
@@ -163,7 +164,8 @@ static bool must_wait_for_peers(struct folder *f, const char *file,
            catalog_group(f->node, name) == NULL;
 }
 
-/* A file that is no database is local damage at the path of one. */
+/* If the path of a known database holds a file that is not a database, the
+ * local copy is corrupt. */
 static bool save_unusable(struct folder *f, const char *path, const char *name)
 {
     struct stat st;
@@ -185,7 +187,7 @@ static bool is_directory(const char *path)
     return lstat(path, &st) == 0 && S_ISDIR(st.st_mode);
 }
 
-/* Returns what folder_consider does. */
+/* Returns the same results as folder_consider(). */
 static int attach(struct folder *f, const char *file, const char *name,
                   enum folder_source source, char why[FOLDER_WHY_BYTES])
 {

@@ -17,9 +17,10 @@ enum folder_source { BY_SCAN, BY_PROGRAM, BY_CLUSTER };
 
 struct folder {
     struct node *node;
-    char root[PATH_MAX];  /* This is -db-dir without symbolic links. */
-    struct stat seen;     /* The node manages this directory. */
-    uint64_t missing_us;  /* No directory has been at the path since; or 0. */
+    char root[PATH_MAX]; /* This is -db-dir without symbolic links. */
+    struct stat seen;    /* The node manages this directory. */
+    /* The directory has been missing since this time; or 0. */
+    uint64_t missing_us;
     int events_fd, watch; /* These belong to inotify. */
     uv_poll_t events;
     uv_timer_t scan_timer, tick_timer;
@@ -36,12 +37,13 @@ struct folder {
         char name[DB_NAME_MAX + 1];
         uint64_t since_us, last_us; /* when it was found locked */
         bool said;
-        unsigned count; /* of locked files in this scan */
+        unsigned count; /* This counts the locked files in this scan. */
     } busy;
     struct {
         uv_work_t work;
         struct buf found; /* file names; the worker owns it while it runs */
-        struct other_files others; /* The worker owns these two as well. */
+        /* The worker also owns this field and the next. */
+        struct other_files others;
         char excluded[FOLDER_FILE_BYTES];
         bool running;
         atomic_bool cancelled;

@@ -45,7 +45,7 @@ static void log_refusal(struct folder_news *news, const char *name)
     refusal_log_add(&news->refusals, path, text, strlen(text));
 }
 
-/* False: there is nothing more to read. */
+/* Handles one datagram. Returns false if there is nothing more to read. */
 static bool take_one(struct folder_news *news)
 {
     char name[PATH_MAX], why[512] = "";

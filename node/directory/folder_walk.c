@@ -105,8 +105,10 @@ struct walk {
     const struct options *options;
     folder_visit *visit;
     void *arg;
-    char path[PATH_MAX]; /* of the entry that is being visited */
-    size_t root_len;     /* of the directory in `path`, with its slash */
+    char path[PATH_MAX]; /* This is the path of the current entry. */
+    /* This is the length of the directory's prefix in `path`, with its
+     * slash. */
+    size_t root_len;
     bool ended;
     int error;
 };

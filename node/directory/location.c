@@ -52,7 +52,7 @@ bool location_differs(const struct node *n, const struct database *db,
         return false;
     }
     now = location_relative(n, db->path);
-    /* A log that is being replayed has paths of the past. */
+    /* A log that is being replayed may give outdated paths. */
     if (now == NULL || strcmp(now, db->m->path) == 0 || db->limbo != NULL ||
         !db_group_all_read(n) || copy_is_leaving(db) ||
         folder_name_refusal(n->folder, db->m->path) != NULL) {

@@ -122,7 +122,8 @@ void relocate_step(struct node *n, struct database *db)
         c->retry_us = c->since_us = 0;
         return;
     }
-    if (db->copy.state == DB_REFUSED) { /* The file is no copy, and stays. */
+    if (db->copy.state == DB_REFUSED) {
+        /* The file is not a copy of the database, so it is not moved. */
         detach_begin(db, REMOVAL_DROP_FOREIGN, NULL);
         folder_enrolled(n, db->m->name);
         return;
