@@ -39,8 +39,8 @@ static bool check_shard(struct node *n, unsigned shard, struct file_verdict *v)
     return groups_check_quorum(n->groups, shard, v->why, sizeof v->why) == 0;
 }
 
-/* Returns true if the file is no copy of a database, and will not become one.
- */
+/* Returns true if the file is not a copy of a replicated database, and will not
+ * become one. */
 static bool is_only_local(const struct database *db)
 {
     return db->copy.state == DB_REFUSED ||
