@@ -29,7 +29,8 @@
 #include "replication/lease/lease.h"
 #include "vfs/file/image/image.h"
 
-#define INSTALLS_MAX 3u /* something else writes to the file */
+/* After this many installs, another program must be writing to the file. */
+#define INSTALLS_MAX 3u
 #define AGAIN_US 1000000u
 #define LEASE_AGAIN_US 50000u
 
@@ -69,7 +70,7 @@ int import_load(const struct node *n, const char *name,
     return 0;
 }
 
-/* ---- the end ------------------------------------------------------------- */
+/* ---- finishing ----------------------------------------------------------- */
 
 static bool has_enrolled(const struct database *db)
 {
@@ -84,7 +85,7 @@ static void end(struct node *n, struct database *db)
     copy_import_ended(db);
 }
 
-/* The cluster keeps what it has. */
+/* Abandons the import. The cluster keeps its current content. */
 static void give_up(struct node *n, struct database *db, const char *why)
 {
     log_error("order_given_up", "db=%s why=\"%s: %s\"", db->name,
@@ -254,9 +255,8 @@ void import_choose_id(const struct database *db, struct uuid *id)
     }
 }
 
-/* An attempt may have been in flight when the node died, or when a snapshot
- * replaced the entries. A database that was dropped has taken the verdict
- * along. */
+/* An attempt may have been in flight when the node crashed, or when a snapshot
+ * replaced the entries. If the database was dropped, the verdict is lost. */
 static enum attempt last_attempt(const struct database *db)
 {
     const struct pending_import *o = db->import;

@@ -29,15 +29,16 @@ struct pending_import {
     uint64_t number; /* It is random. */
     uint32_t page_size, pages;
     uint64_t checksum;
-    uint64_t tried;       /* So many transactions have been attempted. */
-    struct position base; /* The last one had this base. */
-    bool first;           /* It counts only while the database is empty. */
+    uint64_t tried;       /* This many transactions have been attempted. */
+    struct position base; /* The last attempt had this base. */
+    bool first; /* The import applies only while the database is empty. */
     /* The content is too large for one transaction. The node drops the database
      * and enrolls the file instead. */
     bool recreate;
 
     /* The remaining fields are not stored. */
-    unsigned installed; /* The content was put at the path so many times. */
+    /* This counts the installs of the content at the path. */
+    unsigned installed;
     uint64_t not_before_us;
     bool outrun; /* Another transaction has followed the last attempt's base. */
 };

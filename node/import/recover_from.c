@@ -1,8 +1,7 @@
-/* marmot recover -from FILE: writes down, beside the store of a node that does
- * not run, that FILE is to become the content of a database
- * (node/import/pending.h). The cluster's history is not touched: the node, once
- * it runs, makes a transaction of it, upon whatever position the database has
- * then. */
+/* marmot recover -from FILE records a pending import (node/import/pending.h) in
+ * the Raft directory of a stopped node. The cluster's history is not rewritten:
+ * once the node runs, it commits the content of FILE as a transaction on top of
+ * the database's position at that time. */
 #include "node/import/recover_from.h"
 
 #include <errno.h>
@@ -37,7 +36,7 @@ static int fail(const char *what, const char *why)
     return 1;
 }
 
-/* ---- which database ------------------------------------------------------ */
+/* ---- choosing the database ----------------------------------------------- */
 
 struct names {
     unsigned count;
@@ -90,7 +89,7 @@ static int choose(struct source *s)
     return rv == 0 ? 0 : fail(name, why);
 }
 
-/* ---- looking at FILE ----------------------------------------------------- */
+/* ---- validating FILE ----------------------------------------------------- */
 
 static int look_at_file(struct source *s)
 {
@@ -112,7 +111,7 @@ static int look_at_file(struct source *s)
                : fail(source.file, why);
 }
 
-/* ---- asking -------------------------------------------------------------- */
+/* ---- asking for confirmation --------------------------------------------- */
 
 static void explain(const struct source *s)
 {

@@ -1,4 +1,4 @@
-/* marmot recover -from FILE: a file becomes the truth. */
+/* marmot recover -from FILE: makes a file the authoritative copy. */
 #ifndef NODE_IMPORT_RECOVER_FROM_H
 #define NODE_IMPORT_RECOVER_FROM_H
 
@@ -6,10 +6,11 @@
 #include <stdint.h>
 
 struct recover_from {
-    const char *raft_path; /* of a node whose store is open here, not there */
+    /* This process has the Raft directory open, so the node is not running. */
+    const char *raft_path;
     uint64_t node_id;
     const char *file;
-    const char *name; /* NULL: the only one */
+    const char *name; /* NULL selects the node's only database. */
     bool yes;
 };
 

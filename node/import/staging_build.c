@@ -12,8 +12,8 @@
 #include "vfs/shared/wal_format.h"
 #include "wire/entry.h"
 
-/* One transaction stages about this much, and one job reads at most that much.
- */
+/* One transaction stages about STAGE_BYTES, and one job reads at most
+ * READ_BYTES. */
 #define STAGE_BYTES (8u << 20)
 #define READ_BYTES (64u << 20)
 
