@@ -1,4 +1,4 @@
-/* -changes and what belongs to it. */
+/* -changes and its related flags. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,5 +1,5 @@
-/* Where others are: -join, and -peers, which takes the place of everything that
- * differs between hosts. */
+/* The flags that locate other nodes: -join, and -peers, which replaces all
+ * flags that would differ between hosts. */
 #include <stdio.h>
 #include <string.h>
 
