@@ -179,7 +179,7 @@ static void take_whole(struct node *n, struct peer_reports *peer,
                         !features_of_member(n, peer->node, FEATURE_DURABLE);
 }
 
-/* Returns false if the list is not the sender's afterwards. */
+/* Returns false if the updated list differs from the sender's. */
 static bool take_changes(struct report_list *list, enum report_kind kind,
                          const struct report_changes *c,
                          struct report_list *changed)

@@ -37,13 +37,14 @@ struct shard_reports {
     struct report_list marked;
     uint64_t repeated_us; /* The digests were last sent at this time. */
     uint64_t members;     /* This is a hash of the members at the last tick. */
-    struct report_list one_copy;    /* node/transfer/copies.c owns this set, */
-    struct report_list single_copy; /* and node/copy/redundancy.c this one. */
+    struct report_list one_copy;    /* node/transfer/copies.c owns this set. */
+    struct report_list single_copy; /* node/copy/redundancy.c owns this set. */
 };
 
 void reports_close(struct shard_reports *r);
 
-/* Has the next tick review one database, or all that the shard has or had. */
+/* Marks one database, or all that the shard has or had, for review in the next
+ * tick. */
 void reports_mark(struct node *n, unsigned shard, const struct uuid *db);
 void reports_mark_all(struct node *n, unsigned shard);
 
