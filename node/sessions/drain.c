@@ -5,7 +5,8 @@
 #include "node/node.h"
 #include "replication/commit/slot_kept.h"
 
-/* Has this process been inside a write transaction since before the stop? */
+/* Returns true if the process has been in a write transaction since before the
+ * stop. */
 static bool was_writing(const struct node *n, uint32_t pid)
 {
     for_each_active (db, n) {

@@ -4,7 +4,8 @@
 
 #include "replication/lease/lease.h"
 
-/* The node keeps a file fresh for so long after a program last asked for it. */
+/* The node keeps a file fresh for this long after a program last asked for
+ * it. */
 #define DEMAND_US 60000000u
 /* A program that wants a smaller age asks for each proof by itself. */
 #define AGE_US_MIN 10000u
@@ -100,7 +101,8 @@ void freshness_step(struct node *n, struct database *db)
     if (!is_behind(db)) {
         list_remove(&f->behind);
     } else if (list_empty(&f->behind)) {
-        /* It was level when that proof was confirmed, unless it is new. */
+        /* Unless the file is new, it was up to date when that proof was
+         * confirmed. */
         f->behind_us = db->copy.located ? g->read.confirmed_us : 0;
         list_push(&g->read.behind, &f->behind);
     }

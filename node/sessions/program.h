@@ -1,4 +1,4 @@
-/* The program behind a session. */
+/* Identifies and monitors the process that a session belongs to. */
 #ifndef NODE_SESSIONS_PROGRAM_H
 #define NODE_SESSIONS_PROGRAM_H
 
@@ -8,12 +8,12 @@
 struct node;
 struct session;
 
-/* The process `peer` has connected and says that it is `said`: the same one; a
- * number of its own container; or one below it that it speaks for (marmot run),
- * whose processor time then tells whether it works. Returns which to look at.
- */
+/* Returns the pid whose CPU time shows whether the session is working. Process
+ * `peer` has connected and claims the pid `said`. That pid is used if it is
+ * `peer` or a descendant for which `peer` acts (marmot run). Otherwise it comes
+ * from another pid namespace, and `peer` is used. */
 uint32_t program_behind(pid_t peer, uint32_t said);
-/* db_env.cpu_us */
+/* Implements db_env.cpu_us. */
 uint64_t program_cpu_us(void *data, const struct session *s);
 
 /* A program in another process namespace cannot be found by its pid. This takes

@@ -7,12 +7,13 @@
 
 #include "base/log_once.h"
 
-#define REFUSAL_LINES_MAX 20 /* per socket in ten seconds */
+/* Each socket may log this many lines in ten seconds. */
+#define REFUSAL_LINES_MAX 20
 
 /* Zero it before the first use. */
 struct refusal_log {
     struct log_once period;
-    unsigned lines; /* So many were logged in this period. */
+    unsigned lines; /* This many lines were logged in this period. */
 };
 
 /* `text` comes from a program, and may contain any bytes. */

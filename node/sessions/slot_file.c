@@ -61,8 +61,8 @@ bool slot_file_wake(struct conn *c)
     return true;
 }
 
-/* Session numbers start anywhere, so that no session of an earlier start has
- * the same one. */
+/* Session numbers start at an arbitrary value, so that they differ from those
+ * before a restart. */
 int slot_file_create(struct database *db, char *why, size_t size)
 {
     struct uuid random;
