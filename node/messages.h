@@ -1,4 +1,4 @@
-/* What other nodes send, to whom it is for. */
+/* Dispatches the messages of other nodes to their handlers. */
 #ifndef NODE_MESSAGES_H
 #define NODE_MESSAGES_H
 
@@ -6,7 +6,7 @@
 
 void messages_receive(struct node *n, uint64_t peer, uint8_t kind,
                       unsigned group, const void *payload, size_t len);
-/* What this node has sent to itself. */
+/* Delivers the messages that this node has sent to itself. */
 void messages_deliver_own(struct node *n);
 
 #endif

@@ -18,16 +18,17 @@ static int by_id(const void *a, const void *b)
     return (x->id > y->id) - (x->id < y->id);
 }
 
-/* More groups, and who is in them at first; nobody: they begin empty. Each time
- * is kept, as a log that is read may tell of several: the first members of each
- * are those of its own time. */
+/* One increase of the number of shards, with the new shards' initial members.
+ * Without members, the shards begin empty. Each increase has its own record,
+ * because a replayed log may contain several, each with the members of its
+ * time. */
 struct growth {
     struct list link;
     unsigned shards, n_members;
     struct groups_member members[NODES_MAX];
 };
 
-/* All nodes that read the entry have the same registry then. */
+/* Every node has the same registry when it applies the entry. */
 static void keep_members(struct growth *to, const struct registry *r)
 {
     for (unsigned i = 0; i < r->n; i++) {
@@ -49,7 +50,7 @@ void new_groups_decided(struct node *n, unsigned shards, bool exact)
     }
     g = calloc(1, sizeof *g);
     if (g == NULL) {
-        node_fatal(n, "out of memory"); /* a start says it again */
+        node_fatal(n, "out of memory"); /* A restart replays the decision. */
         return;
     }
     g->shards = shards;

@@ -1,4 +1,4 @@
-/* What is due at the end of a turn of the loop, and once a second. */
+/* The work that runs at the end of each loop iteration, and once a second. */
 #ifndef NODE_TURN_H
 #define NODE_TURN_H
 
