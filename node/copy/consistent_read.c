@@ -1,6 +1,7 @@
 #include "node/copy/consistent_read.h"
 
 #include "base/invariant.h"
+#include "node/copy/known_positions.h"
 #include "node/core/work.h"
 
 static struct consistent_read *read_of(struct copy_request *request)
@@ -43,15 +44,21 @@ static bool on_granted(struct copy_request *request)
 {
     struct consistent_read *r = read_of(request);
     struct database *db = r->db;
-    int rv = r->check_count == 0
-                 ? page_reader_open(db->apply, &r->reader)
-                 : image_source_open(db->apply, &db->checksum, r->check_first,
-                                     r->check_count, &r->source);
+    int rv;
+
+    r->version = db->copy.at;
+    if (copy_awaits_log(db) &&
+        !known_positions_identify(r->node, db, &r->version)) {
+        return false;
+    }
+    rv = r->check_count == 0
+             ? page_reader_open(db->apply, &r->reader)
+             : image_source_open(db->apply, &db->checksum, r->check_first,
+                                 r->check_count, &r->source);
 
     if (rv != 0) {
         return false;
     }
-    r->version = db->copy.at;
     r->page_size = apply_page_size(db->apply);
     r->opened(r);
     return true;
@@ -65,7 +72,8 @@ void consistent_read_begin(struct node *n, struct database *db,
     r->work.data = r;
     r->request = (struct copy_request){
         .granted = on_granted, .revoked = on_revoked, .finite = r->finite};
-    copy_acquire(db, ACCESS_SNAPSHOT, &r->request);
+    copy_acquire(db, r->before_log ? ACCESS_SCANNED : ACCESS_SNAPSHOT,
+                 &r->request);
 }
 
 static void on_work(uv_work_t *work)

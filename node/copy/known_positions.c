@@ -164,40 +164,83 @@ static bool continues(const struct known_database *k,
  * the file's: an entry behind it that leaves the pages as they are, a fence for
  * one, may never have been accepted. Where the database came from another
  * group, perhaps not for the first time, its state was certain. */
+static const struct known_position *next_state(
+    const struct known_database *k, const struct known_position *previous,
+    const struct position *from)
+{
+    const struct position *at = previous != NULL ? &previous->position : from;
+
+    for (struct list *l = previous != NULL ? previous->link.next
+                                           : k->positions.next;
+         l != &k->positions; l = l->next) {
+        const struct known_position *f =
+            LIST_ENTRY(l, struct known_position, link);
+        if (f->enrolled || (at != NULL && continues(k, f, at))) {
+            return f;
+        }
+    }
+    return NULL;
+}
+
 void known_positions_place(struct group_state *g, struct database *db,
                            const struct position *from)
 {
     const struct known_database *k;
-    struct position at = {0};
-    bool known = from != NULL;
+    const struct known_position *f = NULL;
 
     if (db->copy.located || !db->copy.scanned || db->m == NULL ||
         copy_is_importing(&db->copy)) {
         return;
     }
     k = find(g, &db->m->uuid);
-    if (k == NULL) {
-        return;
-    }
-    if (known) {
-        at = *from;
-    }
-    for (struct list *l = k->positions.next; l != &k->positions; l = l->next) {
-        const struct known_position *f =
-            LIST_ENTRY(l, struct known_position, link);
-        if (!f->enrolled && !(known && continues(k, f, &at))) {
-            continue;
-        }
-        known = true;
-        at = f->position;
+    while (k != NULL && (f = next_state(k, f, from)) != NULL) {
         /* Once the log is read, an entry beyond its end was never committed. */
-        if (db->caught_up && !db->m->frozen && at.txid > db->m->position.txid) {
+        if (db->caught_up && !db->m->frozen &&
+            f->position.txid > db->m->position.txid) {
             continue;
         }
         if (file_position_claim(db, &f->position, f->checksum, f->pages)) {
             return;
         }
     }
+}
+
+static bool take_if_equal(const struct database *db, struct db_version version,
+                          struct db_version *out)
+{
+    if (db->checksum.sum != version.checksum ||
+        db->checksum.pages != version.pages) {
+        return false;
+    }
+    *out = version;
+    return true;
+}
+
+bool known_positions_identify(const struct node *n, const struct database *db,
+                              struct db_version *out)
+{
+    const struct copy *c = &db->copy;
+    const struct uuid *uuid = db->m != NULL ? &db->m->uuid : &db->follows;
+    const struct position *from = db->m != NULL ? &db->m->position : NULL;
+
+    if (c->located) {
+        return take_if_equal(db, c->at, out);
+    }
+    for (unsigned i = 0; i < n->options->shards; i++) {
+        const struct known_database *k = find(&n->group[i], uuid);
+        const struct known_position *f = NULL;
+        while (k != NULL && (f = next_state(k, f, from)) != NULL) {
+            if (take_if_equal(
+                    db, (struct db_version){f->position, f->checksum, f->pages},
+                    out)) {
+                return true;
+            }
+        }
+    }
+    return (c->record.noted.valid &&
+            take_if_equal(db, c->record.noted.version, out)) ||
+           (c->record.coming.valid &&
+            take_if_equal(db, c->record.coming.version, out));
 }
 
 void known_positions_forget(struct group_state *g)

@@ -10,6 +10,11 @@ void known_positions_add(struct group_state *g, const void *bytes, size_t len);
  * them. */
 void known_positions_place(struct group_state *g, struct database *db,
                            const struct position *from);
+/* Finds the version that a scanned file has according to this node's own log or
+ * member file. It needs no majority and changes nothing. No job may have the
+ * file. Returns false if the node has no record of this content. */
+bool known_positions_identify(const struct node *n, const struct database *db,
+                              struct db_version *out);
 void known_positions_forget(struct group_state *g);
 
 #endif

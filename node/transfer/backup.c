@@ -14,6 +14,7 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "node/copy/consistent_read.h"
+#include "node/copy/known_positions.h"
 #include "node/core/catalog.h"
 #include "node/node.h"
 
@@ -75,26 +76,35 @@ static void on_opened(struct consistent_read *r)
 
 /* ---- what the pane calls ------------------------------------------------- */
 
+/* A node that has restarted without a majority may hold the last copy. */
+static bool is_survivor(const struct database *db)
+{
+    return copy_awaits_log(db) &&
+           !db->env->quorum_fresh(db->env->data, db->group);
+}
+
 static int check(struct node *n, const char *name, char *why, size_t size)
 {
     const struct database *db = catalog_find(n, name);
     const char *obstacle;
+    struct db_version version;
 
     if (db == NULL) {
         snprintf(why, size, "this node has no database %s", name);
         return ERR_NOT_FOUND;
     }
-    obstacle = n->stopping ? "being closed" : database_why_no_snapshot(db);
-    if (obstacle != NULL && !n->stopping && !db->caught_up &&
-        !db->env->quorum_fresh(db->env->data, db->group)) {
+    if (is_survivor(db) && !known_positions_identify(n, db, &version)) {
         snprintf(why, size,
-                 "database %s is %s, and needs a majority to verify its file: "
-                 "try again later. "
-                 "If the other voters are lost permanently, run marmot recover "
-                 "first",
-                 name, obstacle);
+                 "the file of database %s matches no state in this node's log, "
+                 "and no majority can verify it. "
+                 "Ask another node, or stop this node and copy the file with "
+                 "its -wal",
+                 name);
         return ERR_BUSY;
     }
+    obstacle = n->stopping       ? "being closed"
+               : is_survivor(db) ? NULL
+                                 : database_why_no_snapshot(db);
     if (obstacle != NULL) {
         snprintf(why, size, "database %s is %s: try again later", name,
                  obstacle);
@@ -130,6 +140,7 @@ int backup_open(struct node *n, const char *name, void (*wake)(void *arg),
     b->next = 1;
     b->read.opened = on_opened;
     b->read.closed = on_closed;
+    b->read.before_log = is_survivor(catalog_find(n, name));
     n->n_backups++;
     consistent_read_begin(n, catalog_find(n, name), &b->read);
     *out = b;
@@ -147,7 +158,8 @@ int backup_head(struct pane_backup *b, struct pane_backup_head *out)
         return ERR_BUSY;
     }
     *out = b->head;
-    out->freshness_unknown = !db->env->quorum_fresh(db->env->data, db->group);
+    out->freshness_unknown =
+        b->read.before_log || !db->env->quorum_fresh(db->env->data, db->group);
     return 0;
 }
 

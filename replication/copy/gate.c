@@ -59,6 +59,15 @@ static bool has_known_version(const struct database *db)
            db->apply != NULL && db->checksum.sum == c->at.checksum;
 }
 
+bool copy_awaits_log(const struct database *db)
+{
+    const struct copy *c = &db->copy;
+
+    return c->state == DB_PLACING && !db->caught_up && !c->stale &&
+           !copy_is_leaving(db) && c->import.phase == IMPORT_NONE &&
+           c->gate.job == NULL && db->apply != NULL;
+}
+
 bool copy_claim(struct database *db, enum copy_access access)
 {
     struct gate *g = &db->copy_rw.gate;
@@ -69,12 +78,16 @@ bool copy_claim(struct database *db, enum copy_access access)
     if (access == ACCESS_NONE || g->job != NULL) {
         return access == ACCESS_NONE;
     }
+    if (access == ACCESS_SCANNED && copy_awaits_log(db)) {
+        return claim_lock(db) && copy_awaits_log(db);
+    }
     switch (access) {
     case ACCESS_EXCLUSIVE:
         return claim_lock(db);
     case ACCESS_REPLACE:
         return list_empty(&g->readers) && claim_lock(db);
     case ACCESS_SNAPSHOT:
+    case ACCESS_SCANNED:
         /* The claim can reveal a commit, which changes the version. */
         return db->copy.state == DB_READY && claim_lock(db) &&
                has_known_version(db);
@@ -88,7 +101,7 @@ static void enter(struct database *db, struct copy_request *r)
     struct gate *g = &db->copy_rw.gate;
 
     r->since_us = db_now(db);
-    if (r->access == ACCESS_SNAPSHOT) {
+    if (r->access == ACCESS_SNAPSHOT || r->access == ACCESS_SCANNED) {
         list_push(&g->readers, &r->link);
         return;
     }

@@ -31,7 +31,10 @@ enum copy_access {
     ACCESS_REPLACE,
     /* A reader. At the moment of the grant the file is open, nothing writes to
      * it, and it has the version copy.at with the hashes of db->checksum. */
-    ACCESS_SNAPSHOT
+    ACCESS_SNAPSHOT,
+    /* The same, but it is also granted if copy_awaits_log(). The file then has
+     * the hashes of db->checksum, and copy.at may be unknown. */
+    ACCESS_SCANNED
 };
 
 /* The caller embeds and zeroes it, and keeps it until copy_release(). */
@@ -63,6 +66,9 @@ struct gate {
  * back from an idle session. If a session is writing, no other session is
  * granted the lock before the next step. ACCESS_REPLACE revokes the readers. */
 bool copy_claim(struct database *db, enum copy_access access);
+/* Returns true if the file is open and scanned, and the node has not read the
+ * log since its start. Without a majority, that state lasts. */
+bool copy_awaits_log(const struct database *db);
 /* Begins an access at once. A job needs a file that has none. */
 void copy_hold(struct database *db, enum copy_access access,
                struct copy_request *r);

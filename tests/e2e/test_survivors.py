@@ -7,7 +7,7 @@ from pane import command, status
 
 
 class Survivors(Case):
-    def test_each_has_a_position_and_a_backup_after_recover(self):
+    def test_each_has_a_backup_at_once_and_a_position_after_recover(self):
         cluster = self.cluster(3)
         session = cluster.session(1)
         self.writes(session, "CREATE TABLE t(a)")
@@ -24,17 +24,26 @@ class Survivors(Case):
             self.assertTrue(marmot.eventually(
                 lambda node=node: "catching-up" in command("status", node=node).stdout))
             self.assertNotIn(" 0:0000", command("status", node=node).stdout)
-            refused = command("backup", "main", backup, node=node)
-            self.assertIn("marmot recover", refused.stdout)
+            done = command("backup", "main", backup, node=node)
+            self.assertEqual(done.returncode, 0, done.stdout)
+            self.assertRegex(done.stdout, r"position [1-9].*freshness unknown")
+            self.assertEqual(marmot.read_plain(backup, "SELECT a FROM t"), rows)
 
             node.stop()
             done = command("recover", "-yes", "-raft-path", node.raft)
             self.assertEqual(done.returncode, 0, done.stdout)
             node.start().wait_ready()
             self.assertSees(node, rows, "SELECT a FROM t")
-            done = command("backup", "main", backup, node=node)
-            self.assertEqual(done.returncode, 0, done.stdout)
-            self.assertEqual(marmot.read_plain(backup, "SELECT a FROM t"), rows)
             txids.append(int(status(node)["databases"][0]["position"].split(":")[0]))
             node.stop()
         self.assertGreater(txids[0], txids[1])
+
+        # A file that was changed offline is not passed off as a verified backup.
+        node = cluster[3]
+        with marmot.Session(node.path(), preload=False) as plain:
+            plain.sql("CREATE TABLE foreign_table(a)")
+        node.start()
+        backup = cluster.folder / "backup3.db"
+        self.assertTrue(marmot.eventually(
+            lambda: "matches no state" in command("backup", "main", backup, node=node).stdout))
+        self.assertFalse(backup.exists())
