@@ -144,7 +144,12 @@ static void report(const struct restore *r)
         report_done(r);
         return;
     }
-    if (r->result == RESULT_NOT_DONE) {
+    if (r->result == RESULT_NOT_DONE && r->created) {
+        cli_fail(
+            "%s; no rows were imported, but %s may remain as an empty "
+            "database. Repeat the command, or remove it with marmot drop",
+            interrupt_is_pending() ? "cancelled" : r->why, r->path);
+    } else if (r->result == RESULT_NOT_DONE) {
         cli_fail("%s; nothing was changed",
                  interrupt_is_pending() ? "cancelled" : r->why);
     } else {
@@ -179,6 +184,9 @@ int restore_run(const struct call *c, const struct restore_request *request)
         restore_open_target(&r) && confirm(&r)) {
         interrupt_defer(true);
         replace(&r);
+    }
+    if (r.result == RESULT_NOT_DONE) {
+        restore_remove_target(&r);
     }
     report(&r);
     fflush(stdout);

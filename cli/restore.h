@@ -47,6 +47,8 @@ struct restore {
     uint32_t page_size;    /* It is 0 if the database has none yet. */
     uint64_t node;
     bool node_stages; /* The node can carry out a staged restore. */
+    bool created; /* This command has created the file, and has not removed it.
+                   */
     sqlite3 *loader, *db;
     int fd; /* It reads `path`, and is closed after `db`; -1 before. */
 
@@ -63,6 +65,8 @@ bool restore_find_target(struct restore *r);
 bool restore_open_target(struct restore *r);
 /* Checks that the name still belongs to the path. */
 bool restore_check_name(struct restore *r);
+/* Removes the database that the command has created, if it is still empty. */
+void restore_remove_target(struct restore *r);
 void restore_close_target(struct restore *r);
 
 /* Sets r->result. */

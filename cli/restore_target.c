@@ -12,6 +12,7 @@
 #include "base/err.h"
 #include "base/probe.h"
 #include "base/sidecar.h"
+#include "cli/check_file.h"
 #include "cli/library.h"
 #include "cli/restore.h"
 #include "cli/scratch.h"
@@ -20,6 +21,7 @@
 
 #define BUSY_STEP_US 10000u
 #define BUSY_STEPS 3000
+#define REMOVE_BUSY_MS 5000
 
 bool restore_fail(struct restore *r, const char *format, ...)
 {
@@ -163,7 +165,7 @@ static void create_parents(const char *path, size_t from,
 /* The file belongs to the node's user. The group can write it if the group can
  * write -db-dir. Other users get no more access than they have to the source.
  */
-static bool create_empty(struct restore *r, bool *created)
+static bool create_empty(struct restore *r)
 {
     size_t top = strlen(r->marker) - strlen(FOLDER_SOCKET);
     struct stat owner, node, source;
@@ -185,7 +187,7 @@ static bool create_empty(struct restore *r, bool *created)
     mode = 0600 | (owner.st_mode & 0060);
     mode |= stat(r->request.file, &source) == 0 ? source.st_mode & 0004 : 0;
     give_to_node(fd, &owner, mode);
-    *created = true;
+    r->created = true;
     return true;
 }
 
@@ -241,20 +243,18 @@ static bool check_node(struct restore *r)
 bool restore_open_target(struct restore *r)
 {
     char socket[PATH_MAX + 16];
-    bool created = false;
 
-    if (!load_library(r) ||
-        (r->name[0] == '\0' && !create_empty(r, &created))) {
+    if (!load_library(r) || (r->name[0] == '\0' && !create_empty(r))) {
         return false;
     }
     if (sqlite3_open_v2(r->path, &r->db,
                         SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE,
                         "marmot") != SQLITE_OK) {
         restore_fail(r, "%s: %s", r->path, sqlite3_errmsg(r->db));
-        if (created &&
+        if (r->created &&
             probe_path(sidecar_path(socket, sizeof socket, r->path,
                                     SIDECAR_SOCKET)) == ERR_NOT_FOUND) {
-            unlink(r->path);
+            r->created = unlink(r->path) != 0;
             restore_fail(r,
                          "the node does not replicate %s. Check its log. A "
                          "subdirectory needs -db-subdirs, and the name must "
@@ -265,6 +265,54 @@ bool restore_open_target(struct restore *r)
     }
     sqlite3_busy_handler(r->db, on_busy, NULL);
     return check_node(r);
+}
+
+/* ---- removing ------------------------------------------------------------ */
+
+/* The write lock keeps other programs from committing before the drop. */
+static void drop_if_empty(struct restore *r, const struct call *quiet)
+{
+    char path[DB_NAME_MAX + 16];
+    json_t *answer = NULL;
+    int64_t objects;
+
+    sqlite3_busy_timeout(r->db, REMOVE_BUSY_MS);
+    if (sqlite3_exec(r->db, "BEGIN IMMEDIATE", NULL, NULL, NULL) != SQLITE_OK) {
+        return;
+    }
+    objects = query_number(r->db, "SELECT count(*) FROM sqlite_master");
+    if (objects == 0) {
+        snprintf(path, sizeof path, "/drop/%s", r->name);
+        answer = http_post(quiet, path);
+    }
+    /* A database with tables belongs to another program. */
+    r->created = answer == NULL && objects <= 0;
+    json_decref(answer);
+    (void)sqlite3_exec(r->db, "ROLLBACK", NULL, NULL, NULL);
+}
+
+void restore_remove_target(struct restore *r)
+{
+    struct call quiet = *r->call;
+    const json_t *database;
+    struct stat st;
+    json_t *status;
+    char room[32];
+
+    if (!r->created || r->name[0] == '\0') {
+        return;
+    }
+    quiet.quiet = true;
+    status = http_status_of(&quiet, r->name);
+    database = status_database(status, r->name);
+    if (strcmp(show_text(database, "path", room), r->path) == 0) {
+        if (json_is_string(json_object_get(database, "uuid"))) {
+            drop_if_empty(r, &quiet);
+        } else if (stat(r->path, &st) == 0 && st.st_size == 0) {
+            r->created = unlink(r->path) != 0;
+        }
+    }
+    json_decref(status);
 }
 
 void restore_close_target(struct restore *r)

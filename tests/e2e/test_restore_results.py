@@ -5,7 +5,7 @@ import signal
 import subprocess
 
 import marmot
-from failpoints import FailCase
+from failpoints import BUILD, FailCase
 from marmot import eventually
 from test_import import RestoreCase, make_large
 
@@ -17,9 +17,9 @@ COMMITS = ("node.committed", 1), ("restore.publish", 35)
 
 
 class Results(FailCase, RestoreCase):
-    def begin(self, node, file):
+    def begin(self, node, *words):
         process = subprocess.Popen(
-            ["env", "--default-signal=INT", marmot.MARMOT, "restore", "-json", "main", file,
+            ["env", "--default-signal=INT", marmot.MARMOT, *words, "-json",
              "-pane", f"127.0.0.1:{node.pane}"],
             stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
         self.addCleanup(process.communicate)
@@ -46,7 +46,7 @@ class Results(FailCase, RestoreCase):
         self.writes(cluster.session(1), "DROP TABLE wide")
         file = make_large(cluster.folder / "new.db", "new", megabytes)
         armed.on()
-        restore = self.begin(node, file)
+        restore = self.begin(node, "restore", "main", file)
         self.assertTrue(eventually(armed.acted))
         return node, restore
 
@@ -74,11 +74,33 @@ class Results(FailCase, RestoreCase):
         self.assertSees(node, [("rows",)], TABLES)
         self.assertIntact(node)
 
+    def test_a_failed_import_leaves_no_empty_database(self):
+        cluster = self.cluster(1, replicas=1, databases=(), start=False)
+        voter, replica = cluster.nodes
+        armed = self.armed(voter, "restore.stage:2+:delay=1000")
+        voter.program, voter.env = BUILD / "marmot", armed.environment()
+        for node in cluster.nodes:
+            (node.folder / "dbs").mkdir()
+            node.start("-db-dir", node.folder / "dbs")
+        for node in cluster.nodes:
+            self.wait_staged_restores(node.wait_ready())
+        small = make_large(cluster.folder / "small.db", "new", 1)
+        self.finish(self.begin(replica, "import", small), "not_done", "on a voter")
+        armed.on()
+        large = self.begin(voter, "import", make_large(cluster.folder / "new.db", "new", 35))
+        self.assertTrue(eventually(armed.acted))
+        large.send_signal(signal.SIGINT)
+        self.finish(large, "not_done", "cancelled")
+        self.assertBecomes(lambda: [*cluster.folder.glob("*/dbs/*.db")], [])
+        self.succeeds("import", small, "new.db", node=voter)
+        self.assertSees(replica, [("new",)], TABLES, "dbs/new")
+
     def test_ctrl_c_while_another_program_has_the_write_lock(self):
         cluster = self.rows_cluster(1)
         node = cluster[1]
         cluster.session(1).sql("BEGIN IMMEDIATE")
-        restore = self.begin(node, make_large(cluster.folder / "new.db", "new", 1))
+        file = make_large(cluster.folder / "new.db", "new", 1)
+        restore = self.begin(node, "restore", "main", file)
         self.assertBecomes(lambda: status(node)["databases"][0]["writing"]["waiting"], 1)
         restore.send_signal(signal.SIGINT)
         self.assertIsNone(self.finish(restore, "not_done", "cancelled"))
