@@ -85,6 +85,25 @@ bool manifest_is_concurrent(const struct manifest *m, const char *cluster)
     return i < m->count && m->entries[i].concurrent;
 }
 
+/* The cluster at index `own` is running, so all later ones are concurrent. */
+static int mark_later(struct storage *s, struct manifest *m, size_t own,
+                      char other[UUID_TEXT_BYTES])
+{
+    for (size_t i = own + 1; i < m->count; i++) {
+        if (!m->entries[i].concurrent) {
+            m->entries[i].concurrent = true;
+            memcpy(other, m->entries[i].cluster, UUID_TEXT_BYTES);
+        }
+    }
+    if (other[0] != '\0') {
+        return store(s, m);
+    }
+    if (m->entries[own].concurrent) {
+        snprintf(other, UUID_TEXT_BYTES, "%s", owner_of(m));
+    }
+    return 0;
+}
+
 int manifest_register(struct storage *s, const char *cluster,
                       char other[UUID_TEXT_BYTES])
 {
@@ -100,19 +119,18 @@ int manifest_register(struct storage *s, const char *cluster,
         add(&m, cluster, false);
         return store(s, &m);
     }
-    for (size_t i = own + 1; i < m.count; i++) {
-        if (!m.entries[i].concurrent) {
-            m.entries[i].concurrent = true;
-            memcpy(other, m.entries[i].cluster, UUID_TEXT_BYTES);
-        }
-    }
-    if (other[0] != '\0') {
-        return store(s, &m);
-    }
-    if (m.entries[own].concurrent) {
-        snprintf(other, UUID_TEXT_BYTES, "%s", owner_of(&m));
-    }
-    return 0;
+    return mark_later(s, &m, own, other);
+}
+
+int manifest_check(struct storage *s, const char *cluster,
+                   char other[UUID_TEXT_BYTES])
+{
+    struct manifest m;
+    int rv = manifest_read(s, &m);
+    size_t own = find(&m, cluster);
+
+    other[0] = '\0';
+    return own < m.count ? mark_later(s, &m, own, other) : rv;
 }
 
 int manifest_adopt(struct storage *s, const char *cluster)

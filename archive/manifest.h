@@ -28,6 +28,10 @@ bool manifest_is_concurrent(const struct manifest *m, const char *cluster);
 int manifest_register(struct storage *s, const char *cluster,
                       char other[UUID_TEXT_BYTES]);
 
+/* Does the same, but only if `cluster` has written to the prefix before. */
+int manifest_check(struct storage *s, const char *cluster,
+                   char other[UUID_TEXT_BYTES]);
+
 /* Creates the manifest for an archive that `cluster` wrote without one. */
 int manifest_adopt(struct storage *s, const char *cluster);
 

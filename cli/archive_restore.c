@@ -376,8 +376,10 @@ static int replace_live(const struct call *c, struct source *s,
                                                  .more = more});
     if (rv == 0 && undo >= 0 && !c->json) {
         printf("%s: to undo this, run: marmot restore %s %s -txid %" PRId64
-               "\n",
-               s->name, s->name, s->from.storage->url, undo);
+               "%s%s\n",
+               s->name, s->name, s->from.storage->url, undo,
+               s->from.choice != NULL ? " -history " : "",
+               s->from.choice != NULL ? s->from.live : "");
     }
     json_decref(more);
     return rv;

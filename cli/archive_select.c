@@ -97,6 +97,23 @@ static const struct history *find_chosen(const struct histories *all,
     return diverged ? NULL : newest;
 }
 
+/* Returns true if the lineage of `h` began empty beside older data, as in a
+ * rebuilt cluster. A restore may then be meant to bring that data back. */
+static bool began_beside_data(const struct histories *all,
+                              const struct history *h)
+{
+    while (histories_parent(all, h) != NULL) {
+        h = histories_parent(all, h);
+    }
+    for (const struct history *older = h + 1; older < all->list + all->count;
+         older++) {
+        if (older->standing.is_head && older->ended_ms == 0) {
+            return !history_has_fork(h);
+        }
+    }
+    return false;
+}
+
 int archive_select(struct selection *s, const char *name)
 {
     char directory[LTX_CHAIN_DIRECTORY_BYTES];
@@ -115,7 +132,7 @@ int archive_select(struct selection *s, const char *name)
         rv = lineage_choose(s->storage, &all, NULL,
                             "Choose a history or a cluster with -history ID",
                             &only);
-        if (rv != 0 && head != NULL) {
+        if (rv != 0 && head != NULL && !began_beside_data(&all, head)) {
             cli_fail("warning: using the database's own history %s, but %s",
                      head->id, s->storage->why);
             rv = 0;

@@ -22,8 +22,12 @@ static void on_tick(uv_timer_t *timer)
 
     a->timer_us = 0;
     if (!a->stopped && a->node->groups != NULL) {
+        if (watch_take_alarm(a)) {
+            tracked_check_all(a);
+        }
         tracked_dispatch(a);
         upkeep_dispatch(a);
+        watch_dispatch(a);
         auto_restore_dispatch(a);
         peers_flush(a);
     }
@@ -70,6 +74,7 @@ static int open_tasks(struct archiver *a, char *why, size_t size)
 {
     int rv = open_task(a, &a->upkeep.task, true, why, size);
 
+    rv = rv == 0 ? open_task(a, &a->watch.task, true, why, size) : rv;
     for (unsigned i = 0; rv == 0 && i < UPLOADS_MAX; i++) {
         a->uploads[i].archiver = a;
         rv = open_task(a, &a->uploads[i].task, true, why, size);
@@ -114,6 +119,7 @@ int archiver_start(struct node *n, char *why, size_t size)
     a->tick = on_tick;
     tasks_init(&a->tasks, n->loop);
     upkeep_init(a);
+    watch_init(a);
     if (open_tasks(a, reason, sizeof reason) != 0) {
         snprintf(why, size, "-archive: %s", reason);
         return -EINVAL;
@@ -172,6 +178,7 @@ static void stop(struct archiver *a)
         }
     }
     atomic_store(&a->upkeep.task.cancelled, true);
+    atomic_store(&a->watch.task.cancelled, true);
 }
 
 bool archiver_is_restoring(const struct node *n)
@@ -286,6 +293,7 @@ void archiver_free(struct node *n)
         storage_close(a->auto_restores.slots[i].task.storage);
     }
     upkeep_close(a);
+    storage_close(a->watch.task.storage);
     while (!list_empty(&a->auto_restores.new_names)) {
         free(LIST_ENTRY(list_pop(&a->auto_restores.new_names), struct new_name,
                         link));

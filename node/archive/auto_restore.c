@@ -161,7 +161,8 @@ static int run_probe(struct task *task)
     fits = strcmp(name, r->name) == 0;
     if (r->lookup.found && name[0] != '\0' && !fits) {
         rv = look_up(r, name, &other);
-        fits = other.found && strcmp(other.history.name, r->name) == 0;
+        r->needs_name = !other.found;
+        fits = !other.found || strcmp(other.history.name, r->name) == 0;
     }
     r->lookup.found = rv == 0 && r->lookup.found &&
                       (fits || folder_names_decode(r->name, h->file));
@@ -251,6 +252,14 @@ void auto_restore_step(struct archiver *a, struct tracked *t)
         /* The plan has declined, so another database can use the thread. */
         auto_restore_abandon(a, t);
         pause_database(a, t, STORAGE_RETRY_US);
+    } else if (t->auto_restore == AUTO_RESTORE_AWAITS_NAMES) {
+        if (a->auto_restores.names_state == NAMES_DONE ||
+            !database_is_of_directory(db)) {
+            become(a, t, AUTO_RESTORE_ABSENT);
+            db_wake(t->db);
+        } else {
+            db_wake_after(t->db, POLL_US);
+        }
     } else if (t->auto_restore == AUTO_RESTORE_PAUSED && now < t->due_us) {
         db_wake_after(t->db, t->due_us - now);
     } else if ((t->auto_restore == AUTO_RESTORE_UNCHECKED ||
@@ -301,26 +310,27 @@ static bool note_outcome(struct auto_restore *r)
     return false;
 }
 
-/* The path is attached again under the name that the database had last. */
-static void follow_rename(struct auto_restore *r, struct tracked *t)
+/* The path is attached again under the name that the database had last. Returns
+ * false if that has to be tried again. */
+static bool follow_rename(struct auto_restore *r, struct database *db)
 {
     struct archiver *a = r->archiver;
     const char *name = r->lookup.history.name;
-    int rv = pending_name_save(a->node->options->raft_path, t->db->path, name);
+    int rv = pending_name_save(a->node->options->raft_path, db->path, name);
 
     if (rv != 0) {
         log_error("archive_restore_failed",
-                  "db=%s why=\"cannot write to -raft-path: %s\"", r->name,
+                  "db=%s why=\"cannot write to -raft-path: %s\"", db->name,
                   err_str(rv));
-        pause_database(a, t, RENAMED_RETRY_US);
-        return;
+        return false;
     }
     log_warn(
         "renamed",
         "db=%s to=%s path=%s why=\"the cluster that wrote the archive renamed "
         "it. The file keeps its path; update any flag that uses the old name\"",
-        r->name, name, t->db->path);
-    attach_as(a, t->db, name);
+        db->name, name, db->path);
+    attach_as(a, db, name);
+    return true;
 }
 
 /* The renamed database is hosted at another path, so its old name is free. But
@@ -435,17 +445,51 @@ static void on_looked_up(struct task *task)
         if (!r->lookup.known && a->node->options->db_dir[0] == '\0') {
             warn_of_nothing(r);
         }
-        become(a, t, AUTO_RESTORE_ABSENT);
+        become(a, t, AUTO_RESTORE_AWAITS_NAMES);
     } else if (renamed &&
                catalog_find(a->node, r->lookup.history.name) != NULL) {
         meet_renamed(r, t);
     } else if (renamed) {
-        follow_rename(r, t);
+        if (!follow_rename(r, t->db)) {
+            pause_database(a, t, RENAMED_RETRY_US);
+        }
     } else if (a->node->env.replica) {
         become(a, t, AUTO_RESTORE_BY_VOTER);
     } else {
         r->tracked = t;
         become(a, t, AUTO_RESTORE_FOUND);
+    }
+}
+
+static void probe_again(struct auto_restore *r)
+{
+    struct auto_restores *all = &r->archiver->auto_restores;
+
+    (void)buf_append(&all->names, r->name, strlen(r->name) + 1);
+    all->retry_us = archiver_now_us(r->archiver) + STORAGE_RETRY_US;
+}
+
+/* If another database has the history's file, the name gives the path. */
+static void host_file(struct auto_restore *r)
+{
+    struct node *n = r->archiver->node;
+    struct history *h = &r->lookup.history;
+    char name[DB_NAME_MAX + 1];
+    struct database *db;
+
+    folder_host(n, h->file);
+    if (!r->needs_name) {
+        return;
+    }
+    name_of_file(h, name);
+    db = catalog_find(n, name);
+    if (db != NULL && database_is_of_directory(db) && db->m == NULL &&
+        !copy_has_content(&db->copy)) {
+        if (copy_is_leaving(db) || !follow_rename(r, db)) {
+            probe_again(r);
+        }
+    } else if (folder_names_decode(r->name, h->file)) {
+        folder_host(n, h->file);
     }
 }
 
@@ -465,13 +509,11 @@ static void on_probed(struct task *task)
             folder_host(n, r->lookup.history.file);
         }
     } else if (!note_outcome(r)) {
-        (void)buf_append(&r->archiver->auto_restores.names, r->name,
-                         strlen(r->name) + 1);
-        r->archiver->auto_restores.retry_us =
-            archiver_now_us(r->archiver) + STORAGE_RETRY_US;
+        probe_again(r);
     } else if (r->lookup.found && !r->archiver->stopped && !n->stopping &&
-               catalog_find(n, r->name) == NULL) {
-        folder_host(n, r->lookup.history.file);
+               catalog_find(n, r->name) == NULL &&
+               catalog_group(n, r->name) == NULL) {
+        host_file(r);
     }
 }
 
@@ -495,7 +537,7 @@ static void begin(struct auto_restore *r, const char *name,
 
     snprintf(r->name, sizeof r->name, "%s", name);
     uuid_text(&cluster, r->cluster);
-    r->lookup.found = false;
+    r->lookup.found = r->needs_name = false;
     atomic_store(&r->download.percent, 0);
     atomic_store(&r->task.cancelled, false);
     task_start(&r->task, run, done);

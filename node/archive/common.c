@@ -104,14 +104,3 @@ void archiver_notice(struct archiver *a, enum archive_notice kind,
         (void)archiver_set_text(&a->notices[kind], text);
     }
 }
-
-void archiver_met_cluster(struct archiver *a, const char *other)
-{
-    if (other[0] != '\0' && a->notices[NOTICE_OTHER_WRITER] == NULL) {
-        archiver_notice(a, NOTICE_OTHER_WRITER, "-",
-                        "cluster %s also writes to the archive %s. Give each "
-                        "cluster its own prefix, rehearse with "
-                        "-archive-restore-from, and run marmot verify -archive",
-                        other, a->url);
-    }
-}

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "archive/document.h"
 #include "archive/lineage.h"
 #include "base/err.h"
 #include "node/archive/branch.h"
@@ -184,26 +185,45 @@ int history_scan(struct storage *s, struct history_scan *scan)
     return rv;
 }
 
+/* A rename keeps the id, so the histories of one name do not show which ids are
+ * in use. The object `key` reserves an id for the whole prefix. */
+static int find_unused_branch(struct storage *s, const struct histories *all,
+                              uint64_t base, uint8_t *branch,
+                              char id[HISTORY_ID_BYTES],
+                              char key[STORAGE_KEY_BYTES])
+{
+    while (++*branch != 0) {
+        json_t *reservation;
+        int rv;
+        snprintf(id, HISTORY_ID_BYTES, "%016" PRIx64,
+                 branch_history(base, *branch));
+        snprintf(key, STORAGE_KEY_BYTES, "@branch-%s.json", id);
+        if (histories_find(all, id) != NULL) {
+            continue;
+        }
+        rv = document_read(s, key, &reservation);
+        json_decref(reservation);
+        if (rv != 0 && rv != ERR_CORRUPT) {
+            return rv == ERR_NOT_FOUND ? 0 : rv;
+        }
+    }
+    return storage_fail(
+        s, ERR_TOO_BIG,
+        "its history has diverged too often. Give -archive a new prefix");
+}
+
 int history_scan_branch(struct storage *s, struct history *h, uint64_t base,
                         uint8_t *branch)
 {
-    char directory[LTX_CHAIN_DIRECTORY_BYTES];
+    char directory[LTX_CHAIN_DIRECTORY_BYTES], key[STORAGE_KEY_BYTES];
     struct histories all;
     int rv;
 
     snprintf(directory, sizeof directory, "%s/", h->name);
     rv = histories_load(s, directory, &all);
-    do {
-        ++*branch;
-        snprintf(h->id, sizeof h->id, "%016" PRIx64,
-                 branch_history(base, *branch));
-    } while (*branch != 0 && histories_find(&all, h->id) != NULL);
-    if (rv == 0 && *branch == 0) {
-        rv = storage_fail(
-            s, ERR_TOO_BIG,
-            "its history has diverged too often. Give -archive a new prefix");
-    }
+    rv = rv == 0 ? find_unused_branch(s, &all, base, branch, h->id, key) : rv;
     rv = rv == 0 ? lineage_attach(s, &all, h) : rv;
     free(all.list);
-    return rv == 0 ? history_write(s, h) : rv;
+    rv = rv == 0 ? history_write(s, h) : rv;
+    return rv == 0 ? document_write(s, key, json_object()) : rv;
 }

@@ -6,12 +6,14 @@
  *   peers.c     MESSAGE_ARCHIVED, and which node archives a database
  *   upload.c    one database's turn: survey, read, upload
  *   upkeep.c    pruning, and the ends of histories
+ *   watch.c     other clusters and clones that write to the prefix
  *   auto_restore.c    -archive-restore
  *   view.c      the control pane */
 #ifndef NODE_ARCHIVE_INTERNAL_H
 #define NODE_ARCHIVE_INTERNAL_H
 
 #include "archive/history.h"
+#include "archive/writer_mark.h"
 #include "node/archive/archiver.h"
 #include "node/archive/history_scan.h"
 #include "node/archive/lookup.h"
@@ -32,7 +34,10 @@ enum auto_restore_state {
     AUTO_RESTORE_FOUND,    /* Its next step plans the download. */
     AUTO_RESTORE_PAUSED,   /* It is queued again at `due_us`. */
     AUTO_RESTORE_BY_VOTER, /* The archive has it, but this node is a replica. */
-    AUTO_RESTORE_ABSENT    /* The archive has nothing to restore. */
+    /* The name has nothing to restore, but its file may belong to a name that
+       has not been looked up yet. */
+    AUTO_RESTORE_AWAITS_NAMES,
+    AUTO_RESTORE_ABSENT /* The archive has nothing to restore. */
 };
 
 /* What the archiver keeps for one database. db->archive points to it. */
@@ -56,6 +61,13 @@ struct tracked {
     bool from_peer; /* This node has not seen the newest file. */
     bool wants_full;
     bool wants_listing; /* The storage may lack what `progress` says. */
+    /* A copy of this host has written to the prefix, perhaps to this history.
+     */
+    enum {
+        CLONE_CHECK_NONE,
+        CLONE_CHECK_WANTED,
+        CLONE_CHECK_BEGUN
+    } clone_check;
     uint64_t doubt_us;  /* The history has been ahead since then; or 0. */
     uint64_t urgent;    /* This node itself is to archive this point at once. */
     uint64_t failed_us; /* The last attempt failed then; or 0. */
@@ -79,6 +91,28 @@ struct tracked {
         auto_restore; /* If it is queued, `queue_link` is in use. */
 };
 
+/* What a thread has learnt about other writers, for watch_take(). */
+struct other_writers {
+    char cluster[UUID_TEXT_BYTES]; /* manifest_register() sets it. */
+    bool has_mark;                 /* The thread has read `mark`. */
+    struct writer_mark mark;
+};
+
+struct archive_watch {
+    uint64_t node, process,
+        started_us; /* They are constant; threads read them. */
+    uint64_t due_us;
+    bool alarm;              /* watch_take_alarm() returns and clears it. */
+    bool has_read;           /* The mark has been read since the start. */
+    struct writer_mark last; /* It is the latest mark of another process. */
+
+    /* The task owns the remaining fields while it runs. */
+    struct task task;
+    char cluster[UUID_TEXT_BYTES];
+    bool has_majority;
+    struct other_writers found;
+};
+
 struct upload {
     struct task task;
     struct archiver *archiver;
@@ -88,7 +122,7 @@ struct upload {
     uint64_t started_us, read_us;
     struct history_scan scan;
     bool registers; /* The survey also updates the manifest. */
-    char other_cluster[UUID_TEXT_BYTES]; /* manifest_register() sets it. */
+    struct other_writers found;
     uint64_t directory; /* The survey sets it, as in struct archiver. */
     uint64_t base;
     uint8_t branch; /* It is the database's branch, and then the new one. */
@@ -103,7 +137,7 @@ struct upkeep {
     struct chore *running;
     /* These are the results of a sweep. */
     struct buf ended;
-    char other_cluster[UUID_TEXT_BYTES];
+    struct other_writers found;
     /* Each kind of work waits until its time. */
     uint64_t sweep_us, retry_us, reclaim_us, confirm_us;
     uint64_t deleted;
@@ -117,6 +151,9 @@ struct auto_restore {
     struct copy_request request;
     char name[DB_NAME_MAX + 1], cluster[UUID_TEXT_BYTES];
     struct lookup lookup;
+    /* No recorded rename leads from the name of the history's file to `name`.
+     */
+    bool needs_name;
     struct download download;
 };
 
@@ -177,6 +214,7 @@ struct archiver {
 
     struct upload uploads[UPLOADS_MAX];
     struct upkeep upkeep;
+    struct archive_watch watch;
     struct auto_restores auto_restores;
 
     unsigned storage_failures; /* So many have happened in a row. */
@@ -210,8 +248,6 @@ void archiver_succeeded(struct archiver *a, const struct tracked *t);
 void archiver_notice(struct archiver *a, enum archive_notice kind,
                      const char *db, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
-/* Reports the result of manifest_register(). */
-void archiver_met_cluster(struct archiver *a, const char *other);
 /* Files are kept for -archive-keep and this much longer. */
 int64_t archiver_grace_ms(const struct archiver *a);
 
@@ -234,6 +270,8 @@ void tracked_hurry(struct archiver *a, struct tracked *t);
 void tracked_defer(struct archiver *a, struct tracked *t);
 /* Makes every database due that this node might archive. */
 void tracked_hurry_all(struct archiver *a);
+/* Checks soon whether a clone has used the history of any database. */
+void tracked_check_all(struct archiver *a);
 /* Starts the uploads that are due. */
 void tracked_dispatch(struct archiver *a);
 
@@ -274,6 +312,18 @@ void upkeep_cancel_end(struct archiver *a, const struct history *h);
  * been stored yet. */
 bool upkeep_is_ending(const struct archiver *a, const char *name);
 void upkeep_dispatch(struct archiver *a);
+
+/* ---- watch.c ---- */
+
+void watch_init(struct archiver *a);
+/* A thread calls this after it has claimed or ended a history. */
+void watch_announce(const struct archive_watch *w, struct storage *s,
+                    const char *cluster, struct other_writers *out);
+/* Acts on what a thread has found, and clears it. */
+void watch_take(struct archiver *a, struct other_writers *found);
+/* Returns true if a copy of this host has written since the last call. */
+bool watch_take_alarm(struct archiver *a);
+void watch_dispatch(struct archiver *a);
 
 /* ---- auto_restore.c ---- */
 

@@ -72,6 +72,18 @@ void tracked_hurry_all(struct archiver *a)
     archiver_wake_at(a, 0);
 }
 
+void tracked_check_all(struct archiver *a)
+{
+    for_each_database (db, a->node) {
+        struct tracked *t = db->archive;
+        if (t != NULL && t->progress.point != 0) {
+            t->clone_check = CLONE_CHECK_WANTED;
+            tracked_review(a, t);
+            tracked_hurry(a, t);
+        }
+    }
+}
+
 void tracked_defer(struct archiver *a, struct tracked *t)
 {
     move_to(&a->deferred, t);
@@ -126,6 +138,7 @@ bool tracked_is_behind(const struct tracked *t)
 
     return t->name != NULL && m != NULL && m->pages > 0 &&
            (!t->known || t->wants_full || t->wants_listing ||
+            t->clone_check != CLONE_CHECK_NONE ||
             t->progress.point <= m->position.txid);
 }
 
@@ -276,6 +289,7 @@ void tracked_set_branch(struct archiver *a, struct tracked *t, uint8_t branch)
     }
     t->branch = branch;
     t->progress = (struct archive_progress){0};
+    t->clone_check = CLONE_CHECK_NONE;
     t->doubt_us = t->failed_us = 0;
     tracked_review(a, t);
 }
@@ -299,6 +313,7 @@ static void leave_history(struct archiver *a, struct tracked *t)
     t->name = NULL;
     t->known = t->from_peer = t->wants_full = t->wants_listing = false;
     t->progress = (struct archive_progress){0};
+    t->clone_check = CLONE_CHECK_NONE;
     t->urgent = t->doubt_us = t->failed_us = t->offering = t->good = 0;
 }
 
@@ -423,8 +438,9 @@ void archiver_dropped(struct node *n, struct database *db)
 /* Returns false if the database has to wait for a free upload. */
 static bool take_turn(struct archiver *a, struct tracked *t, uint64_t now)
 {
-    bool urgent =
-        t->wants_full || t->wants_listing || t->urgent > t->progress.point;
+    bool urgent = t->wants_full || t->wants_listing ||
+                  t->clone_check != CLONE_CHECK_NONE ||
+                  t->urgent > t->progress.point;
     bool mine = t->offer != OFFER_NONE &&
                 (urgent || peers_archiver_of(a, t) == a->node->env.node_id);
     bool quiet = t->queue == &a->quiet;

@@ -223,12 +223,16 @@ static int run_chore(struct task *task)
 
     switch (k->running->kind) {
     case CHORE_END:
-        (void)manifest_register(s, h->cluster, k->other_cluster);
-        return end_own_history(s, k->running);
+        (void)manifest_register(s, h->cluster, k->found.cluster);
+        rv = end_own_history(s, k->running);
+        if (rv == 0) {
+            watch_announce(&a->watch, s, h->cluster, &k->found);
+        }
+        return rv;
     case CHORE_PRUNE:
         return retention_prune(s, h, before_ms, &k->deleted);
     case CHORE_SWEEP:
-        (void)manifest_register(s, h->cluster, k->other_cluster);
+        (void)manifest_register(s, h->cluster, k->found.cluster);
         rv = retention_list_ended(s, h->cluster, &k->ended);
         return rv == 0 ? retention_sweep(s, h->cluster, &k->ended, before_ms,
                                          &k->deleted)
@@ -307,7 +311,7 @@ static void on_chore_done(struct task *task)
 
     k->running = NULL;
     archiver_wake_at(a, 0);
-    archiver_met_cluster(a, k->other_cluster);
+    watch_take(a, &k->found);
     rescue_ended(a);
     if (c->kind == CHORE_CONFIRM) {
         note_confirmation(a, c, task->rv);
@@ -372,7 +376,6 @@ void upkeep_dispatch(struct archiver *a)
                          list_empty(&k->endings) ? k->sweep_us : k->retry_us);
         return;
     }
-    k->other_cluster[0] = '\0';
     k->deleted = 0;
     atomic_store(&k->task.cancelled, false);
     task_start(&k->task, run_chore, on_chore_done);

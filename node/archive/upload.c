@@ -121,6 +121,7 @@ static int update_about(struct upload *u)
     struct archive_progress *p = &u->scan.progress;
     struct history *h = &u->scan.history;
     bool stepped = u->spool.header.time_ms < p->time_ms;
+    int rv;
 
     if (p->claimed && !stepped) {
         return 0;
@@ -130,7 +131,12 @@ static int update_about(struct upload *u)
     }
     h->claim = p->claim = (uint8_t)((h->claim + 1u) % ARCHIVE_CLAIMS);
     p->claimed = true;
-    return history_write(u->task.storage, h);
+    rv = history_write(u->task.storage, h);
+    if (rv == 0) {
+        watch_announce(&u->archiver->watch, u->task.storage, h->cluster,
+                       &u->found);
+    }
+    return rv;
 }
 
 static int run_store(struct task *task)
@@ -173,6 +179,7 @@ static void on_stored(struct task *task)
     struct tracked *t = u->tracked;
     bool first_file = u->scan.progress.point == 0;
 
+    watch_take(a, &u->found);
     if (task->rv != 0 && t != NULL) {
         upkeep_reclaim(a);
     }
@@ -349,7 +356,13 @@ static void on_revoked(struct copy_request *request, int rv)
 
 static void request_snapshot(struct upload *u)
 {
-    if (!tracked_is_behind(u->tracked)) {
+    struct tracked *t = u->tracked;
+
+    if (t->clone_check == CLONE_CHECK_BEGUN) {
+        t->clone_check = CLONE_CHECK_NONE;
+    }
+    if (!tracked_is_behind(t) ||
+        (!t->wants_full && t->progress.point > t->db->m->position.txid)) {
         end(u);
         return;
     }
@@ -372,7 +385,7 @@ static int run_survey(struct task *task)
     /* A failure must not hold up the commits, and a later turn tries again. */
     if (u->registers) {
         (void)manifest_register(task->storage, u->scan.history.cluster,
-                                u->other_cluster);
+                                u->found.cluster);
     }
     return history_scan(task->storage, &u->scan);
 }
@@ -399,6 +412,17 @@ static void on_branched(struct task *task)
     tracked_hurry(u->archiver, t);
 }
 
+/* A clone has claimed the history, and its first file is still on the way. */
+static bool is_claimed_by_clone(const struct upload *u)
+{
+    const struct tracked *t = u->tracked;
+    const struct archive_progress *p = &u->scan.progress;
+
+    return t->clone_check != CLONE_CHECK_NONE && !t->wants_listing &&
+           p->claim != t->progress.claim && p->point == t->progress.point &&
+           p->checksum == t->progress.checksum;
+}
+
 static void begin_branch(struct upload *u)
 {
     const struct tracked *t = u->tracked;
@@ -406,7 +430,8 @@ static void begin_branch(struct upload *u)
     uint64_t shared =
         t->progress.point != 0 ? t->progress.point : t->ready_point;
 
-    if (h->ended_ms == 0 && shared >= u->scan.progress.point) {
+    if (h->ended_ms == 0 && shared >= u->scan.progress.point &&
+        !is_claimed_by_clone(u)) {
         shared = u->scan.progress.point - 1;
     }
     tracked_describe(u->archiver, t, h);
@@ -421,7 +446,8 @@ static void begin_branch(struct upload *u)
 
 /* The history is further than the database. Either this node lags behind its
  * peers, or a copy of the cluster has written. A cluster that has nothing of
- * its own to archive leaves the prefix alone, since it may itself be the copy.
+ * its own to archive leaves the prefix alone, since it may itself be the copy,
+ * unless it has seen the copy appear.
  */
 static void doubt(struct upload *u)
 {
@@ -429,7 +455,8 @@ static void doubt(struct upload *u)
     struct tracked *t = u->tracked;
     uint64_t now = archiver_now_us(u->archiver), txid = t->db->m->position.txid;
     bool needs_history = t->wants_full || u->scan.history.ended_ms != 0 ||
-                         txid >= t->ready_point;
+                         txid >= t->ready_point ||
+                         t->clone_check != CLONE_CHECK_NONE;
 
     if (t->doubt_us == 0 || !n->env.quorum_fresh(n, t->db->group) ||
         t->db->health.heard_txid > txid) {
@@ -454,7 +481,7 @@ static enum state_verdict judge_listing(const struct upload *u)
     const struct machine_db *m = t->db->m;
     const struct archive_progress *p = &u->scan.progress;
 
-    if (u->scan.history.ended_ms != 0) {
+    if (u->scan.history.ended_ms != 0 || is_claimed_by_clone(u)) {
         return STATE_LATER;
     }
     /* A corrupt header gives no checksum to compare. */
@@ -535,7 +562,7 @@ static void on_surveyed(struct task *task)
     enum state_verdict verdict;
 
     note_directory(u->archiver, u->directory);
-    archiver_met_cluster(u->archiver, u->other_cluster);
+    watch_take(u->archiver, &u->found);
     if (task->rv != 0 || t == NULL || t->db->m == NULL) {
         fail(u, true, task->rv != 0 ? task->storage->why : NULL);
         return;
@@ -574,7 +601,9 @@ void upload_begin(struct upload *u, struct tracked *t, bool quiet)
         .listed = !t->known || t->wants_listing || t->progress.point == 0 ||
                   t->wants_full,
         .confirms = t->from_peer || !storage_is_bucket(u->task.storage)};
-    u->other_cluster[0] = '\0';
+    if (t->clone_check == CLONE_CHECK_WANTED) {
+        t->clone_check = CLONE_CHECK_BEGUN;
+    }
     u->registers = u->started_us >= a->register_us ||
                    t->urgent > t->progress.point || t->wants_full;
     if (u->registers) {

@@ -554,7 +554,10 @@ class ManyDatabases(Long):
         settle(cluster.nodes)
         s3.requests.clear()
         time.sleep(15)
-        self.assertEqual(s3.requests, [])
+        # Each node looks for other writers, with two reads in an interval.
+        self.assertLessEqual(len(s3.requests), 3 * 2 * 16)
+        for _, kind, path in s3.requests:
+            self.assertRegex(f"{kind} {path}", "^GET .*(manifest|writer)")
 
         for phase in "busy", "after a failover":
             write_all()

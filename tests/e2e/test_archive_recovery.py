@@ -71,13 +71,46 @@ class OtherClusters(RecoveryCase):
         spare = self.site(1, "-archive-restore")[1]
         self.write(spare, "x")
         other = state(spare, "a.db")[0]["history"]
-        self.assertIn(
-            "another cluster", self.command("verify", "-archive", node=node, status=1)
-        )
+        # Production is idle, and the spare must still not pass for its successor.
         self.assert_warns(node, "also writes to the archive")
         self.assertIn(other, self.refused("a.db"))
+        self.assertIn(other, self.command("verify", "-archive", node=node, status=1))
         shutil.rmtree(f"{self.url}/a.db/{other}")
         self.command("verify", "-archive", node=node)
+
+    def test_an_idle_cluster_leaves_each_history_that_its_clone_continues(self):
+        cluster, files = self.site(1), ("a.db", "b.db", "untouched.db")
+        node = cluster[1]
+        for file in files:
+            self.write(node, "a", file)
+        cluster.stop()
+        self.start_site(cluster)
+        for file in files:
+            self.flush(node, file)
+        clone = self.start_site(self.clone(cluster))[1]
+        for file in files[:2]:
+            self.write(clone, "x", file)
+            node.wait_log(f"archive_other_writer db={file}")
+            self.archived(node, file)
+            own = state(node, file)[0]["history"]
+            self.assertIn(own, self.refused(file))
+            self.assertEqual(self.text("-history", own, name=file), "a")
+        self.assertEqual(self.text(name="untouched.db"), "a")
+
+    def test_branches_under_two_names_of_a_database_get_different_ids(self):
+        cluster, branches = self.site(1), set()
+        self.write(cluster[1], "a")
+        for old, new in ("a.db", "b"), ("b", "c"):
+            self.command("rename", old, new, node=cluster[1])
+            self.flush(cluster[1], new)
+            clone = self.clone(cluster)
+            self.add(cluster[1], "a.db", "a")
+            self.flush(cluster[1], new)
+            self.add(self.start_site(clone)[1], "a.db", "x")
+            self.flush(clone[1], new)
+            branches.add(state(clone[1], new)[0]["history"])
+            clone.stop()
+        self.assertEqual(len(branches), 2)
 
     def test_an_idle_database_survives_its_drop_by_a_clone(self):
         cluster = self.site(1, "-archive-keep", "2s")
@@ -104,7 +137,11 @@ class OtherClusters(RecoveryCase):
         shutil.rmtree(self.url)
         disk.rename(self.url)
         self.write(first, "y")
-        self.assertIn(cluster_id, self.command("restore", "a.db", self.url, node=first))
+        restore = "restore", "a.db", self.url
+        self.assertIn(cluster_id, self.command(*restore, node=first, status=1))
+        own = state(first, "a.db")[0]["history"]
+        said = self.command(*restore, "-history", own, node=first)
+        self.command(*said.split("to undo this, run: marmot ")[1].split(), node=first)
         first.kill()
         second = self.site(1, "-archive-restore")
         self.assert_warns(second[1], cluster_id)
@@ -176,6 +213,21 @@ class Restores(RecoveryCase):
         node.wait_log("archive_pruned db=-")
         node.kill()
         self.assert_values(self.site(1, "-archive-restore")[1], "a.db", "a")
+
+    def test_a_database_renamed_before_its_archive_began_is_never_read_as_empty(self):
+        cluster = self.site(1, archives=False)
+        self.add(cluster[1], "a.db", "a")
+        self.command("rename", "a.db", "new", node=cluster[1])
+        cluster.stop()
+        cluster.flags += ["-archive", self.url]
+        self.flush(self.start_site(cluster)[1], "new")
+        cluster.stop()
+        disk = pathlib.Path(self.url).rename(self.folder / "disk")
+        cluster = self.site(1, "-archive-restore")
+        self.assertRefused(cluster.session(1, "data/a", busy_ms=100), VALUES)
+        disk.rename(self.url)
+        self.assertEqual(cluster.session(1, "data/a", busy_ms=30000).value(VALUES), "a")
+        self.flush(cluster[1], "new")
 
     def test_a_renamed_database_returns_on_all_hosts_despite_a_restart(self):
         node = self.site(1)[1]

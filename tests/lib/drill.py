@@ -29,6 +29,7 @@ class Database:
     file: str
     rows: tuple = ()
     history: str = ""
+    may_have_rival: bool = False  # Another cluster may have older data for its name.
 
 
 class Drill(SiteCase):
@@ -105,8 +106,9 @@ class Drill(SiteCase):
         self.record(db)
 
     def create(self):
+        may_have_rival = self.intruded and bool(self.dropped)
         file = self.dropped.pop().file if self.dropped else f"{self.unique()}.db"
-        self.databases.append(Database(file, file))
+        self.databases.append(Database(file, file, may_have_rival=may_have_rival))
         self.write(self.databases[-1])
 
     def rename(self):
@@ -154,12 +156,13 @@ class Drill(SiteCase):
     def choice(self):
         return "-archive-restore=" + ",".join(self.points)
 
-    def misuse(self, node, db):
+    def misuse(self, node, db, until=lambda: None):
         if self.random.random() < 0.3:
             self.command("drop", db.name, "-yes", node=node)
         else:
             for _ in range(self.random.randint(1, 3)):
                 self.add(node, db.file, "foreign")
+        until()
         self.assertEqual(node.stop(), 0)
 
     def rehearse(self):
@@ -184,17 +187,31 @@ class Drill(SiteCase):
         self.flush(node, db.name)
         self.misuse(node, db)
         self.intruded = True
-        self.write()
+        if self.random.random() < 0.5:
+            self.write()
+        else:
+            self.assertTrue(eventually(self.last_cluster_is_concurrent))
+
+    def last_cluster_is_concurrent(self):
+        with open(f"{self.url}/@manifest.json") as file:
+            return json.load(file)["clusters"][-1]["concurrent"]
 
     def run_clone(self):
         db, clone = self.pick(), self.clone(self.production)
-        if self.random.random() < 0.5:
+        idle = self.random.random() < 0.5
+        if not idle:
             self.write(db)
         self.start_site(clone)[1].wait_log(f"ready db={db.name}")
-        self.misuse(clone[1], db)
         self.intruded = True
         before = self.points[db.history]
-        self.write(db)
+        if idle:
+            noticed = f"has written to history {db.history}"
+            self.flush(clone[1], db.name)
+            self.misuse(clone[1], db, lambda: self.production[1].wait_log(noticed))
+            self.record(db)
+        else:
+            self.misuse(clone[1], db)
+            self.write(db)
         # A branch continues the txids, and may begin before that write.
         self.points[db.history] = before | self.points[db.history]
 
@@ -225,10 +242,12 @@ class Drill(SiteCase):
     def restore(self, db, *words, node=None):
         """Returns the answer and the output, or None if the time has expired."""
         done = pane.command("restore", "-json", *words, node=node)
-        if done.returncode != 0 and "is ambiguous" in done.stdout and node is None:
+        may_refuse = node is None or db.may_have_rival
+        if done.returncode != 0 and "is ambiguous" in done.stdout and may_refuse:
             self.assertTrue(self.intruded, done.stdout)
             self.assertIn(db.history, done.stdout)
-            done = pane.command("restore", "-json", *words, "-history", db.history)
+            choice = "-history", db.history
+            done = pane.command("restore", "-json", *words, *choice, node=node)
         print(" ", *words, done.stdout, file=self.trace)
         if done.returncode != 0 and "-at" in words and self.may_have_expired():
             self.assertRegex(done.stdout, "begins later|no usable full copy|is missing")

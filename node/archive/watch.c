@@ -1,0 +1,122 @@
+/* In the archive, a rehearsal or a clone looks like this cluster's successor,
+ * unless this cluster shows that it was still running. It must do so even if
+ * its databases are idle, so each node reads two objects in every interval:
+ *
+ *   - the manifest, in which it marks later clusters as concurrent;
+ *   - its writer mark. If a copy of this host has changed the mark, the node
+ *     checks all histories, and leaves those that the copy has used.
+ *
+ * A failed read is repeated in the next interval, and is not reported. */
+#include "archive/manifest.h"
+#include "base/clock.h"
+#include "node/archive/internal.h"
+
+#define INTERVAL_MS_MIN 1000u
+
+static struct archiver *archiver_of(struct task *task)
+{
+    return LIST_ENTRY(task, struct archiver, watch.task);
+}
+
+void watch_init(struct archiver *a)
+{
+    a->watch.node = a->node->env.node_id;
+    a->watch.process = a->node->env.start;
+    a->watch.started_us = clock_us();
+}
+
+static void read_mark(const struct archive_watch *w, struct storage *s,
+                      const char *cluster, struct other_writers *out)
+{
+    out->has_mark = writer_mark_read(s, cluster, w->node, &out->mark) == 0;
+}
+
+/* A failure must not keep commits from the archive. */
+void watch_announce(const struct archive_watch *w, struct storage *s,
+                    const char *cluster, struct other_writers *out)
+{
+    const struct writer_mark own = {w->process, clock_us() - w->started_us};
+
+    read_mark(w, s, cluster, out);
+    (void)writer_mark_write(s, cluster, w->node, &own);
+}
+
+/* The first mark may be from before a restart. Of two running processes, the
+ * younger one is the copy, and must not react to the original's work. */
+static bool is_new_mark_of_copy(const struct archive_watch *w,
+                                const struct writer_mark *m)
+{
+    return w->has_read && m->uptime_us < clock_us() - w->started_us &&
+           (m->process != w->last.process || m->uptime_us != w->last.uptime_us);
+}
+
+bool watch_take_alarm(struct archiver *a)
+{
+    bool raised = a->watch.alarm;
+
+    a->watch.alarm = false;
+    return raised;
+}
+
+void watch_take(struct archiver *a, struct other_writers *found)
+{
+    struct archive_watch *w = &a->watch;
+    const struct writer_mark *m = &found->mark;
+
+    if (found->cluster[0] != '\0' && a->notices[NOTICE_OTHER_WRITER] == NULL) {
+        archiver_notice(a, NOTICE_OTHER_WRITER, "-",
+                        "cluster %s also writes to the archive %s. Give each "
+                        "cluster its own prefix, rehearse with "
+                        "-archive-restore-from, and run marmot verify -archive",
+                        found->cluster, a->url);
+    }
+    if (m->process != 0 && m->process != w->process) {
+        if (is_new_mark_of_copy(w, m)) {
+            w->alarm = true;
+            archiver_wake_at(a, 0);
+        }
+        w->last = *m;
+    }
+    w->has_read = w->has_read || found->has_mark;
+    *found = (struct other_writers){0};
+}
+
+static int run_watch(struct task *task)
+{
+    struct archive_watch *w = &archiver_of(task)->watch;
+
+    read_mark(w, task->storage, w->cluster, &w->found);
+    return w->has_majority
+               ? manifest_check(task->storage, w->cluster, w->found.cluster)
+               : 0;
+}
+
+static void on_watched(struct task *task)
+{
+    struct archiver *a = archiver_of(task);
+
+    watch_take(a, &a->watch.found);
+    archiver_wake_at(a, a->watch.due_us);
+}
+
+void watch_dispatch(struct archiver *a)
+{
+    struct archive_watch *w = &a->watch;
+    struct uuid cluster = groups_cluster(a->node->groups);
+    uint64_t now = archiver_now_us(a), ms = a->options->every_ms;
+
+    if (a->url[0] == '\0' || a->node->stopping || uuid_is_none(&cluster) ||
+        task_is_running(&w->task)) {
+        return;
+    }
+    if (now < w->due_us) {
+        archiver_wake_at(a, w->due_us);
+        return;
+    }
+    w->due_us = now + 1000 * (ms > INTERVAL_MS_MIN ? ms : INTERVAL_MS_MIN);
+    /* A node that is left over from a lost cluster must not dispute the
+     * recovery. */
+    w->has_majority = a->node->env.quorum_fresh(a->node, 0);
+    uuid_text(&cluster, w->cluster);
+    task_start(&w->task, run_watch, on_watched);
+}
