@@ -12,8 +12,6 @@
 
 /* A waiting writer checks this often whether its snapshot is still current. */
 #define CHECK_MS 5
-/* It repeats its request this often, in case the node has dropped it. */
-#define ASK_AGAIN_US 100000u
 /* A reader rests for 20 ms at most when the node is about to reset the WAL. */
 #define REST_NS 200000
 #define RESTS_MAX 100
@@ -71,7 +69,6 @@ int syscall_db_busy(void *door)
         (void)poll(&turn, 1, CHECK_MS);
     }
     c->hurried = true;
-    c->parked = c->parked && now - c->asked_us < ASK_AGAIN_US;
     return 1;
 }
 

@@ -193,8 +193,8 @@ bool guest_client_has_news(const struct guest_client *c)
  * then we ask all the same: the node may have another reason by now. */
 bool guest_client_still_waits(struct guest_client *c)
 {
-    bool goes_on = c->hurried || (guest_wait_goes_on() &&
-                                  clock_us() - c->asked_us < ASK_AGAIN_US);
+    bool goes_on = (c->hurried || guest_wait_goes_on()) &&
+                   clock_us() - c->asked_us < ASK_AGAIN_US;
 
     return goes_on && c->parked && !guest_client_has_news(c) &&
            look_at_line(c) == LINE_QUIET;
@@ -405,6 +405,7 @@ static int ask_to_read(struct guest_client *c,
     if (rc != 0) {
         return rc;
     }
+    c->asked_us = 0; /* This discards any offer, so a waiter must ask again. */
     rc = send_kind(c, SESSION_PARK);
     if (rc == 0) {
         rc = guest_talk_receive(c, guest_talk_in_ms(NODE_WAIT_MS), &m);

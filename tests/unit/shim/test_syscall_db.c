@@ -230,7 +230,7 @@ static void a_refusal_comes_soon_and_keeps_the_place(void **state)
 {
     struct fixture *f = begin(SETUP);
     sqlite3 *db = open_own(f);
-    uint64_t start = 0;
+    uint64_t start = 0, first = 0;
 
     (void)state;
     syscall_db_connection(door, 2);
@@ -239,12 +239,14 @@ static void a_refusal_comes_soon_and_keeps_the_place(void **state)
     /* Only the first attempt waits for the lease. */
     assert_int_equal(try_sql(db, "BEGIN IMMEDIATE"), SQLITE_BUSY);
     FAKE(&f->node, f->node.parks = 0);
+    first = clock_ms();
     for (int i = 0; i < 20; i++) {
         start = clock_ms();
         assert_int_equal(try_sql(db, "BEGIN IMMEDIATE"), SQLITE_BUSY);
         assert_in_range(clock_ms() - start, 0, 300);
     }
-    assert_int_equal(f->node.parks, 0);
+    /* The request is repeated every 100 ms. */
+    assert_in_range(f->node.parks, 0, 1 + (clock_ms() - first) / 100);
     FAKE(&f->node, f->node.owner = -1);
     wake_node(f);
     /* It ends at the offer. One that comes late is no busy handler's. */
