@@ -29,7 +29,7 @@ static void on_tick(uv_timer_t *timer)
         upkeep_dispatch(a);
         watch_dispatch(a);
         auto_restore_dispatch(a);
-        peers_flush(a);
+        peer_batch_send(&a->reports);
     }
     if (a->node->stopping) {
         node_wake(a->node, NULL);
@@ -113,7 +113,7 @@ int archiver_start(struct node *n, char *why, size_t size)
     if (o->restore && n->options->db_dir[0] != '\0' && !n->options->replica) {
         a->auto_restores.names_state = NAMES_WANTED;
     }
-    buf_init(&a->reports, PACKET_BYTES_MAX);
+    peer_batch_init(&a->reports, n, MESSAGE_ARCHIVED);
     uv_timer_init(n->loop, &a->timer);
     a->timer.data = a;
     a->tick = on_tick;
@@ -257,7 +257,7 @@ bool archiver_drain(struct node *n)
         return false;
     }
     if (n->groups != NULL) {
-        peers_flush(a);
+        peer_batch_send(&a->reports);
     }
     stop(a);
     return true;
@@ -299,7 +299,7 @@ void archiver_free(struct node *n)
                         link));
     }
     buf_close(&a->auto_restores.names);
-    buf_close(&a->reports);
+    peer_batch_close(&a->reports);
     free(a->auto_restores.problem);
     free(a->problem);
     for (unsigned i = 0; i < NOTICES; i++) {

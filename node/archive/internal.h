@@ -22,6 +22,7 @@
 #include "node/archive/states.h"
 #include "node/archive/task.h"
 #include "node/import/download.h"
+#include "node/peers/batch.h"
 #include "replication/copy/gate.h"
 
 #define UPLOADS_MAX 4u
@@ -76,7 +77,7 @@ struct tracked {
     /* Bit i is set if archiver.peers[i] offers at all, or makes a good offer.
      */
     uint64_t offering, good;
-    unsigned epoch; /* The bits are stale unless this is archiver.epoch. */
+    unsigned epoch; /* The bits are stale unless this is node.peer_epoch. */
 
     /* A database that is behind has an upload, or else is in one of the
      * archiver's queues. An idle one is in no list. */
@@ -209,8 +210,7 @@ struct archiver {
     unsigned n_behind;
 
     uint64_t peers[NODES_MAX]; /* An unused entry is 0. */
-    unsigned epoch;            /* It counts the connections that come and go. */
-    struct buf reports;        /* The next tick sends them to all peers. */
+    struct peer_batch reports; /* The next tick sends them to all peers. */
 
     struct upload uploads[UPLOADS_MAX];
     struct upkeep upkeep;
@@ -283,7 +283,6 @@ void peers_report(struct archiver *a, const struct tracked *t, bool asks,
                   uint64_t overdue);
 /* Reports, and asks the peers for their offers and progress. */
 void peers_ask(struct archiver *a, struct tracked *t);
-void peers_flush(struct archiver *a);
 
 /* ---- upload.c ---- */
 

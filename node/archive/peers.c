@@ -5,38 +5,26 @@
  * write overlapping files of one history, which is harmless. */
 #include "node/archive/internal.h"
 #include "node/core/catalog.h"
-#include "node/core/send.h"
+#include "node/peers/candidate.h"
 
-#define PACKET_REPORTS_BYTES (256u << 10)
 /* After a failure, a node leaves the database to its successor for this long.
  */
 #define FAILURE_MEMORY_US 60000000u
 
 uint64_t peers_archiver_of(const struct archiver *a, const struct tracked *t)
 {
-    bool any_good = t->good != 0 || t->offer == OFFER_GOOD;
-    uint64_t peers = any_good ? t->good : t->offering;
-    uint64_t lowest = t->offer >= (any_good ? OFFER_GOOD : OFFER_WEAK)
-                          ? a->node->env.node_id
-                          : 0;
+    struct candidate best = {a->node->env.node_id, t->offer};
 
-    for (; peers != 0; peers &= peers - 1) {
-        uint64_t id = a->peers[__builtin_ctzll(peers)];
-        lowest = id != 0 && (lowest == 0 || id < lowest) ? id : lowest;
-    }
-    return lowest;
-}
+    for (uint64_t rest = t->offering; rest != 0; rest &= rest - 1) {
+        int i = __builtin_ctzll(rest);
+        struct candidate peer = {
+            a->peers[i], (t->good >> i & 1) != 0 ? OFFER_GOOD : OFFER_WEAK};
 
-void peers_flush(struct archiver *a)
-{
-    struct node *n = a->node;
-
-    for (unsigned i = 0; a->reports.len > 0 && i < n->n_members; i++) {
-        if (n->members[i].id != n->env.node_id) {
-            send_to_node(n, n->members[i].id, MESSAGE_ARCHIVED, 0, &a->reports);
+        if (peer.node != 0 && candidate_precedes(peer, best)) {
+            best = peer;
         }
     }
-    buf_reset(&a->reports);
+    return best.offer != OFFER_NONE ? best.node : 0;
 }
 
 void peers_report(struct archiver *a, const struct tracked *t, bool asks,
@@ -53,10 +41,7 @@ void peers_report(struct archiver *a, const struct tracked *t, bool asks,
                                              .asks = asks,
                                              .known = t->known,
                                              .progress = t->progress},
-                          &a->reports);
-    if (a->reports.len >= PACKET_REPORTS_BYTES) {
-        peers_flush(a);
-    }
+                          peer_batch_next(&a->reports));
     archiver_wake_at(a, 0);
 }
 
@@ -73,8 +58,8 @@ static unsigned find_peer(const struct archiver *a, uint64_t id)
 
 void peers_ask(struct archiver *a, struct tracked *t)
 {
-    if (t->epoch != a->epoch) {
-        t->epoch = a->epoch;
+    if (t->epoch != a->node->peer_epoch) {
+        t->epoch = a->node->peer_epoch;
         t->offering = t->good = 0;
     }
     peers_report(a, t, true, 0);
@@ -90,7 +75,6 @@ void archiver_peer(struct node *n, uint64_t peer, bool up)
     if (a == NULL || a->stopped) {
         return;
     }
-    a->epoch++;
     if (!up && find_peer(a, peer) < NODES_MAX) {
         others ^= UINT64_C(1) << find_peer(a, peer);
         a->peers[find_peer(a, peer)] = 0;
@@ -99,7 +83,7 @@ void archiver_peer(struct node *n, uint64_t peer, bool up)
     for (l = a->behind.prev; l != &a->behind; l = before) {
         struct tracked *t = LIST_ENTRY(l, struct tracked, behind_link);
         before = l->prev;
-        t->epoch = a->epoch;
+        t->epoch = a->node->peer_epoch;
         t->offering &= others;
         t->good &= others;
         if (up) {

@@ -181,7 +181,7 @@ void tracked_review(struct archiver *a, struct tracked *t)
         clear_behind(a, t);
         return;
     }
-    if (t->epoch != a->epoch) {
+    if (t->epoch != a->node->peer_epoch) {
         peers_ask(a, t);
     }
     if (list_empty(&t->behind_link)) {
