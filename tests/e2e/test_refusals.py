@@ -36,6 +36,18 @@ for name in path, path + "-wal":
         for write in (lambda fd: os.write(fd, b"x"), lambda fd: os.pwrite(fd, page, 4096),
                       lambda fd: os.writev(fd, [page]), lambda fd: os.pwritev(fd, [page], 0)):
             assert fails(lambda: write(os.open(name, flags | os.O_CREAT))), (name, flags)
+if "LD_PRELOAD" in os.environ:
+    pipe, feed = os.pipe()
+    os.write(feed, page * 2)
+    plain = f"{path}.{os.getpid()}"
+    shutil.copyfile(os.__file__, plain)
+    source = os.open(plain, os.O_RDONLY)
+    for change in (lambda name: os.sendfile(os.open(name, os.O_RDWR), source, 0, 9),
+                   lambda name: os.copy_file_range(source, os.open(name, os.O_RDWR), 9, 9),
+                   lambda name: os.splice(pipe, os.open(name, os.O_RDWR), 9),
+                   lambda name: os.truncate(name, 0)):
+        assert fails(lambda: change(path))
+        change(plain)
 assert fails(lambda: os.ftruncate(os.open(path, os.O_RDWR), 0))
 directory, name = os.open(os.path.dirname(path), os.O_RDONLY), os.path.basename(path)
 assert fails(lambda: os.open(name, os.O_WRONLY | os.O_TRUNC, dir_fd=directory))

@@ -1,0 +1,86 @@
+/* The calls of libc that change a file without passing the data through the
+ * program. SQLite uses none of them, so they fail on a replicated database. */
+#include <errno.h>
+#include <fcntl.h>
+#include <sys/sendfile.h>
+#include <unistd.h>
+
+#include "shim/lookup.h"
+#include "shim/syscall/files.h"
+#include "shim/syscall/guard.h"
+#include "shim/syscall/syscall_db.h"
+
+/* Before version 1.2.4, musl defines these names as macros. */
+#undef sendfile64
+#undef truncate64
+
+#define EXPORT __attribute__((visibility("default")))
+#define NEXT(name, cache) ((__typeof__(&(name)))next(#name, &(cache)))
+
+static void *next(const char *name, void **cache)
+{
+    void *function = __atomic_load_n(cache, __ATOMIC_RELAXED);
+
+    if (function == NULL) {
+        function = lookup_next(name);
+        __atomic_store_n(cache, function, __ATOMIC_RELAXED);
+    }
+    return function;
+}
+
+/* Sets errno if it returns true. */
+static bool refuses(int fd)
+{
+    struct shim_file *f = files_get(fd);
+    bool refused = f != NULL ? files_write_vector(f, fd) != SYSCALL_PASS
+                             : guard_refuses_truncate(fd);
+
+    if (refused) {
+        errno = EIO;
+    }
+    return refused;
+}
+
+EXPORT ssize_t sendfile(int to, int from, off_t *offset, size_t len)
+{
+    static void *cache;
+
+    return refuses(to) ? -1 : NEXT(sendfile, cache)(to, from, offset, len);
+}
+
+EXPORT ssize_t copy_file_range(int from, off_t *from_offset, int to,
+                               off_t *to_offset, size_t len, unsigned flags)
+{
+    static void *cache;
+
+    return refuses(to) ? -1
+                       : NEXT(copy_file_range, cache)(from, from_offset, to,
+                                                      to_offset, len, flags);
+}
+
+EXPORT ssize_t splice(int from, off_t *from_offset, int to, off_t *to_offset,
+                      size_t len, unsigned flags)
+{
+    static void *cache;
+
+    return refuses(to) ? -1
+                       : NEXT(splice, cache)(from, from_offset, to, to_offset,
+                                             len, flags);
+}
+
+EXPORT int truncate(const char *name, off_t size)
+{
+    static void *cache;
+
+    if (guard_refuses_open(name, O_WRONLY | O_TRUNC, NULL)) {
+        errno = EACCES;
+        return -1;
+    }
+    return NEXT(truncate, cache)(name, size);
+}
+
+_Static_assert(sizeof(off_t) == 8, "the 64-bit variants are aliases");
+EXPORT ssize_t sendfile64(int to, int from, off_t *offset, size_t len)
+    __attribute__((alias("sendfile")));
+EXPORT int truncate64(const char *name, off_t size)
+    __attribute__((alias("truncate")));
