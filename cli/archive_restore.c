@@ -38,6 +38,7 @@ struct output {
     int fd;
     uint32_t page_size;
     bool full;
+    bool durable; /* The file is synced at the end. */
     /* Consecutive pages are collected and written at once. */
     uint64_t offset;
     size_t len;
@@ -48,7 +49,7 @@ static int flush(struct output *o)
 {
     int rv = storage_write_at(o->fd, o->run, o->len, o->offset);
 
-    if (rv == 0 && o->full && o->len > 0) {
+    if (rv == 0 && o->durable && o->full && o->len > 0) {
         /* The disk works meanwhile, so the final sync is short. */
         (void)sync_file_range(o->fd, (off_t)o->offset, (off_t)o->len,
                               SYNC_FILE_RANGE_WRITE);
@@ -60,11 +61,12 @@ static int flush(struct output *o)
 static int on_begin(void *arg, bool full, uint32_t page_size, uint32_t pages)
 {
     struct output *o = arg;
+    bool restarts = full && o->page_size != 0;
     int rv = flush(o);
 
     o->page_size = page_size;
     o->full = full;
-    if (rv == 0 && ((full && ftruncate(o->fd, 0) != 0) ||
+    if (rv == 0 && ((restarts && ftruncate(o->fd, 0) != 0) ||
                     ftruncate(o->fd, (off_t)pages * page_size) != 0)) {
         rv = -errno;
     }
@@ -114,6 +116,7 @@ static int rebuild_beside(struct source *s, const char *beside, bool durable)
                         err_str(rv));
     }
     o->fd = rv;
+    o->durable = durable;
     o->progress = (struct progress){.what = "download", .name = s->url};
     rv = rebuild(&s->from.chain, &s->from.target, &sink, &s->result);
     progress_end(&o->progress);

@@ -53,10 +53,18 @@ static bool report(const struct database_copy *c, uint64_t done, uint64_t all)
     return c->cancelled == NULL || !c->cancelled();
 }
 
-static int create(const char *path)
+/* After any truncation to zero, even of an empty file, ext4 writes the file to
+ * the disk when it is closed. Most copies are deleted before that is needed. */
+int copy_database_create(const char *path)
 {
-    return open(path, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC,
-                0600);
+    int fd = open(path, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+    struct stat st;
+
+    if (fd < 0 || (fstat(fd, &st) == 0 && st.st_size == 0)) {
+        return fd;
+    }
+    close(fd);
+    return open(path, O_WRONLY | O_TRUNC | O_NOFOLLOW | O_CLOEXEC);
 }
 
 /* ---- through SQLite ------------------------------------------------------ */
@@ -95,7 +103,7 @@ static const char *copy_snapshot(const struct database_copy *c,
                                  uint32_t page_size)
 {
     sqlite3 *from = NULL, *to = NULL;
-    int fd = create(c->to), rv;
+    int fd = copy_database_create(c->to), rv;
 
     if (fd < 0) {
         return strerror(errno);
@@ -135,7 +143,7 @@ static int copy_bytes(const struct database_copy *c, int from, const char *path,
                       struct stat *before)
 {
     uint8_t block[BLOCK_BYTES];
-    int to = fstat(from, before) == 0 ? create(path) : -1, rv = 0;
+    int to = fstat(from, before) == 0 ? copy_database_create(path) : -1, rv = 0;
     ssize_t got;
 
     if (to < 0) {

@@ -24,6 +24,10 @@ struct database_copy {
  * the failure, after which the caller removes `to`. */
 const char *copy_database(const struct database_copy *c);
 
+/* Opens `path` as an empty file for a copy. Returns a descriptor for writing,
+ * or -1 with errno. */
+int copy_database_create(const char *path);
+
 /* Removes a copy and its sidecars. A signal handler may call this. */
 void copy_database_remove(const char *path);
 

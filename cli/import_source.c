@@ -156,8 +156,7 @@ static int convert(struct stream *s, const char *path, uint32_t page_size,
     if (!is_database && !sql_dump_detect(s->block)) {
         return refuse_format(s, why, size);
     }
-    fd =
-        open(path, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600);
+    fd = copy_database_create(path);
     rv = fd < 0 ? -errno : is_database ? write_pages(s, fd) : 0;
     if (fd >= 0 && close(fd) != 0) {
         rv = -errno;
