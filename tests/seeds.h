@@ -7,7 +7,7 @@
 #include <stddef.h>
 
 /* Is there in such a program alone.
- * NOLINTNEXTLINE(bugprone-reserved-identifier) */
+ * NOLINTNEXTLINE(clang-diagnostic-reserved-identifier) */
 extern void __asan_init(void) __attribute__((weak));
 
 static inline bool is_sanitized(void)
