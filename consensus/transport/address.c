@@ -12,9 +12,12 @@
 #include "base/addresses.h"
 
 struct lookup {
-    uv_getaddrinfo_t req;
-    lookup_done done; /* NULL: forgotten */
+    struct address address;
+    lookup_done done;
     void *data;
+    int status;
+    unsigned count;
+    struct sockaddr_storage found[ADDRESS_FOUND_MAX];
 };
 
 static bool is_port(const char *text)
@@ -99,68 +102,59 @@ static unsigned collect(const struct addrinfo *found,
     return count;
 }
 
+/* Returns 0 or a code of getaddrinfo(). */
+static int resolve_name(const struct address *a,
+                        struct sockaddr_storage out[ADDRESS_FOUND_MAX],
+                        unsigned *count)
+{
+    struct addrinfo *found;
+    int rc = getaddrinfo(a->host, a->port, &hints, &found);
+
+    if (rc != 0) {
+        return rc;
+    }
+    *count = collect(found, out);
+    freeaddrinfo(found);
+    return *count > 0 ? 0 : EAI_NODATA;
+}
+
 int address_resolve(const struct address *a,
                     struct sockaddr_storage out[ADDRESS_FOUND_MAX],
                     unsigned *count)
 {
-    struct addrinfo *found;
     int rc;
 
     if (address_literal(a, &out[0]) == 0) {
         *count = 1;
         return 0;
     }
-    rc = getaddrinfo(a->host, a->port, &hints, &found);
+    rc = resolve_name(a, out, count);
     if (rc != 0) {
         return rc == EAI_MEMORY ? -ENOMEM : -EADDRNOTAVAIL;
     }
-    *count = collect(found, out);
-    freeaddrinfo(found);
-    return *count > 0 ? 0 : -EADDRNOTAVAIL;
-}
-
-static void on_found(uv_getaddrinfo_t *req, int status, struct addrinfo *found)
-{
-    struct lookup *l = req->data;
-    lookup_done done = l->done;
-    void *data = l->data;
-    struct sockaddr_storage out[ADDRESS_FOUND_MAX];
-    unsigned count = status == 0 ? collect(found, out) : 0;
-
-    uv_freeaddrinfo(found);
-    free(l);
-    if (done != NULL) {
-        done(data, status == 0 && count == 0 ? UV_EAI_NODATA : status, out,
-             count);
-    }
-}
-
-int lookup_start(uv_loop_t *loop, const struct address *a, lookup_done done,
-                 void *data, struct lookup **out)
-{
-    struct lookup *l = calloc(1, sizeof *l);
-    int rc;
-
-    if (l == NULL) {
-        return -ENOMEM;
-    }
-    l->done = done;
-    l->data = data;
-    l->req.data = l;
-    rc = uv_getaddrinfo(loop, &l->req, on_found, a->host, a->port, &hints);
-    if (rc != 0) {
-        free(l);
-        return rc;
-    }
-    *out = l;
     return 0;
 }
 
-void lookup_forget(struct lookup *l)
+static void look_up(void *job)
 {
-    l->done = NULL;
-    /* Fails when a thread already works on it: on_found frees it then. */
-    uv_cancel((uv_req_t *)&l->req);
+    struct lookup *l = job;
+
+    l->status = resolve_name(&l->address, l->found, &l->count);
+}
+
+static void on_looked_up(void *job)
+{
+    const struct lookup *l = job;
+
+    l->done(l->data, l->status, l->found, l->count);
+}
+
+int lookup_start(uv_loop_t *loop, const struct address *a, lookup_done done,
+                 void *data, struct detached **out)
+{
+    const struct lookup l = {.address = *a, .done = done, .data = data};
+
+    return detached_start(loop, &l, sizeof l, look_up, on_looked_up, out);
 }
 
 void address_text(const struct sockaddr_storage *a, char *out, size_t size)

@@ -1,7 +1,7 @@
 /* Addresses of nodes: "host:port", "1.2.3.4:port", "[v6]:port".
  *
- * Literals are converted at once; names are looked up on a thread of libuv's
- * pool, or blocking where nothing else can happen yet (at start). */
+ * Literals are converted at once; names are looked up on a detached
+ * thread, or blocking where nothing else can happen yet (at start). */
 #ifndef CONSENSUS_TRANSPORT_ADDRESS_H
 #define CONSENSUS_TRANSPORT_ADDRESS_H
 
@@ -9,6 +9,7 @@
 #include <uv.h>
 
 #include "base/limits.h"
+#include "consensus/transport/detached.h"
 
 /* Addresses of one name that are tried; more are ignored. */
 #define ADDRESS_FOUND_MAX 8
@@ -30,20 +31,15 @@ int address_resolve(const struct address *a,
                     struct sockaddr_storage out[ADDRESS_FOUND_MAX],
                     unsigned *count);
 
-struct lookup;
-
-/* `count` is 0 and `status` one of libuv's codes (uv_strerror) on failure. The
- * lookup is gone when it is called. */
+/* On failure, `count` is 0 and `status` is a code for gai_strerror(). */
 typedef void (*lookup_done)(void *data, int status,
                             const struct sockaddr_storage *found,
                             unsigned count);
 
-/* Look a name up; calls back once, from the loop, unless forgotten. */
+/* Looks a name up, and calls back once from the loop, unless detached_forget()
+ * comes first. Returns 0 or -errno. */
 int lookup_start(uv_loop_t *loop, const struct address *a, lookup_done done,
-                 void *data, struct lookup **out);
-
-/* No call back any more. The lookup itself may linger on its thread. */
-void lookup_forget(struct lookup *l);
+                 void *data, struct detached **out);
 
 /* "1.2.3.4:port" or "[v6]:port"; "?" when it is neither. */
 void address_text(const struct sockaddr_storage *a, char *out, size_t size);

@@ -4,6 +4,7 @@
  * is being confirmed. Everything that ends goes through peer_lost, and
  * everything new is started by peer_next. */
 #include <inttypes.h>
+#include <netdb.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,6 +16,9 @@
 #define BACKOFF_MS_MIN 50u
 #define BACKOFF_MS_MAX 1000u
 #define SLOW_MS 1000u /* to twice that, after a refusal */
+
+/* If a lookup takes longer, the known addresses are dialled meanwhile. */
+#define LOOKUP_MS 500u
 
 /* A connection that lived that long is no reason for more patience. */
 #define LASTING_MS 2000u
@@ -112,25 +116,42 @@ static void dial_next_found(struct peer *p)
     p->dial->user = p;
 }
 
+/* The first dial waits for the timer if that is already running. */
+static void try_addresses(struct peer *p, const struct sockaddr_storage *found,
+                          unsigned count)
+{
+    memcpy(p->found, found, count * sizeof *found);
+    p->n_found = count;
+    p->next_found = 0;
+    peer_next(p);
+}
+
+static void try_without_dns(struct peer *p, const char *why)
+{
+    dial_failed(p, why);
+    try_addresses(p, p->resolved, p->at_other ? 0 : p->n_resolved);
+}
+
 static void on_found(void *data, int status,
                      const struct sockaddr_storage *found, unsigned count)
 {
     struct peer *p = data;
 
     p->lookup = NULL;
-    p->next_found = p->n_found = 0;
-    if (count == 0) {
-        dial_failed(p, uv_strerror(status));
-        found = p->resolved;
-        count = p->at_other ? 0 : p->n_resolved;
-    } else if (!p->at_other) {
+    if (count > 0 && !p->lookup_of_other) {
         memcpy(p->resolved, found, count * sizeof *found);
         p->n_resolved = count;
     }
-    for (; p->n_found < count; p->n_found++) {
-        p->found[p->n_found] = found[p->n_found];
+    if (occupied(p)) {
+        return;
     }
-    peer_next(p);
+    uv_timer_stop(&p->redial);
+    p->at_other = p->lookup_of_other;
+    if (count == 0) {
+        try_without_dns(p, gai_strerror(status));
+    } else {
+        try_addresses(p, found, count);
+    }
 }
 
 static void on_redial(uv_timer_t *timer)
@@ -138,7 +159,7 @@ static void on_redial(uv_timer_t *timer)
     struct peer *p = timer->data;
     int rc;
 
-    if (p->lookup != NULL || occupied(p)) {
+    if (occupied(p)) {
         return;
     }
     if (p->next_found < p->n_found) {
@@ -152,12 +173,21 @@ static void on_redial(uv_timer_t *timer)
         dial_next_found(p);
         return;
     }
+    if (p->lookup != NULL) {
+        try_without_dns(p, "the name server has not answered yet");
+        return;
+    }
     rc = lookup_start(p->transport->conns.loop, &p->address, on_found, p,
                       &p->lookup);
     if (rc != 0) {
-        p->lookup = NULL;
-        dial_failed(p, uv_strerror(rc));
-        peer_next(p);
+        try_without_dns(p, uv_strerror(rc));
+        return;
+    }
+    p->lookup_of_other = p->at_other;
+    /* An answer for `other` is not stored, so no dial may overlap with it. */
+    if (!p->at_other) {
+        uv_timer_start(&p->redial, on_redial, LOOKUP_MS, 0);
+        try_addresses(p, p->resolved, p->n_resolved);
     }
 }
 
@@ -173,7 +203,7 @@ void peer_next(struct peer *p)
         handshake_answer(parked);
         return;
     }
-    if (p->lookup != NULL || uv_is_active((uv_handle_t *)&p->redial)) {
+    if (uv_is_active((uv_handle_t *)&p->redial)) {
         return;
     }
     /* The other addresses of a name are tried without waiting. */
@@ -324,7 +354,7 @@ static void on_redial_closed(uv_handle_t *handle)
 void peer_stop(struct peer *p)
 {
     if (p->lookup != NULL) {
-        lookup_forget(p->lookup);
+        detached_forget(p->lookup);
         p->lookup = NULL;
     }
     /* Its connections are the caller's to end. */

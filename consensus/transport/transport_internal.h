@@ -45,10 +45,11 @@ struct peer {
     bool plain;          /* the next dial is, if that is allowed */
     bool failure_logged; /* of this series */
     struct quiet refusals;
-    struct lookup *lookup; /* under way, or NULL */
+    struct detached *lookup; /* under way, or NULL */
+    bool lookup_of_other;    /* The lookup is for `other`, not for `text`. */
     struct sockaddr_storage found[ADDRESS_FOUND_MAX];
     unsigned n_found, next_found;
-    /* The last answer for `text`. It is used while lookups fail. */
+    /* The last answer for `text`. It is used while lookups fail or hang. */
     struct sockaddr_storage resolved[ADDRESS_FOUND_MAX];
     unsigned n_resolved;
 };

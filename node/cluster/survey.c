@@ -3,7 +3,16 @@
 #include <stdio.h>
 
 #include "consensus/transport/listeners.h"
-#include "node/core/work.h"
+
+/* If a lookup takes longer, the round uses the previous addresses. */
+#define LOOKUP_MS 1000u
+
+/* The lookup can outlive the survey, so it has its own copy of the names. */
+struct names_lookup {
+    struct survey *survey;
+    char names[PEER_LIST_BYTES];
+    struct peer_addresses places;
+};
 
 static const struct conn_timing timing = {.greet_ms = 2000,
                                           .dead_ms = 3000,
@@ -36,22 +45,57 @@ static unsigned place_of(const struct survey *s, const struct conn *conn)
     return (unsigned)(at - s->places.at);
 }
 
-static void look_up(uv_work_t *work)
+static void look_up(void *job)
 {
-    struct survey *s = work->data;
+    struct names_lookup *l = job;
 
-    peer_addresses_find(s->names, NULL, &s->places);
+    peer_addresses_find(l->names, NULL, &l->places);
 }
 
-static void on_looked_up(uv_work_t *work, int status)
+static void dial_places(struct survey *s)
 {
-    struct survey *s = work->data;
-
-    (void)status; /* The lookup is never cancelled. */
+    uv_timer_stop(&s->timer);
+    if (s->has_found) {
+        s->places = s->found;
+    }
+    s->has_found = s->awaits_lookup = false;
     for (unsigned i = 0; i < s->places.n; i++) {
         dial(s, &s->places.at[i], false);
     }
     end_question(s);
+}
+
+static void on_lookup_slow(uv_timer_t *timer)
+{
+    dial_places(timer->data);
+}
+
+static void on_looked_up(void *job)
+{
+    const struct names_lookup *l = job;
+    struct survey *s = l->survey;
+
+    s->lookup = NULL;
+    s->found = l->places;
+    s->has_found = true;
+    if (s->awaits_lookup) {
+        dial_places(s);
+    }
+}
+
+static void start_lookup(struct survey *s)
+{
+    struct names_lookup l = {.survey = s};
+    int rv;
+
+    snprintf(l.names, sizeof l.names, "%s", s->names);
+    rv = detached_start(&s->loop, &l, sizeof l, look_up, on_looked_up,
+                        &s->lookup);
+    if (rv != 0) {
+        snprintf(l.places.why, sizeof l.places.why,
+                 "cannot start a DNS lookup: %s", uv_strerror(rv));
+        on_looked_up(&l);
+    }
 }
 
 static void begin_round(uv_timer_t *timer)
@@ -64,7 +108,15 @@ static void begin_round(uv_timer_t *timer)
     if (s->secrets != NULL) {
         secrets_look(s->secrets);
     }
-    work_queue(&s->loop, &s->lookup, look_up, on_looked_up);
+    s->awaits_lookup = true;
+    if (s->places.n > 0) {
+        uv_timer_start(&s->timer, on_lookup_slow, LOOKUP_MS, 0);
+    }
+    if (s->has_found) {
+        dial_places(s);
+    } else if (s->lookup == NULL) {
+        start_lookup(s);
+    }
 }
 
 void survey_again(struct survey *s, unsigned ms)
@@ -176,7 +228,7 @@ void survey_open(struct survey *s)
     uv_idle_init(&s->loop, &s->conns.awake);
     uv_prepare_init(&s->loop, &s->flush);
     uv_timer_init(&s->loop, &s->timer);
-    s->conns.awake.data = s->flush.data = s->timer.data = s->lookup.data = s;
+    s->conns.awake.data = s->flush.data = s->timer.data = s;
     uv_prepare_start(&s->flush, on_prepare);
 }
 
@@ -213,6 +265,9 @@ void survey_close(struct survey *s)
     struct list *all = &s->conns.all;
 
     s->stopped = true;
+    if (s->lookup != NULL) {
+        detached_forget(s->lookup);
+    }
     for (struct list *l = all->next; l != all; l = l->next) {
         conn_close(LIST_ENTRY(l, struct conn, link));
     }

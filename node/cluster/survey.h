@@ -50,8 +50,11 @@ struct survey {
     uv_tcp_t listeners[ADDRESS_FOUND_MAX];
     unsigned n_listeners;
     uv_prepare_t flush;
-    uv_timer_t timer; /* It is active between two rounds. */
-    uv_work_t lookup;
+    uv_timer_t timer; /* It begins a round, or ends the wait for a lookup. */
+    struct detached *lookup; /* It is NULL unless a lookup is under way. */
+    bool awaits_lookup;      /* The round has not dialled yet. */
+    bool has_found;          /* No round has used `found` yet. */
+    struct peer_addresses found;
     unsigned open; /* So many questions of this round await an answer. */
 };
 

@@ -12,7 +12,6 @@
 #include "consensus/transport/address.h"
 
 #define ANSWER_BYTES 65536
-#define LIST_BYTES 1024
 
 /* ---- one element --------------------------------------------------------- */
 
@@ -31,7 +30,7 @@ static bool parse(const char *element, struct address *out)
 
 bool peer_addresses_valid(const char *list, char *wrong, size_t size)
 {
-    char copy[LIST_BYTES], *rest = copy, *one;
+    char copy[PEER_LIST_BYTES], *rest = copy, *one;
     struct address ignored;
     unsigned n = 0;
 
@@ -51,7 +50,7 @@ bool peer_addresses_valid(const char *list, char *wrong, size_t size)
 void peer_addresses_numeric(const char *list, const char *self, char *out,
                             size_t size)
 {
-    char copy[LIST_BYTES], text[64], *rest = copy, *one;
+    char copy[PEER_LIST_BYTES], text[64], *rest = copy, *one;
     struct sockaddr_storage at;
     struct address a;
     size_t len = 0;
@@ -183,7 +182,7 @@ static void find_service(const char *name, const struct sockaddr_in *dns,
 void peer_addresses_find(const char *list, const struct sockaddr_in *dns,
                          struct peer_addresses *out)
 {
-    char copy[LIST_BYTES], *rest = copy, *one;
+    char copy[PEER_LIST_BYTES], *rest = copy, *one;
     struct address a;
 
     memset(out, 0, sizeof *out);

@@ -14,6 +14,8 @@
 
 #include "base/limits.h"
 
+#define PEER_LIST_BYTES 1024
+
 struct peer_addresses {
     unsigned n;
     struct sockaddr_storage at[NODES_MAX]; /* each once; more are ignored */

@@ -133,7 +133,7 @@ static void on_answer(void *data, int status,
 static struct answer look_up(const char *text, int forget)
 {
     struct answer answer = {0};
-    struct lookup *lookup;
+    struct detached *lookup;
     struct address a;
     uv_loop_t loop;
 
@@ -142,7 +142,7 @@ static struct answer look_up(const char *text, int forget)
     assert_int_equal(lookup_start(&loop, &a, on_answer, &answer, &lookup), 0);
     assert_int_equal(answer.calls, 0);
     if (forget) {
-        lookup_forget(lookup);
+        detached_forget(lookup);
     }
     uv_run(&loop, UV_RUN_DEFAULT);
     assert_int_equal(uv_loop_close(&loop), 0);
