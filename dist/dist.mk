@@ -43,7 +43,8 @@ $(PORTABLE)/$(notdir $(SYSROOT)): $(SYSROOT)/versions $(ZIG)/zig
 	mkdir -p $(@D)
 	touch $@
 
-IN_SYSROOT := OPT=-O2 SYMBOLS=-g0 PKG_CONFIG='env PKG_CONFIG_PATH= \
+DIST_OPT   := -O2
+IN_SYSROOT := OPT=$(DIST_OPT) SYMBOLS=-g0 PKG_CONFIG='env PKG_CONFIG_PATH= \
     PKG_CONFIG_SYSROOT_DIR=$(SYSROOT) \
     PKG_CONFIG_LIBDIR=$(SYSROOT)/usr/lib/$(CPU)-linux-gnu/pkgconfig pkg-config --static'
 
@@ -58,6 +59,14 @@ portable-glibc portable-musl: portable-%: $(SYSROOT)/versions $(ZIG)/zig \
 	$(MAKE) $(IN_SYSROOT) BUILD=$(PORTABLE)/$* CC='$(ZIG)/zig cc -target $(TARGET_$*)' \
 	    PKG_FLAGS='-idirafter $(SYSROOT)/usr/include $(WARN_$*)' \
 	    LDFLAGS='-s -Wl,--undefined-version' libraries
+
+# A quick check, without the release's tools, that the libraries use no function,
+# type or constant that musl lacks.
+check-musl:
+	@musl-gcc -fsyntax-only -std=gnu11 -Werror=implicit-function-declaration \
+	    -Werror=incompatible-pointer-types -Werror=int-conversion \
+	    -D_GNU_SOURCE -DXXH_STATIC_LINKING_ONLY -DMARMOT_EXTENSION -I. \
+	    -idirafter /usr/include -idirafter /usr/include/$(CPU)-linux-gnu $(SHIM) $(GUEST)
 
 portable-static: portable-glibc
 	$(MAKE) $(IN_SYSROOT) BUILD=$(PORTABLE)/static PKG_FLAGS= \
@@ -91,4 +100,4 @@ $(PORTABLE)/bin/marmot-run: $(call obj,dist/launcher.c cli/library.c base/flags.
 	@mkdir -p $(@D)
 	$(CC) $(LDFLAGS) $(STATIC) -o $@ $^
 
-.PHONY: dist dist-tools tarball image portable-static portable-glibc portable-musl
+.PHONY: check-musl dist dist-tools tarball image portable-static portable-glibc portable-musl

@@ -30,6 +30,14 @@
 #include "shim/syscall/syscall_db.h"
 #include "vfs/client/guest_checkpoint.h"
 
+/* Before version 1.2.4, musl defines these names as macros. */
+#undef fopen64
+#undef ftruncate64
+#undef open64
+#undef openat64
+#undef pwrite64
+#undef pwritev64
+
 #define EXPORT __attribute__((visibility("default")))
 #define CALLER __builtin_return_address(0)
 

@@ -1,6 +1,7 @@
 # The tests of the portable release. They need root and an amd64 host.
 
 UNPACKED := build/portable/unpacked
+NATIVE   := build/portable/native
 
 dist-unpacked: tarball
 	rm -rf $(UNPACKED)
@@ -13,14 +14,22 @@ dist-test: dist
 	dist/image-root $(ARCH) $(SYSROOT)
 	tests/dist/run $(DIST_CACHE)/test $(ONLY)
 
-# The suite expects one directory. Its tests with failpoints use their own build.
-dist-e2e: dist-unpacked all failpoint-build
+# The suite expects one directory. A release has no failpoints, so the processes
+# that need one come from build/failpoints.
+dist-e2e: dist-unpacked
+	scripts/install-deps
+	$(MAKE) failpoint-build
+	scripts/python-modules
+	scripts/build-sqlite
+	scripts/build-release
 	ln $(UNPACKED)/bin/* $(UNPACKED)/lib
-	ln -sr build/failpoints build/sqlite $(UNPACKED)/lib
-	MARMOT_BUILD=$(UNPACKED)/lib \
-	    /usr/bin/python3 tests/e2e/run.py $(ONLY)
+	ln -sr build/sqlite $(UNPACKED)/lib
+	MARMOT_BUILD=$(UNPACKED)/lib scripts/run-tests e2e $(ONLY)
 
-dist-speed: dist-unpacked all
-	PYTHONPATH=tests/lib /usr/bin/python3 tests/dist/speed.py $(BUILD) $(UNPACKED)/bin
+# build/marmot may have been compiled with another OPT than the release.
+dist-speed: dist-unpacked
+	$(MAKE) BUILD=$(NATIVE) OPT=$(DIST_OPT) $(NATIVE)/marmot
+	MARMOT_BUILD=$(UNPACKED)/lib PYTHONPATH=tests/lib \
+	    /usr/bin/python3 tests/dist/speed.py $(NATIVE) $(UNPACKED)/bin
 
 .PHONY: dist-speed dist-unpacked dist-test dist-e2e
