@@ -83,8 +83,8 @@ bool archiver_may_supply(void *node, const struct database *db, char *why,
 
 /* ---- in the thread ------------------------------------------------------- */
 
-/* A full or read-only archive must not prevent a recovery. Without the note,
- * the next recovery asks which history to use. */
+/* A full or read-only archive must not prevent a recovery. If the origin is not
+ * recorded, the next recovery asks which history to use. */
 static void note_origin(struct auto_restore *r,
                         const struct rebuild_result *result)
 {
@@ -249,7 +249,8 @@ void auto_restore_step(struct archiver *a, struct tracked *t)
         return;
     }
     if (t->auto_restore == AUTO_RESTORE_FOUND) {
-        /* The plan has declined, so another database can use the thread. */
+        /* copy_plan() has not scheduled the download, so another database can
+         * use the thread. */
         auto_restore_abandon(a, t);
         pause_database(a, t, STORAGE_RETRY_US);
     } else if (t->auto_restore == AUTO_RESTORE_AWAITS_NAMES) {
@@ -551,7 +552,8 @@ static void begin_database(struct auto_restore *r, struct tracked *t)
     if (!is_undecided(a, db)) {
         become(a, t, AUTO_RESTORE_UNCHECKED);
     } else if (upkeep_is_ending(a, db->name)) {
-        become(a, t, AUTO_RESTORE_ABSENT); /* This node has just seen it go. */
+        /* This node has just seen the database lose this name. */
+        become(a, t, AUTO_RESTORE_ABSENT);
         db_wake(db);
     } else if (!copy_awaits_content(db)) {
         pause_database(a, t, POLL_US);

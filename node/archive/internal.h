@@ -47,15 +47,18 @@ struct tracked {
     struct uuid uuid; /* Everything below describes this database. */
     struct stamps stamps;
     struct states states;
-    char *old_name;     /* This node has seen a rename from it; or NULL. */
-    int64_t changed_ms; /* The newest transaction was accepted then; or 0. */
+    /* This is the name before a rename that this node saw, or NULL. */
+    char *old_name;
+    /* The newest transaction was accepted at this time; or 0. */
+    int64_t changed_ms;
 
     /* These are set once the copy is ready. `name` is NULL until then. */
     char *name;
     uint64_t base, place;
     uint8_t branch; /* It gives the history id together with `base`. */
     int64_t began_ms;
-    uint64_t ready_point; /* The database had this state then. */
+    /* The database was at this point when the copy became ready. */
+    uint64_t ready_point;
 
     bool known; /* `progress` is valid. */
     struct archive_progress progress;
@@ -69,11 +72,12 @@ struct tracked {
         CLONE_CHECK_WANTED,
         CLONE_CHECK_BEGUN
     } clone_check;
-    uint64_t doubt_us;  /* The history has been ahead since then; or 0. */
+    /* The history has been ahead of the database since this time; or 0. */
+    uint64_t doubt_us;
     uint64_t urgent;    /* This node itself is to archive this point at once. */
-    uint64_t failed_us; /* The last attempt failed then; or 0. */
+    uint64_t failed_us; /* The last attempt failed at this time; or 0. */
 
-    enum archive_offer offer; /* The peers know this one. */
+    enum archive_offer offer; /* This offer was last reported to the peers. */
     /* Bit i is set if archiver.peers[i] offers at all, or makes a good offer.
      */
     uint64_t offering, good;
@@ -83,7 +87,7 @@ struct tracked {
      * archiver's queues. An idle one is in no list. */
     struct upload *upload;
     struct list queue_link;
-    const struct list *queue; /* It is in this one; or NULL. */
+    const struct list *queue; /* This queue holds the database; or NULL. */
     uint64_t due_us;
     struct list behind_link;
     uint64_t behind_since_us;
@@ -167,7 +171,7 @@ struct new_name {
 struct auto_restores {
     struct auto_restore slots[AUTO_RESTORES_MAX];
     struct list queue, new_names;
-    unsigned count; /* So many databases are queued or being restored. */
+    unsigned count; /* This many databases are queued or being restored. */
     /* With -db-dir, the names in the archive are listed once. */
     enum { NAMES_DONE, NAMES_WANTED, NAMES_LISTING, NAMES_LISTED } names_state;
     struct buf names;
@@ -194,7 +198,7 @@ struct archiver {
     uint64_t directory; /* It identifies the directory last seen there; or 0. */
     uv_timer_t timer;
     uv_timer_cb tick;
-    uint64_t timer_us; /* The timer fires then; or 0. */
+    uint64_t timer_us; /* The timer fires at this time; or 0. */
     struct tasks tasks;
     _Atomic uint64_t next_request_us; /* The threads pace themselves by it. */
 
@@ -217,16 +221,18 @@ struct archiver {
     struct archive_watch watch;
     struct auto_restores auto_restores;
 
-    unsigned storage_failures; /* So many have happened in a row. */
+    unsigned storage_failures; /* This counts consecutive failures. */
     uint64_t paused_until_us;
-    char *problem;       /* An upload has failed for this reason; or NULL. */
-    uint64_t problem_of; /* That was the history of this `place`. */
+    char *problem; /* An upload has failed for this reason; or NULL. */
+    /* This is tracked.place of the database that `problem` concerns, or 0 for a
+     * failure of the storage. */
+    uint64_t problem_of;
     uint64_t logged_us;
     char *notices[NOTICES]; /* Each is owned, or NULL. */
-    uint64_t register_us;   /* The manifest is next read then. */
+    uint64_t register_us;   /* The manifest is next read at this time. */
     uint64_t files, bytes, failures;
 
-    uint64_t drain_us; /* The final uploads began then; or 0. */
+    uint64_t drain_us; /* The final uploads began at this time; or 0. */
     bool stopped;      /* Nothing new begins. */
 };
 
@@ -268,7 +274,7 @@ void tracked_advanced(struct archiver *a, struct tracked *t, uint64_t as_of_us);
 void tracked_hurry(struct archiver *a, struct tracked *t);
 /* The database waits until the upload of a large file has ended. */
 void tracked_defer(struct archiver *a, struct tracked *t);
-/* Makes every database due that this node might archive. */
+/* Marks all databases that this node might archive as due. */
 void tracked_hurry_all(struct archiver *a);
 /* Checks soon whether a clone has used the history of any database. */
 void tracked_check_all(struct archiver *a);

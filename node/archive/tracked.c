@@ -230,7 +230,7 @@ void tracked_describe(const struct archiver *a, const struct tracked *t,
     }
 }
 
-/* The log has been read, so the name is not one of the past. */
+/* The log has been replayed, so the database's name is current. */
 static void begin_history(struct archiver *a, struct tracked *t)
 {
     const struct machine_db *m = t->db->m;
@@ -472,7 +472,8 @@ static struct tracked *first_due(const struct archiver *a)
                : known;
 }
 
-/* Quiet databases get one upload, and the others while nothing else is due. */
+/* One upload at a time is reserved for quiet databases. They get the other
+ * uploads only while nothing else is due. */
 static struct tracked *next_turn(struct archiver *a, uint64_t now)
 {
     struct tracked *t;

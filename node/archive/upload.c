@@ -84,7 +84,7 @@ static void end(struct upload *u)
     archiver_wake_at(a, 0);
 }
 
-/* `why` is NULL if the cause is no fault of the archive. */
+/* `why` is NULL if the archive did not cause the failure. */
 static void fail(struct upload *u, bool of_storage, const char *why)
 {
     struct tracked *t = u->tracked;
