@@ -35,7 +35,7 @@ struct survey {
     void *data;
     const char *names;       /* See peer_addresses.h. */
     struct secrets *secrets; /* NULL for plain connections. */
-    unsigned patience_ms;    /* An address has so long to answer. */
+    unsigned patience_ms;    /* An address has this long to answer. */
     bool plain_fallback; /* Where TLS fails, retry without it if permitted. */
 
     /* The user may read these. */
@@ -55,7 +55,7 @@ struct survey {
     bool awaits_lookup;      /* The round has not dialled yet. */
     bool has_found;          /* No round has used `found` yet. */
     struct peer_addresses found;
-    unsigned open; /* So many questions of this round await an answer. */
+    unsigned open; /* This many questions of this round await an answer. */
 };
 
 void survey_open(struct survey *s);
