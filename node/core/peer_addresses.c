@@ -134,7 +134,8 @@ static void find_addresses(const struct address *a, struct peer_addresses *out)
     freeaddrinfo(found);
 }
 
-/* RFC 2782: priority, weight, port, host. Who meets asks all of them. */
+/* An SRV record has a priority, weight, port and host (RFC 2782). Discovery
+ * queries every host, so it ignores the priority and the weight. */
 static void take_service(ns_msg *answer, int i, struct peer_addresses *out)
 {
     struct address a;

@@ -1,9 +1,8 @@
-/* Where other nodes may be, as -peers says, with commas in between:
+/* Resolves -peers, a comma-separated list of these forms:
  *
  *   _marmot._tcp.example.com    the hosts and ports of its SRV records
  *   example.com, example.com:1  all addresses of the name; port 8610
- *   10.0.0.1:8610               itself
- */
+ *   10.0.0.1:8610               itself */
 #ifndef NODE_CORE_PEER_ADDRESSES_H
 #define NODE_CORE_PEER_ADDRESSES_H
 
@@ -18,26 +17,28 @@
 
 struct peer_addresses {
     unsigned n;
-    struct sockaddr_storage at[NODES_MAX]; /* each once; more are ignored */
+    /* The addresses are distinct. Any beyond NODES_MAX are ignored. */
+    struct sockaddr_storage at[NODES_MAX];
     /* Each host that was named or that an SRV record names. */
     unsigned n_hosts;
     struct peer_host {
         char name[ADDRESS_MAX]; /* It has a port unless that is the default. */
         uint64_t addresses;     /* Bit i is set if at[i] belongs to the host. */
     } hosts[NODES_MAX];
-    bool all;      /* each name was answered, be it with "no such name" */
-    char why[256]; /* what a resolver said last; or empty */
+    bool all; /* Every lookup got an answer, even if that was "no such name". */
+    char why[256]; /* This is the resolver's last error, or empty. */
 };
 
-/* Otherwise `wrong` is the element that makes no sense. */
+/* Returns true if the list is valid. Otherwise `wrong` receives the invalid
+ * element. */
 bool peer_addresses_valid(const char *list, char *wrong, size_t size);
 
-/* The numeric ones as "address:port,...", but for `self`. */
+/* Writes the list's numeric addresses, except `self`, as "address:port,...". */
 void peer_addresses_numeric(const char *list, const char *self, char *out,
                             size_t size);
 
-/* Look all names up. Blocks: for a thread. `dns` is asked for SRV records, or
- * NULL: who the system asks. */
+/* Resolves all names. It blocks, so call it from a worker thread. `dns` is the
+ * server for SRV queries, or NULL for the system's resolver. */
 void peer_addresses_find(const char *list, const struct sockaddr_in *dns,
                          struct peer_addresses *out);
 
