@@ -419,8 +419,7 @@ static void end_commit(struct guest_db *db)
     guest_checkpoint_after_commit(db);
 }
 
-__attribute__((noinline)) static int any_lock(struct guest_db *db, int slot,
-                                              int count, int flags)
+int guest_shm_lock(struct guest_db *db, int slot, int count, int flags)
 {
     int rc;
 
@@ -434,24 +433,4 @@ __attribute__((noinline)) static int any_lock(struct guest_db *db, int slot,
         end_commit(db);
     }
     return rc;
-}
-
-/* Returns true if a read mark is released and nothing else is left to do. */
-static bool ends_plain_read(const struct guest_db *db, int slot, int flags)
-{
-    return slot >= READ0 && flags == (SQLITE_SHM_UNLOCK | SQLITE_SHM_SHARED) &&
-           !db->view.active && db->view.n_private == 0 &&
-           !db->checkpoint.active && !db->checkpoint.committed &&
-           db->pid == guest_fork_pid();
-}
-
-/* The end of a read is a tail call, because the processor mispredicts each
- * return that follows a system call. */
-int guest_shm_lock(struct guest_db *db, int slot, int count, int flags)
-{
-    if (ends_plain_read(db, slot, flags)) {
-        note_lock(db, slot, count, flags);
-        return base_shm_lock(db, slot, count, flags);
-    }
-    return any_lock(db, slot, count, flags);
 }
