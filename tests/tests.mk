@@ -41,6 +41,8 @@ $(WITH_HEADERS): PRECOMPILED = -include $(BUILD)/system.h
 # Sanitizers look into what is tested: the tests' own objects are those of TESTS.
 TESTS ?= $(BUILD)
 
+$(UNIT) $(CLUSTER): $(TESTS)/obj/tests/filter.o
+
 # Hundreds of programs: gold links them in half the time.
 $(UNIT) $(CLUSTER): override LDFLAGS += $(if $(GOLD),-fuse-ld=gold)
 

@@ -246,6 +246,5 @@ int main(void)
     };
 
     log_set_level(LOG_ERROR + 1);
-    cmocka_set_test_filter(getenv("MARMOT_TEST"));
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

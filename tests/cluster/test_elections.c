@@ -245,6 +245,5 @@ int main(void)
         cmocka_unit_test(an_old_heartbeat_is_not_the_end_of_the_log),
     };
 
-    cmocka_set_test_filter(getenv("MARMOT_TEST"));
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -145,6 +145,5 @@ int main(void)
         cmocka_unit_test(a_voter_ends_its_lease_when_it_reports),
     };
 
-    cmocka_set_test_filter(getenv("MARMOT_TEST"));
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

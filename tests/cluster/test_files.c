@@ -617,6 +617,5 @@ int main(void)
         cmocka_unit_test(alone_a_file_that_is_no_database_waits_for_a_backup),
     };
 
-    cmocka_set_test_filter(getenv("MARMOT_TEST"));
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

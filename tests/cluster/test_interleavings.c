@@ -507,6 +507,5 @@ int main(void)
     if (chosen != NULL) {
         return cmocka_run_group_tests(one, NULL, NULL);
     }
-    cmocka_set_test_filter(getenv("MARMOT_TEST"));
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -496,6 +496,5 @@ int main(void)
         cmocka_unit_test(an_empty_store_joins_once_the_lost_one_is_gone),
     };
 
-    cmocka_set_test_filter(getenv("MARMOT_TEST"));
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

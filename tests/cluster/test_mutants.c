@@ -326,6 +326,5 @@ int main(void)
         cmocka_unit_test(a_place_that_is_not_noted_costs_copies_only),
     };
 
-    cmocka_set_test_filter(getenv("MARMOT_TEST"));
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -96,6 +96,5 @@ int main(void)
         cmocka_unit_test(occasional_writes_do_not_wait_for_a_heartbeat),
     };
 
-    cmocka_set_test_filter(getenv("MARMOT_TEST"));
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -315,6 +315,5 @@ int main(void)
         cmocka_unit_test(ignoring_the_returned_commit_is_detected),
     };
 
-    cmocka_set_test_filter(getenv("MARMOT_TEST"));
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

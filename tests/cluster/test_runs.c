@@ -207,6 +207,5 @@ int main(void)
         cmocka_unit_test(a_seed_is_a_run),
     };
 
-    cmocka_set_test_filter(getenv("MARMOT_TEST"));
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -434,6 +434,5 @@ int main(void)
         cmocka_unit_test(what_only_the_own_log_has_is_read),
     };
 
-    cmocka_set_test_filter(getenv("MARMOT_TEST"));
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

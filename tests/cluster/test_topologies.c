@@ -261,6 +261,5 @@ int main(void)
         cmocka_unit_test(a_replica_notices_that_the_voters_are_separated),
     };
 
-    cmocka_set_test_filter(getenv("MARMOT_TEST"));
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -362,6 +362,5 @@ int main(void)
         cmocka_unit_test(an_election_among_some_of_them_loses_it_too),
     };
 
-    cmocka_set_test_filter(getenv("MARMOT_TEST"));
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -550,6 +550,5 @@ int main(void)
     };
 
     log_set_level(LOG_WARN);
-    cmocka_set_test_filter(getenv("MARMOT_TEST"));
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

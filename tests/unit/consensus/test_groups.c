@@ -477,8 +477,5 @@ int main(void)
     } else {
         log_set_level(LOG_ERROR);
     }
-    if (getenv("MARMOT_TEST_ONLY") != NULL) {
-        cmocka_set_test_filter(getenv("MARMOT_TEST_ONLY"));
-    }
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -220,8 +220,5 @@ int main(void)
     };
 
     log_set_level(getenv("MARMOT_TEST_LOG") != NULL ? LOG_DEBUG : LOG_ERROR);
-    if (getenv("MARMOT_TEST_ONLY") != NULL) {
-        cmocka_set_test_filter(getenv("MARMOT_TEST_ONLY"));
-    }
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -553,6 +553,5 @@ int main(void)
         cmocka_unit_test(what_is_not_on_the_disk_is_not_applied),
     };
 
-    cmocka_set_test_filter(getenv("MARMOT_TEST"));
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -345,6 +345,5 @@ int main(void)
     };
 
     log_set_level(getenv("MARMOT_TRACE") == NULL ? LOG_ERROR + 1 : LOG_DEBUG);
-    cmocka_set_test_filter(getenv("MARMOT_TEST"));
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -218,6 +218,5 @@ int main(void)
         cmocka_unit_test(what_cannot_be_written_changes_nothing),
     };
 
-    cmocka_set_test_filter(getenv("MARMOT_TEST"));
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

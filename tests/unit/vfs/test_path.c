@@ -99,6 +99,5 @@ int main(void)
         TEST(what_leads_nowhere_is_left_as_it_is),
     };
 
-    cmocka_set_test_filter(getenv("MARMOT_TEST"));
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -101,6 +101,5 @@ int main(void)
         TEST(who_says_it_has_a_number_a_store_and_a_cluster),
     };
 
-    cmocka_set_test_filter(getenv("MARMOT_TEST"));
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
