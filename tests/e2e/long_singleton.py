@@ -22,7 +22,7 @@ import marmot
 from case import Case
 from disk import Disk
 from marmot import eventually
-from partition import Network
+from proxy import Network
 from singleton import TABLE, WRITER, Supervisor, active_nodes, role, send
 from test_disk import SmallDisk
 
@@ -58,7 +58,7 @@ INSTANCES = "SELECT generation, node FROM log ORDER BY rowid"
 class Faults(Case):
     def setUp(self):
         self.hosts = self.cluster(3, start=False, flags=["-idle-seconds", IDLE_SECONDS])
-        self.network = Network(self.hosts)
+        self.network = Network(self.hosts.nodes)
         self.addCleanup(self.network.close)
         public = self.enterContext(tempfile.TemporaryDirectory())
         for directory in public, self.hosts.folder:
@@ -83,7 +83,7 @@ class Faults(Case):
     def restart_missing(self):
         for node in self.hosts.nodes:
             if not node.running():
-                node.start(*self.network.flags(node))
+                node.start()
             if node not in self.supervisors or not self.supervisors[node].pids():
                 self.supervisors[node] = Supervisor(node, launcher=self.launcher)
 
@@ -135,15 +135,16 @@ class Faults(Case):
         elif kind == "supervisor killed":
             supervisor.process.kill()
         elif kind == "host killed":
-            self.network.cut_off.add(node)  # the peers see no closed connection
+            # The peers see no closed connection.
+            self.network.set("cut", self.network.links(node.id), drop=True)
             node.kill()
             supervisor.kill()
         elif kind == "partition":
-            self.network.cut_off.add(node)
+            self.network.set("cut", self.network.links(node.id), drop=True)
         try:
             yield
         finally:
-            self.network.cut_off.clear()
+            self.network.clear("cut")
             # The program resumes first, and tries to commit before it is killed.
             for pid in reversed(paused):
                 send([pid], signal.SIGCONT)

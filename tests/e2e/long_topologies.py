@@ -11,7 +11,7 @@ import marmot
 import test_topologies
 from case import ROWS, Case
 from marmot import eventually
-from relay import Relay
+from proxy import Network
 
 import pane
 from pane import command
@@ -77,13 +77,13 @@ class FarNodes(Case):
         """Starts a cluster whose last node is far away."""
         cluster = self.cluster(voters, replicas=replicas, start=False,
                                flags=("-shards", "1", "-write-through"))
-        self.relay = Relay(cluster)
-        self.addCleanup(self.relay.close)
+        self.network = Network(cluster.nodes)
+        self.addCleanup(self.network.close)
         marmot.make_database(cluster[1].path(),
                              ROWS + "; INSERT INTO rows VALUES('a', 0)")
         cluster.start()
         self.writes(cluster.session(1), "UPDATE rows SET tag = 'b'")
-        self.relay.delay[voters + replicas] = one_way
+        self.network.set("far", self.network.links(voters + replicas), latency=one_way)
         return cluster
 
     def take_turns(self, cluster):
@@ -116,7 +116,7 @@ class FarNodes(Case):
         cluster = self.far(3, 1, 0.01)
         self.take_turns(cluster)
         self.writes(cluster.session(1), "UPDATE rows SET n = 0")
-        self.relay.delay[4] = 0.1
+        self.network.set("far", self.network.links(4), latency=0.1)
         self.take_turns(cluster)
 
     def test_a_far_transaction_outlives_the_leader(self):
@@ -124,11 +124,11 @@ class FarNodes(Case):
         far, near = cluster.session(4), cluster.session(2)
         self.writes(far, "BEGIN IMMEDIATE")
         far.sql(ADD)
-        self.relay.cut.add(4)
+        self.network.set("cut", self.network.links(4), drop=True)
         cluster[pane.leaders(cluster[3])[0]].kill()
         near.send("sql", sql=ADD, parameters=())
-        time.sleep(1.5)
-        self.relay.cut.clear()
+        time.sleep(1.5)  # This is the length of the partition.
+        self.network.clear("cut")
         far.sql("COMMIT")
         near.receive()
         self.assertSees(cluster[4], [(2,)], "SELECT n FROM rows")
@@ -143,9 +143,9 @@ class FarNodes(Case):
 
     def test_a_copy_arrives_over_one_megabit_while_the_log_keeps_coming(self):
         cluster = self.cluster(1, replicas=1, start=False, flags=("-shards", "1"))
-        relay = Relay(cluster)
-        self.addCleanup(relay.close)
-        relay.rate[2] = 125000
+        network = Network(cluster.nodes)
+        self.addCleanup(network.close)
+        network.set("slow", network.links(2), rate=125000)
         marmot.make_database(
             cluster[1].path(), ROWS + "; INSERT INTO rows VALUES(randomblob(1500000), 1)")
         cluster.start(timeout=60)

@@ -12,7 +12,7 @@ import unittest
 from world import Cluster, marmot
 
 from case import ROWS, Case
-from pane import command
+from pane import command, placed_leaders
 
 COUNT = "SELECT count(*) FROM rows"
 INSERT = "INSERT INTO rows VALUES('x', 1)"
@@ -101,20 +101,23 @@ class StrictReads(Directed):
     def test_when_leadership_moved_out_of_sight(self):
         """The holder's link to the new leader is cut; the old one is there."""
         cluster = self.cluster(hurt=False)
-        preferred = self.leader(cluster)
-        preferred.kill()
-        rest = [n for n in cluster.nodes if n is not preferred]
-        self.assertTrue(marmot.eventually(
-            lambda: cluster.leader("main") in rest))
-        old = cluster.leader("main")
-        holder = next(n for n in rest if n is not old)
-        cluster.network.set("cut", [(holder.id, preferred.id),
-                                    (preferred.id, holder.id)], lose=True)
+        placed_leaders(cluster[1])
+        shard = cluster[1].wait_log(r"ready db=main shard=(\d+)")[1]
+        old = self.leader(cluster)
+        holder, new = (n for n in cluster.nodes if n is not old)
         here = cluster.session(holder.id, busy_ms=1000)
         there = cluster.session(old.id, busy_ms=1000)
         self.writes(here, INSERT)
-        preferred.start()
-        self.race(here, there, lambda: cluster.leader("main") is preferred)
+        cluster.network.set("cut", [(holder.id, new.id), (new.id, holder.id)], lose=True)
+
+        # A node with a broken link never takes the lead by itself.
+        def moved():
+            self.assertNotStale(here, 1)
+            command("move", shard, new.id, node=old)
+            return cluster.leader("main") is new
+
+        self.assertTrue(marmot.eventually(moved))
+        self.race(here, there)
 
     def test_with_the_leader_in_a_minority(self):
         """Five nodes; the holder is cut off together with the leader."""
@@ -132,6 +135,8 @@ class StrictReads(Directed):
 
 
 class FullDisk(Directed):
+    injects_failures = True
+
     def setUp(self):
         self.full = self.cluster()
         if "disk full" in self.full.skipped:
@@ -219,6 +224,8 @@ class FailingSync(Directed):
     """One sync fails, once. The next would succeed, but nobody knows what it
     would be worth: there is no next one. The node stops and says why; the
     others go on, and it comes back with all that was acknowledged."""
+
+    injects_failures = True
 
     def fail_a_sync(self, node, when, *paths):
         """Of the files together, the sync number `when` from now on."""

@@ -14,10 +14,7 @@ class CutOff(Case):
         marmot.make_database(cluster[1].path(), ROWS)
         writer, other = cluster[1], cluster[3]
         for node in cluster.nodes:
-            # Advertise a proxy, so that the writer cannot reconnect around it.
-            port = cluster.network.ports[3 if node is writer else 1, node.id]
-            node.start("-advertise", f"127.0.0.1:{port}", "-max-log-entries", 16,
-                       "-changes", node.folder / "changes")
+            node.start("-max-log-entries", 16, "-changes", node.folder / "changes")
         for node in cluster.nodes:
             node.wait_ready()
         self.assertTrue(marmot.eventually(lambda: cluster.leader("main") is other))

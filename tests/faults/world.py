@@ -6,7 +6,6 @@ started it (marmot.spawn).
 """
 
 import contextlib
-import json
 import os
 import pathlib
 import random
@@ -21,6 +20,7 @@ import time
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "lib"))
 import marmot  # noqa: E402
+from proxy import Network  # noqa: E402
 
 import history  # noqa: E402
 from workloads import WORKLOADS  # noqa: E402
@@ -39,53 +39,6 @@ def stopped(pid):
         return False
 
 
-class Network:
-    """The proxies, all in one process; rules by name of the fault."""
-
-    def __init__(self, nodes):
-        self.process = marmot.spawn([marmot.PYTHON, HERE / "proxy.py"],
-                                    stdin=subprocess.PIPE,
-                                    stdout=subprocess.PIPE, text=True)
-        self.ports, self.rules = {}, {}
-        for a in nodes:
-            for b in nodes:
-                if a is not b:
-                    port = marmot.free_port()
-                    self.ports[a.id, b.id] = port
-                    self.send(link=[a.id, b.id], listen=port, to=b.port)
-
-    def send(self, **command):
-        self.process.stdin.write(json.dumps(command) + "\n")
-        self.process.stdin.flush()
-        if not self.process.stdout.readline():
-            raise RuntimeError("the proxy has died")
-
-    def set(self, name, pairs, **rule):
-        """A fault on what flows between the (from, to) pairs."""
-        self.rules[name] = [{"from": a, "to": b, **rule} for a, b in pairs]
-        self.apply()
-
-    def clear(self, name):
-        self.rules.pop(name, None)
-        self.apply()
-
-    def apply(self):
-        """Rules of several faults on one pair add up."""
-        pairs = {}
-        for rules in self.rules.values():
-            for rule in rules:
-                pairs.setdefault((rule["from"], rule["to"]), {}).update(rule)
-        self.send(rules=list(pairs.values()))
-
-    def reset(self):
-        self.send(reset=True)
-
-    def close(self):
-        self.process.stdin.close()
-        self.process.wait()
-        self.process.stdout.close()
-
-
 class Node(marmot.Node):
     """A node that finds the others through the proxies; its wall clock may be
     moved, its disk may be small."""
@@ -95,10 +48,6 @@ class Node(marmot.Node):
 
     def command(self, *extra):
         args = super().command(*extra)
-        ports = self.cluster.network.ports
-        args[args.index("-bootstrap") + 1] = ",".join(
-            f"{n.id}@127.0.0.1:{ports[self.id, n.id]}"
-            for n in self.cluster.nodes if n is not self)
         if self.faketime is not None:
             args = ["env", f"LD_PRELOAD={FAKETIME}", "FAKETIME_NO_CACHE=1",
                     f"FAKETIME_TIMESTAMP_FILE={self.faketime}",
