@@ -1,13 +1,10 @@
 """cp, install, mv, tar and rm with Marmot, under nodes with their own user."""
 
-import os
-import shutil
 import unittest
 
 import marmot
-from case import Case
+from service_user import SERVICE, WEB, ServiceUserCase, as_user
 from test_file_calls import EXPLICIT, count, plain_file
-from test_private import GROUP, SERVICE, WEB, as_user
 
 import pane
 
@@ -17,30 +14,14 @@ IMPATIENT = "sqlite3 -cmd '.timeout 1'"
 SQLITE = "sqlite3 -cmd '.timeout 20000'"
 
 
-@unittest.skipIf(os.geteuid() != 0, "needs root, to start programs as other users")
-class Tools(Case):
+class Tools(ServiceUserCase):
+    flags = ("-shards", 2, "-db-subdirs", *EXPLICIT)
+    directory_mode = 0o2775
+
     def setUp(self):
-        flags = ["-shards", 2, "-db-subdirs", *EXPLICIT]
-        self.hosts = self.cluster(3, start=False, databases=(), flags=flags)
-        self.hosts.folder.chmod(0o755)
-        for product in marmot.MARMOT, marmot.PRELOAD, marmot.BUILD / "libmarmot.so":
-            shutil.copy(product, self.hosts.folder)
-        for node in self.hosts.nodes:
-            node.program, node.dbs = self.hosts.folder / "marmot", node.folder / "d"
-            node.dbs.mkdir()
-            for directory in node.folder, node.dbs:
-                os.chown(directory, SERVICE, GROUP)
-                directory.chmod(0o2775)
-            self.start(node)
-        for node in self.hosts.nodes:
-            node.wait_ready()
+        super().setUp()
         self.succeed(f"mkdir -m 2775 d/s; {SQLITE} d/s/a.db {CREATE}")
         self.assertRows("s/a.db", 1)
-
-    @staticmethod
-    def start(node):
-        command = node.command("-db-dir", node.dbs)
-        return node.start_command([*as_user(SERVICE), *command])
 
     def shell(self, script, user=0):
         node = self.hosts[1]

@@ -1,42 +1,16 @@
 """A database with mode 600, under a node that has a user of its own."""
 
 import os
-import shutil
 import unittest
 
 import marmot
-from case import ROWS, Case
+from case import ROWS
+from service_user import GROUP, OTHER, WEB, ServiceUserCase, as_user
 
-GROUP, SERVICE, WEB, OTHER = 34567, 34501, 34502, 34503
 INSERT = "INSERT INTO rows VALUES('x', 1)"
 
 
-def as_user(user):
-    return ["setpriv", f"--reuid={user}", f"--regid={GROUP}", "--clear-groups"]
-
-
-@unittest.skipIf(os.geteuid() != 0, "needs root, to start programs as other users")
-class Private(Case):
-    def setUp(self):
-        self.hosts = self.cluster(3, start=False, databases=())
-        self.hosts.folder.chmod(0o755)
-        for product in marmot.MARMOT, marmot.PRELOAD, marmot.BUILD / "libmarmot.so":
-            shutil.copy(product, self.hosts.folder)
-        for node in self.hosts.nodes:
-            node.program, node.dbs = self.hosts.folder / "marmot", node.folder / "dbs"
-            node.dbs.mkdir()
-            for directory in node.folder, node.dbs:
-                os.chown(directory, SERVICE, GROUP)
-                directory.chmod(0o2770)
-            self.start(node)
-        for node in self.hosts.nodes:
-            node.wait_ready()
-
-    @staticmethod
-    def start(node):
-        command = node.command("-db-dir", node.dbs)
-        return node.start_command([*as_user(SERVICE), *command])
-
+class Private(ServiceUserCase):
     def sql(self, user, path, statement):
         library = f"LD_PRELOAD={self.hosts.folder}/libmarmot-preload.so"
         command = ["env", library, "sqlite3", "-cmd", ".timeout 20000", path, statement]
@@ -62,7 +36,7 @@ class Private(Case):
             for name in "empty", "full":
                 path = node.dbs / f"{name}.db"
                 self.assertSees(
-                    node, [(1,)], "SELECT 1 FROM rows LIMIT 1", f"dbs/{name}"
+                    node, [(1,)], "SELECT 1 FROM rows LIMIT 1", f"d/{name}"
                 )
                 self.assertEqual(self.sql(WEB, path, INSERT), "")
                 self.assertPrivate(path)
@@ -75,7 +49,7 @@ class Private(Case):
         path.chmod(0o600)
         self.start(node).wait_log("forbidden db=app.db .*chmod")
         self.assertEqual(self.sql(WEB, path, INSERT), "")
-        self.assertSees(self.hosts[2], [("x", 1)], "SELECT * FROM rows", "dbs/app")
+        self.assertSees(self.hosts[2], [("x", 1)], "SELECT * FROM rows", "d/app")
         self.assertPrivate(path)
 
 
