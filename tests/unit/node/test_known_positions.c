@@ -15,22 +15,18 @@
 static const struct uuid uuid = {{7}};
 
 struct own_log {
-    struct place *p;
+    struct place p;
     struct group_state group;
     struct position at; /* the last one that was accepted */
 };
 
 static int setup(void **state)
 {
-    struct own_log *o = calloc(1, sizeof *o);
-    void *place;
+    struct own_log *o = place_new(sizeof *o);
 
-    assert_non_null(o);
-    assert_int_equal(place_setup(&place), 0);
-    o->p = place;
-    o->p->m.uuid = uuid;
-    o->p->db.m = &o->p->m;
-    o->p->db.caught_up = false; /* A snapshot comes before the log is read. */
+    o->p.m.uuid = uuid;
+    o->p.db.m = &o->p.m;
+    o->p.db.caught_up = false; /* A snapshot comes before the log is read. */
     list_init(&o->group.known_positions);
     *state = o;
     return 0;
@@ -39,11 +35,9 @@ static int setup(void **state)
 static int teardown(void **state)
 {
     struct own_log *o = *state;
-    void *place = o->p;
 
     known_positions_forget(&o->group);
-    free(o);
-    return place_teardown(&place);
+    return place_teardown(state);
 }
 
 static void add(struct own_log *o, int rv, struct buf *bytes)
@@ -92,18 +86,18 @@ static struct position accepted(struct own_log *o, uint64_t sum)
 
 static void assert_at(const struct own_log *o, const struct position *p)
 {
-    assert_true(o->p->db.copy.located);
-    assert_int_equal(o->p->db.copy.at.position.txid, p->txid);
-    assert_true(position_equal(&o->p->db.copy.at.position, p));
+    assert_true(o->p.db.copy.located);
+    assert_int_equal(o->p.db.copy.at.position.txid, p->txid);
+    assert_true(position_equal(&o->p.db.copy.at.position, p));
 }
 
 static void place_from_start(struct own_log *o, uint64_t sum)
 {
     const struct position start = {0};
 
-    place_scan(o->p, sum);
-    o->p->db.copy_rw.located = false;
-    known_positions_place(&o->group, &o->p->db, &start);
+    place_scan(&o->p, sum);
+    o->p.db.copy_rw.located = false;
+    known_positions_place(&o->group, &o->p.db, &start);
 }
 
 static void a_state_of_the_own_log_is_found(void **state)
@@ -117,9 +111,9 @@ static void a_state_of_the_own_log_is_found(void **state)
     accepted(o, 103);
     place_from_start(o, 102);
     assert_at(o, &p);
-    o->p->db.caught_up = true; /* The committed log ends before that state. */
+    o->p.db.caught_up = true; /* The committed log ends before that state. */
     place_from_start(o, 102);
-    assert_false(o->p->db.copy.located);
+    assert_false(o->p.db.copy.located);
 }
 
 /* A fence upon 102 was in the log behind the transaction that came first: it
@@ -162,7 +156,7 @@ static void a_state_that_was_never_accepted_is_not_found(void **state)
     accepted(o, 102);
     proposed(o, &p, 99, 777);
     place_from_start(o, 777);
-    assert_false(o->p->db.copy.located);
+    assert_false(o->p.db.copy.located);
 }
 
 /* A snapshot brings a database that this node knew from its log only. */
@@ -173,9 +167,9 @@ static void from_the_enrolment_on_all_is_known(void **state)
 
     enrolled(o, 100);
     p = accepted(o, 101);
-    place_scan(o->p, 101);
-    o->p->db.copy_rw.located = false;
-    known_positions_place(&o->group, &o->p->db, NULL);
+    place_scan(&o->p, 101);
+    o->p.db.copy_rw.located = false;
+    known_positions_place(&o->group, &o->p.db, NULL);
     assert_at(o, &p);
 }
 
@@ -212,9 +206,9 @@ static void what_comes_back_from_another_group_is_known_again(void **state)
     adopted(o, 80, 180);
     p = accepted(o, 181);
     accepted(o, 182);
-    place_scan(o->p, 181);
-    o->p->db.copy_rw.located = false;
-    known_positions_place(&o->group, &o->p->db, NULL);
+    place_scan(&o->p, 181);
+    o->p.db.copy_rw.located = false;
+    known_positions_place(&o->group, &o->p.db, NULL);
     assert_at(o, &p);
 }
 
@@ -234,9 +228,9 @@ static void an_enrollment_with_a_token_is_a_beginning(void **state)
     buf_init(&out, PACKET_BYTES_MAX);
     add(o, entry_encode_change(&e, &out), &out);
     p = accepted(o, 101);
-    place_scan(o->p, 101);
-    o->p->db.copy_rw.located = false;
-    known_positions_place(&o->group, &o->p->db, NULL);
+    place_scan(&o->p, 101);
+    o->p.db.copy_rw.located = false;
+    known_positions_place(&o->group, &o->p.db, NULL);
     assert_at(o, &p);
 }
 
@@ -281,10 +275,10 @@ static void without_a_beginning_nothing_is_known(void **state)
     struct own_log *o = *state;
 
     accepted(o, 101);
-    place_scan(o->p, 101);
-    o->p->db.copy_rw.located = false;
-    known_positions_place(&o->group, &o->p->db, NULL);
-    assert_false(o->p->db.copy.located);
+    place_scan(&o->p, 101);
+    o->p.db.copy_rw.located = false;
+    known_positions_place(&o->group, &o->p.db, NULL);
+    assert_false(o->p.db.copy.located);
 }
 
 #define T(test) cmocka_unit_test_setup_teardown(test, setup, teardown)

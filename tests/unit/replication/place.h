@@ -28,9 +28,11 @@ static inline void place_on_wake(void *data, struct database *db)
     p->woken = true;
 }
 
-static inline int place_setup(void **state)
+/* Allocates a zeroed fixture of `size` bytes that begins with a struct place.
+ * place_teardown() frees it. */
+static inline void *place_new(size_t size)
 {
-    struct place *p = calloc(1, sizeof *p);
+    struct place *p = calloc(1, size);
 
     assert_non_null(p);
     for (unsigned i = 0; i < 5; i++) {
@@ -49,7 +51,12 @@ static inline int place_setup(void **state)
     p->m.pages = PLACE_PAGES;
     p->m.page_size = 4096;
     p->m.checksum = 100;
-    *state = p;
+    return p;
+}
+
+static inline int place_setup(void **state)
+{
+    *state = place_new(sizeof(struct place));
     return 0;
 }
 

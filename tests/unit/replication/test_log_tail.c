@@ -14,25 +14,21 @@
 static const struct uuid uuid = {{7}};
 
 struct own_log {
-    struct place *p;
+    struct place p;
     struct list unread;
     struct position at; /* behind the last one that was written */
 };
 
 static int setup(void **state)
 {
-    struct own_log *o = calloc(1, sizeof *o);
-    void *place;
+    struct own_log *o = place_new(sizeof *o);
 
-    assert_non_null(o);
-    assert_int_equal(place_setup(&place), 0);
-    o->p = place;
-    o->p->m.uuid = uuid;
-    o->p->m.page_size = 512;
+    o->p.m.uuid = uuid;
+    o->p.m.page_size = 512;
     o->at = (struct position){5, 55};
     list_init(&o->unread);
-    o->p->db.m = &o->p->m;
-    file_position_applied(&o->p->db, &o->at, 100, PLACE_PAGES);
+    o->p.db.m = &o->p.m;
+    file_position_applied(&o->p.db, &o->at, 100, PLACE_PAGES);
     *state = o;
     return 0;
 }
@@ -40,11 +36,9 @@ static int setup(void **state)
 static int teardown(void **state)
 {
     struct own_log *o = *state;
-    void *place = o->p;
 
     log_tail_forget(&o->unread);
-    free(o);
-    return place_teardown(&place);
+    return place_teardown(state);
 }
 
 static void add(struct own_log *o, enum entry_kind kind, struct entry_txn e)
@@ -82,7 +76,7 @@ static void write_one(struct own_log *o, uint64_t sequence, uint32_t parts)
 
 static unsigned pending(const struct own_log *o)
 {
-    const struct list *all = &o->p->db.copy.pending;
+    const struct list *all = &o->p.db.copy.pending;
     unsigned n = 0;
 
     for (const struct list *l = all->next; l != all; l = l->next) {
@@ -94,8 +88,8 @@ static unsigned pending(const struct own_log *o)
 /* The group is there, says the snapshot. Returns how many are to be applied. */
 static unsigned follow(struct own_log *o, struct position there)
 {
-    o->p->m.position = there;
-    log_tail_follow(&o->unread, &o->p->db);
+    o->p.m.position = there;
+    log_tail_follow(&o->unread, &o->p.db);
     return pending(o);
 }
 
@@ -109,9 +103,9 @@ static void what_leads_to_the_snapshot_is_applied(void **state)
     there = o->at;
     write_one(o, 3, 0); /* which was never committed */
     assert_int_equal(follow(o, there), 2);
-    file_position_jumped(&o->p->db);
+    file_position_jumped(&o->p.db);
     assert_int_equal(pending(o), 2);
-    assert_false(file_position_behind(&o->p->db));
+    assert_false(file_position_behind(&o->p.db));
 }
 
 static void what_leads_elsewhere_is_not(void **state)
@@ -126,8 +120,8 @@ static void what_leads_elsewhere_is_not(void **state)
     assert_int_equal(follow(o, there), 0);
     there = (struct position){there.txid + 1, 99};
     assert_int_equal(follow(o, there), 0);
-    file_position_jumped(&o->p->db);
-    assert_true(file_position_behind(&o->p->db));
+    file_position_jumped(&o->p.db);
+    assert_true(file_position_behind(&o->p.db));
 }
 
 static void what_came_too_late_is_passed_over(void **state)
@@ -150,7 +144,7 @@ static void a_large_one_comes_with_its_parts(void **state)
     write_one(o, 1, 1);
     assert_int_equal(follow(o, o->at), 1);
     assert_int_equal(
-        LIST_ENTRY(list_first(&o->p->db.copy.pending), struct pending, link)
+        LIST_ENTRY(list_first(&o->p.db.copy.pending), struct pending, link)
             ->n_entries,
         2);
 }
