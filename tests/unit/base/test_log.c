@@ -136,9 +136,11 @@ static void lines_that_were_held_come_in_order(void **state)
     assert_int_equal(count(r->text, "\n"), 1000);
 }
 
+/* No line is held for it: the next reader gets only the number of lines. */
 static void a_reader_that_is_gone_costs_nothing(void **state)
 {
     struct reader *r = *state;
+    int ends[2];
 
     close(r->end);
     r->end = -1;
@@ -146,6 +148,15 @@ static void a_reader_that_is_gone_costs_nothing(void **state)
         log_info("flood", "i=%u text=%050d.", i, 0);
     }
     log_finish(10000);
+
+    assert_int_equal(pipe(ends), 0);
+    r->end = ends[0];
+    dup2(ends[1], STDERR_FILENO);
+    close(ends[1]);
+    log_info("after", "n=%d", 2);
+    read_until(r, "after n=2\n");
+    assert_non_null(strstr(r->text, "log_lost lines=5000 "));
+    assert_int_equal(count(r->text, "\n"), 2);
 }
 
 static void an_event_is_one_line(void **state)
