@@ -44,6 +44,8 @@ class SmallDisk:
 
 
 class FullDisk(Case):
+    injects_failures = True
+
     def small(self, cluster, node_id, size=SIZE):
         # A log on the full disk would lose the lines that the test waits for.
         cluster[node_id].log_path = cluster.folder / f"log{node_id}"

@@ -104,6 +104,8 @@ class UnreadableFiles(Case):
 
 
 class FailingStat(Case):
+    injects_failures = True
+
     def setUp(self):
         if skips.static_node():
             self.skipTest("a static node ignores LD_PRELOAD")

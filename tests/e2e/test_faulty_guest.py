@@ -16,6 +16,8 @@ SIZE = 4096
 
 
 class FaultyGuest(Case):
+    injects_failures = True
+
     def writer(self, cluster, node_id=1):
         """A guest that has the slot, and the pages of the database."""
         self.assertSamePages(cluster)

@@ -61,6 +61,8 @@ def asides(node, name="main"):
 class Named(Case):
     """-db-path: the database is what the cluster says."""
 
+    injects_failures = True
+
     def begin(self, n=3):
         cluster = self.rows_cluster(n)
         with marmot.Session(cluster[1].path()) as session:
@@ -297,6 +299,8 @@ class Named(Case):
 
 class InFolder(Case):
     """-db-dir: the database is the file, as in SQLite."""
+
+    injects_failures = True
 
     def begin(self, n=3):
         cluster = self.cluster(n, databases=(), start=False)

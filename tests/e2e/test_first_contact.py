@@ -146,6 +146,8 @@ class FirstContact(Case):
 
 
 class ReplacedUnderneath(Case):
+    injects_failures = True
+
     def test_sessions_of_a_file_that_is_replaced(self):
         """mv of another database over a managed one: the node puts it right.
         What a program writes meanwhile is refused, or it is everywhere."""

@@ -209,6 +209,8 @@ class Steps(Images):
 
 
 class InPlace(Images):
+    injects_failures = True
+
     def test_readers_go_on(self):
         """The old state until the commit, whoever has begun to read keeps it,
         then the new one; no second file, no copy aside."""
@@ -306,6 +308,8 @@ class Rate(Images):
 
 
 class Damage(Images):
+    injects_failures = True
+
     def flip(self, node, page):
         with open(node.path(), "r+b") as file:
             file.seek((page - 1) * PAGE + 1000)

@@ -46,7 +46,7 @@ class OwnSqlite(Case):
         rows = []
         for number, writer in enumerate(writers):
             said = writer.receive()
-            self.assertEqual(said["unknown"], [])
+            self.assertEqual((said["unknown"], said["refused"]), ([], 0))
             self.assertGreater(len(said["acknowledged"]), 0)
             rows += [(str(number), n) for n in said["acknowledged"]]
         for node in cluster.nodes:

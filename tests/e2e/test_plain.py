@@ -40,7 +40,9 @@ class PlainPrograms(Case):
         done = marmot.cli(cluster[2].path(), f"VACUUM INTO '{copy}'",
                           preload=False, timeout_ms=2000)
         self.assertEqual(done.returncode, 0, done.stdout)
-        acknowledged = writer.receive()["acknowledged"]
+        outcome = writer.receive()
+        self.assertEqual((outcome["unknown"], outcome["refused"]), ([], 0))
+        acknowledged = outcome["acknowledged"]
         self.assertSees(cluster[2], [(len(acknowledged), 0)],
                         "SELECT count(*), sum(tag = 'plain') FROM rows")
         self.assertSamePages(cluster)

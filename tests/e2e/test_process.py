@@ -145,6 +145,7 @@ class Surroundings(Case):
         self.assertEqual(pane.ask(node, "/health").status, 200)
         for connection in held:
             connection.close()
+        self.injects_failures = True  # The node had no descriptors left.
         self.writes(cluster.session(1), "INSERT INTO rows VALUES('room', 1)")
 
     def test_a_program_does_not_fill_the_log(self):

@@ -21,6 +21,9 @@ def same_bytes(one, other):
 
 
 class Case(unittest.TestCase):
+    # A test sets this for failures that Cluster.had_failure() cannot see.
+    injects_failures = False
+
     def cluster(self, *args, start=True, **options):
         cluster = marmot.Cluster(*args, **options)
         self.addCleanup(cluster.close)
@@ -139,7 +142,19 @@ class Case(unittest.TestCase):
         self.assertNotIn(f"ready node={node.id}", node.log())
 
     def writes(self, session, statement, timeout=DEADLINE):
-        """Repeat a write until it is accepted, as after an election."""
+        """Runs a write that may have to wait for `timeout` seconds.
+
+        A healthy cluster must accept the first attempt. After an injected failure,
+        the write is repeated on BUSY or ABORT."""
+        if self.injects_failures or any(c.had_failure() for c in marmot.live):
+            self._retry(session, statement, timeout)
+            return
+        before = session.value("PRAGMA busy_timeout")
+        session.sql(f"PRAGMA busy_timeout = {max(before, int(timeout * 1000))}")
+        session.sql(statement)
+        session.sql(f"PRAGMA busy_timeout = {before}")
+
+    def _retry(self, session, statement, timeout):
         error = None
 
         def attempt():

@@ -7,6 +7,7 @@ waits have a deadline. Closing a Cluster fails if one of its nodes exited withou
 an explanation or logged a bug (node_process.py).
 """
 
+import contextlib
 import ctypes
 import marshal
 import os
@@ -146,6 +147,14 @@ def fast_folder():
 FAST_FOLDER = fast_folder()
 
 
+def remove_faketime_files(process):
+    """libfaketime leaves two files behind if its process is killed."""
+    if not os.path.exists(f"/proc/{process.pid}"):
+        for name in "faketime_shm", "sem.faketime_sem":
+            with contextlib.suppress(OSError):
+                os.unlink(f"/dev/shm/{name}_{process.pid}")
+
+
 class SqlError(Exception):
     """What SQLite answered to a Session: its error name and message."""
 
@@ -215,6 +224,7 @@ class Session:
             except subprocess.TimeoutExpired:
                 self.process.kill()
         self.process.wait()
+        remove_faketime_files(self.process)
         self.process.stdout.close()
         if not self.process.stdin.closed:
             self.process.stdin.close()
@@ -438,6 +448,13 @@ class Cluster:
             node.process.terminate()
         return [node.wait_stopped() for node in running]
 
+    def had_failure(self):
+        """Returns True if a node got a signal or exited, or if a failpoint is
+        switched on or has acted."""
+        return any(self.folder.glob("n*/armed-*")) or any(
+            process.signals or process.poll() is not None
+            for node in self.started for process in node.processes)
+
     def close_sessions(self):
         while self.sessions:
             self.sessions.pop().close()
@@ -472,6 +489,8 @@ class Cluster:
             session.close()
         for node in self.started:
             node.kill()
+            for process in node.processes:
+                remove_faketime_files(process)
         if self in live:
             live.remove(self)
         found = []
