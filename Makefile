@@ -174,6 +174,9 @@ format:
 flags: | $(filter %.a,$(RAFT_LIBS))
 	@echo -std=gnu11 $(FIND)
 
+compile_commands.json: FORCE | $(filter %.a,$(RAFT_LIBS))
+	scripts/compile-commands >$@
+
 lint:
 	scripts/lint
 	scripts/tidy $(C_FILES)
@@ -208,6 +211,7 @@ clean:
 
 help:
 	@echo "all        build/marmot, build/libmarmot.so, build/libmarmot-preload.so"
+	@echo "check      unit and cluster tests and one real cluster, within two minutes"
 	@echo "test       unit, cluster and e2e tests, a short run with faults"
 	@echo "long       the end-to-end tests that take too long for scripts/test"
 	@echo "differential  SEEDS=300 lists of random SQLite calls, on a cluster and on plain files"
@@ -238,7 +242,7 @@ help:
 	@echo "dist-test dist-e2e dist-speed  the tests of the portable release"
 	@echo "release-check  every long suite, with one table of results; it resumes"
 	@echo "deb        a Debian package of this state, beside the folder"
-	@echo "format lint install uninstall clean"
+	@echo "format lint compile_commands.json install uninstall clean"
 
 -include $(shell find $(BUILD) -name '*.d' 2>/dev/null)
 .PHONY: FORCE libraries missing-dependencies all unit cluster sim-coverage sim-tenants test long pauses read-your-writes recipes singleton soak power hosts asan-build asan-faults model failpoint-build failpoints asan tsan fuzz bench bench-full format lint install uninstall deb clean help

@@ -114,6 +114,10 @@ sim-coverage: $(BUILD)/coverage/sim $(BUILD)/coverage/test_files
 
 unit: $(UNIT) $(CLUSTER)
 
+.PHONY: check
+check: all unit
+	@scripts/test -quick
+
 # The end-to-end tests need these besides the products.
 .PHONY: test-inputs
 test-inputs:

@@ -4,7 +4,8 @@ The suites are the files test_*.py, or long_*.py with --long.
 
 A pattern selects tests whose name (test_file.Class.test) contains it. Prints
 what each test took, the logs of the nodes behind a failure, and totals; appends
-"e2e PASSED FAILED SKIPPED" to the file named by $MARMOT_COUNTS.
+"e2e PASSED FAILED SKIPPED" to the file named by $MARMOT_COUNTS, and the names of
+failed tests to the file named by $MARMOT_FAILED.
 
 Without a pattern, several tests run at the same time, since most of them wait
 most of the time; $MARMOT_E2E_WORKERS (6) says how many. What they print comes
@@ -33,6 +34,17 @@ def processor_seconds():
     return sum(os.times()[:4])
 
 
+def record_failure(name):
+    with open(os.environ.get("MARMOT_FAILED", os.devnull), "a") as out:
+        out.write(f"FAIL {name}\n")
+
+
+def interrupt(*_):
+    """Handles SIGTERM. unittest catches every other exception and continues."""
+    signal.signal(signal.SIGTERM, lambda *_: None)
+    raise KeyboardInterrupt
+
+
 class Result(unittest.TestResult):
     """One line a test, when it ends."""
 
@@ -51,6 +63,8 @@ class Result(unittest.TestResult):
         name = test.id().removeprefix("__main__.")
         print(f"{word:4} {took:6.1f} s {self.used - before:5.1f} cpu  {name}{text}",
               flush=True)
+        if word == "FAIL":
+            record_failure(name)
 
     def addSuccess(self, test):
         super().addSuccess(test)
@@ -113,12 +127,19 @@ def apart(tests):
 def run_tests(tests):
     """Returns (passed, failed, skipped)."""
     result = Result()
-    unittest.TestSuite(tests).run(result)
-    for cluster in list(marmot.live):
-        try:
-            cluster.close()
-        except AssertionError:
-            result.addFailure(tests[-1], sys.exc_info())
+    try:
+        unittest.TestSuite(tests).run(result)
+    except KeyboardInterrupt:
+        for test in tests:
+            test.doCleanups()
+            test.doClassCleanups()
+        raise
+    finally:
+        for cluster in list(marmot.live):
+            try:
+                cluster.close()
+            except AssertionError:
+                result.addFailure(tests[-1], sys.exc_info())
     return (result.passed, len(result.failures) + len(result.errors),
             len(result.skipped))
 
@@ -128,7 +149,10 @@ def work(lists, waiting, done, printing):
     for index in iter(waiting.get, None):
         text = io.StringIO()
         with contextlib.redirect_stdout(text):
-            counts = run_tests(lists[index])
+            try:
+                counts = run_tests(lists[index])
+            except KeyboardInterrupt:
+                os._exit(1)  # A normal exit would wait for the test's threads.
         with printing:
             print(text.getvalue(), end="", flush=True)
         done.put((index, counts))
@@ -152,12 +176,17 @@ def run_side_by_side(lists, workers):
             index, counts = done.get(timeout=1)
         except queue.Empty:
             continue
+        except KeyboardInterrupt:
+            for worker in crew:
+                worker.terminate()
+            raise
         left.remove(index)
         sums = [a + b for a, b in zip(sums, counts)]
     for worker in crew:
         worker.join()
     for index in left:
         print(f"FAIL {lists[index][0].id()}: its worker died")
+        record_failure(lists[index][0].id())
         sums[1] += 1
     return sums
 
@@ -168,8 +197,7 @@ def main(patterns):
     if missing:
         print(f"e2e: {missing[0]} is missing: run make first")
         return 1
-    # A stopped runner still cleans up.
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    signal.signal(signal.SIGTERM, interrupt)
     loader = unittest.TestLoader()
     files = "test_*.py"
     if patterns[:1] == ["--long"]:

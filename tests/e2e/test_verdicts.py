@@ -64,14 +64,14 @@ class Verdicts(unittest.TestCase):
         self.assertTrue(output.endswith(f"{counts}\n"), output)
         self.assertIn(message, output)
 
-    def check_cmocka(self, name, body, counts):
+    def check_cmocka(self, name, body, counts, **env):
         program = f"{self.folder}/sample"
         subprocess.run(
             ["gcc", "-o", program, "-xc", "-", "-lcmocka"],
             input=CMOCKA.replace("NAME", name).replace("BODY", body).encode(),
             check=True,
         )
-        output = self.output(marmot.ROOT / "scripts/run-tests", "unit", program)
+        output = self.output(marmot.ROOT / "scripts/run-tests", "unit", program, **env)
         self.assertIn("unit: {} passed, {} failed, {} skipped".format(*counts), output)
 
     def test_exits_that_the_test_caused_or_awaited_pass(self):
@@ -123,6 +123,24 @@ class Verdicts(unittest.TestCase):
         body = "self.skipTest('system calls alone make no chains')"
         self.check(body, FAILED)
         self.check(body, SKIPPED, MARMOT_VIA="env")
+
+    def test_a_write_is_repeated_only_after_a_failure(self):
+        """A stale snapshot refuses every attempt."""
+        body = (
+            "a, b = (node.cluster.session(1, preload=False) for _ in 'ab'); "
+            "a.script('PRAGMA journal_mode=WAL; BEGIN; SELECT * FROM sqlite_schema'); "
+            "b.sql(case.ROWS); self.writes(a, case.ROWS, 0)"
+        )
+        self.check(body, FAILED, "SqlError: SQLITE_BUSY")
+        self.check(f"node.start('-no').wait_exit(); {body}", FAILED, "never accepted")
+
+    def test_the_names_of_failed_tests_are_recorded(self):
+        names = pathlib.Path(self.folder, "names")
+        self.check("self.fail()", FAILED, MARMOT_FAILED=names)
+        self.check_cmocka("bad", "fail()", (0, 2, 0), MARMOT_FAILED=names)
+        self.assertEqual(
+            names.read_text(), "FAIL Sample.runTest\nFAIL sample.bad (unit)\n"
+        )
 
     def test_cmocka_programs(self):
         """Each program runs its test in two groups."""

@@ -17,7 +17,7 @@ import unittest
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "e2e"))
-from run import run_tests, tests_in  # noqa: E402
+from run import record_failure, run_tests, tests_in  # noqa: E402
 
 STORM = 25  # seconds; start, healing and checks take as long again
 SEED = os.environ.get("MARMOT_FAULTS_SEED", "1")
@@ -33,6 +33,8 @@ def short_run():
                if line.startswith("SKIP ")]
     print(soak.stdout if soak.returncode else "\n".join(
         skipped + soak.stdout.splitlines()[-1:]), flush=True)
+    if soak.returncode:
+        record_failure(f"soak (seed {SEED})")
     return int(soak.returncode != 0), len(skipped)
 
 

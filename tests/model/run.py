@@ -237,6 +237,8 @@ def main(arguments):
             print(variant.line(), flush=True)
             if not variant.passed():
                 print(f"     see {variant.folder}", flush=True)
+                with open(os.environ.get("MARMOT_FAILED", os.devnull), "a") as out:
+                    out.write(f"FAIL model {variant.model} {variant.name}\n")
             done.append(variant)
     passed = sum(v.passed() for v in done)
     failed = len(done) - passed
