@@ -44,7 +44,8 @@ struct listing {
     struct ltx_chain *chain;
     unsigned level;
     bool moved;
-    unsigned levels[2]; /* By `moved`, each level that may exist has a bit. */
+    /* Bit masks of the levels that may exist, indexed by `moved`. */
+    unsigned levels[2];
     bool has_generations;
 };
 

@@ -14,7 +14,8 @@
 #define LTX_CHAIN_DIRECTORY_BYTES 256
 #define LTX_CHAIN_FILES_MAX (4u << 20)
 
-#define CLOCK_STEPS_MAX 32u /* The oldest steps make way. */
+/* Beyond this limit, the oldest steps are dropped. */
+#define CLOCK_STEPS_MAX 32u
 
 /* Times ascend from file to file, except at these ascending points. */
 struct clock_steps {

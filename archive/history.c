@@ -243,7 +243,8 @@ static int add_history(struct storage *s, const char *parent, const char *id,
     if (rv != 0) {
         return rv == ERR_NOT_FOUND ? 0 : rv;
     }
-    /* The place counts, since a directory may have been copied or renamed. */
+    /* The directory's name overrides about.json, since a directory may have
+     * been copied or renamed. */
     snprintf(h.id, sizeof h.id, "%s", id);
     if (parent[0] != '\0') {
         snprintf(h.name, sizeof h.name, "%.*s", (int)strlen(parent) - 1,

@@ -19,7 +19,7 @@ enum origin_kind {
     ORIGIN_UNRECORDED,
     ORIGIN_CREATED,  /* The parent, if any, only had the name before. */
     ORIGIN_RESTORED, /* A new cluster has continued the parent's content. */
-    ORIGIN_CHOSEN,   /* It has done so after the operator chose the parent. */
+    ORIGIN_CHOSEN,   /* Like RESTORED, but the operator chose the parent. */
     ORIGIN_DIVERGED  /* A copy of the same cluster has continued the parent. */
 };
 
@@ -31,7 +31,8 @@ struct history_origin {
 
 /* archive/lineage.h derives these fields, which are not stored. */
 struct history_standing {
-    bool concurrent; /* The manifest says so of the history's cluster. */
+    /* The manifest marks the history's cluster as concurrent. */
+    bool concurrent;
     bool matters; /* The history is more than an unused copy of its parent. */
     bool is_head;
     /* The newest state is read only if a decision may depend on it. */
@@ -50,7 +51,7 @@ struct history {
     int64_t ended_ms; /* It is 0 unless the database was dropped or renamed. */
     char why[16];     /* "dropped", "renamed", or "" */
     char new_name[DB_NAME_MAX + 1]; /* It is "" unless it was renamed. */
-    char old_name[DB_NAME_MAX + 1]; /* The history began under it; or "". */
+    char old_name[DB_NAME_MAX + 1]; /* The name before a rename, or "". */
     uint8_t claim; /* struct archive_progress explains this counter. */
     struct clock_steps steps;
     struct history_origin origin;

@@ -1,5 +1,5 @@
-/* Decides which of a name's histories is the database's present. Errors leave
- * an explanation in the storage's `why`.
+/* Decides which of a name's histories is the current one. Errors leave an
+ * explanation in the storage's `why`.
  *
  * The histories form trees. A head is a history that no other one has taken
  * over from. If there are several heads, only the operator can choose. */

@@ -8,7 +8,8 @@
 #include "archive/storage.h"
 #include "wire/ids.h"
 
-#define MANIFEST_CLUSTERS_MAX 256u /* The oldest entries make way. */
+/* Beyond this limit, the oldest entries are dropped. */
+#define MANIFEST_CLUSTERS_MAX 256u
 
 struct manifest {
     struct manifest_entry {

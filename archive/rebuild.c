@@ -28,7 +28,7 @@ struct run {
     uint64_t done_bytes, all_bytes;
     struct rebuild_result result;
     uint64_t *hashes;  /* [result.pages] */
-    const char *fault; /* This is wrong with result.skipped. */
+    const char *fault; /* Why result.skipped was unusable. */
     uint8_t image[PAGE_SIZE_MAX];
 };
 
@@ -69,7 +69,7 @@ static int resize(struct run *r, uint32_t pages)
     return 0;
 }
 
-/* The header is not proved yet, so the file's size must bound the growth. */
+/* The header is not verified yet, so the file's size must bound the growth. */
 static int take_header(struct run *r)
 {
     const struct ltx_header *h = &r->reader.header;

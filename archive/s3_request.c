@@ -32,8 +32,8 @@ struct transfer {
     const struct s3_request *request;
     char sha256[65], md5[32];
     char checksum[48]; /* This SHA-256 replaces the MD5 in FIPS mode. */
-    curl_off_t moved;  /* This attempt has sent and received so many bytes. */
-    uint64_t moved_ms; /* The last of them moved then. */
+    curl_off_t moved;  /* Bytes sent and received in this attempt. */
+    uint64_t moved_ms; /* When `moved` last grew. */
     uint64_t sent;
     uint64_t delivered; /* The callback has these bytes, from all attempts. */
     uint64_t position;  /* The answer continues at this offset of the object. */
@@ -171,8 +171,8 @@ static size_t on_header(const char *line, size_t size, size_t count, void *arg)
     struct s3 *s = t->s3;
     size_t len = size * count, begin = 5, end = len;
 
-    /* Some servers answer a range with status 200, so only this header tells.
-     */
+    /* Some servers answer a range with status 200, so only this header
+     * identifies a partial answer. */
     if (len >= sizeof range &&
         strncasecmp(line, range, sizeof range - 1) == 0) {
         t->position = 0;

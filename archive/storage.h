@@ -43,9 +43,10 @@ struct storage {
     const struct storage_ops *ops;
     char url[STORAGE_URL_BYTES]; /* without a trailing slash */
     char why[STORAGE_WHY_BYTES];
-    _Atomic uint64_t active_us; /* The running call was last seen alive then. */
+    /* When the running call last showed activity. */
+    _Atomic uint64_t active_us;
     /* The caller may change the remaining fields between calls. */
-    unsigned attempts; /* A request is tried this often. */
+    unsigned attempts; /* The maximum number of attempts per request. */
     /* If it becomes true, the running call fails soon with ERR_CLOSED. */
     const atomic_bool *cancelled;
     /* Returns how many microseconds the next upload or listing must wait. */
