@@ -1,4 +1,4 @@
-/* Addresses as text, HOST:PORT, and what getaddrinfo finds for them. */
+/* Parses HOST:PORT addresses and examines the results of getaddrinfo(). */
 #ifndef BASE_ADDRESSES_H
 #define BASE_ADDRESSES_H
 
@@ -16,9 +16,9 @@
 bool address_with_port(const char *text, const char *port,
                        char out[ADDRESS_MAX]);
 
-/* Returns the PORT within `text`, and writes the HOST, without the brackets of
- * [v6]; either may be empty. NULL, and "" for the host: there is no colon, or
- * the host is too long. Whether they make sense is not looked at. */
+/* Returns the PORT within `text`, and writes the HOST without IPv6 brackets.
+ * Either may be empty, and neither is validated. Returns NULL and an empty host
+ * if there is no colon or the host is too long. */
 const char *address_split(const char *text, char host[ADDRESS_MAX]);
 
 #define NODE_LABEL_BYTES (ADDRESS_MAX + 32)
@@ -33,10 +33,9 @@ const char *address_label(uint64_t id, const char *address,
  * db2.example:8610 all match each other. */
 bool address_matches(const char *address, const char *name);
 
-/* Does `list` have the address of its member `one` before it? A name that
- * stands twice in /etc/hosts has its address twice, and only one of them can be
- * bound.
- */
+/* Returns true if an element of `list` before `one` has the same address. A
+ * name that appears twice in /etc/hosts resolves to its address twice, but the
+ * address can be bound only once. */
 bool address_is_repeated(const struct addrinfo *list,
                          const struct addrinfo *one);
 

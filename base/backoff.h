@@ -6,7 +6,7 @@
 #include <stdint.h>
 
 struct backoff {
-    uint64_t delay; /* This follows the latest failure; 0 if there was none. */
+    uint64_t delay; /* The delay after the latest failure, or 0. */
 };
 
 /* Returns `first`, doubled `doublings` times, but at most `max`. */

@@ -10,14 +10,15 @@
 
 #include "base/out_of_memory.h"
 
-/* Those from this size on are counted, and rest while there are more bytes of
- * them. The log keeps some of them anyway. */
+/* Payloads of at least LARGE_BYTES are counted, and are spilled to disk while
+ * their total in memory exceeds AWAKE_BYTES. The log retains some of them
+ * anyway. */
 #define LARGE_BYTES (256u << 10)
 #define AWAKE_BYTES (64u << 20)
 
 enum { AWAKE, MOVING, RESTS };
 
-static _Atomic size_t awake; /* bytes */
+static _Atomic size_t awake; /* Bytes of large payloads in memory. */
 
 static void count(const struct payload *p, bool more)
 {
@@ -42,7 +43,8 @@ struct payload *payload_take(struct buf *b)
 {
     size_t len;
     void *bytes = buf_take(b, &len);
-    /* The log keeps it, and it was made in room for whole pages. */
+    /* Shrink the buffer: it was sized for whole pages, and the log retains
+     * it. */
     void *tight = len > 0 ? realloc(bytes, len) : NULL;
 
     return payload_new(tight != NULL ? tight : bytes, len);
@@ -56,8 +58,8 @@ struct payload *payload_ref(struct payload *p)
 
 /* ---- at rest --------------------------------------------------------------
  *
- * The pages that lie within the block are replaced by those of the file, and
- * by empty ones before the block goes back to malloc. */
+ * The memory pages inside the allocation are replaced by a mapping of the file.
+ * Anonymous pages replace that mapping before the allocation is freed. */
 
 static void *pages_within(const struct payload *p, size_t *len)
 {
@@ -79,7 +81,7 @@ static bool write_all(int fd, const uint8_t *at, size_t len)
     return len == 0;
 }
 
-/* Returns false where the file system or the disk does not take it. */
+/* Returns false if the temporary file cannot be created, written or mapped. */
 static bool move(const struct payload *p, const char *folder)
 {
     int fd = open(folder, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
@@ -98,7 +100,7 @@ static bool move(const struct payload *p, const char *folder)
         return false;
     }
     if (mremap(copy, len, len, MREMAP_MAYMOVE | MREMAP_FIXED, at) != at) {
-        out_of_memory(len); /* what was there may be gone */
+        out_of_memory(len); /* The old mapping may be gone. */
     }
     return true;
 }

@@ -1,6 +1,7 @@
-/* Bytes that several keep, in memory once: an entry is the same in a proposal,
- * in the log, on its way to the disk and to other nodes, and until the file has
- * what it says. References are counted by one thread; any may read. */
+/* Reference-counted bytes. One copy of an entry serves the proposal, the log,
+ * the disk write and the messages to other nodes, until the entry is applied to
+ * the database file. Only one thread may change the count; any thread may
+ * read. */
 #ifndef BASE_PAYLOAD_H
 #define BASE_PAYLOAD_H
 
@@ -17,27 +18,28 @@ struct payload {
     void *bytes;
 };
 
-/* Takes malloc'ed bytes; counts one. Never NULL. */
+/* Takes bytes from malloc(). Returns a payload with one reference, never
+ * NULL. */
 struct payload *payload_new(void *bytes, size_t len);
-/* Takes what is in the buffer, which is not nothing. */
+/* Takes the content of the buffer, which must not be empty. */
 struct payload *payload_take(struct buf *b);
 struct payload *payload_ref(struct payload *p);
 void payload_unref(struct payload *p);
 
-/* All payloads of a transaction may be more than a host has memory. Is this one
- * large, and are there many bytes of such? */
+/* Returns true if this payload is large and large payloads use too much memory.
+ * The payloads of one transaction may exceed the host's memory. */
 bool payload_should_rest(const struct payload *p);
-/* Then it moves to a file without a name in `folder`. Its address stays the
- * same, and who reads it meanwhile notices nothing. For any thread; may block.
- */
+/* If payload_should_rest(), spills the payload to an unnamed file in `folder`.
+ * Its address stays the same, and concurrent readers are unaffected. Any thread
+ * may call this function, which may block. */
 void payload_rest(struct payload *p, const char *folder);
-/* Nobody is going to read it for a while: if it rests, what was read of it need
- * not stay in memory. */
+/* Call this if the payload will not be read for a while. It releases the
+ * resident pages of a spilled payload. */
 void payload_idle(const struct payload *p);
 
 /* Some of the bytes of a payload. */
 struct piece {
-    struct payload *in; /* NULL: in memory of somebody who does not share it */
+    struct payload *in; /* NULL if the bytes are not in a shared payload. */
     const void *bytes;
     size_t len;
 };
@@ -47,8 +49,8 @@ static inline struct piece piece_of(const void *bytes, size_t len)
     return (struct piece){NULL, bytes, len};
 }
 
-/* The same bytes for as long as they are wanted: a copy, where they would hold
- * on to much more than themselves. End with piece_drop. */
+/* Returns a piece that stays valid until piece_drop(). The bytes are copied if
+ * a reference would retain a much larger payload. */
 struct piece piece_keep(struct piece piece);
 void piece_drop(struct piece piece);
 

@@ -8,9 +8,8 @@
 #define SIDECAR_SHM "-shm"
 #define SIDECAR_JOURNAL "-journal"
 #define SIDECAR_SOCKET "-marmot" /* It marks the database as replicated. */
-#define SIDECAR_SLOT                                        \
-    "-marmot-slot" /* It holds the state of the write lock. \
-                    */
+/* This file holds the state of the write lock. */
+#define SIDECAR_SLOT "-marmot-slot"
 
 /* Writes the path of a sidecar to `out`, and returns `out`. If the path does
  * not fit, `out` is empty: a truncated path could name the database itself. */

@@ -1,7 +1,8 @@
-/* Members and groups as a node sees them now, for people and their tools.
+/* A node's current view of the members and shards, for operators and tools.
  *
- * consensus/view.h fills them, the node adds what only it knows, and the pane
- * shows them. Texts are borrowed until the loop goes on. */
+ * consensus/view.h fills these structs, the node adds its own fields, and the
+ * control pane shows them. Strings are borrowed until control returns to the
+ * loop. */
 #ifndef BASE_STATUS_H
 #define BASE_STATUS_H
 
@@ -13,24 +14,24 @@ struct peer_status {
     uint64_t id;
     const char *address;
     bool self, replica, connected;
-    bool witness, never_leads, write_through; /* The member has said so. */
+    bool witness, never_leads, write_through; /* As reported by the member. */
     uint64_t round_trip_us;                   /* It is 0 if unknown. */
-    bool leaving; /* being taken out of the cluster */
-    bool heard;   /* ever */
+    bool leaving;                             /* The member is being removed. */
+    bool heard; /* The member has been heard from at least once. */
     uint64_t silent_ms;
     const char *refused; /* why it refuses this node, or "" */
     const char *secured; /* "psk", "certificate", "no"; "": not connected */
-    const char *version; /* of its program; "": it has told none */
+    const char *version; /* The member's version, or "" if not reported. */
     uint64_t sent_bytes, received_bytes;
 };
 
 struct group_status {
     unsigned number;
     uint64_t leader;    /* 0: none known */
-    uint64_t preferred; /* where leadership belongs */
-    bool by_hand;       /* it was moved there */
-    const char *role;   /* of this node in it */
-    bool quorum;        /* it can commit now, as far as is seen from here */
+    uint64_t preferred; /* The node that should lead. */
+    bool by_hand;       /* Leadership was moved there manually. */
+    const char *role;   /* This node's role in the shard. */
+    bool quorum;        /* The shard can commit, as far as this node knows. */
     uint64_t term, commit, applied, last;
     uint64_t log_entries, log_bytes;
     uint64_t leader_changes, lease_handovers; /* counted by the node */
