@@ -1,7 +1,7 @@
 /* Pages of SQLite's b-trees as bytes (its file format, sections 1.5 and 1.6).
  *
- * Pure functions over bytes that anybody may have written: what does not add up
- * is ERR_CORRUPT. Everything found is borrowed from the page. */
+ * These pure functions accept untrusted bytes, and return ERR_CORRUPT for an
+ * inconsistent page. All results are borrowed from the page. */
 #ifndef ROWS_BTREE_H
 #define ROWS_BTREE_H
 
@@ -27,15 +27,15 @@ struct btree_page {
 };
 
 struct btree_cell {
-    uint32_t child;       /* of an interior page: what comes before this cell */
-    int64_t rowid;        /* in tables */
-    const uint8_t *bytes; /* of the record; NULL: the cell has none */
-    uint64_t len;         /* of the whole record */
-    uint32_t local;       /* of it, bytes that are here */
-    uint32_t overflow;    /* the page that has more; 0: all is here */
+    uint32_t child;       /* The left child, on an interior page. */
+    int64_t rowid;        /* Only table b-trees have a rowid. */
+    const uint8_t *bytes; /* The record, or NULL if the cell has none. */
+    uint64_t len;         /* The size of the whole record. */
+    uint32_t local;       /* Bytes of the record on this page. */
+    uint32_t overflow;    /* The first overflow page, or 0. */
 };
 
-/* Returns 0, or ERR_CORRUPT: not the page of a b-tree. */
+/* Returns 0, or ERR_CORRUPT if this is not a b-tree page. */
 int btree_page_read(const uint8_t *bytes, uint32_t number, uint32_t usable,
                     struct btree_page *page);
 
@@ -45,13 +45,13 @@ static inline bool btree_is_interior(const struct btree_page *page)
            page->kind == BTREE_TABLE_INTERIOR;
 }
 
-/* Cell `i`. For i == page->cells an interior page has its right-most child,
- * without a record. Returns 0 or ERR_CORRUPT. */
+/* Reads cell `i`. On an interior page, i == page->cells yields the right-most
+ * child, without a record. Returns 0 or ERR_CORRUPT. */
 int btree_cell_read(const struct btree_page *page, unsigned i,
                     struct btree_cell *cell);
 
-/* SQLite's integers of 1 to 9 bytes. Returns where the next byte is, or NULL
- * when it would not end before `end`. */
+/* Reads an SQLite varint of 1 to 9 bytes. Returns the address after it, or NULL
+ * if the varint extends past `end`. */
 const uint8_t *varint_read(const uint8_t *at, const uint8_t *end,
                            uint64_t *value);
 

@@ -20,7 +20,7 @@ static int run(sqlite3 *db, const char *sql)
     return code(sqlite3_exec(db, sql, NULL, NULL, NULL));
 }
 
-/* `sql` with a name or a statement in its places. */
+/* Prepares `sql`, and binds `first` and `second` unless they are NULL. */
 static int prepare(sqlite3 *db, const char *sql, const char *first,
                    const char *second, sqlite3_stmt **stmt)
 {
@@ -68,29 +68,31 @@ static int open_empty(enum text_encoding encoding, sqlite3 **db)
 
 /* ---- affinity (datatype3.html, section 3.1) ------------------------------ */
 
-static bool says(const char *type, const char *word)
+static bool type_matches(const char *type, const char *word)
 {
     return sqlite3_strlike(word, type, 0) == 0;
 }
 
 static const char *affinity(const char *type, bool strict)
 {
-    if (says(type, "%INT%")) {
+    if (type_matches(type, "%INT%")) {
         return "INT";
     }
-    if (says(type, "%CHAR%") || says(type, "%CLOB%") || says(type, "%TEXT%")) {
+    if (type_matches(type, "%CHAR%") || type_matches(type, "%CLOB%") ||
+        type_matches(type, "%TEXT%")) {
         return "TEXT";
     }
-    if (*type == '\0' || says(type, "%BLOB%") ||
-        (strict && says(type, "ANY"))) {
+    if (*type == '\0' || type_matches(type, "%BLOB%") ||
+        (strict && type_matches(type, "ANY"))) {
         return "BLOB";
     }
-    return says(type, "%REAL%") || says(type, "%FLOA%") || says(type, "%DOUB%")
+    return type_matches(type, "%REAL%") || type_matches(type, "%FLOA%") ||
+                   type_matches(type, "%DOUB%")
                ? "REAL"
                : "NUMERIC";
 }
 
-enum { HIDDEN_VIRTUAL = 2 }; /* generated, and in no record */
+enum { HIDDEN_VIRTUAL = 2 }; /* A generated column that is not stored. */
 
 struct reading {
     sqlite3 *db;
@@ -99,13 +101,13 @@ struct reading {
     struct rows_table *t;
     bool strict, without_rowid;
     unsigned size;
-    int *cid;            /* [column]: its number in the statement */
-    unsigned key_column; /* the first of the primary key */
+    int *cid;            /* Each column's number in the statement. */
+    unsigned key_column; /* The first column of the primary key. */
 };
 
 /* ---- defaults ------------------------------------------------------------ */
 
-/* The bytes as a database of that encoding would have them. */
+/* Copies the value as a database of that encoding would store it. */
 static int take_value(sqlite3_stmt *row, struct value *v)
 {
     uint8_t *own;
@@ -286,8 +288,8 @@ static int take_kind(struct reading *r, sqlite3_stmt *stmt)
     return 0;
 }
 
-/* A table without a rowid is the index of its primary key: `seqno` is the field
- * of the record. */
+/* A WITHOUT ROWID table is stored as its primary key index, so `seqno` is the
+ * column's position in the record. */
 static int take_field(struct reading *r, sqlite3_stmt *stmt)
 {
     int seqno = sqlite3_column_int(stmt, 0), cid = sqlite3_column_int(stmt, 1);
@@ -311,7 +313,7 @@ static int read_fields(struct reading *r)
                     r->t->stored_name, take_field);
 }
 
-/* A primary key of one column without an index: the rowid is that column. */
+/* A single-column primary key without an index is an alias of the rowid. */
 static int take_alias(struct reading *r, sqlite3_stmt *stmt)
 {
     if (sqlite3_column_int(stmt, 0) == 1 && sqlite3_column_int(stmt, 1) == 0) {

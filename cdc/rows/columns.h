@@ -1,15 +1,16 @@
-/* What a CREATE TABLE statement says, as SQLite itself reads it.
+/* Uses SQLite to parse a CREATE TABLE statement.
  *
- * Executed, a statement is refused when it names functions or collations that
- * only its application has. As part of a stored schema it is taken: so it is
- * put into an empty database in memory. No data is near. */
+ * SQLite refuses to execute a statement that names functions or collations
+ * which only the application has, but accepts it in a stored schema. The
+ * statement is therefore inserted into the schema of an empty in-memory
+ * database. No user data is involved. */
 #ifndef ROWS_COLUMNS_H
 #define ROWS_COLUMNS_H
 
 #include "cdc/rows/schema.h"
 
-/* For struct rows_reader; `data` is not used. -ENOMEM, or ERR_CORRUPT: this
- * SQLite cannot read the statement. */
+/* Implements rows_reader.columns; `data` is unused. Returns 0, -ENOMEM, or
+ * ERR_CORRUPT if this SQLite cannot parse the statement. */
 int rows_columns(void *data, enum text_encoding encoding, struct rows_table *t);
 
 #endif

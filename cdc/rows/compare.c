@@ -75,7 +75,8 @@ bool rows_same(const struct rows_table *const table[2],
     for (unsigned s = 0; s < 2; s++) {
         fields[s] = calloc(table[s]->n_fields + 1, sizeof **fields);
     }
-    /* Without memory it counts as changed, which is a word too many. */
+    /* If memory runs out, the row counts as changed. At worst, this emits a
+     * redundant event. */
     same = fields[0] != NULL && fields[1] != NULL;
     for (unsigned s = 0; same && s < 2; s++) {
         same = record_read(row[s]->bytes, row[s]->len, fields[s],

@@ -1,4 +1,4 @@
-/* The rows of some parts of a table's tree, in the order of the tree. */
+/* Iterates over the rows in some parts of a table's b-tree, in tree order. */
 #ifndef ROWS_CURSOR_H
 #define ROWS_CURSOR_H
 
@@ -19,7 +19,7 @@ struct row_cursor {
     enum rows_side side;
     const struct tree_parts *parts;
     uint32_t next_part;
-    bool whole; /* the part that it is in */
+    bool whole; /* tree_part.whole of the current part. */
     uint32_t left;
     unsigned depth;
     struct {
@@ -29,18 +29,18 @@ struct row_cursor {
         unsigned next;
     } level[BTREE_DEPTH_MAX];
 
-    /* The row that it is at, borrowed until the next step. */
+    /* The current row, which is borrowed until the next step. */
     bool valid;
     struct btree_cell cell;
     struct row_place place;
 };
 
-/* Before the first row. The parts must stay. */
+/* Positions the cursor before the first row. The parts must outlive it. */
 void row_cursor_init(struct row_cursor *c, const struct rows_pages *pages,
                      enum rows_side side, const struct tree_parts *parts);
 void row_cursor_close(struct row_cursor *c);
 
-/* Returns 0, and c->valid is false at the end; or an error. */
+/* Returns 0 or an error. c->valid is false after the last row. */
 int row_cursor_next(struct row_cursor *c);
 
 #endif

@@ -10,7 +10,8 @@
 
 struct rows_diff {
     const struct rows_reader *reader;
-    struct rows_schema *schema[2]; /* [ROWS_AFTER]: NULL when it is the same */
+    /* schema[ROWS_AFTER] is NULL if the schema is unchanged. */
+    struct rows_schema *schema[2];
     struct table_differ tables;
 };
 
@@ -81,7 +82,7 @@ int rows_learn(struct rows_diff *d, const struct rows_pages *pages)
     return rv;
 }
 
-/* Another cookie, another schema. */
+/* The schema has changed if its cookie has. */
 static int read_schema(struct rows_diff *d)
 {
     const struct rows_pages *pages = d->tables.pages;

@@ -66,7 +66,7 @@ static void put_base64(const uint8_t *bytes, size_t len, struct buf *out)
     buf_added(out, n);
 }
 
-/* The fewest digits that give the same number again. */
+/* Writes the fewest digits that parse back to the same number. */
 static void put_real(double real, struct buf *out)
 {
     char text[40];
@@ -95,7 +95,7 @@ static void put_integer(int64_t integer, struct buf *out)
     put(out, text);
 }
 
-/* Says whether it had to be base64. */
+/* Returns true if the value had to be encoded as base64. */
 static bool put_value(const struct value *v, enum text_encoding encoding,
                       struct buf *out)
 {

@@ -1,4 +1,4 @@
-/* A change as one line of JSON, as Debezium's payload has it. */
+/* Formats a change as one line of JSON, in the form of a Debezium payload. */
 #ifndef ROWS_JSON_H
 #define ROWS_JSON_H
 
@@ -8,23 +8,26 @@
 #include "cdc/rows/diff.h"
 #include "cdc/rows/line.h"
 
-/* Behind it every line ends alike: cdc/rows/line.h relies on that. */
+/* From this key on, all events have the same layout. cdc/rows/line.h relies on
+ * that. */
 #define ROWS_PLACE ",\"txid\":"
 /* In the event of a renamed table, this key directly precedes "ts_ms". */
 #define ROWS_RENAMED_FROM ",\"renamed_from\":"
 
-/* Whose change it is. All of it but the time is the same on every node. */
+/* The origin of a change. All fields but the time are the same on every
+ * node. */
 struct rows_source {
     const char *db, *history;
     uint64_t txid;
-    uint32_t row, rows; /* which of how many of the transaction */
+    /* The event's index, and the transaction's event count. */
+    uint32_t row, rows;
     int64_t time_ms;
-    bool several; /* it stands for all transactions after `since` */
+    bool several; /* The event covers all transactions after `since`. */
     uint64_t since;
 };
 
-/* The line, with its end. Blobs, and texts that are none, are base64. Returns
- * 0, ERR_CORRUPT or out->err. */
+/* Appends the event and a newline. Blobs and invalid text are encoded as
+ * base64. Returns 0, ERR_CORRUPT or out->err. */
 int rows_json(const struct rows_change *change,
               const struct rows_source *source, struct buf *out);
 
@@ -34,13 +37,13 @@ int rows_json_begin(const struct rows_change *change,
                     const struct rows_source *source, struct buf *out);
 int rows_json_end(const struct rows_source *source, struct buf *out);
 
-/* A line for a transaction without rows: "none" has changed none; of a "gap"
- * nobody can tell them. `why` may be NULL. */
+/* Appends an event without rows: "none" if the transaction changed no row, or
+ * "gap" if its rows cannot be determined. `why` may be NULL. */
 int rows_json_none(const struct rows_source *source, struct buf *out);
 int rows_json_gap(const struct rows_source *source, const char *why,
                   struct buf *out);
 
-/* A text of UTF-8 with its quotes; 0 or out->err. */
+/* Appends UTF-8 text as a quoted JSON string. Returns 0 or out->err. */
 int json_text(const char *text, size_t len, struct buf *out);
 
 #endif

@@ -9,7 +9,7 @@
 #include "base/err.h"
 #include "cdc/rows/json.h"
 
-#define END_BYTES_MAX 120u /* of what put_place() writes */
+#define END_BYTES_MAX 120u /* The longest text that rows_json_end() writes. */
 
 /* Where the last `,"txid":` begins, since a column may have that name, too. */
 static const char *find_place(const char *line, size_t len,
@@ -46,7 +46,7 @@ int rows_json_place(const char *line, size_t len, struct rows_place *place)
 
 /* ---- read backwards ------------------------------------------------------ */
 
-/* From `line` to `end`. */
+/* If the text from `line` to *end ends with `word`, moves *end before it. */
 static bool take_word(const char *line, const char **end, const char *word)
 {
     size_t len = strlen(word);
@@ -136,7 +136,8 @@ size_t rows_line_text(const char *text, size_t len, char *out)
         char c = text[i];
         if (c == '\\' && i + 5 < len && text[i + 1] == 'u') {
             const char digits[3] = {text[i + 4], text[i + 5], '\0'};
-            c = (char)strtoul(digits, NULL, 16); /* json_text: \u00XX alone */
+            /* json_text() writes no \u escapes other than \u00XX. */
+            c = (char)strtoul(digits, NULL, 16);
             i += 5;
         } else if (c == '\\' && i + 1 < len) {
             c = text[++i];
@@ -175,7 +176,8 @@ bool rows_matches(const char *pattern, const char *name)
 static bool is_named(const char *patterns, const char *name, const char *table)
 {
     char *copy = strdup(patterns), *left = copy, *one;
-    bool named = copy == NULL; /* without memory too much is told */
+    /* If memory runs out, emit the event rather than lose it. */
+    bool named = copy == NULL;
 
     while (!named && (one = strsep(&left, ",")) != NULL) {
         named = *one != '\0' &&
@@ -185,7 +187,7 @@ static bool is_named(const char *patterns, const char *name, const char *table)
     return named;
 }
 
-/* `table` is a name as it stands in the line. */
+/* `table` is escaped as in the event's JSON. */
 static bool is_table_named(const char *patterns, const struct rows_origin *o,
                            const char *table, size_t len)
 {

@@ -81,7 +81,8 @@ int matching_add(struct matching *m, enum rows_side side,
             return rv;
         }
     } else {
-        added.key[0] = (uint64_t)row->rowid ^ 1ull << 63; /* in their order */
+        /* Flipping the sign bit preserves the order of rowids. */
+        added.key[0] = (uint64_t)row->rowid ^ 1ull << 63;
     }
     if (m->slice_bits > 0 && added.key[0] >> (64 - m->slice_bits) != m->slice) {
         return 0;
@@ -124,7 +125,7 @@ static int by_content(const void *left, const void *right)
     return c != 0 ? c : by_key(left, right);
 }
 
-/* Of each content as many rows as both sides have. */
+/* Removes each pair of rows that have the same content on opposite sides. */
 static void cancel_equal(struct matching *m)
 {
     size_t kept = 0, end;

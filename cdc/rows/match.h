@@ -44,8 +44,9 @@ int matching_add(struct matching *m, enum rows_side side,
                  const struct rows_table *table, const struct rows_row *row,
                  struct row_place place);
 
-/* Calls `pair` for each row that is on one side, or different on both; NULL:
- * not there. Empties `m`. Not 0 ends it.
+/* Calls `pair` for each row that exists on only one side or differs between the
+ * sides; the missing side is NULL. Empties `m`. A nonzero result of `pair` ends
+ * the iteration.
  *
  * With BY_KEY the deletes come first, because keys that differ may be equal
  * under a collation. */

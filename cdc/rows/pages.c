@@ -5,7 +5,8 @@
 
 #include "base/err.h"
 
-#define RESERVED_AT 20 /* in page 1: bytes at the end of each page */
+/* The offset in page 1 of the number of reserved bytes per page. */
+#define RESERVED_AT 20
 
 int rows_page(const struct rows_pages *pages, enum rows_side side,
               uint32_t number, uint8_t *image)

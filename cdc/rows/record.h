@@ -1,4 +1,5 @@
-/* A record of SQLite's, the fields of a row (its file format, section 2). */
+/* Decodes a record, which holds a row's fields (SQLite file format, section
+ * 2). */
 #ifndef ROWS_RECORD_H
 #define ROWS_RECORD_H
 
@@ -31,8 +32,8 @@ struct value {
     size_t len;
 };
 
-/* At most `max` fields of the record; *n says how many there were. Returns 0 or
- * ERR_CORRUPT. */
+/* Reads at most `max` fields. Sets *n to the number of fields in the record,
+ * which may exceed `max`. Returns 0 or ERR_CORRUPT. */
 int record_read(const uint8_t *bytes, size_t len, struct value *values,
                 unsigned max, unsigned *n);
 

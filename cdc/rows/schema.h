@@ -10,21 +10,22 @@
 #include "cdc/rows/row.h"
 #include "cdc/rows/text.h"
 
-#define FIELD_ROWID (-1) /* the column is the rowid, which no record has */
+/* The column is the rowid, which is not stored in the record. */
+#define FIELD_ROWID (-1)
 #define COLUMN_NEW (-1)
 
 struct rows_column {
     char *name;
-    bool real;            /* integers in the file are floating-point numbers */
-    int field;            /* in the record, from 0 on; FIELD_ROWID */
-    struct value missing; /* what rows have that are older than the column; its
-                             bytes belong to the column */
-    bool key;             /* The column is part of the primary key. */
+    bool real; /* Stored integers represent floating-point values. */
+    int field; /* The 0-based index in the record, or FIELD_ROWID. */
+    /* The value for rows that predate the column. The column owns its bytes. */
+    struct value missing;
+    bool key;     /* The column is part of the primary key. */
     bool skipped; /* rows_reader.filter excludes the column from events. */
     int former;   /* Its index in the table's `former`, or COLUMN_NEW. */
 };
 
-/* What makes a row the same one before and after. */
+/* What identifies a row across a transaction. */
 enum rows_identity {
     BY_CONTENT, /* The table has no primary key; VACUUM may change rowids. */
     BY_ROWID,   /* The primary key is the rowid. */
@@ -37,9 +38,9 @@ struct rows_table {
     uint32_t root;
     int64_t entry; /* The rowid in sqlite_schema, which a rename preserves. */
     enum rows_identity identity;
-    struct rows_column *columns; /* those that are stored */
+    struct rows_column *columns; /* Only stored columns are listed. */
     unsigned n_columns;
-    unsigned n_fields; /* of a record, as far as they belong to columns */
+    unsigned n_fields; /* The number of record fields that belong to columns. */
     bool unreadable;   /* SQLite cannot parse `sql`, so `columns` is empty. */
     bool skipped;      /* rows_reader.filter excludes the table from events. */
 
@@ -73,14 +74,14 @@ struct rows_reader {
     size_t matched_max;
 };
 
-/* Ordinary tables only: no views, no virtual tables or what those keep their
- * content in, and none of SQLite's own. */
+/* Reads only ordinary tables. Views, virtual tables, their shadow tables and
+ * SQLite's internal tables are skipped. */
 int rows_schema_read(const struct rows_pages *pages, enum rows_side side,
                      const struct rows_reader *reader,
                      struct rows_schema **schema);
 void rows_schema_free(struct rows_schema *schema);
 
-/* The cookie of a first page. */
+/* Returns the schema cookie in page 1. */
 uint32_t rows_schema_cookie(const uint8_t *page);
 
 struct rows_table *rows_schema_find(const struct rows_schema *schema,

@@ -29,8 +29,8 @@ struct walk {
     bool wanted[2];    /* Emit deletes; emit updates and creates. */
     struct row_cursor cursor[2];
     struct rows_row row[2];
-    uint8_t *image[2];  /* The page of a matched row, */
-    uint32_t loaded[2]; /* and its number. */
+    uint8_t *image[2];  /* The page of a matched row. */
+    uint32_t loaded[2]; /* The number of that page. */
 };
 
 void table_differ_close(struct table_differ *d)

@@ -5,8 +5,9 @@
 #include "base/bytes.h"
 #include "base/err.h"
 
-/* Bytes of the character at `p`, of at most `room`; 0: it is none. Overlong
- * forms, surrogates and what is beyond U+10FFFF are no characters. */
+/* Returns the length of the character at `p`, at most `room`, or 0 if it is
+ * invalid. Overlong forms, surrogates and values beyond U+10FFFF are
+ * invalid. */
 static size_t utf8_character(const uint8_t *p, size_t room)
 {
     static const uint32_t least[] = {0, 0, 0x80, 0x800, 0x10000};

@@ -1,4 +1,4 @@
-/* Text in the encoding of a database, as UTF-8. */
+/* Converts text from a database's encoding to UTF-8. */
 #ifndef ROWS_TEXT_H
 #define ROWS_TEXT_H
 
@@ -7,11 +7,11 @@
 
 #include "base/buf.h"
 
-/* As byte 56 of the file has it. */
+/* These are the values at offset 56 of the database header. */
 enum text_encoding { TEXT_UTF8 = 1, TEXT_UTF16_LE = 2, TEXT_UTF16_BE = 3 };
 
-/* Returns 0, ERR_CORRUPT when the bytes are no text of that encoding (then
- * nothing was appended), or out->err. */
+/* Returns 0 or out->err. If the bytes are invalid in that encoding, appends
+ * nothing and returns ERR_CORRUPT. */
 int text_to_utf8(const uint8_t *bytes, size_t len, enum text_encoding encoding,
                  struct buf *out);
 

@@ -9,7 +9,7 @@
 
 enum {
     MARK_CHANGED = 1,
-    MARK_BEFORE = 2 /* an unchanged part of the tree before */
+    MARK_BEFORE = 2 /* An unchanged subtree of the old tree. */
 };
 
 void tree_map_close(struct tree_map *map)
@@ -105,8 +105,9 @@ struct walk {
     struct tree_map *map;
     const struct rows_pages *pages;
     enum rows_side side;
-    struct tree_parts *parts; /* NULL: only to learn */
-    uint32_t left;            /* pages to visit: a damaged tree has no end */
+    struct tree_parts *parts; /* NULL if the walk only updates the map. */
+    /* Limits the pages to visit, because a corrupt tree can have a cycle. */
+    uint32_t left;
 };
 
 static bool learns(const struct walk *w)
@@ -114,8 +115,9 @@ static bool learns(const struct walk *w)
     return w->parts == NULL || w->side == ROWS_AFTER;
 }
 
-/* The first page of a chain is below the cell's page, each other one below the
- * one before. Behind a page that was not changed nothing was, either. */
+/* The parent of the first overflow page is the cell's page, and that of each
+ * later one is its predecessor. If a page is unchanged, so is the rest of the
+ * chain. */
 static int learn_chain(struct walk *w, uint32_t number, uint32_t next)
 {
     uint8_t *image = malloc(w->pages->page_size);
@@ -228,7 +230,7 @@ int tree_map_learn(struct tree_map *map, const struct rows_pages *pages,
     return learn_tree(map, pages, ROWS_BEFORE, root);
 }
 
-/* Take out of the list before what the walk afterwards has found again. */
+/* Removes from `before` the subtrees that the new tree also contains. */
 static void keep_unshared(struct tree_map *map, struct tree_parts *before)
 {
     uint32_t kept = 0;

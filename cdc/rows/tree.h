@@ -1,11 +1,10 @@
 /* Which pages of the tables a transaction may have changed.
  *
- * For each page the one above it is known: the parent in its b-tree, or what
- * the overflow page continues. So what was written leads up to its table, and
- * the walk from the root down leaves out all that nobody wrote. What is known
- * of pages that are in no table any more is old, and at worst makes a walk
- * longer.
- */
+ * The map records each page's parent: its parent in the b-tree, or the
+ * predecessor of an overflow page. A written page thus leads up to its table,
+ * and the walk down from the root skips all unwritten subtrees. Entries of
+ * pages that have left their table are stale, which at worst makes a walk
+ * longer. */
 #ifndef ROWS_TREE_H
 #define ROWS_TREE_H
 
@@ -15,33 +14,34 @@
 #include "cdc/rows/pages.h"
 
 struct tree_map {
-    uint32_t *above; /* [page]; 0: a root, or unknown */
+    uint32_t *above; /* Each page's parent; 0 for a root or if unknown. */
     uint8_t *marks;
     uint32_t size;    /* pages, from 1 on */
-    uint32_t *marked; /* those with a mark */
+    uint32_t *marked; /* The numbers of the marked pages. */
     uint32_t n_marked, marked_size;
 };
 
 void tree_map_close(struct tree_map *map);
 
-/* Room for pages up to `pages`. Returns 0 or -ENOMEM. */
+/* Grows the map to hold page numbers up to `pages`. Returns 0 or -ENOMEM. */
 int tree_map_room(struct tree_map *map, uint32_t pages);
 
-/* Learn the whole tree below `root`, on the side before. */
+/* Records the whole tree below `root`, as it was before the transaction. */
 int tree_map_learn(struct tree_map *map, const struct rows_pages *pages,
                    uint32_t root);
 
-/* The page was written: it counts as changed, and so does all above it. */
+/* Marks a written page and all its ancestors as changed. */
 int tree_map_written(struct tree_map *map, uint32_t number);
 bool tree_map_changed(const struct tree_map *map, uint32_t number);
 
-/* Nothing is changed any more. */
+/* Clears all marks. */
 void tree_map_rest(struct tree_map *map);
 
 /* Parts of a table's tree, in its order. */
 struct tree_part {
     uint32_t page;
-    bool whole; /* all below it, too; otherwise the rows on the page itself */
+    /* The part is the whole subtree, not just the page's own rows. */
+    bool whole;
 };
 
 struct tree_parts {
@@ -52,8 +52,8 @@ struct tree_parts {
 void tree_parts_close(struct tree_parts *parts);
 int tree_parts_add(struct tree_parts *parts, uint32_t page, bool whole);
 
-/* What a table had before and what it has afterwards, without the parts that
- * are in both. The map then knows the new tree. `parts` are emptied first. */
+/* Replaces `parts` with the parts of a table's old and new trees, omitting
+ * those that both share. The map then describes the new tree. */
 int tree_difference(struct tree_map *map, const struct rows_pages *pages,
                     const uint32_t root[2], struct tree_parts parts[2]);
 

@@ -11,16 +11,15 @@
 #include "base/err.h"
 #include "cdc/rows/line.h"
 
-#define LINES_MAX 1000u         /* at once */
-#define LINES_BYTES (16u << 20) /* then no more is taken with them */
+#define LINES_MAX 1000u         /* The most events in one batch. */
+#define LINES_BYTES (16u << 20) /* A batch ends once it reaches this size. */
 #define READ_BYTES (256u << 10)
 #define LINE_BYTES_MAX (1u << 30)
 
-/* ---- what goes together -------------------------------------------------- */
+/* ---- batches ------------------------------------------------------------- */
 
-/* The first lines that are here, as many as go together: whole transactions,
- * where they fit. Returns their bytes; *txid is 0 when they end inside of one.
- */
+/* Returns the size in bytes of the next batch, which has whole transactions if
+ * they fit. *txid is 0 if the batch ends inside a transaction. */
 static size_t take_lines(const struct buf *in, uint64_t *txid)
 {
     const char *bytes = (const char *)in->data, *end;
@@ -46,7 +45,8 @@ static size_t take_lines(const struct buf *in, uint64_t *txid)
     return n == LINES_MAX || at >= LINES_BYTES ? at : 0;
 }
 
-/* Moves what is wanted to the front. Returns its bytes. */
+/* Moves the events that pass the filter to the front, and returns their
+ * size. */
 static size_t keep_wanted(const char *tables, char *bytes, size_t len)
 {
     size_t kept = 0, at = 0;
@@ -124,7 +124,7 @@ int feed_run(struct feed *f)
             break;
         }
         buf_added(&in, (size_t)n);
-        if (memchr(room, '\n', (size_t)n) != NULL) { /* one more is complete */
+        if (memchr(room, '\n', (size_t)n) != NULL) { /* An event is complete. */
             rv = send_all(f, &in);
         }
     }

@@ -1,10 +1,10 @@
-/* What the programs of -publish share: lines of -changes come in by standard
- * input, and the txid up to which they are safe goes out by standard output.
+/* The main loop of the programs of -publish. It reads change events from
+ * standard input, and prints the txid up to which they are delivered.
  *
  *   read -> whole transactions, up to 1000 lines or 16 MB -> send -> print
  *
- * Nothing is read while something is sent, so that a slow receiver is felt by
- * the node as a full pipe. */
+ * Nothing is read during a send, so a slow receiver fills the pipe and applies
+ * backpressure to the node. */
 #ifndef SINKS_FEED_H
 #define SINKS_FEED_H
 
@@ -18,19 +18,20 @@ struct feed {
     int socket; /* This replaces standard input and output, unless it is 0. */
     void *data;
     const char *tables; /* as for rows_line_wanted; NULL: all of them */
-    /* Lines, each with its end. `txid` is that of the last one when its
-     * transaction is complete, otherwise 0. Returns 0 once they are safe, or
-     * the exit status after a line on stderr. */
+    /* Sends newline-terminated events. `txid` is that of the last event if its
+     * transaction is complete, and otherwise 0. Returns 0 once the events are
+     * delivered, or the exit status after printing an error. */
     int (*send)(void *data, const char *lines, size_t len, uint64_t txid);
 };
 
-/* Until the input ends. Returns the exit status. */
+/* Runs until the input ends. Returns the exit status. */
 int feed_run(struct feed *f);
 
 /* Returns an environment variable, or NULL if it is unset or empty. */
 const char *feed_setting(const char *name);
 
-/* Why nothing gets on, for the node's status. No secrets. */
+/* Reports why delivery is stalled, for the node's status. The text must contain
+ * no secrets. */
 void feed_why(const struct feed *f, const char *why);
 
 /* Prints a line for the node. Returns false if the node has gone. */

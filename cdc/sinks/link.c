@@ -1,5 +1,5 @@
-/* A connection to a NATS server. It does not connect again by itself: who has
- * lost it has to ask the stream anew what it has. */
+/* A connection to a NATS server. It does not reconnect automatically, because
+ * the publisher must first read again what the stream has. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -92,7 +92,7 @@ void target_free(struct nats_target *t)
 
 /* ---- the connection ------------------------------------------------------ */
 
-/* The library tells where in its own sources it was: "(conn.c:2088): ...". */
+/* Strips the source location from a library error: "(conn.c:2088): ...". */
 static const char *without_place(const char *text)
 {
     const char *end = *text == '(' ? strstr(text, "): ") : NULL;
@@ -127,7 +127,7 @@ int link_fail_stream(struct link *l, const char *what, natsStatus status,
     return link_fail(l, text, status);
 }
 
-/* By the names that NATS' own tools have for them. */
+/* The variables have the same names as in the NATS command-line tools. */
 static natsStatus set_secrets(natsOptions *o)
 {
     const char *creds = feed_setting("NATS_CREDS");
@@ -154,7 +154,8 @@ static natsStatus set_secrets(natsOptions *o)
     return s;
 }
 
-/* A server refuses a message by a word that no call returns. */
+/* A server refuses a message with an asynchronous error, which no call
+ * returns. */
 static void on_error(natsConnection *nc, natsSubscription *sub, natsStatus s,
                      void *arg)
 {
@@ -182,7 +183,7 @@ static natsStatus connect_to(struct link *l)
     if (s == NATS_OK) {
         s = natsOptions_SetName(o, "marmot");
     }
-    if (s == NATS_OK) { /* otherwise the library prints it */
+    if (s == NATS_OK) { /* Without a handler, the library prints errors. */
         s = natsOptions_SetErrorHandler(o, on_error, NULL);
     }
     if (s == NATS_OK) { /* the library itself ignores the scheme */

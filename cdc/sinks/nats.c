@@ -1,5 +1,5 @@
-/* marmot-nats URL: lines of -changes from standard input to NATS, and the txid
- * up to which they are there to standard output. Nodes run it for -publish. */
+/* marmot-nats URL: sends change events from standard input to NATS, and prints
+ * the txid up to which they are delivered. Nodes run it for -publish. */
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,14 +18,14 @@
 struct sender {
     struct feed feed;
     struct nats_target target;
-    struct link link; /* link.nc is NULL while there is none */
+    struct link link; /* link.nc is NULL while disconnected. */
     struct cursor cursor;
     char said[sizeof((struct link *)0)->why];
     time_t said_at;
 };
 
-/* The same is said once a minute. */
-static void say(struct sender *s)
+/* Prints the same error at most once a minute. */
+static void print_error(struct sender *s)
 {
     time_t now = time(NULL);
 
@@ -52,7 +52,7 @@ static int attempt(struct sender *s, struct batch *batch)
     }
     if (rv != 0) {
         feed_why(&s->feed, s->link.why);
-        say(s);
+        print_error(s);
         link_close(&s->link);
     }
     return rv;

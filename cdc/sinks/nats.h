@@ -37,7 +37,7 @@ struct link {
     const struct nats_target *target;
     natsConnection *nc;
     jsCtx *js;        /* NULL without a stream */
-    size_t bytes_max; /* of a message */
+    size_t bytes_max; /* The maximum size of a message. */
     char why[500];
 };
 
@@ -50,8 +50,9 @@ struct cursor {
      * also has events that this program will not be given again. */
     struct buf stored;
     bool stored_known;
-    char last_id[SUBJECT_ID_BYTES]; /* of the newest message of this filter */
-    uint64_t last_hash;             /* and its cursor_hash */
+    /* The id of this filter's newest message. */
+    char last_id[SUBJECT_ID_BYTES];
+    uint64_t last_hash; /* The cursor_hash() of that message. */
 };
 
 /* ---- link.c ---- */

@@ -13,7 +13,7 @@
 #include "cdc/sinks/feed.h"
 #include "cdc/sinks/nats.h"
 
-#define HEADERS_BYTES 400u /* at most, of a message */
+#define HEADERS_BYTES 400u /* The maximum size of a message's headers. */
 
 /* Creates a missing stream for all databases. */
 int stream_open(struct link *l)

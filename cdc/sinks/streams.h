@@ -12,7 +12,7 @@
 #include "base/limits.h"
 
 #define STREAMS_VARIABLE "MARMOT_STREAMS"
-/* The sender has so many threads, each with its own connection. */
+/* The sender has this many threads, each with its own connection. */
 #define STREAMS_MAX 8u
 
 struct stream_header {

@@ -12,19 +12,19 @@
 
 #define HASH_BYTES 18u /* %- and 16 digits */
 
-/* `*`, `>` and `.` mean something, and blanks end a subject. */
+/* `*`, `>` and `.` are special in a subject, and white space ends it. */
 static int is_plain(uint8_t c)
 {
     return c > ' ' && c < 0x7f && strchr(".*>%", c) == NULL;
 }
 
-/* `out` has room for SUBJECT_TOKEN_MAX bytes and a 0. Returns its length. */
+/* `out` holds SUBJECT_TOKEN_MAX bytes and a terminator. Returns the length. */
 static size_t put_token(const char *name, size_t len, char *out)
 {
     size_t n = 0;
 
     if (len == 0) {
-        return (size_t)sprintf(out, "%%00"); /* no name has that */
+        return (size_t)sprintf(out, "%%00"); /* No name contains a zero byte. */
     }
     for (size_t i = 0; i < len; i++) {
         uint8_t c = (uint8_t)name[i];
