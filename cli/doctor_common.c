@@ -66,7 +66,7 @@ static int start(char *const argv[], pid_t *pid)
     return ends[0];
 }
 
-/* Until the end of the output, or of the time. */
+/* Reads until the output ends or the timeout expires. */
 static void read_all(int fd, char *out, size_t size, uint64_t until_ms)
 {
     struct pollfd p = {.fd = fd, .events = POLLIN};

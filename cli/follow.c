@@ -1,4 +1,4 @@
-/* marmot changes NAME: what GET /changes/NAME sends, a line each. */
+/* marmot changes NAME: prints the events of GET /changes/NAME, one per line. */
 #include <curl/curl.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -10,17 +10,17 @@
 #include "base/limits.h"
 #include "cli/internal.h"
 
-#define QUIET_S 30u /* a node says something every 10 s */
+#define QUIET_S 30u /* A node sends data at least every 10 s. */
 
 struct following {
-    bool follow;          /* also what is still to come */
-    uint64_t after, last; /* what there was when it began */
+    bool follow;          /* Also wait for future events. */
+    uint64_t after, last; /* The range that existed when the stream began. */
     bool done;
-    /* Of the line at hand. */
+    /* The parser's state within the current line. */
     enum { AT_START, IN_DATA, IN_ID, IN_OTHER } where;
     char field[8];
     size_t field_len;
-    char id[64]; /* of the last transaction that is complete */
+    char id[64]; /* The id of the last complete transaction. */
     size_t id_len;
 };
 
@@ -87,7 +87,7 @@ static int on_bytes(void *arg, const void *bytes, size_t len)
     return fflush(stdout) != 0 || f->done;
 }
 
-/* The path to ask for; the caller frees it. NULL: out of memory. */
+/* Returns the request path, which the caller frees, or NULL without memory. */
 static char *path_of(const struct call *c)
 {
     char *after =
@@ -132,7 +132,7 @@ int follow_command(const struct call *c)
     rv = http_stream(&call, path, &sink);
     free(path);
     if (ferror(stdout)) {
-        return 1; /* who reads has had enough */
+        return 1; /* The reader has closed the pipe. */
     }
     if (!f.done && rv == 0) {
         return cli_fail("the node closed the stream. Continue with -after %s",

@@ -1,5 +1,5 @@
-/* What an operator asks first: the lines on top of `marmot status`. An older
- * node tells none of it, and then there is no such line. */
+/* The summary at the top of `marmot status`. A line is omitted if the node is
+ * too old to report its data. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -60,7 +60,7 @@ static bool is_utf8(void)
     return false;
 }
 
-/* The last ones, each as a bar of one character. */
+/* Prints the latest values as bars of one character each. */
 static void print_bars(const json_t *values)
 {
     static const char *const bars[] = {"▁", "▂", "▃", "▄", "▅", "▆", "▇", "█"};
@@ -81,7 +81,7 @@ static void print_bars(const json_t *values)
     }
 }
 
-/* The last one that is known, or -1. */
+/* Returns the latest known value, or -1. */
 static double last_number(const json_t *values)
 {
     for (size_t i = json_array_size(values); i > 0; i--) {

@@ -1,4 +1,4 @@
-/* What all commands say things with. */
+/* Output functions that all commands share. */
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -169,7 +169,7 @@ static void commit_pages(struct restore *r, sqlite3_backup *b)
 /* ---- staged by the node -------------------------------------------------- */
 
 /* Returns a reference to the node's latest restore of the database, which may
- * be JSON null. Returns NULL if the node does not tell. */
+ * be JSON null. Returns NULL if the node does not report it. */
 static json_t *latest_restore(const struct restore *r)
 {
     json_t *status = http_status_of(r->call, r->name);

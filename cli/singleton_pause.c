@@ -22,7 +22,7 @@ struct singleton_pause {
     json_t *names; /* These roles are paused, in this order. */
     uint64_t token;
     pthread_t renewer;
-    atomic_size_t held; /* The thread renews so many of `names`. */
+    atomic_size_t held; /* The thread renews this many of `names`. */
     atomic_bool ending;
 };
 

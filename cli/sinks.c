@@ -1,5 +1,5 @@
-/* How far the rows that change have come: into the files of -changes, and to
- * each receiver of -publish, as a table. */
+/* Prints a table of the progress of change events: into the files of -changes,
+ * and to each receiver of -publish. */
 #include <stdio.h>
 
 #include "cli/internal.h"
