@@ -20,7 +20,7 @@ struct member;
 struct duplicate_peer {
     /* A second process with this start has claimed to be the member. */
     uint64_t starts;
-    uint64_t seen_us; /* Its first hello arrived then; 0 if there is none. */
+    uint64_t seen_us; /* When its first hello arrived, or 0. */
     /* The member suspects this node until then. */
     uint64_t suspects_until_ms;
 };

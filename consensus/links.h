@@ -22,15 +22,15 @@ struct member;
 struct link {
     /* These fields describe the current connection. */
     struct link_report report;
-    uint64_t received_us; /* The report arrived then; 0 if none has. */
+    uint64_t received_us; /* When the report arrived, or 0. */
     uint64_t sent_ms;
     uint64_t round_trips_us[LINK_SAMPLES]; /* A ring; 0 marks an empty slot. */
     unsigned samples;
 
-    bool witness;       /* The last report, of any connection, said so. */
+    bool witness;       /* From the last report on any connection. */
     uint64_t better_ms; /* It has heard more than this node since then, or 0. */
     uint64_t steady_ms; /* It has been heard since then, or 0. */
-    unsigned failures;  /* It failed so often recently while it led a shard. */
+    unsigned failures;  /* Its recent failures while it led a shard. */
     uint64_t failed_ms;
     bool failing; /* The current outage has been counted. */
 };

@@ -1,5 +1,4 @@
-/* Who belongs to the cluster, and the same as Raft's configuration; which
- * cluster it is. */
+/* The cluster's id and member list, and that list as a Raft configuration. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -136,13 +135,13 @@ int members_init(struct groups *g, char *why, size_t why_size)
         return -EINVAL;
     }
     if (!g->registered) {
-        write_text(g); /* what the first start of all nodes must agree on */
+        write_text(g); /* All nodes must agree on this at their first start. */
     }
     return 0;
 }
 
-/* The first entry must have the same bytes on every node, whatever address each
- * one knows the others by: the id stands in for it. */
+/* The first entry must be identical on every node, although nodes may know each
+ * other by different addresses. The id therefore replaces the address. */
 int members_conf(const struct groups *g, struct raft_buffer *conf)
 {
     struct groups_member list[NODES_MAX];

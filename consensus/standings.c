@@ -1,5 +1,5 @@
-/* How a node stands that has no majority, and what follows from how all of them
- * do (unanimous.c). */
+/* Computes the standing (wire/standing.h) of a node without a majority, and the
+ * decision that follows from the standings of all nodes (unanimous.c). */
 #include <stdlib.h>
 #include <string.h>
 #include <xxhash.h>
@@ -7,7 +7,7 @@
 #include "base/out_of_memory.h"
 #include "consensus/unanimous.h"
 
-/* ---- what follows from all ----------------------------------------------- */
+/* ---- the decision -------------------------------------------------------- */
 
 void unanimous_decide(const struct standing *const *all, unsigned n,
                       struct standing *out)
@@ -113,7 +113,7 @@ void unanimous_let_vote(struct group *g, const struct standing *const *all,
     }
 }
 
-/* ---- how this node stands ------------------------------------------------ */
+/* ---- this node's standing ------------------------------------------------ */
 
 struct log_end unanimous_end(const struct group *g)
 {
@@ -157,7 +157,8 @@ void unanimous_look(const struct groups *g, bool stuck, struct standing *out)
     }
 }
 
-/* Nobody can lead, and the members are those of the list. */
+/* Returns true if no leader can be elected, and the shard's configuration
+ * matches the member list. */
 static bool is_stuck_in(const struct group *g, unsigned members)
 {
     uint64_t ids[NODES_MAX];

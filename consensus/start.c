@@ -1,4 +1,4 @@
-/* The way up: the store, the groups from it, then the transport. */
+/* Startup: opens the store, loads the shards, and starts the transport. */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -102,7 +102,7 @@ static uint8_t on_meet(void *data, const struct meet *who, struct buf *out,
     struct groups *g = data;
 
     if (g->state != GROUPS_RUNNING || !g->booted) {
-        return PACKET_JOINED; /* in a moment */
+        return PACKET_JOINED; /* The peer should retry shortly. */
     }
     return g->options.meet(g->options.node, who, out, why, size);
 }

@@ -1,10 +1,10 @@
-/* The turn of the loop, and the ticks.
+/* The work at the end of each loop iteration, and the ticks.
  *
- * What happens during one turn of the loop (packets, completed writes, ticks)
- * only queues: at its end, before the loop waits again, node/ decides, the
- * proposals of each group become one append, the transport sends what is queued
- * for each peer, and the writes of all groups become one transaction. The
- * packets leave first: the peers write while we do. */
+ * Packets, completed writes and ticks only queue work. Before the loop waits
+ * again, node/ makes its decisions, the proposals of each shard become one
+ * append, the transport sends each peer's queue, and the writes of all shards
+ * become one transaction. The packets are sent first, so that the peers write
+ * in parallel with this node. */
 #include "consensus/groups_internal.h"
 #include "consensus/unanimous.h"
 
@@ -32,7 +32,7 @@ static void turn(struct groups *g)
         flush(g);
         again = g->store != NULL && store_submit(g->store);
         if (again) {
-            flush(g); /* what waited for the sync, before anything else */
+            flush(g); /* First send what was waiting for the sync. */
         }
     } while (again);
     groups_step_closing(g);
@@ -56,7 +56,7 @@ static void boot(struct groups *g)
     for (unsigned i = 0; i < g->options.shards && !g->fatal; i++) {
         group_start(g->groups[i]);
     }
-    /* The nodes tick at different times, or they would stand together. */
+    /* Nodes tick at different times, to avoid simultaneous elections. */
     uv_timer_start(&g->timer, g->timer.timer_cb,
                    1 + g->options.node_id * 7 % TICK_MS, TICK_MS);
 }
@@ -108,7 +108,7 @@ void groups_start_turns(struct groups *g)
     g->timer.data = g->push.data = g->prepare.data = g->check.data = g;
     g->open_handles = 4;
     uv_timer_start(&g->timer, on_timer, 0, 0);
-    /* Started after the transport's, so run before it. */
+    /* This handle starts after the transport's, so libuv runs it first. */
     uv_prepare_start(&g->prepare, on_prepare);
     uv_check_start(&g->check, on_check);
 }

@@ -1,36 +1,35 @@
-/* When all stores are old copies.
+/* Recovers a cluster in which all stores are old copies.
  *
- * A node that was restored from a backup has forgotten what it had voted for
- * and acknowledged. A majority that counts it may lack what was committed, so
- * its peers refuse it (members.c). When that leaves no majority at all, but
- * every member is there, the best log that still exists can be found, since all
- * of them can be compared:
+ * A node that was restored from a backup has lost votes and acknowledgements. A
+ * majority that includes it may lack committed entries, so its peers refuse it
+ * (members.c). If that leaves no majority although every member is running, the
+ * nodes are "stuck". They can then compare all logs to find the best one:
  *
- *   1. Who is stuck so tells all others, and where its logs end.
- *   2. Once all others have said that they are stuck as well, it freezes:
- *      durably, its logs do not change any more in this cluster.
- *   3. Once it knows that all have frozen, it belongs to a new cluster, and
- *      starts again. The new id is made of what all have said, and so is the
- *      floor: in each group the end of the best log, by Raft's own order.
+ *   1. A stuck node reports this to all others, with the ends of its logs.
+ *   2. Once all others have reported that they are stuck, the node freezes:
+ *      it records durably that its logs no longer change in this cluster.
+ *   3. Once it knows that all have frozen, the node restarts in a new cluster.
+ *      The reports determine the new cluster id and the floor, which is the
+ *      end of each shard's best log in Raft's order.
  *
- * Each does so for itself, whenever it comes to it; what is frozen is the same
- * for all. A replica may have the best log: then it is made a voter, as the
- * next entry of that log, until it has led (membership.c).
+ * Each node takes these steps at its own pace, and all see the same frozen
+ * reports. If a replica has the best log, the next entry of that log makes it a
+ * voter until it has been leader (consensus/membership.c).
  *
- * Then everything is as ever, but for one rule: a log that is less up to date
- * than the floor gets no vote, and its node does not stand. So the first leader
- * has the best log, and all later ones have what it had.
+ * Raft then runs normally, with one more rule: a node whose log is behind the
+ * floor gets no vote and starts no election. So the first leader has the best
+ * log, and all later leaders have its entries.
  *
- * Why nothing is lost that a present disk has as committed: whoever leads in
- * the new cluster has a log that was compared with all. Why there are no two
- * histories: nodes of different clusters refuse each other, a node is in one of
- * them, and it comes to the new one only by the consent of every member. A
- * living majority never consents, since it is not stuck.
+ * No committed entry on a surviving disk is lost, because the new leader's log
+ * was compared with all others. The history cannot fork, because nodes of
+ * different clusters refuse each other, each node is in one cluster, and it
+ * joins the new one only with the consent of every member. A working majority
+ * is not stuck, so it never consents.
  *
- * Some old copies could be a majority by themselves, since their backups are of
- * one moment. While others are there that know more, they stand back for a
- * while, so that all are compared. If they have a leader by then, they have a
- * history of their own, and stay apart. */
+ * Old copies whose backups were taken at the same moment could form a majority
+ * by themselves. If nodes with newer state are present, the old copies wait for
+ * a while, so that all logs are compared. If they already have a leader, they
+ * have their own history and stay separate. */
 #include "consensus/unanimous.h"
 
 #include <inttypes.h>
@@ -43,7 +42,7 @@
 #include "base/out_of_memory.h"
 #include "wire/raft_message.h"
 
-/* Members of whom no log here knows may be about to connect. */
+/* Members that the local logs do not list may be about to connect. */
 #define PATIENCE_MS 3000u
 #define STRANGER_MS 60000u
 #define SAY_MS 1000u
@@ -61,25 +60,29 @@ struct note {
 };
 
 struct unanimous {
-    /* As it was written down, in this cluster or in the one before; id 0:
-     * never. Not frozen: this node never takes part (unanimous_is_apart). */
+    /* The standing that was stored in this cluster or the previous one; its id
+     * is 0 if there is none. If it is stored but not frozen, this node never
+     * takes part (unanimous_is_apart). */
     struct standing own;
-    struct standing floor; /* its cluster is the one that it counts in */
-    bool durable, over;    /* is `own`; the new cluster is on its way */
-    struct heard heard[NODES_MAX]; /* by slot of the member */
-    uint64_t stuck_ms, stranger_ms, said_ms, told_ms; /* 0: not */
+    struct standing floor; /* It applies only in floor.cluster. */
+    /* `durable` is set once `own` is on disk, and `over` once the switch to the
+     * new cluster has begun. */
+    bool durable, over;
+    struct heard heard[NODES_MAX]; /* Indexed like groups.members. */
+    uint64_t stuck_ms, stranger_ms, said_ms, told_ms; /* Each is 0 if unset. */
     struct note own_note, floor_note;
     struct store_write cluster, peers[NODES_MAX];
 };
 
-/* ---- how the others stand ------------------------------------------------ */
+/* ---- the standings of peers ---------------------------------------------- */
 
 static bool is_of_now(const struct groups *g, const struct standing *s)
 {
     return s->id != 0 && uuid_equal(&s->cluster, &g->identity.cluster);
 }
 
-/* Of the same members, who is also frozen, or at least stuck? */
+/* Returns true if `m` reports the same members and is frozen. Until `own` is
+ * frozen, a recent report that `m` is stuck also counts. */
 static bool agrees(const struct groups *g, const struct member *m,
                    const struct standing *own)
 {
@@ -117,7 +120,8 @@ void unanimous_told(void *data, const void *bytes, size_t len)
     if (m != NULL && !m->self) {
         if (uuid_is_none(&g->identity.cluster) && m->known &&
             uuid_equal(&m->store.store, &said.store)) {
-            groups_set_cluster(g, &said.cluster); /* too old to know it */
+            /* This store is too old to have the cluster id. */
+            groups_set_cluster(g, &said.cluster);
         }
         m->compares = true;
         g->unanimous->heard[m - g->members] =
@@ -137,11 +141,11 @@ bool unanimous_heard_stranger(const struct groups *g)
     return ms != 0 && groups_now(g) - ms < STRANGER_MS;
 }
 
-/* ---- what is written down ------------------------------------------------ */
+/* ---- stored state -------------------------------------------------------- */
 
-static void write_down(struct groups *g, struct note *note, const char *key,
-                       const struct standing *s,
-                       void (*done)(struct store_write *write))
+static void save_standing(struct groups *g, struct note *note, const char *key,
+                          const struct standing *s,
+                          void (*done)(struct store_write *write))
 {
     buf_reset(&note->bytes);
     standing_encode(s, &note->bytes);
@@ -198,7 +202,7 @@ void unanimous_told_old(struct groups *g)
     if (has_leader(g) && !is_of_now(g, &u->own) &&
         !uuid_is_none(&g->identity.cluster)) {
         unanimous_look(g, false, &u->own);
-        write_down(g, &u->own_note, STORE_STANDING, &u->own, written);
+        save_standing(g, &u->own_note, STORE_STANDING, &u->own, written);
     }
 }
 
@@ -231,7 +235,7 @@ static void freeze(struct groups *g)
     struct uuid mark;
 
     if (uuid_random(&mark) != 0) {
-        return; /* it is tried again */
+        return; /* The next tick retries. */
     }
     unanimous_look(g, true, &u->own);
     u->own.frozen = true;
@@ -239,7 +243,7 @@ static void freeze(struct groups *g)
     log_warn("old_copies",
              "why=\"all nodes were restored from backups. They compare their "
              "logs and continue with the newest\"");
-    write_down(g, &u->own_note, STORE_STANDING, &u->own, own_written);
+    save_standing(g, &u->own_note, STORE_STANDING, &u->own, own_written);
 }
 
 static void begun(struct store_write *write)
@@ -251,8 +255,8 @@ static void begun(struct store_write *write)
     }
 }
 
-/* Any start of the others is welcome in the new cluster: who comes with an
- * older store still belongs to the old one. */
+/* The new cluster accepts any start of a peer, because a peer with an older
+ * store still belongs to the old cluster. */
 static void forget_starts(struct groups *g)
 {
     for (unsigned i = 0; i < g->n_members; i++) {
@@ -275,7 +279,8 @@ static int by_id(const void *a, const void *b)
     return ((*x)->id > (*y)->id) - ((*x)->id < (*y)->id);
 }
 
-/* Sorted; returns how many. */
+/* Collects the standings in the order of their ids, and returns their
+ * number. */
 static unsigned gather(struct groups *g, const struct standing **all)
 {
     const struct unanimous *u = g->unanimous;
@@ -292,8 +297,8 @@ static unsigned gather(struct groups *g, const struct standing **all)
     return n;
 }
 
-/* All in one transaction, as it is pushed in one turn of the loop. */
-static void begin_anew(struct groups *g)
+/* The writes are queued in one loop iteration, so they form one transaction. */
+static void start_new_cluster(struct groups *g)
 {
     struct unanimous *u = g->unanimous;
     const struct standing *all[NODES_MAX];
@@ -310,7 +315,7 @@ static void begin_anew(struct groups *g)
              "cluster=%s why=\"commits after the backups are lost, unless some "
              "disk still has them\"",
              text);
-    write_down(g, &u->floor_note, STORE_FLOOR, &u->floor, written);
+    save_standing(g, &u->floor_note, STORE_FLOOR, &u->floor, written);
     forget_starts(g);
     repair_record_end(g); /* The floor protects the best log from now on. */
     u->cluster = (struct store_write){.kind = STORE_CLUSTER,
@@ -329,8 +334,8 @@ static void disconnect(struct groups *g)
     }
 }
 
-/* To whom we are connected; the others hear it in a handshake. */
-static void tell(struct groups *g)
+/* Sends to the connected peers. The others get the standing in a handshake. */
+static void send_standing(struct groups *g)
 {
     struct buf out;
 
@@ -367,11 +372,11 @@ void unanimous_tick(struct groups *g)
         return;
     }
     if (now - u->said_ms >= SAY_MS) {
-        tell(g);
+        send_standing(g);
     }
     if (frozen) {
         if (u->durable && all_agree(g, &u->own)) {
-            begin_anew(g);
+            start_new_cluster(g);
         }
     } else if (u->stuck_ms == 0) {
         u->stuck_ms = now;
@@ -422,10 +427,10 @@ void unanimous_hold_back(struct group *g)
     }
 }
 
-/* ---- what is said -------------------------------------------------------- */
+/* ---- reporting ----------------------------------------------------------- */
 
-/* Who has gone on still tells how it stood, but only whom it has not met since:
- * that one may not have heard it yet. */
+/* A node in the new cluster still sends its frozen standing, but only to peers
+ * that it has not met since, which may not have received it. */
 void unanimous_say(void *data, uint64_t peer, struct buf *out)
 {
     const struct groups *g = data;
@@ -454,7 +459,7 @@ bool groups_was_cluster(const struct groups *g, const struct uuid *cluster)
            is_of_now(g, &u->floor);
 }
 
-/* ---- life ---------------------------------------------------------------- */
+/* ---- lifecycle ----------------------------------------------------------- */
 
 int unanimous_init(struct groups *g, char *why, size_t size)
 {

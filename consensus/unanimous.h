@@ -1,18 +1,19 @@
-/* A cluster whose stores are all old copies goes on by itself: what a majority
- * cannot know any more, all of its members together can.
+/* Automatic recovery of a cluster whose stores are all old copies. A majority
+ * can no longer determine the best log, but all members together can.
  *
- * Callbacks fire from the loop. For the other files of the groups and the
- * transport; what is decided is a pure function. */
+ * This header is for consensus/ and its transport. Callbacks run on the loop.
+ * The decision is a pure function. */
 #ifndef CONSENSUS_UNANIMOUS_H
 #define CONSENSUS_UNANIMOUS_H
 
 #include "consensus/groups_internal.h"
 #include "wire/standing.h"
 
-/* What was said or refused longer ago counts no more. */
+/* Reports and refusals expire after this time. */
 #define UNANIMOUS_FRESH_MS 10000u
 
-/* So many have to agree. A majority would do if no store were an old copy. */
+/* Returns how many members must agree. A majority would do if no store were an
+ * old copy. */
 static inline unsigned unanimous_needed(unsigned members)
 {
     return members;
@@ -20,52 +21,53 @@ static inline unsigned unanimous_needed(unsigned members)
 
 /* ---- standings.c ---- */
 
-/* What follows from the frozen standings of all `n` members, in the order of
- * their ids: the id of the new cluster, and in `ends` the last entry of each
- * group's best log. */
+/* Takes the frozen standings of all `n` members, sorted by id. Computes the id
+ * of the new cluster and, in `ends`, the last entry of each shard's best
+ * log. */
 void unanimous_decide(const struct standing *const *all, unsigned n,
                       struct standing *out);
 
-/* When only replicas have the log that ends with `end`, the first of them gets
- * a vote: `end` becomes the entry that says so, and its node writes it. */
+/* If only replicas have the log that ends at `end`, promotes the first of them
+ * to a voter. That replica writes the entry, and `end` advances to it. */
 void unanimous_let_vote(struct group *g, const struct standing *const *all,
                         unsigned n, struct log_end *end);
-/* The last entry of the group's log here. */
+/* Returns the last entry of the shard's local log. */
 struct log_end unanimous_end(const struct group *g);
-/* How this node stands now, and whether it is stuck: all others are there, and
- * would do if no store were an old copy. */
+/* These give this node's current standing, and whether it is stuck: all other
+ * members are running, and would suffice if no store were an old copy. */
 void unanimous_look(const struct groups *g, bool stuck, struct standing *out);
 bool unanimous_is_stuck(const struct groups *g);
 
 /* ---- unanimous.c ---- */
 
-/* After the store was opened; reads from it. */
+/* Reads the stored state. Call this after the store was opened. */
 int unanimous_init(struct groups *g, char *why, size_t size);
 void unanimous_free(struct groups *g);
 void unanimous_tick(struct groups *g);
 
-/* Do the logs have to stay as they are? */
+/* Returns true if the logs must not change. */
 bool unanimous_is_frozen(const struct groups *g);
-/* May the core of this group have the message? */
+/* Returns true if the message may be passed to the shard's core. */
 bool unanimous_lets_in(const struct group *g, const struct raft_message *m);
-/* Before each tick of its core. */
+/* Call this before each tick of the shard's core. */
 void unanimous_hold_back(struct group *g);
 
-/* A member of whom this node does not know has knocked, lately: others know
- * more, and it waits for them. */
+/* These record and report that an unknown member recently tried to connect.
+ * Other nodes then have newer state, and this node waits for them. */
 void unanimous_note_stranger(struct groups *g);
 bool unanimous_heard_stranger(const struct groups *g);
 
-/* Somebody says that the store here is an old copy. Then this node connects to
- * nobody for a while. But if there is a leader all the same, a majority goes on
- * with a history of its own, which must never be compared with that of the
- * others: this node stands apart. */
+/* Records a peer's report that the local store is an old copy. This node then
+ * connects to no peer for a while. If it has a leader anyway, a majority is
+ * continuing its own history, which must never be compared with that of the
+ * others, so this node stays separate. */
 void unanimous_told_old(struct groups *g);
 bool unanimous_stands_back(const struct groups *g);
 bool unanimous_is_apart(const struct groups *g);
 
-/* For the transport; data is a struct groups. What goes before a hello or a
- * refusal, or nothing; and what came so. */
+/* Callbacks of the transport; `data` is a struct groups. The first writes the
+ * standing, if any, that precedes a hello or a refusal. The second receives
+ * it. */
 void unanimous_say(void *data, uint64_t peer, struct buf *out);
 void unanimous_told(void *data, const void *bytes, size_t len);
 

@@ -1,11 +1,11 @@
-/* When this server stands for election.
+/* Controls when this server starts an election.
  *
- * The library knows the time from its events alone, so its clock can be held
- * and put forward: that is how an election is delayed or comes soon. It never
- * goes back, and as leader it goes as any other. */
+ * C-Raft learns the time only from its events. Pausing that clock delays an
+ * election, and advancing it brings the election forward. The clock never goes
+ * back, and it runs normally on a leader. */
 #include "consensus/event/server.h"
 
-#define STILL_TICKS 2u /* until it is asked for again */
+#define STILL_TICKS 2u /* A pause lasts this long unless it is renewed. */
 
 raft_time clock_now(struct core *c)
 {
@@ -56,7 +56,7 @@ unsigned clock_random(struct core_host *host, unsigned min, unsigned max)
 {
     uint64_t *x = &host->random;
 
-    *x ^= *x << 13; /* xorshift64: elections need no better */
+    *x ^= *x << 13; /* xorshift64 is random enough for elections. */
     *x ^= *x >> 7;
     *x ^= *x << 17;
     return min + (unsigned)(*x % (max - min));

@@ -1,9 +1,8 @@
-/* An event in, one update out: core_step.
+/* Passes each event to C-Raft and carries out the resulting update.
  *
- * What an update asks for is queued at once and in order: the store writes in
- * the order in which it was asked, and what must not be heard of before it is
- * on the disk waits for that (send.c, flow.c). A write that is done is the next
- * event. */
+ * The update's writes are queued at once, and the store performs them in order.
+ * A message that depends on a write waits until that write is durable (send.c,
+ * flow.c). A completed write is the next event. */
 #include <stdio.h>
 
 #include "base/clock.h"
@@ -24,7 +23,7 @@ void core_fail(struct core *c, int code)
     }
 }
 
-/* ---- to the others ------------------------------------------------------- */
+/* ---- sending ------------------------------------------------------------- */
 
 static void send_messages(struct core *c, struct raft_update *u)
 {
@@ -58,7 +57,7 @@ void core_read_members(struct core *c)
     c->members_index = 0;
     c->members_read_us = clock_us();
     if (len > 0 && raft_conf_decode(bytes, len, &c->members) != 0) {
-        core_fail(c, RAFT_MALFORMED); /* it was looked at when it came */
+        core_fail(c, RAFT_MALFORMED); /* It was validated on arrival. */
         return;
     }
     c->members_index = index;
@@ -93,7 +92,7 @@ static void apply_one(struct core *c, raft_index index)
         core_fail(c, RAFT_CORRUPT);
         return;
     }
-    e = *found; /* the log may move */
+    e = *found; /* The log may be reallocated. */
     if (e.type == RAFT_COMMAND) {
         c->options.apply(c->options.data, index,
                          (struct piece){e.batch, e.buf.base, e.buf.len});
@@ -105,10 +104,9 @@ static void apply_one(struct core *c, raft_index index)
     }
 }
 
-/* Only what is on this disk, too, though Raft needs a majority of any: files
- * get what is applied, and the next start must find in its own log where they
- * stand.
- */
+/* Returns the last index that is both committed and on the local disk. Raft
+ * needs only some majority, but applied entries reach the database files, and
+ * after a restart the node must find their position in its own log. */
 static raft_index may_apply(const struct core *c)
 {
     raft_index committed = raft_commit_index(&c->raft);
@@ -120,7 +118,7 @@ static raft_index may_apply(const struct core *c)
 static void apply(struct core *c)
 {
     if (c->applying) {
-        return; /* an event on the way */
+        return; /* This is a nested event. */
     }
     c->applying = true;
     rules_begin_term(c);
@@ -184,7 +182,7 @@ static struct payload *payload_of_message(const struct raft_append_entries *ae)
     return payload_new(ae->entries[0].batch, len);
 }
 
-/* The entries in pieces that the library can take. */
+/* Passes the entries to C-Raft in batches that it handles correctly. */
 static void receive_entries(struct core *c, struct raft_message *m)
 {
     struct raft_append_entries *ae = &m->append_entries, whole = *ae;

@@ -1,9 +1,9 @@
 /* One server of one Raft group: the log, elections, members and snapshots, as
  * groups.h needs them, on C-Raft's event core (consensus/event/).
  *
- * Nothing here blocks. The callbacks come from inside of calls and of completed
- * writes; they may ask, but not call what changes anything: proposals wait for
- * the end of the turn. */
+ * No function blocks. Callbacks run inside these functions and when writes
+ * complete. They may query the state but must not change it, so proposals wait
+ * for the end of the loop iteration. */
 #ifndef CONSENSUS_EVENT_CORE_H
 #define CONSENSUS_EVENT_CORE_H
 
@@ -31,7 +31,7 @@ struct core_host_options {
      * lost. */
     void (*send)(void *data, uint64_t peer, unsigned group,
                  const struct raft_message *message);
-    /* A group cannot go on. */
+    /* Reports that a shard has failed and cannot continue. */
     void (*fatal)(void *data, const char *why);
 };
 
@@ -41,27 +41,27 @@ struct core_options {
     void *data;
     /* See groups_options. */
     void (*apply)(void *data, uint64_t index, struct piece entry);
-    /* The state after what was applied, and how many of the entries before it
-     * shall stay. ERR_BUSY: not now. */
+    /* Encodes the applied state, and sets *trailing to the number of earlier
+     * entries to retain. Returns ERR_BUSY to postpone the snapshot. */
     int (*snapshot)(void *data, struct buf *out, unsigned *trailing);
     /* Returns < 0 when the node must stop. */
     int (*restore)(void *data, const void *bytes, size_t len);
-    /* Before that, a command that was not applied, when the snapshot is a
-     * peer's; in order. */
+    /* Receives each unapplied command, in order, before a peer's snapshot is
+     * restored. */
     void (*unread)(void *data, struct piece entry);
-    /* A snapshot is to take the place of the entries before it: core_settled
-     * once nobody needs those any more. */
+    /* Announces that a snapshot will replace the entries before it. Call
+     * core_settled() once those entries are no longer needed. */
     void (*settle)(void *data, bool received);
     /* New entries are ready for a follower. If this returns false, they wait
      * for core_send_waiting(). It may be NULL. */
     bool (*may_send)(void *data, raft_id id);
     /* Term, leader, log or members may have changed. */
     void (*changed)(void *data);
-    /* After core_close: nothing is on its way any more. */
+    /* Runs after core_close(), when no write is in flight any more. */
     void (*closed)(void *data);
 };
 
-/* ---- life ---------------------------------------------------------------- */
+/* ---- lifecycle ----------------------------------------------------------- */
 
 struct core_host *core_host_new(const struct core_host_options *options);
 void core_host_free(struct core_host *host);
@@ -70,10 +70,10 @@ struct core *core_new(struct core_host *host,
                       const struct core_options *options);
 /* Read the log from the store. See store_load. */
 int core_load(struct core *c, char *why, size_t why_size);
-/* Instead: a group that begins now, with this configuration or empty. */
+/* Replaces core_load() for a new shard, which starts with `conf` or empty. */
 void core_begin(struct core *c, const struct raft_buffer *conf);
-/* Each command of the log that was read, committed or not; before core_start.
- * `data` is that of the options. */
+/* Calls `found` with core_options.data for each loaded command, committed or
+ * not. Call this before core_start(). */
 void core_found(const struct core *c,
                 void (*found)(void *data, const void *bytes, size_t len));
 /* Returns 0 or < 0. */
@@ -91,52 +91,54 @@ void core_leader_stored(struct core *c, raft_id leader, raft_term term,
                         raft_index index);
 /* See core_options.settle. */
 void core_settled(struct core *c);
-/* One that was taken here and is not settled yet, if there is one. */
+/* Abandons the locally taken snapshot that awaits core_settled(), if any. */
 void core_give_up_snapshot(struct core *c);
 
 /* ---- elections ----------------------------------------------------------- */
 
-/* As follower or candidate: the time until an election is not running, since
- * the last call. */
+/* Pauses the election timer of a follower or candidate. Repeat the call at each
+ * tick to keep the timer paused. */
 void core_hold_back(struct core *c);
-/* As follower or candidate: stand within so many milliseconds, unless that is
- * so already. */
+/* Makes a follower or candidate start an election in `min` to `max`
+ * milliseconds, unless an election is already due by then. */
 void core_hasten(struct core *c, unsigned min, unsigned max);
-/* As follower: there is no leader any more, and this one stands so soon. */
+/* Marks a follower's leader as gone, and calls core_hasten(). */
 void core_lose_leader(struct core *c, unsigned min, unsigned max);
 
 /* ---- as leader ----------------------------------------------------------- */
 
-/* Append commands, which are taken on success. ERR_NOT_LEADER. */
+/* Appends commands, which are taken on success. Can return ERR_NOT_LEADER. */
 int core_propose(struct core *c, struct payload *const *commands, unsigned n);
-/* Give a server a role; one that is not there becomes RAFT_SPARE, and -1 takes
- * it out. One at a time: core_is_changing. Returns 0 or < 0. */
+/* Assigns a role to a server. A new server becomes RAFT_SPARE, and role -1
+ * removes the server. Only one change runs at a time; see core_is_changing().
+ * Returns 0 or < 0. */
 int core_change(struct core *c, raft_id id, int role);
-/* Hand leadership over, or give up after an election timeout: until then
- * core_is_transferring. ERR_BUSY, ERR_NOT_FOUND, ERR_NOT_LEADER. */
+/* Transfers leadership, and gives up after an election timeout.
+ * core_is_transferring() is true meanwhile. Returns 0, ERR_BUSY, ERR_NOT_FOUND
+ * or ERR_NOT_LEADER. */
 int core_transfer(struct core *c, raft_id id);
-/* Tell a server what is committed of that which it has; false when its place in
- * the log is not known. */
+/* Sends the commit index to a server whose log matches up to `match`. Does
+ * nothing if the server or the term at `match` is unknown. */
 void core_tell_commit(struct core *c, raft_id id, raft_index match);
 /* Offers the entries that options.may_send has held back again. */
 void core_send_waiting(struct core *c);
-/* Take a snapshot of what was applied, if there is anything new and
- * core_options.snapshot can. */
+/* Takes a snapshot of the applied state, if that has advanced and
+ * core_options.snapshot succeeds. */
 void core_take_snapshot(struct core *c);
 
-/* ---- what can be asked --------------------------------------------------- */
+/* ---- queries ------------------------------------------------------------- */
 
 struct core_progress {
     raft_index match;
-    bool probing;  /* where its log ends is not known yet */
-    bool snapshot; /* it is being sent one */
+    bool probing;  /* The end of the server's log is not known yet. */
+    bool snapshot; /* The server is being sent a snapshot. */
 };
 
 bool core_leads(const struct core *c);
 bool core_follows(const struct core *c);
 /* Returns true while the log is corrupt: the server neither votes nor leads. */
 bool core_needs_repair(const struct core *c);
-/* 0: none. */
+/* Returns 0 if no leader is known. */
 raft_id core_leader(const struct core *c);
 /* Returns true if, as of the last event or tick, no leader has sent anything
  * for an election timeout. */
@@ -146,29 +148,32 @@ raft_index core_commit(const struct core *c);
 raft_index core_applied(const struct core *c);
 raft_index core_first(const struct core *c); /* may be core_last + 1 */
 raft_index core_last(const struct core *c);
-raft_index core_stored(const struct core *c); /* of that, on this disk */
-/* The command at `index`, borrowed; no bytes where there is none. */
+/* Returns the last index that is on the local disk. */
+raft_index core_stored(const struct core *c);
+/* Returns the borrowed command at `index`, or an empty piece if none exists. */
 struct piece core_command(const struct core *c, raft_index index);
-/* 0 when there is none at `index`. */
+/* Returns 0 if there is no entry at `index`. */
 raft_term core_term_of(const struct core *c, raft_index index);
-/* As leader: index of the first entry of this leadership. Once it has been
- * applied, so has everything that was ever acknowledged. Otherwise, or when
- * there is none yet, UINT64_MAX. */
+/* Returns the index of this leader's first entry. Once that entry is applied,
+ * so is every entry that was ever acknowledged. Returns UINT64_MAX if this
+ * server does not lead or has no such entry yet. */
 raft_index core_own_first(const struct core *c);
-/* The highest commit index that a leader of ours has named, which may be
- * beyond what we have; 0 before. */
+/* Returns the highest commit index received from a leader, or 0. It may be
+ * beyond the end of the local log. */
 raft_index core_commit_heard(const struct core *c);
-/* Is there a command in the log, or was there, as far as is seen at once? */
+/* Returns true if the log has a command. A log that is long or was compacted is
+ * assumed to have had one. */
 bool core_has_command(const struct core *c);
 
-/* Payload bytes of the log; of the entries from `index` on; and how many
- * entries that end with `last` have at most so many bytes together. */
+/* The first two return the payload bytes of the whole log, and of the entries
+ * from `index` on. The third returns how many entries, counting back from
+ * `last`, fit in `bytes`. */
 uint64_t core_bytes(const struct core *c);
 uint64_t core_bytes_from(const struct core *c, raft_index index);
 unsigned core_entries_within(const struct core *c, raft_index last,
                              uint64_t bytes);
 
-/* Only as leader; false when `id` is no server of the group. */
+/* Only a leader may call this. Returns false if `id` is not in the shard. */
 bool core_progress(const struct core *c, raft_id id, struct core_progress *p);
 bool core_is_transferring(const struct core *c);
 bool core_is_changing(const struct core *c);
@@ -178,20 +183,23 @@ bool core_term_is_stored(const struct core *c);
 /* Returns true if this server and `peer` are a majority of a configuration that
  * is committed. */
 bool core_commits_in_pairs(const struct core *c, raft_id peer);
-/* By the newest configuration in the log. Returns how many. */
+/* Both list ids from the newest configuration in the log, and return the
+ * count. */
 unsigned core_servers(const struct core *c, uint64_t *ids, unsigned max);
 unsigned core_voters(const struct core *c, uint64_t *ids, unsigned max);
-/* RAFT_VOTER, ...; -1 when it is not in the configuration. */
+/* Returns a role such as RAFT_VOTER, or -1 if `id` is not in the
+ * configuration. */
 int core_role(const struct core *c, raft_id id);
 
-/* The last snapshot that is stored; index 0: none. */
+/* Returns the last stored snapshot. Its index is 0 if there is none. */
 const struct store_snapshot *core_snapshot(const struct core *c);
-/* One is being made or stored; one of a peer, when nothing else is here. */
+/* The first returns true while any snapshot is being taken or stored, and the
+ * second while a peer's snapshot is replacing the log. */
 bool core_is_snapshotting(const struct core *c);
 bool core_is_installing(const struct core *c);
 
-/* The last configuration in the log before `below`, encoded, and its index;
- * NULL: none in memory. */
+/* Returns the last encoded configuration before `below` and sets *index, or
+ * returns NULL if the log in memory has none. */
 const struct raft_buffer *core_conf_before(const struct core *c,
                                            raft_index below, raft_index *index);
 

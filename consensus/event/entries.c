@@ -32,8 +32,8 @@ const struct raft_entry *entries_at(const struct entries *e, raft_index index)
                : NULL;
 }
 
-/* Room behind the last one: what was forgotten before the first is used again
- * once it is more than half. */
+/* Makes space for one more entry. The space of compacted entries is reused once
+ * it is more than half of the array. */
 static void make_room(struct entries *e)
 {
     if (e->front + e->n < e->capacity) {

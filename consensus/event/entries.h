@@ -1,8 +1,8 @@
-/* The log of one group as this node has it in memory.
+/* The in-memory log of one shard.
  *
- * C-Raft's event core keeps terms only: the payloads are here, each of them
- * once. Writes on their way to the disk and messages borrow them, and count as
- * long as they do. Indexes may be asked for that are not there. */
+ * C-Raft's event core keeps only terms, so this log holds the single copy of
+ * each payload. Pending disk writes and messages hold references to the
+ * payloads. Callers may ask for indexes that are not in the log. */
 #ifndef CONSENSUS_EVENT_ENTRIES_H
 #define CONSENSUS_EVENT_ENTRIES_H
 
@@ -14,13 +14,15 @@
 #include "base/payload.h"
 
 struct entries {
-    struct raft_entry *all; /* from `front` on; `batch` is a struct payload */
+    /* The entries start at `front`. Each `batch` is a struct payload. */
+    struct raft_entry *all;
     size_t front, n, capacity;
-    raft_index first; /* index of the first one, or of the next */
-    uint64_t bytes;   /* of their payloads */
+    /* The index of the first entry, or of the next one if the log is empty. */
+    raft_index first;
+    uint64_t bytes; /* The total size of the payloads. */
 };
 
-/* Empty; the next entry has this index. */
+/* Initializes an empty log whose next entry has the given index. */
 void entries_init(struct entries *e, raft_index first);
 void entries_close(struct entries *e);
 
@@ -29,24 +31,25 @@ static inline raft_index entries_last(const struct entries *e)
     return e->first + e->n - 1;
 }
 
-/* Valid until the log changes, as all behind it up to the last one. NULL: not
- * there. */
+/* Returns the entry, or NULL if it is not in the log. The later entries follow
+ * it in memory, and all are valid until the log changes. */
 const struct raft_entry *entries_at(const struct entries *e, raft_index index);
 
-/* One more: its `batch` is a struct payload, which is counted. */
+/* Appends an entry, and adds a reference to the struct payload in its
+ * `batch`. */
 void entries_append(struct entries *e, const struct raft_entry *entry);
-/* Those from `index` on go. */
+/* Removes the entries from `index` on. */
 void entries_cut(struct entries *e, raft_index index);
-/* Those before `index` go. */
+/* Removes the entries before `index`. */
 void entries_forget(struct entries *e, raft_index index);
-/* All go; the next entry has this index. */
+/* Removes all entries. The next entry has the given index. */
 void entries_restart(struct entries *e, raft_index first);
 
 uint64_t entries_bytes_from(const struct entries *e, raft_index index);
-/* How many that end with `last` have at most so many bytes together. */
+/* Returns how many entries, counting back from `last`, fit in `bytes`. */
 unsigned entries_within(const struct entries *e, raft_index last,
                         uint64_t bytes);
-/* The last configuration before `below`; NULL: none. */
+/* Returns the last configuration before `below`, or NULL. */
 const struct raft_entry *entries_conf_before(const struct entries *e,
                                              raft_index below,
                                              raft_index *index);

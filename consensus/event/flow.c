@@ -1,20 +1,20 @@
-/* Entries on their way to the other servers.
+/* Flow control for the entries that a leader sends.
  *
- * The library says which entries a server is to have; how many of them leave at
- * once is decided here. What was sent and not answered is bounded, so that a
- * server that is far behind does not fill the memory with copies, and nothing
- * is sent twice on one connection unless it was refused: the library takes a
- * server with a slow disk for lost, and would begin again at every heartbeat.
+ * C-Raft decides which entries a server needs, and this file decides how many
+ * are sent at once. Unacknowledged bytes are bounded, so that a lagging server
+ * does not fill the memory with copies. No entry is sent twice on one
+ * connection unless it was rejected: C-Raft treats a server with a slow disk as
+ * unreachable, and would resend at every heartbeat.
  *
- *   end      what the library believes to have sent
- *   next     what was sent, plus one
- *   acked    what has arrived */
+ *   end      the last index that C-Raft considers sent
+ *   next     the last index actually sent, plus one
+ *   acked    the last index that the server has acknowledged */
 #include <string.h>
 
 #include "base/failpoint.h"
 #include "consensus/event/server.h"
 
-/* Sent and not answered, to one server. */
+/* The limit of unacknowledged bytes for one server. */
 #define WINDOW_BYTES (16u << 20)
 
 static struct flow *find(struct core *c, raft_id id)
@@ -27,7 +27,7 @@ static struct flow *find(struct core *c, raft_id id)
     return NULL;
 }
 
-/* The slot of somebody who has left is free. */
+/* Finds or creates a server's flow. Flows of removed servers are reused. */
 static struct flow *take(struct core *c, raft_id id)
 {
     struct flow *f = find(c, id);
@@ -48,7 +48,7 @@ void flow_reset(struct core *c)
     memset(c->flows, 0, sizeof c->flows);
 }
 
-/* ---- what the library wants ---------------------------------------------- */
+/* ---- requests from C-Raft ------------------------------------------------ */
 
 void flow_append(struct core *c, const struct raft_message *m)
 {
@@ -68,7 +68,7 @@ void flow_append(struct core *c, const struct raft_message *m)
     f->end = ae->prev_log_index + ae->n_entries;
     f->beat = true;
     if (ae->n_entries > 0) {
-        f->snapshot = 0; /* it is past that, or has given up */
+        f->snapshot = 0; /* The snapshot is installed or abandoned. */
     }
 }
 
@@ -107,7 +107,7 @@ void flow_beat_all(struct core *c)
     }
 }
 
-/* ---- what leaves --------------------------------------------------------- */
+/* ---- sending ------------------------------------------------------------- */
 
 static void emit(struct core *c, const struct flow *f, raft_index prev,
                  unsigned n)
@@ -122,7 +122,7 @@ static void emit(struct core *c, const struct flow *f, raft_index prev,
     ae->leader_commit = raft_commit_index(&c->raft);
     ae->n_entries = n;
     if (n > 0) {
-        /* Only read. */
+        /* The cast is safe, because the entries are only read. */
         ae->entries =
             (struct raft_entry *)(uintptr_t)entries_at(&c->log, prev + 1);
     }
@@ -130,7 +130,7 @@ static void emit(struct core *c, const struct flow *f, raft_index prev,
     o->send(o->data, f->id, c->options.group, &m);
 }
 
-/* How many of the next entries fit into one message and may leave. */
+/* Returns how many of the next entries may be sent and fit in one message. */
 static unsigned next_message(const struct core *c, const struct flow *f,
                              uint64_t *bytes)
 {
@@ -156,7 +156,7 @@ static void pump(struct core *c, struct flow *f)
     unsigned n;
 
     if (f->next > 1 && core_term_of(c, f->next - 1) == 0) {
-        f->lost = true; /* the log has been shortened beyond it */
+        f->lost = true; /* The entry has been compacted. */
         return;
     }
     if (!f->probing && f->next <= f->end && c->options.may_send != NULL &&

@@ -1,4 +1,4 @@
-/* What a leader is asked to do. */
+/* A leader's operations: proposals, membership changes and transfers. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -48,13 +48,13 @@ void lead_barrier(struct core *c)
 
     if (submit(c, RAFT_BARRIER, &nothing, 1) != 0) {
         payload_unref(nothing);
-        core_fail(c, RAFT_NOMEM); /* it leads, so nothing else can be wrong */
+        core_fail(c, RAFT_NOMEM); /* On a leader, no other error is possible. */
     }
 }
 
 /* ---- members ------------------------------------------------------------- */
 
-/* The members with that change; the caller's to close. */
+/* Builds the configuration after the change. The caller closes it. */
 static int changed_members(const struct core *c, raft_id id, int role,
                            struct raft_configuration *out)
 {
@@ -90,8 +90,8 @@ static void clear_padding(const struct raft_configuration *conf,
     memset((uint8_t *)buf->base + used, 0, buf->len - used);
 }
 
-/* R7, client.c:121: a refused entry leaves those before it in the library's
- * log, so this one goes alone. */
+/* R7, client.c:121: if C-Raft refuses an entry, the earlier entries of the
+ * batch stay in its log. A configuration is therefore submitted alone. */
 int core_change(struct core *c, raft_id id, int role)
 {
     struct raft_configuration conf;

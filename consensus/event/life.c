@@ -1,11 +1,11 @@
-/* From the store to the library's first event, and the end. */
+/* Loads a server from the store, starts it, and shuts it down. */
 #include <string.h>
 
 #include "base/err.h"
 #include "base/out_of_memory.h"
 #include "consensus/event/server.h"
 
-/* A peer that did not take a snapshot is sent it again. */
+/* A snapshot that a peer has not installed is sent again after this time. */
 #define INSTALL_MS 3000u
 
 struct core_host *core_host_new(const struct core_host_options *options)
@@ -38,7 +38,7 @@ struct core *core_new(struct core_host *host,
     if (raft_init(&c->raft, NULL, NULL, o->node_id, "node") != 0) {
         out_of_memory(sizeof c->raft);
     }
-    c->raft.tracer = NULL; /* it formats all that it would say */
+    c->raft.tracer = NULL; /* The default tracer formats every message. */
     raft_seed(&c->raft, clock_random(host, 0, UINT32_MAX));
     raft_set_heartbeat_timeout(&c->raft, o->heartbeat_ms);
     raft_set_election_timeout(&c->raft, o->election_ms);
@@ -48,7 +48,7 @@ struct core *core_new(struct core_host *host,
     return c;
 }
 
-/* The log as it was on the disk; takes what it holds. */
+/* Takes ownership of the log that was loaded from disk. */
 static void take_log(struct core *c, struct store_group *from)
 {
     c->term = from->term;
@@ -110,7 +110,7 @@ void core_found(const struct core *c,
     }
 }
 
-/* With copies of the entries: on failure the library frees them. */
+/* Passes copies of the entries, because C-Raft frees them on failure. */
 static int start(struct core *c)
 {
     size_t n = c->log.n;

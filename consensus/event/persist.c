@@ -1,5 +1,5 @@
-/* What an update says about the log, the term and the vote, to the disk: writes
- * that are queued in order, each of them an event when it is done. */
+/* Writes the entries, term and vote of an update to disk. The writes are queued
+ * in order, and each completion is an event. */
 #include <assert.h>
 
 #include "base/out_of_memory.h"
@@ -25,7 +25,7 @@ void core_written(struct core *c)
     core_turn(c);
 }
 
-/* Of a write that nobody has to be told of. */
+/* A write whose completion need not be reported to C-Raft. */
 struct plain {
     struct store_write write;
     struct core *core;
@@ -57,7 +57,7 @@ void core_keep_vote(struct core *c, raft_term term, raft_id vote)
     struct store_write *w;
 
     if (term == c->term && (vote == 0 || vote == c->vote)) {
-        return; /* a vote of a term stays */
+        return; /* A vote is never withdrawn within its term. */
     }
     assert(term > c->term || (term == c->term && c->vote == 0));
     c->term = term;
@@ -74,7 +74,7 @@ struct append {
     struct raft_entry entries[];
 };
 
-/* How many of them are still in the log. */
+/* Returns how many of the written entries are still in the log. */
 static unsigned still_there(const struct core *c, const struct append *a)
 {
     unsigned n = 0;
@@ -122,7 +122,7 @@ static void cut(struct core *c, raft_index index)
     core_write(c, w);
 }
 
-/* Whose memory the entry lies in from now on; counted. */
+/* Returns a reference to the payload that holds the entry from now on. */
 static struct payload *payload_of(const struct core *c,
                                   const struct raft_entry *e)
 {
@@ -143,8 +143,8 @@ static void append(struct core *c, const struct raft_update *u)
     cut(c, u->entries.index);
     for (unsigned i = 0; i < n; i++) {
         a->entries[i] = from[i];
-        a->entries[i].batch =
-            payload_of(c, &from[i]); /* counts for the write */
+        /* The write owns this reference. */
+        a->entries[i].batch = payload_of(c, &from[i]);
         entries_append(&c->log, &a->entries[i]);
         members = members || from[i].type == RAFT_CHANGE;
     }

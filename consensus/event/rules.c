@@ -1,25 +1,25 @@
-/* What keeps the bugs of C-Raft 0.22.1 away, from outside. Without these the
- * library loses committed entries (S), stands still (A) or crashes (C); each
- * has a test that fails without it (test_rules.c).
+/* Workarounds for bugs in C-Raft 0.22.1. Without them the library loses
+ * committed entries (S), stalls (A) or crashes (C). Each rule has a test that
+ * fails without it (test_rules.c).
  *
- *  R1  S  the answer to an old leader's late message acknowledges nothing
- *  R2  S  a leader begins with an entry of its own
- *  R3  S  a configuration is the first entry of what the library is given
- *  R4  S  and the one before it is known as committed
- *  R5  SC what is committed here is not taken from a message again
- *  R6  S  an only voter leads in a new term
- *  R7  S  changes of the members are submitted alone (lead.c)
- *  R8  A  a stale refusal is dropped
- *  R9  A  a refused pre-vote tells the term; who does not know that it is a
- *         voter votes all the same; a leader that is silent has no say
- *  R10 A  leadership is handed over once the heir has everything, and taken
- *         once it is on the disk
- *  R11 A  as leader, timeouts come a heartbeat apart
- *  R12 C  one snapshot is received at a time, and none while one is taken
- *  R13 A  a configuration leaves once it is on the leader's disk
- *  R14 A  only a candidate receives the results of votes
+ *   R1  S   the answer to an old leader's late message acknowledges nothing
+ *   R2  S   a leader begins with an entry of its own
+ *   R3  S   a configuration is always the first entry of its batch
+ *   R4  S   the previous configuration is first reported as committed
+ *   R5  SC  locally committed entries in a message are skipped
+ *   R6  S   a sole voter leads in a new term
+ *   R7  S   membership changes are submitted alone (lead.c)
+ *   R8  A   a stale rejection is dropped
+ *   R9  A   a refused pre-vote carries the term; a server votes even if it does
+ *           not know that it is a voter; a silent leader prevents no vote
+ *   R10 A   leadership is transferred once the target has the whole log, and
+ *           accepted once that log is on its disk
+ *   R11 A   a leader's timeouts are at least a heartbeat apart
+ *   R12 C   one snapshot is received at a time, and none while one is taken
+ *   R13 A   a configuration is sent only once it is on the leader's disk
+ *   R14 A   only a candidate receives the results of votes
  *
- * Those that only make a leader wait are in rules_when.c. */
+ * The rules that only make a leader wait are in rules_when.c. */
 #include <assert.h>
 #include <string.h>
 
@@ -36,10 +36,10 @@ bool rules_lead_alone(const struct core *c)
            ids[0] == c->host->options.node_id;
 }
 
-/* convert.c:129: the library makes an only voter the leader of the term that it
- * is in. What was sent in that term before and is not stored would have the
- * same index and term as something else now. So it votes for itself in the next
- * one first, as if it had been asked to. */
+/* convert.c:129: C-Raft makes a sole voter the leader of its current term. An
+ * entry that was sent in that term but never stored could then share its index
+ * and term with a new entry. So the server first votes for itself in the next
+ * term, through a simulated RequestVote. */
 void rules_new_term(struct core *c)
 {
     raft_id self = c->host->options.node_id;
@@ -64,8 +64,8 @@ void rules_new_term(struct core *c)
 
 /* ---- messages that are not for the library ------------------------------- */
 
-/* R8, progress.c:373: after a refusal of before the library sends that server
- * no entry any more. */
+/* R8, progress.c:373: after a stale rejection, C-Raft sends no more entries to
+ * that server. */
 static bool is_stale_refusal(const struct core *c, const struct raft_message *m)
 {
     const struct raft_append_entries_result *r = &m->append_entries_result;
@@ -76,15 +76,15 @@ static bool is_stale_refusal(const struct core *c, const struct raft_message *m)
            (r->rejected <= match || r->last_log_index < match);
 }
 
-/* A vote that was given for the library (R9) stands. */
+/* A vote that R9 has cast on behalf of C-Raft is binding. */
 static bool has_voted(const struct core *c, const struct raft_request_vote *v)
 {
     return !v->pre_vote && v->term == c->term && c->vote != 0 &&
            c->vote != v->candidate_id && raft_voted_for(&c->raft) != c->vote;
 }
 
-/* R10: the library ignores it before its log is stored, and it is not said
- * again. Releases before this one hand over early. */
+/* R10: C-Raft ignores TimeoutNow until its log is stored, and the leader does
+ * not resend it. Earlier releases send it too early. */
 static bool must_wait(struct core *c, const struct raft_message *m)
 {
     if (c->stored >= core_last(c) || c->installing) {
@@ -126,7 +126,8 @@ bool rules_drop(struct core *c, struct raft_message *m)
     case RAFT_REQUEST_VOTE_RESULT:
         return !is_candidate(c);
     case RAFT_INSTALL_SNAPSHOT:
-        return c->putting != NULL; /* R12, replication.c:946; it comes again */
+        /* R12, replication.c:946. The leader sends the snapshot again. */
+        return c->putting != NULL;
     case RAFT_TIMEOUT_NOW:
         return must_wait(c, m);
     default:
@@ -136,8 +137,8 @@ bool rules_drop(struct core *c, struct raft_message *m)
 
 /* ---- votes --------------------------------------------------------------- */
 
-/* R9: the library believes in its leader until it stands itself, and a standby
- * for ever. */
+/* R9: C-Raft considers its leader alive until it starts an election itself,
+ * which a standby never does. */
 void rules_ask_vote(struct core *c, struct raft_request_vote *v)
 {
     if (core_follows(c) && clock_leader_is_silent(c)) {
@@ -145,11 +146,11 @@ void rules_ask_vote(struct core *c, struct raft_request_vote *v)
     }
 }
 
-/* R9, election.c:208: the library votes only when its own configuration has it
- * as a voter. A standby that is made one counts from the moment the change is
- * in a leader's log, and that leader may be gone before the standby has it. So
- * a node votes whatever its configuration says (Raft dissertation, section
- * 4.1): nobody counts it who does not have it as a voter. */
+/* R9, election.c:208: C-Raft votes only if its own configuration lists it as a
+ * voter. A promoted standby counts as soon as the change is in a leader's log,
+ * and that leader may fail before the standby receives the change. So a node
+ * votes regardless of its configuration (Raft dissertation, section 4.1). A
+ * candidate counts the vote only if it lists the node as a voter. */
 static bool may_vote(const struct core *c, const struct raft_request_vote *v)
 {
     int role = core_role(c, c->host->options.node_id);
@@ -194,17 +195,18 @@ void rules_answer(struct core *c, struct raft_message *m)
         answer_vote(c, &m->request_vote_result);
     } else if (m->type == RAFT_APPEND_ENTRIES_RESULT && c->asked_term != 0 &&
                c->asked_term < raft_current_term(&c->raft)) {
-        /* R1, recv_append_entries.c:47, recv_install_snapshot.c:34: a number
-         * off the stack, which counts if that leader leads again. */
+        /* R1, recv_append_entries.c:47, recv_install_snapshot.c:34: the field
+         * is uninitialized, and would count as an acknowledgement if that
+         * leader were elected again. */
         m->append_entries_result.last_log_index = 0;
     }
 }
 
 /* ---- entries of a message ------------------------------------------------ */
 
-/* R5, replication.c:662: entries that were shortened away are appended again,
- * to the end. What is committed here is the same there, so a message may begin
- * behind it. */
+/* R5, replication.c:662: C-Raft appends compacted entries again, at the end of
+ * the log. Locally committed entries are identical on the leader, so they can
+ * be skipped. */
 void rules_skip_known(const struct core *c, struct raft_append_entries *ae)
 {
     raft_index commit = raft_commit_index(&c->raft), known;
@@ -223,10 +225,10 @@ void rules_skip_known(const struct core *c, struct raft_append_entries *ae)
     ae->prev_log_term = core_term_of(c, commit);
 }
 
-/* R4, replication.c:1001: when a configuration is cut off, the library goes
- * back to the last one that it was told to be committed. There is never more
- * than one that is not, so the one behind `prev` proves that those before it
- * are. */
+/* R4, replication.c:1001: when a configuration is truncated, C-Raft reverts to
+ * the last one that was reported to it as committed. At most one configuration
+ * is uncommitted, so the one after `prev` proves that all earlier ones are
+ * committed. */
 static void commit_members(struct core *c, raft_index prev)
 {
     raft_index index;
@@ -237,9 +239,9 @@ static void commit_members(struct core *c, raft_index prev)
     }
 }
 
-/* R3, replication.c:851: the library takes the index of the first new entry for
- * that of a configuration behind it. How many entries from `from` on it gets at
- * once. */
+/* R3, replication.c:851: C-Raft gives a configuration the index of the first
+ * new entry in its batch. Returns how many entries, starting at `from`, can be
+ * passed as one batch. */
 unsigned rules_piece(struct core *c, const struct raft_append_entries *ae,
                      unsigned from)
 {
@@ -249,7 +251,7 @@ unsigned rules_piece(struct core *c, const struct raft_append_entries *ae,
 
     if (from == ae->n_entries || ae->term < raft_current_term(&c->raft) ||
         c->installing || core_term_of(c, prev) != term) {
-        return ae->n_entries - from; /* it takes none of them */
+        return ae->n_entries - from; /* C-Raft accepts none of them. */
     }
     if (ae->entries[from].type == RAFT_CHANGE) {
         commit_members(c, prev);
@@ -265,7 +267,7 @@ unsigned rules_piece(struct core *c, const struct raft_append_entries *ae,
 
 /* R2, membership.c:16: the library lets the members change before an entry of
  * the leader's own term is committed (Ongaro, 2015), and makes such an entry
- * only when something is open. */
+ * only when the log has uncommitted entries. */
 void rules_begin_term(struct core *c)
 {
     if (core_leads(c) == (c->own_first != UINT64_MAX)) {

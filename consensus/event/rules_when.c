@@ -1,8 +1,9 @@
 /* The rules (rules.c) that only make a leader wait. */
 #include "consensus/event/server.h"
 
-/* R10, replication.c:485: TimeoutNow is sent when the heir has what one answer
- * was about; it ignores it when it lacks more. */
+/* R10, replication.c:485: C-Raft sends TimeoutNow once the target has
+ * acknowledged one message. The target ignores TimeoutNow if it lacks later
+ * entries. */
 bool rules_may_hand_over(const struct core *c, raft_id id)
 {
     raft_index match;
@@ -10,17 +11,17 @@ bool rules_may_hand_over(const struct core *c, raft_id id)
     return raft_match_index(&c->raft, id, &match) == 0 && match == core_last(c);
 }
 
-/* R11, raft.c:611: with a spare that was something else before the next timeout
- * is always in the past, and at each one who has not answered since the last is
- * taken for lost. */
+/* R11, raft.c:611: after a server is demoted to a spare, the next timeout is
+ * always in the past. Each timeout treats the servers that have not answered
+ * since the previous one as unreachable. */
 bool rules_may_time_out(const struct core *c, raft_time now)
 {
     return !core_leads(c) ||
            now - c->timed_out >= c->host->options.heartbeat_ms;
 }
 
-/* R13, timeout.c:52: a voter that an entry demotes or removes never stands
- * again, though the entry may be gone with its leader. */
+/* R13, timeout.c:52: a voter that an entry demotes or removes never starts an
+ * election again, although the entry may be lost with its leader. */
 bool rules_may_leave(const struct core *c, raft_index index,
                      const struct raft_entry *e)
 {

@@ -1,8 +1,8 @@
-/* Messages but entries: what they say, and when they may leave.
+/* Sends all messages other than AppendEntries, in FIFO order.
  *
- * A vote must not be heard before it is on the disk, nor anything of a term
- * before the term is. That the library answers an append once it was told that
- * the entries are stored is its own part. First in, first out. */
+ * A vote must be on disk before it is sent, and a term must be on disk before
+ * any message of that term is sent. C-Raft itself delays the answer to an
+ * append until the entries are reported as stored. */
 #include <string.h>
 
 #include "base/out_of_memory.h"
@@ -20,7 +20,7 @@ static bool is_durable(const struct core *c, uint64_t write)
     return write <= store_durable(c->host->options.store);
 }
 
-/* The last snapshot that is stored, filled in as late as possible. */
+/* Sends the last stored snapshot, which is filled in as late as possible. */
 static void emit_snapshot(struct core *c, struct raft_message *m)
 {
     const struct core_host_options *o = &c->host->options;
@@ -30,7 +30,7 @@ static void emit_snapshot(struct core *c, struct raft_message *m)
     if (!core_leads(c) || p->term != raft_current_term(&c->raft) ||
         s->index < p->last_index ||
         raft_conf_decode(s->conf, s->conf_len, &p->conf) != 0) {
-        return; /* asked for again when it is needed */
+        return; /* C-Raft repeats the request if necessary. */
     }
     p->last_index = s->index;
     p->last_term = s->term;
@@ -53,11 +53,11 @@ static void emit(struct core *c, struct raft_message *m)
     }
 }
 
-/* A leader tells a new commit index by an empty message. The answer would
- * repeat what was acknowledged before, and wake the leader up for nothing.
- * Heartbeats, which bring nothing new, are answered. */
-static bool tells_nothing(struct core *c,
-                          const struct raft_append_entries_result *r)
+/* A leader announces a new commit index with an empty message. The answer would
+ * repeat an earlier acknowledgement and wake the leader needlessly. Heartbeats,
+ * which do not advance the commit index, are answered. */
+static bool is_redundant_answer(struct core *c,
+                                const struct raft_append_entries_result *r)
 {
     if (r->rejected != 0) {
         return false;
@@ -82,7 +82,7 @@ void send_message(struct core *c, struct raft_message *m)
 
     if (m->server_id == c->host->options.node_id ||
         (m->type == RAFT_APPEND_ENTRIES_RESULT &&
-         tells_nothing(c, &m->append_entries_result))) {
+         is_redundant_answer(c, &m->append_entries_result))) {
         return;
     }
     if (list_empty(&c->held) && is_durable(c, c->meta_write)) {

@@ -1,11 +1,11 @@
-/* Snapshots: small descriptions of the state, which are kept in memory as they
- * are in the store.
+/* Snapshots are small descriptions of the state. They have the same form in
+ * memory as in the store.
  *
- *   taken or received --settle()--> waits --core_settled--> stored --> the
- *   entries before it are forgotten, or the state is that of the peer
+ *   taken or received --settle()--> waits --core_settled--> stored
+ *     --> the log is compacted, or the peer's state is restored
  *
- * A received one takes the place of the whole log, which is gone from memory at
- * once, and from the disk when the snapshot is there. */
+ * A received snapshot replaces the whole log. The log is removed from memory at
+ * once, and from disk when the snapshot is stored. */
 #include <string.h>
 
 #include "base/err.h"
@@ -68,8 +68,8 @@ static void taken(struct store_write *write)
     core_written(c);
 }
 
-/* The configuration in effect at `index`, which is applied: in the log, or as
- * in the snapshot before. */
+/* Copies the configuration in effect at the applied `index`, from the log or
+ * else from the previous snapshot. */
 static void copy_conf(const struct core *c, struct store_snapshot *to,
                       raft_index index)
 {
@@ -139,7 +139,7 @@ static void installed(struct store_write *write)
     if (!c->closing && !c->failed) {
         if (c->options.restore(c->options.data, c->snapshot.data,
                                c->snapshot.data_len) != 0) {
-            c->failed = true; /* and the node was told */
+            c->failed = true; /* The node knows of the failure already. */
         } else {
             c->installing = false;
             c->applied = c->stored = c->snapshot.index;
@@ -153,7 +153,7 @@ static void installed(struct store_write *write)
     core_written(c);
 }
 
-static void tell_unread(const struct core *c)
+static void report_unapplied(const struct core *c)
 {
     const struct raft_entry *e;
 
@@ -195,7 +195,7 @@ void snapshot_received(struct core *c, struct raft_update *u)
                                     .data = p};
     c->putting = p;
     c->installing = true;
-    tell_unread(c);
+    report_unapplied(c);
     entries_restart(&c->log, from->index + 1);
     c->stored = 0;
     c->options.settle(c->options.data, true);

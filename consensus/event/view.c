@@ -1,13 +1,13 @@
-/* What can be asked. */
+/* Read-only queries of a server's state. */
 #include <string.h>
 
 #include "base/clock.h"
 #include "consensus/event/server.h"
 
-/* Configurations and barriers of a few elections. */
+/* This covers the configurations and barriers of a few elections. */
 #define COMMAND_LOOK_MAX 64u
 
-/* The library's functions only look, though some do not say so. */
+/* C-Raft's getters change nothing, but some lack a const parameter. */
 static struct raft *raft_of(const struct core *c)
 {
     return (struct raft *)(uintptr_t)&c->raft;

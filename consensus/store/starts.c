@@ -19,7 +19,7 @@ void starts_next(struct store_identity *id, uint64_t random)
     uint64_t mark = random & (((uint64_t)1 << STORE_START_BITS) - 1);
 
     if (!has(id, id->starts)) {
-        id->n_opened = 0; /* a version that keeps no list has opened it */
+        id->n_opened = 0; /* A release without this list opened the store. */
     }
     if (id->n_opened == STORE_OPENED_MAX) {
         id->n_opened--;

@@ -116,8 +116,9 @@ void store_requeue_batch(struct store *s)
 {
     move_all(&s->queued, &s->batch);
     move_all(&s->batch, &s->queued);
-    s->queued_bytes += SMALL_BYTES + 1; /* the next try is the thread's */
-    s->queued_others++;                 /* with the file */
+    /* Make the store's thread do the retry, through store.db. */
+    s->queued_bytes += SMALL_BYTES + 1;
+    s->queued_others++;
 }
 
 void store_abandon(struct store *s)

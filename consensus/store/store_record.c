@@ -6,7 +6,7 @@
 
 #include "base/bytes.h"
 
-/* Below them the types of entries. */
+/* Lower values are the types of Raft entries. */
 enum { TRUNCATION = 16, TERM_AND_VOTE = 17 };
 
 static_assert(RAFT_COMMAND == 1 && RAFT_BARRIER == 2 && RAFT_CHANGE == 3,
@@ -102,7 +102,8 @@ size_t record_length(const struct record_place *place, const uint8_t *bytes,
                : 0;
 }
 
-/* Returns the length with its data; 0: there is no such write. */
+/* Decodes one write. Returns its length including data, or 0 if it is
+ * invalid. */
 static size_t get(const uint8_t *from, size_t len, struct store_write *w,
                   struct raft_entry *e)
 {

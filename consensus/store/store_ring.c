@@ -1,14 +1,15 @@
-/* Why no record is ever taken for another one: each names the opening and the
- * block, which counts on from lap to lap, under one checksum. Records follow
- * each other without a gap, each is synced before the next one is written, and
- * a place is used again only when store.db durably has what was there. So
- * behind `kept` there is just what store.db lacks, and at most one record that
- * nobody was told of: whole, or torn and then the end.
+/* A record cannot be mistaken for another, because its checksum covers the
+ * store's start and the block number, which keeps growing when the ring wraps.
+ * Records are consecutive, each is synced before the next is written, and a
+ * block is reused only when store.db durably has its content. So the records
+ * after `kept` are exactly what store.db lacks, plus at most one unacknowledged
+ * record. That record is either complete, or torn and thus the end.
  *
  * An invalid record is that torn end only if nothing shows that it was synced.
  * The header of any later record shows it, and so does store.mark.
  *
- * The record at `kept` stays: without it the file is not the store's own. */
+ * The record at `kept` is preserved, because it proves that the file belongs to
+ * the store. */
 #include "consensus/store/store_ring.h"
 
 #include <assert.h>
@@ -91,8 +92,8 @@ void ring_close(struct ring *r)
 
 /* ---- writing ------------------------------------------------------------- */
 
-/* Behind a record. No record is cut in two by the file's end: all know where
- * that would be. */
+/* Returns the block of the following record. Readers and the writer skip the
+ * same blocks at the end of the file, so that no record wraps around. */
 static uint64_t next_after(const struct ring *r, uint64_t block, size_t len)
 {
     uint64_t next = block + (len + RING_BLOCK - 1) / RING_BLOCK;
@@ -170,7 +171,7 @@ int ring_write(struct ring *r, const struct list *writes)
     if (rv == 0) {
         return SQLITE_OK;
     }
-    r->over = true; /* it may be there, or not */
+    r->over = true; /* The record may or may not be on disk. */
     return rv == -ENOSPC || rv == -EDQUOT ? SQLITE_FULL : SQLITE_IOERR;
 }
 
@@ -231,7 +232,7 @@ static size_t length_in(const struct ring *r, const struct piece_of_ring *p,
                      : 0;
 }
 
-/* The record that begins with this block; *len is 0 where there is none. */
+/* Finds the record that begins at this block. *len is 0 if there is none. */
 static int find(const struct ring *r, struct piece_of_ring *p, uint64_t block,
                 const uint8_t **record, size_t *len)
 {

@@ -1,9 +1,10 @@
-/* store.ring: blocks beside store.db, written before, where writes of the log
- * go first: a write and a sync of a few blocks instead of a transaction.
+/* store.ring is a preallocated ring buffer beside store.db. Log writes go there
+ * first, which costs a write and a sync of a few blocks instead of a
+ * transaction.
  *
- * Blocks are counted from the opening of the store on, and lie in the file one
- * lap upon the other. Codes are SQLite's. One thread writes; another one may
- * replay and keep meanwhile. */
+ * Block numbers count from the opening of the store, and wrap around in the
+ * file. Functions return SQLite codes. One thread writes, while another may
+ * call ring_replay() and ring_keep(). */
 #ifndef CONSENSUS_STORE_STORE_RING_H
 #define CONSENSUS_STORE_STORE_RING_H
 
@@ -27,22 +28,22 @@ struct ring_shape {
 struct ring {
     bool open;
     struct ring_shape shape;
-    _Atomic bool over; /* it takes nothing more */
+    _Atomic bool over; /* The ring accepts no more writes. */
     int fd;
-    uint64_t starts;       /* of the store, at this opening */
-    _Atomic uint64_t next; /* block of the next record */
-    _Atomic uint64_t last; /* of the last one */
-    _Atomic uint64_t kept; /* of the last one whose writes store.db has */
+    uint64_t starts;       /* The store's current start. */
+    _Atomic uint64_t next; /* The block of the next record. */
+    _Atomic uint64_t last; /* The block of the last record. */
+    _Atomic uint64_t kept; /* The block of the last record in store.db. */
     uint8_t *out;
 };
 
-/* Take writes from here on. The file is created or resized, so store.db must
- * not depend on it. Returns 0 or -errno. */
+/* Starts accepting writes. The file is created or resized, so store.db must not
+ * depend on it. Returns 0 or -errno. */
 int ring_begin(struct ring *r, const char *folder, struct ring_shape shape,
                uint64_t starts);
 
-/* What an opening before left there, behind `kept`, for ring_verify. Returns 0
- * or -errno. */
+/* Opens the ring of an earlier start, so that ring_verify() can examine the
+ * records after `kept`. Returns 0 or -errno. */
 int ring_find(struct ring *r, const char *folder, struct ring_shape shape,
               uint64_t starts, uint64_t kept);
 /* After ring_find: find the last record that can be replayed. `synced` is the
@@ -52,9 +53,10 @@ int ring_find(struct ring *r, const char *folder, struct ring_shape shape,
 int ring_verify(struct ring *r, uint64_t synced, uint64_t *bad_block);
 void ring_close(struct ring *r);
 
-/* Would a record with so many bytes of writes go into it now? */
+/* Returns true if a record with this many bytes of writes fits now. */
 bool ring_has_room(const struct ring *r, size_t bytes);
-/* Make it durable. After a failure nothing more is taken. */
+/* Writes and syncs a record. After a failure, the ring accepts no more
+ * writes. */
 int ring_write(struct ring *r, const struct list *writes);
 
 /* Blocks that store.db does not have yet. */

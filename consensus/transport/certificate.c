@@ -74,7 +74,7 @@ int certificate_check(const char *certificate, const char *key,
         rv = secret_file_check(&st, key, why, size);
     }
     if (rv != 0) {
-        /* said */
+        /* `why` is set already. */
     } else if (SSL_CTX_use_certificate_chain_file(ctx, certificate) != 1) {
         rv = bad(certificate, why, size);
     } else if (SSL_CTX_use_PrivateKey_file(ctx, key, SSL_FILETYPE_PEM) != 1 ||

@@ -1,4 +1,4 @@
-/* A certificate and its key in files: do they belong together, until when? */
+/* Checks that a certificate file matches its key, and finds its expiry time. */
 #ifndef CONSENSUS_TRANSPORT_CERTIFICATE_H
 #define CONSENSUS_TRANSPORT_CERTIFICATE_H
 
@@ -10,8 +10,9 @@
  * may be NULL. */
 int64_t certificate_chain_expires(const X509 *own, STACK_OF(X509) * chain);
 
-/* Returns 0 and until when it is valid (as time()), or < 0 with a line in
- * `why`: a file that cannot be used, a key that others can read, a date. */
+/* Returns 0 and stores the expiry time, as a value of time(). Returns < 0 with
+ * a message in `why` if a file is unusable, other users can read the key, or
+ * the certificate is outside its validity period. */
 int certificate_check(const char *certificate, const char *key,
                       int64_t *expires, char *why, size_t size);
 
