@@ -1,9 +1,9 @@
-/* The HTTP library's daemons on the node's loop. Each keeps its sockets in an
- * epoll descriptor, which the loop watches as one; a timer serves all.
+/* Runs the HTTP library's daemons on the node's loop. The loop watches one
+ * epoll descriptor per daemon, and all daemons share a timer.
  *
- * One is enough for plain HTTP. A certificate belongs to a daemon for life, so
- * a new one gets a new daemon: the last in the list takes new connections,
- * those before it end with their last one. */
+ * Plain HTTP needs one daemon. A daemon cannot change its certificate, so a new
+ * certificate gets a new daemon. The last daemon in the list accepts new
+ * connections, and each earlier one stops when its last connection closes. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -14,7 +14,7 @@ struct serving {
     struct pane *pane;
     struct MHD_Daemon *daemon;
     uv_poll_t poll;
-    char *certificate, *key; /* NULL: plain */
+    char *certificate, *key; /* Both are NULL for plain HTTP. */
 };
 
 static struct serving *last(const struct pane *p)
@@ -22,7 +22,7 @@ static struct serving *last(const struct pane *p)
     return LIST_ENTRY(p->servings.prev, struct serving, link);
 }
 
-/* ---- the end of one ------------------------------------------------------ */
+/* ---- stopping a daemon --------------------------------------------------- */
 
 void server_handle_closed(struct pane *p)
 {
@@ -124,12 +124,12 @@ static void on_event(uv_poll_t *poll, int status, int events)
 void daemons_take(struct pane *p, int client, const struct sockaddr *from,
                   socklen_t len)
 {
-    /* Closes it when there are too many. */
+    /* The library closes `client` if there are too many connections. */
     (void)MHD_add_connection(last(p)->daemon, client, from, len);
     server_run(p);
 }
 
-/* ---- the start of one ---------------------------------------------------- */
+/* ---- starting a daemon --------------------------------------------------- */
 
 static struct MHD_Daemon *start(struct serving *s)
 {

@@ -44,8 +44,8 @@ static ssize_t on_more(void *cls, uint64_t position, char *out, size_t max)
     return n < 0 ? MHD_CONTENT_READER_END_OF_STREAM : (ssize_t)n;
 }
 
-/* TXID, HISTORY:TXID as our ids are, or a position as `marmot backup` prints
- * it, TXID:HASH. */
+/* Parses TXID, an event id HISTORY:TXID, or a position TXID:HASH as `marmot
+ * backup` prints it. */
 static bool read_place(const char *text, struct pane_lines_wanted *wanted)
 {
     size_t most = sizeof wanted->history - 1;
@@ -64,8 +64,8 @@ static bool read_place(const char *text, struct pane_lines_wanted *wanted)
            flags_number(txid, 0, INT64_MAX, &wanted->after);
 }
 
-/* A browser that connects again says what it had last. Returns false: it makes
- * no sense. */
+/* A browser that reconnects sends the id of its last event. Returns false if
+ * the value is invalid. */
 static bool read_after(struct MHD_Connection *c,
                        struct pane_lines_wanted *wanted)
 {

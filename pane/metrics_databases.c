@@ -63,8 +63,8 @@ static const struct column database_columns[] = {
 
 struct database_row {
     struct pane_database d;
-    char name[DB_NAME_MAX + 1]; /* d.name is gone by now, */
-    char why[512];              /* and so is d.health_why */
+    char name[DB_NAME_MAX + 1]; /* A copy, because d.name is no longer valid. */
+    char why[512];              /* A copy of d.health_why, likewise. */
 };
 
 struct rows {
@@ -147,7 +147,7 @@ static size_t character_length(const char *text)
     return len;
 }
 
-/* A text as the value of a label. */
+/* Escapes text for use as a label value. */
 static void escape(const char *text, char *out, size_t size)
 {
     size_t n = 0;

@@ -1,4 +1,4 @@
-/* Requests that wait until the node has more to say. */
+/* Suspends requests until the node has more data for them. */
 #include <poll.h>
 
 #include "pane/server_internal.h"
