@@ -39,7 +39,7 @@ struct catalog_entry {
     bool listed; /* Only a database in the catalog can be woken. */
     struct hash_link by_name, by_path, by_uuid, by_inode;
     struct pace_ticket pace;
-    struct list unchecked; /* It waits for a look at its files. */
+    struct list unchecked; /* Its files are waiting to be checked. */
     struct list in_shard;
     unsigned shard;        /* `in_shard` is in the list of this shard. */
     struct list leased;    /* See catalog_note_lease. */

@@ -1,4 +1,4 @@
-/* In which state a database is, and what keeps everybody from writing it. */
+/* The state of a database, and the conditions that block all writes to it. */
 #include <stdio.h>
 
 #include "replication/copy/file_position.h"
@@ -59,8 +59,9 @@ const char *database_why_no_snapshot(const struct database *db)
     return db->m->page_size == 0 ? "empty" : NULL;
 }
 
-/* The log may be on another disk, and take what the file has no room for. */
-static bool has_no_room(const struct database *db)
+/* The log may be on another disk, and accept commits for which the file's disk
+ * has no space. */
+static bool lacks_disk_space(const struct database *db)
 {
     return db->copy.blocked == BLOCKED_DISK_FULL &&
            (db->copy.state == DB_OPENING || db->copy.state == DB_FETCHING ||
@@ -75,7 +76,7 @@ bool database_disk_full(const struct database *db, char *out, size_t size)
     if (env->disk_full != NULL && env->disk_full(env->data, out, size)) {
         return true;
     }
-    if (has_no_room(db)) {
+    if (lacks_disk_space(db)) {
         snprintf(out, size,
                  "the disk of %s is full, and the file lacks some commits. "
                  "Free some space; the node resumes automatically",

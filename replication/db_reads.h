@@ -38,7 +38,7 @@ struct db_reads {
     /* Writers have waited since then, or 0. node/cluster/lock_delay.c owns it.
      */
     uint64_t lock_wait_us;
-    /* The same file announces the local writer to the voters then, or 0. */
+    /* When lock_delay.c announces the local writer to the voters, or 0. */
     uint64_t announce_us;
 };
 

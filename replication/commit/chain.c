@@ -1,4 +1,4 @@
-/* What the transactions of a chain make of the database. */
+/* Tracks the state of the database after the transactions of a chain. */
 #include "replication/database.h"
 
 bool chain_is_idle(const struct database *db)
@@ -141,7 +141,8 @@ static bool take_offer_back(struct database *db)
 void chain_look(struct database *db)
 {
     if (is_offered(&db->chain) && !offer_stands(db)) {
-        uint64_t since_us = db->chain.writer->since_us; /* about then */
+        /* The turn began at about the time of the offer. */
+        uint64_t since_us = db->chain.writer->since_us;
         session_turn(db->chain.writer, TURN_OWNED);
         db->chain.writer->since_us = since_us;
     }

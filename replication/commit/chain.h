@@ -6,23 +6,25 @@
  *   chained                          CHAIN: write, propose .... answered
  *   the node                                     send [1 2 3]  append 2 and 3
  *
- * A chained session has no slot and touches no file. It reads the local file
- * with the pages of those before it laid over (vfs/chain/guest_view.h), and is
- * answered when the applier has appended its transaction, as if another node
- * had made it. So the file never holds what is not committed, and there is
- * nothing to undo when a chain breaks or anybody dies.
+ * A chained session does not hold the write lock, and touches no file. It reads
+ * the local file overlaid with the pages of its predecessors
+ * (vfs/chain/guest_view.h), and is answered when the applier has appended its
+ * transaction, as if another node had made it. So the file never holds what is
+ * not committed, and there is nothing to undo when a chain breaks or a process
+ * dies.
  *
- * Each is an entry of its own whose base is the position after the one before.
- * That position is a hash over its token: compare-and-swap accepts a
- * transaction only behind the very one that it has read.
+ * Each transaction is a separate entry, whose base is the position after its
+ * predecessor. That position is a hash over the predecessor's token:
+ * compare-and-swap accepts a transaction only directly after the transaction
+ * that it has read.
  *
  * The node offers each turn, or lets the writers pass it on (chain_direct.c).
  *
- * It is at most CHAIN_LENGTH_MAX transactions ahead of the file.
+ * A chain is at most CHAIN_LENGTH_MAX transactions ahead of the file.
  *
  * A chain ends for a checkpoint, when another node wants the lease, when the
- * next in the queue cannot take part, and with a transaction that is large,
- * makes the database smaller or changes its schema. */
+ * next session in the queue cannot take part, and with a transaction that is
+ * large, makes the database smaller or changes its schema. */
 #ifndef REPLICATION_CHAIN_H
 #define REPLICATION_CHAIN_H
 
@@ -50,37 +52,41 @@ struct chain_direct {
 };
 
 struct chain {
-    struct list proposals;  /* behind db->proposal, until they are answered */
-    struct session *writer; /* has the turn, or is offered it; or NULL */
-    uint64_t ticket;        /* of that offer */
+    struct list proposals; /* The unanswered proposals after db->proposal. */
+    /* The session that has or is offered the turn, or NULL. */
+    struct session *writer;
+    uint64_t ticket; /* The ticket of that offer. */
     uint32_t offers;
     unsigned length;
-    bool open; /* one more may be built upon */
+    bool open; /* Another transaction may extend the chain. */
     /* the last transaction, and the database after it: */
     struct uuid db;
     struct token token;
     struct position position;
     uint32_t db_pages;
-    struct overlay pages; /* upon the file at `sure_txid`, or later */
+    /* These pages overlay the file at `sure_txid` or later. */
+    struct overlay pages;
     uint64_t sure_txid;
     struct chain_direct direct;
 };
 
 /* ---- chain.c ---- */
-/* Nobody writes in it, and nobody waits for an answer. */
+/* Returns true if no session writes in the chain or waits for an answer. */
 bool chain_is_idle(const struct database *db);
 /* Clears the turn word, which sends the sessions that wait on it to the node's
  * queue. */
 void chain_stop_passing(struct database *db);
-/* An idle one begins anew with what the file shows. */
+/* Restarts an idle chain from the current state of the file. */
 void chain_begin(struct database *db);
-/* `p` is complete and came whole in `m`: the next writer may build upon it. */
+/* Lets the next writer build on `p`, all of which arrived in the message
+ * `m`. */
 void chain_extend(struct database *db, const struct proposal *p,
                   const struct session_propose *m);
-/* Is the group's database at `base`, or may proposals of ours take it there? */
+/* Returns true if the shard's database is at `base`, or if this node's
+ * proposals may take it there. */
 bool chain_leads_to(const struct database *db, const struct position *base);
-/* Is a transaction being written that the loop needs db->checksum for, at any
- * moment? No job may change that meanwhile. */
+/* Returns true while a chained transaction is being written. The loop may then
+ * need db->checksum at any moment, so no job may change it. */
 bool chain_is_written(const struct database *db);
 /* The checksum of the database after `p`, which has all its pages. */
 uint64_t chain_checksum(const struct database *db, const struct proposal *p,
@@ -95,12 +101,13 @@ void chain_look(struct database *db);
 bool chain_withdraw(struct database *db);
 
 /* ---- chain_turns.c ---- */
-/* Offer the next turn, end an offer that is old, clear away an idle chain. */
+/* Offers the next turn, expires an old offer, and clears an idle chain. */
 void chain_step(struct database *db);
-/* `s` has left the slot and goes on as the writer of a new chain. */
+/* `s` has released the write lock, and continues as the writer of a new
+ * chain. */
 void chain_enter(struct session *s);
-/* `s` writes no more, and waits for no answer. If it is `gone`, its program may
- * not know that yet. */
+/* Removes `s` from the chain, so that it neither writes nor awaits an answer.
+ * If `gone` is set, its program may not know that yet. */
 void chain_leave(struct session *s, bool gone);
 
 /* ---- chain_direct.c ---- */

@@ -75,7 +75,7 @@ static void receive_record(struct database *db)
     struct session *s = adopt(db, r.session);
 
     c->direct.records = (c->direct.records + 1) & TURN_RECORDS_MASK;
-    /* Behind a failed record, a wrong txid is not this session's fault. */
+    /* After a failed record, a wrong txid is not this session's fault. */
     if (s != NULL && valid && (r.txid == txid || !c->open)) {
         const struct session_propose m = {.page_size = c->direct.page_size,
                                           .db_pages = r.db_pages,

@@ -1,10 +1,10 @@
-/* The program that has the write slot, and does nothing with it. */
+/* Handles a program that holds the write lock but is idle. */
 #ifndef REPLICATION_IDLE_WRITER_H
 #define REPLICATION_IDLE_WRITER_H
 
 #include "replication/database.h"
 
-/* For how long has it done nothing? */
+/* Returns how long the writer has been idle. */
 uint64_t writer_idle_us(struct database *db);
 void writer_step(struct database *db);
 

@@ -1,4 +1,4 @@
-/* Which transaction took a database to a given txid?
+/* Finds the transaction that took a database to a given txid.
  *
  * The state machine remembers the last TOKEN_RING transactions of a database.
  * That is not enough for a commit that waits for its node to restart while

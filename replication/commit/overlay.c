@@ -15,7 +15,7 @@ static uint8_t *image_at(const struct overlay *o, uint32_t i)
     return o->images + (size_t)i * o->page_size;
 }
 
-/* o->count: it is not there. */
+/* Returns the page's index, or o->count if it is absent. */
 static uint32_t find(const struct overlay *o, uint32_t number)
 {
     uint32_t i = 0;

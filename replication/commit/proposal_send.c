@@ -1,8 +1,8 @@
-/* Decides when the entries of proposals leave for the leader.
+/* Decides when the entries of proposals are sent to the leader.
  *
- * The parts of a large transaction are proposed as the log takes them: what is
- * queued for a peer holds up what is said to it otherwise, and is lost with the
- * connection. */
+ * The parts of a large transaction are proposed only as fast as the log accepts
+ * them. Data that is queued for a peer delays other messages to that peer, and
+ * is lost if the connection breaks. */
 #include "base/err.h"
 #include "base/failpoint.h"
 #include "base/invariant.h"
@@ -10,7 +10,7 @@
 
 #define AHEAD_BYTES ((size_t)8 * PART_BYTES_MAX)
 #define LOOK_AGAIN_US 2000u
-#define GATHER_TURNS 4u /* so many times gather_us in all */
+#define GATHER_TURNS 4u /* The total wait, in multiples of gather_us. */
 #define GATHER_COUNT 8u
 
 static uint64_t now(const struct database *db)
@@ -35,7 +35,7 @@ static uint32_t count_staged(const struct database *db,
     return n;
 }
 
-/* Of entries that the state machine does not have yet. */
+/* Returns the size of the sent entries that the state machine still lacks. */
 static size_t bytes_ahead(const struct proposal *p, uint32_t staged)
 {
     size_t bytes = 0;
@@ -46,9 +46,9 @@ static size_t bytes_ahead(const struct proposal *p, uint32_t staged)
     return bytes;
 }
 
-/* Propose what has not been proposed to this leader yet. Surely failed only
- * while no copy of the ENTRY_TXN has left: parts alone do nothing. False: it
- * has failed so. */
+/* Proposes the entries that this leader has not been sent yet. Returns false if
+ * the proposal has certainly failed. That is possible only before any copy of
+ * the ENTRY_TXN was sent, because parts alone have no effect. */
 static bool send_all(struct database *db, struct proposal *p)
 {
     uint32_t staged = count_staged(db, p);
@@ -84,7 +84,7 @@ static bool send_all(struct database *db, struct proposal *p)
     return true;
 }
 
-/* What is behind it was of no use without it. */
+/* The later proposals depend on `p`, so they are sent again too. */
 void proposal_send_from(struct database *db, struct proposal *p)
 {
     for (; p != NULL; p = proposal_next(db, p)) {
@@ -105,8 +105,8 @@ void proposal_leader_changed(struct database *db)
     }
 }
 
-/* The time for what is on its way at once: proposing it again too early would
- * only queue the same bytes twice. */
+/* Returns the transfer time of the bytes that can be in flight at once.
+ * Proposing them again sooner would only queue them twice. */
 static uint64_t ahead_us(const struct proposal *p)
 {
     uint64_t bytes = p->raw_bytes < AHEAD_BYTES ? p->raw_bytes : AHEAD_BYTES;
@@ -144,7 +144,7 @@ static bool is_too_early(const struct database *db, const struct proposal *p)
            !position_equal(&p->base, &db->m->position);
 }
 
-/* In their order, each when all before it have left. */
+/* Each proposal is sent only after all earlier ones. */
 struct proposal *proposal_send_due(struct database *db)
 {
     uint64_t leader = db->env->leader(db->env->data, db->group), t = now(db);

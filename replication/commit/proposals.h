@@ -8,7 +8,7 @@
 
 /* ---- proposal_parts.c ---- */
 void proposal_part(struct session *s, const struct session_propose *m);
-/* Its first part is not even looked at. */
+/* Refuses a transaction without examining its first part. */
 void proposal_refuse(struct session *s, uint8_t reason, const char *text);
 
 /* ---- proposal_send.c ---- */
@@ -17,32 +17,35 @@ void proposal_refuse(struct session *s, uint8_t reason, const char *text);
 struct proposal *proposal_send_due(struct database *db);
 /* Makes `p` and all proposals behind it due again. */
 void proposal_send_from(struct database *db, struct proposal *p);
-/* What was sent may be lost, or the database is in another group. */
+/* Call this if sent entries may be lost, or the database has changed shards. */
 void proposal_send_again(struct database *db);
 void proposal_leader_changed(struct database *db);
 
 /* ---- proposals.c ---- */
-/* The session is told, and `p` is gone. */
+/* Reports the failure to the session, and frees `p`. */
 void proposal_fail(struct database *db, struct proposal *p, uint8_t reason,
                    const char *text);
-/* The state machine has gone on, by an entry or a snapshot. */
+/* Call this after an entry or a snapshot has advanced the state machine. */
 void proposal_judge(struct database *db);
-/* It has not accepted a transaction. */
+/* Handles the verdict on a transaction that the state machine did not
+ * accept. */
 void proposal_decided(struct database *db, const struct token *token,
                       enum machine_verdict verdict);
 /* The session has published its transaction: the local file has it now. */
 void proposal_published(struct database *db, const struct wal_state *state);
-/* Its session has left the slot and waits for no answer. */
+/* The session of db->proposal has released the write lock and awaits no
+ * answer. */
 void proposal_left(struct database *db);
-/* db_env.may_show */
+/* Implements db_env.may_show. */
 bool proposal_may_show(struct database *db, uint64_t txid);
-/* It is accepted, and its session has not been told. */
+/* Returns true if db->proposal is accepted and its session awaits the
+ * answer. */
 bool proposal_waits(const struct database *db);
 void proposal_step(struct database *db);
 /* Frees a proposal that no database refers to. */
 void proposal_destroy(struct proposal *p);
 void proposal_drop(struct database *db, struct proposal *p);
-/* The same of db->proposal, if there is one. */
+/* Like proposal_drop() for db->proposal, if there is one. */
 void proposal_free(struct database *db);
 
 /* Takes a whole transaction that the node has built. No other may be pending.

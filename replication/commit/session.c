@@ -1,4 +1,5 @@
-/* The sessions of a database: their states, and what belongs to which. */
+/* The states of a database's sessions, and lookups of sessions and
+ * proposals. */
 #include <assert.h>
 #include <string.h>
 

@@ -11,7 +11,7 @@
 
 struct database;
 
-/* A session's turn at the write slot:
+/* A session's turn at the write lock (the slot):
  *
  *   NONE --LOCK--> WAITING --PARK--> PARKED --turn--> OFFERED --LOCK--+
  *     ^               |                                  |            |
@@ -32,10 +32,11 @@ enum turn {
     TURN_PARKED,
     TURN_OFFERED,
     TURN_INVITED,
-    TURN_OWNED,      /* has the slot, may be writing frames */
-    TURN_PROPOSING,  /* parts or all of its transaction are here */
-    TURN_COMMITTING, /* told COMMITTED, is publishing */
-    TURN_KEEPING     /* has left the slot and may take it again unasked */
+    TURN_OWNED,      /* It holds the write lock and may be writing frames. */
+    TURN_PROPOSING,  /* The node has received all or part of its transaction. */
+    TURN_COMMITTING, /* It was sent COMMITTED and is publishing. */
+    /* It has released the lock and may retake it without asking. */
+    TURN_KEEPING
 };
 
 /* One open database handle of an application. */
@@ -50,14 +51,14 @@ struct session {
     bool passes_turns; /* It can use the turn word and the chain buffer. */
     bool local_lock;   /* Its turn is for a checkpoint, and cannot commit. */
     uint64_t dev, inode;
-    uint32_t pid;                      /* as the session says, */
-    uint32_t seen_pid;                 /* and as this node sees it; or 0 */
-    uint64_t since_us;                 /* of the state */
-    struct position base;              /* granted */
-    uint64_t sequence;                 /* of its last proposal */
-    uint64_t confirm_us;               /* when it asked for that; 0: not */
+    uint32_t pid;         /* The pid that the session reports. */
+    uint32_t seen_pid;    /* The pid that this node sees, or 0. */
+    uint64_t since_us;    /* When `turn` last changed. */
+    struct position base; /* The position in its grant. */
+    uint64_t sequence;    /* The number of its last proposal. */
+    uint64_t confirm_us;  /* When it requested slot_confirm(), or 0. */
     uint64_t wait_txid, wait_until_us; /* PRAGMA marmot_wait; 0 = none */
-    uint64_t wait_from_us;             /* it began; for SESSION_WAIT_NOW */
+    uint64_t wait_from_us; /* When the wait began, for SESSION_WAIT_NOW. */
     /* The program runs under `marmot run -singleton`, as this generation of
      * that database's role. For any other program, both fields are zero. */
     struct {
@@ -67,15 +68,16 @@ struct session {
     struct {
         bool wanted;
         struct token token;
-        struct position base; /* of one in a chain only the txid */
+        /* For a chained transaction, only the txid is set. */
+        struct position base;
         bool chained;
         struct session_link link;
         uint64_t since_us; /* The session asked at this time. */
         uint64_t asked_us; /* This belongs to outcome_search(). */
-        uint64_t found_us; /* it was found to be committed; 0: not yet */
+        uint64_t found_us; /* When the commit was found, or 0. */
         uint64_t leader, fenced_us, fenced_txid; /* of the last fence */
-        uint64_t fences;                         /* their tokens differ */
-    } resume;                                    /* resume.c */
+        uint64_t fences; /* This count gives each fence a distinct token. */
+    } resume;            /* resume.c */
 };
 
 /* A transaction that this node is trying to have accepted. It outlives its
@@ -83,45 +85,45 @@ struct session {
 struct proposal {
     bool chained;            /* otherwise it is db->proposal */
     struct list link;        /* in db->chain.proposals */
-    struct session *session; /* NULL: nobody waits any more */
+    struct session *session; /* NULL if no session waits any more. */
     struct token token;
     struct position base;
-    struct payload **entries; /* parts, then the ENTRY_TXN; kept to propose
-                                 again */
+    /* The parts and then the ENTRY_TXN, kept so that they can be resent. */
+    struct payload **entries;
     uint32_t n_entries;
     uint32_t n_received;  /* The session has sent this many parts. */
     uint32_t n_unwritten; /* The node has added this many pages. */
-    uint32_t *numbers;    /* of all pages */
+    uint32_t *numbers;    /* The numbers of all its pages. */
     uint64_t *hashes;
     uint32_t n_pages, cap_pages;
     uint32_t db_pages, page_size;
     uint64_t raw_bytes;
-    bool complete; /* the ENTRY_TXN is there */
+    bool complete; /* `entries` includes the ENTRY_TXN. */
     bool sent;     /* a copy of the ENTRY_TXN left this node */
     bool accepted;
-    struct position position; /* after it, if it is accepted */
-    uint64_t accepted_us;     /* as learned here */
-    bool bad;                 /* refused half-way; the rest is swallowed */
+    struct position position; /* The resulting position, if accepted. */
+    uint64_t accepted_us;     /* When this node saw it accepted. */
+    bool bad; /* It was refused midway; further parts are discarded. */
     uint8_t bad_reason;
-    bool on_damage; /* a page of it was damaged when the session read it */
+    bool on_damage; /* One of its pages was corrupt when the session read it. */
     uint64_t since_us, sent_us;
     uint64_t asked_us;    /* This belongs to outcome_search(). */
     uint32_t n_sent;      /* entries proposed in the current round */
-    uint64_t sent_leader; /* to whom */
+    uint64_t sent_leader; /* The leader that they were sent to. */
 };
 
-/* Where a pointer is returned, NULL says that there is none. */
+/* The functions below that return a pointer return NULL if nothing matches. */
 void session_turn(struct session *s, enum turn next);
 void session_refuse(struct session *s, uint8_t reason, const char *text);
-/* May a waiting session begin a write transaction? */
+/* Returns true if a waiting session may begin a write transaction. */
 bool session_may_begin(const struct database *db);
 struct session *session_first_waiting(const struct database *db);
-/* Who was given a turn last, and has it still. */
+/* Returns the chain's writer, or else the holder of the write lock. */
 struct session *session_writing(const struct database *db);
 bool session_is_chained(const struct session *s);
 /* Returns true if the session's program has lost the singleton role. */
 bool session_is_deposed(const struct session *s);
-/* All proposals in their order; behind NULL comes the first. */
+/* Iterates over the proposals in order. Pass NULL to get the first. */
 struct proposal *proposal_next(const struct database *db,
                                const struct proposal *p);
 struct proposal *proposal_of(const struct session *s);

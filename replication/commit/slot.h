@@ -1,4 +1,4 @@
-/* The write slot of a database: which session of this node may write.
+/* The write lock ("slot") of a database: which session of this node may write.
  *
  * Nothing here waits or calls back later: sessions are answered through
  * db->env, now or by a later slot_step. */
@@ -10,14 +10,15 @@
 void slot_lock(struct session *s);
 void slot_lock_or_chain(struct session *s);
 void slot_park(struct session *s);
-/* Both without an answer. */
+/* Combines the lock request and slot_park() without an answer. A session that
+ * cannot be queued gets an offer, so that it asks and learns the reason. */
 void slot_queue(struct session *s, bool may_write);
-/* Can what it is writing still be committed? */
+/* The session asks whether its open transaction can still commit. */
 void slot_confirm(struct session *s);
 void slot_unlock(struct session *s, const struct session_unlock *u);
 /* The session's socket is closed. */
 void slot_gone(struct session *s);
-/* Grant, offer, ask, release: whatever is due now. */
+/* Performs the grants, offers, requests and releases that are due. */
 void slot_step(struct database *db);
 /* Grants or refuses the slot at once, without a lease, so that a checkpoint can
  * reset the WAL. A proposal under this lock is refused. */

@@ -1,28 +1,29 @@
-/* The slot word: sessions keep and take the write slot without a message, and
- * the node finds out. */
+/* Follows the slot word, through which sessions retain and retake the write
+ * lock without sending a message. */
 #ifndef REPLICATION_SLOT_KEPT_H
 #define REPLICATION_SLOT_KEPT_H
 
 #include "replication/database.h"
 
-/* Learn what sessions did without saying so. */
+/* Updates the states of the sessions from the slot word. */
 void slot_look(struct database *db);
-/* The node needs the slot: true when nobody has it. Otherwise whoever has it
- * tells us when it leaves. */
+/* Reclaims the write lock for the node. Returns true if no session holds it.
+ * Otherwise the holder notifies the node when it releases the lock. */
 bool slot_claim(struct database *db);
-/* Nobody has or keeps the write slot, and no proposal is undecided. */
+/* Returns true if no session holds or retains the write lock, and no proposal
+ * is undecided. */
 bool slot_is_free(const struct database *db);
-/* May somebody who waits take it? */
+/* Returns true if the write lock is on offer to a waiting session. */
 bool slot_is_offered(const struct database *db);
-/* `s`, who waits, may take it. */
+/* Offers the write lock to the waiting session `s`. */
 void slot_hand_over(struct session *s);
-/* `s` has taken what it kept, or was offered. */
+/* Records that `s` has taken the lock that it retained or was offered. */
 void slot_taken(struct session *s);
-/* `s` has left the slot; what it published is noted. */
+/* Records that `s` has released the write lock, and what it has published. */
 void slot_left(struct database *db, struct session *s);
 /* The connection of the slot's owner is closed. */
 void slot_owner_gone(struct database *db, struct session *s);
-/* Take a kept slot back in time. */
+/* Reclaims a retained write lock when it is due. */
 void slot_keep_step(struct database *db);
 
 #endif

@@ -30,10 +30,10 @@ enum restore_state {
 
 /* How far the staging is after some transaction. */
 struct restore_progress {
-    uint32_t read;     /* So many pages of the new content are dealt with. */
+    uint32_t read;     /* The pages of the new content processed so far. */
     uint64_t content;  /* This is the checksum of those pages. */
     uint32_t end;      /* This is the last page that is in use or staged. */
-    uint32_t n_runs;   /* So many elements of `runs` are valid. */
+    uint32_t n_runs;   /* This many elements of `runs` are valid. */
     uint64_t checksum; /* The whole file has this checksum. */
     bool published;    /* The last transaction is included. */
 };

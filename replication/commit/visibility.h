@@ -44,11 +44,12 @@ struct visibility {
     enum step_state state;
     uint64_t reported_txid;
     uint64_t accepted_txid; /* The newest transaction with a known writer. */
-    uint64_t writer; /* It wrote all that is unreported; or VISIBLE_TO_ALL. */
+    /* The writer of all unreported transactions, or VISIBLE_TO_ALL. */
+    uint64_t writer;
     uint64_t lag_txid, lag_us; /* The file has lacked this txid since then. */
     uint64_t prompt_us;        /* The file has kept up since then. */
-    uint64_t pause_us;  /* It has to keep up for so long after an expulsion. */
-    uint64_t joined_us; /* The last JOIN was sent then. */
+    uint64_t pause_us; /* It has to keep up for this long after an expulsion. */
+    uint64_t joined_us;   /* When the last JOIN was sent. */
     uint64_t missed_txid; /* The copy was expelled for lacking this one. */
 
     /* This node as a writer. */
@@ -56,7 +57,7 @@ struct visibility {
     unsigned n_peers;
     /* The oldest wait goes on even if its program does not; txid 0: none. */
     uint64_t awaited_txid, awaited_us;
-    uint64_t overdue_us; /* A wait was first seen to have run out then. */
+    uint64_t overdue_us; /* When a wait was first seen to have expired. */
     uint64_t timeouts;
 };
 

@@ -78,7 +78,7 @@ void copy_begin(struct database *db, enum copy_action action)
     }
 }
 
-/* ---- questions ----------------------------------------------------------- */
+/* ---- queries ------------------------------------------------------------- */
 
 bool copy_is_watched(const struct database *db)
 {

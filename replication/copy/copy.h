@@ -117,10 +117,10 @@ struct copy {
     enum db_state state;
     enum blocked blocked;
     char *blocked_text;  /* It is for people, and NULL unless `blocked`. */
-    uint64_t blocked_us; /* That obstacle was met then. */
+    uint64_t blocked_us; /* When the copy became blocked. */
     uint64_t retry_us;   /* A job has failed; the next waits until then. */
     enum removal removal;
-    uint64_t removal_us;   /* The removal began then. */
+    uint64_t removal_us;   /* When the removal began. */
     const char *successor; /* After a drop, this name is attached here. */
     struct gate gate;
 
@@ -136,8 +136,8 @@ struct copy {
     /* The place of the file in the log (file_position.h). */
     bool located; /* The file has the version `at`. */
     struct db_version at;
-    struct db_version base;  /* The oldest version that the own log knows. */
-    struct position durable; /* A power loss spares the file up to here. */
+    struct db_version base;  /* The oldest version in the local log. */
+    struct position durable; /* The file is synced up to this position. */
     struct list pending;     /* Accepted transactions that the file lacks. */
     uint64_t pending_bytes;
     struct copy_record record;
@@ -157,7 +157,7 @@ struct copy {
     /* This is valid in DB_RESTORING. */
     struct {
         uint64_t since_us;
-        struct position position; /* The file had it when it changed. */
+        struct position position; /* The file's position when it changed. */
         enum content content;
         bool saved;     /* The open files have been saved under another name. */
         bool reclaimed; /* The node itself may have vacated the path. */
@@ -175,7 +175,7 @@ void copy_close(struct database *db);
 /* Asserts the invariants. They hold between the steps of a database. */
 void copy_check(const struct database *db);
 
-/* ---- questions ----------------------------------------------------------- */
+/* ---- queries ------------------------------------------------------------- */
 
 /* Returns why the copy is blocked, as a message; "" if it is not. */
 const char *copy_blocked_text(const struct copy *c);
@@ -217,9 +217,9 @@ bool copy_open_failed(struct database *db, enum blocked reason,
 bool copy_blocked(struct database *db, enum blocked reason, const char *text);
 /* That obstacle is gone. Any other one remains. */
 void copy_unblocked(struct database *db, enum blocked reason);
-/* A job has failed for a passing reason. The next one waits `delay_us`. */
+/* A job has failed for a transient reason. The next one waits `delay_us`. */
 void copy_job_failed(struct database *db, uint64_t delay_us);
-/* A power loss now spares the file up to `position`. */
+/* The file is now durable up to `position`. */
 void copy_synced(struct database *db, const struct position *position);
 /* The member file has been read or written, and says this. */
 void copy_recorded(struct database *db, const struct copy_record *record);

@@ -58,9 +58,9 @@ static void on_decided(void *data, struct machine_db *m,
     (void)verdict;
 }
 
-/* A state machine of its own reads them, from a state of so many `pages`.
- * Do they lead to where the group is? `to`: what is accepted on
- * the way is to be applied there; or NULL. */
+/* Replays the entries in a temporary state machine that starts at `from` with
+ * `pages` pages. Returns true if they reach the database's position in the
+ * shard. Unless `to` is NULL, the accepted transactions are queued for it. */
 static bool lead_on(const struct list *unread, const struct database *db,
                     struct position from, uint32_t pages, struct database *to)
 {

@@ -1,29 +1,30 @@
-/* The end of the own log, when a snapshot of a peer takes its place.
+/* Preserves the end of the local log when a peer's snapshot replaces the log.
  *
  * A node that was down does not know which of its last entries are committed.
- * Usually the leader says so. When the leader has no longer what comes next, it
- * sends a snapshot instead, and what the file lacks is fetched from another
- * node. But nobody else may have it: a database may be kept here only, and its
- * file have lost its last transactions in a power cut.
+ * Usually it learns that from the leader. If the leader has compacted the
+ * following entries, it sends a snapshot instead, and the missing pages are
+ * fetched from another node. But no other node may have them: this node may be
+ * the database's only host, and its file may have lost its last transactions in
+ * a power failure.
  *
- * A position is the hash of all transactions up to it. So entries that lead
- * from where the file stands to where the snapshot says that the database is
- * were committed. Pure. */
+ * A position is the hash of all transactions up to it. So if entries lead from
+ * the file's position to the position in the snapshot, they were committed.
+ * These functions are pure. */
 #ifndef REPLICATION_COPY_LOG_TAIL_H
 #define REPLICATION_COPY_LOG_TAIL_H
 
 #include "base/list.h"
 #include "replication/database.h"
 
-/* The next entry that was not applied. */
+/* Saves the next unapplied entry. */
 void log_tail_add(struct list *unread, struct piece entry);
 void log_tail_forget(struct list *unread);
-/* `db->m` is as in the snapshot. Is there something that leads to it? Then it
- * is to be applied. */
+/* Call this once `db->m` has the snapshot's state. If the saved entries lead to
+ * that state, queues them to be applied and returns true. */
 bool log_tail_follow(const struct list *unread, struct database *db);
-/* The same for a file that has come to its group late, and `log` what the group
- * has read without it. An empty file stands at the birth of an empty database.
- */
+/* The same for a file that was attached to its shard late; `log` has the
+ * entries that the shard read before then. An empty file counts as the initial
+ * state of a database that was created empty. */
 bool log_tail_catch_up(const struct list *log, struct database *db);
 
 #endif

@@ -66,7 +66,7 @@ enum import_outcome {
     IMPORT_DONE,
     IMPORT_OBSOLETE, /* It was accepted earlier, or its file has changed. */
     IMPORT_ON_REPLICA,
-    IMPORT_UNDECIDABLE, /* The log has forgotten its last attempt. */
+    IMPORT_UNDECIDABLE, /* Its last attempt is no longer in the log. */
     IMPORT_OVERTAKEN,   /* Another node has written the first content. */
     IMPORT_WRONG_PAGE_SIZE,
     IMPORT_RENAMED,  /* It would enroll its file under an outdated name. */

@@ -23,13 +23,13 @@ bool lease_is_too_far(const struct database *db, char *why, size_t size);
 bool lease_is_first(const struct database *db);
 void lease_granted(struct database *db, const struct lease_message *l);
 void lease_recalled(struct database *db, uint64_t epoch);
-/* What the old leader has granted stays good as long as it is valid. */
+/* A lease from the previous leader remains valid until it expires. */
 void lease_leader_changed(struct database *db);
 /* Ends the validity of a lease that was granted before `term`. The node still
  * holds the lease, and an open transaction goes on. */
 void lease_end_earlier(struct database *db, uint64_t term);
-/* Does this node hold the lease now, and has it read the log as far as that
- * demands? Then what its state machine shows is all that anybody was told. */
+/* Returns true if this node holds the lease and has applied the log as far as
+ * the grant requires. Its state machine then has every acknowledged commit. */
 bool lease_is_good(struct database *db);
 /* Like lease_is_good(), and no transaction of an earlier holder can still
  * commit (handover.h). Every new write lock requires this. */
@@ -37,18 +37,19 @@ bool lease_allows_lock(struct database *db);
 /* Publishes the end of the lease in the slot file, and returns that time on the
  * clock of db_env.now_us. Call this only while lease_allows_lock(). */
 uint64_t lease_share(struct database *db);
-/* How long to wait before a session may be told that its transaction, known to
- * be accepted since `since_us`, has been: 0 = not at all. */
+/* Returns how long to wait before acknowledging a transaction that is known to
+ * be accepted since `since_us`, or 0 if no wait is needed. */
 uint64_t lease_answer_wait(struct database *db, uint64_t since_us);
-/* Ask, renew, release: whatever is due now. */
+/* Requests, renews or releases the lease, if that is due. */
 void lease_step(struct database *db);
-/* The leader wants to know what this node holds: ask again for what is in use
- * and should be renewed. */
+/* Call this when the leader asks which leases this node holds. It requests the
+ * lease again if that is in use and should be renewed. */
 void lease_claim(struct database *db);
-/* Another node has waited for its quantum: its turn comes first. */
+/* Returns true if the lease was recalled and its quantum is over, so that the
+ * waiting node goes first. */
 bool lease_is_due_back(const struct database *db);
 void lease_yield(struct database *db);
-/* The database is in another group, which has granted nothing yet. */
+/* The database is in another shard, which has granted nothing yet. */
 void lease_moved(struct database *db);
 
 #endif

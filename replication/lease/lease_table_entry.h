@@ -16,7 +16,7 @@ struct lease {
     struct hash_link by_db;
     struct uuid db;
     uint64_t holder; /* 0 = free */
-    uint64_t last;   /* that was granted it */
+    uint64_t last;   /* The last node that was granted the lease. */
     uint64_t epoch;  /* of the holder's grant */
     uint64_t until_us;
     bool gone;         /* the holder's connection is closed */
