@@ -2,7 +2,7 @@
 
 #include "vfs/client/guest_sqlite.h"
 
-/* What it says to SQLite is for nobody to hear. */
+/* Discards the messages that would go to SQLite's log. */
 static void log_nowhere(int code, const char *format, ...)
 {
     (void)code;

@@ -1,8 +1,8 @@
-/* The guest's code in a process whose SQLite is out of reach. */
+/* Lets the client library run in a process whose SQLite it cannot call. */
 #ifndef SHIM_NO_SQLITE_H
 #define SHIM_NO_SQLITE_H
 
-/* Before any of it is called. */
+/* Call this before any other function of the client library. */
 void no_sqlite(void);
 
 #endif

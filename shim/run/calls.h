@@ -1,4 +1,4 @@
-/* What becomes of a system call that was stopped. */
+/* Decides how to answer each system call that the filter has stopped. */
 #ifndef SHIM_CALLS_H
 #define SHIM_CALLS_H
 

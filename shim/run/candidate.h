@@ -22,8 +22,8 @@
 struct candidate {
     uint64_t instance;             /* Random, and not 0. */
     struct session_singleton seen; /* The node's last answer. */
-    uint64_t lease_seen_us;        /* The last renewal was first seen then. */
-    uint64_t phase_seen_us;        /* The present phase was first seen then. */
+    uint64_t lease_seen_us;        /* When the last renewal was first seen. */
+    uint64_t phase_seen_us;        /* When the present phase was first seen. */
     uint64_t proposed_us;          /* The last change of `seen` was proposed. */
     /* The last generation for which the program was started, or 0. */
     uint64_t generation;
@@ -31,7 +31,7 @@ struct candidate {
     bool running;          /* A process of that generation may still exist. */
     bool started;          /* Its program no longer waits for the write lock. */
     bool lacks_program;    /* This host could not execute the program. */
-    uint64_t taken_us;     /* The present generation was first seen then. */
+    uint64_t taken_us;     /* When the present generation was first seen. */
     uint64_t stalled_until_us; /* A start on this host has taken too long. */
     bool exiting;              /* The supervisor wants the role no longer. */
 };

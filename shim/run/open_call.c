@@ -44,7 +44,7 @@ static bool is_marker(const char *name)
     return stat(name, &st) == 0 && marker_is_valid(name, &st);
 }
 
-/* May the file at `path` be a new database in a folder that a node keeps? */
+/* Returns true if `path` may be a new database in a node's directory. */
 static bool may_be_kept(const char *path)
 {
     char name[PATH_MAX + 16];
@@ -56,9 +56,9 @@ static bool may_be_kept(const char *path)
     return is_marker(name) && (stat(path, &st) != 0 || st.st_size == 0);
 }
 
-/* Which database does the file belong to that is opened as `name`, and as what?
- * False: none that is managed. *found gets the result of
- * managed_confirm_absence(), which is too slow to repeat. */
+/* Finds the database that the file `name` belongs to, and which of its files
+ * this is. Returns false if no managed database has the file. *found gets the
+ * result of managed_confirm_absence(), which is too slow to repeat. */
 static bool belongs(const char *name, char base[PATH_MAX], enum region *region,
                     int *found)
 {
@@ -92,7 +92,8 @@ static bool belongs(const char *name, char base[PATH_MAX], enum region *region,
            (*region == REGION_MAIN && may_be_kept(base));
 }
 
-/* Each file's first descriptor is kept: others may be using it just now. */
+/* Keeps the first descriptor of each file, because other threads may be using
+ * it. Returns true if `fd` was taken. */
 static bool keeps(struct use *u, int *place, int fd, const struct stat *file)
 {
     if (served_is_file(*place, file)) {
@@ -217,8 +218,8 @@ static int open_managed(const struct seccomp_notif *call,
     return rc;
 }
 
-/* May only be read: it belongs to a node that is not there, or MARMOT_REQUIRE=1
- * asks for one. SQLite then opens it for reading. */
+/* Returns true if the file must not be written, because its node is absent or
+ * MARMOT_REQUIRE=1 demands a node. SQLite then opens the file read-only. */
 static bool is_refused(const char *path, int err)
 {
     static const char magic[] = "SQLite format 3";

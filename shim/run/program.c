@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #define NAME_BYTES 64
-/* Threads whose process is remembered. */
+/* The size of the cache that maps threads to processes. */
 #define KNOWN 64
 #define ANCESTORS_MAX 256
 
@@ -83,7 +83,7 @@ static FILE *open_text(pid_t tid, const char *name)
     return f;
 }
 
-/* The number after `key` in a file of /proc; -1: it is not there. */
+/* Returns the number after `key` in a file of /proc, or -1 if it is missing. */
 static int64_t number_in(pid_t tid, const char *file, const char *key)
 {
     size_t len = strlen(key);
@@ -103,7 +103,7 @@ static int64_t number_in(pid_t tid, const char *file, const char *key)
     return number;
 }
 
-/* What is remembered is right as long as the process has such a thread. */
+/* A cached result is valid as long as the process still has that thread. */
 pid_t program_of(pid_t tid)
 {
     static _Thread_local struct {
@@ -150,7 +150,7 @@ bool program_read(pid_t tid, uint64_t at, void *to, size_t len)
     return n == (ssize_t)len;
 }
 
-/* Page by page: what follows the text may not be there. */
+/* Reads page by page, because the memory after the string may be unmapped. */
 bool program_read_text(pid_t tid, uint64_t at, char *to, size_t size)
 {
     const size_t page = 4096;

@@ -1,5 +1,5 @@
-/* Another process, as the supervisor of `marmot run` sees it. Numbers are those
- * of this process' own namespace. */
+/* Lets the supervisor of `marmot run` inspect another process. Ids are those of
+ * the supervisor's own namespace. */
 #ifndef SHIM_PROGRAM_H
 #define SHIM_PROGRAM_H
 
@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 #include <sys/types.h>
 
-/* The process that the thread `tid` belongs to; 0: it has gone. */
+/* Returns the process of thread `tid`, or 0 if the thread has exited. */
 pid_t program_of(pid_t tid);
 
 /* Returns true if `pid` is a child, or a later descendant, of `ancestor`. */
@@ -21,9 +21,9 @@ int program_open(pid_t tid, const char *entry, int flags);
 /* Returns true if the kernel forbids us to inspect the thread. */
 bool program_is_hidden(pid_t tid);
 
-/* Copy from its memory; false when not all of it is there. */
+/* Copies from the thread's memory. Returns false if any part is unreadable. */
 bool program_read(pid_t tid, uint64_t at, void *to, size_t len);
-/* A C string of at most `size` - 1 characters. */
+/* Reads a string of at most `size` - 1 characters. */
 bool program_read_text(pid_t tid, uint64_t at, char *to, size_t size);
 
 /* A file name that the thread uses relative to `folder` (AT_FDCWD), as an
@@ -39,7 +39,7 @@ bool program_stat(pid_t tid, int fd, struct stat *st);
 /* Open the same file for reading and writing. Returns -1 unless the program's
  * own descriptor allows both. */
 int program_reopen(pid_t tid, int fd);
-/* Where the next write() goes, or -1. */
+/* Returns the descriptor's file offset, or -1 if it cannot be determined. */
 int64_t program_place(pid_t tid, int fd);
 
 #endif

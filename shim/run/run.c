@@ -142,17 +142,17 @@ static _Noreturn void become(char *const argv[], int socket, pid_t parent,
 
 /* ---- the supervisor ------------------------------------------------------ */
 
-static void tell(int news, int what, int value)
+static void notify_front(int news, int what, int value)
 {
     struct news n = {(unsigned)what, value};
 
     (void)!write(news, &n, sizeof n);
 }
 
-/* A container or the host may forbid it. */
+/* A container or the host may forbid reading the child's memory. */
 static bool can_read(pid_t program)
 {
-    static const int mark = 7; /* the same in the child */
+    static const int mark = 7; /* The child has it at the same address. */
     int seen = 0;
 
     return program_read(program, (uint64_t)(uintptr_t)&mark, &seen,
@@ -171,7 +171,7 @@ static _Noreturn void begin(char *const argv[], int news,
     prctl(PR_SET_CHILD_SUBREAPER, 1);
     if (!caller_setup()) {
         (void)complain(argv[0], "cannot read /proc/self: mount /proc");
-        tell(news, NEWS_ENDED, CANNOT_RUN << 8);
+        notify_front(news, NEWS_ENDED, CANNOT_RUN << 8);
         _exit(0);
     }
     if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, sockets) != 0) {
@@ -183,17 +183,17 @@ static _Noreturn void begin(char *const argv[], int news,
         become(argv, sockets[1], parent, regions, inherited);
     }
     close(sockets[1]);
-    tell(news, NEWS_BEGUN, program);
+    notify_front(news, NEWS_BEGUN, program);
     listener = program < 0 ? -1 : take(sockets[0]);
     if (listener >= 0 && !can_read(program)) {
         (void)complain(argv[0], why_not(EPERM));
-        close(sockets[0]); /* it waits for a word */
+        close(sockets[0]); /* The child is waiting on this socket. */
         listener = -1;
     }
     if (listener < 0) {
         status = CANNOT_RUN << 8;
         waitpid(program, &status, 0);
-        tell(news, NEWS_ENDED, status);
+        notify_front(news, NEWS_ENDED, status);
         _exit(0);
     }
     (void)!write(sockets[0], "", 1);
@@ -203,7 +203,8 @@ static _Noreturn void begin(char *const argv[], int news,
 
 /* ---- the front ----------------------------------------------------------- */
 
-/* As the program stopped: whoever waits for us sees the same. */
+/* Stops this process as the program stopped, so that the parent sees the
+ * same. */
 static void stop_like(int status)
 {
     int signal_number = WSTOPSIG(status);

@@ -7,9 +7,10 @@
  *       program   Runs in the front's process group, with its terminal,
  *                 descriptors and signal mask.
  *
- * The program may leave children that go on; the supervisor then stays for
- * them. Nobody outlives the supervisor: what it had under way would hold the
- * write lock, or be written to a file that the node has taken over. */
+ * The program may leave children running, and the supervisor then keeps serving
+ * them. No process outlives the supervisor, because its unfinished transaction
+ * would hold the write lock, or be written to a file that the node has taken
+ * over. */
 #ifndef SHIM_RUN_H
 #define SHIM_RUN_H
 
@@ -18,7 +19,7 @@
 
 #include "shim/filter.h"
 
-/* Processes that have a session, for who has to end them. */
+/* The processes that have a session. They are killed if the supervisor dies. */
 #define SERVED_MAX 4096
 
 struct served {
@@ -32,8 +33,8 @@ struct news {
     int value; /* the program's pid, or its status as waitpid gives it */
 };
 
-/* Answer the calls of the child `program` and all that comes from it, which are
- * announced on `listener`. Never returns. */
+/* Answers the calls of the child `program` and its descendants, which arrive on
+ * `listener`. Never returns. */
 _Noreturn void supervise(int listener, const struct regions *regions,
                          pid_t program, int news, struct served *served);
 
@@ -56,7 +57,7 @@ __attribute__((visibility("default"))) int marmot_preload_singleton(
  * a signal, the process dies of the same signal instead. */
 int exit_like(int status);
 
-/* Before anything in an answer that may take long. */
+/* Call this before any slow step in answering a call. */
 void supervisor_may_wait(void);
 
 /* Closes all descriptors except `errors` (2 or -1) and the `count` in `keep`,

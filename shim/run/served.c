@@ -15,13 +15,14 @@
 
 #include "shim/run/program.h"
 
-static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER; /* for all below */
+/* This mutex protects all variables below. */
+static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
 static struct use *uses;
 static struct served *all;
 static struct regions regions;
 static int news;
 
-/* Which descriptors have been given to programs, and what they were. */
+/* Records a descriptor that was given to a program, and its file. */
 static struct given {
     struct use *use;
     dev_t dev;
@@ -29,8 +30,9 @@ static struct given {
     struct given *next;
 } * given[NUMBERS_MAX];
 
-/* What this thread has found last. Somebody reads one row after the other. */
-static unsigned age = 1; /* older ones are wrong */
+/* Each thread caches its last lookup, because a program often reads many rows
+ * in succession. */
+static unsigned age = 1; /* An entry with an older age is stale. */
 static _Thread_local struct {
     unsigned age;
     pid_t tid;
@@ -60,7 +62,8 @@ void served_changed(void)
     (void)!write(news, &one, sizeof one);
 }
 
-/* One place for each use; who has several may be ended several times. */
+/* Each use has one element, so a process with several uses may be killed more
+ * than once. */
 static pid_t *place_of(pid_t pid)
 {
     for (int i = 0; i < SERVED_MAX; i++) {
@@ -99,7 +102,7 @@ static void close_use(struct use *u)
     free(u);
 }
 
-static struct syscall_db *new_door(const char *path, const struct use *u)
+static struct syscall_db *new_syscall_db(const char *path, const struct use *u)
 {
     struct syscall_db *door;
 
@@ -125,7 +128,7 @@ static struct use *make(pid_t pid, const char *path, int file,
     u->main = u->shm = u->wal = -1;
     u->pin = file < 0 ? -1 : fcntl(file, F_DUPFD_CLOEXEC, 0);
     if (file < 0 || fstat(u->pin, &u->file) == 0) {
-        u->door = new_door(path, u);
+        u->door = new_syscall_db(path, u);
     }
     if (u->pidfd < 0 || u->door == NULL) {
         close_use(u);
@@ -380,7 +383,7 @@ static bool is_obsolete(const struct use *u)
                              (fstat(u->pin, &st) == 0 && st.st_nlink == 0));
 }
 
-/* What a door does meanwhile may take a moment. */
+/* Releases the mutex, because syscall_db_hold() may block briefly. */
 static int hold(struct use *u)
 {
     int ms = -1;
@@ -419,7 +422,7 @@ int served_look(struct pollfd *p, int max, int *timeout_ms)
             p[n++] = (struct pollfd){.fd = syscall_db_turn(u->door),
                                      .events = POLLIN};
         }
-        /* Others may have come before it. */
+        /* Other uses may have been inserted before `u` meanwhile. */
         for (at = &uses; *at != u; at = &(*at)->next) {
         }
         at = &u->next;

@@ -23,23 +23,23 @@ struct use {
     struct stat file;
     int pin;
     bool replaced;  /* The process has opened another file at the path. */
-    unsigned given; /* So many descriptor numbers lead to this use. */
+    unsigned given; /* This many descriptor numbers lead to this use. */
     atomic_bool
         opening; /* SQLite has locked the file, and opens its WAL next. */
     /* The identity with which the database was first opened. Like a descriptor,
      * it survives a later change of user. Calls into `door` run with it. */
     struct caller caller;
-    int main, shm, wal; /* the program's files, held by us as well; -1 */
-    int *old;           /* what they were before, with `olds` descriptors */
+    int main, shm, wal; /* Our descriptors of the program's files, or -1. */
+    int *old;           /* The `olds` descriptors that they have replaced. */
     unsigned olds;
-    bool has_vfs; /* its SQLite has our VFS: all passes */
+    bool has_vfs; /* The program's SQLite has our VFS, so all calls pass. */
     /* The file had no replicated content when the program last opened it, and
      * SQLite has not locked it since (shim/syscall/unlocked.h). */
     atomic_bool fillable;
     atomic_bool
-        foreign;   /* Its last lock on the file was not one of SQLite's. */
-    int wal_span;  /* Its WALs are among so many first numbers of their region.
-                    */
+        foreign; /* Its last lock on the file was not one of SQLite's. */
+    /* Its WAL descriptors are among the first `wal_span` of their region. */
+    int wal_span;
     unsigned busy; /* calls that are being answered */
     struct use *next;
 };
@@ -54,28 +54,30 @@ struct use *served_open(pid_t pid, const char *path, int file,
                         const struct caller *caller);
 /* Whether our descriptor `fd`, which may be -1, is open on `file`. */
 bool served_is_file(int fd, const struct stat *file);
-/* One of its files is another one now. The one before stays open, since a
+/* Replaces one of the use's descriptors. The old descriptor stays open, since a
  * thread may be writing to it. */
 void served_replace(struct use *u, int *place, int fd);
-/* It has got this file as its descriptor `fd`. */
+/* Records that the program has received this file as descriptor `fd`. */
 void served_give(struct use *u, int fd, const struct stat *file);
-/* The same by that descriptor, also in a child. NULL: it is another file, or
- * with *ours one that cannot be served. */
+/* Finds the use by the program's descriptor, which a child may have inherited.
+ * Returns NULL for an unrelated file. Returns NULL and sets *ours for a managed
+ * file that cannot be served. */
 struct use *served_find(pid_t tid, int fd, bool *ours);
-/* The same as the last time, if it is remembered; otherwise NULL. */
+/* Returns the cached result of the last served_find(), or NULL. */
 struct use *served_find_again(pid_t tid, int fd);
 void served_done(struct use *u);
 /* Returns how many connections have the WAL open, up to 2. */
 int served_count(const struct use *u);
 
-/* Somebody may wait for his turn: look again. */
+/* Requests a served_look(), because a program may now await the write lock. */
 void served_changed(void);
 
-/* Becomes readable when it is time to look.
+/* served_news() returns a descriptor that becomes readable when served_look()
+ * is due.
  *
- * Forget processes that have ended, and do what is due for the others. `p` gets
- * what to wait for, at most `max`; returns how many. *timeout_ms is shortened
- * to when to look again. */
+ * served_look() removes exited processes and does the pending work of the
+ * others. It fills `p` with at most `max` descriptors to poll, returns their
+ * number, and lowers *timeout_ms to the time until its next call. */
 int served_news(void);
 int served_look(struct pollfd *p, int max, int *timeout_ms);
 

@@ -20,23 +20,25 @@
 #include "vfs/shared/managed.h"
 #include "vfs/shared/path.h"
 
-/* Descriptors beyond these are not remembered: what they write to is locked. */
+/* Descriptors beyond CHUNK * CHUNKS are not tracked. The files that they would
+ * write to are locked. */
 #define CHUNK 1024
 #define CHUNKS 1024
 
-#define DELETED " (deleted)" /* what /proc says behind a name */
+/* /proc appends this to a deleted file's name. */
+#define DELETED " (deleted)"
 
 enum kind { MAIN, WAL, SHM };
 
 struct shim_file {
     enum kind kind;
-    pid_t pid; /* who opened it */
+    pid_t pid; /* The process that opened the file. */
     dev_t dev;
     ino_t inode;
     struct shared_door *door;
 };
 
-/* A syscall_db with as many files. */
+/* A syscall_db, and the number of files that refer to it. */
 struct shared_door {
     struct syscall_db *door;
     pid_t pid;
@@ -48,7 +50,8 @@ static struct shim_file **table[CHUNKS];
 static bool any;
 
 static pthread_once_t once = PTHREAD_ONCE_INIT;
-static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER; /* for all below */
+/* This mutex protects all variables below. */
+static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
 static struct shared_door *doors;
 
 /* Code that has our VFS. */
@@ -72,12 +75,13 @@ static void after_fork(void)
 static void install(void)
 {
     no_sqlite();
-    /* Its handlers first: then a fork takes the mutexes in our order. */
+    /* This registers the client library's fork handlers first, so that fork()
+     * takes the mutexes in the usual order. */
     (void)guest_fork_pid();
     pthread_atfork(before_fork, after_fork, after_fork);
 }
 
-/* ---- who has the VFS ----------------------------------------------------- */
+/* ---- code that has the VFS ----------------------------------------------- */
 
 static int find_range(struct dl_phdr_info *info, size_t size, void *arg)
 {
@@ -151,7 +155,7 @@ struct shim_file *files_get(int fd)
     return place == NULL ? NULL : __atomic_load_n(place, __ATOMIC_ACQUIRE);
 }
 
-static void let_go(struct shared_door *d)
+static void unref_db(struct shared_door *d)
 {
     struct shared_door **at = &doors;
 
@@ -173,12 +177,12 @@ static void forget(struct shim_file **place)
     if (f != NULL) {
         __atomic_store_n(place, NULL, __ATOMIC_RELEASE);
         syscall_db_connection(f->door->door, f->kind == WAL ? -1 : 0);
-        let_go(f->door);
+        unref_db(f->door);
         free(f);
     }
 }
 
-/* getpid() itself: a child of vfork() is another process in our memory. */
+/* Calls getpid() directly, because a child of vfork() shares our memory. */
 static bool is_ours(const struct shim_file *f)
 {
     return f->pid == (pid_t)syscall(SYS_getpid);
@@ -210,10 +214,11 @@ static bool make_place(int fd)
 
 /* ---- databases ----------------------------------------------------------- */
 
-/* The door of the database at `path`; `st` NULL: of the file that SQLite has
- * locked there. If that is not known any more, it has been replaced, and the
- * node will say so. */
-static struct shared_door *door_of(const char *path, const struct stat *st)
+/* Finds or creates the syscall_db for `path`. If `st` is NULL, it is for the
+ * file that SQLite has locked there. If that file is no longer known, it has
+ * been replaced, which the node will report. */
+static struct shared_door *find_or_create_db(const char *path,
+                                             const struct stat *st)
 {
     static const struct stat replaced;
     const struct shared_door *parents = NULL;
@@ -257,9 +262,9 @@ static struct shim_file *remember(int fd, enum kind kind, const char *path,
     pthread_once(&once, install);
     pthread_mutex_lock(&mutex);
     if (f != NULL && fstat(fd, &st) == 0 && make_place(fd)) {
-        d = door_of(path, main);
+        d = find_or_create_db(path, main);
         if (d != NULL) {
-            d->files++; /* before another one lets go of it */
+            d->files++; /* forget() could otherwise drop the last reference. */
         }
         forget(place_of(fd));
     }
@@ -284,7 +289,7 @@ void files_opened(int fd, const char *name, const void *caller)
     char base[PATH_MAX], *path;
 
     if (files_any()) {
-        files_closed(fd); /* what was closed past us */
+        files_closed(fd); /* An earlier close may have bypassed this library. */
     }
     if ((kind == SHM && strcmp(end, "-shm") != 0) || len >= sizeof base ||
         files_is_covered(caller) || managed_is_misnamed(name)) {
@@ -356,7 +361,7 @@ struct shim_file *files_locked(int fd)
     return remember(fd, MAIN, path, &st);
 }
 
-/* ---- what is done with them ---------------------------------------------- */
+/* ---- file operations ----------------------------------------------------- */
 
 bool files_is_still(const struct shim_file *f, int fd)
 {
@@ -365,8 +370,8 @@ bool files_is_still(const struct shim_file *f, int fd)
     return fstat(fd, &st) == 0 && st.st_dev == f->dev && st.st_ino == f->inode;
 }
 
-/* A child goes on with what its parent has opened, with a session of its own
- * and the locks that SQLite believes to have. NULL: no memory. */
+/* A child continues to use its parent's files, with its own session and the
+ * locks that SQLite believes it holds. Returns NULL if memory runs out. */
 static struct shim_file *own(struct shim_file *f, int fd)
 {
     char *path;
@@ -431,7 +436,7 @@ bool files_managed_now(struct shim_file *f)
     return f->kind == SHM && syscall_db_managed(f->door->door, true);
 }
 
-/* The node syncs the WAL, and cuts it off. */
+/* The node syncs and truncates the WAL. */
 static bool is_nodes(const struct shim_file *f, int fd)
 {
     return f->kind == WAL && syscall_db_managed(f->door->door, false) &&
@@ -458,7 +463,7 @@ int files_sync(int fd)
     return f != NULL && is_nodes(f, fd) ? SYSCALL_DONE : SYSCALL_PASS;
 }
 
-/* After fork() both processes move the same place. */
+/* After fork(), both processes share the file offset. */
 off_t files_place(int fd)
 {
     const struct shim_file *f = files_get(fd);

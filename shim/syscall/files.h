@@ -1,9 +1,9 @@
 /* Which descriptors of this process are databases, -wal and -shm files of an
  * SQLite without our VFS, and the syscall_db that each belongs to.
  *
- * Reading the table takes no lock; only the process that has opened a file
- * changes its entry, for a child of vfork() has the same memory. A descriptor
- * that was closed past us is found out by its inode before it matters. */
+ * Reading the table takes no lock. Only the process that opened a file changes
+ * its entry, because a child of vfork() shares the memory. If a close bypasses
+ * this library, the inode reveals the stale entry before it matters. */
 #ifndef SHIM_FILES_H
 #define SHIM_FILES_H
 
@@ -15,11 +15,11 @@
 
 struct shim_file;
 
-/* Is there any? */
+/* Returns true if any file has ever been tracked. */
 bool files_any(void);
-/* NULL: an ordinary file. */
+/* Returns NULL for an ordinary file. */
 struct shim_file *files_get(int fd);
-/* Is it still the file that was opened? */
+/* Returns true if the descriptor still refers to the file that was opened. */
 bool files_is_still(const struct shim_file *f, int fd);
 
 /* Returns true if the code at `caller` is an SQLite that has our VFS. */
@@ -44,9 +44,9 @@ int files_write_vector(struct shim_file *f, int fd);
 int files_sync(int fd);
 int files_truncate(int fd);
 
-/* It was not; does a node keep the database now? */
+/* Checks again whether a node now hosts a previously unmanaged database. */
 bool files_managed_now(struct shim_file *f);
-/* Where the next write() goes; -1 when that cannot be known. */
+/* Returns the descriptor's file offset, or -1 if it cannot be determined. */
 off_t files_place(int fd);
 
 #endif

@@ -1,12 +1,12 @@
 /* Programs that have an SQLite of their own, but call libc for their files:
  * better-sqlite3, sqlite-jdbc, wheels, cgo, Rust's "bundled".
  *
- * Of all that a program opens only what SQLite opens is remembered: files that
- * end in -wal or -shm, and those that it locks as SQLite does. Everything else
- * passes unless it would write to a managed database (guard.h).
+ * Only the files that SQLite opens are tracked: files that end in -wal or -shm,
+ * and those that the program locks as SQLite does. Everything else passes
+ * unless it would write to a managed database (guard.h).
  *
- * An SQLite that has our VFS is left alone (shim_covers): the VFS calls libc
- * for its files, too. */
+ * An SQLite that has our VFS is left alone (files_is_covered): the VFS calls
+ * libc for its files, too. */
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -41,8 +41,8 @@
 #define EXPORT __attribute__((visibility("default")))
 #define CALLER __builtin_return_address(0)
 
-/* The functions behind ours. Some programs call them before any constructor has
- * run, so each is looked for when it is needed. */
+/* The interposed libc functions. Each is looked up on first use, because some
+ * programs call them before any constructor has run. */
 enum {
     OPEN,
     OPEN64,
@@ -152,7 +152,8 @@ static int opened(int fd, const char *name, int flags, const void *caller)
     return fd;
 }
 
-/* Under `marmot run` our own files are not for the supervisor. */
+/* Under `marmot run`, the files that this library handles bypass the
+ * supervisor. */
 static int unseen(int flags)
 {
     static int filtered = -1;
@@ -354,8 +355,8 @@ static int lock(int which, int fd, int command, struct flock *l,
     return answer == SYSCALL_DONE ? 0 : fail(answer);
 }
 
-/* Every frame that a system call returns through costs a reader time, so what
- * is none of ours is passed on as the last thing. */
+/* Each stack frame that a system call returns through slows a reader down, so
+ * calls for other files are forwarded as tail calls. */
 static int control(int which, int fd, int command, void *argument,
                    const void *caller)
 {
@@ -484,7 +485,8 @@ EXPORT ssize_t pwritev64v2(int fd, const struct iovec *parts, int count,
                       off_t, int)(fd, parts, count, offset, flags);
 }
 
-/* True when it has been done, or not, with its result in *result. */
+/* Returns true if the call has succeeded or failed, with its result in *result.
+ * Returns false if the call must go to libc. */
 static bool done(int answer, int *result)
 {
     *result = answer < 0 ? fail(answer) : 0;

@@ -1,4 +1,5 @@
-/* Plain system calls: the functions of libc may lead to whoever uses this. */
+/* This file makes raw system calls, because libc's functions may be interposed
+ * by its own caller. */
 #include "shim/syscall/syscall_db_file.h"
 
 #include <errno.h>
@@ -13,7 +14,7 @@ static struct syscall_file *of(sqlite3_file *file)
     return (struct syscall_file *)file;
 }
 
-static int door_read(sqlite3_file *file, void *bytes, int len,
+static int file_read(sqlite3_file *file, void *bytes, int len,
                      sqlite3_int64 offset)
 {
     ssize_t n =
@@ -24,7 +25,7 @@ static int door_read(sqlite3_file *file, void *bytes, int len,
                     : SQLITE_IOERR_SHORT_READ;
 }
 
-static int door_write(sqlite3_file *file, const void *bytes, int len,
+static int file_write(sqlite3_file *file, const void *bytes, int len,
                       sqlite3_int64 offset)
 {
     const uint8_t *from = bytes;
@@ -44,21 +45,21 @@ static int door_write(sqlite3_file *file, const void *bytes, int len,
     return SQLITE_OK;
 }
 
-static int door_truncate(sqlite3_file *file, sqlite3_int64 size)
+static int file_truncate(sqlite3_file *file, sqlite3_int64 size)
 {
     return syscall(SYS_ftruncate, of(file)->fd, (off_t)size) == 0
                ? SQLITE_OK
                : SQLITE_IOERR_TRUNCATE;
 }
 
-static int door_sync(sqlite3_file *file, int flags)
+static int file_sync(sqlite3_file *file, int flags)
 {
     (void)flags;
     return syscall(SYS_fdatasync, of(file)->fd) == 0 ? SQLITE_OK
                                                      : SQLITE_IOERR_FSYNC;
 }
 
-static int door_size(sqlite3_file *file, sqlite3_int64 *size)
+static int file_size(sqlite3_file *file, sqlite3_int64 *size)
 {
     struct stat st;
 
@@ -69,16 +70,16 @@ static int door_size(sqlite3_file *file, sqlite3_int64 *size)
     return SQLITE_OK;
 }
 
-/* The program's own call follows ours, and locks. */
-static int door_lock(sqlite3_file *file, int level)
+/* The program's own call follows, and takes the lock. */
+static int file_lock(sqlite3_file *file, int level)
 {
     (void)file;
     (void)level;
     return SQLITE_OK;
 }
 
-/* Room for the wal-index up to this region. SQLite maps it itself. */
-static int door_shm_map(sqlite3_file *file, int region, int size, int extend,
+/* Extends the wal-index to include this region. SQLite maps it itself. */
+static int file_shm_map(sqlite3_file *file, int region, int size, int extend,
                         void volatile **out)
 {
     const struct syscall_shm *shm = of(file)->shm;
@@ -98,7 +99,7 @@ static int door_shm_map(sqlite3_file *file, int region, int size, int extend,
                    : (rc == ENOSPC ? SQLITE_FULL : SQLITE_IOERR_SHMSIZE);
 }
 
-static int door_shm_lock(sqlite3_file *file, int slot, int count, int flags)
+static int file_shm_lock(sqlite3_file *file, int slot, int count, int flags)
 {
     struct flock l = {.l_type = (flags & SQLITE_SHM_UNLOCK) != 0   ? F_UNLCK
                                 : (flags & SQLITE_SHM_SHARED) != 0 ? F_RDLCK
@@ -110,7 +111,7 @@ static int door_shm_lock(sqlite3_file *file, int slot, int count, int flags)
     const struct syscall_shm *shm = of(file)->shm;
 
     if (shm->remote && slot > 0) {
-        return SQLITE_OK; /* asked for by the program itself */
+        return SQLITE_OK; /* The program takes these locks itself. */
     }
     return syscall(SYS_fcntl, shm->fd, shm->remote ? F_OFD_SETLK : F_SETLK,
                    &l) == 0
@@ -120,15 +121,15 @@ static int door_shm_lock(sqlite3_file *file, int slot, int count, int flags)
 
 static const sqlite3_io_methods methods = {
     .iVersion = 2,
-    .xRead = door_read,
-    .xWrite = door_write,
-    .xTruncate = door_truncate,
-    .xSync = door_sync,
-    .xFileSize = door_size,
-    .xLock = door_lock,
-    .xUnlock = door_lock,
-    .xShmMap = door_shm_map,
-    .xShmLock = door_shm_lock,
+    .xRead = file_read,
+    .xWrite = file_write,
+    .xTruncate = file_truncate,
+    .xSync = file_sync,
+    .xFileSize = file_size,
+    .xLock = file_lock,
+    .xUnlock = file_lock,
+    .xShmMap = file_shm_map,
+    .xShmLock = file_shm_lock,
 };
 
 void syscall_file_init(struct syscall_file *file, struct syscall_shm *shm)

@@ -1,5 +1,5 @@
-/* Descriptors of a program as the files of a base VFS: what the guest's code
- * stands on where SQLite itself is out of reach. */
+/* Presents a program's descriptors as the files of a base VFS. The client
+ * library uses them if it cannot call SQLite. */
 #ifndef SHIM_SYSCALL_SYSCALL_DB_FILE_H
 #define SHIM_SYSCALL_SYSCALL_DB_FILE_H
 
@@ -13,11 +13,11 @@
 struct syscall_shm {
     int fd;
     void *index; /* the first region, or NULL */
-    bool remote; /* the program's own locks are out of our hands */
+    bool remote; /* The program is another process and takes its own locks. */
 };
 
 struct syscall_file {
-    sqlite3_file base; /* first: what the guest's code sees */
+    sqlite3_file base; /* The client library sees this first member. */
     int fd;
     struct syscall_shm *shm;
 };

@@ -1,8 +1,8 @@
-/* Once a database is in WAL mode its file is locked SHARED and never more: that
- * would be a change of the journal mode, or the end of the WAL.
+/* Once a database is in WAL mode its file is locked SHARED at most. A stronger
+ * lock would change the journal mode or delete the WAL.
  *
- * An empty one gets its first transaction in rollback mode, from SQLite as
- * always, so with the program's page size, encoding and auto_vacuum:
+ * SQLite writes the first transaction of an empty database in rollback mode as
+ * usual, and thus with the program's page size, encoding and auto_vacuum:
  *
  *   SHARED     the node says that the file is not only waiting for content
  *   RESERVED   the node grants the lock
@@ -17,9 +17,9 @@
  * transaction is proposed at its last write. SQLite writes page 1 only during a
  * commit, then the other pages in order, and page 1 has the number of pages.
  *
- * SQLite compares a counter in page 1 before it reads again: it is one higher
- * then, so SQLite finds WAL mode. A program that keeps its lock goes on in
- * rollback mode, and what it writes is refused. */
+ * SQLite compares a counter in page 1 before it reads again. The counter has
+ * been incremented, so SQLite finds WAL mode. A program that keeps its lock
+ * goes on in rollback mode, and what it writes is refused. */
 #include "shim/syscall/syscall_db_main.h"
 
 #include <errno.h>
@@ -141,8 +141,9 @@ static int take_pages(struct guest_db *db, int64_t bytes)
     return err;
 }
 
-/* Nobody may roll back what the cluster has: the journal is emptied before the
- * pages are written. Without one this is SQLite's journal in memory. */
+/* A replicated commit must never be rolled back, so the journal is emptied
+ * before the pages are written. If there is no journal file, SQLite keeps its
+ * journal in memory. */
 static int commit_pages(struct guest_db *db)
 {
     struct syscall_file journal;

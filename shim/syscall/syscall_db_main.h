@@ -1,5 +1,5 @@
-/* SQLite's locks on the file of a database, where its own VFS asks for them
- * (algorithm on top of the .c). */
+/* Handles the locks that SQLite's own VFS requests on a database file.
+ * syscall_db_main.c describes the algorithm. */
 #ifndef SHIM_SYSCALL_SYSCALL_DB_MAIN_H
 #define SHIM_SYSCALL_SYSCALL_DB_MAIN_H
 
