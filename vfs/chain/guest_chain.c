@@ -1,5 +1,6 @@
-/* SQLite takes its snapshot before it says that it is going to write. Only when
- * it comes from its busy handler is that known, so a view begins there:
+/* SQLite takes its snapshot before it requests the write lock. Its intent to
+ * write is known only when it retries from its busy handler, so a view begins
+ * at that retry:
  *
  *   SQLite                              here
  *   locks a read mark                   really; the view begins
@@ -42,8 +43,9 @@ static bool begin_view(struct guest_db *db, int slot)
     struct guest_client *c = &db->client;
 
     c->parked = c->retries = false;
-    c->declined = true; /* unless it gets the lock now */
-    /* The ticket goes before the file gets anything that is not the chain's. */
+    c->declined = true; /* This stands unless SQLite gets the lock now. */
+    /* The ticket is revoked before the file receives any transaction from
+     * outside the chain. */
     if (!offer_stands(c) ||
         guest_view_begin(&db->view, &c->offer, db->wal) != SQLITE_OK) {
         guest_offer_clear(&c->offer);
@@ -186,8 +188,9 @@ static int take_ticket(struct guest_db *db)
     return SQLITE_OK;
 }
 
-/* A cursor has kept the view beyond its transaction. As in SQLite itself, one
- * more may be written upon it while nobody else has written. */
+/* A cursor has kept the view open beyond its transaction. As in plain SQLite,
+ * another transaction may build on the view if no other connection has
+ * written. */
 static int ask_again(struct guest_db *db)
 {
     struct guest_client *c = &db->client;
@@ -245,7 +248,7 @@ static int unlock_write(struct guest_db *db)
     return SQLITE_OK;
 }
 
-/* Nobody shares this wal-index, so every read mark can be had. */
+/* This wal-index is private, so every read mark is available. */
 int guest_chain_lock(struct guest_db *db, int slot, int flags)
 {
     bool locks = (flags & SQLITE_SHM_LOCK) != 0;

@@ -46,11 +46,11 @@ struct guest_results {
 #define GUEST_RESULTS_SYMBOL "marmot_results_v1"
 extern const struct guest_results marmot_results_v1;
 
-/* Can every result of this connection be held back? Call it while SQLite asks
- * for a lock. */
+/* Returns true if every result of this connection can be held back. Call it
+ * while SQLite asks for a lock. */
 bool guest_results_can_hold(const struct guest_db *db);
 
-/* Is SQLite working for a call of guest_results.step on this connection? */
+/* Returns true inside a call of guest_results.step on this connection. */
 bool guest_results_in_step(const struct guest_db *db);
 
 /* Returns true if the statement of that call may write. */

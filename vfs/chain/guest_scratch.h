@@ -1,5 +1,5 @@
-/* A file that nobody else sees: in memory while it is small, then one of
- * SQLite's temporary files. It can be read, written, synced and closed. */
+/* A private file that stays in memory while it is small, and then becomes one
+ * of SQLite's temporary files. It can be read, written, synced and closed. */
 #ifndef VFS_GUEST_SCRATCH_H
 #define VFS_GUEST_SCRATCH_H
 
@@ -10,10 +10,10 @@ struct guest_scratch {
     sqlite3_file base;
     sqlite3_vfs *vfs;
     struct buf memory;
-    sqlite3_file *file; /* NULL: all is in memory */
+    sqlite3_file *file; /* NULL while the content is in memory. */
 };
 
-/* An empty one; `vfs` makes the temporary file. */
+/* Initializes an empty file. `vfs` creates the temporary file if needed. */
 void guest_scratch_init(struct guest_scratch *s, sqlite3_vfs *vfs);
 
 #endif

@@ -81,7 +81,7 @@ void guest_view_unmap(struct guest_view *v)
     guest_view_init(v, v->vfs, v->index.db);
 }
 
-/* The next block becomes zeros that nobody else sees. */
+/* Replaces the next block with private, zeroed memory. */
 static int make_private(struct guest_view *v)
 {
     uint32_t number = v->n_private;
@@ -101,8 +101,8 @@ static int make_private(struct guest_view *v)
 
 /* ---- a view -------------------------------------------------------------- */
 
-/* As SQLite's readers: mark 0 keeps anything from being written back, any other
- * one what is behind it, and the WAL from starting over. */
+/* As for SQLite's readers, mark 0 prevents any checkpoint. Any other mark
+ * prevents a checkpoint of later frames, and a reset of the WAL. */
 bool guest_view_snapshot(struct guest_view *v, int mark)
 {
     volatile struct wal_index_info *info;

@@ -28,14 +28,14 @@ struct guest_checkpoint {
     bool active;    /* SQLite believes that it holds CKPT. */
     bool automatic; /* So far it looks like the automatic checkpoint. */
     bool blocking;  /* SQLite has asked for WRITE. */
-    bool holds;     /* The write lock was taken for it, */
-    bool local;     /* on this node only, so that nothing can be committed. */
+    bool holds;     /* The write lock was taken for the checkpoint. */
+    bool local;     /* That lock is local to this node and allows no commit. */
     bool granted;   /* SQLite knows that it has the write lock. */
     bool resets;    /* SQLite has gone on to reset the WAL. */
 
     bool committed;     /* The transaction that is ending has committed. */
     uint64_t due_us;    /* An automatic checkpoint may follow since then. */
-    bool has_automatic; /* This connection was seen to make them. */
+    bool has_automatic; /* This connection has made automatic checkpoints. */
     bool rewrote; /* It has created the database, or written every page. */
 };
 

@@ -9,8 +9,6 @@
 #include "vfs/client/guest_fresh.h"
 #include "vfs/client/guest_lock.h"
 
-/* SQLite has read nothing yet, and waits here as long as its busy handler does.
- */
 /* Nothing has been read, so this is the same as a later open. */
 static int open_again(struct guest_db *db)
 {
@@ -54,6 +52,7 @@ static int follow_path(struct guest_db *db)
     return db->maybe_empty ? SQLITE_OK : SQLITE_READONLY_DBMOVED;
 }
 
+/* SQLite has read nothing yet, so its busy handler can wait for this lock. */
 static int lock_shared(struct guest_db *db)
 {
     int rc;

@@ -31,14 +31,14 @@ struct reader {
     uint64_t thread;
     uint64_t needed_us;  /* The file must be fresh as of this time. */
     uint64_t refused_us; /* The last refusal; 0 if there is no such reader. */
-    unsigned renewals;   /* So many more attempts count as new transactions. */
+    unsigned renewals; /* This many more attempts count as new transactions. */
 };
 
 struct guest_fresh {
     struct guest_client client;
     uint64_t known_us; /* The file is fresh as of this time. */
-    uint64_t
-        asked_us; /* The unanswered question left then; 0: there is none. */
+    /* When the unanswered request was sent, or 0. */
+    uint64_t asked_us;
     struct log_once refusal_log;
     struct reader readers[READERS_MAX];
 };

@@ -1,6 +1,6 @@
-/* What runs in the handler must be safe there: system calls, and no memory but
- * the stack. The list of replaced pages may be full: then the next one is not
- * survived. */
+/* The signal handler must be async-signal-safe, so it uses only system calls
+ * and the stack. If the list of replaced pages is full, the next fault kills
+ * the process. */
 #include "vfs/file/cut_file.h"
 
 #include <errno.h>
@@ -18,9 +18,10 @@
 #define LOST_MAX 1024
 
 static atomic_uintptr_t lost[LOST_MAX]; /* 0: free */
-static atomic_bool any;                 /* has there been one? */
+static atomic_bool any;                 /* Set once any page was replaced. */
 
-/* What others may cut: all else is ours alone. */
+/* Other programs can truncate these files. All other mappings are private to
+ * the node. */
 static const char *const names[] = {SIDECAR_SHM, SIDECAR_WAL, SLOT_SUFFIX};
 enum { NAMES = sizeof names / sizeof names[0] };
 
@@ -104,7 +105,7 @@ static void on_fault(int number, siginfo_t *info, void *context)
     if (!is_shared(page) || !note(page) ||
         mmap((void *)page, PAGE_BYTES, PROT_READ | PROT_WRITE,
              MAP_PRIVATE | MAP_ANONYMOUS | MAP_FIXED, -1, 0) == MAP_FAILED) {
-        signal(number, SIG_DFL); /* and once more */
+        signal(number, SIG_DFL); /* The fault repeats and is then fatal. */
     }
     errno = error;
 }

@@ -1,9 +1,9 @@
-/* A -shm or slot file that another program cuts short while this process has it
- * mapped.
+/* Survives another program's truncation of a mapped -shm or slot file.
  *
- * Whoever touches what is gone gets SIGBUS, which would end the node for all
- * databases. Instead the page gets memory of its own, full of zeros: an index
- * that is no good, or a slot that nobody has. The files are then made again. */
+ * An access to the truncated part raises SIGBUS, which would stop the node for
+ * all databases. The handler instead maps a private page of zeros, which reads
+ * as an invalid wal-index or a free write lock. The files are then
+ * recreated. */
 #ifndef VFS_CUT_FILE_H
 #define VFS_CUT_FILE_H
 
@@ -11,13 +11,13 @@
 
 #include "vfs/shared/wal_index.h"
 
-/* For the whole process, from now on. */
+/* Installs the SIGBUS handler for the whole process. */
 void cut_file_survive(void);
 
-/* Has any page of it been replaced? */
+/* Returns true if any page of the mapping has been replaced. */
 bool cut_file_lost(const struct wal_index *x);
 
-/* It is about to be unmapped. */
+/* Call this before the mapping is removed. */
 void cut_file_forget(const struct wal_index *x);
 
 #endif

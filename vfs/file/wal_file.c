@@ -155,7 +155,7 @@ static const sqlite3_io_methods methods = {.iVersion = 1,
                                            .xSync = wal_sync,
                                            .xFileSize = wal_size};
 
-/* ---- life ---------------------------------------------------------------- */
+/* ---- lifecycle ----------------------------------------------------------- */
 
 int wal_file_open(sqlite3_vfs *vfs, const char *name, sqlite3_file **out)
 {

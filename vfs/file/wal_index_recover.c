@@ -1,6 +1,6 @@
-/* Building the wal-index anew from the WAL. That happens in private memory,
- * block by block: readers with an open snapshot keep using the shared one,
- * where the same content replaces itself. */
+/* Rebuilds the wal-index from the WAL, block by block in private memory.
+ * Readers with an open snapshot keep using the shared index, in which their
+ * entries are overwritten with the same values. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,7 +14,8 @@
 
 #define QUICK_RECOVERY_BYTES (16 << 20)
 
-/* What a recovery works with; all of it private until it is copied over. */
+/* The state of a recovery. It is private until a block is copied to the
+ * index. */
 struct recovery {
     sqlite3_file *wal;
     struct wal_cursor cursor;
@@ -25,7 +26,7 @@ struct recovery {
     struct wal_index_header h;
 };
 
-/* Read the WAL's header. ERR_NOT_FOUND: there is no log in the file. */
+/* Reads the WAL's header. Returns ERR_NOT_FOUND if the file holds no log. */
 static int recovery_begin(struct recovery *r, uint32_t page_size)
 {
     uint8_t header[WAL_HEADER_BYTES];
@@ -69,7 +70,8 @@ static int recovery_copy_block(struct recovery *r, struct wal_index *x)
     return err;
 }
 
-/* The next frame of the chain; ERR_CORRUPT or ERR_SHORT at its end. */
+/* Reads the next frame. Returns ERR_CORRUPT or ERR_SHORT at the end of the
+ * log. */
 static int recovery_next(struct recovery *r, struct wal_frame *frame)
 {
     size_t bytes = WAL_FRAME_HEADER_BYTES + (size_t)r->cursor.page_size;

@@ -17,13 +17,14 @@
 
 /* One block, seen as its two tables. */
 struct block {
-    volatile uint32_t *pages; /* of frame base+1, base+2, ... */
+    /* The page numbers of frames base+1, base+2, ... */
+    volatile uint32_t *pages;
     volatile uint16_t *hash;
     uint32_t base;
-    uint32_t frames; /* how many it can hold */
+    uint32_t frames; /* The block's capacity in frames. */
 };
 
-/* Have x->blocks[number]; it is created when missing. */
+/* Maps x->blocks[number], and creates the block if it is missing. */
 int wal_index_map_block(struct wal_index *x, uint32_t number);
 
 static inline uint32_t block_of(uint32_t frame)
@@ -64,7 +65,7 @@ static inline void block_zero(const struct block *b)
     memset((void *)b->hash, 0, (size_t)HASH_SLOTS * 2);
 }
 
-/* Drop all entries behind the first `keep`. */
+/* Drop all entries after the first `keep`. */
 static inline void block_cut(const struct block *b, uint32_t keep)
 {
     for (uint32_t i = 0; i < HASH_SLOTS; i++) {
@@ -75,7 +76,8 @@ static inline void block_cut(const struct block *b, uint32_t keep)
     memset((void *)(b->pages + keep), 0, (size_t)(b->frames - keep) * 4);
 }
 
-/* `place` is 1-based. The array first: who finds the hash entry looks there. */
+/* `place` is 1-based. The page array is written first, because a reader that
+ * finds the hash entry then reads the array. */
 static inline int block_put(const struct block *b, uint32_t place,
                             uint32_t page)
 {
