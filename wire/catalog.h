@@ -16,7 +16,7 @@
 #include "wire/moves.h"
 #include "wire/unpack.h"
 
-/* A shard remembers the verdicts of its last so many commands. */
+/* A shard remembers the verdicts of this many recent commands. */
 #define CATALOG_VERDICTS 64u
 /* A prime, so that the names of one shard spread over all buckets. */
 #define CATALOG_BUCKETS 61u

@@ -17,7 +17,7 @@ struct link_report {
     /* The `sent_us` of the receiver's last report, plus the time since that
      * report arrived. It is 0 if no report has arrived. */
     uint64_t echo_us;
-    /* The sender hears so many members of each kind, counting itself. */
+    /* The sender hears this many members of each kind, counting itself. */
     uint16_t voters, replicas;
     uint32_t flags; /* Unknown LINK_* bits are ignored. */
 };

@@ -76,7 +76,7 @@ struct ltx_reader {
 /* Reads the item at the start of `bytes` and sets *used to its length.
  *
  * Returns the enum ltx_item. For LTX_PAGE, `image` holds page r->number; it
- * must have space for a page once the header has been read. Pages are proved
+ * must have space for a page once the header has been read. Pages are verified
  * only when LTX_END is returned. Returns ERR_SHORT if the item is incomplete,
  * and ERR_CORRUPT or ERR_VERSION if the file is unusable. */
 int ltx_read(struct ltx_reader *r, const uint8_t *bytes, size_t len,

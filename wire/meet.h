@@ -1,6 +1,7 @@
-/* What nodes say before a cluster has them (docs/FORMATS.md, "Meeting").
+/* The messages that nodes exchange before they belong to a cluster
+ * (docs/FORMATS.md, "Meeting").
  *
- * msgpack. Pure. */
+ * The encoding is MessagePack. These functions are pure. */
 #ifndef WIRE_MEET_H
 #define WIRE_MEET_H
 
@@ -12,7 +13,7 @@
 #include "base/limits.h"
 #include "wire/ids.h"
 
-/* Stores in the order of their ids, each once. */
+/* A set of stores, sorted by id. */
 struct store_set {
     unsigned n;
     struct uuid of[NODES_MAX];
@@ -25,24 +26,28 @@ enum meet_role {
 };
 
 struct meet {
-    uint64_t id; /* in a cluster that is founded; 0: in none yet */
+    uint64_t id; /* The node's id, or 0 if it is in no cluster yet. */
     struct uuid store;
-    struct uuid cluster; /* none: it is in none, or that has no id yet */
+    /* This is unset if the node has no cluster, or the cluster has no id
+     * yet. */
+    struct uuid cluster;
     char address[ADDRESS_MAX];
     uint32_t role;           /* enum meet_role */
-    uint32_t expect, shards; /* what its flags say */
-    bool asks;               /* to be taken into your cluster */
+    uint32_t expect, shards; /* The values of the sender's flags. */
+    bool asks; /* The sender asks to join the receiver's cluster. */
     struct store_set seen;
-    struct store_set promised; /* to found a cluster with; none: not yet */
+    /* The stores with which the sender has promised to create a cluster, if
+     * any. */
+    struct store_set promised;
 };
 
-/* False when there is no room. */
+/* Returns false if the set is full. */
 bool store_set_add(struct store_set *s, const struct uuid *store);
 bool store_set_has(const struct store_set *s, const struct uuid *store);
 bool store_set_equal(const struct store_set *a, const struct store_set *b);
 
-/* Return 0 or out->err; 0, ERR_CORRUPT, ERR_TOO_BIG or ERR_VERSION, and *m
- * untouched. */
+/* Encoding returns 0 or out->err. Decoding returns 0, or leaves *m untouched
+ * and returns ERR_CORRUPT, ERR_TOO_BIG or ERR_VERSION. */
 int meet_encode(const struct meet *m, struct buf *out);
 int meet_decode(const void *bytes, size_t len, struct meet *m);
 

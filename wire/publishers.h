@@ -1,7 +1,8 @@
-/* MESSAGE_PUBLISHERS: what a node could publish, and how far that is. Who does
- * it is decided by each node for itself (node/changes/publish.h).
+/* MESSAGE_PUBLISHERS lists the change events that a node could publish, and
+ * their progress. Each node decides for itself whether it is the publisher
+ * (node/changes/publish.h).
  *
- * One after the other, 40 bytes each, little-endian:
+ * The message is a list of little-endian records of 40 bytes:
  *
  *   0  uuid  database
  *  16  u64   hash of the URL
@@ -27,13 +28,13 @@ struct publisher_told {
     bool active;
 };
 
-/* One more at the end of the list. Returns 0 or out->err. */
+/* Appends one record. Returns 0 or out->err. */
 int publisher_encode(const struct publisher_told *p, struct buf *out);
 
-/* How many there are, or ERR_CORRUPT. */
+/* Returns the number of records, or ERR_CORRUPT. */
 int publishers_count(const void *bytes, size_t len);
 
-/* Number `i` of a list that was counted. */
+/* Decodes record `i` of a list that publishers_count() has accepted. */
 void publisher_decode(const void *bytes, unsigned i,
                       struct publisher_told *out);
 

@@ -3,7 +3,7 @@
 #define WIRE_RESTORE_H
 
 /* The node opens only a file whose name starts with this. It must never open a
- * live database by hand, because closing it would drop the node's locks. */
+ * live database directly, because closing it would drop the node's locks. */
 #define RESTORE_FILE_PREFIX ".marmot-restore-"
 
 #endif

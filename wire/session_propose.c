@@ -15,7 +15,7 @@ void session_propose_put(uint8_t *p, const struct session_propose *r)
     put_le64(p + 20, r->sequence);
 }
 
-/* The counts of a PROPOSE against each other and against its length. */
+/* Checks the counts of a PROPOSE against each other and against its length. */
 static int check_propose(const struct session_propose *r, size_t tail)
 {
     uint64_t images = (uint64_t)r->count * r->page_size;

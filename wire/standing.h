@@ -1,7 +1,7 @@
-/* Where the logs of a node end: what nodes tell each other when their stores
- * are old copies (docs/FORMATS.md, "Standing").
+/* A node's standing reports where its logs end. Nodes exchange standings when
+ * their stores are old copies (docs/FORMATS.md, "Standing").
  *
- * msgpack. Pure. */
+ * The encoding is MessagePack. These functions are pure. */
 #ifndef WIRE_STANDING_H
 #define WIRE_STANDING_H
 
@@ -13,7 +13,7 @@
 #include "base/limits.h"
 #include "wire/ids.h"
 
-/* The last entry of a log; 0 and 0: it is empty. */
+/* The last entry of a log. Both fields are 0 for an empty log. */
 struct log_end {
     uint64_t term, index;
 };
@@ -21,23 +21,23 @@ struct log_end {
 struct standing {
     uint64_t id; /* of the node */
     struct uuid store, cluster;
-    uint64_t members; /* a hash of who belongs to each group, and as what */
-    bool stuck;       /* all members are there, and yet it has no majority */
-    bool frozen;      /* its logs stay as they are in this cluster */
-    struct uuid mark; /* random, of the moment when they froze; or none */
-    uint32_t n;       /* groups */
+    uint64_t members; /* A hash of each shard's members and their roles. */
+    bool stuck;       /* All members run, but the node has no majority. */
+    bool frozen;      /* Its logs no longer change in this cluster. */
+    struct uuid mark; /* A random value chosen at the freeze, or unset. */
+    uint32_t n;       /* The number of shards. */
     struct log_end ends[SHARDS_MAX];
 };
 
-/* By Raft's rule (section 5.4.1): is `a` less up to date? */
+/* Returns true if `a` is less up to date (Raft paper, section 5.4.1). */
 static inline bool log_end_before(const struct log_end *a,
                                   const struct log_end *b)
 {
     return a->term != b->term ? a->term < b->term : a->index < b->index;
 }
 
-/* Return 0 or out->err; 0, ERR_CORRUPT, ERR_TOO_BIG or ERR_VERSION, and *s
- * untouched. */
+/* Encoding returns 0 or out->err. Decoding returns 0, or leaves *s untouched
+ * and returns ERR_CORRUPT, ERR_TOO_BIG or ERR_VERSION. */
 int standing_encode(const struct standing *s, struct buf *out);
 int standing_decode(const void *bytes, size_t len, struct standing *s);
 
