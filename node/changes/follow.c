@@ -273,11 +273,12 @@ long follow_read(struct pane_lines *l, void *out, size_t max)
 {
     struct buf *events = &l->reader.out;
     struct lines_shown shown;
-    size_t len = events->len - l->sent;
+    size_t len;
 
     if (l->working) {
         return 0;
     }
+    len = events->len - l->sent;
     if (len > 0) {
         len = len < max ? len : max;
         memcpy(out, events->data + l->sent, len);
