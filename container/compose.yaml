@@ -1,5 +1,6 @@
 # Three nodes, and an application that writes through the first:
 #     make image
+#     podman-compose -f container/compose.yaml --profile setup run --rm setup
 #     podman-compose -f container/compose.yaml up -d
 #     podman-compose -f container/compose.yaml exec db2 marmot status
 # To reach the dashboard from outside, set AUTH_KEY and MARMOT_BIND_PANE, and
@@ -15,14 +16,16 @@ x-node: &node
     MARMOT_DB_DIR: /var/lib/marmot/databases
     MARMOT_RAFT_PATH: /var/lib/marmot/raft
   command: -file-changes explicit
-  depends_on: {setup: {condition: service_completed_successfully}}
   read_only: true
   restart: unless-stopped
 
 services:
   # Creates the secret once, and copies the launcher for the application. The
   # claim keeps the application from writing before its node has started.
+  # Run it again after an upgrade. Do not name it in depends_on: Podman does not
+  # restart a container that depends on one that has exited.
   setup:
+    profiles: [setup]
     image: marmot
     working_dir: /etc/marmot/cluster
     command:
@@ -48,7 +51,6 @@ services:
   # Replace the image and the command. The image may have glibc, musl or no libc.
   application:
     image: docker.io/library/python:3-slim
-    depends_on: {setup: {condition: service_completed_successfully}}
     user: "1000:999"  # Any user works, in the node's group.
     volumes: [db1:/var/lib/marmot, launcher:/marmot:ro]
     restart: unless-stopped

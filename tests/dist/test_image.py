@@ -1,13 +1,21 @@
 """The image and the files in container/, under Podman and a Kubernetes API server."""
 
+import concurrent.futures
+import contextlib
 import functools
+import http.client
 import os
 import pathlib
 import re
+import shlex
+import signal
+import sqlite3
 import sys
 import tempfile
+import threading
 import unittest
 
+import applications
 import manual
 import yaml
 from marmot import ROOT, read_plain
@@ -17,6 +25,7 @@ COMPOSE = ROOT / "container/compose.yaml"
 MANIFEST = ROOT / "container/kubernetes.yaml"
 APPLICATION = yaml.safe_load(COMPOSE.read_text("utf-8"))["services"]["application"]
 PATHS = "-db-dir=/var/lib/marmot/databases", "-raft-path=/var/lib/marmot/raft"
+POCKETBASE = "pocketbase", "--dir=/var/lib/marmot/databases"
 SHELL_VISITS = """set -e; while sleep 0.2; do
 sqlite3 -cmd '.timeout 60000' /var/lib/marmot/databases/shop.db \
     'CREATE TABLE IF NOT EXISTS visits(at); INSERT INTO visits VALUES(abs(random()))' \
@@ -63,11 +72,23 @@ def setUpModule():
 
 
 @functools.cache
+def import_root(system, image):
+    run("sh", "-c", 'tar -c -C "$0" . | podman import - "$1"', PREPARED / system, image)
+    return image
+
+
 def application_of(system):
     """Imports a prepared root. Returns the image and the command."""
-    script = 'tar -c -C "$0" . | podman import - "$1"'
-    run("sh", "-c", script, PREPARED / system, APPLICATIONS[system][0])
-    return APPLICATIONS[system]
+    image, command = APPLICATIONS[system]
+    return import_root(system, image), command
+
+
+def inspect(container, field):
+    return podman("container", "inspect", f"-f{{{{.{field}}}}}", container).strip()
+
+
+def mount_point(volume):
+    return podman("volume", "inspect", "-f{{.Mountpoint}}", volume).strip()
 
 
 def logs(container):
@@ -92,17 +113,22 @@ class Containers(Case):
             lambda: logs(node),
         )
 
-    def wait_writes(self, application):
-        wanted = len(acknowledged(application)) + 3
-        self.wait_for(
-            lambda: len(acknowledged(application)) >= wanted, lambda: logs(application)
-        )
+    def wait_writes(self, application, rows=None):
+        rows = rows or functools.partial(acknowledged, application)
+        wanted = len(rows()) + 3
+        self.wait_for(lambda: len(rows()) >= wanted, lambda: logs(application))
 
-    def assert_has(self, volume, rows):
+    def assert_has(self, volume, rows, database="shop.db"):
         def missing():
-            found = read_plain(f"{volume}/databases/shop.db", "SELECT at FROM visits")
-            return rows - {at for (at,) in found}
+            path = f"{volume}/databases/{database}"
+            try:
+                return rows - {
+                    at for (at,) in read_plain(path, "SELECT at FROM visits")
+                }
+            except sqlite3.OperationalError as error:
+                return error  # The node may not have received the database yet.
 
+        self.assertTrue(rows)
         self.wait_for(lambda: not missing(), missing)
 
 
@@ -144,42 +170,155 @@ class Image(Containers):
         self.assertIn("unhealthy", podman("healthcheck", "run", "node", check=False))
 
 
+class OneContainer(Containers):
+    def test_an_empty_container_gets_every_row_of_a_stopped_one(self):
+        image, command = application_of("debian")
+        (self.directory / "Containerfile").write_text(
+            f"FROM {image}\nCOPY --from=marmot /opt/marmot /opt/marmot\n"
+            "ENV PATH=/opt/marmot/bin:/bin\n",
+            "utf-8",
+        )
+        podman("build", "-t", "shop", self.directory)
+        rows = set()
+        for volume in "first", "second", "third":
+            # With this interval, only the stop can archive the last commits.
+            podman(
+                *("run", "-d", "--name=shop", "-varchive:/archive"),
+                *(
+                    f"-v{volume}:/var/lib/marmot",
+                    "shop",
+                    "marmot",
+                    "-node-id=1",
+                    *PATHS,
+                ),
+                *("-archive=/archive", "-archive-every=1h", "-archive-restore"),
+                *("-exec", shlex.join(command)),
+            )
+            self.wait_writes("shop")
+            self.assert_has(mount_point(volume), rows | acknowledged("shop"))
+            podman("stop", "--time=60", "shop")
+            self.assertEqual(podman("wait", "shop"), "143\n", logs("shop"))
+            rows |= acknowledged("shop")
+            podman("rm", "shop")
+            podman("volume", "rm", volume)
+
+
+class PocketBaseClient:
+    """Creates records in a PocketBase container, whose address changes at a restart."""
+
+    ask = applications.PocketBase.ask
+
+    def __init__(self, container):
+        self.container, self.token, self.acknowledged = container, "", set()
+        self.stopped = threading.Event()
+        self.find()
+        mail, password = applications.MAIL, applications.PASSWORD
+        podman(
+            *("exec", container, *APPLICATION["entrypoint"], *POCKETBASE),
+            *("superuser", "upsert", mail, password),
+        )
+        login = "_superusers/auth-with-password"
+        self.token = self.ask(login, identity=mail, password=password)["token"]
+        self.ask(
+            "", name="visits", type="base", fields=[{"name": "at", "type": "number"}]
+        )
+
+    def find(self):
+        field = "NetworkSettings.Networks.marmot_default.IPAddress"
+        if host := inspect(self.container, field):
+            self.address = f"{host}:8090"
+
+    def write(self):
+        at = 0
+        while not self.stopped.wait(0.05):
+            at += 1
+            try:
+                self.acknowledged.add(self.ask("visits/records", at=at)["at"])
+            except (OSError, http.client.HTTPException):
+                self.stopped.wait(0.5)
+                self.find()
+
+    @contextlib.contextmanager
+    def writing(self):
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            writer = pool.submit(self.write)
+            try:
+                yield
+            finally:
+                self.stopped.set()
+            writer.result()
+
+
 class Compose(Containers):
-    def survives_kills(self, system, services):
-        image, command = application_of(system)
+    application = "marmot_application_1"
+    nodes = "marmot_db1_1", "marmot_db2_1", "marmot_db3_1"
+
+    def up(self, image, command):
+        """Runs the commands at the top of the file, with another application."""
         override = self.directory / "override.yaml"
         changes = {"services": {"application": {"image": image, "command": command}}}
         override.write_text(yaml.safe_dump(changes), "utf-8")
-        run(
+        compose = functools.partial(
+            run,
             *(sys.executable, "-c", "import podman_compose; podman_compose.main()"),
-            *("-f", COMPOSE, "-f", override, "up", "-d"),
+            *("-f", COMPOSE, "-f", override),
         )
-        application = "marmot_application_1"
-        for node in "db1", "db2", "db3":
-            self.wait_healthy(f"marmot_{node}_1")
-        self.wait_writes(application)
-        for service in services:
-            container = f"marmot_{service}_1"
-            podman("stop", "--time=0", container)
-            self.assertEqual(podman("wait", container), "137\n")
-            if service in ("db2", "db3"):
-                self.wait_writes(application)
-            podman("start", container)
-            if container != application:
-                self.wait_healthy(container)
-            self.wait_writes(application)
-        for node in "db1", "db2", "db3":
-            volume = podman("volume", "inspect", "-f{{.Mountpoint}}", f"marmot_{node}")
-            self.assert_has(volume.strip(), acknowledged(application))
+        pattern = r"# +podman-compose -f \S+ (.*)"
+        setup, up, _ = map(str.split, re.findall(pattern, COMPOSE.read_text("utf-8")))
+        compose(*setup)
+        compose(*up)
+        for node in self.nodes:
+            self.wait_healthy(node)
+        compose(*setup)  # An upgrade repeats it beside the running containers.
+
+    def kill(self, container):
+        """Unlike `podman kill`, this leaves the restart policy in effect."""
+        pid = inspect(container, "State.Pid")
+        self.assertNotEqual(pid, "0", logs(container))
+        os.kill(int(pid), signal.SIGKILL)
+        self.wait_for(
+            lambda: inspect(container, "State.Pid") not in ("0", pid),
+            lambda: f"{container} was not restarted",
+        )
+        if container in self.nodes:
+            self.wait_healthy(container)
+
+    def assert_replicated(self, rows, database="shop.db"):
+        for node in self.nodes:
+            self.assert_has(mount_point(node.removesuffix("_1")), rows, database)
+
+    def survives_kills(self, system):
+        self.up(*application_of(system))
+        self.wait_writes(self.application)
+        for container in self.nodes[0], self.application:
+            self.kill(container)
+            self.wait_writes(self.application)
+        self.assert_replicated(acknowledged(self.application))
 
     def test_debian(self):
-        self.survives_kills("debian", ["db1", "db2", "db3", "application"])
+        self.survives_kills("debian")
+        podman("stop", "--time=0", self.nodes[1])
+        self.wait_writes(self.application)
 
     def test_musl(self):
-        self.survives_kills("musl", ["db1"])
+        self.survives_kills("musl")
 
     def test_static(self):
-        self.survives_kills("static", ["db1"])
+        self.survives_kills("static")
+
+    def test_pocketbase(self):
+        image = import_root("pocketbase", "localhost/pocketbase")
+        self.up(image, [*POCKETBASE, "serve", "--http=0.0.0.0:8090"])
+        log = functools.partial(logs, self.application)
+        self.wait_for(lambda: "Server started" in log(), log)
+        client = PocketBaseClient(self.application)
+        with client.writing():
+            self.wait_writes(self.application, client.acknowledged.copy)
+            for container in *self.nodes, self.application:
+                self.kill(container)
+                self.wait_writes(self.application, client.acknowledged.copy)
+        self.assert_replicated(client.acknowledged, "data.db")
+        print(len(client.acknowledged), "records", end=" ", flush=True)
 
 
 class Kubernetes(Containers):
