@@ -180,7 +180,7 @@ class ChainCase(FailCase):
         for node in self.others:
             node.process.send_signal(number)
 
-    def chain(self, node_rules=None, rules=None):
+    def chain(self, node_rules=None, rules=None, **options):
         self.nodes = cluster = self.fail_cluster()
         self.node, *self.others = cluster.nodes
         if node_rules:
@@ -188,7 +188,7 @@ class ChainCase(FailCase):
         self.first = self.fail_session(cluster, self.node, busy_ms=20000)
         self.second, self.armed_second = self.fail_session(
             cluster, self.node, ",".join(filter(None, [
-                "guest.chained:1+:delay=1", rules])), busy_ms=20000)
+                "guest.chained:1+:delay=1", rules])), busy_ms=20000, **options)
         self.armed_second.on()
         self.assertTrue(eventually(self.try_to_chain, 60))
 
@@ -299,6 +299,18 @@ class Behind(ChainCase):
 
     def test_a_constraint_does_not_fail_on_a_row_that_never_commits(self):
         self.chain()
+        self.assertHeldAndLost("INSERT INTO rows(rowid, tag) VALUES(1, 'second')")
+
+    def test_provisional_results_do_not_wait_and_their_commit_fails(self):
+        self.chain(env={"MARMOT_RESULTS": "provisional"})
+        self.assertEqual(self.second.sql(ALL), [["first", 1]])
+        self.second.sql("DELETE FROM rows WHERE n = 7")
+        self.lose_first()
+        self.assertRefused(self.second, "COMMIT", "SQLITE_ABORT_ROLLBACK")
+        self.assertWhole(self.nodes, {("other", 1)})
+
+    def test_an_error_is_never_provisional(self):
+        self.chain(env={"MARMOT_RESULTS": "provisional"})
         self.assertHeldAndLost("INSERT INTO rows(rowid, tag) VALUES(1, 'second')")
 
     def test_a_rollback_reports_that_returned_rows_never_commit(self):

@@ -84,7 +84,7 @@ class FailCase(Case):
         """A session of the failpoint build; with rules also its switch."""
         armed = self.armed(node, rules) if rules else None
         env = {"LD_PRELOAD": BUILD / "libmarmot-preload.so",
-               **(armed.environment() if armed else {})}
+               **(armed.environment() if armed else {}), **options.pop("env", {})}
         session = cluster.session(node.id, env=env, **options)
         return (session, armed) if rules else session
 

@@ -10,6 +10,8 @@
  *
  * A write that changed rows is provisional anyway, and both COMMIT and ROLLBACK
  * report a failed predecessor. This exception lets writers share a sync.
+ * MARMOT_RESULTS=provisional extends it to every successful statement between
+ * BEGIN and the end of the transaction.
  *
  * Drivers take a statement's error from sqlite3_errcode, sqlite3_reset or
  * sqlite3_finalize as often as from sqlite3_step. So the error has to come from
@@ -22,6 +24,7 @@
 
 #include "vfs/chain/guest_chain.h"
 #include "vfs/client/guest_file.h"
+#include "vfs/client/guest_settings.h"
 
 /* sqlite3_db_name(). */
 #define SQLITE_VERSION_MIN 3039000
@@ -171,6 +174,10 @@ static bool is_final(struct guest_db *db, sqlite3_stmt *statement, int rc)
     if ((rc != SQLITE_ROW && rc != SQLITE_DONE) ||
         has_other_databases(connection)) {
         return true;
+    }
+    if (!sqlite3_get_autocommit(connection) &&
+        guest_settings_provisional_results()) {
+        return false;
     }
     if (sqlite3_stmt_readonly(statement)) {
         return sqlite3_column_count(statement) > 0;

@@ -7,6 +7,7 @@
 #include "wire/trace.h"
 
 #define WAITS_MAGIC 0x3153544941574d4dull
+#define RESULTS_MAGIC 0x31544c5345524d4dull
 #define WAIT_DEFAULT_MS 5000u
 #define MS_DIGITS_MAX 9
 
@@ -59,6 +60,9 @@ __attribute__((constructor)) void guest_settings_load(void)
     load(at_load.read, sizeof at_load.read, inherited, "MARMOT_READ");
     load(at_load.lock_wait, sizeof at_load.lock_wait, inherited,
          "MARMOT_LOCK_WAIT");
+    inherited = at_load.results_magic == RESULTS_MAGIC;
+    at_load.results_magic = RESULTS_MAGIC;
+    load(at_load.results, sizeof at_load.results, inherited, "MARMOT_RESULTS");
 }
 
 const struct guest_settings *guest_settings_at_load(void)
@@ -122,6 +126,12 @@ struct guest_read_setting guest_settings_read(void)
     valid = valid && (!take_word(&text, ",") || take_ms(&text, &s.wait_ms));
     s.level = valid && text[0] == '\0' ? READ_BOUNDED : READ_INVALID;
     return s;
+}
+
+bool guest_settings_provisional_results(void)
+{
+    return strcmp(setting(at_load.results, "MARMOT_RESULTS"), "provisional") ==
+           0;
 }
 
 uint32_t guest_settings_lock_wait_ms(void)

@@ -19,6 +19,9 @@ struct guest_settings {
     uint64_t waits_magic;
     char read[48];      /* MARMOT_READ, or "" */
     char lock_wait[16]; /* MARMOT_LOCK_WAIT, or "" */
+    /* A preloaded library of release b7f1a39c has no fields from here on. */
+    uint64_t results_magic;
+    char results[16]; /* MARMOT_RESULTS, or "" */
 };
 
 /* Returns true if databases that no node manages must be refused. */
@@ -44,6 +47,9 @@ struct guest_read_setting guest_settings_read(void);
 
 /* Returns how long a compiled-in SQLite waits for the cluster to recover. */
 uint32_t guest_settings_lock_wait_ms(void);
+
+/* Returns true for MARMOT_RESULTS=provisional, and for no other value. */
+bool guest_settings_provisional_results(void);
 
 /* Reads the variables. It runs when the library is loaded. */
 void guest_settings_load(void);
