@@ -31,9 +31,7 @@ __attribute__((constructor)) static void read_at_load(void)
 void *begin_replacement(const char *name)
 {
     bool compiles =
-        strncmp(name, "sqlite3_prepare", strlen("sqlite3_prepare")) == 0 ||
-        strcmp(name, "sqlite3_exec") == 0 ||
-        strcmp(name, "sqlite3_get_table") == 0;
+        strncmp(name, "sqlite3_prepare", strlen("sqlite3_prepare")) == 0;
 
     return compiles && begin_read_setting()
                ? lookup_in(lookup_module(&immediate), name)

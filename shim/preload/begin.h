@@ -15,7 +15,7 @@
  * environment later. */
 bool begin_read_setting(void);
 
-/* If `name` is an SQLite function that compiles SQL and the variable is set,
+/* If `name` is a variant of sqlite3_prepare and the variable is set,
  * returns this library's function of that name. Otherwise returns NULL. */
 void *begin_replacement(const char *name);
 

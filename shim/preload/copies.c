@@ -135,7 +135,7 @@ static void load_extension(struct copy *c, const char *path)
     }
     c->registered = rc == SQLITE_OK && take_over(c, path);
     if (c->registered) {
-        imports_redirect(lookup_module(c->module), our_open);
+        (void)imports_redirect(lookup_module(c->module), our_open);
     } else {
         c->log(SQLITE_WARNING, "marmot: cannot load %s: %s", path,
                message != NULL ? message : "no reason given");
@@ -207,7 +207,6 @@ static void begin(void)
     char path[PATH_MAX];
     int file = -1;
 
-    find_functions(c);
     if (getauxval(AT_SECURE) != 0 || c->open == NULL || c->enable == NULL ||
         c->load == NULL || c->close == NULL || c->free == NULL ||
         c->log == NULL || c->vfs_find == NULL ||
@@ -266,13 +265,16 @@ void copy_calls_by_caller(const void *caller, const char *name,
     }
 }
 
-struct copy *copy_bypassed(struct copy *c)
+const struct copy_calls *copy_calls(const struct copy *c)
 {
-    copy_prepare(c);
+    return &c->calls;
+}
+
+void copy_bypassed(const struct copy *c)
+{
     if (c->calls.results != NULL) {
         c->calls.results->bypassed();
     }
-    return c;
 }
 
 /* ---- opening ------------------------------------------------------------- */
@@ -287,6 +289,7 @@ static struct copy *append(struct copy **link, int number, const void *module)
     }
     *c = (struct copy){
         .number = number, .module = module, .once = PTHREAD_ONCE_INIT};
+    find_functions(c);
     if (__atomic_compare_exchange_n(link, &other, c, false, __ATOMIC_SEQ_CST,
                                     __ATOMIC_SEQ_CST)) {
         return c;

@@ -57,10 +57,12 @@ struct copy *copy_of(const void *function);
 /* Have the VFS in it before anything is opened; it initialises SQLite. */
 void copy_prepare(struct copy *copy);
 
-/* Prepares the copy for code that calls it without going through statements.c.
- * Its connections then do not take part in group commit. Returns `copy`. */
-struct copy *copy_bypassed(struct copy *copy);
+/* Reports that some code calls this prepared copy without going through
+ * statements.c. Its connections then do not take part in group commit. */
+void copy_bypassed(const struct copy *copy);
 
+/* Returns the functions of the copy, which need not be prepared. */
+const struct copy_calls *copy_calls(const struct copy *copy);
 /* Returns the functions of the copy in which `vfs` is registered, or NULL. */
 const struct copy_calls *copy_calls_by_vfs(const void *vfs);
 /* Looks up the function `name` that the code at `caller` is linked to. All

@@ -16,39 +16,48 @@ enum { JUMP_SLOT = R_AARCH64_JUMP_SLOT, GLOB_DAT = R_AARCH64_GLOB_DAT };
 #endif
 
 struct module {
-    const struct link_map *map;
+    uintptr_t base;
+    const Elf64_Dyn *dynamic;
     /* The loader has made this range read-only after relocation. */
     uintptr_t protected_from, protected_to;
-    void *(*replacement)(const char *name);
 };
+
+struct import {
+    const char *name;
+    uintptr_t entry;
+    bool in_offset_table;
+    bool defined_here; /* The module refers to a function of its own. */
+};
+
+/* Returns false to report a failure. The other imports are still visited. */
+typedef bool import_fn(const struct module *m, const struct import *import,
+                       void *arg);
 
 static uintptr_t page_of(uintptr_t address)
 {
     return address & ~((uintptr_t)getpagesize() - 1);
 }
 
-static int find_protected(struct dl_phdr_info *info, size_t size, void *arg)
+static struct module module_of(const struct dl_phdr_info *info)
 {
-    struct module *m = arg;
+    struct module m = {.base = info->dlpi_addr};
 
-    (void)size;
-    if (info->dlpi_addr != m->map->l_addr) {
-        return 0;
-    }
     for (unsigned i = 0; i < info->dlpi_phnum; i++) {
         const Elf64_Phdr *p = &info->dlpi_phdr[i];
         if (p->p_type == PT_GNU_RELRO) {
-            m->protected_from = page_of(info->dlpi_addr + p->p_vaddr);
-            m->protected_to =
-                page_of(info->dlpi_addr + p->p_vaddr + p->p_memsz);
+            m.protected_from = page_of(m.base + p->p_vaddr);
+            m.protected_to = page_of(m.base + p->p_vaddr + p->p_memsz);
+        } else if (p->p_type == PT_DYNAMIC) {
+            m.dynamic = (const Elf64_Dyn *)(m.base + p->p_vaddr);
         }
     }
-    return 1;
+    return m;
 }
 
 static uintptr_t value_of(const struct module *m, Elf64_Sxword tag)
 {
-    for (const Elf64_Dyn *d = m->map->l_ld; d->d_tag != DT_NULL; d++) {
+    for (const Elf64_Dyn *d = m->dynamic; d != NULL && d->d_tag != DT_NULL;
+         d++) {
         if (d->d_tag == tag) {
             return d->d_un.d_val;
         }
@@ -61,51 +70,121 @@ static const void *table_of(const struct module *m, Elf64_Sxword tag)
 {
     uintptr_t at = value_of(m, tag);
 
-    return (const void *)(at != 0 && at < m->map->l_addr ? at + m->map->l_addr
-                                                         : at);
+    return (const void *)(at != 0 && at < m->base ? at + m->base : at);
 }
 
-static void set_entry(const struct module *m, uintptr_t at, void *function)
-{
-    bool is_protected = at >= m->protected_from && at < m->protected_to;
-    void *page = (void *)page_of(at);
-
-    if (is_protected && mprotect(page, 1, PROT_READ | PROT_WRITE) != 0) {
-        return;
-    }
-    __atomic_store_n((void **)at, function, __ATOMIC_RELEASE);
-    if (is_protected) {
-        (void)mprotect(page, 1, PROT_READ);
-    }
-}
-
-static void redirect(const struct module *m, Elf64_Sxword table,
-                     Elf64_Sxword size)
+static bool visit_table(const struct module *m, Elf64_Sxword table,
+                        Elf64_Sxword size, import_fn *visit, void *arg)
 {
     const Elf64_Rela *r = table_of(m, table);
     const Elf64_Sym *symbols = table_of(m, DT_SYMTAB);
     const char *names = table_of(m, DT_STRTAB);
     size_t count = r == NULL ? 0 : value_of(m, size) / sizeof *r;
+    bool good = true;
 
     for (size_t i = 0; symbols != NULL && names != NULL && i < count; i++) {
         uint64_t type = ELF64_R_TYPE(r[i].r_info);
         const Elf64_Sym *symbol = &symbols[ELF64_R_SYM(r[i].r_info)];
-        void *function = type == JUMP_SLOT || type == GLOB_DAT
-                             ? m->replacement(names + symbol->st_name)
-                             : NULL;
-        if (function != NULL) {
-            set_entry(m, m->map->l_addr + r[i].r_offset, function);
-        }
+        struct import import = {
+            .name = names + symbol->st_name,
+            .entry = m->base + r[i].r_offset,
+            .in_offset_table = type == JUMP_SLOT || type == GLOB_DAT,
+            .defined_here = symbol->st_shndx != SHN_UNDEF};
+
+        good = (symbol->st_name == 0 || visit(m, &import, arg)) && good;
     }
+    return good;
 }
 
-void imports_redirect(void *handle, void *(*replacement)(const char *name))
+static bool visit_imports(const struct module *m, import_fn *visit, void *arg)
 {
-    struct module m = {.replacement = replacement};
+    bool good = visit_table(m, DT_JMPREL, DT_PLTRELSZ, visit, arg);
 
-    if (dlinfo(handle, RTLD_DI_LINKMAP, (void *)&m.map) == 0) {
-        dl_iterate_phdr(find_protected, &m);
-        redirect(&m, DT_JMPREL, DT_PLTRELSZ);
-        redirect(&m, DT_RELA, DT_RELASZ);
+    return visit_table(m, DT_RELA, DT_RELASZ, visit, arg) && good;
+}
+
+/* ---- redirecting --------------------------------------------------------- */
+
+struct redirection {
+    const struct link_map *map;
+    struct module module;
+    void *(*replacement)(const char *name);
+};
+
+static bool set_entry(const struct module *m, uintptr_t at, void *function)
+{
+    bool is_protected = at >= m->protected_from && at < m->protected_to;
+    void *page = (void *)page_of(at);
+
+    if (is_protected && mprotect(page, 1, PROT_READ | PROT_WRITE) != 0) {
+        return false;
     }
+    __atomic_store_n((void **)at, function, __ATOMIC_RELEASE);
+    if (is_protected) {
+        (void)mprotect(page, 1, PROT_READ);
+    }
+    return true;
+}
+
+static bool redirect(const struct module *m, const struct import *import,
+                     void *arg)
+{
+    const struct redirection *r = arg;
+    void *function =
+        import->in_offset_table ? r->replacement(import->name) : NULL;
+
+    return function == NULL || set_entry(m, import->entry, function);
+}
+
+static int find_module(struct dl_phdr_info *info, size_t size, void *arg)
+{
+    struct redirection *r = arg;
+
+    (void)size;
+    r->module = module_of(info);
+    return r->module.dynamic == r->map->l_ld;
+}
+
+bool imports_redirect(void *handle, void *(*replacement)(const char *name))
+{
+    struct redirection r = {.replacement = replacement};
+
+    return dlinfo(handle, RTLD_DI_LINKMAP, (void *)&r.map) == 0 &&
+           dl_iterate_phdr(find_module, &r) != 0 &&
+           visit_imports(&r.module, redirect, &r);
+}
+
+/* ---- checking ------------------------------------------------------------ */
+
+struct search {
+    const struct link_map *map;
+    bool reached; /* The loader lists modules in the order of loading. */
+    bool (*matches)(const char *name);
+};
+
+static bool is_covered(const struct module *m, const struct import *import,
+                       void *arg)
+{
+    const struct search *s = arg;
+
+    return import->defined_here || !s->matches(import->name) ||
+           (import->in_offset_table && m->dynamic == s->map->l_ld);
+}
+
+static int find_remaining(struct dl_phdr_info *info, size_t size, void *arg)
+{
+    struct module m = module_of(info);
+    struct search *s = arg;
+
+    (void)size;
+    s->reached = s->reached || m.dynamic == s->map->l_ld;
+    return s->reached && !visit_imports(&m, is_covered, s);
+}
+
+bool imports_remain(void *handle, bool (*matches)(const char *name))
+{
+    struct search s = {.matches = matches};
+
+    return dlinfo(handle, RTLD_DI_LINKMAP, (void *)&s.map) != 0 ||
+           dl_iterate_phdr(find_remaining, &s) != 0;
 }

@@ -5,8 +5,16 @@
 #ifndef SHIM_PRELOAD_IMPORTS_H
 #define SHIM_PRELOAD_IMPORTS_H
 
+#include <stdbool.h>
+
 /* `handle` comes from dlopen(). `replacement` is called with the name of each
- * imported function, and returns the function to call instead, or NULL. */
-void imports_redirect(void *handle, void *(*replacement)(const char *name));
+ * imported function, and returns the function to call instead, or NULL.
+ * Returns false if the module could not be changed. */
+bool imports_redirect(void *handle, void *(*replacement)(const char *name));
+
+/* Returns true if a function that `matches` may be imported where
+ * imports_redirect does not reach: in the module's data, or by a library that
+ * was loaded with or after the module. */
+bool imports_remain(void *handle, bool (*matches)(const char *name));
 
 #endif

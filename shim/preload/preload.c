@@ -5,12 +5,10 @@
  * it unchanged. A program that never opens a database never gets that far, and
  * SQLite is forced on nobody.
  *
- * Two kinds of programs pass us by. Who asks dlsym for sqlite3_open in a
- * library (ctypes, JNA, .NET) gets a function of ours. Modules that are loaded
- * with RTLD_DEEPBIND (PHP's) look for it in their own dependencies first; for
- * these the VFS is registered as soon as they are loaded, which is what dlopen
- * is watched for. With MARMOT_BEGIN, both kinds also get our functions that
- * compile SQL.
+ * Two kinds of programs bypass a preloaded symbol. A program that calls dlsym
+ * on a library (ctypes, JNA, .NET) gets a wrapper for that copy of SQLite. A
+ * module that is loaded with RTLD_DEEPBIND, as PHP's are, binds to its own
+ * dependencies, so dlopen registers the VFS and redirects the module's imports.
  *
  * Without effect in set-user-id programs. When libmarmot.so cannot be loaded,
  * databases open as ever, or with MARMOT_REQUIRE=1 not at all. */
@@ -24,6 +22,7 @@
 #include "shim/preload/begin.h"
 #include "shim/preload/copies.h"
 #include "shim/preload/imports.h"
+#include "shim/preload/statements.h"
 
 #define EXPORT __attribute__((visibility("default")))
 
@@ -75,85 +74,111 @@ int sqlite3_open_v2(const char *name, struct sqlite3 **db, int flags,
  * and RTLD_DEEPBIND does not exist. */
 #ifdef __GLIBC__
 
-/* ---- dlsym --------------------------------------------------------------- */
+/* ---- wrappers ------------------------------------------------------------ */
 
-struct door {
-    int (*open)(const char *name, struct sqlite3 **db);
-    int (*open16)(const void *name, struct sqlite3 **db);
-    int (*open_v2)(const char *name, struct sqlite3 **db, int flags,
-                   const char *vfs);
+/* The functions before FIRST_WITH_RESULTS open a database. */
+static const char *const wrapped_names[] = {
+    "sqlite3_open", "sqlite3_open16",    "sqlite3_open_v2",  "sqlite3_step",
+    "sqlite3_exec", "sqlite3_get_table", "sqlite3_blob_open"};
+
+enum {
+    FIRST_WITH_RESULTS = 3,
+    WRAPPED_NAMES = sizeof wrapped_names / sizeof wrapped_names[0],
+    WRAPPED_COPIES = 4
 };
 
-#define DOORS 4
+/* An element is NULL until it is set, once and atomically. */
+static struct copy *wrapped[WRAPPED_COPIES];
 
-/* The copy behind each door, or NULL. An element is set once, atomically. */
-static struct copy *door_copies[DOORS];
-
-/* Whoever has a function by its address says nothing of itself when it calls,
- * so each copy has functions of its own. */
-#define DOOR(n)                                                              \
+/* A call through a pointer does not identify the copy, so each copy has its own
+ * functions. */
+#define DEFINE_WRAPPERS(n)                                                   \
     static int open_##n(const char *name, struct sqlite3 **db)               \
     {                                                                        \
-        return copy_open(copy_bypassed(door_copies[n]), name, db);           \
+        return copy_open(wrapped[n], name, db);                              \
     }                                                                        \
     static int open16_##n(const void *name, struct sqlite3 **db)             \
     {                                                                        \
-        return copy_open16(copy_bypassed(door_copies[n]), name, db);         \
+        return copy_open16(wrapped[n], name, db);                            \
     }                                                                        \
     static int open_v2_##n(const char *name, struct sqlite3 **db, int flags, \
                            const char *vfs)                                  \
     {                                                                        \
-        return copy_open_v2(copy_bypassed(door_copies[n]), name, db, flags,  \
-                            vfs);                                            \
+        return copy_open_v2(wrapped[n], name, db, flags, vfs);               \
+    }                                                                        \
+    static int step_##n(struct sqlite3_stmt *statement)                      \
+    {                                                                        \
+        return statements_step(copy_calls(wrapped[n]), statement);           \
+    }                                                                        \
+    static int exec_##n(struct sqlite3 *db, const char *sql, row_fn *row,    \
+                        void *arg, char **message)                           \
+    {                                                                        \
+        return statements_exec(copy_calls(wrapped[n]), db, sql, row, arg,    \
+                               message);                                     \
+    }                                                                        \
+    static int get_table_##n(struct sqlite3 *db, const char *sql,            \
+                             char ***table, int *rows, int *columns,         \
+                             char **message)                                 \
+    {                                                                        \
+        return statements_get_table(                                         \
+            copy_calls(wrapped[n]), db, sql,                                 \
+            (struct table_result){table, rows, columns}, message);           \
+    }                                                                        \
+    static int blob_open_##n(struct sqlite3 *db, const char *schema,         \
+                             const char *table, const char *column,          \
+                             long long row, int writable,                    \
+                             struct sqlite3_blob **blob)                     \
+    {                                                                        \
+        return statements_blob_open(                                         \
+            copy_calls(wrapped[n]), db,                                      \
+            (struct blob_address){schema, table, column, row}, writable,     \
+            blob);                                                           \
     }
-#define DOOR_OF(n)                        \
-    {                                     \
-        open_##n, open16_##n, open_v2_##n \
-    }
+#define WRAPPERS(n)                                                \
+    (void *)open_##n, (void *)open16_##n, (void *)open_v2_##n,     \
+        (void *)step_##n, (void *)exec_##n, (void *)get_table_##n, \
+        (void *)blob_open_##n
 
-DOOR(0)
-DOOR(1)
-DOOR(2)
-DOOR(3)
+DEFINE_WRAPPERS(0)
+DEFINE_WRAPPERS(1)
+DEFINE_WRAPPERS(2)
+DEFINE_WRAPPERS(3)
 
-static const struct door doors[] = {DOOR_OF(0), DOOR_OF(1), DOOR_OF(2),
-                                    DOOR_OF(3)};
-_Static_assert(sizeof doors / sizeof doors[0] == DOORS, "one each");
+static void *const wrappers[][WRAPPED_NAMES] = {{WRAPPERS(0)},
+                                                {WRAPPERS(1)},
+                                                {WRAPPERS(2)},
+                                                {WRAPPERS(3)}};
+_Static_assert(sizeof wrappers / sizeof wrappers[0] == WRAPPED_COPIES,
+               "one set for each copy");
 
-/* Returns NULL if all doors are taken. The program then calls that copy
+/* Returns NULL if all sets are taken. The program then calls that copy
  * directly, and it is replicated like a compiled-in SQLite. */
-static const struct door *door_of(struct copy *copy)
+static void *const *wrappers_of(struct copy *copy)
 {
-    for (int i = 0; copy != NULL && i < DOORS; i++) {
+    for (int i = 0; copy != NULL && i < WRAPPED_COPIES; i++) {
         struct copy *there = NULL;
 
-        if (__atomic_compare_exchange_n(&door_copies[i], &there, copy, false,
+        if (__atomic_compare_exchange_n(&wrapped[i], &there, copy, false,
                                         __ATOMIC_SEQ_CST, __ATOMIC_SEQ_CST) ||
             there == copy) {
-            return &doors[i];
+            return wrappers[i];
         }
     }
     return NULL;
 }
 
-/* What takes the place of `function`, which was found as `name`. */
-static void *door_to(void *function, const char *name)
+/* Returns -1 if the function has no wrapper. */
+static int wrapper_index(const char *name)
 {
-    const struct door *door =
-        function == NULL ? NULL : door_of(copy_of(function));
-
-    if (door == NULL) {
-        return function;
+    for (int i = 0; i < WRAPPED_NAMES; i++) {
+        if (strcmp(name, wrapped_names[i]) == 0) {
+            return i;
+        }
     }
-    if (strcmp(name, "sqlite3_open") == 0) {
-        return (void *)door->open;
-    }
-    if (strcmp(name, "sqlite3_open16") == 0) {
-        return (void *)door->open16;
-    }
-    return strcmp(name, "sqlite3_open_v2") == 0 ? (void *)door->open_v2
-                                                : function;
+    return -1;
 }
+
+/* ---- dlsym --------------------------------------------------------------- */
 
 /* Calls no function of libc: see lookup_dlsym. */
 static bool starts_with(const char *name, const char *prefix)
@@ -168,13 +193,20 @@ static bool starts_with(const char *name, const char *prefix)
 
 static void *replace(void *function, const char *name)
 {
+    int index = wrapper_index(name);
+    void *const *set;
     void *own;
 
-    if (starts_with(name, "sqlite3_open")) {
-        return door_to(function, name);
+    if (function == NULL) {
+        return NULL;
     }
-    own = function == NULL ? NULL : begin_replacement(name);
-    return own != NULL && door_of(copy_of(function)) != NULL ? own : function;
+    own = begin_replacement(name);
+    set = index >= 0 || own != NULL ? wrappers_of(copy_of(function)) : NULL;
+    (void)dlerror(); /* The program's own lookup has succeeded. */
+    if (set == NULL) {
+        return function;
+    }
+    return index >= 0 ? set[index] : own;
 }
 
 /* libc's dlsym looks at its return address to know what RTLD_NEXT means, so it
@@ -203,6 +235,17 @@ static void find_dlopen(void)
     *(void **)&next_dlopen = lookup_next("dlopen");
 }
 
+static bool returns_results(const char *name)
+{
+    return wrapper_index(name) >= FIRST_WITH_RESULTS;
+}
+
+static void *import_replacement(const char *name)
+{
+    return returns_results(name) ? lookup_in(lookup_module(&dlopen_once), name)
+                                 : begin_replacement(name);
+}
+
 /* As dlsym: whose search path applies depends on the caller, unless the name
  * has a slash. */
 EXPORT void *dlopen(const char *name, int flags)
@@ -219,11 +262,13 @@ EXPORT void *dlopen(const char *name, int flags)
     handle = next_dlopen(name, flags);
     open = lookup_in(handle, "sqlite3_open");
     copy = open == NULL ? NULL : copy_of(open);
-    if (copy != NULL) {
-        copy_bypassed(copy);
+    if (copy == NULL) {
+        return handle;
     }
-    if (copy != NULL && begin_read_setting()) {
-        imports_redirect(handle, begin_replacement);
+    copy_prepare(copy);
+    if (!imports_redirect(handle, import_replacement) ||
+        imports_remain(handle, returns_results)) {
+        copy_bypassed(copy);
     }
     return handle;
 }

@@ -8,6 +8,8 @@
  * first member of a connection points to its VFS, and each copy has its own
  * list of those. If no copy matches, the call goes where it would have gone
  * without this library. */
+#include "shim/preload/statements.h"
+
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdlib.h>
@@ -70,7 +72,7 @@ static const struct copy_calls *calls_for(const void *connection,
     return unknown;
 }
 
-static int step(const struct copy_calls *c, struct sqlite3_stmt *statement)
+int statements_step(const struct copy_calls *c, struct sqlite3_stmt *statement)
 {
     if (c->step == NULL) {
         return SQLITE_MISUSE;
@@ -84,7 +86,7 @@ __attribute__((noinline)) static int find_and_step(
 {
     struct copy_calls unknown;
 
-    return step(
+    return statements_step(
         calls_for(first_member(statement), caller, "sqlite3_step", &unknown),
         statement);
 }
@@ -94,7 +96,7 @@ __attribute__((noinline)) static int find_and_step(
 int sqlite3_step(struct sqlite3_stmt *statement)
 {
     return is_last_used(first_member(statement))
-               ? step(last.calls, statement)
+               ? statements_step(last.calls, statement)
                : find_and_step(statement, CALLER);
 }
 
@@ -118,11 +120,9 @@ static int exec(const struct copy_calls *c, struct sqlite3 *db, const char *sql,
     return rc == SQLITE_OK ? c->exec(db, sql, row, arg, message) : rc;
 }
 
-int sqlite3_exec(struct sqlite3 *db, const char *sql, row_fn *row, void *arg,
-                 char **message)
+int statements_exec(const struct copy_calls *c, struct sqlite3 *db,
+                    const char *sql, row_fn *row, void *arg, char **message)
 {
-    struct copy_calls unknown;
-    const struct copy_calls *c = calls_for(db, CALLER, __func__, &unknown);
     char *rewritten = begin_rewrite(c, db, sql);
     int rc =
         exec(c, db, rewritten != NULL ? rewritten : sql, row, arg, message);
@@ -131,29 +131,61 @@ int sqlite3_exec(struct sqlite3 *db, const char *sql, row_fn *row, void *arg,
     return rc;
 }
 
-int sqlite3_get_table(struct sqlite3 *db, const char *sql, char ***table,
-                      int *rows, int *columns, char **message)
+int sqlite3_exec(struct sqlite3 *db, const char *sql, row_fn *row, void *arg,
+                 char **message)
 {
     struct copy_calls unknown;
-    const struct copy_calls *c = calls_for(db, CALLER, __func__, &unknown);
+
+    return statements_exec(calls_for(db, CALLER, __func__, &unknown), db, sql,
+                           row, arg, message);
+}
+
+int statements_get_table(const struct copy_calls *c, struct sqlite3 *db,
+                         const char *sql, struct table_result out,
+                         char **message)
+{
     int rc = c->get_table == NULL ? SQLITE_MISUSE : before_read(c, db, message);
 
     if (rc == SQLITE_OK) {
         char *rewritten = begin_rewrite(c, db, sql);
 
-        rc = c->get_table(db, rewritten != NULL ? rewritten : sql, table, rows,
-                          columns, message);
+        rc = c->get_table(db, rewritten != NULL ? rewritten : sql, out.table,
+                          out.rows, out.columns, message);
         free(rewritten);
         return rc;
     }
-    *table = NULL;
-    if (rows != NULL) {
-        *rows = 0;
+    *out.table = NULL;
+    if (out.rows != NULL) {
+        *out.rows = 0;
     }
-    if (columns != NULL) {
-        *columns = 0;
+    if (out.columns != NULL) {
+        *out.columns = 0;
     }
     return rc;
+}
+
+int sqlite3_get_table(struct sqlite3 *db, const char *sql, char ***table,
+                      int *rows, int *columns, char **message)
+{
+    struct copy_calls unknown;
+
+    return statements_get_table(
+        calls_for(db, CALLER, __func__, &unknown), db, sql,
+        (struct table_result){table, rows, columns}, message);
+}
+
+int statements_blob_open(const struct copy_calls *c, struct sqlite3 *db,
+                         struct blob_address at, int writable,
+                         struct sqlite3_blob **blob)
+{
+    int rc = c->blob_open == NULL ? SQLITE_MISUSE : before_read(c, db, NULL);
+
+    if (rc != SQLITE_OK) {
+        *blob = NULL;
+        return rc;
+    }
+    return c->blob_open(db, at.schema, at.table, at.column, at.row, writable,
+                        blob);
 }
 
 int sqlite3_blob_open(struct sqlite3 *db, const char *schema, const char *table,
@@ -161,14 +193,10 @@ int sqlite3_blob_open(struct sqlite3 *db, const char *schema, const char *table,
                       struct sqlite3_blob **blob)
 {
     struct copy_calls unknown;
-    const struct copy_calls *c = calls_for(db, CALLER, __func__, &unknown);
-    int rc = c->blob_open == NULL ? SQLITE_MISUSE : before_read(c, db, NULL);
 
-    if (rc != SQLITE_OK) {
-        *blob = NULL;
-        return rc;
-    }
-    return c->blob_open(db, schema, table, column, row, writable, blob);
+    return statements_blob_open(
+        calls_for(db, CALLER, __func__, &unknown), db,
+        (struct blob_address){schema, table, column, row}, writable, blob);
 }
 
 static int prepared(const struct copy_calls *c, struct sqlite3 *db,

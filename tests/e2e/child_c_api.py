@@ -2,19 +2,33 @@
 
     child_c_api.py PATH BUSY_MS
 
-The functions are looked up in the global scope, as a linked program does.
+The functions are looked up in the global scope, as a linked program does. If
+$CHILD_LIBRARY is set, they are looked up in that library, which is loaded with
+RTLD_DEEPBIND and may define module_NAME to make the call itself.
 """
 
 import ctypes
 import marshal
+import os
 import sys
 from ctypes import POINTER, byref, c_char_p, c_int, c_int64, c_void_p
 
 NAMES = {5: "SQLITE_BUSY", 9: "SQLITE_INTERRUPT"}
 SQLITE_SELECT = 21
 
-ctypes.CDLL("libsqlite3.so.0", ctypes.RTLD_GLOBAL)
-c, db = ctypes.CDLL(None), c_void_p()
+
+def load(library):
+    if not library:
+        ctypes.CDLL("libsqlite3.so.0", ctypes.RTLD_GLOBAL)
+        return ctypes.CDLL(None)
+    module = ctypes.CDLL(library, os.RTLD_DEEPBIND)
+    for name in "sqlite3_step", "sqlite3_exec":
+        if hasattr(module, "module_" + name):
+            setattr(module, name, module["module_" + name])
+    return module
+
+
+c, db = load(os.environ.get("CHILD_LIBRARY")), c_void_p()
 
 
 @ctypes.CFUNCTYPE(c_int, c_void_p, c_int)
@@ -25,6 +39,13 @@ def authorizer(_, action):
 def execute(sql, parameters=()):
     assert not parameters
     return c.sqlite3_exec(db, sql.encode(), None, None, None), []
+
+
+def step():
+    statement = c_void_p()
+    c.sqlite3_prepare_v2(db, b"SELECT tag FROM rows", -1, byref(statement), None)
+    c.sqlite3_step(statement)
+    return c.sqlite3_finalize(statement), None
 
 
 def exec_callback():
@@ -70,7 +91,7 @@ def misuse():
 
 def main():
     commands = {f.__name__: f for f in (exec_callback, get_table, blob_open,
-                                        deny_queries, misuse)}
+                                        step, deny_queries, misuse)}
     c.sqlite3_open(sys.argv[1].encode(), byref(db))
     c.sqlite3_busy_timeout(db, int(sys.argv[2]))
     while sys.stdin.buffer.peek(1):

@@ -12,10 +12,12 @@ READS = ("exec_callback", "get_table", "blob_open")
 
 
 class HeldResults(test_group_commit.ChainCase):
+    library = None
+
     def chain_with_cached_page(self):
         """The write returns at once and leaves the uncommitted page cached."""
         with mock.patch.object(marmot, "CHILD", CHILD):
-            self.chain()
+            self.chain(env={"CHILD_LIBRARY": self.library})
         self.second.sql("UPDATE rows SET n = 2")
 
     def assertLost(self, command, **arguments):
@@ -57,3 +59,7 @@ class HeldResults(test_group_commit.ChainCase):
                 marmot.Session(path) as preloaded, \
                 marmot.Session(path, preload=False) as plain:
             self.assertEqual(preloaded.call("misuse"), plain.call("misuse"))
+
+
+class HeldResultsThroughDlsym(HeldResults):
+    library = "libsqlite3.so.0"
