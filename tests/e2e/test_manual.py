@@ -336,7 +336,10 @@ class Complete(unittest.TestCase):
     DEVELOPERS = ("ARCHITECTURE.md", "DEVELOPMENT.md", "FORMATS.md", "TESTING.md")
     # The commands on these pages take minutes or hours.
     LONG = ("TESTING.md", "PERFORMANCE.md")
-    NOT_RUN = frozenset({("text", "README.md#how-it-works")})  # a diagram
+    NOT_RUN = frozenset({
+        ("text", "README.md#how-it-works"),  # a diagram
+        ("python", "APPLICATIONS.md#marmot_results"),  # code to avoid
+    })
 
     def user_pages(self):
         pages = (page for page in manual.PAGES if page.name not in self.DEVELOPERS)
