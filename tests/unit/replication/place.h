@@ -28,6 +28,12 @@ static inline void place_on_wake(void *data, struct database *db)
     p->woken = true;
 }
 
+static inline uint64_t place_now_us(void *data)
+{
+    (void)data;
+    return 1;
+}
+
 /* Allocates a zeroed fixture of `size` bytes that begins with a struct place.
  * place_teardown() frees it. */
 static inline void *place_new(size_t size)
@@ -42,6 +48,7 @@ static inline void *place_new(size_t size)
                              .node_id = 10,
                              .voters = 3,
                              .voter_ids = p->voters,
+                             .now_us = place_now_us,
                              .wake = place_on_wake};
     database_init(&p->db, &p->env, "main", 0);
     p->db.copy_rw.state = DB_PLACING;
