@@ -22,8 +22,9 @@ x-node: &node
 services:
   # Creates the secret once, and copies the launcher for the application. The
   # claim keeps the application from writing before its node has started.
-  # Run it again after an upgrade. Do not name it in depends_on: Podman does not
-  # restart a container that depends on one that has exited.
+  # If you add an application on db2 or db3, claim that volume in the same way.
+  # Run this service again after an upgrade. Do not name it in depends_on: Podman
+  # does not restart a container that depends on one that has exited.
   setup:
     profiles: [setup]
     image: marmot
@@ -60,7 +61,7 @@ services:
     - -uc
     - |
       import sqlite3, time
-      db = sqlite3.connect("/var/lib/marmot/databases/shop.db", 60, isolation_level=None)
+      db = sqlite3.connect("/var/lib/marmot/databases/shop.db", timeout=60, isolation_level=None)
       db.execute("CREATE TABLE IF NOT EXISTS visits(at)")
       while True:
           at = time.time_ns()

@@ -32,4 +32,7 @@ dist-speed: dist-unpacked
 	MARMOT_BUILD=$(UNPACKED)/lib PYTHONPATH=tests/lib \
 	    /usr/bin/python3 tests/dist/speed.py $(NATIVE) $(UNPACKED)/bin
 
-.PHONY: dist-speed dist-unpacked dist-test dist-e2e
+dist-cross:
+	scripts/in-debian 13 tests/dist/cross-build
+
+.PHONY: dist-cross dist-speed dist-unpacked dist-test dist-e2e
