@@ -44,14 +44,20 @@
 #define ROUND_STEP 32u
 #define UNCHECKED_STEP 256u
 #define READS_MAX 256u /* So many reads empty a full queue of events. */
+/* A program with a connection per request closes the files all the time. After
+ * so many closes within LOOK_MS, events are read only every BATCH_MS. */
+#define CLOSES_BEFORE_BATCHING 96u
+#define BATCH_MS 5u
 #define NAME_EVENTS (IN_CREATE | IN_DELETE | IN_MOVE)
 
 struct file_watch {
     struct node *node;
     uv_timer_t timer;
     uv_poll_t poll;
-    unsigned handles; /* These are open. */
-    int fd;           /* This is the inotify instance, or -1. */
+    uv_timer_t batch_timer; /* It runs while `poll` is stopped. */
+    unsigned closes;        /* So many were read since the last look. */
+    unsigned handles;       /* These are open. */
+    int fd;                 /* This is the inotify instance, or -1. */
     struct list directories;
     struct hash_table by_number;
 };
@@ -380,16 +386,33 @@ static bool read_events(struct file_watch *w)
                 on_name(w->node, d, e);
             }
         }
+        w->closes += (e->mask & IN_CLOSE_WRITE) != 0;
         at += (ssize_t)(sizeof *e + e->len);
     }
     return len > 0;
 }
 
+static void on_batch_due(uv_timer_t *timer);
+
 static void on_names(uv_poll_t *poll, int status, int events)
 {
+    struct file_watch *w = poll->data;
+
     (void)status;
     (void)events;
-    (void)read_events(poll->data);
+    (void)read_events(w);
+    if (w->closes >= CLOSES_BEFORE_BATCHING && !w->node->stopping) {
+        uv_poll_stop(poll);
+        uv_timer_start(&w->batch_timer, on_batch_due, BATCH_MS, 0);
+    }
+}
+
+static void on_batch_due(uv_timer_t *timer)
+{
+    struct file_watch *w = timer->data;
+
+    uv_poll_start(&w->poll, UV_READABLE, on_names);
+    file_watch_read_events(w->node);
 }
 
 void file_watch_read_events(const struct node *n)
@@ -403,13 +426,14 @@ void file_watch_read_events(const struct node *n)
 
 static void on_timer(uv_timer_t *timer)
 {
-    const struct file_watch *w = timer->data;
+    struct file_watch *w = timer->data;
     struct node *n = w->node;
     struct list due, *l;
 
     if (n->stopping) {
         return;
     }
+    w->closes = 0;
     for (unsigned i = 0; i < ROUND_STEP && i < catalog_count(n); i++) {
         check_soon(n, catalog_next(n, CURSOR_FILES));
     }
@@ -440,7 +464,9 @@ void file_watch_init(struct node *n)
         uv_poll_init(n->loop, &w->poll, w->fd);
         w->poll.data = w;
         uv_poll_start(&w->poll, UV_READABLE, on_names);
-        w->handles++;
+        uv_timer_init(n->loop, &w->batch_timer);
+        w->batch_timer.data = w;
+        w->handles += 2;
     }
 }
 
@@ -474,5 +500,6 @@ void file_watch_close(struct node *n)
     uv_close((uv_handle_t *)&w->timer, on_closed);
     if (w->fd >= 0) {
         uv_close((uv_handle_t *)&w->poll, on_closed);
+        uv_close((uv_handle_t *)&w->batch_timer, on_closed);
     }
 }
