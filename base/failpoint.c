@@ -66,6 +66,7 @@ static const struct point {
     {"checkpoint.page", "a page is being moved"},
     {"checkpoint.moved", "all pages are moved, the file not synced"},
     {"checkpoint.done", "the file is synced, the index not told"},
+    {"checkpoint.bulk", "most frames are copied, and the file is not synced"},
     {"checkpoint.reset", "the WAL is about to start over"},
     {"checkpoint.was_reset", "the WAL has started over"},
     {"move.begin", "a database was asked to have another name"},

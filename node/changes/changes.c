@@ -404,7 +404,8 @@ void changes_tell(struct node *n, struct database *db)
         LIST_ENTRY(db->copy.pending.next, struct pending, link);
 
     if (is_on(n) && db->capture != NULL && db->capture->open &&
-        !db->capture->detached && p->position.txid > db->capture->upto) {
+        !changes_busy(db) && !db->capture->detached &&
+        p->position.txid > db->capture->upto) {
         changes_tell_pending(n, db);
         node_wake(n, db); /* changes_step() watches a job on the pool. */
     }

@@ -27,6 +27,8 @@
 #define HERE_BYTES (64u << 10)  /* so few are written by the loop itself */
 #define SLOW_US 20000u          /* but not after one took so long: */
 #define SLOW_FOR_US 1000000u
+/* The loop appends at most this much at once beside a concurrent job. */
+#define BESIDE_BYTES (256u << 10)
 #define RETRY_US 100000u /* a lock was held */
 
 /* ---- append -------------------------------------------------------------- */
@@ -167,7 +169,7 @@ static void start_batch(struct node *n, struct database *db)
     /* A few pages in the page cache take less than a change of threads. What
      * they change may have to come from the disk, though. */
     started = db_now(db);
-    if (chain_is_written(db) ||
+    if (chain_is_written(db) || copy_is_busy(db) ||
         (db->apply != NULL && bytes <= HERE_BYTES &&
          !is_ordered(b->pending.next) && started >= db->slow_until_us)) {
         job_run_here(n, db, &b->job, run_batch, batch_done);
@@ -208,11 +210,31 @@ static bool must_append(const struct database *db)
                p->position.txid;
 }
 
+/* The pool cannot take a second job. If the loop cannot append, the rest waits
+ * for the job, and local writers commit without a chain until then. */
+static void append_beside_job(struct node *n, struct database *db)
+{
+    bool possible = db->copy.pending_bytes <= BESIDE_BYTES &&
+                    !is_ordered(db->copy.pending.next) &&
+                    apply_can_append_beside(db->apply);
+
+    if (possible) {
+        changes_tell(n, db);
+    }
+    if (possible && may_append(db)) {
+        start_batch(n, db);
+    } else {
+        copy_admit_appends(db, false);
+    }
+}
+
 /* What needs the slot; it has been claimed. */
 static void start_alone(struct node *n, struct database *db)
 {
     if (node_will_sync(n)) {
         node_wake_after_sync(n, db);
+    } else if (copy_is_busy(db)) {
+        append_beside_job(n, db);
     } else {
         changes_tell(n, db);
         if (!copy_is_busy(db) && may_append(db)) {
@@ -225,8 +247,9 @@ static void start_alone(struct node *n, struct database *db)
  * chain is, since its answers would wait for the job. */
 static void write_back(struct node *n, struct database *db)
 {
-    enum writeback what =
-        chain_is_idle(db) ? writeback_due(db) : WRITEBACK_NOTHING;
+    enum writeback what = chain_is_idle(db) && !copy_is_busy(db)
+                              ? writeback_due(db)
+                              : WRITEBACK_NOTHING;
 
     if (what != WRITEBACK_NOTHING &&
         (what != WRITEBACK_RESET || slot_claim(db))) {
@@ -239,7 +262,7 @@ void applier_step(struct node *n, struct database *db)
     uint64_t wait_us;
 
     writeback_step(n, db);
-    if (copy_is_busy(db) || db->copy.stale) {
+    if (!gate_admits_appends(&db->copy.gate) || db->copy.stale) {
         return;
     }
     if (!must_append(db)) {
@@ -248,8 +271,7 @@ void applier_step(struct node *n, struct database *db)
         db_wake_after(db, db->copy.retry_us - db_now(db));
     } else if ((wait_us = apply_batching_wait_us(n, db)) > 0) {
         db_wake_after(db, wait_us);
-    } else if (copy_claim(db, ACCESS_EXCLUSIVE) && !db->copy.stale &&
-               must_append(db)) {
+    } else if (copy_claim_append(db) && !db->copy.stale && must_append(db)) {
         start_alone(n, db);
     }
 }

@@ -99,7 +99,7 @@ static void start_sync(struct node *n, struct database *db)
     s->upto = db->copy.at.position;
     s->group = db->group;
     n->watch.group[s->group].syncing++;
-    job_start_background(n, db, &s->job, run_sync, sync_done);
+    job_start_concurrent(n, db, &s->job, run_sync, sync_done);
 }
 
 /* Is the file one that the next start must find in the log? Others are fetched

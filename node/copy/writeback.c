@@ -10,6 +10,9 @@
  *
  *   all is written back              the WAL starts over, once nobody reads
  *
+ * A round has a bulk pass, beside which commits continue on every node, and a
+ * short last pass, during which the node appends nothing.
+ *
  * Seldom, since a page that was changed ten times is written back once. What a
  * session commits meanwhile is left for the next round. One that writes without
  * a pause would always be ahead, or in the middle of a transaction, so sessions
@@ -49,13 +52,18 @@ static uint64_t now(const struct database *db)
 
 struct backfill {
     struct job job;
-    uint32_t frames; /* at the start, */
-    uint32_t before; /* and how many were written back already */
+    uint32_t frames; /* The pass is meant to get this far. */
+    uint32_t before; /* This many frames were copied at its start. */
 };
 
 static void run_backfill(struct job *job)
 {
     job->rv = apply_checkpoint(job->db->apply);
+}
+
+static void run_bulk(struct job *job)
+{
+    job->rv = apply_checkpoint_bulk(job->db->apply);
 }
 
 void writeback_lost(struct node *n, const struct database *db)
@@ -193,7 +201,11 @@ static void start_copy(struct node *n, struct database *db,
     c->txid = db->copy.at.position.txid;
     apply_frames(db->apply, &frames, &c->before);
     n->writing_back++;
-    job_start_background(n, db, &c->job, run, done);
+    if (run == run_idle_copy) {
+        job_start_concurrent(n, db, &c->job, run, done);
+    } else {
+        job_start_background(n, db, &c->job, run, done);
+    }
 }
 
 /* For how long has nothing been written? */
@@ -347,7 +359,13 @@ static void start_backfill(struct node *n, struct database *db)
         let_rest(db);
     }
     n->writing_back++;
-    job_start_background(n, db, &b->job, run_backfill, backfill_done);
+    if (db->wal.written_back ||
+        b->frames <= b->before + APPLY_LAST_PASS_FRAMES) {
+        job_start_background(n, db, &b->job, run_backfill, backfill_done);
+    } else {
+        b->frames--; /* The bulk pass holds back one frame. */
+        job_start_concurrent(n, db, &b->job, run_bulk, backfill_done);
+    }
 }
 
 static void start_over(struct database *db)

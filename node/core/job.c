@@ -83,10 +83,17 @@ void job_start_background(struct node *n, struct database *db, struct job *job,
     queue(n, db, ACCESS_BACKGROUND, job);
 }
 
+void job_start_concurrent(struct node *n, struct database *db, struct job *job,
+                          void (*run)(struct job *), void (*done)(struct job *))
+{
+    job_start_background(n, db, job, run, done);
+    copy_admit_appends(db, apply_reads_beside_checkpoint(db->apply));
+}
+
 void job_run_here(struct node *n, struct database *db, struct job *job,
                   void (*run)(struct job *), void (*done)(struct job *))
 {
-    ASSERT(!copy_is_busy(db));
+    ASSERT(gate_admits_appends(&db->copy.gate));
     job->node = n;
     job->db = db;
     run(job);

@@ -1,6 +1,6 @@
 /* One piece of work on the pool for a database: its file, never the loop's
  * state. While a database has a job, only that job touches `apply` and
- * `checksum`. */
+ * `checksum`, except for appends beside a concurrent job. */
 #ifndef NODE_CORE_JOB_H
 #define NODE_CORE_JOB_H
 
@@ -23,6 +23,10 @@ void job_start(struct node *n, struct database *db, struct job *job,
                void (*run)(struct job *), void (*done)(struct job *));
 /* The same, but sessions may write meanwhile. */
 void job_start_background(struct node *n, struct database *db, struct job *job,
+                          void (*run)(struct job *),
+                          void (*done)(struct job *));
+/* The same, and the loop may also append meanwhile (copy_admit_appends). */
+void job_start_concurrent(struct node *n, struct database *db, struct job *job,
                           void (*run)(struct job *),
                           void (*done)(struct job *));
 

@@ -12,11 +12,12 @@ static bool is_on_its_way(const struct database *db)
            (db->owner != NULL && db->owner->turn == TURN_PROPOSING);
 }
 
-/* A checkpoint can start only between chains. */
+/* A pass of a checkpoint can start only between chains. The last pass holds the
+ * writers, so it must start before more frames collect. */
 static bool yields_to_checkpoint(const struct database *db)
 {
-    return db->chain.length >= CHAIN_TOTAL_MIN &&
-           db->wal.frames >= CHECKPOINT_DUE_FRAMES;
+    return !copy_is_busy(db) && db->wal.frames >= CHECKPOINT_DUE_FRAMES &&
+           (db->chain.length >= CHAIN_TOTAL_MIN || db->wal.written_back);
 }
 
 /* Returns true if another transaction may follow the present one. */
@@ -26,7 +27,7 @@ static bool may_go_on(struct database *db)
     const struct chain *c = &db->chain;
 
     return c->open && !yields_to_checkpoint(db) && db->copy.state == DB_READY &&
-           !copy_is_busy(db) && !db->copy.stale &&
+           gate_admits_appends(&db->copy.gate) && !db->copy.stale &&
            gate_admits_writers(&db->copy.gate) &&
            db->copy.at.position.txid >= c->sure_txid &&
            c->position.txid - db->copy.at.position.txid < CHAIN_LENGTH_MAX &&

@@ -96,6 +96,19 @@ bool copy_claim(struct database *db, enum copy_access access)
     }
 }
 
+void copy_admit_appends(struct database *db, bool admit)
+{
+    struct copy_request *job = db->copy_rw.gate.job;
+
+    ASSERT(job->access == ACCESS_BACKGROUND);
+    job->admits_appends = admit;
+}
+
+bool copy_claim_append(struct database *db)
+{
+    return gate_admits_appends(&db->copy.gate) && claim_lock(db);
+}
+
 static void enter(struct database *db, struct copy_request *r)
 {
     struct gate *g = &db->copy_rw.gate;
@@ -117,6 +130,7 @@ static void begin_request(struct database *db, enum copy_access access,
     ASSERT(access != ACCESS_NONE);
     r->db = db;
     r->access = access;
+    r->admits_appends = false;
     list_init(&r->link);
 }
 

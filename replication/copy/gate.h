@@ -53,7 +53,8 @@ struct copy_request {
     struct database *db;
     struct list link;
     enum copy_access access;
-    uint64_t since_us; /* It was queued or granted at this time. */
+    uint64_t since_us;   /* It was queued or granted at this time. */
+    bool admits_appends; /* See copy_admit_appends(). */
 };
 
 struct gate {
@@ -72,6 +73,12 @@ bool copy_awaits_log(const struct database *db);
 /* Begins an access at once. A job needs a file that has none. */
 void copy_hold(struct database *db, enum copy_access access,
                struct copy_request *r);
+/* Sets whether the loop may append small transactions to the WAL beside the
+ * running background job. The job must be one that apply_can_append_beside()
+ * names. */
+void copy_admit_appends(struct database *db, bool admit);
+/* As copy_claim(), for such an append. */
+bool copy_claim_append(struct database *db);
 /* Queues the request. It is granted in one of the database's next steps. */
 void copy_acquire(struct database *db, enum copy_access access,
                   struct copy_request *r);
@@ -89,6 +96,12 @@ void gate_step(struct database *db);
 static inline bool gate_is_exclusive(const struct gate *g)
 {
     return g->job != NULL && g->job->access != ACCESS_BACKGROUND;
+}
+
+/* Returns true if no job keeps the loop from appending. */
+static inline bool gate_admits_appends(const struct gate *g)
+{
+    return g->job == NULL || g->job->admits_appends;
 }
 
 /* Returns true if a session may be granted the write lock. */

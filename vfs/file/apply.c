@@ -195,6 +195,7 @@ static int map_index(struct apply *a)
 {
     wal_index_init(&a->index, a->files.db);
     wal_index_init(&a->read_index, a->files.db);
+    wal_index_init(&a->checkpoint_index, a->files.db);
     return wal_index_map(&a->index);
 }
 
@@ -236,8 +237,10 @@ static void release(struct apply *a)
         drop_locks(a);
         cut_file_forget(&a->index);
         cut_file_forget(&a->read_index);
+        cut_file_forget(&a->checkpoint_index);
         wal_index_close(&a->index);
         wal_index_close(&a->read_index);
+        wal_index_close(&a->checkpoint_index);
         base_files_close(&a->files);
     }
     free(a->txn.buffer);

@@ -155,6 +155,16 @@ int apply_checkpoint_all(struct apply *a, bool *complete);
 /* As apply_checkpoint, but the next transaction does not reset the WAL, which
  * would cost it a sync. Sets *complete if the database file has all frames. */
 int apply_checkpoint_keeping_wal(struct apply *a, bool *complete);
+/* So few frames are copied while writers wait. */
+#define APPLY_LAST_PASS_FRAMES 64u
+/* Does the slow part of a checkpoint. It copies frames as the previous function
+ * does and syncs the database, and repeats that while it is catching up with
+ * the writers. apply_checkpoint then has little left to do. */
+int apply_checkpoint_bulk(struct apply *a);
+/* Returns true if a transaction may be appended while another thread is in
+ * apply_checkpoint_bulk, apply_checkpoint_keeping_wal or apply_sync. Call only
+ * while no session has the write slot. */
+bool apply_can_append_beside(const struct apply *a);
 /* Repairs the wal-index after a program died while it reset the WAL. Call only
  * while no session has the write slot. */
 void apply_forget_backfill(struct apply *a);

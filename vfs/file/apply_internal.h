@@ -29,7 +29,8 @@ struct apply {
     struct base_files files;
     struct wal_index index;
     struct wal_index read_index; /* apply_read's own, beside a checkpoint */
-    struct wal_index_header h;   /* as read last */
+    struct wal_index checkpoint_index; /* A checkpoint maps blocks here. */
+    struct wal_index_header h;         /* as read last */
     struct wal_state expected;
     struct file_identity identity[IDENTITIES];
     struct stamp stamp;

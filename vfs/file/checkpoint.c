@@ -19,6 +19,10 @@
  * not be anyway. Between two of them READ0 is needed as well: nobody reads at
  * all, and who comes later finds the new header.
  *
+ * A pass that holds back the last frame never resizes the file, and no
+ * transaction can reset the WAL after it. Such a pass uses neither a->h nor the
+ * blocks of a->index, so another thread may append meanwhile.
+ *
  * CKPT is ours, shared, for life, so nobody else checkpoints. A session that
  * starts the WAL over holds READ0: the header that a checkpoint goes by is read
  * with READ0 in hand, or frames of the new WAL would be taken for old ones
@@ -54,25 +58,32 @@ struct moved_page {
     uint32_t page, frame;
 };
 
+struct pass {
+    struct wal_index_header *h; /* It is &a->h if `held_back` is 0. */
+    /* The wal-index counts this many of the last frames as not copied. */
+    uint32_t held_back;
+    bool complete; /* The database file has all frames of `h`. */
+};
+
 /* Read a header that a session may be writing at this moment. */
-static int read_beside_session(struct apply *a)
+static int read_beside_session(struct apply *a, struct wal_index_header *h)
 {
-    int err = wal_index_read(&a->index, &a->h);
+    int err = wal_index_read(&a->index, h);
 
     for (int i = 0; i < TORN_TRIES && err == ERR_CORRUPT; i++) {
         a->files.vfs->xSleep(a->files.vfs, TORN_WAIT_US);
-        err = wal_index_read(&a->index, &a->h);
+        err = wal_index_read(&a->index, h);
     }
     return err == ERR_CORRUPT ? ERR_BUSY : err;
 }
 
 /* The last frame that no reader forbids to write back. Marks that nobody holds
  * are moved out of the way. */
-static int safe_frame(struct apply *a, uint32_t held_back, uint32_t *safe)
+static int safe_frame(struct apply *a, const struct pass *p, uint32_t *safe)
 {
     volatile struct wal_index_info *info = wal_index_info(&a->index);
 
-    *safe = a->h.frames;
+    *safe = p->h->frames;
     for (int i = 1; i < READ_SLOTS; i++) {
         uint32_t mark = info->read_mark[i];
         int err;
@@ -81,7 +92,8 @@ static int safe_frame(struct apply *a, uint32_t held_back, uint32_t *safe)
         }
         err = base_shm_exclusive(a->files.db, SLOT_READ0 + i, 1);
         if (err == 0) {
-            info->read_mark[i] = i == 1 ? *safe - held_back : READ_MARK_UNUSED;
+            info->read_mark[i] =
+                i == 1 ? *safe - p->held_back : READ_MARK_UNUSED;
             base_shm_unlock_exclusive(a->files.db, SLOT_READ0 + i, 1);
         } else if (err == ERR_BUSY) {
             *safe = mark;
@@ -104,8 +116,8 @@ static int by_page_then_newest(const void *left, const void *right)
 
 /* Which pages to write back, in file order, each from its newest frame. Made
  * with malloc. */
-static int collect(struct apply *a, uint32_t after, uint32_t last,
-                   struct moved_page **out, uint32_t *count)
+static int collect(struct apply *a, uint32_t db_pages, uint32_t after,
+                   uint32_t last, struct moved_page **out, uint32_t *count)
 {
     struct moved_page *all = malloc((last - after) * sizeof *all);
     uint32_t kept = 0;
@@ -114,7 +126,8 @@ static int collect(struct apply *a, uint32_t after, uint32_t last,
         return -ENOMEM;
     }
     for (uint32_t i = 0; i < last - after; i++) {
-        int err = wal_index_page(&a->index, after + 1 + i, &all[i].page);
+        int err =
+            wal_index_page(&a->checkpoint_index, after + 1 + i, &all[i].page);
         if (err != 0) {
             free(all);
             return err;
@@ -124,7 +137,7 @@ static int collect(struct apply *a, uint32_t after, uint32_t last,
     qsort(all, last - after, sizeof *all, by_page_then_newest);
     for (uint32_t i = 0; i < last - after; i++) {
         bool newest = kept == 0 || all[kept - 1].page != all[i].page;
-        if (newest && all[i].page != 0 && all[i].page <= a->h.db_pages) {
+        if (newest && all[i].page != 0 && all[i].page <= db_pages) {
             all[kept++] = all[i];
         }
     }
@@ -288,18 +301,18 @@ static int publish_backfill(struct apply *a, uint32_t frames)
 }
 
 /* Write frames after..safe back; READ0 is held exclusively. */
-static int backfill(struct apply *a, uint32_t after, uint32_t safe,
-                    uint32_t held_back)
+static int backfill(struct apply *a, const struct pass *p, uint32_t after,
+                    uint32_t safe)
 {
     volatile struct wal_index_info *info = wal_index_info(&a->index);
     struct moved_page *pages;
-    uint32_t count;
+    uint32_t count, held_back = p->complete ? p->held_back : 0;
     int err = apply_wal_is_cut(a, 0) ? ERR_FOREIGN : apply_sync(a);
 
     if (err != 0) {
         return err;
     }
-    err = collect(a, after, safe, &pages, &count);
+    err = collect(a, p->h->db_pages, after, safe, &pages, &count);
     if (err != 0) {
         return err;
     }
@@ -308,8 +321,8 @@ static int backfill(struct apply *a, uint32_t after, uint32_t safe,
     err = count > 0 ? move_stamped(a, pages, count) : 0;
     FAILPOINT("checkpoint.moved");
     free(pages);
-    if (err == 0 && safe - held_back == a->h.frames &&
-        wal_index_unchanged(&a->index, &a->h)) {
+    if (err == 0 && p->complete && held_back == 0 &&
+        wal_index_unchanged(&a->index, p->h)) {
         err = finish_file(a);
         if (err == ERR_BUSY) { /* The WAL must outlive the file's old size. */
             held_back = 1;
@@ -320,19 +333,17 @@ static int backfill(struct apply *a, uint32_t after, uint32_t safe,
     return err == 0 ? publish_backfill(a, safe - held_back) : err;
 }
 
-/* READ0 is held exclusively. The wal-index counts the last `held_back` frames
- * as not copied. */
-static int backfill_what_is_safe(struct apply *a, uint32_t held_back,
-                                 bool *complete)
+/* READ0 is held exclusively. */
+static int backfill_what_is_safe(struct apply *a, struct pass *p)
 {
     volatile struct wal_index_info *info = wal_index_info(&a->index);
     uint32_t safe, most, done = info->backfilled;
-    int err = read_beside_session(a);
+    int err = read_beside_session(a, p->h);
 
-    if (err != 0 || done >= a->h.frames) {
+    if (err != 0 || done >= p->h->frames) {
         return err;
     }
-    err = safe_frame(a, held_back, &safe);
+    err = safe_frame(a, p, &safe);
     if (err != 0 || done >= safe) {
         return err;
     }
@@ -341,32 +352,32 @@ static int backfill_what_is_safe(struct apply *a, uint32_t held_back,
     most = done + FRAMES_AT_ONCE;
     most = most > info->backfill_attempted ? most : info->backfill_attempted;
     safe = safe < most ? safe : most;
-    *complete = safe == a->h.frames;
-    return backfill(a, done, safe, *complete ? held_back : 0);
+    p->complete = safe == p->h->frames;
+    return backfill(a, p, done, safe);
 }
 
-static int checkpoint(struct apply *a, uint32_t held_back, bool *complete)
+static int checkpoint(struct apply *a, struct pass *p)
 {
-    int err = read_beside_session(a);
+    int err = read_beside_session(a, p->h);
 
-    *complete = wal_index_info(&a->index)->backfilled >= a->h.frames;
-    if (err != 0 || *complete) {
+    p->complete = wal_index_info(&a->index)->backfilled >= p->h->frames;
+    if (err != 0 || p->complete) {
         return err;
     }
     err = base_shm_exclusive(a->files.db, SLOT_READ0, 1);
     if (err != 0) {
         return err == ERR_BUSY ? 0 : err;
     }
-    err = backfill_what_is_safe(a, held_back, complete);
+    err = backfill_what_is_safe(a, p);
     base_shm_unlock_exclusive(a->files.db, SLOT_READ0, 1);
     return err;
 }
 
 int apply_checkpoint(struct apply *a)
 {
-    bool complete;
+    struct pass p = {.h = &a->h};
 
-    return checkpoint(a, 0, &complete);
+    return checkpoint(a, &p);
 }
 
 int apply_checkpoint_all(struct apply *a, bool *complete)
@@ -386,7 +397,44 @@ int apply_checkpoint_all(struct apply *a, bool *complete)
 
 int apply_checkpoint_keeping_wal(struct apply *a, bool *complete)
 {
-    return checkpoint(a, 1, complete);
+    struct wal_index_header h = {0};
+    struct pass p = {.h = &h, .held_back = 1};
+    int err = checkpoint(a, &p);
+
+    *complete = p.complete;
+    return err;
+}
+
+int apply_checkpoint_bulk(struct apply *a)
+{
+    volatile struct wal_index_info *info = wal_index_info(&a->index);
+    struct wal_index_header h;
+    uint32_t before, after;
+    bool complete;
+    int err;
+
+    do {
+        before = info->backfilled;
+        err = apply_checkpoint_keeping_wal(a, &complete);
+        after = info->backfilled;
+        if (err != 0 || after <= before) {
+            return err;
+        }
+        FAILPOINT("checkpoint.bulk");
+        err = apply_sync_file(a, a->files.db);
+    } while (err == 0 && complete && read_beside_session(a, &h) == 0 &&
+             h.frames > after + APPLY_LAST_PASS_FRAMES &&
+             h.frames - after < (after - before) / 2);
+    return err;
+}
+
+/* Such an append neither rebuilds the wal-index, resets the WAL nor syncs. */
+bool apply_can_append_beside(const struct apply *a)
+{
+    struct wal_index_header h;
+
+    return a->files.positioned && wal_index_read(&a->index, &h) == 0 &&
+           wal_index_info(&a->index)->backfilled < h.frames;
 }
 
 void apply_forget_backfill(struct apply *a)

@@ -84,6 +84,7 @@ enum paths_are rescue_look(const struct apply *a)
         wal_size = i == WAL ? st.st_size : wal_size;
     }
     return st.st_size < WAL_INDEX_BLOCK_BYTES || cut_file_lost(&a->index) ||
+                   cut_file_lost(&a->checkpoint_index) ||
                    apply_wal_is_cut(a, wal_size)
                ? PATHS_BESIDE
                : PATHS_OURS;

@@ -90,7 +90,7 @@ int groups_send(struct groups *g, uint64_t peer, uint8_t kind, unsigned group,
     return 0;
 }
 
-void job_start_background(struct node *n, struct database *db, struct job *job,
+void job_start_concurrent(struct node *n, struct database *db, struct job *job,
                           void (*run)(struct job *), void (*done)(struct job *))
 {
     assert_null(it->job);
