@@ -14,10 +14,7 @@ static const char *const own_sql[OPS] = {
     [OP_FILL] =
         "INSERT INTO t(k, v) SELECT random() * 1e9,"
         " rpad('', 100, md5(i::text)) FROM generate_series(1, $1) i",
-    [OP_UPDATE] = "UPDATE t SET v = $2 WHERE id = $1",
-    [OP_DELETE] = "DELETE FROM t WHERE id = $1",
     [OP_READ] = "SELECT v FROM t WHERE id = $1",
-    [OP_VACUUM] = "VACUUM FULL t",
 };
 
 static int finish(struct client *c, PGresult *result)

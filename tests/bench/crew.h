@@ -22,10 +22,7 @@
 enum task {
     TASK_INSERT,
     TASK_FILL,   /* `rows` rows per transaction */
-    TASK_UPDATE, /* of rows 1 to `rows` */
-    TASK_DELETE, /* the lowest row; `rows` new ones when none is left */
     TASK_READ,   /* of rows 1 to `rows` */
-    TASK_VACUUM,
     TASK_ACKS,   /* insert -1, -2, -3...; a negative sample was not acknowledged
                   */
     TASK_LAG,    /* commit, and wait until TASK_WATCH has seen it */
@@ -40,9 +37,8 @@ struct seat {
     struct target target;
     enum task task;
     int64_t rows;
-    uint64_t us;              /* how long */
-    unsigned pause_us;        /* between two transactions */
-    int threads, connections; /* more than its own one, which do the same */
+    uint64_t us;       /* how long */
+    unsigned pause_us; /* between two transactions */
     int turn, turns;   /* TASK_PACED: this is worker `turn` of `turns`. */
     bool random_order; /* TASK_PACED: the turns follow no pattern. */
 

@@ -46,8 +46,7 @@ static bool can_do(const struct arm_spec *spec, const struct workload *w,
                    const struct options *o)
 {
     return rounds_arm_chosen(spec, w->compared, o) &&
-           (spec->kind != KIND_FLOOR || w->on_floor) &&
-           (spec->kind <= KIND_MARMOT || w->threads + w->connections == 0);
+           (spec->kind != KIND_FLOOR || w->on_floor);
 }
 
 /* Beginning with another arm than the round before. */

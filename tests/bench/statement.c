@@ -11,10 +11,6 @@ const struct statement statements[OPS] = {
                  " INSERT INTO t(k, v) SELECT abs(random()) % 1000000000,"
                  " hex(randomblob(50)) FROM c",
                  true, false, false},
-    [OP_UPDATE] = {"UPDATE t SET v = ?2 WHERE id = ?1", true, true, false},
-    [OP_DELETE] = {"DELETE FROM t WHERE id = ?", true, false, false},
     [OP_READ] = {"SELECT v FROM t WHERE id = ?", true, false, true},
-    [OP_FIRST] = {"SELECT coalesce(min(id), 0) FROM t", false, false, true},
     [OP_LAST] = {"SELECT coalesce(max(id), 0) FROM t", false, false, true},
-    [OP_VACUUM] = {"VACUUM", false, false, false},
 };

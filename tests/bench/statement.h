@@ -8,12 +8,8 @@
 enum op {
     OP_INSERT, /* number: indexed column; text */
     OP_FILL,   /* number: how many rows */
-    OP_UPDATE, /* number: row; text */
-    OP_DELETE, /* number: row */
     OP_READ,   /* number: row */
-    OP_FIRST,  /* answers the lowest row number, 0: the table is empty */
-    OP_LAST,   /* the highest */
-    OP_VACUUM,
+    OP_LAST,   /* It returns the highest row number, or 0. */
     OPS
 };
 

@@ -1,6 +1,5 @@
 /* What a worker does between the starting shot and the end of its time. */
 #include <errno.h>
-#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -23,11 +22,9 @@ struct worker {
     struct crew_memory *memory;
     struct seat *seat;
     float *sample;
-    struct client *clients, *client; /* all, and whose turn it is */
+    struct client client;
     uint64_t random;
-    int64_t first, last; /* TASK_DELETE: the rows that are left */
-    int64_t next;        /* TASK_ACKS */
-    uint64_t excluded_us;
+    int64_t next; /* TASK_ACKS */
     char text[TEXT_BYTES];
 };
 
@@ -66,10 +63,8 @@ static int run(struct worker *w, enum op op, int64_t number, int64_t *answer)
     int64_t unused;
     int err = -EBUSY;
 
-    w->client =
-        w->clients + w->seat->ops % (unsigned)(w->seat->connections + 1);
     for (int i = 0; err == -EBUSY && i < BUSY_TRIES_MAX; i++) {
-        err = client_run(w->client, op, number, text,
+        err = client_run(&w->client, op, number, text,
                          answer != NULL ? answer : &unused);
         if (err == -EBUSY) {
             w->seat->busy++;
@@ -78,31 +73,8 @@ static int run(struct worker *w, enum op op, int64_t number, int64_t *answer)
     }
     if (err != 0) {
         w->seat->errors++;
-        memcpy(w->seat->why, w->client->why, sizeof w->seat->why);
+        memcpy(w->seat->why, w->client.why, sizeof w->seat->why);
     }
-    return err;
-}
-
-/* The row to delete next; makes new ones, outside the measured time. */
-static int find_row(struct worker *w)
-{
-    uint64_t from = clock_us();
-    int err = 0;
-
-    if (w->first > 0 && ++w->first <= w->last) {
-        return 0;
-    }
-    err = run(w, OP_FIRST, 0, &w->first);
-    if (err == 0 && w->first == 0) {
-        err = run(w, OP_FILL, w->seat->rows, NULL);
-        if (err == 0) {
-            err = run(w, OP_FIRST, 0, &w->first);
-        }
-    }
-    if (err == 0) {
-        err = run(w, OP_LAST, 0, &w->last);
-    }
-    w->excluded_us += clock_us() - from;
     return err;
 }
 
@@ -119,16 +91,11 @@ static int one_op(struct worker *w)
         return run(w, OP_FILL, w->seat->rows, NULL);
     case TASK_BATCHES:
         return run(w, OP_FILL, BATCH_ROWS, NULL);
-    case TASK_DELETE:
-        return run(w, OP_DELETE, w->first, NULL);
     case TASK_ACKS:
         return run(w, OP_INSERT, -++w->next, NULL);
-    case TASK_VACUUM:
-        return run(w, OP_VACUUM, 0, NULL);
     default:
         row = 1 + (int64_t)(next_random(w) % (uint64_t)w->seat->rows);
-        return run(w, w->seat->task == TASK_READ ? OP_READ : OP_UPDATE, row,
-                   NULL);
+        return run(w, OP_READ, row, NULL);
     }
 }
 
@@ -156,11 +123,7 @@ static int stream(struct worker *w, uint64_t begin)
     struct seat *s = w->seat;
     int err = 0;
 
-    w->excluded_us = 0;
     while (more(w, now, begin + s->us)) {
-        if (s->task == TASK_DELETE && (err = find_row(w)) != 0) {
-            break;
-        }
         uint64_t from = clock_ns(CLOCK_MONOTONIC), ns;
         err = one_op(w);
         ns = clock_ns(CLOCK_MONOTONIC);
@@ -184,7 +147,7 @@ static int stream(struct worker *w, uint64_t begin)
     if (now - ack > s->gap_us) { /* The commits did not resume. */
         s->gap_us = now - ack;
     }
-    s->elapsed_us = now - begin - w->excluded_us;
+    s->elapsed_us = now - begin;
     if (s->task == TASK_ACKS || (s->ops > 0 && s->errors < ERRORS_MAX)) {
         return 0; /* the errors are counted */
     }
@@ -297,21 +260,13 @@ static int work(struct worker *w)
 static int prepare(struct worker *w)
 {
     int64_t last;
-    int err = 0;
+    int err = client_open(&w->client, &w->seat->target);
 
-    w->clients = calloc((size_t)w->seat->connections + 1, sizeof *w->clients);
-    if (w->clients == NULL) {
-        return -ENOMEM;
-    }
-    for (int i = 0; i <= w->seat->connections && err == 0; i++) {
-        w->client = w->clients + i;
-        err = client_open(w->client, &w->seat->target);
-    }
     if (err == -EBUSY) {
         err = -EIO;
     }
     if (err != 0) {
-        memcpy(w->seat->why, w->client->why, sizeof w->seat->why);
+        memcpy(w->seat->why, w->client.why, sizeof w->seat->why);
         return err;
     }
     err = run(w, OP_LAST, 0, &last);
@@ -323,19 +278,6 @@ static int prepare(struct worker *w)
     }
     w->seat->busy = 0;
     return err;
-}
-
-/* The same work in another thread, unmeasured. */
-static void *work_beside(void *data)
-{
-    struct seat seat = *(const struct seat *)data;
-    struct worker w = {.seat = &seat, .random = 1};
-
-    seat.samples = SAMPLES_MAX;
-    if (prepare(&w) != 0 || stream(&w, clock_us()) != 0) {
-        exit(1);
-    }
-    return NULL;
 }
 
 int worker_main(const char *seat)
@@ -359,18 +301,10 @@ int worker_main(const char *seat)
             sleep_us(CREW_POLL_US);
         }
         sleep_until(w.memory->start_us);
-        for (int k = 0; k < w.seat->threads; k++) {
-            pthread_t thread;
-            if (pthread_create(&thread, NULL, work_beside, w.seat) != 0) {
-                return 1;
-            }
-        }
         uint64_t cpu = clock_ns(CLOCK_PROCESS_CPUTIME_ID);
         err = work(&w);
         w.seat->cpu_us = (clock_ns(CLOCK_PROCESS_CPUTIME_ID) - cpu) / 1000;
     }
-    if (w.client != NULL) {
-        client_close(w.client);
-    }
+    client_close(&w.client);
     return err == 0 ? 0 : 1;
 }

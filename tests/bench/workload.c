@@ -19,39 +19,23 @@ const struct workload workloads[] = {
      .in_short = true, .compared = WITH_BOTH},
     {"W1-read", "one writer, readers on the followers", TASK_INSERT, 0, 1, 1,
      .readers = 2, .compared = WITH_SQLITE, .compared_seconds = 1},
-    {"W2-16-read", "16 writers, readers on the followers", TASK_INSERT, 0, 16,
-     1, .readers = 2},
-    {"W2-4", "4 writers on one database", TASK_INSERT, 0, 4, 1,
-     .on_floor = true},
     {"W2-16", "16 writers on one database", TASK_INSERT, 0, 16, 1,
      .on_floor = true, .in_short = true, .compared = WITH_BOTH},
     {"W2-16-all", "16 writers on one database, spread over all nodes",
      TASK_INSERT, 0, 16, 1, .placement = ON_ALL_NODES, .compared = WITH_SQLITE,
      .compared_seconds = 1},
-    {"W2-64", "64 writers on one database", TASK_INSERT, 0, 64, .databases = 1},
     {"W3-4", "4 writers on 4 databases", TASK_INSERT, 0, 4, 4,
      .on_floor = true},
     {"W3", "16 writers on 16 databases", TASK_INSERT, 0, 16, 16,
      .on_floor = true, .in_short = true, .compared = WITH_POSTGRES,
      .compared_seconds = 10},
-    {"W3-all", "16 writers on 16 databases, spread over all nodes", TASK_INSERT,
-     0, 16, 16, .placement = ON_ALL_NODES},
     {"W4", "batches of 1,000 rows", TASK_FILL, 1000, 1, 1, .in_short = true,
      .compared = WITH_BOTH},
-    {"W5-update", "update of a row", TASK_UPDATE, 0, 1, .databases = 1},
-    {"W5-delete", "deletion of a row", TASK_DELETE, 0, 1, .databases = 1},
-    {"V", "VACUUM", TASK_VACUUM, 0, 1, .databases = 1},
     {"R1", "point reads", TASK_READ, 0, 1, 1, .in_short = true,
      .compared = WITH_SQLITE "," ARM_CONTROL, .compared_seconds = 0.5},
-    {"R2", "point reads beside one writer", TASK_READ, 0, 1, 1, .beside = 1},
-    {"R2-16", "point reads beside 16 writers", TASK_READ, 0, 1, 1,
-     .beside = 16},
     {"R2-follower", "point reads on a follower during writes", TASK_READ, 0, 1,
      1, .beside = 1, .placement = AT_FOLLOWER, .compared = WITH_SQLITE,
      .compared_seconds = 0.5},
-    {"R3", "point reads in one of 2 threads", TASK_READ, 0, 1, 1, .threads = 1},
-    {"R4", "point reads by 200 connections", TASK_READ, 0, 1, 1,
-     .connections = 199},
 };
 const int workloads_n = sizeof workloads / sizeof *workloads;
 
@@ -148,8 +132,6 @@ void workload_add_workers(const struct workload *w, struct arm *a,
         struct seat *s = arm_add(a, crew, i % w->databases, node_of(w, a, i));
         s->pause_us = w->pause_us;
         s->task = w->task;
-        s->threads = w->threads;
-        s->connections = w->connections;
         s->rows = w->rows > 0 ? w->rows : s->rows;
     }
     for (int i = 0; i < w->beside; i++) {

@@ -18,7 +18,6 @@ struct workload {
     int beside;    /* more workers that insert, unmeasured */
     bool on_floor; /* the quorum floor can do it */
     bool in_short;
-    int threads, connections; /* as in struct seat */
     int readers; /* So many other nodes are read now and then, unmeasured. */
     enum placement placement;
     unsigned pause_us;    /* The pause before each write of TASK_PACED. */

@@ -6,14 +6,10 @@ rows must be there, the same on every node. What applications.py has is used as
 people use it. They are built under build/suites from PyPI, npm, Maven Central,
 the Go module proxy and crates.io; a program that is unavailable fails. Exit
 status 1 when anything is wrong.
-
-programs.py -speed: how fast two of them are on one of three nodes, beside a file
-of their own: medians of five interleaved rounds. `scripts/bench programs` calls it.
 """
 
 import hashlib
 import shutil
-import statistics
 import subprocess
 import sys
 import time
@@ -183,53 +179,7 @@ def check(name, count):
     return not wrong
 
 
-def rate(name, command, path, what, count, managed):
-    """Of one run, by the program's own clock."""
-    if name in BY_RUN and managed:
-        command = [marmot.MARMOT, "run", "--", *command]
-    done = subprocess.run(
-        [str(part) for part in [*command, path, what, count]],
-        env=marmot.environment(managed and name not in BY_RUN),
-        text=True,
-        stdin=subprocess.DEVNULL,
-        stdout=subprocess.PIPE,
-        check=True,
-    )
-    return int(done.stdout.split("/s")[0])
-
-
-def speed():
-    marmot.FAST_FOLDER = None  # a disk, whose syncs take time
-    cluster = marmot.Cluster(3)
-    try:
-        plain = str(cluster.folder / "plain.db")
-        for path in plain, cluster[1].path():
-            marmot.make_database(path, SETUP)
-        cluster.start()
-        for name in "better-sqlite3", "modernc":
-            command = PROGRAMS[name]()
-            for what, count in ("commits", 300), ("reads", 30000):
-                rates = [
-                    [
-                        rate(name, command, path, what, count, path != plain)
-                        for path in (plain, cluster[1].path())
-                    ]
-                    for _ in range(5)
-                ]
-                own, on_node = map(statistics.median, zip(*rates))
-                print(
-                    f"{name:15} {what:8} plain {own:6.0f}/s, on three nodes "
-                    f"{on_node:6.0f}/s: {on_node / own:.2f}",
-                    flush=True,
-                )
-    finally:
-        cluster.close()
-
-
 def main(words):
-    if words == ["-speed"]:
-        speed()
-        return 0
     count = int(words.pop()) if words and words[-1].isdigit() else 100
     every = [*PROGRAMS, *APPLICATIONS]
     unknown = [name for name in words if name not in every]

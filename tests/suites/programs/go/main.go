@@ -1,5 +1,4 @@
-// Transfers by the driver that the build tag names, or point reads: PATH TAG
-// COUNT, PATH reads COUNT
+// Transfers by the driver that the build tag names: PATH TAG COUNT
 package main
 
 import (
@@ -8,7 +7,6 @@ import (
 	"log"
 	"os"
 	"strconv"
-	"time"
 )
 
 func main() {
@@ -17,35 +15,19 @@ func main() {
 		log.Fatal(err)
 	}
 	count, _ := strconv.Atoi(os.Args[3])
-	start, done := time.Now(), 0
-	if os.Args[2] == "reads" {
-		if err := read(db, count); err != nil {
-			log.Fatal(err)
-		}
-		fmt.Printf("%.0f/s\n", float64(count)/time.Since(start).Seconds())
-		return
-	}
+	done := 0
 	for i := 0; i < count; i++ {
 		if err := transfer(db, i); err != nil {
 			log.Fatal(err)
 		}
 		done++
 	}
-	fmt.Printf("%.0f/s\n", float64(done)/time.Since(start).Seconds())
 	var sum int
 	if err := db.QueryRow("SELECT sum(n) FROM accounts").Scan(&sum); err != nil {
 		log.Fatal(err)
 	}
 	fmt.Println("committed", done, "sum", sum)
 	db.Close()
-}
-
-func read(db *sql.DB, count int) error {
-	statement, err := db.Prepare("SELECT n FROM accounts WHERE id = ?")
-	for i, n := 0, 0; i < count && err == nil; i++ {
-		err = statement.QueryRow(1 + i%4).Scan(&n)
-	}
-	return err
 }
 
 func transfer(db *sql.DB, i int) error {

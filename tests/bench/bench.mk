@@ -1,0 +1,19 @@
+# Application workloads (`scripts/install-deps bench`). APPLICATIONS has the
+# arguments of tests/bench/applications/run.py.
+$(BUILD)/bench/relay: $(call obj,$(addprefix tests/bench/,applications/relay.c delay.c bytes_io.c)) $(BUILD)/base.a
+	@mkdir -p $(@D)
+	$(CC) $(LDFLAGS) -o $@ $^
+
+$(BUILD)/bench/go/client: tests/bench/applications/client.go tests/drivers/programs/go/go.mod
+	@mkdir -p $(@D)
+	cp $^ $(@D)
+	CGO_ENABLED=0 "$$(scripts/get-go)" build -C $(@D) -mod=mod -buildvcs=false -o client
+
+$(BUILD)/bench/wheels:
+	/usr/bin/python3 -m pip install --quiet --root-user-action ignore --target $@ apsw==3.55.0.0
+
+bench-applications: all $(addprefix $(BUILD)/bench/,relay go/client wheels)
+	MARMOT_BUILD=$(BUILD) PYTHONPATH=tests/lib /usr/bin/python3 \
+	    tests/bench/applications/run.py $(APPLICATIONS)
+
+.PHONY: bench-applications
