@@ -240,7 +240,7 @@ help:
 	@echo "bench-full all of it: half an hour on a quiet machine"
 	@echo "dist       portable tarballs for amd64 and arm64 in build/dist; tarball: for one ARCH"
 	@echo "image      a container image of the portable release"
-	@echo "dist-test dist-e2e dist-speed  the tests of the portable release"
+	@echo "dist-test dist-e2e dist-speed dist-cross  the tests of the portable release"
 	@echo "release-check  every long suite, with one table of results; it resumes"
 	@echo "deb        a Debian package of this state, beside the folder"
 	@echo "format lint compile_commands.json install uninstall clean"

@@ -114,6 +114,7 @@ int doctor_command(const struct call *c)
                    "is neither beside this program nor in ../lib");
     }
     if (c->run) {
+        d.needs_run = doctor_lacks_glibc(c);
         doctor_trace(&d);
     } else if (doctor_find(&d, c->argv[0])) {
         doctor_program(&d);

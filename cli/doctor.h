@@ -51,6 +51,8 @@ int doctor_run(char *const argv[], char *out, size_t size);
 /* Fills d->program; false when there is nothing more to look at. */
 bool doctor_find(struct doctor *d, const char *command);
 void doctor_program(struct doctor *d);
+/* Returns true if the command is a static or a musl program. */
+bool doctor_lacks_glibc(const struct call *c);
 /* Reports which SQLCipher databases are refused. */
 void doctor_cipher(struct doctor *d, enum finding finding, const char *path);
 /* A library or module by itself: what does it say about SQLite? */

@@ -178,6 +178,22 @@ void doctor_cipher(struct doctor *d, enum finding finding, const char *path)
                "replicated, and writes to it are refused");
 }
 
+static bool lacks_glibc(const struct elf_look *e)
+{
+    return e->interp[0] == '\0' || strstr(e->interp, "ld-musl") != NULL;
+}
+
+bool doctor_lacks_glibc(const struct call *c)
+{
+    struct doctor d = {.call = c, .findings = json_array()};
+    struct elf_look e;
+    bool lacks = doctor_find(&d, c->argv[0]) && elf_look(d.program, &e) == 0 &&
+                 e.elf && lacks_glibc(&e);
+
+    json_decref(d.findings);
+    return lacks;
+}
+
 static bool can_be_preloaded(struct doctor *d, const struct elf_look *e)
 {
     if (!e->elf) {
@@ -190,14 +206,16 @@ static bool can_be_preloaded(struct doctor *d, const struct elf_look *e)
                    "has %u bits, or is for another processor: the library is "
                    "not loaded into it",
                    e->bits);
-    } else if (e->interp[0] == '\0' || strstr(e->interp, "ld-musl") != NULL) {
+    } else if (lacks_glibc(e)) {
         d->needs_run = true;
         doctor_say(d, e->holds ? FINDING_WORKS : FINDING_UNKNOWN, d->program,
                    NULL, "%s: marmot run answers its system calls%s",
                    e->interp[0] == '\0' ? "is static"
                                         : "is made for another C library, musl",
                    e->holds ? ", and SQLite is compiled in"
-                            : "; no SQLite was found in it");
+                   : e->interp[0] == '\0'
+                       ? "; no SQLite was found in it"
+                       : "; its libraries were not examined");
         if (e->holds) {
             doctor_settings_compiled_in(d, d->program, e);
         }

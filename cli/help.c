@@ -103,6 +103,9 @@ void cli_help(const struct flag *node_flags)
     print_flags(command_flags, false);
     puts("\nFlags of a node:\n");
     print_flags(node_flags, false);
+    puts(
+        "\nA node also reads its flags from variables: MARMOT_DB_DIR sets "
+        "-db-dir.");
 }
 
 void help_print_command(const struct command *c)

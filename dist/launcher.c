@@ -10,13 +10,13 @@
 #define GRACE_S 30
 #define GRACE_S_MAX 86400
 
+static const char synopsis[] =
+    "usage: marmot-run [-singleton PATH] [-timeout SECONDS] -- PROGRAM "
+    "[ARGUMENT]...";
+
 static int usage(const char *why)
 {
-    fprintf(stderr,
-            "marmot-run: %s\n"
-            "usage: marmot-run [-singleton PATH] [-timeout SECONDS] -- PROGRAM "
-            "[ARGUMENT]...\n",
-            why);
+    fprintf(stderr, "marmot-run: %s\n%s\n", why, synopsis);
     return 2;
 }
 
@@ -25,6 +25,7 @@ int main(int argc, char **argv)
     static const struct option known[] = {
         {"singleton", required_argument, NULL, 's'},
         {"timeout", required_argument, NULL, 't'},
+        {"help", no_argument, NULL, 'h'},
         {NULL, 0, NULL, 0},
     };
     struct flags flags = {.known = known, .in_order = true};
@@ -36,6 +37,9 @@ int main(int argc, char **argv)
     while ((flag = flags_next(&flags, argc, argv, why, sizeof why)) != -1) {
         if (flag == FLAG_WRONG) {
             return usage(why);
+        }
+        if (flag == 'h') {
+            return puts(synopsis) < 0;
         }
         if (flag == 's') {
             database = optarg;

@@ -65,6 +65,7 @@ static int run(const struct options *options)
     if (options->claim) {
         return claimed ? 0 : 1;
     }
+    options_log_unknown_variables();
     status = node_run(options);
     owner_give_files(options->raft_path);
     return status;

@@ -166,7 +166,10 @@ int secret_file_read(const char *path, struct keys *keys, char *why,
 
     if (f == NULL || fstat(fileno(f), &st) != 0) {
         rv = -errno;
-        snprintf(why, size, "cannot read %s: %s", path, strerror(errno));
+        snprintf(what, sizeof what, ". Make the node's user, %u, its owner",
+                 geteuid());
+        snprintf(why, size, "cannot read %s: %s%s", path, strerror(-rv),
+                 rv == -EACCES ? what : "");
         if (f != NULL) {
             fclose(f);
         }

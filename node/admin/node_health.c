@@ -312,8 +312,7 @@ bool watch_reads_work(struct node *n, char *why, size_t size)
 /* Health tolerates a database that has only just begun to arrive. */
 static bool awaits_database(const struct node *n, char *why, size_t size)
 {
-    if (archiver_is_restoring(n)) {
-        snprintf(why, size, "-archive-restore is reading the archive");
+    if (archiver_is_restoring(n, why, size)) {
         return true;
     }
     for_each_active (db, n) {

@@ -181,12 +181,23 @@ static void stop(struct archiver *a)
     atomic_store(&a->watch.task.cancelled, true);
 }
 
-bool archiver_is_restoring(const struct node *n)
+bool archiver_is_restoring(const struct node *n, char *why, size_t size)
 {
     const struct archiver *a = n->archiver;
+    const char *problem;
 
-    return a != NULL && (a->auto_restores.count > 0 ||
-                         a->auto_restores.names_state != NAMES_DONE);
+    if (a == NULL || (a->auto_restores.count == 0 &&
+                      a->auto_restores.names_state == NAMES_DONE)) {
+        return false;
+    }
+    problem = a->auto_restores.problem != NULL ? a->auto_restores.problem
+                                               : a->notices[NOTICE_AMBIGUOUS];
+    if (problem != NULL) {
+        snprintf(why, size, "-archive-restore has failed: %s", problem);
+    } else {
+        snprintf(why, size, "-archive-restore is reading the archive");
+    }
+    return true;
 }
 
 /* With -exec, the disk may vanish with the container, and the other nodes may

@@ -41,8 +41,9 @@ bool archiver_may_supply(void *node, const struct database *db, char *why,
 bool archiver_download_is_due(const struct database *db);
 void archiver_download(struct node *n, struct database *db);
 
-/* Returns true until every database in the archive has been considered. */
-bool archiver_is_restoring(const struct node *n);
+/* Returns true until every database in the archive has been considered.
+ * Meanwhile it describes the progress or the failure in `why`. */
+bool archiver_is_restoring(const struct node *n, char *why, size_t size);
 
 /* ---- the control pane ---- */
 

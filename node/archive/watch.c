@@ -65,7 +65,8 @@ void watch_take(struct archiver *a, struct other_writers *found)
 
     if (found->cluster[0] != '\0' && a->notices[NOTICE_OTHER_WRITER] == NULL) {
         archiver_notice(a, NOTICE_OTHER_WRITER, "-",
-                        "cluster %s also writes to the archive %s. Give each "
+                        "cluster %s also writes to the archive %s. Stop a "
+                        "container before you start its replacement. Give each "
                         "cluster its own prefix, rehearse with "
                         "-archive-restore-from, and run marmot verify -archive",
                         found->cluster, a->url);

@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/err.h"
 #include "base/log.h"
 #include "base/new_file.h"
 
@@ -59,8 +60,17 @@ void owner_make_db_dir(const struct options *o)
     struct stat parent;
     int fd;
 
-    if (o->db_dir[0] == '\0' || !(o->claim || is_first_start(o)) ||
-        mkdir(o->db_dir, 0700) != 0) {
+    if (o->db_dir[0] == '\0' || !(o->claim || is_first_start(o))) {
+        return;
+    }
+    if (mkdir(o->db_dir, 0700) != 0) {
+        if (errno != EEXIST) {
+            log_error(
+                "db_dir",
+                "path=%s why=\"cannot create it: %s. Its parent directory must "
+                "exist, and user %u must be able to write there\"",
+                o->db_dir, err_str(-errno), geteuid());
+        }
         return;
     }
     fd = open(o->db_dir, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);

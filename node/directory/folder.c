@@ -526,7 +526,9 @@ static int watch_events(struct folder *f, char *why, size_t size)
     f->watch = inotify_add_watch(f->events_fd, dir, EVENTS);
     if (f->watch < 0) {
         rv = -errno;
-        snprintf(why, size, "-db-dir %s: %s", dir, uv_strerror(rv));
+        snprintf(
+            why, size, "-db-dir %s: %s%s", dir, uv_strerror(rv),
+            rv == -ENOENT ? ". Mount its disk, or create the directory" : "");
         return rv;
     }
     uv_poll_init(f->node->loop, &f->events, f->events_fd);

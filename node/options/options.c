@@ -227,7 +227,9 @@ static int read_words(struct parse *p, int argc, char **argv,
         }
     }
     return optind == argc ? 0
-                          : options_bad(p, "%s: not a flag; see marmot -help",
+                          : options_bad(p,
+                                        "%s: not a flag. Put quotes around a "
+                                        "value with spaces; see marmot -help",
                                         argv[optind]);
 }
 

@@ -109,6 +109,9 @@ void options_close(struct options *o);
 /* Returns true if the environment alone can configure a node. */
 bool options_in_environment(void);
 
+/* Warns about each MARMOT_ variable that no part of Marmot reads. */
+void options_log_unknown_variables(void);
+
 /* What a removed node with these options needs to join its cluster again. */
 const char *options_rejoin_advice(const struct options *o);
 

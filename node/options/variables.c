@@ -1,10 +1,13 @@
 /* Flags from the environment, such as MARMOT_DB_DIR. */
+#include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/environment.h"
 #include "base/flags.h"
+#include "base/log.h"
 #include "node/options/values.h"
 
 bool options_in_environment(void)
@@ -12,6 +15,45 @@ bool options_in_environment(void)
     return environment_flag("node-id") != NULL ||
            environment_flag("peers") != NULL ||
            environment_flag("config") != NULL;
+}
+
+static bool has_name(const char *entry, const char *name)
+{
+    size_t len = strlen(name);
+
+    return strncmp(entry, name, len) == 0 && entry[len] == '=';
+}
+
+static bool is_known(const char *entry)
+{
+    /* Commands, libraries and child processes use these. Kubernetes sets the
+     * last two kinds for a Service named "marmot". */
+    static const char others[] =
+        "MARMOT_@(ABORT_ON_BUG|AFTER|BEGIN|DB|FAIL*|GAP|HOOK_KEY|INIT_FD|"
+        "LIBRARY|"
+        "LOCK_WAIT|LOG|PANE|PUBLISH_URL|READ|REQUIRE|RESULTS|RESUMES|SINGLETON|"
+        "STREAMS|PORT*|SERVICE_*)=*";
+    char name[ENVIRONMENT_NAME_BYTES];
+
+    for (const struct node_flag *f = node_flags; f->text.name != NULL; f++) {
+        environment_name(f->text.name, name);
+        if (has_name(entry, name)) {
+            return true;
+        }
+    }
+    return fnmatch(others, entry, FNM_EXTMATCH) == 0;
+}
+
+void options_log_unknown_variables(void)
+{
+    for (char **entry = environ; *entry != NULL; entry++) {
+        if (fnmatch("MARMOT_*", *entry, 0) == 0 && !is_known(*entry)) {
+            log_warn("unknown_variable",
+                     "name=%.*s why=\"it sets no flag. Check its spelling with "
+                     "marmot help\"",
+                     (int)strcspn(*entry, "="), *entry);
+        }
+    }
 }
 
 /* A repeatable flag has one value on each line. */

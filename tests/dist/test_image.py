@@ -136,6 +136,10 @@ class Image(Containers):
     def test_size(self):
         self.assertLess(int(podman("image", "inspect", "-f{{.Size}}", "marmot")), 50e6)
 
+    def test_install_launcher_names_a_directory_that_it_cannot_write(self):
+        said = podman("run", "marmot", "install-launcher", "/opt", check=False)
+        self.assertRegex(said, "cannot write to /opt.* user 999 ")
+
     def test_the_example_of_the_manual(self):
         (block,) = manual.blocks("console")["KUBERNETES.md#the-image"]
         start, status = block.strip().rsplit("\n", 1)

@@ -61,6 +61,19 @@ class Systems(Case):
         alone = "env LD_PRELOAD=/libmarmot-preload.so"
         self.replicates(root, f"{PRELOAD_MUSL} sqlite3", f"{alone} sqlite3")
 
+    def test_doctor_does_not_offer_the_glibc_library_to_a_musl_program(self):
+        doctor = "marmot doctor -run sqlite3 /tmp/a.db 'CREATE TABLE t(a)'"
+        node = (
+            "marmot",
+            "-node-id=1",
+            "-db-path=/tmp/a.db",
+            "-exec",
+            f"LD_PRELOAD= {doctor}",
+        )
+        self.assertIn(
+            "with marmot run -- sqlite3", self.inside(self.root("musl"), *node)
+        )
+
     def test_no_libc(self):
         self.replicates(self.root("static"))
 

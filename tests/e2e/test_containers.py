@@ -131,6 +131,17 @@ class Exec(Case):
         os.kill(descendants(node.process.pid)[0], signal.SIGTERM)
         self.assertEqual(node.wait_exit(), 3)
 
+    def test_the_log_explains_a_wrong_configuration(self):
+        node = self.node()
+        missing = node.folder / "missing"
+        node.env = {"MARMOT_DBDIR": "a", "MARMOT_SHARDS": "1", "MARMOT_REQUIRE": "1"}
+        node.start("-db-dir", missing / "databases")
+        self.assertExits(node, "parent directory must exist")
+        self.assertIn("unknown_variable name=MARMOT_DBDIR ", node.log())
+        self.assertNotRegex(node.log(), "name=MARMOT_(SHARDS|REQUIRE)")
+        node.start("-archive", missing, "-archive-restore", "-exec", "true")
+        node.wait_log(f"exec_waiting .*{missing}")
+
     def test_a_bad_command_is_reported(self):
         node = self.node()
         self.assertExits(node.start("-exec", "a && b"), "use sh -c", 2)
