@@ -308,6 +308,9 @@ void proposal_part(struct session *s, const struct session_propose *m)
         chain_step(db);
         proposal_step(db);
     }
+    if (db->lease.recalled) {
+        db->env->wake(db->env->data, db); /* The lease follows the proposal. */
+    }
 }
 
 void proposal_submit(struct database *db, struct proposal *p)

@@ -47,6 +47,8 @@
 #define TURNS_PAUSE_US 10000000u
 /* A writer that never pauses has its next turn within this many round trips. */
 #define BUSY_TRIPS 6u
+/* From this round trip on, a commit takes longer than a handover. */
+#define SLOW_COMMIT_US 250u
 
 static uint64_t now(const struct database *db)
 {
@@ -430,17 +432,18 @@ static void expect_recall(struct database *db)
 }
 
 /* Returns how long a recalled lease is kept. A handover takes about one round
- * trip, so writers that can share a commit get half of that. If none waits, the
- * time that the last commit will take counts as spent. */
+ * trip, so writers that can share a commit get half of that. Any other writer
+ * would have to wait for the last commit, during which the lease can travel. */
 static uint64_t quantum_us(const struct database *db)
 {
     const struct session *next = session_first_waiting(db);
     uint64_t quantum = db->env->times.quantum_us, trip = distance_us(db);
 
-    if (next != NULL) {
-        return next->chains && trip / 2 > quantum ? trip / 2 : quantum;
+    if (next != NULL && next->chains) {
+        return trip / 2 > quantum ? trip / 2 : quantum;
     }
-    return trip >= quantum && proposal_next(db, NULL) != NULL ? 0 : quantum;
+    return trip >= SLOW_COMMIT_US && proposal_next(db, NULL) != NULL ? 0
+                                                                     : quantum;
 }
 
 /* On a slow link, a new lease is usable only after the log has arrived, which

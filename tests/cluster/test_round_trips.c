@@ -6,6 +6,7 @@
 
 #define ONE_WAY_US (20 * MS)
 #define WRITES 15u
+#define RATE_TRIPS 100u
 
 static struct sim *start(bool crowded, enum sim_mutant mutant)
 {
@@ -153,34 +154,36 @@ static void the_predicted_writer_may_fall_silent(void **state)
     }
 }
 
-static void assert_rate(unsigned per_node, enum read_your_writes mode,
-                        double least)
+static void assert_rate(uint64_t one_way_us, unsigned per_node,
+                        enum read_your_writes mode, double least)
 {
     static const unsigned guests[] = {0, 3, 4, 5}; /* These use database 0. */
     struct sim *s = start(true, MUTANT_NONE);
     struct timing_writer w[12];
     uint64_t commits = 0, longest_us = 0;
-    double rate;
+    double rate, longest;
 
     for (unsigned i = 0; i < 3; i++) {
         s->nodes[i].node.own_options.read_your_writes = mode;
+        net_distance(s, i, one_way_us - MS / 2);
     }
     pass(s, 3 * SECOND);
     for (unsigned i = 0; i < 3 * per_node; i++) {
         w[i].guest = s->nodes[i % 3].guests[guests[i / 3]];
     }
-    timing_run(s, w, 3 * per_node, 4 * SECOND);
+    timing_run(s, w, 3 * per_node, 2 * one_way_us * RATE_TRIPS);
     for (unsigned i = 0; i < 3 * per_node; i++) {
         commits += w[i].commits;
         longest_us =
             w[i].longest_us > longest_us ? w[i].longest_us : longest_us;
     }
-    rate = (double)commits / round_trips(4 * SECOND);
+    rate = (double)commits / RATE_TRIPS;
+    longest = (double)longest_us / (double)(2 * one_way_us);
     print_message(
         "%u busy on each node: %.2f commits per round trip, longest wait "
         "%.1f\n",
-        per_node, rate, round_trips(longest_us));
-    assert_true(rate >= least && round_trips(longest_us) <= 15);
+        per_node, rate, longest);
+    assert_true(rate >= least && longest <= 15);
     assert_int_equal(s->report.conflicts, 0);
     sim_free(s);
 }
@@ -188,11 +191,17 @@ static void assert_rate(unsigned per_node, enum read_your_writes mode,
 static void busy_writers_on_all_nodes_share_round_trips(void **state)
 {
     (void)state;
-    assert_rate(1, READ_YOUR_WRITES_NEVER, 0.7);
-    assert_rate(4, READ_YOUR_WRITES_NEVER, 2.5);
+    assert_rate(ONE_WAY_US, 1, READ_YOUR_WRITES_NEVER, 0.7);
+    assert_rate(ONE_WAY_US, 4, READ_YOUR_WRITES_NEVER, 2.5);
     print_message("with -read-your-writes always:\n");
-    assert_rate(1, READ_YOUR_WRITES_ALWAYS, 0.4);
-    assert_rate(4, READ_YOUR_WRITES_ALWAYS, 1.4);
+    assert_rate(ONE_WAY_US, 1, READ_YOUR_WRITES_ALWAYS, 0.4);
+    assert_rate(ONE_WAY_US, 4, READ_YOUR_WRITES_ALWAYS, 1.4);
+}
+
+static void near_nodes_pass_the_lease_during_the_commit(void **state)
+{
+    (void)state;
+    assert_rate(MS, 1, READ_YOUR_WRITES_ALWAYS, 0.34);
 }
 
 /* A node falls silent, or the leader moves, while leases go round with their
@@ -309,6 +318,7 @@ int main(void)
         cmocka_unit_test(a_lease_in_advance_is_returned_if_nobody_writes),
         cmocka_unit_test(the_predicted_writer_may_fall_silent),
         cmocka_unit_test(busy_writers_on_all_nodes_share_round_trips),
+        cmocka_unit_test(near_nodes_pass_the_lease_during_the_commit),
         cmocka_unit_test(no_returned_commit_is_lost_to_a_new_leader),
         cmocka_unit_test(no_returned_commit_is_lost_to_a_reelected_leader),
         cmocka_unit_test(a_follower_waits_for_the_disk_of_the_leader),
