@@ -11,6 +11,9 @@
 #define CHECK_US 100000u
 /* Shorter transactions are not announced, because their commit ends the wait.
  */
+#define OPEN_US 2000u
+/* Announcements repeat at this interval, which also applies to a slow commit.
+ */
 #define ANNOUNCE_US 8000u
 /* A new leader grants no lease until those of its predecessor have expired. */
 #define NEW_LEADER_LEASES 3u
@@ -69,16 +72,19 @@ static void send_writing(struct node *n, const struct database *db)
 static void announce_writer(struct node *n, struct database *db)
 {
     uint64_t *due_us = &db->reads.announce_us, now;
+    const struct session *s = session_writing(db);
 
-    if (!db->lease.recalled || session_writing(db) == NULL || db->m == NULL) {
+    if (!db->lease.recalled || s == NULL || db->m == NULL) {
         *due_us = 0;
         return;
     }
     now = db_now(db);
+    if (*due_us == 0) {
+        *due_us =
+            s->turn == TURN_OWNED ? s->since_us + OPEN_US : now + ANNOUNCE_US;
+    }
     if (now >= *due_us) {
-        if (*due_us != 0) {
-            send_writing(n, db);
-        }
+        send_writing(n, db);
         *due_us = now + ANNOUNCE_US;
     }
     db_wake_after(db, *due_us - now);
