@@ -91,12 +91,28 @@ enum {
     IS_FSYNC,
     IS_FDATASYNC,
     IS_FTRUNCATE,
+    IS_SLEEP,
+    IS_CLOCK_SLEEP,
     IS_UNLINKAT,
     IS_RENAMEAT2,
     IS_UNLINK,
     IS_RMDIR,
     IS_RENAME,
     IS_RENAMEAT,
+    SLEEP_REST,
+    SLEEP_HAS_NO_REST,
+    REST_SAVE,
+    REST_REQUEST,
+    REST_DISTANCE,
+    REST_SHIFT,
+    REST_IS_FAR,
+    GO_CALLER,
+    GO_OFFSET,
+    GO_IS_SYSCALL,
+    CLOCK_REST,
+    CLOCK_HAS_NO_REST,
+    SLEEP_CALLER,
+    SLEEP_IS_STATIC,
     NAME_MARK,
     NAME_IS_OWN,
     OPENAT_FLAGS,
@@ -133,6 +149,9 @@ enum {
 #define GET(here, field)                        \
     [here] = BPF_STMT(BPF_LD | BPF_W | BPF_ABS, \
                       (unsigned)offsetof(struct seccomp_data, field))
+#define GET_HIGH(here, field)                   \
+    [here] = BPF_STMT(BPF_LD | BPF_W | BPF_ABS, \
+                      (unsigned)offsetof(struct seccomp_data, field) + 4)
 #define IF(here, how, value, yes, no)                             \
     [here] = BPF_JUMP(BPF_JMP | (how) | BPF_K, (unsigned)(value), \
                       (unsigned char)((yes) - (here)-1),          \
@@ -158,6 +177,46 @@ static int install(struct sock_fprog program)
     return fd < 0 ? -errno : fd;
 }
 
+#define FRAME_BYTES 512
+#define GO_ALIGNMENT 32
+#define GO_SYSCALL_OFFSET 14
+
+/* A filter cannot read memory, so it recognizes a sleep that may be a busy
+ * handler's by its registers. A wrong guess costs only time. The call comes
+ * from below 4 GiB, where no shared libc is, and has one of these forms:
+ *
+ * - clock_nanosleep() without a remainder, as in a static glibc.
+ * - nanosleep() with a remainder in a separate allocation, as in recent
+ *   versions of modernc.org/libc. A C program has both times in one stack
+ *   frame. Its call must pass, because a signal that interrupts a stopped call
+ *   leaves the remainder unset.
+ * - nanosleep() without a remainder from Go's Syscall6 on x86-64, as in earlier
+ *   versions. Go's scheduler makes the same call thousands of times a second,
+ *   from another offset in another function. */
+static void add_sleep_rules(struct sock_filter code[INSTRUCTIONS])
+{
+    const struct sock_filter rules[] = {
+        GET(SLEEP_REST, args[1]),
+        IF(SLEEP_HAS_NO_REST, BPF_JEQ, 0, GO_CALLER, REST_SAVE),
+        [REST_SAVE] = BPF_STMT(BPF_MISC | BPF_TAX, 0),
+        GET(REST_REQUEST, args[0]),
+        [REST_DISTANCE] = BPF_STMT(BPF_ALU | BPF_SUB | BPF_X, 0),
+        [REST_SHIFT] = BPF_STMT(BPF_ALU | BPF_ADD | BPF_K, FRAME_BYTES),
+        IF(REST_IS_FAR, BPF_JGT, 2 * FRAME_BYTES, SLEEP_CALLER, PASS),
+        GET(GO_CALLER, instruction_pointer),
+        [GO_OFFSET] = BPF_STMT(BPF_ALU | BPF_AND | BPF_K, GO_ALIGNMENT - 1),
+        IF(GO_IS_SYSCALL, BPF_JEQ, GO_SYSCALL_OFFSET, SLEEP_CALLER, PASS),
+        GET(CLOCK_REST, args[3]),
+        IF(CLOCK_HAS_NO_REST, BPF_JEQ, 0, SLEEP_CALLER, PASS),
+        GET_HIGH(SLEEP_CALLER, instruction_pointer),
+        IF(SLEEP_IS_STATIC, BPF_JEQ, 0, STOP, PASS),
+    };
+
+    for (int i = SLEEP_REST; i <= SLEEP_IS_STATIC; i++) {
+        code[i] = rules[i];
+    }
+}
+
 int filter_install(const struct regions *r)
 {
     const int *high = r->first[BAND_HIGH], *low = r->first[BAND_LOW];
@@ -175,7 +234,10 @@ int filter_install(const struct regions *r)
         IF(IS_PWRITEV2, BPF_JEQ, SYS_pwritev2, WRITE_FILE, IS_FSYNC),
         IF(IS_FSYNC, BPF_JEQ, SYS_fsync, WRITE_FILE, IS_FDATASYNC),
         IF(IS_FDATASYNC, BPF_JEQ, SYS_fdatasync, WRITE_FILE, IS_FTRUNCATE),
-        IF(IS_FTRUNCATE, BPF_JEQ, SYS_ftruncate, WRITE_FILE, IS_UNLINKAT),
+        IF(IS_FTRUNCATE, BPF_JEQ, SYS_ftruncate, WRITE_FILE, IS_SLEEP),
+        IF(IS_SLEEP, BPF_JEQ, SYS_nanosleep, SLEEP_REST, IS_CLOCK_SLEEP),
+        IF(IS_CLOCK_SLEEP, BPF_JEQ, SYS_clock_nanosleep, CLOCK_REST,
+           IS_UNLINKAT),
         IF(IS_UNLINKAT, BPF_JEQ, SYS_unlinkat, NAME_MARK, IS_RENAMEAT2),
         IF(IS_RENAMEAT2, BPF_JEQ, SYS_renameat2, NAME_MARK, IS_UNLINK),
         IF(IS_UNLINK, BPF_JEQ, OLD_UNLINK, STOP, IS_RMDIR),
@@ -219,5 +281,6 @@ int filter_install(const struct regions *r)
         RETURN(PASS, SECCOMP_RET_ALLOW),
     };
 
+    add_sleep_rules(code);
     return install((struct sock_fprog){.len = INSTRUCTIONS, .filter = code});
 }

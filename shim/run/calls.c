@@ -19,6 +19,7 @@
 #include "shim/run/reply.h"
 #include "shim/run/run.h"
 #include "shim/run/served.h"
+#include "shim/run/sleep_call.h"
 #include "shim/syscall/syscall_db.h"
 #include "shim/syscall/syscall_db_file.h"
 #include "shim/syscall/unlocked.h"
@@ -129,9 +130,14 @@ static int lock(const struct seccomp_notif *call, const struct flock *l,
         supervisor_may_wait();
     }
     what = lock_as_caller(call, u, l, region);
+    if (l->l_type == F_WRLCK && l->l_start == SYSCALL_SHM_LOCKS) {
+        sleep_call_note_lock(call, what == -EAGAIN);
+    }
     if (l->l_type == F_WRLCK && what == SYSCALL_DONE) {
         lend_life(call, u);
-    } else if (l->l_type == F_WRLCK) {
+    } else if (l->l_type == F_WRLCK ||
+               (what == SYSCALL_DONE && l->l_start == SYSCALL_SHM_LOCKS &&
+                syscall_db_awaits_turn(u->door))) {
         served_changed(); /* perhaps it waits for its turn */
     }
     return what;
@@ -273,6 +279,14 @@ static bool is_readers(const struct flock *l)
     return l->l_type != F_WRLCK && syscall_db_is_read_lock(l);
 }
 
+/* A reader moves a read mark after each commit, which needs no decision.
+ * The mark READ0 is different: only a checkpoint locks it exclusively. */
+static bool moves_read_mark(const struct flock *l)
+{
+    return l->l_type == F_WRLCK && l->l_len == 1 &&
+           syscall_db_is_read_lock(l) && l->l_start != SYSCALL_SHM_LOCKS + 3;
+}
+
 static void on_lock(const struct seccomp_notif *call, enum region region)
 {
     pid_t tid = (pid_t)call->pid;
@@ -284,7 +298,8 @@ static void on_lock(const struct seccomp_notif *call, enum region region)
     if (!program_read(tid, call->data.args[2], &l, sizeof l)) {
         hidden_report(tid);
         ours = true;
-    } else if (l.l_whence == SEEK_SET) {
+    } else if (l.l_whence == SEEK_SET &&
+               !(region == REGION_SHM && moves_read_mark(&l))) {
         u = region == REGION_SHM && is_readers(&l) ? served_find_again(tid, fd)
                                                    : NULL;
         u = u != NULL ? u : served_find(tid, fd, &ours);
@@ -354,6 +369,10 @@ void calls_answer(const struct seccomp_notif *call)
                          (int)c->args[2]);
         break;
 #endif
+    case SYS_nanosleep:
+    case SYS_clock_nanosleep:
+        sleep_call_answer(call);
+        break;
     case SYS_fcntl:
         on_lock(call, region_of((int)c->args[0]));
         break;

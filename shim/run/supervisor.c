@@ -168,12 +168,13 @@ static void watch(pid_t program, int news)
         }
         look_at_children(&program, &news);
         p[2] = (struct pollfd){.fd = news};
+        /* This comes first, so a change during served_look() is not lost. */
+        p[3] = (struct pollfd){.fd = served_news(), .events = POLLIN};
         timeout_ms = program > 0 ? -1 : 1000;
         n = served_look(p + 4, WAITED_MAX - 4, &timeout_ms);
         if (p[0].fd < 0 && program == 0) {
             return;
         }
-        p[3] = (struct pollfd){.fd = served_news(), .events = POLLIN};
         poll(p, (nfds_t)n + 4, timeout_ms);
         if (program > 0 && (p[2].revents & POLLERR) != 0) {
             kill(program, SIGKILL); /* the one that was started is gone */

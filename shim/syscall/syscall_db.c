@@ -243,6 +243,7 @@ static int lock_write(struct syscall_db *d, int fd)
 
     if (d->held_until_us != 0) {
         syscall_db_set_held(d, false);
+        syscall_db_set_retry(d, false);
         note_writer(d);
         return SYSCALL_DONE;
     }
@@ -268,6 +269,17 @@ int syscall_db_unlock_write(struct syscall_db *d)
                    SQLITE_SHM_UNLOCK | SQLITE_SHM_EXCLUSIVE);
     syscall_db_after_write(d);
     return SYSCALL_DONE;
+}
+
+static int end_write(struct syscall_db *d)
+{
+    int answer = syscall_db_unlock_write(d);
+
+    /* Waking a sleeper only to let it ask would use up its busy timeout. */
+    if (atomic_load(&d->sleeps.count) > 0 && !d->db->checkpoint.active) {
+        syscall_db_lock_for_sleeper(d);
+    }
+    return answer;
 }
 
 static int start_over(struct syscall_db *d)
@@ -320,8 +332,7 @@ int syscall_db_lock_shm(struct syscall_db *d, int fd, const struct flock *l)
         return -EAGAIN; /* Only the node copies frames, and on its schedule. */
     }
     if (is(l, F_UNLCK, SHM_WRITE, 1)) {
-        return enter(d, true) ? leave(d, syscall_db_unlock_write(d))
-                              : SYSCALL_PASS;
+        return enter(d, true) ? leave(d, end_write(d)) : SYSCALL_PASS;
     }
     if (!checkpoint && !is(l, F_WRLCK, SHM_WRITE, 1) &&
         !is(l, F_WRLCK, SHM_READ1, RESET_SLOTS)) {

@@ -71,6 +71,11 @@ int syscall_db_life(struct syscall_db *d);
  * it again, or -1. */
 int syscall_db_turn(struct syscall_db *d);
 int syscall_db_hold(struct syscall_db *d);
+/* Returns true if syscall_db_hold has a turn to wait for or to give back. */
+bool syscall_db_awaits_turn(struct syscall_db *d);
+/* Sleeps in place of a refused thread of the program, until that thread should
+ * try again or the time is over. */
+void syscall_db_sleep_for_program(struct syscall_db *d, uint64_t microseconds);
 
 /* The program has opened a -wal (1), as each connection does, or closed it
  * (-1). A supervisor, which counts them when needed, passes 0 for an open. */
@@ -110,6 +115,10 @@ int syscall_db_write_first(struct syscall_db *d, int fd, const void *bytes,
 /* A write to the -wal; SYSCALL_DONE: all of it. */
 int syscall_db_write_wal(struct syscall_db *d, int fd, const void *bytes,
                          size_t len, int64_t offset);
+
+/* Returns true if a sleep that begins now can be the busy handler's reaction to
+ * a refusal at `refused_us`. */
+bool syscall_db_is_busy_sleep(uint64_t refused_us, uint64_t microseconds);
 
 /* A refused writer sleeps: until its turn comes, at most so long. False: this
  * thread waits for nothing. */

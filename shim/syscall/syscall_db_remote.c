@@ -1,13 +1,18 @@
 /* A door that stands in for another process (shim/run/supervisor.c). */
+#include <linux/futex.h>
 #include <poll.h>
 #include <stddef.h>
+#include <sys/syscall.h>
+#include <time.h>
+#include <unistd.h>
 
 #include "base/clock.h"
 #include "shim/syscall/syscall_db_state.h"
-#include "vfs/client/guest_lock.h"
 
 /* How long a turn is held for a program that sleeps. */
 #define HOLD_US 150000
+/* SQLite repeats its request within this time after a sleep. */
+#define RETRY_US 1000
 
 static _Thread_local uint64_t speaks_for; /* 0: nobody else */
 
@@ -75,6 +80,16 @@ int syscall_db_turn(struct syscall_db *d)
     return c->parked && !d->db->writer ? c->fd : -1;
 }
 
+bool syscall_db_awaits_turn(struct syscall_db *d)
+{
+    bool awaits;
+
+    pthread_mutex_lock(&d->mutex);
+    awaits = d->db->client.parked || d->held_until_us != 0;
+    pthread_mutex_unlock(&d->mutex);
+    return awaits;
+}
+
 void syscall_db_set_held(struct syscall_db *d, bool held)
 {
     const struct guest_client *c = &d->db->client;
@@ -85,19 +100,62 @@ void syscall_db_set_held(struct syscall_db *d, bool held)
     }
 }
 
-static void take_turn(struct syscall_db *d)
+void syscall_db_set_retry(struct syscall_db *d, bool retry)
 {
-    struct pollfd p = {.fd = syscall_db_turn(d), .events = POLLIN};
-    struct guest_db *db = d->db;
+    atomic_store(&d->sleeps.retry, retry);
+    if (retry && d->shm.remote) {
+        (void)syscall(SYS_futex, &d->sleeps.retry, FUTEX_WAKE_PRIVATE, 1);
+    }
+}
 
-    if (p.fd < 0 || poll(&p, 1, 0) != 1 || d->shm.index == NULL) {
+void syscall_db_sleep_for_program(struct syscall_db *d, uint64_t microseconds)
+{
+    uint64_t now = clock_us(), end = now + microseconds;
+
+    atomic_fetch_add(&d->sleeps.count, 1);
+    for (; atomic_exchange(&d->sleeps.retry, 0) == 0 && now < end;
+         now = clock_us()) {
+        const struct timespec left = {.tv_nsec = (long)(end - now) * 1000};
+
+        (void)syscall(SYS_futex, &d->sleeps.retry, FUTEX_WAIT_PRIVATE, 0,
+                      &left);
+    }
+    atomic_store(&d->sleeps.ended_us, now);
+    atomic_fetch_sub(&d->sleeps.count, 1);
+}
+
+bool syscall_db_has_sleeper(const struct syscall_db *d)
+{
+    return atomic_load(&d->sleeps.count) > 0 ||
+           clock_us() < atomic_load(&d->sleeps.ended_us) + RETRY_US;
+}
+
+void syscall_db_lock_for_sleeper(struct syscall_db *d)
+{
+    struct guest_db *db = d->db;
+    int rc;
+
+    if (d->shm.index == NULL) {
         return;
     }
     guest_db_index_header(db, db->seen);
     syscall_db_set_held(d, true);
-    if (guest_shm_lock(db, SYSCALL_WRITE, 1,
-                       SQLITE_SHM_LOCK | SQLITE_SHM_EXCLUSIVE) != SQLITE_OK) {
+    d->writer = (sqlite3 *)d; /* The turn is in no thread's transaction yet. */
+    db->client.hurried = true;
+    rc = syscall_db_await_lock(d, false);
+    if (rc != SQLITE_OK) {
         syscall_db_set_held(d, false);
+    }
+    syscall_db_set_retry(d, rc == SQLITE_OK || rc == SQLITE_BUSY_SNAPSHOT);
+}
+
+static void take_turn(struct syscall_db *d)
+{
+    struct pollfd p = {.fd = syscall_db_turn(d), .events = POLLIN};
+
+    if (p.fd >= 0 &&
+        (guest_client_has_news(&d->db->client) || poll(&p, 1, 0) == 1)) {
+        syscall_db_lock_for_sleeper(d);
     }
 }
 

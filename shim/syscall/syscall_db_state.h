@@ -37,6 +37,12 @@ struct syscall_db {
     atomic_bool has_read;   /* This process has taken SQLite's first lock. */
     atomic_bool exclusive_refused; /* syscall_db_mode.c owns it. */
     struct guest_program served;   /* It is set only in a supervisor. */
+    /* A supervisor sleeps for busy handlers (syscall_db_remote.c). */
+    struct {
+        _Atomic uint32_t retry; /* This futex is 1 if one sleep should end. */
+        atomic_int count;
+        _Atomic uint64_t ended_us; /* The last sleep ended then. */
+    } sleeps;
     /* These connections hold or request a lock; 0 is none (syscall_db_ofd.c).
      */
     struct {
@@ -75,5 +81,12 @@ void syscall_db_refuse_second_commit(const struct syscall_db *d);
 int syscall_db_unlock_write(struct syscall_db *d);
 /* Under the mutex. Begins or ends keeping the turn for the program. */
 void syscall_db_set_held(struct syscall_db *d, bool held);
+/* Under the mutex. Records whether a refused thread of a supervised program
+ * should try again, and if so wakes the thread that has slept longest. */
+void syscall_db_set_retry(struct syscall_db *d, bool retry);
+/* Under the mutex. Takes the write lock for such a thread, or queues. */
+void syscall_db_lock_for_sleeper(struct syscall_db *d);
+/* Returns true if such a thread sleeps, or is about to try again. */
+bool syscall_db_has_sleeper(const struct syscall_db *d);
 
 #endif

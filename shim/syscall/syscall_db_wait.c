@@ -12,6 +12,9 @@
 
 /* A waiting writer checks this often whether its snapshot is still current. */
 #define CHECK_MS 5
+/* A retry does not wait if another node has announced a writer this recently.
+ */
+#define ANNOUNCED_US 10000u
 /* A reader rests for 20 ms at most when the node is about to reset the WAL. */
 #define REST_NS 200000
 #define RESTS_MAX 100
@@ -25,6 +28,19 @@ void syscall_db_wait_init(struct syscall_db *d)
     pthread_mutex_init(&d->wait.read_mutex, NULL);
 }
 
+/* With another writer, plain SQLite could have refused the lock too, so other
+ * connections need not stall. */
+static bool blocks_reads_in_vain(const void *arg)
+{
+    const struct syscall_db *d = arg;
+    const struct guest_client *c = &d->db->client;
+
+    return atomic_load(&d->connections) > 1 && c->slot != NULL &&
+           (syscall_db_has_sleeper(d) ||
+            slot_has_remote_writer(c->slot, d->wait.since_us, c->offsets.us) ||
+            !guest_db_snapshot_is_current(d->db));
+}
+
 int syscall_db_await_lock(struct syscall_db *d, bool first_attempt)
 {
     struct syscall_wait *w = &d->wait;
@@ -33,8 +49,14 @@ int syscall_db_await_lock(struct syscall_db *d, bool first_attempt)
     w->since_us = clock_us();
     w->until_us =
         first_attempt ? w->since_us + w->limit_ms * (uint64_t)1000 : 0;
+    if (d->db->client.parked && !first_attempt) {
+        w->since_us -= ANNOUNCED_US;
+    }
+    d->db->client.stops_waiting = blocks_reads_in_vain;
+    d->db->client.stops_waiting_arg = d;
     rc = guest_shm_lock(d->db, SYSCALL_WRITE, 1,
                         SQLITE_SHM_LOCK | SQLITE_SHM_EXCLUSIVE);
+    d->db->client.stops_waiting = NULL;
     if (rc != SQLITE_BUSY) {
         w->exhausted = false;
     } else if (w->until_us != 0 && clock_us() >= w->until_us) {
@@ -42,16 +64,6 @@ int syscall_db_await_lock(struct syscall_db *d, bool first_attempt)
     }
     w->until_us = 0;
     return rc;
-}
-
-/* Plain SQLite would have refused the lock, so other connections need not
- * stall. */
-static bool blocks_reads_in_vain(const struct syscall_db *d)
-{
-    const struct guest_client *c = &d->db->client;
-
-    return atomic_load(&d->connections) > 1 && c->slot != NULL &&
-           slot_has_remote_writer(c->slot, d->wait.since_us, c->offsets.us);
 }
 
 int syscall_db_busy(void *door)
@@ -177,12 +189,19 @@ void syscall_db_note_refusal(struct syscall_db *d, int rc)
                      : 0;
     refused.since_us = rc == SQLITE_OK ? 0 : clock_us();
     d->refused_us = refused.since_us;
+    syscall_db_set_retry(d, rc == SQLITE_BUSY_SNAPSHOT);
 }
 
 bool syscall_db_tries_again(const struct syscall_db *d)
 {
     return d->refused_us != 0 &&
            clock_us() - d->refused_us < 2ull * SLEEP_MAX_US;
+}
+
+bool syscall_db_is_busy_sleep(uint64_t refused_us, uint64_t microseconds)
+{
+    return microseconds <= SLEEP_MAX_US &&
+           clock_us() - refused_us <= SLEEP_SOON_US;
 }
 
 bool syscall_db_sleep(uint64_t microseconds)
@@ -193,8 +212,7 @@ bool syscall_db_sleep(uint64_t microseconds)
         return false;
     }
     refused.fd = 0;
-    if (microseconds > SLEEP_MAX_US ||
-        clock_us() - refused.since_us > SLEEP_SOON_US) {
+    if (!syscall_db_is_busy_sleep(refused.since_us, microseconds)) {
         return false;
     }
     if (p.fd > 0) {

@@ -7,7 +7,8 @@
  * - A request for the write lock waits up to 0.4 s for the lease, and up to
  *   MARMOT_LOCK_WAIT while the cluster recovers. It waits only once for each
  *   outage, and not at all if it is a retry of the busy handler. With several
- *   connections, it stops when another node announces a writer.
+ *   connections, it stops when another node announces a writer or commits.
+ *   A supervised program does not wait while another of its writers sleeps.
  * - A request for a read mark never waits for long. It is refused instead, and
  *   SQLite retries for 10 s without the mutex. */
 #ifndef SHIM_SYSCALL_SYSCALL_DB_WAIT_H
@@ -24,7 +25,7 @@ struct syscall_db;
 struct syscall_wait {
     uint32_t limit_ms; /* MARMOT_LOCK_WAIT */
     /* The door's mutex protects these three. */
-    uint64_t since_us; /* The current request began then. */
+    uint64_t since_us; /* Announcements count from then on. */
     uint64_t until_us; /* The current request gives up then; 0: at once. */
     bool exhausted;    /* A wait has run out, and no lock was granted since. */
     /* This one serializes the checks of MARMOT_READ, which a commit of another

@@ -78,6 +78,11 @@ struct guest_client {
     pthread_mutex_t *mutex; /* held by who uses it; NULL: nobody else can */
     enum attached_role role; /* Owned by guest_attached.c. */
 
+    /* If this is set and returns true, a request for the lock stops waiting for
+     * its answer, and keeps its place in the queue. */
+    bool (*stops_waiting)(const void *arg);
+    const void *stops_waiting_arg;
+
     /* The name that xOpen got, or NULL. Other threads read it atomically. */
     const char *sqlite_name;
 

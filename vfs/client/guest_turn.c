@@ -123,6 +123,21 @@ static bool is_patient(const struct guest_client *c, struct patience *p)
     return now < p->until_us;
 }
 
+static int await_answer(struct guest_client *c, struct session_message *m)
+{
+    uint64_t until_us = guest_talk_in_ms(LOCK_WAIT_MS);
+    int rc = -ETIMEDOUT;
+
+    if (c->stops_waiting == NULL) {
+        return guest_talk_next(c, until_us, m);
+    }
+    while (rc == -ETIMEDOUT && clock_us() < until_us &&
+           !c->stops_waiting(c->stops_waiting_arg)) {
+        rc = guest_talk_next(c, guest_talk_in_ms(1), m);
+    }
+    return rc;
+}
+
 /* Ask, and wait for the answer patiently while nobody else writes: what another
  * one commits makes our snapshot an old one, and SQLite has to begin anew. */
 static int ask_for_lock(struct guest_client *c, struct patience *patience,
@@ -139,7 +154,7 @@ static int ask_for_lock(struct guest_client *c, struct patience *patience,
     }
     for (rc = -ETIMEDOUT; rc == -ETIMEDOUT && waits;
          waits = is_patient(c, patience) && !guest_client_another_writes(c)) {
-        rc = guest_talk_next(c, guest_talk_in_ms(LOCK_WAIT_MS), m);
+        rc = await_answer(c, m);
         rc = rc == 0 && guest_talk_is_offer(m) ? -ETIMEDOUT : rc;
     }
     if (rc == -ETIMEDOUT) {
