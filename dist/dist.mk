@@ -76,12 +76,17 @@ portable-static: portable-glibc
 # ---- the static programs, which portable-static builds ---------------------
 STATIC   := -static-pie -fuse-ld=lld -s -Wl,--gc-sections
 ANY_HOST := -Wl,--wrap=X509_get_default_cert_file,--wrap=X509_get_default_cert_dir
-BUILTIN  := $(filter-out shim/preload/% shim/lookup.c %/libc.c base/real_clock.c, \
-            $(SHIM) $(GUEST))
+# A static program cannot interpose libc's functions or look them up.
+BUILTIN  := $(filter-out shim/preload/% shim/lookup.c %/libc.c \
+            shim/syscall/transfers.c base/real_clock.c,$(SHIM) $(GUEST))
+
+# A quick check, with the ordinary objects, that BUILTIN needs no other file.
+check-builtin: $(call ext,$(BUILTIN) base/real_clock.c)
+	@$(CC) -shared -Wl,--no-undefined -o $(BUILD)/builtin.so $^ -ldl -lpthread
 
 # As in the shared libraries, only the entry points are visible to the node.
-$(PORTABLE)/client.o: $(BUILTIN:%.c=$(PORTABLE)/glibc/ext/%.o)
-	ld.lld -r -o $@ $^
+$(PORTABLE)/client.o: $(BUILTIN:%.c=$(PORTABLE)/glibc/ext/%.o) dist/dist.mk
+	ld.lld -r -o $@ $(filter %.o,$^)
 	llvm-objcopy -G sqlite3_marmot_init -G marmot_preload_run -G marmot_preload_singleton \
 	    -G guest_settings_load $@
 
@@ -100,4 +105,4 @@ $(PORTABLE)/bin/marmot-run: $(call obj,dist/launcher.c cli/library.c base/flags.
 	@mkdir -p $(@D)
 	$(CC) $(LDFLAGS) $(STATIC) -o $@ $^
 
-.PHONY: check-musl dist dist-tools tarball image portable-static portable-glibc portable-musl
+.PHONY: check-musl check-builtin dist dist-tools tarball image portable-static portable-glibc portable-musl
