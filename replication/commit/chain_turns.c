@@ -1,11 +1,12 @@
-/* Who writes next in a chain. The queue is that of slot.c, in its order. */
+/* Chooses the next writer of a chain, in the order of the queue of slot.c. */
 #include "base/failpoint.h"
 #include "base/invariant.h"
 #include "replication/commit/slot_kept.h"
 #include "replication/database.h"
 #include "replication/lease/lease.h"
 
-/* Who has been answered may keep the slot, and begin again without a word. */
+/* A session that has its answer does not count: it may retain the write lock
+ * and begin again without a message. */
 static bool is_on_its_way(const struct database *db)
 {
     return !list_empty(&db->chain.proposals) ||
@@ -52,7 +53,7 @@ static void offer(struct database *db, struct session *s)
     struct session_message m = {.kind = SESSION_CHAIN};
 
     ASSERT(c->open && c->writer == NULL);
-    (void)slot_claim(db); /* its owner must not keep it */
+    (void)slot_claim(db); /* The owner must not retain the write lock. */
     c->writer = s;
     s->base = c->position;
     list_remove(&s->wait);
@@ -127,7 +128,7 @@ void chain_leave(struct session *s, bool gone)
         slot_set_ticket(db->slot, TICKET_GONE);
     }
     if (p != NULL) {
-        p->session = NULL; /* proposal_step sees to it */
+        p->session = NULL; /* proposal_step() finishes the proposal. */
     }
     session_turn(s, TURN_NONE);
     db->env->wake(db->env->data, db);
