@@ -74,8 +74,9 @@ bool filter_regions(struct regions *r)
 
 /* ---- the filter ---------------------------------------------------------- */
 
-/* Its instructions, in order: jumps lead forward. Calls that are not named in
- * the first lines cost nothing: the kernel finds out that they always pass. */
+/* The filter's instructions, in order, because jumps can only go forward. Calls
+ * that the first instructions do not name cost nothing, because the kernel
+ * detects that they always pass. */
 enum {
     GET_ARCH,
     IS_ARCH,
@@ -162,7 +163,8 @@ static int install(struct sock_fprog program)
 {
     int fd;
 
-    /* A root that may does without: set-user-id programs go on to work. */
+    /* A privileged process does not need no_new_privs. Try without it first, so
+     * that set-user-id programs keep working. */
     fd = (int)syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER,
                       SECCOMP_FILTER_FLAG_NEW_LISTENER |
                           SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV,

@@ -26,10 +26,11 @@ struct regions {
  */
 #define NAMES_OWN_CALL 0x6d61726du
 
-/* All of them are below. */
+/* All reserved descriptor numbers are below this limit. */
 #define NUMBERS_MAX 65536
 
-/* By how many descriptors this process may have; false: too few. */
+/* Chooses the regions from the process's descriptor limits. Returns false if
+ * the limits are too low. */
 bool filter_regions(struct regions *r);
 
 /* Returns the bounds of the regions in the band that has the number `fd`. */
@@ -38,8 +39,8 @@ static inline const int *filter_band_of(const struct regions *r, int fd)
     return r->first[fd >= r->first[BAND_HIGH][0] ? BAND_HIGH : BAND_LOW];
 }
 
-/* For this thread and all that comes from it. Returns the descriptor on which
- * the calls are announced, or -errno. */
+/* Installs the filter for this thread and its descendants. Returns the
+ * descriptor that receives the stopped calls, or -errno. */
 int filter_install(const struct regions *r);
 
 #endif

@@ -26,7 +26,7 @@
 #include "vfs/client/guest_report.h"
 #include "vfs/shared/wal_format.h"
 
-/* More than SQLite writes at once: a page and what is before it. */
+/* SQLite writes at most a page and its header at once. */
 #define WRITE_MAX (WAL_PAGE_SIZE_MAX + WAL_HEADER_BYTES)
 
 static struct regions regions;
@@ -47,8 +47,8 @@ static enum region region_of(int fd)
     return r;
 }
 
-/* With the session's life in its hands, the node leaves the file to the program
- * as long as that lives, whatever becomes of us. */
+/* Gives the program the session's liveness descriptor. The node then leaves the
+ * file to the program until the program exits, even if the supervisor dies. */
 static void lend_life(const struct seccomp_notif *call, struct use *u)
 {
     int life = syscall_db_life(u->door);
@@ -58,8 +58,9 @@ static void lend_life(const struct seccomp_notif *call, struct use *u)
     }
 }
 
-/* Is `*ours` the file behind the program's descriptor? A child has inherited
- * it, and a -wal may have been made again: then it is opened. */
+/* Makes *ours refer to the same file as the program's descriptor. The file is
+ * reopened if a child has inherited the descriptor or the -wal was recreated.
+ * Returns false on failure. */
 static bool have_file(struct use *u, const struct seccomp_notif *call,
                       int *ours)
 {
@@ -138,7 +139,8 @@ static int lock(const struct seccomp_notif *call, const struct flock *l,
     } else if (l->l_type == F_WRLCK ||
                (what == SYSCALL_DONE && l->l_start == SYSCALL_SHM_LOCKS &&
                 syscall_db_awaits_turn(u->door))) {
-        served_changed(); /* perhaps it waits for its turn */
+        /* The program may now be waiting for the write lock. */
+        served_changed();
     }
     return what;
 }

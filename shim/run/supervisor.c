@@ -1,11 +1,11 @@
-/* One thread waits for the next call at a time. What can be answered at once it
- * answers itself; before anything that may take long, such as a commit, it lets
- * another one wait.
+/* One thread at a time waits for the next call, and answers it. Before a slow
+ * step, such as a commit, that thread lets another thread take over the
+ * waiting.
  *
- * -wal, -shm and database of a managed database are opened here. The program
- * gets them with numbers that say what they are (filter.h). They are the same
- * open files, so what we lock on them stays locked until the program has ended,
- * even if we end first. */
+ * The supervisor opens a managed database, its -wal and its -shm. The program
+ * gets descriptors whose numbers identify the kind of file (filter.h). Both
+ * share the open file descriptions, so the supervisor's locks last until the
+ * program exits, even if the supervisor exits first. */
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -100,7 +100,7 @@ static void *work(void *arg)
 
 /* ---- the processes ------------------------------------------------------- */
 
-static void tell(int *news, int what, int value)
+static void notify_front(int *news, int what, int value)
 {
     struct news n = {(unsigned)what, value};
 
@@ -110,7 +110,7 @@ static void tell(int *news, int what, int value)
     }
 }
 
-/* All that comes from the program and has lost its parent is our child. */
+/* Orphaned descendants of the program become children of this process. */
 static void look_at_children(pid_t *program, int *news)
 {
     int status;
@@ -121,10 +121,10 @@ static void look_at_children(pid_t *program, int *news)
             continue;
         }
         if (WIFSTOPPED(status)) {
-            tell(news, NEWS_STOPPED, status);
+            notify_front(news, NEWS_STOPPED, status);
             continue;
         }
-        tell(news, NEWS_ENDED, status);
+        notify_front(news, NEWS_ENDED, status);
         close(*news);
         *news = -1;
         *program = 0;
@@ -149,7 +149,7 @@ static void *kill_after_owner(void *arg)
     return NULL;
 }
 
-/* Until nobody is left whose calls are stopped. */
+/* Runs until no process with the filter is left. */
 static void watch(pid_t program, int news)
 {
     static struct pollfd p[WAITED_MAX];
@@ -177,7 +177,7 @@ static void watch(pid_t program, int news)
         }
         poll(p, (nfds_t)n + 4, timeout_ms);
         if (program > 0 && (p[2].revents & POLLERR) != 0) {
-            kill(program, SIGKILL); /* the one that was started is gone */
+            kill(program, SIGKILL); /* The front process has exited. */
         }
         if ((p[0].revents & POLLHUP) != 0) {
             p[0].fd = -1;
@@ -185,8 +185,9 @@ static void watch(pid_t program, int news)
     }
 }
 
-/* Our copies would keep others waiting for the end of a pipe or a mount. */
-static void let_go(int *news)
+/* Inherited descriptors and the working directory would keep a pipe open or a
+ * mount busy. */
+static void release_inherited(int *news)
 {
     const char *log = getenv("MARMOT_LOG");
     int errors = log != NULL && strcmp(log, "stderr") == 0 ? 2 : -1;
@@ -222,7 +223,7 @@ _Noreturn void supervise(int from, const struct regions *regions, pid_t program,
 
     listener = from;
     raise_own_limit();
-    let_go(&news);
+    release_inherited(&news);
     (void)ioctl(listener, SECCOMP_IOCTL_NOTIF_SET_FLAGS, wake_here);
     no_sqlite();
     served_begin(served, regions);

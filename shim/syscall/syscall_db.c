@@ -1,12 +1,12 @@
-/* SQLite's locks as the kernel sees them (os_unix.c): on the database file
- * bytes from 0x40000000 on, on the -shm the slots of guest_lock.c from byte 120
- * on. Connections of one process share them: the kernel hears of the first that
- * asks for a lock and of the last that gives it back. So what a connection has
- * read is not known here; SQLite compares it with the wal-index itself, as soon
- * as it has the write lock.
+/* SQLite's locks as the kernel sees them (os_unix.c) are the bytes from
+ * 0x40000000 of the database file, and the slots of guest_lock.c from byte 120
+ * of the -shm. The connections of a process share these locks, so the kernel
+ * sees only the first acquisition and the last release. A connection's snapshot
+ * is therefore unknown here. SQLite itself compares the snapshot with the
+ * wal-index once it has the write lock.
  *
- * The rest is the VFS's: a guest_db whose "base VFS" are system calls on the
- * program's descriptors.
+ * The code of the VFS does the rest, through a guest_db whose "base VFS" makes
+ * system calls on the program's descriptors.
  *
  * SQLite holds a mutex of all connections to a database while it asks for a
  * lock on the -shm, which limits how long a request may wait
@@ -42,15 +42,15 @@
 #include "vfs/client/guest_wal.h"
 #include "vfs/shared/managed.h"
 
-/* On the -shm. */
+/* The offsets of locks in the -shm. */
 enum { SHM_WRITE = SYSCALL_SHM_LOCKS, SHM_READ0 = SHM_WRITE + 3, SHM_READ1 };
 enum { READ1 = 4, RESET_SLOTS = 4 };
 
-/* In the wal-index header: it has been made. */
+/* The offset of the wal-index header's "initialized" flag. */
 #define IS_INIT_AT 12
 #define HEADER_LOOKS 1000
 
-/* ---- life ---------------------------------------------------------------- */
+/* ---- lifecycle ----------------------------------------------------------- */
 
 static struct guest_db *new_db(struct syscall_db *d, const char *path)
 {
@@ -65,7 +65,7 @@ static struct guest_db *new_db(struct syscall_db *d, const char *path)
         return NULL;
     }
     db->wal = &d->wal.base;
-    db->read_locks = 1; /* who asks for the write lock has read */
+    db->read_locks = 1; /* A writer always holds a read lock. */
     db->maybe_empty = true;
     db->compiled_in = true;
     db->busy = (struct guest_busy){syscall_db_busy, d};
@@ -139,9 +139,10 @@ void syscall_db_connection(struct syscall_db *d, int change)
     syscall_db_forget_exclusive(d);
 }
 
-/* A child goes on with what it inherited, if that was not in the middle of
- * something: with a session of its own, and with the locks that SQLite believes
- * to have. What another thread of the parent had in hand is left as it was. */
+/* A child continues to use an inherited database unless a write was in
+ * progress. It gets its own session and the locks that SQLite believes it
+ * holds. State that another thread of the parent may have been using is left
+ * untouched. */
 static bool adopt(struct syscall_db *d)
 {
     struct guest_db *db = d->db;
@@ -167,7 +168,8 @@ static bool adopt(struct syscall_db *d)
     return true;
 }
 
-/* Who asks for a lock does not wait here for somebody's commit. */
+/* A lock request within the program does not wait for another thread's
+ * commit. */
 static bool enter(struct syscall_db *d, bool owns)
 {
     if (!adopt(d)) {
@@ -217,13 +219,13 @@ static bool map_index(struct syscall_db *d, int fd)
     return true;
 }
 
-/* Without a good header the write lock is asked for to make one: a recovery,
- * which is SQLite's own business. */
+/* If the header is invalid, SQLite takes the write lock to run recovery, which
+ * is left to SQLite. */
 static bool has_header(const struct syscall_db *d)
 {
     const uint8_t *index = d->shm.index;
 
-    /* Somebody may be writing it just now. */
+    /* Another connection may be writing the header right now. */
     for (int i = 0; i < HEADER_LOOKS; i++) {
         if (index[IS_INIT_AT] == 1 && memcmp(index, index + INDEX_HEADER_BYTES,
                                              INDEX_HEADER_BYTES) == 0) {
@@ -341,7 +343,7 @@ int syscall_db_lock_shm(struct syscall_db *d, int fd, const struct flock *l)
     return enter(d, checkpoint) ? leave(d, lock_exclusive(d, fd, l)) : -EAGAIN;
 }
 
-/* As guest_vfs.c refuses it: a database that must not be used by itself. */
+/* Like guest_vfs.c, refuses a database that must not be used without a node. */
 static bool refuses(struct syscall_db *d, bool writes)
 {
     bool required = guest_settings_require();
@@ -419,8 +421,8 @@ static int lock_main(struct syscall_db *d, int fd, const struct flock *l)
     }
     d->main.fd = fd;
     note_writer(d);
-    /* Others wait for this lock only if they want the same database, which is
-     * new: the node may take its time, once. */
+    /* This request delays only other users of the same new database, so the
+     * first attempt may wait for the node. */
     d->db->client.hurried = syscall_db_tries_again(d);
     answer = syscall_db_main(d->db, l);
     if (answer == -EAGAIN) {

@@ -1,11 +1,11 @@
-/* A managed database as a program uses it that has an SQLite of its own, which
- * cannot be given our VFS: known by the system calls that SQLite makes.
+/* A managed database in a program whose compiled-in SQLite cannot be given our
+ * VFS. The library follows that SQLite through its system calls.
  *
- * Whoever sees these calls (shim/syscall/libc.c) says here which locks are
- * asked for and what is written to the WAL, and does what the answer says. One
- * object for each process and database; all its connections share it, as they
- * share SQLite's locks. Works through the descriptors of the program and never
- * opens or closes one of its files, which would drop its locks. Thread-safe. */
+ * The interceptor (shim/syscall/libc.c) passes lock requests and WAL writes to
+ * these functions, and acts on the answer. There is one object per process and
+ * database, which all connections share as they share SQLite's locks. The
+ * object uses the program's descriptors. It never opens or closes the program's
+ * files, which would drop their locks. The functions are thread-safe. */
 #ifndef SHIM_SYSCALL_SYSCALL_DB_H
 #define SHIM_SYSCALL_SYSCALL_DB_H
 
@@ -20,55 +20,61 @@ struct syscall_db;
 
 /* What to do with a system call. */
 enum syscall_answer {
-    SYSCALL_DONE = 0, /* it has been done: report success */
-    SYSCALL_PASS = 1  /* let it happen as it is */
-    /* -errno: let it not happen, report this */
+    SYSCALL_DONE = 0, /* The call was carried out; report success. */
+    SYSCALL_PASS = 1  /* Make the call unchanged. */
+    /* For -errno, skip the call and report that error. */
 };
 
-/* Is this the lock with which SQLite begins to read a database file? */
+/* Returns true for the lock with which SQLite begins to read a database
+ * file. */
 bool syscall_db_is_first_lock(const struct flock *l);
 
 /* Returns true for the bytes of a database file that SQLite locks. */
 bool syscall_db_is_file_lock(const struct flock *l);
 
-/* Is it one of those that readers hold? */
+/* Returns true for the lock of a read mark. */
 bool syscall_db_is_read_lock(const struct flock *l);
 
-/* Only our VFS asks for this one, in another library in the same program. */
+/* Returns true for the lock that only our VFS requests, from another library in
+ * the same program. */
 bool syscall_db_is_vfs(const struct flock *l);
 
-/* `path` without symbolic links, and the file that the program has open. NULL:
- * no memory. */
+/* Takes a `path` without symbolic links, and the status of the file that the
+ * program has open. Returns NULL if memory runs out. */
 struct syscall_db *syscall_db_new(const char *path, const struct stat *file);
 /* The program has closed its files. */
 void syscall_db_free(struct syscall_db *d);
 
-/* `file` NULL: whichever is open. */
+/* Returns true if `d` has this path and, unless `file` is NULL, this inode. */
 bool syscall_db_is(const struct syscall_db *d, const char *path,
                    const struct stat *file);
 
-/* Does a node keep the database? `look`: it may be so since a moment ago. */
+/* Returns true if a node hosts the database. If `look` is set, a cached
+ * negative result is checked again. */
 bool syscall_db_managed(struct syscall_db *d, bool look);
 
-/* The door stands in for another process (shim/run/supervisor.c): all files are
- * descriptors of ours, and what passes is done by the program. */
+/* Makes `d` act for another process (shim/run/supervisor.c). All descriptors
+ * are then the supervisor's, and the program makes the calls that pass. */
 void syscall_db_serve(struct syscall_db *d, pid_t program);
-/* How many it has, before it asks for a lock to write; 2: several. */
+/* Sets the program's number of connections before it requests a write lock. 2
+ * stands for several. */
 void syscall_db_connections(struct syscall_db *d, int count);
-/* For which of its threads this thread asks from now on. */
+/* Sets the program's thread for which the calling thread acts from now on. */
 void syscall_db_speak_for(pid_t thread);
 /* The process has inherited the file of `as`. */
 void syscall_db_identify_as(struct syscall_db *d, const struct syscall_db *as);
 const char *syscall_db_path(const struct syscall_db *d);
-/* What says that its session lives, to be lent to the program; -1: there is
- * none or the program has it. */
+/* Returns the descriptor that shows the session to be alive, to be lent to the
+ * program. Returns -1 if there is none or the program already has it. */
 int syscall_db_life(struct syscall_db *d);
 
-/* A program that was refused sleeps longer than its turn is kept for it. So it
- * is taken for the program when it comes, which makes this descriptor readable
- * (-1: none is waited for), and given back when the program does not.
- * syscall_db_hold does either; it returns after how many milliseconds to call
- * it again, or -1. */
+/* A program that was refused the write lock sleeps for longer than the node's
+ * offer lasts. So the lock is taken on its behalf, and released if the program
+ * does not ask again.
+ *
+ * syscall_db_turn() returns a descriptor that becomes readable at the offer, or
+ * -1 if the program is not waiting. syscall_db_hold() takes or releases the
+ * lock, and returns the milliseconds until its next call, or -1. */
 int syscall_db_turn(struct syscall_db *d);
 int syscall_db_hold(struct syscall_db *d);
 /* Returns true if syscall_db_hold has a turn to wait for or to give back. */
@@ -112,7 +118,8 @@ bool syscall_db_is_creating(const struct syscall_db *d);
 int syscall_db_write_first(struct syscall_db *d, int fd, const void *bytes,
                            size_t len, int64_t offset);
 
-/* A write to the -wal; SYSCALL_DONE: all of it. */
+/* Handles a write to the -wal. SYSCALL_DONE means that all bytes were
+ * written. */
 int syscall_db_write_wal(struct syscall_db *d, int fd, const void *bytes,
                          size_t len, int64_t offset);
 
@@ -120,8 +127,8 @@ int syscall_db_write_wal(struct syscall_db *d, int fd, const void *bytes,
  * a refusal at `refused_us`. */
 bool syscall_db_is_busy_sleep(uint64_t refused_us, uint64_t microseconds);
 
-/* A refused writer sleeps: until its turn comes, at most so long. False: this
- * thread waits for nothing. */
+/* Sleeps until a refused writer is offered the lock, at most for the given
+ * time. Returns false if this sleep is not a wait for the lock. */
 bool syscall_db_sleep(uint64_t microseconds);
 
 #endif

@@ -1,4 +1,4 @@
-/* A door that stands in for another process (shim/run/supervisor.c). */
+/* A syscall_db that acts for another process (shim/run/supervisor.c). */
 #include <linux/futex.h>
 #include <poll.h>
 #include <stddef.h>
@@ -9,12 +9,12 @@
 #include "base/clock.h"
 #include "shim/syscall/syscall_db_state.h"
 
-/* How long a turn is held for a program that sleeps. */
+/* How long the write lock is held for a sleeping program. */
 #define HOLD_US 150000
 /* SQLite repeats its request within this time after a sleep. */
 #define RETRY_US 1000
 
-static _Thread_local uint64_t speaks_for; /* 0: nobody else */
+static _Thread_local uint64_t speaks_for; /* 0 if the thread acts for itself. */
 
 uint64_t syscall_db_thread(void)
 {
@@ -164,7 +164,7 @@ int syscall_db_hold(struct syscall_db *d)
     int left = -1;
 
     if (pthread_mutex_trylock(&d->mutex) != 0) {
-        return -1; /* it is at work */
+        return -1; /* Another thread is answering a call. */
     }
     if (d->held_until_us == 0) {
         take_turn(d);

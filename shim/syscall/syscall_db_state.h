@@ -17,24 +17,27 @@
 #define SYSCALL_CHECKPOINT 1
 
 struct syscall_db {
-    pthread_mutex_t mutex; /* of everything below; held for a whole commit */
+    /* This protects all fields below, and is held for a whole commit. */
+    pthread_mutex_t mutex;
     struct guest_db *db;
     struct syscall_file main, wal;
-    sqlite3 *writer; /* stands for the connection: the thread that locks */
+    sqlite3 *writer; /* The locking thread, in place of a connection. */
     struct syscall_shm shm;
-    uint64_t shm_inode; /* that shm.index belongs to */
+    uint64_t shm_inode; /* The inode that shm.index maps. */
     atomic_bool managed;
     /* What the program was allowed to do while the file is not managed. */
     enum { SYSCALL_UNCHECKED, SYSCALL_MAY_READ, SYSCALL_MAY_WRITE } allowed;
-    bool refused; /* why not has been said */
+    bool refused; /* The refusal has been logged. */
     atomic_int connections;
     struct syscall_wait wait;
     uint64_t checkpointer;     /* This thread began the current checkpoint. */
     _Atomic uint64_t deferred; /* This thread's checkpoint is deferred, or 0. */
-    uint64_t refused_us;       /* the write lock, last; 0: it was granted */
-    uint64_t held_until_us; /* taken for the program, which does not know it */
-    uint32_t lent;          /* the session whose life it has */
-    atomic_bool has_read;   /* This process has taken SQLite's first lock. */
+    /* When the write lock was last refused; 0 after a grant. */
+    uint64_t refused_us;
+    /* The write lock is held for the sleeping program until this time. */
+    uint64_t held_until_us;
+    uint32_t lent; /* The session whose liveness descriptor the program has. */
+    atomic_bool has_read; /* This process has taken SQLite's first lock. */
     atomic_bool exclusive_refused; /* syscall_db_mode.c owns it. */
     struct guest_program served;   /* It is set only in a supervisor. */
     /* A supervisor sleeps for busy handlers (syscall_db_remote.c). */
@@ -50,7 +53,7 @@ struct syscall_db {
     } holders;
 };
 
-/* The thread that asks: this one, or the one that it speaks for. */
+/* Returns the calling thread, or the thread that it acts for. */
 uint64_t syscall_db_thread(void);
 
 /* syscall_db_checkpoint() returns this for a lock that it does not decide. */
@@ -77,7 +80,7 @@ void syscall_db_forget_exclusive(struct syscall_db *d);
 /* SQLite has kept the lock of its first transaction, and writes again. */
 void syscall_db_refuse_second_commit(const struct syscall_db *d);
 
-/* Under the mutex. */
+/* The caller holds the mutex. */
 int syscall_db_unlock_write(struct syscall_db *d);
 /* Under the mutex. Begins or ends keeping the turn for the program. */
 void syscall_db_set_held(struct syscall_db *d, bool held);

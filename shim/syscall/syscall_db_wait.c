@@ -170,12 +170,16 @@ bool syscall_db_admits_reader(struct syscall_db *d)
     return fresh;
 }
 
-/* ---- waiting ----
- * In the sleep of the busy handler, as with the VFS (guest_wait.h). It is not
- * told from other sleeps but by how soon it comes and how short it is. */
+/* ---- waiting --------------------------------------------------------------
+ *
+ * As with the VFS, a writer waits in the sleep of the busy handler
+ * (guest_wait.h). That sleep is recognized only by how soon it comes and how
+ * short it is. */
 
 static _Thread_local struct {
-    int fd; /* readable when it is our turn; 0: none, -1: it is our turn */
+    /* This becomes readable when the lock is offered. It is 0 if the thread is
+     * not waiting, and -1 if the offer has arrived. */
+    int fd;
     uint64_t since_us;
 } refused;
 

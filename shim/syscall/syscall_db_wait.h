@@ -24,7 +24,7 @@ struct syscall_db;
 /* Part of struct syscall_db. */
 struct syscall_wait {
     uint32_t limit_ms; /* MARMOT_LOCK_WAIT */
-    /* The door's mutex protects these three. */
+    /* syscall_db.mutex protects these three fields. */
     uint64_t since_us; /* Announcements count from then on. */
     uint64_t until_us; /* The current request gives up then; 0: at once. */
     bool exhausted;    /* A wait has run out, and no lock was granted since. */
@@ -38,7 +38,7 @@ struct syscall_wait {
 
 void syscall_db_wait_init(struct syscall_db *d);
 
-/* Asks for the write lock, under the door's mutex. Returns SQLite's code. */
+/* Asks for the write lock, under syscall_db.mutex. Returns SQLite's code. */
 int syscall_db_await_lock(struct syscall_db *d, bool first_attempt);
 
 /* Records SQLite's code for that request, for the sleep that may follow. */
@@ -49,11 +49,11 @@ bool syscall_db_tries_again(const struct syscall_db *d);
 /* Stands in for the busy handler (vfs/client/outage_wait.h). */
 int syscall_db_busy(void *door);
 
-/* Call under the door's mutex after the write lock was released. */
+/* Call under syscall_db.mutex after the write lock was released. */
 void syscall_db_after_write(struct syscall_db *d);
 
 /* Applies MARMOT_READ before SQLite locks the database file `fd`. Call it under
- * the door's mutex. Returns 0 or -errno. */
+ * syscall_db.mutex. Returns 0 or -errno. */
 int syscall_db_await_file(struct syscall_db *d, int fd);
 
 /* Returns true if a read mark may be taken now. */
