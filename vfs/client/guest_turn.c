@@ -20,7 +20,8 @@
 /* While the cluster imports a new database, the first request waits longer. */
 #define NEW_PATIENCE_MS 5000
 #define ASK_AGAIN_NS 5000000
-#define ASK_AGAIN_US 100000u /* in the queue */
+/* A queued session repeats its request this often. */
+#define ASK_AGAIN_US 100000u
 
 static int send_kind(struct guest_client *c, enum session_kind kind)
 {
@@ -99,7 +100,7 @@ bool guest_client_another_is_offered(const struct guest_client *c)
 /* For how long the first attempt waits. */
 struct patience {
     uint64_t until_us;
-    uint64_t new_until_us; /* at most, for a database that is new */
+    uint64_t new_until_us; /* The deadline if the database is new. */
 };
 
 static struct patience have_patience(const struct guest_client *c)
@@ -138,8 +139,9 @@ static int await_answer(struct guest_client *c, struct session_message *m)
     return rc;
 }
 
-/* Ask, and wait for the answer patiently while nobody else writes: what another
- * one commits makes our snapshot an old one, and SQLite has to begin anew. */
+/* Requests the lock, and keeps waiting only while no other session writes.
+ * Another commit would make the snapshot stale, and SQLite would have to
+ * restart. */
 static int ask_for_lock(struct guest_client *c, struct patience *patience,
                         struct session_message *m)
 {
@@ -166,8 +168,9 @@ static int ask_for_lock(struct guest_client *c, struct patience *patience,
     return rc;
 }
 
-/* There is no leader; or the connection broke after the question: the node lets
- * go of a file that was deleted, and takes the new one at its path. */
+/* A request is repeated if there is no leader, or if the connection broke after
+ * it. The latter happens when the node closes a deleted file and opens the new
+ * file at its path. */
 static bool may_ask_again(const struct guest_client *c, int err, bool asked)
 {
     return (err == ERR_BUSY && !c->parked) || (err == ERR_NOT_FOUND && asked);
@@ -175,7 +178,7 @@ static bool may_ask_again(const struct guest_client *c, int err, bool asked)
 
 enum line { LINE_BROKEN, LINE_QUIET, LINE_SAYS };
 
-/* Is the node still there, and has it said something unasked? */
+/* Checks whether the node is connected and has sent an unsolicited message. */
 static enum line look_at_line(struct guest_client *c)
 {
     uint8_t byte;
@@ -204,8 +207,9 @@ bool guest_client_has_news(const struct guest_client *c)
     return c->parked && (c->offer.memory != NULL || c->in.len > c->used);
 }
 
-/* A place in the queue is kept without a word until it is our turn. Now and
- * then we ask all the same: the node may have another reason by now. */
+/* A session keeps its place in the queue without sending messages. It still
+ * repeats the request occasionally, because the node's reason may have
+ * changed. */
 bool guest_client_still_waits(struct guest_client *c)
 {
     bool goes_on = (c->hurried || guest_wait_goes_on()) &&
@@ -225,7 +229,7 @@ bool guest_client_has_offer(struct guest_client *c)
     if (c->offer.memory == NULL && turn_holder(c) == c->session &&
         guest_socket_is(c->fd, c->inode) && guest_talk_next(c, 0, &m) == 0 &&
         m.kind != SESSION_CHAIN) {
-        c->asked_us = 0; /* whatever it was, it is told again */
+        c->asked_us = 0; /* Ask again, so that the node repeats this message. */
     }
     return c->offer.memory != NULL;
 }
@@ -258,8 +262,8 @@ bool guest_client_queue(struct guest_client *c)
 }
 
 /* A turn in a chain is taken at SQLite's next attempt (guest_chain.c). With a
- * busy handler of the program's own none can be told from a new transaction:
- * then the slot is asked for. */
+ * custom busy handler, a retry is indistinguishable from a new transaction, so
+ * the ordinary write lock is requested instead. */
 static int attempt(struct guest_client *c, bool retries,
                    struct patience *patience, struct position *position)
 {
@@ -341,8 +345,9 @@ bool guest_client_retake(struct guest_client *c)
 {
     enum line line = look_at_line(c);
 
-    /* The offer; anything else is read by the way of asking. Who has read it
-     * and does not take the slot has lost its place. */
+    /* Consume the offer. Any other message is left to the ordinary lock
+     * request, after a reconnect. A session that reads the offer and does not
+     * take the lock loses its place in the queue. */
     if (line == LINE_SAYS || guest_client_has_news(c)) {
         c->parked = false;
         if (guest_client_drain(c) != 0) {
