@@ -117,7 +117,6 @@ static void truncate_empty_wal(const struct guest_db *db)
     memcpy(&frames, header + INDEX_FRAMES_AT, sizeof frames);
     if (frames == 0) {
         sidecar_path(path, sizeof path, db->path, SIDECAR_WAL);
-        /* The preloaded truncate() refuses a replicated file. */
         /* The library's own truncate() would refuse. After a failure, the node
          * shortens the file later. */
         (void)syscall(SYS_truncate, path, (off_t)0);
