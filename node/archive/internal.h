@@ -78,8 +78,8 @@ struct tracked {
     uint64_t failed_us; /* The last attempt failed at this time; or 0. */
 
     enum archive_offer offer; /* This offer was last reported to the peers. */
-    /* Bit i is set if archiver.peers[i] offers at all, or makes a good offer.
-     */
+    /* Bit i of `offering` is set if archiver.peers[i] offers to archive this
+     * database. Bit i of `good` is set if that offer is OFFER_GOOD. */
     uint64_t offering, good;
     unsigned epoch; /* The bits are stale unless this is node.peer_epoch. */
 

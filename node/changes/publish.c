@@ -307,8 +307,8 @@ static void set_mark(struct publisher *p, const struct database *db)
     }
 }
 
-/* A new publisher is announced once even if it has a hole, to wake the
- * publishers of its peers. */
+/* A publisher that lacks events (`hole`) is not reported, except once when it
+ * is new. That first report wakes the publishers on the other nodes. */
 static void report_to_peers(struct node *n)
 {
     struct list *awake = &n->publishing->awake;

@@ -119,7 +119,8 @@ static int open_file(struct open_job *o)
         rv = apply_open(path, &o->apply);
     }
     if (rv == 0 && o->apply != NULL && o->brought) {
-        rv = apply_sync_all(o->apply); /* This may be the only copy. */
+        /* The cluster may import this file, and then has no other copy yet. */
+        rv = apply_sync_all(o->apply);
     }
     return rv;
 }

@@ -64,7 +64,8 @@ struct chain {
     struct token token;
     struct position position;
     uint32_t db_pages;
-    /* These pages overlay the file at `sure_txid` or later. */
+    /* `pages` holds what the chain wrote after `sure_txid`. It is valid only on
+     * top of a file that has reached that txid. */
     struct overlay pages;
     uint64_t sure_txid;
     struct chain_direct direct;

@@ -236,7 +236,7 @@ void copy_not_appended(struct database *db, struct list *batch);
 void copy_published(struct database *db, const struct position *position);
 /* A session may have left this commit in the file before the node opened it. */
 void copy_may_have(struct database *db, const struct db_version *version);
-/* The file may hold a transaction that the node has not seen it receive. */
+/* Records that the file may hold a transaction that db->checksum lacks. */
 void copy_mark_stale(struct database *db);
 
 /* ---- facts about the file's content -------------------------------------- */

@@ -12,7 +12,7 @@
 enum copy_action {
     ACTION_WAIT,
     ACTION_OPEN,    /* Open the file, if necessary, and scan it. */
-    ACTION_CONVERT, /* Switch the file to WAL mode, then do the same. */
+    ACTION_CONVERT, /* Switch the file to WAL mode, then open and scan it. */
 
     /* The cluster does not know the name, or has no content for it. */
     ACTION_ENROLL,

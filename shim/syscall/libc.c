@@ -152,8 +152,8 @@ static int opened(int fd, const char *name, int flags, const void *caller)
     return fd;
 }
 
-/* Under `marmot run`, the files that this library handles bypass the
- * supervisor. */
+/* Under a seccomp filter, adds OPEN_UNSUPERVISED to an open for writing. The
+ * supervisor of `marmot run` then leaves the file to this library. */
 static int unseen(int flags)
 {
     static int filtered = -1;

@@ -1,6 +1,6 @@
-/* A connection that takes its turn in a chain (replication/commit/chain.h):
- * SQLite's locks and reads from the beginning of its view (guest_view.h) to the
- * end. Results are SQLite's codes. */
+/* Handles SQLite's lock and read calls while a connection has a view
+ * (guest_view.h) of a chain of pending commits (replication/commit/chain.h).
+ * Integer results are SQLite result codes. */
 #ifndef VFS_GUEST_CHAIN_H
 #define VFS_GUEST_CHAIN_H
 

@@ -10,7 +10,7 @@
 /* The value is GENERATION:UUID, with the uuid of the database. */
 #define SINGLETON_VARIABLE "MARMOT_SINGLETON"
 
-/* Reads the variable again. It is first read when the library loads. */
+/* Rereads SINGLETON_VARIABLE. It is first read when the library loads. */
 void guest_singleton_read(void);
 
 /* Fills *m with SESSION_GENERATION. Returns false if the program is not a

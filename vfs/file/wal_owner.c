@@ -21,7 +21,8 @@ struct record {
     uint8_t wal[IDENTITY_BYTES], database[IDENTITY_BYTES];
 };
 
-/* Inode numbers are reused, and device numbers can change at a reboot. */
+/* Identifies a file by inode number and birth time, because inode numbers are
+ * reused. The device number is omitted, because it can change at a reboot. */
 static int identify(const char *path, uint8_t out[IDENTITY_BYTES])
 {
     struct statx st;
