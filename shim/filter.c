@@ -184,7 +184,7 @@ static int install(struct sock_fprog program)
 #define GO_SYSCALL_OFFSET 14
 
 /* A filter cannot read memory, so it recognizes a sleep that may be a busy
- * handler's by its registers. A wrong guess costs only time. The call comes
+ * handler's by its registers. The call comes
  * from below 4 GiB, where no shared libc is, and has one of these forms:
  *
  * - clock_nanosleep() without a remainder, as in a static glibc.
