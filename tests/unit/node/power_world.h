@@ -288,6 +288,10 @@ static void step(struct power_world *w)
         assert_int_equal(apply_checkpoint(w->here.apply), 0);
         break;
     case 4:
+        assert_int_equal(apply_checkpoint_bulk(w->here.apply), 0);
+        commit_here(w, &w->here, "INSERT INTO t(v) VALUES(randomblob(700))");
+        assert_int_equal(write_back(w->here.apply), 0);
+        break;
     case 5:
         assert_int_equal(write_back(w->here.apply), 0);
         break;
