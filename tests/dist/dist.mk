@@ -24,7 +24,7 @@ dist-e2e: dist-unpacked
 	scripts/build-release
 	ln $(UNPACKED)/bin/* $(UNPACKED)/lib
 	ln -sr build/sqlite $(UNPACKED)/lib
-	MARMOT_BUILD=$(UNPACKED)/lib scripts/run-tests e2e $(ONLY)
+	env -u MAKEFLAGS -u MAKELEVEL MARMOT_BUILD=$(UNPACKED)/lib scripts/run-tests e2e $(ONLY)
 
 # build/marmot may have been compiled with another OPT than the release.
 dist-speed: dist-unpacked
