@@ -69,6 +69,14 @@ static void send_writing(struct node *n, const struct database *db)
     buf_close(&out);
 }
 
+/* A lock that is only reserved for a waiting program is no transaction. That
+ * program may have given up, and plain SQLite would refuse nobody. */
+static bool has_transaction(const struct database *db)
+{
+    return db->chain.writer != NULL ||
+           slot_state_of_others(db->slot, 0) == SLOT_OWNED;
+}
+
 static void announce_writer(struct node *n, struct database *db)
 {
     uint64_t *due_us = &db->reads.announce_us, now;
@@ -84,7 +92,9 @@ static void announce_writer(struct node *n, struct database *db)
             s->turn == TURN_OWNED ? s->since_us + OPEN_US : now + ANNOUNCE_US;
     }
     if (now >= *due_us) {
-        send_writing(n, db);
+        if (has_transaction(db)) {
+            send_writing(n, db);
+        }
         *due_us = now + ANNOUNCE_US;
     }
     db_wake_after(db, *due_us - now);
