@@ -48,6 +48,9 @@ class SameAsPlainSqlite(unittest.TestCase):
     def test_with_marmot_run_and_a_static_program(self):
         self.compare("run", 301)
 
+    def test_a_lock_that_is_reserved_on_another_node_refuses_no_pool(self):
+        self.run_seeds(1, "--method", "run", "--first", 9179)
+
     def test_file_operations_with_each_method(self):
         self.run_seeds(12, "--files")
 
