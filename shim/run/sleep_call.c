@@ -47,7 +47,7 @@ static uint64_t length_us(const struct seccomp_notif *call)
 {
     const struct seccomp_data *c = &call->data;
     bool has_clock = c->nr == SYS_clock_nanosleep;
-    struct timespec t;
+    struct timespec t = {0};
 
     if ((has_clock && (int)c->args[1] != 0) ||
         !program_read((pid_t)call->pid, c->args[has_clock ? 2 : 0], &t,
