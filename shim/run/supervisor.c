@@ -39,6 +39,7 @@
 
 #define THREADS_MAX 256
 #define KILL_AGAIN_MS 50
+#define CLOSE_WAIT_MS 1000
 #define WAITED_MAX 2048
 
 static int listener;
@@ -185,6 +186,19 @@ static void watch(pid_t program, int news)
     }
 }
 
+/* A thread may still hold a database after it has answered the program's last
+ * call. Closing the database can report a refusal, so the exit waits for it. */
+static void close_remaining(void)
+{
+    struct pollfd p[2];
+    int timeout_ms = 0;
+
+    for (int i = 0; i < CLOSE_WAIT_MS && served_look(p, 2, &timeout_ms) > 0;
+         i++) {
+        (void)poll(NULL, 0, 1);
+    }
+}
+
 /* Inherited descriptors and the working directory would keep a pipe open or a
  * mount busy. */
 static void release_inherited(int *news)
@@ -234,5 +248,6 @@ _Noreturn void supervise(int from, const struct regions *regions, pid_t program,
     }
     one_more();
     watch(program, news);
+    close_remaining();
     _exit(0);
 }
