@@ -17,7 +17,7 @@ class Links(unittest.TestCase):
     def test_every_page_is_linked_from_the_readme(self):
         readme, *pages = manual.PAGES
         linked = {name for name, _ in LINK.findall(readme.read_text("utf-8"))}
-        self.assertEqual({f"docs/{page.name}" for page in pages} - linked, set())
+        self.assertEqual(set(pages) - {readme.parent / name for name in linked}, set())
 
     def test_no_link_is_broken(self):
         checked, broken = 0, []

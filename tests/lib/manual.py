@@ -17,7 +17,11 @@ import tempfile
 import marmot
 from node_process import NodeProcess, problems, require_none
 
-PAGES = [marmot.ROOT / "README.md", *sorted((marmot.ROOT / "docs").glob("*.md"))]
+PAGES = [
+    marmot.ROOT / "README.md",
+    marmot.ROOT / "CHANGELOG.md",
+    *sorted((marmot.ROOT / "docs").glob("*.md")),
+]
 PARTS = re.compile(r"^```(\w*)\n(.*?)^```$|^#+ ([^\n]*)", re.DOTALL | re.MULTILINE)
 NODE = re.compile(r"(^|/|-- )marmot -(?!cleanup|claim)")
 STAYS = re.compile(rf"{NODE.pattern}| -follow| -singleton ")
