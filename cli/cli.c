@@ -205,6 +205,10 @@ int cli_main(int argc, char **argv, const struct flag *node_flags)
         cli_fail("%s: no such command; see marmot -help", argv[1]);
         return 2;
     }
+    if (command->run == help_command && argc == 3 &&
+        help_print_flag(node_flags, argv[2])) {
+        return 0;
+    }
     status = run(command, argc - 1, argv + 1, &storage);
     singleton_resume();
     json_decref(storage.status);

@@ -154,15 +154,16 @@ const struct command commands[] = {
      "With -from, the SQLite database FILE replaces the content of NAME on all "
      "nodes. NAME is needed if the node has several databases. FILE may be the "
      "database's own file. "
-     "It must have the same page size and at most 1 GiB. The command checks "
+     "It must have the same page size. The command checks "
      "FILE and copies it, including its WAL, to the Raft directory. "
      "When the node runs and has a majority, it commits the content as one "
      "transaction and logs order_done, even after a crash. Each node saves its "
-     "old content as PATH.before-marmot-TIME.",
+     "old content as PATH.before-marmot-TIME. Above 1 GiB, the database is "
+     "dropped and created again instead, so programs must reopen it.",
      NULL, -1},
     {"secret", "", "print a new secret for -secret-file",
      "All nodes need the same secret.", NULL, 0},
-    {"help", "[COMMAND]", "list all commands, or describe one",
+    {"help", "[COMMAND|FLAG]", "list all commands and flags, or describe one",
      "With -json, the output is for programs.", help_command, -1},
     {"version", "", "print the version of this program", "", version_command,
      0},

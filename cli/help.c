@@ -54,21 +54,52 @@ static void print_entry(const char *before, const char *name, const char *value,
     print_wrapped(text, COLUMN, COLUMN);
 }
 
-static void print_flags(const struct flag *flag, bool at_length)
+static void print_flag(const struct flag *flag, bool at_length)
 {
     char text[1024];
+    int n = snprintf(text, sizeof text, "%s", flag->brief);
 
-    for (; flag->name != NULL; flag++) {
-        int n = snprintf(text, sizeof text, "%s", flag->brief);
-        if (*flag->preset != '\0') {
-            n += snprintf(text + n, sizeof text - (size_t)n, " (default %s)",
-                          flag->preset);
-        }
-        if (at_length && *flag->more != '\0') {
-            snprintf(text + n, sizeof text - (size_t)n, ". %s", flag->more);
-        }
-        print_entry("-", flag->name, flag->value, text);
+    if (*flag->preset != '\0') {
+        n += snprintf(text + n, sizeof text - (size_t)n, " (default %s)",
+                      flag->preset);
     }
+    if (at_length && *flag->more != '\0') {
+        snprintf(text + n, sizeof text - (size_t)n, ". %s", flag->more);
+    }
+    print_entry("-", flag->name, flag->value, text);
+}
+
+static void print_flags(const struct flag *flag, bool at_length)
+{
+    for (; flag->name != NULL; flag++) {
+        print_flag(flag, at_length);
+    }
+}
+
+static bool print_named(const char *heading, const struct flag *flag,
+                        const char *name)
+{
+    for (; flag->name != NULL; flag++) {
+        if (strcmp(flag->name, name) == 0) {
+            puts(heading);
+            print_flag(flag, true);
+            return true;
+        }
+    }
+    return false;
+}
+
+bool help_print_flag(const struct flag *node_flags, const char *word)
+{
+    const char *name = word + strspn(word, "-");
+    bool of_node;
+
+    if (command_find(word) != NULL || strcmp(name, "json") == 0 ||
+        strcmp(name, "help") == 0) {
+        return false;
+    }
+    of_node = print_named("Flag of a node:", node_flags, name);
+    return print_named("Flag of the commands:", command_flags, name) || of_node;
 }
 
 static void print_commands(void)

@@ -84,6 +84,9 @@ const json_t *status_database(const json_t *document, const char *name);
 int help_command(const struct call *c);
 int version_command(const struct call *c);
 void help_print_command(const struct command *about);
+/* Describes the flag that `word` names, with or without dashes. Returns false
+ * for a command, an unknown word, or a flag of `marmot help` itself. */
+bool help_print_flag(const struct flag *node_flags, const char *word);
 
 /* ---- http.c ---- */
 

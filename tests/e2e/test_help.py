@@ -37,6 +37,16 @@ class Help(Case):
             done = marmot.run([marmot.MARMOT, name, "-help"])
             self.assertIn(f"usage: marmot {name}", done.stdout)
 
+    def test_help_describes_every_flag(self):
+        known = json.loads(printed("help", "-json"))
+        for flag in known["flags"] + known["command_flags"]:
+            if flag["name"] not in ("json", "help"):
+                text = " ".join(printed("help", "-" + flag["name"]).split())
+                self.assertIn(f": -{flag['name']} ", text)
+                self.assertIn(" ".join(flag["more"].split()), text)
+        self.assertEqual(printed("help", "exec"), printed("help", "--exec"))
+        self.assertEqual(marmot.run([marmot.MARMOT, "help", "-exe"]).returncode, 2)
+
     def test_the_example_of_the_bare_command_works(self):
         done, node = marmot.run([marmot.MARMOT]), self.cluster(1, start=False)[1]
         self.assertEqual(done.returncode, 2)
