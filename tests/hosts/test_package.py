@@ -26,6 +26,7 @@ SWITCHOVER = (
 # Shell commands in the order in which they run, and what each one prints.
 COMMANDS = (
     ("marmot version", r"\+\d+\.[0-9a-f]{7}"),
+    ("cat /usr/share/doc/marmot/CHANGELOG.md", "# Changelog"),
     ("marmot help", "usage"),
     ("marmot secret", r"\S{32}"),
     ("marmot info", "db1"),
