@@ -11,28 +11,44 @@ import unittest
 
 import marmot
 import tenants
-from case import Case
+from case import ROWS, Case
 
 OLDEST = marmot.ROOT / "build" / "sqlite-3.40.0"
 SECONDS = 300  # The writers stop earlier, when the upgrade is complete.
 
 
 @unittest.skipUnless(marmot.RELEASE.exists(), "run scripts/build-release")
-class Upgrade(Case):
+class ReleasedCluster(Case):
+    """Three nodes of the release. Sessions load its library by default."""
+
     slow = True
+    schema, databases, flags = ROWS, ("main",), ()
 
     def setUp(self):
         before = marmot.RELEASE
         self.addCleanup(setattr, marmot, "PRELOAD", marmot.PRELOAD)
         marmot.PRELOAD = before / "libmarmot-preload.so"
         self.before = before / "marmot"
-        self.cluster_of_before = self.cluster(3, start=False)
-        marmot.make_database(self.cluster_of_before[1].path(),
-                             "CREATE TABLE rows(tag, n)")
-        for node in self.cluster_of_before.nodes:
+        self.released = self.cluster(3, self.databases, flags=self.flags, start=False)
+        for name in self.databases:
+            marmot.make_database(self.released[1].path(name), self.schema)
+        for node in self.released.nodes:
             node.program = self.before
-        self.cluster_of_before.start()
+        self.released.start()
 
+    def assertHolds(self, node, tag, outcome, name="main"):
+        """The node has each acknowledged row once, and no refused row."""
+        unknown = {n for n, _ in outcome["unknown"]}
+
+        def decided_rows():
+            query = "SELECT n FROM rows WHERE tag = ? ORDER BY n"
+            rows = marmot.read_plain(node.path(name), query, tag)
+            return [n for (n,) in rows if n not in unknown]
+
+        self.assertBecomes(decided_rows, outcome["acknowledged"])
+
+
+class Upgrade(ReleasedCluster):
     def replace(self, node, program):
         """As a package does: an orderly stop, and a start."""
         self.assertEqual(node.stop(), 0, node.log())
@@ -42,7 +58,7 @@ class Upgrade(Case):
         node.start().wait_ready()
 
     def test_node_by_node_and_one_back(self):
-        cluster = self.cluster_of_before
+        cluster = self.released
         writers = {node.id: cluster.session(node.id, busy_ms=20000)
                    for node in cluster.nodes}
         begun, finish = time.monotonic(), cluster.folder / "finish"
@@ -68,16 +84,6 @@ class Upgrade(Case):
                 self.assertHolds(node, f"w{number}", outcome)
         self.assertSamePages(cluster)
         self.assertSameFiles(cluster)
-
-    def assertHolds(self, node, tag, outcome):
-        acknowledged = set(outcome["acknowledged"])
-
-        def present():
-            return {n for n, in marmot.read_plain(
-                node.path(), "SELECT n FROM rows WHERE tag = ?", tag)}
-
-        marmot.eventually(lambda: acknowledged <= present())
-        self.assertEqual(acknowledged - present(), set(), f"node {node.id}")
 
 
 # Creates and renames tenants until `finish` exists. For each acknowledged tenant,

@@ -1,4 +1,12 @@
 release-check:
 	scripts/release-check $(SUITES)
 
-.PHONY: release-check
+# Rolling upgrades under load, from the previous release or from the commit FROM.
+upgrade: export MARMOT_BEFORE = build/release$(FROM:%=-%)
+upgrade: all
+	scripts/build-sqlite 3.40.0
+	scripts/build-release $(FROM)
+	scripts/run-tests e2e test_upgrade
+	scripts/run-tests e2e --long long_upgrade
+
+.PHONY: release-check upgrade
