@@ -241,6 +241,7 @@ help:
 	@echo "dist       portable tarballs for amd64 and arm64 in build/dist; tarball: for one ARCH"
 	@echo "image      a container image of the portable release"
 	@echo "dist-test dist-e2e dist-speed dist-cross  the tests of the portable release"
+	@echo "upgrade    rolling upgrades under load, from the previous release or FROM=COMMIT"
 	@echo "release-check  every long suite, with one table of results; it resumes"
 	@echo "deb        a Debian package of this state, beside the folder"
 	@echo "format lint compile_commands.json install uninstall clean"

@@ -39,13 +39,14 @@ class Renamed(Case):
         session.send("rows_until", tag=tag, seconds=seconds)
         return session, tag, stalls
 
-    def assertWrote(self, cluster, writer, longest):
+    def assertWrote(self, cluster, writer, longest, moves):
         """All that was acknowledged is everywhere, and nothing else."""
         session, tag, stalls = writer
         outcome = session.receive()
         self.assertEqual(outcome["unknown"], [], tag)
-        # A commit that was on its way, and another node's came first.
-        self.assertLessEqual(outcome["refused"], 12, tag)
+        # The write lock does not move with the database, so a writer on another
+        # node can take it from the transaction in progress (GUARANTEES.md).
+        self.assertLessEqual(outcome["refused"], moves, tag)
         self.assertGreater(len(outcome["acknowledged"]), 10, tag)
         self.assertLess(outcome["longest"] - stalls.seconds(), longest, tag)
         rows = [(n,) for n in outcome["acknowledged"]]
@@ -78,8 +79,18 @@ class Renamed(Case):
             old = new
         self.assertGreater(len(shards), 2, shards)
         for writer in writers:
-            self.assertWrote(cluster, writer, 3)
+            self.assertWrote(cluster, writer, 3, cluster[1].log().count(" moved db="))
         self.assertSamePages(cluster)
+
+    def test_the_open_transaction_of_a_sole_writer_survives_a_move(self):
+        cluster = self.begin()
+        session = cluster.session(2, busy_ms=30000)
+        session.sql("BEGIN IMMEDIATE")
+        session.sql("INSERT INTO rows VALUES('a', 1)")
+        self.rename(cluster, "main", "alpha")
+        cluster[2].wait_log(" moved db=")
+        session.sql("COMMIT")
+        self.assertSees(cluster[3], [("a", 1)], "SELECT * FROM rows")
 
     def test_the_command_waits_for_a_majority_that_is_silent_for_a_moment(self):
         cluster = self.begin()

@@ -82,7 +82,7 @@ class More(Case):
         for session, name in writers:
             outcome = session.receive()
             self.assertEqual(outcome["unknown"], [], name)
-            self.assertLessEqual(outcome["refused"], 4, name)
+            self.assertEqual(outcome["refused"], 0, name)
             self.assertLess(outcome["longest"] - stalls.seconds(), 3, name)
             self.assertGreater(len(outcome["acknowledged"]), 10, name)
             rows[name] |= {("w", n) for n in outcome["acknowledged"]}
