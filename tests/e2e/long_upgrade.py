@@ -1,8 +1,9 @@
 """Whole upgrades under load. `make upgrade` runs them from several releases."""
 
 import marmot
-import pane
 import test_upgrade
+
+import pane
 
 NEW_LIBRARY = {"LD_PRELOAD": marmot.PRELOAD}
 # Every tenth row takes several pages.
