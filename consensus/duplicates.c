@@ -167,10 +167,37 @@ static void refuse_second_process(struct member *m, const struct hello *peer,
     log_warn("duplicate_node", "node=%" PRIu64 " why=\"%s\"", m->id, why);
 }
 
+/* A connected member also dials this node when it looks for an absent member at
+ * an address from its flags, or at an address that this node has taken over. */
+static bool seeks_other_member(const struct member *m, const struct hello *peer)
+{
+    return peer->starts == m->now.starts &&
+           !hello_is_for(peer->features, &m->all->identity.store);
+}
+
+/* If the hello names another store, its sender hangs up after the answer. A
+ * hello that names none could also come from a clone of the member's memory, so
+ * it is refused, with a text that accuses nobody. */
+static bool may_answer_seeker(const struct member *m, const struct hello *peer,
+                              char *why, size_t size)
+{
+    if (peer->features >> HELLO_FLAG_BITS != 0) {
+        return true;
+    }
+    snprintf(why, size,
+             "node %" PRIu64 " " REFUSAL_OF_ITSELF
+             "is already connected to node %" PRIu64,
+             m->all->options.node_id, m->id);
+    return false;
+}
+
 bool duplicates_accept(struct member *m, const struct hello *peer, char *why,
                        size_t size)
 {
     if (is_second_process(m, peer)) {
+        if (seeks_other_member(m, peer)) {
+            return may_answer_seeker(m, peer, why, size);
+        }
         refuse_second_process(m, peer, why, size);
         return false;
     }

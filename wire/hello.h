@@ -56,6 +56,14 @@ static inline bool hello_contradicts(uint64_t one, uint64_t other)
     return other != 0 && one >> 16 == other >> 16 && one != other;
 }
 
+/* Returns true if the sender of these `features` expects to reach `store`. */
+static inline bool hello_is_for(uint64_t features, const struct uuid *store)
+{
+    return (features ^ hello_remembers(store, 1, 0)) >>
+               (HELLO_FLAG_BITS + 28) ==
+           0;
+}
+
 enum node_role { ROLE_VOTER = 1, ROLE_REPLICA = 2 };
 
 /* Append it. Texts must be printable ASCII, node_id and shards set, the role

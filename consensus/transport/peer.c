@@ -88,9 +88,33 @@ const char *peer_address(const struct peer *p)
     return p->at_other ? p->other : p->text;
 }
 
+/* The other address of `p` belongs to `there`, which may be NULL. The two
+ * exchange their other addresses, unless both have the same. */
+static void hand_over_other(struct peer *p, struct peer *there)
+{
+    char reached[ADDRESS_MAX];
+
+    memcpy(reached, p->other, sizeof reached);
+    p->other[0] = '\0';
+    if (there != NULL && strcmp(there->other, reached) != 0) {
+        memcpy(p->other, there->other, sizeof p->other);
+        memcpy(there->other, reached, sizeof there->other);
+    }
+}
+
 /* All of the last one have been tried, if it had any. */
 static void take_next_address(struct peer *p)
 {
+    const struct transport *t = p->transport;
+
+    /* A connected peer may park a second dial instead of answering it. */
+    for (unsigned i = 0; i < t->n_peers && p->other[0] != '\0'; i++) {
+        const struct conn *conn = t->peers[i]->conn;
+
+        if (conn != NULL && strcmp(conn->hello.advertise, p->other) == 0) {
+            hand_over_other(p, t->peers[i]);
+        }
+    }
     p->at_other = !p->at_other && p->other[0] != '\0';
     address_parse(peer_address(p), &p->address);
 }
@@ -257,22 +281,14 @@ void peer_up(struct peer *p, struct conn *conn)
     p->heard = true;
     uv_timer_stop(&p->redial);
     conn_become(conn, CONN_UP);
-    log_info("peer_up", "node=%" PRIu64 " address=%s", p->id, peer_address(p));
+    log_info("peer_up", "node=%" PRIu64 " address=%s", p->id,
+             conn->dialled ? peer_address(p) : p->text);
     t->options.up(t->options.data, p->id, &conn->hello);
 }
 
-/* The two change their other addresses, unless both have the same. */
 void peer_is_elsewhere(struct peer *p, struct conn *conn)
 {
-    struct peer *there = transport_find(p->transport, conn->hello.node_id);
-    char reached[ADDRESS_MAX];
-
-    memcpy(reached, p->other, sizeof reached);
-    p->other[0] = '\0';
-    if (there != NULL && strcmp(there->other, reached) != 0) {
-        memcpy(p->other, there->other, sizeof p->other);
-        memcpy(there->other, reached, sizeof there->other);
-    }
+    hand_over_other(p, transport_find(p->transport, conn->hello.node_id));
     conn_close(conn);
     peer_lost(p, conn, "another node answers there");
 }

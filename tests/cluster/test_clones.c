@@ -236,6 +236,42 @@ static void late_packets_do_not_turn_a_restart_into_a_clone(void **state)
     end(&w);
 }
 
+/* Node 1 looks for `wanted` at the address of node 2, and gets its answer. */
+static bool dial_wrong_address(struct sim *s, uint64_t wanted)
+{
+    struct groups *dialler = s->nodes[0].node.groups;
+    char why[1024] = "";
+    struct hello hello;
+
+    members_hello(dialler, wanted, &hello);
+    if (members_accept(s->nodes[1].node.groups, &hello, why, sizeof why)) {
+        return true;
+    }
+    members_refused(dialler, 3, why);
+    return false;
+}
+
+static void a_member_that_seeks_an_absent_one_is_no_clone(void **state)
+{
+    const uint64_t never_met = 9;
+    struct sim *s = start_world(1);
+
+    (void)state;
+    node_kill(&s->nodes[2], false);
+    node_kill(&s->nodes[0], false);
+    node_start(&s->nodes[0]);
+    pass(s, 8 * SECOND);
+    for (unsigned i = 0; i < 4; i++) {
+        assert_true(dial_wrong_address(s, 3));
+        assert_false(dial_wrong_address(s, never_met));
+        pass(s, 2 * SECOND);
+    }
+    assert_false(is_marked(&s->nodes[0]));
+    /* Only a clone of its memory would ask for node 2 a second time. */
+    assert_false(dial_wrong_address(s, 2));
+    sim_free(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -243,6 +279,7 @@ int main(void)
         cmocka_unit_test(a_clone_that_advertises_the_same_name_stops),
         cmocka_unit_test(a_peer_that_misses_the_original_gets_no_clone),
         cmocka_unit_test(late_packets_do_not_turn_a_restart_into_a_clone),
+        cmocka_unit_test(a_member_that_seeks_an_absent_one_is_no_clone),
     };
 
     log_set_level(LOG_ERROR + 1);
