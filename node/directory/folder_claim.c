@@ -50,7 +50,7 @@ static bool same_rules(const struct directory_rules *a,
            strcmp(a->patterns, b->patterns) == 0;
 }
 
-int folder_claim_directory(const struct options *o)
+static int update_claim(const struct options *o)
 {
     char claim[NAME_BYTES], path[NAME_BYTES], text[RULES_TEXT_BYTES];
     struct directory_rules found;
@@ -66,11 +66,20 @@ int folder_claim_directory(const struct options *o)
     rv = write_claim(claim, o->db_subdirs ? "subdirectories\n" : "");
     snprintf(path, sizeof path, "%s/" RULES_FILE, o->db_dir);
     if (same_rules(&o->rules, &(struct directory_rules){0})) {
+        managed_mark_root(o->db_dir, false); /* LD_PRELOAD may be set here. */
         (void)unlink(path);
         return rv;
     }
     directory_rules_format(&o->rules, text);
     return rv != 0 ? rv : write_claim(path, text);
+}
+
+int folder_claim_directory(const struct options *o)
+{
+    int rv = update_claim(o);
+
+    managed_mark_root(o->db_dir, true);
+    return rv;
 }
 
 void folder_claim_subdirectory(const struct options *o, const char *directory)
@@ -95,6 +104,7 @@ void folder_claim_release(const struct options *o)
     struct options without = *o;
     char path[NAME_BYTES];
 
+    managed_mark_root(o->db_dir, false);
     without.db_subdirs = false;
     (void)folder_walk_below(o, claim_if_directory, &without);
     snprintf(path, sizeof path, "%s/" RULES_FILE, o->db_dir);

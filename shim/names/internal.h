@@ -38,6 +38,16 @@ enum sidecar_state local_sidecar_state(const char *path);
 int local_check_unlink(const char *path);
 int local_check_rename(const char *from, const char *to, unsigned flags);
 
+/* ---- anchored.c ---------------------------------------------------------- */
+
+/* Returns true for the name of a claim or its rules. It allocates no memory. */
+bool anchored_has_claim_name(const char *path);
+/* Returns true if that file is also in a node's -db-dir, and not in a copy. */
+bool anchored_is_claim(const char *path);
+/* Returns -EBUSY if renaming `path` would leave a managed path without its
+ * claim or socket, and otherwise 0. */
+int anchored_check_rename(const char *path);
+
 /* ---- ask.c --------------------------------------------------------------- */
 
 /* No node has taken the request, so nothing has changed. */

@@ -314,6 +314,13 @@ int rename_path(const char *from, const char *to, unsigned flags)
     if (local_is_claimed_subdirectory(from)) {
         return directory_rename(from, to, flags);
     }
+    rv = anchored_check_rename(from);
+    if (rv == 0 && (flags & RENAME_EXCHANGE) != 0) {
+        rv = anchored_check_rename(to);
+    }
+    if (rv != 0) {
+        return rv;
+    }
     rv = directory_move_in(from, to, flags);
     rv = rv != NAMES_PASS ? rv : rename_sidecar(from, to);
     return rv != NAMES_PASS ? rv : rename_file(from, to, flags);
@@ -336,6 +343,7 @@ int names_rename(int from_directory, const char *from, int to_directory,
         return NAMES_PASS;
     }
     if (!database && !S_ISDIR(st.st_mode) && !unlocked_has_pages(&st) &&
+        (flags & RENAME_EXCHANGE) == 0 && !anchored_has_claim_name(from) &&
         leftovers_sidecar_length(from) == 0 &&
         leftovers_sidecar_length(to) == 0) {
         return NAMES_PASS;

@@ -45,6 +45,9 @@ static int unlink_file(const char *path)
     if (local_sidecar_state(path) != SIDECAR_IS_OTHER) {
         return 0; /* The node removes it with the database. */
     }
+    if (anchored_is_claim(path)) {
+        return 0; /* A program may empty -db-dir, which stays managed. */
+    }
     /* Node's copyFile and cp -f delete a target that they could not write. */
     if (guest_report_was_refused(path) && unlocked_is_hosted(path)) {
         return -EACCES;
@@ -61,7 +64,8 @@ int names_unlink(int directory, const char *name, int flags)
     int rv;
 
     if (!database && flags != AT_REMOVEDIR &&
-        (flags != 0 || leftovers_sidecar_length(name) == 0)) {
+        (flags != 0 || (leftovers_sidecar_length(name) == 0 &&
+                        !anchored_has_claim_name(name)))) {
         return NAMES_PASS;
     }
     path = local_resolve(directory, name);

@@ -195,6 +195,11 @@ assert os.system("mv old new") == 0 and os.path.exists("new/logo")""")
             lambda: [count(node.path()) for node in cluster.nodes], [3] * 3
         )
 
+    def test_the_directory_of_a_fixed_path_cannot_be_renamed(self):
+        folder = self.rows_cluster(1)[1].folder
+        done = marmot.run(["mv", folder, f"{folder}.old"], preload=True)
+        self.assertIn("busy", done.stdout)
+
     def test_a_closed_backup_is_complete_for_any_program(self):
         self.start()
         for rows in 6, 7:

@@ -60,6 +60,24 @@ class Tools(ServiceUserCase):
         self.refused("rm d/s/a.db")
         self.refused(f"{IMPATIENT} d/s/a.db {INSERT}")
 
+    def test_the_managed_directory_cannot_be_replaced(self):
+        for mv in "mv", "env -u LD_PRELOAD mv":
+            for source in "d", "d/.marmot-claim", "$PWD":
+                self.assertIn("busy", self.refused(f"{mv} {source} {source}.old"))
+        self.assertIn("-db-subdirs", self.refused("mv d e"))
+        self.succeed("cp -a d copy; mv copy moved; rm -r moved")
+        self.succeed(f"{SQLITE} d/s/a.db {INSERT}")
+        self.assertRows("s/a.db", 2)
+
+    def test_an_emptied_directory_stays_managed_while_its_node_is_down(self):
+        self.succeed("rm -r d/s")
+        self.hosts[1].stop()
+        for rm in "rm", "env -u LD_PRELOAD rm":
+            self.assertIn("not empty", self.refused(f"{rm} -rf d"))
+            output = self.refused(f"{IMPATIENT} d/b.db {CREATE}")
+            self.assertIn("wait until it has restarted", output)
+        self.assertTrue((self.hosts[1].dbs / ".marmot-rules").exists())
+
     def test_a_file_that_is_deleted_and_copied_again_is_replicated(self):
         self.succeed("tar cf s.tar d/s")
         self.refused(f"cp -f {self.source('new.db', 9)} d/s/a.db")

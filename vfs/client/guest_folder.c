@@ -152,9 +152,9 @@ static int tell_claimed(const char *path, size_t dir_len, char *why,
         return ERR_NOT_FOUND;
     }
     snprintf(why, size,
-             "no node answers for %.*s (%s): start marmot with this directory "
-             "as -db-dir, or remove its file " CLAIM_FILE
-             " to stop replicating it",
+             "no node answers for %.*s (%s): start its node, or wait until it "
+             "has restarted. If this directory is only a copy of a -db-dir, "
+             "remove its file " CLAIM_FILE,
              (int)dir_len, path, err_str(rv));
     return ERR_NOT_FOUND;
 }

@@ -165,7 +165,11 @@ void guest_report_refusal_of(const char *path,
     if (is_repetition(path, program->pid, why)) {
         return;
     }
-    guest_log(SQLITE_WARNING, "%s: %s", path, why);
+    if (strncmp(why, path, strlen(path)) == 0) {
+        guest_log(SQLITE_WARNING, "%s", why);
+    } else {
+        guest_log(SQLITE_WARNING, "%s: %s", path, why);
+    }
     guest_report_trace(TRACE_REFUSED, TRACE_NO_METHOD, path, why);
     snprintf(text, sizeof text, "%s (pid %d): %s", program->name, program->pid,
              why);

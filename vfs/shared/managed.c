@@ -21,6 +21,7 @@
 
 #define MARK "user.marmot"
 #define DIRECTORY_MARK "user.marmot-claim"
+#define ROOT_MARK "user.marmot-root"
 #define MARK_BYTES (NAME_MAX + 32)
 #define PAGE_BYTES_MIN 512
 
@@ -105,26 +106,48 @@ static int lookup_error(void)
                : 0;
 }
 
-static bool has_directory_mark(const char *path, uint64_t inode)
+static bool has_directory_mark(const char *path, const char *attribute,
+                               uint64_t inode)
 {
     char mark[32] = "";
 
-    return getxattr(path, DIRECTORY_MARK, mark, sizeof mark - 1) > 0 &&
+    return getxattr(path, attribute, mark, sizeof mark - 1) > 0 &&
            strtoull(mark, NULL, 10) == inode;
 }
 
-void managed_mark_directory(const char *path, bool claimed)
+static void set_directory_mark(const char *path, const char *attribute,
+                               bool claimed)
 {
     char mark[32];
     struct stat st;
 
     if (stat(path, &st) != 0 ||
-        has_directory_mark(path, st.st_ino) == claimed) {
+        has_directory_mark(path, attribute, st.st_ino) == claimed) {
         return;
     }
     snprintf(mark, sizeof mark, "%" PRIu64, (uint64_t)st.st_ino);
-    (void)(claimed ? setxattr(path, DIRECTORY_MARK, mark, strlen(mark), 0)
-                   : removexattr(path, DIRECTORY_MARK));
+    (void)(claimed ? setxattr(path, attribute, mark, strlen(mark), 0)
+                   : removexattr(path, attribute));
+}
+
+void managed_mark_directory(const char *path, bool claimed)
+{
+    set_directory_mark(path, DIRECTORY_MARK, claimed);
+}
+
+void managed_mark_root(const char *path, bool claimed)
+{
+    set_directory_mark(path, ROOT_MARK, claimed);
+}
+
+bool managed_is_root(const char *path)
+{
+    char claim[PATH_MAX + sizeof CLAIM_FILE];
+    struct stat st;
+
+    snprintf(claim, sizeof claim, "%s/" CLAIM_FILE, path);
+    return lstat(claim, &st) == 0 && stat(path, &st) == 0 &&
+           has_directory_mark(path, ROOT_MARK, st.st_ino);
 }
 
 /* A mark counts only where a mount hides the claim. Elsewhere, the directory
@@ -137,7 +160,7 @@ static bool hides_claim(const char *directory)
            linux_statx(AT_FDCWD, directory, 0, LINUX_STATX_INO, &st) == 0 &&
            ((st.stx_attributes | ~st.stx_attributes_mask) &
             LINUX_STATX_ATTR_MOUNT_ROOT) != 0 &&
-           has_directory_mark(directory, st.stx_ino);
+           has_directory_mark(directory, DIRECTORY_MARK, st.stx_ino);
 }
 
 /* Searches the first `len` bytes of `path`. `name` is a buffer for them. */

@@ -32,6 +32,12 @@ bool managed_has_mark(int fd);
  * subdirectory mounted, as in a container, the mark stands for the claim. */
 void managed_mark_directory(const char *path, bool claimed);
 
+/* Sets or removes the mark that distinguishes -db-dir from a copy of it. While
+ * it is set, the client library does not delete the claim or its rules. */
+void managed_mark_root(const char *path, bool claimed);
+/* Returns true if the directory has a claim and its own mark. */
+bool managed_is_root(const char *path);
+
 /* A claim does not cover the files that its rules exclude (directory_rules.h).
  * If a claim covers the absolute, resolved `path`, returns the length of the
  * claimed directory in `path`, including its slash. Otherwise returns 0. */
