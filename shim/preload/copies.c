@@ -106,6 +106,8 @@ static bool take_over(struct copy *c, const char *path)
 
     c->below = c->vfs_find(NULL);
     c->calls.results = lookup_in(library, GUEST_RESULTS_SYMBOL);
+    *(void **)&c->calls.guest_serialize =
+        lookup_in(library, GUEST_SERIALIZE_SYMBOL);
     *(void **)&c->make_default = lookup_in(library, "marmot_register");
     return c->make_default != NULL && c->make_default(1) == SQLITE_OK;
 }
@@ -152,6 +154,7 @@ static const struct {
     {"sqlite3_exec", offsetof(struct copy_calls, exec)},
     {"sqlite3_get_table", offsetof(struct copy_calls, get_table)},
     {"sqlite3_blob_open", offsetof(struct copy_calls, blob_open)},
+    {"sqlite3_serialize", offsetof(struct copy_calls, serialize)},
     {"sqlite3_prepare", offsetof(struct copy_calls, prepare)},
     {"sqlite3_prepare_v2", offsetof(struct copy_calls, prepare_v2)},
     {"sqlite3_prepare_v3", offsetof(struct copy_calls, prepare_v3)},

@@ -44,10 +44,12 @@ struct copy_calls {
     exec_fn *exec;
     get_table_fn *get_table;
     blob_open_fn *blob_open;
+    serialize_fn *serialize;
     prepare_fn *prepare, *prepare_v2, *prepare16, *prepare16_v2;
     prepare_v3_fn *prepare_v3, *prepare16_v3;
     struct copy_begin begin;
     const struct guest_results *results; /* NULL without libmarmot.so. */
+    guest_serialize_fn *guest_serialize; /* NULL without libmarmot.so. */
 };
 
 /* Returns the copy that this function of SQLite belongs to. Returns NULL for a

@@ -78,8 +78,9 @@ int sqlite3_open_v2(const char *name, struct sqlite3 **db, int flags,
 
 /* The functions before FIRST_WITH_RESULTS open a database. */
 static const char *const wrapped_names[] = {
-    "sqlite3_open", "sqlite3_open16",    "sqlite3_open_v2",  "sqlite3_step",
-    "sqlite3_exec", "sqlite3_get_table", "sqlite3_blob_open"};
+    "sqlite3_open",      "sqlite3_open16",   "sqlite3_open_v2",
+    "sqlite3_step",      "sqlite3_exec",     "sqlite3_get_table",
+    "sqlite3_blob_open", "sqlite3_serialize"};
 
 enum {
     FIRST_WITH_RESULTS = 3,
@@ -92,52 +93,59 @@ static struct copy *wrapped[WRAPPED_COPIES];
 
 /* A call through a pointer does not identify the copy, so each copy has its own
  * functions. */
-#define DEFINE_WRAPPERS(n)                                                   \
-    static int open_##n(const char *name, struct sqlite3 **db)               \
-    {                                                                        \
-        return copy_open(wrapped[n], name, db);                              \
-    }                                                                        \
-    static int open16_##n(const void *name, struct sqlite3 **db)             \
-    {                                                                        \
-        return copy_open16(wrapped[n], name, db);                            \
-    }                                                                        \
-    static int open_v2_##n(const char *name, struct sqlite3 **db, int flags, \
-                           const char *vfs)                                  \
-    {                                                                        \
-        return copy_open_v2(wrapped[n], name, db, flags, vfs);               \
-    }                                                                        \
-    static int step_##n(struct sqlite3_stmt *statement)                      \
-    {                                                                        \
-        return statements_step(copy_calls(wrapped[n]), statement);           \
-    }                                                                        \
-    static int exec_##n(struct sqlite3 *db, const char *sql, row_fn *row,    \
-                        void *arg, char **message)                           \
-    {                                                                        \
-        return statements_exec(copy_calls(wrapped[n]), db, sql, row, arg,    \
-                               message);                                     \
-    }                                                                        \
-    static int get_table_##n(struct sqlite3 *db, const char *sql,            \
-                             char ***table, int *rows, int *columns,         \
-                             char **message)                                 \
-    {                                                                        \
-        return statements_get_table(                                         \
-            copy_calls(wrapped[n]), db, sql,                                 \
-            (struct table_result){table, rows, columns}, message);           \
-    }                                                                        \
-    static int blob_open_##n(struct sqlite3 *db, const char *schema,         \
-                             const char *table, const char *column,          \
-                             long long row, int writable,                    \
-                             struct sqlite3_blob **blob)                     \
-    {                                                                        \
-        return statements_blob_open(                                         \
-            copy_calls(wrapped[n]), db,                                      \
-            (struct blob_address){schema, table, column, row}, writable,     \
-            blob);                                                           \
+#define DEFINE_WRAPPERS(n)                                                    \
+    static int open_##n(const char *name, struct sqlite3 **db)                \
+    {                                                                         \
+        return copy_open(wrapped[n], name, db);                               \
+    }                                                                         \
+    static int open16_##n(const void *name, struct sqlite3 **db)              \
+    {                                                                         \
+        return copy_open16(wrapped[n], name, db);                             \
+    }                                                                         \
+    static int open_v2_##n(const char *name, struct sqlite3 **db, int flags,  \
+                           const char *vfs)                                   \
+    {                                                                         \
+        return copy_open_v2(wrapped[n], name, db, flags, vfs);                \
+    }                                                                         \
+    static int step_##n(struct sqlite3_stmt *statement)                       \
+    {                                                                         \
+        return statements_step(copy_calls(wrapped[n]), statement);            \
+    }                                                                         \
+    static int exec_##n(struct sqlite3 *db, const char *sql, row_fn *row,     \
+                        void *arg, char **message)                            \
+    {                                                                         \
+        return statements_exec(copy_calls(wrapped[n]), db, sql, row, arg,     \
+                               message);                                      \
+    }                                                                         \
+    static int get_table_##n(struct sqlite3 *db, const char *sql,             \
+                             char ***table, int *rows, int *columns,          \
+                             char **message)                                  \
+    {                                                                         \
+        return statements_get_table(                                          \
+            copy_calls(wrapped[n]), db, sql,                                  \
+            (struct table_result){table, rows, columns}, message);            \
+    }                                                                         \
+    static int blob_open_##n(struct sqlite3 *db, const char *schema,          \
+                             const char *table, const char *column,           \
+                             long long row, int writable,                     \
+                             struct sqlite3_blob **blob)                      \
+    {                                                                         \
+        return statements_blob_open(                                          \
+            copy_calls(wrapped[n]), db,                                       \
+            (struct blob_address){schema, table, column, row}, writable,      \
+            blob);                                                            \
+    }                                                                         \
+    static unsigned char *serialize_##n(struct sqlite3 *db,                   \
+                                        const char *schema, long long *size,  \
+                                        unsigned flags)                       \
+    {                                                                         \
+        return statements_serialize(copy_calls(wrapped[n]), db, schema, size, \
+                                    flags);                                   \
     }
 #define WRAPPERS(n)                                                \
     (void *)open_##n, (void *)open16_##n, (void *)open_v2_##n,     \
         (void *)step_##n, (void *)exec_##n, (void *)get_table_##n, \
-        (void *)blob_open_##n
+        (void *)blob_open_##n, (void *)serialize_##n
 
 DEFINE_WRAPPERS(0)
 DEFINE_WRAPPERS(1)
@@ -191,6 +199,15 @@ static bool starts_with(const char *name, const char *prefix)
     return prefix[i] == '\0';
 }
 
+/* A library that dlmopen has loaded into another namespace has its own libc,
+ * and dlopen cannot find it. Inlining `id` could prevent the jump in dlsym. */
+__attribute__((noinline)) static bool is_in_other_namespace(void *handle)
+{
+    Lmid_t id;
+
+    return dlinfo(handle, RTLD_DI_LMID, &id) == 0 && id != LM_ID_BASE;
+}
+
 static void *replace(void *function, const char *name)
 {
     int index = wrapper_index(name);
@@ -217,7 +234,7 @@ EXPORT void *dlsym(void *restrict handle, const char *restrict name)
     lookup_fn *next = lookup_dlsym();
 
     if (!starts_with(name, "sqlite3_") || handle == RTLD_NEXT ||
-        handle == RTLD_DEFAULT) {
+        handle == RTLD_DEFAULT || is_in_other_namespace(handle)) {
         return next(handle, name);
     }
     return replace(next(handle, name), name);
@@ -246,6 +263,14 @@ static void *import_replacement(const char *name)
                                  : begin_replacement(name);
 }
 
+/* A program calls SQLite itself through dlsym, so the VFS can wait for the
+ * first open. Registering it now would make sqlite3_config fail. */
+static bool opens_through_wrappers(const char *path, struct copy *copy)
+{
+    return starts_with(strrchr(path, '/'), "/libsqlite3.so") &&
+           wrappers_of(copy) != NULL;
+}
+
 /* As dlsym: whose search path applies depends on the caller, unless the name
  * has a slash. */
 EXPORT void *dlopen(const char *name, int flags)
@@ -262,7 +287,7 @@ EXPORT void *dlopen(const char *name, int flags)
     handle = next_dlopen(name, flags);
     open = lookup_in(handle, "sqlite3_open");
     copy = open == NULL ? NULL : copy_of(open);
-    if (copy == NULL) {
+    if (copy == NULL || opens_through_wrappers(name, copy)) {
         return handle;
     }
     copy_prepare(copy);

@@ -28,6 +28,7 @@ EXPORT step_fn sqlite3_step;
 EXPORT exec_fn sqlite3_exec;
 EXPORT get_table_fn sqlite3_get_table;
 EXPORT blob_open_fn sqlite3_blob_open;
+EXPORT serialize_fn sqlite3_serialize;
 EXPORT prepare_fn sqlite3_prepare, sqlite3_prepare_v2;
 EXPORT prepare_fn sqlite3_prepare16, sqlite3_prepare16_v2;
 EXPORT prepare_v3_fn sqlite3_prepare_v3, sqlite3_prepare16_v3;
@@ -197,6 +198,27 @@ int sqlite3_blob_open(struct sqlite3 *db, const char *schema, const char *table,
     return statements_blob_open(
         calls_for(db, CALLER, __func__, &unknown), db,
         (struct blob_address){schema, table, column, row}, writable, blob);
+}
+
+unsigned char *statements_serialize(const struct copy_calls *c,
+                                    struct sqlite3 *db, const char *schema,
+                                    long long *size, unsigned flags)
+{
+    if (c->serialize == NULL) {
+        return NULL;
+    }
+    return c->guest_serialize != NULL && db != NULL
+               ? c->guest_serialize(c->serialize, db, schema, size, flags)
+               : c->serialize(db, schema, size, flags);
+}
+
+unsigned char *sqlite3_serialize(struct sqlite3 *db, const char *schema,
+                                 long long *size, unsigned flags)
+{
+    struct copy_calls unknown;
+
+    return statements_serialize(calls_for(db, CALLER, __func__, &unknown), db,
+                                schema, size, flags);
 }
 
 static int prepared(const struct copy_calls *c, struct sqlite3 *db,

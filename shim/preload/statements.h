@@ -25,5 +25,8 @@ int statements_get_table(const struct copy_calls *c, struct sqlite3 *db,
 int statements_blob_open(const struct copy_calls *c, struct sqlite3 *db,
                          struct blob_address at, int writable,
                          struct sqlite3_blob **blob);
+unsigned char *statements_serialize(const struct copy_calls *c,
+                                    struct sqlite3 *db, const char *schema,
+                                    long long *size, unsigned flags);
 
 #endif

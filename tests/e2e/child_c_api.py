@@ -74,6 +74,12 @@ def blob_open():
     return rc, [tag.raw]
 
 
+def serialize():
+    """Tries without a copy first, as Python does. Returns whether it got the pages."""
+    c.sqlite3_serialize.restype = c_void_p
+    return 0, any(c.sqlite3_serialize(db, b"main", None, flags) for flags in (1, 0))
+
+
 def deny_queries():
     return c.sqlite3_set_authorizer(db, authorizer, None), None
 
@@ -91,7 +97,7 @@ def misuse():
 
 def main():
     commands = {f.__name__: f for f in (exec_callback, get_table, blob_open,
-                                        step, deny_queries, misuse)}
+                                        step, serialize, deny_queries, misuse)}
     c.sqlite3_open(sys.argv[1].encode(), byref(db))
     c.sqlite3_busy_timeout(db, int(sys.argv[2]))
     while sys.stdin.buffer.peek(1):

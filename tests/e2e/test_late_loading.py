@@ -1,7 +1,9 @@
 """Group commit for programs that reach SQLite through dlsym or RTLD_DEEPBIND."""
 
 import json
+import os
 import pathlib
+import signal
 import subprocess
 import tempfile
 from unittest import mock
@@ -30,9 +32,19 @@ sys.exit(ctypes.CDLL(sys.argv[1], os.RTLD_DEEPBIND).insert(sys.argv[2].encode())
 """
 CONFIGURE = """
 import ctypes, sys
-sqlite = ctypes.CDLL("libsqlite3.so.0")
+sqlite = ctypes.CDLL(sys.argv[1], int(sys.argv[2]))
 sqlite.sqlite3_open, sqlite.sqlite3_step
-sys.exit(sqlite.sqlite3_config(3))
+assert sqlite.sqlite3_config(3) == 0
+assert sqlite.sqlite3_open(b":memory:", ctypes.byref(ctypes.c_void_p())) == 0
+assert sqlite.sqlite3_vfs_find(b"marmot")
+"""
+NAMESPACE = """
+from ctypes import CDLL, byref, c_long, c_void_p
+dlmopen, db = CDLL(None).dlmopen, c_void_p()
+dlmopen.restype = c_void_p
+sqlite = CDLL("sqlite", handle=dlmopen(c_long(-1), b"libsqlite3.so.0", 2))
+assert sqlite.sqlite3_open(b":memory:", byref(db)) == 0
+assert sqlite.sqlite3_exec(db, b"CREATE TABLE t(a)", None, None, None) == 0
 """
 
 
@@ -81,5 +93,39 @@ class LateLoading(test_group_commit.ChainCase):
         self.assertFalse(takes_part(self.module(MODULE, plain)))
 
     def test_dlsym_does_not_initialize_sqlite(self):
-        done = marmot.run([marmot.PYTHON, "-c", CONFIGURE], preload=True)
+        path = marmot.run(["gcc", "-print-file-name=libsqlite3.so.0"]).stdout.strip()
+        for flags in 0, os.RTLD_DEEPBIND:
+            program = [marmot.PYTHON, "-c", CONFIGURE, path, str(flags)]
+            done = marmot.run(program, preload=True)
+            self.assertEqual(done.returncode, 0, done.stdout)
+
+    def test_sqlite_works_in_another_namespace(self):
+        done = marmot.run([marmot.PYTHON, "-c", NAMESPACE], preload=True)
         self.assertEqual(done.returncode, 0, done.stdout)
+
+    def begin_serializing(self, library, sql):
+        with mock.patch.object(marmot, "CHILD", CHILD):
+            self.chain(env={"CHILD_LIBRARY": library})
+        self.second.sql(sql)
+        self.second.send("serialize")
+
+    def assertSerializesNothing(self):
+        self.lose_first()
+        self.assertFalse(self.second.receive())
+        self.assertRaisesRegex(marmot.SqlError, r"^4\b", self.second.sql, "COMMIT")
+        self.assertWhole(self.nodes, {("other", 1)})
+
+    def test_serialize_fails_if_it_cannot_read_a_page(self):
+        self.begin_serializing("libsqlite3.so.0", "SELECT 1")
+        self.assertSerializesNothing()
+
+    def test_serialize_does_not_hide_the_loss_of_its_transaction(self):
+        self.begin_serializing("", "UPDATE rows SET n = 2")
+        self.assertSerializesNothing()
+
+    def test_serialize_succeeds_after_the_earlier_commit(self):
+        self.begin_serializing("", "UPDATE rows SET n = 2")
+        self.signal_others(signal.SIGCONT)
+        self.assertTrue(self.second.receive())
+        self.second.sql("COMMIT")
+        self.assertWhole(self.nodes, {("first", 2)})

@@ -289,6 +289,37 @@ static int results_before_read(step_fn *step, sqlite3 *connection,
     return rc;
 }
 
+/* SQLite fills a page with zeros if it cannot read it, and reports no error.
+ * The query that it runs internally must not roll back either: Python repeats
+ * the call after NULL, and would never learn that its transaction is gone. */
+__attribute__((visibility("default"))) unsigned char *marmot_serialize_v1(
+    serialize_fn *serialize, sqlite3 *connection, const char *schema,
+    long long *size, unsigned flags)
+{
+    struct call outer = call;
+    struct guest_db *db;
+    unsigned char *bytes;
+
+    sqlite3_mutex_enter(sqlite3_db_mutex(connection));
+    db = chained_database(connection);
+    if (db != NULL) {
+        call = (struct call){.connection = connection};
+    }
+    bytes = serialize(connection, schema, size, flags);
+    call = outer;
+    if (db != NULL && db->view.read_uncommitted && !guest_chain_confirm(db)) {
+        if ((flags & SQLITE_SERIALIZE_NOCOPY) == 0) {
+            sqlite3_free(bytes);
+        }
+        bytes = NULL;
+        if (size != NULL) {
+            *size = -1;
+        }
+    }
+    sqlite3_mutex_leave(sqlite3_db_mutex(connection));
+    return bytes;
+}
+
 static void results_bypassed(void)
 {
     atomic_store(&is_bypassed, true);

@@ -21,6 +21,9 @@ struct sqlite3;
 struct sqlite3_stmt;
 
 typedef int step_fn(struct sqlite3_stmt *statement);
+typedef unsigned char *serialize_fn(struct sqlite3 *connection,
+                                    const char *schema, long long *size,
+                                    unsigned flags);
 
 /* The entry points for the preloaded library. */
 struct guest_results {
@@ -45,6 +48,16 @@ struct guest_results {
  * a new name. */
 #define GUEST_RESULTS_SYMBOL "marmot_results_v1"
 extern const struct guest_results marmot_results_v1;
+
+/* Replaces sqlite3_serialize, which `serialize` points to. If the earlier
+ * transaction fails, it returns NULL and sets *size to -1. The connection's own
+ * transaction stays open, and its COMMIT fails. */
+typedef unsigned char *guest_serialize_fn(serialize_fn *serialize,
+                                          struct sqlite3 *connection,
+                                          const char *schema, long long *size,
+                                          unsigned flags);
+#define GUEST_SERIALIZE_SYMBOL "marmot_serialize_v1"
+guest_serialize_fn marmot_serialize_v1;
 
 /* Returns true if every result of this connection can be held back. Call it
  * while SQLite asks for a lock. */
