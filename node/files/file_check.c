@@ -179,9 +179,10 @@ static bool check_target(struct node *n, const struct database *db,
     if (!features_enabled(n, FEATURE_FILES)) {
         bool as_released = call->operation == FILE_CHECK_RENAME &&
                            (old == NULL || !n->options->rules.explicit_changes);
-        return stop(v, as_released ? FILE_LOCAL : FILE_PENDING,
-                    "a member has not run this version yet. Start or upgrade "
-                    "all nodes, or remove the ones that are lost");
+        return stop(
+            v, as_released ? FILE_LOCAL : FILE_PENDING,
+            "all members must be connected once with this version. Start "
+            "or upgrade all nodes, or remove the ones that are lost");
     }
     if (shards_active(n) || n->group[db->group].machine.moves.active ||
         (old != NULL && old->frozen)) {
