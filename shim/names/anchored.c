@@ -64,6 +64,7 @@ static bool is_directory(const char *path, unsigned char type)
 
 /* Returns true if a -db-dir or a database is at most `levels` below `path`.
  * Each directory entry takes one from *budget. */
+/* NOLINTNEXTLINE(misc-no-recursion): the depth is bounded */
 static bool search(const char *path, unsigned levels, unsigned *budget)
 {
     bool found = managed_is_root(path);
