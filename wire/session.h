@@ -272,7 +272,8 @@ enum file_operation {
     FILE_RENAME,
     FILE_RENAME_NOREPLACE,
     FILE_CHECK_RENAME, /* It fails if a rename to this target would. */
-    FILE_IMPORT        /* It waits until a majority has the file at the path. */
+    FILE_IMPORT,       /* It waits until a majority has the file at the path. */
+    FILE_CHECK_DIRECTORY /* The node only compares the directory. */
 };
 
 /* A result is one of these, or the errno of the program's call. */
@@ -283,7 +284,8 @@ enum file_result {
     FILE_OUTSIDE /* The catalog cannot give the database this path. */
 };
 
-/* In FILE, the text is the target, relative to the database's directory. In
+/* In FILE, the text is the target, relative to the database's directory, a
+ * zero byte, and the inode number of the program's directory (8 bytes). In
  * FILE_RESULT, it is the name of the saved copy or the reason for an error. */
 struct session_file {
     uint32_t code;    /* This is an operation or a result. */

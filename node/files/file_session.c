@@ -8,6 +8,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/bytes.h"
 #include "base/log.h"
 #include "base/out_of_memory.h"
 #include "node/directory/location.h"
@@ -55,6 +56,25 @@ static bool resolve_target(struct file_call *call, const struct session_file *m)
     return fits;
 }
 
+/* A socket also leads here from a copy made of links, as by cp -al, and from a
+ * directory that was moved away. Calls in those places are local. */
+static uint32_t check_directory(const char *path, const struct session_file *m)
+{
+    size_t at = strnlen(m->text, m->len) + 1;
+    uint64_t inode;
+    int rv;
+
+    if (m->len < at + sizeof inode) {
+        return FILE_DONE; /* An earlier library sends no inode number. */
+    }
+    rv = path_directory_inode(path, &inode);
+    if (rv != 0) {
+        return rv == -ENOENT ? FILE_LOCAL : (uint32_t)-rv;
+    }
+    return inode == get_le64((const uint8_t *)m->text + at) ? FILE_DONE
+                                                            : FILE_LOCAL;
+}
+
 /* Returns FILE_PENDING if the call may go on, and otherwise its result. */
 static uint32_t admit(struct session *s, int socket,
                       const struct session_file *m, struct file_call *call)
@@ -62,7 +82,11 @@ static uint32_t admit(struct session *s, int socket,
     bool renames = m->code >= FILE_RENAME && m->code <= FILE_CHECK_RENAME;
     struct peer peer;
     int rv = peer_of(socket, &peer);
+    uint32_t place = check_directory(call->path, m);
 
+    if (place != FILE_DONE || m->code == FILE_CHECK_DIRECTORY) {
+        return place;
+    }
     if (m->code < FILE_DELETE || m->code > FILE_IMPORT) {
         return EINVAL;
     }

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/bytes.h"
 #include "base/clock.h"
 #include "base/err.h"
 #include "base/limits.h"
@@ -14,6 +15,7 @@
 #include "vfs/client/guest_singleton.h"
 #include "vfs/client/guest_socket.h"
 #include "vfs/client/guest_sqlite.h"
+#include "vfs/shared/path.h"
 #include "vfs/shared/rights.h"
 
 /* The node reports every second that it is still working. */
@@ -42,12 +44,19 @@ static int encode(const char *path, enum file_operation operation,
 {
     struct session_message m;
     struct buf relative;
-    int rv;
+    uint64_t inode;
+    uint8_t directory[1 + sizeof inode] = {0};
+    int rv = path_directory_inode(path, &inode);
 
+    if (rv != 0) {
+        return rv;
+    }
     buf_init(&relative, TEXT_MAX);
     if (target != NULL) {
         append_relative(&relative, path, target);
     }
+    put_le64(directory + 1, inode);
+    (void)buf_append(&relative, directory, sizeof directory);
     if (guest_singleton_message(&m)) {
         (void)session_encode(&m, out);
     }

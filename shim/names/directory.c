@@ -111,7 +111,7 @@ static bool is_left_to_node(const char *path)
 {
     size_t suffix = leftovers_sidecar_length(path);
     char *database = suffix > 0 ? strndup(path, strlen(path) - suffix) : NULL;
-    bool is = database != NULL && unlocked_has_node(database);
+    bool is = database != NULL && local_has_node(database);
 
     free(database);
     return is;

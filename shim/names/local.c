@@ -71,12 +71,27 @@ bool local_may_have_socket(int directory, const char *name)
     return fstatat(directory, marker, &st, 0) == 0;
 }
 
+static bool has_linked_socket(const char *path)
+{
+    char marker[PATH_MAX];
+    struct stat st;
+
+    sidecar_path(marker, sizeof marker, path, SIDECAR_SOCKET);
+    return lstat(marker, &st) == 0 && (S_ISLNK(st.st_mode) || st.st_nlink > 1);
+}
+
+bool local_has_node(const char *path)
+{
+    return unlocked_has_node(path) &&
+           !(has_linked_socket(path) &&
+             ask_node(path, FILE_CHECK_DIRECTORY, NULL, NULL) == FILE_LOCAL);
+}
+
 bool local_is_database(const char *path)
 {
     struct stat st;
 
-    return lstat(path, &st) == 0 && S_ISREG(st.st_mode) &&
-           unlocked_has_node(path);
+    return lstat(path, &st) == 0 && S_ISREG(st.st_mode) && local_has_node(path);
 }
 
 bool local_is_claimed_subdirectory(const char *path)
@@ -107,11 +122,11 @@ enum sidecar_state local_sidecar_state(const char *path)
              path);
     /* SQLite itself deletes a stale -wal beside an empty file. */
     if (stat(database, &st) == 0) {
-        return st.st_size > 0 && unlocked_has_node(database) ? SIDECAR_IS_IN_USE
-                                                             : SIDECAR_IS_OTHER;
+        return st.st_size > 0 && local_has_node(database) ? SIDECAR_IS_IN_USE
+                                                          : SIDECAR_IS_OTHER;
     }
     return lstat(path, &st) != 0 && errno == ENOENT &&
-                   (unlocked_has_node(database) ||
+                   (local_has_node(database) ||
                     managed_claim_find(database) > 0)
                ? SIDECAR_IS_GONE
                : SIDECAR_IS_OTHER;

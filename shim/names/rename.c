@@ -48,7 +48,7 @@ static bool attach(const char *path)
     char why[256];
 
     return guest_folder_tell(path, why, sizeof why) == 0 &&
-           unlocked_has_node(path);
+           local_has_node(path);
 }
 
 /* ---- out ----------------------------------------------------------------- */
@@ -104,7 +104,7 @@ static int move_out(const char *from, const char *to, unsigned flags)
     char saved[NAME_MAX + 1] = "";
     int rv;
 
-    if (unlocked_has_node(to)) { /* With this code, mv(1) copies the file. */
+    if (local_has_node(to)) { /* With this code, mv(1) copies the file. */
         return refuse(EXDEV, from, to,
                       "both are replicated, but not through the same -db-dir. "
                       "Use marmot restore");
@@ -155,10 +155,10 @@ static int import_through(const char *temporary, const char *from,
     int rv = guest_folder_tell(temporary, why, sizeof why);
 
     if (rv == ERR_READONLY && managed_claim_find(to) > 0 &&
-        !unlocked_has_node(to)) {
+        !local_has_node(to)) {
         return refuse(EACCES, from, to, why);
     }
-    rv = rv == 0 && unlocked_has_node(temporary)
+    rv = rv == 0 && local_has_node(temporary)
              ? ask_node(temporary, FILE_CHECK_RENAME, to, NULL)
              : FILE_OUTSIDE;
     if (rv != FILE_DONE) {
@@ -227,7 +227,7 @@ static int move_in(const char *from, const char *to, unsigned flags)
 {
     int rv = import_into_directory(from, to, flags);
 
-    if (rv == FILE_OUTSIDE && unlocked_has_node(to)) {
+    if (rv == FILE_OUTSIDE && local_has_node(to)) {
         rv = import_at_fixed_path(from, to);
     }
     if (rv == FILE_NO_NODE && has_content(to)) {
@@ -249,7 +249,7 @@ static int move_database(const char *from, const char *to, unsigned flags)
     case FILE_OUTSIDE:
         return move_out(from, to, flags);
     case FILE_NO_NODE:
-        return managed_claim_find(to) > 0 || unlocked_has_node(to)
+        return managed_claim_find(to) > 0 || local_has_node(to)
                    ? ask_without_node(from)
                    : move_out(from, to, flags);
     case FILE_LOCAL:
@@ -268,7 +268,7 @@ static int rename_file(const char *from, const char *to, unsigned flags)
     bool database = local_is_database(from);
     int rv;
 
-    if (!database && !unlocked_has_node(to) && managed_claim_find(to) == 0) {
+    if (!database && !local_has_node(to) && managed_claim_find(to) == 0) {
         return NAMES_PASS;
     }
     rv = local_check_rename(from, to, flags);

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define LINKS_MAX 40 /* as the kernel */
@@ -71,4 +72,18 @@ char *path_resolve(const char *name)
     }
     free(to);
     return path != NULL || errno == ENOMEM ? path : strdup(name);
+}
+
+int path_directory_inode(const char *path, uint64_t *inode)
+{
+    char directory[PATH_MAX];
+    struct stat st;
+
+    snprintf(directory, sizeof directory, "%.*s/",
+             (int)(strrchr(path, '/') - path), path);
+    if (stat(directory, &st) != 0) {
+        return -errno;
+    }
+    *inode = st.st_ino;
+    return 0;
 }
