@@ -25,6 +25,7 @@ int writer_mark_read(struct storage *s, const char *cluster, uint64_t node,
     if (rv != 0 && rv != ERR_NOT_FOUND && rv != ERR_CORRUPT) {
         return rv;
     }
+    out->is_missing = rv == ERR_NOT_FOUND;
     out->process = strtoull(document_text(document, "process"), NULL, 16);
     out->uptime_us =
         (uint64_t)json_integer_value(json_object_get(document, "uptime_us"));

@@ -25,6 +25,9 @@ static void on_tick(uv_timer_t *timer)
         if (watch_take_alarm(a)) {
             tracked_check_all(a);
         }
+        if (watch_take_emptied(a)) {
+            tracked_list_all(a);
+        }
         tracked_dispatch(a);
         upkeep_dispatch(a);
         watch_dispatch(a);

@@ -100,12 +100,15 @@ struct tracked {
 struct other_writers {
     char cluster[UUID_TEXT_BYTES]; /* manifest_register() sets it. */
     bool has_mark;                 /* The thread has read `mark`. */
+    bool emptied;                  /* The mark has disappeared. */
     struct writer_mark mark;
 };
 
 struct archive_watch {
     uint64_t node, process,
-        started_us; /* They are constant; threads read them. */
+        started_us;           /* They are constant; threads read them. */
+    atomic_bool expects_mark; /* A thread has read or written the mark. */
+    bool emptied;             /* watch_take_emptied() returns and clears it. */
     uint64_t due_us;
     bool alarm;              /* watch_take_alarm() returns and clears it. */
     bool has_read;           /* The mark has been read since the start. */
@@ -278,6 +281,8 @@ void tracked_defer(struct archiver *a, struct tracked *t);
 void tracked_hurry_all(struct archiver *a);
 /* Checks soon whether a clone has used the history of any database. */
 void tracked_check_all(struct archiver *a);
+/* Warns that any file may be gone, and archives again what is missing. */
+void tracked_list_all(struct archiver *a);
 /* Starts the uploads that are due. */
 void tracked_dispatch(struct archiver *a);
 
@@ -322,12 +327,14 @@ void upkeep_dispatch(struct archiver *a);
 
 void watch_init(struct archiver *a);
 /* A thread calls this after it has claimed or ended a history. */
-void watch_announce(const struct archive_watch *w, struct storage *s,
+void watch_announce(struct archive_watch *w, struct storage *s,
                     const char *cluster, struct other_writers *out);
 /* Acts on what a thread has found, and clears it. */
 void watch_take(struct archiver *a, struct other_writers *found);
 /* Returns true if a copy of this host has written since the last call. */
 bool watch_take_alarm(struct archiver *a);
+/* Returns true once after the archive has lost this node's writer mark. */
+bool watch_take_emptied(struct archiver *a);
 void watch_dispatch(struct archiver *a);
 
 /* ---- auto_restore.c ---- */

@@ -84,6 +84,22 @@ void tracked_check_all(struct archiver *a)
     }
 }
 
+void tracked_list_all(struct archiver *a)
+{
+    archiver_notice(
+        a, NOTICE_OTHER_DIRECTORY, "-",
+        "files were deleted or another directory has appeared at %s, so the "
+        "node archives again what is missing. Check the mount and any rule "
+        "that deletes files, and then run marmot verify -archive",
+        a->url);
+    for_each_database (db, a->node) {
+        if (db->archive != NULL) {
+            db->archive->wants_listing = true;
+            tracked_review(a, db->archive);
+        }
+    }
+}
+
 void tracked_defer(struct archiver *a, struct tracked *t)
 {
     move_to(&a->deferred, t);

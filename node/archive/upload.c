@@ -124,6 +124,11 @@ static int update_about(struct upload *u)
     int rv;
 
     if (p->claimed && !stepped) {
+        /* Without a mark, the node could not notice an emptied archive. */
+        if (!atomic_load(&u->archiver->watch.expects_mark)) {
+            watch_announce(&u->archiver->watch, u->task.storage, h->cluster,
+                           &u->found);
+        }
         return 0;
     }
     if (stepped) {
@@ -540,17 +545,7 @@ static void note_directory(struct archiver *a, uint64_t directory)
         return;
     }
     if (a->directory != 0 && a->directory != directory) {
-        archiver_notice(a, NOTICE_OTHER_DIRECTORY, "-",
-                        "another directory has appeared at %s, so the node "
-                        "archives again what it lacks. Check the mount, and "
-                        "then run marmot verify -archive",
-                        a->url);
-        for_each_database (db, a->node) {
-            if (db->archive != NULL) {
-                db->archive->wants_listing = true;
-                tracked_review(a, db->archive);
-            }
-        }
+        tracked_list_all(a);
     }
     a->directory = directory;
 }

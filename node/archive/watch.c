@@ -4,7 +4,8 @@
  *
  *   - the manifest, in which it marks later clusters as concurrent;
  *   - its writer mark. If a copy of this host has changed the mark, the node
- *     checks all histories, and leaves those that the copy has used.
+ *     checks all histories, and leaves those that the copy has used. If the
+ *     mark is gone, the archive was emptied, and the node fills it again.
  *
  * A failed read is repeated in the next interval, and is not reported. */
 #include "archive/manifest.h"
@@ -25,20 +26,31 @@ void watch_init(struct archiver *a)
     a->watch.started_us = clock_us();
 }
 
-static void read_mark(const struct archive_watch *w, struct storage *s,
+static void read_mark(struct archive_watch *w, struct storage *s,
                       const char *cluster, struct other_writers *out)
 {
+    bool expected = atomic_load(&w->expects_mark);
+
     out->has_mark = writer_mark_read(s, cluster, w->node, &out->mark) == 0;
+    if (out->has_mark && !out->mark.is_missing) {
+        atomic_store(&w->expects_mark, true);
+    } else if (out->has_mark && expected &&
+               atomic_exchange(&w->expects_mark, false)) {
+        out->emptied = true;
+    }
 }
 
 /* A failure must not keep commits from the archive. */
-void watch_announce(const struct archive_watch *w, struct storage *s,
+void watch_announce(struct archive_watch *w, struct storage *s,
                     const char *cluster, struct other_writers *out)
 {
-    const struct writer_mark own = {w->process, clock_us() - w->started_us};
+    const struct writer_mark own = {.process = w->process,
+                                    .uptime_us = clock_us() - w->started_us};
 
     read_mark(w, s, cluster, out);
-    (void)writer_mark_write(s, cluster, w->node, &own);
+    if (writer_mark_write(s, cluster, w->node, &own) == 0) {
+        atomic_store(&w->expects_mark, true);
+    }
 }
 
 /* The first mark may be from before a restart. Of two running processes, the
@@ -56,6 +68,14 @@ bool watch_take_alarm(struct archiver *a)
 
     a->watch.alarm = false;
     return raised;
+}
+
+bool watch_take_emptied(struct archiver *a)
+{
+    bool emptied = a->watch.emptied;
+
+    a->watch.emptied = false;
+    return emptied;
 }
 
 void watch_take(struct archiver *a, struct other_writers *found)
@@ -77,6 +97,10 @@ void watch_take(struct archiver *a, struct other_writers *found)
             archiver_wake_at(a, 0);
         }
         w->last = *m;
+    }
+    if (found->emptied) {
+        w->emptied = true;
+        archiver_wake_at(a, 0);
     }
     w->has_read = w->has_read || found->has_mark;
     *found = (struct other_writers){0};

@@ -90,5 +90,5 @@ class Bucket(ArchiveCase):
         self.archived(node)
         self.assertNotEqual(server.uploads, [])
         for path, authorization in server.uploads:
-            self.assertRegex(path, r"^/backups/prod/(main/|%40manifest)")
+            self.assertRegex(path, r"^/backups/prod/(main/|%40(manifest|writer))")
             self.assertRegex(authorization, r"Credential=your-key-id/\d+/eu-west-1/s3/")
