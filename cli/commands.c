@@ -45,7 +45,8 @@ const struct command commands[] = {
      "Attach the same name on the other nodes as well.", databases_attach, -1},
     {"detach", "NAME", "stop replicating a database on this node",
      "Its file remains as a plain SQLite database. The command waits up to 10 "
-     "s if the cluster has not decided the file's import.",
+     "s if the cluster has not decided the file's import. A database of "
+     "-db-dir cannot be detached.",
      databases_detach, -1},
     {"drop", "NAME", "remove a database from all nodes",
      "Each node renames its file to PATH.dropped-TIME. The command asks for "

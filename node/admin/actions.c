@@ -15,6 +15,7 @@
 #include "node/cluster/move.h"
 #include "node/cluster/shards.h"
 #include "node/copy/redundancy.h"
+#include "node/core/catalog.h"
 #include "node/core/members.h"
 #include "node/core/roles.h"
 #include "node/core/send.h"
@@ -192,7 +193,17 @@ int action_attach(struct node *n, const char *name, const char *path, char *why,
 int action_detach(struct node *n, const char *name, char *why, size_t size)
 {
     const struct role *r = role_find(n, name);
+    const struct database *db = catalog_find(n, name);
 
+    /* The node would attach the file again at once. */
+    if (db != NULL && db->m != NULL && database_is_of_directory(db)) {
+        snprintf(why, size,
+                 "cannot detach %s: every database in -db-dir is replicated. "
+                 "Use marmot backup for a plain copy, or marmot drop to remove "
+                 "it from all nodes",
+                 name);
+        return ERR_MISMATCH;
+    }
     /* The supervisor would lose its role, or attach the file again. */
     if (r != NULL && role_report_of(n, r, n->env.node_id) != NULL) {
         snprintf(why, size,

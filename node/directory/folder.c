@@ -479,6 +479,11 @@ void folder_warnings(const struct node *n,
         return;
     }
     folder_skipped_list(&f->skipped, n->options->db_dir, each, arg);
+    if (f->needs_subdirs) {
+        each(arg,
+             "the cluster or its archive has databases in subdirectories, "
+             "which this node cannot put there. Restart it with -db-subdirs");
+    }
     if (f->excluded[0] != '\0') {
         snprintf(
             text, sizeof text,

@@ -136,7 +136,7 @@ static const char *state_refusal(struct folder *f, const char *file,
     if (n->groups != NULL && catalog_find(n, name) != NULL &&
         !is_being_renamed(n, name)) {
         return "another file on this node has its database name. Rename the "
-               "file, or detach the other database";
+               "file, or run marmot rename for the other database";
     }
     folder_path_of(f, file, path);
     if (source == BY_CLUSTER || folder_walk_has_socket(path)) {

@@ -33,6 +33,7 @@ struct folder {
     bool released;                /* One of them may have a free path now. */
     struct other_files others;    /* The last walk found these. */
     char excluded[FOLDER_FILE_BYTES]; /* It is replicated despite a pattern. */
+    bool needs_subdirs; /* A database belongs in an unmanaged subdirectory. */
     struct {
         char name[DB_NAME_MAX + 1];
         uint64_t since_us, last_us; /* when it was found locked */

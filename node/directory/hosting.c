@@ -12,6 +12,7 @@
 #include "node/core/catalog.h"
 #include "node/directory/folder.h"
 #include "node/directory/folder_attach.h"
+#include "node/directory/location.h"
 
 /* These two return false if the name has to be tried again. */
 
@@ -21,6 +22,10 @@ static bool host_at(struct folder *f, const char *name, const char *file)
     struct database *occupant;
 
     if (folder_name_refusal(f, file) != NULL) {
+        if (!db_group_all_read(f->node)) {
+            return false; /* A later entry may drop or rename the database. */
+        }
+        location_expect(f->node, file);
         return true;
     }
     folder_path_of(f, file, path);
@@ -91,6 +96,7 @@ void folder_host(struct node *n, const char *file)
 {
     char name[DB_NAME_MAX + 1];
 
+    location_expect(n, file);
     if (n->folder != NULL && folder_name_refusal(n->folder, file) == NULL) {
         folder_names_encode(file, name);
         if (catalog_find(n, name) == NULL) {

@@ -63,6 +63,14 @@ bool location_differs(const struct node *n, const struct database *db,
            strcmp(out, db->path) != 0;
 }
 
+void location_expect(struct node *n, const char *file)
+{
+    if (n->folder != NULL && !n->options->db_subdirs &&
+        strchr(file, '/') != NULL) {
+        n->folder->needs_subdirs = true;
+    }
+}
+
 void location_make_directory(const char *path, const struct stat *like)
 {
     int fd = mkdir(path, 0700) == 0

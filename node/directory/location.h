@@ -18,6 +18,10 @@ const struct machine_db *location_owner(const struct node *n, const char *path);
 bool location_differs(const struct node *n, const struct database *db,
                       char out[PATH_MAX]);
 
+/* The cluster or the archive has a database at the relative path `file`. If
+ * that needs -db-subdirs, the node warns until it is restarted. */
+void location_expect(struct node *n, const char *file);
+
 /* Creates the missing directories between -db-dir and the file at `path`, with
  * the owner and permissions of -db-dir. */
 void location_make_parents(const struct node *n, const char *path);

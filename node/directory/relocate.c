@@ -5,6 +5,7 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "node/catalog/db_group.h"
 #include "node/catalog/detach.h"
 #include "node/copy/applier.h"
 #include "node/copy/changed.h"
@@ -115,6 +116,10 @@ void relocate_step(struct node *n, struct database *db)
     struct database *occupant;
     char to[PATH_MAX];
 
+    if (db->m != NULL && db->m->path[0] != '\0' &&
+        database_is_of_directory(db) && db_group_all_read(n)) {
+        location_expect(n, db->m->path);
+    }
     if (!location_differs(n, db, to)) {
         if (c->retry_us != 0) {
             health_fault(db, NULL);
