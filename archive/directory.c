@@ -48,7 +48,8 @@ static int fail(struct storage *s, const char *verb, const char *path, int rv)
     if (rv != 0) {
         return storage_fail(s, ERR_IO,
                             "the directory %s does not exist. Check the path "
-                            "and the database name, or mount or create it",
+                            "and the database name, or mount or create it. "
+                            "marmot history lists the names in an archive",
                             s->url);
     }
     return storage_fail(s, ERR_NOT_FOUND, "%s does not exist", path);

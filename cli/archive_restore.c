@@ -547,6 +547,12 @@ static int restore_all(const struct call *c, const struct source *common)
     }
     if (failed > 0) {
         rv = cli_fail("%u of the databases failed; see above", failed);
+    } else if (rv == 0 && json_object_size(done) == 0 &&
+               c->archive.at == NULL) {
+        rv = cli_fail(
+            "%s has no database to restore. Give a directory from marmot "
+            "backup -all, or an archive. For dropped databases, add -at",
+            common->url);
     } else if (rv == 0 && json_object_size(done) == 0) {
         rv = cli_fail(
             "%s has no database for that time. `marmot history` lists what can "

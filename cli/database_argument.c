@@ -72,7 +72,8 @@ int database_arguments_resolve(const char *command, struct call *c,
         if (name == NULL) {
             cli_fail(
                 "the node at %s has no database at %s. marmot list shows the "
-                "names and paths",
+                "names and paths, and marmot history URL shows the names in an "
+                "archive",
                 c->pane, c->argv[i]);
             /* These are the statuses of an invalid name. */
             return strcmp(command, "restore") == 0 ? 1 : 2;

@@ -52,8 +52,11 @@ static bool take_new(struct restore *r, const char *directory)
     const char *file = r->request.relative_path, *name = r->request.name;
 
     if (file == NULL) {
-        return restore_fail(r, "the node at %s has no database %s",
-                            r->call->pane, name);
+        return restore_fail(
+            r,
+            "the node at %s has no database %s. To create it, or to bring back "
+            "a dropped one, run marmot import FILE %s",
+            r->call->pane, name, name);
     }
     if (directory == NULL) {
         return restore_fail(
@@ -66,9 +69,10 @@ static bool take_new(struct restore *r, const char *directory)
     if (folder_names_classify(file) != FOLDER_FILE_DATABASE ||
         snprintf(r->path, sizeof r->path, "%s/%s", directory, file) >=
             (int)sizeof r->path) {
-        return restore_fail(
-            r, "%s cannot be the name of a database in %s. Give another name",
-            file, directory);
+        return restore_fail(r,
+                            "%s cannot be the name of a database in %s. Give "
+                            "another name, as in marmot import FILE NAME",
+                            file, directory);
     }
     snprintf(r->marker, sizeof r->marker, "%s/" FOLDER_SOCKET, directory);
     return true;

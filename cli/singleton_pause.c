@@ -6,12 +6,14 @@
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
 
 #include "base/clock.h"
 #include "base/limits.h"
 #include "cli/scratch.h"
+#include "vfs/client/guest_singleton.h"
 
 #define POLL_MS 100
 #define RENEW_MS 1000u
@@ -83,6 +85,32 @@ static json_t *names_to_pause(const json_t *status, const char *db)
     return names;
 }
 
+/* Stopping the singleton that runs this command would cancel the restore. */
+static int check_not_inside(const json_t *status, const json_t *names)
+{
+    const char *own = getenv(SINGLETON_VARIABLE);
+    const json_t *role;
+    char room[32];
+    size_t i;
+
+    json_array_foreach(json_object_get(status, "singletons"), i, role)
+    {
+        bool pauses =
+            json_array_size(names) > 1 ||
+            json_equal(json_array_get(names, 0), json_object_get(role, "name"));
+
+        if (own != NULL && pauses &&
+            show_number(role, "generation") == strtoull(own, NULL, 10) &&
+            strcmp(show_text(role, "here", room), "active") == 0) {
+            return cli_fail(
+                "the restore would stop singleton %s, which runs this command. "
+                "Add -online, or run it outside marmot run -singleton",
+                show_text(role, "name", room));
+        }
+    }
+    return 0;
+}
+
 static int start_renewer(struct singleton_pause *p)
 {
     if (getrandom(&p->token, sizeof p->token, 0) != sizeof p->token) {
@@ -128,7 +156,12 @@ int singleton_pause(const struct call *c, const char *db)
         return 1;
     }
     names = names_to_pause(status, c->all ? "" : db);
+    rv = check_not_inside(status, names);
     json_decref(status);
+    if (rv != 0) {
+        json_decref(names);
+        return rv;
+    }
     current = (struct singleton_pause){.call = *c};
     current.call.quiet = true;
     if (json_array_size(names) == 0 || (rv = start_renewer(&current)) != 0) {

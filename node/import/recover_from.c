@@ -132,7 +132,8 @@ static void explain(const struct source *s)
     printf(
         "When this node runs and has a majority, FILE as it is now replaces "
         "the content of\n%s on all nodes. This includes everything that "
-        "programs write until then.\n%s\n\n",
+        "programs write until then.\nNo singleton is stopped, so first stop "
+        "programs that keep rows in memory.\n%s\n\n",
         s->name,
         s->import.recreate
             ? "FILE is larger than 1 GiB, so the database is dropped and "

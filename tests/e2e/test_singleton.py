@@ -212,6 +212,15 @@ class Singleton(Case):
             self.succeeds(cluster[2], command, "-all", cluster.folder / "all")
         self.assertRole(cluster[1], code=200, generation=7)
 
+    def test_a_restore_does_not_stop_the_singleton_that_runs_it(self):
+        node = self.rows_cluster(1)[1]
+        backup = node.folder / "backup.db"
+        marmot.make_database(backup, TABLE)
+        restore = f"{marmot.MARMOT} restore -pane localhost:{node.pane} main {backup}"
+        only = self.supervise(node, "sh", "-c", f"{restore} || {restore} -online")
+        self.assertEqual(only.process.wait(marmot.DEADLINE), 0, only.log())
+        self.assertIn("Add -online", only.log())
+
     def test_no_process_outlives_the_supervisor(self):
         node = self.rows_cluster(1)[1]
         only = self.supervise(node, "sh", "-c", f"(setsid sleep 600 &); {STUBBORN}")
