@@ -569,7 +569,10 @@ class ManyDatabases(Long):
                 for i, at in enumerate(puts)
             )
             print(f"{phase}: {dict(kinds)}, at most {peak / 5} uploads a second")
-            self.assertEqual((kinds["LIST"], kinds["PUT"]), (0, count))
+            # A node's first uploads, at most four at once, write its mark.
+            marks = sum(k == "PUT" and "%40writer" in p for _, k, p in s3.requests)
+            self.assertLessEqual(marks, 2 * 4)
+            self.assertEqual((kinds["LIST"], kinds["PUT"] - marks), (0, count))
             self.assertLessEqual(peak, 5 * rate + 4)  # Four are under way at once.
             s3.requests.clear()
             cluster[1].kill()
