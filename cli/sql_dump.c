@@ -18,6 +18,8 @@ struct sql_dump {
     /* This text has not run yet. It starts with a semicolon, so that comments
      * alone count as complete. */
     struct buf pending;
+    size_t scanned;     /* scan_line() has seen this much of `pending`. */
+    const char *closer; /* It ends the open quote or comment, or is NULL. */
     unsigned long line;
     const char *denied; /* It says why the authorizer refused a statement. */
     char error[400];    /* It is empty until the first failure. */
@@ -131,17 +133,57 @@ static bool run_pending(struct sql_dump *d)
     }
     run(d, (const char *)d->pending.data);
     d->pending.len = 1;
+    d->scanned = 1;
     return true;
 }
 
-static bool ends_in_semicolon(const struct buf *text)
+/* Returns what ends the quote or comment that starts at `text`, or NULL. */
+static const char *closer_of(const char *text)
 {
-    size_t len = text->len;
-
-    while (len > 1 && text->data[len - 1] <= ' ') {
-        len--;
+    switch (text[0]) {
+    case '\'':
+        return "'";
+    case '"':
+        return "\"";
+    case '`':
+        return "`";
+    case '[':
+        return "]";
+    case '-':
+        return text[1] == '-' ? "\n" : NULL;
+    case '/':
+        return text[1] == '*' ? "*/" : NULL;
+    default:
+        return NULL;
     }
-    return text->data[len - 1] == ';';
+}
+
+/* Scans the last pending line, which ends in a newline. Returns true if it may
+ * end a statement. sqlite3_complete() reads all pending text, so calling it for
+ * each line of a long value would take quadratic time. */
+static bool scan_line(struct sql_dump *d)
+{
+    const char *at = (const char *)d->pending.data + d->scanned;
+    const char *end = (const char *)d->pending.data + d->pending.len;
+    bool semicolon = false;
+
+    d->scanned = d->pending.len;
+    while (at < end) {
+        if (d->closer != NULL) {
+            at = memmem(at, (size_t)(end - at), d->closer, strlen(d->closer));
+            if (at == NULL) {
+                return false;
+            }
+            at += strlen(d->closer);
+            d->closer = NULL;
+        } else if ((d->closer = closer_of(at)) != NULL) {
+            at += strlen(d->closer);
+        } else {
+            semicolon = *at == ';' || (semicolon && (unsigned char)*at <= ' ');
+            at++;
+        }
+    }
+    return semicolon;
 }
 
 bool sql_dump_feed(struct sql_dump *d, const char *bytes, size_t len)
@@ -154,7 +196,7 @@ bool sql_dump_feed(struct sql_dump *d, const char *bytes, size_t len)
             fail(d, "the line has a zero byte");
         } else if (buf_append(&d->pending, bytes, n) != 0) {
             fail(d, err_str(d->pending.err));
-        } else if (end != NULL && ends_in_semicolon(&d->pending)) {
+        } else if (end != NULL && scan_line(d)) {
             (void)run_pending(d);
         }
         d->line += end != NULL && d->error[0] == '\0';

@@ -62,6 +62,14 @@ class Sources(RestoreCase):
         self.assertEqual(self.session.sql("SELECT a, x FROM t, f('word')"),
                          [["dumped", "a;\nword"]])
 
+    def test_a_dump_whose_values_and_comments_have_a_million_lines(self):
+        lines = b"x;\n" * 1000000
+        dump = b"""CREATE TABLE t(a, [b'], "c'", `d'`); -- it's
+            /*/ ' %s */ INSERT INTO t(a) VALUES('--''%s');\n""" % (lines, lines)
+        self.assertEqual(self.pipe(dump), (0, ""))
+        self.assertEqual(self.session.value("SELECT length(a) FROM t"), len(lines) + 3)
+        self.assertIn("line 2000003:", self.pipe(dump + b"nonsense;\n\n")[1])
+
     def test_bad_input_changes_nothing(self):
         whole = self.database("whole", "INSERT INTO t VALUES(randomblob(9000))").read_bytes()
         other = bytes(self.files / "other.db")
