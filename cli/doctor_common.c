@@ -93,6 +93,7 @@ int doctor_run(char *const argv[], char *out, size_t size)
     pid_t pid;
 
     out[0] = '\0';
+    signal(SIGCHLD, SIG_DFL); /* Ignoring it would discard the exit status. */
     fd = start(argv, &pid);
     if (fd < 0) {
         return -1;

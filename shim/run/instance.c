@@ -11,6 +11,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "shim/run/messages.h"
 #include "shim/run/program.h"
 #include "shim/run/run.h"
 #include "vfs/client/guest_singleton.h"
@@ -22,7 +23,7 @@
  * grants a later lock has read the new generation from the log. So from here
  * on, no earlier instance can commit. A database without content has no file
  * to lock, and the program must be the one that creates it. */
-static void wait_for_current_copy(const char *path)
+static void wait_for_current_copy(const char *path, int messages)
 {
     struct role_link link;
     bool reported = false;
@@ -31,8 +32,10 @@ static void wait_for_current_copy(const char *path)
     role_link_init(&link, path);
     while ((rv = role_link_pass_lock(&link)) != 0 && rv != -ENOENT) {
         if (!reported) {
-            fprintf(stderr, "marmot: singleton %s: waiting: %s\n", path,
-                    link.why);
+            char text[sizeof link.why + 16];
+
+            snprintf(text, sizeof text, "waiting: %s", link.why);
+            messages_print(messages, path, text);
         }
         reported = true;
         (void)poll(NULL, 0, RETRY_MS);
@@ -51,7 +54,7 @@ static int run_child(const struct instance_options *o, pid_t parent,
     }
     service_adopt(o->service);
     sigprocmask(SIG_SETMASK, o->signals, NULL);
-    wait_for_current_copy(o->path);
+    wait_for_current_copy(o->path, o->messages);
     close(preparing);
     uuid_text(&o->db, db);
     snprintf(value, sizeof value, "%" PRIu64 ":%s", o->generation, db);

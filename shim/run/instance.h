@@ -16,6 +16,7 @@ struct instance_options {
     uint64_t generation;
     const sigset_t *signals; /* The program's signal mask. */
     const struct service *service;
+    int messages; /* This is the queue of messages.h. */
 };
 
 struct instance {

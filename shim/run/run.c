@@ -26,7 +26,8 @@ enum { CANNOT_RUN = 126, NOT_FOUND = 127 };
 
 /* What the program inherits from the process that was started. */
 struct inherited {
-    sigset_t signals; /* The signal mask. */
+    sigset_t signals;      /* The signal mask. */
+    void (*on_child)(int); /* The disposition of SIGCHLD. */
     struct service service;
 };
 
@@ -134,6 +135,7 @@ static _Noreturn void become(char *const argv[], int socket, pid_t parent,
     close(listener);
     close(socket);
     service_adopt(&inherited->service);
+    signal(SIGCHLD, inherited->on_child);
     sigprocmask(SIG_SETMASK, &inherited->signals, NULL);
     execvp(argv[0], argv);
     complain(argv[0], strerror(errno));
@@ -318,6 +320,8 @@ int run_program(char *const argv[], pid_t owner)
     }
     sigfillset(&all);
     sigprocmask(SIG_BLOCK, &all, &inherited.signals);
+    /* If SIGCHLD were ignored, the exit of the program would be missed. */
+    inherited.on_child = signal(SIGCHLD, SIG_DFL);
     signals = signalfd(-1, &all, SFD_CLOEXEC | SFD_NONBLOCK);
     if (served == MAP_FAILED || signals < 0 || pipe2(news, O_CLOEXEC) != 0) {
         return complain(argv[0], strerror(errno));

@@ -20,6 +20,7 @@
 #include "shim/run/candidate.h"
 #include "shim/run/host_check.h"
 #include "shim/run/instance.h"
+#include "shim/run/messages.h"
 #include "shim/run/run.h"
 #include "vfs/client/guest_folder.h"
 #include "vfs/shared/path.h"
@@ -46,6 +47,7 @@ struct supervisor {
     struct host_check host;
     struct service service;
     int signals;
+    int messages; /* This is the queue of messages.h. */
     uint64_t ask_at_us, watchdog_at_us;
     bool sent_active; /* The last request was sent while the program served. */
     struct {
@@ -71,7 +73,7 @@ __attribute__((format(printf, 2, 3))) static void report(struct supervisor *s,
     va_end(args);
     if (strcmp(line, s->reported) != 0) {
         memcpy(s->reported, line, sizeof line);
-        fprintf(stderr, "marmot: singleton %s: %s\n", s->options.path, line);
+        messages_print(s->messages, s->options.path, line);
         snprintf(status, sizeof status, "STATUS=%s", line);
         service_notify(&s->service, status);
     }
@@ -402,6 +404,10 @@ static int prepare(struct supervisor *s, sigset_t *program_signals)
     sigfillset(&all);
     sigprocmask(SIG_BLOCK, &all, program_signals);
     signal(SIGCHLD, SIG_DFL); /* if it were ignored, exits would be missed */
+    s->messages = messages_open();
+    if (s->messages < 0) {
+        return s->messages;
+    }
     s->signals = signalfd(-1, &all, SFD_CLOEXEC | SFD_NONBLOCK);
     return s->signals < 0 ? -errno : service_open(&s->service);
 }
@@ -423,6 +429,7 @@ int marmot_preload_singleton(const char *database, unsigned grace_s,
     }
     s.options = (struct instance_options){.argv = argv,
                                           .path = path,
+                                          .messages = s.messages,
                                           .signals = &program_signals,
                                           .service = &s.service};
     no_sqlite();
@@ -433,6 +440,7 @@ int marmot_preload_singleton(const char *database, unsigned grace_s,
     role_link_close(&s.link);
     host_check_close(&s.host);
     service_close(&s.service);
+    messages_close(s.messages);
     free(path);
     return exit_like(s.status);
 }

@@ -167,7 +167,8 @@ class Singleton(Case):
         self.assertEqual(pane.ask(cluster[1], "/health").json()["status"], "disk-full")
         disks[2].free()
         self.assertSees(cluster[2], [(1, 1), (2, 2)], GENERATIONS)
-        self.assertRegex(first.log(), "this host is not fit: .* is full")
+        reason = re.compile("this host is not fit: .* is full")
+        self.assertTrue(eventually(lambda: reason.search(first.log())), first.log())
 
     def test_a_program_creates_and_recreates_its_database(self):
         cluster = self.cluster(3)
