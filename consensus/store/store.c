@@ -44,6 +44,8 @@
 /* Between two attempts on a full disk. */
 #define FULL_RETRY_MS 1000u
 
+#define PATH_CHECK_MS 1000u
+
 /* `batch` is on the disk. */
 static void finish_batch(struct store *s, uint64_t begun_us)
 {
@@ -169,6 +171,18 @@ static void say_failure(struct store *s)
     if (!s->said_so) {
         s->said_so = true;
         s->options.fatal(s->options.data, s->why);
+    }
+}
+
+/* A failure must not be reported while a worker may be using the batch. */
+static void on_path_check(uv_timer_t *timer)
+{
+    struct store *s = timer->data;
+
+    if (!s->failed && !s->file_worker.busy && !s->ring_worker.busy &&
+        store_paths_lost(&s->paths) != NULL) {
+        store_note_failure(s, "write", SQLITE_READONLY_DBMOVED);
+        say_failure(s);
     }
 }
 
@@ -328,13 +342,19 @@ int store_start(struct store *s)
                  "path=%s/store.ring why=\"%s: commits take longer\"",
                  s->folder, err_str(rv));
     }
-    rv = store_start_workers(s);
+    rv = store_paths_init(&s->paths, s->folder, s->db.ring.open);
+    if (rv == 0) {
+        rv = store_start_workers(s);
+    }
     if (rv != 0) {
         uv_close((uv_handle_t *)&s->wake, NULL);
         uv_close((uv_handle_t *)&s->idle, NULL);
         return rv;
     }
-    s->handles = 2;
+    uv_timer_init(s->options.loop, &s->path_check);
+    s->path_check.data = s;
+    uv_timer_start(&s->path_check, on_path_check, PATH_CHECK_MS, PATH_CHECK_MS);
+    s->handles = 3;
     s->started = true;
     if (s->full) {
         s->full = false;
@@ -393,4 +413,5 @@ void store_close(struct store *s, void (*closed)(void *data), void *data)
     store_db_close(&s->db);
     uv_close((uv_handle_t *)&s->wake, handle_closed);
     uv_close((uv_handle_t *)&s->idle, handle_closed);
+    uv_close((uv_handle_t *)&s->path_check, handle_closed);
 }

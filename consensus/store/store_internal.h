@@ -4,6 +4,7 @@
 #define CONSENSUS_STORE_STORE_INTERNAL_H
 
 #include "consensus/store/store_db.h"
+#include "consensus/store/store_paths.h"
 
 /* The loop writes a batch itself only if it has at most this many bytes. */
 #define SMALL_BYTES (128u << 10)
@@ -44,6 +45,8 @@ struct store {
     struct store_group *loaded; /* by group, until taken; NULL: not read */
     uv_async_t wake;
     uv_timer_t idle; /* nothing was written for a while: a checkpoint is free */
+    struct store_paths paths; /* It is constant after store_start(). */
+    uv_timer_t path_check; /* It checks `paths` even if nothing is written. */
     unsigned handles;
     uv_mutex_t mutex;
     struct store_worker ring_worker; /* Does WORK_APPEND. */
@@ -64,7 +67,7 @@ struct store {
     void *closed_data;
     /* under mutex */
     bool stop;
-    char why[256]; /* what SQLite said */
+    char why[768]; /* It describes the last failure. */
 };
 
 /* What nobody took. */

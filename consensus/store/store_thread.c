@@ -12,6 +12,17 @@
 
 void store_note_failure(struct store *s, const char *doing, int rv)
 {
+    const char *lost = store_paths_lost(&s->paths);
+
+    if (lost != NULL) {
+        snprintf(s->why, sizeof s->why,
+                 "%.500s was deleted, moved or replaced while the node was "
+                 "running, so the Raft log is no longer durable. Put the "
+                 "original back and restart the node. If it is gone, see "
+                 "'Reset a node' in OPERATING.md",
+                 lost);
+        return;
+    }
     snprintf(s->why, sizeof s->why,
              "the Raft log cannot %s: %s. Check the disk of -raft-path, then "
              "restart the node",
@@ -60,6 +71,9 @@ int store_write_batch(struct store *s)
     }
     rv = FAILPOINT_ERROR("store.commit", SQLITE_FULL, write_batch(s));
     FAILPOINT("store.committed");
+    if (rv == SQLITE_OK && store_paths_lost(&s->paths) != NULL) {
+        return SQLITE_READONLY_DBMOVED;
+    }
     return rv;
 }
 

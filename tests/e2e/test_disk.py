@@ -40,6 +40,11 @@ class SmallDisk:
         os.remove(os.path.join(self.folder, "filler"))
 
     def close(self):
+        """Kills the nodes that would exit because their Raft log is unmounted."""
+        for cluster in marmot.live:
+            for node in cluster.started:
+                if node.raft.is_relative_to(self.folder):
+                    node.kill()
         subprocess.run(["umount", "-l", self.folder], check=False)
 
 
