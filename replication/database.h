@@ -128,6 +128,7 @@ struct db_saved {
     char
         *whole_copy; /* It merges the file and its WAL; "" if none is needed. */
     struct file_identity copied; /* `whole_copy` was made from this file. */
+    uint32_t frames; /* The WAL had this many frames when the copy began. */
 };
 
 /* The catalog entries that the copy proposes (node/copy/control/). */

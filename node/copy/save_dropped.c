@@ -29,14 +29,6 @@ struct copy_job {
 
 /* ---- copying ------------------------------------------------------------- */
 
-static bool needs_checkpoint(const struct database *db)
-{
-    uint32_t frames, backfilled;
-
-    apply_frames(db->apply, &frames, &backfilled);
-    return backfilled < frames;
-}
-
 static void run_copy(struct job *job)
 {
     struct copy_job *c = LIST_ENTRY(job, struct copy_job, job);
@@ -45,9 +37,17 @@ static void run_copy(struct job *job)
 
     rescue_identify(db->apply, &c->source);
     job->rv = apply_checkpoint_all(db->apply, &complete);
-    if (job->rv == 0 && !complete) {
+    if ((job->rv == 0 || job->rv == ERR_BUSY) && !complete) {
         job->rv = image_keep_aside(db->path, db->apply, c->copy);
     }
+}
+
+static void discard_outdated_copy(struct database *db)
+{
+    if (db->saved.whole_copy != NULL && db->saved.whole_copy[0] != '\0') {
+        (void)unlink(db->saved.whole_copy);
+    }
+    free(db->saved.whole_copy);
 }
 
 static void copy_done(struct job *job)
@@ -62,6 +62,7 @@ static void copy_done(struct job *job)
                  db->name, db->path, err_str(job->rv));
         c->copy[0] = '\0';
     }
+    discard_outdated_copy(db);
     db->saved.copied = c->source;
     db->saved.whole_copy = strdup(c->copy);
     if (db->saved.whole_copy == NULL) {
@@ -71,16 +72,26 @@ static void copy_done(struct job *job)
     free(c);
 }
 
+/* A program whose commit was accepted before the drop can write it to the WAL
+ * during the copy, which is then repeated. */
 bool save_dropped_needs_copy(const struct database *db)
 {
-    return db->saved.whole_copy == NULL && db->apply != NULL &&
-           needs_checkpoint(db);
+    uint32_t frames, backfilled;
+
+    if (db->apply == NULL) {
+        return false;
+    }
+    apply_frames(db->apply, &frames, &backfilled);
+    return backfilled < frames &&
+           (db->saved.whole_copy == NULL || frames != db->saved.frames);
 }
 
 void save_dropped_copy(struct node *n, struct database *db)
 {
     struct copy_job *c = must_alloc(sizeof *c);
+    uint32_t backfilled;
 
+    apply_frames(db->apply, &db->saved.frames, &backfilled);
     job_start(n, db, &c->job, run_copy, copy_done);
 }
 

@@ -28,12 +28,13 @@ void copy_revoke(struct database *db)
 }
 
 /* Lets checkpoints continue once no session is about to commit a transaction
- * with unwritten pages. An orphaned session may still do so. */
+ * with unwritten pages. An orphaned session may still do so, and so may one
+ * that was disconnected because the database is being removed. */
 static void thaw_tail(struct database *db)
 {
-    bool needed =
-        db->orphan != 0 || (db->owner != NULL && db->proposal != NULL &&
-                            db->proposal->n_unwritten > 0);
+    bool needed = db->orphan != 0 || db->copy.removal != REMOVAL_NONE ||
+                  (db->owner != NULL && db->proposal != NULL &&
+                   db->proposal->n_unwritten > 0);
 
     if (!needed && db->copy.gate.job == NULL && db->apply != NULL) {
         tail_thaw(db->apply);
