@@ -282,6 +282,10 @@ bool guest_db_index_header(const struct guest_db *db,
     if (from == NULL) {
         return false;
     }
+    /* SQLite's mapping has the same bytes, and using it saves a page fault. */
+    if (guest_view_is_possible(&db->view) && db->view.n_private == 0) {
+        from = db->view.blocks[0].own;
+    }
     for (size_t i = 0; i < INDEX_HEADER_BYTES / 4; i++) {
         word = from[i];
         memcpy(header + 4 * i, &word, sizeof word);
