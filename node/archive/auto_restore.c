@@ -348,8 +348,8 @@ static void meet_renamed(struct auto_restore *r, struct tracked *t)
     }
     pause_database(a, t, RENAMED_RETRY_US);
     snprintf(text, sizeof text,
-             "%s belongs to database %s, which this node hosts as %.1000s. To "
-             "move it back, "
+             "%s belongs to database %s, which this node hosts as %.1000s. "
+             "Use that path. If it is outside -db-dir, you can move it back: "
              "run marmot detach %s on this node and delete that file",
              r->lookup.history.file, r->lookup.history.name,
              catalog_find(a->node, r->lookup.history.name)->path,

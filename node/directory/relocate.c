@@ -102,9 +102,9 @@ static void wait_for_occupant(struct node *n, struct database *db,
     } else if (!database_is_of_directory(occupant) ||
                (occupant->m != NULL && !occupant->m->frozen &&
                 db_now(db) - db->relocation.since_us > HEALTH_PATIENCE_US)) {
-        report_failure(
-            db, occupant->path,
-            "another database has that path. Drop or detach one of them");
+        report_failure(db, occupant->path,
+                       "another database has that path. Drop one of them, or "
+                       "detach the one that was attached by name");
     } else {
         detach_if_unknown(occupant);
     }
