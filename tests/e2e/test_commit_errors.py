@@ -1,6 +1,7 @@
 """The error code of a failed COMMIT tells what became of the transaction."""
 
 import signal
+import subprocess
 import unittest
 
 import failpoints
@@ -20,6 +21,22 @@ try:
 except sqlite3.Error as error:
     sys.exit(error.sqlite_errorcode != 10 | 201 << 8)
 sys.exit(2)
+"""
+
+WITH_LOCAL = """
+import sqlite3, sys
+db = sqlite3.connect(":memory:", timeout=20, isolation_level=None)
+paths = {"local": sys.argv[2], "shared": sys.argv[3]}
+for name in sorted(paths, reverse=sys.argv[1] == "shared"):
+    db.execute(f"ATTACH ? AS {name}", (paths[name],))
+db.executescript('''BEGIN; CREATE TABLE m(a); CREATE TEMP TABLE t(a);
+    INSERT INTO local.rows VALUES('a', 1); INSERT INTO shared.rows VALUES('a', 1)''')
+print("written", flush=True)
+input()
+try:
+    db.execute("COMMIT")
+except sqlite3.Error as error:
+    print(error.sqlite_errorcode, *db.execute("SELECT count(*) FROM local.rows").fetchone())
 """
 
 
@@ -47,6 +64,24 @@ class CommitErrors(FailCase):
         node.start().wait_ready()
         self.assertSees(node, [("main", 1)], ALL)
         self.assertSees(node, [], ALL, "other")
+
+    @unittest.skipIf(marmot.VIA, "a failed write has one code")
+    def test_a_commit_to_an_unreplicated_database_is_not_reported_as_rolled_back(self):
+        cluster = self.rows_cluster(1)
+        node = cluster[1]
+        for journal, first, expected in (("wal", "local", "51466 1"), ("delete", "local", "516 0"),
+                                         ("wal", "shared", "516 0")):
+            local = cluster.folder / f"{journal}-{first}.db"
+            marmot.make_database(local, ROWS, journal)
+            program = marmot.spawn([marmot.PYTHON, "-c", WITH_LOCAL, first, local, node.path()],
+                                   env=marmot.environment(True), text=True,
+                                   stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+            self.addCleanup(program.kill)
+            self.assertEqual(program.stdout.readline(), "written\n")
+            node.kill()
+            self.assertEqual(program.communicate("\n", 60)[0].strip(), expected)
+            node.start().wait_ready()
+        self.assertSees(node, [], ALL)
 
     @unittest.skipUnless(marmot.RELEASE.exists(), "run scripts/build-release")
     def test_a_released_library_does_not_report_a_conflict_as_busy(self):

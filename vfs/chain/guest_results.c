@@ -26,9 +26,6 @@
 #include "vfs/client/guest_file.h"
 #include "vfs/client/guest_settings.h"
 
-/* sqlite3_db_name(). */
-#define SQLITE_VERSION_MIN 3039000
-
 /* The outermost sqlite3_step of a connection in this thread. */
 struct call {
     sqlite3 *connection; /* NULL outside of sqlite3_step. */
@@ -75,7 +72,7 @@ bool guest_results_can_hold(const struct guest_db *db)
     return call.connection != NULL && !atomic_load(&is_bypassed) &&
            db->client.user != NULL && *db->client.user == call.connection &&
            db->client.connections == 1 &&
-           sqlite3_libversion_number() >= SQLITE_VERSION_MIN &&
+           sqlite3_libversion_number() >= DB_NAME_VERSION_MIN &&
            !has_other_databases(call.connection);
 }
 

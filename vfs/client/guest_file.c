@@ -14,6 +14,7 @@
 #include "vfs/client/guest_lock.h"
 #include "vfs/client/guest_pragma.h"
 #include "vfs/client/guest_wal.h"
+#include "vfs/shared/db_header.h"
 
 static_assert(sizeof(struct guest_file) <= GUEST_FILE_BYTES, "it must fit");
 
@@ -115,6 +116,60 @@ static int main_write(struct guest_file *f, const void *bytes, int len,
     return err == 0 ? SQLITE_OK : guest_code_frame(err);
 }
 
+/* Returns true if `file` is in memory or has a rollback journal. An encrypted
+ * or unreadable header does not show that. */
+static bool can_undo_commit(sqlite3_file *file)
+{
+    uint8_t header[DB_HEADER_BYTES];
+
+    return file->pMethods == NULL ||
+           (file->pMethods->xRead(file, header, sizeof header, 0) ==
+                SQLITE_OK &&
+            db_header_is_plain(header) && !db_header_is_wal(header));
+}
+
+/* SQLite commits a connection's databases in order. Returns true if it may have
+ * committed an unreplicated database before `db`. */
+static bool follows_local_commit(const struct guest_db *db)
+{
+    sqlite3 *connection;
+    const char *name;
+
+    if (db->compiled_in || db->client.user == NULL ||
+        sqlite3_libversion_number() < DB_NAME_VERSION_MIN ||
+        !sqlite3_get_autocommit(*db->client.user)) {
+        return false;
+    }
+    connection = *db->client.user;
+    for (int i = 0; (name = sqlite3_db_name(connection, i)) != NULL; i++) {
+        sqlite3_file *file = NULL;
+        const struct guest_db *other;
+
+        if (sqlite3_file_control(connection, name, SQLITE_FCNTL_FILE_POINTER,
+                                 (void *)&file) != SQLITE_OK) {
+            continue;
+        }
+        other = guest_file_db(file);
+        if (other == db) {
+            break;
+        }
+        if ((other == NULL || !other->managed) && strcmp(name, "temp") != 0 &&
+            sqlite3_txn_state(connection, name) == SQLITE_TXN_WRITE &&
+            !can_undo_commit(file)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* SQLITE_ABORT_ROLLBACK tells the program to repeat the whole transaction. */
+static int write_code(const struct guest_db *db, int rc)
+{
+    return rc == SQLITE_ABORT_ROLLBACK && follows_local_commit(db)
+               ? MARMOT_IOERR_PARTIAL
+               : guest_attached_code(&db->client, rc);
+}
+
 static int file_write(sqlite3_file *file, const void *bytes, int len,
                       sqlite3_int64 offset)
 {
@@ -130,7 +185,7 @@ static int file_write(sqlite3_file *file, const void *bytes, int len,
     rc = f->kind == GUEST_WAL
              ? guest_wal_write(f->db, bytes, (size_t)len, offset)
              : main_write(f, bytes, len, offset);
-    return guest_attached_code(&f->db->client, rc);
+    return write_code(f->db, rc);
 }
 
 static int file_truncate(sqlite3_file *file, sqlite3_int64 size)
@@ -213,9 +268,8 @@ static int managed_control(struct guest_db *db, int op, void *argument)
     case SQLITE_FCNTL_PRAGMA:
         return guest_pragma(db, argument);
     case SQLITE_FCNTL_SYNC:
-        return db->fresh.active
-                   ? guest_attached_code(&db->client, guest_create_commit(db))
-                   : SQLITE_NOTFOUND;
+        return db->fresh.active ? write_code(db, guest_create_commit(db))
+                                : SQLITE_NOTFOUND;
     case SQLITE_FCNTL_COMMIT_PHASETWO:
         return db->view.active ? guest_chain_commit_ends(db) : SQLITE_NOTFOUND;
     case SQLITE_FCNTL_SIZE_HINT:

@@ -12,4 +12,7 @@ extern const sqlite3_api_routines *sqlite3_api; /* in guest_extension.c */
 
 #include "vfs/client/marmot.h"
 
+/* The first version of SQLite that has sqlite3_db_name(). */
+#define DB_NAME_VERSION_MIN 3039000
+
 #endif
