@@ -80,6 +80,50 @@ static bool has_newer_schema(sqlite3 *db, const char *error)
            query_number(db, "SELECT sum(length(sql)) FROM sqlite_master") > 0;
 }
 
+/* Lists the indexes whose entries depend on a function or a collation, each as
+ * the end of a line of SQLite's report. */
+static const char computed_indexes[] =
+    "SELECT group_concat(' index ' || i.name || char(10), '') "
+    "FROM sqlite_master t, pragma_index_list(t.name) i "
+    "WHERE t.type = 'table' AND t.rootpage > 0 AND (i.partial OR EXISTS("
+    "SELECT 1 FROM pragma_index_xinfo(i.name) c "
+    "WHERE c.cid = -2 OR upper(c.coll) != 'BINARY' OR c.cid IN ("
+    "SELECT cid FROM pragma_table_xinfo(t.name) WHERE hidden = 2)))";
+
+static bool names_one_of(const char *report, const char *indexes)
+{
+    const char *end = report != NULL ? strstr(report, " index ") : NULL;
+    char *line = end != NULL ? sqlite3_mprintf("%s\n", end) : NULL;
+    bool found =
+        line != NULL && indexes != NULL && strstr(indexes, line) != NULL;
+
+    sqlite3_free(line);
+    return found;
+}
+
+/* Functions such as round() differ between versions of SQLite, and applications
+ * replace lower() or NOCASE. An intact index can thus fail the check here. */
+static bool only_computed_indexes_differ(sqlite3 *db)
+{
+    sqlite3_stmt *indexes = NULL, *check = NULL;
+    int rv = SQLITE_ERROR;
+
+    if (sqlite3_prepare_v2(db, computed_indexes, -1, &indexes, NULL) ==
+            SQLITE_OK &&
+        sqlite3_step(indexes) == SQLITE_ROW &&
+        sqlite3_prepare_v2(db, "PRAGMA integrity_check(2147483647)", -1, &check,
+                           NULL) == SQLITE_OK) {
+        do {
+            rv = sqlite3_step(check);
+        } while (rv == SQLITE_ROW &&
+                 names_one_of((const char *)sqlite3_column_text(check, 0),
+                              (const char *)sqlite3_column_text(indexes, 0)));
+    }
+    sqlite3_finalize(check);
+    sqlite3_finalize(indexes);
+    return rv == SQLITE_DONE;
+}
+
 int check_file(sqlite3 *db, char *why, size_t size)
 {
     char found[400];
@@ -92,6 +136,14 @@ int check_file(sqlite3 *db, char *why, size_t size)
                 "marmot: warning: this host's SQLite %s cannot check the "
                 "database, which may need a newer version: %s\n",
                 sqlite3_libversion(), found);
+        rv = SQLITE_OK;
+    } else if (rv == SQLITE_CORRUPT && only_computed_indexes_differ(db)) {
+        fprintf(
+            stderr,
+            "marmot: warning: SQLite %s reports \"%s\", but the application "
+            "may compute that index differently. Run PRAGMA integrity_check "
+            "in the application, and REINDEX if it fails there too\n",
+            sqlite3_libversion(), found);
         rv = SQLITE_OK;
     }
     if (rv == SQLITE_OK) {

@@ -140,6 +140,28 @@ class Import(RestoreCase):
 
 
 class Unusual(RestoreCase):
+    def test_an_index_that_the_application_computes_differently_is_not_corrupt(self):
+        cluster = self.cluster(1)
+        node, source = cluster[1], cluster.folder / "source.db"
+        db = sqlite3.connect(source)
+        db.create_function("lower", 1, str.lower, deterministic=True)
+        db.create_collation("NOCASE", lambda a, b: (a < b) - (a > b))
+        db.executescript(
+            """CREATE TABLE t(a, b AS (lower(a))); CREATE TABLE u(a UNIQUE);
+               CREATE INDEX expression ON t(lower(a)); CREATE INDEX computed ON t(b);
+               CREATE INDEX partial ON t(a) WHERE lower(a) = a;
+               CREATE INDEX collated ON t(a COLLATE NOCASE);
+               INSERT INTO t VALUES('Ä'), ('b'), ('c'); INSERT INTO u VALUES('intact')"""
+        )
+        db.close()
+        self.assertIn("REINDEX", self.succeeds("restore", "main", source, node=node))
+        copy = cluster.folder / "copy.db"
+        self.assertIn("REINDEX", self.succeeds("backup", "main", copy, node=node))
+        source.write_bytes(source.read_bytes().replace(b"intact", b"broken", 1))
+        refused = command("restore", "main", source, node=node)
+        self.assertEqual(refused.returncode, 1)
+        self.assertIn("is corrupt", refused.stdout)
+
     def test_own_collations_and_functions_and_the_standard_output(self):
         cluster = self.cluster(1, start=False)
         node = cluster[1]
