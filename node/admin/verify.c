@@ -99,7 +99,9 @@ int verify_open(struct node *n, const char *name, void (*wake)(void *arg),
         return ERR_NOT_FOUND;
     }
     if (db->m == NULL || n->groups == NULL || n->stopping) {
-        snprintf(why, size, "database %s is not ready: try again later", name);
+        snprintf(why, size,
+                 "database %s is empty or not ready: check marmot status",
+                 name);
         return ERR_BUSY;
     }
     v = calloc(1, sizeof *v);

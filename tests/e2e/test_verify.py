@@ -40,6 +40,15 @@ class Verify(Case):
         marmot.make_database(cluster[1].path(), FILLED)
         return cluster.start()
 
+    def test_a_database_without_pages_does_not_fail_the_others(self):
+        cluster = self.cluster(3, databases=("main", "other"))
+        self.writes(cluster.session(1), "CREATE TABLE t(a)")
+        done = marmot.cli(cluster[1].path("other"), "BEGIN; CREATE TABLE t(a); ROLLBACK",
+                          timeout_ms=20000)
+        self.assertEqual(done.returncode, 0, done.stdout)
+        self.assertTrue(marmot.eventually(
+            lambda: command("verify", node=cluster[1]).returncode == 0))
+
     def verified(self, node, expected):
         """{node: its answer}, after the exit status was compared."""
         done = command("verify", "-json", "main", node=node)
