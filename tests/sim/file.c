@@ -276,6 +276,11 @@ void file_corrupt(struct file *f, uint32_t page, size_t offset)
 
     (void)file_now(f);
     f->synced.sum = 0; /* The disk may have the corrupt page until a sync. */
+    /* A free page that SQLite has not written may be in neither file. */
+    if (db->view->frames.newest[page - 1] <= db->view->key.backfilled &&
+        (size_t)page * SIM_PAGE > db->size) {
+        page = 1;
+    }
     frame = db->view->frames.newest[page - 1];
     if (frame > db->view->key.backfilled) {
         inode_corrupt(file_inode(f, FILE_PART_WAL),

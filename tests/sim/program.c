@@ -12,6 +12,17 @@
 #include "vfs/file/apply_internal.h"
 #include "vfs/file/wal_file.h"
 
+/* SQLite would roll such a journal back before it opens the WAL. A simulated
+ * program cannot, so it waits until the node has. */
+static bool has_hot_journal(struct file *f)
+{
+    char path[SIM_PATH_BYTES];
+    const struct inode *journal =
+        fs_find(&f->node->data, file_location(f, "-journal", path).name);
+
+    return journal != NULL && journal->size > 0 && journal->bytes[0] != 0;
+}
+
 static bool open_database(struct program *p)
 {
     struct apply *a = must_alloc(sizeof *a);
@@ -68,7 +79,7 @@ bool program_open(struct program *p, struct file *f, bool create)
     if (i == NULL || i->size == 0) {
         open_empty(p);
     } else {
-        opened = open_database(p);
+        opened = !has_hot_journal(f) && open_database(p);
     }
     fs_as_program = false;
     return opened;
