@@ -52,11 +52,25 @@ void changed_report(struct database *db, enum path_change change)
     }
     log_warn("files_changed", "db=%s path=%s why=\"%s\"", db->name, db->path,
              copy_blocked_text(&db->copy));
+    if (db->apply == NULL && db->files.inode != 0 &&
+        db->files.removal_announced) {
+        copy_change_announced(db);
+    }
+    db->files.removal_announced = false;
     db->enrollment.drop_sent_us = 0;
     log_once_reset(&db->files.failure_log);
     if (db->apply != NULL &&
         (change == PATH_EMPTIED || change == PATH_REPLACED)) {
         rescue_clear(db->apply);
+    }
+}
+
+void changed_announce(struct database *db)
+{
+    if (db->copy.state == DB_RESTORING) {
+        copy_change_announced(db);
+    } else if (db->apply == NULL) {
+        db->files.removal_announced = changed_paths(db) != PATHS_OURS;
     }
 }
 
@@ -143,6 +157,7 @@ bool changed_has_file(const struct session *s, bool lately)
     if (db->apply == NULL && db->copy.state != DB_RESTORING) {
         db->files.device = s->dev;
         db->files.inode = s->inode;
+        db->files.removal_announced = false;
         note_sidecars(db);
     }
     return true;

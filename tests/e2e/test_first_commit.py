@@ -1,8 +1,14 @@
 """The write lock of a database that has no content yet."""
 
+import os
 import select
+import signal
 
+import failpoints
+import marmot
 from test_reads import ReadsCase
+
+import pane
 
 
 class FirstCommit(ReadsCase):
@@ -18,3 +24,26 @@ class FirstCommit(ReadsCase):
             self.assertFalse(answered, name)
             holder.sql("ROLLBACK")
             self.assertEqual(waiter.receive(), [])
+
+
+class DeletedAtOnce(failpoints.FailCase):
+    def test_a_delete_counts_even_if_its_event_overtakes_the_unlock(self):
+        cluster = self.cluster(3, flags=("-shards", 2))
+        node = cluster[1]
+        creator, armed = self.fail_session(
+            cluster, node, "guest.created:1:pause", busy_ms=20000
+        )
+        armed.on()
+        creator.send("sql", sql="CREATE TABLE t AS SELECT 'old'", parameters=[])
+        self.assertTrue(
+            marmot.eventually(lambda: failpoints.is_stopped(creator.process), 30)
+        )
+        os.unlink(node.path())
+        pane.leaders(node)  # The node has read the event when it answers.
+        creator.process.send_signal(signal.SIGCONT)
+        creator.receive()
+        creator.close()
+        node.wait_log("W files_changed")
+        cluster.session(1, busy_ms=20000).sql("CREATE TABLE t AS SELECT 'new'")
+        for each in cluster.nodes:
+            self.assertSees(each, [("new",)], "SELECT * FROM t")

@@ -360,7 +360,7 @@ static void on_name(struct node *n, const struct directory *d,
     }
     if ((e->mask & NAME_EVENTS) != 0) {
         if (db != NULL && changed_look(db) && announces(n, db, path, e)) {
-            copy_change_announced(db);
+            changed_announce(db);
         }
         hard_links_meet(n, path);
     }
