@@ -320,13 +320,15 @@ static bool has_current_database(struct sim_node *n, unsigned place)
            check_content(n->sim, node_db(n, place)) == current;
 }
 
-/* In runs with a small -absent-log-bytes, a database is often on one disk. */
+/* In runs with a small -absent-log-bytes, a database is often on one disk.
+ * While two databases share a place, the peers may have only the other one. */
 static bool has_other_copy(struct file *f)
 {
     struct sim *s = f->node->sim;
     unsigned others = 0;
 
     if (f->tampered || s->plan.absent_log_bytes != 0 ||
+        check_name(s, f->place, 1) != NULL ||
         !path_is_member(f->node, f->place) || file_now(f)->pages == 0 ||
         (s->plan.members && operator_changes_members(s))) {
         return false;
