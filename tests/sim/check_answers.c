@@ -131,6 +131,26 @@ void answers_accepted(struct sim *s, uint64_t key)
 
 /* ---- outcomes ------------------------------------------------------------ */
 
+/* RESUME identifies a database only by a position, and all databases begin at
+ * the same one. The node cannot rule out that a former database of this name
+ * accepted the commit (docs/GUARANTEES.md, "Other failures"). */
+static bool resumes_first_commit_of_reused_name(const struct guest *g,
+                                                const struct model_db *m)
+{
+    const struct check *c = g->node->sim->check;
+
+    if (!g->resumed || g->chained || g->answers.txid != 1) {
+        return false;
+    }
+    for (unsigned i = 0; i < SIM_SHARDS; i++) {
+        if (m->in[i].here &&
+            c->catalog[i].releases[catalog_bucket(m->in[i].name)] > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* In a network that reorders packets, a node can believe too early that it has
  * read the whole log. A node with an empty store knows no database. */
 void answers_unknown(struct guest *g)
@@ -139,7 +159,8 @@ void answers_unknown(struct guest *g)
     const struct model_db *m = model_of(s, g->content);
 
     if (m != NULL && !m->dropped && g->answers.txid != 0 &&
-        !is_empty_at(m, g->answers.txid - 1) && s->net.orderly &&
+        !is_empty_at(m, g->answers.txid - 1) &&
+        !resumes_first_commit_of_reused_name(g, m) && s->net.orderly &&
         s->report.duplicated == 0 && s->report.wipes == 0 &&
         s->now_us < g->answers.proposed_us + s->times.deadline_us) {
         violation(s, "node %u db %u: outcome unknown before the deadline",
