@@ -1,5 +1,6 @@
 #include "node/catalog/allowed_file.h"
 
+#include <dirent.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -7,6 +8,7 @@
 
 #include "base/err.h"
 #include "base/probe.h"
+#include "base/saved_file.h"
 #include "base/sidecar.h"
 #include "node/core/catalog.h"
 #include "vfs/file/image/image.h"
@@ -81,6 +83,39 @@ int allowed_file(const struct node *n, const char *path, char *why, size_t size)
     return 0;
 }
 
+/* Counts the names PATH.before-marmot-* of `file`, which is at the absolute
+ * `path`. A crash between saving a file and replacing it leaves such a link. */
+static nlink_t count_saved_links(const char *path, const struct stat *file)
+{
+    const char *base = strrchr(path, '/') + 1;
+    char prefix[PATH_MAX + sizeof SAVED_REPLACED_INFIX];
+    char other[PATH_MAX + NAME_MAX + 1];
+    int directory_len = (int)(base - path);
+    const struct dirent *entry;
+    nlink_t count = 0;
+    DIR *dir;
+
+    snprintf(prefix, sizeof prefix, "%s" SAVED_REPLACED_INFIX, base);
+    snprintf(other, sizeof other, "%.*s", directory_len, path);
+    dir = opendir(other);
+    if (dir == NULL) {
+        return 0;
+    }
+    while ((entry = readdir(dir)) != NULL) {
+        struct stat st;
+
+        snprintf(other, sizeof other, "%.*s%s", directory_len, path,
+                 entry->d_name);
+        if (strncmp(entry->d_name, prefix, strlen(prefix)) == 0 &&
+            lstat(other, &st) == 0 && st.st_dev == file->st_dev &&
+            st.st_ino == file->st_ino) {
+            count++;
+        }
+    }
+    closedir(dir);
+    return count;
+}
+
 /* SQLite looks for the -wal beside the name by which it was opened: through
  * another one a program would write past everybody. A file that was kept before
  * is kept on; copies made by links are not worth an outage. */
@@ -94,7 +129,8 @@ int allowed_new_file(const char *path, char *why, size_t size)
         return rv;
     }
     if (rv != 0 || !S_ISREG(st.st_mode) || st.st_nlink == 1 ||
-        (st.st_nlink == 2 && image_is_linked(path, &st))) {
+        st.st_nlink == count_saved_links(path, &st) +
+                           (image_is_linked(path, &st) ? 2 : 1)) {
         return 0;
     }
     snprintf(why, size,

@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "node/catalog/commands.h"
 #include "node/copy/changed.h"
+#include "node/copy/member_file.h"
 #include "node/copy/replaced.h"
 #include "node/import/staging.h"
 #include "replication/copy/health.h"
@@ -285,6 +286,38 @@ static void the_list_of_attached_databases_survives_a_full_disk(void **state)
     assert_null(node_db(n, 0));
     assert_int_equal(
         commands_attach(&n->node, "shops", "/1/shops", why, sizeof why), 0);
+    finish(s, B);
+}
+
+static void add_link(struct file *f, const char *suffix)
+{
+    char path[SIM_PATH_BYTES];
+    struct location at = file_location(f, suffix, path);
+
+    assert_int_equal(fs_link(&at, file_inode(f, FILE_PART_DB)), 0);
+}
+
+static void a_link_from_an_interrupted_save_does_not_block_attach(void **state)
+{
+    struct sim *s = cluster(3, 2);
+    struct sim_node *b = &s->nodes[B];
+    char path[SIM_PATH_BYTES], why[TEXT_MAX];
+
+    (void)state;
+    path_of(b, 0, path, sizeof path);
+    assert_int_equal(commands_detach(&b->node, "shops", why, sizeof why), 0);
+    node_turn_soon(b);
+    pass(s, 2 * SECOND);
+    member_file_forget(b->node.options, "shops");
+    add_link(file_of(s, B), ".before-marmot-19700101-000003");
+    add_link(file_of(s, B), ".link");
+    assert_int_not_equal(
+        commands_attach(&b->node, "shops", path, why, sizeof why), 0);
+    assert_non_null(strstr(why, "hard links"));
+    delete_part(file_of(s, B), ".link");
+    assert_int_equal(commands_attach(&b->node, "shops", path, why, sizeof why),
+                     0);
+    node_turn_soon(b);
     finish(s, B);
 }
 
@@ -601,6 +634,7 @@ int main(void)
         cmocka_unit_test(a_session_loses_a_shm_that_the_node_replaces),
         cmocka_unit_test(a_truncated_copy_is_saved_and_fetched_at_a_start),
         cmocka_unit_test(the_list_of_attached_databases_survives_a_full_disk),
+        cmocka_unit_test(a_link_from_an_interrupted_save_does_not_block_attach),
         cmocka_unit_test(a_verification_repairs_a_corrupt_page),
         cmocka_unit_test(health_clears_when_the_permissions_are_back),
         cmocka_unit_test(a_file_on_a_full_disk_catches_up_later),
