@@ -60,6 +60,26 @@ static void open_empty(struct program *p)
     (void)fs_unlink(&wal);
 }
 
+/* A program can open a private copy that the node owns only through an access
+ * control list, which the library copies to the -wal and the -shm
+ * (guest_private_admit_node). The simulated file system has no such lists, so
+ * the group's permissions stand in for them. */
+static void admit_node(struct file *f)
+{
+    const struct inode *db = file_inode(f, FILE_PART_DB);
+
+    if (db->uid != NODE_UID || (db->mode & 0777) != 0600) {
+        return;
+    }
+    for (enum file_part k = FILE_PART_WAL; k < FILE_PARTS; k++) {
+        struct inode *i = file_inode(f, k);
+
+        if (i != NULL && i->uid == PROGRAM_UID) {
+            i->mode |= 0060;
+        }
+    }
+}
+
 bool program_open(struct program *p, struct file *f, bool create)
 {
     const struct inode *i = file_inode(f, FILE_PART_DB);
@@ -80,6 +100,7 @@ bool program_open(struct program *p, struct file *f, bool create)
         open_empty(p);
     } else {
         opened = !has_hot_journal(f) && open_database(p);
+        admit_node(f);
     }
     fs_as_program = false;
     return opened;
