@@ -538,6 +538,9 @@ static void while_locking(struct guest *g, const struct letter *l)
         kind = accepted ? SESSION_CHAIN : SESSION_OFFER;
         g->declined = g->declined || !accepted;
     }
+    if (kind == SESSION_REFUSED && g->state == GUEST_PARKING) {
+        hang_up(g); /* As attempt in vfs/client/guest_turn.c. */
+    }
     if (kind == SESSION_GRANT) {
         g->base = l->position;
         g->content = l->content;

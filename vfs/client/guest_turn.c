@@ -143,7 +143,7 @@ static int await_answer(struct guest_client *c, struct session_message *m)
  * Another commit would make the snapshot stale, and SQLite would have to
  * restart. */
 static int ask_for_lock(struct guest_client *c, struct patience *patience,
-                        struct session_message *m)
+                        struct session_message *m, bool *sent_park)
 {
     const struct session_message lock = {
         .kind = guest_client_chains(c) && !c->declined ? SESSION_LOCK_OR_CHAIN
@@ -160,6 +160,7 @@ static int ask_for_lock(struct guest_client *c, struct patience *patience,
         rc = rc == 0 && guest_talk_is_offer(m) ? -ETIMEDOUT : rc;
     }
     if (rc == -ETIMEDOUT) {
+        *sent_park = true;
         rc = send_kind(c, SESSION_PARK);
         if (rc == 0) {
             rc = guest_talk_receive(c, guest_talk_in_ms(NODE_WAIT_MS), m);
@@ -267,7 +268,7 @@ bool guest_client_queue(struct guest_client *c)
 static int attempt(struct guest_client *c, bool retries,
                    struct patience *patience, struct position *position)
 {
-    bool first = !c->asked;
+    bool first = !c->asked, sent_park = false;
     struct session_message m;
     int rc;
 
@@ -283,11 +284,20 @@ static int attempt(struct guest_client *c, bool retries,
         rc = send_queue(c);
         return rc == 0 ? parked(c) : guest_talk_broken(c, rc);
     }
-    rc = ask_for_lock(c, patience, &m);
-    if (rc == 0 && m.kind != SESSION_PARKED) {
+    rc = ask_for_lock(c, patience, &m, &sent_park);
+    if (rc != 0) {
+        return guest_talk_broken(c, rc);
+    }
+    if (m.kind != SESSION_PARKED) {
         guest_offer_clear(&c->offer);
     }
-    return rc == 0 ? lock_answer(c, &m, position) : guest_talk_broken(c, rc);
+    rc = lock_answer(c, &m, position);
+    /* After a refused LOCK the node also answers the PARK. The next request
+     * would take that answer for its own. */
+    if (sent_park && m.kind == SESSION_REFUSED) {
+        guest_client_drop(c);
+    }
+    return rc;
 }
 
 int guest_client_lock(struct guest_client *c, const struct session_hello *hello,

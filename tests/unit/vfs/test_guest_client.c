@@ -271,6 +271,25 @@ static void an_answer_too_many_is_not_taken_for_the_next_one(void **state)
     talk_free(t);
 }
 
+/* Another session has the slot, so LOCK and PARK are sent together. */
+static void a_refusal_that_crosses_the_park_ends_the_connection(void **state)
+{
+    struct talk *t = talk_new();
+    struct slot_page page = {0};
+
+    (void)state;
+    assert_int_equal(guest_client_ready(&t->c, &hello), 0);
+    slot_grant(&page, t->c.session + 1);
+    t->c.slot = &page;
+    FAKE(&t->f->node, t->f->node.lock_reason = REASON_READONLY);
+    assert_int_equal(lock(t), ERR_READONLY);
+    t->c.slot = NULL;
+    assert_int_equal(t->c.fd, -1);
+    FAKE(&t->f->node, t->f->node.lock_reason = 0);
+    assert_int_equal(lock(t), 0);
+    talk_free(t);
+}
+
 static void a_commit_without_an_answer_is_unknown_in_the_end(void **state)
 {
     struct talk *t = talk_new();
@@ -490,6 +509,7 @@ int main(void)
         cmocka_unit_test(a_new_database_can_be_read_once_there_is_a_leader),
         cmocka_unit_test(without_a_node_nobody_is_patient),
         cmocka_unit_test(an_answer_too_many_is_not_taken_for_the_next_one),
+        cmocka_unit_test(a_refusal_that_crosses_the_park_ends_the_connection),
         cmocka_unit_test(a_commit_without_an_answer_is_unknown_in_the_end),
         cmocka_unit_test(a_question_that_breaks_off_is_asked_again),
         cmocka_unit_test(
