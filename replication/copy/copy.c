@@ -195,12 +195,27 @@ void copy_appended(struct database *db, struct list *batch)
     copy_unblocked(db, BLOCKED_DISK_FULL);
 }
 
+/* Returns true if a snapshot has skipped the transaction after `txid`. */
+static bool is_before_gap(const struct database *db, uint64_t txid)
+{
+    const struct list *next = list_first(&db->copy.pending);
+
+    return txid < db->copy.base.position.txid &&
+           (next == NULL ||
+            LIST_ENTRY(next, struct pending, link)->position.txid > txid + 1);
+}
+
 void copy_not_appended(struct database *db, struct list *batch)
 {
     while (!list_empty(batch)) {
-        struct list *l = batch->prev;
-        list_remove(l);
-        list_push_front(&db->copy_rw.pending, l);
+        struct pending *p = LIST_ENTRY(batch->prev, struct pending, link);
+
+        list_remove(&p->link);
+        if (is_before_gap(db, p->position.txid)) {
+            pending_free(db, p);
+        } else {
+            list_push_front(&db->copy_rw.pending, &p->link);
+        }
     }
 }
 

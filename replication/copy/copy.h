@@ -230,7 +230,9 @@ void copy_recorded(struct database *db, const struct copy_record *record);
 void copy_take_pending(struct database *db, struct list *batch);
 /* The file has the transactions of `batch`, which are freed. */
 void copy_appended(struct database *db, struct list *batch);
-/* The file is unchanged, and the transactions are pending again. */
+/* The file is unchanged, and the transactions are pending again. If a snapshot
+ * has left a gap after them, they are freed, because the pending transactions
+ * must be consecutive. */
 void copy_not_appended(struct database *db, struct list *batch);
 /* A local session has written its commit, and db->checksum includes it. */
 void copy_published(struct database *db, const struct position *position);

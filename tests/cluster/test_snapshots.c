@@ -12,6 +12,8 @@
 #include "consensus/event/core.h"
 #include "consensus/groups_internal.h"
 #include "node/catalog/commands.h"
+#include "tests/sim/file_faults.h"
+#include "tests/sim/guest.h"
 #include "tests/sim/stage.h"
 #include "wire/raft_message.h"
 
@@ -419,9 +421,48 @@ static void what_only_the_own_log_has_is_read(void **state)
     lose_the_end_of_the_only_file(true);
 }
 
+/* C installs a snapshot and accepts a later commit while a job holds the first
+ * commit. That job then fails for lack of disk space. */
+static void a_failed_append_does_not_hide_a_gap(void **state)
+{
+    struct stage *t = stage_open_short(5, KEEP, A);
+    struct sim_node *n = &t->sim->nodes[C];
+
+    (void)state;
+    t->sim->calm = true;
+    guests_init(&t->sim->nodes[A]);
+    fault_disk_full(&n->files[0], LONG_US);
+    write_many(t, A, 1);
+    stage_pass(t, 2 * SECOND);
+    stage_isolate(t, C, false);
+    write_many(t, A, 1);
+    put_many(t, A, 1, 100);
+    stage_pass(t, 2 * SECOND);
+    assert_false(list_empty(&node_db(n, 0)->copy.pending));
+    n->pause_in = 1;
+    n->pause_us = 20 * SECOND;
+    stage_pass(t, 2 * SECOND);
+    assert_true(list_empty(&node_db(n, 0)->copy.pending));
+    hand_in(t, A, C);
+    stage_pass(t, SECOND);
+    stage_isolate(t, C, true);
+    pass_until_applied(t, C, core_last(core(t, A)));
+    write_many(t, A, 1);
+    assert_true(copy_is_busy(node_db(n, 0)));
+    assert_true(node_db(n, 0)->copy.base.position.txid > 1);
+    stage_pass(t, 20 * SECOND);
+    n->data_full_until_us = 0;
+    stage_pass(t, 15 * SECOND);
+    assert_fine(t);
+    assert_int_equal(file_now(&n->files[0])->sum,
+                     file_now(&t->sim->nodes[A].files[0])->sum);
+    stage_close(t);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_failed_append_does_not_hide_a_gap),
         cmocka_unit_test(a_log_is_shortened_everywhere),
         cmocka_unit_test(a_snapshot_waits_for_appends_in_flight),
         cmocka_unit_test(a_leader_steps_down_while_its_snapshot_waits),
