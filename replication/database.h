@@ -106,10 +106,10 @@ enum db_origin { ORIGIN_FLAG, ORIGIN_DIRECTORY, ORIGIN_COMMAND };
 
 /* What the catalog has done to the database (node/catalog/). */
 struct db_catalog {
-    struct position old_base; /* copy.base before a move or a snapshot. */
-    bool name_reused;         /* A former database may have had its name. */
-    bool replaced;            /* The cluster dropped it for a swapped file. */
-    bool name_released;       /* Its name was dropped in the replayed log. */
+    struct db_version old_base; /* copy.base before a move or a snapshot. */
+    bool name_reused;           /* A former database may have had its name. */
+    bool replaced;              /* The cluster dropped it for a swapped file. */
+    bool name_released;         /* Its name was dropped in the replayed log. */
     struct log_once name_clash_log;
 };
 

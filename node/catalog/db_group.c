@@ -80,16 +80,23 @@ static void bind_first_shard(struct group_state *g, struct database *db,
 
 void db_group_note_jump(struct database *db)
 {
-    if (!db->copy.scanned && db->catalog.old_base.txid == 0) {
-        db->catalog.old_base = db->copy.base.position;
+    if (!db->copy.scanned && db->catalog.old_base.position.txid == 0) {
+        db->catalog.old_base = db->copy.base;
     }
 }
 
 void db_group_place(struct node *n, struct database *db)
 {
+    const struct db_version *old = &db->catalog.old_base;
+
     for (unsigned i = 0; i < n->options->shards && !db->copy.located; i++) {
         known_positions_place(&n->group[i], db, NULL);
-        known_positions_place(&n->group[i], db, &db->catalog.old_base);
+        known_positions_place(&n->group[i], db, &old->position);
+    }
+    /* No entry names the state of the node's own last snapshot. */
+    if (!db->copy.located && db->m != NULL && old->position.txid > 0) {
+        (void)file_position_claim(db, &old->position, old->checksum,
+                                  old->pages);
     }
 }
 
@@ -104,7 +111,7 @@ static void change_group(struct group_state *g, struct database *db,
     log_info("moved", "db=%s name=%s from=%u to=%u txid=%" PRIu64, db->name,
              m->name, db->group, g->group, m->position.txid);
     forgetting_gone(n, db);
-    db->catalog.old_base = db->copy.base.position;
+    db->catalog.old_base = db->copy.base;
     /* The new shard's state may be far ahead of the file. */
     db_group_place(n, db);
     database_bind(db, g->group, db->m);

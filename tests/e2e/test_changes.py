@@ -375,6 +375,32 @@ class Changes(lines.LinesCase):
     def test_a_file_that_stays_locked_does_not_hold_up_its_shard(self):
         self.assertTrue(self.check_lock_during_snapshot(60))
 
+    def test_a_locked_file_is_recognized_at_the_last_local_snapshot(self):
+        flags = ("-max-log-entries", 16, "-shards", 1)
+        cluster = self.cluster(3, databases=("main", "other"), flags=flags)
+        holder = cluster.session(3, busy_ms=20000)
+        holder.sql("CREATE TABLE held(a)")
+        other = cluster.session(3, "other", busy_ms=20000)
+        for i in range(40):
+            other.sql(f"CREATE TABLE t{i}(a)")
+        self.wait_compacted(cluster)
+        holder.sql("BEGIN IMMEDIATE")
+        cluster[3].kill()
+        session = cluster.session(1, busy_ms=20000)
+        for i in range(60):
+            self.writes(session, f"INSERT INTO held VALUES({i})")
+        self.wait_compacted(cluster)
+        cluster[3].start().wait_log("a program still holds a lock")
+
+        def applied(node):
+            return status(node)["groups"][0]["applied"]
+
+        goal = applied(cluster[1])
+        self.assertTrue(marmot.eventually(lambda: applied(cluster[3]) >= goal, 60, 0.5))
+        holder.sql("ROLLBACK")
+        cluster[3].wait_log("image_installed db=main")
+        self.assertNotIn("unknown_state", cluster[3].log())
+
     def test_an_image_is_told_as_one_step(self):
         """A node that was away for longer than the logs reach. Whoever comes to it
         with a state of between has a gap."""
