@@ -182,8 +182,7 @@ static bool enter(struct syscall_db *d, bool owns)
 /* One thread locks the databases of one transaction (guest_attached.h). */
 static void note_writer(struct syscall_db *d)
 {
-    d->writer = (sqlite3 *)(uintptr_t)syscall_db_thread();
-    d->db->client.user = &d->writer;
+    d->db->client.owner = (uintptr_t)syscall_db_thread();
 }
 
 static int leave(struct syscall_db *d, int answer)

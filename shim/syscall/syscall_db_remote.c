@@ -140,7 +140,7 @@ void syscall_db_lock_for_sleeper(struct syscall_db *d)
     }
     guest_db_index_header(db, db->seen);
     syscall_db_set_held(d, true);
-    d->writer = (sqlite3 *)d; /* The turn is in no thread's transaction yet. */
+    db->client.owner = 0; /* The turn is in no thread's transaction yet. */
     db->client.hurried = true;
     rc = syscall_db_await_lock(d, false);
     if (rc != SQLITE_OK) {

@@ -21,7 +21,6 @@ struct syscall_db {
     pthread_mutex_t mutex;
     struct guest_db *db;
     struct syscall_file main, wal;
-    sqlite3 *writer; /* The locking thread, in place of a connection. */
     struct syscall_shm shm;
     uint64_t shm_inode; /* The inode that shm.index maps. */
     atomic_bool managed;

@@ -54,8 +54,8 @@ int guest_checkpoint_begin(struct guest_db *db)
 
     /* Within the committing step there is no doubt, and a refusal saves SQLite
      * from sorting the whole WAL. */
-    if (k->active || (expected && !db->compiled_in && db->client.user != NULL &&
-                      guest_results_in_step(db))) {
+    if (k->active ||
+        (expected && db->client.user != NULL && guest_results_in_step(db))) {
         return SQLITE_BUSY;
     }
     k->automatic = expected || follows_commit(k, SUSPECTED_US);

@@ -34,6 +34,7 @@ void guest_client_init(struct guest_client *c, const char *path)
     c->answer_ms = COMMIT_WAIT_MS;
     buf_init(&c->in, IN_BYTES_MAX);
     buf_init(&c->out, OUT_BYTES_MAX);
+    c->request_mutex = (pthread_mutex_t)PTHREAD_MUTEX_INITIALIZER;
     guest_fork_watch(c);
 }
 

@@ -69,14 +69,23 @@ struct guest_client {
     struct slot_clocks offsets; /* They give the node's time (guest_clock.h). */
     struct session_hello hello;
     struct guest_sidecars sidecars;
-    struct token token;     /* of the last proposal */
-    struct position base;   /* that the next proposal builds on */
-    bool resumed;           /* the lock belongs to a connection that broke */
-    bool hurried;           /* others wait while the lock is asked for */
-    uint32_t answer_ms;     /* how long a commit may wait for its answer */
-    sqlite3 *const *user;   /* the connection that has the file open, or NULL */
-    pthread_mutex_t *mutex; /* held by who uses it; NULL: nobody else can */
+    struct token token;      /* of the last proposal */
+    struct position base;    /* that the next proposal builds on */
+    bool resumed;            /* the lock belongs to a connection that broke */
+    bool hurried;            /* others wait while the lock is asked for */
+    uint32_t answer_ms;      /* how long a commit may wait for its answer */
+    pthread_mutex_t *mutex;  /* held by who uses it; NULL: nobody else can */
     enum attached_role role; /* Owned by guest_attached.c. */
+
+    /* The connection that is calling the VFS, or NULL if SQLite has not told
+     * us. With a shared cache, it is only valid during a call on this file. */
+    sqlite3 *const *user;
+    /* Identifies the write transaction: its connection or, with a compiled-in
+     * SQLite, its thread. 0 if unknown. */
+    _Atomic uintptr_t owner;
+    /* A commit confirms this session outside SQLite's lock on a shared cache,
+     * while another connection may use the session for a pragma. */
+    pthread_mutex_t request_mutex;
 
     /* If this is set and returns true, a request for the lock stops waiting for
      * its answer, and keeps its place in the queue. */

@@ -267,8 +267,12 @@ int guest_db_ask(struct guest_db *db, enum session_kind kind,
                  const struct session_wait *wait, char *text, bool *ok)
 {
     struct session_hello hello = hello_of(db);
+    int rc;
 
-    return guest_client_ask(&db->client, &hello, kind, wait, text, ok);
+    pthread_mutex_lock(&db->client.request_mutex);
+    rc = guest_client_ask(&db->client, &hello, kind, wait, text, ok);
+    pthread_mutex_unlock(&db->client.request_mutex);
+    return rc;
 }
 
 /* ---- the wal-index ------------------------------------------------------- */

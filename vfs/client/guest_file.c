@@ -128,6 +128,17 @@ static bool can_undo_commit(sqlite3_file *file)
             db_header_is_plain(header) && !db_header_is_wal(header));
 }
 
+/* Returns NULL for a temporary or in-memory database. sqlite3_file_control() is
+ * not safe during a write: to lock one shared cache, it may unlock another. */
+static sqlite3_file *file_of_schema(sqlite3 *connection, const char *schema)
+{
+    const char *path = sqlite3_db_filename(connection, schema);
+
+    return path == NULL || path[0] == '\0'
+               ? NULL
+               : sqlite3_database_file_object(sqlite3_filename_journal(path));
+}
+
 /* SQLite commits a connection's databases in order. Returns true if it may have
  * committed an unreplicated database before `db`. */
 static bool follows_local_commit(const struct guest_db *db)
@@ -135,25 +146,20 @@ static bool follows_local_commit(const struct guest_db *db)
     sqlite3 *connection;
     const char *name;
 
-    if (db->compiled_in || db->client.user == NULL ||
+    if (db->client.user == NULL ||
         sqlite3_libversion_number() < DB_NAME_VERSION_MIN ||
         !sqlite3_get_autocommit(*db->client.user)) {
         return false;
     }
     connection = *db->client.user;
     for (int i = 0; (name = sqlite3_db_name(connection, i)) != NULL; i++) {
-        sqlite3_file *file = NULL;
-        const struct guest_db *other;
+        sqlite3_file *file = file_of_schema(connection, name);
+        const struct guest_db *other = guest_file_db(file);
 
-        if (sqlite3_file_control(connection, name, SQLITE_FCNTL_FILE_POINTER,
-                                 (void *)&file) != SQLITE_OK) {
-            continue;
-        }
-        other = guest_file_db(file);
         if (other == db) {
             break;
         }
-        if ((other == NULL || !other->managed) && strcmp(name, "temp") != 0 &&
+        if (file != NULL && (other == NULL || !other->managed) &&
             sqlite3_txn_state(connection, name) == SQLITE_TXN_WRITE &&
             !can_undo_commit(file)) {
             return true;
