@@ -15,6 +15,7 @@
 #include "node/copy/socket_path.h"
 #include "node/core/owner.h"
 #include "node/directory/folder_claim.h"
+#include "node/directory/path_lock.h"
 #include "node/init.h"
 #include "node/node.h"
 #include "node/options/hide.h"
@@ -45,6 +46,7 @@ static int print_secret(void)
  * programs must not write to plain files meanwhile. */
 static int run(const struct options *options)
 {
+    const char *in_use;
     bool claimed;
     int status;
 
@@ -61,6 +63,11 @@ static int run(const struct options *options)
         return cleanup_run(options);
     }
     owner_make_db_dir(options);
+    in_use = options->claim ? NULL : path_lock_all(options);
+    if (in_use != NULL) {
+        log_error("fatal", PATH_LOCK_REFUSAL, in_use);
+        return 1;
+    }
     claimed = folder_claim_all(options);
     if (options->claim) {
         return claimed ? 0 : 1;

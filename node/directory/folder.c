@@ -33,6 +33,7 @@
 #include "node/directory/folder_walk.h"
 #include "node/directory/location.h"
 #include "node/directory/move_journal.h"
+#include "node/directory/path_lock.h"
 #include "vfs/shared/managed.h"
 
 #define SCAN_MS 200u
@@ -584,6 +585,10 @@ int folder_watch(struct node *n, char *why, size_t size)
         }
     }
     folder_news_open(&f->news, n->loop);
+    if (f->news.fd == -EADDRINUSE) { /* Earlier releases take no lock. */
+        snprintf(why, size, PATH_LOCK_REFUSAL, n->options->db_dir);
+        return -EADDRINUSE;
+    }
     uv_timer_start(&f->tick_timer, on_tick, SCAN_MS, TICK_MS);
     return 0;
 }

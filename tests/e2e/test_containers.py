@@ -54,6 +54,49 @@ sys.stdin.read()
 """
 
 
+class OneVolume(Case):
+    """Two single-node clusters are given the same databases."""
+
+    def setUp(self):
+        self.old, self.new = (
+            self.cluster(1, start=False, databases=())[1] for _ in range(2)
+        )
+        self.volume = self.old.folder / "volume"
+        self.volume.mkdir()
+
+    def starts_only_after_the_old_node(self, *flags):
+        self.new.start(*flags, "-exec", "true")
+        self.assertExits(self.new, f"fatal another marmot node manages {self.volume}")
+        self.assertNotIn("exec_started", self.new.log())
+        self.old.kill()
+        self.new.start(*flags).wait_ready()
+
+    def with_private_sockets(self, *flags):
+        """The new node cannot reach the sockets, as in another container."""
+        sockets = self.old.folder / "sockets"
+        self.old.start(*flags, "-socket-dir", sockets).wait_ready()
+        self.old.process.send_signal(signal.SIGSTOP)
+        sockets.rename(self.old.folder / "hidden")
+        self.starts_only_after_the_old_node(*flags, "-socket-dir", sockets)
+
+    def test_a_directory_has_one_node(self):
+        self.with_private_sockets("-db-dir", self.volume)
+
+    def test_a_file_has_one_node(self):
+        self.with_private_sockets("-db-path", self.volume / "a.db")
+
+    @unittest.skipUnless(marmot.RELEASE.exists(), "run scripts/build-release")
+    def test_a_released_node_keeps_its_directory(self):
+        self.old.program = marmot.RELEASE / "marmot"
+        self.old.start("-db-dir", self.volume).wait_ready()
+        self.starts_only_after_the_old_node("-db-dir", self.volume)
+
+    def test_two_nodes_can_have_different_files(self):
+        for node, name in (self.old, "a.db"), (self.new, "b.db"):
+            node.start("-db-path", self.volume / name, "-socket-dir", node.folder / "s")
+            node.wait_ready()
+
+
 class Exec(Case):
     def node(self):
         return self.cluster(1, start=False)[1]
