@@ -101,10 +101,10 @@ int members_remove(const struct call *c)
     json_decref(answer);
     if (step == STEP_PENDING) {
         cli_fail(
-            "%s is still being removed after %u s. Either a program there has "
-            "a "
-            "write transaction open, or a shard has no leader. The removal "
-            "continues; follow it with marmot status",
+            "%s is still being removed after %u s. A program there may have a "
+            "write transaction open, a shard may need its vote or have no "
+            "leader, or this node may have lost contact with the cluster. The "
+            "removal continues; follow it with marmot status",
             change.node.label, PATIENCE_MS / 1000);
     } else if (step == STEP_DONE && c->json) {
         printf("{\"removed\": %" PRIu64 "}\n", change.node.id);
@@ -142,9 +142,9 @@ static int change_role(const struct call *c, const char *command,
     step = wait_for(&change, poll_role);
     if (step == STEP_PENDING) {
         cli_fail(
-            "%s is not a %s in all shards after %u s. Either a node is still "
-            "catching up, or a shard has no leader. The change continues; "
-            "repeat the command to wait for it",
+            "%s is not a %s in all shards after %u s. A node may be down or "
+            "still catching up, or a shard may have no leader. The change "
+            "continues; repeat the command to wait for it",
             change.node.label, role, PATIENCE_MS / 1000);
     } else if (step == STEP_DONE && c->json) {
         printf("{\"node\": %" PRIu64 ", \"role\": \"%s\"}\n", change.node.id,

@@ -51,6 +51,7 @@ struct member {
     struct groups *all;
     uint64_t id;
     bool self, replica, leaving, last, told; /* id 0: the slot is free */
+    uint64_t changed_ms; /* `replica` or `leaving` last changed then. */
     /* its store as we accept it from now on, and as it is recorded durably */
     struct store_peer store, recorded;
     bool known;
@@ -284,6 +285,9 @@ void repair_record_end(struct groups *g);
 
 /* Is a majority of the group's voters connected? */
 bool quorum_is_connected(const struct group *g);
+/* Returns true if `id` has no vote, or if a majority of the other voters is
+ * reachable and has been heard since that member was removed or demoted. */
+bool quorum_can_spare(const struct group *g, uint64_t id);
 
 /* ---- membership.c ---- */
 

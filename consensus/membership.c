@@ -72,6 +72,9 @@ static void set_one(struct groups *g, const struct groups_member *from)
             group_peer_is_new(g->groups[i], (unsigned)(m - g->members));
         }
     }
+    if (m->replica != from->replica || m->leaving != from->leaving) {
+        m->changed_ms = groups_now(g);
+    }
     m->replica = from->replica;
     m->leaving = from->leaving;
     m->last = from->last;
@@ -192,14 +195,15 @@ static bool must_go(const struct group *g, uint64_t id)
     return m->leaving && (g->number != 0 || m->last);
 }
 
-/* The first server of the group that should not be one; 0: none. */
+/* Returns the first server to remove, or 0. A configuration takes effect before
+ * it is committed, so one without a running majority could not be undone. */
 static uint64_t to_remove(struct group *g)
 {
     uint64_t ids[NODES_MAX];
     unsigned n = core_servers(g->core, ids, NODES_MAX);
 
     for (unsigned i = 0; i < n; i++) {
-        if (must_go(g, ids[i])) {
+        if (must_go(g, ids[i]) && quorum_can_spare(g, ids[i])) {
             return ids[i];
         }
     }
@@ -293,7 +297,7 @@ static bool adjust(struct group *g, const struct member *m, int *rv)
         *rv = start_assign(g, m->id, RAFT_STANDBY);
         return true;
     }
-    if (role == RAFT_VOTER && m->replica) {
+    if (role == RAFT_VOTER && m->replica && quorum_can_spare(g, m->id)) {
         if (m->self) {
             leadership_hand_over(g);
             return g->transferring;

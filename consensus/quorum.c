@@ -96,6 +96,27 @@ bool quorum_is_connected(const struct group *g)
     return majority_is_connected(g->all, g->number, 0);
 }
 
+bool quorum_can_spare(const struct group *g, uint64_t id)
+{
+    const struct groups *all = g->all;
+    const struct member *leaver = groups_peek_member(all, id);
+    uint64_t age_ms =
+        leaver == NULL ? UINT64_MAX : groups_now(all) - leaver->changed_ms;
+    unsigned heard = 0;
+
+    if (core_role(g->core, id) != RAFT_VOTER) {
+        return true;
+    }
+    for (unsigned i = 0; i < all->n_members; i++) {
+        const struct member *m = &all->members[i];
+        heard +=
+            m->id != id && votes(all, g->number, m) &&
+            (m->self || (heard_lately(all, m) &&
+                         transport_silent_ms(all->transport, m->id) < age_ms));
+    }
+    return heard > (voters(all, g->number) - 1) / 2;
+}
+
 /* Returns the error for a majority that does not answer. */
 static int error_of_silence(const struct groups *g, unsigned group,
                             uint64_t without)

@@ -1,5 +1,4 @@
-/* A file is attached on a node that is being removed. The cluster must either
- * get the file's content, or not enroll the database. */
+/* Imports and failures that race with the removal of a node. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -10,6 +9,7 @@
 #include "base/log.h"
 #include "node/catalog/commands.h"
 #include "node/cluster/membership.h"
+#include "node/cluster/role.h"
 #include "tests/cluster/pass.h"
 #include "tests/sim/check.h"
 
@@ -116,12 +116,68 @@ static void a_node_that_knows_of_its_removal_imports_nothing(void **state)
     sim_free(s);
 }
 
+static void silence_b(struct sim *s, bool silent)
+{
+    net_block(s, B, A, silent);
+    net_block(s, B, C, silent);
+    net_block(s, A, B, silent);
+    net_block(s, C, B, silent);
+}
+
+static void expect_a_majority_of(struct sim *s, unsigned voters)
+{
+    const struct node *a = &s->nodes[A].node;
+    uint64_t ids[NODES_MAX];
+
+    pass(s, 30 * SECOND);
+    for (unsigned shard = 0; shard < a->options->shards; shard++) {
+        assert_int_equal(groups_voters(a->groups, shard, ids), voters);
+        assert_true(groups_quorum_fresh(a->groups, shard));
+    }
+}
+
+static void a_removal_waits_while_the_majority_needs_the_vote(void **state)
+{
+    struct sim *s = start();
+    char why[TEXT_MAX];
+
+    (void)state;
+    silence_b(s, true);
+    pass(s, 10 * MS);
+    remove_c(s);
+    expect_a_majority_of(s, 3);
+    assert_int_equal(
+        membership_remove(&s->nodes[A].node, B + 1, why, sizeof why), 0);
+    expect_a_majority_of(s, 1);
+    sim_free(s);
+}
+
+static void a_demotion_waits_while_the_majority_needs_the_vote(void **state)
+{
+    struct sim *s = start();
+    char why[TEXT_MAX];
+    unsigned left;
+
+    (void)state;
+    silence_b(s, true);
+    pass(s, 10 * MS);
+    assert_int_equal(
+        role_change(&s->nodes[A].node, C + 1, true, &left, why, sizeof why), 0);
+    node_turn_soon(&s->nodes[A]);
+    expect_a_majority_of(s, 3);
+    silence_b(s, false);
+    expect_a_majority_of(s, 2);
+    sim_free(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(
             an_import_that_races_with_the_removal_is_whole_or_void),
         cmocka_unit_test(a_node_that_knows_of_its_removal_imports_nothing),
+        cmocka_unit_test(a_removal_waits_while_the_majority_needs_the_vote),
+        cmocka_unit_test(a_demotion_waits_while_the_majority_needs_the_vote),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
