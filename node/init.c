@@ -16,10 +16,12 @@
 #include "base/log.h"
 #include "base/words.h"
 #include "node/core/notify.h"
+#include "node/leftovers.h"
 
 #define WORDS_MAX 256
 #define RUN_WORDS 3 /* marmot run -- */
-/* After the node has failed, the application has this long to exit. */
+/* After the node or the application has exited, the application's remaining
+ * processes have this long to exit. */
 #define GRACE_MS 10000u
 #define POLL_MS 100
 
@@ -33,8 +35,10 @@ struct init {
     int signals;
     int ready; /* This pipe is -1 once no application is to be started. */
     pid_t node, application; /* Each is 0 while it does not run. */
-    uint64_t kill_at_ms;     /* This is 0 unless the node has exited first. */
+    uint64_t kill_at_ms;     /* This is 0 until either has exited. */
     int status;              /* This is the first failure of either. */
+    struct leftovers leftovers;
+    bool draining; /* The application has exited, and its leftovers may run. */
 };
 
 static _Noreturn void fail(int status, const char *what, const char *why)
@@ -122,9 +126,11 @@ static void on_ready(struct init *init)
     char byte;
 
     if (read(init->ready, &byte, 1) == 1) {
+        leftovers_init(&init->leftovers);
         init->application = fork_child(init);
         if (init->application == 0) {
             signal(SIGPIPE, SIG_DFL);
+            signal(SIGXFSZ, SIG_DFL);
             execute(init->words);
         }
         log_info("exec_started", "pid=%d", (int)init->application);
@@ -139,8 +145,10 @@ static void on_exit_of(struct init *init, pid_t pid, int status)
     if (pid == init->application) {
         log_info("exec_exited", "status=%d", status);
         init->application = 0;
-        if (init->node != 0) {
-            kill(init->node, SIGTERM);
+        init->draining = true;
+        (void)leftovers_signal(&init->leftovers, SIGTERM);
+        if (init->kill_at_ms == 0) {
+            init->kill_at_ms = clock_ms() + GRACE_MS;
         }
     } else if (pid == init->node) {
         init->node = 0;
@@ -180,7 +188,7 @@ static void on_signal(struct init *init, const struct signalfd_siginfo *info)
         if (info->ssi_code <= 0) {
             kill(init->application, number);
         }
-    } else if (init->node != 0 &&
+    } else if (init->node != 0 && !init->draining &&
                (number == SIGTERM || number == SIGINT ||
                 number == (init->has_command ? SIGQUIT : SIGHUP))) {
         stop_waiting(init);
@@ -188,14 +196,30 @@ static void on_signal(struct init *init, const struct signalfd_siginfo *info)
     }
 }
 
+/* A shell exits on SIGTERM and leaves its program running. The node stops only
+ * after that program, which may still have to commit. */
+static void drain(struct init *init)
+{
+    bool overdue = clock_ms() >= init->kill_at_ms;
+
+    if (leftovers_signal(&init->leftovers, overdue ? SIGKILL : 0) == 0 ||
+        overdue) {
+        init->draining = false;
+        if (init->node != 0) {
+            kill(init->node, SIGTERM);
+        }
+    }
+}
+
 static _Noreturn void supervise(struct init *init)
 {
-    while (init->node != 0 || init->application != 0) {
+    while (init->node != 0 || init->application != 0 || init->draining) {
         struct pollfd p[] = {{.fd = init->signals, .events = POLLIN},
                              {.fd = init->ready, .events = POLLIN}};
         struct signalfd_siginfo info;
 
-        if (init->kill_at_ms != 0 && clock_ms() >= init->kill_at_ms) {
+        if (init->application != 0 && init->kill_at_ms != 0 &&
+            clock_ms() >= init->kill_at_ms) {
             kill(init->application, SIGKILL);
         }
         (void)poll(p, 2, init->kill_at_ms != 0 ? POLL_MS : -1);
@@ -205,6 +229,9 @@ static _Noreturn void supervise(struct init *init)
         }
         if (p[1].revents != 0 && init->ready >= 0) {
             on_ready(init);
+        }
+        if (init->draining) {
+            drain(init);
         }
     }
     _exit(init->status);

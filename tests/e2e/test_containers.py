@@ -122,6 +122,18 @@ class Exec(Case):
             shutil.rmtree(data)
             shutil.rmtree(node.raft)
 
+    def test_the_node_outlasts_an_application_behind_a_shell(self):
+        """The entrypoint's log collector must also outlast the application."""
+        node = self.node()
+        application = shlex.join([marmot.PYTHON, "-c", APPLICATION, node.path()])
+        script = f"trap 'exit 7' TERM; {application} & wait"
+        command = node.command("-exec", shlex.join(["sh", "-c", script]))
+        node.start_command(["bash", "-c", 'exec "$@" > >(cat)', "bash", *command])
+        node.wait_log("rows: 20")
+        node.process.terminate()
+        self.assertEqual(node.wait_exit(), 7)
+        self.assertTrue(eventually(lambda: "rows: 40" in node.log()), node.log())
+
     def test_the_node_repeats_its_last_upload(self):
         node = self.node()
         archive, away = node.folder / "archive", node.folder / "away"

@@ -1,0 +1,109 @@
+#include "node/leftovers.h"
+
+#include <dirent.h>
+#include <signal.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#define ANCESTORS_MAX 256
+
+/* Returns 0 if the process has gone or is hidden. */
+static pid_t parent_of(pid_t pid)
+{
+    char path[32], text[128];
+    const char *name_end;
+    FILE *file;
+
+    snprintf(path, sizeof path, "/proc/%d/stat", (int)pid);
+    file = fopen(path, "re");
+    if (file == NULL) {
+        return 0;
+    }
+    text[fread(text, 1, sizeof text - 1, file)] = '\0';
+    fclose(file);
+    name_end = strrchr(text, ')'); /* The text is "PID (NAME) S PARENT ...". */
+    return name_end == NULL || strlen(name_end) < strlen(") S ")
+               ? 0
+               : (pid_t)strtol(name_end + strlen(") S "), NULL, 10);
+}
+
+static bool is_spared(const struct leftovers *l, pid_t pid)
+{
+    bool spared = l->n_spared > LEFTOVERS_SPARED_MAX;
+
+    for (size_t i = 0; !spared && i < l->n_spared; i++) {
+        spared = l->spared[i] == pid;
+    }
+    return spared;
+}
+
+static bool is_leftover(const struct leftovers *l, pid_t pid)
+{
+    for (int i = 0; i < ANCESTORS_MAX && pid > 1 && !is_spared(l, pid); i++) {
+        pid = parent_of(pid);
+        if (pid == getpid()) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The ids in the /proc of another namespace would name the wrong processes. */
+static DIR *open_processes(void)
+{
+    char self[16] = "";
+
+    return readlink("/proc/self", self, sizeof self - 1) > 0 &&
+                   strtol(self, NULL, 10) == getpid()
+               ? opendir("/proc")
+               : NULL;
+}
+
+/* At the end, this closes `processes` and returns 0. */
+static pid_t next_leftover(const struct leftovers *l, DIR *processes)
+{
+    const struct dirent *entry;
+
+    if (processes == NULL) {
+        return 0;
+    }
+    while ((entry = readdir(processes)) != NULL) {
+        pid_t pid = (pid_t)strtol(entry->d_name, NULL, 10);
+
+        if (is_leftover(l, pid)) {
+            return pid;
+        }
+    }
+    closedir(processes);
+    return 0;
+}
+
+void leftovers_init(struct leftovers *l)
+{
+    static const struct leftovers none = {0};
+    DIR *processes = open_processes();
+    pid_t pid;
+
+    l->n_spared = 0;
+    while ((pid = next_leftover(&none, processes)) != 0) {
+        if (l->n_spared < LEFTOVERS_SPARED_MAX) {
+            l->spared[l->n_spared] = pid;
+        }
+        l->n_spared++;
+    }
+}
+
+unsigned leftovers_signal(const struct leftovers *l, int number)
+{
+    DIR *processes = open_processes();
+    unsigned count = 0;
+    pid_t pid;
+
+    while ((pid = next_leftover(l, processes)) != 0) {
+        count += kill(pid, number) == 0;
+    }
+    return count;
+}
