@@ -589,6 +589,10 @@ int restore_from_archive(const struct call *c)
             "-all [-o DIR] URL [-at TIME]");
         return 2;
     }
+    if (output != NULL && strcmp(output, "-") == 0) {
+        cli_fail("-o cannot write to the standard output. Give it a path");
+        return 2;
+    }
     s.url = c->argv[c->argc - 1];
     s.name = c->argc == 2 ? c->argv[0] : NULL;
     rv = parse_target(c, &s.from.target);

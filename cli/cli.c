@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/addresses.h"
 #include "base/flags.h"
@@ -195,6 +196,27 @@ static int run(const struct command *command, int argc, char **argv,
     return rv != 0 ? rv : command->run(&c);
 }
 
+/* The exit status of any other command says whether its action succeeded. */
+static bool only_reports(const struct command *command)
+{
+    static const char *const names[] = {"status",  "info", "list",   "history",
+                                        "changes", "help", "version"};
+
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+        if (strcmp(command->name, names[i]) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A pipe is exempt, because a reader such as `head` may close it early. */
+static bool output_is_lost(void)
+{
+    return (fflush(stdout) != 0 || ferror(stdout)) &&
+           lseek(STDOUT_FILENO, 0, SEEK_CUR) >= 0;
+}
+
 int cli_main(int argc, char **argv, const struct flag *node_flags)
 {
     const struct command *command = command_find(argv[1]);
@@ -211,6 +233,10 @@ int cli_main(int argc, char **argv, const struct flag *node_flags)
     }
     status = run(command, argc - 1, argv + 1, &storage);
     singleton_resume();
+    if (status == 0 && output_is_lost()) {
+        cli_fail("cannot write to the standard output. Check its disk space");
+        status = only_reports(command);
+    }
     json_decref(storage.status);
     free(storage.tables);
     return status;

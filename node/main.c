@@ -96,6 +96,7 @@ int main(int argc, char **argv)
         return 1;
     }
     signal(SIGPIPE, SIG_IGN);
+    signal(SIGXFSZ, SIG_IGN); /* The write fails with EFBIG instead. */
     cut_file_survive();
     if (argc > 1 && strcmp(argv[1], "recover") == 0) {
         return recover_run(argc - 1, argv + 1);
@@ -124,6 +125,9 @@ int main(int argc, char **argv)
         return 0;
     }
     init_fork_node(&options);
+    /* Scripts for log rotation commonly send these signals. */
+    signal(SIGUSR1, SIG_IGN);
+    signal(SIGUSR2, SIG_IGN);
     process_allow_plain_files();
     process_raise_descriptors();
     mallopt(M_MMAP_THRESHOLD, LARGE_BLOCK_BYTES);

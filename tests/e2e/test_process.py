@@ -41,6 +41,12 @@ class Surroundings(Case):
         except BlockingIOError:
             os.set_blocking(writer, True)
 
+    def test_the_signals_of_log_rotation_are_ignored(self):
+        node = self.cluster(1)[1]
+        node.process.send_signal(signal.SIGUSR1)
+        node.process.send_signal(signal.SIGUSR2)
+        self.assertEqual(node.stop(), 0)
+
     def test_a_log_that_nobody_reads(self):
         """The pipe is full: the node serves, and stops when it is told to."""
         node = self.cluster(1, start=False)[1]

@@ -1,0 +1,35 @@
+"""Commands whose output cannot be written where the user has sent it."""
+
+import marmot
+from case import Case
+
+import pane
+
+
+class Output(Case):
+    def setUp(self):
+        self.node = self.rows_cluster(1)[1]
+        self.directory = self.node.folder / "output"
+        self.directory.mkdir()
+
+    def fails(self, script, message):
+        done = marmot.run(
+            ["sh", "-c", f"cd {self.directory} && {script}", marmot.MARMOT],
+            env={"MARMOT_PANE": f"127.0.0.1:{self.node.pane}"},
+        )
+        self.assertEqual(done.returncode, 1, done.stdout)
+        self.assertIn(message, done.stdout)
+        self.assertEqual(list(self.directory.iterdir()), [])
+
+    def test_a_lost_report_is_a_failure(self):
+        for words in "status", "status -json", "list", "info":
+            self.fails(f"$0 {words} >/dev/full", "the standard output")
+
+    def test_a_file_size_limit_is_reported(self):
+        self.fails("ulimit -f 4 && $0 backup main copy", "File too large")
+
+    def test_a_stream_is_not_taken_for_a_file(self):
+        self.fails("$0 backup main /dev/stdout", "not a regular file")
+        done = pane.command("restore", "-o", "-", self.directory, node=self.node)
+        self.assertEqual(done.returncode, 2, done.stdout)
+        self.assertIn("the standard output", done.stdout)
