@@ -280,6 +280,45 @@ void copy_bypassed(const struct copy *c)
     }
 }
 
+/* ---- keeping copies apart ------------------------------------------------ */
+
+static bool is_in_known_copy(const void *address)
+{
+    const void *module = address != NULL ? lookup_base(address) : NULL;
+    const struct copy *c = __atomic_load_n(&copies, __ATOMIC_ACQUIRE);
+
+    while (c != NULL && c->module != module) {
+        c = __atomic_load_n(&c->next, __ATOMIC_ACQUIRE);
+    }
+    return c != NULL;
+}
+
+bool copy_is_shadowed(const void *function, const char *name)
+{
+    const void *global = lookup_next(name);
+
+    return global != function && is_in_known_copy(global);
+}
+
+/* This library's sqlite3_open also calls the global copy. Its other functions
+ * find the copy from the connection. */
+static bool leads_to_known_copy(const char *name)
+{
+    return strncmp(name, "sqlite3_open", strlen("sqlite3_open")) == 0 ||
+           is_in_known_copy(lookup_dlsym()(RTLD_DEFAULT, name));
+}
+
+/* A known copy stays in the global scope after dlclose. The loader then binds a
+ * later copy's internal calls to it, although their structures differ. */
+static void separate(const struct copy *c)
+{
+    if (c->open != NULL &&
+        copy_is_shadowed((const void *)c->open, "sqlite3_open")) {
+        (void)imports_bind_locally(lookup_module(c->module),
+                                   leads_to_known_copy);
+    }
+}
+
 /* ---- opening ------------------------------------------------------------- */
 
 /* Returns the copy at *link, which another thread may have added first. */
@@ -293,6 +332,7 @@ static struct copy *append(struct copy **link, int number, const void *module)
     *c = (struct copy){
         .number = number, .module = module, .once = PTHREAD_ONCE_INIT};
     find_functions(c);
+    separate(c);
     if (__atomic_compare_exchange_n(link, &other, c, false, __ATOMIC_SEQ_CST,
                                     __ATOMIC_SEQ_CST)) {
         return c;

@@ -7,6 +7,8 @@
 #ifndef SHIM_COPIES_H
 #define SHIM_COPIES_H
 
+#include <stdbool.h>
+
 #include "vfs/chain/guest_results.h"
 
 struct sqlite3;
@@ -55,6 +57,10 @@ struct copy_calls {
 /* Returns the copy that this function of SQLite belongs to. Returns NULL for a
  * function of this library, or if there is no memory. */
 struct copy *copy_of(const void *function);
+
+/* Returns true if another copy defines `name` in the global scope. The program
+ * must not call `function` before copy_of() has separated the two copies. */
+bool copy_is_shadowed(const void *function, const char *name);
 
 /* Have the VFS in it before anything is opened; it initialises SQLite. */
 void copy_prepare(struct copy *copy);

@@ -4,6 +4,7 @@
 
 #include <dlfcn.h>
 #include <link.h>
+#include <pthread.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <sys/mman.h>
@@ -11,8 +12,10 @@
 
 #ifdef __x86_64__
 enum { JUMP_SLOT = R_X86_64_JUMP_SLOT, GLOB_DAT = R_X86_64_GLOB_DAT };
+enum { POINTER = R_X86_64_64 };
 #else
 enum { JUMP_SLOT = R_AARCH64_JUMP_SLOT, GLOB_DAT = R_AARCH64_GLOB_DAT };
+enum { POINTER = R_AARCH64_ABS64 };
 #endif
 
 struct module {
@@ -26,7 +29,9 @@ struct import {
     const char *name;
     uintptr_t entry;
     bool in_offset_table;
-    bool defined_here; /* The module refers to a function of its own. */
+    bool in_data;
+    bool defined_here;     /* The module refers to a function of its own. */
+    uintptr_t own_address; /* It is valid if defined_here is true. */
 };
 
 /* Returns false to report a failure. The other imports are still visited. */
@@ -89,6 +94,9 @@ static bool visit_table(const struct module *m, Elf64_Sxword table,
             .name = names + symbol->st_name,
             .entry = m->base + r[i].r_offset,
             .in_offset_table = type == JUMP_SLOT || type == GLOB_DAT,
+            .in_data = type == POINTER,
+            .own_address =
+                m->base + symbol->st_value + (uintptr_t)r[i].r_addend,
             .defined_here = symbol->st_shndx != SHN_UNDEF};
 
         good = (symbol->st_name == 0 || visit(m, &import, arg)) && good;
@@ -109,21 +117,27 @@ struct redirection {
     const struct link_map *map;
     struct module module;
     void *(*replacement)(const char *name);
+    bool (*matches)(const char *name);
 };
 
 static bool set_entry(const struct module *m, uintptr_t at, void *function)
 {
+    /* Another thread must not protect the page before the store. */
+    static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
     bool is_protected = at >= m->protected_from && at < m->protected_to;
     void *page = (void *)page_of(at);
+    bool writable;
 
-    if (is_protected && mprotect(page, 1, PROT_READ | PROT_WRITE) != 0) {
-        return false;
+    pthread_mutex_lock(&mutex);
+    writable = !is_protected || mprotect(page, 1, PROT_READ | PROT_WRITE) == 0;
+    if (writable) {
+        __atomic_store_n((void **)at, function, __ATOMIC_RELEASE);
     }
-    __atomic_store_n((void **)at, function, __ATOMIC_RELEASE);
     if (is_protected) {
         (void)mprotect(page, 1, PROT_READ);
     }
-    return true;
+    pthread_mutex_unlock(&mutex);
+    return writable;
 }
 
 static bool redirect(const struct module *m, const struct import *import,
@@ -145,13 +159,34 @@ static int find_module(struct dl_phdr_info *info, size_t size, void *arg)
     return r->module.dynamic == r->map->l_ld;
 }
 
-bool imports_redirect(void *handle, void *(*replacement)(const char *name))
+static bool visit_module(void *handle, import_fn *visit, struct redirection r)
 {
-    struct redirection r = {.replacement = replacement};
-
     return dlinfo(handle, RTLD_DI_LINKMAP, (void *)&r.map) == 0 &&
            dl_iterate_phdr(find_module, &r) != 0 &&
-           visit_imports(&r.module, redirect, &r);
+           visit_imports(&r.module, visit, &r);
+}
+
+bool imports_redirect(void *handle, void *(*replacement)(const char *name))
+{
+    return visit_module(handle, redirect,
+                        (struct redirection){.replacement = replacement});
+}
+
+static bool bind_locally(const struct module *m, const struct import *import,
+                         void *arg)
+{
+    const struct redirection *r = arg;
+
+    return !import->defined_here ||
+           !(import->in_offset_table || import->in_data) ||
+           !r->matches(import->name) ||
+           set_entry(m, import->entry, (void *)import->own_address);
+}
+
+bool imports_bind_locally(void *handle, bool (*matches)(const char *name))
+{
+    return visit_module(handle, bind_locally,
+                        (struct redirection){.matches = matches});
 }
 
 /* ---- checking ------------------------------------------------------------ */

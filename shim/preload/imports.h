@@ -12,6 +12,10 @@
  * Returns false if the module could not be changed. */
 bool imports_redirect(void *handle, void *(*replacement)(const char *name));
 
+/* Makes the module use its own definition of each symbol that `matches`.
+ * Returns false if the module could not be changed. */
+bool imports_bind_locally(void *handle, bool (*matches)(const char *name));
+
 /* Returns true if a function that `matches` may be imported where
  * imports_redirect does not reach: in the module's data, or by a library that
  * was loaded with or after the module. */

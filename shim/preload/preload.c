@@ -217,6 +217,9 @@ static void *replace(void *function, const char *name)
     if (function == NULL) {
         return NULL;
     }
+    if (copy_is_shadowed(function, name)) {
+        (void)copy_of(function);
+    }
     own = begin_replacement(name);
     set = index >= 0 || own != NULL ? wrappers_of(copy_of(function)) : NULL;
     (void)dlerror(); /* The program's own lookup has succeeded. */

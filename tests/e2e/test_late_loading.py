@@ -46,6 +46,20 @@ sqlite = CDLL("sqlite", handle=dlmopen(c_long(-1), b"libsqlite3.so.0", 2))
 assert sqlite.sqlite3_open(b":memory:", byref(db)) == 0
 assert sqlite.sqlite3_exec(db, b"CREATE TABLE t(a)", None, None, None) == 0
 """
+# Each library must count its own allocations, also before its first open.
+ONE_AFTER_ANOTHER = """
+import _ctypes, ctypes, sys
+for path in sys.argv[2:]:
+    sqlite, db = ctypes.CDLL(path, ctypes.RTLD_GLOBAL), ctypes.c_void_p()
+    assert sqlite.sqlite3_memory_used() == 0
+    assert sqlite.sqlite3_open(sys.argv[1].encode(), ctypes.byref(db)) == 0
+    assert sqlite.sqlite3_memory_used() > 0
+    sqlite.sqlite3_busy_timeout(db, 60000)
+    sql = b"INSERT INTO rows VALUES(1, 1)"
+    assert sqlite.sqlite3_exec(db, sql, None, None, None) == 0
+    assert sqlite.sqlite3_close(db) == 0
+    _ctypes.dlclose(sqlite._handle)
+"""
 
 
 class LateLoading(test_group_commit.ChainCase):
@@ -102,6 +116,17 @@ class LateLoading(test_group_commit.ChainCase):
     def test_sqlite_works_in_another_namespace(self):
         done = marmot.run([marmot.PYTHON, "-c", NAMESPACE], preload=True)
         self.assertEqual(done.returncode, 0, done.stdout)
+
+    def test_a_closed_global_sqlite_does_not_affect_the_next(self):
+        cluster = self.rows_cluster(2)
+        [system] = pathlib.Path("/usr/lib").glob("*/libsqlite3.so.0")
+        copies = [cluster.folder / f"{name}.so" for name in "abc"]
+        for copy in copies:
+            copy.write_bytes(system.read_bytes())
+        program = [marmot.PYTHON, "-c", ONE_AFTER_ANOTHER, cluster[1].path(), *copies]
+        done = marmot.run(program, preload=True)
+        self.assertEqual(done.returncode, 0, done.stdout)
+        self.assertSees(cluster[2], [(3,)], "SELECT count(*) FROM rows")
 
     def begin_serializing(self, library, sql):
         with mock.patch.object(marmot, "CHILD", CHILD):
