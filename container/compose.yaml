@@ -54,6 +54,8 @@ services:
     image: docker.io/library/python:3-slim
     user: "1000:999"  # Any user works, in the node's group.
     volumes: [db1:/var/lib/marmot, launcher:/marmot:ro]
+    environment:
+      MARMOT_REQUIRE: "1"  # On a volume without a claim, fail until the node runs.
     restart: unless-stopped
     entrypoint: [/marmot/bin/marmot-run, --]
     command:

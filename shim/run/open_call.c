@@ -218,6 +218,27 @@ static int open_managed(const struct seccomp_notif *call,
     return rc;
 }
 
+/* Nothing shows that an empty file is a database until SQLite opens its
+ * journal, just before the first write. */
+static bool is_journal_of_new_unmanaged(const char *name)
+{
+    char base[PATH_MAX], *path;
+    struct stat st;
+    bool is;
+
+    if (!ends_in(name, "-journal")) {
+        return false;
+    }
+    snprintf(base, sizeof base, "%.*s", (int)(strrchr(name, '-') - name), name);
+    if (stat(base, &st) != 0 || !S_ISREG(st.st_mode) || st.st_size > 0) {
+        return false;
+    }
+    path = path_resolve(base);
+    is = path == NULL || managed_confirm_absence(path) <= 0;
+    free(path);
+    return is;
+}
+
 /* Returns true if the file must not be written, because its node is absent or
  * MARMOT_REQUIRE=1 demands a node. SQLite then opens the file read-only. */
 static bool is_refused(const char *path, int err)
@@ -236,6 +257,13 @@ static bool is_refused(const char *path, int err)
     }
     if (require == NULL || strcmp(require, "1") != 0) {
         return false;
+    }
+    if (is_journal_of_new_unmanaged(path)) {
+        guest_log(SQLITE_PERM,
+                  "cannot create %s: its database is not managed and "
+                  "MARMOT_REQUIRE=1. Start the node first",
+                  path);
+        return true;
     }
     fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     if (fd >= 0) {

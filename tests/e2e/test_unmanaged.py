@@ -81,6 +81,30 @@ class Unmanaged(Case):
         self.assertEqual(done.returncode, 0, done.stdout)
         self.assertSees(cluster[2], [(11,)], "SELECT count(*) FROM rows")
 
+    def test_a_program_that_requires_a_node_creates_nothing_before_it(self):
+        cluster = self.cluster(1, start=False, databases=("vfs", "run"))
+        methods = {
+            "vfs": ["env", f"LD_PRELOAD={marmot.PRELOAD}"],
+            "run": [marmot.MARMOT, "run", "--", "env", "-u", "LD_PRELOAD"],
+        }
+
+        def create(name, mode):
+            path = pathlib.Path(cluster[1].path(name))
+            sql = f"PRAGMA journal_mode={mode}; CREATE TABLE t(a)"
+            program = "import sqlite3, sys; sqlite3.connect(sys.argv[1], 30)"
+            program += ".executescript(sys.argv[2])"
+            command = [*methods[name], marmot.PYTHON, "-c", program, path, sql]
+            done = marmot.run(command, env={"MARMOT_REQUIRE": "1"})
+            return done.returncode, path.exists() and path.stat().st_size > 0
+
+        for name in methods:
+            for mode in "DELETE", "WAL":
+                self.assertEqual(create(name, mode), (1, False), name)
+        cluster[1].start()
+        cluster[1].wait_ready()
+        for name in methods:
+            self.assertEqual(create(name, "WAL"), (0, True), name)
+
     def test_a_claim_that_cannot_be_checked_allows_no_write(self):
         folder = self.cluster(1, start=False).folder
         claim, path = folder / ".marmot-claim", folder / "new.db"
