@@ -92,6 +92,10 @@ struct guest_client {
     bool (*stops_waiting)(const void *arg);
     const void *stops_waiting_arg;
 
+    /* The last request to the node of -db-dir got no answer (guest_folder.c).
+     */
+    bool directory_timed_out;
+
     /* The name that xOpen got, or NULL. Other threads read it atomically. */
     const char *sqlite_name;
 

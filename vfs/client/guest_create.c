@@ -74,7 +74,10 @@ int guest_create_read(struct guest_db *db)
         guest_wait_refused(began_us);
         return code_of(err);
     }
-    guest_wait_end();
+    /* SQLite takes this lock again before each attempt at the write lock. */
+    if (!db->fresh.refused) {
+        guest_wait_end();
+    }
     return SQLITE_OK;
 }
 
@@ -84,8 +87,7 @@ static int lock_existing(struct guest_db *db)
 {
     int err = guest_path_managed(db->marker)
                   ? 0
-                  : guest_folder_tell(db->path, db->client.text,
-                                      sizeof db->client.text);
+                  : guest_folder_remind(&db->client, db->path);
 
     if (err == 0) {
         return SQLITE_BUSY;
@@ -96,6 +98,7 @@ static int lock_existing(struct guest_db *db)
 
 int guest_create_lock(struct guest_db *db)
 {
+    uint64_t began_us = clock_us();
     struct position position;
     int err;
     int rc;
@@ -104,9 +107,12 @@ int guest_create_lock(struct guest_db *db)
         return lock_existing(db);
     }
     err = guest_db_grant(db, &position);
+    db->fresh.refused = err != 0;
     if (err != 0) {
+        guest_wait_refused(began_us);
         return code_of(err);
     }
+    guest_wait_end();
     if (!guest_db_empty(db) || position.txid != 0) {
         guest_db_stale(db);
         return SQLITE_BUSY;

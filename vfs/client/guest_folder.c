@@ -17,16 +17,25 @@
 #include "base/err.h"
 #include "base/fd_passing.h"
 #include "vfs/client/guest_private.h"
+#include "vfs/client/guest_talk.h"
 #include "vfs/shared/managed.h"
 #include "vfs/shared/marker.h"
 #include "vfs/shared/slot_word.h"
 
 #define WAIT_MS 2000
 
+struct request {
+    int wait_ms;
+    char *why; /* It receives the reason for a failure. */
+    size_t size;
+    bool timed_out;
+};
+
 /* A descriptor of the socket file itself has a short name in /proc. */
-static int send_to(int file, const char *name, int end)
+static int send_to(int file, const char *name, int end, long wait_ms)
 {
-    const struct timeval wait = {.tv_sec = WAIT_MS / 1000};
+    const struct timeval wait = {.tv_sec = wait_ms / 1000,
+                                 .tv_usec = wait_ms % 1000 * 1000};
     struct sockaddr_un to = {.sun_family = AF_UNIX};
     int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     int rv;
@@ -45,41 +54,42 @@ static int send_to(int file, const char *name, int end)
     return rv;
 }
 
-static int read_answer(int fd, char *why, size_t size)
+static int read_answer(int fd, const struct request *r)
 {
     struct pollfd p = {.fd = fd, .events = POLLIN};
     ssize_t len;
 
-    if (poll(&p, 1, WAIT_MS) != 1) {
+    if (poll(&p, 1, r->wait_ms) != 1) {
         return -ETIMEDOUT;
     }
-    len = read(fd, why, size - 1);
+    len = read(fd, r->why, r->size - 1);
     if (len <= 0) {
         return 0;
     }
-    why[len] = '\0';
+    r->why[len] = '\0';
     return ERR_READONLY;
 }
 
-static int ask(int file, const char *name, char *why, size_t size)
+static int ask(int file, const char *name, struct request *r)
 {
     int ends[2], rv;
 
     if (pipe2(ends, O_CLOEXEC) != 0) {
         return -errno;
     }
-    rv = send_to(file, name, ends[1]);
+    rv = send_to(file, name, ends[1], r->wait_ms);
     close(ends[1]);
     if (rv == 0) {
-        rv = read_answer(ends[0], why, size);
+        rv = read_answer(ends[0], r);
     }
     close(ends[0]);
+    r->timed_out = rv == -ETIMEDOUT || rv == -EAGAIN;
     return rv;
 }
 
 /* The first `dir_len` bytes of `path` are the directory and its slash. */
 static int send_to_directory(const char *path, size_t dir_len, const char *text,
-                             char *why, size_t size)
+                             struct request *r)
 {
     char name[PATH_MAX + sizeof FOLDER_SOCKET], target[PATH_MAX];
     int file, rv;
@@ -89,15 +99,14 @@ static int send_to_directory(const char *path, size_t dir_len, const char *text,
     if (file < 0) {
         return -errno;
     }
-    rv = ask(file, text, why, size);
+    rv = ask(file, text, r);
     close(file);
     return rv;
 }
 
-static int ask_directory(const char *path, size_t dir_len, char *why,
-                         size_t size)
+static int ask_directory(const char *path, size_t dir_len, struct request *r)
 {
-    return send_to_directory(path, dir_len, path + dir_len, why, size);
+    return send_to_directory(path, dir_len, path + dir_len, r);
 }
 
 /* The leading slash tells the report from a request for a file. */
@@ -105,22 +114,22 @@ void guest_folder_removed(const char *directory)
 {
     size_t len = managed_claim_find(directory);
     char why[8];
+    struct request r = {WAIT_MS, why, sizeof why, false};
 
     if (len > 0) {
-        (void)send_to_directory(directory, len, directory + len - 1, why,
-                                sizeof why);
+        (void)send_to_directory(directory, len, directory + len - 1, &r);
     }
 }
 
 /* Nodes of earlier releases do not claim their directory, and accept requests
  * for new files only. */
-static void tell_unclaimed(const char *path, char *why, size_t size)
+static void tell_unclaimed(const char *path, struct request *r)
 {
     const char *slash = strrchr(path, '/');
     struct stat st;
 
     if (slash != NULL && (stat(path, &st) != 0 || st.st_size == 0)) {
-        (void)ask_directory(path, (size_t)(slash + 1 - path), why, size);
+        (void)ask_directory(path, (size_t)(slash + 1 - path), r);
     }
 }
 
@@ -132,26 +141,25 @@ static bool sees_claim(const char *path, size_t dir_len)
     return access(name, F_OK) == 0;
 }
 
-static int tell_claimed(const char *path, size_t dir_len, char *why,
-                        size_t size)
+static int tell_claimed(const char *path, size_t dir_len, struct request *r)
 {
     int rv;
 
     guest_private_admit_node(path);
-    rv = ask_directory(path, dir_len, why, size);
+    rv = ask_directory(path, dir_len, r);
     if (rv == 0 || rv == ERR_READONLY) {
         return rv;
     }
     if (rv == -ENOENT && !sees_claim(path, dir_len)) {
         managed_mark(path); /* The node's next scan takes this as a request. */
-        snprintf(why, size,
+        snprintf(r->why, r->size,
                  "%.*s is part of a node's -db-dir, and the node has not found "
                  "this file yet. That takes up to 4 s while the node runs. To "
                  "avoid the wait, mount all of -db-dir",
                  (int)dir_len, path);
         return ERR_NOT_FOUND;
     }
-    snprintf(why, size,
+    snprintf(r->why, r->size,
              "no node answers for %.*s (%s): start its node, or wait until it "
              "has restarted. If this directory is only a copy of a -db-dir, "
              "remove its file " CLAIM_FILE,
@@ -159,26 +167,47 @@ static int tell_claimed(const char *path, size_t dir_len, char *why,
     return ERR_NOT_FOUND;
 }
 
-int guest_folder_tell(const char *path, char *why, size_t size)
+static int tell(const char *path, struct request *r)
 {
     size_t dir_len = managed_claim_find(path);
 
-    return dir_len == 0 ? 0 : tell_claimed(path, dir_len, why, size);
+    return dir_len == 0 ? 0 : tell_claimed(path, dir_len, r);
+}
+
+int guest_folder_tell(const char *path, char *why, size_t size)
+{
+    struct request r = {.wait_ms = WAIT_MS, .size = size};
+
+    r.why = why;
+    return tell(path, &r);
+}
+
+int guest_folder_remind(struct guest_client *c, const char *path)
+{
+    struct request r = {c->directory_timed_out ? STILL_WAIT_MS : WAIT_MS,
+                        c->text, sizeof c->text, false};
+    int rv = tell(path, &r);
+
+    c->directory_timed_out = r.timed_out;
+    return rv;
 }
 
 int guest_folder_open(struct guest_db *db, bool creates)
 {
+    struct request r = {WAIT_MS, db->refusal, sizeof db->refusal, false};
     size_t dir_len = managed_claim_find(db->path);
+    int rv;
 
     if (dir_len == 0) {
         if (creates) {
-            tell_unclaimed(db->path, db->refusal, sizeof db->refusal);
+            tell_unclaimed(db->path, &r);
         }
         return 0;
     }
     db->managed = true;
-    return creates || access(db->path, F_OK) == 0
-               ? tell_claimed(db->path, dir_len, db->refusal,
-                              sizeof db->refusal)
-               : 0;
+    rv = creates || access(db->path, F_OK) == 0
+             ? tell_claimed(db->path, dir_len, &r)
+             : 0;
+    db->client.directory_timed_out = r.timed_out;
+    return rv;
 }

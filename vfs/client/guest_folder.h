@@ -20,6 +20,11 @@
  * node answers. */
 int guest_folder_tell(const char *path, char *why, size_t size);
 
+/* As guest_folder_tell, for a lock request, with the reason in c->text. After a
+ * timeout it waits only briefly, because the busy handler repeats the request.
+ */
+int guest_folder_remind(struct guest_client *c, const char *path);
+
 /* Call when a program opens `db`, which has no socket, for writing; `creates`
  * is true if it may create the file. Updates db->managed, and returns as
  * guest_folder_tell, with the reason in db->refusal. */

@@ -17,6 +17,7 @@ struct guest_new {
     bool active;   /* the file is empty and the lock on it is ours */
     bool accepted; /* the cluster has the transaction */
     bool reread;   /* SQLite must read page 1 again: it is WAL mode now */
+    bool refused;  /* The last request for the write lock was refused. */
     uint32_t page_size;
     int64_t size;     /* bytes of the file as SQLite sees it */
     uint8_t **images; /* [capacity], NULL: a hole */

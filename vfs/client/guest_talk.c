@@ -291,7 +291,7 @@ static int tell_directory(struct guest_client *c)
     snprintf(path, sizeof path, "%.*s", len, c->path);
     return stat(path, &st) == 0 && st.st_dev == c->hello.dev &&
                    st.st_ino == c->hello.inode
-               ? guest_folder_tell(path, c->text, sizeof c->text)
+               ? guest_folder_remind(c, path)
                : 0;
 }
 

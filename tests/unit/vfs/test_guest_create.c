@@ -1,5 +1,10 @@
 /* The first transaction of an empty managed database. */
+#include <fcntl.h>
+
+#include "base/clock.h"
 #include "tests/unit/vfs/guest_fixture.h"
+#include "vfs/shared/managed.h"
+#include "vfs/shared/slot_word.h"
 
 static struct fixture *brand_new(void)
 {
@@ -292,6 +297,51 @@ static void a_statement_open_across_the_creation_cannot_spoil_it(void **state)
     fixture_free(f);
 }
 
+/* SQLite makes 13 attempts. One that waits for a leader asks up to 80 times. */
+static void a_creation_waits_for_a_leader_only_once(void **state)
+{
+    struct fixture *f = brand_new();
+    sqlite3 *db = open_managed(f);
+    unsigned locks;
+
+    (void)state;
+    FAKE(&f->node, f->node.lock_reason = REASON_BUSY);
+    sqlite3_busy_timeout(db, 300);
+    assert_int_equal(try_sql(db, "CREATE TABLE t(a)"), SQLITE_BUSY);
+    FAKE(&f->node, locks = f->node.locks; f->node.lock_reason = 0);
+    assert_in_range(locks, 1, 400);
+    sqlite3_close(db);
+    fixture_free(f);
+}
+
+/* A wait of 2 s in each of the 13 attempts would take 26 s. */
+static void a_creation_waits_for_a_paused_node_only_once(void **state)
+{
+    struct fixture *f = fixture_empty();
+    int len = (int)(strrchr(f->path, '/') + 1 - f->path);
+    int node = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    struct sockaddr_un at = {.sun_family = AF_UNIX};
+    uint64_t began_ms = clock_ms();
+    char claim[PATH_MAX];
+    sqlite3 *db;
+
+    (void)state;
+    snprintf(claim, sizeof claim, "%.*s" CLAIM_FILE, len, f->path);
+    assert_int_equal(close(creat(claim, 0644)), 0);
+    snprintf(at.sun_path, sizeof at.sun_path, "%.*s" FOLDER_SOCKET, len,
+             f->path);
+    assert_int_equal(bind(node, (struct sockaddr *)&at, sizeof at), 0);
+    db = open_managed(f);
+    sqlite3_busy_timeout(db, 300);
+    assert_int_equal(try_sql(db, "CREATE TABLE t(a)"), SQLITE_BUSY);
+    assert_in_range(clock_ms() - began_ms, 2000, 20000);
+    sqlite3_close(db);
+    close(node);
+    unlink(at.sun_path);
+    unlink(claim);
+    fixture_free(f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -306,6 +356,8 @@ int main(void)
         cmocka_unit_test(a_spilled_creation_can_be_rolled_back),
         cmocka_unit_test(two_that_create_at_once_end_in_one_database),
         cmocka_unit_test(a_statement_open_across_the_creation_cannot_spoil_it),
+        cmocka_unit_test(a_creation_waits_for_a_leader_only_once),
+        cmocka_unit_test(a_creation_waits_for_a_paused_node_only_once),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
