@@ -1,5 +1,6 @@
 #include "shim/run/sleep_call.h"
 
+#include <fcntl.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <sys/syscall.h>
@@ -25,9 +26,13 @@ static atomic_int sleepers;
 
 void sleep_call_note_lock(const struct seccomp_notif *call, bool refused)
 {
+    /* A driver with OFD locks, such as ncruces, waits in Go's scheduler. The
+     * thread's next sleep then belongs to another goroutine. */
+    bool sleeps = refused && (int)call->data.args[1] == F_SETLK;
+
     pthread_mutex_lock(&mutex);
     refusals[call->pid % REFUSALS] = (struct refusal){
-        refused ? call->pid : 0, (int)call->data.args[0], clock_us()};
+        sleeps ? call->pid : 0, (int)call->data.args[0], clock_us()};
     pthread_mutex_unlock(&mutex);
 }
 

@@ -1,12 +1,15 @@
 """Under marmot run, a busy handler's sleep ends when the write lock arrives."""
 
 import subprocess
+import time
 
 import marmot
 from case import Case
 
 # For each input line, the program writes once and then sleeps once more.
 SOURCE = r"""
+#define _GNU_SOURCE
+#include <fcntl.h>
 #include <sqlite3.h>
 #include <stdio.h>
 #include <sys/syscall.h>
@@ -38,11 +41,22 @@ static int nap(void *name, int count)
     return 1;
 }
 
+static int ofd_fcntl(int fd, int command, struct flock *lock)
+{
+    if (command == F_SETLK) {
+        command = F_OFD_SETLK;
+        lock->l_pid = 0;
+    }
+    return fcntl(fd, command, lock);
+}
+
 int main(int argc, char **argv)
 {
     char line[32];
     sqlite3 *db;
 
+    if (argc > 2)
+        sqlite3_vfs_find(0)->xSetSystemCall(0, "fcntl", (void *)ofd_fcntl);
     sqlite3_open(argv[1], &db);
     sqlite3_busy_handler(db, nap, "busy");
     while (fgets(line, sizeof line, stdin) != NULL) {
@@ -56,7 +70,7 @@ int main(int argc, char **argv)
 
 
 class RunSleep(Case):
-    def start(self, node):
+    def start(self, node, *arguments):
         refused = marmot.run([marmot.MARMOT, "run", "--", "/bin/true"])
         if refused.returncode != 0:
             self.skipTest(refused.stdout.strip())
@@ -69,7 +83,7 @@ class RunSleep(Case):
             stderr=subprocess.DEVNULL,
         )
         process = marmot.spawn(
-            [marmot.MARMOT, "run", "--", program, node.path()],
+            [marmot.MARMOT, "run", "--", program, node.path(), *arguments],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             text=True,
@@ -84,12 +98,20 @@ class RunSleep(Case):
         print(form, file=program.stdin, flush=True)
         for _ in range(2):
             self.assertEqual(program.stdout.readline(), "busy full\n")
+        time.sleep(0.04)  # This aims at the middle of the next sleep.
         holder.sql("ROLLBACK")
         sleeps = []
         while (line := program.stdout.readline()).startswith("busy"):
             sleeps.append(line)
         self.assertEqual(line, "own full\n")
         return "busy short\n" in sleeps
+
+    def test_a_sleep_after_a_refused_ofd_lock_is_not_shortened(self):
+        cluster = self.rows_cluster(1)
+        holder = cluster.session(1)
+        program = self.start(cluster[1], "ofd")
+        for _ in range(2):
+            self.assertFalse(self.is_woken(program, holder, "modernc"))
 
     def test_only_the_arrival_of_the_lock_shortens_a_sleep(self):
         cluster = self.rows_cluster(1)
