@@ -191,6 +191,21 @@ bool imports_bind_locally(void *handle, bool (*matches)(const char *name))
 
 /* ---- checking ------------------------------------------------------------ */
 
+static bool is_other_import(const struct module *m, const struct import *import,
+                            void *arg)
+{
+    const struct redirection *r = arg;
+
+    (void)m;
+    return import->defined_here || !r->matches(import->name);
+}
+
+bool imports_lack(void *handle, bool (*matches)(const char *name))
+{
+    return visit_module(handle, is_other_import,
+                        (struct redirection){.matches = matches});
+}
+
 struct search {
     const struct link_map *map;
     bool reached; /* The loader lists modules in the order of loading. */

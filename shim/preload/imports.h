@@ -16,6 +16,9 @@ bool imports_redirect(void *handle, void *(*replacement)(const char *name));
  * Returns false if the module could not be changed. */
 bool imports_bind_locally(void *handle, bool (*matches)(const char *name));
 
+/* Returns true if the module certainly imports nothing that `matches`. */
+bool imports_lack(void *handle, bool (*matches)(const char *name));
+
 /* Returns true if a function that `matches` may be imported where
  * imports_redirect does not reach: in the module's data, or by a library that
  * was loaded with or after the module. */

@@ -274,6 +274,38 @@ static bool opens_through_wrappers(const char *path, struct copy *copy)
            wrappers_of(copy) != NULL;
 }
 
+static bool configures(const char *name)
+{
+    return strcmp(name, "sqlite3_config") == 0;
+}
+
+static bool opens(const char *name)
+{
+    return wrapper_index(name) >= 0 && !returns_results(name);
+}
+
+/* These are the wrappers for the module that this thread is loading. */
+static _Thread_local void *const *module_wrappers;
+
+static void *open_replacement(const char *name)
+{
+    return opens(name) ? module_wrappers[wrapper_index(name)] : NULL;
+}
+
+/* Returns true if the VFS now waits for the module's first open. Only a module
+ * that configures SQLite needs that. The others get the VFS at once, before
+ * their process can fork workers or change its root directory. */
+static bool defer_vfs(void *handle, struct copy *copy)
+{
+    if (imports_lack(handle, configures) || imports_lack(handle, opens) ||
+        imports_remain(handle, opens)) {
+        return false;
+    }
+    module_wrappers = wrappers_of(copy);
+    return module_wrappers != NULL &&
+           imports_redirect(handle, open_replacement);
+}
+
 /* As dlsym: whose search path applies depends on the caller, unless the name
  * has a slash. */
 EXPORT void *dlopen(const char *name, int flags)
@@ -293,10 +325,12 @@ EXPORT void *dlopen(const char *name, int flags)
     if (copy == NULL || opens_through_wrappers(name, copy)) {
         return handle;
     }
-    copy_prepare(copy);
     if (!imports_redirect(handle, import_replacement) ||
         imports_remain(handle, returns_results)) {
+        copy_prepare(copy);
         copy_bypassed(copy);
+    } else if (!defer_vfs(handle, copy)) {
+        copy_prepare(copy);
     }
     return handle;
 }

@@ -113,6 +113,14 @@ class LateLoading(test_group_commit.ChainCase):
             done = marmot.run(program, preload=True)
             self.assertEqual(done.returncode, 0, done.stdout)
 
+    def test_a_deepbind_module_can_configure_sqlite(self):
+        cluster = self.rows_cluster(2)
+        source = MODULE.replace("sqlite3_open", "sqlite3_config(3) || sqlite3_open")
+        program = [marmot.PYTHON, "-c", INSERT, self.module(source), cluster[1].path()]
+        done = marmot.run(program, preload=True)
+        self.assertEqual(done.returncode, 0, done.stdout)
+        self.assertSees(cluster[2], [("module", 1)], "SELECT * FROM rows")
+
     def test_sqlite_works_in_another_namespace(self):
         done = marmot.run([marmot.PYTHON, "-c", NAMESPACE], preload=True)
         self.assertEqual(done.returncode, 0, done.stdout)
