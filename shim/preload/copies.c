@@ -39,6 +39,7 @@ struct copy {
     bool registered;
     int (*make_default)(int);
     void *below; /* SQLite's own default VFS */
+    void *vfs;   /* This is the default VFS that libmarmot.so has registered. */
 
     int (*open)(const char *, struct sqlite3 **);
     int (*open16)(const void *, struct sqlite3 **);
@@ -137,6 +138,7 @@ static void load_extension(struct copy *c, const char *path)
     }
     c->registered = rc == SQLITE_OK && take_over(c, path);
     if (c->registered) {
+        c->vfs = c->vfs_find(NULL);
         (void)imports_redirect(lookup_module(c->module), our_open);
     } else {
         c->log(SQLITE_WARNING, "marmot: cannot load %s: %s", path,
@@ -243,18 +245,38 @@ static bool has_vfs(const struct copy *c, const void *vfs)
     return v != NULL;
 }
 
-/* While a copy is being prepared, its own statements already arrive here. */
+static bool has_default_vfs(const struct copy *c, const void *vfs)
+{
+    return vfs == c->vfs || vfs == c->below;
+}
+
+static const struct copy *find_ready(bool (*has)(const struct copy *,
+                                                 const void *),
+                                     const void *vfs)
+{
+    const struct copy *c = __atomic_load_n(&copies, __ATOMIC_ACQUIRE);
+
+    while (c != NULL &&
+           !(__atomic_load_n(&c->ready, __ATOMIC_ACQUIRE) && has(c, vfs))) {
+        c = __atomic_load_n(&c->next, __ATOMIC_ACQUIRE);
+    }
+    return c;
+}
+
+/* While a copy is being prepared, its own statements already arrive here.
+ * has_vfs() is the last resort, because it undoes a copy's sqlite3_shutdown. */
 const struct copy_calls *copy_calls_by_vfs(const void *vfs)
 {
-    for (const struct copy *c = __atomic_load_n(&copies, __ATOMIC_ACQUIRE);
-         vfs != NULL && c != NULL;
-         c = __atomic_load_n(&c->next, __ATOMIC_ACQUIRE)) {
-        if ((c == beginning || __atomic_load_n(&c->ready, __ATOMIC_ACQUIRE)) &&
-            has_vfs(c, vfs)) {
-            return &c->calls;
-        }
+    const struct copy *c = beginning;
+
+    if (vfs == NULL) {
+        return NULL;
     }
-    return NULL;
+    if (c == NULL || !has_vfs(c, vfs)) {
+        c = find_ready(has_default_vfs, vfs);
+    }
+    c = c != NULL ? c : find_ready(has_vfs, vfs);
+    return c != NULL ? &c->calls : NULL;
 }
 
 void copy_calls_by_caller(const void *caller, const char *name,

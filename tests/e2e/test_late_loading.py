@@ -3,6 +3,7 @@
 import json
 import os
 import pathlib
+import shutil
 import signal
 import subprocess
 import tempfile
@@ -60,6 +61,20 @@ for path in sys.argv[2:]:
     assert sqlite.sqlite3_close(db) == 0
     _ctypes.dlclose(sqlite._handle)
 """
+RECONFIGURE = """
+import ctypes, sys
+for path in sys.argv[1:] * 2:
+    sqlite, db = ctypes.CDLL(path), ctypes.c_void_p()
+    assert sqlite.sqlite3_config(3) == 0
+    assert sqlite.sqlite3_open(b":memory:", ctypes.byref(db)) == 0
+    assert sqlite.sqlite3_exec(db, b"CREATE TABLE t(a)", None, None, None) == 0
+    assert sqlite.sqlite3_close(db) == sqlite.sqlite3_shutdown() == 0
+"""
+
+
+def copies_of_sqlite(directory):
+    [system] = pathlib.Path("/usr/lib").glob("*/libsqlite3.so.0")
+    return [shutil.copy(system, f"{directory}/{name}.so") for name in "abc"]
 
 
 class LateLoading(test_group_commit.ChainCase):
@@ -127,14 +142,16 @@ class LateLoading(test_group_commit.ChainCase):
 
     def test_a_closed_global_sqlite_does_not_affect_the_next(self):
         cluster = self.rows_cluster(2)
-        [system] = pathlib.Path("/usr/lib").glob("*/libsqlite3.so.0")
-        copies = [cluster.folder / f"{name}.so" for name in "abc"]
-        for copy in copies:
-            copy.write_bytes(system.read_bytes())
+        copies = copies_of_sqlite(cluster.folder)
         program = [marmot.PYTHON, "-c", ONE_AFTER_ANOTHER, cluster[1].path(), *copies]
         done = marmot.run(program, preload=True)
         self.assertEqual(done.returncode, 0, done.stdout)
         self.assertSees(cluster[2], [(3,)], "SELECT count(*) FROM rows")
+
+    def test_one_sqlite_does_not_initialize_another(self):
+        copies = copies_of_sqlite(self.enterContext(tempfile.TemporaryDirectory()))
+        done = marmot.run([marmot.PYTHON, "-c", RECONFIGURE, *copies], preload=True)
+        self.assertEqual(done.returncode, 0, done.stdout)
 
     def begin_serializing(self, library, sql):
         with mock.patch.object(marmot, "CHILD", CHILD):

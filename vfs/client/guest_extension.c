@@ -4,6 +4,7 @@
 #include <sqlite3ext.h>
 #include <stddef.h>
 SQLITE_EXTENSION_INIT1
+#include "vfs/client/guest_vfs.h"
 #include "vfs/client/marmot.h"
 
 /* Older versions lack functions that the VFS calls. */
@@ -35,7 +36,9 @@ int sqlite3_marmot_init(sqlite3 *db, char **message,
         return SQLITE_ERROR;
     }
     SQLITE_EXTENSION_INIT2(api);
-    rc = marmot_register(0);
+    /* If another copy of this library serves this SQLite, it continues to. */
+    rc = api->vfs_find("marmot") != NULL ? marmot_register(0)
+                                         : guest_vfs_register(0);
     return rc == SQLITE_OK ? SQLITE_OK_LOAD_PERMANENTLY : rc;
 }
 

@@ -480,7 +480,7 @@ static int register_locked(int as_default)
     return rc;
 }
 
-__attribute__((visibility("default"))) int marmot_register(int as_default)
+int guest_vfs_register(int as_default)
 {
     static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
     int rc;
@@ -494,4 +494,9 @@ __attribute__((visibility("default"))) int marmot_register(int as_default)
     rc = register_locked(as_default);
     pthread_mutex_unlock(&mutex);
     return rc;
+}
+
+__attribute__((visibility("default"))) int marmot_register(int as_default)
+{
+    return guest_vfs_register(as_default);
 }
