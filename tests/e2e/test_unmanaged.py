@@ -69,6 +69,18 @@ class Unmanaged(Case):
             self.assertRefused(session, "PRAGMA journal_mode=DELETE")
             self.assertEqual(session.sql("SELECT * FROM rows"), [])
 
+    def test_wal_mode_reaches_an_attached_database(self):
+        cluster = self.rows_cluster(1, databases=("main", "new"))
+        session = cluster.session(1, busy_ms=30000)
+        session.sql("ATTACH ? AS plain", str(cluster.folder / "plain.db"))
+        session.sql("ATTACH ? AS new", cluster[1].path("new"))
+        for schema, mode in ("main.", "delete"), ("", "wal"):
+            self.assertEqual(session.value(f"PRAGMA {schema}journal_mode=WAL"), "wal")
+            self.assertEqual(session.value("PRAGMA plain.journal_mode"), mode)
+        for schema in "main", "new":
+            session.sql(f"CREATE TABLE {schema}.t AS SELECT 1")
+            self.assertSees(cluster[1], [(1,)], "SELECT * FROM t", schema)
+
     def test_eleven_copies_of_sqlite_in_one_process(self):
         cluster = self.rows_cluster(2)
         [system] = pathlib.Path("/usr/lib").glob("*/libsqlite3.so.0")

@@ -132,12 +132,23 @@ static int wait(struct guest_db *db, char **argument)
     return result(argument, ok ? "ok" : "timeout");
 }
 
+/* Without a schema, the pragma also applies to attached databases. SQLite may
+ * run it if that cannot change this database. */
+static bool sets_wal_for_attached(const struct guest_db *db, const char *mode)
+{
+    return db->wal != NULL && db->client.user != NULL && mode != NULL &&
+           sqlite3_stricmp(mode, "wal") == 0 &&
+           sqlite3_libversion_number() >= DB_NAME_VERSION_MIN &&
+           sqlite3_db_name(*db->client.user, 2) != NULL;
+}
+
 int guest_pragma(struct guest_db *db, char **argument)
 {
     const char *name = argument[1];
 
     if (sqlite3_stricmp(name, "journal_mode") == 0) {
-        return result(argument, "wal");
+        return sets_wal_for_attached(db, argument[2]) ? SQLITE_NOTFOUND
+                                                      : result(argument, "wal");
     }
     if (sqlite3_stricmp(name, "locking_mode") == 0) {
         return result(argument, "normal");
