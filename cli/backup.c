@@ -2,6 +2,7 @@
  * view. The file gets its name if the pages match the node's checksum. */
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
@@ -143,6 +144,12 @@ static int print_done(const struct call *c, const struct backup *b,
     char room[32];
     json_t *said;
 
+    if (file != NULL && fnmatch("*.gz", file, 0) == 0) {
+        cli_fail(
+            "warning: %s is not compressed. To compress a backup, give - as "
+            "the file, and pipe the output into gzip",
+            file);
+    }
     if (b->freshness_unknown) {
         fprintf(stderr,
                 "marmot: warning: the backup of %s may be out of date: the "

@@ -60,8 +60,13 @@ int backup_directory_get_path(const char *directory, const char *name,
 
 static int is_backup(const struct dirent *entry)
 {
-    const char *name = entry->d_name;
+    char name[NAME_MAX + 1], *suffix;
 
+    snprintf(name, sizeof name, "%s", entry->d_name);
+    suffix = strrchr(name, '.');
+    if (suffix != NULL && suffix != name && strcmp(suffix, ".gz") == 0) {
+        *suffix = '\0';
+    }
     return name[0] != '.' && strcmp(name, "lost+found") != 0 &&
            folder_names_classify(name) != FOLDER_FILE_SQLITE;
 }

@@ -2,13 +2,16 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 #include <zlib.h>
 
 #include "base/err.h"
 #include "base/new_file.h"
+#include "base/sidecar.h"
 #include "base/unsupervised.h"
 #include "cli/check_file.h"
 #include "cli/copy_database.h"
@@ -147,12 +150,67 @@ static int refuse_format(const struct stream *s, char *why, size_t size)
                    why, size);
 }
 
+/* SQLite ignores a -wal or -journal that starts with a zero byte. zlib also
+ * reads files that are not compressed. */
+static bool may_have_pages(const char *log)
+{
+    gzFile file = gzopen(log, "rbe");
+    int first;
+
+    if (file == NULL) {
+        return errno != ENOENT && errno != ENAMETOOLONG;
+    }
+    first = gzgetc(file);
+    return gzclose(file) != Z_OK || first > 0;
+}
+
+static bool find_log(const char *database, bool gzip, char log[PATH_MAX])
+{
+    const char *wal = gzip ? SIDECAR_WAL ".gz" : SIDECAR_WAL;
+    const char *journal = gzip ? SIDECAR_JOURNAL ".gz" : SIDECAR_JOURNAL;
+
+    return may_have_pages(sidecar_path(log, PATH_MAX, database, wal)) ||
+           may_have_pages(sidecar_path(log, PATH_MAX, database, journal));
+}
+
+/* Returns true if the stream comes from a file that is incomplete without
+ * `log`. If both NAME and NAME.gz exist, NAME-wal belongs to NAME. */
+static bool omits_log(const struct stream *s, char log[PATH_MAX])
+{
+    char link[32], file[PATH_MAX], *suffix;
+
+    snprintf(link, sizeof link, "/proc/self/fd/%d", s->fd);
+    if (realpath(link, file) == NULL) {
+        return false;
+    }
+    suffix = strrchr(file, '.');
+    if (!s->gzip || suffix == NULL || strcmp(suffix, ".gz") != 0) {
+        return find_log(file, false, log);
+    }
+    *suffix = '\0';
+    return find_log(file, true, log) ||
+           (access(file, F_OK) != 0 && find_log(file, false, log));
+}
+
+static int refuse_without_log(const char *log, char *why, size_t size)
+{
+    snprintf(why, size,
+             "is incomplete without %s. Give the path of the database, with "
+             "both files uncompressed",
+             log);
+    return ERR_MISMATCH;
+}
+
 static int convert(struct stream *s, const char *path, uint32_t page_size,
                    char *why, size_t size)
 {
     bool is_database = next_block(s) && db_header_has_magic(s->block);
+    char log[PATH_MAX];
     int fd, rv;
 
+    if (is_database && omits_log(s, log)) {
+        return refuse_without_log(log, why, size);
+    }
     if (!is_database && !sql_dump_detect(s->block)) {
         return refuse_format(s, why, size);
     }

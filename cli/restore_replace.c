@@ -20,7 +20,11 @@
 #include "cli/scratch.h"
 #include "vfs/shared/db_header.h"
 
+#define AUTO_VACUUM_AT 52
 #define TEXT_ENCODING_AT 56
+#define USER_VERSION_AT 60
+#define INCREMENTAL_VACUUM_AT 64
+#define APPLICATION_ID_AT 68
 #define STEP_PAGES 256
 #define BUSY_MS 30000
 #define POLL_US 100000u
@@ -291,8 +295,13 @@ static bool lock(struct restore *r, sqlite3 **from, sqlite3_backup **b)
     return rv == SQLITE_OK || cannot_write(r, rv);
 }
 
-/* Returns 0 if the file is missing or encrypted, or has no encoding yet. */
-static uint32_t text_encoding(const char *path)
+/* The header stores the values of these pragmas. */
+struct settings {
+    bool known; /* It is false if the file is missing or encrypted. */
+    uint32_t encoding, user_version, application_id, auto_vacuum;
+};
+
+static struct settings read_settings(const char *path)
 {
     uint8_t header[DB_HEADER_BYTES];
     int fd = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
@@ -302,16 +311,44 @@ static uint32_t text_encoding(const char *path)
     if (fd >= 0) {
         close(fd);
     }
-    return known ? get_be32(header + TEXT_ENCODING_AT) : 0;
+    if (!known) {
+        return (struct settings){.known = false};
+    }
+    return (struct settings){
+        .known = true,
+        .encoding = get_be32(header + TEXT_ENCODING_AT),
+        .user_version = get_be32(header + USER_VERSION_AT),
+        .application_id = get_be32(header + APPLICATION_ID_AT),
+        .auto_vacuum = get_be32(header + INCREMENTAL_VACUUM_AT) != 0
+                           ? 2
+                           : get_be32(header + AUTO_VACUUM_AT) != 0};
 }
 
-/* An SQLite connection keeps the text encoding that it has first read. */
-static void warn_of_encoding(const struct restore *r, uint32_t encoding)
+static void warn_of_reset(const struct restore *r, const char *pragma,
+                          uint32_t old, uint32_t now)
 {
-    uint32_t old = text_encoding(r->saved);
+    if (old != 0 && now == 0) {
+        cli_fail(
+            "warning: PRAGMA %s of %s was %d, and is now 0. If the source "
+            "is an SQL dump, which omits this value, set it again",
+            pragma, r->name, (int32_t)old);
+    }
+}
 
-    if (r->result == RESULT_DONE && old != 0 && encoding != 0 &&
-        old != encoding) {
+static void warn_of_settings(const struct restore *r,
+                             const struct settings *now)
+{
+    struct settings old = read_settings(r->saved);
+
+    if (r->result != RESULT_DONE || !now->known) {
+        return;
+    }
+    warn_of_reset(r, "user_version", old.user_version, now->user_version);
+    warn_of_reset(r, "application_id", old.application_id, now->application_id);
+    warn_of_reset(r, "auto_vacuum", old.auto_vacuum, now->auto_vacuum);
+    /* An SQLite connection keeps the text encoding that it has first read. */
+    if (old.encoding != 0 && now->encoding != 0 &&
+        old.encoding != now->encoding) {
         cli_fail(
             "warning: the text encoding of %s has changed, so statements on "
             "open connections fail. Restart the programs that use it, on all "
@@ -328,7 +365,7 @@ void restore_replace(struct restore *r)
     bool needs_staging = bytes > TXN_BYTES_MAX || r->content.encrypted;
     bool staged =
         needs_staging || (bytes > ONE_TRANSACTION_BYTES_MAX && r->node_stages);
-    uint32_t encoding = text_encoding(r->file);
+    struct settings settings = read_settings(r->file);
     sqlite3_backup *b = NULL;
     sqlite3 *from = NULL;
 
@@ -355,5 +392,5 @@ void restore_replace(struct restore *r)
     if (id != 0) {
         await_node(r, id);
     }
-    warn_of_encoding(r, encoding);
+    warn_of_settings(r, &settings);
 }

@@ -1,5 +1,6 @@
 #include "cli/sql_dump.h"
 
+#include <ctype.h>
 #include <sqlite3.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,6 +12,9 @@
 #include "cli/check_file.h"
 
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
+/* The output of sqlite3's .recover starts with this command for the shell. */
+#define RECOVER_PREAMBLE ".dbconfig defensive off"
+#define UNISTR_SINCE 3050000
 #define STATEMENT_BYTES_MAX 1000000000u /* This is SQLite's own limit. */
 
 struct sql_dump {
@@ -27,8 +31,8 @@ struct sql_dump {
 
 bool sql_dump_detect(const char *start)
 {
-    static const char *const words[] = {"--",    "/*",     "PRAGMA",
-                                        "BEGIN", "CREATE", "DROP"};
+    static const char *const words[] = {
+        "--", "/*", "PRAGMA", "BEGIN", "CREATE", "DROP", RECOVER_PREAMBLE};
 
     start += strspn(start, BYTE_ORDER_MARK " \t\r\n");
     for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
@@ -96,6 +100,56 @@ static void run(struct sql_dump *d, const char *sql)
     }
 }
 
+/* Decodes the two escapes that .dump writes: a doubled backslash, and the code
+ * of an ASCII character. Returns the length of the escape, or 0 for others. */
+static size_t unescape(const char *text, char *out)
+{
+    char hex[3] = "";
+
+    if (text[1] == '\\') {
+        *out = '\\';
+        return 2;
+    }
+    if (strncmp(text + 1, "u00", 3) != 0 || text[4] < '0' || text[4] > '7' ||
+        !isxdigit((unsigned char)text[5])) {
+        return 0;
+    }
+    memcpy(hex, text + 4, 2);
+    *out = (char)strtol(hex, NULL, 16);
+    return 6;
+}
+
+/* A newer shell dumps text with control characters as a call of unistr(). */
+static void unistr(sqlite3_context *context, int count, sqlite3_value **values)
+{
+    const char *text = (const char *)sqlite3_value_text(values[0]);
+    size_t step = 1;
+    int len = 0;
+    char *out;
+
+    (void)count;
+    if (text == NULL) {
+        return;
+    }
+    out = malloc(strlen(text) + 1);
+    if (out == NULL) {
+        sqlite3_result_error_nomem(context);
+        return;
+    }
+    for (; *text != '\0' && step > 0; text += step, len++) {
+        out[len] = *text;
+        step = *text == '\\' ? unescape(text, &out[len]) : 1;
+    }
+    if (step > 0) {
+        sqlite3_result_text(context, out, len, free);
+    } else {
+        sqlite3_result_error(
+            context, "an escape in unistr() is invalid or needs SQLite 3.50",
+            -1);
+        free(out);
+    }
+}
+
 struct sql_dump *sql_dump_begin(const char *path, uint32_t page_size)
 {
     struct sql_dump *d = calloc(1, sizeof *d);
@@ -116,6 +170,10 @@ struct sql_dump *sql_dump_begin(const char *path, uint32_t page_size)
              page_size);
     run(d, sql);
     sqlite3_db_config(d->db, SQLITE_DBCONFIG_ENABLE_FTS3_TOKENIZER, 0, NULL);
+    if (sqlite3_libversion_number() < UNISTR_SINCE) {
+        sqlite3_create_function(d->db, "unistr", 1, SQLITE_UTF8, NULL, unistr,
+                                NULL, NULL);
+    }
     sqlite3_set_authorizer(d->db, authorize, d);
     return d;
 }
@@ -188,6 +246,13 @@ static bool scan_line(struct sql_dump *d)
 
 bool sql_dump_feed(struct sql_dump *d, const char *bytes, size_t len)
 {
+    size_t preamble = strlen(RECOVER_PREAMBLE);
+
+    if (d->line == 1 && d->pending.len == 1 && len >= preamble &&
+        memcmp(bytes, RECOVER_PREAMBLE, preamble) == 0) {
+        bytes += preamble;
+        len -= preamble;
+    }
     while (len > 0 && d->error[0] == '\0') {
         const char *end = memchr(bytes, '\n', len);
         size_t n = end == NULL ? len : (size_t)(end - bytes) + 1;

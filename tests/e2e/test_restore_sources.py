@@ -106,6 +106,42 @@ class Sources(RestoreCase):
             self.assertEqual(self.session.sql(VALUES), [[mode]])
             self.assertEqual(contents(self.files), before)
 
+    def test_a_compressed_or_redirected_file_is_refused_without_its_log(self):
+        for mode, suffix in ("delete", "-journal"), ("wal", "-wal"):
+            path = self.files / mode
+            marmot.run([marmot.PYTHON, "-c", KILLED, path, mode])
+            done = marmot.run(["sh", "-c", '"$0" restore main - -pane "$1" < "$2"',
+                               marmot.MARMOT, f"127.0.0.1:{self.node.pane}", path])
+            self.assertIn("is incomplete without", done.stdout)
+            for file in path, f"{path}{suffix}":
+                marmot.run(["gzip", file])
+                done = command("restore", "main", f"{path}.gz", node=self.node)
+                self.assertRegex(done.stdout, f"is incomplete without .*{mode}{suffix}")
+        self.assertEqual(self.session.value(VALUES), "live")
+
+    def test_empty_logs_and_those_of_another_file_do_not_count(self):
+        marmot.run(["gzip", "-k", self.database("a")])
+        (self.files / "a.db-wal").write_bytes(b"pages of a.db")
+        (self.files / "a.db-wal.gz").write_bytes(gzip.compress(b""))
+        self.succeeds("restore", "main", self.files / "a.db.gz", node=self.node)
+
+    def test_the_dump_of_a_newer_shell(self):
+        dump = b".dbconfig defensive off\nCREATE TABLE t AS SELECT unistr('%s') AS a;"
+        self.assertEqual(self.pipe(dump % rb"a\u000ab\\u000a"), (0, ""))
+        self.assertEqual(self.pipe(dump % rb"\u000")[0], 1)
+        self.assertEqual(self.session.value(VALUES), "a\nb\\u000a")
+
+    def test_settings_that_a_dump_resets_are_reported(self):
+        settings = b"PRAGMA auto_vacuum=2; PRAGMA user_version=7; PRAGMA application_id=-9;"
+        for _ in range(2):
+            self.assertEqual(self.pipe(settings + b"CREATE TABLE t(a);"), (0, ""))
+        self.assertRegex(self.pipe(b"CREATE TABLE t(a);")[1],
+                         "user_version.* 7,.*\n.*application_id.* -9,.*\n.*auto_vacuum.* 2,")
+
+    def test_a_backup_with_the_name_of_a_compressed_file_warns(self):
+        self.assertIn("is not compressed",
+                      self.succeeds("backup", "main", self.files / "a.gz", node=self.node))
+
     def test_a_file_in_use_gives_its_committed_rows(self):
         path = self.database("used")
         db = sqlite3.connect(path)
@@ -164,6 +200,7 @@ class Directories(RestoreCase):
         backups = old.folder / "nightly"
         self.succeeds("backup", "-all", backups, node=old)
         marmot.run(["gzip", backups / "plain.db"])
+        (backups / "plain.db-wal.gz").write_bytes(gzip.compress(b""))
         self.succeeds("import", "-all", backups, node=new)
         self.assertIn("5 of 5 databases failed", command("import", backups, node=new).stdout)
         for name in names:
