@@ -51,6 +51,14 @@ bool anchored_is_claim(const char *path);
  * claim or socket, and otherwise 0. */
 int anchored_check_rename(const char *path);
 
+/* ---- incoming.c ---------------------------------------------------------- */
+
+/* As leftovers_sidecar_length(), but a -journal counts too. */
+size_t incoming_sidecar_length(const char *path);
+/* Returns -errno if the rename would bring only a part of a database into a
+ * managed path, and otherwise 0. */
+int incoming_check(const char *from, const char *to, unsigned flags);
+
 /* ---- ask.c --------------------------------------------------------------- */
 
 /* No node has taken the request, so nothing has changed. */

@@ -297,7 +297,7 @@ static int rename_sidecar(const char *from, const char *to)
     if (local_sidecar_state(to) != SIDECAR_IS_IN_USE) {
         return NAMES_PASS;
     }
-    return has_content(from) && strcmp(strrchr(to, '-'), SIDECAR_SHM) != 0
+    return has_content(from) && strcmp(strrchr(to, '-'), SIDECAR_WAL) == 0
                ? refuse(EBUSY, from, to,
                         "the target belongs to a replicated database. "
                         "Checkpoint a database before you move it there")
@@ -318,6 +318,7 @@ int rename_path(const char *from, const char *to, unsigned flags)
     if (rv == 0 && (flags & RENAME_EXCHANGE) != 0) {
         rv = anchored_check_rename(to);
     }
+    rv = rv != 0 ? rv : incoming_check(from, to, flags);
     if (rv != 0) {
         return rv;
     }
@@ -345,7 +346,7 @@ int names_rename(int from_directory, const char *from, int to_directory,
     if (!database && !S_ISDIR(st.st_mode) && !unlocked_has_pages(&st) &&
         (flags & RENAME_EXCHANGE) == 0 && !anchored_has_claim_name(from) &&
         leftovers_sidecar_length(from) == 0 &&
-        leftovers_sidecar_length(to) == 0) {
+        incoming_sidecar_length(to) == 0) {
         return NAMES_PASS;
     }
     source = local_resolve(from_directory, from);

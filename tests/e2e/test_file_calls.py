@@ -147,11 +147,50 @@ print(len(early.execute("SELECT * FROM t").fetchall()))""")
         self.assertRows("a.db", 5)
         self.assertEqual(count(self.nodes.folder / "new.db"), 1)
 
+    def test_a_database_is_not_moved_in_without_its_log(self):
+        self.start(*EXPLICIT)
+        self.program("""
+for mode, suffix in ("wal", "-wal"), ("delete", "-journal"):
+    source = "../" + mode
+    if os.fork() == 0:
+        db = build(source, 1)
+        db.executescript(f'''PRAGMA journal_mode={mode}; INSERT INTO t VALUES(1);
+            PRAGMA cache_size=2; BEGIN; INSERT INTO t VALUES(zeroblob(200000))''')
+        os._exit(0)
+    os.wait()
+    for target in "a.db", mode:
+        for part in "", suffix:
+            assert error_of(os.rename, source + part, target + part) == "EBUSY"
+    shutil.copy(source + suffix, ".rsync")
+    assert error_of(os.rename, ".rsync", "a.db" + suffix) == "EBUSY"
+    build(source, 1).close()
+    os.rename(".rsync", mode + suffix)
+    assert error_of(os.rename, source, mode) == "EBUSY"
+    os.rename(source, mode + ".db")""")
+        for name, rows in ("a.db", 5), ("wal.db", 3), ("delete.db", 3):
+            self.assertRows(name, rows)
+
+    def test_a_database_is_not_moved_in_while_a_connection_could_commit(self):
+        self.start(*EXPLICIT, "-db-exclude", "*.tmp")
+        self.program("""
+for mode, then in ("wal", "SELECT * FROM t"), ("persist", "BEGIN IMMEDIATE"):
+    db = build("new.tmp", 1)
+    db.executescript(f"PRAGMA journal_mode={mode}; {then}")
+    for _ in range(2):
+        assert error_of(os.rename, "new.tmp", mode) == "EBUSY"
+    db.execute("INSERT INTO t VALUES(1)"); db.commit()
+    if mode == "wal":
+        db.close()
+    os.rename("new.tmp", mode)""")
+        self.assertRows("wal", 2)
+        self.assertRows("persist", 2)
+
     def test_deleting_the_sidecars_loses_nothing(self):
         self.start()
         self.program("""
 db = build("a.db", 1)
 os.remove("a.db-wal"); os.remove("a.db-shm")
+os.rename(shutil.copy("a.db-marmot-slot", "restored"), "a.db-marmot-slot")
 db.execute("INSERT INTO t VALUES(1)"); db.commit()""")
         self.assertRows("a.db", 7)
 
