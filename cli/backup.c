@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -183,23 +184,33 @@ static int to_standard_output(const struct call *c, struct backup *b)
     return take(c, b) != 0 ? 1 : print_done(c, b, b->part);
 }
 
-static int to_file(const struct call *c, struct backup *b, const char *file)
+/* An interrupted backup leaves its file unlocked, and the next one reuses it.
+ * Between the open and the lock, another backup may have published the file. A
+ * file system without locks still gets backups. */
+static int claim_part(const struct backup *b)
 {
-    int rv;
+    struct stat opened, named;
 
-    if (check_unused(file) != 0) {
-        return 1;
+    if ((flock(b->fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) ||
+        fstat(b->fd, &opened) != 0 || stat(b->part, &named) != 0 ||
+        opened.st_ino != named.st_ino) {
+        return cli_fail(
+            "another backup is writing %s. Wait for it, or name another file",
+            b->part);
     }
-    snprintf(b->part, sizeof b->part, "%s.part", file);
-    b->fd = open(b->part, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    if (b->fd < 0) {
-        return cli_fail("%s: %s", b->part, strerror(errno));
-    }
-    rv = take(c, b);
+    return ftruncate(b->fd, 0) == 0
+               ? 0
+               : cli_fail("%s: %s", b->part, strerror(errno));
+}
+
+static int write_and_publish(const struct call *c, struct backup *b,
+                             const char *file)
+{
+    int rv = take(c, b);
+
     if (rv == 0 && fsync(b->fd) != 0) {
         rv = cli_fail("%s: %s", b->part, strerror(errno));
     }
-    close(b->fd);
     if (rv != 0) {
         unlink(b->part);
         return rv;
@@ -209,7 +220,25 @@ static int to_file(const struct call *c, struct backup *b, const char *file)
         return cli_fail("cannot create %s: %s. The complete backup is in %s",
                         file, err_str(rv), b->part);
     }
-    rv = check_content(b, file);
+    return 0;
+}
+
+static int to_file(const struct call *c, struct backup *b, const char *file)
+{
+    int rv;
+
+    if (check_unused(file) != 0) {
+        return 1;
+    }
+    snprintf(b->part, sizeof b->part, "%s.part", file);
+    b->fd = open(b->part, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    if (b->fd < 0) {
+        return cli_fail("%s: %s", b->part, strerror(errno));
+    }
+    rv = claim_part(b);
+    rv = rv == 0 ? write_and_publish(c, b, file) : rv;
+    close(b->fd);
+    rv = rv == 0 ? check_content(b, file) : rv;
     return rv == 0 ? print_done(c, b, file) : rv;
 }
 

@@ -1,5 +1,7 @@
 """Commands whose output cannot be written where the user has sent it."""
 
+import fcntl
+
 import marmot
 from case import Case
 
@@ -27,6 +29,19 @@ class Output(Case):
 
     def test_a_file_size_limit_is_reported(self):
         self.fails("ulimit -f 4 && $0 backup main copy", "File too large")
+
+    def test_a_backup_reuses_only_an_abandoned_partial_file(self):
+        copy, part = self.directory / "copy", self.directory / "copy.part"
+        content = b"x" * 100_000
+        part.write_bytes(content)
+        with part.open() as running:
+            fcntl.flock(running, fcntl.LOCK_EX)
+            done = pane.command("backup", "main", copy, node=self.node)
+            self.assertEqual(done.returncode, 1, done.stdout)
+            self.assertEqual(part.read_bytes(), content)
+        done = pane.command("backup", "main", copy, node=self.node)
+        self.assertEqual(done.returncode, 0, done.stdout)
+        self.assertLess(copy.stat().st_size, len(content))
 
     def test_a_stream_is_not_taken_for_a_file(self):
         self.fails("$0 backup main /dev/stdout", "not a regular file")
