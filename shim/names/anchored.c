@@ -10,17 +10,16 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
+#include "base/err.h"
 #include "base/sidecar.h"
 #include "shim/names/internal.h"
 #include "vfs/client/guest_log.h"
 #include "vfs/client/guest_sqlite.h"
 #include "vfs/shared/directory_rules.h"
 #include "vfs/shared/managed.h"
-
-/* Every rename of a directory pays for the search, so it is bounded. */
-#define SEARCH_LEVELS_MAX 3u
-#define SEARCH_ENTRIES_MAX 1000u
+#include "vfs/shared/path.h"
 
 bool anchored_has_claim_name(const char *path)
 {
@@ -62,52 +61,66 @@ static bool is_directory(const char *path, unsigned char type)
            (type == DT_UNKNOWN && lstat(path, &st) == 0 && S_ISDIR(st.st_mode));
 }
 
-/* Returns true if a -db-dir or a database is at most `levels` below `path`.
- * Each directory entry takes one from *budget. */
-/* NOLINTNEXTLINE(misc-no-recursion): the depth is bounded */
-static bool search(const char *path, unsigned levels, unsigned *budget)
+/* Call it after a failed lookup. Returns 0 if the path is only missing or
+ * inaccessible to this program, and otherwise -errno. */
+static int lookup_failure(void)
 {
-    bool found = managed_is_root(path);
-    DIR *dir = found || levels == 0 ? NULL : opendir(path);
-    const struct dirent *e;
-    char *entry;
+    return errno == EIO || errno == ESTALE || errno == EINTR ||
+                   errno == ENOMEM || errno == EMFILE || errno == ENFILE
+               ? -errno
+               : 0;
+}
+
+/* Returns 1 if a -db-dir or a database is at or below `path`, 0 if none is, or
+ * -errno. It follows no symbolic links. */
+/* NOLINTNEXTLINE(misc-no-recursion): PATH_MAX bounds the depth */
+static int search(const char *path)
+{
+    DIR *dir = opendir(path);
+    int rv = 0;
 
     if (dir == NULL) {
-        return found;
+        return errno == EACCES ? managed_is_root(path) : lookup_failure();
     }
-    while (!found && *budget > 0 && (e = readdir(dir)) != NULL) {
-        if (strcmp(e->d_name, ".") == 0 || strcmp(e->d_name, "..") == 0 ||
-            asprintf(&entry, "%s/%s", path, e->d_name) < 0) {
-            continue;
+    while (rv == 0) {
+        const struct dirent *e;
+        char *entry;
+
+        errno = 0;
+        e = readdir(dir);
+        if (e == NULL || asprintf(&entry, "%s/%s", path, e->d_name) < 0) {
+            rv = lookup_failure();
+            break;
         }
-        --*budget;
-        found = is_directory(entry, e->d_type)
-                    ? search(entry, levels - 1, budget)
-                    : is_socket_of_database(entry);
+        if (!is_directory(entry, e->d_type)) {
+            rv = anchored_is_claim(entry) || is_socket_of_database(entry);
+        } else if (strcmp(e->d_name, ".") != 0 &&
+                   strcmp(e->d_name, "..") != 0) {
+            rv = search(entry);
+        }
         free(entry);
     }
     closedir(dir);
-    return found;
+    return rv;
 }
 
-/* Near levels come first, so that a large subtree cannot hide its sibling. */
-static bool has_managed_path(const char *directory)
+static int refuse_unknown(const char *path, int err)
 {
-    for (unsigned levels = 1; levels <= SEARCH_LEVELS_MAX; levels++) {
-        unsigned budget = SEARCH_ENTRIES_MAX;
-
-        if (search(directory, levels, &budget)) {
-            return true;
-        }
-    }
-    return false;
+    guest_log(SQLITE_IOERR,
+              "cannot rename or replace %s: the search for managed paths below "
+              "it failed: %s. "
+              "Check the file system and the program's limits",
+              path, err_str(err));
+    return err;
 }
 
 int anchored_check_rename(const char *path)
 {
-    if (!(is_directory(path, DT_UNKNOWN) ? has_managed_path(path)
-                                         : anchored_is_claim(path))) {
-        return 0;
+    int rv =
+        is_directory(path, DT_UNKNOWN) ? search(path) : anchored_is_claim(path);
+
+    if (rv <= 0) {
+        return rv == 0 ? 0 : refuse_unknown(path, rv);
     }
     guest_log(SQLITE_IOERR,
               "cannot rename %s: a node needs it at this path to replicate "
@@ -115,5 +128,68 @@ int anchored_check_rename(const char *path)
               "subdirectory of -db-dir, with -db-subdirs. To move a node's "
               "files, stop the node and rename them without Marmot",
               path);
+    return -EBUSY;
+}
+
+int anchored_refuse_unlink(const char *path)
+{
+    guest_log(
+        SQLITE_IOERR,
+        "cannot delete %s: it keeps programs from writing without the node. "
+        "To release the directory, stop the node and run its command with "
+        "-cleanup",
+        path);
+    return -EBUSY;
+}
+
+/* Follows the symbolic links in `name`, and returns as search(). */
+static int leads_to_managed(const char *name)
+{
+    char *path = realpath(name, NULL);
+    int rv = path == NULL ? lookup_failure()
+             : local_is_database(path) || local_is_claimed_subdirectory(path)
+                 ? 1
+                 : search(path);
+
+    free(path);
+    return rv;
+}
+
+/* A relative link starts at the directory that it is moved to. */
+static bool stays_managed(const char *from, const char *to)
+{
+    char text[PATH_MAX] = "", *name, *path;
+    bool stays;
+
+    if (readlink(from, text, sizeof text - 1) < 0) {
+        return managed_claim_find(to) > 0;
+    }
+    name = text[0] == '/' ? strdup(text) : local_sibling(to, text);
+    path = name != NULL ? path_resolve(name) : NULL;
+    stays = path != NULL &&
+            (leads_to_managed(path) > 0 ||
+             (!is_directory(path, DT_UNKNOWN) && managed_claim_find(path) > 0));
+    free(path);
+    free(name);
+    return stays;
+}
+
+int anchored_check_replace(const char *from, const char *to)
+{
+    struct stat st;
+    int rv =
+        lstat(to, &st) == 0 && S_ISLNK(st.st_mode) ? leads_to_managed(to) : 0;
+
+    if (rv == 0 || stays_managed(from, to)) {
+        return 0;
+    }
+    if (rv < 0) {
+        return refuse_unknown(to, rv);
+    }
+    guest_log(SQLITE_IOERR,
+              "cannot replace the symbolic link %s: commits through it would "
+              "no longer be replicated. "
+              "Point it to a managed path, or delete it first",
+              to);
     return -EBUSY;
 }

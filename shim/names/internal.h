@@ -48,8 +48,14 @@ bool anchored_has_claim_name(const char *path);
 /* Returns true if that file is also in a node's -db-dir, and not in a copy. */
 bool anchored_is_claim(const char *path);
 /* Returns -EBUSY if renaming `path` would leave a managed path without its
- * claim or socket, and otherwise 0. */
+ * claim or socket, another -errno if that is unknown, and otherwise 0. It reads
+ * every directory below `path`. */
 int anchored_check_rename(const char *path);
+/* Returns likewise if `to` is a symbolic link to a managed path, and `from`
+ * would not lead to a managed path in its place. */
+int anchored_check_replace(const char *from, const char *to);
+/* Logs why the claim at `path` stays, and returns -EBUSY. */
+int anchored_refuse_unlink(const char *path);
 
 /* ---- incoming.c ---------------------------------------------------------- */
 

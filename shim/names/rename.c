@@ -315,8 +315,13 @@ int rename_path(const char *from, const char *to, unsigned flags)
         return directory_rename(from, to, flags);
     }
     rv = anchored_check_rename(from);
+    if (rv == 0 && (flags & RENAME_NOREPLACE) == 0) {
+        rv = anchored_check_replace(from, to);
+    }
     if (rv == 0 && (flags & RENAME_EXCHANGE) != 0) {
         rv = anchored_check_rename(to);
+        /* NOLINTNEXTLINE(readability-suspicious-call-argument): an exchange */
+        rv = rv != 0 ? rv : anchored_check_replace(to, from);
     }
     rv = rv != 0 ? rv : incoming_check(from, to, flags);
     if (rv != 0) {
@@ -343,9 +348,9 @@ int names_rename(int from_directory, const char *from, int to_directory,
          (to[strlen(to) - 1] == '/' || from[strlen(from) - 1] == '/'))) {
         return NAMES_PASS;
     }
-    if (!database && !S_ISDIR(st.st_mode) && !unlocked_has_pages(&st) &&
-        (flags & RENAME_EXCHANGE) == 0 && !anchored_has_claim_name(from) &&
-        leftovers_sidecar_length(from) == 0 &&
+    if (!database && !S_ISDIR(st.st_mode) && !S_ISLNK(st.st_mode) &&
+        !unlocked_has_pages(&st) && (flags & RENAME_EXCHANGE) == 0 &&
+        !anchored_has_claim_name(from) && leftovers_sidecar_length(from) == 0 &&
         incoming_sidecar_length(to) == 0) {
         return NAMES_PASS;
     }

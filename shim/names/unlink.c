@@ -46,7 +46,7 @@ static int unlink_file(const char *path)
         return 0; /* The node removes it with the database. */
     }
     if (anchored_is_claim(path)) {
-        return 0; /* A program may empty -db-dir, which stays managed. */
+        return anchored_refuse_unlink(path);
     }
     /* Node's copyFile and cp -f delete a target that they could not write. */
     if (guest_report_was_refused(path) && unlocked_is_hosted(path)) {

@@ -69,13 +69,30 @@ class Tools(ServiceUserCase):
         self.succeed(f"{SQLITE} d/s/a.db {INSERT}")
         self.assertRows("s/a.db", 2)
 
+    def test_a_distant_parent_of_a_claim_cannot_be_renamed(self):
+        self.succeed("mkdir -p p/1/2/3/4/d; touch $(seq -f p/f%g 1100); mv p q")
+        self.succeed(f"{self.hosts[1].program} -claim -db-dir q/1/2/3/4/d")
+        for mv in "mv", "env -u LD_PRELOAD mv":
+            self.assertIn("busy", self.refused(f"{mv} q p"))
+        self.assertIn("search", self.refused("ulimit -n 6; mv q p"))
+
+    def test_a_link_to_a_managed_path_is_swapped_only_for_another(self):
+        self.succeed("mkdir e")
+        for ln in "ln", "env -u LD_PRELOAD ln":
+            self.succeed("ln -s e link")
+            for target in "d", "d/s", "d/s/a.db", "$PWD":
+                self.succeed(f"{ln} -sfn {target} link")
+                self.assertIn("busy", self.refused(f"{ln} -sfn e link"))
+            self.succeed("rm link")
+
     def test_an_emptied_directory_stays_managed_while_its_node_is_down(self):
         self.succeed("rm -r d/s")
         self.hosts[1].stop()
         for rm in "rm", "env -u LD_PRELOAD rm":
-            self.assertIn("not empty", self.refused(f"{rm} -rf d"))
+            self.assertIn("busy", self.refused(f"{rm} -rf d"))
             output = self.refused(f"{IMPATIENT} d/b.db {CREATE}")
             self.assertIn("wait until it has restarted", output)
+        self.assertIn("-cleanup", self.refused("rm d/.marmot-claim"))
         self.assertTrue((self.hosts[1].dbs / ".marmot-rules").exists())
 
     def test_a_file_that_is_deleted_and_copied_again_is_replicated(self):
