@@ -198,7 +198,7 @@ static void free_all(struct node *n)
     while ((l = list_pop(&n->growths)) != NULL) {
         free(l); /* the link is its first member */
     }
-    free(n->changes_problems.matches);
+    changes_shutdown(n);
     events_close(n);
 }
 

@@ -2,6 +2,7 @@
 #ifndef NODE_NODE_H
 #define NODE_NODE_H
 
+#include <dirent.h>
 #include <stdbool.h>
 #include <uv.h>
 
@@ -122,6 +123,7 @@ struct node {
     struct list listeners; /* to rows that change */
     struct list publishers;
     struct changes_problems changes_problems;
+    DIR *changes_lock; /* changes.c locks the directory of -changes here. */
     struct publishing *publishing; /* changes/publish_internal.h */
     struct archiver *archiver;     /* It is NULL without -archive. */
     struct pane_source pane_source;

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -36,24 +37,71 @@ static bool is_on(const struct node *n)
     return n->options->changes[0] != '\0';
 }
 
+static void unlock_directory(struct node *n)
+{
+    if (n->changes_lock != NULL) {
+        closedir(n->changes_lock);
+        n->changes_lock = NULL;
+    }
+}
+
+/* Creates and locks the directory, unless the node holds it already. Returns
+ * -EBUSY if another node does. A file system without locks is accepted. */
+static int lock_directory(struct node *n)
+{
+    const char *path = n->options->changes;
+    struct stat named, held;
+    int rv;
+
+    if (n->changes_lock != NULL && stat(path, &named) == 0 &&
+        fstat(dirfd(n->changes_lock), &held) == 0 &&
+        named.st_dev == held.st_dev && named.st_ino == held.st_ino) {
+        return 0;
+    }
+    unlock_directory(n);
+    rv = folder_make(path);
+    if (rv != 0) {
+        return rv;
+    }
+    if (access(path, R_OK | W_OK | X_OK) != 0 ||
+        (n->changes_lock = opendir(path)) == NULL) {
+        return -errno;
+    }
+    if (flock(dirfd(n->changes_lock), LOCK_EX | LOCK_NB) != 0 &&
+        errno == EWOULDBLOCK) {
+        unlock_directory(n);
+        return -EBUSY;
+    }
+    return 0;
+}
+
 int changes_init(struct node *n, char *why, size_t size)
 {
-    const char *dir = n->options->changes;
-    int rv = is_on(n) ? folder_make(dir) : 0;
+    int rv;
 
-    if (is_on(n)) {
-        changes_problems_init(n);
+    if (!is_on(n)) {
+        return 0;
     }
-    if (rv == 0 && is_on(n) && access(dir, R_OK | W_OK | X_OK) != 0) {
-        rv = -errno;
-    }
-    if (rv != 0) {
+    changes_problems_init(n);
+    rv = lock_directory(n);
+    if (rv == -EBUSY) {
+        snprintf(why, size,
+                 "-changes %s: another node is using it. Give each node its "
+                 "own directory",
+                 n->options->changes);
+    } else if (rv != 0) {
         snprintf(why, size,
                  "-changes %s: %s. Name a directory that this user can write "
                  "or create",
-                 dir, err_str(rv));
+                 n->options->changes, err_str(rv));
     }
     return rv;
+}
+
+void changes_shutdown(struct node *n)
+{
+    unlock_directory(n);
+    free(n->changes_problems.matches);
 }
 
 void changes_see(const struct database *db, struct pane_database *out)
@@ -83,6 +131,7 @@ void changes_rest(struct database *db)
 void changes_close(struct database *db)
 {
     if (db->capture != NULL) {
+        publish_report_abandoned(db->env->data, db->capture);
         changes_problems_forget(db->env->data, db->capture);
     }
     capture_free(db->capture);
@@ -137,6 +186,18 @@ static void follow_name(struct node *n, struct database *db)
     snprintf(c->name, sizeof c->name, "%s", db->name);
 }
 
+/* open_lines() then finds the events that remain, and a gap follows them. */
+static void close_damaged_log(struct node *n, struct capture *c)
+{
+    changes_say_lost(c, "another program deleted or truncated the event files");
+    event_log_close(&c->lines);
+    c->open = false;
+    c->open_at_us = 0;
+    c->learnt = false;
+    c->shown = c->next = (struct lines_shown){0};
+    follow_invalidate(n, c->name);
+}
+
 /* Readers receive durable events only once the local file has the transaction,
  * so a query that follows an event finds its rows. */
 void changes_show(struct node *n, struct database *db)
@@ -176,7 +237,8 @@ static bool open_lines(struct node *n, struct database *db)
         return c->open;
     }
     c->open_at_us = now + RETRY_FULL_US;
-    rv = changes_skip_open(n, db);
+    rv = lock_directory(n);
+    rv = rv != 0 ? rv : changes_skip_open(n, db);
     if (rv != 0) {
         snprintf(why, sizeof why, "%s/.skip: %s", n->options->changes,
                  err_str(rv));
@@ -336,6 +398,9 @@ static bool begin(struct node *n, struct database *db)
     if (uuid_is_none(&cluster)) { /* The cluster id will be known soon. */
         db->env->wake_after(db->env->data, db, RETRY_US);
         return false;
+    }
+    if (db->capture->open && event_log_is_damaged(&db->capture->lines)) {
+        close_damaged_log(n, db->capture);
     }
     if (!open_lines(n, db)) {
         db->capture->upto = db->m->position.txid;

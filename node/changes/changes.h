@@ -13,9 +13,11 @@
 
 #include "node/node.h"
 
-/* Creates the directory of -changes and checks its permissions. Returns 0, or
+/* Creates and locks the directory of -changes. Returns 0, or
  * < 0 with a message in `why`. */
 int changes_init(struct node *n, char *why, size_t size);
+/* Releases what changes_init() has acquired, if anything. */
+void changes_shutdown(struct node *n);
 /* Writes the events that sessions are waiting for. Call this before
  * proposal_step(). */
 void changes_step(struct node *n, struct database *db);

@@ -298,11 +298,33 @@ static int cut_file(const struct event_log *l, uint64_t first, uint64_t txid)
     return ftruncate(l->fd, (off_t)end) == 0 ? 0 : -errno;
 }
 
+bool event_log_is_damaged(const struct event_log *l)
+{
+    char path[PATH_MAX];
+    struct stat named, opened;
+    int rv;
+
+    if (l->fd < 0 && l->size == 0) {
+        return probe_path(l->dir) == ERR_NOT_FOUND;
+    }
+    rv = path_of(l, l->first, path);
+    rv = rv != 0 ? rv : probe_stat(path, &named);
+    if (rv != 0) {
+        return rv == ERR_NOT_FOUND;
+    }
+    return (uint64_t)named.st_size < l->size ||
+           (l->fd >= 0 && fstat(l->fd, &opened) == 0 &&
+            opened.st_ino != named.st_ino);
+}
+
 /* The file is closed while the database is idle, and after a failed abort. */
 static int reopen(struct event_log *l)
 {
     struct rows_place end;
 
+    if (event_log_is_damaged(l)) {
+        return -ESTALE;
+    }
     return l->fd < 0 && l->size > 0 ? open_newest(l, l->first, &end) : 0;
 }
 
@@ -424,10 +446,20 @@ static void delete_oldest(struct event_log *l)
     }
 }
 
+static bool was_truncated(const struct event_log *l)
+{
+    off_t end = lseek(l->fd, 0, SEEK_END);
+
+    return end >= 0 && (uint64_t)end < l->size + l->pending;
+}
+
 int event_log_sync(struct event_log *l, uint64_t txid)
 {
     int rv = write_out(l);
 
+    if (rv == 0 && was_truncated(l)) {
+        rv = -ESTALE;
+    }
     if (rv == 0 && l->pending > 0 && fdatasync(l->fd) != 0) {
         rv = -errno;
     }
@@ -447,9 +479,12 @@ int event_log_sync(struct event_log *l, uint64_t txid)
 
 void event_log_abort(struct event_log *l)
 {
+    /* Events that were appended to a truncated file would hide the loss. */
+    off_t keep = l->fd >= 0 && was_truncated(l) ? 0 : (off_t)l->size;
+
     buf_reset(&l->out);
     l->pending = 0;
-    if (l->fd >= 0 && ftruncate(l->fd, (off_t)l->size) != 0) {
+    if (l->fd >= 0 && ftruncate(l->fd, keep) != 0) {
         close_file(l); /* reopen() truncates the file. */
     }
 }

@@ -43,6 +43,10 @@ int event_log_open(struct event_log *l, const char *dir, const char *history,
                    uint64_t keep);
 void event_log_close(struct event_log *l);
 
+/* Returns true if another program is known to have deleted, replaced or
+ * truncated the newest file. Writes then fail until the log is opened again. */
+bool event_log_is_damaged(const struct event_log *l);
+
 /* Closes the descriptor until the next call that needs it. */
 void event_log_rest(struct event_log *l);
 

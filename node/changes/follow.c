@@ -11,6 +11,7 @@
 #include "node/changes/capture.h"
 #include "node/changes/reader.h"
 #include "node/core/catalog.h"
+#include "node/core/wake.h"
 #include "node/core/work.h"
 
 #define LISTENERS_MAX 32u
@@ -35,6 +36,7 @@ struct pane_lines {
     uv_work_t work;
     struct lines_shown end; /* A frozen reader does not go beyond this. */
     bool working, closed, frozen;
+    bool stale; /* The files have changed under the reader. */
     int rv;
 };
 
@@ -257,9 +259,15 @@ static void on_work(uv_work_t *w)
 static void on_done(uv_work_t *w, int status)
 {
     struct pane_lines *l = w->data;
+    struct database *db = l->rv == ERR_NOT_FOUND && !l->node->stopping
+                              ? catalog_find(l->node, l->name)
+                              : NULL;
 
     (void)status;
     l->working = false;
+    if (db != NULL) {
+        node_wake(l->node, db); /* changes_step() checks the files. */
+    }
     if (l->closed) {
         follow_free(l);
     } else {
@@ -295,6 +303,9 @@ long follow_read(struct pane_lines *l, void *out, size_t max)
     if (history_differs(l)) {
         return ERR_MISMATCH;
     }
+    if (l->stale) {
+        return ERR_NOT_FOUND;
+    }
     shown = end_of(l);
     if (shown.last <= l->reader.after || follow_hole(l) != 0) {
         return 0;
@@ -325,6 +336,14 @@ void follow_wake(struct node *n, const struct database *db)
         if (!l->closed && strcmp(l->name, db->name) == 0) {
             l->wake(l->arg);
         }
+    }
+}
+
+void follow_invalidate(struct node *n, const char *name)
+{
+    for (struct list *i = n->listeners.next; i != &n->listeners; i = i->next) {
+        struct pane_lines *l = LIST_ENTRY(i, struct pane_lines, link);
+        l->stale = l->stale || strcmp(l->name, name) == 0;
     }
 }
 

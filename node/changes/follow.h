@@ -38,4 +38,8 @@ void follow_wake(struct node *n, const struct database *db);
 /* Sends a keep-alive comment on idle streams. Call this about once a second. */
 void follow_tick(struct node *n);
 
+/* Ends the streams of a database name, because their file offsets are no longer
+ * valid. Each client can continue after its last txid. */
+void follow_invalidate(struct node *n, const char *name);
+
 #endif

@@ -32,4 +32,7 @@ void publish_status(struct node *n, const char *name, uint32_t limit,
                     void (*each)(void *arg, const struct pane_sink *sink),
                     void *arg);
 
+/* Logs the unacknowledged events of a database that leaves this node. */
+void publish_report_abandoned(struct node *n, const struct capture *c);
+
 #endif

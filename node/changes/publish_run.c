@@ -7,6 +7,8 @@
 #include "base/backoff.h"
 #include "base/log.h"
 #include "cdc/sinks/url.h"
+#include "node/changes/capture.h"
+#include "node/changes/publish.h"
 #include "node/changes/publish_internal.h"
 
 #define DELAY_MIN_US 1000000u
@@ -91,6 +93,27 @@ static void report_lost(struct publisher *p, uint64_t lost)
                   "db=%s url=%s after=%" PRIu64 " upto=%" PRIu64
                   " why=\"this was not sent before -changes-keep was reached\"",
                   p->name, p->shown, p->safe, upto);
+    }
+}
+
+void publish_report_abandoned(struct node *n, const struct capture *c)
+{
+    const struct publishing *all = n->publishing;
+    char shown[PANE_SINK_TEXT];
+
+    for (unsigned i = 0; !n->stopping && i < n->options->publish.n; i++) {
+        const struct publisher *p =
+            all == NULL ? NULL
+                        : publish_find(n, &c->of, all->receivers[i].hash);
+        uint64_t safe = p == NULL ? 0 : p->safe;
+        if (safe < c->shown.last) {
+            url_show(n->options->publish.list[i], shown, sizeof shown);
+            log_warn("publish_abandoned",
+                     "db=%s url=%s after=%" PRIu64 " upto=%" PRIu64
+                     " why=\"the database was dropped or detached, and the "
+                     "receiver may lack these events. They remain in %s\"",
+                     c->name, shown, safe, c->shown.last, c->lines.dir);
+        }
     }
 }
 

@@ -50,9 +50,14 @@ static int find_files(const struct lines_reader *r, uint64_t txid,
     }
     while ((e = probe_next_entry(dir, &rv)) != NULL) {
         uint64_t first = event_log_file(e->d_name);
-        if (first != 0 && first <= txid) {
+        struct stat st;
+        if (first == 0 ||
+            (fstatat(dirfd(dir), e->d_name, &st, 0) == 0 && st.st_size == 0)) {
+            continue;
+        }
+        if (first <= txid) {
             *with = first > *with ? first : *with;
-        } else if (first != 0) {
+        } else {
             *behind = *behind == 0 || first < *behind ? first : *behind;
         }
     }
@@ -336,15 +341,12 @@ static int size_of(const struct lines_reader *r,
 {
     struct stat st;
 
-    if (r->first == shown->first) {
-        *size = shown->size;
-        return 0;
-    }
     if (fstat(r->fd, &st) != 0) {
         return -errno;
     }
-    *size = (uint64_t)st.st_size;
-    return 0;
+    *size = r->first == shown->first ? shown->size : (uint64_t)st.st_size;
+    /* Reading a mapping beyond the end of a truncated file raises SIGBUS. */
+    return *size <= (uint64_t)st.st_size ? 0 : ERR_NOT_FOUND;
 }
 
 /* Returns the end of the line at `at`, but looks at most one chunk ahead. Only
@@ -485,7 +487,7 @@ int lines_reader_fill(struct lines_reader *r, const struct lines_shown *shown)
             uint64_t first = r->first;
             rv = next_file(r);
             if (rv == 0 && (r->fd < 0 || r->first == first)) {
-                break;
+                rv = ERR_NOT_FOUND; /* A file of `shown` has been deleted. */
             }
         } else {
             break;

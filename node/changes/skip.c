@@ -47,7 +47,7 @@ int skip_open(struct skip *s, const char *dir, const char *uuid)
     size_t len = (size_t)snprintf(path, sizeof path, "%s/.skip", dir);
     int rv;
 
-    if (s->patterns->n == 0 || s->names != NULL) {
+    if (s->patterns->n == 0) {
         return 0;
     }
     if (len + strlen(uuid) + 2 > sizeof path) {
@@ -59,6 +59,10 @@ int skip_open(struct skip *s, const char *dir, const char *uuid)
     s->path = strdup(path);
     if (s->path == NULL) {
         return -ENOMEM;
+    }
+    if (s->names != NULL) {
+        s->unsaved = true; /* The file may have been deleted. */
+        return rv;
     }
     return rv != 0 ? rv : load(path, &s->names);
 }

@@ -20,6 +20,12 @@ int options_take_archive_url(struct parse *p, const char *text)
     int len = snprintf(url, size, "%s%s%s", relative ? cwd : "",
                        relative ? "/" : "", text);
 
+    if (relative && strncmp(text, "s3:", 3) == 0) {
+        return options_bad(p,
+                           "-%s %s: write s3://BUCKET/PREFIX, or begin the "
+                           "name of a directory with ./",
+                           p->flag->text.name, text);
+    }
     return text[0] == '\0' || (size_t)len >= size
                ? options_bad(p, "-%s: the URL is empty or too long",
                              p->flag->text.name)

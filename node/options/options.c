@@ -169,7 +169,7 @@ static int finish(struct parse *p)
         return 0;
     }
     if (options_check_changes(p) != 0 || options_check_archive(p) != 0 ||
-        options_check_peers(p) != 0) {
+        options_check_directories(p) != 0 || options_check_peers(p) != 0) {
         return -1;
     }
     if (o->peers[0] != '\0') {

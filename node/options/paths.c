@@ -92,6 +92,29 @@ int options_take_socket_dir(struct parse *p, const char *text)
                                 text);
 }
 
+static int check_not_db_dir(struct parse *p, const char *flag, const char *path)
+{
+    char *given = path_resolve(path), *db_dir = path_resolve(p->o->db_dir);
+    bool same = path[0] != '\0' && p->o->db_dir[0] != '\0' && given != NULL &&
+                db_dir != NULL && strcmp(given, db_dir) == 0;
+
+    free(given);
+    free(db_dir);
+    return same ? options_bad(p,
+                              "-%s %s is also -db-dir, where its files would "
+                              "collide with the databases. Name another "
+                              "directory",
+                              flag, path)
+                : 0;
+}
+
+int options_check_directories(struct parse *p)
+{
+    return check_not_db_dir(p, "changes", p->o->changes) != 0
+               ? -1
+               : check_not_db_dir(p, "archive", p->o->archive.url);
+}
+
 int options_take_exclude(struct parse *p, const char *text)
 {
     return directory_rules_add(&p->o->rules, text)

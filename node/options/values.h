@@ -56,6 +56,7 @@ int options_read_variables(struct parse *p);
 int options_check_peers(struct parse *p);
 int options_check_changes(struct parse *p);
 int options_check_archive(struct parse *p);
+int options_check_directories(struct parse *p);
 
 void options_close_changes(struct options *o);
 
