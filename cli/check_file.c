@@ -2,6 +2,7 @@
 
 #include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/err.h"
@@ -9,7 +10,10 @@
 #include "base/sidecar.h"
 #include "cli/internal.h"
 #include "integrity/sqlite_check.h"
+#include "vfs/file/folder_names.h"
 #include "vfs/shared/db_header.h"
+#include "vfs/shared/managed.h"
+#include "vfs/shared/path.h"
 
 /* SQLite starts its report on corrupt b-trees or free pages with this text. */
 #define STRUCTURE_REPORT "*** in database"
@@ -202,6 +206,27 @@ int check_path(const char *path, char *why, size_t size)
     return rv;
 }
 
+static int check_location(const char *file)
+{
+    char *path = path_resolve(file);
+    size_t top = path != NULL && path[0] == '/' ? managed_claim_find(path) : 0;
+    int rv = 0;
+
+    if (top > 0 && folder_names_classify(path + top) == FOLDER_FILE_SQLITE) {
+        rv = cli_fail(
+            "SQLite would take %s for a part of a live database. Name another "
+            "file",
+            file);
+    } else if (top > 0) {
+        cli_fail(
+            "warning: %s is in -db-dir, where new files become replicated "
+            "databases. Keep backups elsewhere, or use -db-exclude",
+            file);
+    }
+    free(path);
+    return rv;
+}
+
 int check_unused(const char *file)
 {
     static const char *const suffixes[] = {"", SIDECAR_WAL, SIDECAR_JOURNAL};
@@ -224,5 +249,5 @@ int check_unused(const char *file)
             return cli_fail("%s exists. Remove it, or name another file", path);
         }
     }
-    return 0;
+    return check_location(file);
 }

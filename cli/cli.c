@@ -170,6 +170,15 @@ static int find_pane(struct call *c, struct storage *s)
     return 0;
 }
 
+/* A command that ignored one of these flags would act on the wrong state. */
+static bool has_misplaced_flag(const struct command *command,
+                               const struct archive_call *a)
+{
+    return command->run != restore_command &&
+           (a->at != NULL || a->txid != NULL || a->history != NULL ||
+            a->output != NULL);
+}
+
 static int run(const struct command *command, int argc, char **argv,
                struct storage *s)
 {
@@ -184,6 +193,13 @@ static int run(const struct command *command, int argc, char **argv,
         (command->count >= 0 && c.argc != command->count)) {
         cli_fail("usage: marmot %s takes no arguments but flags",
                  command->name);
+        return 2;
+    }
+    if (has_misplaced_flag(command, &c.archive)) {
+        cli_fail(
+            "only marmot restore takes -at, -txid, -history and -o. To write "
+            "an earlier "
+            "state to a file, run marmot restore -o FILE URL/DB -at TIME");
         return 2;
     }
     rv = config_read(&s->config, s->config_path);

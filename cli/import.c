@@ -30,6 +30,7 @@ static int restore_as(const struct call *c, const char *file, const char *name,
     char encoded[DB_NAME_MAX + 1];
     struct restore_request request = {.name = name,
                                       .relative_path = path,
+                                      .backups = c->all ? c->argv[0] : NULL,
                                       .file = file,
                                       .importing = importing};
     int rv;

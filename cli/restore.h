@@ -20,6 +20,8 @@ struct restore_request {
     /* If the node has no database `name`, this path below -db-dir is used, and
      * created if necessary. It may be NULL. */
     const char *relative_path;
+    /* This is the directory of backups if all of it is restored, or NULL. */
+    const char *backups;
     const char *file; /* This is a source as in cli/import_source.h. */
     /* `file` is from scratch_create(), and is used up instead of copied. */
     bool is_scratch;

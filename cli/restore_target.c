@@ -78,6 +78,44 @@ static bool take_new(struct restore *r, const char *directory)
     return true;
 }
 
+static bool may_contain(const char *directory, const char *file,
+                        const char *suffix)
+{
+    char path[2 * PATH_MAX];
+
+    snprintf(path, sizeof path, "%s/%s%s", directory, file, suffix);
+    return probe_path(path) != ERR_NOT_FOUND;
+}
+
+/* A backup is matched by its name, and otherwise by its path. After renames,
+ * those can select two databases for one backup, or one for two backups. */
+static bool check_unambiguous(struct restore *r, const char *directory)
+{
+    const struct restore_request *q = &r->request;
+    size_t len = directory == NULL ? 0 : strlen(directory);
+    const char *current = r->path + len + 1;
+    char other[DB_NAME_MAX + 1];
+
+    if (q->backups == NULL || len == 0 ||
+        strncmp(r->path, directory, len) != 0 || r->path[len] != '/' ||
+        strcmp(current, q->relative_path) == 0 ||
+        folder_names_classify(current) != FOLDER_FILE_DATABASE) {
+        return true;
+    }
+    folder_names_encode(current, other);
+    if (may_contain(directory, q->relative_path, "") ||
+        (strcmp(other, q->name) != 0 &&
+         (may_contain(q->backups, other, "") ||
+          may_contain(q->backups, other, ".gz")))) {
+        return restore_fail(r,
+                            "%s is a backup of the file %s, but the name %s "
+                            "now belongs to %s. Choose the database with "
+                            "marmot restore DB FILE",
+                            q->file, q->relative_path, q->name, r->path);
+    }
+    return true;
+}
+
 static bool is_own_source(const struct restore *r)
 {
     struct stat from, to;
@@ -91,6 +129,7 @@ bool restore_find_target(struct restore *r)
     json_t *status = http_status_of(r->call, r->request.name);
     const json_t *node = json_object_get(status, "node");
     const json_t *database = status_database(status, r->request.name);
+    const char *directory = json_string_value(json_object_get(node, "db_dir"));
     bool found;
 
     if (status == NULL) {
@@ -98,10 +137,9 @@ bool restore_find_target(struct restore *r)
     }
     r->node = show_number(node, "id");
     r->node_stages = json_is_true(json_object_get(node, "staged_restore"));
-    found =
-        database != NULL
-            ? take_existing(r, database)
-            : take_new(r, json_string_value(json_object_get(node, "db_dir")));
+    found = database != NULL
+                ? take_existing(r, database) && check_unambiguous(r, directory)
+                : take_new(r, directory);
     json_decref(status);
     if (found && access(r->marker, F_OK) != 0) {
         return restore_fail(r,

@@ -1,0 +1,124 @@
+"""Mistakes with the directories of change events, archives and backups."""
+
+import json
+import os
+import shutil
+
+import lines
+import marmot
+from case import Case
+from marmot import eventually
+from test_publish import PROGRAM
+
+from pane import command
+
+
+def truncate(changes):
+    for file in changes.glob("*/*.jsonl"):
+        os.truncate(file, 0)
+
+
+def rotate(changes):
+    for file in list(changes.glob("*/*.jsonl")):
+        file.rename(f"{file}.1")
+        file.touch()
+
+
+def move_away(changes):
+    changes.rename(f"{changes}.old")
+
+
+class Events(lines.LinesCase):
+    def events(self, node):
+        done = command("changes", "main", "-after", "0", node=node)
+        if done.returncode != 0:
+            return None
+        return [json.loads(line)["op"] for line in done.stdout.splitlines()]
+
+    def test_damaged_files_become_a_gap_and_events_continue(self):
+        cluster = self.cluster(1, start=False)
+        program, out = cluster.folder / "program.py", cluster.folder / "out"
+        program.write_text(PROGRAM)
+        out.touch()
+        node = self.start(
+            cluster[1],
+            *("-publish", f"exec:{marmot.PYTHON} {program} {out}"),
+            *("-changes-skip", "main.t.password"),
+        ).wait_ready()
+        session = cluster.session(1, busy_ms=20000)
+        session.sql("CREATE TABLE t(a, password)")
+        session.sql("ALTER TABLE t RENAME password TO renamed")
+        self.assertBecomes(lambda: self.events(node), ["schema", "schema"])
+        for damage in truncate, move_away, rotate:
+            damage(node.folder / "changes")
+            self.assertBecomes(lambda: self.events(node), ["gap"])
+            session.sql("INSERT INTO t VALUES(?, 'secret')", damage.__name__)
+            self.assertBecomes(lambda: self.events(node), ["gap", "c"])
+            self.assertEqual(lines.read(node)[-1]["after"], {"a": damage.__name__})
+        self.assertTrue(eventually(lambda: "rotate" in out.read_text()))
+        truncate(node.folder / "changes")
+        session.sql("INSERT INTO t VALUES('last', 'secret')")
+        self.assertTrue(eventually(lambda: "last" in out.read_text()))
+        self.assertEqual(self.events(node), ["gap", "c"])
+
+    def test_two_nodes_cannot_share_a_directory(self):
+        first, second = (self.cluster(1, start=False)[1] for _ in range(2))
+        self.start(first).wait_ready()
+        second.start("-changes", first.folder / "changes")
+        self.assertExits(second, "another node is using it")
+
+    def test_a_drop_reports_undelivered_events(self):
+        cluster = self.cluster(1, start=False)
+        node = self.start(cluster[1], "-publish", "exec:false").wait_ready()
+        cluster.session(1, busy_ms=20000).sql("CREATE TABLE t(a)")
+        self.assertBecomes(lambda: self.events(node), ["schema"])
+        command("drop", "-yes", "main", node=node)
+        node.wait_log("publish_abandoned db=main .* after=0 upto=1")
+
+
+class Directories(Case):
+    def setUp(self):
+        self.node = self.cluster(1, databases=(), start=False)[1]
+        self.dbs = self.node.folder / "dbs"
+        self.dbs.mkdir()
+
+    def expect(self, status, *words):
+        done = command(*words, node=self.node)
+        self.assertEqual(done.returncode, status, done.stdout)
+        return done.stdout
+
+    def start_with(self, *names):
+        self.node.start("-db-dir", self.dbs).wait_ready()
+        for name in names:
+            source = self.node.folder / f"{name}.db"
+            marmot.make_database(source, f"CREATE TABLE {name}(x)")
+            self.expect(0, "import", source)
+
+    def test_unusable_directories_are_refused(self):
+        for flag, value, message in (
+            ("-changes", f"{self.dbs}/", "is also -db-dir"),
+            ("-archive", self.dbs, "is also -db-dir"),
+            ("-archive", "s3:bucket", "write s3://"),
+        ):
+            self.node.start("-db-dir", self.dbs, flag, value)
+            self.assertExits(self.node, message, status=2)
+
+    def test_backups_with_a_wrong_target_or_flag(self):
+        self.start_with("a")
+        self.expect(2, "backup", "a.db", self.dbs / "copy.db", "-at", "1 hour ago")
+        self.expect(1, "backup", "a.db", self.dbs / "a.db-journal")
+        said = self.expect(0, "backup", "a.db", self.dbs / "copy.db")
+        self.assertIn("is in -db-dir", said)
+
+    def test_restore_all_refuses_a_name_that_has_moved_to_another_file(self):
+        self.start_with("a", "b")
+        both, one = self.node.folder / "both", self.node.folder / "one"
+        self.expect(0, "backup", "-all", both)
+        shutil.copytree(both, one, ignore=shutil.ignore_patterns("b.db*"))
+        self.expect(0, "rename", "a.db", "old")
+        self.expect(0, "rename", "b.db", "a.db")
+        self.assertIn("now belongs to", self.expect(1, "restore", "-all", one))
+        self.expect(0, "drop", "-yes", "old")
+        self.assertBecomes((self.dbs / "a.db").exists, False)
+        self.assertIn("now belongs to", self.expect(1, "restore", "-all", both))
+        self.assertSees(self.node, [("b",)], "SELECT name FROM sqlite_master", "dbs/b")
