@@ -70,7 +70,11 @@ void changed_announce(struct database *db)
     if (db->copy.state == DB_RESTORING) {
         copy_change_announced(db);
     } else if (db->apply == NULL) {
-        db->files.removal_announced = changed_paths(db) != PATHS_OURS;
+        enum paths_are what = changed_paths(db);
+
+        if (what != PATHS_UNKNOWN) {
+            db->files.removal_announced = what != PATHS_OURS;
+        }
     }
 }
 

@@ -8,6 +8,7 @@
  * new, have had an event, or are waiting for something at their path. */
 #include "node/copy/control/file_watch.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -341,7 +342,7 @@ static bool announces(const struct node *n, const struct database *db,
     return !n->options->rules.explicit_changes &&
            (e->mask & (IN_DELETE | IN_MOVE)) != 0 &&
            e->wd == db->files.folder && strcmp(path, db->path) == 0 &&
-           (lstat(path, &st) != 0 || S_ISREG(st.st_mode));
+           (lstat(path, &st) == 0 ? S_ISREG(st.st_mode) : errno == ENOENT);
 }
 
 static void on_name(struct node *n, const struct directory *d,
