@@ -13,6 +13,8 @@
 #include "node/cluster/move.h"
 #include "tests/cluster/pass.h"
 #include "tests/sim/check.h"
+#include "tests/sim/file_faults.h"
+#include "tests/sim/guest.h"
 
 #define TRIES 20u
 
@@ -117,11 +119,101 @@ static void a_name_of_the_past_drops_nothing(void **state)
     assert_true(refused > 0);
 }
 
+/* Returns a program on A whose commit is accepted, but is not in the WAL. */
+static struct guest *accepted_commit(bool unwritten_pages)
+{
+    struct sim_plan plan = {.seed = 1,
+                            .voters = 1,
+                            .quiet = true,
+                            .checkpoints = unwritten_pages,
+                            .log_entries_keep = 1000,
+                            .log_bytes_keep = 1u << 30};
+    struct sim *s = sim_new(&plan);
+    struct guest *g;
+
+    log_set_level(LOG_ERROR + 1);
+    s->calm = true;
+    s->rest_us = 200;
+    file_bring_new(&s->nodes[A].files[0]);
+    node_start(&s->nodes[A]);
+    guests_init(&s->nodes[A]);
+    pass(s, 2 * SECOND);
+    /* Either a reader or such pages keep the drop from checkpointing. */
+    assert_true(unwritten_pages || reader_begin(&s->nodes[A].files[0]));
+    g = s->nodes[A].guests[0];
+    while (g->state != GUEST_PUBLISHING || g->commits < 10 ||
+           g->has_unwritten != unwritten_pages) {
+        if (guest_is_idle(g)) {
+            guest_ask(g);
+        }
+        assert_true(sim_step(s, 600 * SECOND));
+    }
+    guest_continue(g, GUEST_PUBLISHING, 600 * SECOND);
+    return g;
+}
+
+/* Drops the database, and lets the program write its commit before file system
+ * call number `call` of the node's jobs. Returns false if the file is saved
+ * before that call. */
+static bool write_during_drop(struct guest *g, unsigned call)
+{
+    struct sim_node *n = g->node;
+    struct sim *s = n->sim;
+    uint64_t until_us = s->now_us + 30 * SECOND;
+    char why[512];
+    struct file_state committed = {0};
+    bool paused;
+
+    assert_int_equal(
+        commands_drop(&n->node, sim_places[0], NULL, why, sizeof why), 0);
+    node_turn_soon(n);
+    n->pause_in = call;
+    n->pause_us = 100 * MS;
+    while (s->report.pauses == 0 && sim_step(s, until_us)) {
+    }
+    paused = s->report.pauses > 0 && file_now(&n->files[0])->pages > 0;
+    guest_continue(g, GUEST_PUBLISHING, 0);
+    while (g->state == GUEST_PUBLISHING && sim_step(s, UINT64_MAX)) {
+    }
+    if (paused) {
+        committed = *program_sees(&g->program);
+    }
+    pass(s, 5 * SECOND);
+    assert_int_equal(file_now(&n->files[0])->pages, 0);
+    assert_true(!paused || check_is_saved(&n->files[0], &committed));
+    sim_free(s);
+    return paused;
+}
+
+static void a_commit_that_is_written_during_the_drop_is_saved(void **state)
+{
+    unsigned call = 1;
+
+    (void)state;
+    while (write_during_drop(accepted_commit(false), call)) {
+        call++;
+    }
+    assert_true(call > 3);
+}
+
+static void a_drop_keeps_the_free_pages_of_an_accepted_commit(void **state)
+{
+    unsigned call = 1;
+
+    (void)state;
+    while (write_during_drop(accepted_commit(true), call)) {
+        call++;
+    }
+    assert_true(call > 3);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(what_has_just_been_fetched_is_put_aside),
         cmocka_unit_test(a_name_of_the_past_drops_nothing),
+        cmocka_unit_test(a_commit_that_is_written_during_the_drop_is_saved),
+        cmocka_unit_test(a_drop_keeps_the_free_pages_of_an_accepted_commit),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
