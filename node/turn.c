@@ -26,6 +26,7 @@
 #include "node/core/roles.h"
 #include "node/directory/relocate.h"
 #include "node/files/file_request.h"
+#include "node/import/pause.h"
 #include "node/import/staging.h"
 #include "node/messages.h"
 #include "node/new_groups.h"
@@ -206,6 +207,7 @@ void node_second(struct node *n)
     features_tick(n);
     in_step_tick(n);
     roles_tick(n);
+    import_pause_tick(n);
     catalog_requests_tick(n);
     attached_list_retry(n);
     copies_tell(n);

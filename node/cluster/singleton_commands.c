@@ -8,17 +8,6 @@
 #include "node/core/catalog.h"
 #include "node/core/members.h"
 #include "node/core/roles.h"
-#include "replication/lease/lease.h"
-
-static void propose_phase(struct node *n, const struct role *r,
-                          enum singleton_phase phase, uint64_t successor)
-{
-    struct singleton next = r->state;
-
-    next.phase = phase;
-    next.successor = successor;
-    role_propose(n, r, &next);
-}
 
 /* ---- switchover ---------------------------------------------------------- */
 
@@ -50,7 +39,7 @@ static int switch_over(struct node *n, const struct role *r,
         return ERR_MISMATCH;
     }
     if (role->phase == SINGLETON_HELD && role->node != c->to) {
-        propose_phase(n, r, SINGLETON_REQUESTED, c->to);
+        role_propose_phase(n, r, SINGLETON_REQUESTED, c->to);
     }
     return 0;
 }
@@ -66,7 +55,7 @@ int singleton_evacuate(struct node *n, uint64_t id, char *why, size_t size)
             continue;
         }
         if (r->state.phase == SINGLETON_HELD) {
-            propose_phase(n, r, SINGLETON_REQUESTED, 0);
+            role_propose_phase(n, r, SINGLETON_REQUESTED, 0);
         }
         snprintf(why, size,
                  "it is still handing singleton %s over to a standby. Try "
@@ -75,45 +64,6 @@ int singleton_evacuate(struct node *n, uint64_t id, char *why, size_t size)
         rv = ERR_BUSY;
     }
     return rv;
-}
-
-/* ---- pause --------------------------------------------------------------- */
-
-/* A pause holds the role as a supervisor does, so its lease ends if the client
- * dies. Its successor is the former holder. Returns true once it has the role.
- */
-static bool pause_role(struct node *n, const struct role *r, uint64_t instance)
-{
-    struct singleton next = r->state;
-    bool held = role_is_held(n, r);
-
-    if (held && next.instance != instance) {
-        if (!singleton_is_paused(&next) &&
-            next.successor != SINGLETON_FOR_PAUSE) {
-            propose_phase(n, r, SINGLETON_LEAVING, SINGLETON_FOR_PAUSE);
-        }
-        return false;
-    }
-    if (!held) {
-        next = (struct singleton){.generation = next.generation + 1,
-                                  .node = n->env.node_id,
-                                  .instance = instance,
-                                  .successor = next.node};
-    }
-    next.phase = SINGLETON_HELD;
-    next.renewed_us = lease_clock_us(&n->env);
-    role_propose(n, r, &next);
-    return held;
-}
-
-/* Returns true once the pause no longer has the role. */
-static bool resume_role(struct node *n, const struct role *r, uint64_t instance)
-{
-    if (r->state.phase == SINGLETON_VACANT || r->state.instance != instance) {
-        return true;
-    }
-    propose_phase(n, r, SINGLETON_VACANT, r->state.successor);
-    return false;
 }
 
 /* ---- retire -------------------------------------------------------------- */
@@ -156,10 +106,10 @@ int singleton_command(struct node *n, struct pane_singleton_change *change,
     case PANE_SWITCHOVER:
         return switch_over(n, r, change, why, size);
     case PANE_PAUSE:
-        change->done = pause_role(n, r, instance);
+        change->done = role_pause(n, r, instance);
         return 0;
     case PANE_RESUME:
-        change->done = resume_role(n, r, instance);
+        change->done = role_resume(n, r, instance);
         return 0;
     default:
         return retire(n, r, &change->done, why, size);

@@ -221,6 +221,53 @@ bool role_is_held(const struct node *n, const struct role *r)
                SINGLETON_LEASE_US + SINGLETON_DRIFT_US;
 }
 
+void role_propose_phase(struct node *n, const struct role *r,
+                        enum singleton_phase phase, uint64_t successor)
+{
+    struct singleton next = r->state;
+
+    next.phase = phase;
+    next.successor = successor;
+    role_propose(n, r, &next);
+}
+
+/* ---- pause --------------------------------------------------------------- */
+
+/* A pause holds the role as a supervisor does, so its lease ends if the client
+ * dies. Its successor is the former holder. */
+bool role_pause(struct node *n, const struct role *r, uint64_t instance)
+{
+    struct singleton next = r->state;
+    bool held = role_is_held(n, r);
+
+    if (held && next.instance != instance) {
+        if (!singleton_is_paused(&next) &&
+            next.successor != SINGLETON_FOR_PAUSE) {
+            role_propose_phase(n, r, SINGLETON_LEAVING, SINGLETON_FOR_PAUSE);
+        }
+        return false;
+    }
+    if (!held) {
+        next = (struct singleton){.generation = next.generation + 1,
+                                  .node = n->env.node_id,
+                                  .instance = instance,
+                                  .successor = next.node};
+    }
+    next.phase = SINGLETON_HELD;
+    next.renewed_us = lease_clock_us(&n->env);
+    role_propose(n, r, &next);
+    return held;
+}
+
+bool role_resume(struct node *n, const struct role *r, uint64_t instance)
+{
+    if (r->state.phase == SINGLETON_VACANT || r->state.instance != instance) {
+        return true;
+    }
+    role_propose_phase(n, r, SINGLETON_VACANT, r->state.successor);
+    return false;
+}
+
 /* ---- the hosts ----------------------------------------------------------- */
 
 /* Returns the entry of node `id`, or else the oldest entry. */

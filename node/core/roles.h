@@ -78,6 +78,13 @@ void roles_close(struct node *n);
 /* Proposes `next` as the successor of r->state. The proposal may be lost. */
 void role_propose(struct node *n, const struct role *r,
                   const struct singleton *next);
+void role_propose_phase(struct node *n, const struct role *r,
+                        enum singleton_phase phase, uint64_t successor);
+/* Proposes the next step of a pause, or renews it. Returns true once the
+ * program has stopped and `instance` has the role. */
+bool role_pause(struct node *n, const struct role *r, uint64_t instance);
+/* Proposes to end a pause. Returns true once `instance` has lost the role. */
+bool role_resume(struct node *n, const struct role *r, uint64_t instance);
 /* Proposes that the database has no singleton any more. */
 void role_retire(struct node *n, const struct role *r);
 

@@ -25,6 +25,7 @@
 #include "node/copy/member_file.h"
 #include "node/core/catalog_change.h"
 #include "node/core/job.h"
+#include "node/import/pause.h"
 #include "node/import/transaction.h"
 #include "replication/lease/lease.h"
 #include "vfs/file/image/image.h"
@@ -55,12 +56,14 @@ int import_load(const struct node *n, const char *name,
 {
     int rv = import_read(n->options->raft_path, name, o);
 
-    if (rv == ERR_CORRUPT) {
+    if (rv == 0) {
+        o->needs_pause = !o->first;
+    } else if (rv == ERR_CORRUPT) {
         log_error("order_ignored",
                   "db=%s why=\"the pending import is corrupt. Repeat marmot "
                   "recover -from\"",
                   name);
-    } else if (rv != 0 && rv != ERR_NOT_FOUND) {
+    } else if (rv != ERR_NOT_FOUND) {
         snprintf(
             why, size,
             "cannot read %s/%s.order: %s. Check its permissions and the disk",
@@ -287,9 +290,10 @@ struct import_facts import_facts_of(const struct database *db)
 }
 
 /* A drop that meets a newer commit is rejected, so it needs the lease too. */
-static bool begin_attempt(struct database *db)
+static bool begin_attempt(struct node *n, struct database *db)
 {
-    if (!lease_is_good(db) || db_now(db) < db->import->not_before_us) {
+    if ((db->import->needs_pause && !import_pause(n, db)) ||
+        !lease_is_good(db) || db_now(db) < db->import->not_before_us) {
         db_wake_after(db, LEASE_AGAIN_US);
         return false;
     }
@@ -302,7 +306,7 @@ void import_drop(struct node *n, struct database *db)
 {
     struct entry_change e = catalog_change_of(CHANGE_REPLACE, db->m);
 
-    if (begin_attempt(db)) {
+    if (begin_attempt(n, db)) {
         (void)catalog_propose(n, db->group, &e);
     }
 }
@@ -338,7 +342,7 @@ void import_propose(struct node *n, struct database *db)
     struct pending_import *o = db->import;
     struct token token = {.node = n->env.node_id, .start = o->number};
 
-    if (!begin_attempt(db)) {
+    if (!begin_attempt(n, db)) {
         return;
     }
     o->tried++;

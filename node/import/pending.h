@@ -40,6 +40,10 @@ struct pending_import {
     /* This counts the installs of the content at the path. */
     unsigned installed;
     uint64_t not_before_us;
+    /* The import was recorded before the node started. Otherwise a singleton
+     * may have supplied the file itself, and must keep running. */
+    bool needs_pause;
+    bool pausing; /* node/import/pause.c has begun to stop the singletons. */
     bool outrun; /* Another transaction has followed the last attempt's base. */
 };
 

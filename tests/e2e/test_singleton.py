@@ -213,6 +213,25 @@ class Singleton(Case):
             self.succeeds(cluster[2], command, "-all", cluster.folder / "all")
         self.assertRole(cluster[1], code=200, generation=7)
 
+    def test_recover_from_restarts_the_program(self):
+        cluster = self.rows_cluster(3)
+        backup, node = cluster.folder / "backup.db", cluster[3]
+        marmot.make_database(backup, TABLE)
+        self.writes(cluster.session(1), TABLE)
+        node.stop()
+        insert = "INSERT INTO log VALUES(${MARMOT_SINGLETON%%:*}, 1, 0)"
+        script = (
+            f'write() {{ sqlite3 {cluster[1].path()} ".timeout 60000" "{insert}"; }}; '
+            "trap 'write && echo flushed; kill $!; exit' TERM; sleep 600 & write; wait"
+        )
+        only = self.supervise(cluster[1], "sh", "-c", script)
+        self.assertSees(cluster[2], [(1, 1)], GENERATIONS)
+        done = pane.command("recover", "-raft-path", node.raft, "-from", backup, "-yes")
+        self.assertEqual(done.returncode, 0, done.stdout)
+        node.start().wait_log("order_done")
+        self.assertRegex(only.log(), "(?m)^flushed$")
+        self.assertSees(cluster[2], [(3, 1)], GENERATIONS)
+
     def test_a_restore_does_not_stop_the_singleton_that_runs_it(self):
         node = self.rows_cluster(1)[1]
         backup = node.folder / "backup.db"
