@@ -96,6 +96,19 @@ static int find_recovered(struct storage *s, const char *directory,
     return 0;
 }
 
+int history_scan_recovered(struct storage *s, struct history_scan *scan)
+{
+    char directory[LTX_CHAIN_DIRECTORY_BYTES];
+    struct histories all;
+    int rv;
+
+    snprintf(directory, sizeof directory, "%s/", scan->history.name);
+    rv = lineage_load(s, directory, &all);
+    rv = rv == 0 ? find_recovered(s, directory, &all, scan) : rv;
+    free(all.list);
+    return rv;
+}
+
 /* Writes about.json for a history that is new, has lost it, or is reopened. */
 static int begin(struct storage *s, struct history_scan *scan)
 {

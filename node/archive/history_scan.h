@@ -27,6 +27,10 @@ struct history_scan {
 
 int history_scan(struct storage *s, struct history_scan *scan);
 
+/* Sets the history's origin if `marmot recover` has taken the database from
+ * another cluster. It writes nothing. */
+int history_scan_recovered(struct storage *s, struct history_scan *scan);
+
 /* Creates `h` as the first unused branch of `base` after *branch, and sets
  * *branch and h->id. */
 int history_scan_branch(struct storage *s, struct history *h, uint64_t base,

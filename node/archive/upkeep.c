@@ -35,6 +35,7 @@ struct chore {
     struct list link;
     enum chore_kind kind;
     struct history history; /* A sweep uses only its cluster. */
+    struct uuid db;         /* The history of this database ends. */
     /* This file is to be confirmed, or the history ends at this point. */
     struct archive_progress progress;
 };
@@ -139,6 +140,7 @@ void upkeep_end(struct archiver *a, const struct tracked *t,
     struct history *h = &c->history;
 
     tracked_describe(a, t, h);
+    c->db = t->db->m->uuid;
     c->progress.point = t->db->m->position.txid + 1;
     h->ended_ms = timestamp_now();
     snprintf(h->why, sizeof h->why, "%s",
@@ -194,8 +196,11 @@ bool upkeep_is_ending(const struct archiver *a, const char *name)
 
 /* Returns ERR_MISMATCH if a copy of this cluster has taken the history further.
  */
-static int end_own_history(struct storage *s, const struct chore *c)
+static int end_own_history(struct storage *s, const struct chore *c,
+                           const char *raft_path)
 {
+    struct history_scan scan = {
+        .raft_path = raft_path, .db = c->db, .history = c->history};
     char directory[LTX_CHAIN_DIRECTORY_BYTES];
     struct ltx_chain chain;
     int rv;
@@ -206,9 +211,12 @@ static int end_own_history(struct storage *s, const struct chore *c)
     if (rv == 0 && chain.count > 0 &&
         chain.files[chain.count - 1].last > c->progress.point) {
         rv = ERR_MISMATCH;
+    } else if (rv == 0 && chain.count == 0) {
+        /* No upload has recorded the origin yet. */
+        rv = history_scan_recovered(s, &scan);
     }
     ltx_chain_close(&chain);
-    return rv == 0 ? retention_end(s, &c->history) : rv;
+    return rv == 0 ? retention_end(s, &scan.history) : rv;
 }
 
 static int run_chore(struct task *task)
@@ -224,7 +232,7 @@ static int run_chore(struct task *task)
     switch (k->running->kind) {
     case CHORE_END:
         (void)manifest_register(s, h->cluster, k->found.cluster);
-        rv = end_own_history(s, k->running);
+        rv = end_own_history(s, k->running, a->node->options->raft_path);
         if (rv == 0) {
             watch_announce(&a->watch, s, h->cluster, &k->found);
         }
