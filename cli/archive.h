@@ -17,8 +17,12 @@
 
 int archive_open(const struct call *c, const char *url, struct storage **out);
 
-/* If the URL ends with a database's name, replaces *s with the whole archive
- * and writes that name. Otherwise `name` becomes "". */
+/* Writes the database name for `text`, which is a name or a path relative to
+ * -db-dir. Returns false if it is neither. */
+bool archive_name_of(const char *text, char name[DB_NAME_MAX + 1]);
+
+/* If the URL ends with such a name or path, replaces *s with the whole archive
+ * and writes the name. Otherwise `name` becomes "". */
 int archive_open_parent(const struct call *c, struct storage **s,
                         char name[DB_NAME_MAX + 1]);
 

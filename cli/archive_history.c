@@ -204,7 +204,7 @@ int history_command(const struct call *c)
     int rv;
 
     if (c->argc < 1 || c->argc > 2 ||
-        (c->argc == 2 && !db_name_valid(c->argv[1]))) {
+        (c->argc == 2 && !archive_name_of(c->argv[1], name))) {
         cli_fail("usage: marmot history URL [DB]");
         return 2;
     }
@@ -213,7 +213,7 @@ int history_command(const struct call *c)
     }
     list = json_array();
     if (c->argc == 2) {
-        rv = add_database(s, c->argv[1], list);
+        rv = add_database(s, name, list);
     } else if ((rv = archive_open_parent(c, &s, name)) == 0) {
         rv = name[0] != '\0' ? add_database(s, name, list)
                              : add_everything(s, list);

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "cli/archive.h"
 #include "cli/config.h"
+#include "vfs/file/folder_names.h"
 
 #define POLL_US 50000u
 
@@ -24,6 +25,60 @@ int archive_open(const struct call *c, const char *url, struct storage **out)
                : cli_fail("%s", why);
 }
 
+bool archive_name_of(const char *text, char name[DB_NAME_MAX + 1])
+{
+    if (db_name_valid(text)) {
+        snprintf(name, DB_NAME_MAX + 1, "%.*s", DB_NAME_MAX, text);
+    } else if (folder_names_classify(text) == FOLDER_FILE_DATABASE) {
+        folder_names_encode(text, name);
+    } else {
+        return false;
+    }
+    return true;
+}
+
+static bool has_database(struct storage *s, const char *name)
+{
+    char directory[LTX_CHAIN_DIRECTORY_BYTES];
+    struct histories all;
+
+    snprintf(directory, sizeof directory, "%s/", name);
+    if (histories_load(s, directory, &all) != 0) {
+        return false;
+    }
+    free(all.list);
+    return all.count > 0;
+}
+
+/* The URL may end with a path in -db-dir, whose name is escaped in the archive.
+ * Any slash can begin that path. Returns true if *s has been replaced. */
+static bool open_parent_of_path(const struct call *c, struct storage **s,
+                                char name[DB_NAME_MAX + 1])
+{
+    const char *url = (*s)->url;
+    size_t start = storage_is_bucket(*s) ? strlen("s3://") : 0;
+    char prefix[STORAGE_URL_BYTES];
+
+    for (size_t at = strlen(url); at > start; at--) {
+        struct storage *parent;
+
+        snprintf(prefix, sizeof prefix, "%.*s", (int)at, url);
+        if (url[at - 1] != '/' || !archive_name_of(url + at, name) ||
+            strcmp(name, url + at) == 0 ||
+            archive_open(c, prefix, &parent) != 0) {
+            continue;
+        }
+        if (has_database(parent, name)) {
+            storage_close(*s);
+            *s = parent;
+            return true;
+        }
+        storage_close(parent);
+    }
+    name[0] = '\0';
+    return false;
+}
+
 int archive_open_parent(const struct call *c, struct storage **s,
                         char name[DB_NAME_MAX + 1])
 {
@@ -31,12 +86,20 @@ int archive_open_parent(const struct call *c, struct storage **s,
     const char *last = slash != NULL ? slash + 1 : url;
     char parent[STORAGE_URL_BYTES];
     struct histories all;
+    int rv = histories_load(*s, "", &all);
 
     name[0] = '\0';
-    if (histories_load(*s, "", &all) != 0) {
+    if (rv == 0) {
+        free(all.list);
+    }
+    /* A missing prefix is empty in a bucket, and an error in a directory. */
+    if ((storage_is_bucket(*s) ? rv == 0 && all.count == 0 : rv != 0) &&
+        open_parent_of_path(c, s, name)) {
+        return 0;
+    }
+    if (rv != 0) {
         return cli_fail("%s", (*s)->why);
     }
-    free(all.list);
     if (all.count == 0 || !db_name_valid(last) ||
         (storage_is_bucket(*s) && last == url + strlen("s3://"))) {
         return 0;

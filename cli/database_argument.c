@@ -4,6 +4,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
+
+#include "vfs/file/folder_names.h"
 
 /* Returns true if argument `i` of the command stands for a database. */
 static bool is_database(const char *command, const struct call *c, int i)
@@ -20,8 +23,13 @@ static bool is_database(const char *command, const struct call *c, int i)
     if (strcmp(command, "backup") == 0 || strcmp(command, "restore") == 0) {
         return i == 0 && c->argc == 2 && !c->all;
     }
-    return strcmp(command, "verify") == 0 ||
-           (strcmp(command, "history") == 0 && i == 1);
+    /* The archive also knows deleted files, by their paths in -db-dir. */
+    if (strcmp(command, "history") == 0) {
+        return i == 1 &&
+               (folder_names_classify(c->argv[i]) != FOLDER_FILE_DATABASE ||
+                access(c->argv[i], F_OK) == 0);
+    }
+    return strcmp(command, "verify") == 0;
 }
 
 /* The node shows paths without symbolic links. The file may be missing, and so

@@ -180,6 +180,35 @@ class OtherClusters(RecoveryCase):
 
 
 class Restores(RecoveryCase):
+    def test_a_path_in_the_directory_names_a_database(self):
+        node = self.site(1, "-db-subdirs")[1]
+        (node.folder / "data/t").mkdir()
+        names = {"t/a.db": "t_2Fa.db-marmot", "my b.db": "my_20b.db-marmot"}
+        for file, name in names.items():
+            self.add(node, file, file)
+            self.flush(node, name)
+        node.stop()
+        for file, name in names.items():
+            self.assertEqual(self.text(name=file), file)
+            self.assertIn(name, self.command("history", self.url, file, node=node))
+            self.assertIn(name, self.command("history", f"{self.url}/{file}"))
+        self.assertIn("t/c.db", self.command("history", f"{self.url}/t/c.db", status=1))
+
+    def test_a_drop_before_the_first_upload_after_recover_is_not_ambiguous(self):
+        cluster = self.site(2)
+        node, away = cluster[1], self.folder / "away"
+        self.write(node, "a")
+        cluster.stop()
+        self.command("recover", "-raft-path", node.raft, "-yes")
+        os.rename(self.url, away)
+        pathlib.Path(self.url).touch()
+        node.start("-db-dir", node.folder / "data").wait_ready()
+        self.command("drop", "a.db", "-yes", node=node)
+        os.unlink(self.url)
+        os.rename(away, self.url)
+        self.assertTrue(eventually(lambda: os.path.exists(f"{self.url}/@ended")))
+        self.assertNotIn("ambiguous", self.command("history", self.url))
+
     def test_all_live_databases_return_to_one_time(self):
         node = self.site(1)[1]
         files = "a.db", "dropped.db", "renamed.db"
