@@ -405,6 +405,7 @@ static void on_caught_up(struct node *n, unsigned group)
         name_cluster(n);
         membership_changed(n);
         membership_step(n);
+        features_step(n);
     }
 }
 

@@ -37,22 +37,29 @@ void features_receive(struct node *n, uint64_t peer, const void *body,
 {
     uint64_t features;
 
-    if (n->groups != NULL &&
-        extension_decode_features(body, len, &features) == 0) {
-        groups_add_features(n->groups, peer, features);
+    if (n->groups == NULL ||
+        extension_decode_features(body, len, &features) != 0 ||
+        features_of_member(n, peer, features)) {
+        return;
     }
+    groups_add_features(n->groups, peer, features);
+    /* A peer discards messages until it has recorded a new connection, so it
+     * may have missed this node's announcement. */
+    features_announce(n, peer);
+    features_step(n);
 }
 
-/* Enabling FEATURE_EXTENSION excludes earlier releases, so it waits until a
- * later feature needs it. It then gets an entry before that feature, because
- * those releases cannot decode a bit above 31. */
-static uint64_t next_to_enable(const struct node *n, uint64_t common)
+/* Returns false if the entry is needed and could not be proposed. */
+static bool enable(const struct node *n, uint64_t features)
 {
-    if ((common & ~FEATURES_IN_HELLO) == 0) {
-        return common & ~FEATURE_EXTENSION;
+    struct buf out;
+
+    if (features_enabled(n, features)) {
+        return true;
     }
-    return features_enabled(n, FEATURE_EXTENSION) ? common
-                                                  : common & FEATURES_IN_HELLO;
+    buf_init(&out, PACKET_BYTES_MAX);
+    (void)entry_encode_features(features, &out);
+    return propose_entry(&n->env, 0, &out) == 0;
 }
 
 /* Only the leader proposes, because only its registry is sure to list every
@@ -61,7 +68,6 @@ void features_step(struct node *n)
 {
     const struct registry *r = &n->group[0].machine.registry;
     uint64_t common = features_supported();
-    struct buf out;
 
     if (n->groups == NULL || n->stopping || !n->group[0].caught_up ||
         r->n == 0 || groups_leader(n->groups, 0) != n->env.node_id ||
@@ -71,14 +77,18 @@ void features_step(struct node *n)
     for (unsigned i = 0; i < r->n; i++) {
         common &= groups_features(n->groups, r->members[i].info.id);
     }
-    common = next_to_enable(n, common);
     /* Without FEATURE_CATALOG a member cannot read the entry itself. */
-    if ((common & FEATURE_CATALOG) == 0 || features_enabled(n, common)) {
+    if ((common & FEATURE_CATALOG) == 0) {
         return;
     }
-    buf_init(&out, PACKET_BYTES_MAX);
-    (void)entry_encode_features(common, &out);
-    (void)propose_entry(&n->env, 0, &out);
+    /* Enabling FEATURE_EXTENSION excludes earlier releases, so it waits until a
+     * later feature needs it. It then gets an entry before that feature,
+     * because those releases cannot decode a bit above 31. */
+    if ((common & ~FEATURES_IN_HELLO) == 0) {
+        (void)enable(n, common & ~FEATURE_EXTENSION);
+    } else if (enable(n, common & FEATURES_IN_HELLO)) {
+        (void)enable(n, common);
+    }
 }
 
 void features_tick(struct node *n)

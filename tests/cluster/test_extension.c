@@ -72,6 +72,30 @@ static void a_later_feature_is_enabled_once_all_announce_it(void **state)
     sim_free(s);
 }
 
+static void a_node_that_dies_early_withholds_no_feature(void **state)
+{
+    (void)state;
+    log_set_level(LOG_ERROR + 1);
+    supported = FEATURES_IN_HELLO | LATER;
+    for (uint64_t seed = 1; seed <= 5; seed++) {
+        struct sim_plan plan = {.seed = seed, .voters = 3, .quiet = true};
+        struct sim *s = sim_new(&plan);
+        const struct node *a = &s->nodes[A].node;
+
+        for (unsigned k = A; k <= C; k++) {
+            node_start(&s->nodes[k]);
+        }
+        while (s->nodes[C].node.group[0].machine.registry.n == 0) {
+            assert_true(sim_step(s, 60 * SECOND));
+        }
+        pass(s, 100 * MS);
+        node_kill(&s->nodes[C], false);
+        pass(s, 10 * SECOND);
+        assert_true(features_enabled(a, LATER));
+        sim_free(s);
+    }
+}
+
 static void an_announcement_ends_with_its_connection(void **state)
 {
     struct sim *s = start(FEATURES_IN_HELLO | LATER);
@@ -129,6 +153,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_later_feature_is_enabled_once_all_announce_it),
+        cmocka_unit_test(a_node_that_dies_early_withholds_no_feature),
         cmocka_unit_test(an_announcement_ends_with_its_connection),
         cmocka_unit_test(the_extension_alone_excludes_no_earlier_release),
         cmocka_unit_test(an_earlier_release_gets_no_extension),

@@ -425,7 +425,8 @@ static void what_only_the_own_log_has_is_read(void **state)
  * commit. That job then fails for lack of disk space. */
 static void a_failed_append_does_not_hide_a_gap(void **state)
 {
-    struct stage *t = stage_open_short(5, KEEP, A);
+    /* The first snapshot must come after the second commit. */
+    struct stage *t = stage_open_short(5, 2 * KEEP, A);
     struct sim_node *n = &t->sim->nodes[C];
 
     (void)state;
