@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "cli/cli.h"
 #include "consensus/transport/secrets.h"
+#include "node/archive/container_lease.h"
 #include "node/cleanup.h"
 #include "node/cluster/recover.h"
 #include "node/copy/socket_path.h"
@@ -73,7 +74,11 @@ static int run(const struct options *options)
         return claimed ? 0 : 1;
     }
     options_log_unknown_variables();
+    container_lease_acquire(options);
     status = node_run(options);
+    if (status != NODE_AGAIN) {
+        container_lease_release();
+    }
     owner_give_files(options->raft_path);
     return status;
 }

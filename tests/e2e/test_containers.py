@@ -1,5 +1,6 @@
 """-exec, and a node and its application in separate process namespaces."""
 
+import json
 import os
 import shlex
 import shutil
@@ -95,6 +96,43 @@ class OneVolume(Case):
         for node, name in (self.old, "a.db"), (self.new, "b.db"):
             node.start("-db-path", self.volume / name, "-socket-dir", node.folder / "s")
             node.wait_ready()
+
+
+class OneArchive(Case):
+    """Single-node containers share only their archive."""
+
+    def setUp(self):
+        self.old, self.new = (self.cluster(1, start=False)[1] for _ in range(2))
+        self.archive = self.old.folder / "archive"
+        self.archive.mkdir()
+
+    def start(self, node, every):
+        application = shlex.join([marmot.PYTHON, "-c", APPLICATION, node.path()])
+        flags = "-archive", self.archive, "-archive-restore", "-archive-every", every
+        return node.start(*flags, "-exec", application)
+
+    def stop(self, node):
+        node.process.terminate()
+        self.assertEqual(node.wait_exit(), 7)
+
+    def test_a_replacement_waits_and_gets_the_last_rows(self):
+        self.start(self.old, "1h").wait_log("rows: 20")
+        self.start(self.new, "1h").wait_log("another container uses|rows: ")
+        self.stop(self.old)
+        self.assertEqual(self.new.wait_log(r"rows: (\d+)")[1], "60")
+        self.stop(self.new)
+        lease = json.loads((self.archive / "@container.json").read_text())
+        self.assertEqual(lease["duration_ms"], 0)
+
+    def test_the_lease_is_renewed_until_a_crash_and_then_expires(self):
+        self.start(self.old, "1s").wait_log("rows: 20")
+        lease = self.archive / "@container.json"
+        before = lease.read_text()
+        self.assertTrue(eventually(lambda: lease.read_text() != before))
+        self.stop(self.old)
+        lease.write_text(before)  # A crash leaves the lease like this.
+        self.start(self.new, "1s").wait_log("(?s)another container uses.*rows: ")
+        self.stop(self.new)
 
 
 class Exec(Case):

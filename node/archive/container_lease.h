@@ -1,0 +1,20 @@
+/* Makes an empty single-node container wait for the one that it replaces.
+ *
+ * The two share only the archive. A single node with -exec and -archive-restore
+ * therefore renews @container.json there, and releases it after its last
+ * upload. The lease never stops a running node, so an outage of the archive can
+ * still produce two histories (archive/lineage.h). */
+#ifndef NODE_ARCHIVE_CONTAINER_LEASE_H
+#define NODE_ARCHIVE_CONTAINER_LEASE_H
+
+#include "node/options/options.h"
+
+/* Starts a thread that renews the lease. If the node has no Raft log yet, it
+ * first blocks until the lease is free. Does nothing for other kinds of node.
+ */
+void container_lease_acquire(const struct options *o);
+
+/* Gives up after a few seconds. The lease then expires instead. */
+void container_lease_release(void);
+
+#endif
