@@ -262,7 +262,8 @@ static void begin_restoring(struct database *db, enum path_change change)
         [PATH_REPLACED] = "another file was put in its place",
         [PATH_SIDECAR_LOST] =
             "the -wal or the -shm was deleted, cut or replaced",
-        [PATH_WRITTEN] = "another program has written to the file",
+        [PATH_WRITTEN] =
+            "another program has written to the file or set its timestamp",
     };
     struct copy *c = &db->copy_rw;
     char text[128];

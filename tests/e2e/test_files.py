@@ -165,6 +165,25 @@ class Named(Case):
             node.mark = node.log_path.stat().st_size
         self.assertIntact(node)
 
+    def test_the_index_of_another_database_does_not_cost_the_only_copy(self):
+        node = self.begin(1)[1]
+        other = sqlite3.connect(node.folder / "other.db")
+        self.addCleanup(other.close)
+        other.executescript("PRAGMA journal_mode = WAL;"
+                            "CREATE TABLE b AS SELECT zeroblob(3000000)")
+        foreign = (node.folder / "other.db-shm").read_bytes()
+        for then in "SELECT 1", "PRAGMA wal_checkpoint(TRUNCATE)":
+            with marmot.Session(node.path()) as session:
+                self.writes(session, "INSERT INTO rows VALUES(zeroblob(9000), 1)")
+                session.sql(then)
+                rows = session.value(COUNT)
+            with open(node.path() + "-shm", "r+b") as index:
+                index.write(foreign)
+            node.wait_log(r" I restored db=main")
+            self.assertSees(node, [(rows,)], COUNT)
+            node.mark = node.log_path.stat().st_size
+        self.assertIntact(node)
+
     def test_a_slot_file_that_is_cut_ends_no_node(self):
         cluster = self.begin()
         node = cluster[1]

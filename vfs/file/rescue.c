@@ -147,12 +147,12 @@ static int read_page(struct apply *a, const struct wal_index_header *h,
     return rc == SQLITE_IOERR_SHORT_READ ? 0 : sqlite_code_err(rc);
 }
 
-static int copy_pages(struct apply *a, struct image_writer *w)
+static int copy_pages(struct apply *a, bool indexed, struct image_writer *w)
 {
     uint8_t *image = malloc(w->page_size);
-    int err = image == NULL ? -ENOMEM : apply_load(a);
-    bool cut =
-        err == 0 && apply_wal_is_cut(a, 0); /* The file may have it all. */
+    int err = image == NULL ? -ENOMEM : indexed ? apply_load(a) : 0;
+    /* The file may have every page of a WAL that was cut. */
+    bool cut = !indexed || (err == 0 && apply_wal_is_cut(a, 0));
 
     for (uint32_t n = 1; n <= w->pages && err == 0; n++) {
         err = read_page(a, &a->h, cut, n, image);
@@ -164,12 +164,53 @@ static int copy_pages(struct apply *a, struct image_writer *w)
     return err;
 }
 
-/* With the owner and the mode that the file had: the path may say nothing. */
-static int copy(struct apply *a, struct image_writer **out)
+/* Follows the WAL up to frame `limit`, and puts its pages into `w` unless that
+ * is NULL. Sets the frames and pages of `h` to those of the last commit. */
+static int replay_wal(struct apply *a, uint32_t limit, struct image_writer *w,
+                      struct wal_index_header *h)
+{
+    sqlite3_file *wal = a->files.wal;
+    uint32_t size = a->files.page_size, len = WAL_FRAME_HEADER_BYTES + size;
+    uint8_t *bytes = malloc(len);
+    struct wal_cursor at = {.frame = 0};
+    struct wal_frame f;
+    int rc, err = 0;
+
+    if (bytes == NULL) {
+        return -ENOMEM;
+    }
+    rc = wal->pMethods->xRead(wal, bytes, WAL_HEADER_BYTES, 0);
+    if (rc != SQLITE_OK || wal_cursor_begin(&at, bytes) != 0 ||
+        at.page_size != size) {
+        limit = 0;
+    }
+    while (err == 0 && at.frame < limit) {
+        rc = wal->pMethods->xRead(
+            wal, bytes, (int)len,
+            (sqlite3_int64)wal_frame_offset(size, at.frame + 1));
+        if (rc != SQLITE_OK || wal_cursor_next(&at, bytes, len, &f) != 0) {
+            break;
+        }
+        if (f.db_pages != 0) {
+            h->frames = f.number;
+            h->db_pages = f.db_pages;
+        }
+        if (w != NULL && f.page <= w->pages) {
+            err = image_writer_page(w, f.page, f.image);
+        }
+    }
+    free(bytes);
+    return err != 0 || rc == SQLITE_IOERR_SHORT_READ ? err
+                                                     : sqlite_code_err(rc);
+}
+
+/* The copy gets the owner and the mode that the file had. If `indexed` is
+ * false, it gets no pages from the WAL. */
+static int copy(struct apply *a, uint32_t pages, bool indexed,
+                struct image_writer **out)
 {
     struct image_writer *w;
-    int err = image_writer_open(a->files.name, apply_page_size(a),
-                                apply_pages(a), &w);
+    int err = image_writer_open(a->files.name, apply_page_size(a), pages, &w);
 
     if (err != 0) {
         return err;
@@ -181,7 +222,7 @@ static int copy(struct apply *a, struct image_writer **out)
         err = -errno;
     }
     if (err == 0) {
-        err = copy_pages(a, w);
+        err = copy_pages(a, indexed, w);
     }
     if (err != 0) {
         image_writer_cancel(w);
@@ -191,10 +232,50 @@ static int copy(struct apply *a, struct image_writer **out)
     return 0;
 }
 
+static int copy_without_index(struct apply *a, struct image_writer **out)
+{
+    struct wal_index_header h = {.frames = 0};
+    struct image_writer *w;
+    uint32_t pages = 0;
+    int err = replay_wal(a, UINT32_MAX, NULL, &h);
+
+    err = err != 0 ? err : apply_count_pages(a, &h, &pages);
+    err = err != 0 ? err : copy(a, pages, false, &w);
+    if (err != 0) {
+        return err;
+    }
+    err = replay_wal(a, h.frames, w, &h);
+    if (err != 0) {
+        image_writer_cancel(w);
+        return err;
+    }
+    *out = w;
+    return 0;
+}
+
+/* An overwritten -shm can look valid and describe another WAL. It holds no
+ * data, so it must not cost what may be the only copy of the database. */
+static int copy_version(struct apply *a, uint64_t checksum,
+                        struct image_writer **out)
+{
+    struct image_writer *w;
+    int err = copy(a, apply_pages(a), true, &w);
+
+    if (err != 0) {
+        return err == ERR_CORRUPT ? copy_without_index(a, out) : err;
+    }
+    if (w->sum.sum != checksum) {
+        image_writer_cancel(w);
+        return copy_without_index(a, out);
+    }
+    *out = w;
+    return 0;
+}
+
 int rescue_keep(struct apply *a, char *aside)
 {
     struct image_writer *w;
-    int err = copy(a, &w);
+    int err = copy(a, apply_pages(a), true, &w);
 
     if (err != 0) {
         return err;
@@ -269,7 +350,7 @@ int rescue_restore(struct apply *a, uint64_t checksum, char *aside)
     int err = remove_link(a);
 
     aside[0] = '\0';
-    err = err != 0 ? err : copy(a, &w);
+    err = err != 0 ? err : copy_version(a, checksum, &w);
     if (err != 0) {
         return err;
     }
