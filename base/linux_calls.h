@@ -33,8 +33,12 @@ enum {
 
 /* The fields of statx(2) that Marmot reads. */
 struct linux_statx {
-    uint64_t unused_0, stx_attributes, unused_16[2], stx_ino, unused_40[2];
-    uint64_t stx_attributes_mask, unused_64[10], stx_mnt_id, unused_152[13];
+    uint64_t unused_0, stx_attributes;
+    uint16_t unused_16[6], stx_mode, unused_30;
+    uint64_t stx_ino, stx_size, unused_48, stx_attributes_mask, unused_64[6];
+    int64_t stx_mtime_sec;
+    uint32_t stx_mtime_nsec, unused_124[5];
+    uint64_t stx_mnt_id, unused_152[13];
 };
 _Static_assert(sizeof(struct linux_statx) == 256, "the kernel's size");
 

@@ -71,7 +71,7 @@ static bool refuse(const char *path)
 
 /* SQLite locks a database before it opens the WAL. Refusing the WAL to others
  * also stops an engine whose writes bypass libc, as with io_uring. */
-static bool refuses_wal(const char *name, size_t len, int flags)
+static bool refuses_sidecar(const char *name, size_t len, int flags)
 {
     bool copies = (flags & (O_WRONLY | O_TRUNC | O_EXCL)) != 0;
     char *base = strndup(name, len);
@@ -86,6 +86,13 @@ static bool refuses_wal(const char *name, size_t len, int flags)
     free(path);
     free(base);
     return refused;
+}
+
+static bool is_guarded_sidecar(const char *suffix, int flags)
+{
+    return strcmp(suffix, SIDECAR_WAL) == 0 ||
+           (strcmp(suffix, SIDECAR_SHM) == 0 &&
+            (flags & (O_WRONLY | O_TRUNC)) != 0);
 }
 
 static bool refuses_overwrite(const char *name)
@@ -106,9 +113,9 @@ bool guard_refuses_open(const char *name, int flags, const void *caller)
     const char *suffix = name == NULL ? NULL : strrchr(name, '-');
     int error = errno;
     bool refused =
-        suffix != NULL && strcmp(suffix, SIDECAR_WAL) == 0
+        suffix != NULL && is_guarded_sidecar(suffix, flags)
             ? !files_is_covered(caller) &&
-                  refuses_wal(name, (size_t)(suffix - name), flags)
+                  refuses_sidecar(name, (size_t)(suffix - name), flags)
             : name != NULL && (flags & O_TRUNC) != 0 && refuses_overwrite(name);
 
     errno = error;

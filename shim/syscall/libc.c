@@ -123,13 +123,16 @@ static bool may_write(int flags)
     return (flags & O_ACCMODE) != O_RDONLY;
 }
 
-/* SQLite passes both flags. cp -a and rsync pass only O_NOFOLLOW. */
-static bool is_plain_read(int flags)
+/* SQLite passes both flags. cp -a and rsync pass only O_NOFOLLOW. Before
+ * version 3.31, SQLite is recognized by O_CREAT or by its address. */
+static bool may_copy(int flags, const void *caller)
 {
     const int of_sqlite = O_NOFOLLOW | O_CLOEXEC;
 
-    return (flags & (O_ACCMODE | O_DIRECTORY | O_PATH)) == O_RDONLY &&
-           (flags & of_sqlite) != of_sqlite;
+    return (flags & (O_WRONLY | O_DIRECTORY | O_PATH)) == 0 &&
+           (flags & of_sqlite) != of_sqlite &&
+           (flags & (O_RDWR | O_CREAT | O_APPEND)) != (O_RDWR | O_CREAT) &&
+           !files_is_covered(caller);
 }
 
 static int opened(int fd, const char *name, int flags, const void *caller)
@@ -142,8 +145,9 @@ static int opened(int fd, const char *name, int flags, const void *caller)
     }
     if (fd >= 0 && (flags & O_ACCMODE) == O_RDWR) {
         files_opened(fd, name, caller);
-    } else if (fd >= 0 && is_plain_read(flags) &&
-               !guest_checkpoint_before_copy(fd)) {
+    }
+    if (fd >= 0 && may_copy(flags, caller) &&
+        !guest_checkpoint_before_copy(fd)) {
         close(fd);
         fd = -1;
         error = EBUSY;

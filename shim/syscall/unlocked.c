@@ -12,6 +12,7 @@
 #include "base/sidecar.h"
 #include "vfs/client/guest_db.h"
 #include "vfs/shared/managed.h"
+#include "vfs/shared/marker.h"
 
 static bool has_content(const char *path)
 {
@@ -73,6 +74,16 @@ bool unlocked_has_node(const char *path)
     sidecar_path(marker, sizeof marker, path, SIDECAR_SOCKET);
     return guest_path_managed(marker) &&
            !(managed_lacks_own_mark(path) > 0 && is_unbound_socket(marker));
+}
+
+bool unlocked_has_running_node(const char *path)
+{
+    char marker[PATH_MAX + 16], buffer[PATH_MAX];
+    const char *target;
+
+    sidecar_path(marker, sizeof marker, path, SIDECAR_SOCKET);
+    target = marker_socket(marker, buffer);
+    return guest_path_managed(target) && !is_unbound_socket(target);
 }
 
 bool unlocked_is_hosted(const char *path)

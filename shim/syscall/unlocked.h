@@ -16,11 +16,11 @@
 
 #include "vfs/shared/db_header.h"
 
-#define UNLOCKED_REFUSAL                                                      \
-    "the program writes the database without SQLite's file locks, which "     \
-    "cannot be replicated. "                                                  \
-    "Use a supported SQLite driver without nolock=1, or replace the content " \
-    "with marmot restore"
+#define UNLOCKED_REFUSAL                                                  \
+    "the program writes the database without SQLite's file locks, which " \
+    "cannot be replicated. "                                              \
+    "To restore a backup, extract it elsewhere and run marmot restore. "  \
+    "Otherwise, use a supported SQLite driver without nolock=1"
 
 /* Every database file has a multiple of this size. */
 #define UNLOCKED_PAGE_BYTES_MIN 512
@@ -34,6 +34,8 @@ bool unlocked_is_sqlite(const char *path);
  * socket that cp or rsync has copied with the database does not count. This
  * decides about file operations only: such a copy accepts no commit either. */
 bool unlocked_has_node(const char *path);
+/* The same, unless the socket shows that the node has stopped. */
+bool unlocked_has_running_node(const char *path);
 
 /* Returns true if a node hosts the database, and its file is not empty. */
 bool unlocked_is_hosted(const char *path);

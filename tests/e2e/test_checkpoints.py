@@ -14,6 +14,51 @@ from test_reads import COUNT, INSERT, ReadsCase
 import pane
 
 COPY = "import shutil, sys; shutil.copyfile(*sys.argv[1:])"
+# Each way to copy follows a commit that grows, keeps or shrinks the size.
+COPIERS = """
+import ctypes, io, os, sqlite3, subprocess, sys, tarfile
+path = sys.argv[1]
+os.symlink(path, path + ".link")
+directory = os.open(os.path.dirname(path), os.O_RDONLY)
+
+def read(size=-1, mode="rb"):
+    with open(path, mode) as file:
+        file.seek(0)
+        content = file.read()
+    assert size <= len(content), (size, len(content))
+    return content if size < 0 else content[:size]
+
+def packed():
+    archive = io.BytesIO()
+    with tarfile.open(fileobj=archive, mode="w") as tar:
+        tar.add(path, "a")
+    archive.seek(0)
+    return tarfile.open(fileobj=archive).extractfile("a").read()
+
+def old_glibc():
+    words = (ctypes.c_int64 * 32)()
+    assert ctypes.CDLL(None).__xstat64(0, path.encode(), words) == 0
+    return read(words[6])
+
+ways = [packed, old_glibc, lambda: read(mode="r+b"), lambda: read(mode="a+b"),
+        lambda: read(os.stat(path + ".link").st_size),
+        lambda: read(os.stat(os.path.basename(path), dir_fd=directory).st_size),
+        lambda: read(int(subprocess.check_output(["stat", "-c%s", path])))]
+for number, way in enumerate(ways):
+    for sql in ("INSERT INTO rows VALUES(zeroblob(50000), 1)",
+                "INSERT INTO rows VALUES('a', 2)", "DELETE FROM rows; VACUUM"):
+        os.utime(path + ".link", follow_symlinks=False)
+        db = sqlite3.connect(path, timeout=30)
+        db.executescript(sql)
+        rows = db.execute("SELECT * FROM rows").fetchall()
+        db.close()
+        assert os.lstat(path + ".link").st_mtime <= os.stat(path).st_mtime
+        with open(path + ".now", "wb") as file:
+            file.write(way())
+        db = sqlite3.connect(path + ".now")
+        assert db.execute("SELECT * FROM rows").fetchall() == rows, (number, sql)
+        db.close()
+"""
 
 
 def rows_in_copy(path):
@@ -90,6 +135,18 @@ class Checkpoints(ReadsCase):
         writer.sql("BEGIN IMMEDIATE")
         marmot.run([marmot.PYTHON, "-S", "-c", COPY, path, path + ".now"], True)
         self.assertEqual(marmot.read_plain(path + ".now", COUNT), [(2,)])
+
+    def test_a_copier_may_take_the_size_first_or_open_for_writing(self):
+        node = self.rows_cluster(1)[1]
+        node.cluster.close_sessions()
+        done = marmot.run([marmot.PYTHON, "-S", "-c", COPIERS, node.path()], True)
+        self.assertEqual(done.returncode, 0, done.stdout)
+
+    def test_a_copy_cannot_overwrite_the_index(self):
+        node = self.rows_cluster(1)[1]
+        done = marmot.run(["cp", "/dev/null", node.path() + "-shm"], True)
+        self.assertIn("Permission denied", done.stdout)
+        node.wait_log("write_refused .* run marmot restore")
 
     def assertCopyWaits(self, path, release, rows):
         copier = marmot.spawn(["cp", "-a", path, path + ".now"],
