@@ -13,6 +13,7 @@
 #include "node/copy/changed.h"
 #include "node/core/catalog.h"
 #include "node/directory/folder.h"
+#include "node/directory/folder_sidecars.h"
 #include "node/directory/folder_walk.h"
 #include "node/directory/location.h"
 #include "vfs/file/image/image.h"
@@ -232,6 +233,11 @@ static int attach(struct folder *f, const char *file, const char *name,
     if (source != BY_CLUSTER && content == FOLDER_CONTENT_SQLITE) {
         if (!file_is_whole(path)) {
             return ERR_BUSY; /* it is still being copied */
+        }
+        if (!folder_walk_has_socket(path) &&
+            folder_sidecars_are_being_copied(path)) {
+            f->busy.count++; /* The scan examines a busy file again. */
+            return ERR_BUSY;
         }
         if (file_switch_to_wal(path, LOOK_US / (f->busy.count + 1)) ==
             ERR_BUSY) {

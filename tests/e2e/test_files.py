@@ -510,6 +510,20 @@ class InFolder(Case):
         self.assertTrue(eventually(
             lambda: ask(node, "/status").json()["databases"] == [], 10))
 
+    def test_the_import_waits_for_a_wal_that_is_being_copied(self):
+        node = self.begin(1)[1]
+        source, target = node.folder / "source.db", node.folder / "dbs/copy.db"
+        writer = sqlite3.connect(source)
+        self.addCleanup(writer.close)
+        writer.executescript("PRAGMA journal_mode = WAL; CREATE TABLE t AS SELECT 1")
+        with open(f"{target}-wal", "wb") as wal:
+            shutil.copyfile(source, target)
+            shutil.copyfile(source, target.with_name("later.db"))
+            node.wait_log(r"\bready db=later\.db")
+            wal.write(pathlib.Path(f"{source}-wal").read_bytes())
+        node.wait_log(r"\bready db=copy\.db")
+        self.assertEqual(marmot.read_plain(str(target), "SELECT * FROM t"), [(1,)])
+
     def test_what_is_copied_there_counts_when_it_is_complete(self):
         """In either journal mode."""
         cluster = self.begin(2)
