@@ -71,6 +71,7 @@ struct tracked;
 /* What the node last saw in the file system (node/copy/control/file_watch.c).
  */
 struct db_files {
+    struct uuid disregarded; /* See member_file_disregard(). */
     uint64_t absent_us; /* No file has been at the path since then; or 0. */
     struct log_once failure_log;
     uint64_t device, inode; /* of the last session, while none is open */

@@ -323,5 +323,13 @@ bool member_file_rename(struct node *n, struct database *db, const char *name)
 
 void member_file_disregard(struct database *db)
 {
+    db->files.disregarded = db->follows;
     db->follows = (struct uuid){{0}};
+}
+
+void member_file_reconsider(struct database *db)
+{
+    if (db->m == NULL && uuid_is_none(&db->follows)) {
+        db->follows = db->files.disregarded;
+    }
 }

@@ -88,11 +88,24 @@ static void end(struct node *n, struct database *db)
     copy_import_ended(db);
 }
 
+static bool is_installed(const struct database *db)
+{
+    return db->copy.kind == FILE_WAL &&
+           db->copy.page_size == db->import->page_size &&
+           db->checksum.sum == db->import->checksum &&
+           db->checksum.pages == db->import->pages;
+}
+
 /* Abandons the import. The cluster keeps its current content. */
 static void give_up(struct node *n, struct database *db, const char *why)
 {
     log_error("order_given_up", "db=%s why=\"%s: %s\"", db->name,
               whose(db->import), why);
+    /* A drop that the import would have overridden applies to the file again,
+     * unless an enrollment of the file may be in flight. */
+    if (!db->import->first && (!is_installed(db) || db->import->tried > 0)) {
+        member_file_reconsider(db);
+    }
     end(n, db);
 }
 
@@ -220,14 +233,6 @@ void import_install(struct node *n, struct database *db)
     applier_release(db);
     db->import->installed++;
     job_start(n, db, &i->job, run_install, install_done);
-}
-
-static bool is_installed(const struct database *db)
-{
-    return db->copy.kind == FILE_WAL &&
-           db->copy.page_size == db->import->page_size &&
-           db->checksum.sum == db->import->checksum &&
-           db->checksum.pages == db->import->pages;
 }
 
 /* ---- the cluster --------------------------------------------------------- */

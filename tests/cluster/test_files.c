@@ -415,6 +415,29 @@ static void an_import_saves_what_each_node_had(void **state)
     finish(s, C);
 }
 
+/* B abandons the import, because it is a replica. */
+static void an_abandoned_import_does_not_override_a_drop(void **state)
+{
+    struct sim *s = create(1, 1);
+    struct file_state other;
+    char why[256];
+
+    (void)state;
+    file_bring_new(file_of(s, A));
+    write_on(start(s), A, 5);
+    assert_converges(s);
+    pages_fill(s, &other);
+    node_kill(&s->nodes[B], false);
+    fault_import(file_of(s, B), sim_places[0], &other);
+    assert_int_equal(
+        commands_drop(&s->nodes[A].node, "shops", NULL, why, sizeof why), 0);
+    pass(s, SECOND);
+    node_start(&s->nodes[B]);
+    pass(s, 5 * SECOND);
+    assert_int_equal(file_now(file_of(s, B))->pages, 0);
+    sim_free(s);
+}
+
 /* Node B has no writer, so it also appends the stream in batches. */
 static void a_reader_that_never_ends_stops_no_writer(void **state)
 {
@@ -640,6 +663,7 @@ int main(void)
         cmocka_unit_test(a_file_on_a_full_disk_catches_up_later),
         cmocka_unit_test(a_file_follows_the_log_only_with_its_member_file),
         cmocka_unit_test(an_import_saves_what_each_node_had),
+        cmocka_unit_test(an_abandoned_import_does_not_override_a_drop),
         cmocka_unit_test(a_reader_that_never_ends_stops_no_writer),
         cmocka_unit_test(a_staged_restore_replaces_all_copies),
         cmocka_unit_test(a_file_that_arrives_is_enrolled),
