@@ -170,13 +170,12 @@ static int find_pane(struct call *c, struct storage *s)
     return 0;
 }
 
-/* A command that ignored one of these flags would act on the wrong state. */
+/* A backup that ignored one of these flags would hold the wrong state. */
 static bool has_misplaced_flag(const struct command *command,
                                const struct archive_call *a)
 {
-    return command->run != restore_command &&
-           (a->at != NULL || a->txid != NULL || a->history != NULL ||
-            a->output != NULL);
+    return strcmp(command->name, "backup") == 0 &&
+           (a->at != NULL || a->txid != NULL || a->history != NULL);
 }
 
 static int run(const struct command *command, int argc, char **argv,
@@ -197,9 +196,8 @@ static int run(const struct command *command, int argc, char **argv,
     }
     if (has_misplaced_flag(command, &c.archive)) {
         cli_fail(
-            "only marmot restore takes -at, -txid, -history and -o. To write "
-            "an earlier "
-            "state to a file, run marmot restore -o FILE URL/DB -at TIME");
+            "a backup holds the current state. To write an earlier state to a "
+            "file, run marmot restore -o FILE URL/DB -at TIME");
         return 2;
     }
     rv = config_read(&s->config, s->config_path);
