@@ -37,7 +37,7 @@ struct linux_statx {
     uint16_t unused_16[6], stx_mode, unused_30;
     uint64_t stx_ino, stx_size, unused_48, stx_attributes_mask, unused_64[6];
     int64_t stx_mtime_sec;
-    uint32_t stx_mtime_nsec, unused_124[5];
+    uint32_t stx_mtime_nsec, unused_124[3], stx_dev_major, stx_dev_minor;
     uint64_t stx_mnt_id, unused_152[13];
 };
 _Static_assert(sizeof(struct linux_statx) == 256, "the kernel's size");

@@ -7,9 +7,11 @@
 #include <limits.h>
 #include <stdio.h>
 #include <sys/syscall.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/bytes.h"
+#include "base/clock.h"
 #include "base/sidecar.h"
 #include "shim/syscall/files.h"
 #include "shim/syscall/unlocked.h"
@@ -20,6 +22,22 @@
 #define FRAME_SALT_AT 8
 /* The search for the last commit gives up behind a larger open transaction. */
 #define UNCOMMITTED_FRAMES_MAX 4096u
+/* A node that was found running is not looked for again during this time. */
+#define HOSTED_US 100000u
+/* Writes within one tick of the kernel's clock can have the same timestamp. */
+#define TICK_NS 20000000
+#define CACHED_FILES 8u
+
+/* A database that a running node hosts. Many programs, such as PHP, call stat()
+ * for every connection, so each thread caches a few of these. */
+struct hosted {
+    dev_t device;
+    ino_t inode, wal_inode;
+    uint64_t until_us;
+    struct timespec modified; /* This is the WAL's modification time. */
+    bool settled;             /* Any later write changes that time. */
+    off_t size;               /* This is the result of committed_size(). */
+};
 
 /* Returns false if the frame is absent, or from before the WAL's last reset.
  * *pages is 0 unless the frame ends a transaction. */
@@ -71,56 +89,113 @@ static bool is_later(const struct timespec *a, const struct timespec *b)
                                   : a->tv_nsec > b->tv_nsec;
 }
 
-static void apply_wal(const char *path, int fd, struct stat *st)
+/* It bypasses libc, where a program may have replaced the clock. A time without
+ * a fraction may come from a file system that stores whole seconds. */
+static bool is_settled(const struct timespec *modified)
 {
-    struct stat wal;
-    off_t size =
-        syscall(SYS_fstat, fd, &wal) == 0 ? committed_size(fd, wal.st_size) : 0;
-    bool newer = size != 0 && is_later(&wal.st_mtim, &st->st_mtim);
+    struct timespec now;
 
-    if (size != 0 && (newer || size != st->st_size) &&
-        unlocked_has_running_node(path)) {
-        st->st_size = size;
-        st->st_mtim = newer ? wal.st_mtim : st->st_mtim;
-    }
+    return modified->tv_nsec != 0 &&
+           syscall(SYS_clock_gettime, CLOCK_REALTIME, &now) == 0 &&
+           (double)(now.tv_sec - modified->tv_sec) * 1e9 +
+                   (double)(now.tv_nsec - modified->tv_nsec) >
+               TICK_NS;
 }
 
-/* A signal handler may call stat() on a small stack. */
-__attribute__((noinline)) static void apply_marked(int file, struct stat *st)
+static bool read_wal(struct hosted *h, int directory, const char *name)
+{
+    int fd = (int)syscall(SYS_openat, directory, name,
+                          O_RDONLY | O_NOFOLLOW | O_CLOEXEC | O_NONBLOCK);
+    struct stat wal;
+    bool found = fd >= 0 && syscall(SYS_fstat, fd, &wal) == 0;
+
+    if (found) {
+        h->wal_inode = wal.st_ino;
+        h->modified = wal.st_mtim;
+        h->settled = is_settled(&wal.st_mtim);
+        h->size = committed_size(fd, wal.st_size);
+    }
+    if (fd >= 0) {
+        (void)syscall(SYS_close, fd);
+    }
+    return found;
+}
+
+/* Updates a cached database. Returns false if its WAL is not beside `name`.
+ * A signal handler may call stat() on a small stack, so this is not inlined. */
+__attribute__((noinline)) static bool refresh(struct hosted *h, int directory,
+                                              const char *name)
+{
+    char path[PATH_MAX + 8];
+    struct stat wal;
+
+    sidecar_path(path, sizeof path, name, SIDECAR_WAL);
+    if (syscall(SYS_newfstatat, directory, path, &wal, 0) != 0 ||
+        wal.st_ino != h->wal_inode) {
+        return false;
+    }
+    return (h->settled && wal.st_mtim.tv_sec == h->modified.tv_sec &&
+            wal.st_mtim.tv_nsec == h->modified.tv_nsec) ||
+           read_wal(h, directory, path);
+}
+
+__attribute__((noinline)) static bool read_marked(struct hosted *h, int file)
 {
     char path[PATH_MAX], wal[PATH_MAX + 8];
-    int fd;
 
-    if (!files_path(file, path)) {
-        return;
+    return files_path(file, path) && unlocked_has_running_node(path) &&
+           read_wal(h, AT_FDCWD,
+                    sidecar_path(wal, sizeof wal, path, SIDECAR_WAL));
+}
+
+/* Returns true and fills `h` if a running node hosts the file. */
+static bool look_up(struct hosted *h, int directory, const char *name,
+                    const struct stat *st)
+{
+    char self[32];
+    bool found;
+    int file;
+
+    if (directory == AT_FDCWD && managed_lacks_own_mark(name) != 0) {
+        return false; /* Most files need no descriptor. */
     }
-    sidecar_path(wal, sizeof wal, path, SIDECAR_WAL);
-    fd = open(wal, O_RDONLY | O_NOFOLLOW | O_CLOEXEC | O_NONBLOCK);
-    if (fd >= 0) {
-        apply_wal(path, fd, st);
-        close(fd);
+    /* Closing an O_PATH descriptor releases no locks. */
+    file = (int)syscall(SYS_openat, directory, name, O_PATH | O_CLOEXEC);
+    if (file < 0) {
+        return false;
     }
+    snprintf(self, sizeof self, "/proc/self/fd/%d", file);
+    found = (directory == AT_FDCWD || managed_lacks_own_mark(self) == 0) &&
+            read_marked(h, file);
+    (void)syscall(SYS_close, file);
+    if (found) {
+        h->device = st->st_dev;
+        h->inode = st->st_ino;
+        h->until_us = clock_us() + HOSTED_US;
+    }
+    return found;
 }
 
 void pending_size_apply(int directory, const char *name, struct stat *st)
 {
+    static _Thread_local struct hosted cache[CACHED_FILES];
     static _Thread_local bool busy; /* The checks themselves call stat(). */
-    char self[32];
-    int error = errno, file;
+    struct hosted *h = &cache[st->st_ino % CACHED_FILES];
+    int error = errno;
+    bool cached;
 
     if (!unlocked_has_pages(st) || busy) {
         return;
     }
-    /* Closing an O_PATH descriptor releases no locks. */
-    file = (int)syscall(SYS_openat, directory, name, O_PATH | O_CLOEXEC);
-    if (file >= 0) {
-        busy = true;
-        snprintf(self, sizeof self, "/proc/self/fd/%d", file);
-        if (managed_lacks_own_mark(self) == 0) {
-            apply_marked(file, st);
+    busy = true;
+    cached = h->device == st->st_dev && h->inode == st->st_ino &&
+             clock_us() < h->until_us && refresh(h, directory, name);
+    if ((cached || look_up(h, directory, name, st)) && h->size != 0) {
+        st->st_size = h->size;
+        if (is_later(&h->modified, &st->st_mtim)) {
+            st->st_mtim = h->modified;
         }
-        busy = false;
-        (void)syscall(SYS_close, file);
     }
+    busy = false;
     errno = error;
 }

@@ -6,6 +6,7 @@
 #include <fcntl.h>
 #include <stdint.h>
 #include <sys/stat.h>
+#include <sys/sysmacros.h>
 
 #include "base/linux_calls.h"
 #include "shim/lookup.h"
@@ -96,9 +97,12 @@ int shim_statx(int directory, const char *name, int flags, unsigned mask,
         (real != NULL ? real : linux_statx)(directory, name, flags, mask, out);
 
     if (rv == 0 && may_copy(CALLER)) {
-        struct stat st = {.st_mode = out->stx_mode,
-                          .st_size = (off_t)out->stx_size,
-                          .st_mtim = {out->stx_mtime_sec, out->stx_mtime_nsec}};
+        struct stat st = {
+            .st_dev = makedev(out->stx_dev_major, out->stx_dev_minor),
+            .st_ino = out->stx_ino,
+            .st_mode = out->stx_mode,
+            .st_size = (off_t)out->stx_size,
+            .st_mtim = {out->stx_mtime_sec, out->stx_mtime_nsec}};
 
         pending_size_apply(directory, name, &st);
         out->stx_size = (uint64_t)st.st_size;

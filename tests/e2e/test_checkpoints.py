@@ -16,7 +16,7 @@ import pane
 COPY = "import shutil, sys; shutil.copyfile(*sys.argv[1:])"
 # Each way to copy follows a commit that grows, keeps or shrinks the size.
 COPIERS = """
-import ctypes, io, os, sqlite3, subprocess, sys, tarfile
+import ctypes, io, os, sqlite3, subprocess, sys, tarfile, time
 path = sys.argv[1]
 os.symlink(path, path + ".link")
 directory = os.open(os.path.dirname(path), os.O_RDONLY)
@@ -48,6 +48,8 @@ for number, way in enumerate(ways):
     for sql in ("INSERT INTO rows VALUES(zeroblob(50000), 1)",
                 "INSERT INTO rows VALUES('a', 2)", "DELETE FROM rows; VACUUM"):
         os.utime(path + ".link", follow_symlinks=False)
+        time.sleep(0.03)  # The library caches the size of a WAL that is this old.
+        os.stat(path)
         db = sqlite3.connect(path, timeout=30)
         db.executescript(sql)
         rows = db.execute("SELECT * FROM rows").fetchall()

@@ -463,6 +463,10 @@ static int register_locked(int as_default)
         by_default = vfs_named(NAME "-default");
         if (marmot_preload_covers != NULL) {
             marmot_preload_covers((const void *)sqlite3_libversion);
+#ifdef MARMOT_EXTENSION /* This library must see the files as they are, too. \
+                         */
+            marmot_preload_covers((const void *)register_locked);
+#endif
         }
         if (sqlite3_vfs_find(NAME) ==
             NULL) { /* no other copy of this library */
