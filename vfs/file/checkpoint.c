@@ -45,6 +45,9 @@
 
 /* Written back in one call, so that something else may have its turn. */
 #define FRAMES_AT_ONCE 4096u
+/* A pass beside writers syncs after this many separate ranges of pages, so that
+ * a sync of the Raft log on the same disk does not queue behind all of them. */
+#define PACED_RANGES 128u
 /* Written in one system call. */
 #define RUN_BYTES WAL_PAGE_SIZE_MAX
 
@@ -62,6 +65,7 @@ struct pass {
     struct wal_index_header *h; /* It is &a->h if `held_back` is 0. */
     /* The wal-index counts this many of the last frames as not copied. */
     uint32_t held_back;
+    bool paced;    /* See PACED_RANGES. */
     bool complete; /* The database file has all frames of `h`. */
 };
 
@@ -228,6 +232,32 @@ static int move_stamped(struct apply *a, const struct moved_page *pages,
     return stamp_after_write(a) != 0 ? ERR_FOREIGN : err;
 }
 
+static uint32_t piece_length(const struct moved_page *pages, uint32_t count)
+{
+    uint32_t n = 0;
+
+    for (unsigned i = 0; i < PACED_RANGES && n < count; i++) {
+        n += run_length(pages + n, count - n);
+    }
+    return n;
+}
+
+/* The last piece is left for the caller's sync. */
+static int move_in_pieces(struct apply *a, const struct pass *p,
+                          const struct moved_page *pages, uint32_t count)
+{
+    int err = 0;
+
+    for (uint32_t n; err == 0 && count > 0; pages += n, count -= n) {
+        n = p->paced ? piece_length(pages, count) : count;
+        err = move_stamped(a, pages, n);
+        if (err == 0 && n < count) {
+            err = apply_sync_file(a, a->files.db);
+        }
+    }
+    return err;
+}
+
 static int resize_file(struct apply *a, int64_t size)
 {
     sqlite3_file *db = a->files.db;
@@ -318,7 +348,7 @@ static int backfill(struct apply *a, const struct pass *p, uint32_t after,
     }
     FAILPOINT("checkpoint.synced");
     info->backfill_attempted = safe;
-    err = count > 0 ? move_stamped(a, pages, count) : 0;
+    err = move_in_pieces(a, p, pages, count);
     FAILPOINT("checkpoint.moved");
     free(pages);
     if (err == 0 && p->complete && held_back == 0 &&
@@ -408,21 +438,21 @@ int apply_checkpoint_keeping_wal(struct apply *a, bool *complete)
 int apply_checkpoint_bulk(struct apply *a)
 {
     volatile struct wal_index_info *info = wal_index_info(&a->index);
-    struct wal_index_header h;
+    struct wal_index_header h = {0};
+    struct pass p = {.h = &h, .held_back = 1, .paced = true};
     uint32_t before, after;
-    bool complete;
     int err;
 
     do {
         before = info->backfilled;
-        err = apply_checkpoint_keeping_wal(a, &complete);
+        err = checkpoint(a, &p);
         after = info->backfilled;
         if (err != 0 || after <= before) {
             return err;
         }
         FAILPOINT("checkpoint.bulk");
         err = apply_sync_file(a, a->files.db);
-    } while (err == 0 && complete && read_beside_session(a, &h) == 0 &&
+    } while (err == 0 && p.complete && read_beside_session(a, &h) == 0 &&
              h.frames > after + APPLY_LAST_PASS_FRAMES &&
              h.frames - after < (after - before) / 2);
     return err;
