@@ -45,7 +45,7 @@ struct store {
     struct store_group *loaded; /* by group, until taken; NULL: not read */
     uv_async_t wake;
     uv_timer_t idle; /* nothing was written for a while: a checkpoint is free */
-    struct store_paths paths; /* It is constant after store_start(). */
+    struct store_paths paths;
     uv_timer_t path_check; /* It checks `paths` even if nothing is written. */
     unsigned handles;
     uv_mutex_t mutex;

@@ -3,7 +3,11 @@
 #include <errno.h>
 #include <stdio.h>
 
+#include "base/clock.h"
 #include "base/untimed_stat.h"
+
+/* Changes within one tick of the kernel's clock can have the same timestamp. */
+#define TICK_MS 20u
 
 int store_paths_init(struct store_paths *p, const char *directory,
                      bool has_ring)
@@ -11,6 +15,8 @@ int store_paths_init(struct store_paths *p, const char *directory,
     static const char *const names[] = {"store.db", "store.db-wal",
                                         "store.ring"};
 
+    *p = (struct store_paths){0};
+    snprintf(p->directory, sizeof p->directory, "%s", directory);
     p->count = has_ring ? 3 : 2;
     for (unsigned i = 0; i < p->count; i++) {
         struct store_path *file = &p->files[i];
@@ -44,4 +50,29 @@ const char *store_paths_lost(const struct store_paths *p)
         }
     }
     return NULL;
+}
+
+/* A time without a fraction may be too coarse to show a change. */
+static bool is_unchanged(const struct stat *a, const struct stat *b)
+{
+    return a->st_dev == b->st_dev && a->st_ino == b->st_ino &&
+           a->st_ctim.tv_sec == b->st_ctim.tv_sec &&
+           a->st_ctim.tv_nsec == b->st_ctim.tv_nsec && a->st_ctim.tv_nsec != 0;
+}
+
+bool store_paths_confirm(struct store_paths *p)
+{
+    struct stat st = {0};
+    bool old, found;
+
+    if (stat(p->directory, &st) != 0 || !is_unchanged(&st, &p->seen)) {
+        p->seen = st;
+        p->seen_ms = clock_ms();
+    } else if (p->settled) {
+        return true;
+    }
+    old = clock_ms() - p->seen_ms > TICK_MS;
+    found = store_paths_lost(p) == NULL;
+    p->settled = old && found;
+    return found;
 }

@@ -7,7 +7,8 @@
 
 #include <limits.h>
 #include <stdbool.h>
-#include <sys/types.h>
+#include <stdint.h>
+#include <sys/stat.h>
 
 struct store_path {
     char path[PATH_MAX];
@@ -18,6 +19,12 @@ struct store_path {
 struct store_paths {
     struct store_path files[3];
     unsigned count;
+    char directory[PATH_MAX];
+    /* Only store_paths_confirm() uses the remaining fields. */
+    struct stat seen; /* The directory has been like this since `seen_ms`. */
+    uint64_t seen_ms;
+    bool
+        settled; /* The files were found, and any later change alters `seen`. */
 };
 
 /* Records which files are in `directory` now. Returns 0 or -errno. */
@@ -27,5 +34,9 @@ int store_paths_init(struct store_paths *p, const char *directory,
 /* Returns a path that is known to have lost its file, or NULL. Any thread may
  * call this function. */
 const char *store_paths_lost(const struct store_paths *p);
+
+/* Returns true if store_paths_lost() finds nothing. It examines the files only
+ * if their directory has changed. Only the writer of a batch may call it. */
+bool store_paths_confirm(struct store_paths *p);
 
 #endif

@@ -71,7 +71,7 @@ int store_write_batch(struct store *s)
     }
     rv = FAILPOINT_ERROR("store.commit", SQLITE_FULL, write_batch(s));
     FAILPOINT("store.committed");
-    if (rv == SQLITE_OK && store_paths_lost(&s->paths) != NULL) {
+    if (rv == SQLITE_OK && !store_paths_confirm(&s->paths)) {
         return SQLITE_READONLY_DBMOVED;
     }
     return rv;

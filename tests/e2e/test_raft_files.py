@@ -1,6 +1,7 @@
 """The files of the Raft log are deleted or replaced under a running node."""
 
 import shutil
+import time
 
 import marmot
 from case import Case
@@ -17,12 +18,14 @@ class RaftFiles(Case):
                 cluster = self.cluster(1)
                 session = cluster.session(1)
                 self.writes(session, "CREATE TABLE t(a)")
+                time.sleep(0.05)  # The node then relies on the directory's timestamp.
+                self.writes(session, "INSERT INTO t VALUES(0)")
                 (cluster[1].raft / name).unlink()
                 session.send("sql", sql="INSERT INTO t VALUES(1)", parameters=[])
                 self.assertExits(cluster[1], f"{name} {LOST}")
                 session.kill()
                 rows = marmot.read_plain(cluster[1].path(), "SELECT a FROM t")
-                self.assertEqual(rows, [])
+                self.assertEqual(rows, [(0,)])
 
     def test_an_idle_node_exits_and_resumes_with_its_original_directory(self):
         cluster = self.cluster(1)
