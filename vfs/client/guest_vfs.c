@@ -33,6 +33,11 @@ static pid_t registrar;   /* the process in which that was */
  * know of it. */
 static sqlite3_vfs by_name, by_default;
 
+/* Since this version, SQLite resolves all symbolic links before it opens a
+ * file. The next open uses that result instead of resolving the path again. */
+#define RESOLVES_LINKS_VERSION_MIN 3039000
+static _Thread_local char resolved[256];
+
 /* ---- opening ------------------------------------------------------------- */
 
 /* Is the database refused, and why? `flags` are those of xOpen.
@@ -128,9 +133,17 @@ static bool has_call(const char *name)
     return base->iVersion >= 3 && base->xGetSystemCall(base, name) != NULL;
 }
 
+static char *resolve(const char *name)
+{
+    bool known = resolved[0] != '\0' && strcmp(name, resolved) == 0;
+
+    resolved[0] = '\0';
+    return known ? strdup(name) : path_resolve(name);
+}
+
 static struct guest_db *new_db(const char *name)
 {
-    char *path = path_resolve(name);
+    char *path = resolve(name);
     char *marker = path == NULL ? NULL : guest_path_marker(path);
     struct guest_db *db = NULL;
 
@@ -331,8 +344,16 @@ static int vfs_access(sqlite3_vfs *vfs, const char *name, int flags, int *out)
 static int vfs_full_pathname(sqlite3_vfs *vfs, const char *name, int size,
                              char *out)
 {
+    int rc = base->xFullPathname(base, name, size, out);
+
     (void)vfs;
-    return base->xFullPathname(base, name, size, out);
+    resolved[0] = '\0';
+    if (rc == SQLITE_OK && strlen(out) < sizeof resolved &&
+        sqlite3_libversion_number() >= RESOLVES_LINKS_VERSION_MIN &&
+        strcmp(base->zName, "unix") == 0) {
+        memcpy(resolved, out, strlen(out) + 1);
+    }
+    return rc;
 }
 
 static void *vfs_dl_open(sqlite3_vfs *vfs, const char *name)
