@@ -242,7 +242,8 @@ int check_unused(const char *file)
             return cli_fail("cannot use %s: %s", path, err_str(rv));
         }
         if (rv == 0 && !S_ISREG(st.st_mode)) {
-            return cli_fail("%s is not a regular file. Name a new file", path);
+            return cli_fail(
+                "%s exists, and is not a regular file. Name a new file", path);
         }
         /* A read-only connection leaves an empty -wal, which does no harm. */
         if (rv == 0 && (i == 0 || st.st_size > 0)) {
