@@ -197,8 +197,20 @@ static bool is_awaited(const struct node *n, const struct uuid *uuid)
     return false;
 }
 
+/* An abandoned import can leave the file of a dropped database bound to a newer
+ * database of the same name. rename_step() handles one that was renamed. */
+static bool is_bound_to_successor(const struct database *db)
+{
+    return db->m != NULL && !uuid_is_none(&db->follows) &&
+           uuid_equal(&db->follows, &db->files.disregarded) &&
+           !dropped_is_its(db) && strcmp(db->m->name, db->name) == 0;
+}
+
 bool db_group_waits(struct node *n, struct database *db)
 {
+    if (is_bound_to_successor(db)) {
+        dropped_part(n, db);
+    }
     if (db->m != NULL || uuid_is_none(&db->follows)) {
         return false;
     }

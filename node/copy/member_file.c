@@ -329,7 +329,7 @@ void member_file_disregard(struct database *db)
 
 void member_file_reconsider(struct database *db)
 {
-    if (db->m == NULL && uuid_is_none(&db->follows)) {
+    if (uuid_is_none(&db->follows)) {
         db->follows = db->files.disregarded;
     }
 }

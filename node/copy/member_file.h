@@ -51,7 +51,7 @@ int member_file_release_path(struct node *n, const char *path, const char *own);
 
 /* The database that the member file names is gone, so the file is a new one. */
 void member_file_disregard(struct database *db);
-/* Undoes member_file_disregard(), unless the file has another database now. */
+/* Undoes member_file_disregard(). */
 void member_file_reconsider(struct database *db);
 
 #endif

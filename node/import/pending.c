@@ -102,8 +102,9 @@ static void give_up(struct node *n, struct database *db, const char *why)
     log_error("order_given_up", "db=%s why=\"%s: %s\"", db->name,
               whose(db->import), why);
     /* A drop that the import would have overridden applies to the file again,
-     * unless an enrollment of the file may be in flight. */
-    if (!db->import->first && (!is_installed(db) || db->import->tried > 0)) {
+     * unless the cluster may have taken the file's new content. */
+    if (!db->import->first &&
+        (!is_installed(db) || (db->import->tried > 0 && db->m == NULL))) {
         member_file_reconsider(db);
     }
     end(n, db);

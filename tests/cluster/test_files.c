@@ -416,13 +416,12 @@ static void an_import_saves_what_each_node_had(void **state)
 }
 
 /* B abandons the import, because it is a replica. */
-static void an_abandoned_import_does_not_override_a_drop(void **state)
+static void abandon_an_import_after_a_drop(bool recreated)
 {
     struct sim *s = create(1, 1);
     struct file_state other;
     char why[256];
 
-    (void)state;
     file_bring_new(file_of(s, A));
     write_on(start(s), A, 5);
     assert_converges(s);
@@ -432,10 +431,21 @@ static void an_abandoned_import_does_not_override_a_drop(void **state)
     assert_int_equal(
         commands_drop(&s->nodes[A].node, "shops", NULL, why, sizeof why), 0);
     pass(s, SECOND);
+    if (recreated) {
+        write_on(s, A, 1);
+    }
     node_start(&s->nodes[B]);
     pass(s, 5 * SECOND);
-    assert_int_equal(file_now(file_of(s, B))->pages, 0);
+    assert_int_equal(file_now(file_of(s, B))->sum,
+                     file_now(file_of(s, A))->sum);
     sim_free(s);
+}
+
+static void an_abandoned_import_does_not_override_a_drop(void **state)
+{
+    (void)state;
+    abandon_an_import_after_a_drop(false);
+    abandon_an_import_after_a_drop(true);
 }
 
 /* Node B has no writer, so it also appends the stream in batches. */
