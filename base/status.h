@@ -32,6 +32,9 @@ struct group_status {
     bool by_hand;       /* Leadership was moved there manually. */
     const char *role;   /* This node's role in the shard. */
     bool quorum;        /* The shard can commit, as far as this node knows. */
+    /* These count the shard's configuration, which can lag behind the roles
+     * that were requested. Both are 0 until this node has a configuration. */
+    unsigned voters, connected_voters;
     uint64_t term, commit, applied, last;
     uint64_t log_entries, log_bytes;
     uint64_t leader_changes, lease_handovers; /* counted by the node */

@@ -46,6 +46,7 @@ void groups_view_group(const struct groups *g, unsigned group,
                        struct group_status *out)
 {
     const struct group *one;
+    uint64_t voters[NODES_MAX];
 
     assert(group < g->options.shards);
     one = g->groups[group];
@@ -61,7 +62,11 @@ void groups_view_group(const struct groups *g, unsigned group,
         .log_bytes = core_bytes(one->core) + one->pending_bytes,
         .preferred = one->preferred,
         .by_hand = one->by_hand,
+        .voters = groups_voters(g, group, voters),
         .role = role_of(one)};
+    for (unsigned i = 0; i < out->voters; i++) {
+        out->connected_voters += groups_is_connected(g, voters[i]);
+    }
 }
 
 const struct histogram *groups_view_syncs(const struct groups *g)

@@ -97,8 +97,6 @@ void summary_add_peer(struct summary *s, const struct peer_status *p)
 
     s->members++;
     s->connected += p->connected;
-    s->voters += !p->replica;
-    s->connected_voters += !p->replica && p->connected;
     if (!p->connected) {
         (void)address_split(p->address, host);
         snprintf(s->absent + used, sizeof s->absent - used,
@@ -117,6 +115,16 @@ void summary_add_singleton(struct summary *s, const struct pane_singleton *role)
 
 void summary_add_shard(struct summary *s, const struct group_status *g)
 {
+    unsigned majority = g->voters / 2 + 1;
+    unsigned spare =
+        g->connected_voters > majority ? g->connected_voters - majority : 0;
+
+    if (s->shards == 0 || spare < s->spare_voters) {
+        s->spare_voters = spare;
+    }
+    if (g->voters > 0 && g->connected_voters < majority) {
+        s->too_few_voters = true;
+    }
     s->shards++;
     s->without_quorum = s->without_quorum || !g->quorum;
 }
@@ -130,9 +138,7 @@ const struct member_lag *summary_lag(const struct summary *s, uint64_t node)
 
 unsigned summary_may_lose(const struct summary *s, const struct pane_node *n)
 {
-    unsigned majority = s->voters / 2 + 1;
-    unsigned spare =
-        s->connected_voters > majority ? s->connected_voters - majority : 0;
+    unsigned spare = s->spare_voters;
 
     if (n->single_copies > 0) {
         return 0;
@@ -177,7 +183,7 @@ enum condition summary_verdict(const struct summary *s,
     const char *problem = node_problem(n->health);
     unsigned degraded = s->by_condition[CONDITION_DEGRADED];
 
-    if (problem == NULL && s->connected_voters <= s->voters / 2) {
+    if (problem == NULL && s->too_few_voters) {
         problem = node_problem(PANE_NO_QUORUM);
     }
     if (problem != NULL) {

@@ -29,9 +29,11 @@ struct summary {
     unsigned may_lose;  /* This is the lowest of any database. */
     struct member_lag lags[NODES_MAX];
     unsigned n_lags;
-    unsigned members, connected, voters, connected_voters;
-    char absent[512];    /* This names the members that are not connected. */
-    bool without_quorum; /* Some shard cannot commit. */
+    unsigned members, connected;
+    unsigned spare_voters; /* Every shard can lose this many more voters. */
+    bool too_few_voters;   /* Some shard has no connected majority. */
+    char absent[512];      /* This names the members that are not connected. */
+    bool without_quorum;   /* Some shard cannot commit. */
     unsigned shards;
     /* This names a singleton with a problem, preferably one that is down. */
     char singleton[DB_NAME_MAX + 64];

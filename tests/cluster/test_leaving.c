@@ -10,6 +10,7 @@
 #include "node/catalog/commands.h"
 #include "node/cluster/membership.h"
 #include "node/cluster/role.h"
+#include "pane/summary.h"
 #include "tests/cluster/pass.h"
 #include "tests/sim/check.h"
 
@@ -136,6 +137,35 @@ static void expect_a_majority_of(struct sim *s, unsigned voters)
     }
 }
 
+/* The simulation has no control pane, so this collects what the pane would. */
+static enum condition verdict_of_a(const struct sim *s)
+{
+    const struct node *a = &s->nodes[A].node;
+    struct summary summary = {0};
+    char text[TEXT_MAX];
+
+    for (unsigned i = 0; i < a->n_members; i++) {
+        const struct groups_member *m = &a->members[i];
+        const struct peer_status peer = {
+            .id = m->id,
+            .address = m->address,
+            .replica = m->replica,
+            .connected = groups_is_connected(a->groups, m->id)};
+        summary_add_peer(&summary, &peer);
+    }
+    for (unsigned i = 0; i < a->options->shards; i++) {
+        uint64_t ids[NODES_MAX];
+        struct group_status shard = {.voters =
+                                         groups_voters(a->groups, i, ids)};
+        for (unsigned k = 0; k < shard.voters; k++) {
+            shard.connected_voters += groups_is_connected(a->groups, ids[k]);
+        }
+        summary_add_shard(&summary, &shard);
+    }
+    return summary_verdict(&summary, &(struct pane_node){.health = PANE_OK},
+                           text, sizeof text);
+}
+
 static void a_removal_waits_while_the_majority_needs_the_vote(void **state)
 {
     struct sim *s = start();
@@ -165,8 +195,13 @@ static void a_demotion_waits_while_the_majority_needs_the_vote(void **state)
         role_change(&s->nodes[A].node, C + 1, true, &left, why, sizeof why), 0);
     node_turn_soon(&s->nodes[A]);
     expect_a_majority_of(s, 3);
+    assert_int_equal(verdict_of_a(s), CONDITION_DEGRADED);
     silence_b(s, false);
     expect_a_majority_of(s, 2);
+    assert_int_equal(verdict_of_a(s), CONDITION_HEALTHY);
+    silence_b(s, true);
+    pass(s, 30 * SECOND);
+    assert_int_equal(verdict_of_a(s), CONDITION_UNHEALTHY);
     sim_free(s);
 }
 
