@@ -118,6 +118,13 @@ void descriptors_step(struct node *n, struct database *db)
     }
 }
 
+static void release_index(struct database *db)
+{
+    if (db->apply != NULL && !is_in_use(db)) {
+        apply_release_index(db->apply);
+    }
+}
+
 static void release_indexes(struct descriptors *d, uint32_t unused_ticks)
 {
     struct list *l;
@@ -129,9 +136,14 @@ static void release_indexes(struct descriptors *d, uint32_t unused_ticks)
             return;
         }
         list_remove(l);
-        if (db->apply != NULL && !is_in_use(db)) {
-            apply_release_index(db->apply);
-        }
+        release_index(db);
+    }
+}
+
+void descriptors_checked(struct database *db)
+{
+    if (list_empty(&db->descriptors.mapped)) {
+        release_index(db);
     }
 }
 

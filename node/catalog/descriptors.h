@@ -35,6 +35,9 @@ void descriptors_step(struct node *n, struct database *db);
 void descriptors_forget(struct node *n, struct database *db);
 /* Call this once a second. */
 void descriptors_tick(struct node *n);
+/* Releases the -shm of an idle database again, after a check has read it. One
+ * read makes 32 KiB resident. */
+void descriptors_checked(struct database *db);
 
 /* Returns true if the node cannot host one more database, with the reason and
  * the remedy in `why`. A database that `exists` in the cluster, or was hosted

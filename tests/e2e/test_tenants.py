@@ -6,6 +6,7 @@ import os
 import re
 import resource
 import threading
+import time
 
 import marmot
 import tenants
@@ -17,6 +18,13 @@ import pane
 
 def warnings(node):
     return "\n".join(pane.status(node)["health"]["warnings"])
+
+
+def resident_indexes(node):
+    """Returns the resident KiB of each -shm that the node maps."""
+    with open(f"/proc/{node.process.pid}/smaps") as smaps:
+        found = re.findall(r"\.db-shm\n.*?Rss: +(\d+)", smaps.read(), re.DOTALL)
+    return [int(size) for size in found]
 
 
 class Tenants(Case):
@@ -62,6 +70,16 @@ class Idle(Tenants):
             self.assertRefused(plain, "INSERT INTO t VALUES(1)")
         self.assertEqual(self.insert(cluster[2], "t0"), 2)
         self.assertEqual(self.insert(cluster[1], "t0"), 3)
+
+    def test_the_periodic_check_leaves_no_index_in_memory(self):
+        node = self.start(1, 3)[1]
+
+        def stays_released():
+            before = resident_indexes(node)
+            time.sleep(0.6)  # The node checks the files every 250 ms.
+            return before == resident_indexes(node) == [0, 0, 0]
+
+        self.assertTrue(eventually(stays_released), resident_indexes(node))
 
 
 class Limits(Tenants):

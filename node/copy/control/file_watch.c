@@ -22,6 +22,7 @@
 #include "base/out_of_memory.h"
 #include "base/probe.h"
 #include "node/catalog/db_group.h"
+#include "node/catalog/descriptors.h"
 #include "node/catalog/detach.h"
 #include "node/copy/changed.h"
 #include "node/copy/hard_links.h"
@@ -314,6 +315,7 @@ static void look_at(struct node *n, struct database *db)
     }
     changed_look(db);
     look_at_index(n, db);
+    descriptors_checked(db);
     (void)job_file_changed(db); /* It counts the hard links. */
 }
 
