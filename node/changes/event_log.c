@@ -14,6 +14,7 @@
 #include "base/err.h"
 #include "base/new_file.h"
 #include "base/probe.h"
+#include "base/untimed_stat.h"
 
 #define ASIDE_MAX 1000u
 #define FLUSH_BYTES (1u << 20)
@@ -165,6 +166,7 @@ static int open_newest(struct event_log *l, uint64_t first,
         return rv;
     }
     l->fd = fd;
+    l->inode = st.st_ino;
     l->first = first;
     l->size = complete;
     return 0;
@@ -301,20 +303,19 @@ static int cut_file(const struct event_log *l, uint64_t first, uint64_t txid)
 bool event_log_is_damaged(const struct event_log *l)
 {
     char path[PATH_MAX];
-    struct stat named, opened;
-    int rv;
+    struct stat named;
 
     if (l->fd < 0 && l->size == 0) {
         return probe_path(l->dir) == ERR_NOT_FOUND;
     }
-    rv = path_of(l, l->first, path);
-    rv = rv != 0 ? rv : probe_stat(path, &named);
-    if (rv != 0) {
-        return rv == ERR_NOT_FOUND;
+    if (path_of(l, l->first, path) != 0) {
+        return false;
+    }
+    if (untimed_stat(path, 0, &named) != 0) {
+        return probe_error(errno) == ERR_NOT_FOUND;
     }
     return (uint64_t)named.st_size < l->size ||
-           (l->fd >= 0 && fstat(l->fd, &opened) == 0 &&
-            opened.st_ino != named.st_ino);
+           (l->fd >= 0 && named.st_ino != l->inode);
 }
 
 /* The file is closed while the database is idle, and after a failed abort. */
@@ -360,6 +361,7 @@ int event_log_cut(struct event_log *l, uint64_t txid)
 static int next_file(struct event_log *l, uint64_t txid)
 {
     char path[PATH_MAX];
+    struct stat st;
     int rv = path_of(l, txid, path), fd;
 
     if (rv != 0) {
@@ -369,13 +371,14 @@ static int next_file(struct event_log *l, uint64_t txid)
     if (fd < 0) {
         return -errno;
     }
-    rv = folder_sync_of(path);
+    rv = fstat(fd, &st) == 0 ? folder_sync_of(path) : -errno;
     if (rv != 0) {
         close(fd);
         return rv;
     }
     close_file(l);
     l->fd = fd;
+    l->inode = st.st_ino;
     l->first = txid;
     l->size = 0;
     l->oldest = l->oldest == 0 ? txid : l->oldest;

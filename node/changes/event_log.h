@@ -25,9 +25,10 @@ size_t event_log_find(const char *bytes, size_t len, uint64_t after);
 struct event_log {
     char dir[PATH_MAX];
     char history[ROWS_HISTORY_BYTES];
-    uint64_t keep; /* This is the limit for `bytes`. */
-    uint64_t last; /* Events are durable up to this txid; 0 if none are. */
-    int fd;        /* This is the newest file, or -1 if it is closed. */
+    uint64_t keep;  /* This is the limit for `bytes`. */
+    uint64_t last;  /* Events are durable up to this txid; 0 if none are. */
+    int fd;         /* This is the newest file, or -1 if it is closed. */
+    uint64_t inode; /* This identifies the file of `fd`. */
     /* These are the newest file's first txid and its synced size in bytes. */
     uint64_t first, size;
     uint64_t pending; /* This many bytes are written but not synced. */

@@ -96,12 +96,12 @@ static void unmap(const char *bytes, uint64_t size)
 }
 
 /* Returns 0 if nothing lies between `after` and this file, or if its first line
- * covers that gap. Otherwise returns ERR_NOT_FOUND or -errno. */
+ * covers that gap. Otherwise returns ERR_NOT_FOUND or -errno. Sets *place if it
+ * reads that line. */
 static int check_follows(const struct lines_reader *r, uint64_t first,
-                         uint64_t after)
+                         uint64_t after, struct rows_place *place)
 {
     const char *bytes = NULL;
-    struct rows_place place;
     struct stat st;
     uint64_t since;
     int fd, rv = ERR_NOT_FOUND;
@@ -119,7 +119,7 @@ static int check_follows(const struct lines_reader *r, uint64_t first,
         rv = -errno;
     }
     if (bytes != NULL) {
-        if (is_step(bytes, (size_t)st.st_size, &place, &since) &&
+        if (is_step(bytes, (size_t)st.st_size, place, &since) &&
             since <= after) {
             rv = 0;
         }
@@ -194,6 +194,29 @@ static void add_events(struct lines_reader *r, const char *bytes, size_t len)
     }
 }
 
+static int add_gap(struct lines_reader *r, const char *history, uint64_t txid,
+                   const char *why)
+{
+    struct buf gap;
+    int rv;
+
+    buf_init(&gap, CHUNK_BYTES);
+    rv = rows_json_gap(
+        &(struct rows_source){.db = strrchr(r->dir, '/') + 1,
+                              .history = history,
+                              .txid = txid,
+                              .rows = 1,
+                              .time_ms = (int64_t)time(NULL) * 1000,
+                              .several = true,
+                              .since = r->after},
+        why, &gap);
+    if (rv == 0) {
+        add_events(r, (char *)gap.data, gap.len);
+    }
+    buf_close(&gap);
+    return rv;
+}
+
 /* ---- finding the offset -------------------------------------------------- */
 
 /* A node that was offline has one step for many transactions. A client that got
@@ -224,7 +247,6 @@ static bool stops_at(const struct lines_reader *r, const char *bytes,
 static int pass_step(struct lines_reader *r, const char *bytes, uint64_t size)
 {
     struct rows_place place;
-    struct buf gap;
     int rv;
 
     if (stops_at(r, bytes + r->at, size - r->at, &place)) {
@@ -234,22 +256,27 @@ static int pass_step(struct lines_reader *r, const char *bytes, uint64_t size)
     if (!becomes_gap(r, bytes + r->at, size - r->at, &place)) {
         return 0;
     }
-    buf_init(&gap, CHUNK_BYTES);
-    rv = rows_json_gap(
-        &(struct rows_source){.db = strrchr(r->dir, '/') + 1,
-                              .history = place.history,
-                              .txid = place.txid,
-                              .rows = 1,
-                              .time_ms = (int64_t)time(NULL) * 1000,
-                              .several = true,
-                              .since = r->after},
-        "this node was away, and has one step for all of that", &gap);
+    rv = add_gap(r, place.history, place.txid,
+                 "this node was away, and has one step for all of that");
     if (rv == 0) {
-        add_events(r, (char *)gap.data, gap.len);
         r->at = event_log_find(bytes, size, place.txid);
     }
-    buf_close(&gap);
     return rv;
+}
+
+/* Handles a missing file between two others like a stored gap up to `txid`. */
+static int pass_missing(struct lines_reader *r, const char *history,
+                        uint64_t txid)
+{
+    if (r->raw && txid > r->pass_upto) {
+        r->hole = txid;
+        return 0;
+    }
+    if (r->strict.on) {
+        r->after = txid;
+        return 0;
+    }
+    return add_gap(r, history, txid, "another program deleted an event file");
 }
 
 static int seek(struct lines_reader *r, uint64_t size)
@@ -302,7 +329,7 @@ int lines_reader_open(struct lines_reader *r, const char *dir, uint64_t after)
     rv = find_files(r, after + 1, &with, &behind);
     return rv != 0 || with != 0 || behind == 0
                ? rv
-               : check_follows(r, behind, after);
+               : check_follows(r, behind, after, &(struct rows_place){0});
 }
 
 void lines_reader_close(struct lines_reader *r)
@@ -311,9 +338,11 @@ void lines_reader_close(struct lines_reader *r)
     buf_close(&r->out);
 }
 
-/* Opens the next file. Also returns 0 if there is no next file yet. */
+/* Opens the next file. Also returns 0 if there is no next file yet, or if
+ * the reader stops at a hole. */
 static int next_file(struct lines_reader *r)
 {
+    struct rows_place place = {0};
     uint64_t with, behind, next;
     int rv = find_files(r, r->fd < 0 ? r->after + 1 : r->first, &with, &behind);
 
@@ -321,8 +350,12 @@ static int next_file(struct lines_reader *r)
     if (rv != 0 || next == 0) {
         return rv;
     }
-    rv = next == with ? 0 : check_follows(r, next, r->after);
-    if (rv != 0) {
+    rv = next == with ? 0 : check_follows(r, next, r->after, &place);
+    /* -changes-keep would have deleted the earlier file `with` first. */
+    if (rv == ERR_NOT_FOUND && with != 0 && place.txid != 0 && !r->in_line) {
+        rv = pass_missing(r, place.history, next - 1);
+    }
+    if (rv != 0 || r->hole != 0) {
         return rv;
     }
     close_file(r);
@@ -339,14 +372,15 @@ static int next_file(struct lines_reader *r)
 static int size_of(const struct lines_reader *r,
                    const struct lines_shown *shown, uint64_t *size)
 {
-    struct stat st;
+    /* fstat() would slow the writer, as base/untimed_stat.h explains. */
+    off_t end = lseek(r->fd, 0, SEEK_END);
 
-    if (fstat(r->fd, &st) != 0) {
+    if (end < 0) {
         return -errno;
     }
-    *size = r->first == shown->first ? shown->size : (uint64_t)st.st_size;
+    *size = r->first == shown->first ? shown->size : (uint64_t)end;
     /* Reading a mapping beyond the end of a truncated file raises SIGBUS. */
-    return *size <= (uint64_t)st.st_size ? 0 : ERR_NOT_FOUND;
+    return *size <= (uint64_t)end ? 0 : ERR_NOT_FOUND;
 }
 
 /* Returns the end of the line at `at`, but looks at most one chunk ahead. Only
@@ -486,7 +520,7 @@ int lines_reader_fill(struct lines_reader *r, const struct lines_shown *shown)
         } else if (rv == 0 && (r->fd < 0 || r->first < shown->first)) {
             uint64_t first = r->first;
             rv = next_file(r);
-            if (rv == 0 && (r->fd < 0 || r->first == first)) {
+            if (rv == 0 && r->hole == 0 && (r->fd < 0 || r->first == first)) {
                 rv = ERR_NOT_FOUND; /* A file of `shown` has been deleted. */
             }
         } else {

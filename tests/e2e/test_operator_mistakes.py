@@ -8,7 +8,7 @@ import lines
 import marmot
 from case import Case
 from marmot import eventually
-from test_publish import PROGRAM
+from test_publish import PROGRAM, STRICT
 
 from pane import command
 
@@ -60,6 +60,33 @@ class Events(lines.LinesCase):
         session.sql("INSERT INTO t VALUES('last', 'secret')")
         self.assertTrue(eventually(lambda: "last" in out.read_text()))
         self.assertEqual(self.events(node), ["gap", "c"])
+
+    def test_a_file_deleted_between_others_becomes_a_gap(self):
+        cluster = self.cluster(1, start=False)
+        node = self.start(cluster[1], "-changes-keep", 1 << 20).wait_ready()
+        with marmot.Session(node.path(), busy_ms=20000) as session:
+            session.sql("CREATE TABLE t(a)")
+            for _ in range(2):  # Each row fills a file.
+                session.sql("INSERT INTO t VALUES(hex(zeroblob(140000)))")
+            session.sql("INSERT INTO t VALUES('last')")
+        self.assertBecomes(lambda: self.events(node), ["schema", "c", "c", "c"])
+        node.stop()
+        _, middle, _ = sorted(node.folder.glob("changes/main/*.jsonl"))
+        middle.unlink()
+
+        program, flags = cluster.folder / "program.py", []
+        program.write_text(STRICT + PROGRAM)
+        plain, strict = cluster.folder / "exec", cluster.folder / "debezium+exec"
+        for out in plain, strict:
+            out.touch()
+            flags += ["-publish", f"{out.name}:{marmot.PYTHON} {program} {out}"]
+        self.start(node, *flags).wait_ready()
+        for out in plain, strict:
+            self.assertTrue(eventually(lambda o=out: "last" in o.read_text()))
+        self.assertIn('"since":2,"txid":3,', plain.read_text())
+        self.assertNotIn('"gap"', strict.read_text())
+        node.wait_log("gap 2-3")
+        self.assertEqual(self.events(node), ["schema", "c", "gap", "c"])
 
     def test_two_nodes_cannot_share_a_directory(self):
         first, second = (self.cluster(1, start=False)[1] for _ in range(2))

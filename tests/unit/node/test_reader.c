@@ -2,11 +2,13 @@
  * they are durable. */
 #include "node/changes/reader.h"
 
+#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "base/err.h"
+#include "base/untimed_stat.h"
 #include "node/changes/event_log.h"
 #include "tests/unit/vfs/databases.h"
 
@@ -15,6 +17,21 @@ struct world {
     struct event_log lines;
     struct lines_shown shown;
 };
+
+/* These replace the C library's functions, to count requests for file times. */
+static unsigned timed_stats;
+
+int stat(const char *file, struct stat *buf)
+{
+    timed_stats++;
+    return fstatat(AT_FDCWD, file, buf, 0);
+}
+
+int fstat(int fd, struct stat *buf)
+{
+    timed_stats++;
+    return fstatat(fd, "", buf, AT_EMPTY_PATH);
+}
 
 static int setup(void **state)
 {
@@ -332,12 +349,33 @@ static void a_raw_line_may_be_long(void **state)
     lines_reader_close(&r);
 }
 
+static void a_commit_and_its_reader_ask_for_no_file_times(void **state)
+{
+    struct world *w = *state;
+    struct lines_reader r;
+    struct stat st;
+    char ids[2000];
+
+    append(w, 1, 1);
+    timed_stats = 0;
+    assert_int_equal(untimed_stat(w->dir, 0, &st), 0);
+    if (timed_stats > 0) {
+        skip(); /* This system forbids statx(). */
+    }
+    assert_int_equal(lines_reader_open(&r, w->dir, 0), 0);
+    append(w, 2, 1);
+    assert_int_equal(read_all(w, &r, ids), 2);
+    lines_reader_close(&r);
+    assert_int_equal(timed_stats, 0);
+}
+
 int main(void)
 {
 #define T(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
     const struct CMUnitTest tests[] = {
         T(they_begin_behind_any_transaction),
         T(they_go_on_in_the_next_file),
+        T(a_commit_and_its_reader_ask_for_no_file_times),
         T(what_is_not_kept_is_said),
         T(a_gap_is_told_as_a_line),
         T(nothing_is_shown_before_it_is_durable),
