@@ -3,6 +3,7 @@
  * where it is, and they must stay with it. */
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -78,9 +79,21 @@ static bool has_writer(const char *database)
     return has;
 }
 
+/* A copy of -db-dir that consists of hard links shares the claim file. */
+static bool is_claimed(const char *database)
+{
+    int top = (int)managed_claim_find(database);
+    char claim[PATH_MAX + sizeof CLAIM_FILE];
+    struct stat st;
+
+    snprintf(claim, sizeof claim, "%.*s" CLAIM_FILE, top, database);
+    return top > 0 && (lstat(claim, &st) != 0 || st.st_nlink == 1 ||
+                       anchored_is_claim(claim));
+}
+
 static bool is_managed(const char *database)
 {
-    return managed_claim_find(database) > 0 || local_has_node(database);
+    return is_claimed(database) || local_has_node(database);
 }
 
 /* `source` and `target` are the databases that `from` and `to` belong to. */
