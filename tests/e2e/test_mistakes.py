@@ -18,12 +18,16 @@ class Mistakes(RecoveryCase):
         for flags in (), ("-socket-dir", self.folder / "sockets"):
             node = self.site(1, *EXPLICIT, *flags, archives=False)[1]
             self.add(node, "a.db", "a")
-            for copy in "cp -al", "cp -as":
+            self.add(node, "a.db", "b")  # This commit is in the -wal.
+            move = "mv new.db copy/a.db"
+            # A symbolic link leads to the live database, so it must be deleted first.
+            delete_first = f"if {move}; then exit 1; fi; rm copy/a.db; {move}"
+            for copy, replace in ("cp -al", move), ("cp -as", delete_first):
                 marmot.make_database(node.folder / "new.db", "CREATE TABLE u(a)")
-                for call in "true", "mv copy/a.db copy/b.db", "mv new.db copy/a.db":
+                for call in "true", "mv copy/a.db copy/b.db", replace:
                     self.shell(node, f"{copy} $PWD/data copy; {call}; rm -r copy")
-            self.add(node, "a.db", "b")
-            self.assert_values(node, "a.db", "ab")
+            self.add(node, "a.db", "c")
+            self.assert_values(node, "a.db", "abc")
             self.assertNotIn("dropped db=a.db", node.log())
             self.shell(node, "cp -al data copy; rm data/a.db")
             node.wait_log("dropped db=a.db")
