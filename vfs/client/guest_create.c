@@ -211,6 +211,7 @@ void guest_create_unlock(struct guest_db *db)
     static const struct wal_state none;
 
     guest_attached_end(&db->client);
+    guest_wait_end();
     guest_client_unlock(&db->client,
                         db->fresh.accepted ? UNLOCK_PUBLISHED : UNLOCK_NOTHING,
                         db->fresh.accepted ? &none : NULL, false);

@@ -222,6 +222,7 @@ int guest_unlock_write(struct guest_db *db)
     }
     db->writer = false;
     guest_attached_end(&db->client);
+    guest_wait_end();
     FAILPOINT("guest.told");
     return let_slot_go(db);
 }

@@ -31,7 +31,8 @@ void guest_wait_refused(uint64_t began_us);
  * refused as well. */
 bool guest_wait_goes_on(void);
 
-/* It was granted: the next wait is another one. */
+/* The thread has got or released a write lock, so its next wait is a new one.
+ */
 void guest_wait_end(void);
 
 /* xSleep over the base VFS. */
