@@ -241,19 +241,21 @@ class FailingSync(Directed):
         self.assertEqual(len(failed), 1, calls)
         self.assertEqual(calls[failed[0] + 1:], [])
 
-    def write_until(self, session, over):
+    def write_until(self, session, over, row_bytes=30_000, pause=0):
         """Rows until `over`; how many were acknowledged."""
         count, end = 0, time.monotonic() + 60
         while not over():
             self.assertLess(time.monotonic(), end, "the node did not stop")
             try:
-                session.sql("INSERT INTO rows VALUES(randomblob(30000), 1)")
+                session.sql("INSERT INTO rows VALUES(randomblob(?), 1)",
+                            row_bytes)
                 count += 1
+                time.sleep(pause)
             except marmot.SqlError:
                 time.sleep(0.01)
         return count
 
-    def survives(self, when, why, *names):
+    def survives(self, when, why, *names, **load):
         cluster = self.cluster(hurt=False)
         node = cluster[2]
         session = cluster.session(1, busy_ms=20000)
@@ -261,7 +263,8 @@ class FailingSync(Directed):
         self.writes(cluster.session(2, busy_ms=5000), INSERT)
         tracer, trace = self.fail_a_sync(node, when,
                                          *(node.folder / n for n in names))
-        count = 2 + self.write_until(session, lambda: not node.running())
+        count = 2 + self.write_until(session, lambda: not node.running(),
+                                     **load)
         self.assertEqual(node.wait_exit(), 1)
         self.assertRegex(node.log(), why)
         self.assertOneFailedAndNoneFollowed(tracer, trace)
@@ -277,8 +280,10 @@ class FailingSync(Directed):
                       "raft/store.db", "raft/store.db-wal", "raft/store.ring")
 
     def test_of_a_checkpoint_of_the_log(self):
+        """An idle store checkpoints after 1 MB. Under constant load, entries
+        can be compacted while still in the ring and never reach store.db."""
         self.survives(1, "fatal the Raft log cannot checkpoint: disk I/O",
-                      "raft/store.db")
+                      "raft/store.db", row_bytes=1_500_000, pause=0.3)
 
     def test_of_the_wal_before_it_is_written_back(self):
         self.survives(1, r"fatal database \S+ cannot be written to its",
