@@ -10,6 +10,7 @@
 #include "base/err.h"
 #include "base/limits.h"
 #include "base/linux_calls.h"
+#include "base/saved_file.h"
 #include "base/sidecar.h"
 #include "shim/names/internal.h"
 #include "shim/syscall/unlocked.h"
@@ -225,7 +226,9 @@ static int import_at_fixed_path(const char *from, const char *to)
 
 static int move_in(const char *from, const char *to, unsigned flags)
 {
-    int rv = import_into_directory(from, to, flags);
+    int rv = saved_file_matches(strrchr(to, '/') + 1) && !local_has_node(to)
+                 ? FILE_OUTSIDE
+                 : import_into_directory(from, to, flags);
 
     if (rv == FILE_OUTSIDE && local_has_node(to)) {
         rv = import_at_fixed_path(from, to);
