@@ -95,16 +95,39 @@ static bool is_guarded_sidecar(const char *suffix, int flags)
             (flags & (O_WRONLY | O_TRUNC)) != 0);
 }
 
-static bool refuses_overwrite(const char *name)
+/* Returns the allocated path of the hosted database `name`, or NULL. */
+static char *resolve_hosted(const char *name)
 {
     struct stat st;
     char *path = stat(name, &st) == 0 && unlocked_has_pages(&st)
                      ? path_resolve(name)
                      : NULL;
-    bool refused = path != NULL && unlocked_is_hosted(path) && refuse(path);
+
+    if (path != NULL && !unlocked_is_hosted(path)) {
+        free(path);
+        return NULL;
+    }
+    return path;
+}
+
+static bool refuses_overwrite(const char *name)
+{
+    char *path = resolve_hosted(name);
+    bool refused = path != NULL && refuse(path);
 
     free(path);
     return refused;
+}
+
+bool guard_is_hosted(const char *name)
+{
+    int error = errno;
+    char *path = name == NULL ? NULL : resolve_hosted(name);
+    bool hosted = path != NULL;
+
+    free(path);
+    errno = error;
+    return hosted;
 }
 
 bool guard_refuses_open(const char *name, int flags, const void *caller)

@@ -18,6 +18,9 @@ bool guard_refuses_open(const char *name, int flags, const void *caller);
 bool guard_refuses_write(int fd, const void *bytes, size_t len, off_t offset);
 bool guard_refuses_truncate(int fd);
 
+/* Returns true if `name` is a hosted database with content. */
+bool guard_is_hosted(const char *name);
+
 /* The program has opened `fd` for writing. */
 void guard_opened(int fd);
 /* An SQLite that has our VFS has locked `fd`, so the VFS checks its writes. */

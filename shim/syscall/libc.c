@@ -285,17 +285,23 @@ static bool is_spurious_interrupt(const char *name)
     return errno == EINTR && (stat(name, &st) != 0 || S_ISREG(st.st_mode));
 }
 
-/* The writes of a stream do not come here, so it counts as an overwrite. Mode
- * "a" passes, because programs use it to make sure that a file exists. */
+/* The writes of a stream do not come here, so the mode decides. With "r+", a
+ * hosted database is opened for reading only: GDAL reads the header in that
+ * mode before it calls SQLite. Mode "a" passes, because programs use it to make
+ * sure that a file exists. */
 static FILE *open_stream(int which, const char *name, const char *mode)
 {
+    bool updates = mode[0] == 'r' && strchr(mode, '+') != NULL;
+    int flags = updates ? O_WRONLY : O_WRONLY | O_TRUNC;
     FILE *stream;
     int error;
 
-    if ((mode[0] == 'w' || (mode[0] == 'r' && strchr(mode, '+') != NULL)) &&
-        guard_refuses_open(name, O_WRONLY | O_TRUNC, NULL)) {
+    if ((updates || mode[0] == 'w') && guard_refuses_open(name, flags, NULL)) {
         errno = EACCES;
         return NULL;
+    }
+    if (updates && guard_is_hosted(name)) {
+        mode = strchr(mode, 'e') != NULL ? "re" : "r";
     }
     do {
         stream = NEXT(which, FILE *, const char *, const char *)(name, mode);

@@ -52,6 +52,17 @@ assert fails(lambda: os.ftruncate(os.open(path, os.O_RDWR), 0))
 directory, name = os.open(os.path.dirname(path), os.O_RDONLY), os.path.basename(path)
 assert fails(lambda: os.open(name, os.O_WRONLY | os.O_TRUNC, dir_fd=directory))
 assert not ctypes.CDLL(None).fopen(path.encode(), b"w")
+if "LD_PRELOAD" in os.environ:  # GDAL reads the header through such a stream.
+    libc = ctypes.CDLL(None)
+    libc.fopen.restype = ctypes.c_void_p
+    for mode in b"r+", b"rb+", b"r+be":
+        stream = ctypes.c_void_p(libc.fopen(path.encode(), mode))
+        assert stream and libc.fgetc(stream) == ord("S")
+        assert os.get_inheritable(libc.fileno(stream)) != (b"e" in mode)
+        libc.rewind(stream)
+        assert libc.fputc(0, stream) == -1
+        libc.fclose(stream)
+        assert not libc.fopen(f"{path}-wal".encode(), mode)
 assert fails(lambda: os.unlink(path))  # A failed copy deletes its target.
 open(path, "a").close()
 """
