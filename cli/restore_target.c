@@ -124,6 +124,26 @@ static bool is_own_source(const struct restore *r)
            from.st_dev == to.st_dev && from.st_ino == to.st_ino;
 }
 
+/* A read-only replica would keep the new name as an empty database. */
+static bool check_may_create(struct restore *r, const json_t *status)
+{
+    const json_t *peers = json_object_get(status, "peers");
+    char room[32];
+
+    for (size_t i = 0; i < json_array_size(peers); i++) {
+        const json_t *peer = json_array_get(peers, i);
+        if (json_is_true(json_object_get(peer, "self")) &&
+            json_is_false(json_object_get(peer, "write_through")) &&
+            strcmp(show_text(peer, "role", room), "replica") == 0) {
+            return restore_fail(r,
+                                "cannot create %s on a read-only replica. Run "
+                                "the command on a voter",
+                                r->request.name);
+        }
+    }
+    return true;
+}
+
 bool restore_find_target(struct restore *r)
 {
     json_t *status = http_status_of(r->call, r->request.name);
@@ -139,7 +159,7 @@ bool restore_find_target(struct restore *r)
     r->node_stages = json_is_true(json_object_get(node, "staged_restore"));
     found = database != NULL
                 ? take_existing(r, database) && check_unambiguous(r, directory)
-                : take_new(r, directory);
+                : take_new(r, directory) && check_may_create(r, status);
     json_decref(status);
     if (found && access(r->marker, F_OK) != 0) {
         return restore_fail(r,

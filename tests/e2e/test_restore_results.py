@@ -86,6 +86,7 @@ class Results(FailCase, RestoreCase):
             self.wait_staged_restores(node.wait_ready())
         small = make_large(cluster.folder / "small.db", "new", 1)
         self.finish(self.begin(replica, "import", small), "not_done", "on a voter")
+        self.assertEqual([*replica.folder.glob("dbs/small.db*")], [])
         armed.on()
         large = self.begin(voter, "import", make_large(cluster.folder / "new.db", "new", 35))
         self.assertTrue(eventually(armed.acted))
