@@ -286,15 +286,39 @@ static int write_pointer(const char *marker, const char *target, bool stale)
 }
 
 /* Each socket has its own permissions, so the directory is open to all. */
+/* Every user must be able to reach the sockets, whatever the umask is. */
+static int make_public_directory(const char *path)
+{
+    return mkdir(path, 0755) == 0 && chmod(path, 0755) == 0 ? 0 : -errno;
+}
+
+/* A reboot empties /run. A failure shows when the directory is created. */
+static void make_parents(const char *path)
+{
+    char parent[PATH_MAX];
+
+    for (const char *at = path + 1; (at = strchr(at, '/')) != NULL; at++) {
+        snprintf(parent, sizeof parent, "%.*s", (int)(at - path), path);
+        (void)make_public_directory(parent);
+    }
+}
+
 int socket_make_directory(void)
 {
+    int rv;
+
     if (socket_dir == NULL) {
         return 0;
     }
-    if (mkdir(socket_dir, 0755) == 0) {
-        return chmod(socket_dir, 0755) == 0 ? 0 : -errno;
+    rv = make_public_directory(socket_dir);
+    if (rv == -ENOENT) {
+        make_parents(socket_dir);
+        rv = make_public_directory(socket_dir);
     }
-    return errno == EEXIST && access(socket_dir, W_OK | X_OK) == 0 ? 0 : -errno;
+    if (rv == -EEXIST) {
+        return access(socket_dir, W_OK | X_OK) == 0 ? 0 : -errno;
+    }
+    return rv;
 }
 
 int socket_listen(const char *marker, int type, const char *like)

@@ -64,11 +64,11 @@ class SocketDir(Case):
 
     def test_sockets_that_were_removed_come_back(self):
         node = self.cluster(1, databases=(), start=False)[1]
-        sockets = node.folder / "sockets"
+        sockets = node.folder / "run/sockets"
         data = self.start(node, "-socket-dir", sockets)
         self.assertReplicates(data / "a.db", ROWS)
         before = {path.name for path in sockets.iterdir()}
-        shutil.rmtree(sockets)
+        shutil.rmtree(sockets.parent)
         (data / ".marmot").rename(node.folder / "moved")
         self.assertTrue(
             eventually(
