@@ -1,7 +1,7 @@
 /* -cleanup: forget the cluster. Everything that this node replicated stays, as
  * plain SQLite files: what the flags name, and what the node has written down,
  * since no other start will know that either. Nothing is changed while a flag
- * names what is no database.
+ * names what is no database, or while a file is behind the Raft log.
  *
  * A copy of a node's directories still records the paths of the original. In a
  * copy, only the files that the flags name are changed. */
@@ -22,9 +22,11 @@
 #include "node/copy/member_file.h"
 #include "node/copy/member_record.h"
 #include "node/copy/socket_path.h"
+#include "node/core/owner.h"
 #include "node/directory/folder_claim.h"
 #include "node/directory/folder_walk.h"
 #include "node/node.h"
+#include "node/unapplied.h"
 #include "vfs/file/image/image.h"
 #include "vfs/shared/managed.h"
 #include "vfs/shared/marker.h"
@@ -123,20 +125,29 @@ static bool are_two_files(const char *one, const char *other)
            (a.st_dev != b.st_dev || a.st_ino != b.st_ino);
 }
 
+/* Returns the path that the flags give to the database `name`, or `recorded`
+ * if they give none. The result may be in `buffer`. */
+static const char *flagged_path(const struct options *o, const char *name,
+                                const char *recorded, char buffer[2 * PATH_MAX])
+{
+    size_t top = managed_claim_find(recorded);
+
+    for (unsigned i = 0; !o->default_path && i < o->n_dbs; i++) {
+        if (strcmp(o->dbs[i].name, name) == 0) {
+            return o->dbs[i].path;
+        }
+    }
+    snprintf(buffer, (size_t)2 * PATH_MAX, "%s/%s", o->db_dir, recorded + top);
+    return top > 0 && o->db_dir[0] != '\0' ? buffer : recorded;
+}
+
 /* Returns true if the flags lead to a second file of the database `name`. */
 static bool is_copied(const struct options *o, const char *name,
                       const char *recorded)
 {
-    size_t top = managed_claim_find(recorded);
-    char path[2 * PATH_MAX];
+    char buffer[2 * PATH_MAX];
 
-    for (unsigned i = 0; !o->default_path && i < o->n_dbs; i++) {
-        if (strcmp(o->dbs[i].name, name) == 0) {
-            return are_two_files(o->dbs[i].path, recorded);
-        }
-    }
-    snprintf(path, sizeof path, "%s/%s", o->db_dir, recorded + top);
-    return top > 0 && o->db_dir[0] != '\0' && are_two_files(path, recorded);
+    return are_two_files(flagged_path(o, name, recorded, buffer), recorded);
 }
 
 /* add_member() reports a record that cannot be read. */
@@ -223,6 +234,11 @@ static int find_all(const struct options *o, struct found *f)
 {
     int rv = 0;
 
+    if (o->db_dir[0] != '\0' && probe_path(o->db_dir) == ERR_NOT_FOUND) {
+        return refuse(o->db_dir,
+                      "the directory does not exist. Correct -db-dir, mount "
+                      "its volume, or create it");
+    }
     for (unsigned i = 0; rv == 0 && !o->default_path && i < o->n_dbs; i++) {
         rv = add_named(f, o, o->dbs[i].path);
     }
@@ -235,13 +251,110 @@ static int find_all(const struct options *o, struct found *f)
     return rv;
 }
 
-/* ---- forgetting ---------------------------------------------------------- */
+/* ---- checking the log ---------------------------------------------------- */
 
 static int in_use(const char *path, const char *by)
 {
     log_error("cleanup", "path=%s why=\"%s: stop it first\"", path, by);
     return -1;
 }
+
+struct log_check {
+    const struct found *found;
+    struct unapplied *unapplied;
+};
+
+static int keep_log(const struct options *o, const char *path, const char *why)
+{
+    log_error(
+        "cleanup",
+        "path=%s why=\"%s. Nothing was changed. To discard the commits that "
+        "are only in the Raft log, delete %s/store.db and repeat the command\"",
+        path, why, o->raft_path);
+    return -1;
+}
+
+static int check_member(void *arg, const char *name)
+{
+    const struct log_check *c = arg;
+    const struct options *o = c->found->options;
+    char buffer[2 * PATH_MAX];
+    struct member_record r;
+    const char *path = r.path;
+    bool behind = false;
+    int rv = member_record_read(o->raft_path, name, &r, NULL, 0);
+
+    if (c->found->is_copy || probe_path(path) == ERR_NOT_FOUND) {
+        path = flagged_path(o, name, r.path, buffer);
+    }
+    /* The original of a copy is not ours, and a detached file has no marker. */
+    if ((c->found->is_copy && path == r.path) || !may_have_marker(path)) {
+        return 0;
+    }
+    if (rv == 0) {
+        rv = unapplied_check(c->unapplied, &r, path, &behind);
+    }
+    if (rv == ERR_BUSY) {
+        return in_use(path, "a program still uses it");
+    }
+    if (behind) {
+        return keep_log(
+            o, path,
+            "the file lacks transactions that the Raft log has. To apply them, "
+            "run the node until marmot verify succeeds; without a majority, "
+            "run marmot recover first");
+    }
+    return rv == 0 ? 0 : keep_log(o, path, err_str(rv));
+}
+
+static int check_members(const struct found *f, const struct recover *store)
+{
+    const struct options *o = f->options;
+    struct log_check c = {.found = f};
+    int rv = unapplied_new(store, &c.unapplied);
+
+    if (rv != 0) {
+        return keep_log(o, o->raft_path, err_str(rv));
+    }
+    rv = member_record_each(o->raft_path, check_member, &c);
+    unapplied_free(c.unapplied);
+    return rv;
+}
+
+static int check_log(const struct found *f)
+{
+    const struct options *o = f->options;
+    char path[PATH_MAX + 16], why[1024];
+    struct recover *store = NULL;
+    uint64_t node_id = 0;
+    int rv;
+
+    snprintf(path, sizeof path, "%s/store.db", o->raft_path);
+    if (probe_path(path) == ERR_NOT_FOUND) {
+        if (o->raft_path_given) {
+            log_warn("cleanup",
+                     "path=%s why=\"there is no Raft log, so the files are "
+                     "released as they are\"",
+                     o->raft_path);
+        }
+        return 0;
+    }
+    rv = recover_node_id(o->raft_path, &node_id, why, sizeof why);
+    if (rv == ERR_BUSY) {
+        return in_use(o->raft_path, "a node is running on it");
+    }
+    if (rv == 0 &&
+        recover_open(o->raft_path, node_id, &store, why, sizeof why) == 0) {
+        rv = check_members(f, store);
+        recover_close(store);
+    } else {
+        rv = keep_log(o, o->raft_path, why);
+    }
+    owner_give_files(o->raft_path);
+    return rv;
+}
+
+/* ---- forgetting ---------------------------------------------------------- */
 
 /* The socket can only be taken when no node answers on it; the database only
  * be opened when no session of it lives. */
@@ -331,6 +444,9 @@ int cleanup_run(const struct options *options)
     struct found f = {.options = options};
     int rv = find_all(&o, &f);
 
+    if (rv == 0) {
+        rv = check_log(&f);
+    }
     for (unsigned i = 0; rv == 0 && i < f.n; i++) {
         rv = make_plain(f.paths[i]);
     }

@@ -66,6 +66,22 @@ static int open_store(struct recover *r, uint64_t node_id, char *why,
     return rv;
 }
 
+int recover_node_id(const char *folder, uint64_t *node_id, char *why,
+                    size_t size)
+{
+    char path[PATH_MAX + 16];
+    struct store_db db = {0};
+    int rv;
+
+    snprintf(path, sizeof path, "%s/store.db", folder);
+    rv = store_db_inspect(&db, path, why, size);
+    if (rv == 0) {
+        *node_id = db.identity.node_id;
+    }
+    store_db_close(&db);
+    return rv;
+}
+
 int recover_open(const char *folder, uint64_t node_id, struct recover **out,
                  char *why, size_t size)
 {
@@ -102,6 +118,11 @@ void recover_close(struct recover *r)
 const struct store_identity *recover_identity(const struct recover *r)
 {
     return &r->db.identity;
+}
+
+const struct store_group *recover_log(const struct recover *r, uint32_t shard)
+{
+    return &r->groups[shard];
 }
 
 /* ---- changing ------------------------------------------------------------ */

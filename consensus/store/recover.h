@@ -11,6 +11,11 @@
 
 struct recover;
 
+/* Reads which node a store belongs to. Returns 0, ERR_BUSY if that node is
+ * running, or another error, with a line in `why`. */
+int recover_node_id(const char *folder, uint64_t *node_id, char *why,
+                    size_t size);
+
 /* Opens the store of a node that does not run; waits for nothing. Returns < 0
  * with a line in `why`. */
 int recover_open(const char *folder, uint64_t node_id, struct recover **out,
@@ -18,6 +23,7 @@ int recover_open(const char *folder, uint64_t node_id, struct recover **out,
 void recover_close(struct recover *r);
 
 const struct store_identity *recover_identity(const struct recover *r);
+const struct store_group *recover_log(const struct recover *r, uint32_t shard);
 
 struct recover_change {
     struct uuid cluster; /* its new id */

@@ -1,0 +1,227 @@
+#include "node/unapplied.h"
+
+#include <stdlib.h>
+
+#include "base/out_of_memory.h"
+#include "replication/fsm/state_machine.h"
+#include "vfs/file/apply.h"
+#include "vfs/file/checksum.h"
+
+struct unapplied {
+    const struct recover *store;
+    uint32_t shards;
+    struct machine machines[];
+};
+
+/* ---- replaying ----------------------------------------------------------- */
+
+/* `local` keeps the first checksum that the log has of a database. */
+static void on_added(void *data, struct machine_db *db)
+{
+    uint64_t *first = must_alloc(sizeof *first);
+
+    (void)data;
+    *first = db->checksum;
+    db->local = first;
+}
+
+static void on_dropped(void *data, struct machine_db *db)
+{
+    (void)data;
+    free(db->local);
+}
+
+static void on_left(void *data, struct machine_db *db, uint32_t to)
+{
+    (void)to;
+    on_dropped(data, db);
+}
+
+static void ignore(void *data)
+{
+    (void)data;
+}
+
+static void ignore_db(void *data, struct machine_db *db)
+{
+    (void)data, (void)db;
+}
+
+static void ignore_cluster(void *data, const struct entry_cluster *e)
+{
+    (void)data, (void)e;
+}
+
+static void ignore_holds(void *data, struct machine_db *db, uint64_t node)
+{
+    (void)data, (void)db, (void)node;
+}
+
+static void ignore_accepted(void *data, struct machine_db *db,
+                            const struct machine_accept *accept)
+{
+    (void)data, (void)db, (void)accept;
+}
+
+static void ignore_decided(void *data, struct machine_db *db,
+                           const struct token *token,
+                           enum machine_verdict verdict)
+{
+    (void)data, (void)db, (void)token, (void)verdict;
+}
+
+static void ignore_shards(void *data, uint32_t shards, bool exact)
+{
+    (void)data, (void)shards, (void)exact;
+}
+
+static const struct machine_events events = {
+    .enrolled = on_added,
+    .adopted = on_added,
+    .dropped = on_dropped,
+    .left = on_left,
+    .cluster = ignore_cluster,
+    .members = ignore,
+    .jumped = ignore_db,
+    .holds = ignore_holds,
+    .accepted = ignore_accepted,
+    .decided = ignore_decided,
+    .renamed = ignore_db,
+    .shards = ignore_shards,
+    .moving = ignore,
+};
+
+static int replay(struct machine *m, const struct store_group *log)
+{
+    int rv = 0;
+
+    if (log->snapshot.index != 0) {
+        rv = machine_restore(m, log->snapshot.data, log->snapshot.data_len);
+    }
+    for (size_t i = 0; rv == 0 && i < log->n; i++) {
+        const struct raft_entry *e = &log->entries[i];
+        if (e->type == RAFT_COMMAND && log->first + i > log->snapshot.index) {
+            rv = machine_apply(m, piece_of(e->buf.base, e->buf.len));
+        }
+    }
+    return rv;
+}
+
+int unapplied_new(const struct recover *store, struct unapplied **out)
+{
+    uint32_t shards = recover_identity(store)->shards;
+    struct unapplied *u =
+        must_alloc(sizeof *u + shards * sizeof u->machines[0]);
+    int rv = 0;
+
+    u->store = store;
+    for (; rv == 0 && u->shards < shards; u->shards++) {
+        struct machine *m = &u->machines[u->shards];
+        machine_init(m, &events);
+        m->group = u->shards;
+        rv = replay(m, recover_log(store, u->shards));
+    }
+    if (rv != 0) {
+        unapplied_free(u);
+        return rv;
+    }
+    *out = u;
+    return 0;
+}
+
+void unapplied_free(struct unapplied *u)
+{
+    for (uint32_t i = 0; i < u->shards; i++) {
+        struct list *dbs = &u->machines[i].dbs;
+        for (struct list *l = dbs->next; l != dbs; l = l->next) {
+            free(LIST_ENTRY(l, struct machine_db, link)->local);
+        }
+        machine_close(&u->machines[i]);
+    }
+    free(u);
+}
+
+/* ---- comparing ----------------------------------------------------------- */
+
+/* A database that is moving can be in two shards. */
+static const struct machine_db *find_newest(struct unapplied *u,
+                                            const struct uuid *id)
+{
+    const struct machine_db *newest = NULL;
+
+    for (uint32_t i = 0; i < u->shards; i++) {
+        const struct machine_db *db = machine_find_uuid(&u->machines[i], id);
+        if (db != NULL &&
+            (newest == NULL || db->position.txid > newest->position.txid)) {
+            newest = db;
+        }
+    }
+    return newest;
+}
+
+static bool log_has_state(const struct store_group *log, const struct uuid *id,
+                          uint64_t checksum)
+{
+    for (size_t i = 0; i < log->n; i++) {
+        const struct raft_buffer *b = &log->entries[i].buf;
+        struct entry e;
+        if (log->entries[i].type == RAFT_COMMAND &&
+            entry_decode(b->base, b->len, &e) == 0 && e.kind == ENTRY_TXN &&
+            e.txn.checksum == checksum && uuid_equal(&e.txn.db, id)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_earlier(const struct unapplied *u, const struct machine_db *db,
+                       const struct member_record *record, uint64_t checksum)
+{
+    const uint64_t *first = db->local;
+    bool found = checksum == *first ||
+                 (record->copy.noted.valid &&
+                  record->copy.noted.version.checksum == checksum &&
+                  record->copy.noted.version.position.txid < db->position.txid);
+
+    for (uint32_t i = 0; !found && i < u->shards; i++) {
+        found = log_has_state(recover_log(u->store, i), &db->uuid, checksum);
+    }
+    return found;
+}
+
+static int scan(const char *path, uint64_t *checksum)
+{
+    struct checksum c;
+    struct apply *a;
+    int rv = apply_open(path, &a);
+
+    if (rv != 0) {
+        return rv;
+    }
+    checksum_init(&c);
+    rv = checksum_scan(&c, a);
+    *checksum = c.sum;
+    checksum_close(&c);
+    (void)apply_close(a, true); /* After a failure, the WAL remains. */
+    return rv;
+}
+
+int unapplied_check(struct unapplied *u, const struct member_record *record,
+                    const char *path, bool *behind)
+{
+    const struct machine_db *db = find_newest(u, &record->database);
+    enum file_kind kind = FILE_MISSING;
+    uint64_t checksum = 0;
+    uint32_t page_size;
+    int rv = db == NULL ? 0 : file_classify(path, &kind, &page_size);
+
+    if (rv == 0 && kind == FILE_WAL) {
+        rv = scan(path, &checksum);
+    }
+    if (rv == 0) {
+        *behind = db != NULL && (kind == FILE_WAL || kind == FILE_EMPTY) &&
+                  checksum != db->checksum &&
+                  is_earlier(u, db, record, checksum);
+    }
+    return rv;
+}

@@ -1,0 +1,24 @@
+/* Finds the files of a stopped node that lack transactions of its Raft log.
+ * The log is the durable copy of a commit, so a file can be behind it after a
+ * crash, a power failure or a full disk. */
+#ifndef NODE_UNAPPLIED_H
+#define NODE_UNAPPLIED_H
+
+#include "consensus/store/recover.h"
+#include "node/copy/member_record.h"
+
+struct unapplied;
+
+/* Replays the logs of `store`, which must outlive the result. Entries count
+ * even if they may be uncommitted, because only a majority can tell. Returns 0
+ * or an error. */
+int unapplied_new(const struct recover *store, struct unapplied **out);
+void unapplied_free(struct unapplied *u);
+
+/* Sets *behind if the file at `path` has an earlier state of the database in
+ * `record`. A missing file or unknown content is not behind, because the log
+ * does not continue it. Checkpoints the file. Returns 0 or an error. */
+int unapplied_check(struct unapplied *u, const struct member_record *record,
+                    const char *path, bool *behind);
+
+#endif
