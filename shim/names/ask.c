@@ -133,7 +133,7 @@ static int ask_once(const char *path, const struct buf *request, char *saved)
         return rv == -EACCES || rv == -EMFILE || rv == -ENFILE ? rv
                                                                : FILE_NO_NODE;
     }
-    rv = peer_of(fd, &node) == 0 && rights_trust(fd, &node, path) &&
+    rv = peer_of(fd, &node) == 0 && rights_trust_names(fd, &node, path) &&
                  guest_socket_send(fd, &bytes, 1, clock_us() + SILENCE_US,
                                    &left) == 0
              ? await_result(fd, path, saved)

@@ -438,6 +438,17 @@ bool rights_trust(int socket, const struct peer *p, const char *path)
            (is_there && rights_of_peer(socket, p, path) == MAY_WRITE);
 }
 
+bool rights_trust_names(int socket, const struct peer *p, const char *path)
+{
+    char folder[PATH_MAX];
+    struct stat st;
+
+    folder_of(path, folder);
+    return rights_trust(socket, p, path) ||
+           (stat(folder, &st) == 0 && (st.st_mode & S_ISVTX) == 0 &&
+            rights_check_unlink(socket, p, path) == 0);
+}
+
 int rights_check_unlink(int socket, const struct peer *p, const char *path)
 {
     char folder[PATH_MAX];

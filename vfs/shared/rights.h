@@ -72,6 +72,10 @@ enum may rights_of_peer(int socket, const struct peer *p, const char *path);
  * anyway. */
 bool rights_trust(int socket, const struct peer *p, const char *path);
 
+/* Returns true if the peer may be asked to rename or delete `path`. That also
+ * includes a peer that can rename every file in the directory anyway. */
+bool rights_trust_names(int socket, const struct peer *p, const char *path);
+
 /* Returns 0 if the peer may delete or replace the file at `path`, and otherwise
  * the -errno of unlink(2). */
 int rights_check_unlink(int socket, const struct peer *p, const char *path);
