@@ -32,6 +32,7 @@
 
 #include "base/probe.h"
 #include "base/sidecar.h"
+#include "node/copy/hard_links.h"
 #include "vfs/shared/managed.h"
 #include "vfs/shared/slot_word.h"
 
@@ -124,6 +125,7 @@ static void close_and_free(struct node *n, struct database *db, bool stays,
     descriptors_forget(n, db);
     pace_leave(n, db);
     catalog_remove(n, db);
+    hard_links_forget(n); /* A link can be attached from now on. */
     forgetting_gone(n, db);
     changes_close(db);
     staging_close(db);

@@ -1,7 +1,10 @@
 /* A dropped database is saved as one complete file, PATH.dropped-<time>, which
  * no program opens by mistake. If readers keep part of the content in the -wal,
  * the file and the -wal are merged into a copy. If there is no disk space for
- * the copy, the -wal is renamed together with the file. */
+ * the copy, the -wal is renamed together with the file.
+ *
+ * A file with a hard link is copied too. Otherwise a program could change the
+ * saved file through its link, and the link could never become a database. */
 #include "node/copy/save_dropped.h"
 
 #include <stdio.h>
@@ -13,6 +16,7 @@
 #include "base/log.h"
 #include "base/new_file.h"
 #include "base/out_of_memory.h"
+#include "base/probe.h"
 #include "base/saved_file.h"
 #include "base/sidecar.h"
 #include "node/copy/replaced.h"
@@ -29,6 +33,14 @@ struct copy_job {
 
 /* ---- copying ------------------------------------------------------------- */
 
+static bool has_foreign_link(const char *path)
+{
+    struct stat st;
+
+    return probe_stat(path, &st) == 0 &&
+           st.st_nlink > (image_is_linked(path, &st) ? 2u : 1u);
+}
+
 static void run_copy(struct job *job)
 {
     struct copy_job *c = LIST_ENTRY(job, struct copy_job, job);
@@ -37,7 +49,8 @@ static void run_copy(struct job *job)
 
     rescue_identify(db->apply, &c->source);
     job->rv = apply_checkpoint_all(db->apply, &complete);
-    if ((job->rv == 0 || job->rv == ERR_BUSY) && !complete) {
+    if ((job->rv == 0 || job->rv == ERR_BUSY) &&
+        (!complete || has_foreign_link(db->path))) {
         job->rv = image_keep_aside(db->path, db->apply, c->copy);
     }
 }
@@ -57,8 +70,8 @@ static void copy_done(struct job *job)
 
     if (job->rv != 0) {
         log_warn("put_aside",
-                 "db=%s path=%s why=\"programs still read it, and it cannot be "
-                 "copied (%s). Keep its -wal with it\"",
+                 "db=%s path=%s why=\"it has readers or a hard link, and "
+                 "cannot be copied (%s). Keep its -wal with it\"",
                  db->name, db->path, err_str(job->rv));
         c->copy[0] = '\0';
     }
@@ -82,7 +95,7 @@ bool save_dropped_needs_copy(const struct database *db)
         return false;
     }
     apply_frames(db->apply, &frames, &backfilled);
-    return backfilled < frames &&
+    return (backfilled < frames || has_foreign_link(db->path)) &&
            (db->saved.whole_copy == NULL || frames != db->saved.frames);
 }
 

@@ -4,8 +4,8 @@
 
 #include "node/node.h"
 
-/* Returns true if a part of the database is only in its -wal, and no copy of
- * both together has been attempted. */
+/* Returns true if a part of the database is only in its -wal or the file has a
+ * hard link, and no copy has been attempted. */
 bool save_dropped_needs_copy(const struct database *db);
 /* Starts the job that makes this copy. */
 void save_dropped_copy(struct node *n, struct database *db);

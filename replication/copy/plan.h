@@ -123,7 +123,7 @@ struct copy_facts {
     bool staging_due; /* A staged restore is ready for its next transaction. */
     struct path_facts path;     /* These matter in DB_RESTORING. */
     struct import_facts import; /* These matter during an import. */
-    bool wal_unmerged; /* A dropped file needs its -wal and has no copy yet. */
+    bool wal_unmerged; /* A dropped file must be copied before it is saved. */
 };
 
 struct plan {

@@ -111,6 +111,35 @@ class Tools(ServiceUserCase):
         )
         self.assertRows("s/a.db", 1)
 
+    def test_a_hard_link_is_replicated_once_its_database_is_gone(self):
+        self.succeed("ln d/s/a.db d/s/b.db")
+        self.hosts[1].wait_log("hard_link_locked")
+        self.succeed(f"rm d/s/a.db; {SQLITE} d/s/b.db {INSERT}")
+        self.assertRows("s/b.db", 2)
+        # rsync --backup keeps the old file in this way.
+        self.succeed(f"ln d/s/b.db d/s/c.db; mv {self.source('new.db', 9)} d/s/b.db")
+        self.assertRows("s/b.db", 9)
+        self.assertRows("s/c.db", 2)
+
+    def test_a_rollback_through_a_hard_link_leaves_the_saved_copies_alone(self):
+        self.succeed(f"ln d/s/a.db old; mv {self.source('new.db', 9)} d/s/a.db")
+        self.succeed(f"mv old d/s/a.db; {SQLITE} d/s/a.db {INSERT}")
+        self.assertRows("s/a.db", 2)
+        self.assertEqual((self.hosts[1].dbs / "s/a.db").stat().st_nlink, 1)
+        saved = self.hosts[1].dbs.glob("s/a.db.dropped-*[0-9]")
+        self.assertEqual(sorted(map(count, saved)), [1, 9])
+
+    def test_removing_a_directory_does_not_import_its_saved_copies(self):
+        self.succeed("rm d/s/a.db; rmdir d/s; ls d/s.a.db.dropped-*")
+        self.assertNotIn("incoming", self.hosts[1].log())
+
+    def test_a_database_is_replaced_in_a_directory_of_another_user(self):
+        self.succeed(f"install -m 444 {self.source('new.db', 9)} read-only.db")
+        self.refused("mv read-only.db d/s/a.db")
+        self.assertRows("s/a.db", 1)
+        self.succeed("chmod 644 read-only.db; mv read-only.db d/s/a.db")
+        self.assertRows("s/a.db", 9)
+
     def test_a_move_is_replicated_or_fails(self):
         (self.hosts.folder / "t").mkdir(0o755)
         self.succeed(f"mv {self.source('t/y.db', 2).parent} {self.source('z.db', 3)} d")
