@@ -1,5 +1,6 @@
 #include "cli/import_source.h"
 
+#include <endian.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -19,6 +20,7 @@
 #include "vfs/shared/db_header.h"
 
 #define BLOCK_BYTES (64u << 10)
+#define GZIP_MTIME_AT 4
 #define GZIP_WINDOW_BITS (16 + MAX_WBITS)
 
 static int explain(int rv, const char *what, const char *detail, char *why,
@@ -173,8 +175,23 @@ static bool find_log(const char *database, bool gzip, char log[PATH_MAX])
            may_have_pages(sidecar_path(log, PATH_MAX, database, journal));
 }
 
+/* Returns true if the gzip file `fd` was made from `file` while `log` had its
+ * present content. The gzip header has the modification time of its source. */
+static bool was_compressed_without(int fd, const char *file, const char *log)
+{
+    struct stat copy, source, pages;
+    uint32_t mtime;
+
+    return pread(fd, &mtime, sizeof mtime, GZIP_MTIME_AT) == sizeof mtime &&
+           fstat(fd, &copy) == 0 && stat(file, &source) == 0 &&
+           stat(log, &pages) == 0 && le32toh(mtime) == source.st_mtime &&
+           (pages.st_mtime != copy.st_ctime
+                ? pages.st_mtime < copy.st_ctime
+                : pages.st_mtim.tv_nsec < copy.st_ctim.tv_nsec);
+}
+
 /* Returns true if the stream comes from a file that is incomplete without
- * `log`. If both NAME and NAME.gz exist, NAME-wal belongs to NAME. */
+ * `log`. If both NAME and NAME.gz exist, NAME.gz may be an unrelated backup. */
 static bool omits_log(const struct stream *s, char log[PATH_MAX])
 {
     char link[32], file[PATH_MAX], *suffix;
@@ -189,7 +206,9 @@ static bool omits_log(const struct stream *s, char log[PATH_MAX])
     }
     *suffix = '\0';
     return find_log(file, true, log) ||
-           (access(file, F_OK) != 0 && find_log(file, false, log));
+           (find_log(file, false, log) &&
+            (access(file, F_OK) != 0 ||
+             was_compressed_without(s->fd, file, log)));
 }
 
 static int refuse_without_log(const char *log, char *why, size_t size)

@@ -113,8 +113,9 @@ class Sources(RestoreCase):
             done = marmot.run(["sh", "-c", '"$0" restore main - -pane "$1" < "$2"',
                                marmot.MARMOT, f"127.0.0.1:{self.node.pane}", path])
             self.assertIn("is incomplete without", done.stdout)
-            for file in path, f"{path}{suffix}":
-                marmot.run(["gzip", file])
+            os.utime(f"{path}{suffix}", (1, 1))
+            for arguments in ("-k", path), ("-f", path), (f"{path}{suffix}",):
+                marmot.run(["gzip", *arguments])
                 done = command("restore", "main", f"{path}.gz", node=self.node)
                 self.assertRegex(done.stdout, f"is incomplete without .*{mode}{suffix}")
         self.assertEqual(self.session.value(VALUES), "live")
