@@ -22,6 +22,7 @@
 #include "node/archive/internal.h"
 #include "node/archive/lookup.h"
 #include "node/archive/pending_name.h"
+#include "node/archive/used_names.h"
 #include "node/catalog/db_group.h"
 #include "node/catalog/detach.h"
 #include "node/core/catalog.h"
@@ -271,6 +272,38 @@ void auto_restore_step(struct archiver *a, struct tracked *t)
     }
 }
 
+void auto_restore_note_name(const struct archiver *a, struct tracked *t)
+{
+    const char *name = t->db->m->name;
+    int rv;
+
+    if (a->options->restore_from[0] == '\0' ||
+        (t->used_name != NULL && strcmp(t->used_name, name) == 0)) {
+        return;
+    }
+    (void)archiver_set_text(&t->used_name, name);
+    rv = used_names_add(a->node->options->raft_path, name);
+    if (rv != 0) {
+        log_warn("archive_failed",
+                 "db=%s why=\"cannot write to -raft-path: %s. Restart the node "
+                 "before you drop or rename this database, or it is restored "
+                 "again\"",
+                 name, err_str(rv));
+    }
+}
+
+static bool was_used(const struct node *n, const char *name)
+{
+    return n->options->archive.restore_from[0] != '\0' &&
+           used_names_has(n->options->raft_path, name);
+}
+
+static bool is_new_name(const struct node *n, const char *name)
+{
+    return catalog_find(n, name) == NULL && catalog_group(n, name) == NULL &&
+           !was_used(n, name);
+}
+
 void auto_restore_abandon(struct archiver *a, struct tracked *t)
 {
     for (unsigned i = 0; i < AUTO_RESTORES_MAX; i++) {
@@ -512,8 +545,7 @@ static void on_probed(struct task *task)
     } else if (!note_outcome(r)) {
         probe_again(r);
     } else if (r->lookup.found && !r->archiver->stopped && !n->stopping &&
-               catalog_find(n, r->name) == NULL &&
-               catalog_group(n, r->name) == NULL) {
+               is_new_name(n, r->name)) {
         host_file(r);
     }
 }
@@ -551,8 +583,8 @@ static void begin_database(struct auto_restore *r, struct tracked *t)
 
     if (!is_undecided(a, db)) {
         become(a, t, AUTO_RESTORE_UNCHECKED);
-    } else if (upkeep_is_ending(a, db->name)) {
-        /* This node has just seen the database lose this name. */
+    } else if (upkeep_is_ending(a, db->name) || was_used(a->node, db->name)) {
+        /* This node has seen a database lose this name. */
         become(a, t, AUTO_RESTORE_ABSENT);
         db_wake(db);
     } else if (!copy_awaits_content(db)) {
@@ -580,7 +612,7 @@ static bool begin_next(struct auto_restore *r)
                all->names_done < all->names.len) {
         const char *name = (const char *)all->names.data + all->names_done;
         all->names_done += strlen(name) + 1;
-        if (catalog_find(n, name) == NULL && catalog_group(n, name) == NULL) {
+        if (is_new_name(n, name)) {
             begin(r, name, run_probe, on_probed);
         }
     } else {

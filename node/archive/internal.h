@@ -49,6 +49,8 @@ struct tracked {
     struct states states;
     /* This is the name before a rename that this node saw, or NULL. */
     char *old_name;
+    /* This name was last passed to used_names_add(). It is owned, or NULL. */
+    char *used_name;
     /* The newest transaction was accepted at this time; or 0. */
     int64_t changed_ms;
 
@@ -342,6 +344,8 @@ void watch_dispatch(struct archiver *a);
 /* Returns true if the node restores from the archive that it writes to. */
 bool auto_restore_reads_own_archive(const struct archiver *a);
 void auto_restore_step(struct archiver *a, struct tracked *t);
+/* Call it in each step of a database that the cluster knows. */
+void auto_restore_note_name(const struct archiver *a, struct tracked *t);
 /* Dequeues the database, or cancels its restore. */
 void auto_restore_abandon(struct archiver *a, struct tracked *t);
 void auto_restore_dispatch(struct archiver *a);

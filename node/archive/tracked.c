@@ -349,6 +349,7 @@ void tracked_free(struct archiver *a, struct tracked *t)
         stamps_close(&t->stamps);
         states_clear(&t->states);
         free(t->old_name);
+        free(t->used_name);
         t->db->archive = NULL;
         free(t);
     }
@@ -402,6 +403,7 @@ void archiver_step(struct node *n, struct database *db)
         auto_restore_step(a, t);
         return;
     }
+    auto_restore_note_name(a, t);
     if (a->url[0] == '\0') {
         return;
     }

@@ -65,6 +65,36 @@ class OtherClusters(RecoveryCase):
         self.url = own
         self.assertEqual(self.text(), "abx")
 
+    def test_a_rehearsal_does_not_restore_a_dropped_or_renamed_name_again(self):
+        node = self.site(1)[1]
+        for file in "a.db", "b.db", "c.db":
+            self.write(node, "old", file)
+        staging = self.site(1, "-archive-restore-from", self.url, archives=False)
+        node = staging[1]
+        for file in "a.db", "b.db", "c.db":
+            self.add(node, file, "x")
+        for file in "a.db", "b.db":
+            self.command("drop", file, "-yes", node=node)
+            node.wait_log(f"detached db={file}")
+        self.command("rename", "c.db", "d.db", node=node)
+        self.add(node, "a.db", "new")
+        self.assert_values(node, "a.db", ["new"])
+        staging.stop()
+        self.start_site(staging)
+        # A new name waits until all names in the archive have been considered.
+        self.add(node, "e.db", "new")
+        self.assertFalse((node.folder / "data/b.db").exists())
+        self.add(node, "b.db", "new")
+        self.assert_values(node, "b.db", ["new"])
+        self.assert_values(node, "c.db", ["old", "x"])
+        staging.stop()
+        data = node.folder / "data"
+        flags = "-cleanup", "-db-dir", data, "-raft-path", node.raft
+        done = marmot.run([marmot.MARMOT, *flags])
+        self.assertEqual(done.returncode, 0, done.stdout)
+        shutil.rmtree(data)
+        self.assert_values(self.start_site(staging)[1], "b.db", ["old"])
+
     def test_a_second_writer_fails_verify_until_its_history_is_moved_away(self):
         node = self.site(1)[1]
         self.write(node, "a")

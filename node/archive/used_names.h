@@ -1,0 +1,18 @@
+/* The database names that this node has seen in its cluster.
+ *
+ * A cluster cannot record a drop or a rename in the archive of
+ * -archive-restore-from. These records in the Raft directory keep the node from
+ * restoring such a name again. */
+#ifndef NODE_ARCHIVE_USED_NAMES_H
+#define NODE_ARCHIVE_USED_NAMES_H
+
+#include <stdbool.h>
+
+/* Returns 0 or -errno. */
+int used_names_add(const char *raft_path, const char *name);
+/* Returns true if a record of the name was found. */
+bool used_names_has(const char *raft_path, const char *name);
+/* Deletes all records, so that a new cluster restores every name. */
+void used_names_clear(const char *raft_path);
+
+#endif
