@@ -245,6 +245,8 @@ struct pane_lines;
 #define PANE_LINES_OLDEST (UINT64_MAX - 1)
 
 struct pane_lines_wanted {
+    /* The node sets this to read the events of a dropped database. */
+    const struct backlog *backlog;
     const char *db;
     uint64_t after;
     char history[17];   /* whose transaction that is; "": it does not matter */

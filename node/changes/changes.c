@@ -128,26 +128,49 @@ void changes_rest(struct database *db)
     }
 }
 
+static void history_text(const struct node *n, const struct uuid *db,
+                         char text[ROWS_HISTORY_BYTES])
+{
+    struct uuid cluster =
+        n->groups != NULL ? groups_cluster(n->groups) : n->last_cluster;
+
+    snprintf(text, ROWS_HISTORY_BYTES, "%016" PRIx64, history_of(&cluster, db));
+}
+
+/* Returns true if `db` was dropped, and its events will still be published. A
+ * node that learns of the drop while it starts has no capture. */
+static bool keep_publishing(struct node *n, const struct database *db)
+{
+    const struct capture *c = db->capture;
+    const struct uuid *of = c != NULL ? &c->of : &db->follows;
+    bool replaced = c != NULL && db->m != NULL && !uuid_equal(of, &db->m->uuid);
+    char history[ROWS_HISTORY_BYTES];
+
+    if (n->options->publish.n == 0 || uuid_is_none(of) ||
+        !(replaced || copy_is_dropped(&db->copy))) {
+        return false;
+    }
+    history_text(n, of, history);
+    return publish_dropped(n, of, c != NULL ? c->name : db->name, history) == 0;
+}
+
 void changes_close(struct database *db)
 {
+    struct node *n = db->env->data;
+    /* publish_close() may have run on a stopping node. */
+    bool open = n->publishing != NULL || (n->groups != NULL && !n->stopping);
+
+    if (!(open && keep_publishing(n, db)) && db->capture != NULL) {
+        publish_report_abandoned(n, db->capture);
+    }
     if (db->capture != NULL) {
-        publish_report_abandoned(db->env->data, db->capture);
-        changes_problems_forget(db->env->data, db->capture);
+        changes_problems_forget(n, db->capture);
     }
     capture_free(db->capture);
     db->capture = NULL;
 }
 
 /* ---- the files ----------------------------------------------------------- */
-
-static void history_text(const struct node *n, const struct database *db,
-                         char text[ROWS_HISTORY_BYTES])
-{
-    struct uuid cluster = groups_cluster(n->groups);
-
-    snprintf(text, ROWS_HISTORY_BYTES, "%016" PRIx64,
-             history_of(&cluster, &db->m->uuid));
-}
 
 void changes_say_lost(struct capture *c, const char *why)
 {
@@ -245,7 +268,7 @@ static bool open_lines(struct node *n, struct database *db)
         changes_say_lost(c, why);
         return false;
     }
-    history_text(n, db, history);
+    history_text(n, &db->m->uuid, history);
     rv = path_of(n, db->name, dir);
     if (rv == 0) {
         rv = event_log_open(

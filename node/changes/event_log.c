@@ -108,10 +108,9 @@ static int scan_directory(const struct event_log *l, struct found *f)
     return rv;
 }
 
-/* Returns the offset at which the last complete transaction ends. Only the last
- * event of a transaction has row + 1 == rows. */
-static size_t complete_end(const char *bytes, size_t len,
-                           struct rows_place *place)
+/* Only the last event of a transaction has row + 1 == rows. */
+size_t event_log_complete(const char *bytes, size_t len,
+                          struct rows_place *place)
 {
     while (len > 0) {
         const char *end = memrchr(bytes, '\n', len), *before;
@@ -152,7 +151,7 @@ static int open_newest(struct event_log *l, uint64_t first,
         rv = bytes == MAP_FAILED ? -errno : 0;
     }
     if (rv == 0 && bytes != NULL) {
-        complete = complete_end(bytes, (size_t)st.st_size, end);
+        complete = event_log_complete(bytes, (size_t)st.st_size, end);
         munmap(bytes, (size_t)st.st_size);
         if (complete < (size_t)st.st_size &&
             ftruncate(fd, (off_t)complete) != 0) {
@@ -202,23 +201,20 @@ static int find_end(struct event_log *l, struct rows_place *end)
     return rv;
 }
 
-/* Renames the directory to DIR.HISTORY.N and creates an empty one, because the
- * txids of another history identify different transactions. */
-static int save_other_history(struct event_log *l, const char *history)
+int event_log_save(const char *dir, const char *base, const char *history)
 {
     char aside[PATH_MAX];
     int n = 0, rv = EEXIST;
 
-    close_file(l);
     for (unsigned i = 1; i < ASIDE_MAX && (rv == EEXIST || rv == ENOTEMPTY);
          i++) {
-        n = snprintf(aside, sizeof aside, "%s.%s.%u", l->dir, history, i);
+        n = snprintf(aside, sizeof aside, "%s.%s.%u", base, history, i);
         if (n <= 0 || n >= (int)sizeof aside) {
             return -ENAMETOOLONG;
         }
-        rv = rename(l->dir, aside) == 0 ? 0 : errno;
+        rv = rename(dir, aside) == 0 ? 0 : errno;
     }
-    return rv != 0 ? -rv : folder_make(l->dir);
+    return -rv;
 }
 
 /* Updates `l` from the result of find_end() and the files that remain. */
@@ -251,7 +247,10 @@ int event_log_open(struct event_log *l, const char *dir, const char *history,
         rv = find_end(l, &end);
     }
     if (rv == 0 && end.txid != 0 && strcmp(end.history, history) != 0) {
-        rv = save_other_history(l, end.history);
+        /* The txids of another history identify different transactions. */
+        close_file(l);
+        rv = event_log_save(dir, dir, end.history);
+        rv = rv != 0 ? rv : folder_make(dir);
         end.txid = 0;
         l->size = 0;
     }

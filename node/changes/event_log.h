@@ -22,6 +22,13 @@ uint64_t event_log_file(const char *name);
 /* Returns the offset of the first line whose txid is above `after`. */
 size_t event_log_find(const char *bytes, size_t len, uint64_t after);
 
+/* Returns the offset at which the last complete transaction ends. */
+size_t event_log_complete(const char *bytes, size_t len,
+                          struct rows_place *place);
+
+/* Renames `dir` to BASE.HISTORY.N. Returns 0 or -errno. */
+int event_log_save(const char *dir, const char *base, const char *history);
+
 struct event_log {
     char dir[PATH_MAX];
     char history[ROWS_HISTORY_BYTES];

@@ -8,6 +8,7 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "node/changes/backlog.h"
 #include "node/changes/capture.h"
 #include "node/changes/reader.h"
 #include "node/core/catalog.h"
@@ -23,7 +24,8 @@ struct pane_lines {
     struct list link; /* in node->listeners */
     struct node *node;
     char name[DB_NAME_MAX + 1];
-    char *tables; /* NULL selects all tables. */
+    const struct backlog *backlog; /* It is NULL for a hosted database. */
+    char *tables;                  /* NULL selects all tables. */
     /* The client is resuming this history; "" accepts any. */
     char history[ROWS_HISTORY_BYTES];
     void (*wake)(void *arg);
@@ -41,11 +43,14 @@ struct pane_lines {
 };
 
 /* Returns the loop's view of how far the events may be read. */
-static struct lines_shown shown_of(const struct node *n, const char *name)
+static struct lines_shown shown_of(const struct pane_lines *l)
 {
-    const struct database *db = catalog_find(n, name);
+    const struct database *db = catalog_find(l->node, l->name);
     const struct lines_shown none = {0};
 
+    if (l->backlog != NULL) {
+        return l->backlog->shown;
+    }
     return db == NULL || db->capture == NULL ? none : db->capture->shown;
 }
 
@@ -100,7 +105,8 @@ static int open_reader(struct pane_lines *l, uint64_t after, uint64_t last,
     }
     snprintf(dir, sizeof dir, "%.*s/%s", PATH_MAX - DB_NAME_MAX - 2,
              l->node->options->changes, l->name);
-    rv = lines_reader_open(&l->reader, dir,
+    rv = lines_reader_open(&l->reader,
+                           l->backlog != NULL ? l->backlog->dir : dir,
                            after == PANE_LINES_NEW      ? last
                            : after == PANE_LINES_OLDEST ? READ_OLDEST
                                                         : after);
@@ -128,7 +134,7 @@ int follow_open_raw(struct node *n, const struct pane_lines_wanted *wanted,
                     char *why, size_t size)
 {
     struct pane_lines *l;
-    int rv = check(n, wanted->db, why, size);
+    int rv = wanted->backlog != NULL ? 0 : check(n, wanted->db, why, size);
 
     if (rv != 0) {
         return rv;
@@ -143,12 +149,13 @@ int follow_open_raw(struct node *n, const struct pane_lines_wanted *wanted,
         return -ENOMEM;
     }
     l->node = n;
+    l->backlog = wanted->backlog;
     snprintf(l->name, sizeof l->name, "%s", wanted->db);
     snprintf(l->history, sizeof l->history, "%s", wanted->history);
     l->wake = wanted->wake;
     l->arg = wanted->arg;
     l->work.data = l;
-    head->last = shown_of(n, l->name).last;
+    head->last = shown_of(l).last;
     rv = open_reader(l, wanted->after, head->last, why, size);
     if (rv != 0) {
         close_reader(l);
@@ -227,9 +234,16 @@ uint64_t follow_hole(const struct pane_lines *l)
                : l->reader.hole;
 }
 
+uint64_t follow_missing(const struct pane_lines *l)
+{
+    uint64_t hole = follow_hole(l);
+
+    return hole != 0 && hole == l->reader.missing ? hole : 0;
+}
+
 static struct lines_shown end_of(const struct pane_lines *l)
 {
-    return l->frozen ? l->end : shown_of(l->node, l->name);
+    return l->frozen ? l->end : shown_of(l);
 }
 
 void follow_freeze(struct pane_lines *l)
@@ -297,7 +311,7 @@ long follow_read(struct pane_lines *l, void *out, size_t max)
     buf_reset(events);
     l->sent = 0;
     if (l->rv != 0 || l->node->stopping ||
-        catalog_find(l->node, l->name) == NULL) {
+        (l->backlog == NULL && catalog_find(l->node, l->name) == NULL)) {
         return l->rv != 0 ? l->rv : ERR_CLOSED;
     }
     if (history_differs(l)) {

@@ -1,16 +1,11 @@
 #include "node/changes/publish.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <xxhash.h>
 
-#include "base/err.h"
-#include "base/log.h"
-#include "base/new_file.h"
 #include "base/out_of_memory.h"
-#include "base/state_file.h"
 #include "cdc/sinks/url.h"
 #include "node/changes/capture.h"
 #include "node/changes/publish_internal.h"
@@ -33,76 +28,9 @@
 #define UPGRADE_WAIT_US 60000000u
 /* A node waits this long for a peer that may have the missing events. */
 #define HOLE_WAIT_US 10000000u
-
-static void path_of(const struct publisher *p, char path[PATH_MAX])
-{
-    snprintf(path, PATH_MAX, "%.*s/%s/%016" PRIx64 ".sent",
-             PATH_MAX - DB_NAME_MAX - 32, p->node->options->changes, p->name,
-             p->hash);
-}
-
-/* ---- the acknowledged position ------------------------------------------- */
-
-static bool parse_safe(void *arg, const char *line)
-{
-    struct publisher *p = arg;
-    char history[ROWS_HISTORY_BYTES];
-    uint64_t txid;
-    bool valid = sscanf(line, "%16s %" SCNu64, history, &txid) == 2;
-
-    if (valid && strcmp(history, p->history) == 0) {
-        p->safe = p->noted = txid;
-        p->begun = true;
-    }
-    return valid;
-}
-
-/* Without its position, a publisher repeats the events that are stored. */
-static void read_safe(struct publisher *p)
-{
-    char path[PATH_MAX];
-    int rv;
-
-    path_of(p, path);
-    rv = state_file_read(path, parse_safe, p);
-    if (rv != 0 && rv != ERR_NOT_FOUND) {
-        log_warn("sent_file",
-                 "db=%s path=%s why=\"cannot read the position: %s. The "
-                 "receiver may get events again\"",
-                 p->name, path, err_str(rv));
-    }
-}
-
-static void write_safe(struct publisher *p)
-{
-    char path[PATH_MAX];
-    FILE *f;
-
-    if (p->noted == p->safe) {
-        return;
-    }
-    path_of(p, path);
-    f = new_file_begin(path);
-    if (f != NULL) {
-        fprintf(f, "%s %" PRIu64 "\n", p->history, p->safe);
-        if (new_file_end(f, path) == 0) {
-            p->noted = p->safe;
-        }
-    }
-}
-
-/* Saves positions for at most `us`. An outdated .sent file only causes events
- * to be repeated. */
-static void save_for(struct node *n, uint64_t us)
-{
-    uint64_t end_us = n->env.now_us(n) + us;
-    struct list *l;
-
-    while (n->env.now_us(n) < end_us &&
-           (l = list_pop(&n->publishing->unsaved)) != NULL) {
-        write_safe(LIST_ENTRY(l, struct publisher, unsaved));
-    }
-}
+/* A publisher that waits for a backlog reports the complement of its URL's
+ * hash. Earlier releases ignore that as an unknown URL. */
+#define HELD(hash) (~(hash))
 
 static void save_later(struct publisher *p)
 {
@@ -125,12 +53,20 @@ static void wake(struct publisher *p)
     p->sleep_us = now + AWAKE_US;
 }
 
-bool publish_has_events(const struct publisher *p)
+static struct lines_shown stored_events(const struct publisher *p)
 {
     const struct database *db = catalog_find_uuid(p->node, &p->db);
 
-    return db != NULL && db->capture != NULL &&
-           db->capture->shown.last > p->safe;
+    if (p->backlog != NULL) {
+        return p->backlog->shown;
+    }
+    return db != NULL && db->capture != NULL ? db->capture->shown
+                                             : (struct lines_shown){0};
+}
+
+bool publish_has_events(const struct publisher *p)
+{
+    return stored_events(p).last > p->safe;
 }
 
 void publish_is_safe(struct publisher *p, uint64_t txid)
@@ -209,7 +145,11 @@ static void decide(struct publisher *p, uint64_t oldest)
     }
     alone = p->peer_us == 0 || now - p->peer_us > HOLE_WAIT_US;
     p->hole = alone ? 0 : hole;
-    if (p->hole != 0) {
+    if (publish_first_in_line(p) != p) {
+        p->lower_us = now; /* The peers are waiting too, and do not offer. */
+    }
+    if (p->hole != 0 || publish_first_in_line(p) != p ||
+        now < p->held_until_us) {
         publish_stop(p);
         return;
     }
@@ -244,6 +184,7 @@ struct publisher *publish_find(struct node *n, const struct uuid *db,
 static void forget(struct publisher *p)
 {
     publish_stop(p);
+    publish_leave_backlog(p);
     list_remove(&p->link);
     list_remove(&p->awake);
     list_remove(&p->failed);
@@ -253,33 +194,56 @@ static void forget(struct publisher *p)
     free(p);
 }
 
+static struct publisher *new_publisher(struct receiver *r,
+                                       const struct uuid *db,
+                                       const char *history)
+{
+    struct node *n = r->sender.node;
+    struct publisher *p = must_alloc(sizeof *p);
+
+    p->node = n;
+    p->db = *db;
+    p->receiver = r;
+    p->url = r->sender.url;
+    url_show(p->url, p->shown, sizeof p->shown);
+    p->hash = r->hash;
+    memcpy(p->history, history, sizeof p->history);
+    list_init(&p->awake);
+    list_init(&p->failed);
+    list_init(&p->unsaved);
+    list_init(&p->slot);
+    list_push(&n->publishers, &p->link);
+    list_push(&n->publishing->round, &p->round);
+    hash_table_put(&n->publishing->by_database, &p->by_database, hash_uuid(db));
+    wake(p);
+    return p;
+}
+
 static void ensure_publisher(struct node *n, const struct database *db,
                              struct receiver *r)
 {
     struct publisher *p = publish_find(n, &db->m->uuid, r->hash);
+    bool is_new = p == NULL;
 
-    if (p == NULL) {
-        p = must_alloc(sizeof *p);
-        p->node = n;
-        p->db = db->m->uuid;
-        p->receiver = r;
-        p->url = r->sender.url;
-        url_show(p->url, p->shown, sizeof p->shown);
-        p->hash = r->hash;
-        snprintf(p->name, sizeof p->name, "%s", db->name);
-        memcpy(p->history, db->capture->lines.history, sizeof p->history);
-        read_safe(p);
-        list_init(&p->awake);
-        list_init(&p->failed);
-        list_init(&p->unsaved);
-        list_init(&p->slot);
-        list_push(&n->publishers, &p->link);
-        list_push(&n->publishing->round, &p->round);
-        hash_table_put(&n->publishing->by_database, &p->by_database,
-                       hash_uuid(&p->db));
-        wake(p);
-    }
+    p = is_new ? new_publisher(r, &db->m->uuid, db->capture->lines.history) : p;
     snprintf(p->name, sizeof p->name, "%s", db->name);
+    if (is_new) {
+        publish_read_safe(p);
+    }
+}
+
+void publish_take_backlog(struct receiver *r, struct backlog *b)
+{
+    struct publisher *p = publish_find(r->sender.node, &b->db, r->hash);
+
+    p = p != NULL ? p : new_publisher(r, &b->db, b->history);
+    publish_close_sink(p);
+    publish_leave_backlog(p);
+    p->backlog = b;
+    snprintf(p->name, sizeof p->name, "%s", b->name);
+    publish_read_safe(p);
+    wake(p);
+    p->end_us = p->sleep_us;
 }
 
 void publish_wake(struct node *n, const struct database *db)
@@ -299,10 +263,10 @@ void publish_wake(struct node *n, const struct database *db)
 
 /* Samples the newest txid, to measure how long undelivered events have
  * waited. */
-static void set_mark(struct publisher *p, const struct database *db)
+static void set_mark(struct publisher *p)
 {
-    if (p->safe >= p->mark && db->capture != NULL) {
-        p->mark = db->capture->shown.last;
+    if (p->safe >= p->mark) {
+        p->mark = stored_events(p).last;
         p->mark_us = p->node->env.now_us(p->node);
     }
 }
@@ -317,7 +281,9 @@ static void report_to_peers(struct node *n)
     peer_batch_init(&batch, n, MESSAGE_PUBLISHERS);
     for (struct list *l = awake->next; l != awake; l = l->next) {
         struct publisher *p = LIST_ENTRY(l, struct publisher, awake);
-        const struct publisher_told told = {p->db, p->hash,
+        bool held = publish_first_in_line(p) != p;
+        const struct publisher_told told = {p->db,
+                                            held ? HELD(p->hash) : p->hash,
                                             p->begun ? p->safe : 0, p->leads};
         if ((p->hole == 0 || !p->announced) && !waits_for_upgrade(p)) {
             (void)publisher_encode(&told, peer_batch_next(&batch));
@@ -339,6 +305,10 @@ void publish_heard(struct node *n, uint64_t peer, const void *payload,
         struct publisher_told told;
         struct publisher *p;
         publisher_decode(payload, (unsigned)i, &told);
+        p = publish_find(n, &told.db, HELD(told.url));
+        if (p != NULL) {
+            p->held_until_us = n->env.now_us(n) + SILENT_US;
+        }
         p = publish_find(n, &told.db, told.url);
         if (p == NULL) {
             continue;
@@ -366,12 +336,15 @@ void publish_heard(struct node *n, uint64_t peer, const void *payload,
     }
 }
 
-static void open_publishing(struct node *n)
+void publish_open(struct node *n)
 {
     const struct publish_urls *urls = &n->options->publish;
-    struct publishing *all =
-        must_alloc(sizeof *all + urls->n * sizeof *all->receivers);
+    struct publishing *all;
 
+    if (n->publishing != NULL) {
+        return;
+    }
+    all = must_alloc(sizeof *all + urls->n * sizeof *all->receivers);
     uv_timer_init(n->loop, &all->timer);
     all->timer.data = all;
     list_init(&all->awake);
@@ -387,6 +360,7 @@ static void open_publishing(struct node *n)
         list_init(&r->waiting);
     }
     n->publishing = all;
+    publish_load_backlogs(n);
 }
 
 /* A node of an earlier release expects every publisher to report each
@@ -417,18 +391,18 @@ static void check_sleepers(struct node *n)
         struct publisher *p = LIST_ENTRY(l, struct publisher, round);
         list_push(round, l);
         if (catalog_find_uuid(n, &p->db) == NULL) {
-            forget(p);
+            wake(p); /* publish_tick() removes the publisher. */
         }
     }
 }
 
-static void step(struct publisher *p, const struct database *db)
+static void step(struct publisher *p)
 {
     const struct publish_upgrade *u = &p->upgrade;
-    uint64_t oldest = db->capture == NULL ? 0 : db->capture->shown.oldest;
+    uint64_t oldest = stored_events(p).oldest;
     uint64_t now = p->node->env.now_us(p->node);
 
-    set_mark(p, db);
+    set_mark(p);
     decide(p, oldest);
     publish_watch(p, oldest);
     save_later(p);
@@ -440,6 +414,29 @@ static void step(struct publisher *p, const struct database *db)
     }
 }
 
+/* After the last acknowledgment, the publisher reports it for some seconds. It
+ * then ends, so that a peer with later events takes over. */
+static void step_backlog(struct publisher *p)
+{
+    wake(p);
+    if (p->sink == NULL && p->why[0] != '\0') {
+        backlog_refresh(p->backlog);
+    }
+    if (publish_has_events(p)) {
+        p->end_us = p->sleep_us;
+        step(p);
+        return;
+    }
+    publish_stop(p);
+    publish_write_safe(p);
+    if (p->node->env.now_us(p->node) >= p->end_us) {
+        if (p->backlog->publishers == 1) {
+            backlog_finish(p->backlog, p->node->options->changes);
+        }
+        forget(p);
+    }
+}
+
 void publish_tick(struct node *n)
 {
     struct publishing *all;
@@ -448,12 +445,11 @@ void publish_tick(struct node *n)
     if (n->options->publish.n == 0 || n->stopping || n->groups == NULL) {
         return;
     }
-    if (n->publishing == NULL) {
-        open_publishing(n);
-    }
+    publish_open(n);
     all = n->publishing;
     for_each_active (db, n) {
-        bool told = db->m != NULL && db->capture != NULL && db->capture->open;
+        bool told = db->m != NULL && db->capture != NULL && db->capture->open &&
+                    uuid_equal(&db->capture->of, &db->m->uuid);
         for (unsigned i = 0; told && i < all->n_receivers; i++) {
             ensure_publisher(n, db, &all->receivers[i]);
         }
@@ -463,16 +459,19 @@ void publish_tick(struct node *n)
         struct publisher *p = LIST_ENTRY(l, struct publisher, awake);
         const struct database *db = catalog_find_uuid(n, &p->db);
         next = l->next;
-        if (db == NULL) {
+        if (p->backlog != NULL) {
+            step_backlog(p);
+        } else if (db == NULL) {
+            publish_write_safe(p);
             forget(p);
         } else {
-            step(p, db);
+            step(p);
         }
     }
     for (unsigned i = 0; i < all->n_receivers; i++) {
         publish_share_slots(&all->receivers[i]);
     }
-    save_for(n, SAVE_TICK_US);
+    publish_save_for(n, SAVE_TICK_US);
     report_to_peers(n);
 }
 
@@ -488,13 +487,14 @@ void publish_close(struct node *n)
     if (all == NULL) {
         return;
     }
-    save_for(n, SAVE_STOP_US);
+    publish_save_for(n, SAVE_STOP_US);
     while (!list_empty(&n->publishers)) {
         forget(LIST_ENTRY(n->publishers.next, struct publisher, link));
     }
     for (unsigned i = 0; i < all->n_receivers; i++) {
         sender_close(&all->receivers[i].sender);
     }
+    hash_table_close(&all->backlogs);
     hash_table_close(&all->by_database);
     uv_close((uv_handle_t *)&all->timer, on_closed);
     n->publishing = NULL;

@@ -32,6 +32,10 @@ void publish_status(struct node *n, const char *name, uint32_t limit,
                     void (*each)(void *arg, const struct pane_sink *sink),
                     void *arg);
 
+/* Continues to deliver the events of a dropped database. Requires -publish.
+ * Returns the result of backlog_create(). */
+int publish_dropped(struct node *n, const struct uuid *db, const char *name,
+                    const char *history);
 /* Logs the unacknowledged events of a database that leaves this node. */
 void publish_report_abandoned(struct node *n, const struct capture *c);
 

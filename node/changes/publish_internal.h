@@ -4,6 +4,7 @@
 #define NODE_PUBLISH_INTERNAL_H
 
 #include "cdc/rows/line.h"
+#include "node/changes/backlog.h"
 #include "node/changes/sink.h"
 #include "node/node.h"
 
@@ -31,6 +32,8 @@ struct receiver {
 struct publishing {
     uv_timer_t timer; /* publish_slots.c uses this timer. */
     struct hash_table by_database;
+    struct hash_table backlogs; /* The key is the name of the database. */
+    uint64_t drops;             /* This is the highest number of a backlog. */
     struct list awake;
     struct list failed;  /* Every publisher with `why` or `lost` is here. */
     struct list unsaved; /* The files of these publishers are out of date. */
@@ -55,6 +58,9 @@ struct publisher {
     uint64_t opened_us, used_us;
     struct node *node;
     struct uuid db;
+    struct backlog *backlog; /* It is NULL unless the database was dropped. */
+    uint64_t end_us; /* A delivered backlog is reported until this time. */
+    uint64_t held_until_us; /* A peer has an earlier backlog of this name. */
     const char *url;
     char shown[PANE_SINK_TEXT]; /* the URL without secrets */
     uint64_t hash;              /* This is the hash of the URL. */
@@ -96,6 +102,26 @@ void publish_is_safe(struct publisher *p, uint64_t txid);
 /* Returns true if this node has events that the receiver has not acknowledged.
  */
 bool publish_has_events(const struct publisher *p);
+
+/* Creates node.publishing unless it exists. */
+void publish_open(struct node *n);
+/* Makes the receiver's publisher of a dropped database read from `b`. */
+void publish_take_backlog(struct receiver *r, struct backlog *b);
+
+/* ---- publish_backlog.c ---- */
+
+void publish_load_backlogs(struct node *n);
+/* The last publisher to leave frees the backlog. */
+void publish_leave_backlog(struct publisher *p);
+/* Returns the publisher of the oldest undelivered backlog that `p` must wait
+ * for, or else `p`. */
+const struct publisher *publish_first_in_line(const struct publisher *p);
+
+/* ---- publish_position.c ---- */
+
+void publish_read_safe(struct publisher *p);
+void publish_write_safe(struct publisher *p);
+void publish_save_for(struct node *n, uint64_t us);
 
 /* ---- publish_slots.c ---- */
 

@@ -80,7 +80,7 @@ static void on_ended(void *data, const char *why)
 
 /* Each restart sends the receiver a gap that begins at `safe`, so only the new
  * part of the gap is counted. */
-static void report_lost(struct publisher *p, uint64_t lost)
+static void report_lost(struct publisher *p, uint64_t lost, const char *why)
 {
     uint64_t upto = p->safe + lost;
     uint64_t from = p->lost_upto > p->safe ? p->lost_upto : p->safe;
@@ -90,9 +90,8 @@ static void report_lost(struct publisher *p, uint64_t lost)
         p->lost_upto = upto;
         list_as_failed(p);
         log_error("changes_lost",
-                  "db=%s url=%s after=%" PRIu64 " upto=%" PRIu64
-                  " why=\"this was not sent before -changes-keep was reached\"",
-                  p->name, p->shown, p->safe, upto);
+                  "db=%s url=%s after=%" PRIu64 " upto=%" PRIu64 " why=\"%s\"",
+                  p->name, p->shown, p->safe, upto, why);
     }
 }
 
@@ -135,6 +134,7 @@ void publish_start(struct publisher *p)
 {
     const struct sink_wanted wanted = {
         .db = p->name,
+        .backlog = p->backlog,
         .sender = &p->receiver->sender,
         .url = p->url,
         .history = p->history,
@@ -152,13 +152,20 @@ void publish_start(struct publisher *p)
     list_push(&p->receiver->open, &p->slot);
     p->receiver->n_open++;
     p->opened_us = p->used_us = p->node->env.now_us(p->node);
-    report_lost(p, lost);
+    report_lost(p, lost, "this was not sent before -changes-keep was reached");
 }
 
 /* A strict program learns of a gap from its environment, so it is restarted
  * once it has acknowledged the events before the hole. */
 void publish_pass(struct publisher *p, uint64_t txid)
 {
+    if (txid == sink_missing(p->sink)) {
+        if (sink_silent_us(p->sink) != 0) {
+            return; /* The loss is counted from the last acknowledgment. */
+        }
+        report_lost(p, txid > p->safe ? txid - p->safe : 0,
+                    "an event file was deleted or truncated");
+    }
     if (!url_is_strict(p->url)) {
         sink_pass(p->sink, txid);
     } else if (txid == sink_hole(p->sink) && sink_silent_us(p->sink) == 0) {

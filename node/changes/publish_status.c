@@ -9,16 +9,20 @@
  * long. */
 #define TOLD_US 5000000u
 
-/* Returns false if publish_tick is going to remove the publisher. */
+/* Returns false if publish_tick is going to remove the publisher, or if an
+ * earlier backlog represents its name. */
 static bool describe(const struct publisher *p, struct pane_sink *s)
 {
     struct node *n = p->node;
     const struct database *db = catalog_find_uuid(n, &p->db);
     uint64_t now = n->env.now_us(n);
+    uint64_t last;
 
-    if (db == NULL) {
+    if ((p->backlog != NULL ? !publish_has_events(p) : db == NULL) ||
+        publish_first_in_line(p) != p) {
         return false;
     }
+    last = p->backlog != NULL ? p->backlog->shown.last : db->m->position.txid;
     *s = (struct pane_sink){.db = p->name,
                             .url = p->shown,
                             .id = url_public_id(p->url),
@@ -34,8 +38,8 @@ static bool describe(const struct publisher *p, struct pane_sink *s)
         s->node = p->other;
         s->why = "";
     }
-    if (db->m->position.txid > p->safe) {
-        s->behind = db->m->position.txid - p->safe;
+    if (last > p->safe) {
+        s->behind = last - p->safe;
     }
     if (p->safe < p->mark) {
         s->behind_ms = (now - p->mark_us) / 1000;
@@ -56,7 +60,7 @@ static void see_of_database(struct node *n, const char *name, sink_cb each,
         const struct publisher *p =
             publish_find(n, &db->m->uuid, n->publishing->receivers[i].hash);
 
-        if (p != NULL && describe(p, &s)) {
+        if (p != NULL && describe(publish_first_in_line(p), &s)) {
             each(arg, &s);
         }
     }

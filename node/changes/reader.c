@@ -269,7 +269,7 @@ static int pass_missing(struct lines_reader *r, const char *history,
                         uint64_t txid)
 {
     if (r->raw && txid > r->pass_upto) {
-        r->hole = txid;
+        r->hole = r->missing = txid;
         return 0;
     }
     if (r->strict.on) {
@@ -365,12 +365,13 @@ static int next_file(struct lines_reader *r)
     }
     r->fd = rv;
     r->first = next;
+    r->checked = r->complete = 0;
     r->at = UINT64_MAX; /* seek() finds the offset. */
     return 0;
 }
 
-static int size_of(const struct lines_reader *r,
-                   const struct lines_shown *shown, uint64_t *size)
+static int size_of(struct lines_reader *r, const struct lines_shown *shown,
+                   uint64_t *size)
 {
     /* fstat() would slow the writer, as base/untimed_stat.h explains. */
     off_t end = lseek(r->fd, 0, SEEK_END);
@@ -378,7 +379,17 @@ static int size_of(const struct lines_reader *r,
     if (end < 0) {
         return -errno;
     }
-    *size = r->first == shown->first ? shown->size : (uint64_t)end;
+    if (r->first != shown->first && end > 0 && r->checked != (uint64_t)end) {
+        const char *bytes = map_file(r->fd, (uint64_t)end);
+        if (bytes == NULL) {
+            return -errno;
+        }
+        r->checked = (uint64_t)end;
+        r->complete =
+            event_log_complete(bytes, r->checked, &(struct rows_place){0});
+        unmap(bytes, r->checked);
+    }
+    *size = r->first == shown->first ? shown->size : r->complete;
     /* Reading a mapping beyond the end of a truncated file raises SIGBUS. */
     return *size <= (uint64_t)end ? 0 : ERR_NOT_FOUND;
 }

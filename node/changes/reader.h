@@ -46,6 +46,10 @@ struct lines_reader {
     /* A raw reader stops before a gap or a step that ends after `pass_upto`,
      * and sets `hole` to its txid. By default it never stops. */
     uint64_t pass_upto, hole;
+    uint64_t missing; /* This is the last `hole` that a lost file caused. */
+    /* An older file of `checked` bytes has `complete` bytes of whole
+     * transactions. */
+    uint64_t checked, complete;
     char dir[PATH_MAX];
     uint64_t after; /* All events up to this txid have been emitted. */
     bool anywhere;  /* The first event need not directly follow `after`. */

@@ -182,6 +182,11 @@ bool sink_is_idle(const struct sink *s)
            follow_is_at_end(s->lines);
 }
 
+uint64_t sink_missing(const struct sink *s)
+{
+    return follow_missing(s->lines);
+}
+
 uint64_t sink_given(const struct sink *s)
 {
     return s->given;
@@ -346,8 +351,11 @@ static void send_gap(struct sink *s, const struct sink_wanted *wanted,
 static int open_lines(struct sink *s, const struct sink_wanted *wanted,
                       uint64_t *lost, char *why, size_t size)
 {
-    struct pane_lines_wanted lines = {
-        .db = wanted->db, .after = wanted->after, .wake = pump, .arg = s};
+    struct pane_lines_wanted lines = {.db = wanted->db,
+                                      .backlog = wanted->backlog,
+                                      .after = wanted->after,
+                                      .wake = pump,
+                                      .arg = s};
     struct pane_lines_head head;
     int rv = follow_open_raw(s->node, &lines, &s->lines, &head, why, size);
 

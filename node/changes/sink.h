@@ -13,13 +13,15 @@
 #include "node/changes/sender.h"
 #include "node/node.h"
 
+struct backlog;
 struct sink;
 
 struct sink_wanted {
     const char *db, *history;
-    struct sender *sender; /* It is not used for exec:. */
-    const char *url;       /* This is one value of -publish. */
-    uint64_t after;        /* a txid, or PANE_LINES_OLDEST */
+    const struct backlog *backlog; /* It is NULL for a hosted database. */
+    struct sender *sender;         /* It is not used for exec:. */
+    const char *url;               /* This is one value of -publish. */
+    uint64_t after;                /* a txid, or PANE_LINES_OLDEST */
     uint64_t gap_upto; /* A strict program receives a gap up to this txid. */
     struct sink_events {
         void *data;
@@ -44,6 +46,8 @@ uint64_t sink_given(const struct sink *s);
 /* If the sink is waiting at a hole, returns the hole's last txid; otherwise
  * 0. */
 uint64_t sink_hole(const struct sink *s);
+/* Like sink_hole(), but only for a deleted or truncated file. */
+uint64_t sink_missing(const struct sink *s);
 /* Sends the holes up to `txid` as gaps. */
 void sink_pass(struct sink *s, uint64_t txid);
 /* Gives the program no events beyond those that exist now. */

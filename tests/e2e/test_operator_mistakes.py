@@ -62,6 +62,12 @@ class Events(lines.LinesCase):
         self.assertEqual(self.events(node), ["gap", "c"])
 
     def test_a_file_deleted_between_others_becomes_a_gap(self):
+        self.damage_the_middle_file(os.unlink)
+
+    def test_a_file_truncated_in_a_line_becomes_a_gap(self):
+        self.damage_the_middle_file(lambda file: os.truncate(file, 1000))
+
+    def damage_the_middle_file(self, damage):
         cluster = self.cluster(1, start=False)
         node = self.start(cluster[1], "-changes-keep", 1 << 20).wait_ready()
         with marmot.Session(node.path(), busy_ms=20000) as session:
@@ -72,7 +78,7 @@ class Events(lines.LinesCase):
         self.assertBecomes(lambda: self.events(node), ["schema", "c", "c", "c"])
         node.stop()
         _, middle, _ = sorted(node.folder.glob("changes/main/*.jsonl"))
-        middle.unlink()
+        damage(middle)
 
         program, flags = cluster.folder / "program.py", []
         program.write_text(STRICT + PROGRAM)
@@ -86,6 +92,7 @@ class Events(lines.LinesCase):
         self.assertIn('"since":2,"txid":3,', plain.read_text())
         self.assertNotIn('"gap"', strict.read_text())
         node.wait_log("gap 2-3")
+        node.wait_log("changes_lost db=main .* after=2 upto=3")
         self.assertEqual(self.events(node), ["schema", "c", "gap", "c"])
 
     def test_two_nodes_cannot_share_a_directory(self):
@@ -94,13 +101,70 @@ class Events(lines.LinesCase):
         second.start("-changes", first.folder / "changes")
         self.assertExits(second, "another node is using it")
 
-    def test_a_drop_reports_undelivered_events(self):
-        cluster = self.cluster(1, start=False)
-        node = self.start(cluster[1], "-publish", "exec:false").wait_ready()
-        cluster.session(1, busy_ms=20000).sql("CREATE TABLE t(a)")
-        self.assertBecomes(lambda: self.events(node), ["schema"])
-        command("drop", "-yes", "main", node=node)
-        node.wait_log("publish_abandoned db=main .* after=0 upto=1")
+
+class DroppedEvents(lines.LinesCase):
+    """The receiver accepts nothing until its output file exists."""
+
+    def prepare(self, size):
+        cluster = self.cluster(size, databases=(), start=False)
+        self.program, self.out = cluster.folder / "program.py", cluster.folder / "out"
+        wait = "while not os.path.exists(sys.argv[1]): time.sleep(0.1)\n"
+        self.program.write_text("import os, sys, time\n" + wait + PROGRAM)
+        return cluster
+
+    def run_node(self, node):
+        (node.folder / "dbs").mkdir(exist_ok=True)
+        return self.start(
+            node,
+            *("-db-dir", node.folder / "dbs", "-file-changes", "explicit"),
+            *("-publish", f"exec:{marmot.PYTHON} {self.program} {self.out}"),
+        )
+
+    def create(self, node, *values):
+        with marmot.Session(node.folder / "dbs/a.db", busy_ms=20000) as session:
+            session.sql("CREATE TABLE IF NOT EXISTS t(a)")
+            for value in values:
+                session.sql("INSERT INTO t VALUES(?)", value)
+
+    def drop(self, node):
+        self.assertEqual(command("drop", "-yes", "a.db", node=node).returncode, 0)
+        self.assertBecomes((node.folder / "dbs/a.db").exists, False)
+
+    def assertReceives(self, expected):
+        def values():
+            events = map(json.loads, self.out.read_text().split("\n")[:-1])
+            rows = (event["after"]["a"] for event in events if event["op"] == "c")
+            return list(dict.fromkeys(rows))
+
+        self.out.touch()
+        eventually(lambda: expected[-1] in values(), 90)
+        self.assertEqual(values(), expected)
+
+    def test_dropped_and_replaced_databases_are_delivered_after_a_crash(self):
+        node = self.run_node(self.prepare(1)[1]).wait_ready()
+        self.create(node, 1, 2)
+        self.drop(node)
+        self.create(node, 3)
+        other = node.folder / "other.db"
+        marmot.make_database(other, "CREATE TABLE t(a)")
+        move = [marmot.MARMOT, "run", "--", "mv", other, node.folder / "dbs/a.db"]
+        self.assertEqual(marmot.run(move).returncode, 0)
+        self.create(node, 4)
+        node.kill()
+        self.run_node(node).wait_ready()
+        self.assertReceives([1, 2, 3, 4])
+        self.assertBecomes(lambda: os.listdir(node.folder / "changes/.undelivered"), [])
+
+    def test_a_node_that_missed_the_database_waits_for_its_peers(self):
+        cluster = self.prepare(3)
+        for node in [self.run_node(cluster[i]) for i in (1, 2, 3)]:
+            node.wait_ready()
+        cluster[1].stop()
+        self.create(cluster[2], 1, 2)
+        self.drop(cluster[2])
+        self.run_node(cluster[1]).wait_ready()
+        self.create(cluster[2], 3)
+        self.assertReceives([1, 2, 3])
 
 
 class Directories(Case):
