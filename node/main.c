@@ -74,7 +74,9 @@ static int run(const struct options *options)
         return claimed ? 0 : 1;
     }
     options_log_unknown_variables();
-    container_lease_acquire(options);
+    if (container_lease_acquire(options) != 0) {
+        return 1;
+    }
     status = node_run(options);
     if (status != NODE_AGAIN) {
         container_lease_release();
