@@ -184,15 +184,36 @@ static int to_standard_output(const struct call *c, struct backup *b)
     return take(c, b) != 0 ? 1 : print_done(c, b, b->part);
 }
 
+/* An empty FILE.part is removed, because `restore -all` would report it. */
+static int use_private_part(struct backup *b, const char *file)
+{
+    int fd;
+
+    if (lseek(b->fd, 0, SEEK_END) == 0) {
+        unlink(b->part);
+    }
+    snprintf(b->part, sizeof b->part, "%s.XXXXXX.part", file);
+    fd = mkostemps(b->part, (int)strlen(".part"), O_CLOEXEC);
+    if (fd < 0) {
+        return cli_fail("%s: %s", b->part, strerror(errno));
+    }
+    close(b->fd);
+    b->fd = fd;
+    return 0;
+}
+
 /* An interrupted backup leaves its file unlocked, and the next one reuses it.
- * Between the open and the lock, another backup may have published the file. A
- * file system without locks still gets backups. */
-static int claim_part(const struct backup *b)
+ * Between the open and the lock, another backup may have published the file.
+ * Without locks, each backup needs its own file. */
+static int claim_part(struct backup *b, const char *file)
 {
     struct stat opened, named;
+    bool locked = flock(b->fd, LOCK_EX | LOCK_NB) == 0;
 
-    if ((flock(b->fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) ||
-        fstat(b->fd, &opened) != 0 || stat(b->part, &named) != 0 ||
+    if (!locked && errno != EWOULDBLOCK) {
+        return use_private_part(b, file);
+    }
+    if (!locked || fstat(b->fd, &opened) != 0 || stat(b->part, &named) != 0 ||
         opened.st_ino != named.st_ino) {
         return cli_fail(
             "another backup is writing %s. Wait for it, or name another file",
@@ -235,7 +256,7 @@ static int to_file(const struct call *c, struct backup *b, const char *file)
     if (b->fd < 0) {
         return cli_fail("%s: %s", b->part, strerror(errno));
     }
-    rv = claim_part(b);
+    rv = claim_part(b, file);
     rv = rv == 0 ? write_and_publish(c, b, file) : rv;
     close(b->fd);
     rv = rv == 0 ? check_content(b, file) : rv;
@@ -289,6 +310,27 @@ static int note_path(const json_t *status, const json_t *database,
                               directory, err_str(rv));
 }
 
+static void warn_of_unhosted(const json_t *status)
+{
+    uint64_t all =
+        show_number(json_object_get(status, "node"), "cluster_databases");
+    uint64_t hosted = 0;
+    const json_t *d;
+    size_t i;
+
+    json_array_foreach(json_object_get(status, "databases"), i, d)
+    {
+        hosted += json_is_string(json_object_get(d, "uuid"));
+    }
+    if (hosted < all) {
+        cli_fail(
+            "warning: this node hosts only %" PRIu64
+            " of the cluster's %" PRIu64
+            " databases. To back up the others, name another node with -pane",
+            hosted, all);
+    }
+}
+
 /* One failure does not keep the other databases from being backed up. */
 static int back_up_all(const struct call *c, const char *directory)
 {
@@ -316,6 +358,7 @@ static int back_up_all(const struct call *c, const char *directory)
         failed += !database_name_valid(name) || back_up(c, name, file) != 0 ||
                   note_path(status, d, directory) != 0;
     }
+    warn_of_unhosted(status);
     json_decref(status);
     return failed == 0
                ? 0

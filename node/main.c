@@ -1,9 +1,11 @@
 /* marmot: the node, and the commands to it. */
+#include <fcntl.h>
 #include <malloc.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/err.h"
 #include "base/invariant.h"
@@ -85,6 +87,18 @@ static int run(const struct options *options)
     return status;
 }
 
+/* main() asks before process_prepare() replaces a closed output with /dev/null.
+ */
+static bool backs_up_to_stdout(int argc, char **argv)
+{
+    for (int i = 2; i < argc; i++) {
+        if (strcmp(argv[i], "-") == 0) {
+            return strcmp(argv[1], "backup") == 0;
+        }
+    }
+    return false;
+}
+
 int main(int argc, char **argv)
 {
     struct options options = {0};
@@ -98,6 +112,13 @@ int main(int argc, char **argv)
     if (argc > 1 && strcmp(argv[1], "run") == 0) {
         /* The program inherits the process unchanged. */
         return cli_main(argc, argv, node_flag_texts());
+    }
+    if (backs_up_to_stdout(argc, argv) && fcntl(STDOUT_FILENO, F_GETFD) < 0) {
+        fputs(
+            "marmot: the standard output is closed: redirect it, or name a "
+            "file\n",
+            stderr);
+        return 1;
     }
     if (process_prepare(argv) != 0) {
         return 1;

@@ -46,7 +46,9 @@ struct pane_node {
     uint64_t uptime_us;
     const char *bind, *advertise;
     char db_dir[PATH_MAX]; /* This is the absolute path of -db-dir, or "". */
-    bool staged_restore;   /* All members support staged restores. */
+    uint64_t cluster_databases; /* This includes those that the node does not
+                                   host. */
+    bool staged_restore;        /* All members support staged restores. */
     unsigned shards, sessions;
     unsigned single_copies; /* So many databases are on one disk. */
     bool growing;           /* shards are being added, */

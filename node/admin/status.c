@@ -61,6 +61,9 @@ static void see_node(struct node *n, struct pane_node *out)
     }
     out->staged_restore = features_enabled(n, FEATURE_PAGE_COPY);
     out->shards = o->shards;
+    for (unsigned i = 0; i < o->shards; i++) {
+        out->cluster_databases += n->group[i].machine.n_dbs;
+    }
     out->growing = shards_active(n);
     out->to_move = shards_to_move(n);
     out->sessions = n->n_sessions;

@@ -67,10 +67,16 @@ static int lock_directory(struct node *n)
         (n->changes_lock = opendir(path)) == NULL) {
         return -errno;
     }
-    if (flock(dirfd(n->changes_lock), LOCK_EX | LOCK_NB) != 0 &&
-        errno == EWOULDBLOCK) {
+    rv = flock(dirfd(n->changes_lock), LOCK_EX | LOCK_NB) == 0 ? 0 : -errno;
+    if (rv == -EWOULDBLOCK) {
         unlock_directory(n);
         return -EBUSY;
+    }
+    if (rv != 0) {
+        log_warn("changes_unlocked",
+                 "path=%s why=\"cannot lock the directory: %s. Make sure that "
+                 "no other node uses it\"",
+                 path, err_str(rv));
     }
     return 0;
 }

@@ -27,6 +27,25 @@ class Output(Case):
         for words in "status", "status -json", "list", "info":
             self.fails(f"$0 {words} >/dev/full", "the standard output")
 
+    def test_a_backup_to_a_closed_output_is_a_failure(self):
+        self.fails("$0 backup main - >&-", "the standard output is closed")
+
+    def test_a_file_system_without_locks(self):
+        source, library = self.directory / "flock.c", self.directory / "flock.so"
+        source.write_text("#include <errno.h>\nint flock() {errno = ENOLCK; return -1;}")
+        built = marmot.run(["cc", "-shared", "-fPIC", "-o", library, source])
+        self.assertEqual(built.returncode, 0, built.stdout)
+        copy, part = self.directory / "copy", self.directory / "copy.part"
+        part.write_text("another backup")
+        env = {"LD_PRELOAD": library, "MARMOT_PANE": f"127.0.0.1:{self.node.pane}"}
+        done = marmot.run([marmot.MARMOT, "backup", "main", copy], env=env)
+        self.assertEqual(done.returncode, 0, done.stdout)
+        self.assertEqual(part.read_text(), "another backup")
+        self.node.stop()
+        self.node.env = {"LD_PRELOAD": library}
+        self.node.start("-changes", self.directory).wait_ready()
+        self.assertIn("changes_unlocked", self.node.log())
+
     def test_a_file_size_limit_is_reported(self):
         self.fails("ulimit -f 4 && $0 backup main copy", "File too large")
 

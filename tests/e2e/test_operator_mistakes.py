@@ -201,6 +201,16 @@ class Directories(Case):
         said = self.expect(0, "backup", "a.db", self.dbs / "copy.db")
         self.assertIn("is in -db-dir", said)
 
+    def test_backup_all_warns_of_databases_that_the_node_does_not_host(self):
+        self.start_with("a", "b")
+        said = self.expect(0, "backup", "-all", self.node.folder / "both")
+        self.assertNotIn("warning", said)
+        self.node.stop()
+        self.node.start("-db-path", f"a.db={self.dbs}/a.db").wait_log("ready db=a.db")
+        self.node.wait_ready()
+        said = self.expect(0, "backup", "-all", self.node.folder / "one")
+        self.assertIn("only 1 of the cluster's 2", said)
+
     def test_restore_all_refuses_a_name_that_has_moved_to_another_file(self):
         self.start_with("a", "b")
         both, one = self.node.folder / "both", self.node.folder / "one"
