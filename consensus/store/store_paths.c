@@ -4,10 +4,8 @@
 #include <stdio.h>
 
 #include "base/clock.h"
+#include "base/timestamp.h"
 #include "base/untimed_stat.h"
-
-/* Changes within one tick of the kernel's clock can have the same timestamp. */
-#define TICK_MS 20u
 
 int store_paths_init(struct store_paths *p, const char *directory,
                      bool has_ring)
@@ -52,12 +50,10 @@ const char *store_paths_lost(const struct store_paths *p)
     return NULL;
 }
 
-/* A time without a fraction may be too coarse to show a change. */
 static bool is_unchanged(const struct stat *a, const struct stat *b)
 {
     return a->st_dev == b->st_dev && a->st_ino == b->st_ino &&
-           a->st_ctim.tv_sec == b->st_ctim.tv_sec &&
-           a->st_ctim.tv_nsec == b->st_ctim.tv_nsec && a->st_ctim.tv_nsec != 0;
+           timestamp_equal(&a->st_ctim, &b->st_ctim);
 }
 
 bool store_paths_confirm(struct store_paths *p)
@@ -71,7 +67,7 @@ bool store_paths_confirm(struct store_paths *p)
     } else if (p->settled) {
         return true;
     }
-    old = clock_ms() - p->seen_ms > TICK_MS;
+    old = timestamp_is_settled(&st.st_ctim, (double)(clock_ms() - p->seen_ms));
     found = store_paths_lost(p) == NULL;
     p->settled = old && found;
     return found;

@@ -13,6 +13,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/sidecar.h"
+#include "base/timestamp.h"
 #include "shim/syscall/files.h"
 #include "shim/syscall/unlocked.h"
 #include "vfs/shared/managed.h"
@@ -24,8 +25,6 @@
 #define UNCOMMITTED_FRAMES_MAX 4096u
 /* A node that was found running is not looked for again during this time. */
 #define HOSTED_US 100000u
-/* Writes within one tick of the kernel's clock can have the same timestamp. */
-#define TICK_NS 20000000
 #define CACHED_FILES 8u
 
 /* A database that a running node hosts. Many programs, such as PHP, call stat()
@@ -89,17 +88,14 @@ static bool is_later(const struct timespec *a, const struct timespec *b)
                                   : a->tv_nsec > b->tv_nsec;
 }
 
-/* It bypasses libc, where a program may have replaced the clock. A time without
- * a fraction may come from a file system that stores whole seconds. */
-static bool is_settled(const struct timespec *modified)
+/* It bypasses libc, where a program may have replaced the clock. */
+static double age_ms(const struct timespec *modified)
 {
-    struct timespec now;
+    struct timespec now = *modified;
 
-    return modified->tv_nsec != 0 &&
-           syscall(SYS_clock_gettime, CLOCK_REALTIME, &now) == 0 &&
-           (double)(now.tv_sec - modified->tv_sec) * 1e9 +
-                   (double)(now.tv_nsec - modified->tv_nsec) >
-               TICK_NS;
+    (void)syscall(SYS_clock_gettime, CLOCK_REALTIME, &now);
+    return (double)(now.tv_sec - modified->tv_sec) * 1e3 +
+           (double)(now.tv_nsec - modified->tv_nsec) / 1e6;
 }
 
 static bool read_wal(struct hosted *h, int directory, const char *name)
@@ -112,7 +108,8 @@ static bool read_wal(struct hosted *h, int directory, const char *name)
     if (found) {
         h->wal_inode = wal.st_ino;
         h->modified = wal.st_mtim;
-        h->settled = is_settled(&wal.st_mtim);
+        h->settled = timestamp_is_precise(&wal.st_mtim) &&
+                     timestamp_is_settled(&wal.st_mtim, age_ms(&wal.st_mtim));
         h->size = committed_size(fd, wal.st_size);
     }
     if (fd >= 0) {
@@ -134,8 +131,7 @@ __attribute__((noinline)) static bool refresh(struct hosted *h, int directory,
         wal.st_ino != h->wal_inode) {
         return false;
     }
-    return (h->settled && wal.st_mtim.tv_sec == h->modified.tv_sec &&
-            wal.st_mtim.tv_nsec == h->modified.tv_nsec) ||
+    return (h->settled && timestamp_equal(&wal.st_mtim, &h->modified)) ||
            read_wal(h, directory, path);
 }
 
