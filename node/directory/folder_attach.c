@@ -188,6 +188,16 @@ static bool is_directory(const char *path)
     return lstat(path, &st) == 0 && S_ISDIR(st.st_mode);
 }
 
+/* A program's request and the scan at the start do not wait on suspicion. */
+static bool awaits_sidecars(const struct folder *f, const char *path,
+                            enum folder_source source)
+{
+    return !folder_walk_has_socket(path) &&
+           ((source == BY_SCAN && f->node->groups != NULL &&
+             folder_sidecars_may_follow(path)) ||
+            folder_sidecars_are_being_copied(path));
+}
+
 /* Returns the same results as folder_consider(). */
 static int attach(struct folder *f, const char *file, const char *name,
                   enum folder_source source, char why[FOLDER_WHY_BYTES])
@@ -234,8 +244,7 @@ static int attach(struct folder *f, const char *file, const char *name,
         if (!file_is_whole(path)) {
             return ERR_BUSY; /* it is still being copied */
         }
-        if (!folder_walk_has_socket(path) &&
-            folder_sidecars_are_being_copied(path)) {
+        if (awaits_sidecars(f, path, source)) {
             f->busy.count++; /* The scan examines a busy file again. */
             return ERR_BUSY;
         }

@@ -1,21 +1,29 @@
 #include "node/directory/folder_sidecars.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <signal.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "base/sidecar.h"
+#include "base/timestamp.h"
 #include "vfs/shared/wal_format.h"
 
 /* A copy counts as abandoned after this long without a write. */
 #define ABANDONED_S 60
 /* This limit applies if the node cannot tell whether the file is open. */
 #define QUIET_S 2
+/* A copier gets this long to begin its next file. */
+#define NEXT_FILE_MS 200
+/* Reading a larger directory for each new file would stall the event loop. */
+#define DIRECTORY_BYTES_MAX 65536
 
 /* Linux refuses a read lease with EAGAIN while the file is open for writing,
  * but only the file's owner may ask. An open during the lease sends a signal,
@@ -42,6 +50,50 @@ static bool is_being_written(const char *path, const char *suffix)
     return written;
 }
 
+/* rsync receives a file as .NAME.XXXXXX, and then renames it. */
+static bool is_temporary_sidecar(const char *entry, const char *file)
+{
+    static const char *const infixes[] = {SIDECAR_WAL ".", SIDECAR_SHM ".",
+                                          SIDECAR_JOURNAL "."};
+    size_t len = strlen(file);
+
+    if (entry[0] != '.' || strncmp(entry + 1, file, len) != 0) {
+        return false;
+    }
+    for (size_t i = 0; i < sizeof infixes / sizeof *infixes; i++) {
+        if (strncmp(entry + 1 + len, infixes[i], strlen(infixes[i])) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The file also counts while it is closed, because its rename is imminent. */
+static bool has_temporary_sidecar(const char *path)
+{
+    const char *file = strrchr(path, '/') + 1;
+    char directory[PATH_MAX];
+    bool has = false;
+    struct stat st;
+    DIR *dir;
+
+    snprintf(directory, sizeof directory, "%.*s", (int)(file - path), path);
+    dir = stat(directory, &st) == 0 && st.st_size <= DIRECTORY_BYTES_MAX
+              ? opendir(directory)
+              : NULL;
+    if (dir == NULL) {
+        return false;
+    }
+    for (const struct dirent *e = readdir(dir); e != NULL && !has;
+         e = readdir(dir)) {
+        has = is_temporary_sidecar(e->d_name, file) &&
+              (fstatat(dirfd(dir), e->d_name, &st, AT_SYMLINK_NOFOLLOW) != 0 ||
+               llabs(time(NULL) - st.st_ctime) <= ABANDONED_S);
+    }
+    closedir(dir);
+    return has;
+}
+
 static bool is_locked_by_sqlite(const char *path)
 {
     struct flock lock = {.l_type = F_WRLCK, .l_start = WAL_LOCK_BYTE};
@@ -56,9 +108,22 @@ static bool is_locked_by_sqlite(const char *path)
     return locked;
 }
 
+/* A write sets both times, so a busy database is not delayed indefinitely. */
+bool folder_sidecars_may_follow(const char *path)
+{
+    struct timespec now;
+    struct stat st;
+
+    return stat(path, &st) == 0 && !timestamp_equal(&st.st_ctim, &st.st_mtim) &&
+           clock_gettime(CLOCK_REALTIME, &now) == 0 &&
+           llabs((now.tv_sec - st.st_ctim.tv_sec) * 1000 +
+                 (now.tv_nsec - st.st_ctim.tv_nsec) / 1000000) < NEXT_FILE_MS;
+}
+
 bool folder_sidecars_are_being_copied(const char *path)
 {
-    return (is_being_written(path, SIDECAR_WAL) ||
+    return (has_temporary_sidecar(path) ||
+            is_being_written(path, SIDECAR_WAL) ||
             is_being_written(path, SIDECAR_SHM) ||
             is_being_written(path, SIDECAR_JOURNAL)) &&
            !is_locked_by_sqlite(path);

@@ -10,6 +10,7 @@
 
 #include "base/sidecar.h"
 #include "shim/names/internal.h"
+#include "shim/syscall/delivered.h"
 #include "shim/syscall/unlocked.h"
 #include "vfs/client/guest_log.h"
 #include "vfs/client/guest_sqlite.h"
@@ -119,8 +120,9 @@ static const char *find_obstacle(const char *from, const char *to,
         return "the database was imported without this journal, and may be "
                "corrupt. Run marmot restore with the original file";
     }
-    if (suffix[0] == '\0' && !is_managed(source) && !local_has_node(to) &&
-        has_log(to) && unlocked_is_sqlite(from)) {
+    if (suffix[0] == '\0' && !local_has_node(source) && !local_has_node(to) &&
+        (!is_managed(source) || access(to, F_OK) != 0) && has_log(to) &&
+        unlocked_is_sqlite(from)) {
         return "the target has a -wal or -journal, which would be lost. Put "
                "it beside its database, and use marmot import";
     }
@@ -130,6 +132,33 @@ static const char *find_obstacle(const char *from, const char *to,
 static char *database_of(const char *path)
 {
     return strndup(path, strlen(path) - incoming_sidecar_length(path));
+}
+
+static bool is_beside_database(const char *log)
+{
+    char *database = database_of(log);
+    bool is = database == NULL ||
+              (strcmp(database, log) != 0 && access(database, F_OK) == 0);
+
+    free(database);
+    return is;
+}
+
+char *incoming_completed_database(const char *from, const char *to)
+{
+    const char *suffix = to + strlen(to) - incoming_sidecar_length(to);
+    char *database =
+        strcmp(suffix, SIDECAR_WAL) == 0 || strcmp(suffix, SIDECAR_JOURNAL) == 0
+            ? database_of(to)
+            : NULL;
+
+    if (database != NULL && delivered_is_unchanged(database, DELIVERY_RENAME) &&
+        !is_beside_database(from) && local_is_database(database) &&
+        may_have_pages(from, "")) {
+        return database;
+    }
+    free(database);
+    return NULL;
 }
 
 int incoming_check(const char *from, const char *to, unsigned flags)

@@ -40,6 +40,8 @@ enum sidecar_state local_sidecar_state(const char *path);
 /* Returns the -errno with which the kernel would refuse the call, or 0. */
 int local_check_unlink(const char *path);
 int local_check_rename(const char *from, const char *to, unsigned flags);
+/* Creates `to` with the permissions of `database`. Returns 0 or -errno. */
+int local_copy(const char *from, const char *to, const char *database);
 
 /* ---- anchored.c ---------------------------------------------------------- */
 
@@ -61,6 +63,9 @@ int anchored_refuse_unlink(const char *path);
 
 /* As leftovers_sidecar_length(), but a -journal counts too. */
 size_t incoming_sidecar_length(const char *path);
+/* If the rename delivers an expected log (delivered.h), returns the path of its
+ * database, which the caller frees. Otherwise returns NULL. */
+char *incoming_completed_database(const char *from, const char *to);
 /* Returns -errno if the rename would bring only a part of a database into a
  * managed path, and otherwise 0. */
 int incoming_check(const char *from, const char *to, unsigned flags);

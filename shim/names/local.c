@@ -16,6 +16,7 @@
 #include "vfs/shared/leftovers.h"
 #include "vfs/shared/managed.h"
 #include "vfs/shared/path.h"
+#include "vfs/shared/rights.h"
 
 int local_unlink(const char *path, int flags)
 {
@@ -31,6 +32,33 @@ int local_rename(const char *from, const char *to, unsigned flags)
                    NAMES_OWN_CALL) == 0
                ? 0
                : -errno;
+}
+
+static int copy_content(int in, int out)
+{
+    long len;
+
+    do {
+        len = syscall(SYS_sendfile, out, in, NULL, (size_t)INT_MAX);
+    } while (len > 0 || (len < 0 && errno == EINTR));
+    return len == 0 && fsync(out) == 0 ? 0 : -errno;
+}
+
+int local_copy(const char *from, const char *to, const char *database)
+{
+    int in = open(from, O_RDONLY | O_NOFOLLOW | O_CLOEXEC), out, rv;
+
+    if (in < 0) {
+        return -errno;
+    }
+    out = open(to, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    rv = out < 0 ? -errno : copy_content(in, out);
+    if (out >= 0) {
+        (void)rights_copy(out, database, RIGHTS_SAME);
+        close(out);
+    }
+    close(in);
+    return rv;
 }
 
 char *local_resolve(int directory, const char *name)

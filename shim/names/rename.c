@@ -13,6 +13,7 @@
 #include "base/saved_file.h"
 #include "base/sidecar.h"
 #include "shim/names/internal.h"
+#include "shim/syscall/delivered.h"
 #include "shim/syscall/unlocked.h"
 #include "vfs/client/guest_checkpoint.h"
 #include "vfs/client/guest_folder.h"
@@ -23,6 +24,14 @@
 #include "vfs/shared/managed.h"
 
 #define INCOMING ".incoming-"
+#define STAGED ".marmot-staged-" /* The node ignores such a file. */
+
+/* These files become one database. */
+struct import {
+    const char *file;
+    const char *log;    /* This is its -wal or -journal, or NULL. */
+    const char *suffix; /* It tells which of the two `log` is. */
+};
 
 static enum file_operation operation_of(unsigned flags)
 {
@@ -119,6 +128,40 @@ static int move_out(const char *from, const char *to, unsigned flags)
 
 /* ---- in ------------------------------------------------------------------ */
 
+/* Returns a new path beside `path`, which the caller frees, or NULL. */
+static char *random_sibling(const char *path, const char *prefix)
+{
+    char name[NAME_MAX + 1];
+    struct uuid id;
+
+    if (uuid_random(&id) != 0) {
+        return NULL;
+    }
+    uuid_text(&id, stpcpy(name, prefix));
+    return local_sibling(path, name);
+}
+
+/* The log moves first, because the node imports the file when it appears. */
+static int place(const struct import *in, const char *to)
+{
+    char log[PATH_MAX];
+    int rv;
+
+    if (in->log == NULL) {
+        return local_rename(in->file, to, 0);
+    }
+    rv =
+        local_rename(in->log, sidecar_path(log, sizeof log, to, in->suffix), 0);
+    if (rv != 0) {
+        return rv;
+    }
+    rv = local_rename(in->file, to, 0);
+    if (rv != 0) {
+        (void)local_rename(log, in->log, 0);
+    }
+    return rv;
+}
+
 /* Makes the node detach the temporary path, which has no file. */
 static void release(const char *temporary)
 {
@@ -149,9 +192,10 @@ static int undo_import(const char *temporary, const char *from, int error)
     return rv == 0 ? error : -EIO;
 }
 
-static int import_through(const char *temporary, const char *from,
+static int import_through(const char *temporary, const struct import *in,
                           const char *to, unsigned flags)
 {
+    const char *from = in->file;
     char why[512];
     int rv = guest_folder_tell(temporary, why, sizeof why);
 
@@ -165,7 +209,7 @@ static int import_through(const char *temporary, const char *from,
     if (rv != FILE_DONE) {
         return rv;
     }
-    rv = local_rename(from, temporary, 0);
+    rv = place(in, temporary);
     if (rv != 0) {
         release(temporary);
         return rv;
@@ -183,34 +227,27 @@ static int import_through(const char *temporary, const char *from,
 
 /* The file becomes a database under a temporary name first, so that a majority
  * has it before it replaces anything. Returns as ask_node(). */
-static int import_into_directory(const char *from, const char *to,
+static int import_into_directory(const struct import *in, const char *to,
                                  unsigned flags)
 {
-    char name[sizeof INCOMING + UUID_TEXT_BYTES] = INCOMING, *temporary;
-    struct uuid id;
-    int rv;
+    char *temporary = random_sibling(to, INCOMING);
+    int rv =
+        temporary == NULL ? -ENOMEM : import_through(temporary, in, to, flags);
 
-    if (uuid_random(&id) != 0) {
-        return -EAGAIN;
-    }
-    uuid_text(&id, name + strlen(INCOMING));
-    temporary = local_sibling(to, name);
-    rv = temporary == NULL ? -ENOMEM
-                           : import_through(temporary, from, to, flags);
     free(temporary);
     return rv;
 }
 
 /* Each host chooses the path of a -db-path, so the catalog cannot rename a file
  * onto it. The database is dropped, and its successor imports the file. */
-static int import_at_fixed_path(const char *from, const char *to)
+static int import_at_fixed_path(const struct import *in, const char *to)
 {
     int rv = ask_node(to, FILE_DROP, NULL, NULL);
 
     if (rv < 0 || rv == FILE_NO_NODE) {
         return rv;
     }
-    rv = local_rename(from, to, 0);
+    rv = place(in, to);
     guest_private_share(to);
     guest_private_admit_node(to);
     if (rv == 0) {
@@ -219,24 +256,81 @@ static int import_at_fixed_path(const char *from, const char *to)
     }
     return rv == FILE_DONE
                ? 0
-               : refuse(EIO, from, to,
+               : refuse(EIO, in->file, to,
                         "the old database was dropped and saved, but the new "
                         "one is not replicated yet. See marmot status");
 }
 
-static int move_in(const char *from, const char *to, unsigned flags)
+static int move_in(const struct import *in, const char *to, unsigned flags)
 {
     int rv = saved_file_matches(strrchr(to, '/') + 1) && !local_has_node(to)
                  ? FILE_OUTSIDE
-                 : import_into_directory(from, to, flags);
+                 : import_into_directory(in, to, flags);
 
     if (rv == FILE_OUTSIDE && local_has_node(to)) {
-        rv = import_at_fixed_path(from, to);
+        rv = import_at_fixed_path(in, to);
     }
     if (rv == FILE_NO_NODE && has_content(to)) {
         return ask_without_node(to);
     }
     return rv > 0 ? NAMES_PASS : rv; /* The node imports a new name itself. */
+}
+
+/* ---- a log that arrives after its database ------------------------------- */
+
+static void discard(char *staged)
+{
+    if (staged != NULL) {
+        (void)local_unlink(staged, 0);
+    }
+    free(staged);
+}
+
+/* Replaces `database` with a copy of itself that has the log `from`. */
+static int import_again(const char *database, const char *from, const char *to)
+{
+    char *file = random_sibling(to, STAGED), *log = random_sibling(to, STAGED);
+    struct import in = {file, log, to + strlen(database)};
+    int rv =
+        file != NULL && log != NULL ? local_check_rename(from, to, 0) : -ENOMEM;
+
+    rv = rv != 0 ? rv : local_copy(database, file, database);
+    rv = rv != 0 ? rv : local_copy(from, log, database);
+    if (rv == 0) {
+        rv = delivered_is_unchanged(database, DELIVERY_RENAME)
+                 ? move_in(&in, database, 0)
+                 : -EBUSY;
+    }
+    discard(file);
+    discard(log);
+    return rv == 0 ? local_unlink(from, 0)
+                   : refuse(rv < 0 ? -rv : EBUSY, from, to,
+                            "the database was imported without this file. Run "
+                            "marmot restore with the original database");
+}
+
+static int rename_late_log(const char *from, const char *to)
+{
+    char *database = incoming_completed_database(from, to);
+    int rv = database != NULL ? import_again(database, from, to) : NAMES_PASS;
+
+    free(database);
+    return rv;
+}
+
+/* Only the scan of -db-dir waits until the sidecars have been written. */
+static bool withdraw(const char *database)
+{
+    char saved[NAME_MAX + 1] = "";
+
+    return managed_claim_find(database) > 0 &&
+           ask_node(database, FILE_DROP, NULL, saved) == FILE_DONE &&
+           take_saved(database, saved, database, RENAME_NOREPLACE) == 0;
+}
+
+__attribute__((constructor)) static void offer_withdrawal(void)
+{
+    delivered_set_withdraw(withdraw);
 }
 
 /* ---- which of them ------------------------------------------------------- */
@@ -287,8 +381,13 @@ static int rename_file(const char *from, const char *to, unsigned flags)
     if (rv != 0) {
         return rv;
     }
-    return database || attach(from) ? move_database(from, to, flags)
-                                    : move_in(from, to, flags);
+    rv = database || attach(from)
+             ? move_database(from, to, flags)
+             : move_in(&(struct import){.file = from}, to, flags);
+    if (rv == 0) {
+        delivered_record(to, DELIVERY_RENAME);
+    }
+    return rv;
 }
 
 /* The node moves a database's sidecars with it. */
@@ -316,6 +415,10 @@ int rename_path(const char *from, const char *to, unsigned flags)
     }
     if (local_is_claimed_subdirectory(from)) {
         return directory_rename(from, to, flags);
+    }
+    rv = flags == 0 ? rename_late_log(from, to) : NAMES_PASS;
+    if (rv != NAMES_PASS) {
+        return rv;
     }
     rv = anchored_check_rename(from);
     if (rv == 0 && (flags & RENAME_NOREPLACE) == 0) {

@@ -11,6 +11,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "shim/syscall/delivered.h"
 #include "shim/syscall/files.h"
 #include "shim/syscall/unlocked.h"
 #include "vfs/client/guest_private.h"
@@ -46,6 +47,7 @@ __attribute__((noinline)) static void share(int fd)
     if (files_path(fd, path) && managed_confirm_absence(path) > 0 &&
         unlocked_is_sqlite(path)) {
         guest_private_share(path);
+        delivered_record(path, DELIVERY_COPY);
         replace_latest(strdup(path));
     }
 }

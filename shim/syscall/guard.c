@@ -12,6 +12,7 @@
 
 #include "base/sidecar.h"
 #include "shim/no_sqlite.h"
+#include "shim/syscall/delivered.h"
 #include "shim/syscall/files.h"
 #include "shim/syscall/unlocked.h"
 #include "vfs/client/guest_report.h"
@@ -91,6 +92,7 @@ static bool refuses_sidecar(const char *name, size_t len, int flags)
 static bool is_guarded_sidecar(const char *suffix, int flags)
 {
     return strcmp(suffix, SIDECAR_WAL) == 0 ||
+           (strcmp(suffix, SIDECAR_JOURNAL) == 0 && (flags & O_WRONLY) != 0) ||
            (strcmp(suffix, SIDECAR_SHM) == 0 &&
             (flags & (O_WRONLY | O_TRUNC)) != 0);
 }
@@ -136,10 +138,12 @@ bool guard_refuses_open(const char *name, int flags, const void *caller)
     const char *suffix = name == NULL ? NULL : strrchr(name, '-');
     int error = errno;
     bool refused =
-        suffix != NULL && is_guarded_sidecar(suffix, flags)
-            ? !files_is_covered(caller) &&
-                  refuses_sidecar(name, (size_t)(suffix - name), flags)
-            : name != NULL && (flags & O_TRUNC) != 0 && refuses_overwrite(name);
+        !delivered_prepare_open(name, flags) ||
+        (suffix != NULL && is_guarded_sidecar(suffix, flags)
+             ? !files_is_covered(caller) &&
+                   refuses_sidecar(name, (size_t)(suffix - name), flags)
+             : name != NULL && (flags & O_TRUNC) != 0 &&
+                   refuses_overwrite(name));
 
     errno = error;
     return refused;

@@ -66,6 +66,11 @@ class Generator:
             self.emit("copy", source, target)
             self.files.add(target)
 
+    def deliver(self):
+        name = self.random.choice(NAMES)
+        self.emit("deliver", name, self.random.choice(["-wal", "-journal"]))
+        self.files.add(name)
+
     def delete(self):
         name = self.source()
         self.emit("remove", name)
@@ -85,16 +90,41 @@ class Generator:
 
 def generate(seed):
     g = Generator(seed)
-    actions = [g.write, g.rename, g.build, g.copy, g.delete, g.change_tenant]
-    for action in g.random.choices(actions, [4, 4, 2, 2, 2, 2], k=OPERATIONS):
+    actions = [g.write, g.rename, g.build, g.copy, g.delete, g.change_tenant, g.deliver]
+    for action in g.random.choices(actions, [4, 4, 2, 2, 2, 2, 1], k=OPERATIONS):
         g.node = g.random.choice(NODES)
         action()
     return Script([], [], g.calls)
 
 
+def delivery(name, suffix):
+    """Copies a database and its log in mid-transaction, as rsync does."""
+    source, temporary = f"{LOCAL}/$source", f"{LOCAL}/$part"
+    return [
+        ("open", source, "rw"),
+        ("sql", "CREATE TABLE t(id INTEGER PRIMARY KEY, v)"),
+        ("sql", f"PRAGMA journal_mode = {'WAL' if suffix == '-wal' else 'DELETE'}"),
+        ("sql", "INSERT INTO t(v) VALUES(bytes(1, 200000))"),
+        ("sql", "PRAGMA cache_size = 2"),
+        ("sql", "BEGIN"),
+        ("sql", "UPDATE t SET v = bytes(2, 200000)"),
+        ("copy", source, temporary),
+        ("rename", temporary, name, "replace"),
+        ("copy", source + suffix, temporary),
+        ("rename", temporary, name + suffix, "replace"),
+        ("close",),
+        ("remove", source),
+        ("open", name, "rw"),
+        ("dump",),
+        ("close",),
+    ]
+
+
 def expand(call, method):
     """Returns the executor's calls for one operation."""
     name, *rest = call.arguments
+    if call.operation == "deliver":
+        return delivery(name, *rest)
     if call.operation == "write":
         return [
             ("open", name, "rw"),

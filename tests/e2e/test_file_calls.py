@@ -24,6 +24,16 @@ def build(name, rows):
     db.executemany("INSERT INTO t VALUES(?)", [(n,) for n in range(rows)])
     db.commit()
     return db
+def crash(name, mode):  # It leaves 300 rows, but the main file alone has fewer.
+    if os.fork() == 0:
+        db = build(name, 1)
+        db.execute(f"PRAGMA journal_mode={mode}")
+        db.executemany("INSERT INTO t VALUES(?)", [(bytes(500),)] * 299)
+        db.executescript("PRAGMA cache_size=2; BEGIN; DELETE FROM t WHERE rowid % 7 = 0")
+        os._exit(0)
+    os.wait()
+def deliver(source, target):  # This is how rsync writes a file.
+    os.rename(shutil.copy(source, f".{target}.x1y2z3"), target)
 def error_of(function, *arguments):
     try:
         function(*arguments)
@@ -169,6 +179,65 @@ for mode, suffix in ("wal", "-wal"), ("delete", "-journal"):
     os.rename(source, mode + ".db")""")
         for name, rows in ("a.db", 5), ("wal.db", 3), ("delete.db", 3):
             self.assertRows(name, rows)
+
+    def test_a_log_that_follows_its_database_is_imported(self):
+        self.start(*EXPLICIT)
+        self.program("""
+for mode, suffix, target in ("wal", "-wal", "a.db"), ("delete", "-journal", "b.db"):
+    crash("../" + mode, mode)
+    for part in "", suffix:
+        deliver("../" + mode + part, target + part)
+deliver("../wal", "used.db")
+build("used.db", 1).close()
+assert error_of(deliver, "../wal-wal", "used.db-wal") == "EBUSY"
+""")
+        for name, rows in ("a.db", 300), ("b.db", 300), ("used.db", 2):
+            self.assertRows(name, rows)
+
+    def test_a_log_that_is_copied_after_the_import_is_applied(self):
+        self.start()
+        self.program(f"""
+import time
+for mode, suffix in ("wal", "-wal"), ("delete", "-journal"):
+    crash("../" + mode, mode)
+    assert error_of(shutil.copy, "../" + mode + suffix, "a.db" + suffix) == "EACCES"
+    shutil.copy("../" + mode, mode)
+    while not os.path.exists("{self.path("", 2)}/" + mode):
+        time.sleep(0.05)
+    shutil.copyfile("../" + mode + suffix, mode + suffix)
+assert os.system("tar c -C .. wal wal-wal | tar x --transform s/^wal/a.db/") == 0""")
+        for name in "wal", "delete", "a.db":
+            self.assertBecomes(lambda name=name: count(self.path(name, 2)), 300)
+
+    def test_a_database_that_follows_its_log_is_refused(self):
+        self.start()
+        errors = self.program("""
+crash("../wal", "wal")
+deliver("../wal-wal", "b.db-wal")
+print(error_of(deliver, "../wal", "b.db"))""")
+        self.assertEqual(errors, ["EBUSY"])
+        self.assertRows("b.db", None)
+
+    def test_a_scan_that_is_already_due_leaves_time_for_a_log(self):
+        self.start()
+        source = plain_file(self.path("../b.db"), 1)
+        time.sleep(0.3)  # The scan for a.db has ended.
+        self.path("notes").write_text("This schedules a scan in 200 ms.")
+        time.sleep(0.15)
+        began = time.time()
+        source.rename(self.path("b.db"))
+        self.assertBecomes(lambda: count(self.path("b.db", 2)), 1)
+        self.assertGreater(self.path("b.db-marmot").stat().st_ctime - began, 0.15)
+
+    def test_an_import_waits_for_a_log_under_a_temporary_name(self):
+        self.start()
+        self.program('crash("../wal", "wal")')
+        log = shutil.copy(self.path("../wal-wal"), self.path(".b.db-wal.x1y2z3"))
+        for name in "b.db", "later.db":
+            shutil.copy(self.path("../wal"), self.path(name))
+        self.assertBecomes(lambda: count(self.path("later.db", 2)), 1)
+        os.rename(log, self.path("b.db-wal"))
+        self.assertBecomes(lambda: count(self.path("b.db", 2)), 300)
 
     def test_a_database_is_not_moved_in_while_a_connection_could_commit(self):
         self.start(*EXPLICIT, "-db-exclude", "*.tmp")
