@@ -92,13 +92,25 @@ int options_take_socket_dir(struct parse *p, const char *text)
                                 text);
 }
 
+/* Compares the text of two paths, apart from trailing slashes. */
+static bool same_spelling(const char *a, const char *b)
+{
+    if (a == NULL || b == NULL || *a == '\0' || *b == '\0') {
+        return false;
+    }
+    while (*a != '\0' && *a == *b) {
+        a++;
+        b++;
+    }
+    return a[strspn(a, "/")] == '\0' && b[strspn(b, "/")] == '\0';
+}
+
 static int check_not_db_dir(struct parse *p, const char *flag, const char *path)
 {
-    char *given = path_resolve(path), *db_dir = path_resolve(p->o->db_dir);
-    bool same = path[0] != '\0' && p->o->db_dir[0] != '\0' && given != NULL &&
-                db_dir != NULL && strcmp(given, db_dir) == 0;
+    char *db_dir = p->o->db_dir[0] == '\0' ? NULL : path_resolve(p->o->db_dir);
+    bool same =
+        same_spelling(path, p->o->db_dir) || same_spelling(path, db_dir);
 
-    free(given);
     free(db_dir);
     return same ? options_bad(p,
                               "-%s %s is also -db-dir, where its files would "
@@ -108,11 +120,15 @@ static int check_not_db_dir(struct parse *p, const char *flag, const char *path)
                 : 0;
 }
 
+/* The path of the archive is not resolved, because its share may hang. */
 int options_check_directories(struct parse *p)
 {
-    return check_not_db_dir(p, "changes", p->o->changes) != 0
-               ? -1
-               : check_not_db_dir(p, "archive", p->o->archive.url);
+    char *changes =
+        p->o->changes[0] == '\0' ? NULL : path_resolve(p->o->changes);
+    int rv = changes == NULL ? 0 : check_not_db_dir(p, "changes", changes);
+
+    free(changes);
+    return rv != 0 ? rv : check_not_db_dir(p, "archive", p->o->archive.url);
 }
 
 int options_take_exclude(struct parse *p, const char *text)

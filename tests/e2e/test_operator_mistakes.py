@@ -12,6 +12,17 @@ from test_publish import PROGRAM, STRICT
 
 from pane import command
 
+HANGING_REALPATH = """
+#include <dlfcn.h>
+#include <string.h>
+#include <unistd.h>
+char *realpath(const char *path, char *out) {
+    char *(*next)(const char *, char *) = dlsym(RTLD_NEXT, "realpath");
+    while (strstr(path, "hung-share")) pause();
+    return next(path, out);
+}
+"""
+
 
 def truncate(changes):
     for file in changes.glob("*/*.jsonl"):
@@ -193,6 +204,16 @@ class Directories(Case):
         ):
             self.node.start("-db-dir", self.dbs, flag, value)
             self.assertExits(self.node, message, status=2)
+
+    def test_a_node_starts_while_the_path_of_its_archive_hangs(self):
+        source, library = self.node.folder / "hang.c", self.node.folder / "hang.so"
+        source.write_text(HANGING_REALPATH)
+        flags = "-D_GNU_SOURCE", "-shared", "-fPIC"
+        built = marmot.run(["cc", *flags, "-o", library, source])
+        self.assertEqual(built.returncode, 0, built.stdout)
+        self.node.env = {"LD_PRELOAD": library}
+        share = self.node.folder / "hung-share"
+        self.node.start("-db-dir", self.dbs, "-archive", share).wait_ready()
 
     def test_backups_with_a_wrong_target_or_flag(self):
         self.start_with("a")
