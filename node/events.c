@@ -70,8 +70,8 @@ static void on_enrolled(void *data, struct machine_db *m)
         return;
     }
     db = catalog_find(g->node, m->name);
-    if (db != NULL && db->m == NULL && uuid_is_none(&db->follows)) {
-        db_group_attach(g, db, m);
+    if (db != NULL) {
+        db_group_match_name(g, db, m);
     }
     folder_enrolled(g->node, m->name);
 }

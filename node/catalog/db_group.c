@@ -153,6 +153,40 @@ bool db_group_follow(struct group_state *g, struct machine_db *m)
     return db != NULL;
 }
 
+/* Returns true if no member file confirms the binding, and the node has not yet
+ * acted on it. */
+static bool is_bound_by_name_only(const struct database *db)
+{
+    return db->m != NULL && uuid_is_none(&db->follows) &&
+           !db->copy.record.member && db->copy.fetch.installed_us == 0 &&
+           (db->copy.state == DB_OPENING || db->copy.state == DB_PLACING) &&
+           !copy_is_leaving(db);
+}
+
+void db_group_match_name(struct group_state *g, struct database *db,
+                         struct machine_db *m)
+{
+    /* The replay of the log has bound the file to an earlier database of this
+     * name, but the node enrolled the file later, and then crashed. */
+    if (is_bound_by_name_only(db) && machine_only_importer_holds(m) &&
+        m->enrolled_by == g->node->env.node_id) {
+        struct machine_db *limbo = db->limbo;
+
+        db->limbo = NULL;
+        dropped_part(g->node, db);
+        free(limbo);
+    }
+    if (db->m == NULL && uuid_is_none(&db->follows)) {
+        db_group_attach(g, db, m);
+    }
+}
+
+bool db_group_name_in_doubt(const struct node *n, const struct database *db)
+{
+    return is_bound_by_name_only(db) && strcmp(db->name, db->m->name) != 0 &&
+           !n->group[placement_group(db->name, n->options->shards)].caught_up;
+}
+
 static void seek(struct node *n, struct database *db, const struct uuid *uuid)
 {
     /* `uuid` may point into db->limbo, which the loop can free. */
@@ -208,6 +242,10 @@ static bool is_bound_to_successor(const struct database *db)
 
 bool db_group_waits(struct node *n, struct database *db)
 {
+    if (db_group_name_in_doubt(n, db)) {
+        db_wake_after(db, SEEK_AGAIN_US);
+        return true;
+    }
     if (is_bound_to_successor(db)) {
         dropped_part(n, db);
     }

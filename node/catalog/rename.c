@@ -4,6 +4,7 @@
 
 #include "base/log.h"
 #include "node/catalog/attached_list.h"
+#include "node/catalog/db_group.h"
 #include "node/catalog/dropped.h"
 #include "node/copy/member_file.h"
 #include "node/core/catalog.h"
@@ -20,9 +21,10 @@ static bool name_differs(const struct database *db)
 }
 
 /* A log that is still being replayed may give outdated names. */
-static bool is_due(const struct database *db)
+static bool is_due(const struct node *n, const struct database *db)
 {
-    return name_differs(db) && db->caught_up && dropped_is_its(db);
+    return name_differs(db) && db->caught_up && dropped_is_its(db) &&
+           !db_group_name_in_doubt(n, db);
 }
 
 static bool set_name(struct node *n, struct database *db, const char *name)
@@ -54,7 +56,7 @@ static bool free_name(struct node *n, struct database *db,
 {
     char id[UUID_TEXT_BYTES];
 
-    if (is_due(other)) {
+    if (is_due(n, other)) {
         uuid_text(&other->m->uuid, id);
         return set_name(n, other, id);
     }
@@ -81,7 +83,7 @@ void rename_step(struct node *n, struct database *db)
         folder_enrolled(n, m->name);
         return;
     }
-    while (db != NULL && is_due(db)) {
+    while (db != NULL && is_due(n, db)) {
         struct database *other = catalog_find(n, db->m->name);
         if ((other != NULL && !free_name(n, db, other)) ||
             !set_name(n, db, db->m->name)) {

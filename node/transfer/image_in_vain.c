@@ -1,6 +1,7 @@
 /* Content that no node has: the files were deleted everywhere, or the flags of
  * all nodes name other paths since the last start. It may yet come with a node
  * that is away or still reads its file, so it goes on being asked for. */
+#include <inttypes.h>
 #include <stdio.h>
 
 #include "base/log.h"
@@ -29,6 +30,14 @@ static void say_what_to_do(const struct node *n, const struct database *db,
                  "file, with its -wal, to %.2000s, or restore the old path in "
                  "the flag",
                  who, old, db->path);
+    } else if (n->n_members > 1 && machine_only_importer_holds(db->m)) {
+        snprintf(why, size,
+                 "%s. Node %" PRIu64
+                 " imported it, and no other node has "
+                 "received it. Start that node with the imported file under "
+                 "this name, import a copy with marmot recover -from, or "
+                 "cancel the import with marmot drop %s",
+                 who, db->m->enrolled_by, db->m->name);
     } else {
         snprintf(why, size, "%s: %simport a copy with marmot recover -from",
                  who,

@@ -99,6 +99,12 @@ bool machine_holds(const struct machine_db *db, uint64_t node)
     return false;
 }
 
+bool machine_only_importer_holds(const struct machine_db *db)
+{
+    return !db->born_empty && db->position.txid == 0 && db->n_holders == 1 &&
+           db->holders[0] == db->enrolled_by;
+}
+
 bool machine_token(const struct machine_db *db, uint64_t txid,
                    struct token *token, uint64_t *hash)
 {

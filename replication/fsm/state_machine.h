@@ -176,5 +176,8 @@ bool machine_is_done(const struct machine *m, uint32_t group);
 bool machine_has_rule(const struct machine *m, uint32_t from, uint32_t to);
 
 bool machine_holds(const struct machine_db *db, uint64_t node);
+/* Returns true if the database was enrolled with content, has no transaction,
+ * and no other node has announced a copy. */
+bool machine_only_importer_holds(const struct machine_db *db);
 
 #endif

@@ -124,6 +124,7 @@ static void note_transition(const struct database *db, enum db_state next)
     }
     if (next == DB_ENROLLING && db->apply != NULL) {
         check_enrolling(f);
+        f->enrolling_sum = db->checksum.sum;
     }
     if (db->copy.state == DB_FETCHING && next != DB_READY) {
         n->sim->report.images++;
@@ -382,7 +383,9 @@ static void correct_flags(struct sim_node *n)
 {
     for (unsigned i = 0; i < SIM_DBS && n->flags[i].name[0] != '\0'; i++) {
         const char *name = check_name(n->sim, i, 0);
-        if (!path_is_member(n, i) && name != NULL && name[0] != '\0') {
+        if (!path_is_member(n, i) && name != NULL && name[0] != '\0' &&
+            strcmp(name, n->flags[i].name) != 0) {
+            n->files[i].withdrawn_sum = n->files[i].enrolling_sum;
             snprintf(n->flags[i].name, sizeof n->flags[i].name, "%s", name);
         }
     }
