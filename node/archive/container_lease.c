@@ -1,12 +1,12 @@
-/* The storage has no compare-and-swap. A container therefore writes its own
- * claim and then lists the claims. Of two containers, at least one sees the
- * other's claim and waits. No step depends on a clock. */
+/* Each renewal writes a new token. The lease has expired when a reader has seen
+ * one token for the whole duration, so the hosts' clocks need not agree. */
 #include "node/archive/container_lease.h"
 
 #include <errno.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -19,18 +19,34 @@
 #include "base/state_file.h"
 #include "wire/ids.h"
 
-#define CLAIM "@container."
-#define LAST_HOLDER "@container.json"
-#define POLL_US 400000u
+#define KEY "@container.json"
+#define RENEW_MS_MIN 1000u
+#define RENEW_MS_MAX 10000u
+#define RENEWALS_PER_LEASE 3u
+#define POLL_US 500000u
 #define LOG_EVERY_POLLS 20u
-#define RELEASE_S 10
+#define RELEASE_S 3
+#define CHECK_MS 5000u
+#define CHECK_POLL_US 10000u
 
+struct lease_record {
+    char token[UUID_TEXT_BYTES];
+    char volume[UUID_TEXT_BYTES]; /* This is the current or last holder. */
+    uint64_t duration_ms;         /* It is 0 if the lease is free. */
+};
+
+enum start { START_UNDECIDED, START_ALLOWED, START_REFUSED };
+
+/* The thread owns `storage` and `written` while it runs. */
 static struct {
-    struct storage *storage;      /* It is NULL if the node needs no lease. */
+    struct storage *storage;
+    char written[UUID_TEXT_BYTES];
     char volume[UUID_TEXT_BYTES]; /* This identifies the Raft directory. */
-    char claim[sizeof CLAIM + UUID_TEXT_BYTES];
-    bool has_data;  /* The node has a Raft log, so it will restore nothing. */
-    bool tentative; /* A claim may exist that has not won the lease. */
+    _Atomic enum start start;
+    uint64_t renew_ms;
+    pthread_t thread;
+    bool running;
+    atomic_bool ending;
 } lease;
 
 static bool parse_volume(void *id, const char *line)
@@ -41,21 +57,15 @@ static bool parse_volume(void *id, const char *line)
 static int identify_volume(const char *raft_path)
 {
     char path[PATH_MAX + 16];
-    struct uuid id;
+    struct uuid id = {{0}};
     FILE *f;
     int rv = uuid_random(&id) == 0 ? folder_make(raft_path) : ERR_IO;
 
-    snprintf(path, sizeof path, "%s/store.db", raft_path);
-    lease.has_data = probe_path(path) != ERR_NOT_FOUND;
     snprintf(path, sizeof path, "%s/container", raft_path);
     rv = rv != 0 ? rv : state_file_read(path, parse_volume, &id);
-    if (rv != 0 && rv != ERR_NOT_FOUND) {
-        return rv;
-    }
     uuid_text(&id, lease.volume);
-    snprintf(lease.claim, sizeof lease.claim, CLAIM "%s", lease.volume);
-    if (rv == 0) {
-        return 0;
+    if (rv != ERR_NOT_FOUND) {
+        return rv;
     }
     f = new_file_begin(path);
     if (f == NULL) {
@@ -65,95 +75,148 @@ static int identify_volume(const char *raft_path)
     return new_file_end(f, path);
 }
 
-struct claims {
-    bool own;
-    char other[sizeof lease.claim];
-};
-
-static int note_claim(void *arg, const struct storage_entry *entry)
+/* A corrupt record counts as held for the longest duration, within which a
+ * running holder replaces it. */
+static int read_record(struct lease_record *out)
 {
-    struct claims *claims = arg;
-    struct uuid id;
+    json_t *document;
+    int rv = document_read(lease.storage, KEY, &document);
 
-    if (strcmp(entry->name, lease.claim) == 0) {
-        claims->own = true;
-    } else if (strncmp(entry->name, CLAIM, strlen(CLAIM)) == 0 &&
-               uuid_parse(entry->name + strlen(CLAIM), &id)) {
-        snprintf(claims->other, sizeof claims->other, "%s", entry->name);
+    snprintf(out->token, sizeof out->token, "%s",
+             document_text(document, "token"));
+    out->duration_ms =
+        (uint64_t)json_integer_value(json_object_get(document, "duration_ms"));
+    snprintf(out->volume, sizeof out->volume, "%s",
+             document_text(document, "volume"));
+    json_decref(document);
+    if (rv == ERR_CORRUPT) {
+        *out = (struct lease_record){
+            .token = "corrupt",
+            .duration_ms = (uint64_t)RENEWALS_PER_LEASE * RENEW_MS_MAX};
     }
-    return 0;
+    return rv == ERR_NOT_FOUND || rv == ERR_CORRUPT ? 0 : rv;
+}
+
+static int write_record(uint64_t duration_ms)
+{
+    struct uuid token;
+
+    if (uuid_random(&token) != 0) {
+        return ERR_IO;
+    }
+    uuid_text(&token, lease.written);
+    return document_write(
+        lease.storage, KEY,
+        json_pack("{s:s, s:s, s:I}", "token", lease.written, "volume",
+                  lease.volume, "duration_ms", (json_int_t)duration_ms));
+}
+
+static int renew(void)
+{
+    return write_record(RENEWALS_PER_LEASE * lease.renew_ms);
+}
+
+static void log_wait(int rv)
+{
+    if (rv != 0) {
+        log_info("exec_waiting", "why=\"-archive-restore has failed: %s\"",
+                 lease.storage->why);
+    } else {
+        log_info("exec_waiting",
+                 "why=\"another container uses the archive %s. Stop that "
+                 "container. If it has crashed, the wait ends within 30 s\"",
+                 lease.storage->url);
+    }
+}
+
+/* The storage has no compare-and-swap. If several containers find the lease
+ * free, the next poll shows which of them wrote last. */
+static void wait_for_lease(void)
+{
+    struct lease_record seen = {0}, now = {0};
+    uint64_t since_ms = 0;
+    unsigned waits = 0;
+
+    for (;; usleep(POLL_US)) {
+        uint64_t asked_ms = clock_ms();
+        int rv = read_record(&now);
+
+        if (now.duration_ms != 0 && strcmp(now.token, lease.written) == 0) {
+            return;
+        }
+        /* A failed read has no token, so an outage restarts the wait. */
+        if (strcmp(now.token, seen.token) != 0) {
+            seen = now;
+            since_ms = asked_ms = clock_ms();
+        }
+        if (rv != 0 || asked_ms - since_ms < now.duration_ms) {
+            if (waits++ % LOG_EVERY_POLLS == 0) {
+                log_wait(rv);
+            }
+        } else if (renew() != 0) {
+            log_warn("archive",
+                     "why=\"cannot write the lease: %s. Start no other "
+                     "container until the archive is writable\"",
+                     lease.storage->why);
+            return; /* A full or read-only archive must allow a recovery. */
+        }
+    }
+}
+
+/* The thread and the start's time limit both decide, and the first one wins. */
+static enum start decide_start(enum start proposal)
+{
+    enum start undecided = START_UNDECIDED;
+
+    atomic_compare_exchange_strong(&lease.start, &undecided, proposal);
+    return atomic_load(&lease.start);
 }
 
 /* A volume lacks the commits of any container that held the lease after it. */
-static int check_last_holder(struct storage *s)
+static enum start check_volume(void)
 {
-    json_t *last;
-    int rv = document_read(s, LAST_HOLDER, &last);
-    const char *volume = document_text(last, "volume");
-    const json_t *duration = json_object_get(last, "duration_ms");
-    bool released =
-        json_is_integer(duration) && json_integer_value(duration) == 0;
+    struct lease_record last;
 
-    if (rv == ERR_CORRUPT || (rv == 0 && volume[0] == '\0' && !released)) {
-        rv = storage_fail(
-            s, ERR_CORRUPT,
-            "cannot tell which container used the archive last. If no other "
-            "container is running, delete %s/" LAST_HOLDER,
-            s->url);
-    } else if (lease.has_data && volume[0] != '\0' &&
-               strcmp(volume, lease.volume) != 0) {
-        rv = storage_fail(
-            s, ERR_MISMATCH,
-            "the container on %s has used the archive after this volume. To "
-            "continue with its data, start on an empty volume. To continue "
-            "without its commits, delete %s/" LAST_HOLDER,
-            document_text(last, "host"), s->url);
-    }
-    json_decref(last);
-    return rv == ERR_NOT_FOUND ? 0 : rv;
+    return read_record(&last) == 0 && last.volume[0] != '\0' &&
+                   strcmp(last.volume, lease.volume) != 0
+               ? START_REFUSED
+               : START_ALLOWED;
 }
 
-static int check_free(struct storage *s, struct claims *claims)
+/* A node with data must start during an outage of the archive, too. */
+static int await_volume_check(const char *url)
 {
-    int rv = storage_list(s, "", note_claim, claims);
+    uint64_t end_ms = clock_ms() + CHECK_MS;
 
-    if (rv == 0 && claims->other[0] != '\0') {
-        return storage_fail(s, ERR_BUSY,
-                            "another container uses the archive. Stop that "
-                            "container. If it has crashed, restart it on its "
-                            "volume, or delete %s/%s, which names its host",
-                            s->url, claims->other);
+    while (atomic_load(&lease.start) == START_UNDECIDED &&
+           clock_ms() < end_ms) {
+        usleep(CHECK_POLL_US);
     }
-    return rv != 0 ? rv : check_last_holder(s);
+    if (decide_start(START_ALLOWED) == START_ALLOWED) {
+        return 0;
+    }
+    log_error("fatal",
+              "another container has used the archive after this volume. To "
+              "continue with its data, start on an empty volume. To continue "
+              "without its commits, stop it and delete %s/" KEY,
+              url);
+    container_lease_release();
+    return ERR_MISMATCH;
 }
 
-static int write_holder(struct storage *s, const char *key)
+/* The archiver reports the failures of the storage. */
+static void *hold(void *unused)
 {
-    char host[HOST_NAME_MAX + 1] = "";
-
-    (void)gethostname(host, sizeof host - 1);
-    return document_write(
-        s, key, json_pack("{s:s, s:s}", "volume", lease.volume, "host", host));
-}
-
-/* Returns 0, or an error that s->why explains. */
-static int try_acquire(struct storage *s)
-{
-    struct claims claims = {0};
-    int rv = check_free(s, &claims);
-
-    if (rv == 0 && !claims.own) {
-        lease.tentative = true;
-        rv = write_holder(s, lease.claim);
-        rv = rv != 0 ? rv : check_free(s, &claims);
+    lease.storage->cancelled = &lease.ending;
+    if (decide_start(check_volume()) == START_ALLOWED) {
+        do {
+            (void)renew();
+        } while (storage_sleep(lease.storage, 1000 * lease.renew_ms) == 0);
+        lease.storage->cancelled = NULL;
+        (void)write_record(0);
     }
-    if (rv == 0 && !claims.own) {
-        rv = storage_fail(s, ERR_IO,
-                          "%s does not list the new object %s. Use a storage "
-                          "with consistent listings",
-                          s->url, lease.claim);
-    }
-    return rv != 0 ? rv : write_holder(s, LAST_HOLDER);
+    storage_close(lease.storage);
+    return unused;
 }
 
 static bool is_single_container(const struct options *o)
@@ -167,65 +230,49 @@ static bool is_single_container(const struct options *o)
 int container_lease_acquire(const struct options *o)
 {
     const struct archive_options *a = &o->archive;
-    char why[STORAGE_WHY_BYTES];
-    int rv;
+    char why[STORAGE_WHY_BYTES], store[PATH_MAX + 16];
+    int error;
 
-    if (!is_single_container(o)) {
+    /* archiver_start() reports an invalid URL. */
+    if (!is_single_container(o) ||
+        storage_open(a->url, a->keys[0] != '\0' ? a->keys : NULL,
+                     &lease.storage, why, sizeof why) != 0) {
         return 0;
     }
-    rv = identify_volume(o->raft_path);
-    if (rv != 0) {
+    error = identify_volume(o->raft_path);
+    if (error != 0) {
         log_error(
             "fatal",
             "cannot use %s/container: %s. Check -raft-path and its permissions",
-            o->raft_path, err_str(rv));
-        return rv;
+            o->raft_path, err_str(error));
+        storage_close(lease.storage);
+        return error;
     }
-    rv = storage_open(a->url, a->keys[0] != '\0' ? a->keys : NULL,
-                      &lease.storage, why, sizeof why);
-    if (rv != 0) {
-        log_error("fatal", "-archive: %s", why);
-        return rv;
+    lease.renew_ms = MIN(MAX(a->every_ms, RENEW_MS_MIN), RENEW_MS_MAX);
+    snprintf(store, sizeof store, "%s/store.db", o->raft_path);
+    if (probe_path(store) != 0) {
+        wait_for_lease();
+        (void)decide_start(START_ALLOWED);
     }
-    for (unsigned polls = 0; try_acquire(lease.storage) != 0; polls++) {
-        if (polls % LOG_EVERY_POLLS == 0) {
-            log_info("exec_waiting", "why=\"cannot take the lease: %s\"",
-                     lease.storage->why);
-        }
-        if (lease.tentative &&
-            storage_delete(lease.storage, lease.claim) == 0) {
-            lease.tentative = false;
-        }
-        /* The jitter separates containers that start together. */
-        usleep(POLL_US + (unsigned)(clock_us() % 1000) * (POLL_US / 1000));
+    error = pthread_create(&lease.thread, NULL, hold, NULL);
+    lease.running = error == 0;
+    if (error != 0) {
+        log_warn("archive",
+                 "why=\"cannot start a thread: %s. Stop this container before "
+                 "you start its replacement\"",
+                 strerror(error));
+        storage_close(lease.storage);
+        return 0;
     }
-    return 0;
+    return await_volume_check(a->url);
 }
 
-static void *delete_claim(void *unused)
-{
-    while (storage_delete(lease.storage, lease.claim) != 0) {
-        usleep(POLL_US);
-    }
-    return unused;
-}
-
-/* The thread limits the wait for a storage that hangs. */
 void container_lease_release(void)
 {
     const struct timespec deadline = {.tv_sec = time(NULL) + RELEASE_S};
-    pthread_t thread;
 
-    if (lease.storage == NULL) {
-        return;
-    }
-    if (pthread_create(&thread, NULL, delete_claim, NULL) == 0 &&
-        pthread_timedjoin_np(thread, NULL, &deadline) == 0) {
-        storage_close(lease.storage);
-    } else {
-        log_warn("archive",
-                 "why=\"cannot release the lease. Before you start a container "
-                 "on another volume, delete %s/%s\"",
-                 lease.storage->url, lease.claim);
+    if (lease.running) {
+        atomic_store(&lease.ending, true);
+        (void)pthread_timedjoin_np(lease.thread, NULL, &deadline);
     }
 }

@@ -1,18 +1,20 @@
-/* Lets only one single-node container run on an archive.
+/* Makes an empty single-node container wait for the one that it replaces.
  *
- * A single node with -exec and -archive-restore holds the lease from its start
- * until after its last upload. The lease never expires, because a holder that
- * cannot reach the archive may still be accepting commits. */
+ * The two share only the archive. A single node with -exec and -archive-restore
+ * therefore renews @container.json there, and releases it after its last
+ * upload. The lease never stops a running node, so an outage of the archive can
+ * still produce two histories (archive/lineage.h). */
 #ifndef NODE_ARCHIVE_CONTAINER_LEASE_H
 #define NODE_ARCHIVE_CONTAINER_LEASE_H
 
 #include "node/options/options.h"
 
-/* Blocks until this node holds the lease. Does nothing for other kinds of node.
+/* Starts a thread that renews the lease. If the node has no Raft log yet, it
+ * first blocks until the lease is free. Does nothing for other kinds of node.
  * Returns 0, or a logged error after which the node must not start. */
 int container_lease_acquire(const struct options *o);
 
-/* Gives up after some seconds, and then logs how to release the lease. */
+/* Gives up after a few seconds. The lease then expires instead. */
 void container_lease_release(void);
 
 #endif

@@ -1,12 +1,11 @@
 """-exec, and a node and its application in separate process namespaces."""
 
-import contextlib
+import json
 import os
 import shlex
 import shutil
 import signal
 import subprocess
-import threading
 import unittest
 
 import manual
@@ -16,7 +15,6 @@ from marmot import eventually
 from singleton import descendants
 
 import pane
-from archive import S3
 
 CONTAINER = ["unshare", "--pid", "--fork", "--kill-child", "--mount-proc"]
 needs_root = unittest.skipUnless(os.geteuid() == 0, "needs root")
@@ -55,15 +53,6 @@ db.execute("INSERT INTO rows VALUES('sleeps', 1)")
 print(flush=True)
 sys.stdin.read()
 """
-
-
-def has_exited(pid):
-    try:
-        with open(f"/proc/{pid}/status") as file:
-            status = file.read()
-    except (FileNotFoundError, ProcessLookupError):
-        return True
-    return "(zombie)" in status and "Threads:\t1\n" in status
 
 
 class OneVolume(Case):
@@ -117,27 +106,7 @@ class OneArchive(Case):
         self.archive = self.old.folder / "archive"
         self.archive.mkdir()
 
-    def use_s3(self):
-        s3 = S3(self.old.folder / "s3", relayed=True)
-        self.addCleanup(s3.close)
-        self.archive = "s3://bucket/shop"
-        self.old.env = self.new.env = s3.environment()
-        return s3
-
-    def assertWaits(self, node, why):
-        node.wait_log(f"exec_waiting .*{why}|exec_started")
-        self.assertNotIn("exec_started", node.log())
-
-    def crash(self, node):
-        node.process.send_signal(signal.SIGSTOP)
-        children = descendants(node.process.pid)
-        for pid in children:
-            with contextlib.suppress(ProcessLookupError):
-                os.kill(pid, signal.SIGKILL)
-        self.assertTrue(eventually(lambda: all(map(has_exited, children))))
-        node.kill()
-
-    def start(self, node, every="1s"):
+    def start(self, node, every):
         application = shlex.join([marmot.PYTHON, "-c", APPLICATION, node.path()])
         flags = "-archive", self.archive, "-archive-restore", "-archive-every", every
         return node.start(*flags, "-exec", application)
@@ -152,67 +121,40 @@ class OneArchive(Case):
         self.stop(self.old)
         self.assertEqual(self.new.wait_log(r"rows: (\d+)")[1], "60")
         self.stop(self.new)
-        self.assertWaits(self.start(self.old), "after this volume")
-        self.crash(self.old)
+        lease = json.loads((self.archive / "@container.json").read_text())
+        self.assertEqual(lease["duration_ms"], 0)
 
-    def test_after_a_crash_the_lease_stays_with_the_volume(self):
-        self.start(self.old).wait_log("rows: 20")
-        self.crash(self.old)
-        self.assertWaits(self.start(self.new), "another container uses")
-        self.start(self.old).wait_log("rows: 40")
-        self.crash(self.old)
-        os.unlink(self.new.wait_log(r"or delete (\S+),")[1])
-        self.new.wait_log("rows: ")
-        self.assertWaits(self.start(self.old), "another container uses")
-        self.crash(self.old)
-        self.stop(self.new)
+    def test_only_the_last_volume_starts_again(self):
+        for node, rows in (self.old, 20), (self.new, 60), (self.new, 100):
+            self.start(node, "1s").wait_log(f"rows: {rows}")
+            self.stop(node)
+        lease = self.archive / "@container.json"
+        before = lease.read_text()
+        self.assertEqual(self.start(self.old, "1s").wait_exit(), 1)
+        self.assertIn("after this volume", self.old.log())
+        self.assertEqual(lease.read_text(), before)
+        lease.unlink()
+        self.start(self.old, "1s").wait_log("rows: 60")
+        self.stop(self.old)
 
     def test_a_corrupt_lease_is_not_free(self):
         lease = self.archive / "@container.json"
-        for text in "{", '{"format": 1, "token": "a", "duration_ms": 1}':
-            lease.write_text(text)
-            self.assertWaits(self.start(self.new), "cannot tell")
-            self.crash(self.new)
-        lease.write_text('{"format": 1, "token": "a", "duration_ms": 0}')
-        self.start(self.new).wait_log("rows: 20")
+        lease.write_text("{")
+        self.start(self.new, "1s").wait_log("another container uses|exec_started")
+        self.assertNotIn("exec_started", self.new.log())
+        lease.unlink()
+        self.new.wait_log("rows: 20")
         self.stop(self.new)
 
-    def test_s3_errors_never_grant_the_lease(self):
-        s3, denied = self.use_s3(), (403, b"<Error><Code>AccessDenied</Code></Error>")
-
-        def deny(method):
-            s3.fault = lambda k, p: denied if k == method and "container" in p else None
-
-        for method in "PUT", "GET":
-            deny(method)
-            self.assertWaits(self.start(self.old), "cannot take the lease")
-            self.crash(self.old)
-        deny(None)
-        self.start(self.old).wait_log("rows: 20")
-        deny("PUT")
-        self.assertWaits(self.start(self.new), "another container uses")
-        deny(None)
+    def test_the_lease_is_renewed_until_a_crash_and_then_expires(self):
+        self.start(self.old, "1s").wait_log("rows: 20")
+        lease = self.archive / "@container.json"
+        before = lease.read_text()
+        self.assertTrue(eventually(lambda: lease.read_text() != before))
         self.stop(self.old)
-        self.assertEqual(self.new.wait_log(r"rows: (\d+)")[1], "60")
+        lease.write_text(before)  # A crash leaves the lease like this.
+        self.start(self.new, "1s").wait_log("(?s)another container uses.*rows: ")
         self.stop(self.new)
-
-    def test_a_slow_s3_write_does_not_take_a_held_lease(self):
-        s3, arrived, proceed = self.use_s3(), threading.Event(), threading.Event()
-        self.addCleanup(proceed.set)
-
-        def delay_first_write(kind, path):
-            if kind == "PUT" and "container" in path and not arrived.is_set():
-                arrived.set()
-                proceed.wait()
-
-        s3.fault = delay_first_write
-        self.start(self.new)
-        self.assertTrue(eventually(arrived.is_set))
-        self.start(self.old).wait_log("rows: 20")
-        proceed.set()
-        self.assertWaits(self.new, "another container uses")
-        self.crash(self.new)
-        self.stop(self.old)
 
 
 class Exec(Case):
