@@ -1,10 +1,10 @@
-"""Managed paths on a node that hosts the maximum number of databases."""
+"""Managed paths on a node whose only shard has the maximum number of databases."""
 
 import marmot
 import test_paths
 from case import ROWS
 
-DATABASES_MAX = 4096
+DATABASES_MAX = 1024
 # Opening a file is enough for the node to attach it. An empty database needs
 # few descriptors.
 OPENS = """
@@ -21,9 +21,9 @@ class Limit(test_paths.PathsCase):
         done = marmot.run([marmot.PYTHON, "-c", OPENS, node.dbs, DATABASES_MAX],
                           preload=True, timeout=300)
         self.assertEqual(done.returncode, 0, done.stdout)
-        self.assertCannotWrite(node.dbs / "new.db", "maximum number of databases")
+        self.assertCannotWrite(node.dbs / "new.db", "the maximum is 1024")
         self.assertFalse((node.dbs / "new.db").exists())
         marmot.make_database(str(node.dbs / "old.db"), ROWS)
-        self.assertNamed(node, "old.db", "this node hosts the maximum")
+        self.assertNamed(node, "old.db", "shard 0 has 1024 databases")
         self.assertCannotWrite(node.dbs / "old.db", "readonly")
         self.write(node.dbs / "t7.db")

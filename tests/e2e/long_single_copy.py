@@ -19,7 +19,7 @@ def metrics(node):
 
 def warned(node):
     warnings = pane.status(node)["health"]["warnings"]
-    return any("on one disk" in warning for warning in warnings)
+    return any("on one disk at most" in warning for warning in warnings)
 
 
 class SingleCopy(Case):
@@ -72,6 +72,8 @@ class SingleCopy(Case):
                 written += 1
         self.assertIn("-single-copy refuse",
                       session.value("PRAGMA marmot_status"))
+        self.assertIn("-single-copy refuse",
+                      str(pane.status(cluster[1])["health"]["warnings"]))
         self.assertFalse(warned(cluster[1]) or warned(cluster[3]))
         cluster[1].kill()
         cluster[2].start()
