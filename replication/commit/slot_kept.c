@@ -209,13 +209,18 @@ void slot_owner_gone(struct database *db, struct session *s)
     }
 }
 
+static bool refuses_writers(struct database *db)
+{
+    return database_disk_full(db, NULL, 0) || !db_env_may_write(db->env) ||
+           db->forgetting.writes_refused;
+}
+
 /* Nothing speaks against keeping it, as far as the node knows? */
 static bool may_keep(struct database *db)
 {
     const struct db_env *env = db->env;
 
-    return !database_disk_full(db, NULL, 0) && db->copy.state == DB_READY &&
-           db_env_may_write(env) && !db->forgetting.writes_refused &&
+    return !refuses_writers(db) && db->copy.state == DB_READY &&
            !restore_is_running(db->restore) && !db->copy.stale &&
            list_empty(&db->copy.pending) &&
            env->quorum_fresh(env->data, db->group) && lease_allows_lock(db);
@@ -233,6 +238,9 @@ static void allow(struct database *db)
         uint64_t lease_end = lease_share(db);
 
         slot_allow(db->slot, until < lease_end ? until : lease_end);
+    } else if (refuses_writers(db)) {
+        /* A fast writer commits megabytes before its permission expires. */
+        slot_allow(db->slot, 0);
     }
 }
 

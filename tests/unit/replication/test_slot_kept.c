@@ -70,6 +70,20 @@ static void a_kept_slot_is_taken_again_without_a_question(void **state)
     assert_int_equal(w->n_accepted, 2);
 }
 
+/* The node never finds the slot of a fast writer kept, only owned. */
+static void a_refusal_stops_a_writer_that_never_pauses(void **state)
+{
+    struct world *w = *state;
+    struct guest *g = keeper(w);
+
+    assert_true(guest_retake(w, g));
+    w->db.forgetting.writes_refused = true;
+    look(w);
+    commit(w, g);
+    assert_true(guest_keep(w, g));
+    assert_false(guest_retake(w, g));
+}
+
 static void what_a_keeper_proposes_builds_on_what_it_published(void **state)
 {
     struct world *w = *state;
@@ -455,6 +469,7 @@ int main(void)
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         T(a_kept_slot_is_taken_again_without_a_question),
+        T(a_refusal_stops_a_writer_that_never_pauses),
         T(what_a_keeper_proposes_builds_on_what_it_published),
         T(what_was_published_without_a_word_is_noted),
         T(left_and_taken_again_before_the_node_looked),
