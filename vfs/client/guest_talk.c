@@ -316,7 +316,8 @@ int guest_talk_connect(struct guest_client *c, uint64_t wait_ms,
         snprintf(c->text, sizeof c->text,
                  "no node is running for %.*s (%s): start marmot with this "
                  "database as -db-path. If it is a backup copy, run marmot "
-                 "-cleanup -db-path on the copy",
+                 "-cleanup -db-path on the copy. If the database was dropped "
+                 "or moved, close this connection",
                  (int)(strlen(c->path) - strlen(SIDECAR_SOCKET)), c->path,
                  err_str(rc));
         return ERR_NOT_FOUND;
