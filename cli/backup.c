@@ -154,7 +154,8 @@ static int print_done(const struct call *c, const struct backup *b,
     if (b->freshness_unknown) {
         fprintf(stderr,
                 "marmot: warning: the backup of %s may be out of date: the "
-                "node cannot reach a majority of the voters. For a current "
+                "node cannot reach a majority of the voters, or has not "
+                "caught up with them. For a current "
                 "backup, ask another node with -pane\n",
                 b->name);
     }

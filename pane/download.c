@@ -5,14 +5,20 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/clock.h"
 #include "base/err.h"
 #include "pane/answer.h"
 #include "pane/server_internal.h"
 
 #define BLOCK_BYTES 65536u
+#define CATCH_UP_US 5000000u
+#define POLL_MS 1u
 
 struct download {
     struct waiter waiter;
+    uv_timer_t timer;
+    uint64_t asked_us; /* The request arrived at this time (clock_boot_us). */
+    bool fresh; /* The file has every commit that was acknowledged by then. */
     struct pane_backup *backup;
 };
 
@@ -66,7 +72,7 @@ static enum MHD_Result begin(struct download *d, const char *name,
                head->hash);
     add_header(r, "X-Marmot-Checksum", "%016" PRIx64, head->checksum);
     add_header(r, "X-Marmot-Freshness", "%s",
-               head->freshness_unknown ? "unknown" : "known");
+               head->freshness_unknown || !d->fresh ? "unknown" : "known");
     add_header(r, "X-Marmot-Page-Size", "%u", head->page_size);
     return answer_response(d->waiter.connection, MHD_HTTP_OK, r);
 }
@@ -77,11 +83,39 @@ static struct download *download_new(struct pane *p, struct MHD_Connection *c)
 
     if (d != NULL) {
         waiter_init(&d->waiter, p, c);
+        uv_timer_init(p->options.loop, &d->timer);
+        d->timer.data = d;
+        d->asked_us = clock_boot_us();
     }
     return d;
 }
 
-/* The first call: 0, or the answer's status with a line in `why`. */
+static void on_timer(uv_timer_t *timer)
+{
+    struct download *d = timer->data;
+
+    waiter_wake(&d->waiter);
+}
+
+/* Returns true if the request sleeps because the file may lack commits. An old
+ * backup is better than none, so the wait is limited. */
+static bool await_commits(struct download *d, const char *name)
+{
+    const struct pane *p = d->waiter.pane;
+    const struct pane_source *s = p->options.source;
+    int rv =
+        p->stopping ? ERR_CLOSED : s->database_fresh(s->of, name, d->asked_us);
+
+    d->fresh = rv == 0;
+    if (rv != ERR_BUSY || clock_boot_us() - d->asked_us >= CATCH_UP_US) {
+        return false;
+    }
+    uv_timer_start(&d->timer, on_timer, POLL_MS, 0);
+    waiter_sleep(&d->waiter);
+    return true;
+}
+
+/* Returns 0, or the answer's status with a line in `why`. */
 static unsigned open_backup(struct download *d, const char *name, char *why,
                             size_t size)
 {
@@ -110,6 +144,11 @@ enum MHD_Result download_serve(struct pane *p, struct MHD_Connection *c,
         if (*d == NULL) {
             return MHD_NO;
         }
+    }
+    if ((*d)->backup == NULL && await_commits(*d, name)) {
+        return MHD_YES;
+    }
+    if ((*d)->backup == NULL && !p->stopping) {
         status = open_backup(*d, name, why, sizeof why);
     }
     if (status != 0) {
@@ -129,11 +168,16 @@ enum MHD_Result download_serve(struct pane *p, struct MHD_Connection *c,
     return begin(*d, name, &head);
 }
 
+static void on_closed(uv_handle_t *timer)
+{
+    free(timer->data);
+}
+
 void download_free(struct download *d)
 {
     if (d->backup != NULL) {
         d->waiter.pane->options.source->backup_close(d->backup);
     }
     list_remove(&d->waiter.link);
-    free(d);
+    uv_close((uv_handle_t *)&d->timer, on_closed);
 }

@@ -324,6 +324,9 @@ struct pane_source {
      * `boot_us` (clock_boot_us). Otherwise it fills `why` and asks the leaders,
      * so that a later call may succeed. */
     bool (*fresh)(struct node *n, uint64_t boot_us, char *why, size_t size);
+    /* Does the same for one database. Returns 0 if its file has those commits,
+     * ERR_BUSY if a later call may succeed, or another ERR_*. */
+    int (*database_fresh)(struct node *n, const char *name, uint64_t boot_us);
     /* Borrowed until the loop goes on. */
     const struct pane_recent *(*recent)(struct node *n);
     /* The newest first. */

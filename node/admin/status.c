@@ -218,6 +218,7 @@ static void fill_source(struct node *n)
         .archive = archiver_see,
         .archive_now = archiver_now,
         .fresh = freshness_of_node,
+        .database_fresh = freshness_of_database,
         .warnings = warnings_list,
         .notices = folder_notices,
         .recent = see_recent,

@@ -2,6 +2,8 @@
 
 #include <stdio.h>
 
+#include "base/err.h"
+#include "node/core/catalog.h"
 #include "replication/lease/lease.h"
 
 /* The node keeps a file fresh for this long after a program last asked for
@@ -153,6 +155,20 @@ static bool are_fresh(struct node *n, uint64_t moment_us, bool only_replicated,
         }
     }
     return fresh;
+}
+
+int freshness_of_database(struct node *n, const char *name, uint64_t moment_us)
+{
+    struct database *db = catalog_find(n, name);
+
+    if (db == NULL || n->stopping || database_why_no_snapshot(db) != NULL ||
+        !n->env.quorum_fresh(n, db->group)) {
+        return ERR_NOT_FOUND;
+    }
+    if (read_index_confirm(&n->group[db->group], moment_us, NULL)) {
+        advance(db, n->group[db->group].read.confirmed_us);
+    }
+    return db->reads.freshness.fresh_us >= moment_us ? 0 : ERR_BUSY;
 }
 
 bool freshness_of_node(struct node *n, uint64_t moment_us, char *why,

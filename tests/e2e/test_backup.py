@@ -11,6 +11,7 @@ import pane
 from case import Case
 from marmot import eventually
 from pane import command
+from proxy import Network
 
 ACCOUNTS = """CREATE TABLE accounts(id INTEGER PRIMARY KEY, amount, filling);
 WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 2000)
@@ -60,6 +61,28 @@ class Backup(Case):
                              [(200000,)])
             self.assertFalse(os.path.exists(file + ".part"))
         self.assertSamePages(cluster)
+
+    def test_a_backup_on_a_distant_node_has_the_last_commit(self):
+        cluster = self.cluster(1, replicas=1, start=False, flags=("-shards", "1"))
+        network = Network(cluster.nodes)
+        self.addCleanup(network.close)
+        cluster.start()
+        writer = cluster.session(1)
+        self.writes(writer, "CREATE TABLE t(a)")
+        self.assertSees(cluster[2], [(0,)], "SELECT count(*) FROM t")
+        network.set("far", network.links(2), latency=0.15)
+        file = cluster.folder / "copy.db"
+
+        def back_up():
+            self.writes(writer, "INSERT INTO t VALUES(1)")
+            file.unlink(missing_ok=True)
+            done = command("backup", "main", str(file), node=cluster[2])
+            self.assertEqual(done.returncode, 0, done.stdout)
+            return "may be out of date" not in done.stdout
+
+        self.assertTrue(eventually(back_up))
+        self.assertEqual(rows(file, "SELECT count(*) FROM t"),
+                         [(writer.value("SELECT count(*) FROM t"),)])
 
     def test_a_backup_of_a_still_database_is_its_bytes(self):
         """On each node, the pages that a stock reader sees."""
