@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/saved_file.h"
 #include "base/sidecar.h"
 #include "shim/names/internal.h"
 #include "shim/syscall/delivered.h"
@@ -120,7 +121,9 @@ static const char *find_obstacle(const char *from, const char *to,
         return "the database was imported without this journal, and may be "
                "corrupt. Run marmot restore with the original file";
     }
-    if (suffix[0] == '\0' && !local_has_node(source) && !local_has_node(to) &&
+    /* A saved copy is never imported, so its log may arrive first. */
+    if (suffix[0] == '\0' && !saved_file_matches(strrchr(to, '/') + 1) &&
+        !local_has_node(source) && !local_has_node(to) &&
         (!is_managed(source) || access(to, F_OK) != 0) && has_log(to) &&
         unlocked_is_sqlite(from)) {
         return "the target has a -wal or -journal, which would be lost. Put "

@@ -133,6 +133,21 @@ class Tools(ServiceUserCase):
         self.succeed("rm d/s/a.db; rmdir d/s; ls d/s.a.db.dropped-*")
         self.assertNotIn("incoming", self.hosts[1].log())
 
+    def test_a_saved_copy_moves_with_its_wal_in_either_order(self):
+        self.succeed(
+            f"{SQLITE} x.db '.dbconfig no_ckpt_on_close on' "
+            f"'PRAGMA journal_mode=WAL' {CREATE}"
+        )
+        directory = self.hosts[1].dbs
+        for suffix in ("", "-wal"):
+            content = (self.hosts[1].folder / f"x.db{suffix}").read_bytes()
+            (directory / f"s/x.db.dropped-1700000000{suffix}").write_bytes(content)
+        self.succeed(
+            "mkdir d/t d/u; x=x.db.dropped-1700000000; "
+            "mv d/s/$x-wal d/s/$x d/t; mv d/t/$x d/t/$x-wal d/u; rmdir d/u"
+        )
+        self.assertEqual(count(directory / "u.x.db.dropped-1700000000"), 1)
+
     def test_a_database_is_replaced_in_a_directory_of_another_user(self):
         self.succeed(f"install -m 444 {self.source('new.db', 9)} read-only.db")
         self.refused("mv read-only.db d/s/a.db")
