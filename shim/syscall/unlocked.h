@@ -20,6 +20,7 @@
     "the program writes the database without SQLite's file locks, which " \
     "cannot be replicated. "                                              \
     "To restore a backup, extract it elsewhere and run marmot restore. "  \
+    "If this file is a backup, see -db-exclude. "                         \
     "Otherwise, use a supported SQLite driver without nolock=1"
 
 /* Every database file has a multiple of this size. */
