@@ -69,10 +69,12 @@ int databases_attach(const struct call *c)
     make_absolute(equals + 1, absolute);
     escape(absolute, escaped);
     snprintf(path, sizeof path, "/attach/%s?path=%s", name, escaped);
-    return post(c, path) != 0 ? 1
-                              : print_done(c, name,
-                                           "attached on this node. Attach it "
-                                           "on the other nodes as well");
+    return post(c, path) != 0
+               ? 1
+               : print_done(
+                     c, name,
+                     "attached on this node. Check that marmot list shows it "
+                     "as ready, and attach it on the other nodes as well");
 }
 
 static int usage_name(const struct call *c, const char *command)

@@ -9,8 +9,10 @@
 #include <string.h>
 
 #include "base/log.h"
+#include "consensus/view.h"
 #include "node/admin/singleton_status.h"
 #include "node/archive/archiver.h"
+#include "node/catalog/attach.h"
 #include "node/changes/changes.h"
 #include "node/copy/redundancy.h"
 #include "node/copy/replaced.h"
@@ -91,6 +93,32 @@ static void look_at_role(const struct node *n, const struct teller *t)
     }
 }
 
+/* Only this node's Raft directory relates the file to its actual name. */
+static void look_at_db_paths(const struct node *n, const struct teller *t)
+{
+    const struct options *o = n->options;
+    char real[PATH_MAX];
+
+    for (unsigned i = 0; i < o->n_dbs; i++) {
+        const char *name = o->dbs[i].name;
+        const struct database *db = catalog_find(n, name);
+
+        if ((db != NULL && db->flag == name) ||
+            attach_path(o->dbs[i].path, real) != 0) {
+            continue;
+        }
+        db = catalog_find_path(n, real);
+        if (db != NULL && strcmp(db->name, name) != 0) {
+            tell(t,
+                 "-db-path calls database %s \"%s\", so a new or reset node "
+                 "with this flag would use a separate database. Change the "
+                 "flag to -db-path %s=%s",
+                 db->name, name, db->name, o->dbs[i].path);
+            return;
+        }
+    }
+}
+
 static bool is_loopback(const char *address)
 {
     return strncmp(address, "127.", 4) == 0 ||
@@ -161,6 +189,22 @@ static void look_at_majority(const struct node *n, const struct teller *t)
                  v.all, v.all == 1 ? "" : "s");
         }
         return;
+    }
+}
+
+/* A member that refuses this node is running, and may have other data. */
+static void look_at_refusals(const struct node *n, const struct teller *t)
+{
+    char label[NODE_LABEL_BYTES];
+    struct peer_status peer;
+
+    for (unsigned i = 0; i < n->n_members; i++) {
+        groups_view_peer(n->groups, n->members[i].id, &peer);
+        if (peer.refused[0] != '\0') {
+            tell(t, "%s refuses this node: %s", member_label(n, peer.id, label),
+                 peer.refused);
+            return;
+        }
     }
 }
 
@@ -258,6 +302,7 @@ void warnings_list(struct node *n, warning_told each, void *arg)
     if (n->groups == NULL || n->stopping) {
         return;
     }
+    look_at_db_paths(n, &t);
     look_at_unused(n, &t);
     look_at_names(n, &t);
     program_warnings(n, each, arg);
@@ -280,6 +325,7 @@ void warnings_list(struct node *n, warning_told each, void *arg)
         look_at_waits(n, &t);
     }
     look_at_majority(n, &t);
+    look_at_refusals(n, &t);
     look_at_copies(n, &t);
     look_at_single_copies(n, &t);
 }

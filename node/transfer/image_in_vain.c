@@ -24,7 +24,14 @@ static void say_what_to_do(const struct node *n, const struct database *db,
                           : "no reachable node has its content ready";
     char old[PATH_MAX];
 
-    if (member_file_was_at(n->options, db, old)) {
+    if (db->apply != NULL) {
+        snprintf(why, size,
+                 "its file lacks commits, and there is no other node to fetch "
+                 "them from. Stop the node and run marmot recover -db %s -from "
+                 "FILE with the newest copy. To continue without those "
+                 "commits, use %.2000s as FILE",
+                 db->name, db->path);
+    } else if (member_file_was_at(n->options, db, old)) {
         snprintf(why, size,
                  "%s. This node had it at %.2000s: stop the node and move that "
                  "file, with its -wal, to %.2000s, or restore the old path in "
@@ -48,13 +55,21 @@ static void say_what_to_do(const struct node *n, const struct database *db,
     }
 }
 
+/* This follows marmot recover on a node that was still fetching. */
+static bool is_behind_alone(const struct node *n, const struct database *db)
+{
+    return n->n_members == 1 && db->copy.n_corrupt == 0 &&
+           db->copy.blocked == BLOCKED_NONE;
+}
+
 void image_look_in_vain(struct node *n, struct database *db)
 {
     struct image_fetch *f = db->fetch;
     uint64_t since = db->env->now_us(db->env->data) - f->helped_us;
     char why[TEXT_MAX + 512];
 
-    if (db->copy.blocked == BLOCKED_NO_SOURCE || db->apply != NULL ||
+    if (db->copy.blocked == BLOCKED_NO_SOURCE ||
+        (db->apply != NULL && !is_behind_alone(n, db)) ||
         since < HEALTH_PATIENCE_US || is_somewhere(n, db)) {
         return;
     }
