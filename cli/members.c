@@ -73,6 +73,7 @@ static enum step poll_removal(const struct change *change)
 {
     json_t *document = http_get(&change->call, "/status?limit=0", false);
     enum step step = document == NULL ? STEP_FAILED : STEP_DONE;
+    bool stays = false;
     json_t *peer;
     size_t i;
 
@@ -81,8 +82,19 @@ static enum step poll_removal(const struct change *change)
         if (show_number(peer, "id") == change->node.id) {
             step = STEP_PENDING;
         }
+        if (json_is_true(json_object_get(peer, "self"))) {
+            stays = !json_is_true(json_object_get(peer, "leaving"));
+        }
     }
     json_decref(document);
+    if (step == STEP_PENDING && !stays) {
+        cli_fail(
+            "cannot confirm the removal of %s: the node that you asked "
+            "has left the cluster, or is leaving it. Run marmot status on "
+            "another node",
+            change->node.label);
+        return STEP_FAILED;
+    }
     return step;
 }
 

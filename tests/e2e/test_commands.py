@@ -47,6 +47,13 @@ class Commands(Case):
         done = marmot.run([marmot.MARMOT, "remove", "db3", "-pane", pane.address])
         return done, pane.asked[2:]
 
+    def test_a_removal_is_not_awaited_on_a_removed_node(self):
+        for own in [{"id": 1, "self": True, "leaving": True}], []:
+            status = {"peers": [*own, {"id": 3, "leaving": True}]}
+            done, _ = self.remove((202, {}, {}), (200, {}, status))
+            self.assertEqual(done.returncode, 1, done.stdout)
+            self.assertIn("on another node", done.stdout)
+
     def test_what_has_a_chance_soon_is_asked_again(self):
         done, asked = self.remove(
             (503, {"Retry-After": "1"}, {"error": "not read yet"}),
