@@ -153,6 +153,7 @@ void redundancy_compacting(struct node *n, unsigned group, struct machine_db *m)
     if (m->filed.wanted > m->filed.txid) {
         m->filed.txid = m->filed.wanted;
         if (count(n, group, m, m->filed.txid).have < 2) {
+            m->filed.overflowed = true;
             set_single_copy(n, group, m, true);
         }
     }
@@ -166,6 +167,7 @@ void redundancy_update(struct node *n, unsigned group, struct machine_db *m)
 
     if (!needs_a_file(m, txid) || count(n, group, m, txid).have >= 2) {
         m->filed.unconfirmed_us = 0;
+        m->filed.overflowed = false;
         set_single_copy(n, group, m, false);
     } else if (m->filed.unconfirmed_us == 0 || !n->group[group].caught_up) {
         m->filed.unconfirmed_us = now;
@@ -188,8 +190,10 @@ bool redundancy_refuses_writes(const struct node *n, const struct database *db)
         count(n, db->group, m, m->filed.wanted).reached < 2) {
         return true;
     }
+    /* A restart while a host is down must not stop writers by itself. */
     return m->filed.single_copy &&
-           count(n, db->group, m, m->filed.txid).unknown == 0;
+           (m->filed.overflowed ||
+            count(n, db->group, m, m->filed.txid).unknown == 0);
 }
 
 unsigned redundancy_single_copies(const struct node *n, char *why, size_t size)

@@ -68,7 +68,9 @@ struct machine_db {
         uint64_t wanted; /* The waiting snapshot reaches this transaction. */
         uint64_t unconfirmed_us; /* Since then no second copy is known. */
         bool single_copy;        /* The database is shown as on one disk. */
-    } filed;                     /* node/copy/redundancy.c */
+        bool
+            overflowed; /* This node compacted its log without a second copy. */
+    } filed;            /* node/copy/redundancy.c */
 };
 
 /* An accepted transaction. Everything is borrowed for the call. */

@@ -146,6 +146,30 @@ static bool drop_reports_of_b(struct sim *s, unsigned from, unsigned to,
                           *(const uint8_t *)p->payload != MESSAGE_DURABLE));
 }
 
+/* The log overflows before "refuse" is set, as it does if another database
+ * fills it. */
+static void refuse_holds_after_an_overflow_without_any_report(void **state)
+{
+    struct sim *s = start(SMALL, false);
+    struct sim_node *a = &s->nodes[A];
+    uint64_t txid;
+
+    (void)state;
+    s->net.gate = drop_reports_of_b;
+    pass(s, 40 * SECOND);
+    assert_true(is_shown(s, A));
+    a->node.own_options.refuse_single_copy = true;
+    a->node.own_options.absent_log_bytes = LARGE;
+    pass(s, 3 * SECOND);
+    txid = check_txid(s, 0);
+    pass(s, 5 * SECOND);
+    assert_int_equal(check_txid(s, 0), txid);
+    s->net.gate = NULL;
+    pass(s, 15 * SECOND);
+    assert_true(check_txid(s, 0) > txid);
+    sim_free(s);
+}
+
 /* The positions in B's MESSAGE_COPIES still arrive. They may not be synced, so
  * node A must keep its log. */
 static void applied_positions_do_not_replace_lost_reports(void **state)
@@ -236,6 +260,7 @@ int main(void)
         cmocka_unit_test(a_host_may_be_lost_while_the_other_catches_up),
         cmocka_unit_test(beyond_the_bound_all_nodes_warn_until_b_is_back),
         cmocka_unit_test(refuse_stops_writers_before_anything_is_on_one_disk),
+        cmocka_unit_test(refuse_holds_after_an_overflow_without_any_report),
         cmocka_unit_test(applied_positions_do_not_replace_lost_reports),
         cmocka_unit_test(a_file_that_is_lost_after_its_sync_keeps_the_log),
         cmocka_unit_test(compacting_with_one_file_is_detected),
