@@ -80,8 +80,8 @@ static int run(const struct options *options)
         return 1;
     }
     status = node_run(options);
-    if (status != NODE_AGAIN) {
-        container_lease_release();
+    if (status != NODE_AGAIN && container_lease_release() != 0) {
+        status = 1;
     }
     owner_give_files(options->raft_path);
     return status;

@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <pthread.h>
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
@@ -33,20 +34,22 @@ struct lease_record {
     char token[UUID_TEXT_BYTES];
     char volume[UUID_TEXT_BYTES]; /* This is the current or last holder. */
     uint64_t duration_ms;         /* It is 0 if the lease is free. */
+    uint64_t generation;          /* Each new holder increments it. */
 };
 
 enum start { START_UNDECIDED, START_ALLOWED, START_REFUSED };
 
-/* The thread owns `storage` and `written` while it runs. */
+/* The thread owns `storage`, `written` and `generation` while it runs. */
 static struct {
     struct storage *storage;
     char written[UUID_TEXT_BYTES];
     char volume[UUID_TEXT_BYTES]; /* This identifies the Raft directory. */
     _Atomic enum start start;
+    uint64_t generation;
     uint64_t renew_ms;
     pthread_t thread;
     bool running;
-    atomic_bool ending;
+    atomic_bool ending, lost;
 } lease;
 
 static bool parse_volume(void *id, const char *line)
@@ -88,6 +91,8 @@ static int read_record(struct lease_record *out)
         (uint64_t)json_integer_value(json_object_get(document, "duration_ms"));
     snprintf(out->volume, sizeof out->volume, "%s",
              document_text(document, "volume"));
+    out->generation =
+        (uint64_t)json_integer_value(json_object_get(document, "generation"));
     json_decref(document);
     if (rv == ERR_CORRUPT) {
         *out = (struct lease_record){
@@ -107,12 +112,14 @@ static int write_record(uint64_t duration_ms)
     uuid_text(&token, lease.written);
     return document_write(
         lease.storage, KEY,
-        json_pack("{s:s, s:s, s:I}", "token", lease.written, "volume",
-                  lease.volume, "duration_ms", (json_int_t)duration_ms));
+        json_pack("{s:s, s:s, s:I, s:I}", "token", lease.written, "volume",
+                  lease.volume, "duration_ms", (json_int_t)duration_ms,
+                  "generation", (json_int_t)lease.generation));
 }
 
-static int renew(void)
+static int take_over(const struct lease_record *last)
 {
+    lease.generation = last->generation + 1;
     return write_record(RENEWALS_PER_LEASE * lease.renew_ms);
 }
 
@@ -153,7 +160,7 @@ static void wait_for_lease(void)
             if (waits++ % LOG_EVERY_POLLS == 0) {
                 log_wait(rv);
             }
-        } else if (renew() != 0) {
+        } else if (take_over(&now) != 0) {
             log_warn("archive",
                      "why=\"cannot write the lease: %s. Start no other "
                      "container until the archive is writable\"",
@@ -172,15 +179,22 @@ static enum start decide_start(enum start proposal)
     return atomic_load(&lease.start);
 }
 
-/* A volume lacks the commits of any container that held the lease after it. */
-static enum start check_volume(void)
+/* Returns 0, ERR_MISMATCH if another container has held the lease after this
+ * volume, or a storage error. A lower generation is a predecessor's record. */
+static int check_holder(void)
 {
     struct lease_record last;
+    int rv = read_record(&last);
 
-    return read_record(&last) == 0 && last.volume[0] != '\0' &&
-                   strcmp(last.volume, lease.volume) != 0
-               ? START_REFUSED
-               : START_ALLOWED;
+    if (rv != 0 || last.volume[0] == '\0' ||
+        last.generation < lease.generation) {
+        return rv;
+    }
+    if (strcmp(last.volume, lease.volume) != 0) {
+        return ERR_MISMATCH;
+    }
+    lease.generation = last.generation;
+    return 0;
 }
 
 /* A node with data must start during an outage of the archive, too. */
@@ -200,20 +214,55 @@ static int await_volume_check(const char *url)
               "continue with its data, start on an empty volume. To continue "
               "without its commits, stop it and delete %s/" KEY,
               url);
-    container_lease_release();
+    (void)container_lease_release();
     return ERR_MISMATCH;
 }
 
-/* The archiver reports the failures of the storage. */
+/* An orderly stop refuses new writes, and archives the last commits. */
+static void stop_node(void)
+{
+    atomic_store(&lease.lost, true);
+    log_error(
+        "archive_lease_lost",
+        "why=\"another container has taken over %s, and may lack commits of "
+        "this one. This node archives them in its own history and stops. "
+        "Run marmot history, and read them with marmot restore -o FILE "
+        "-history ID\"",
+        lease.storage->url);
+    if (!atomic_load(&lease.ending)) {
+        kill(getpid(), SIGTERM);
+        kill(getpid(), SIGINT); /* A second signal ends -stop-delay. */
+    }
+}
+
+/* A write after a failed read could replace the record of a successor. The
+ * archiver reports the failures of the storage. */
+static void write_if_held(uint64_t duration_ms)
+{
+    int rv = check_holder();
+
+    if (rv == 0) {
+        (void)write_record(duration_ms);
+    } else if (rv == ERR_MISMATCH) {
+        stop_node();
+    }
+}
+
 static void *hold(void *unused)
 {
+    enum start proposal;
+
     lease.storage->cancelled = &lease.ending;
-    if (decide_start(check_volume()) == START_ALLOWED) {
+    proposal = check_holder() == ERR_MISMATCH ? START_REFUSED : START_ALLOWED;
+    if (decide_start(proposal) == START_ALLOWED) {
         do {
-            (void)renew();
-        } while (storage_sleep(lease.storage, 1000 * lease.renew_ms) == 0);
+            write_if_held(RENEWALS_PER_LEASE * lease.renew_ms);
+        } while (!atomic_load(&lease.lost) &&
+                 storage_sleep(lease.storage, 1000 * lease.renew_ms) == 0);
         lease.storage->cancelled = NULL;
-        (void)write_record(0);
+        if (!atomic_load(&lease.lost)) {
+            write_if_held(0);
+        }
     }
     storage_close(lease.storage);
     return unused;
@@ -267,7 +316,7 @@ int container_lease_acquire(const struct options *o)
     return await_volume_check(a->url);
 }
 
-void container_lease_release(void)
+int container_lease_release(void)
 {
     const struct timespec deadline = {.tv_sec = time(NULL) + RELEASE_S};
 
@@ -275,4 +324,5 @@ void container_lease_release(void)
         atomic_store(&lease.ending, true);
         (void)pthread_timedjoin_np(lease.thread, NULL, &deadline);
     }
+    return atomic_load(&lease.lost) ? ERR_MISMATCH : 0;
 }

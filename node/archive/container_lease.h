@@ -2,8 +2,9 @@
  *
  * The two share only the archive. A single node with -exec and -archive-restore
  * therefore renews @container.json there, and releases it after its last
- * upload. The lease never stops a running node, so an outage of the archive can
- * still produce two histories (archive/lineage.h). */
+ * upload. Commits never wait for the archive, so an outage can still produce
+ * two histories (archive/lineage.h). A node stops when it reads that another
+ * container has taken the lease. */
 #ifndef NODE_ARCHIVE_CONTAINER_LEASE_H
 #define NODE_ARCHIVE_CONTAINER_LEASE_H
 
@@ -14,7 +15,8 @@
  * Returns 0, or a logged error after which the node must not start. */
 int container_lease_acquire(const struct options *o);
 
-/* Gives up after a few seconds. The lease then expires instead. */
-void container_lease_release(void);
+/* Gives up after a few seconds. The lease then expires instead. Returns 0, or
+ * ERR_MISMATCH if another container has taken the lease. */
+int container_lease_release(void);
 
 #endif

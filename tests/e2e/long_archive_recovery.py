@@ -7,11 +7,27 @@ import time
 import marmot
 from marmot import eventually
 from test_archive_recovery import RecoveryCase
+from test_container_takeover import TakeoverCase
 
 import pane
 from archive import Minio, state
 
 LARGE = "CREATE TABLE large AS SELECT randomblob(70000000)"
+
+
+class BucketTakeover(TakeoverCase):
+    def check_server(self, s3):
+        def set_reachable(up):
+            s3.fault = lambda kind, path: None if up else (503, b"")
+
+        self.env["AWS_ENDPOINT_URL"] = f"http://127.0.0.1:{s3.port}"
+        self.check_takeover(self.url, s3.environment(), set_reachable)
+
+    def test_the_old_container_stops_with_rclone(self):
+        self.check_server(self.use_s3(relayed=True))
+
+    def test_the_old_container_stops_with_minio(self):
+        self.check_server(self.use_s3(Minio, relayed=True))
 
 
 class Servers(RecoveryCase):
