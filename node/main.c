@@ -13,6 +13,7 @@
 #include "cli/cli.h"
 #include "consensus/transport/secrets.h"
 #include "node/archive/container_lease.h"
+#include "node/archive/overlap.h"
 #include "node/cleanup.h"
 #include "node/cluster/recover.h"
 #include "node/copy/socket_path.h"
@@ -66,6 +67,9 @@ static int run(const struct options *options)
         return cleanup_run(options);
     }
     owner_make_db_dir(options);
+    if (!options->claim && overlap_check(options) != 0) {
+        return 2;
+    }
     in_use = options->claim ? NULL : path_lock_all(options);
     if (in_use != NULL) {
         log_error("fatal", PATH_LOCK_REFUSAL, in_use);

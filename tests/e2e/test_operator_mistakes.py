@@ -197,7 +197,11 @@ class Directories(Case):
             self.expect(0, "import", source)
 
     def test_unusable_directories_are_refused(self):
+        link = self.node.folder / "link"
+        link.symlink_to(self.dbs)
         for flag, value, message in (
+            ("-archive", link, "is also -db-dir"),
+            ("-archive", f"file://{self.dbs}/.", "is also -db-dir"),
             ("-changes", f"{self.dbs}/", "is also -db-dir"),
             ("-archive", self.dbs, "is also -db-dir"),
             ("-archive", "s3:bucket", "write s3://"),
