@@ -164,6 +164,7 @@ static void on_dropped(void *data, struct machine_db *m)
 
     reports_mark(g->node, g->group, &m->uuid);
     roles_dropped(g->node, m);
+    archiver_note_name(g->node, m->name);
     if (m->local != NULL) {
         archiver_dropped(g->node, m->local);
         dropped_now(g->node, m->local);

@@ -25,6 +25,8 @@ void archiver_step(struct node *n, struct database *db);
 void archiver_accepted(struct node *n, struct database *db,
                        const struct machine_accept *accept);
 void archiver_dropped(struct node *n, struct database *db);
+/* Keeps -archive-restore-from from restoring this name. */
+void archiver_note_name(const struct node *n, const char *name);
 void archiver_peer(struct node *n, uint64_t peer, bool up);
 void archiver_heard(struct node *n, uint64_t peer, const void *payload,
                     size_t len);

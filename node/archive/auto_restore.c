@@ -19,10 +19,10 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "base/out_of_memory.h"
+#include "node/archive/former_names.h"
 #include "node/archive/internal.h"
 #include "node/archive/lookup.h"
 #include "node/archive/pending_name.h"
-#include "node/archive/used_names.h"
 #include "node/catalog/db_group.h"
 #include "node/catalog/detach.h"
 #include "node/core/catalog.h"
@@ -122,6 +122,22 @@ static int look_up(const struct auto_restore *r, const char *name,
                           r->archiver->options->choice, out);
 }
 
+/* Looks up r->name, unless this cluster has used it. */
+static int look_up_unused(struct auto_restore *r)
+{
+    int rv = former_names_find(r->archiver, r->name);
+
+    if (rv == ERR_NOT_FOUND) {
+        return look_up(r, r->name, &r->lookup);
+    }
+    r->lookup = (struct lookup){.known = true};
+    return rv == 0 ? 0
+                   : storage_fail(r->task.storage, ERR_IO,
+                                  "cannot read the .used files in -raft-path: "
+                                  "%s. Check its disk and permissions",
+                                  err_str(rv));
+}
+
 /* Writes the name that the history's file has in -db-dir, or "". */
 static void name_of_file(const struct history *h, char name[DB_NAME_MAX + 1])
 {
@@ -135,7 +151,7 @@ static int run_lookup(struct task *task)
 {
     struct auto_restore *r = auto_restore_of(task);
     char name[DB_NAME_MAX + 1];
-    int rv = look_up(r, r->name, &r->lookup);
+    int rv = look_up_unused(r);
 
     /* If the file has moved with the rename, the old name is free. */
     name_of_file(&r->lookup.history, name);
@@ -155,7 +171,7 @@ static int run_probe(struct task *task)
     struct lookup other;
     char name[DB_NAME_MAX + 1];
     bool fits;
-    int rv = look_up(r, r->name, &r->lookup);
+    int rv = look_up_unused(r);
 
     r->lookup.found = r->lookup.found && strcmp(h->name, r->name) == 0;
     name_of_file(h, name);
@@ -272,30 +288,9 @@ void auto_restore_step(struct archiver *a, struct tracked *t)
     }
 }
 
-void auto_restore_note_name(const struct archiver *a, struct tracked *t)
-{
-    const char *name = t->db->m->name;
-    int rv;
-
-    if (a->options->restore_from[0] == '\0' ||
-        (t->used_name != NULL && strcmp(t->used_name, name) == 0)) {
-        return;
-    }
-    (void)archiver_set_text(&t->used_name, name);
-    rv = used_names_add(a->node->options->raft_path, name);
-    if (rv != 0) {
-        log_warn("archive_failed",
-                 "db=%s why=\"cannot write to -raft-path: %s. Restart the node "
-                 "before you drop or rename this database, or it is restored "
-                 "again\"",
-                 name, err_str(rv));
-    }
-}
-
 static bool was_used(const struct node *n, const char *name)
 {
-    return n->options->archive.restore_from[0] != '\0' &&
-           used_names_has(n->options->raft_path, name);
+    return former_names_find(n->archiver, name) == 0;
 }
 
 static bool is_new_name(const struct node *n, const char *name)
@@ -489,6 +484,8 @@ static void on_looked_up(struct task *task)
         }
     } else if (a->node->env.replica) {
         become(a, t, AUTO_RESTORE_BY_VOTER);
+    } else if (former_names_report_doubt(a, r->name)) {
+        become(a, t, AUTO_RESTORE_AWAITS_NAMES);
     } else {
         r->tracked = t;
         become(a, t, AUTO_RESTORE_FOUND);
@@ -545,7 +542,8 @@ static void on_probed(struct task *task)
     } else if (!note_outcome(r)) {
         probe_again(r);
     } else if (r->lookup.found && !r->archiver->stopped && !n->stopping &&
-               is_new_name(n, r->name)) {
+               is_new_name(n, r->name) &&
+               !former_names_report_doubt(r->archiver, r->name)) {
         host_file(r);
     }
 }
@@ -643,6 +641,7 @@ void auto_restore_dispatch(struct archiver *a)
                          now < all->retry_us ? all->retry_us : now + POLL_US);
         return;
     }
+    former_names_note_start(a);
     for (unsigned i = 0; i < AUTO_RESTORES_MAX; i++) {
         struct auto_restore *r = &all->slots[i];
         while (!is_in_use(r) && begin_next(r)) {

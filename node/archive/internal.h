@@ -181,6 +181,7 @@ struct auto_restores {
     enum { NAMES_DONE, NAMES_WANTED, NAMES_LISTING, NAMES_LISTED } names_state;
     struct buf names;
     size_t names_done;
+    bool from_start; /* This process has added USED_NAMES_FROM_START. */
     uint64_t retry_us;
     char *problem; /* The last attempt failed for this reason; or NULL. */
 };
@@ -344,8 +345,6 @@ void watch_dispatch(struct archiver *a);
 /* Returns true if the node restores from the archive that it writes to. */
 bool auto_restore_reads_own_archive(const struct archiver *a);
 void auto_restore_step(struct archiver *a, struct tracked *t);
-/* Call it in each step of a database that the cluster knows. */
-void auto_restore_note_name(const struct archiver *a, struct tracked *t);
 /* Dequeues the database, or cancels its restore. */
 void auto_restore_abandon(struct archiver *a, struct tracked *t);
 void auto_restore_dispatch(struct archiver *a);

@@ -16,6 +16,7 @@
 #include "base/log.h"
 #include "base/out_of_memory.h"
 #include "node/archive/branch.h"
+#include "node/archive/former_names.h"
 #include "node/archive/internal.h"
 #include "node/archive/pending_name.h"
 #include "node/core/history.h"
@@ -403,7 +404,7 @@ void archiver_step(struct node *n, struct database *db)
         auto_restore_step(a, t);
         return;
     }
-    auto_restore_note_name(a, t);
+    former_names_note_hosted(a, t);
     if (a->url[0] == '\0') {
         return;
     }

@@ -27,18 +27,18 @@ int used_names_add(const char *raft_path, const char *name)
     char path[PATH_BYTES];
     FILE *f;
 
-    if (used_names_has(raft_path, name)) {
+    if (used_names_find(raft_path, name) == 0) {
         return 0;
     }
     f = new_file_begin(path_of(raft_path, name, path));
     return f == NULL ? -errno : new_file_end(f, path);
 }
 
-bool used_names_has(const char *raft_path, const char *name)
+int used_names_find(const char *raft_path, const char *name)
 {
     char path[PATH_BYTES];
 
-    return probe_path(path_of(raft_path, name, path)) == 0;
+    return probe_path(path_of(raft_path, name, path));
 }
 
 void used_names_clear(const char *raft_path)

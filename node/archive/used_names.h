@@ -6,12 +6,14 @@
 #ifndef NODE_ARCHIVE_USED_NAMES_H
 #define NODE_ARCHIVE_USED_NAMES_H
 
-#include <stdbool.h>
+/* A record of this name means that the node was in its cluster before the first
+ * drop or rename. */
+#define USED_NAMES_FROM_START ""
 
 /* Returns 0 or -errno. */
 int used_names_add(const char *raft_path, const char *name);
-/* Returns true if a record of the name was found. */
-bool used_names_has(const char *raft_path, const char *name);
+/* Returns 0 if the name has a record, ERR_NOT_FOUND, or -errno. */
+int used_names_find(const char *raft_path, const char *name);
 /* Deletes all records, so that a new cluster restores every name. */
 void used_names_clear(const char *raft_path);
 

@@ -95,6 +95,74 @@ class OtherClusters(RecoveryCase):
         shutil.rmtree(data)
         self.assert_values(self.start_site(staging)[1], "b.db", ["old"])
 
+    def rehearsal(self, size, *files):
+        """Returns the node of production, and a cluster that restores from it."""
+        node = self.site(1)[1]
+        for file in files:
+            self.write(node, "old", file)
+        flags = "-archive-restore-from", self.url
+        return node, self.site(size, *flags, archives=False)
+
+    def assert_starts_without(self, node, *files):
+        (node.folder / "data").mkdir(exist_ok=True)
+        node.start("-db-dir", node.folder / "data").wait_ready()
+        # A new name waits until all names in the archive have been considered.
+        self.add(node, "new.db", "new")
+        for file in files:
+            self.assertFalse((node.folder / "data" / file).exists(), file)
+            self.add(node, file, "new")
+            self.assert_values(node, file, ["new"])
+
+    def test_a_node_that_joins_a_rehearsal_restores_no_former_name(self):
+        production, staging = self.rehearsal(1, "a.db", "b.db")
+        for file in "a.db", "b.db":
+            self.add(staging[1], file, "x")
+        self.command("drop", "a.db", "-yes", node=staging[1])
+        self.command("rename", "b.db", "c.db", node=staging[1])
+        self.command("drop", "c.db", "-yes", node=staging[1])
+        self.write(production, "old", "d.db")
+        late = staging.add(2, [staging[1]])
+        self.assert_starts_without(late, "a.db", "b.db")
+        self.assert_warns(late, "b.db was not restored")
+        self.assert_values(late, "d.db", ["old"])
+
+    def test_a_drop_keeps_no_other_name_from_an_original_node(self):
+        production, staging = self.rehearsal(1, "a.db")
+        self.add(staging[1], "a.db", "x")
+        self.command("drop", "a.db", "-yes", node=staging[1])
+        staging.stop()
+        same_bucket = "b61.db"  # See catalog_bucket().
+        self.write(production, "old", same_bucket)
+        self.assert_values(self.start_site(staging)[1], same_bucket, ["old"])
+
+    def test_a_node_that_was_down_does_not_restore_a_dropped_name(self):
+        production, staging = self.rehearsal(3, "a.db")
+        self.add(staging[3], "a.db", "x")
+        staging[3].stop()
+        self.write(production, "old", "b.db")
+        self.add(staging[1], "b.db", "x")
+        self.command("drop", "b.db", "-yes", node=staging[1])
+        self.assert_starts_without(staging[3], "b.db")
+
+    def test_a_restore_waits_while_the_used_names_are_unreadable(self):
+        _, staging = self.rehearsal(1, "a.db")
+        node = staging[1]
+        self.add(node, "a.db", "x")
+        self.command("drop", "a.db", "-yes", node=node)
+        node.wait_log("detached db=a.db")
+        staging.stop()
+        records = list(node.raft.glob("*.used"))
+        for record in records:
+            record.unlink()
+            record.symlink_to(record)
+        node.start("-db-dir", node.folder / "data")
+        node.wait_log("archive_restored|archive_restore_failed.*-raft-path")
+        for record in records:
+            (node.raft / "empty").touch()
+            (node.raft / "empty").replace(record)
+        self.add(node, "a.db", "new")
+        self.assert_values(node, "a.db", ["new"])
+
     def test_a_second_writer_fails_verify_until_its_history_is_moved_away(self):
         node = self.site(1)[1]
         self.write(node, "a")

@@ -1,0 +1,94 @@
+#include "node/archive/former_names.h"
+
+#include <string.h>
+
+#include "base/err.h"
+#include "base/log.h"
+#include "node/archive/used_names.h"
+
+static bool applies(const struct archiver *a)
+{
+    return a != NULL && a->options->restore_from[0] != '\0';
+}
+
+void archiver_note_name(const struct node *n, const char *name)
+{
+    int rv =
+        applies(n->archiver) ? used_names_add(n->options->raft_path, name) : 0;
+
+    if (rv != 0) {
+        log_warn("archive_failed",
+                 "db=%s why=\"cannot write to -raft-path: %s. Restart the node "
+                 "without -archive-restore-from, or this database is restored "
+                 "again after a drop or a rename\"",
+                 name, err_str(rv));
+    }
+}
+
+void former_names_note_hosted(const struct archiver *a, struct tracked *t)
+{
+    const char *name = t->db->m->name;
+
+    if (applies(a) &&
+        (t->used_name == NULL || strcmp(t->used_name, name) != 0)) {
+        (void)archiver_set_text(&t->used_name, name);
+        archiver_note_name(a->node, name);
+    }
+}
+
+/* All shards count, because adding shards changes the shard of a name. */
+static bool has_release(const struct node *n, unsigned bucket)
+{
+    for (unsigned i = 0; i < n->options->shards; i++) {
+        if (n->group[i].machine.catalog.releases[bucket] != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void former_names_note_start(struct archiver *a)
+{
+    if (!applies(a) || a->auto_restores.from_start) {
+        return;
+    }
+    for (unsigned bucket = 0; bucket < CATALOG_BUCKETS; bucket++) {
+        if (has_release(a->node, bucket)) {
+            return;
+        }
+    }
+    a->auto_restores.from_start = true;
+    /* After a failure, the next process acts like a node that joined later. */
+    (void)used_names_add(a->node->options->raft_path, USED_NAMES_FROM_START);
+}
+
+int former_names_find(const struct archiver *a, const char *name)
+{
+    const char *raft_path = a->node->options->raft_path;
+    int rv;
+
+    if (!applies(a)) {
+        return ERR_NOT_FOUND;
+    }
+    rv = used_names_find(raft_path, USED_NAMES_FROM_START);
+    return rv == 0 || rv == ERR_NOT_FOUND ? used_names_find(raft_path, name)
+                                          : rv;
+}
+
+bool former_names_report_doubt(struct archiver *a, const char *name)
+{
+    if (!applies(a) || a->auto_restores.from_start ||
+        !has_release(a->node, catalog_bucket(name)) ||
+        used_names_find(a->node->options->raft_path, USED_NAMES_FROM_START) ==
+            0) {
+        return false;
+    }
+    archiver_notice(a, NOTICE_NOTHING_RESTORED, name,
+                    "%s was not restored, because the cluster may have dropped "
+                    "or renamed it "
+                    "before this node joined. If you need it, use marmot "
+                    "restore. To end this "
+                    "warning, restart without -archive-restore-from",
+                    name);
+    return true;
+}
