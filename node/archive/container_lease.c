@@ -183,7 +183,7 @@ static enum start decide_start(enum start proposal)
  * volume, or a storage error. A lower generation is a predecessor's record. */
 static int check_holder(void)
 {
-    struct lease_record last;
+    struct lease_record last = {0};
     int rv = read_record(&last);
 
     if (rv != 0 || last.volume[0] == '\0' ||
