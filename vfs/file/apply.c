@@ -468,7 +468,8 @@ void apply_frames(const struct apply *a, uint32_t *frames, uint32_t *backfilled)
         h = a->h;
     }
     *frames = h.frames;
-    *backfilled = wal_index_info(&a->index)->backfilled;
+    *backfilled = __atomic_load_n(&wal_index_info(&a->index)->backfilled,
+                                  __ATOMIC_SEQ_CST);
 }
 
 /* A reader moves a mark to the last frame, as writing back does. */
