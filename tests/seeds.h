@@ -1,4 +1,4 @@
-/* How often a random test runs: under AddressSanitizer it goes the same ways,
+/* How often a random test runs: under a sanitizer it goes the same ways,
  * several times as slowly, so a fifth will do. */
 #ifndef TESTS_SEEDS_H
 #define TESTS_SEEDS_H
@@ -9,10 +9,12 @@
 /* Is there in such a program alone.
  * NOLINTNEXTLINE(clang-diagnostic-reserved-identifier) */
 extern void __asan_init(void) __attribute__((weak));
+/* NOLINTNEXTLINE(clang-diagnostic-reserved-identifier) */
+extern void __tsan_init(void) __attribute__((weak));
 
 static inline bool is_sanitized(void)
 {
-    return __asan_init != NULL;
+    return __asan_init != NULL || __tsan_init != NULL;
 }
 
 static inline unsigned seeds(unsigned n)

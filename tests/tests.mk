@@ -203,9 +203,11 @@ asan: asan-build
 asan-build: unit
 	$(MAKE) BUILD=build/asan TESTS=$(BUILD) OPT="$(QUICK)" SANITIZE="-fsanitize=address,undefined -fno-sanitize-recover=undefined" unit
 
+# The cluster tests run one thread at a time, so they cannot have a data race.
+TSAN_UNIT := $(subst $(BUILD)/,build/tsan/,$(UNIT))
 tsan:
-	$(MAKE) BUILD=build/tsan OPT=-O1 SANITIZE=-fsanitize=thread unit
-	scripts/run-tests tsan $(subst $(BUILD)/,build/tsan/,$(UNIT) $(CLUSTER))
+	$(MAKE) BUILD=build/tsan OPT=-O1 SANITIZE=-fsanitize=thread $(TSAN_UNIT)
+	scripts/run-tests tsan $(TSAN_UNIT)
 
 # Products in which a test can make a process die at a chosen point.
 failpoint-build: all

@@ -353,7 +353,7 @@ static inline void fake_message(struct fake_node *f, int i,
             break;
         }
         if (f->sessions[i].waiting) {
-            f->parks++;
+            __atomic_add_fetch(&f->parks, 1, __ATOMIC_RELAXED);
             f->sessions[i].waiting = false;
             f->sessions[i].parked = true;
         }

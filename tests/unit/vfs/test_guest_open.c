@@ -447,7 +447,9 @@ static void a_forked_child_goes_on_with_an_idle_connection(void **state)
     }
     assert_int_equal(waitpid(child, &status, 0), child);
     assert_int_equal(status, 0);
+    pthread_mutex_lock(&f->node.mutex);
     assert_int_equal(f->node.hello.pid, child);
+    pthread_mutex_unlock(&f->node.mutex);
     must(db, "INSERT INTO t SELECT sum(a) FROM t");
     settle(db);
     assert_int_equal(number_of(db, "SELECT sum(a) FROM t"), 12);
