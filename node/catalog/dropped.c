@@ -117,7 +117,7 @@ void dropped_now(struct node *n, struct database *db)
     }
     db->catalog.replaced = db->m->replaced;
     if (db->m->replaced && db->saved.before_swap != NULL) {
-        replaced_record(n, db->name, db->saved.before_swap, true);
+        replaced_record(n, db->name, db->saved.before_swap, REPLACED_ACCEPTED);
     }
     /* A file that was being compared with it stays, and so does its place in a
      * folder that is kept. */

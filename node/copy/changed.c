@@ -10,7 +10,9 @@
 #include "base/probe.h"
 #include "base/sidecar.h"
 #include "replication/commit/proposals.h"
+#include "replication/commit/slot_kept.h"
 #include "vfs/file/base_files.h"
+#include "vfs/file/late_log.h"
 #include "vfs/file/stamp.h"
 #include "vfs/shared/db_header.h"
 
@@ -45,6 +47,22 @@ void changed_forget_path(struct database *db)
     db->files.sidecars = (struct db_sidecars){0};
 }
 
+/* Returns true if the node has accounted for each commit of its own in the WAL,
+ * and neither a session nor a job can add one. */
+static bool wal_is_settled(const struct database *db)
+{
+    return !copy_is_busy(db) && db->apply != NULL && !db->copy.stale &&
+           slot_is_free(db) && list_empty(&db->copy.pending);
+}
+
+void changed_look_at_logs(struct database *db)
+{
+    if ((db->copy.state == DB_READY || db->copy.state == DB_RESTORING) &&
+        wal_is_settled(db) && late_log_find(db->apply)) {
+        (void)changed_look(db);
+    }
+}
+
 void changed_report(struct database *db, enum path_change change)
 {
     if (!copy_file_changed(db, change)) {
@@ -61,6 +79,9 @@ void changed_report(struct database *db, enum path_change change)
     log_once_reset(&db->files.failure_log);
     if (db->apply != NULL &&
         (change == PATH_EMPTIED || change == PATH_REPLACED)) {
+        if (wal_is_settled(db)) {
+            (void)late_log_save_wal(db->apply);
+        }
         rescue_clear(db->apply);
     }
 }

@@ -23,6 +23,9 @@ void changed_forget_path(struct database *db);
 /* Checks the files of `db` for changes. Returns false if they cannot be
  * examined. */
 bool changed_look(struct database *db);
+/* Looks for a late -wal or -journal (vfs/file/late_log.h). This costs system
+ * calls, so no open or commit waits for it. */
+void changed_look_at_logs(struct database *db);
 
 /* Reports a change to the copy, and logs it if it interrupts the service. */
 void changed_report(struct database *db, enum path_change change);

@@ -14,15 +14,40 @@
 #define LINE_BYTES (PATH_MAX + DB_NAME_MAX + 128)
 #define TEXT_BYTES (2 * LINE_BYTES + 512)
 
+static const char *const words[REPLACED_KINDS] = {
+    [REPLACED_REJECTED] = "rejected",
+    [REPLACED_ACCEPTED] = "accepted",
+    [REPLACED_LATE_LOG] = "late-log",
+};
+
+static enum replaced_kind kind_of(const char *line)
+{
+    for (enum replaced_kind kind = 0; kind < REPLACED_KINDS; kind++) {
+        if (strncmp(line, words[kind], strlen(words[kind])) == 0) {
+            return kind;
+        }
+    }
+    return REPLACED_REJECTED;
+}
+
 static void record_path(const struct node *n, char out[LINE_BYTES])
 {
     snprintf(out, LINE_BYTES, "%s/replaced", n->options->raft_path);
 }
 
-static void describe(const char *name, const char *saved, bool accepted,
-                     char out[TEXT_BYTES])
+static void describe(const char *name, const char *saved,
+                     enum replaced_kind kind, char out[TEXT_BYTES])
 {
-    if (accepted) {
+    if (kind == REPLACED_LATE_LOG) {
+        snprintf(out, TEXT_BYTES,
+                 "LOG NOT APPLIED: a -wal or -journal was copied beside %s "
+                 "when it was already replicated, so the database can lack "
+                 "commits or be corrupt. Run marmot restore with the original "
+                 "file. The log is saved with the main file as %s, which is "
+                 "valid only if that file is unchanged from the same copy. "
+                 "Move or delete both to clear this warning",
+                 name, saved);
+    } else if (kind == REPLACED_ACCEPTED) {
         snprintf(out, TEXT_BYTES,
                  "DATABASE REPLACED: a file that was put in the place of %s on "
                  "one host replaced it on all nodes, and may lack newer "
@@ -42,18 +67,17 @@ static void describe(const char *name, const char *saved, bool accepted,
 }
 
 void replaced_record(const struct node *n, const char *name, const char *saved,
-                     bool accepted)
+                     enum replaced_kind kind)
 {
     char path[LINE_BYTES], text[TEXT_BYTES];
     FILE *f;
 
-    describe(name, saved, accepted, text);
+    describe(name, saved, kind, text);
     log_error("replaced", "db=%s path=%s why=\"%s\"", name, saved, text);
     record_path(n, path);
     f = fopen(path, "ae");
     if (f != NULL) {
-        fprintf(f, "%s %s %s\n", accepted ? "accepted" : "rejected", name,
-                saved);
+        fprintf(f, "%s %s %s\n", words[kind], name, saved);
     }
     if (f == NULL || fclose(f) != 0) {
         log_warn("replaced",
@@ -81,7 +105,7 @@ static bool warn_of_line(void *arg, const char *line)
         probe_path(saved + 1) != ERR_NOT_FOUND) {
         snprintf(name, sizeof name, "%.*s", (int)(saved - space - 1),
                  space + 1);
-        describe(name, saved + 1, strncmp(line, "accepted ", 9) == 0, text);
+        describe(name, saved + 1, kind_of(line), text);
         w->each(w->arg, text);
         w->count++;
     }

@@ -6,14 +6,17 @@
 #ifndef NODE_FILES_REPLACED_H
 #define NODE_FILES_REPLACED_H
 
-#include <stdbool.h>
-
 struct node;
 
-/* If the cluster `accepted` the new file, `saved` holds the former database.
- * Otherwise `saved` is the rejected file. */
+enum replaced_kind {
+    REPLACED_REJECTED, /* The saved copy is the rejected file. */
+    REPLACED_ACCEPTED, /* The saved copy is the former database. */
+    REPLACED_LATE_LOG, /* The saved copy has a log that was not applied. */
+    REPLACED_KINDS
+};
+
 void replaced_record(const struct node *n, const char *name, const char *saved,
-                     bool accepted);
+                     enum replaced_kind kind);
 
 /* Calls `each` with a warning for each saved copy that still exists, up to a
  * limit. Removes the record when no copy is left. */

@@ -150,6 +150,6 @@ void save_dropped(const struct node *n, const struct database *db, bool stays,
              "need it\"",
              db->name, aside);
     if (db->catalog.replaced) {
-        replaced_record(n, db->name, aside, true);
+        replaced_record(n, db->name, aside, REPLACED_ACCEPTED);
     }
 }

@@ -8,6 +8,7 @@
 
 #include "vfs/file/apply.h"
 #include "vfs/file/base_files.h"
+#include "vfs/file/late_log.h"
 #include "vfs/file/stamp.h"
 #include "vfs/shared/wal_format.h"
 #include "vfs/shared/wal_index.h"
@@ -34,6 +35,7 @@ struct apply {
     struct wal_state expected;
     struct file_identity identity[IDENTITIES];
     struct stamp stamp;
+    struct late_log late_log;
     uid_t owner; /* of the database */
     gid_t group;
     mode_t mode;
@@ -74,9 +76,10 @@ int apply_reuse_wal(struct apply *a);
  * keep open then cannot harm a file that is later put at the path. */
 void apply_empty_wal(struct apply *a);
 
-/* Returns true if a program has truncated the WAL, so that it lacks frames of
- * the wal-index. A session may write meanwhile. `seen_size` saves a system call
- * if the caller has just seen the file, and is 0 otherwise. */
+/* Returns true if a program has truncated or overwritten the WAL, so that it
+ * lacks frames of the wal-index. A session may write meanwhile. `seen_size`
+ * saves a system call if the caller has just seen the file, and is 0 otherwise.
+ */
 bool apply_wal_is_cut(const struct apply *a, off_t seen_size);
 
 #endif

@@ -85,7 +85,7 @@ enum paths_are rescue_look(const struct apply *a)
     }
     return st.st_size < WAL_INDEX_BLOCK_BYTES || cut_file_lost(&a->index) ||
                    cut_file_lost(&a->checkpoint_index) ||
-                   apply_wal_is_cut(a, wal_size)
+                   late_log_was_found(a) || apply_wal_is_cut(a, wal_size)
                ? PATHS_BESIDE
                : PATHS_OURS;
 }
@@ -97,21 +97,31 @@ void rescue_identify(const struct apply *a, struct file_identity *out)
     *out = a->identity[DATABASE];
 }
 
-/* With the -wal that belongs to it: not with the one that is open here. */
+static int move_log(const struct apply *a, const char *aside,
+                    const char *suffix)
+{
+    char from[PATH_MAX + 16], to[PATH_MAX + 16];
+
+    sidecar_path(from, sizeof from, a->files.name, suffix);
+    sidecar_path(to, sizeof to, aside, suffix);
+    return rename(from, to) == 0 || errno == ENOENT ? 0 : -errno;
+}
+
+/* The saved file gets the log that a program has delivered, but not our WAL. */
 int rescue_move_aside(const struct apply *a, char *aside)
 {
     struct file_identity saved;
-    char from[PATH_MAX + 8], to[PATH_MAX + 8];
     struct stat st;
     int wal = look_at(a, WAL, &st);
     int err = wal == 0 || wal == ERR_NOT_FOUND
                   ? aside_by_link(a->files.name, aside, &saved)
                   : wal;
 
-    if (err == 0 && wal == 0 && !is_ours(a, WAL, &st)) {
-        snprintf(from, sizeof from, "%s%s", a->files.name, suffixes[WAL]);
-        snprintf(to, sizeof to, "%s%s", aside, suffixes[WAL]);
-        err = rename(from, to) != 0 ? -errno : 0;
+    if (err == 0 && wal == 0 && (a->late_log.wal || !is_ours(a, WAL, &st))) {
+        err = move_log(a, aside, SIDECAR_WAL);
+    }
+    if (err == 0 && a->late_log.journal) {
+        err = move_log(a, aside, SIDECAR_JOURNAL);
     }
     if (err == 0) {
         err = displace_remove(a->files.name, saved);
@@ -318,10 +328,12 @@ static int take_path(struct apply *a, struct image_writer *w, uint64_t checksum,
     if (what == PATHS_UNKNOWN) {
         return ERR_IO;
     }
-    if (what == PATHS_OTHER || (what == PATHS_BESIDE && written_beside(a))) {
+    if (what == PATHS_OTHER || (what == PATHS_BESIDE &&
+                                (late_log_was_found(a) || written_beside(a)))) {
         err = rescue_move_aside(a, aside);
         what = PATHS_GONE;
     }
+    err = err != 0 ? err : late_log_save_wal(a);
     if (err != 0) {
         return err;
     }

@@ -1,18 +1,22 @@
-/* Notices a -wal that a program has truncated, as to free disk space. */
+/* Notices a -wal that a program has truncated or overwritten. */
+#include <string.h>
+
 #include "base/bytes.h"
 #include "base/untimed_stat.h"
 #include "vfs/file/apply_internal.h"
 #include "vfs/file/wal_file.h"
 
 /* A write after a truncation restores the size, but not the header. */
-static bool has_lost_header(const struct apply *a)
+static bool has_lost_header(const struct apply *a,
+                            const struct wal_index_header *h)
 {
     sqlite3_file *wal = a->files.wal;
-    uint8_t magic[4];
+    uint8_t header[WAL_HEADER_BYTES];
 
     return wal_file_is_awake(wal) &&
-           wal->pMethods->xRead(wal, magic, sizeof magic, 0) == SQLITE_OK &&
-           get_be32(magic) == 0;
+           wal->pMethods->xRead(wal, header, sizeof header, 0) == SQLITE_OK &&
+           (get_be32(header) == 0 ||
+            memcmp(header + WAL_HEADER_SALT, h->salt, sizeof h->salt) != 0);
 }
 
 static bool is_shorter(const struct apply *a, off_t size)
@@ -34,6 +38,7 @@ bool apply_wal_is_cut(const struct apply *a, off_t seen_size)
         return false;
     }
     end = (off_t)wal_frame_offset(a->files.page_size, h.frames + 1);
-    return ((seen_size < end && is_shorter(a, end)) || has_lost_header(a)) &&
+    return ((seen_size < end && is_shorter(a, end)) ||
+            has_lost_header(a, &h)) &&
            wal_index_unchanged(&a->index, &h);
 }

@@ -73,7 +73,7 @@ int wal_owner_record(const char *database, uint64_t inode)
     return 0;
 }
 
-static int save(const char *wal)
+int wal_owner_save(const char *wal)
 {
     char saved[PATH_MAX];
     struct stat st;
@@ -108,7 +108,7 @@ int wal_owner_separate(const char *database)
         return rv == -ENOENT ? 0 : rv;
     }
     (void)unlink(sidecar_path(shm, sizeof shm, database, SIDECAR_SHM));
-    return save(wal);
+    return wal_owner_save(wal);
 }
 
 int wal_owner_save_foreign(const char *database)
@@ -123,7 +123,9 @@ int wal_owner_save_foreign(const char *database)
         return rv == -ENOENT ? 0 : rv;
     }
     if (read_record(wal, &was)) {
-        return memcmp(was.wal, identity, IDENTITY_BYTES) == 0 ? 0 : save(wal);
+        return memcmp(was.wal, identity, IDENTITY_BYTES) == 0
+                   ? 0
+                   : wal_owner_save(wal);
     }
-    return errno == ENOTSUP || errno == ENOENT ? 0 : save(wal);
+    return errno == ENOTSUP || errno == ENOENT ? 0 : wal_owner_save(wal);
 }

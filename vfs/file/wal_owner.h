@@ -13,6 +13,10 @@
  * 0. Records nothing if the file system has no extended attributes. */
 int wal_owner_record(const char *database, uint64_t inode);
 
+/* Renames the file `wal` so that it pairs with no database, and logs that. It
+ * deletes a -wal without frames. Returns 0 or -errno. */
+int wal_owner_save(const char *wal);
+
 /* If the -wal beside `database` belongs to another file, saves it under a name
  * that pairs with no file, and removes the -shm. Returns 0 or -errno. */
 int wal_owner_separate(const char *database);

@@ -21,6 +21,7 @@
 #include "base/log.h"
 #include "base/out_of_memory.h"
 #include "base/probe.h"
+#include "base/sidecar.h"
 #include "node/catalog/db_group.h"
 #include "node/catalog/descriptors.h"
 #include "node/catalog/detach.h"
@@ -314,6 +315,7 @@ static void look_at(struct node *n, struct database *db)
         return;
     }
     changed_look(db);
+    changed_look_at_logs(db);
     look_at_index(n, db);
     descriptors_checked(db);
     (void)job_file_changed(db); /* It counts the hard links. */
@@ -347,6 +349,26 @@ static bool announces(const struct node *n, const struct database *db,
            (lstat(path, &st) == 0 ? S_ISREG(st.st_mode) : errno == ENOENT);
 }
 
+/* The next commit would overwrite a -wal that was copied in, so the node looks
+ * at once. It leaves that to the timer if programs close files all the time. */
+static void on_file_closed(struct node *n, char *path)
+{
+    const char *suffix = strrchr(path, '-');
+    struct database *db =
+        suffix != NULL && (strcmp(suffix, SIDECAR_WAL) == 0 ||
+                           strcmp(suffix, SIDECAR_JOURNAL) == 0)
+            ? owner_of(n, path)
+            : NULL;
+
+    if (db == NULL) {
+        return;
+    }
+    check_soon(n, db);
+    if (n->file_watch->closes < CLOSES_BEFORE_BATCHING) {
+        changed_look_at_logs(db);
+    }
+}
+
 static void on_name(struct node *n, const struct directory *d,
                     const struct inotify_event *e)
 {
@@ -360,6 +382,8 @@ static void on_name(struct node *n, const struct directory *d,
         check_soon(n, db);
     } else if ((e->mask & IN_ATTRIB) != 0) {
         folder_file_appeared(n, path);
+    } else if ((e->mask & IN_CLOSE_WRITE) != 0) {
+        on_file_closed(n, path);
     }
     if ((e->mask & NAME_EVENTS) != 0) {
         if (db != NULL && changed_look(db) && announces(n, db, path, e)) {

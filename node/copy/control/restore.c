@@ -24,6 +24,7 @@
 #include "node/directory/location.h"
 #include "node/sessions/server.h"
 #include "vfs/file/image/image.h"
+#include "vfs/file/late_log.h"
 
 #define AGAIN_US 1000000u
 #define SOON_US 20000u
@@ -45,6 +46,7 @@ struct restore_job {
     char aside[PATH_MAX];
     uint32_t numbers[CORRUPT_PAGES_MAX]; /* pages */
     unsigned damaged;
+    bool late_log; /* A late log is saved together with `aside`. */
 };
 
 static void try_later(struct database *db, int rv)
@@ -55,6 +57,15 @@ static void try_later(struct database *db, int rv)
                   db->path, err_str(rv));
     }
     copy_job_failed(db, AGAIN_US);
+}
+
+static void report_saved(const struct restore_job *r)
+{
+    image_report_saved(r->job.db->name, r->aside);
+    if (r->aside[0] != '\0' && r->late_log) {
+        replaced_record(r->job.node, r->job.db->name, r->aside,
+                        REPLACED_LATE_LOG);
+    }
 }
 
 /* What is open goes to a new file. */
@@ -87,9 +98,9 @@ static void restore_done(struct job *job)
     struct restore_job *r = LIST_ENTRY(job, struct restore_job, job);
     struct database *db = job->db;
 
-    image_report_saved(db->name, r->aside);
-    if (r->aside[0] != '\0' && is_outdated(db)) {
-        replaced_record(job->node, db->name, r->aside, false);
+    report_saved(r);
+    if (r->aside[0] != '\0' && !r->late_log && is_outdated(db)) {
+        replaced_record(job->node, db->name, r->aside, REPLACED_REJECTED);
     }
 
     if (job->rv == ERR_MISMATCH || job->rv == ERR_CORRUPT) {
@@ -194,6 +205,9 @@ static void run_let_go(struct job *job)
         job->rv = rescue_move_aside(db->apply, r->aside);
     }
     if (job->rv == 0) {
+        job->rv = late_log_save_wal(db->apply);
+    }
+    if (job->rv == 0) {
         rescue_clear(db->apply);
         applier_abandon(db);
     }
@@ -204,7 +218,7 @@ static void let_go_done(struct job *job)
     struct restore_job *r = LIST_ENTRY(job, struct restore_job, job);
     struct database *db = job->db;
 
-    image_report_saved(db->name, r->aside);
+    report_saved(r);
     if (job->rv != 0) {
         try_later(db, job->rv);
     } else if (job->node->n_members > 1) {
@@ -244,6 +258,8 @@ static void start(struct node *n, struct database *db,
 {
     struct restore_job *r = must_alloc(sizeof *r);
 
+    changed_look_at_logs(db);
+    r->late_log = late_log_was_found(db->apply);
     job_start(n, db, &r->job, run, done);
 }
 

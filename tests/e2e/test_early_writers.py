@@ -1,0 +1,30 @@
+"""A program with Marmot commits before any node has claimed its directory."""
+
+import marmot
+import tenants
+from test_file_calls import DirectoryCase, count, plain_file
+
+
+class EarlyWriters(DirectoryCase):
+    def test_their_commits_are_imported_or_kept_and_reported(self):
+        self.nodes = self.cluster(3, databases=(), flags=["-shards", 1], start=False)
+        for node in self.nodes.nodes:
+            tenants.use_folder(node)
+            self.path("", node.id).mkdir(exist_ok=True)
+        plain_file(self.path("taken", 2), 5)
+        sessions = {}
+        for name, mode in ("wal", "wal"), ("delete", "delete"), ("taken", "wal"):
+            sessions[name] = marmot.Session(str(self.path(name)), busy_ms=30000)
+            self.addCleanup(sessions[name].close)
+            sessions[name].script(
+                f"PRAGMA journal_mode={mode}; CREATE TABLE t AS SELECT 1 AS a"
+            )
+        self.nodes[2].start()
+        self.nodes[3].start().wait_log(r"\bready db=taken ")
+        self.nodes[1].start()
+        for name in "wal", "delete":
+            self.assertRows(name, 1)
+            sessions[name].sql("INSERT INTO t VALUES(2)")
+            self.assertRows(name, 2)
+        self.assertBecomes(lambda: "taken holds another" in str(self.health()), True)
+        self.assertEqual(count(self.path("taken")), 1)
