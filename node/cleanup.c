@@ -20,6 +20,7 @@
 #include "base/sidecar.h"
 #include "node/archive/used_names.h"
 #include "node/catalog/attached_list.h"
+#include "node/copy/enrollment_record.h"
 #include "node/copy/member_file.h"
 #include "node/copy/member_record.h"
 #include "node/copy/socket_path.h"
@@ -417,6 +418,7 @@ static void remove_store(struct options *o)
     char path[PATH_MAX + 32];
 
     (void)member_record_each(o->raft_path, forget_member, o);
+    enrollment_record_remove_all(o->raft_path);
     used_names_clear(o->raft_path);
     for (unsigned i = 0; i < sizeof files / sizeof files[0]; i++) {
         snprintf(path, sizeof path, "%s/%s", o->raft_path, files[i]);

@@ -62,6 +62,7 @@ static void on_cluster(void *data, const struct entry_cluster *e)
 static void on_enrolled(void *data, struct machine_db *m)
 {
     struct group_state *g = data;
+    const struct machine_db *former;
     struct database *db;
 
     reports_mark(g->node, g->group, &m->uuid);
@@ -70,8 +71,9 @@ static void on_enrolled(void *data, struct machine_db *m)
         return;
     }
     db = catalog_find(g->node, m->name);
-    if (db != NULL) {
-        db_group_match_name(g, db, m);
+    former = db != NULL ? db_group_match_name(g, db, m) : NULL;
+    if (former != NULL) {
+        folder_enrolled(g->node, former->name);
     }
     folder_enrolled(g->node, m->name);
 }

@@ -108,9 +108,11 @@ enum db_origin { ORIGIN_FLAG, ORIGIN_DIRECTORY, ORIGIN_COMMAND };
 /* What the catalog has done to the database (node/catalog/). */
 struct db_catalog {
     struct db_version old_base; /* copy.base before a move or a snapshot. */
-    bool name_reused;           /* A former database may have had its name. */
-    bool replaced;              /* The cluster dropped it for a swapped file. */
-    bool name_released;         /* Its name was dropped in the replayed log. */
+    /* This was the name's release count when the database was bound. Unless it
+     * is 0, a former database may have had the name. */
+    uint64_t releases;
+    bool replaced;      /* The cluster dropped it for a swapped file. */
+    bool name_released; /* Its name was dropped in the replayed log. */
     struct log_once name_clash_log;
 };
 
@@ -142,6 +144,7 @@ struct db_enrollment {
     uint64_t entry_leader;  /* That entry went to this leader. */
     uint64_t drop_sent_us;  /* It last proposed RECREATE or REPLACE then. */
     uint64_t unknown_us;    /* A replica has waited since then for ENROLL. */
+    uint64_t releases; /* NAME.enrolling has this count; 0 without that file. */
 };
 
 /* What monitoring has already reported (node/admin/). */

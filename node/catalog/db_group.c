@@ -64,8 +64,7 @@ static void bind_first_shard(struct group_state *g, struct database *db,
 {
     ASSERT(db->m == NULL && db->limbo == NULL);
     database_bind(db, g->group, db->m);
-    db->catalog.name_reused =
-        g->machine.catalog.releases[catalog_bucket(m->name)] > 0;
+    db->catalog.releases = g->machine.catalog.releases[catalog_bucket(m->name)];
     file_position_enrolled(db, m);
     catalog_reindex(g->node, db);
     if (m->position.txid == 0 || db->copy.located) {
@@ -163,28 +162,56 @@ static bool is_bound_by_name_only(const struct database *db)
            !copy_is_leaving(db);
 }
 
-void db_group_match_name(struct group_state *g, struct database *db,
-                         struct machine_db *m)
+/* Returns true if the database had the file's name before the node proposed to
+ * enroll the file, and has given that name up. */
+static bool is_bound_to_predecessor(const struct database *db)
 {
+    return is_bound_by_name_only(db) &&
+           db->catalog.releases < db->enrollment.releases &&
+           (db->limbo != NULL || strcmp(db->name, db->m->name) != 0);
+}
+
+/* Returns the former database, or NULL if it is between two shards. */
+static const struct machine_db *unbind(struct node *n, struct database *db)
+{
+    struct machine_db *limbo = db->limbo;
+    const struct machine_db *former = limbo == NULL ? db->m : NULL;
+
+    db->limbo = NULL;
+    dropped_part(n, db);
+    free(limbo);
+    return former;
+}
+
+const struct machine_db *db_group_leave_predecessor(struct node *n,
+                                                    struct database *db)
+{
+    return is_bound_to_predecessor(db) ? unbind(n, db) : NULL;
+}
+
+const struct machine_db *db_group_match_name(struct group_state *g,
+                                             struct database *db,
+                                             struct machine_db *m)
+{
+    const struct machine_db *former = NULL;
+
     /* The replay of the log has bound the file to an earlier database of this
      * name, but the node enrolled the file later, and then crashed. */
     if (is_bound_by_name_only(db) && machine_only_importer_holds(m) &&
         m->enrolled_by == g->node->env.node_id) {
-        struct machine_db *limbo = db->limbo;
-
-        db->limbo = NULL;
-        dropped_part(g->node, db);
-        free(limbo);
+        former = unbind(g->node, db);
     }
     if (db->m == NULL && uuid_is_none(&db->follows)) {
         db_group_attach(g, db, m);
     }
+    return former;
 }
 
 bool db_group_name_in_doubt(const struct node *n, const struct database *db)
 {
-    return is_bound_by_name_only(db) && strcmp(db->name, db->m->name) != 0 &&
-           !n->group[placement_group(db->name, n->options->shards)].caught_up;
+    return is_bound_to_predecessor(db) ||
+           (is_bound_by_name_only(db) && strcmp(db->name, db->m->name) != 0 &&
+            !n->group[placement_group(db->name, n->options->shards)].caught_up);
 }
 
 static void seek(struct node *n, struct database *db, const struct uuid *uuid)

@@ -13,9 +13,15 @@ bool db_group_follow(struct group_state *g, struct machine_db *m);
  * `m`. */
 void db_group_attach(struct group_state *g, struct database *db,
                      struct machine_db *m);
-/* Call this when `m` has no local copy, and has received the name of `db`. */
-void db_group_match_name(struct group_state *g, struct database *db,
-                         struct machine_db *m);
+/* Call this when `m` has no local copy, and has received the name of `db`.
+ * Returns the database that has lost `db` as its copy, or NULL. */
+const struct machine_db *db_group_match_name(struct group_state *g,
+                                             struct database *db,
+                                             struct machine_db *m);
+/* Unbinds a file with a pending enrollment from an earlier database of its
+ * name. Returns as db_group_match_name(). */
+const struct machine_db *db_group_leave_predecessor(struct node *n,
+                                                    struct database *db);
 /* Call this when the database has left `g` for shard `to`. */
 void db_group_left(struct group_state *g, struct machine_db *m, uint32_t to);
 /* Call this when a shard has decided a step of the database's move. */
@@ -28,8 +34,8 @@ void db_group_moved(struct node *n, const struct uuid *uuid);
 void db_group_meet(struct node *n, struct database *db);
 /* Returns true if the node has read the logs of all shards to the end. */
 bool db_group_all_read(const struct node *n);
-/* Returns true if only a former name ties the file to `db->m`, and an unread
- * log may show that this node has enrolled the file under that name since. */
+/* Returns true if only a former name ties the file to `db->m`, and this node
+ * may have enrolled the file under that name since. */
 bool db_group_name_in_doubt(const struct node *n, const struct database *db);
 /* Returns true if the member file names a database that no shard knows, and the
  * node is still searching for it or has begun to detach it as dropped. Also

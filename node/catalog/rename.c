@@ -76,6 +76,11 @@ static bool free_name(struct node *n, struct database *db,
 
 void rename_step(struct node *n, struct database *db)
 {
+    const struct machine_db *former = db_group_leave_predecessor(n, db);
+
+    if (former != NULL) {
+        folder_enrolled(n, former->name);
+    }
     if (name_differs(db) && !dropped_is_its(db)) {
         const struct machine_db *m = db->m;
 

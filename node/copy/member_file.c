@@ -16,6 +16,7 @@
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "base/new_file.h"
+#include "node/copy/enrollment_record.h"
 #include "node/copy/member_record.h"
 #include "node/import/pending.h"
 #include "node/node.h"
@@ -131,6 +132,7 @@ static bool save_member(struct node *n, struct database *db,
         return false;
     }
     copy_recorded(db, r);
+    enrollment_record_remove(n->options->raft_path, db);
     db->files.cluster = of;
     db->files.replaces = replaced_checksum(db, r);
     return true;
@@ -295,7 +297,7 @@ int member_file_look_up(struct node *n, struct database *db, char *why,
     db->follows = r.database;
     db->files.cluster = r.cluster;
     db->files.replaces = r.replaces;
-    return 0;
+    return enrollment_record_load(n->options->raft_path, db, why, size);
 }
 
 bool member_file_rename(struct node *n, struct database *db, const char *name)

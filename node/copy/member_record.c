@@ -89,6 +89,13 @@ int member_record_read(const char *directory, const char *name,
 int member_record_each(const char *directory,
                        int (*visit)(void *arg, const char *name), void *arg)
 {
+    return member_record_each_with(directory, SUFFIX, visit, arg);
+}
+
+int member_record_each_with(const char *directory, const char *suffix,
+                            int (*visit)(void *arg, const char *name),
+                            void *arg)
+{
     DIR *dir = opendir(directory);
     char name[DB_NAME_MAX + 1];
     const struct dirent *e;
@@ -98,9 +105,9 @@ int member_record_each(const char *directory,
         return probe_error(errno) == ERR_NOT_FOUND ? 0 : -errno;
     }
     while (rv == 0 && (e = probe_next_entry(dir, &rv)) != NULL) {
-        int len = (int)strlen(e->d_name) - (int)strlen(SUFFIX);
+        int len = (int)strlen(e->d_name) - (int)strlen(suffix);
         if (len > 0 && len <= (int)DB_NAME_MAX &&
-            strcmp(e->d_name + len, SUFFIX) == 0) {
+            strcmp(e->d_name + len, suffix) == 0) {
             snprintf(name, sizeof name, "%.*s", len, e->d_name);
             rv = visit(arg, name);
         }

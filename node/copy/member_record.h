@@ -32,5 +32,9 @@ int member_record_read(const char *directory, const char *name,
  * 0, -errno, or the first result of `visit` that is not 0. */
 int member_record_each(const char *directory,
                        int (*visit)(void *arg, const char *name), void *arg);
+/* Does the same for the files that end in `suffix`. */
+int member_record_each_with(const char *directory, const char *suffix,
+                            int (*visit)(void *arg, const char *name),
+                            void *arg);
 
 #endif

@@ -85,7 +85,7 @@ static bool may_be_in_another_database(const struct session *s)
 {
     const struct database *db = s->db;
 
-    return db->catalog.name_reused ||
+    return db->catalog.releases > 0 ||
            (s->resume.token.start != db->env->start &&
             uuid_is_none(&db->follows));
 }

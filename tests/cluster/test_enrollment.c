@@ -206,6 +206,45 @@ static void the_file_does_not_follow_an_earlier_move(void **state)
     }
 }
 
+/* The proposal reaches the leader after C has restarted and read the log. */
+static void enroll_after_restart(const char *to, unsigned late_shard)
+{
+    struct sim *s = start(true, WHOLE_LOG);
+    struct sim_node *a = &s->nodes[A], *c = &s->nodes[C];
+    const struct machine_db *m;
+
+    commit_on(a);
+    assert_int_equal(rename_on(a, to), 0);
+    file_put(&c->files[0], file_now(&a->files[0]));
+    file_is_brought(&c->files[0]);
+    s->net.proposal_delay_us = 8 * SECOND;
+    attach_on_c(s);
+    pass(s, SECOND);
+    assert_int_equal(node_db(c, 0)->copy.state, DB_ENROLLING);
+    node_kill(c, true);
+    s->net.proposal_delay_us = 0;
+    hidden_shard = late_shard;
+    s->net.gate = hide_log_from_c;
+    node_start(c);
+    pass(s, 3 * SECOND);
+    s->net.gate = NULL;
+    pass(s, 15 * SECOND);
+    m = catalog_lookup(&a->node, NAME);
+    assert_non_null(m);
+    assert_serves(c, &m->uuid);
+    assert_null(fs_find(&c->disk.files, NAME ".enrolling"));
+    sim_free(s);
+}
+
+static void the_file_stays_with_an_enrollment_that_commits_late(void **state)
+{
+    (void)state;
+    for (unsigned late = 0; late < SIM_SHARDS; late++) {
+        enroll_after_restart(NAME_IN_SAME_SHARD, late);
+        enroll_after_restart(NAME_IN_OTHER_SHARD, late);
+    }
+}
+
 static void a_withdrawn_import_is_reported_and_can_be_resumed(void **state)
 {
     struct sim *s = start(false, WHOLE_LOG);
@@ -236,6 +275,7 @@ int main(void)
         cmocka_unit_test(the_only_host_can_rename_even_after_a_detach),
         cmocka_unit_test(the_file_does_not_follow_an_earlier_rename),
         cmocka_unit_test(the_file_does_not_follow_an_earlier_move),
+        cmocka_unit_test(the_file_stays_with_an_enrollment_that_commits_late),
         cmocka_unit_test(a_withdrawn_import_is_reported_and_can_be_resumed),
     };
 

@@ -16,6 +16,8 @@
 #include "replication/copy/plan.h"
 #include "tests/scale/value_db.h"
 #include "tests/sim/wrap.h"
+#include "wire/node_message.h"
+#include "wire/packet.h"
 
 #define STEPS 14u
 #define PATIENCE_US (120 * SECOND)
@@ -186,9 +188,8 @@ static void call(struct run *r, struct sim_node *n, unsigned from, unsigned to)
     source->exists = false;
 }
 
-static void build_and_rename(struct run *r, unsigned to)
+static void build_and_rename(struct run *r, struct sim_node *n, unsigned to)
 {
-    struct sim_node *n = sound_voter(r);
     unsigned name = r->next_name++;
     struct expected *e = &r->files[name];
     const struct database *db;
@@ -256,13 +257,72 @@ static void step(struct run *r)
     }
     (void)sim_pass(s, draw(s, chance(s, 1, 4) ? SECOND : 30 * MS));
     if (!r->files[name].exists || kind < 2) {
-        build_and_rename(r, name);
+        build_and_rename(r, sound_voter(r), name);
     } else if (kind < 8) {
         commit(r, name);
     } else if (kind < 19) {
         call(r, n, name, (unsigned)draw(s, LIVE_NAMES));
     } else {
         rename_by_command(r, name);
+    }
+}
+
+/* ---- a backup under a former name ---------------------------------------- */
+
+static const struct sim_node *importer;
+
+static bool block_importers_fetches(struct sim *s, unsigned from, unsigned to,
+                                    const struct packet *p)
+{
+    (void)s;
+    (void)to;
+    return from != importer->number || p->kind != MESSAGE_IMAGE_ASK;
+}
+
+static void crash_during_import(struct run *r, struct sim_node *n,
+                                unsigned name)
+{
+    struct sim *s = r->sim;
+    uint64_t since_us = s->now_us;
+    const struct database *db;
+
+    s->net.orderly = false; /* A packet can then outlive its connection. */
+    s->net.proposal_delay_us = draw(s, 10 * SECOND);
+    value_db_write(run_path(n, name), r->files[name].value);
+    do {
+        db = catalog_find_path(&n->node, run_path(n, name));
+    } while ((db == NULL ||
+              (db->copy.state != DB_ENROLLING && db->copy.state != DB_READY)) &&
+             keep_waiting(r, since_us, "a backup is not imported"));
+    s->net.proposal_delay_us = 0;
+    r->crashes = true;
+    disturb_crash(n);
+    (void)await_quiet(r);
+}
+
+/* A host that has not fetched a renamed database imports the same content under
+ * the former name, and crashes. The two must remain different databases. */
+static void import_under_former_name(struct run *r)
+{
+    struct sim *s = r->sim;
+    struct sim_node *n = &s->nodes[(r->victim->number + 1) % HOSTS];
+    unsigned to = r->next_name++, name = r->next_name;
+    struct expected *e = &r->files[name];
+    const struct database *db;
+
+    importer = n;
+    s->net.gate = block_importers_fetches;
+    build_and_rename(r, &s->nodes[(n->number + 1) % HOSTS], to);
+    r->crashes = true;
+    disturb_crash(n); /* This ends its fetch to the former path. */
+    if (await_quiet(r) && !e->exists && !e->tainted) {
+        *e = (struct expected){.exists = true, .value = e->value};
+        crash_during_import(r, n, name);
+    }
+    s->net.gate = NULL;
+    db = e->exists ? await_database(r, n, name) : NULL;
+    if (db != NULL) {
+        e->db = db->m->uuid;
     }
 }
 
@@ -328,6 +388,9 @@ bool directory_run(uint64_t seed, bool old_policy, struct run_counts *counts,
     }
     for (unsigned i = 0; i < STEPS && !s->report.violated; i++) {
         step(&r);
+    }
+    if (chance(s, 1, 4) && await_quiet(&r)) {
+        import_under_former_name(&r);
     }
     /* The second comparison sees what the victim's repairs have done. */
     for (unsigned i = 0; i < 2 && await_quiet(&r); i++) {

@@ -156,6 +156,9 @@ static void launch(struct sim *s, struct flying *p)
     if (chance(s, net->delay, 1000)) {
         us += draw(s, 3 * SECOND);
     }
+    if (p->kind == PACKET_PROPOSE) {
+        us += net->proposal_delay_us;
+    }
     send_on(s, p, us);
 }
 

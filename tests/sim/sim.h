@@ -277,6 +277,8 @@ struct net {
     bool orderly; /* as TCP: nothing is lost, doubled or overtaken */
     uint64_t low_us, high_us;
     unsigned lose, duplicate, delay; /* of 1000 packets */
+    /* Forwarded proposals take this much longer, unless the net is orderly. */
+    uint64_t proposal_delay_us;
     /* What a directed run lets through; NULL: all. */
     bool (*gate)(struct sim *s, unsigned from, unsigned to,
                  const struct packet *p);

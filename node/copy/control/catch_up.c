@@ -10,6 +10,7 @@
 #include "node/catalog/db_group.h"
 #include "node/copy/changed.h"
 #include "node/copy/control/file_watch.h"
+#include "node/copy/enrollment_record.h"
 #include "node/copy/member_file.h"
 #include "node/core/catalog_change.h"
 #include "node/core/features.h"
@@ -142,6 +143,17 @@ static bool add_permissions(struct node *n, struct database *db,
     return true;
 }
 
+/* Returns false if the enrolment should wait. */
+static bool record_enrollment(const struct node *n, struct database *db)
+{
+    const struct machine *m = &n->group[db->group].machine;
+
+    return !copy_has_content(&db->copy) ||
+           enrollment_record_write(
+               n->options->raft_path, db,
+               m->catalog.releases[catalog_bucket(db->name)]);
+}
+
 void catch_up_enroll(struct node *n, struct database *db)
 {
     struct entry_change e = {.action = CHANGE_ENROLL,
@@ -150,7 +162,8 @@ void catch_up_enroll(struct node *n, struct database *db)
                              .checksum = db->checksum.sum};
 
     ASSERT(db->m == NULL && !db->env->replica);
-    if (!add_path(n, db, &e) || !add_permissions(n, db, &e)) {
+    if (!add_path(n, db, &e) || !add_permissions(n, db, &e) ||
+        !record_enrollment(n, db)) {
         note_proposed(db, ERR_BUSY);
         return;
     }

@@ -294,7 +294,7 @@ static void a_first_commit_under_a_reused_name_is_unknown(void **state)
 
     assert_int_equal(base.txid, 0);
     world_foreign(w);
-    w->db.catalog.name_reused = true;
+    w->db.catalog.releases = 1;
     guest_told(asking(w, base), SESSION_UNKNOWN);
 }
 
