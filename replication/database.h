@@ -290,6 +290,7 @@ struct database {
     struct session *keeper; /* TURN_KEEPING */
     uint32_t orphan;        /* a session that has the slot, but no connection;
                                0: none */
+    uint64_t orphan_txid;   /* It was told to write this commit; or 0. */
     struct slot_page *slot; /* shared with the sessions */
     int slot_fd;
     struct slot_page own_slot; /* `slot` where there is no file */

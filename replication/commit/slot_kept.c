@@ -127,11 +127,15 @@ static void look_at_offered(struct database *db)
     }
 }
 
-/* An open transaction of a dropped database can never commit. The delay lets a
- * session finish writing an accepted one, for the saved copy. */
+/* An open transaction of a dropped database can never commit. A session that is
+ * writing an accepted one is awaited, because the saved copy needs it. */
 static bool is_long_dropped(const struct database *db)
 {
+    struct wal_state state;
+
     return copy_is_dropped(&db->copy) &&
+           (db->orphan_txid == 0 ||
+            slot_recorded(db->slot, db->orphan_txid, &state)) &&
            db_now(db) - db->copy.removal_us >= DROPPED_US;
 }
 
@@ -203,6 +207,7 @@ void slot_owner_gone(struct database *db, struct session *s)
     if (slot_state_of(db->slot, number) == SLOT_OWNED &&
         slot_session_lives(db->slot_fd, number)) {
         db->orphan = number;
+        db->orphan_txid = s->turn == TURN_COMMITTING ? s->base.txid + 1 : 0;
         db->env->wake_after(db->env->data, db, ORPHAN_US);
     } else if (slot_state_of(db->slot, number) != SLOT_FREE) {
         slot_clear(db->slot);

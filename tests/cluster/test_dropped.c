@@ -167,6 +167,10 @@ static bool write_during_drop(struct guest *g, unsigned call)
     assert_int_equal(
         commands_drop(&n->node, sim_places[0], NULL, why, sizeof why), 0);
     node_turn_soon(n);
+    while (node_db(n, 0)->orphan == 0) {
+        assert_true(sim_step(s, until_us));
+    }
+    node_db(n, 0)->orphan_txid = 0; /* The node must not wait for the commit. */
     n->pause_in = call;
     n->pause_us = 100 * MS;
     while (s->report.pauses == 0 && sim_step(s, until_us)) {
@@ -207,6 +211,29 @@ static void a_drop_keeps_the_free_pages_of_an_accepted_commit(void **state)
     assert_true(call > 3);
 }
 
+static void a_drop_waits_for_a_stalled_program_to_write_its_commit(void **state)
+{
+    struct guest *g = accepted_commit(false);
+    struct sim_node *n = g->node;
+    struct sim *s = n->sim;
+    struct file_state committed;
+    char why[512];
+
+    (void)state;
+    assert_int_equal(
+        commands_drop(&n->node, sim_places[0], NULL, why, sizeof why), 0);
+    node_turn_soon(n);
+    pass(s, 10 * SECOND);
+    guest_continue(g, GUEST_PUBLISHING, 0);
+    while (g->state == GUEST_PUBLISHING && sim_step(s, UINT64_MAX)) {
+    }
+    committed = *program_sees(&g->program);
+    pass(s, 5 * SECOND);
+    assert_int_equal(file_now(&n->files[0])->pages, 0);
+    assert_true(check_is_saved(&n->files[0], &committed));
+    sim_free(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -214,6 +241,8 @@ int main(void)
         cmocka_unit_test(a_name_of_the_past_drops_nothing),
         cmocka_unit_test(a_commit_that_is_written_during_the_drop_is_saved),
         cmocka_unit_test(a_drop_keeps_the_free_pages_of_an_accepted_commit),
+        cmocka_unit_test(
+            a_drop_waits_for_a_stalled_program_to_write_its_commit),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
