@@ -78,7 +78,7 @@ static int load_alone(struct apply *a)
 {
     int err = apply_load(a);
 
-    if (err == 0 && wal_index_info(&a->index)->backfilled > a->h.frames) {
+    if (err == 0 && wal_index_backfilled(&a->index) > a->h.frames) {
         err = wal_index_recover(&a->index, a->files.wal, a->files.page_size,
                                 &a->h);
     }
@@ -468,8 +468,7 @@ void apply_frames(const struct apply *a, uint32_t *frames, uint32_t *backfilled)
         h = a->h;
     }
     *frames = h.frames;
-    *backfilled = __atomic_load_n(&wal_index_info(&a->index)->backfilled,
-                                  __ATOMIC_SEQ_CST);
+    *backfilled = wal_index_backfilled(&a->index);
 }
 
 /* A reader moves a mark to the last frame, as writing back does. */

@@ -39,8 +39,8 @@ struct apply {
     uid_t owner; /* of the database */
     gid_t group;
     mode_t mode;
-    uint64_t identified_us; /* they were still there */
-    uint32_t sequence;      /* of resets; only informs */
+    _Atomic uint64_t identified_us; /* they were still there */
+    uint32_t sequence;              /* of resets; only informs */
     apply_record_cb record;
     void *record_arg;
     struct apply_txn txn;

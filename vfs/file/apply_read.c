@@ -15,9 +15,9 @@ int apply_read(struct apply *a, uint32_t number, uint8_t *image)
     int rc, err = wal_index_read(&a->index, &h);
 
     if (err == 0 && h.frames > 0) {
-        err = wal_index_find(&a->read_index,
-                             wal_index_info(&a->index)->backfilled + 1,
-                             h.frames, number, &frame);
+        err =
+            wal_index_find(&a->read_index, wal_index_backfilled(&a->index) + 1,
+                           h.frames, number, &frame);
     }
     if (err != 0) {
         return err == ERR_CORRUPT ? ERR_BUSY : err;

@@ -390,7 +390,7 @@ static int checkpoint(struct apply *a, struct pass *p)
 {
     int err = read_beside_session(a, p->h);
 
-    p->complete = wal_index_info(&a->index)->backfilled >= p->h->frames;
+    p->complete = wal_index_backfilled(&a->index) >= p->h->frames;
     if (err != 0 || p->complete) {
         return err;
     }
@@ -464,7 +464,7 @@ bool apply_can_append_beside(const struct apply *a)
     struct wal_index_header h;
 
     return a->files.positioned && wal_index_read(&a->index, &h) == 0 &&
-           wal_index_info(&a->index)->backfilled < h.frames;
+           wal_index_backfilled(&a->index) < h.frames;
 }
 
 void apply_forget_backfill(struct apply *a)
@@ -511,7 +511,7 @@ static int publish_reset(struct apply *a)
 
 static bool is_written_back(const struct apply *a)
 {
-    return wal_index_info(&a->index)->backfilled == a->h.frames;
+    return wal_index_backfilled(&a->index) == a->h.frames;
 }
 
 int apply_reuse_wal(struct apply *a)

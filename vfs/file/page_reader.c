@@ -35,7 +35,7 @@ static int hold(struct page_reader *r, int slot, uint32_t mark)
     }
     /* Before the marks are looked at again: frames up to here are in the file
      * for good, as long as the lock is held. */
-    r->min = info->backfilled + 1;
+    r->min = wal_index_backfilled(&r->index) + 1;
     if (!wal_index_unchanged(&r->index, &r->h) ||
         (slot > 0 && info->read_mark[slot] != mark)) {
         base_shm_unlock_shared(r->files.db, SLOT_READ0 + slot);
@@ -91,7 +91,7 @@ static int try_snapshot(struct page_reader *r)
     if (err != 0) {
         return err == ERR_CORRUPT ? ERR_BUSY : err;
     }
-    if (wal_index_info(&r->index)->backfilled == r->h.frames) {
+    if (wal_index_backfilled(&r->index) == r->h.frames) {
         err = hold(r, 0, 0);
         if (err == 0) {
             r->max = 0;

@@ -57,6 +57,12 @@ void wal_index_close(struct wal_index *x);
 int wal_index_map(struct wal_index *x);
 volatile struct wal_index_info *wal_index_info(const struct wal_index *x);
 
+/* A checkpoint on another thread may raise this count at any time. */
+static inline uint32_t wal_index_backfilled(const struct wal_index *x)
+{
+    return __atomic_load_n(&wal_index_info(x)->backfilled, __ATOMIC_SEQ_CST);
+}
+
 /* Copy the header. ERR_CORRUPT: missing, or being written right now, or torn
  * by a writer that died; ERR_VERSION: of another format. */
 int wal_index_read(const struct wal_index *x, struct wal_index_header *h);
