@@ -24,7 +24,9 @@ static void print_safety(const json_t *overview, const json_t *peers)
     }
     printf("nodes: %zu of %zu connected; ", here, json_array_size(peers));
     if (!json_is_true(json_object_get(overview, "majority"))) {
-        printf("no majority: writes fail, and reads may be out of date\n");
+        printf("%s: writes fail, and reads may be out of date\n",
+               here > json_array_size(peers) / 2 ? "a shard is unavailable"
+                                                 : "no majority");
     } else {
         printf("failures tolerated: %" JSON_INTEGER_FORMAT "\n", n);
     }

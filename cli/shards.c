@@ -42,11 +42,11 @@ static int print(const struct call *c, const struct growth *g)
                "\"databases_to_move\": %" PRIu64 "}\n",
                g->shards, g->adding ? "true" : "false", g->to_move);
     } else if (g->adding) {
-        printf("%" PRIu64 " shards; %" PRIu64
-               " databases are still to be moved\n",
-               g->shards, g->to_move);
+        printf("%" PRIu64 " shards; %" PRIu64 " %s still to be moved\n",
+               g->shards, g->to_move,
+               g->to_move == 1 ? "database is" : "databases are");
     } else {
-        printf("%" PRIu64 " shards\n", g->shards);
+        printf("%" PRIu64 " shard%s\n", g->shards, g->shards == 1 ? "" : "s");
     }
     return 0;
 }
@@ -76,7 +76,8 @@ static int wait_until_done(const struct call *c, uint64_t shards)
         }
         if (!c->json && g.shards == shards && g.adding && g.to_move != said) {
             said = g.to_move;
-            fprintf(stderr, "%" PRIu64 " databases to move\n", g.to_move);
+            fprintf(stderr, "%" PRIu64 " database%s to move\n", g.to_move,
+                    g.to_move == 1 ? "" : "s");
         }
     }
     return print(c, &g);

@@ -183,7 +183,13 @@ enum condition summary_verdict(const struct summary *s,
     const char *problem = node_problem(n->health);
     unsigned degraded = s->by_condition[CONDITION_DEGRADED];
 
-    if (problem == NULL && s->too_few_voters) {
+    /* One released health value covers both causes. */
+    if (n->health == PANE_NO_QUORUM && !s->too_few_voters &&
+        strncmp(n->why, "no leader", strlen("no leader")) == 0) {
+        problem =
+            "a shard has no reachable leader, so writes fail and reads may be "
+            "out of date";
+    } else if (problem == NULL && s->too_few_voters) {
         problem = node_problem(PANE_NO_QUORUM);
     }
     if (problem != NULL) {
