@@ -140,7 +140,8 @@ const struct command commands[] = {
      "changed.",
      retire_command, -1},
     {"recover",
-     "[-config FILE] [-raft-path DIR] [-from FILE [-db NAME]] [-yes]",
+     "[-config FILE] [-raft-path DIR] [-accept-incomplete] [-from FILE [-db "
+     "NAME]] [-yes]",
      "continue after the permanent loss of the majority",
      "Run it on the host of a stopped node. It finds the node through "
      "-raft-path, -config or /etc/marmot/marmot.conf, and asks for "
@@ -150,6 +151,8 @@ const struct command commands[] = {
      "Without -from, the node becomes a cluster of one with a new cluster id. "
      "Commits that only the other nodes had are lost, and unacknowledged "
      "commits in this node's log take effect. "
+     "If the node has yet to fetch a database, the command fails unless you "
+     "pass -accept-incomplete. "
      "The other nodes join again with an empty -raft-path, and with -join "
      "unless they use -peers.\n"
      "With -from, the SQLite database FILE replaces the content of NAME on all "

@@ -31,6 +31,13 @@ uint64_t groups_applied(const struct groups *g, unsigned group)
     return core_applied(g->groups[group]->core);
 }
 
+struct piece groups_last_snapshot(const struct groups *g, unsigned group)
+{
+    const struct store_snapshot *s = core_snapshot(g->groups[group]->core);
+
+    return piece_of(s->data, s->data_len);
+}
+
 void groups_reread(const struct groups *g, unsigned group,
                    void (*take)(void *data, struct piece entry), void *data)
 {

@@ -152,6 +152,8 @@ void groups_settled(struct groups *g, unsigned group);
 uint64_t groups_leader(const struct groups *g, unsigned group);
 /* Last index applied here; last index in the leader's own log. */
 uint64_t groups_applied(const struct groups *g, unsigned group);
+/* Returns the state in the last snapshot, which is empty if there is none. */
+struct piece groups_last_snapshot(const struct groups *g, unsigned group);
 /* Once more, in order: what was applied behind the last snapshot. Nothing
  * while the next one is on its way. */
 void groups_reread(const struct groups *g, unsigned group,

@@ -24,6 +24,7 @@
 #include "node/core/catalog_change.h"
 #include "node/core/features.h"
 #include "node/core/roles.h"
+#include "node/directory/aliases.h"
 #include "node/directory/folder.h"
 #include "node/files/file_session.h"
 #include "node/import/pending.h"
@@ -239,6 +240,7 @@ void events_close(struct node *n)
     catalog_requests_close(n);
     catalog_close(n);
     roles_close(n);
+    aliases_close(n);
     in_step_close(n);
     member_paths_close(&n->member_paths);
     if (n->group == NULL) {

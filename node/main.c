@@ -15,7 +15,6 @@
 #include "node/archive/container_lease.h"
 #include "node/archive/overlap.h"
 #include "node/cleanup.h"
-#include "node/cluster/recover.h"
 #include "node/copy/socket_path.h"
 #include "node/core/owner.h"
 #include "node/directory/folder_claim.h"
@@ -26,6 +25,7 @@
 #include "node/options/options.h"
 #include "node/options/table.h"
 #include "node/process.h"
+#include "node/recover.h"
 #include "vfs/file/cut_file.h"
 
 #define LAST_LINES_MS 1000

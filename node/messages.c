@@ -13,6 +13,7 @@
 #include "node/core/features.h"
 #include "node/core/roles.h"
 #include "node/core/send.h"
+#include "node/directory/aliases.h"
 #include "node/directory/folder.h"
 #include "node/files/file_request.h"
 #include "node/sessions/outcome_query.h"
@@ -103,6 +104,7 @@ static void on_report(struct node *n, const struct message *m)
 static void on_members(struct node *n, const struct message *m)
 {
     if (m->kind == MESSAGE_MEMBERS && m->len == 0) {
+        aliases_send(n, m->peer);
         membership_tell(n, m->peer);
     } else {
         membership_told(n, m->payload, m->len, m->kind == MESSAGE_MEMBERS_ONCE);

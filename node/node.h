@@ -98,6 +98,7 @@ struct node {
     struct readers readers;
     unsigned writing_back;        /* so many of them (copy/writeback.c) */
     struct folder *folder;        /* directory/folder.c; NULL without -db-dir */
+    struct alias *aliases;        /* directory/aliases.c */
     struct list other_names;      /* hard_links.h */
     uv_timer_t move_timer;        /* while a database changes its group */
     void (*turn)(struct node *n); /* wake.h */

@@ -15,13 +15,13 @@ struct unapplied {
 
 /* ---- replaying ----------------------------------------------------------- */
 
-/* `local` keeps the first checksum that the log has of a database. */
+/* `local` keeps the first version that the log has of a database. */
 static void on_added(void *data, struct machine_db *db)
 {
-    uint64_t *first = must_alloc(sizeof *first);
+    struct db_version *first = must_alloc(sizeof *first);
 
     (void)data;
-    *first = db->checksum;
+    *first = (struct db_version){db->position, db->checksum, db->pages};
     db->local = first;
 }
 
@@ -177,8 +177,8 @@ static bool log_has_state(const struct store_group *log, const struct uuid *id,
 static bool is_earlier(const struct unapplied *u, const struct machine_db *db,
                        const struct member_record *record, uint64_t checksum)
 {
-    const uint64_t *first = db->local;
-    bool found = checksum == *first ||
+    const struct db_version *first = db->local;
+    bool found = checksum == first->checksum ||
                  (record->copy.noted.valid &&
                   record->copy.noted.version.checksum == checksum &&
                   record->copy.noted.version.position.txid < db->position.txid);
@@ -189,7 +189,7 @@ static bool is_earlier(const struct unapplied *u, const struct machine_db *db,
     return found;
 }
 
-static int scan(const char *path, uint64_t *checksum)
+static int scan(const char *path, bool checkpoint, uint64_t *checksum)
 {
     struct checksum c;
     struct apply *a;
@@ -202,7 +202,7 @@ static int scan(const char *path, uint64_t *checksum)
     rv = checksum_scan(&c, a);
     *checksum = c.sum;
     checksum_close(&c);
-    (void)apply_close(a, true); /* After a failure, the WAL remains. */
+    (void)apply_close(a, checkpoint); /* After a failure, the WAL remains. */
     return rv;
 }
 
@@ -216,12 +216,83 @@ int unapplied_check(struct unapplied *u, const struct member_record *record,
     int rv = db == NULL ? 0 : file_classify(path, &kind, &page_size);
 
     if (rv == 0 && kind == FILE_WAL) {
-        rv = scan(path, &checksum);
+        rv = scan(path, true, &checksum);
     }
     if (rv == 0) {
         *behind = db != NULL && (kind == FILE_WAL || kind == FILE_EMPTY) &&
                   checksum != db->checksum &&
                   is_earlier(u, db, record, checksum);
+    }
+    return rv;
+}
+
+/* ---- gaps ---------------------------------------------------------------- */
+
+void unapplied_each(struct unapplied *u,
+                    void (*visit)(void *arg, const struct machine_db *db),
+                    void *arg)
+{
+    for (uint32_t i = 0; i < u->shards; i++) {
+        struct list *dbs = &u->machines[i].dbs;
+        for (struct list *l = dbs->next; l != dbs; l = l->next) {
+            const struct machine_db *db =
+                LIST_ENTRY(l, struct machine_db, link);
+            if (find_newest(u, &db->uuid) == db) {
+                visit(arg, db);
+            }
+        }
+    }
+}
+
+/* After a move, the former shard's log may lead to the first version. */
+static bool log_continues(const struct unapplied *u,
+                          const struct machine_db *db, uint64_t txid)
+{
+    const struct db_version *first = db->local;
+
+    for (uint32_t i = 0; i < u->shards && txid < first->position.txid; i++) {
+        const struct store_group *log = recover_log(u->store, i);
+        for (size_t k = 0; k < log->n; k++) {
+            const struct raft_buffer *b = &log->entries[k].buf;
+            struct entry e;
+            txid += log->entries[k].type == RAFT_COMMAND &&
+                    log->first + k > log->snapshot.index &&
+                    entry_decode(b->base, b->len, &e) == 0 &&
+                    e.kind == ENTRY_TXN && e.txn.base.txid == txid &&
+                    uuid_equal(&e.txn.db, &db->uuid);
+        }
+    }
+    return txid >= first->position.txid;
+}
+
+bool unapplied_can_build(const struct unapplied *u, const struct machine_db *db)
+{
+    const struct db_version *first = db->local;
+
+    return first->pages == 0 || (db->born_empty && log_continues(u, db, 0));
+}
+
+/* A node notes its file's version before a snapshot takes it past that file. */
+int unapplied_find_gap(const struct unapplied *u, const struct machine_db *db,
+                       const struct member_record *record, bool *gap)
+{
+    const struct db_version *first = db->local;
+    const struct db_version *noted = &record->copy.noted.version;
+    enum file_kind kind = FILE_MISSING;
+    uint64_t checksum = 0;
+    uint32_t page_size;
+    int rv = file_classify(record->path, &kind, &page_size);
+
+    *gap = false;
+    if (rv == 0 && (kind == FILE_MISSING || kind == FILE_EMPTY)) {
+        *gap = !unapplied_can_build(u, db);
+    } else if (rv == 0 && kind == FILE_WAL && record->copy.noted.valid &&
+               noted->position.txid < first->position.txid &&
+               noted->checksum != first->checksum &&
+               noted->checksum != db->checksum) {
+        rv = scan(record->path, false, &checksum);
+        *gap = rv == 0 && checksum == noted->checksum &&
+               !log_continues(u, db, noted->position.txid);
     }
     return rv;
 }

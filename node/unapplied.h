@@ -21,4 +21,19 @@ void unapplied_free(struct unapplied *u);
 int unapplied_check(struct unapplied *u, const struct member_record *record,
                     const char *path, bool *behind);
 
+/* Calls `visit` with the newest state of each database. */
+void unapplied_each(struct unapplied *u,
+                    void (*visit)(void *arg, const struct machine_db *db),
+                    void *arg);
+
+/* Returns true if the log has the whole content of `db`. */
+bool unapplied_can_build(const struct unapplied *u,
+                         const struct machine_db *db);
+
+/* Sets *gap if the file in `record` lacks transactions that the log lacks too.
+ * Unknown content has no gap, because the only node of a cluster imports it.
+ * Returns 0 or an error. */
+int unapplied_find_gap(const struct unapplied *u, const struct machine_db *db,
+                       const struct member_record *record, bool *gap);
+
 #endif

@@ -5,11 +5,16 @@
 #include "replication/database.h"
 #include "replication/lease/lease.h"
 
+static bool cannot_enroll(const struct database *db)
+{
+    return db->copy.blocked == BLOCKED_NOT_ENROLLED ||
+           db->copy.blocked == BLOCKED_ALIAS;
+}
+
 bool database_is_refused(const struct database *db)
 {
     return db->copy.state == DB_REFUSED ||
-           db->copy.blocked == BLOCKED_PERMISSION ||
-           db->copy.blocked == BLOCKED_NOT_ENROLLED;
+           db->copy.blocked == BLOCKED_PERMISSION || cannot_enroll(db);
 }
 
 bool database_awaits_archive(const struct database *db, char *why, size_t size)
@@ -21,8 +26,7 @@ bool database_awaits_archive(const struct database *db, char *why, size_t size)
 bool database_is_empty(const struct database *db)
 {
     return db->copy.state == DB_PLACING && db->caught_up && db->m == NULL &&
-           db->copy.blocked != BLOCKED_NOT_ENROLLED &&
-           !database_awaits_archive(db, NULL, 0);
+           !cannot_enroll(db) && !database_awaits_archive(db, NULL, 0);
 }
 
 const char *database_state(const struct database *db)
@@ -34,7 +38,7 @@ const char *database_state(const struct database *db)
         [DB_REFUSED] = "refused",
     };
 
-    if (db->copy.blocked == BLOCKED_NOT_ENROLLED) {
+    if (cannot_enroll(db)) {
         return "not-enrolled";
     }
     if (db->caught_up && database_awaits_archive(db, NULL, 0)) {

@@ -12,7 +12,6 @@
 #include "consensus/view.h"
 #include "node/admin/singleton_status.h"
 #include "node/archive/archiver.h"
-#include "node/catalog/attach.h"
 #include "node/changes/changes.h"
 #include "node/copy/redundancy.h"
 #include "node/copy/replaced.h"
@@ -90,32 +89,6 @@ static void look_at_role(const struct node *n, const struct teller *t)
              "cluster. Remove the flag, or run marmot %s %" PRIu64,
              role_name(o->replica), role_name(n->env.replica),
              o->replica ? "demote" : "promote", o->node_id);
-    }
-}
-
-/* Only this node's Raft directory relates the file to its actual name. */
-static void look_at_db_paths(const struct node *n, const struct teller *t)
-{
-    const struct options *o = n->options;
-    char real[PATH_MAX];
-
-    for (unsigned i = 0; i < o->n_dbs; i++) {
-        const char *name = o->dbs[i].name;
-        const struct database *db = catalog_find(n, name);
-
-        if ((db != NULL && db->flag == name) ||
-            attach_path(o->dbs[i].path, real) != 0) {
-            continue;
-        }
-        db = catalog_find_path(n, real);
-        if (db != NULL && strcmp(db->name, name) != 0) {
-            tell(t,
-                 "-db-path calls database %s \"%s\", so a new or reset node "
-                 "with this flag would use a separate database. Change the "
-                 "flag to -db-path %s=%s",
-                 db->name, name, db->name, o->dbs[i].path);
-            return;
-        }
     }
 }
 
@@ -302,7 +275,6 @@ void warnings_list(struct node *n, warning_told each, void *arg)
     if (n->groups == NULL || n->stopping) {
         return;
     }
-    look_at_db_paths(n, &t);
     look_at_unused(n, &t);
     look_at_names(n, &t);
     program_warnings(n, each, arg);

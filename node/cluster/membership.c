@@ -17,6 +17,7 @@
 #include "node/cluster/address_cache.h"
 #include "node/cluster/singleton_commands.h"
 #include "node/core/members.h"
+#include "node/directory/aliases.h"
 #include "replication/fsm/registry.h"
 
 static const struct registry *registry_of(const struct node *n)
@@ -432,6 +433,7 @@ void membership_tell(struct node *n, uint64_t peer)
 void membership_meet(struct node *n, uint64_t peer)
 {
     address_cache_refresh(n);
+    aliases_meet(n, peer);
     membership_tell(n, peer);
     (void)groups_send(n->groups, peer, MESSAGE_MEMBERS, 0, "", 0);
 }

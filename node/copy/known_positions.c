@@ -63,12 +63,11 @@ static struct known_database *find_or_add(struct group_state *g,
     return k;
 }
 
-static void read_adopted(const struct entry_move *e, struct known_position *f)
+static void read_state(struct unpack *u, struct known_position *f)
 {
-    struct unpack u = e->state;
     struct snapshot_db s;
 
-    snapshot_next(&u, &s);
+    snapshot_next(u, &s);
     *f = (struct known_position){.db = s.db,
                                  .enrolled = true,
                                  .position = s.position,
@@ -95,7 +94,9 @@ static bool read_entry(const struct entry *e, struct known_position *f)
         return true;
     }
     if (e->kind == ENTRY_ADOPT) {
-        read_adopted(&e->move, f);
+        struct unpack u = e->move.state;
+
+        read_state(&u, f);
         return true;
     }
     if (e->kind != ENTRY_TXN && e->kind != ENTRY_PART) {
@@ -182,17 +183,11 @@ static const struct known_position *next_state(
     return NULL;
 }
 
-void known_positions_place(struct group_state *g, struct database *db,
-                           const struct position *from)
+static void place(const struct known_database *k, struct database *db,
+                  const struct position *from)
 {
-    const struct known_database *k;
     const struct known_position *f = NULL;
 
-    if (db->copy.located || !db->copy.scanned || db->m == NULL ||
-        copy_is_importing(&db->copy)) {
-        return;
-    }
-    k = find(g, &db->m->uuid);
     while (k != NULL && (f = next_state(k, f, from)) != NULL) {
         /* Once the log is read, an entry beyond its end was never committed. */
         if (db->caught_up && !db->m->frozen &&
@@ -203,6 +198,78 @@ void known_positions_place(struct group_state *g, struct database *db,
             return;
         }
     }
+}
+
+void known_positions_place(struct group_state *g, struct database *db,
+                           const struct position *from)
+{
+    if (!db->copy.located && db->copy.scanned && db->m != NULL &&
+        !copy_is_importing(&db->copy)) {
+        place(find(g, &db->m->uuid), db, from);
+    }
+}
+
+static void keep_own(struct known_database *k,
+                     const struct known_position *found)
+{
+    if (uuid_equal(&found->db, &k->db)) {
+        struct known_position *f = must_alloc(sizeof *f);
+
+        *f = *found;
+        list_init(&f->link);
+        list_push(&k->positions, &f->link);
+    }
+}
+
+static void reread_entry(void *k, struct piece entry)
+{
+    struct known_position found;
+    struct entry e;
+
+    if (entry_decode(entry.bytes, entry.len, &e) == 0 &&
+        read_entry(&e, &found)) {
+        keep_own(k, &found);
+    }
+}
+
+static void reread_snapshot(struct known_database *k, struct piece state)
+{
+    struct known_position found;
+    struct snapshot_head head;
+    struct unpack u;
+
+    if (state.len == 0 || snapshot_check(state.bytes, state.len) != 0) {
+        return;
+    }
+    snapshot_begin(&u, state.bytes, state.len, &head);
+    for (unsigned i = 0; i < head.n_dbs; i++) {
+        read_state(&u, &found);
+        keep_own(k, &found);
+    }
+}
+
+static void free_positions(struct known_database *k)
+{
+    struct list *l;
+
+    while ((l = list_pop(&k->positions)) != NULL) {
+        free(LIST_ENTRY(l, struct known_position, link));
+    }
+}
+
+bool known_positions_reread(const struct node *n, struct database *db)
+{
+    struct known_database k = {.db = db->m->uuid};
+
+    if (n->groups == NULL) {
+        return false;
+    }
+    list_init(&k.positions);
+    reread_snapshot(&k, groups_last_snapshot(n->groups, db->group));
+    groups_reread(n->groups, db->group, reread_entry, &k);
+    place(&k, db, NULL);
+    free_positions(&k);
+    return db->copy.located;
 }
 
 static bool take_if_equal(const struct database *db, struct db_version version,
@@ -249,9 +316,7 @@ void known_positions_forget(struct group_state *g)
 
     while ((l = list_pop(&g->known_positions)) != NULL) {
         struct known_database *k = LIST_ENTRY(l, struct known_database, link);
-        while ((l = list_pop(&k->positions)) != NULL) {
-            free(LIST_ENTRY(l, struct known_position, link));
-        }
+        free_positions(k);
         free(k);
     }
     hash_table_close(&g->known_by_uuid);

@@ -10,6 +10,9 @@ void known_positions_add(struct group_state *g, const void *bytes, size_t len);
  * them. */
 void known_positions_place(struct group_state *g, struct database *db,
                            const struct position *from);
+/* Places a file that was attached after its shard had applied the file's state.
+ * Reads the last snapshot and the whole log. Returns true on success. */
+bool known_positions_reread(const struct node *n, struct database *db);
 /* Finds the version that a scanned file has according to this node's own log or
  * member file. It needs no majority and changes nothing. No job may have the
  * file. Returns false if the node has no record of this content. */

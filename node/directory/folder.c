@@ -470,34 +470,6 @@ static void on_tick(uv_timer_t *timer)
 
 /* ---- start and stop ------------------------------------------------------ */
 
-/* Unless the catalog has a path, a new host names the file after the database.
- */
-static bool describe_misnamed(const struct folder *f, char *text, size_t size)
-{
-    const struct list *head = &f->renamed.names;
-    char path[FOLDER_PATH_BYTES], name[DB_NAME_MAX + 1];
-
-    for (struct list *l = head->next; l != head; l = l->next) {
-        const char *file = LIST_ENTRY(l, struct queued_name, link)->name;
-        const struct database *db;
-
-        snprintf(path, sizeof path, "%s/%s", f->root, file);
-        db = catalog_find_path(f->node, path);
-        if (db == NULL || db->m == NULL || db->m->path[0] != '\0') {
-            continue;
-        }
-        folder_names_encode(file, name);
-        if (strcmp(db->name, name) != 0) {
-            snprintf(text, size,
-                     "%s in -db-dir is database %s, but would be a separate "
-                     "database on a new or reset node. Run marmot rename %s %s",
-                     file, db->name, db->name, name);
-            return true;
-        }
-    }
-    return false;
-}
-
 void folder_warnings(const struct node *n,
                      void (*each)(void *arg, const char *text), void *arg)
 {
@@ -508,9 +480,6 @@ void folder_warnings(const struct node *n,
         return;
     }
     folder_skipped_list(&f->skipped, n->options->db_dir, each, arg);
-    if (describe_misnamed(f, text, sizeof text)) {
-        each(arg, text);
-    }
     if (f->needs_subdirs) {
         each(arg,
              "the cluster or its archive has databases in subdirectories, "
@@ -585,7 +554,6 @@ static struct folder *folder_new(struct node *n)
     folder_queue_init(&f->changed);
     folder_queue_init(&f->skipped);
     folder_queue_init(&f->unhosted);
-    folder_queue_init(&f->renamed);
     uv_timer_init(n->loop, &f->scan_timer);
     uv_timer_init(n->loop, &f->tick_timer);
     if (realpath(n->options->db_dir, f->root) == NULL ||
@@ -658,5 +626,4 @@ void folder_close(struct node *n)
     folder_queue_close(&f->changed);
     folder_queue_close(&f->skipped);
     folder_queue_close(&f->unhosted);
-    folder_queue_close(&f->renamed);
 }

@@ -259,9 +259,6 @@ static int attach(struct folder *f, const char *file, const char *name,
         0) {
         return ERR_MISMATCH;
     }
-    if (strcmp(db->name, name) != 0) {
-        (void)folder_queue_add(&f->renamed, file);
-    }
     log_info("attached", "db=%s path=%s", db->name, path);
     return 0;
 }

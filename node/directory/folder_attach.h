@@ -33,8 +33,6 @@ struct folder {
     bool released;                /* One of them may have a free path now. */
     struct other_files others;    /* The last walk found these. */
     char excluded[FOLDER_FILE_BYTES]; /* It is replicated despite a pattern. */
-    /* These files were attached under a name that is not their own. */
-    struct folder_queue renamed;
     bool needs_subdirs; /* A database belongs in an unmanaged subdirectory. */
     struct {
         char name[DB_NAME_MAX + 1];

@@ -10,6 +10,7 @@
 #include "node/catalog/db_group.h"
 #include "node/catalog/detach.h"
 #include "node/core/catalog.h"
+#include "node/directory/aliases.h"
 #include "node/directory/folder.h"
 #include "node/directory/folder_attach.h"
 #include "node/directory/location.h"
@@ -49,6 +50,7 @@ static bool host(struct folder *f, const char *name)
     const struct machine_db *m = catalog_lookup(n, name);
     struct database *db = catalog_find(n, name);
     char file[FOLDER_FILE_BYTES];
+    const char *known;
 
     if (m == NULL || m->local != NULL) {
         return m == NULL || !copy_is_leaving(m->local);
@@ -62,8 +64,9 @@ static bool host(struct folder *f, const char *name)
         }
         return m->local != NULL;
     }
-    if (m->path[0] != '\0' || folder_names_decode(name, file)) {
-        return host_at(f, name, m->path[0] != '\0' ? m->path : file);
+    known = m->path[0] != '\0' ? m->path : aliases_file_of(n, m);
+    if (known != NULL || folder_names_decode(name, file)) {
+        return host_at(f, name, known != NULL ? known : file);
     }
     if (folder_names_is_hashed(name)) {
         folder_peers_ask(n, name);
@@ -110,6 +113,7 @@ void folder_heard(struct node *n, uint64_t peer, const void *payload,
 {
     char file[FOLDER_FILE_BYTES], name[DB_NAME_MAX + 1];
 
+    aliases_heard(n, peer, payload, len);
     if (folder_peers_heard(n, peer, payload, len, file) &&
         folder_names_classify(file) == FOLDER_FILE_DATABASE) {
         folder_names_encode(file, name);

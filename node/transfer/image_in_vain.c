@@ -55,7 +55,7 @@ static void say_what_to_do(const struct node *n, const struct database *db,
     }
 }
 
-/* This follows marmot recover on a node that was still fetching. */
+/* This follows marmot recover -accept-incomplete. */
 static bool is_behind_alone(const struct node *n, const struct database *db)
 {
     return n->n_members == 1 && db->copy.n_corrupt == 0 &&

@@ -216,7 +216,7 @@ static void lock(struct session *s)
                              "start this node with -write-through");
         return;
     }
-    if (db->copy.state == DB_REFUSED) {
+    if (db->copy.state == DB_REFUSED || db->copy.blocked == BLOCKED_ALIAS) {
         session_refuse(s, REASON_IO, copy_blocked_text(&db->copy));
         return;
     }

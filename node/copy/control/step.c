@@ -8,9 +8,11 @@
 #include "node/copy/changed.h"
 #include "node/copy/control/catch_up.h"
 #include "node/copy/control/restore.h"
+#include "node/copy/known_positions.h"
 #include "node/copy/member_file.h"
 #include "node/copy/save_dropped.h"
 #include "node/copy/scrub.h"
+#include "node/directory/aliases.h"
 #include "node/import/local_file.h"
 #include "node/import/pending.h"
 #include "node/import/staging.h"
@@ -82,7 +84,7 @@ static bool is_placing(const struct database *db)
 
 /* Lets other modules report what they know. Returns true if the database that
  * the file followed before the start is still being sought in the logs or in
- * its member file. */
+ * its member file, or if the file may belong to a database of another name. */
 static bool observe(struct node *n, struct database *db)
 {
     if ((db->copy.state == DB_PLACING || db->copy.stale) && !copy_is_busy(db)) {
@@ -95,7 +97,7 @@ static bool observe(struct node *n, struct database *db)
         db_wake_after(db, REREAD_US);
         return db->m == NULL && !db_group_all_read(n);
     }
-    if (db_group_waits(n, db)) {
+    if (db_group_waits(n, db) || aliases_hold_back(n, db)) {
         return true;
     }
     return db->m != NULL && db->import == NULL && !locate(n, db);
@@ -225,6 +227,9 @@ static struct plan make_plan(struct node *n, struct database *db)
     struct copy_facts facts = gather_facts(n, db);
     struct plan plan = copy_plan(&db->copy, &facts);
 
+    if (plan.action == ACTION_FETCH_COMPARE && known_positions_reread(n, db)) {
+        plan = copy_plan(&db->copy, &facts);
+    }
     if ((plan.action == ACTION_FETCH_MISSING ||
          plan.action == ACTION_FETCH_GAP) &&
         locate_in_applied_log(n, db)) {

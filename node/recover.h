@@ -1,6 +1,6 @@
 /* `marmot recover`. */
-#ifndef NODE_CLUSTER_RECOVER_H
-#define NODE_CLUSTER_RECOVER_H
+#ifndef NODE_RECOVER_H
+#define NODE_RECOVER_H
 
 #include "node/node.h"
 

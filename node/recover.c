@@ -16,10 +16,11 @@
 #include "cli/config.h"
 #include "cli/node_name.h"
 #include "consensus/store/recover.h"
-#include "node/cluster/recover.h"
 #include "node/core/owner.h"
 #include "node/import/recover_from.h"
+#include "node/incomplete.h"
 #include "node/node.h"
+#include "node/recover.h"
 #include "wire/entry.h"
 
 struct recovery {
@@ -28,13 +29,14 @@ struct recovery {
     struct options options;  /* They come from `config`, if it is read. */
     const char *from, *name; /* a file that becomes the truth; NULL */
     uint64_t node_id;
-    bool yes;
+    bool yes, accept_incomplete;
     struct roster roster;
     struct uuid cluster; /* the new one */
 };
 
 static const char usage[] =
-    "usage: marmot recover [-config FILE] [-raft-path DIR] [-yes]\n"
+    "usage: marmot recover [-config FILE] [-raft-path DIR] "
+    "[-accept-incomplete] [-yes]\n"
     "       marmot recover -from FILE [-db NAME] [-config FILE] [-raft-path "
     "DIR] [-yes]\n"
     "\n"
@@ -43,6 +45,17 @@ static const char usage[] =
     "is permanently lost. The second form makes FILE the content of a database "
     "on\n"
     "all nodes. See marmot help recover.\n";
+
+static const char incomplete_advice[] =
+    "A cluster of one cannot fetch the missing data, so nothing was changed.\n"
+    "Do one of the following:\n"
+    "- Run marmot recover on a node that has complete copies.\n"
+    "- Run marmot recover -db NAME -from FILE for each outdated file, and "
+    "repeat\n"
+    "  this command. FILE is the newest copy or backup, or the outdated file "
+    "itself.\n"
+    "- Add -accept-incomplete. These databases then stay locked until you run\n"
+    "  marmot recover -from, or marmot drop and marmot import.\n";
 
 /* ---- flags --------------------------------------------------------------- */
 
@@ -61,6 +74,7 @@ static int parse(int argc, char **argv, struct recovery *r)
         {"node-id", required_argument, NULL, 'n'},
         {"from", required_argument, NULL, 'f'},
         {"db", required_argument, NULL, 'd'},
+        {"accept-incomplete", no_argument, NULL, 'a'},
         {"yes", no_argument, NULL, 'y'},
         {"help", no_argument, NULL, 'h'},
         {"h", no_argument, NULL, 'h'},
@@ -79,6 +93,8 @@ static int parse(int argc, char **argv, struct recovery *r)
             r->name = optarg;
         } else if (flag == 'y') {
             r->yes = true;
+        } else if (flag == 'a') {
+            r->accept_incomplete = true;
         } else if (flag == 'h') {
             fputs(usage, stdout);
             return -1;
@@ -119,7 +135,6 @@ static int read_config(struct recovery *r)
                  ? 0
                  : options_parse(&r->options, 4, words, why, sizeof why);
 
-    options_close(&r->options);
     if (r->raft_path == NULL) {
         r->raft_path = r->options.raft_path;
     }
@@ -272,6 +287,11 @@ static int recover(struct recovery *r, struct recover *store)
     struct member_info self;
     char why[1024], text[UUID_TEXT_BYTES];
 
+    if (!r->accept_incomplete &&
+        incomplete_report(store, r->raft_path, &r->options) > 0) {
+        fputs(incomplete_advice, stderr);
+        return 1;
+    }
     explain(r, store);
     if (!confirmed(r)) {
         printf("Nothing was changed.\n");
@@ -342,6 +362,7 @@ int recover_run(int argc, char **argv)
     }
     status = r.from != NULL ? make_truth(&r) : recover(&r, store);
     recover_close(store);
+    options_close(&r.options);
     owner_give_files(r.raft_path);
     return status;
 }
