@@ -55,6 +55,22 @@ uint64_t groups_log_bytes(const struct groups *g)
     return 0;
 }
 
+struct piece groups_last_snapshot(const struct groups *g, unsigned group)
+{
+    (void)g;
+    (void)group;
+    return (struct piece){0};
+}
+
+void groups_reread(const struct groups *g, unsigned group,
+                   void (*each)(void *arg, struct piece entry), void *arg)
+{
+    (void)g;
+    (void)group;
+    (void)each;
+    (void)arg;
+}
+
 unsigned groups_voters(const struct groups *g, unsigned group, uint64_t *ids)
 {
     (void)g;
