@@ -435,6 +435,8 @@ int syscall_db_lock_main(struct syscall_db *d, int fd, const struct flock *l)
 {
     int answer = lock_main(d, fd, l);
 
+    guest_exclusive_set(
+        d->db, l->l_type == F_WRLCK && l->l_start == SYSCALL_SHARED_FIRST);
     if (syscall_db_is_first_lock(l) && !atomic_exchange(&d->has_read, true)) {
         guest_db_trace(d->db, syscall_db_managed(d, false) ? TRACE_OPENED
                                                            : TRACE_UNMANAGED);
@@ -495,6 +497,10 @@ int syscall_db_write_first(struct syscall_db *d, int fd, const void *bytes,
 
 int syscall_db_sync_main(struct syscall_db *d, int fd)
 {
+    if (!syscall_db_managed(d, false) && atomic_load(&d->connections) == 0 &&
+        guest_exclusive_refuses_sync(d->db)) {
+        return -EIO;
+    }
     if (!d->db->fresh.active || !enter(d, true)) {
         return SYSCALL_PASS;
     }
@@ -512,7 +518,7 @@ int syscall_db_write_wal(struct syscall_db *d, int fd, const void *bytes,
     int rc;
 
     if (may_write_locally(d)) {
-        return SYSCALL_PASS;
+        return guest_exclusive_refuses_write(db) ? -EIO : SYSCALL_PASS;
     }
     if (!enter(d, true)) {
         return -EIO;

@@ -17,6 +17,7 @@
 #include "vfs/chain/guest_view.h"
 #include "vfs/client/guest_checkpoint.h"
 #include "vfs/client/guest_client.h"
+#include "vfs/client/guest_exclusive.h"
 #include "vfs/client/guest_new.h"
 #include "vfs/client/guest_settings.h"
 #include "vfs/client/guest_sqlite.h"
@@ -52,6 +53,7 @@ struct guest_db {
     bool compiled_in; /* Only the system calls of its SQLite are seen. */
     bool maybe_empty; /* it was, when last looked at */
     uint64_t dev, inode;
+    struct guest_exclusive exclusive;
 
     volatile void *index; /* region 0 of the wal-index; NULL: not mapped */
     uint8_t read_locks;   /* READ slots held SHARED, one bit each */

@@ -183,7 +183,9 @@ static int file_write(sqlite3_file *file, const void *bytes, int len,
     int rc;
 
     if (!is_managed(f) || f->kind == GUEST_JOURNAL) {
-        return f->real->pMethods->xWrite(f->real, bytes, len, offset);
+        return f->kind == GUEST_WAL && guest_exclusive_refuses_write(f->db)
+                   ? SQLITE_IOERR_WRITE
+                   : f->real->pMethods->xWrite(f->real, bytes, len, offset);
     }
     if (guest_db_forked(f->db)) {
         return SQLITE_IOERR_WRITE;
@@ -301,6 +303,9 @@ static int file_control(sqlite3_file *file, int op, void *argument)
     }
     if (f->kind == GUEST_MAIN && is_managed(f)) {
         rc = managed_control(f->db, op, argument);
+    } else if (op == SQLITE_FCNTL_SYNC && f->db->wal == NULL &&
+               guest_exclusive_refuses_sync(f->db)) {
+        rc = SQLITE_IOERR_FSYNC;
     }
     if (rc != SQLITE_NOTFOUND) {
         return rc;

@@ -82,12 +82,13 @@ static int lock_reserved(struct guest_db *db)
 
 int guest_lock(struct guest_db *db, int level)
 {
+    int rc;
+
     if (db->managed && guest_db_forked(db)) {
         return SQLITE_MISUSE;
     }
     if (level == SQLITE_LOCK_SHARED) {
-        int rc = follow_path(db);
-
+        rc = follow_path(db);
         rc = rc == SQLITE_OK ? lock_shared(db) : rc;
         db->has_read |= rc == SQLITE_OK;
         return rc;
@@ -98,7 +99,9 @@ int guest_lock(struct guest_db *db, int level)
     if (db->managed && level > SQLITE_LOCK_RESERVED && !db->fresh.active) {
         return SQLITE_BUSY;
     }
-    return db->main->pMethods->xLock(db->main, level);
+    rc = db->main->pMethods->xLock(db->main, level);
+    guest_exclusive_set(db, rc == SQLITE_OK);
+    return rc;
 }
 
 int guest_unlock(struct guest_db *db, int level)
@@ -108,6 +111,7 @@ int guest_unlock(struct guest_db *db, int level)
     if (db->managed && guest_db_forked(db)) {
         return SQLITE_OK;
     }
+    guest_exclusive_set(db, false);
     rc = db->main->pMethods->xUnlock(db->main, level);
     if (db->fresh.active && level <= SQLITE_LOCK_SHARED) {
         guest_create_unlock(db);
