@@ -161,9 +161,13 @@ int freshness_of_database(struct node *n, const char *name, uint64_t moment_us)
 {
     struct database *db = catalog_find(n, name);
 
-    if (db == NULL || n->stopping || database_why_no_snapshot(db) != NULL ||
-        !n->env.quorum_fresh(n, db->group)) {
+    if (n->stopping || !n->env.quorum_fresh(n, db == NULL ? 0 : db->group)) {
         return ERR_NOT_FOUND;
+    }
+    /* The entries that create or rename the database may be on their way. */
+    if (db == NULL || database_why_no_snapshot(db) != NULL) {
+        return are_fresh(n, moment_us, true, NULL, 0) ? ERR_NOT_FOUND
+                                                      : ERR_BUSY;
     }
     if (read_index_confirm(&n->group[db->group], moment_us, NULL)) {
         advance(db, n->group[db->group].read.confirmed_us);
