@@ -59,6 +59,12 @@ static bool on_granted(struct copy_request *request)
     if (rv != 0) {
         return false;
     }
+    if (r->beside_writer && db->owner != NULL &&
+        page_reader_is_ahead(r->reader, db->apply)) {
+        page_reader_close(r->reader);
+        r->reader = NULL;
+        return false;
+    }
     r->page_size = apply_page_size(db->apply);
     r->opened(r);
     return true;
@@ -70,8 +76,10 @@ void consistent_read_begin(struct node *n, struct database *db,
     r->node = n;
     r->db = db;
     r->work.data = r;
-    r->request = (struct copy_request){
-        .granted = on_granted, .revoked = on_revoked, .finite = r->finite};
+    r->request = (struct copy_request){.granted = on_granted,
+                                       .revoked = on_revoked,
+                                       .finite = r->finite,
+                                       .beside_writer = r->beside_writer};
     copy_acquire(db, r->before_log ? ACCESS_SCANNED : ACCESS_SNAPSHOT,
                  &r->request);
 }

@@ -20,7 +20,8 @@ struct consistent_read {
     /* If `check_count` is not 0, these pages are read through `source`, which
      * checks their hashes. Otherwise all pages are read through `reader`. */
     uint32_t check_first, check_count;
-    bool finite;     /* See struct copy_request. */
+    bool finite;        /* See struct copy_request. */
+    bool beside_writer; /* The same; `check_count` must be 0. */
     bool before_log; /* The read may begin before the node has read its log. */
 
     /* The caller reads these. `db` is valid until `closed` returns. */

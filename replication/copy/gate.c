@@ -178,6 +178,13 @@ void gate_begin_step(struct database *db)
     }
 }
 
+static bool can_grant(struct database *db, const struct copy_request *r)
+{
+    return copy_claim(db, r->access) ||
+           (r->beside_writer && db->owner != NULL &&
+            db->copy.gate.job == NULL && has_known_version(db));
+}
+
 void gate_step(struct database *db)
 {
     struct list *queue = &db->copy_rw.gate.queue;
@@ -185,7 +192,7 @@ void gate_step(struct database *db)
     for (struct list *l = queue->next, *next; l != queue; l = next) {
         struct copy_request *r = LIST_ENTRY(l, struct copy_request, link);
         next = l->next;
-        if (copy_claim(db, r->access) && r->granted(r)) {
+        if (can_grant(db, r) && r->granted(r)) {
             list_remove(l);
             enter(db, r);
         } else if (db_now(db) - r->since_us > GATE_PATIENCE_US) {

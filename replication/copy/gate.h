@@ -48,6 +48,9 @@ struct copy_request {
     void (*revoked)(struct copy_request *r, int rv);
     /* The reader ends by itself, so only copy_revoke() interrupts it. */
     bool finite;
+    /* The reader is also granted while a session has the write lock. `granted`
+     * must then check that its snapshot does not have the session's commit. */
+    bool beside_writer;
 
     /* The remaining fields belong to the gate. `db` is NULL when released. */
     struct database *db;

@@ -62,6 +62,21 @@ class Backup(Case):
             self.assertFalse(os.path.exists(file + ".part"))
         self.assertSamePages(cluster)
 
+    def test_a_backup_does_not_wait_for_an_open_transaction(self):
+        cluster = self.accounts(1)
+        writer = cluster.session(1, busy_ms=20000)
+        file = cluster.folder / "copy.db"
+        writer.sql("PRAGMA cache_size=10")
+        for amount in range(100, 103):
+            writer.script("BEGIN IMMEDIATE; UPDATE accounts "
+                          "SET amount = amount + 1, filling = zeroblob(3000)")
+            done = command("backup", "main", str(file), node=cluster[1])
+            self.assertEqual(done.returncode, 0, done.stdout)
+            self.assertEqual(rows(file, "SELECT DISTINCT amount FROM accounts"),
+                             [(amount,)])
+            writer.sql("COMMIT")
+            file.unlink()
+
     def test_a_backup_on_a_distant_node_has_the_last_commit(self):
         cluster = self.cluster(1, replicas=1, start=False, flags=("-shards", "1"))
         network = Network(cluster.nodes)
@@ -83,6 +98,16 @@ class Backup(Case):
         self.assertTrue(eventually(back_up))
         self.assertEqual(rows(file, "SELECT count(*) FROM t"),
                          [(writer.value("SELECT count(*) FROM t"),)])
+
+        names = ["main"]
+
+        def back_up_renamed():
+            names.append(f"name{len(names)}")
+            done = command("rename", *names[-2:], node=cluster[1])
+            self.assertEqual(done.returncode, 0, done.stdout)
+            return pane.ask(cluster[2], f"/backup/{names[-1]}").status == 200
+
+        self.assertTrue(eventually(back_up_renamed))
 
     def test_a_backup_of_a_still_database_is_its_bytes(self):
         """On each node, the pages that a stock reader sees."""

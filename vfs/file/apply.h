@@ -199,6 +199,9 @@ int apply_check_identity_lately(struct apply *a);
  * thread than `a`, which must outlive it. Not thread-safe in itself. */
 struct page_reader;
 int page_reader_open(struct apply *a, struct page_reader **out);
+/* Returns true if the snapshot has a commit that apply_expect has not recorded.
+ * A caller that checks this may open the reader while a session writes. */
+bool page_reader_is_ahead(const struct page_reader *r, const struct apply *a);
 uint32_t page_reader_count(const struct page_reader *r);
 /* Page `number`, 1-based, into `image`. The lock page reads as zeros. */
 int page_reader_get(struct page_reader *r, uint32_t number, uint8_t *image);

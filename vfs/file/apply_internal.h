@@ -67,6 +67,8 @@ int apply_tell(struct apply *a, const struct wal_state *state, bool advances);
 
 /* Is the state in a->h the one that we left, or that a session has told? */
 bool apply_is_expected(const struct apply *a);
+/* The same for another header. */
+bool apply_expects(const struct apply *a, const struct wal_index_header *h);
 
 /* Start the WAL over if it is written back and nobody reads from it: a
  * transaction follows at once. a->h has been read under its lock. */

@@ -36,9 +36,14 @@ static bool only_started_over(const struct wal_state *from,
 
 bool apply_is_expected(const struct apply *a)
 {
+    return apply_expects(a, &a->h);
+}
+
+bool apply_expects(const struct apply *a, const struct wal_index_header *h)
+{
     struct wal_state found;
 
-    wal_index_state(&a->h, &found);
+    wal_index_state(h, &found);
     return wal_state_equal(&found, &a->expected) ||
            only_started_over(&a->expected, &found);
 }

@@ -148,6 +148,11 @@ int page_reader_open(struct apply *a, struct page_reader **out)
     return 0;
 }
 
+bool page_reader_is_ahead(const struct page_reader *r, const struct apply *a)
+{
+    return !apply_expects(a, &r->h);
+}
+
 uint32_t page_reader_count(const struct page_reader *r)
 {
     return r->pages;
