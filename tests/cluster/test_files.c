@@ -462,6 +462,44 @@ static void a_reader_that_never_ends_stops_no_writer(void **state)
     finish(s, B);
 }
 
+static void begin_reading(struct sim *s, struct program *reader)
+{
+    assert_true(program_open(reader, file_of(s, B), false));
+    (void)program_begin_read(reader);
+}
+
+/* The readers outlast the writer's own breaks, so the node has to pause it. */
+static void overlapping_readers_do_not_keep_the_wal_growing(void **state)
+{
+    struct sim *s = cluster(3, 5);
+    const struct database *db = node_db(&s->nodes[B], 0);
+    struct guest *writer = s->nodes[A].guests[0];
+    uint32_t frames = 0, longest = 0, backfilled;
+    struct program readers[2] = {0};
+    unsigned older = 0;
+
+    (void)state;
+    begin_reading(s, &readers[0]);
+    begin_reading(s, &readers[1]);
+    while (frames >= longest && frames < 20000) {
+        longest = frames;
+        if (guest_is_idle(writer)) {
+            guest_ask(writer);
+        }
+        pass(s, 20 * MS);
+        apply_frames(db->apply, &frames, &backfilled);
+        if (frames != longest || db->wal.limit.until_us != 0) {
+            program_close(&readers[older]);
+            begin_reading(s, &readers[older]);
+            older = 1 - older;
+        }
+    }
+    assert_in_range(longest, 8000, 18000);
+    program_close(&readers[0]);
+    program_close(&readers[1]);
+    finish(s, A);
+}
+
 /* `marmot restore` holds the write lock while it asks the node. */
 static void a_staged_restore_replaces_all_copies(void **state)
 {
@@ -675,6 +713,7 @@ int main(void)
         cmocka_unit_test(an_import_saves_what_each_node_had),
         cmocka_unit_test(an_abandoned_import_does_not_override_a_drop),
         cmocka_unit_test(a_reader_that_never_ends_stops_no_writer),
+        cmocka_unit_test(overlapping_readers_do_not_keep_the_wal_growing),
         cmocka_unit_test(a_staged_restore_replaces_all_copies),
         cmocka_unit_test(a_file_that_arrives_is_enrolled),
         cmocka_unit_test(a_file_becomes_the_first_commit_of_an_empty_database),
