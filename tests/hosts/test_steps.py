@@ -52,9 +52,9 @@ class Booted(test_hosts.Case):
         install.on(*three)
         (config,) = manual.blocks("conf")["GETTING-STARTED.md#three-hosts"]
         # The old release takes no blanks in a list, and starts all hosts at once.
-        three[0].write(
-            "/etc/marmot/marmot.conf", config.replace(", ", ",") if released else config
-        )
+        if released:
+            config = config.replace(", ", ",").replace("file-changes explicit\n", "")
+        three[0].write("/etc/marmot/marmot.conf", config)
         copy.on(three[0])
         if released:
             for host in three:
