@@ -13,6 +13,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/err.h"
 #include "base/new_file.h"
 #include "cli/backup_directory.h"
@@ -20,6 +21,9 @@
 #include "cli/internal.h"
 #include "wire/entry.h"
 #include "wire/page.h"
+
+#define CATCH_UP_MS 10000u
+#define POLL_US 100000u
 
 struct backup {
     const char *name;
@@ -332,9 +336,45 @@ static void warn_of_unhosted(const json_t *status)
     }
 }
 
+/* Returns 0 if the node knows every database that existed `age_ms` ago,
+ * ERR_BUSY if it is catching up, and ERR_IO if it is too unhealthy to tell. */
+static int check_caught_up(const struct call *c, uint64_t age_ms)
+{
+    struct call quiet = *c;
+    char path[64], room[32];
+    const char *state;
+    json_t *health;
+    int rv;
+
+    quiet.quiet = true; /* The request for the status reports a failure. */
+    snprintf(path, sizeof path, "/health?age=%" PRIu64, age_ms);
+    health = http_get(&quiet, path, true);
+    state = show_text(health, "status", room);
+    if (strcmp(state, "starting") == 0 || strcmp(state, "lagging") == 0) {
+        rv = ERR_BUSY;
+    } else {
+        rv = json_is_null(json_object_get(health, "why")) ? 0 : ERR_IO;
+    }
+    json_decref(health);
+    return rv;
+}
+
+static int await_catch_up(const struct call *c)
+{
+    uint64_t began_ms = clock_ms();
+    int rv = check_caught_up(c, 0);
+
+    while (rv == ERR_BUSY && clock_ms() - began_ms < CATCH_UP_MS) {
+        usleep(POLL_US);
+        rv = check_caught_up(c, clock_ms() - began_ms);
+    }
+    return rv;
+}
+
 /* One failure does not keep the other databases from being backed up. */
 static int back_up_all(const struct call *c, const char *directory)
 {
+    int behind = await_catch_up(c);
     json_t *status = http_get(c, "/status", false), *d;
     char file[PATH_MAX], room[32];
     unsigned failed = 0;
@@ -361,6 +401,18 @@ static int back_up_all(const struct call *c, const char *directory)
     }
     warn_of_unhosted(status);
     json_decref(status);
+    if (behind != 0) {
+        /* An operator who has lost the majority needs what this node has. */
+        bool usable = behind != ERR_BUSY && i > 0;
+        cli_fail(
+            "%s%s may lack databases, because the node is unhealthy or has not "
+            "caught up. Repeat the command later, or ask another node with "
+            "-pane",
+            usable ? "warning: " : "", directory);
+        if (!usable) {
+            return 1;
+        }
+    }
     return failed == 0
                ? 0
                : cli_fail("%u of %zu databases were not backed up", failed, i);

@@ -175,7 +175,8 @@ static int verify_all(const struct call *c)
     json_array_foreach(json_object_get(document, "databases"), i, d)
     {
         const char *name = json_string_value(json_object_get(d, "name"));
-        if (name != NULL && json_is_string(json_object_get(d, "uuid")) &&
+        if (name != NULL &&
+            (c->archive.verify || json_is_string(json_object_get(d, "uuid"))) &&
             !status_has_no_pages(d)) {
             rv = verify(c, name) != 0 || rv != 0;
         }
