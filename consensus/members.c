@@ -195,8 +195,8 @@ static bool same_store(struct groups *g, struct member *m,
                       "node %" PRIu64 " " OTHER_STORE
                       "; its votes are gone: start "
                       "it with the -raft-path that it had, or remove and add "
-                      "it again (marmot remove, then restart it, with -join "
-                      "unless it uses -peers)",
+                      "it again (marmot remove, empty its -raft-path, restart "
+                      "with -join or -peers)",
                       m->id);
     }
     if (starts_are_older(peer->starts, m->store.starts)) {
