@@ -48,7 +48,7 @@ static int print_secret(void)
 
 /* The claims come first: a node can wait a long time for its peers, and
  * programs must not write to plain files meanwhile. */
-static int run(const struct options *options)
+static int run(struct options *options)
 {
     const char *in_use;
     bool claimed;
@@ -63,6 +63,7 @@ static int run(const struct options *options)
                   options->socket_dir, err_str(status));
         return 1;
     }
+    folder_claim_keep_subdirs(options);
     if (options->cleanup) {
         return cleanup_run(options);
     }

@@ -113,6 +113,7 @@ struct db_catalog {
     uint64_t releases;
     bool replaced;      /* The cluster dropped it for a swapped file. */
     bool name_released; /* Its name was dropped in the replayed log. */
+    bool predates_join; /* A node had hosted the file before this one joined. */
     struct log_once name_clash_log;
 };
 

@@ -25,10 +25,12 @@
 #include "node/archive/pending_name.h"
 #include "node/catalog/db_group.h"
 #include "node/catalog/detach.h"
+#include "node/copy/applier.h"
 #include "node/core/catalog.h"
 #include "node/directory/folder.h"
 #include "replication/copy/plan.h"
 #include "vfs/file/folder_names.h"
+#include "vfs/file/image/image.h"
 
 #define POLL_US 100000u
 #define STORAGE_RETRY_US 1000000u
@@ -47,12 +49,18 @@ bool auto_restore_reads_own_archive(const struct archiver *a)
            strcmp(a->auto_restores.slots[0].task.storage->url, a->url) == 0;
 }
 
+/* A program that starts before the node can leave a file without tables. */
+static bool is_vacant(const struct database *db)
+{
+    return !copy_has_content(&db->copy) ||
+           (!copy_is_busy(db) && copy_is_blank(db));
+}
+
 static bool is_undecided(const struct archiver *a, const struct database *db)
 {
     const struct tracked *t = db->archive;
 
-    return a != NULL && a->options->restore && db->m == NULL &&
-           !copy_has_content(&db->copy) &&
+    return a != NULL && a->options->restore && db->m == NULL && is_vacant(db) &&
            db->copy.import.phase == IMPORT_NONE &&
            (t == NULL || t->auto_restore != AUTO_RESTORE_ABSENT);
 }
@@ -412,6 +420,7 @@ static void on_downloaded(struct task *task)
     char when[TIMESTAMP_BYTES];
 
     (void)note_outcome(r);
+    image_report_saved(r->name, d->saved);
     if (d->result == RESULT_DONE) {
         log_warn("archive_restored",
                  "db=%s path=%s history=%s txid=%" PRIu64 " time=%s", r->name,
@@ -444,7 +453,9 @@ void archiver_download(struct node *n, struct database *db)
         r++;
     }
     r->download = (struct download){.storage = r->task.storage,
-                                    .history = &r->lookup.history};
+                                    .history = &r->lookup.history,
+                                    .replaces = copy_is_blank(db)};
+    applier_abandon(db);
     snprintf(r->download.path, sizeof r->download.path, "%s", db->path);
     r->request = (struct copy_request){0};
     copy_hold(db, ACCESS_REPLACE, &r->request);
@@ -515,7 +526,7 @@ static void host_file(struct auto_restore *r)
     name_of_file(h, name);
     db = catalog_find(n, name);
     if (db != NULL && database_is_of_directory(db) && db->m == NULL &&
-        !copy_has_content(&db->copy)) {
+        is_vacant(db)) {
         if (copy_is_leaving(db) || !follow_rename(r, db)) {
             probe_again(r);
         }
@@ -585,7 +596,7 @@ static void begin_database(struct auto_restore *r, struct tracked *t)
         /* This node has seen a database lose this name. */
         become(a, t, AUTO_RESTORE_ABSENT);
         db_wake(db);
-    } else if (!copy_awaits_content(db)) {
+    } else if (db->copy.stale || db->copy.state != DB_PLACING) {
         pause_database(a, t, POLL_US);
     } else {
         become(a, t, AUTO_RESTORE_RUNNING);

@@ -5,6 +5,7 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "node/archive/used_names.h"
+#include "node/core/catalog.h"
 
 static bool applies(const struct archiver *a)
 {
@@ -36,24 +37,13 @@ void former_names_note_hosted(const struct archiver *a, struct tracked *t)
     }
 }
 
-/* All shards count, because adding shards changes the shard of a name. */
-static bool has_release(const struct node *n, unsigned bucket)
-{
-    for (unsigned i = 0; i < n->options->shards; i++) {
-        if (n->group[i].machine.catalog.releases[bucket] != 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
 void former_names_note_start(struct archiver *a)
 {
     if (!applies(a) || a->auto_restores.from_start) {
         return;
     }
     for (unsigned bucket = 0; bucket < CATALOG_BUCKETS; bucket++) {
-        if (has_release(a->node, bucket)) {
+        if (catalog_has_release(a->node, bucket)) {
             return;
         }
     }
@@ -78,7 +68,7 @@ int former_names_find(const struct archiver *a, const char *name)
 bool former_names_report_doubt(struct archiver *a, const char *name)
 {
     if (!applies(a) || a->auto_restores.from_start ||
-        !has_release(a->node, catalog_bucket(name)) ||
+        !catalog_has_release(a->node, catalog_bucket(name)) ||
         used_names_find(a->node->options->raft_path, USED_NAMES_FROM_START) ==
             0) {
         return false;

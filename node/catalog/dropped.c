@@ -33,6 +33,8 @@
 #include "vfs/file/folder_names.h"
 #include "wire/placement.h"
 
+#define REREAD_US 200000u
+
 /* Also when it has just come from another node and is not open yet. */
 static bool has_its_content(const struct database *db)
 {
@@ -123,6 +125,31 @@ void dropped_now(struct node *n, struct database *db)
      * folder that is kept. */
     let_go(db, foreign ? REMOVAL_DROP_FOREIGN : REMOVAL_DROP,
            db->m->made_anew || (foreign && database_is_of_directory(db)));
+}
+
+void dropped_note_attach(const struct node *n, struct database *db,
+                         bool was_hosted)
+{
+    db->catalog.predates_join =
+        was_hosted && db->since_start && n->roster.joining;
+}
+
+bool dropped_before_join(struct node *n, struct database *db)
+{
+    if (!db->catalog.predates_join || db->m != NULL || db->import != NULL ||
+        !copy_has_content(&db->copy)) {
+        return false;
+    }
+    if (!db_group_all_read(n)) {
+        db_wake_after(db, REREAD_US);
+        return true;
+    }
+    db->catalog.predates_join = false;
+    if (!catalog_has_release(n, catalog_bucket(db->name))) {
+        return false;
+    }
+    let_go(db, REMOVAL_DROP, catalog_group(n, db->name) != NULL);
+    return true;
 }
 
 /* Who attaches a file by hand, or puts it into the folder, knows what became of

@@ -19,4 +19,14 @@ bool dropped_is_its(const struct database *db);
 /* Unbinds `db` from `db->m`, of which its file is not a copy. */
 void dropped_part(struct node *n, struct database *db);
 
+/* `was_hosted` is true if the file had a socket before it was attached. */
+void dropped_note_attach(const struct node *n, struct database *db,
+                         bool was_hosted);
+
+/* A node that joins with the files of a former member has no member files. If
+ * the cluster may have dropped or renamed such a file's database, the file is
+ * saved instead of enrolled. Returns true while the file must not be enrolled.
+ */
+bool dropped_before_join(struct node *n, struct database *db);
+
 #endif

@@ -208,6 +208,17 @@ struct database *catalog_find_inode(const struct node *n, uint64_t device,
     return NULL;
 }
 
+/* All shards count, because adding shards changes the shard of a name. */
+bool catalog_has_release(const struct node *n, unsigned bucket)
+{
+    for (unsigned i = 0; i < n->options->shards; i++) {
+        if (n->group[i].machine.catalog.releases[bucket] != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 struct machine_db *catalog_lookup(const struct node *n, const char *name)
 {
     struct group_state *g = catalog_group(n, name);

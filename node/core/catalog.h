@@ -48,6 +48,8 @@ struct database *catalog_find_inode(const struct node *n, uint64_t device,
 struct group_state *catalog_group(const struct node *n, const char *name);
 /* Returns the cluster's database of this name, or NULL. */
 struct machine_db *catalog_lookup(const struct node *n, const char *name);
+/* Returns true if a name of this catalog_bucket() was dropped or renamed. */
+bool catalog_has_release(const struct node *n, unsigned bucket);
 
 /* Cursors go round all databases. catalog_peek returns the database that
  * catalog_next will return and pass. Both return NULL if there is none. */

@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "node/catalog/attach.h"
 #include "node/catalog/db_group.h"
+#include "node/catalog/dropped.h"
 #include "node/copy/changed.h"
 #include "node/core/catalog.h"
 #include "node/directory/folder.h"
@@ -206,6 +207,7 @@ static int attach(struct folder *f, const char *file, const char *name,
     enum folder_content content;
     const char *refusal;
     struct database *db;
+    bool was_hosted;
 
     folder_path_of(f, file, path);
     /* The node may have been down when a program removed the directory. */
@@ -254,11 +256,13 @@ static int attach(struct folder *f, const char *file, const char *name,
             return ERR_BUSY;
         }
     }
+    was_hosted = folder_walk_has_socket(path);
     location_make_parents(f->node, path);
     if (attach_in_directory(f->node, name, path, &db, why, FOLDER_WHY_BYTES) !=
         0) {
         return ERR_MISMATCH;
     }
+    dropped_note_attach(f->node, db, was_hosted);
     log_info("attached", "db=%s path=%s", db->name, path);
     return 0;
 }

@@ -99,6 +99,35 @@ static bool claim_if_directory(void *options, const char *file)
     return true;
 }
 
+static bool keep_if_replicated(void *options, const char *file)
+{
+    struct options *o = options;
+    char path[2 * PATH_MAX];
+
+    snprintf(path, sizeof path, "%s/%s", o->db_dir, file);
+    if (!o->db_subdirs && folder_walk_has_socket(path)) {
+        o->db_subdirs = true;
+        log_warn("db_dir",
+                 "path=%s why=\"this database is replicated, so -db-subdirs "
+                 "stays on. Add the flag, or move or drop the databases in "
+                 "subdirectories\"",
+                 path);
+    }
+    return !o->db_subdirs;
+}
+
+void folder_claim_keep_subdirs(struct options *o)
+{
+    char claim[NAME_BYTES];
+    struct stat st;
+
+    snprintf(claim, sizeof claim, "%s/" CLAIM_FILE, o->db_dir);
+    if (o->db_dir[0] != '\0' && !o->db_subdirs && lstat(claim, &st) == 0 &&
+        st.st_size > 0) {
+        (void)folder_walk_below(o, keep_if_replicated, o);
+    }
+}
+
 void folder_claim_release(const struct options *o)
 {
     struct options without = *o;

@@ -88,8 +88,9 @@ int download_install(struct download *d)
     for (unsigned i = 0; rv == ERR_BUSY && i < INSTALL_TRIES; i++) {
         rv = storage_sleep(d->storage, i == 0 ? 0 : INSTALL_PAUSE_US);
         if (rv == 0) {
-            rv = image_writer_install(d->writer, d->content.checksum, IMAGE_NEW,
-                                      NULL);
+            rv = image_writer_install(d->writer, d->content.checksum,
+                                      d->replaces ? IMAGE_KEEP : IMAGE_NEW,
+                                      d->saved);
         }
     }
     if (rv == 0) {

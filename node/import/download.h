@@ -1,4 +1,4 @@
-/* The import of an archived database into a vacant path.
+/* The import of an archived database into a vacant path or a blank file.
  *
  * The pages stay exactly as they were archived, so that all nodes get the same
  * file. Their checksums decide whether it is usable. SQLite's integrity check
@@ -22,8 +22,10 @@ struct download {
     struct storage *storage;
     const struct history *history;
     char path[PATH_MAX];
+    bool replaces; /* A database at the path is saved and replaced. */
 
-    atomic_uint percent; /* Any thread may read it. */
+    char saved[PATH_MAX]; /* This names the saved database, or is empty. */
+    atomic_uint percent;  /* Any thread may read it. */
     struct rebuild_result content;
     /* RESULT_UNKNOWN means that the file is at the path, but its last sync has
      * failed. */

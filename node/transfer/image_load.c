@@ -247,7 +247,8 @@ static void run_install(struct job *job)
         i->differs = job->rv == ERR_MISMATCH;
         if (job->rv != 0 &&
             !(i->differs &&
-              (job->node->options->accept_cluster_copy || db->copy.foreign))) {
+              (job->node->options->accept_cluster_copy || db->copy.foreign ||
+               (job->node->options->archive.restore && copy_is_blank(db))))) {
             return;
         }
         i->differs = false; /* A failed install is repeated, not refused. */

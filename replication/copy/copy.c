@@ -88,6 +88,14 @@ bool copy_is_watched(const struct database *db)
            (c->state == DB_READY || c->state == DB_PLACING);
 }
 
+bool copy_is_blank(const struct database *db)
+{
+    const struct copy *c = &db->copy;
+
+    return copy_has_content(c) && db->checksum.pages == 1 && !c->foreign &&
+           !c->record.member && uuid_is_none(&db->follows);
+}
+
 bool copy_awaits_content(const struct database *db)
 {
     const struct copy *c = &db->copy;

@@ -185,6 +185,10 @@ const char *copy_blocked_text(const struct copy *c);
 bool copy_is_watched(const struct database *db);
 /* Returns true if neither this node nor the cluster has content yet. */
 bool copy_awaits_content(const struct database *db);
+/* Returns true if the file has never been a copy and has only its first page,
+ * which leaves no room for a table. A job may own the checksum, so only that
+ * job may ask while the copy is busy. */
+bool copy_is_blank(const struct database *db);
 
 static inline bool copy_has_content(const struct copy *c)
 {

@@ -84,6 +84,8 @@ static struct plan propose(enum copy_action action, const struct copy_facts *f)
 static struct plan plan_unknown_name(const struct copy *c,
                                      const struct copy_facts *f)
 {
+    bool vacant = !copy_has_content(c) || f->blank;
+
     if (f->replica) {
         return copy_has_content(c)
                    ? act_and_poll(ACTION_REPORT_REPLICA, REPORT_US)
@@ -95,10 +97,11 @@ static struct plan plan_unknown_name(const struct copy *c,
     if (c->kind == FILE_ROLLBACK) {
         return convert(c, f);
     }
-    if (!copy_has_content(c) && f->download_due) {
+    if (vacant && f->download_due) {
         return act(ACTION_DOWNLOAD);
     }
-    if (!copy_has_content(c) && (!f->writer_waits || f->awaits_archive)) {
+    if ((vacant && f->awaits_archive) ||
+        (!copy_has_content(c) && !f->writer_waits)) {
         return act(ACTION_WAIT);
     }
     return f->shard_full ? act_and_poll(ACTION_REPORT_SHARD_FULL, REPORT_US)

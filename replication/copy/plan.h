@@ -113,6 +113,7 @@ struct copy_facts {
 
     /* These matter in DB_PLACING and DB_ENROLLING. */
     bool writer_waits;
+    bool blank;          /* The archive may replace the file (copy_is_blank). */
     bool awaits_archive; /* The archive may still supply the content. */
     bool download_due;   /* The archive has it, and a download can begin. */
     bool node_leaving;   /* The node is being removed from the cluster. */

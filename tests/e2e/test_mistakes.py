@@ -2,10 +2,14 @@
 
 import pathlib
 import shutil
+import signal
+import threading
 
 import marmot
 from test_archive_recovery import RecoveryCase
 from test_file_calls import EXPLICIT
+
+import pane
 
 
 class Mistakes(RecoveryCase):
@@ -57,6 +61,73 @@ class Mistakes(RecoveryCase):
         self.assertTrue(marmot.eventually(lambda: list(archive.rglob("*.ltx"))))
         self.flush(node, "a.db")
         self.assertEqual(self.text(), "a")
+
+    def test_a_file_without_tables_does_not_prevent_a_recovery(self):
+        old = self.site(1)
+        for file in "wal.db", "delete.db":
+            self.write(old[1], "a", file)
+        marmot.make_database(old[1].folder / "data/blank.db", "VACUUM")
+        self.flush(old[1], "blank.db")
+        old.stop()
+        new = self.site(3, "-archive-restore", start=False)
+        for node in new[1], new[3]:
+            data = node.folder / "data"
+            data.mkdir()
+            for mode in "wal", "delete":
+                marmot.make_database(data / f"{mode}.db", "VACUUM", journal=mode)
+        marmot.make_database(data / "new.db", "VACUUM")
+        self.start_site(new)
+        for name, before in ("wal", "a"), ("delete", "a"), ("blank", ""), ("new", ""):
+            for node in reversed(new.nodes):
+                self.add(node, f"{name}.db", "b")
+            self.assert_values(new[1], f"{name}.db", before + "bbb")
+
+    def test_a_former_member_does_not_bring_back_a_dropped_database(self):
+        cluster = self.site(3, archives=False)
+        old = cluster[3]
+        for file in "a.db", "b.db":
+            self.add(old, file, "a")
+        old.stop()
+        self.command("drop", "b.db", "-yes", node=cluster[1])
+        new = cluster.add(4, [cluster[1]])
+        data = (old.folder / "data").rename(new.folder / "data")
+        new.start("-db-dir", data).wait_ready()
+        self.assertTrue(marmot.eventually(lambda: list(data.glob("b.db.dropped-*"))))
+        self.add(cluster[1], "b.db", "b")
+        self.assert_values(new, "b.db", "b")
+        self.assert_values(new, "a.db", "a")
+
+    def test_a_backup_of_all_waits_for_databases_that_the_node_has_missed(self):
+        cluster = self.site(3, archives=False)
+        self.add(cluster[3], "a.db", "a")
+        cluster[3].stop()
+        self.add(cluster[1], "b.db", "b")
+        cluster[2].stop()
+        cluster[1].process.send_signal(signal.SIGSTOP)
+        node = cluster[3].start("-db-dir", cluster[3].folder / "data")
+        node.wait_log("started node=3")
+        threading.Timer(0.3, cluster[1].process.send_signal, [signal.SIGCONT]).start()
+        done = pane.command("backup", "-all", self.folder / "all", node=node)
+        # On a slow machine, the node can give up first, and has to report that.
+        if not (self.folder / "all/b.db").exists():
+            self.assertIn("may lack databases", done.stdout)
+
+    def test_subdirectories_stay_replicated_if_the_flag_is_forgotten(self):
+        cluster = self.site(2, "-db-subdirs", archives=False)
+        (cluster[1].folder / "data/s").mkdir()
+        self.add(cluster[1], "s/a.db", "a")
+        cluster[1].stop()
+        cluster.flags.remove("-db-subdirs")
+        cluster[1].start("-db-dir", cluster[1].folder / "data").wait_ready()
+        self.add(cluster[1], "s/b.db", "b")
+        cluster[2].wait_log("ready db=s_2Fb")
+        self.assert_values(cluster[2], "s/b.db", "b")
+
+    def test_an_archive_that_a_database_waits_for_is_not_verified(self):
+        flags = "-archive", self.folder / "missing", "-archive-restore"
+        node = self.cluster(1, start=False, flags=flags)[1].start()
+        node.wait_log("archive_restore_failed")
+        self.command("verify", "-archive", node=node, status=1)
 
     def test_a_recovery_without_db_subdirs_warns(self):
         cluster = self.site(1, "-db-subdirs")

@@ -4,6 +4,7 @@
 #include "node/archive/archiver.h"
 #include "node/catalog/db_group.h"
 #include "node/catalog/detach.h"
+#include "node/catalog/dropped.h"
 #include "node/copy/applier.h"
 #include "node/copy/changed.h"
 #include "node/copy/control/catch_up.h"
@@ -97,7 +98,8 @@ static bool observe(struct node *n, struct database *db)
         db_wake_after(db, REREAD_US);
         return db->m == NULL && !db_group_all_read(n);
     }
-    if (db_group_waits(n, db) || aliases_hold_back(n, db)) {
+    if (db_group_waits(n, db) || aliases_hold_back(n, db) ||
+        dropped_before_join(n, db)) {
         return true;
     }
     return db->m != NULL && db->import == NULL && !locate(n, db);
@@ -109,6 +111,7 @@ static void add_placing_facts(struct node *n, const struct database *db,
     f->writer_waits =
         !list_empty(&db->waiters) || singleton_awaits_database(db);
     f->awaits_archive = database_awaits_archive(db, NULL, 0);
+    f->blank = copy_is_blank(db);
     f->download_due = archiver_download_is_due(db);
     f->node_leaving = n->removed;
     f->shard_full = n->group[db->group].machine.n_dbs >= GROUP_DATABASES_MAX;
