@@ -387,7 +387,7 @@ class Complete(unittest.TestCase):
         known = json.loads(marmot.run([marmot.MARMOT, "help", "-json"]).stdout)
         commands = {one["name"] for one in known["commands"]}
         flags = {one["name"] for one in known["flags"] + known["command_flags"]}
-        flags |= {"from", "db"}  # of recover
+        flags |= {"from", "db", "accept-incomplete"}  # of recover
         suffixes = {"wal", "shm", "journal", "marmot", "marmot-slot", "raft"}
         others = {"timestamp", "w"}  # of Litestream and Puma
         for name, text in self.user_pages().items():
