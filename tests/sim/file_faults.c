@@ -23,6 +23,7 @@
 #include "cli/import_source.h"
 #include "node/import/pending.h"
 #include "tests/sim/guest.h"
+#include "vfs/file/apply_internal.h"
 
 #define PAUSE_MAX_US (2 * SECOND)
 #define JOB_PAUSE_MAX_US SECOND
@@ -140,13 +141,25 @@ void fault_replace(struct file *f, const struct file_state *content)
     check_must_keep(f, content);
 }
 
+/* Returns true if a paused checkpoint has checked the file and will now write
+ * to it. The copier takes no lock, so nothing can protect its pages. */
+static bool is_being_written(const struct file *f)
+{
+    const struct database *db =
+        f->node->alive ? node_db(f->node, f->place) : NULL;
+
+    return db != NULL && db->apply != NULL && db->apply->stamp.writing;
+}
+
 void fault_overwrite(struct file *f, const struct file_state *content)
 {
     note(f, "fault_overwrite", FAULT_OVERWRITE);
     check_tampered(f);
     prepare_if_down(f);
     write_file(f, "", content);
-    check_must_keep(f, content);
+    if (!is_being_written(f)) {
+        check_must_keep(f, content);
+    }
 }
 
 void fault_corrupt(struct file *f, uint32_t page)
