@@ -24,6 +24,8 @@
 #define NEXT_FILE_MS 200
 /* Reading a larger directory for each new file would stall the event loop. */
 #define DIRECTORY_BYTES_MAX 65536
+/* Some file systems do not report the size of a directory in bytes. */
+#define ENTRIES_MAX 4096u
 
 /* Linux refuses a read lease with EAGAIN while the file is open for writing,
  * but only the file's owner may ask. An open during the lease sends a signal,
@@ -73,6 +75,7 @@ static bool has_temporary_sidecar(const char *path)
 {
     const char *file = strrchr(path, '/') + 1;
     char directory[PATH_MAX];
+    unsigned left = ENTRIES_MAX;
     bool has = false;
     struct stat st;
     DIR *dir;
@@ -84,8 +87,8 @@ static bool has_temporary_sidecar(const char *path)
     if (dir == NULL) {
         return false;
     }
-    for (const struct dirent *e = readdir(dir); e != NULL && !has;
-         e = readdir(dir)) {
+    for (const struct dirent *e = readdir(dir); e != NULL && !has && left > 0;
+         e = readdir(dir), left--) {
         has = is_temporary_sidecar(e->d_name, file) &&
               (fstatat(dirfd(dir), e->d_name, &st, AT_SYMLINK_NOFOLLOW) != 0 ||
                llabs(time(NULL) - st.st_ctime) <= ABANDONED_S);

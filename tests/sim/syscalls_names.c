@@ -63,6 +63,7 @@ void syscall_stat(const struct location *at, const struct inode *i,
         .st_ino = UINT32_MAX - at->directory->number,
         .st_nlink = 2,
         .st_mode = S_IFDIR | 0775,
+        .st_size = (off_t)at->directory->n_names * 20, /* as in tmpfs */
         .st_uid = PROGRAM_UID,
         .st_gid = SHARED_GID};
     if (i != NULL) {
