@@ -87,8 +87,8 @@ sim-tenants: $(SCALE)
 
 cluster: $(CLUSTER) $(BUILD)/tests/sim/sim
 
-# The share of the copy's lines that the simulation alone runs, in the directed runs
-# of test_files and in SEEDS random ones. Two of the sources are in switch_ files.
+# The share of the copy's lines that the simulation alone runs, in two directed
+# programs and in SEEDS random runs. Two of the sources are in switch_ files.
 SEEDS ?= 300
 COVERED_DIRS := replication/copy node/copy
 COVERED_SWITCHES := tests/sim/switch_forgetting.c tests/sim/switch_reports.c
@@ -100,15 +100,16 @@ $(BUILD)/coverage/%.o: %.c | $(filter %.a,$(RAFT_LIBS))
 	$(CC) $(CFLAGS) $(QUICK) --coverage -c -o $@ $<
 
 $(BUILD)/coverage/sim: $(BUILD)/obj/tests/sim/sim.o
-$(BUILD)/coverage/test_files: $(BUILD)/obj/tests/cluster/test_files.o
-$(BUILD)/coverage/sim $(BUILD)/coverage/test_files: $(COVERED) \
+COVERING := $(BUILD)/coverage/test_files $(BUILD)/coverage/test_long_readers
+$(COVERING): $(BUILD)/coverage/%: $(BUILD)/obj/tests/cluster/%.o
+$(BUILD)/coverage/sim $(COVERING): $(COVERED) \
     $(filter-out $(call obj,$(COVERED_SWITCHES)),$(CLUSTER_WORLD)) $(call archives,node)
 	$(CC) $(LDFLAGS) --coverage $(CLUSTER_WRAP) -o $@ $(filter %.o,$^) \
 	    $(call archives,node) $(LIBS) -lcmocka
 
-sim-coverage: $(BUILD)/coverage/sim $(BUILD)/coverage/test_files
+sim-coverage: $(BUILD)/coverage/sim $(COVERING)
 	find $(BUILD)/coverage -name '*.gcda' -delete
-	$(BUILD)/coverage/test_files
+	set -e; for program in $(COVERING); do $$program; done
 	$(BUILD)/coverage/sim 1-$(SEEDS) --quiet
 	/usr/bin/python3 tests/sim/coverage.py $(BUILD)/coverage 85 $(COVERED_DIRS)
 

@@ -7,97 +7,16 @@
 
 #include <cmocka.h>
 
-#include "base/log.h"
 #include "node/catalog/commands.h"
 #include "node/copy/changed.h"
 #include "node/copy/member_file.h"
 #include "node/copy/replaced.h"
 #include "node/import/staging.h"
 #include "replication/copy/health.h"
-#include "tests/cluster/pass.h"
+#include "tests/cluster/calm.h"
 #include "tests/sim/file_faults.h"
 #include "tests/sim/guest.h"
 #include "wire/restore.h"
-
-enum { A, B, C };
-
-static struct file *file_of(struct sim *s, unsigned node)
-{
-    return &s->nodes[node].files[0];
-}
-
-static void assert_converges(struct sim *s)
-{
-    pass(s, 2 * SECOND);
-    for (unsigned i = 0; i < 300 && !check_drained(s); i++) {
-        pass(s, 100 * MS);
-    }
-    if (!check_drained(s)) {
-        check_explain(s);
-    }
-    check_kept_at_end(s);
-    pass(s, 0);
-}
-
-static void write_on(struct sim *s, unsigned node, unsigned commits)
-{
-    struct guest *g = s->nodes[node].guests[0];
-
-    for (unsigned i = 0; i < commits; i++) {
-        guest_ask(g);
-    }
-    for (unsigned i = 0; i < 30000 && !guest_is_idle(g); i++) {
-        pass(s, 20 * MS);
-    }
-    assert_true(guest_is_idle(g));
-}
-
-static struct sim *create(unsigned voters, unsigned replicas)
-{
-    struct sim_plan plan = {.seed = 1,
-                            .voters = voters,
-                            .replicas = replicas,
-                            .quiet = true,
-                            .print = getenv("MARMOT_TRACE") != NULL,
-                            .log_entries_keep = 1000,
-                            .log_bytes_keep = 1u << 30};
-    struct sim *s = sim_new(&plan);
-
-    log_set_level(plan.print ? LOG_DEBUG : LOG_ERROR + 1);
-    s->calm = true;
-    s->rest_us = 200;
-    return s;
-}
-
-static struct sim *start(struct sim *s)
-{
-    for (unsigned i = 0; i < s->n_nodes; i++) {
-        node_start(&s->nodes[i]);
-        guests_init(&s->nodes[i]);
-    }
-    pass(s, 5 * SECOND);
-    return s;
-}
-
-/* Node A brings a database, and has committed `commits` transactions to it. */
-static struct sim *cluster(unsigned voters, unsigned commits)
-{
-    struct sim *s = create(voters, 0);
-
-    file_bring_new(file_of(s, A));
-    write_on(start(s), A, commits);
-    assert_converges(s);
-    return s;
-}
-
-/* The node can write again, and all copies agree. */
-static void finish(struct sim *s, unsigned node)
-{
-    assert_converges(s);
-    write_on(s, node, 1);
-    assert_converges(s);
-    sim_free(s);
-}
 
 static bool is_ill(struct sim *s, unsigned node)
 {
@@ -448,58 +367,6 @@ static void an_abandoned_import_does_not_override_a_drop(void **state)
     abandon_an_import_after_a_drop(true);
 }
 
-/* Node B has no writer, so it also appends the stream in batches. */
-static void a_reader_that_never_ends_stops_no_writer(void **state)
-{
-    struct sim *s = cluster(3, 5);
-
-    (void)state;
-    fault_reader(file_of(s, A));
-    write_on(s, A, 600);
-    assert_int_equal(s->report.file_faults[FAULT_READER], 1);
-    reader_end(file_of(s, A));
-    write_on(s, A, 600);
-    finish(s, B);
-}
-
-static void begin_reading(struct sim *s, struct program *reader)
-{
-    assert_true(program_open(reader, file_of(s, B), false));
-    (void)program_begin_read(reader);
-}
-
-/* The readers outlast the writer's own breaks, so the node has to pause it. */
-static void overlapping_readers_do_not_keep_the_wal_growing(void **state)
-{
-    struct sim *s = cluster(3, 5);
-    const struct database *db = node_db(&s->nodes[B], 0);
-    struct guest *writer = s->nodes[A].guests[0];
-    uint32_t frames = 0, longest = 0, backfilled;
-    struct program readers[2] = {0};
-    unsigned older = 0;
-
-    (void)state;
-    begin_reading(s, &readers[0]);
-    begin_reading(s, &readers[1]);
-    while (frames >= longest && frames < 20000) {
-        longest = frames;
-        if (guest_is_idle(writer)) {
-            guest_ask(writer);
-        }
-        pass(s, 20 * MS);
-        apply_frames(db->apply, &frames, &backfilled);
-        if (frames != longest || db->wal.limit.until_us != 0) {
-            program_close(&readers[older]);
-            begin_reading(s, &readers[older]);
-            older = 1 - older;
-        }
-    }
-    assert_in_range(longest, 8000, 18000);
-    program_close(&readers[0]);
-    program_close(&readers[1]);
-    finish(s, A);
-}
-
 /* `marmot restore` holds the write lock while it asks the node. */
 static void a_staged_restore_replaces_all_copies(void **state)
 {
@@ -712,8 +579,6 @@ int main(void)
         cmocka_unit_test(a_file_follows_the_log_only_with_its_member_file),
         cmocka_unit_test(an_import_saves_what_each_node_had),
         cmocka_unit_test(an_abandoned_import_does_not_override_a_drop),
-        cmocka_unit_test(a_reader_that_never_ends_stops_no_writer),
-        cmocka_unit_test(overlapping_readers_do_not_keep_the_wal_growing),
         cmocka_unit_test(a_staged_restore_replaces_all_copies),
         cmocka_unit_test(a_file_that_arrives_is_enrolled),
         cmocka_unit_test(a_file_becomes_the_first_commit_of_an_empty_database),
