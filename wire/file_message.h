@@ -1,5 +1,5 @@
-/* EXTENSION_FILES: what nodes tell each other about a program's rename or
- * delete (docs/FORMATS.md). The catalog does not depend on these messages. */
+/* EXTENSION_FILES: what nodes tell each other about a program's file
+ * calls (docs/FORMATS.md). The catalog does not depend on these messages. */
 #ifndef WIRE_FILE_MESSAGE_H
 #define WIRE_FILE_MESSAGE_H
 
@@ -10,7 +10,12 @@
 enum file_message_kind {
     FILE_MESSAGE_QUERY = 1, /* The receiver confirms if its disk shows this. */
     FILE_MESSAGE_CONFIRM,   /* It repeats the query's fields. */
-    FILE_MESSAGE_RMDIR      /* A program has removed the directory `path`. */
+    FILE_MESSAGE_RMDIR,     /* A program has removed the directory `path`. */
+    /* A program wants to create `path`. `db` is a random request id. The two
+     * answers repeat the fields. */
+    FILE_MESSAGE_LOOKUP,
+    FILE_MESSAGE_ABSENT,   /* The sender has no such file to import. */
+    FILE_MESSAGE_IMPORTING /* The sender is importing its file. */
 };
 
 struct file_message {

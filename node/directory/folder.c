@@ -30,6 +30,7 @@
 #include "node/core/work.h"
 #include "node/directory/folder_attach.h"
 #include "node/directory/folder_claim.h"
+#include "node/directory/folder_lookup.h"
 #include "node/directory/folder_walk.h"
 #include "node/directory/location.h"
 #include "node/directory/move_journal.h"
@@ -324,22 +325,17 @@ static void walk_if_due(struct folder *f)
 
 /* ---- requests of programs and of the cluster ----------------------------- */
 
-static void on_request(void *arg, const char *file, char *refusal, size_t size)
+static void on_request(void *arg, const char *file, int reply)
 {
     struct folder *f = arg;
-    char why[FOLDER_WHY_BYTES] = "";
-    int rv;
 
     if (f->node->stopping) {
-        return;
-    }
-    if (file[0] == '/') {
+        folder_news_answer(reply, "");
+    } else if (file[0] == '/') {
         location_directory_removed(f->node, file + 1);
-        return;
-    }
-    rv = folder_consider(f, file, BY_PROGRAM, why);
-    if (rv == ERR_MISMATCH || rv == ERR_FULL) {
-        snprintf(refusal, size, "%s", why);
+        folder_news_answer(reply, "");
+    } else {
+        folder_lookup_begin(f, file, reply);
     }
 }
 
@@ -551,6 +547,7 @@ static struct folder *folder_new(struct node *n)
     f->scan_timer.data = f->tick_timer.data = f->walk.work.data = f;
     f->news = (struct folder_news){
         .dir = n->options->db_dir, .request = on_request, .arg = f};
+    list_init(&f->lookups);
     folder_queue_init(&f->changed);
     folder_queue_init(&f->skipped);
     folder_queue_init(&f->unhosted);
@@ -615,6 +612,7 @@ void folder_close(struct node *n)
     if (f == NULL) {
         return;
     }
+    folder_lookup_close(f);
     n->folder = NULL;
     atomic_store(&f->walk.cancelled, true);
     f->closing = f->walk.running;

@@ -112,8 +112,7 @@ static const char *content_refusal(enum folder_content content)
     }
 }
 
-/* A scan must not attach what rsync and similar tools are about to rename. */
-static bool is_hidden(const char *file)
+bool folder_is_hidden(const char *file)
 {
     return file[0] == '.' || strstr(file, "/.") != NULL;
 }
@@ -149,7 +148,7 @@ static const char *state_refusal(struct folder *f, const char *file,
                "user access (chmod g+rw), and check the node's limit of open "
                "files";
     }
-    if (source == BY_SCAN && is_hidden(file)) {
+    if (source == BY_SCAN && folder_is_hidden(file)) {
         return "it is a hidden file. It is replicated once a program opens it "
                "for writing through the library";
     }

@@ -25,6 +25,7 @@ struct folder {
     uv_poll_t events;
     uv_timer_t scan_timer, tick_timer;
     struct folder_news news;
+    struct list lookups;          /* folder_lookup.c owns these requests. */
     unsigned closing;             /* handles and walks that have yet to end */
     struct folder_queue changed;  /* files to examine soon */
     bool overflowed;              /* Some changes are not in that queue. */
@@ -57,6 +58,9 @@ void folder_path_of(const struct folder *f, const char *file,
 
 /* Returns why a file of this name cannot be replicated, or NULL. */
 const char *folder_name_refusal(const struct folder *f, const char *file);
+
+/* A scan must not attach what rsync and similar tools are about to rename. */
+bool folder_is_hidden(const char *file);
 
 /* Returns the database at this path, or NULL. */
 struct database *folder_database_of(const struct folder *f, const char *file);

@@ -25,10 +25,13 @@
 #define AT_ONCE 64
 
 /* The descriptor comes from a program, and must not block the loop. */
-static void answer(int fd, const char *why)
+void folder_news_answer(int fd, const char *why)
 {
     struct stat st;
 
+    if (fd < 0) {
+        return;
+    }
     if (why[0] != '\0' && fstat(fd, &st) == 0 && S_ISFIFO(st.st_mode) &&
         fcntl(fd, F_SETFL, O_NONBLOCK) == 0) {
         (void)!write(fd, why, strlen(why));
@@ -48,7 +51,7 @@ static void log_refusal(struct folder_news *news, const char *name)
 /* Handles one datagram. Returns false if there is nothing more to read. */
 static bool take_one(struct folder_news *news)
 {
-    char name[PATH_MAX], why[512] = "";
+    char name[PATH_MAX];
     int reply = -1;
     ssize_t len =
         fd_receive(news->fd, name, sizeof name - 1, MSG_DONTWAIT, &reply);
@@ -58,12 +61,10 @@ static bool take_one(struct folder_news *news)
     }
     name[len] = '\0';
     if (strlen(name) == (size_t)len) {
-        news->request(news->arg, name, why, sizeof why);
+        news->request(news->arg, name, reply);
     } else {
         log_refusal(news, name);
-    }
-    if (reply >= 0) {
-        answer(reply, why);
+        folder_news_answer(reply, "");
     }
     return true;
 }

@@ -7,9 +7,8 @@
 
 #include "node/sessions/refusal_log.h"
 
-/* Writes to `why` only if the file is refused. */
-typedef void folder_request(void *arg, const char *file, char *why,
-                            size_t size);
+/* It must pass `reply` to folder_news_answer(), now or later. */
+typedef void folder_request(void *arg, const char *file, int reply);
 
 struct folder_news {
     uv_poll_t poll;
@@ -24,6 +23,8 @@ struct folder_news {
 /* Set `dir`, `request` and `arg` first. Logs a failure; the node then finds
  * databases by scanning only. */
 void folder_news_open(struct folder_news *news, uv_loop_t *loop);
+/* Closes `fd`, which may be -1. `why` is empty unless the file is refused. */
+void folder_news_answer(int fd, const char *why);
 /* Recreates the socket if it was moved or deleted. Call this periodically. */
 void folder_news_repair(struct folder_news *news);
 /* The caller closes `poll` first, if its `data` is set. */

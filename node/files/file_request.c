@@ -11,6 +11,7 @@
 #include "base/probe.h"
 #include "node/core/catalog.h"
 #include "node/core/catalog_change.h"
+#include "node/directory/folder_lookup.h"
 #include "node/directory/folder_peers.h"
 #include "node/directory/location.h"
 #include "node/files/file_check.h"
@@ -284,6 +285,8 @@ void file_requests_receive(struct node *n, uint64_t peer, const void *body,
         note_confirmation(n, peer, &m);
     } else if (m.kind == FILE_MESSAGE_RMDIR) {
         location_remove_directory(n, m.path);
+    } else if (m.kind >= FILE_MESSAGE_LOOKUP) {
+        folder_lookup_receive(n, peer, &m);
     } else if (is_in_catalog(n, &m) && is_applied(n, &m)) {
         m.kind = FILE_MESSAGE_CONFIRM;
         (void)folder_peers_send(n, peer, &m);

@@ -1,9 +1,11 @@
 """Random file operations on random hosts, compared with one plain directory.
 
 After each operation, the calling host must show the plain directory's databases at
-once, and the other hosts after a short time (permitted.py, item 1).
+once, and the other hosts after a short time (permitted.py, item 1). A write to a
+new copy follows without that wait.
 """
 
+import itertools
 import random
 
 import marmot
@@ -65,6 +67,9 @@ class Generator:
         if source in self.files:
             self.emit("copy", source, target)
             self.files.add(target)
+            if self.random.random() < 0.5:
+                self.node = self.random.choice(NODES)
+                self.write(target)
 
     def deliver(self):
         name = self.random.choice(NAMES)
@@ -145,6 +150,14 @@ def expand(call, method):
     return [(call.operation, name, *rest)]
 
 
+def writes_to_copy(call, following):
+    return (
+        following is not None
+        and (call.operation, following.operation) == ("copy", "write")
+        and call.arguments[1] == following.arguments[0]
+    )
+
+
 class Comparison:
     """One run of a script, with the attributes of comparison.Comparison."""
 
@@ -154,8 +167,11 @@ class Comparison:
         self.prefix = testbed.begin_run(seed)
         self.plain = Plain(testbed, method, self.prefix)
         try:
-            for call in script.body:
-                if difference := self.execute(call) or self.compare_hosts(call):
+            for call, following in itertools.pairwise([*script.body, None]):
+                difference = self.execute(call)
+                if not difference and not writes_to_copy(call, following):
+                    difference = self.compare_hosts(call)
+                if difference:
                     self.differences.append(difference)
                     break
         except ExecutionError as error:
@@ -207,6 +223,11 @@ class Comparison:
 
     def compare_hosts(self, call):
         expected = self.view(self.testbed.plain, call)
+        # A read-only dump leaves sidecars, which would make rmdir fail.
+        for wal in self.testbed.plain.glob(f"{self.prefix}*/*-wal"):
+            if wal.stat().st_size == 0:
+                wal.unlink()
+                wal.with_suffix(".db-shm").unlink(missing_ok=True)
         caller = call.connection.node
         for node in sorted(NODES, key=lambda node: node != caller):
             directory = self.testbed.directory(node)
