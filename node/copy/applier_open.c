@@ -14,6 +14,7 @@
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "base/out_of_memory.h"
+#include "base/probe.h"
 #include "base/sidecar.h"
 #include "node/copy/socket_path.h"
 #include "node/core/job.h"
@@ -81,6 +82,7 @@ struct open_job {
     bool convert;
     bool brought; /* A program made the file, and the cluster may import it. */
     bool expendable; /* A malformed file may be saved and fetched again. */
+    bool truncated;  /* The file is shorter than its header says. */
     /* A malformed file was saved under this name; or "". */
     char aside[PATH_MAX];
     enum file_kind kind;
@@ -106,6 +108,19 @@ static int convert(struct open_job *o)
     return rv == 0 ? file_classify(path, &o->kind, &o->page_size) : rv;
 }
 
+/* A rollback journal can explain missing pages. The header of a file without
+ * one is read again, because a commit may have ended meanwhile. */
+static bool is_truncated(const char *path, enum file_kind kind)
+{
+    char journal[PATH_MAX + 32];
+
+    sidecar_path(journal, sizeof journal, path, SIDECAR_JOURNAL);
+    return (kind == FILE_WAL || kind == FILE_ROLLBACK) &&
+           !file_is_whole(path) &&
+           (kind == FILE_WAL || probe_path(journal) == ERR_NOT_FOUND) &&
+           !file_is_whole(path);
+}
+
 static int open_file(struct open_job *o)
 {
     const char *path = o->job.db->path;
@@ -114,6 +129,10 @@ static int open_file(struct open_job *o)
     rv = rv != 0 ? rv : file_classify(path, &o->kind, &o->page_size);
     if (rv == 0 && o->kind == FILE_ROLLBACK && o->convert) {
         rv = convert(o);
+    }
+    if (rv == 0 && o->brought && is_truncated(path, o->kind)) {
+        o->truncated = true;
+        return ERR_CORRUPT;
     }
     if (rv == 0 && o->kind == FILE_WAL) {
         rv = apply_open(path, &o->apply);
@@ -242,11 +261,18 @@ static void report_forbidden(struct database *db)
     }
 }
 
-static void report_unreadable(struct node *n, struct database *db, int rv)
+static void report_unreadable(const struct open_job *o)
 {
+    struct database *db = o->job.db;
     char why[PATH_MAX + 256];
+    int rv = o->job.rv;
 
-    if (rv != 0) {
+    if (o->truncated) {
+        snprintf(why, sizeof why,
+                 "%s is shorter than its header says. Copy it again with its "
+                 "-wal, or move it away to fetch the cluster's copy",
+                 db->path);
+    } else if (rv != 0) {
         snprintf(why, sizeof why, "cannot open %s: %s", db->path, err_str(rv));
     } else {
         snprintf(why, sizeof why,
@@ -256,7 +282,7 @@ static void report_unreadable(struct node *n, struct database *db, int rv)
                  db->path);
     }
     if (copy_open_failed(db, BLOCKED_UNREADABLE, why)) {
-        applier_refused(n, db);
+        applier_refused(o->job.node, db);
     }
 }
 
@@ -282,7 +308,7 @@ static void open_failed(struct open_job *o)
         if (db->copy.state != DB_RESTORING) {
             applier_release(db); /* The next attempt opens the path. */
         }
-        report_unreadable(o->job.node, db, rv);
+        report_unreadable(o);
     }
 }
 

@@ -47,6 +47,17 @@ with open("b.db-wal", "wb") as log, open("../wal-wal", "rb") as source:
     log.write(source.read())""")
         self.assertRows("b.db", 300)
 
+    def test_an_unfinished_copy_is_saved_and_never_imported(self):
+        self.network.set("far", self.network.links(1), latency=0.02)
+        first_page = self.path("../template").read_bytes()[:4096]
+        names = [f"{i}.db" for i in range(4)]
+        for name in names:
+            self.path(name, 3).write_bytes(first_page)
+            self.program(f"build('{name}', 1).close()")
+        for name in names:
+            self.assertRows(name, 1)
+            self.assertTrue(list(self.path("", 3).glob(f"{name}.before-marmot-*")))
+
     def test_another_kind_of_file_or_a_silent_voter_does_not_block_a_name(self):
         self.path("b.db", 3).write_text("notes")
         self.program("build('b.db', 1).close()")
