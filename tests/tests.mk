@@ -224,10 +224,16 @@ model:
 
 # A libFuzzer program a decoder, over the layers below and with sanitizers.
 FUZZ_SECONDS ?= 60
-$(BUILD)/fuzz/%: tests/fuzz/%.c $(filter-out cdc/rows/columns.c,$(call sources,base wire cdc/rows)) pane/access.c pane/route.c consensus/store/store_record.c
+FUZZ_FLAGS = $(CFLAGS) -Wno-everything -O1 -fsanitize=fuzzer,address,undefined
+FUZZED := $(patsubst %.c,$(BUILD)/fuzz/obj/%.o,pane/access.c pane/route.c \
+    consensus/store/store_record.c $(filter-out cdc/rows/columns.c,$(call sources,base wire cdc/rows)))
+
+$(FUZZED): $(BUILD)/fuzz/obj/%.o: %.c | $(filter %.a,$(RAFT_LIBS))
 	@mkdir -p $(@D)
-	clang $(filter-out -MMD -MP,$(CFLAGS)) -Wno-everything -O1 \
-	    -fsanitize=fuzzer,address,undefined -o $@ $^ \
+	clang $(FUZZ_FLAGS) -c -o $@ $<
+
+$(FUZZ): $(BUILD)/fuzz/%: tests/fuzz/%.c $(FUZZED)
+	clang $(filter-out -MMD -MP,$(FUZZ_FLAGS)) -o $@ $^ \
 	    $(RAFT_LIBS) $(shell pkg-config --libs libuv liblz4 libcrypto)
 
 $(BUILD)/fuzz/fuzz_s3_xml: archive/s3_xml.c
