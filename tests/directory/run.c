@@ -123,19 +123,33 @@ static void on_answer(void *arg, uint32_t result, const char *text)
     *(uint32_t *)arg = result;
 }
 
+/* Even in a quiet cluster, a follower may still be waiting for a snapshot. */
+static struct machine *newest_machine(struct run *r, unsigned shard)
+{
+    struct node *newest = &r->sim->nodes[0].node;
+
+    for (unsigned i = 1; i < NODES; i++) {
+        struct node *n = &r->sim->nodes[i].node;
+
+        if (groups_applied(n->groups, shard) >
+            groups_applied(newest->groups, shard)) {
+            newest = n;
+        }
+    }
+    return &newest->group[shard].machine;
+}
+
 /* Finds the outcome of a call whose result was lost. `target` may be "". */
 static bool took_effect(struct run *r, const struct uuid *db,
                         const char *target)
 {
-    struct node *n = &r->sim->nodes[0].node;
-
     r->counts->unknown++;
     if (!await_quiet(r)) {
         return false;
     }
     for (unsigned g = 0; g < SIM_SHARDS; g++) {
         const struct machine_db *m =
-            machine_find_uuid(&n->group[g].machine, db);
+            machine_find_uuid(newest_machine(r, g), db);
 
         if (m != NULL) {
             return target[0] != '\0' &&
