@@ -237,14 +237,18 @@ bool db_group_all_read(const struct node *n)
     return true;
 }
 
-/* Returns true if the database has left a shard, and this node has not yet read
- * the outcome in the destination's log. */
+/* Returns true if the database is leaving or has left a shard, and this node
+ * has not yet read the outcome. A snapshot can show the database already frozen
+ * for its next move, and is_later() cannot order two such states. */
 static bool is_awaited(const struct node *n, const struct uuid *uuid)
 {
     for (unsigned i = 0; i < n->options->shards; i++) {
         const struct moves *v = &n->group[i].machine.moves;
         const struct move_left *left = moves_left(v, uuid);
         const struct move_decided *d;
+        if (v->active && uuid_equal(&v->db, uuid)) {
+            return true;
+        }
         if (left == NULL) {
             continue;
         }
