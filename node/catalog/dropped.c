@@ -106,9 +106,19 @@ static bool has_been_in_use(const struct copy *c)
            c->fetch.installed_us != 0;
 }
 
+/* Returns true if the file is a copy of a database that was dropped earlier,
+ * and has only stayed because an import was going to replace it. */
+static bool was_spared_for_import(struct node *n, const struct database *db)
+{
+    return db->import != NULL && db->since_start &&
+           !uuid_is_none(&db->files.disregarded) &&
+           member_file_is_of_cluster(n, db);
+}
+
 void dropped_now(struct node *n, struct database *db)
 {
-    bool foreign = !has_its_content(db) || awaits_first_install(db);
+    bool foreign = (!has_its_content(db) && !was_spared_for_import(n, db)) ||
+                   awaits_first_install(db);
 
     /* A database that has moved can be in use before this log has been read.
      * The file of a large import stays, to be enrolled next. */

@@ -367,6 +367,35 @@ static void an_abandoned_import_does_not_override_a_drop(void **state)
     abandon_an_import_after_a_drop(true);
 }
 
+/* Node B misses the first drop, and its import waits for disk space. */
+static void a_second_drop_cancels_an_import_and_saves_the_old_file(void **state)
+{
+    struct sim *s = cluster(3, 5);
+    struct file_state other;
+    char why[TEXT_MAX];
+
+    (void)state;
+    pages_fill(s, &other);
+    node_kill(&s->nodes[B], false);
+    fault_import(file_of(s, B), sim_places[0], &other);
+    pass(s, 5 * SECOND);
+    assert_int_equal(
+        commands_drop(&s->nodes[A].node, "shops", NULL, why, sizeof why), 0);
+    pass(s, 2 * SECOND);
+    write_on(s, A, 1);
+    node_start(&s->nodes[B]);
+    while (!node_db(&s->nodes[B], 0)->copy.scanned) {
+        pass(s, 100);
+    }
+    fault_disk_full(file_of(s, B), 8 * SECOND);
+    pass(s, 5 * SECOND);
+    assert_int_equal(
+        commands_drop(&s->nodes[A].node, "shops", NULL, why, sizeof why), 0);
+    pass(s, 10 * SECOND);
+    assert_int_equal(file_now(file_of(s, B))->pages, 0);
+    finish(s, B);
+}
+
 /* `marmot restore` holds the write lock while it asks the node. */
 static void a_staged_restore_replaces_all_copies(void **state)
 {
@@ -579,6 +608,8 @@ int main(void)
         cmocka_unit_test(a_file_follows_the_log_only_with_its_member_file),
         cmocka_unit_test(an_import_saves_what_each_node_had),
         cmocka_unit_test(an_abandoned_import_does_not_override_a_drop),
+        cmocka_unit_test(
+            a_second_drop_cancels_an_import_and_saves_the_old_file),
         cmocka_unit_test(a_staged_restore_replaces_all_copies),
         cmocka_unit_test(a_file_that_arrives_is_enrolled),
         cmocka_unit_test(a_file_becomes_the_first_commit_of_an_empty_database),
