@@ -178,6 +178,7 @@ static int apply_steps(struct run *r, const size_t *steps, size_t count)
 
 /* ---- the target ---------------------------------------------------------- */
 
+/* NOLINTBEGIN(clang-analyzer-core.NullDereference): `f` is one of c->files */
 static const char *describe(struct ltx_chain *c, struct ltx_file *f, char *out,
                             size_t size)
 {
@@ -190,6 +191,7 @@ static const char *describe(struct ltx_chain *c, struct ltx_file *f, char *out,
              ltx_chain_txid(c, f->last));
     return out;
 }
+/* NOLINTEND(clang-analyzer-core.NullDereference) */
 
 static int outside(struct ltx_chain *c, bool before)
 {

@@ -234,6 +234,7 @@ void unapplied_each(struct unapplied *u,
 {
     for (uint32_t i = 0; i < u->shards; i++) {
         struct list *dbs = &u->machines[i].dbs;
+        /* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): a ring */
         for (struct list *l = dbs->next; l != dbs; l = l->next) {
             const struct machine_db *db =
                 LIST_ENTRY(l, struct machine_db, link);

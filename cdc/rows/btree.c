@@ -75,7 +75,7 @@ static int record_read_place(const struct btree_page *page, const uint8_t *at,
 
     at = varint_read(at, end, &c->len);
     if (at != NULL && page->kind == BTREE_TABLE_LEAF) {
-        uint64_t rowid;
+        uint64_t rowid = 0;
         at = varint_read(at, end, &rowid);
         c->rowid = (int64_t)rowid;
     }

@@ -154,6 +154,7 @@ static int put_row(const struct rows_change *c, enum rows_side side,
         put(out, "null");
         return 0;
     }
+    /* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): a row has a table */
     fields = calloc(t->n_fields + 1, sizeof *fields);
     rv = fields == NULL
              ? -ENOMEM

@@ -12,11 +12,11 @@ int store_paths_init(struct store_paths *p, const char *directory,
 {
     static const char *const names[] = {"store.db", "store.db-wal",
                                         "store.ring"};
+    unsigned count = has_ring ? 3 : 2;
 
-    *p = (struct store_paths){0};
+    *p = (struct store_paths){.count = count};
     snprintf(p->directory, sizeof p->directory, "%s", directory);
-    p->count = has_ring ? 3 : 2;
-    for (unsigned i = 0; i < p->count; i++) {
+    for (unsigned i = 0; i < count; i++) {
         struct store_path *file = &p->files[i];
         struct stat st;
 

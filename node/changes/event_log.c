@@ -138,7 +138,7 @@ static int open_newest(struct event_log *l, uint64_t first,
                        struct rows_place *end)
 {
     char path[PATH_MAX];
-    struct stat st;
+    struct stat st = {0};
     int rv = path_of(l, first, path);
     int fd = rv != 0 ? -1 : open(path, O_RDWR | O_APPEND | O_CLOEXEC);
     void *bytes = NULL;

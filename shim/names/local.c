@@ -163,13 +163,16 @@ enum sidecar_state local_sidecar_state(const char *path)
 int local_check_unlink(const char *path)
 {
     char *directory = local_sibling(path, ".");
-    int rv = directory != NULL && faccessat(AT_FDCWD, directory, W_OK | X_OK,
-                                            AT_EACCESS) == 0
-                 ? 0
-                 : -errno;
     struct stat in, file;
     uid_t user = geteuid();
+    int rv = 0;
 
+    if (directory == NULL) {
+        return -ENOMEM;
+    }
+    if (faccessat(AT_FDCWD, directory, W_OK | X_OK, AT_EACCESS) != 0) {
+        rv = -errno;
+    }
     if (rv == 0 && user != 0 && stat(directory, &in) == 0 &&
         (in.st_mode & S_ISVTX) != 0 && in.st_uid != user &&
         lstat(path, &file) == 0 && file.st_uid != user) {

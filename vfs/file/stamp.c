@@ -40,10 +40,11 @@ static bool read_shape(const struct apply *a, struct stamp_shape *out)
     sqlite3_int64 size = 0;
     int rc = db->pMethods->xFileSize(db, &size);
 
-    if (rc == SQLITE_OK) {
-        rc = db->pMethods->xRead(db, out->header, sizeof out->header, 0);
-    }
     out->size = size;
+    if (rc != SQLITE_OK) {
+        return false;
+    }
+    rc = db->pMethods->xRead(db, out->header, sizeof out->header, 0);
     return rc == SQLITE_OK || rc == SQLITE_IOERR_SHORT_READ;
 }
 
