@@ -172,8 +172,10 @@ static bool start_import(struct folder *f, const char *file)
     const struct database *db;
 
     folder_path_of(f, file, path);
-    if (!is_eligible(f, file) || !has_content(f, file) ||
-        !file_is_whole(path)) {
+    if (!is_eligible(f, file) || !has_content(f, file)) {
+        return false;
+    }
+    if (folder_database_of(f, file) == NULL && !file_is_whole(path)) {
         return false;
     }
     if (folder_consider(f, file, BY_SCAN, why) == ERR_BUSY) {

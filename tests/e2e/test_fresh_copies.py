@@ -2,6 +2,7 @@
 
 import signal
 
+import marmot
 import tenants
 from proxy import Network
 from test_file_calls import EXPLICIT, DirectoryCase, plain_file
@@ -33,6 +34,15 @@ class FreshCopies(DirectoryCase):
             with self.subTest(copy):
                 self.program(f"{copy}; build('{self.path(name, 2)}', 1).close()")
                 self.assertRows(name, rows + 1)
+
+    def test_a_writer_on_another_host_waits_while_a_large_copy_is_scanned(self):
+        large = "CREATE TABLE t(a); INSERT INTO t VALUES(zeroblob(50000000))"
+        marmot.make_database(
+            str(self.path("../large")), f"PRAGMA page_size = 512; {large}"
+        )
+        there = self.path("s/b.db", 2)
+        self.program(f"shutil.copy('../large', 's/b.db'); build('{there}', 1).close()")
+        self.assertRows("s/b.db", 2)
 
     def test_the_name_is_locked_during_a_long_import(self):
         self.program(f"""
