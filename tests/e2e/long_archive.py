@@ -441,6 +441,8 @@ class Litestream(Long):
 
 
 class Speed(Long):
+    alone = True
+
     def test_commit_rate(self):
         """Each measurement spans two default intervals of the archive."""
         self.use_s3()

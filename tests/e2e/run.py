@@ -208,7 +208,11 @@ def main(patterns):
     workers = int(os.environ.get("MARMOT_E2E_WORKERS", 1 if patterns else 6))
     started = time.monotonic()
     if workers > 1:
-        passed, failed, skipped = run_side_by_side(apart(chosen), workers)
+        # A class that measures speed says `alone = True`, and runs last.
+        alone = [test for test in chosen if getattr(test, "alone", False)]
+        others = [test for test in chosen if test not in alone]
+        counts = run_side_by_side(apart(others), workers), run_tests(alone)
+        passed, failed, skipped = map(sum, zip(*counts))
     else:
         passed, failed, skipped = run_tests(chosen)
     print(f"e2e: {passed} passed, {failed} failed, {skipped} skipped "
