@@ -40,6 +40,15 @@ static void on_revoked(struct copy_request *request, int rv)
     end_with(read_of(request), rv);
 }
 
+static void on_delayed(struct copy_request *request)
+{
+    struct consistent_read *r = read_of(request);
+
+    if (r->delayed != NULL) {
+        r->delayed(r);
+    }
+}
+
 static bool on_granted(struct copy_request *request)
 {
     struct consistent_read *r = read_of(request);
@@ -78,6 +87,8 @@ void consistent_read_begin(struct node *n, struct database *db,
     r->work.data = r;
     r->request = (struct copy_request){.granted = on_granted,
                                        .revoked = on_revoked,
+                                       .delayed = on_delayed,
+                                       .awaits_job = r->awaits_job,
                                        .finite = r->finite,
                                        .beside_writer = r->beside_writer};
     copy_acquire(db, r->before_log ? ACCESS_SCANNED : ACCESS_SNAPSHOT,

@@ -17,10 +17,13 @@ struct consistent_read {
      * been closed. `rv` is 0 after consistent_read_end(), ERR_FULL if the gate
      * granted nothing in time, and ERR_CLOSED if the gate revoked the read. */
     void (*closed)(struct consistent_read *r, int rv);
+    /* The read still waits for a job. This callback may be NULL. */
+    void (*delayed)(struct consistent_read *r);
     /* If `check_count` is not 0, these pages are read through `source`, which
      * checks their hashes. Otherwise all pages are read through `reader`. */
     uint32_t check_first, check_count;
     bool finite;        /* See struct copy_request. */
+    bool awaits_job;    /* The same. */
     bool beside_writer; /* The same; `check_count` must be 0. */
     bool before_log; /* The read may begin before the node has read its log. */
 

@@ -46,6 +46,14 @@ static struct scan *scan_of(struct consistent_read *r)
     return LIST_ENTRY(r, struct scan, read);
 }
 
+/* The requester gives up on a node that stays silent. */
+static void tell_progress(struct consistent_read *r)
+{
+    struct scan *s = scan_of(r);
+
+    tell(r->node, s->peer, r->db->group, &s->answer);
+}
+
 static void on_closed(struct consistent_read *r, int rv)
 {
     struct scan *s = scan_of(r);
@@ -97,7 +105,7 @@ static void chunk_done(struct consistent_read *r, int rv)
         consistent_read_end(r);
         return;
     }
-    tell(r->node, s->peer, r->db->group, a);
+    tell_progress(r);
     consistent_read_run(r, run_chunk, chunk_done);
 }
 
@@ -131,6 +139,8 @@ static void begin(struct node *n, uint64_t peer, unsigned group,
     s->answer = answer;
     s->read.opened = on_opened;
     s->read.closed = on_closed;
+    s->read.delayed = tell_progress;
+    s->read.awaits_job = true;
     s->read.check_first = 1;
     s->read.check_count = UINT32_MAX;
     s->read.finite = true;

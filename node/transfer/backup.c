@@ -140,6 +140,7 @@ int backup_open(struct node *n, const char *name, void (*wake)(void *arg),
     b->next = 1;
     b->read.opened = on_opened;
     b->read.closed = on_closed;
+    b->read.awaits_job = true;
     b->read.beside_writer = true;
     b->read.before_log = is_survivor(catalog_find(n, name));
     n->n_backups++;

@@ -148,6 +148,7 @@ void copy_acquire(struct database *db, enum copy_access access,
     ASSERT(r->granted != NULL && r->revoked != NULL);
     begin_request(db, access, r);
     r->since_us = db_now(db);
+    r->until_us = r->since_us + GATE_PATIENCE_US;
     list_push(&db->copy_rw.gate.queue, &r->link);
     db_wake(db);
 }
@@ -185,6 +186,19 @@ static bool can_grant(struct database *db, const struct copy_request *r)
             db->copy.gate.job == NULL && has_known_version(db));
 }
 
+static void expire(struct database *db, struct copy_request *r)
+{
+    if (!r->awaits_job || db->copy.gate.job == NULL ||
+        db_now(db) - r->since_us > GATE_JOB_PATIENCE_US) {
+        r->revoked(r, ERR_FULL);
+        return;
+    }
+    r->until_us = db_now(db) + GATE_PATIENCE_US;
+    if (r->delayed != NULL) {
+        r->delayed(r);
+    }
+}
+
 void gate_step(struct database *db)
 {
     struct list *queue = &db->copy_rw.gate.queue;
@@ -195,8 +209,8 @@ void gate_step(struct database *db)
         if (can_grant(db, r) && r->granted(r)) {
             list_remove(l);
             enter(db, r);
-        } else if (db_now(db) - r->since_us > GATE_PATIENCE_US) {
-            r->revoked(r, ERR_FULL);
+        } else if (db_now(db) > r->until_us) {
+            expire(db, r);
         }
     }
     if (!list_empty(queue)) {

@@ -18,6 +18,8 @@
 
 /* A queued request fails after this time. */
 #define GATE_PATIENCE_US 5000000u
+/* A job that runs for longer than this is probably stuck on the disk. */
+#define GATE_JOB_PATIENCE_US 300000000u
 
 struct database;
 
@@ -51,12 +53,17 @@ struct copy_request {
     /* The reader is also granted while a session has the write lock. `granted`
      * must then check that its snapshot does not have the session's commit. */
     bool beside_writer;
+    /* The request waits for a long job, such as a large checkpoint. Meanwhile
+     * `delayed`, which may be NULL, is called once per GATE_PATIENCE_US. */
+    bool awaits_job;
+    void (*delayed)(struct copy_request *r);
 
     /* The remaining fields belong to the gate. `db` is NULL when released. */
     struct database *db;
     struct list link;
     enum copy_access access;
     uint64_t since_us;   /* It was queued or granted at this time. */
+    uint64_t until_us;   /* A queued request expires after this time. */
     bool admits_appends; /* See copy_admit_appends(). */
 };
 

@@ -1,10 +1,12 @@
 """Commits continue while the disk is busy with a checkpoint."""
 
 import struct
+from concurrent.futures import ThreadPoolExecutor
 
 import marmot
 from failpoints import ALL, INSERT, FailCase
 from marmot import eventually
+from pane import command
 from test_group_commit import chained
 
 FILL = """WITH RECURSIVE n(i) AS (VALUES(1) UNION ALL SELECT i + 1 FROM n LIMIT 1100)
@@ -41,6 +43,19 @@ class StalledCheckpoint(FailCase):
             node.kill()
             self.start_again(node)
         self.assertWhole(cluster, set(rows))
+
+    def test_backup_and_verify_wait_for_the_checkpoint(self):
+        cluster, _ = self.stall("checkpoint.bulk:1", delay_ms=12000)
+        backup = cluster.folder / "backup.db"
+        with ThreadPoolExecutor() as pool:
+            for done in pool.map(
+                lambda words: command(*words, node=cluster[1]),
+                [("verify", "main"), ("backup", "main", backup)],
+            ):
+                with self.subTest(done.args[1]):
+                    self.assertEqual(done.returncode, 0, done.stdout)
+        count = "SELECT count(*) FROM wide"
+        self.assertEqual(marmot.read_plain(str(backup), count), [(1100,)])
 
     def test_group_commit_continues_while_the_file_is_synced(self):
         cluster, writer = self.stall("checkpoint.bulk:1")

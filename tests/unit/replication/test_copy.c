@@ -290,6 +290,22 @@ static void a_request_that_waits_too_long_fails(void **state)
     assert_true(gate_is_idle(&w->db.copy.gate));
 }
 
+static void a_request_awaits_a_long_job_but_not_a_stuck_one(void **state)
+{
+    struct world *w = *state;
+    struct user job, reader;
+
+    guest_unlock(w, guest_owner(w), UNLOCK_NOTHING);
+    acquire(w, ACCESS_BACKGROUND, &job);
+    acquire(w, ACCESS_SNAPSHOT, &reader);
+    reader.request.awaits_job = true;
+    world_pass(w, GATE_JOB_PATIENCE_US);
+    assert_int_equal(reader.revoked, 0);
+    world_pass(w, 2 * GATE_PATIENCE_US);
+    assert_int_equal(reader.revoked, ERR_FULL);
+    copy_release(&job.request);
+}
+
 static void replacing_the_file_revokes_readers_but_awaits_finite_ones(
     void **state)
 {
@@ -357,6 +373,7 @@ int main(void)
         T(a_snapshot_comes_before_the_next_writer),
         T(jobs_take_turns_and_only_exclusive_ones_block_writers),
         T(a_request_that_waits_too_long_fails),
+        T(a_request_awaits_a_long_job_but_not_a_stuck_one),
         T(replacing_the_file_revokes_readers_but_awaits_finite_ones),
         T(a_removal_revokes_every_request),
         T(a_snapshot_waits_for_a_file_that_is_not_open_yet),
