@@ -6,8 +6,9 @@ from concurrent.futures import ThreadPoolExecutor
 import marmot
 from failpoints import ALL, INSERT, FailCase
 from marmot import eventually
-from pane import command
 from test_group_commit import chained
+
+from pane import command
 
 FILL = """WITH RECURSIVE n(i) AS (VALUES(1) UNION ALL SELECT i + 1 FROM n LIMIT 1100)
 INSERT INTO wide SELECT zeroblob(3000) FROM n"""
