@@ -79,4 +79,8 @@ class Demo(Case):
             cwd=marmot.ROOT,
             env=marmot.environment(False, MARMOT_BUILD=marmot.BUILD))
         self.addCleanup(reader.close)
+        built = marmot.MARMOT.stat().st_mtime_ns
         self.assertIn("All of it held.", reader.type(demo))
+        if marmot.BUILD != (marmot.ROOT / "build").resolve():
+            self.assertEqual(marmot.MARMOT.stat().st_mtime_ns, built,
+                             "the demo replaced the program under test")
