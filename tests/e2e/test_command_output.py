@@ -3,6 +3,7 @@
 import fcntl
 
 import marmot
+import skips
 from case import Case
 
 import pane
@@ -31,6 +32,8 @@ class Output(Case):
         self.fails("$0 backup main - >&-", "the standard output is closed")
 
     def test_a_file_system_without_locks(self):
+        if skips.static_node():
+            self.skipTest("a static node ignores LD_PRELOAD")
         source, library = self.directory / "flock.c", self.directory / "flock.so"
         source.write_text("#include <errno.h>\nint flock() {errno = ENOLCK; return -1;}")
         built = marmot.run(["cc", "-shared", "-fPIC", "-o", library, source])
