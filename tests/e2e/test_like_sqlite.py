@@ -77,6 +77,20 @@ class LikeSqlite(SharedCase):
             index.write(bytes(32))
         self.assertEqual(self.session(2, "index").sql("SELECT a FROM t"), [[1]])
 
+    def test_a_refused_writer_learns_that_its_snapshot_is_stale(self):
+        """It is still queued, so the other's commit may offer it the next turn."""
+        for node in (1, 2, 3) * 3:
+            writer = self.session(node, "stale", busy_ms=30000)
+            refused = self.session(node, "stale", busy_ms=2)
+            for _ in range(5):
+                writer.script("BEGIN IMMEDIATE; INSERT INTO t VALUES(1)")
+                self.assertRefused(refused, "DELETE FROM t")
+                refused.script("BEGIN; SELECT * FROM u")
+                self.assertRefused(refused, "DELETE FROM t")
+                writer.sql("COMMIT")
+                self.assertRefused(refused, "DELETE FROM t", "SQLITE_BUSY_SNAPSHOT")
+                refused.sql("ROLLBACK")
+
     def test_a_lock_wait_logs_nothing(self):
         path = self.shared[2].path("wait")
         self.session(2, "wait").sql("INSERT INTO t VALUES(1)")

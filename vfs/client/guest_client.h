@@ -170,6 +170,8 @@ bool guest_client_another_writes(const struct guest_client *c);
 bool guest_client_another_holds(const struct guest_client *c);
 /* Returns true if another session is offered the lock and has not taken it. */
 bool guest_client_another_is_offered(const struct guest_client *c);
+/* Returns true if this node's lock is free, or only offered to some session. */
+bool guest_client_lock_is_untaken(const struct guest_client *c);
 
 /* Have we kept the write lock since the last time, or is it our turn?
  * guest_client_retake then takes it without a question; false: ask. The WRITE

@@ -133,8 +133,15 @@ static int acquire(struct guest_db *db)
     return rc;
 }
 
+static bool is_stale_without_writer(const struct guest_db *db)
+{
+    return !db->compiled_in && !guest_db_snapshot_is_current(db) &&
+           guest_client_lock_is_untaken(&db->client);
+}
+
 static int lock_write(struct guest_db *db)
 {
+    bool was_stale;
     int rc;
 
     if (!guest_order_known()) { /* sqlite3_open refuses it, ATTACH cannot */
@@ -150,13 +157,13 @@ static int lock_write(struct guest_db *db)
     }
     db->client.has_views =
         guest_view_is_possible(&db->view) && guest_results_can_hold(db);
+    /* The request declines an offered turn, which then looks like a turn that
+     * another session has taken. */
+    was_stale = db->client.parked && is_stale_without_writer(db);
     rc = acquire(db);
     /* Repeating the statement would not help, even if the lease is on its way.
      */
-    if (rc == SQLITE_BUSY && !db->compiled_in &&
-        (!guest_client_another_writes(&db->client) ||
-         guest_client_another_is_offered(&db->client)) &&
-        !guest_db_snapshot_is_current(db)) {
+    if (rc == SQLITE_BUSY && (was_stale || is_stale_without_writer(db))) {
         return SQLITE_BUSY_SNAPSHOT;
     }
     if (rc != SQLITE_OK) {

@@ -97,6 +97,13 @@ bool guest_client_another_is_offered(const struct guest_client *c)
            (holder != 0 && holder != c->session);
 }
 
+bool guest_client_lock_is_untaken(const struct guest_client *c)
+{
+    return !guest_client_another_writes(c) ||
+           guest_client_another_is_offered(c) ||
+           (turn_holder(c) == c->session && !guest_client_another_holds(c));
+}
+
 /* For how long the first attempt waits. */
 struct patience {
     uint64_t until_us;
