@@ -208,6 +208,11 @@ static int attach(struct folder *f, const char *file, const char *name,
     struct database *db;
     bool was_hosted;
 
+    /* A stopping node still applies its logs, but nothing would close a new
+     * socket. The next start attaches the database. */
+    if (f->node->sessions_closed) {
+        return ERR_BUSY;
+    }
     folder_path_of(f, file, path);
     /* The node may have been down when a program removed the directory. */
     if (source == BY_CLUSTER && is_directory(path) &&

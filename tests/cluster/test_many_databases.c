@@ -235,6 +235,29 @@ static void start_all(void)
     }
 }
 
+static void await_exit(struct sim_node *n, uint64_t until)
+{
+    while (!n->ended) {
+        assert_true(sim->now_us < until);
+        pass(100 * MS);
+    }
+    host_reap(n);
+}
+
+/* The node learns of more databases while it hands over its shards. */
+static void restart_during_import(struct sim_node *n)
+{
+    uint64_t until = sim->now_us + 60 * SECOND;
+
+    while (catalog_count(&n->node) == 0) {
+        assert_true(sim->now_us < until);
+        pass(MS);
+    }
+    stop_begin(&n->node);
+    await_exit(n, until);
+    node_boot(n);
+}
+
 static void stop_all(void)
 {
     uint64_t until = sim->now_us + 30 * SECOND;
@@ -243,11 +266,7 @@ static void stop_all(void)
         stop_begin(&sim->nodes[i].node);
     }
     for (unsigned i = 0; i < HOSTS; i++) {
-        while (!sim->nodes[i].ended) {
-            assert_true(sim->now_us < until);
-            pass(100 * MS);
-        }
-        host_reap(&sim->nodes[i]);
+        await_exit(&sim->nodes[i], until);
     }
 }
 
@@ -256,6 +275,7 @@ static void every_copy_has_every_commit_after_each_phase(void **state)
     (void)state;
     make_files();
     start_all();
+    restart_during_import(&sim->nodes[1]);
     check_cluster("import");
     commit(1, HOSTS, 5 * SECOND);
     pass(3 * SECOND);

@@ -6,6 +6,7 @@ import time
 
 import marmot
 import pane
+import tenants
 from case import ROWS, Case
 
 
@@ -33,6 +34,23 @@ class Stop(Case):
                 self.assertLess(took, 5)
                 times.append(took)
         self.assertLess(min(times), 2.5)
+
+    def test_databases_that_arrive_during_the_stop_do_not_prevent_the_exit(self):
+        cluster = tenants.cluster(3)
+        self.addCleanup(cluster.close)
+        source, *others = cluster.start().nodes
+        for node in others:
+            names = [f"{node.id}-{i}.db" for i in range(40)]
+            with marmot.Session(tenants.folder(source) / "main.db") as session:
+                session.send("script", sql="".join(
+                    f"ATTACH '{tenants.folder(source) / name}' AS new;"
+                    "CREATE TABLE new.t(a); DETACH new;" for name in names))
+                node.wait_log(f"attached db={names[0]}")
+                self.assertEqual(node.stop(), 0)
+                session.receive()
+            node.start()
+            for name in names:
+                node.wait_log(rf"ready db={name} .*pages=2")
 
     def test_health_fails_during_the_stop_delay_and_writes_go_on(self):
         cluster = self.rows_cluster(1, flags=["-stop-delay", "1m"])

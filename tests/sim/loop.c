@@ -9,6 +9,7 @@
 #include <time.h>
 
 #include "base/out_of_memory.h"
+#include "node/core/catalog.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/worker.h"
 #include "tests/sim/wrap.h"
@@ -79,9 +80,18 @@ time_t sim_time(time_t *out)
     return now;
 }
 
+/* A socket that still listens would keep a real process from exiting. */
 void uv_stop(uv_loop_t *loop)
 {
-    loop_node(loop)->ended = true;
+    struct sim_node *n = loop_node(loop);
+
+    for_each_database (db, &n->node) {
+        if (db->server != NULL) {
+            violation(n->sim, "node %u has stopped, but still listens for %s",
+                      n->number + 1, db->name);
+        }
+    }
+    n->ended = true;
 }
 
 void uv_update_time(uv_loop_t *loop)
