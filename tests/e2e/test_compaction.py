@@ -511,6 +511,7 @@ class Abandoned(FailCase):
                      f"INSERT INTO f {blob}; COMMIT")
         self.assertDropped(cluster, ("main", "fresh"))
         self.writes(cluster.session(3, "fresh"), "CREATE TABLE f(b)")
+        self.assertSees(cluster[1], [], "SELECT * FROM f", "fresh")
         self.writes(cluster.session(1, "fresh"), "INSERT INTO f VALUES(1)")
         self.writes(cluster.session(1), "INSERT INTO rows VALUES('on', 1)")
         self.assertWhole(cluster, {("on", 1)})

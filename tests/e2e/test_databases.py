@@ -190,6 +190,7 @@ class ByHand(Case):
     def test_a_session_does_not_keep_it(self):
         """An application that has it open reads on, and writes no more."""
         cluster = self.with_extra()
+        self.assertSees(cluster[3], [("a", 1)], "SELECT * FROM rows", "extra")
         with marmot.Session(cluster[3].path("extra"), busy_ms=200) as session:
             self.writes(session, "INSERT INTO rows VALUES('b', 2)")
             command("detach", "extra", node=cluster[3])

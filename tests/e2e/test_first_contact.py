@@ -262,6 +262,7 @@ class NewDatabases(Case):
             os.symlink("data/app.db", node.path())
         cluster.start()
         cluster.session(1).script(THREE)
+        self.assertSees(cluster[2], [(3, 6)], SUM)
         target = marmot.Session(cluster[2].folder / "data" / "app.db")
         cluster.sessions.append(target)
         self.writes(target, "INSERT INTO t VALUES(4)")

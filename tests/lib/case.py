@@ -1,7 +1,6 @@
 """What all end-to-end tests share: clusters that end with the test, and
 assertions about replicas."""
 
-import os
 import re
 import sqlite3
 import unittest
@@ -19,14 +18,6 @@ def same_bytes(one, other):
             if not part:
                 return True
     return False
-
-
-def has_tables_for(session, statement):
-    try:
-        session.sql(f"EXPLAIN {statement}")
-    except marmot.SqlError as error:
-        return "no such table" not in str(error)
-    return True
 
 
 class Case(unittest.TestCase):
@@ -155,9 +146,6 @@ class Case(unittest.TestCase):
 
         A healthy cluster must accept the first attempt. After an injected failure,
         the write is repeated on BUSY or ABORT."""
-        if "MARMOT_PAUSE_MS" in os.environ:
-            # A paused node may apply another node's CREATE TABLE late.
-            eventually(lambda: has_tables_for(session, statement), timeout)
         if self.injects_failures or any(c.had_failure() for c in marmot.live):
             self._retry(session, statement, timeout)
             return
