@@ -130,7 +130,10 @@ class Tenants(Case):
         ]
         for node in cluster.nodes:
             self.wait_for_more_tenants(cluster[3])
-            self.assertEqual(node.stop(), 0)
+            # The released node hangs after this log line if a tenant arrived during its stop.
+            node.process.terminate()
+            node.wait_log(rf"stopped node={node.id} status=0")
+            node.kill()
             node.program = marmot.MARMOT
             node.start("-file-changes", "explicit").wait_ready()
         self.wait_for_more_tenants(cluster[3])
