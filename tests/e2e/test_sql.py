@@ -185,7 +185,8 @@ class WriteBack(Case):
                     "FROM c WHERE i < 40) INSERT INTO rows "
                     "SELECT zeroblob(4000), i FROM c")
         written, end = 0, time.monotonic() + 5
-        while written < 10000 or time.monotonic() < end:
+        # A node forces the reset only at 8,192 frames.
+        while written < 2 * 8192 or time.monotonic() < end:
             session.sql("UPDATE rows SET tag = randomblob(4000)")
             written += 40
         for node in cluster.nodes:
