@@ -18,6 +18,7 @@
 #include "vfs/client/guest_log.h"
 #include "vfs/client/guest_private.h"
 #include "vfs/client/guest_report.h"
+#include "vfs/client/guest_talk.h"
 #include "vfs/client/guest_wait.h"
 #include "vfs/client/guest_wal.h"
 #include "vfs/shared/managed.h"
@@ -224,6 +225,13 @@ int guest_db_grant(struct guest_db *db, struct position *position)
     struct session_hello hello = hello_of(db);
     int err = guest_client_lock(&db->client, &hello, position);
 
+    /* The socket goes with its file, so waiting for a node cannot help. An
+     * empty file is reopened at the next attempt. */
+    if (err == ERR_NOT_FOUND && !db->maybe_empty && guest_db_has_moved(db)) {
+        err = guest_talk_fail(&db->client, ERR_FOREIGN,
+                              "the database was dropped or moved: close this "
+                              "connection, and open it again");
+    }
     guest_wait_for(err == ERR_BUSY && db->client.parked ? db->client.fd : -1);
     if (err == ERR_BUSY && guest_client_has_news(&db->client)) {
         guest_wait_skip();

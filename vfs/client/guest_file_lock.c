@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
+#include "vfs/client/guest_foreign.h"
 #include "vfs/client/guest_fresh.h"
 #include "vfs/client/guest_lock.h"
 
@@ -14,10 +15,10 @@ static int open_again(struct guest_db *db)
 {
     sqlite3_vfs *vfs = db->view.vfs;
     sqlite3_file *file = calloc(1, (size_t)vfs->szOsFile);
-    int rc = file == NULL
-                 ? SQLITE_NOMEM
-                 : vfs->xOpen(vfs, db->client.sqlite_name, file,
-                              db->open_flags & ~SQLITE_OPEN_CREATE, NULL);
+    int rc = file == NULL ? SQLITE_NOMEM
+                          : guest_foreign_open_own(
+                                vfs, db->client.sqlite_name, file,
+                                db->open_flags & ~SQLITE_OPEN_CREATE, NULL);
 
     if (rc == SQLITE_OK) {
         db->main->pMethods->xClose(db->main);
@@ -55,8 +56,11 @@ static int follow_path(struct guest_db *db)
 /* SQLite has read nothing yet, so its busy handler can wait for this lock. */
 static int lock_shared(struct guest_db *db)
 {
-    int rc;
+    int rc = follow_path(db);
 
+    if (rc != SQLITE_OK) {
+        return rc;
+    }
     if (guest_db_checks_reads(db) && guest_fresh_await_file(db) != 0) {
         return SQLITE_LOCKED;
     }
@@ -88,8 +92,11 @@ int guest_lock(struct guest_db *db, int level)
         return SQLITE_MISUSE;
     }
     if (level == SQLITE_LOCK_SHARED) {
-        rc = follow_path(db);
-        rc = rc == SQLITE_OK ? lock_shared(db) : rc;
+        rc = lock_shared(db);
+        if (rc == SQLITE_READONLY_DBMOVED) {
+            /* The node may have replaced the empty file during the request. */
+            rc = lock_shared(db);
+        }
         db->has_read |= rc == SQLITE_OK;
         return rc;
     }
