@@ -271,9 +271,17 @@ static bool is_bound_to_successor(const struct database *db)
            !dropped_is_its(db) && strcmp(db->m->name, db->name) == 0;
 }
 
+/* A replay must not rebuild a file that the next shard's log drops again. */
+static bool may_be_dropped_later(const struct node *n,
+                                 const struct database *db)
+{
+    return db->limbo != NULL && !copy_has_content(&db->copy) &&
+           !db_group_all_read(n);
+}
+
 bool db_group_waits(struct node *n, struct database *db)
 {
-    if (db_group_name_in_doubt(n, db)) {
+    if (db_group_name_in_doubt(n, db) || may_be_dropped_later(n, db)) {
         db_wake_after(db, SEEK_AGAIN_US);
         return true;
     }
