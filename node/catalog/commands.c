@@ -114,8 +114,7 @@ int commands_drop(struct node *n, const char *name,
     int rv;
 
     if (g == NULL) {
-        snprintf(why, size, "the cluster has no database %s", name);
-        return ERR_NOT_FOUND;
+        return catalog_report_unknown(n, "the cluster", name, why, size);
     }
     rv = check_names(n, g->group, why, size);
     if (rv != 0) {

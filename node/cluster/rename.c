@@ -60,8 +60,7 @@ static int check_rename(struct node *n, const char *name, const char *to,
     int rv;
 
     if (g == NULL) {
-        snprintf(why, size, "the cluster has no database %s", name);
-        return ERR_NOT_FOUND;
+        return catalog_report_unknown(n, "the cluster", name, why, size);
     }
     rv = check_new_name(n, to, why, size);
     if (rv != 0) {

@@ -5,10 +5,13 @@
 #include "base/invariant.h"
 #include "replication/commit/slot_kept.h"
 
+#include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/err.h"
 #include "base/out_of_memory.h"
+#include "wire/placement.h"
 
 static uint32_t hash_uuid(const struct uuid *uuid)
 {
@@ -234,6 +237,21 @@ struct group_state *catalog_group(const struct node *n, const char *name)
         }
     }
     return NULL;
+}
+
+int catalog_report_unknown(const struct node *n, const char *holder,
+                           const char *name, char *why, size_t size)
+{
+    if (!n->group[placement_group(name, n->options->shards)].caught_up) {
+        snprintf(
+            why, size,
+            "this node cannot tell yet whether database %s exists, because it "
+            "has not caught up since its start. Try again, or ask another node",
+            name);
+        return ERR_BUSY;
+    }
+    snprintf(why, size, "%s has no database %s", holder, name);
+    return ERR_NOT_FOUND;
 }
 
 /* ---- cursors ------------------------------------------------------------- */

@@ -48,6 +48,10 @@ struct database *catalog_find_inode(const struct node *n, uint64_t device,
 struct group_state *catalog_group(const struct node *n, const char *name);
 /* Returns the cluster's database of this name, or NULL. */
 struct machine_db *catalog_lookup(const struct node *n, const char *name);
+/* Explains in `why` that `holder`, such as "this node", lacks the name. Returns
+ * ERR_NOT_FOUND, or ERR_BUSY if the node has not read the name's shard yet. */
+int catalog_report_unknown(const struct node *n, const char *holder,
+                           const char *name, char *why, size_t size);
 /* Returns true if a name of this catalog_bucket() was dropped or renamed. */
 bool catalog_has_release(const struct node *n, unsigned bucket);
 

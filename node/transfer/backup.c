@@ -90,8 +90,7 @@ static int check(struct node *n, const char *name, char *why, size_t size)
     struct db_version version;
 
     if (db == NULL) {
-        snprintf(why, size, "this node has no database %s", name);
-        return ERR_NOT_FOUND;
+        return catalog_report_unknown(n, "this node", name, why, size);
     }
     if (is_survivor(db) && !known_positions_identify(n, db, &version)) {
         snprintf(why, size,
