@@ -13,6 +13,7 @@
 #include "node/core/features.h"
 #include "node/core/send.h"
 #include "node/core/work.h"
+#include "node/directory/location.h"
 #include "node/sessions/drain.h"
 #include "node/sessions/outcome_query.h"
 #include "node/sessions/program.h"
@@ -24,6 +25,11 @@ static uint64_t env_now(void *data)
 {
     (void)data;
     return clock_us();
+}
+
+static bool env_path_is_outdated(void *data, const struct database *db)
+{
+    return location_is_outdated(data, db);
 }
 
 static uint64_t env_lease_now(void *data)
@@ -214,6 +220,7 @@ int db_env_fill(struct node *n)
                              .is_deposed = singleton_is_deposed,
                              .find_outcome = outcome_query,
                              .admits_writers = drain_admits_writers,
+                             .path_is_outdated = env_path_is_outdated,
                              .wake = env_wake,
                              .wake_after = env_wake_after};
     n->env.times.idle_us = o->idle_seconds * 1000000u;

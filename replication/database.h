@@ -376,6 +376,10 @@ bool database_is_empty(const struct database *db);
 /* Returns true while nobody may create the database, because it may be in the
  * archive. `why` may be NULL. */
 bool database_awaits_archive(const struct database *db, char *why, size_t size);
+
+/* Returns true if the cluster has renamed a file from or to db->path, and this
+ * node has not moved it yet. A program would reach the wrong database there. */
+bool database_path_is_outdated(const struct database *db);
 /* Returns NULL if the gate can grant a snapshot soon, and otherwise the state
  * that prevents it, such as "empty". */
 const char *database_why_no_snapshot(const struct database *db);

@@ -23,6 +23,12 @@ bool database_awaits_archive(const struct database *db, char *why, size_t size)
            db->env->awaits_archive(db->env->data, db, why, size);
 }
 
+bool database_path_is_outdated(const struct database *db)
+{
+    return db->env->path_is_outdated != NULL &&
+           db->env->path_is_outdated(db->env->data, db);
+}
+
 bool database_is_empty(const struct database *db)
 {
     return db->copy.state == DB_PLACING && db->caught_up && db->m == NULL &&
@@ -122,6 +128,11 @@ void database_why_closed(struct database *db, char *out, size_t size)
             "forbids. Start a second voter that hosts the database");
     } else if (db->m->frozen) {
         snprintf(out, size, "it is moving to another shard");
+    } else if (database_path_is_outdated(db)) {
+        snprintf(out, size,
+                 "the file was renamed to %s, and this node has not moved it "
+                 "yet. If that lasts, see the warnings of marmot status",
+                 db->m->path);
     } else if (!content_majority_holds(db)) {
         content_holders(db, &have, &all);
         snprintf(out, size,

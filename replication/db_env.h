@@ -105,6 +105,8 @@ struct db_env {
     /* Returns false if no new write transaction may begin in `db`, because the
      * node is stopping. NULL: one always may. */
     bool (*admits_writers)(void *data, const struct database *db);
+    /* Implements database_path_is_outdated(). NULL means that it never is. */
+    bool (*path_is_outdated)(void *data, const struct database *db);
     /* Look at `db` again, soon and not from inside this call. */
     void (*wake)(void *data, struct database *db);
     /* The same, after so many microseconds at the latest. One time is kept per

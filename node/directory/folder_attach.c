@@ -120,10 +120,9 @@ bool folder_is_hidden(const char *file)
 static bool is_being_renamed(const struct node *n, const char *name)
 {
     const struct database *db = catalog_find(n, name);
-    char path[PATH_MAX];
 
     return db != NULL && db->m != NULL &&
-           (strcmp(db->m->name, name) != 0 || location_differs(n, db, path));
+           (strcmp(db->m->name, name) != 0 || location_is_outdated(n, db));
 }
 
 /* Returns why the file cannot be attached now, or NULL. */

@@ -41,26 +41,39 @@ const struct machine_db *location_owner(const struct node *n, const char *path)
     return m;
 }
 
+static bool resolve_catalog_path(const struct node *n,
+                                 const struct database *db, char out[PATH_MAX])
+{
+    char given[FOLDER_PATH_BYTES];
+
+    folder_path_of(n->folder, db->m->path, given);
+    return attach_path(given, out) != -ENAMETOOLONG;
+}
+
+bool location_is_outdated(const struct node *n, const struct database *db)
+{
+    char path[PATH_MAX];
+    const char *now;
+
+    if (!database_is_of_directory(db)) {
+        return false;
+    }
+    if (db->m == NULL) {
+        return location_owner(n, db->path) != NULL;
+    }
+    now = db->m->path[0] != '\0' ? location_relative(n, db->path) : NULL;
+    return now != NULL && strcmp(now, db->m->path) != 0 &&
+           (!resolve_catalog_path(n, db, path) || strcmp(path, db->path) != 0);
+}
+
+/* A log that is being replayed may give outdated paths. */
 bool location_differs(const struct node *n, const struct database *db,
                       char out[PATH_MAX])
 {
-    char given[FOLDER_PATH_BYTES];
-    const char *now;
-
-    if (db->m == NULL || db->m->path[0] == '\0' ||
-        !database_is_of_directory(db)) {
-        return false;
-    }
-    now = location_relative(n, db->path);
-    /* A log that is being replayed may give outdated paths. */
-    if (now == NULL || strcmp(now, db->m->path) == 0 || db->limbo != NULL ||
-        !db_group_all_read(n) || copy_is_leaving(db) ||
-        folder_name_refusal(n->folder, db->m->path) != NULL) {
-        return false;
-    }
-    folder_path_of(n->folder, db->m->path, given);
-    return attach_path(given, out) != -ENAMETOOLONG &&
-           strcmp(out, db->path) != 0;
+    return db->m != NULL && location_is_outdated(n, db) && db->limbo == NULL &&
+           db_group_all_read(n) && !copy_is_leaving(db) &&
+           folder_name_refusal(n->folder, db->m->path) == NULL &&
+           resolve_catalog_path(n, db, out);
 }
 
 void location_expect(struct node *n, const char *file)

@@ -13,8 +13,12 @@ const char *location_relative(const struct node *n, const char *path);
  * NULL. After marmot rename, its name is not the file's. */
 const struct machine_db *location_owner(const struct node *n, const char *path);
 
-/* Returns true if the catalog gives `db` another path than its file has, and
- * then writes that path to `out`. */
+/* Returns true if the entries read so far give `db` another path than its file
+ * has, or give the path of an unenrolled `db` to another database. */
+bool location_is_outdated(const struct node *n, const struct database *db);
+
+/* Returns true if the node can now move the file of `db` to the path that the
+ * catalog gives it, and then writes that path to `out`. */
 bool location_differs(const struct node *n, const struct database *db,
                       char out[PATH_MAX]);
 

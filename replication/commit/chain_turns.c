@@ -36,6 +36,7 @@ static bool may_go_on(struct database *db)
            !lease_is_due_back(db) && !slot_rests(db->slot, 0) &&
            !database_disk_full(db, NULL, 0) && session_may_begin(db) &&
            !db->forgetting.writes_refused && !restore_is_running(db->restore) &&
+           !database_path_is_outdated(db) &&
            env->quorum_fresh(env->data, db->group);
 }
 

@@ -20,7 +20,8 @@ static bool may_be_made_anew(const struct database *db)
  * where it followed a database before. */
 static bool is_new_name(const struct database *db)
 {
-    return db->m == NULL && db->caught_up && uuid_is_none(&db->follows);
+    return db->m == NULL && db->caught_up && uuid_is_none(&db->follows) &&
+           !database_path_is_outdated(db);
 }
 
 static void say_unknown(const struct database *db, char *why, size_t size)

@@ -58,7 +58,7 @@ static bool file_is_current(const struct database *db)
     return list_empty(&db->copy.pending) && db->m != NULL && !db->m->frozen &&
            position_equal(&db->copy.at.position, &db->m->position) &&
            content_majority_holds(db) && !db->forgetting.writes_refused &&
-           !restore_is_running(db->restore);
+           !restore_is_running(db->restore) && !database_path_is_outdated(db);
 }
 
 static bool may_grant(struct database *db)
@@ -199,6 +199,13 @@ void slot_step(struct database *db)
 
 /* ---- what a session says ------------------------------------------------- */
 
+/* During a replay or a move, a later entry may restore the file's path. */
+static bool was_renamed(const struct database *db)
+{
+    return db->m != NULL && db->caught_up && !db->m->frozen &&
+           database_path_is_outdated(db);
+}
+
 static void lock(struct session *s)
 {
     struct database *db = s->db;
@@ -236,7 +243,8 @@ static void lock(struct session *s)
         session_refuse(s, REASON_BUSY, why);
         return;
     }
-    if (db->forgetting.writes_refused || lease_is_too_far(db, NULL, 0)) {
+    if (db->forgetting.writes_refused || lease_is_too_far(db, NULL, 0) ||
+        was_renamed(db)) {
         database_why_closed(db, why, sizeof why);
         session_refuse(s, REASON_BUSY, why);
         return;

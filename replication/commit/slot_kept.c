@@ -217,7 +217,7 @@ void slot_owner_gone(struct database *db, struct session *s)
 static bool refuses_writers(struct database *db)
 {
     return database_disk_full(db, NULL, 0) || !db_env_may_write(db->env) ||
-           db->forgetting.writes_refused;
+           db->forgetting.writes_refused || database_path_is_outdated(db);
 }
 
 /* Nothing speaks against keeping it, as far as the node knows? */

@@ -340,6 +340,68 @@ static void import_under_former_name(struct run *r)
     }
 }
 
+/* ---- a write to a former path -------------------------------------------- */
+
+static const struct sim_node *laggard;
+static unsigned slow_shard;
+
+static bool block_slow_shard(struct sim *s, unsigned from, unsigned to,
+                             const struct packet *p)
+{
+    (void)s;
+    (void)from;
+    return to != laggard->number || p->group != slow_shard;
+}
+
+/* The node reads one log two seconds after the other. */
+static void write_until_moved(struct run *r, struct sim_node *n, unsigned name)
+{
+    static struct writer w;
+    struct sim *s = r->sim;
+    uint64_t since_us = s->now_us, down_us = since_us;
+
+    w = (struct writer){.done = true};
+    laggard = n;
+    slow_shard = (unsigned)draw(s, SIM_SHARDS);
+    do {
+        struct database *db =
+            n->alive ? catalog_find_path(&n->node, run_path(n, name)) : NULL;
+
+        down_us = n->alive ? down_us : s->now_us;
+        s->net.gate =
+            s->now_us - down_us < 2 * SECOND ? block_slow_shard : NULL;
+        if (w.answer == SESSION_COMMITTED) {
+            violation(s, "a commit to %s changes a renamed database",
+                      run_path(n, name));
+        } else if (db == NULL && is_up(n)) {
+            break;
+        } else if (db != NULL && db->server != NULL && w.done) {
+            value_db_prepare(&w, r->next_value++);
+            writer_start(&w, n, db);
+        }
+    } while (keep_waiting(r, since_us, "a file keeps its former path"));
+    s->net.gate = NULL;
+}
+
+static void write_after_missed_rename(struct run *r)
+{
+    struct sim_node *n = &r->sim->nodes[(r->victim->number + 1) % HOSTS];
+    struct sim_node *caller = &r->sim->nodes[(n->number + 1) % HOSTS];
+    unsigned from = r->next_name++, to = r->next_name++;
+
+    build_and_rename(r, caller, from);
+    if (!r->files[from].exists || await_database(r, n, from) == NULL) {
+        return;
+    }
+    r->crashes = true;
+    disturb_crash(n);
+    r->crashes = false;
+    call(r, caller, from, to);
+    if (r->files[to].exists && !r->files[from].tainted) {
+        write_until_moved(r, n, from);
+    }
+}
+
 /* ---- the end ------------------------------------------------------------- */
 
 static bool matches_model(const struct run *r, struct sim_node *n,
@@ -409,6 +471,9 @@ bool directory_run(uint64_t seed, bool old_policy, struct run_counts *counts,
     /* The second comparison sees what the victim's repairs have done. */
     for (unsigned i = 0; i < 2 && await_quiet(&r); i++) {
         compare(&r);
+    }
+    if (chance(s, 1, 4) && await_quiet(&r)) {
+        write_after_missed_rename(&r);
     }
     passed = !s->report.violated;
     snprintf(why, TEXT_MAX, "%s", s->report.why);

@@ -31,10 +31,22 @@ int server_start(struct node *n, struct database *db, char *why, size_t size)
     return 0;
 }
 
+static void finish(struct writer *w, uint8_t answer)
+{
+    w->answer = answer;
+    w->done = true;
+    list_remove(&w->session.link);
+    slot_gone(&w->session);
+}
+
 void server_stop(struct database *db)
 {
     struct server *server = db->server;
 
+    while (!list_empty(&db->sessions)) {
+        finish(LIST_ENTRY(db->sessions.next, struct writer, session.link),
+               SESSION_UNKNOWN);
+    }
     if (server != NULL) {
         db->server = NULL;
         close(server->fd);
@@ -105,13 +117,13 @@ static void on_message(struct sim *s, void *data)
     struct writer *w = m->to;
 
     (void)s;
+    if (w->done) {
+        return;
+    }
     if (m->kind == SESSION_GRANT) {
         propose(w);
     } else {
-        w->answer = m->kind;
-        w->done = true;
-        list_remove(&w->session.link);
-        slot_gone(&w->session);
+        finish(w, m->kind);
     }
     node_turn_soon(w->node);
 }
