@@ -26,9 +26,10 @@ class Restart(DirectoryCase):
         self.nodes[3].stop()
         self.program(f"for name in {NAMES}: {call}")
 
-    def insert_during_start(self, prefix=""):
+    def insert_during_start(self, prefix="", setup=""):
         code = f"""
 from concurrent.futures import ThreadPoolExecutor
+{setup}
 dbs = [sqlite3.connect("{prefix}" + name, timeout=20, check_same_thread=False)
        for name in {NAMES}]
 results = ThreadPoolExecutor(len(dbs)).map(insert, dbs)
@@ -51,6 +52,11 @@ print(*results)"""
         self.assertEqual(self.insert_during_start("x"), {"ok"})
         for name in NAMES:
             self.assertRows("x" + name, 6)
+
+    def test_a_strict_read_of_the_new_name_waits_for_the_file(self):
+        self.miss("os.rename(name, 'x' + name)")
+        setup = "os.environ['MARMOT_READ'] = 'now'"
+        self.assertEqual(self.insert_during_start("x", setup), {"ok"})
 
     def test_a_write_to_a_deleted_file_does_not_wait_for_its_timeout(self):
         self.miss("os.remove(name)")

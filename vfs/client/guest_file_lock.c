@@ -93,8 +93,9 @@ int guest_lock(struct guest_db *db, int level)
     }
     if (level == SQLITE_LOCK_SHARED) {
         rc = lock_shared(db);
-        if (rc == SQLITE_READONLY_DBMOVED) {
-            /* The node may have replaced the empty file during the request. */
+        if (rc != SQLITE_OK && db->managed && db->maybe_empty &&
+            guest_db_has_moved(db)) {
+            /* The node has replaced the empty file during the request. */
             rc = lock_shared(db);
         }
         db->has_read |= rc == SQLITE_OK;
