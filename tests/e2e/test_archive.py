@@ -1,6 +1,7 @@
 """The archive in a directory. long_archive.py has S3, Litestream and large sizes."""
 
 import datetime
+import glob
 import pathlib
 import shutil
 import time
@@ -218,7 +219,10 @@ class Archive(ArchiveCase):
         self.assertEqual(self.restored(COUNT), [(app.value(COUNT),)])
         cluster.close_sessions()
         self.command("drop", "main", "-yes", node=cluster[1])
-        self.assertTrue(eventually(lambda: not [*pathlib.Path(self.url).glob("*/*")]))
+        # Path.glob() raises an error if the node removes a directory meanwhile.
+        self.assertBecomes(
+            lambda: glob.glob(f"{self.url}/*/*", include_hidden=True), []
+        )
 
     def test_mistakes_on_the_command_line(self):
         self.env = {
