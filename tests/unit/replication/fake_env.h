@@ -630,4 +630,19 @@ static inline void world_close(struct world *w)
     free(w);
 }
 
+static inline bool world_path_is_outdated(void *data, const struct database *db)
+{
+    (void)data;
+    (void)db;
+    return true;
+}
+
+/* The cluster renames the database, and the local file keeps its old path. */
+static inline void world_rename(struct world *w)
+{
+    w->env.path_is_outdated = world_path_is_outdated;
+    w->woken = true;
+    world_settle(w);
+}
+
 #endif

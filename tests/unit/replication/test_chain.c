@@ -226,6 +226,17 @@ static void a_lease_that_is_wanted_ends_it_and_goes_afterwards(void **state)
     assert_int_equal(w->n_released, 1);
 }
 
+static void no_writer_joins_a_chain_after_a_rename(void **state)
+{
+    struct world *w = *state;
+    struct guest *first, *second = behind(w, &first), *third = queued(w);
+
+    take_turn(w, second);
+    world_rename(w);
+    guest_last(w, second, 3);
+    guest_not_told(third);
+}
+
 static void do_anything(struct world *w, struct guest **at, unsigned *seed)
 {
     struct guest *g = *at;
@@ -304,6 +315,7 @@ int main(void)
         TEST(a_chain_follows_the_file_until_its_end),
         TEST(one_page_too_many_ends_it),
         TEST(a_lease_that_is_wanted_ends_it_and_goes_afterwards),
+        TEST(no_writer_joins_a_chain_after_a_rename),
         TEST(sessions_that_say_anything_at_any_time_do_no_harm),
     };
 

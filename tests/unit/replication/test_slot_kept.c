@@ -84,6 +84,27 @@ static void a_refusal_stops_a_writer_that_never_pauses(void **state)
     assert_false(guest_retake(w, g));
 }
 
+static void a_rename_revokes_a_retained_write_lock(void **state)
+{
+    struct world *w = *state;
+    struct guest *g = keeper(w);
+
+    world_rename(w);
+    assert_false(guest_retake(w, g));
+}
+
+static void a_rename_stops_a_writer_that_never_pauses(void **state)
+{
+    struct world *w = *state;
+    struct guest *g = keeper(w);
+
+    assert_true(guest_retake(w, g));
+    world_rename(w);
+    commit(w, g);
+    assert_true(guest_keep(w, g));
+    assert_false(guest_retake(w, g));
+}
+
 static void what_a_keeper_proposes_builds_on_what_it_published(void **state)
 {
     struct world *w = *state;
@@ -470,6 +491,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         T(a_kept_slot_is_taken_again_without_a_question),
         T(a_refusal_stops_a_writer_that_never_pauses),
+        T(a_rename_revokes_a_retained_write_lock),
+        T(a_rename_stops_a_writer_that_never_pauses),
         T(what_a_keeper_proposes_builds_on_what_it_published),
         T(what_was_published_without_a_word_is_noted),
         T(left_and_taken_again_before_the_node_looked),
