@@ -564,6 +564,7 @@ class Copies(Case):
         said = ask(alone, "/health").json()["warnings"]
         self.assertEqual(len(said), 1)
         self.assertIn("this cluster has one node", said[0])
+        self.assertBecomes((alone.raft / "members").exists, True)
         alone.stop()
         alone.start().wait_ready()
         reason = ("-bootstrap names node 2, which is not a member of this "
