@@ -276,6 +276,20 @@ class Behind(ChainCase):
         self.second.sql("DELETE FROM rows WHERE n = 4")
         self.assertWhole(self.nodes, BOTH | {("second", 3)})
 
+    def test_a_queued_writer_with_an_open_cursor_learns_that_it_is_stale(self):
+        self.chain()
+        self.write()
+        self.signal_others(signal.SIGCONT)
+        self.first.receive()
+        self.second.call("first", sql=ALL)
+        self.second.sql("COMMIT")
+        self.first.script("BEGIN IMMEDIATE; INSERT INTO rows VALUES('first', 3)")
+        self.assertRefused(self.second, "DELETE FROM rows")
+        self.first.sql("COMMIT")
+        self.assertRefused(self.second, "DELETE FROM rows", "SQLITE_BUSY_SNAPSHOT")
+        self.assertEqual(self.second.call("rest"), [["second", 2]])
+        self.assertWhole(self.nodes, BOTH | {("first", 3)})
+
     def test_it_fails_with_the_one_before(self):
         self.chain(rules="guest.chain_proposed:1:delay=1")
         self.write()

@@ -18,6 +18,7 @@
 #include "vfs/chain/guest_chain.h"
 
 #include "base/clock.h"
+#include "base/err.h"
 #include "base/failpoint.h"
 #include "vfs/chain/guest_results.h"
 #include "vfs/client/guest_attached.h"
@@ -188,6 +189,18 @@ static int take_ticket(struct guest_db *db)
     return SQLITE_OK;
 }
 
+/* Returns true if the writer that this connection waited for has committed. A
+ * writer in a chain records nothing, but its commit leads to an offer. */
+static bool another_has_committed(const struct guest_db *db)
+{
+    const struct guest_client *c = &db->client;
+    struct wal_state state;
+
+    return guest_client_is_next_in_chain(c) ||
+           (c->slot != NULL && !guest_client_another_holds(c) &&
+            slot_recorded(c->slot, db->chain.position.txid + 1, &state));
+}
+
 /* A cursor has kept the view open beyond its transaction. As in plain SQLite,
  * another transaction may build on the view if no other connection has
  * written. */
@@ -195,10 +208,13 @@ static int ask_again(struct guest_db *db)
 {
     struct guest_client *c = &db->client;
     struct position position;
+    /* The request declines an offered turn, so this check comes first. */
+    bool stale = c->parked && another_has_committed(db);
     int err = guest_db_grant(db, &position);
 
     if (err != 0) {
-        return guest_code_lock(err);
+        return err == ERR_BUSY && stale ? SQLITE_BUSY_SNAPSHOT
+                                        : guest_code_lock(err);
     }
     if (position.txid != db->chain.position.txid ||
         position.hash != db->chain.position.hash || !guest_client_chains(c)) {

@@ -170,6 +170,9 @@ bool guest_client_another_writes(const struct guest_client *c);
 bool guest_client_another_holds(const struct guest_client *c);
 /* Returns true if another session is offered the lock and has not taken it. */
 bool guest_client_another_is_offered(const struct guest_client *c);
+/* Returns true if no session holds the lock, and this one is offered a turn in
+ * a chain. Such an offer follows another session's commit. */
+bool guest_client_is_next_in_chain(const struct guest_client *c);
 /* Returns true if this node's lock is free, or only offered to some session. */
 bool guest_client_lock_is_untaken(const struct guest_client *c);
 

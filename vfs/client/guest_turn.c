@@ -97,11 +97,17 @@ bool guest_client_another_is_offered(const struct guest_client *c)
            (holder != 0 && holder != c->session);
 }
 
+bool guest_client_is_next_in_chain(const struct guest_client *c)
+{
+    return c->slot != NULL && turn_holder(c) == c->session &&
+           !guest_client_another_holds(c);
+}
+
 bool guest_client_lock_is_untaken(const struct guest_client *c)
 {
     return !guest_client_another_writes(c) ||
            guest_client_another_is_offered(c) ||
-           (turn_holder(c) == c->session && !guest_client_another_holds(c));
+           guest_client_is_next_in_chain(c);
 }
 
 /* For how long the first attempt waits. */
