@@ -25,7 +25,7 @@ static void on_tick(uv_timer_t *timer)
         if (watch_take_alarm(a)) {
             tracked_check_all(a);
         }
-        if (watch_take_emptied(a)) {
+        if (watch_take_loss(a)) {
             tracked_list_all(a);
         }
         tracked_dispatch(a);
@@ -158,7 +158,7 @@ static bool has_work(const struct archiver *a)
             return true;
         }
     }
-    return upkeep_is_ending(a, NULL) ||
+    return upkeep_is_ending(a, NULL) || watch_is_draining(a) ||
            (first != NULL &&
             LIST_ENTRY(first, struct tracked, queue_link)->due_us == 0);
 }
@@ -257,6 +257,7 @@ bool archiver_drain(struct node *n)
     if (a->drain_us == 0) {
         a->drain_us = archiver_now_us(a);
         tracked_hurry_all(a);
+        watch_drain(a);
         if (n->options->exec[0] != '\0') {
             demand_last_commits(a);
         }

@@ -110,7 +110,8 @@ struct archive_watch {
     uint64_t node, process,
         started_us;           /* They are constant; threads read them. */
     atomic_bool expects_mark; /* A thread has read or written the mark. */
-    bool emptied;             /* watch_take_emptied() returns and clears it. */
+    bool lacks_files;         /* watch_take_loss() returns and clears it. */
+    enum { LAST_CHECK_NONE, LAST_CHECK_WANTED, LAST_CHECK_BEGUN } last_check;
     uint64_t due_us;
     bool alarm;              /* watch_take_alarm() returns and clears it. */
     bool has_read;           /* The mark has been read since the start. */
@@ -120,6 +121,7 @@ struct archive_watch {
     struct task task;
     char cluster[UUID_TEXT_BYTES];
     bool has_majority;
+    uint64_t directory; /* It identifies the directory with the mark; or 0. */
     struct other_writers found;
 };
 
@@ -336,8 +338,15 @@ void watch_announce(struct archive_watch *w, struct storage *s,
 void watch_take(struct archiver *a, struct other_writers *found);
 /* Returns true if a copy of this host has written since the last call. */
 bool watch_take_alarm(struct archiver *a);
-/* Returns true once after the archive has lost this node's writer mark. */
-bool watch_take_emptied(struct archiver *a);
+/* Returns true once after the archive was found emptied or replaced. */
+bool watch_take_loss(struct archiver *a);
+/* Records a storage_directory_id(), and returns true if it has changed. Any
+ * database's last files may then be in the previous directory. */
+bool watch_note_directory(struct archiver *a, uint64_t directory);
+/* A stopping node checks whether a lost mount has returned. It must wait while
+ * watch_is_draining() returns true. */
+void watch_drain(struct archiver *a);
+bool watch_is_draining(const struct archiver *a);
 void watch_dispatch(struct archiver *a);
 
 /* ---- auto_restore.c ---- */

@@ -99,6 +99,9 @@ void tracked_list_all(struct archiver *a)
             tracked_review(a, db->archive);
         }
     }
+    if (a->drain_us != 0) {
+        tracked_hurry_all(a);
+    }
 }
 
 void tracked_defer(struct archiver *a, struct tracked *t)

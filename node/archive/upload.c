@@ -12,7 +12,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "archive/manifest.h"
@@ -381,12 +380,8 @@ static void request_snapshot(struct upload *u)
 static int run_survey(struct task *task)
 {
     struct upload *u = upload_of(task);
-    struct stat st;
 
-    u->directory =
-        !storage_is_bucket(task->storage) && stat(task->storage->url, &st) == 0
-            ? (uint64_t)st.st_dev << 32 ^ st.st_ino
-            : 0;
+    u->directory = storage_directory_id(task->storage);
     /* A failure must not hold up the commits, and a later turn tries again. */
     if (u->registers) {
         (void)manifest_register(task->storage, u->scan.history.cluster,
@@ -538,25 +533,15 @@ static void adopt_listing(struct upload *u, bool seen)
     }
 }
 
-/* After a mount or an unmount, any database's last files may be elsewhere. */
-static void note_directory(struct archiver *a, uint64_t directory)
-{
-    if (directory == 0 || a->stopped) {
-        return;
-    }
-    if (a->directory != 0 && a->directory != directory) {
-        tracked_list_all(a);
-    }
-    a->directory = directory;
-}
-
 static void on_surveyed(struct task *task)
 {
     struct upload *u = upload_of(task);
     const struct tracked *t = u->tracked;
     enum state_verdict verdict;
 
-    note_directory(u->archiver, u->directory);
+    if (watch_note_directory(u->archiver, u->directory)) {
+        tracked_list_all(u->archiver);
+    }
     watch_take(u->archiver, &u->found);
     if (task->rv != 0 || t == NULL || t->db->m == NULL) {
         fail(u, true, task->rv != 0 ? task->storage->why : NULL);

@@ -5,7 +5,8 @@
  *   - the manifest, in which it marks later clusters as concurrent;
  *   - its writer mark. If a copy of this host has changed the mark, the node
  *     checks all histories, and leaves those that the copy has used. If the
- *     mark is gone, the archive was emptied, and the node fills it again.
+ *     mark is gone, the archive was emptied, and the node fills it again. It
+ *     does the same if the mark is in another directory, as after a remount.
  *
  * A failed read is repeated in the next interval, and is not reported. */
 #include "archive/manifest.h"
@@ -70,12 +71,37 @@ bool watch_take_alarm(struct archiver *a)
     return raised;
 }
 
-bool watch_take_emptied(struct archiver *a)
+bool watch_take_loss(struct archiver *a)
 {
-    bool emptied = a->watch.emptied;
+    bool lacks_files = a->watch.lacks_files;
 
-    a->watch.emptied = false;
-    return emptied;
+    a->watch.lacks_files = false;
+    return lacks_files;
+}
+
+bool watch_note_directory(struct archiver *a, uint64_t directory)
+{
+    uint64_t previous = a->directory;
+
+    if (directory == 0 || a->stopped) {
+        return false;
+    }
+    a->directory = directory;
+    return previous != 0 && previous != directory;
+}
+
+void watch_drain(struct archiver *a)
+{
+    if (a->notices[NOTICE_OTHER_DIRECTORY] != NULL) {
+        a->watch.last_check = LAST_CHECK_WANTED;
+        a->watch.due_us = 0;
+        archiver_wake_at(a, 0);
+    }
+}
+
+bool watch_is_draining(const struct archiver *a)
+{
+    return a->watch.last_check != LAST_CHECK_NONE || a->watch.lacks_files;
 }
 
 void watch_take(struct archiver *a, struct other_writers *found)
@@ -99,7 +125,7 @@ void watch_take(struct archiver *a, struct other_writers *found)
         w->last = *m;
     }
     if (found->emptied) {
-        w->emptied = true;
+        w->lacks_files = true;
         archiver_wake_at(a, 0);
     }
     w->has_read = w->has_read || found->has_mark;
@@ -111,6 +137,10 @@ static int run_watch(struct task *task)
     struct archive_watch *w = &archiver_of(task)->watch;
 
     read_mark(w, task->storage, w->cluster, &w->found);
+    /* A node that has never uploaded must not fill a bare mount point. */
+    w->directory = w->found.has_mark && !w->found.mark.is_missing
+                       ? storage_directory_id(task->storage)
+                       : 0;
     return w->has_majority
                ? manifest_check(task->storage, w->cluster, w->found.cluster)
                : 0;
@@ -119,9 +149,16 @@ static int run_watch(struct task *task)
 static void on_watched(struct task *task)
 {
     struct archiver *a = archiver_of(task);
+    struct archive_watch *w = &a->watch;
 
-    watch_take(a, &a->watch.found);
-    archiver_wake_at(a, a->watch.due_us);
+    watch_take(a, &w->found);
+    if (watch_note_directory(a, w->directory)) {
+        w->lacks_files = true;
+    }
+    if (w->last_check == LAST_CHECK_BEGUN) {
+        w->last_check = LAST_CHECK_NONE;
+    }
+    archiver_wake_at(a, w->lacks_files || a->node->stopping ? 0 : w->due_us);
 }
 
 void watch_dispatch(struct archiver *a)
@@ -130,13 +167,17 @@ void watch_dispatch(struct archiver *a)
     struct uuid cluster = groups_cluster(a->node->groups);
     uint64_t now = archiver_now_us(a), ms = a->options->every_ms;
 
-    if (a->url[0] == '\0' || a->node->stopping || uuid_is_none(&cluster) ||
+    if (a->url[0] == '\0' || uuid_is_none(&cluster) ||
+        (a->node->stopping && w->last_check != LAST_CHECK_WANTED) ||
         task_is_running(&w->task)) {
         return;
     }
     if (now < w->due_us) {
         archiver_wake_at(a, w->due_us);
         return;
+    }
+    if (w->last_check == LAST_CHECK_WANTED) {
+        w->last_check = LAST_CHECK_BEGUN;
     }
     w->due_us = now + 1000 * (ms > INTERVAL_MS_MIN ? ms : INTERVAL_MS_MIN);
     /* A node that is left over from a lost cluster must not dispute the

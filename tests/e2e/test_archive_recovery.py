@@ -421,6 +421,30 @@ class Trouble(RecoveryCase):
         self.write(node, "b", "busy.db")
         self.assertBecomes(self.text, "ab")
 
+    def write_during_a_lost_mount(self, node):
+        self.write(node, "a")
+        disk = pathlib.Path(self.url).rename(self.folder / "disk")
+        os.mkdir(self.url)
+        self.write(node, "b")
+        self.assert_warns(node, "Check the mount")
+        time.sleep(1.5)  # A running upload would notice the mount's return.
+        os.rename(self.url, self.folder / "hidden")
+        disk.rename(self.url)
+
+    def test_an_idle_node_notices_that_a_lost_mount_has_returned(self):
+        self.write_during_a_lost_mount(self.site(1)[1])
+        self.assertBecomes(self.text, "ab")
+
+    def test_an_idle_cluster_notices_that_a_lost_mount_has_returned(self):
+        self.write_during_a_lost_mount(self.site(3)[1])
+        self.assertBecomes(self.text, "ab")
+
+    def test_a_stopping_node_notices_that_a_lost_mount_has_returned(self):
+        node = self.site(1, "-archive-every", "1h")[1]
+        self.write_during_a_lost_mount(node)
+        self.assertEqual(node.stop(), 0)
+        self.assertEqual(self.text(), "ab")
+
     def test_a_node_that_sees_another_directory_warns(self):
         self.url = "/proc/self/cwd/archive"
         cluster = self.site(2, start=False)
