@@ -120,7 +120,7 @@ struct archive_watch {
     /* The task owns the remaining fields while it runs. */
     struct task task;
     char cluster[UUID_TEXT_BYTES];
-    bool has_majority;
+    bool checks_manifest;
     uint64_t directory; /* It identifies the directory with the mark; or 0. */
     struct other_writers found;
 };
@@ -343,7 +343,7 @@ bool watch_take_loss(struct archiver *a);
 /* Records a storage_directory_id(), and returns true if it has changed. Any
  * database's last files may then be in the previous directory. */
 bool watch_note_directory(struct archiver *a, uint64_t directory);
-/* A stopping node checks whether a lost mount has returned. It must wait while
+/* A stopping node checks whether the directory has changed. It must wait while
  * watch_is_draining() returns true. */
 void watch_drain(struct archiver *a);
 bool watch_is_draining(const struct archiver *a);

@@ -92,7 +92,7 @@ bool watch_note_directory(struct archiver *a, uint64_t directory)
 
 void watch_drain(struct archiver *a)
 {
-    if (a->notices[NOTICE_OTHER_DIRECTORY] != NULL) {
+    if (a->directory != 0) {
         a->watch.last_check = LAST_CHECK_WANTED;
         a->watch.due_us = 0;
         archiver_wake_at(a, 0);
@@ -141,7 +141,7 @@ static int run_watch(struct task *task)
     w->directory = w->found.has_mark && !w->found.mark.is_missing
                        ? storage_directory_id(task->storage)
                        : 0;
-    return w->has_majority
+    return w->checks_manifest
                ? manifest_check(task->storage, w->cluster, w->found.cluster)
                : 0;
 }
@@ -181,8 +181,9 @@ void watch_dispatch(struct archiver *a)
     }
     w->due_us = now + 1000 * (ms > INTERVAL_MS_MIN ? ms : INTERVAL_MS_MIN);
     /* A node that is left over from a lost cluster must not dispute the
-     * recovery. */
-    w->has_majority = a->node->env.quorum_fresh(a->node, 0);
+     * recovery, and a stopping one must not dispute its successor. */
+    w->checks_manifest =
+        !a->node->stopping && a->node->env.quorum_fresh(a->node, 0);
     uuid_text(&cluster, w->cluster);
     task_start(&w->task, run_watch, on_watched);
 }

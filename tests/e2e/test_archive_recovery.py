@@ -445,6 +445,14 @@ class Trouble(RecoveryCase):
         self.assertEqual(node.stop(), 0)
         self.assertEqual(self.text(), "ab")
 
+    def test_a_stopping_node_notices_a_late_mount(self):
+        node = self.site(1, "-archive-every", "1h")[1]
+        self.write(node, "a")
+        os.rename(self.url, self.folder / "hidden")
+        os.mkdir(self.url)
+        self.assertEqual(node.stop(), 0)
+        self.assertEqual(self.text(), "a")
+
     def test_a_node_that_sees_another_directory_warns(self):
         self.url = "/proc/self/cwd/archive"
         cluster = self.site(2, start=False)
