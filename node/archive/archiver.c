@@ -218,6 +218,13 @@ static void demand_last_commits(struct archiver *a)
     }
 }
 
+/* After a change of directory, `progress` may describe the old directory. */
+static bool may_lack_commits(const struct tracked *t)
+{
+    return t->urgent > t->progress.point ||
+           (t->offer != OFFER_NONE && (t->wants_listing || t->wants_full));
+}
+
 /* Repeats the uploads that have failed. Returns true while the stop must wait.
  */
 static bool await_last_commits(struct archiver *a)
@@ -228,7 +235,7 @@ static bool await_last_commits(struct archiver *a)
     for (struct list *l = a->behind.next; l != &a->behind; l = l->next) {
         struct tracked *t = LIST_ENTRY(l, struct tracked, behind_link);
 
-        missing = t->urgent > t->progress.point ? t : missing;
+        missing = may_lack_commits(t) ? t : missing;
         if (missing == t && t->due_us > now && t->failed_us != 0 &&
             now - t->failed_us >= EXEC_RETRY_US) {
             tracked_hurry(a, t);

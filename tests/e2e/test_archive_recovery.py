@@ -427,7 +427,7 @@ class Trouble(RecoveryCase):
         os.mkdir(self.url)
         self.write(node, "b")
         self.assert_warns(node, "Check the mount")
-        time.sleep(1.5)  # A running upload would notice the mount's return.
+        time.sleep(1.5)  # Let the uploads finish, so that the node is idle.
         os.rename(self.url, self.folder / "hidden")
         disk.rename(self.url)
 
@@ -452,6 +452,16 @@ class Trouble(RecoveryCase):
         os.mkdir(self.url)
         self.assertEqual(node.stop(), 0)
         self.assertEqual(self.text(), "a")
+
+    def test_a_stop_with_exec_fails_if_it_cannot_fill_a_late_mount(self):
+        node = self.site(1, "-archive-every", "1h", "-exec", "sleep 600")[1]
+        self.write(node, "a")
+        os.rename(self.url, self.folder / "hidden")
+        os.mkdir(self.url)
+        pathlib.Path(self.url, "a.db").touch()  # The uploads need a directory here.
+        node.process.terminate()
+        node.wait_log("archive_incomplete", 60)
+        self.assertEqual(node.wait_exit(), 1)
 
     def test_a_node_that_sees_another_directory_warns(self):
         self.url = "/proc/self/cwd/archive"
