@@ -269,7 +269,9 @@ class Kills(Long):
 
 class Operations(Long):
     def test_large_files_take_turns_and_a_large_restore_is_archived(self):
-        self.use_s3()
+        # The archiver and the verifying node may upload the same key. Unlike S3,
+        # rclone serves a partial object during an overwrite.
+        self.use_s3(archive.Minio)
         names = "main", "b", "c"
         cluster = self.archiving(databases=names)
         for name in names:
@@ -282,7 +284,7 @@ class Operations(Long):
         self.command("restore", "main", self.url, "-txid", txids[0], node=cluster[3])
         self.command("verify", "-archive", node=cluster[3])
         self.assertEqual(self.restored("SELECT max(n) FROM rows"), [(40,)])
-        self.assertEqual(len([*self.folder.glob("s3/data/**/0009/*.ltx")]), 3)
+        self.assertEqual(len([*self.folder.glob("s3/drive/bucket/**/0009/*.ltx")]), 3)
 
     def test_an_open_transaction_on_the_archiver_does_not_stop_the_archive(self):
         cluster = self.started(flags=["-archive-every", 2])
