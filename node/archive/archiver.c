@@ -31,6 +31,7 @@ static void on_tick(uv_timer_t *timer)
         tracked_dispatch(a);
         upkeep_dispatch(a);
         watch_dispatch(a);
+        audit_dispatch(a);
         auto_restore_dispatch(a);
         peer_batch_send(&a->reports);
     }
@@ -78,6 +79,7 @@ static int open_tasks(struct archiver *a, char *why, size_t size)
     int rv = open_task(a, &a->upkeep.task, true, why, size);
 
     rv = rv == 0 ? open_task(a, &a->watch.task, true, why, size) : rv;
+    rv = rv == 0 ? open_task(a, &a->audit.task, true, why, size) : rv;
     for (unsigned i = 0; rv == 0 && i < UPLOADS_MAX; i++) {
         a->uploads[i].archiver = a;
         rv = open_task(a, &a->uploads[i].task, true, why, size);
@@ -111,6 +113,7 @@ int archiver_start(struct node *n, char *why, size_t size)
     list_init(&a->standby);
     list_init(&a->deferred);
     list_init(&a->behind);
+    list_init(&a->audit.files);
     list_init(&a->auto_restores.queue);
     list_init(&a->auto_restores.new_names);
     if (o->restore && n->options->db_dir[0] != '\0' && !n->options->replica) {
@@ -159,6 +162,7 @@ static bool has_work(const struct archiver *a)
         }
     }
     return upkeep_is_ending(a, NULL) || watch_is_draining(a) ||
+           audit_is_draining(a) ||
            (first != NULL &&
             LIST_ENTRY(first, struct tracked, queue_link)->due_us == 0);
 }
@@ -182,6 +186,7 @@ static void stop(struct archiver *a)
     }
     atomic_store(&a->upkeep.task.cancelled, true);
     atomic_store(&a->watch.task.cancelled, true);
+    atomic_store(&a->audit.task.cancelled, true);
 }
 
 bool archiver_is_restoring(const struct node *n, char *why, size_t size)
@@ -231,6 +236,7 @@ static bool await_last_commits(struct archiver *a)
 {
     uint64_t now = archiver_now_us(a);
     const struct tracked *missing = NULL;
+    bool waits;
 
     for (struct list *l = a->behind.next; l != &a->behind; l = l->next) {
         struct tracked *t = LIST_ENTRY(l, struct tracked, behind_link);
@@ -241,17 +247,18 @@ static bool await_last_commits(struct archiver *a)
             tracked_hurry(a, t);
         }
     }
-    if (missing != NULL && now >= a->drain_us + EXEC_DRAIN_US) {
-        log_error(
-            "archive_incomplete",
-            "db=%s why=\"the archive lacks the last commits. Keep this node's "
-            "volume, and start it again when the archive is available\"",
-            missing->db->name);
+    waits = missing != NULL || watch_is_draining(a) || audit_is_draining(a);
+    if (waits && now >= a->drain_us + EXEC_DRAIN_US) {
+        log_error("archive_incomplete",
+                  "db=%s why=\"the archive may lack commits of one or more "
+                  "databases. Keep this node's volume, start it again with the "
+                  "archive available, and run marmot verify -archive\"",
+                  missing != NULL ? missing->db->name : "-");
         a->node->exit_status = 1;
         return false;
     }
     archiver_wake_at(a, now + EXEC_RETRY_US);
-    return missing != NULL;
+    return waits;
 }
 
 bool archiver_drain(struct node *n)
@@ -316,6 +323,7 @@ void archiver_free(struct node *n)
     }
     upkeep_close(a);
     storage_close(a->watch.task.storage);
+    storage_close(a->audit.task.storage);
     while (!list_empty(&a->auto_restores.new_names)) {
         free(LIST_ENTRY(list_pop(&a->auto_restores.new_names), struct new_name,
                         link));

@@ -7,6 +7,7 @@
  *   upload.c    one database's turn: survey, read, upload
  *   upkeep.c    pruning, and the ends of histories
  *   watch.c     other clusters and clones that write to the prefix
+ *   audit.c     the newest files of idle databases
  *   auto_restore.c    -archive-restore
  *   view.c      the control pane */
 #ifndef NODE_ARCHIVE_INTERNAL_H
@@ -67,6 +68,8 @@ struct tracked {
     bool from_peer; /* This node has not seen the newest file. */
     bool wants_full;
     bool wants_listing; /* The storage may lack what `progress` says. */
+    /* The file with this time was found missing, and is not checked again. */
+    int64_t missing_file_ms;
     /* A copy of this host has written to the prefix, perhaps to this history.
      */
     enum {
@@ -104,6 +107,15 @@ struct other_writers {
     bool has_mark;                 /* The thread has read `mark`. */
     bool emptied;                  /* The mark has disappeared. */
     struct writer_mark mark;
+};
+
+struct audit {
+    struct task task;
+    uint64_t due_us;
+    size_t next;  /* The next round skips this many databases. */
+    bool is_last; /* The round of a stopping node has begun. */
+    /* These files are unconfirmed. The task owns the list while it runs. */
+    struct list files;
 };
 
 struct archive_watch {
@@ -227,6 +239,7 @@ struct archiver {
     struct upload uploads[UPLOADS_MAX];
     struct upkeep upkeep;
     struct archive_watch watch;
+    struct audit audit;
     struct auto_restores auto_restores;
 
     unsigned storage_failures; /* This counts consecutive failures. */
@@ -328,6 +341,12 @@ void upkeep_cancel_end(struct archiver *a, const struct history *h);
 bool upkeep_is_ending(const struct archiver *a, const char *name);
 void upkeep_dispatch(struct archiver *a);
 
+/* ---- audit.c ---- */
+
+/* Returns true until a stopping node has checked all its idle databases. */
+bool audit_is_draining(const struct archiver *a);
+void audit_dispatch(struct archiver *a);
+
 /* ---- watch.c ---- */
 
 void watch_init(struct archiver *a);
@@ -347,6 +366,7 @@ bool watch_note_directory(struct archiver *a, uint64_t directory);
  * watch_is_draining() returns true. */
 void watch_drain(struct archiver *a);
 bool watch_is_draining(const struct archiver *a);
+uint64_t watch_interval_us(const struct archiver *a);
 void watch_dispatch(struct archiver *a);
 
 /* ---- auto_restore.c ---- */

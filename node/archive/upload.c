@@ -79,6 +79,11 @@ static void end(struct upload *u)
             (t->urgent > t->progress.point || u->started_us < a->drain_us)) {
             tracked_hurry(a, t);
         }
+        /* A loss was noticed during this turn, and the stop waits for it. */
+        if (t->failed_us == 0 && t->wants_listing && a->drain_us != 0 &&
+            t->queue != &a->deferred) {
+            tracked_hurry(a, t);
+        }
     }
     archiver_wake_at(a, 0);
 }

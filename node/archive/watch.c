@@ -161,11 +161,18 @@ static void on_watched(struct task *task)
     archiver_wake_at(a, w->lacks_files || a->node->stopping ? 0 : w->due_us);
 }
 
+uint64_t watch_interval_us(const struct archiver *a)
+{
+    uint64_t ms = a->options->every_ms;
+
+    return 1000 * (ms > INTERVAL_MS_MIN ? ms : INTERVAL_MS_MIN);
+}
+
 void watch_dispatch(struct archiver *a)
 {
     struct archive_watch *w = &a->watch;
     struct uuid cluster = groups_cluster(a->node->groups);
-    uint64_t now = archiver_now_us(a), ms = a->options->every_ms;
+    uint64_t now = archiver_now_us(a);
 
     if (a->url[0] == '\0' || uuid_is_none(&cluster) ||
         (a->node->stopping && w->last_check != LAST_CHECK_WANTED) ||
@@ -179,7 +186,7 @@ void watch_dispatch(struct archiver *a)
     if (w->last_check == LAST_CHECK_WANTED) {
         w->last_check = LAST_CHECK_BEGUN;
     }
-    w->due_us = now + 1000 * (ms > INTERVAL_MS_MIN ? ms : INTERVAL_MS_MIN);
+    w->due_us = now + watch_interval_us(a);
     /* A node that is left over from a lost cluster must not dispute the
      * recovery, and a stopping one must not dispute its successor. */
     w->checks_manifest =

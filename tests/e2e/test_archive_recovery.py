@@ -453,15 +453,83 @@ class Trouble(RecoveryCase):
         self.assertEqual(node.stop(), 0)
         self.assertEqual(self.text(), "a")
 
+    def container(self, *flags):
+        """A node whose program exits with status 0 on SIGTERM."""
+        script = 'trap "exit 0" TERM; echo trap is set; while :; do sleep 0.1; done'
+        flags += "-archive-every", "1h", "-exec", f"sh -c '{script}'"
+        node = self.site(1, *flags)[1]
+        node.wait_log("trap is set")
+        return node
+
     def test_a_stop_with_exec_fails_if_it_cannot_fill_a_late_mount(self):
-        node = self.site(1, "-archive-every", "1h", "-exec", "sleep 600")[1]
+        node = self.container()
         self.write(node, "a")
         os.rename(self.url, self.folder / "hidden")
         os.mkdir(self.url)
         pathlib.Path(self.url, "a.db").touch()  # The uploads need a directory here.
+        self.assert_stop_is_incomplete(node)
+
+    def lose_the_newest_file(self, node):
+        self.write(node, "a")
+        before = self.contents()
+        self.write(node, "b")
+        for path in self.contents().keys() - before.keys():
+            path.unlink()
+
+    def test_an_idle_node_replaces_a_deleted_file(self):
+        node = self.site(1)[1]
+        self.lose_the_newest_file(node)
+        self.assertBecomes(self.text, "ab")
+        self.assert_warns(node, "files were deleted")
+
+    def test_a_stop_with_exec_replaces_a_deleted_file(self):
+        node = self.container()
+        self.lose_the_newest_file(node)
+        self.assertEqual(node.stop(), 0)
+        self.assertEqual(self.text(), "ab")
+
+    def test_a_stop_with_exec_notices_a_loss_during_its_last_upload(self):
+        node = self.container("-archive-rate", 2)
+        self.write(node, "c", "busy.db")
+        self.lose_the_newest_file(node)
+        self.add(node, "busy.db", "d")
+        self.assertEqual(node.stop(), 0)
+        self.assertEqual((self.text(), self.text(name="busy.db")), ("ab", "cd"))
+
+    def test_a_successor_replaces_a_file_that_its_predecessor_reported(self):
+        cluster = self.site(3)
+        self.write(cluster[1], "a")
+        before = self.contents()
+        self.write(cluster[1], "b")
+        for node in cluster.nodes:
+            self.archived(node, "a.db")
+        cluster[1].kill()
+        for path in self.contents().keys() - before.keys():
+            path.unlink()
+        self.assertBecomes(self.text, "ab")
+
+    def assert_stop_is_incomplete(self, node):
         node.process.terminate()
         node.wait_log("archive_incomplete", 60)
         self.assertEqual(node.wait_exit(), 1)
+
+    def test_a_stop_with_exec_fails_if_the_directory_is_gone(self):
+        node = self.container()
+        self.write(node, "a")
+        os.rename(self.url, self.folder / "hidden")
+        self.assert_stop_is_incomplete(node)
+
+    def test_a_stop_with_exec_fails_if_the_directory_hangs(self):
+        node = self.container()
+        self.write(node, "a")
+        (mark,) = pathlib.Path(self.url).glob("@writer-*.json")
+        node.stop()
+        slow = ["strace", "-Df", "-o", "/dev/null", "-P", mark]
+        slow += ["-e", "inject=/^open:delay_enter=30s"]
+        node.start_command([*slow, *node.command("-db-dir", node.folder / "data")])
+        node.wait_log("trap is set")
+        self.archived(node, "a.db")
+        self.assert_stop_is_incomplete(node)
 
     def test_a_node_that_sees_another_directory_warns(self):
         self.url = "/proc/self/cwd/archive"
