@@ -304,7 +304,7 @@ class Operations(Long):
         page.open(f"http://127.0.0.1:{cluster[1].pane}/")
         tiles = "document.getElementById('overview')?.innerText"
         self.assertTrue(page.wait(f"/Archive\\s+up to date/i.test({tiles})"))
-        shutil.rmtree(self.url)
+        os.rename(self.url, self.folder / "lost")
         cluster.session(1).sql(INSERT)
         self.assertTrue(page.wait(f"/Archive\\s+[3-9].* behind/i.test({tiles})"))
         page.screenshot(marmot.BUILD / "dashboard-archive.png")

@@ -113,7 +113,7 @@ class Archive(ArchiveCase):
         self.assertTrue(eventually(lambda: len(self.files(9)) == 2))
         self.command("verify", "-archive", "main", node=cluster[1])
 
-        shutil.rmtree(self.url)
+        pathlib.Path(self.url).rename(self.folder / "lost")
         app.sql(INSERT)
         cluster[1].wait_log("archive_failed db=main .*does not exist")
         self.assertIn("cannot archive", pane.ask(cluster[1], "/health").body.decode())

@@ -173,6 +173,7 @@ class OtherClusters(RecoveryCase):
         self.assert_warns(node, "also writes to the archive")
         self.assertIn(other, self.refused("a.db"))
         self.assertIn(other, self.command("verify", "-archive", node=node, status=1))
+        self.assertEqual(spare.stop(), 0)
         shutil.rmtree(f"{self.url}/a.db/{other}")
         self.command("verify", "-archive", node=node)
 
@@ -232,7 +233,7 @@ class OtherClusters(RecoveryCase):
         first = self.site(1, "-archive-restore")[1]
         self.assert_warns(first, "found no database")
         self.write(first, "x")
-        shutil.rmtree(self.url)
+        pathlib.Path(self.url).rename(self.folder / "lost")
         disk.rename(self.url)
         self.write(first, "y")
         restore = "restore", "a.db", self.url
