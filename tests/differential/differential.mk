@@ -3,6 +3,6 @@ differential: all
 	MARMOT_BUILD=$(BUILD) python3 tests/differential/run.py --seeds $(SEEDS)
 
 differential-files: all
-	MARMOT_BUILD=$(BUILD) python3 tests/differential/run.py --files --jobs 16 --seeds $(SEEDS)
+	MARMOT_BUILD=$(BUILD) python3 tests/differential/run.py --files --seeds $(SEEDS)
 
 .PHONY: differential differential-files
