@@ -168,6 +168,7 @@ class Comparison:
         self.plain = Plain(testbed, method, self.prefix)
         try:
             for call, following in itertools.pairwise([*script.body, None]):
+                self.old_inodes = self.target_inodes(call)
                 difference = self.execute(call)
                 if not difference and not writes_to_copy(call, following):
                     difference = self.compare_hosts(call)
@@ -182,6 +183,14 @@ class Comparison:
     def paths(self, directory, call):
         names = [name for name in map(str, call.arguments) if "$" in name]
         return [directory / name.replace("$", self.prefix) for name in names]
+
+    def target_inodes(self, call):
+        """Returns the inode of the file that the call may replace, on each side."""
+        if call.operation not in ("rename", "deliver"):
+            return {}
+        directories = self.testbed.plain, *map(self.testbed.directory, NODES)
+        targets = [self.paths(directory, call)[-1] for directory in directories]
+        return {path: path.stat().st_ino for path in targets if path.is_file()}
 
     def execute(self, call):
         directory = self.testbed.directory(call.connection.node)
@@ -211,15 +220,21 @@ class Comparison:
         return sorted(name for name in names if name.endswith(".db"))
 
     def view(self, directory, call):
-        """Returns the names of all databases, and the rows of those in the call."""
+        """Returns the names of all databases, and the state of those in the call."""
         touched = [
             inner
             for path in self.paths(directory, call)
             for inner in ([path] if path.suffix else sorted(path.glob("*.db")))
             if inner.suffix == ".db"
         ]
+        # A replacement can have the same rows as the old file.
+        replaced = [
+            path.stat().st_ino != self.old_inodes[path]
+            for path in touched
+            if path in self.old_inodes
+        ]
         rows = [path.exists() and self.plain.dump(path).rows for path in touched]
-        return self.listing(directory), rows
+        return self.listing(directory), replaced, rows
 
     def compare_hosts(self, call):
         expected = self.view(self.testbed.plain, call)
