@@ -206,7 +206,8 @@ static void step(struct group_state *g)
         !lease_table_waits(&g->leases, now)) {
         return;
     }
-    g->leases.known = g->leases.known || all_have_spoken(g);
+    g->leases.heard_all = g->leases.heard_all || all_have_spoken(g);
+    g->leases.known = g->leases.known || g->leases.heard_all;
     end = proved_until(g, now);
     lease_table_step(&g->leases, now,
                      end > now + lease_us(g) / 4 ? end - now : 0);

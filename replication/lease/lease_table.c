@@ -37,7 +37,7 @@ void lease_table_begin(struct lease_table *t, uint64_t term, uint64_t opens_us)
     lease_table_clear(t);
     t->term = term;
     t->opens_us = opens_us;
-    t->closed = t->known = false;
+    t->closed = t->known = t->heard_all = false;
     t->in_doubt = true;
     if (t->epoch < term << 32) {
         t->epoch = term << 32; /* above those of all leaders before */
@@ -204,6 +204,19 @@ bool lease_table_waits(const struct lease_table *t, uint64_t now_us)
     return false;
 }
 
+/* The former leader may have dropped the proposal that came with a release. Its
+ * node sends it again before it answers a probe. Until then, a grant that does
+ * not name the txid would make the next holder fence that transaction. */
+static bool awaits_proposal(const struct lease_table *t,
+                            const struct lease *lease)
+{
+    bool unbounded = lease->in_doubt == DOUBT_UNBOUNDED;
+
+    return lease->inherited && !t->heard_all &&
+           (lease->asks ? unbounded && !lease->ask.renews
+                        : lease->queued > 0 && (unbounded || lease->gone));
+}
+
 /* The holder asks on behalf of what it is in the middle of: it comes first. */
 static bool is_due(const struct lease_table *t, const struct lease *lease,
                    uint64_t now_us)
@@ -232,7 +245,7 @@ void lease_table_step(struct lease_table *t, uint64_t now_us, uint64_t valid_us)
         struct lease *lease = LIST_ENTRY(l, struct lease, busy);
         const struct ask *ask = lease->asks ? &lease->ask : &lease->queue[0];
         uint64_t us = ask->proved_us > valid_us ? ask->proved_us : valid_us;
-        if (us == 0 || !is_due(t, lease, now_us)) {
+        if (us == 0 || !is_due(t, lease, now_us) || awaits_proposal(t, lease)) {
             continue;
         }
         if (!lease->asks) {
@@ -301,7 +314,8 @@ int lease_table_ask(struct lease_table *t, uint64_t node,
     struct ask ask = {.node = node,
                       .stamp = l->stamp,
                       .request = l->index,
-                      .proved_us = l->us};
+                      .proved_us = l->us,
+                      .renews = l->epoch != 0};
 
     if (lease == NULL) {
         return -ENOMEM;
@@ -336,6 +350,7 @@ void lease_table_release(struct lease_table *t, uint64_t node,
     if (lease != NULL && lease->holder == node && lease->epoch == l->epoch) {
         lease->holder = 0;
         lease->in_doubt = l->in_doubt;
+        lease->inherited = lease->inherited && l->in_doubt != 0;
         lease->asks = lease->new_epoch = false;
         unlist_if_free(lease);
     }
@@ -433,6 +448,9 @@ int lease_table_hand_over(struct lease_table *t, uint64_t term, uint64_t now_us,
          l = l->next) {
         const struct lease *lease = LIST_ENTRY(l, struct lease, link);
         struct lease_message record = describe(lease, now_us);
+        if (awaits_proposal(t, lease)) {
+            return ERR_NOT_LEADER; /* The next leader must ask every node. */
+        }
         if (record.node != 0 ||
             record.index > (t->in_doubt ? DOUBT_UNBOUNDED : 0)) {
             rv = lease_message_encode(&record, out);
@@ -454,6 +472,7 @@ static int take_one(struct lease_table *t, const struct lease_message *l,
         return -ENOMEM;
     }
     lease->in_doubt = l->index;
+    lease->inherited = l->index > DOUBT_UNBOUNDED;
     if (l->node != 0) {
         held_by(lease, l->node, l->epoch, now_us + lease_outlived_us(l->us));
     }

@@ -60,6 +60,7 @@ struct lease_table {
     uint64_t opens_us;  /* nothing is granted before */
     bool closed;        /* nothing is granted any more in this term */
     bool known;         /* whatever anybody holds is in here */
+    bool heard_all;     /* Every writing node has answered in this term. */
     bool in_doubt;      /* This applies to each database without an entry. */
     uint64_t epoch;     /* of the last grant */
     uint64_t handovers; /* from one node to another */

@@ -9,6 +9,7 @@ struct ask {
     uint64_t node, stamp;
     uint64_t request;   /* It changes when the node releases or restarts. */
     uint64_t proved_us; /* The request alone justifies a lease this long. */
+    bool renews;        /* The node has a lease. */
 };
 
 struct lease {
@@ -22,6 +23,7 @@ struct lease {
     bool gone;         /* the holder's connection is closed */
     bool asks;         /* The holder wants to be granted again. */
     bool new_epoch;    /* That grant begins a new epoch. */
+    bool inherited;    /* It went back to the former leader with a commit. */
     uint64_t in_doubt; /* See struct lease_message. */
     struct ask ask;    /* This is the holder's. */
     struct ask queue[NODES_MAX];

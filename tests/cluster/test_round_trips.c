@@ -231,6 +231,71 @@ static void no_returned_commit_is_lost_to_a_new_leader(void **state)
     sim_free(s);
 }
 
+static void write_until_release(struct sim *s, struct timing_writer w[3],
+                                unsigned node)
+{
+    uint64_t end = s->now_us + 10 * SECOND;
+
+    while (!holds_lease(s, node) && s->now_us < end) {
+        timing_run(s, w, 3, MS);
+    }
+    while (holds_lease(s, node) && s->now_us < end) {
+        pass(s, 20);
+    }
+    assert_true(s->now_us < end);
+}
+
+/* Both are lost in the last moment before a leader resigns. */
+static bool no_proposals_or_grants(struct sim *s, unsigned from, unsigned to,
+                                   const struct packet *p)
+{
+    (void)s;
+    (void)from;
+    (void)to;
+    return p->kind != PACKET_PROPOSE && p->kind != MESSAGE_LEASE_GRANT;
+}
+
+/* One node hears of each new leader late, so it is slow to repeat the proposal
+ * that the former leader has dropped. */
+static void move_leaders_past_a_late_node(unsigned voters)
+{
+    struct sim *s =
+        timing_start((struct sim_plan){.seed = 1, .voters = voters});
+    struct timing_writer w[3];
+
+    for (unsigned i = 0; i < 3; i++) {
+        w[i].guest = s->nodes[i].guests[0];
+    }
+    for (unsigned round = 0; round < seeds(40); round++) {
+        unsigned late = (unsigned)draw(s, 3), leader, next;
+
+        write_until_release(s, w, late);
+        s->net.gate = no_proposals_or_grants;
+        pass(s, 3 * MS);
+        s->net.gate = NULL;
+        leader = timing_leader(s, timing_shard());
+        assert_true(leader < voters);
+        next = (leader + 1) % voters;
+        (void)groups_transfer(s->nodes[leader].node.groups, timing_shard(),
+                              next + 1);
+        net_block(s, next, late, next != late);
+        timing_run(s, w, 3, draw(s, 200 * MS));
+        net_block(s, next, late, false);
+        timing_run(s, w, 3, 200 * MS);
+    }
+    assert_true(s->report.elections >= seeds(40));
+    assert_int_equal(s->report.conflicts, 0);
+    sim_free(s);
+}
+
+static void no_returned_commit_is_fenced_after_a_transfer(void **state)
+{
+    (void)state;
+    for (unsigned voters = 3; voters <= 5; voters++) {
+        move_leaders_past_a_late_node(voters);
+    }
+}
+
 static bool only_node_1_stands(struct sim *s, unsigned from, unsigned to,
                                const struct packet *p)
 {
@@ -320,6 +385,7 @@ int main(void)
         cmocka_unit_test(busy_writers_on_all_nodes_share_round_trips),
         cmocka_unit_test(near_nodes_pass_the_lease_during_the_commit),
         cmocka_unit_test(no_returned_commit_is_lost_to_a_new_leader),
+        cmocka_unit_test(no_returned_commit_is_fenced_after_a_transfer),
         cmocka_unit_test(no_returned_commit_is_lost_to_a_reelected_leader),
         cmocka_unit_test(a_follower_waits_for_the_disk_of_the_leader),
         cmocka_unit_test(ignoring_the_returned_commit_is_detected),
