@@ -1,14 +1,15 @@
 # SQLite's own tests on replicated databases. FILES selects some, by name or pattern.
 CONFORMANCE := $(BUILD)/conformance
 
-conformance: all $(CONFORMANCE)/threadtest3 $(CONFORMANCE)/always_wal.so
+conformance: all $(CONFORMANCE)/threadtest3 $(CONFORMANCE)/always_wal.so \
+		$(CONFORMANCE)/large_pages.so
 	set -f; MARMOT_BUILD=$(BUILD) /usr/bin/python3 tests/conformance/run.py $(FILES)
 
 # The script builds threadtest3 last.
 $(CONFORMANCE)/threadtest3: tests/conformance/build-programs
 	$< $(@D)
 
-$(CONFORMANCE)/always_wal.so: tests/conformance/always_wal.c
+$(CONFORMANCE)/%.so: tests/conformance/%.c
 	@mkdir -p $(@D)
 	$(CC) $(CFLAGS) -shared -o $@ $<
 
