@@ -599,6 +599,32 @@ static void who_waits_itself_hands_nothing_over(void **state)
     buf_close(&out);
 }
 
+/* Node 1 releases with a commit, and the grant to node 2 is lost. */
+static void a_lease_that_awaits_a_proposal_is_not_handed_over(void **state)
+{
+    struct lease_table *old = *state, *t = next_leader();
+    struct lease_message release = {.db = db, .in_doubt = DOUBT_UNBOUNDED + 5};
+    struct buf out;
+
+    ask(old, 1);
+    ask(old, 2);
+    release.epoch = granted.epoch;
+    lease_table_release(old, 1, &release);
+    step(old);
+    assert_string_equal(heard(), "G1 R1 G2 ");
+    buf_init(&out, 1024);
+    assert_int_equal(lease_table_hand_over(old, TERM + 1, now, &out), 0);
+    assert_int_equal(lease_table_take_over(t, out.data, out.len, now), 0);
+    ask(t, 2);
+    assert_string_equal(heard(), "");
+    assert_int_equal(lease_table_hand_over(t, TERM + 2, now, &out),
+                     ERR_NOT_LEADER);
+    t->heard_all = true;
+    assert_int_equal(lease_table_hand_over(t, TERM + 2, now, &out), 0);
+    buf_close(&out);
+    lease_table_clear(t);
+}
+
 static void a_table_that_is_not_for_this_leader_is_ignored(void **state)
 {
     struct lease_table *old = *state, *t = next_leader();
@@ -689,6 +715,7 @@ int main(void)
         T(only_the_leader_of_the_term_before_hands_over),
         T(who_never_led_hands_nothing_over),
         T(who_waits_itself_hands_nothing_over),
+        T(a_lease_that_awaits_a_proposal_is_not_handed_over),
         T(a_table_that_is_not_for_this_leader_is_ignored),
         T(a_table_with_impossible_times_is_refused),
     };
