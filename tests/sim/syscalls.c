@@ -399,9 +399,11 @@ FILE *sim_fopen(const char *path, const char *mode)
     return d->stream;
 }
 
+/* The search begins at first_free, which is usually the newest descriptor. */
 int sim_fileno(FILE *stream)
 {
-    for (int k = 0; k < DESCRIPTORS_MAX; k++) {
+    for (int i = 0; i < DESCRIPTORS_MAX; i++) {
+        int k = (first_free + i) % DESCRIPTORS_MAX;
         if (descriptors[k].used && descriptors[k].stream == stream) {
             return FIRST_FD + k;
         }
