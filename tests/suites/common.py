@@ -116,7 +116,7 @@ def keep_folder(node):
 
 
 @contextlib.contextmanager
-def managed_folder():
+def managed_folder(*flags):
     """Of the first of three nodes, which keep all databases of a folder."""
-    with nodes(keep_folder) as cluster:
+    with nodes(lambda node: (*keep_folder(node), *flags)) as cluster:
         yield folder_of(cluster[1])

@@ -182,14 +182,14 @@ def svn_managed():
             return commit_often(copy, True)
 
 
-def on_folders(suite):
+def on_folders(suite, *flags):
     """A suite that only needs a folder for its databases."""
     def plain():
         with plain_folder() as folder:
             return suite(folder, False)
 
     def managed():
-        with managed_folder() as folder:
+        with managed_folder(*flags) as folder:
             return suite(folder, True)
 
     return plain, managed
@@ -198,7 +198,7 @@ def on_folders(suite):
 SUITES = {"django": on_folders(django),
           "django-immediate": on_folders(django_immediate),
           "sqlalchemy": on_folders(sqlalchemy),
-          "dbd-sqlite": on_folders(dbd_sqlite),
+          "dbd-sqlite": on_folders(dbd_sqlite, "-file-changes", "explicit"),
           "svn": (svn_plain, svn_managed),
           "better-sqlite3": on_folders(drivers.better_sqlite3),
           "go-sqlite3": on_folders(drivers.go_sqlite3),
