@@ -16,4 +16,8 @@ static inline void work_queue(uv_loop_t *loop, uv_work_t *work, uv_work_cb run,
     ASSERT(rv == 0);
 }
 
+/* Closes `fd` on the pool. The last close of a deleted file frees its blocks,
+ * which can take seconds. */
+void work_close(uv_loop_t *loop, int fd);
+
 #endif

@@ -18,6 +18,7 @@
 #include "cli/import_source.h"
 #include "node/core/features.h"
 #include "node/core/job.h"
+#include "node/core/work.h"
 #include "node/import/transaction.h"
 #include "replication/commit/proposals.h"
 #include "replication/commit/slot_kept.h"
@@ -157,12 +158,15 @@ bool staging_cancel(struct database *db, uint64_t id)
 /* The result follows from the last transaction, whatever ends the restore. */
 static void end(struct database *db, const char *why)
 {
+    const struct node *n = db->env->data;
     struct staged_restore *r = db->restore;
 
     r->state = r->accepted.published ? RESTORE_DONE
                : r->publishing       ? RESTORE_UNKNOWN
                                      : RESTORE_FAILED;
     snprintf(r->why, sizeof r->why, "%s", why);
+    work_close(n->loop, r->fd);
+    r->fd = -1;
     release(r);
     if (r->state == RESTORE_DONE) {
         log_info("restore_published", "db=%s txid=%" PRIu64, db->name,
