@@ -43,7 +43,7 @@ def run_replicated(file, logs):
     # The name selects the node, so files run on the leader and on followers.
     replicas = Replicas(writer=zlib.crc32(file.encode()) % 3 + 1)
     if file == "wal64k":
-        # This file simulates 64 KiB memory pages. All processes that share a -shm
+        # wal64k simulates 64 KiB memory pages. All processes that share a -shm
         # file must use the same page size, as they do on a real host.
         for node in replicas.cluster.nodes:
             node.env["LD_PRELOAD"] = programs.BUILD / "large_pages.so"
