@@ -12,7 +12,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "archive/manifest.h"
 #include "archive/timestamp.h"
@@ -21,6 +20,7 @@
 #include "base/out_of_memory.h"
 #include "node/archive/history_scan.h"
 #include "node/archive/internal.h"
+#include "node/core/work.h"
 
 #define CLOCK_SKEW_MS 1000
 /* A node with a majority catches up with its peers' uploads within this time.
@@ -64,7 +64,7 @@ static void end(struct upload *u)
 
     end_snapshot(u);
     if (u->spool.file.fd >= 0) {
-        close(u->spool.file.fd);
+        work_close(a->node->loop, u->spool.file.fd);
     }
     while (u->large && !list_empty(&a->deferred)) {
         tracked_hurry(a,

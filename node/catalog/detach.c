@@ -109,6 +109,7 @@ static void close_and_free(struct node *n, struct database *db, bool stays,
     bool ours = detach_has_file(db);
 
     ASSERT(gate_is_idle(&db->copy.gate) && list_empty(&db->sessions));
+    staging_detach(db);
     image_fetch_cancel(db);
     applier_close(db);
     forget_files(db);
@@ -128,7 +129,6 @@ static void close_and_free(struct node *n, struct database *db, bool stays,
     hard_links_forget(n); /* A link can be attached from now on. */
     forgetting_gone(n, db);
     changes_close(db);
-    staging_close(db);
     database_close(db);
     free(db);
 }

@@ -177,6 +177,14 @@ static void end(struct database *db, const char *why)
     db_wake(db);
 }
 
+void staging_detach(struct database *db)
+{
+    if (restore_is_running(db->restore)) {
+        end(db, "the database was detached or dropped");
+    }
+    staging_close(db);
+}
+
 /* ---- one transaction ----------------------------------------------------- */
 
 static void filled(struct transaction *t, int rv)

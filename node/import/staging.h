@@ -25,6 +25,8 @@ void staging_continue(struct node *n, struct database *db);
 void staging_step(struct database *db);
 /* Frees db->restore. The database has no job. */
 void staging_close(struct database *db);
+/* Ends a running restore first. It wakes `db`, so it must be in the catalog. */
+void staging_detach(struct database *db);
 
 /* ---- staging_build.c ---- */
 

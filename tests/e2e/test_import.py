@@ -93,22 +93,6 @@ class Import(RestoreCase):
             [[(1,)], [(1,)]],
         )
 
-    def test_the_event_loop_does_not_free_the_staged_file(self):
-        cluster = self.cluster(1, start=False)
-        node, trace = cluster[1], cluster.folder / "trace"
-        strace = ["strace", "-Dfy", "-o", trace, "-e", "trace=close"]
-        node.start_command([*strace, *node.command()])
-        self.wait_staged_restores(node.wait_ready())
-        source = make_large(cluster.folder / "source.db", "t", 35)
-        self.succeeds("import", source, node=node)
-
-        def closing_threads():
-            lines = trace.read_text().splitlines()
-            return [int(s.split()[0]) for s in lines if ".marmot-restore-" in s]
-
-        self.assertTrue(eventually(closing_threads))
-        self.assertNotIn(node.process.pid, closing_threads())
-
     def test_a_large_file_and_a_restore_under_a_reader(self):
         cluster = self.cluster(3, start=False)
         cluster[2].start("-changes", cluster[2].folder / "changes")

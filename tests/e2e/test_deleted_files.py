@@ -1,0 +1,54 @@
+"""The last close of a large deleted file is slow, so the event loop avoids it."""
+
+import tempfile
+from concurrent.futures import ThreadPoolExecutor
+
+from failpoints import FailCase
+from marmot import eventually
+from test_import import RestoreCase, make_large
+
+from pane import command
+
+
+class DeletedFiles(FailCase, RestoreCase):
+    def start_traced(self, node):
+        self.trace = node.cluster.folder / "trace"
+        strace = ["strace", "-Dfy", "-o", self.trace, "-e", "trace=close"]
+        node.start_command([*strace, *node.command()])
+        self.wait_staged_restores(node.wait_ready())
+        return make_large(node.cluster.folder / "source.db", "t", 35)
+
+    def assert_closed_by_another_thread(self, node, name):
+        def threads():
+            lines = self.trace.read_text().splitlines()
+            return [int(s.split()[0]) for s in lines if name in s and "(deleted)" in s]
+
+        self.assertTrue(eventually(threads))
+        self.assertNotIn(node.process.pid, threads())
+
+    def test_the_staged_file_of_an_import(self):
+        node = self.cluster(1, start=False)[1]
+        self.succeeds("import", self.start_traced(node), node=node)
+        self.assert_closed_by_another_thread(node, ".marmot-restore-")
+
+    def test_the_spool_file_of_an_upload(self):
+        archive = self.enterContext(tempfile.TemporaryDirectory())
+        node = self.cluster(1, start=False, flags=["-archive", archive])[1]
+        self.succeeds("import", self.start_traced(node), node=node)
+        self.succeeds("verify", "-archive", node=node)
+        self.assert_closed_by_another_thread(node, "/archive-")
+
+    def test_the_staged_file_of_a_detached_database(self):
+        node = self.fail_cluster(1)[1]
+        self.assertEqual(node.stop(), 0)
+        armed = self.armed(node, "restore.stage:2+:delay=1000")
+        node.env = armed.environment()
+        source = self.start_traced(node)
+        armed.on()
+        with ThreadPoolExecutor() as pool:
+            restore = pool.submit(command, "restore", "main", source, node=node)
+            self.assertTrue(eventually(armed.acted))
+            self.succeeds("detach", "main", node=node)
+        self.assertNotEqual(restore.result().returncode, 0)
+        self.assert_closed_by_another_thread(node, ".marmot-restore-")
+        node.wait_log("restore_failed db=main")
