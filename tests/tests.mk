@@ -198,8 +198,10 @@ asan-faults: failpoint-build
 
 # A test asks for more memory than there is, on purpose.
 asan: export ASAN_OPTIONS := allocator_may_return_null=1
+# test_mutants runs code with deliberate faults.
 asan: asan-build
-	scripts/run-tests asan $(subst $(BUILD)/,build/asan/,$(UNIT) $(CLUSTER))
+	scripts/run-tests asan $(subst $(BUILD)/,build/asan/,$(UNIT) \
+	    $(filter-out %/test_mutants,$(CLUSTER)))
 
 asan-build: unit
 	$(MAKE) BUILD=build/asan TESTS=$(BUILD) OPT="$(QUICK)" SANITIZE="-fsanitize=address,undefined -fno-sanitize-recover=undefined" unit
