@@ -172,14 +172,44 @@ static void commit_pages(struct restore *r, sqlite3_backup *b)
 
 /* ---- staged by the node -------------------------------------------------- */
 
-/* Returns a reference to the node's latest restore of the database, which may
- * be JSON null. Returns NULL if the node does not report it. */
-static json_t *latest_restore(const struct restore *r)
+/* Returns the database of `status` that has the restore `id`, or NULL. */
+static const json_t *restoring_database(const json_t *status, uint64_t id)
 {
-    json_t *status = http_status_of(r->call, r->name);
-    json_t *restore = json_incref(
-        json_object_get(status_database(status, r->name), "restore"));
+    json_t *database;
+    size_t i;
 
+    json_array_foreach(json_object_get(status, "databases"), i, database)
+    {
+        if (show_number(json_object_get(database, "restore"), "id") == id) {
+            return database;
+        }
+    }
+    return NULL;
+}
+
+/* Returns a reference to the node's report on the restore `id`, or NULL.
+ * Updates r->name if the database has been renamed. */
+static json_t *find_restore(struct restore *r, uint64_t id)
+{
+    json_t *status = http_status_of(r->call, r->name), *restore = NULL;
+    const json_t *database = restoring_database(status, id);
+    char room[32];
+
+    if (status != NULL && database == NULL) {
+        json_decref(status);
+        status = http_get(r->call, "/status", false);
+        database = restoring_database(status, id);
+    }
+    if (database != NULL) {
+        snprintf(r->name, sizeof r->name, "%s",
+                 show_text(database, "name", room));
+        restore = json_incref(json_object_get(database, "restore"));
+    } else if (status != NULL) {
+        restore_fail(r,
+                     "%s was dropped, detached or moved during the restore, "
+                     "or the node restarted. The node's log says which",
+                     r->name);
+    }
     json_decref(status);
     return restore;
 }
@@ -229,11 +259,10 @@ static void ask_to_cancel(const struct restore *r, uint64_t id)
 /* Returns true while the restore is running. */
 static bool poll_once(struct restore *r, uint64_t id, struct progress *progress)
 {
-    json_t *restore = latest_restore(r);
+    json_t *restore = find_restore(r, id);
     char room[32];
-    const char *state = show_number(restore, "id") == id
-                            ? show_text(restore, "state", room)
-                            : "";
+    const char *state =
+        restore != NULL ? show_text(restore, "state", room) : "";
     bool running = strcmp(state, "running") == 0;
 
     if (running) {

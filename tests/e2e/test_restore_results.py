@@ -74,6 +74,18 @@ class Results(FailCase, RestoreCase):
         self.assertSees(node, [("rows",)], TABLES)
         self.assertIntact(node)
 
+    def test_a_staged_restore_follows_a_rename(self):
+        node, restore = self.failing("restore.stage:2+:delay=1000", 35)
+        self.succeeds("rename", "main", "other", node=node)
+        self.finish(restore, "done", "")
+        node.wait_log("database_restored db=other")
+        self.assertSees(node, [("new",)], TABLES)
+
+    def test_a_drop_is_named_as_a_cause(self):
+        node, restore = self.failing("restore.stage:2+:delay=1000", 35)
+        self.succeeds("drop", "-yes", "main", node=node)
+        self.finish(restore, "unknown", "main was dropped")
+
     def test_a_failed_import_leaves_no_empty_database(self):
         cluster = self.cluster(1, replicas=1, databases=(), start=False)
         voter, replica = cluster.nodes
