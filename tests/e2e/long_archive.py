@@ -190,7 +190,9 @@ class Kills(Long):
 
     def test_random_txids_restore_with_both_programs(self):
         wanted, checksums, stop = size("TXIDS", 100), {}, threading.Event()
-        s3, self.turn = self.use_s3(), threading.Lock()
+        # Litestream needs listings in key order. rclone sorts them by time, and
+        # the last upload of a killed node can finish late.
+        s3, self.turn = self.use_s3(archive.Minio), threading.Lock()
         cluster = self.started(flags=[*FAST, "-max-log-entries", "200"])
         history = state(cluster[1])[0]["history"]
         writers = [

@@ -314,6 +314,7 @@ class Minio(S3):
     )
 
     def start(self):
+        self.bucket = self.folder / "drive/bucket"  # Each object is a directory.
         with open(self.folder / "log", "a") as log:
             self.process = marmot.spawn_cheaply(
                 [tool("minio"), "server", "--quiet", self.folder / "drive"]
