@@ -493,7 +493,7 @@ static enum state_verdict judge_listing(const struct upload *u)
     if (p->checksum == 0 && p->point <= m->position.txid + 1) {
         return STATE_EARLIER;
     }
-    if (p->point == t->progress.point) {
+    if (p->point == t->progress.point && t->progress.checksum != 0) {
         return p->checksum == t->progress.checksum ? STATE_SAME
                                                    : STATE_DIFFERENT;
     }

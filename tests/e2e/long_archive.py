@@ -108,6 +108,23 @@ class S3(Long):
         self.assertEqual(self.restored(COUNT), [(1030,)])
         self.assertEqual(self.restored(COUNT, "-txid", 1000), [(1000,)])
 
+    def test_a_header_that_is_readable_again_does_not_split_the_history(self):
+        s3 = self.use_s3(relayed=True)
+        cluster = self.started(1)
+        node, history = cluster[1], state(cluster[1])[0]["history"]
+        self.assertEqual(node.stop(), 0)
+        faults = {
+            "GET": (404, b"<Error><Code>NoSuchKey</Code></Error>"),
+            "PUT": (403, b"<Error><Code>AccessDenied</Code></Error>"),
+        }
+        s3.fault = lambda kind, path: faults.get(kind) if ".ltx" in path else None
+        node.start().wait_log("archive_failed .*AccessDenied")
+        faults.clear()
+        cluster.session(1).sql(INSERT)
+        self.archived(node)
+        self.assertEqual(state(node)[0]["history"], history)
+        self.assertEqual(self.restored(COUNT), [(1,)])
+
     def test_https_checks_the_certificate(self):
         self.use_s3(https=True)
         self.started(1)
