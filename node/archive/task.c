@@ -13,12 +13,30 @@
 #define CANCEL_US 1500000u
 #define POLL_US 1000u
 
+static void *run_at_low_priority(void *arg)
+{
+    struct task *t = arg;
+    id_t self = (id_t)gettid();
+
+    (void)setpriority(PRIO_PROCESS, self,
+                      getpriority(PRIO_PROCESS, self) + NICE);
+    t->rv = t->run(t);
+    return NULL;
+}
+
+/* The event loop joins this thread, so it must keep the loop's priority. The
+ * work needs a second thread, since a thread cannot raise its priority again.
+ */
 static void *thread_main(void *arg)
 {
     struct task *t = arg;
+    pthread_t worker;
 
-    (void)setpriority(PRIO_PROCESS, (id_t)gettid(), NICE);
-    t->rv = t->run(t);
+    if (pthread_create(&worker, NULL, run_at_low_priority, t) == 0) {
+        pthread_join(worker, NULL);
+    } else {
+        t->rv = t->run(t);
+    }
     if (!atomic_exchange(&t->finished, true)) {
         uv_async_send(&t->all->finished);
     }
