@@ -1,6 +1,8 @@
 """What a stream of small commits on one node does to the files of others."""
 
+import os
 import time
+from unittest import mock
 
 import failpoints
 import marmot
@@ -29,13 +31,21 @@ class Streams(Case):
         """Each changes the same page."""
         self.writer.script("UPDATE rows SET tag = tag || 'x';" * commits)
 
+    def test_read_and_unread_files_end_with_the_same_pages(self):
+        self.assertSees(self.nodes[2], [(0,)], SUM)
+        self.stream(900)
+        self.assertSees(self.nodes[3], [(900,)], SUM)
+        self.assertSamePages(self.nodes)
+
+    @mock.patch.dict(os.environ)
     def test_a_file_that_nobody_reads_gets_batches(self):
-        """Each pause of 100 ms suspends batching for 64 commits, so a busy
-        machine may need another attempt."""
-        for attempt in range(3):
-            if attempt > 0:
-                self.nodes.close()
-                self.setUp()
+        """Each pause of 100 ms suspends batching for 64 commits. These nodes
+        therefore run without injected pauses, and a busy machine may need
+        another attempt."""
+        os.environ.pop("MARMOT_PAUSE_MS", None)
+        for _ in range(3):
+            self.nodes.close()
+            self.setUp()
             self.assertSees(self.nodes[2], [(0,)], SUM)
             self.stream(900)
             read, unread = (database(self.nodes[i])["copy"]["wal_frames"]
