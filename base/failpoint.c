@@ -124,6 +124,7 @@ static const struct point {
     {"file.members", "the list of members is about to be renamed"},
     /* the log */
     {"store.begin", "a batch is about to be written"},
+    {"store.worker", "a worker thread is about to write a batch"},
     {"store.ring", "a batch is in store.ring and not synced"},
     {"store.row", "a row is about to be written to store.db"},
     {"store.commit", "a batch is about to be committed"},

@@ -106,6 +106,7 @@ static int do_work(struct store *s, enum store_work kind)
     switch (kind) {
     case WORK_APPEND:
     case WORK_WRITE:
+        FAILPOINT("store.worker");
         return write_large(s);
     case WORK_RING:
         return copy_from_ring(s);

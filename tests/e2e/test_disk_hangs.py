@@ -13,7 +13,7 @@ class DiskHangs(FailCase):
         cluster = self.fail_cluster(flags=["-shards", "1"])
         # A slow write leaves the next one to the thread of the store.
         armed = self.restart_with(
-            cluster[1], f"store.begin:1:delay=60,store.begin:2:delay={HANGS_MS}")
+            cluster[1], f"store.begin:1+:delay=60,store.worker:1:delay={HANGS_MS}")
         moved = pane.command("move", "0", "1", node=cluster[1])
         self.assertEqual(moved.returncode, 0, moved.stdout)
         writers = self.begin_neighbours(cluster, [cluster[2], cluster[3]],
@@ -21,6 +21,7 @@ class DiskHangs(FailCase):
         armed.on()
         rows = self.end_neighbours(writers)
         cluster[1].wait_log(rf"\bdisk_hangs path={cluster[1].raft} ")
+        armed.off()
         health = pane.ask(cluster[1], "/health")
         self.assertEqual((health.status, health.json()["status"]),
                          (503, "disk-hangs"))
