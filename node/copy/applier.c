@@ -21,6 +21,7 @@
 #include "replication/commit/slot_kept.h"
 #include "replication/copy/file_position.h"
 #include "vfs/file/image/image.h"
+#include "vfs/shared/managed.h"
 
 #define BATCH_BYTES (16u << 20) /* encoded, per job */
 #define BATCH_COUNT 4096u       /* transactions per job */
@@ -57,7 +58,9 @@ static void run_batch(struct job *job)
     }
     if (db->apply == NULL) {
         b->created = true;
-        job->rv = batch_create(db->path, &b->access, &b->pending);
+        job->rv = managed_is_protected(db->path)
+                      ? batch_create(db->path, &b->access, &b->pending)
+                      : ERR_BUSY;
         return;
     }
     job->rv = apply_check_identity_lately(db->apply);

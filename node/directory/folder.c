@@ -387,7 +387,7 @@ static void recreate_if_due(struct folder *f)
                  "again in %u s if it can, and restores the databases\"",
                  f->node->options->db_dir, RECREATE_US / 1000000u);
     } else if (now - f->missing_us >= RECREATE_US) {
-        location_make_directory(f->node->options->db_dir, &f->seen);
+        folder_claim_recreate(f->node->options, &f->seen);
     }
 }
 

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,12 +10,15 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/err.h"
+#include "base/linux_calls.h"
 #include "base/log.h"
 #include "base/new_file.h"
 #include "base/sidecar.h"
 #include "node/copy/socket_path.h"
 #include "node/directory/folder_walk.h"
+#include "node/directory/location.h"
 #include "vfs/shared/managed.h"
 #include "vfs/shared/path.h"
 
@@ -142,30 +146,69 @@ void folder_claim_release(const struct options *o)
     (void)unlink(path);
 }
 
-/* A socket that nobody listens on is the state of a stopped node. A file that
- * is no database is left alone: the flag is probably a mistake. */
-static int claim_file(const char *given)
+/* Without RENAME_NOREPLACE, at most an empty directory is replaced. */
+static bool publish_directory(const char *draft, const char *path)
 {
-    char *database = path_resolve(given), socket_path[NAME_BYTES];
-    int fd = 0;
+    return renameat2(AT_FDCWD, draft, AT_FDCWD, path, RENAME_NOREPLACE) == 0 ||
+           ((errno == EINVAL || errno == ENOSYS) && rename(draft, path) == 0);
+}
 
-    if (database == NULL) {
-        return -ENOMEM;
+void folder_claim_recreate(const struct options *o, const struct stat *like)
+{
+    struct options draft = *o;
+    char path[PATH_MAX];
+    struct stat st;
+
+    memcpy(path, o->db_dir, sizeof path);
+    for (size_t len = strlen(path); len > 1 && path[len - 1] == '/'; len--) {
+        path[len - 1] = '\0';
     }
-    if (folder_walk_has_socket(database)) {
-        free(database);
-        return 0;
+    if (lstat(path, &st) == 0 ||
+        snprintf(draft.db_dir, sizeof draft.db_dir, "%s.marmot-%" PRIu64, path,
+                 clock_us()) >= (int)sizeof draft.db_dir ||
+        !location_make_directory(draft.db_dir, like)) {
+        return;
     }
-    sidecar_path(socket_path, sizeof socket_path, database, SIDECAR_SOCKET);
-    fd = folder_walk_content(database) == FOLDER_CONTENT_OTHER
-             ? ERR_MISMATCH
-             : socket_listen(socket_path, SOCK_STREAM, database);
-    free(database);
+    if (update_claim(&draft) == 0 && publish_directory(draft.db_dir, path)) {
+        managed_mark_root(path, true);
+        (void)folder_sync_of(path);
+    } else {
+        folder_claim_release(&draft);
+        (void)rmdir(draft.db_dir);
+    }
+}
+
+/* A socket that nobody listens on is the state of a stopped node. */
+static int leave_socket(const char *database)
+{
+    char path[NAME_BYTES];
+    int fd;
+
+    sidecar_path(path, sizeof path, database, SIDECAR_SOCKET);
+    fd = socket_listen(path, SOCK_STREAM, database);
     if (fd < 0) {
         return fd;
     }
     close(fd);
-    return folder_sync_of(socket_path);
+    return folder_sync_of(path);
+}
+
+/* A file that is no database is left alone: the flag is probably a mistake. */
+static int claim_file(const char *given)
+{
+    char *database = path_resolve(given);
+    int rv = 0;
+
+    if (database == NULL) {
+        return -ENOMEM;
+    }
+    if (!folder_walk_has_socket(database)) {
+        rv = folder_walk_content(database) == FOLDER_CONTENT_OTHER
+                 ? ERR_MISMATCH
+                 : leave_socket(database);
+    }
+    free(database);
+    return rv;
 }
 
 static bool check(const char *path, int rv)
@@ -178,6 +221,11 @@ static bool check(const char *path, int rv)
                  rv == ERR_MISMATCH ? "not an SQLite database" : err_str(rv));
     }
     return rv == 0;
+}
+
+void folder_claim_database(const char *path)
+{
+    (void)check(path, leave_socket(path));
 }
 
 bool folder_claim_all(const struct options *o)

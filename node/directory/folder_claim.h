@@ -4,6 +4,8 @@
 #ifndef NODE_DIRECTORY_FOLDER_CLAIM_H
 #define NODE_DIRECTORY_FOLDER_CLAIM_H
 
+#include <sys/stat.h>
+
 #include "node/options/options.h"
 
 /* Turns -db-subdirs on if the existing claim has it and a subdirectory has a
@@ -16,6 +18,14 @@ bool folder_claim_all(const struct options *o);
 
 /* Creates or corrects the claim file of -db-dir. Returns 0 or -errno. */
 int folder_claim_directory(const struct options *o);
+
+/* Creates the missing -db-dir with the owner and permissions of `like`. The
+ * directory appears together with its claim, or not at all. */
+void folder_claim_recreate(const struct options *o, const struct stat *like);
+
+/* Claims the resolved path of a database that this node no longer serves. Logs
+ * a failure. */
+void folder_claim_database(const char *path);
 
 /* Marks a directory, relative to -db-dir, if the claim includes it, and
  * otherwise removes its mark. It is safe in a worker thread. */

@@ -84,7 +84,7 @@ void location_expect(struct node *n, const char *file)
     }
 }
 
-void location_make_directory(const char *path, const struct stat *like)
+bool location_make_directory(const char *path, const struct stat *like)
 {
     int fd = mkdir(path, 0700) == 0
                  ? open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
@@ -96,6 +96,7 @@ void location_make_directory(const char *path, const struct stat *like)
         close(fd);
         (void)folder_sync_of(path);
     }
+    return fd >= 0;
 }
 
 void location_make_parents(const struct node *n, const char *path)
@@ -110,7 +111,7 @@ void location_make_parents(const struct node *n, const char *path)
     for (const char *slash = strchr(file, '/'); slash != NULL;
          slash = strchr(slash + 1, '/')) {
         snprintf(parent, sizeof parent, "%.*s", (int)(slash - path), path);
-        location_make_directory(parent, &like);
+        (void)location_make_directory(parent, &like);
         managed_mark_directory(parent, true);
     }
 }

@@ -30,8 +30,9 @@ void location_expect(struct node *n, const char *file);
  * the owner and permissions of -db-dir. */
 void location_make_parents(const struct node *n, const char *path);
 
-/* Creates a directory with the owner and permissions of `like`. */
-void location_make_directory(const char *path, const struct stat *like);
+/* Creates a directory with the owner and permissions of `like`. Returns false
+ * if that fails or the path exists. */
+bool location_make_directory(const char *path, const struct stat *like);
 
 /* Returns 0 if the node may create a file at `path`, and otherwise -errno. */
 int location_check_writable(const char *path);

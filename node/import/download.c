@@ -4,6 +4,7 @@
 
 #include "base/err.h"
 #include "vfs/file/image/image.h"
+#include "vfs/shared/managed.h"
 
 #define INSTALL_PAUSE_US 100000u
 #define INSTALL_TRIES 300u
@@ -87,7 +88,9 @@ int download_install(struct download *d)
 
     for (unsigned i = 0; rv == ERR_BUSY && i < INSTALL_TRIES; i++) {
         rv = storage_sleep(d->storage, i == 0 ? 0 : INSTALL_PAUSE_US);
-        if (rv == 0) {
+        if (rv == 0 && !managed_is_protected(d->path)) {
+            rv = ERR_BUSY;
+        } else if (rv == 0) {
             rv = image_writer_install(d->writer, d->content.checksum,
                                       d->replaces ? IMAGE_KEEP : IMAGE_NEW,
                                       d->saved);

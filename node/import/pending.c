@@ -29,6 +29,7 @@
 #include "node/import/transaction.h"
 #include "replication/lease/lease.h"
 #include "vfs/file/image/image.h"
+#include "vfs/shared/managed.h"
 
 /* After this many installs, another program must be writing to the file. */
 #define INSTALLS_MAX 3u
@@ -188,7 +189,9 @@ static void run_install(struct job *job)
     const struct pending_import *o = db->import;
     struct image_writer *w;
 
-    job->rv = image_writer_open(db->path, o->page_size, o->pages, &w);
+    job->rv = managed_is_protected(db->path)
+                  ? image_writer_open(db->path, o->page_size, o->pages, &w)
+                  : ERR_BUSY;
     if (job->rv != 0) {
         return;
     }

@@ -2,6 +2,7 @@
  * beside the database and put in its place; or the pages that differ become one
  * transaction in the live WAL (vfs/file/image/image.h,
  * vfs/file/image/image_patch.h). */
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -22,6 +23,7 @@
 #include "node/transfer/images.h"
 #include "replication/copy/health.h"
 #include "vfs/file/other_users.h"
+#include "vfs/shared/managed.h"
 
 const struct checksum *image_load_sum(const struct image_fetch *f)
 {
@@ -238,6 +240,11 @@ static void run_install(struct job *job)
     }
     if (image_load_sum(f)->sum != f->version.checksum) {
         job->rv = ERR_MISMATCH;
+        return;
+    }
+    if (!managed_is_protected(db->path)) {
+        snprintf(job->text, sizeof job->text, "the socket is missing");
+        job->rv = -EAGAIN;
         return;
     }
     if (db->copy.fetch.mode == FETCH_MODE_COMPARE && !db->copy.record.member) {

@@ -245,6 +245,11 @@ int managed_confirm_absence(const char *path)
     return find_claim(path, &rv) > 0 ? 1 : rv;
 }
 
+bool managed_is_protected(const char *path)
+{
+    return managed_confirm_absence(path) == 1;
+}
+
 static bool may_have_header(const char *path)
 {
     uint8_t head[PAGE_BYTES_MIN];

@@ -48,6 +48,11 @@ size_t managed_claim_find(const char *path);
  * no marker and no claim, 1 if it has one, or -errno if a check fails. */
 int managed_confirm_absence(const char *path);
 
+/* Returns true if `path` certainly has a marker or a claim. A node puts a
+ * database only at such a path: elsewhere, programs would commit to it without
+ * replication. */
+bool managed_is_protected(const char *path);
+
 #define MANAGED_UNKNOWN_FORMAT                                               \
     "cannot tell whether a node manages it: %s. Check the file system, and " \
     "that this program can read its -marmot file"

@@ -21,13 +21,16 @@
 #include "node/copy/replaced.h"
 #include "node/core/catalog_change.h"
 #include "node/core/job.h"
+#include "node/directory/folder_claim.h"
 #include "node/directory/location.h"
 #include "node/sessions/server.h"
 #include "vfs/file/image/image.h"
 #include "vfs/file/late_log.h"
+#include "vfs/shared/managed.h"
 
 #define AGAIN_US 1000000u
 #define SOON_US 20000u
+#define SOCKET_POLL_US 100000u
 /* With more than one of so many pages changed, a file is another one. */
 #define DAMAGED_SHARE 8u
 
@@ -127,6 +130,10 @@ void restore_at_stop(struct database *db)
         what == PATHS_UNKNOWN ||
         (what != PATHS_BESIDE && database_is_of_directory(db))) {
         return;
+    }
+    /* This is the last chance to save the content, even without a claim. */
+    if (!managed_is_protected(db->path)) {
+        folder_claim_database(db->path);
     }
     rv = rescue_restore(db->apply, db->copy.at.checksum, aside);
     image_report_saved(db->name, aside);
@@ -277,9 +284,17 @@ void restore_save_content(struct node *n, struct database *db)
 
 void restore_files(struct node *n, struct database *db)
 {
+    int rv;
+
     location_make_parents(n, db->path);
     copy_path_reclaimed(db, true);
-    start(n, db, run_restore, restore_done);
+    if (managed_is_protected(db->path)) {
+        start(n, db, run_restore, restore_done);
+    } else if ((rv = location_check_writable(db->path)) != 0) {
+        try_later(db, rv);
+    } else {
+        db_wake_after(db, SOCKET_POLL_US); /* file_watch.c recreates it. */
+    }
 }
 
 void restore_release_file(struct node *n, struct database *db)
