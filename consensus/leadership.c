@@ -209,10 +209,7 @@ static bool may_move(const struct group *g)
 
 static bool follow_links(struct group *g)
 {
-    bool pinned =
-        g->by_hand && !g->stand_in && g->preferred == g->all->options.node_id;
-    const struct member *to =
-        may_move(g) && !pinned ? better_connected(g) : NULL;
+    const struct member *to = may_move(g) ? better_connected(g) : NULL;
 
     if (to == NULL) {
         return false;

@@ -80,6 +80,32 @@ static void leaders_move_to_the_node_that_both_others_reach(void **state)
     }
 }
 
+static void a_moved_leader_yields_while_its_link_is_cut(void **state)
+{
+    enum { MIDDLE = 2 };
+    struct sim *s = timing_start((struct sim_plan){.seed = 1, .voters = 3});
+    uint64_t elections;
+
+    (void)state;
+    for (unsigned i = 0; i < 3; i++) {
+        assert_int_equal(
+            groups_prefer(s->nodes[i].node.groups, 0, B + 1, false), 0);
+    }
+    pass(s, 4 * SECOND);
+    assert_all_led_by(s, B);
+    cut(s, A, B, true);
+    pass(s, 6 * SECOND);
+    assert_all_led_by(s, MIDDLE);
+    elections = s->report.elections;
+    (void)timing_write(s, A);
+    pass(s, 10 * SECOND);
+    assert_int_equal(s->report.elections, elections);
+    cut(s, A, B, false);
+    pass(s, 6 * SECOND);
+    assert_all_led_by(s, B);
+    sim_free(s);
+}
+
 static void a_flapping_node_leads_again_only_when_it_is_stable(void **state)
 {
     struct sim *s = timing_start((struct sim_plan){.seed = 1, .voters = 3});
@@ -252,6 +278,7 @@ int main(void)
         cmocka_unit_test(a_voter_that_never_leads_gets_no_share),
         cmocka_unit_test(a_witness_with_the_newest_log_wins_and_hands_over),
         cmocka_unit_test(leaders_move_to_the_node_that_both_others_reach),
+        cmocka_unit_test(a_moved_leader_yields_while_its_link_is_cut),
         cmocka_unit_test(a_flapping_node_leads_again_only_when_it_is_stable),
         cmocka_unit_test(two_hosts_and_a_witness_survive_the_loss_of_any_disk),
         cmocka_unit_test(a_far_replica_takes_turns_with_the_voters),
