@@ -1,7 +1,7 @@
 /* An idle database has no upload that would notice the loss of its files, and a
  * peer's report may describe another directory. The node that archives such a
- * database therefore checks that its newest file exists. Buckets are not
- * checked, because each request costs money. */
+ * database therefore checks that its newest file exists. Requests to a bucket
+ * cost money, so there the node checks once, when it takes over from a peer. */
 #include <stdlib.h>
 
 #include "base/err.h"
@@ -16,13 +16,20 @@ struct audited_file {
     struct uuid db;
     struct history history;
     struct archive_progress progress;
+    bool exists;
 };
+
+static bool has_directory(const struct archiver *a)
+{
+    return a->url[0] != '\0' && !storage_is_bucket(a->audit.task.storage);
+}
 
 /* Without a majority, the known file may have expired long ago. */
 static bool needs_audit(const struct archiver *a, const struct tracked *t)
 {
     return t != NULL && t->progress.point != 0 && t->offer != OFFER_NONE &&
-           !tracked_is_behind(t) && t->progress.time_ms != t->missing_file_ms &&
+           (t->from_peer || has_directory(a)) && !tracked_is_behind(t) &&
+           t->progress.time_ms != t->missing_file_ms &&
            peers_archiver_of(a, t) == a->node->env.node_id &&
            a->node->env.quorum_fresh(a->node, 0);
 }
@@ -41,54 +48,58 @@ static void add_file(struct audit *audit, const struct archiver *a,
     list_push(&audit->files, &f->link);
 }
 
+static void select_file(struct audit *audit, const struct archiver *a,
+                        struct tracked *t)
+{
+    if (needs_audit(a, t)) {
+        add_file(audit, a, t);
+    } else if (t->known && t->offering != 0 &&
+               peers_archiver_of(a, t) != a->node->env.node_id) {
+        t->from_peer = true; /* Only the peer would notice a loss now. */
+    }
+}
+
 static void select_files(struct audit *audit, const struct archiver *a)
 {
     size_t end = audit->next + FILES_PER_INTERVAL, index = 0;
 
     for_each_database (db, a->node) {
-        if ((audit->is_last || (index >= audit->next && index < end)) &&
-            needs_audit(a, db->archive)) {
-            add_file(audit, a, db->archive);
+        if (db->archive != NULL &&
+            (audit->is_last || (index >= audit->next && index < end))) {
+            select_file(audit, a, db->archive);
         }
         index++;
     }
     audit->next = end < index ? end : 0;
 }
 
-static struct audited_file *first_file(const struct audit *audit)
-{
-    return LIST_ENTRY(audit->files.next, struct audited_file, link);
-}
-
-static void drop_first_file(struct audit *audit)
-{
-    free(LIST_ENTRY(list_pop(&audit->files), struct audited_file, link));
-}
-
-/* After an error, the file that caused it is the first in the list. */
+/* The check ends at the first error. */
 static int run_audit(struct task *task)
 {
-    struct audit *audit = LIST_ENTRY(task, struct audit, task);
+    const struct audit *audit = LIST_ENTRY(task, struct audit, task);
+    int rv = 0;
 
-    while (!list_empty(&audit->files)) {
-        const struct audited_file *f = first_file(audit);
-        int rv = history_scan_confirm(task->storage, &f->history, &f->progress);
+    for (struct list *l = audit->files.next; rv == 0 && l != &audit->files;
+         l = l->next) {
+        struct audited_file *f = LIST_ENTRY(l, struct audited_file, link);
 
-        if (rv != 0) {
-            return rv;
-        }
-        drop_first_file(audit);
+        rv = history_scan_confirm(task->storage, &f->history, &f->progress);
+        f->exists = rv == 0;
     }
-    return 0;
+    return rv;
 }
 
-static void take_failure(struct archiver *a, const struct audited_file *f,
-                         int rv)
+static void take_result(struct archiver *a, const struct audited_file *f,
+                        int rv)
 {
     const struct database *db = catalog_find_uuid(a->node, &f->db);
     struct tracked *t = db != NULL ? db->archive : NULL;
 
     if (!needs_audit(a, t) || t->progress.time_ms != f->progress.time_ms) {
+        return;
+    }
+    if (f->exists) {
+        t->from_peer = false;
         return;
     }
     if (rv == ERR_NOT_FOUND) {
@@ -105,19 +116,19 @@ static void take_failure(struct archiver *a, const struct audited_file *f,
 static void on_audited(struct task *task)
 {
     struct archiver *a = LIST_ENTRY(task, struct archiver, audit.task);
+    bool has_result = !a->stopped;
+    struct list *l;
 
-    if (task->rv != 0 && !a->stopped) {
-        take_failure(a, first_file(&a->audit), task->rv);
-    }
-    while (!list_empty(&a->audit.files)) {
-        drop_first_file(&a->audit);
+    while ((l = list_pop(&a->audit.files)) != NULL) {
+        struct audited_file *f = LIST_ENTRY(l, struct audited_file, link);
+
+        if (has_result) {
+            take_result(a, f, task->rv);
+            has_result = f->exists;
+        }
+        free(f);
     }
     archiver_wake_at(a, 0);
-}
-
-static bool has_directory(const struct archiver *a)
-{
-    return a->url[0] != '\0' && !storage_is_bucket(a->audit.task.storage);
 }
 
 bool audit_is_draining(const struct archiver *a)
@@ -131,7 +142,8 @@ void audit_dispatch(struct archiver *a)
     struct audit *audit = &a->audit;
     uint64_t now = archiver_now_us(a);
 
-    if (!has_directory(a) || audit->is_last || task_is_running(&audit->task)) {
+    if (a->url[0] == '\0' || (a->drain_us != 0 && !has_directory(a)) ||
+        audit->is_last || task_is_running(&audit->task)) {
         return;
     }
     audit->is_last = a->drain_us != 0;

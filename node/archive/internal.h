@@ -65,7 +65,8 @@ struct tracked {
 
     bool known; /* `progress` is valid. */
     struct archive_progress progress;
-    bool from_peer; /* This node has not seen the newest file. */
+    /* This node has not seen the newest file since a peer was in charge. */
+    bool from_peer;
     bool wants_full;
     bool wants_listing; /* The storage may lack what `progress` says. */
     /* The file with this time was found missing, and is not checked again. */

@@ -2,6 +2,7 @@
 
 import json
 import pathlib
+import shutil
 import time
 
 import marmot
@@ -82,6 +83,42 @@ class Servers(RecoveryCase):
         cluster.flags += ["-archive-keep", "1s"]
         self.write(self.start_site(cluster)[1], "c")
         self.assertEqual(self.text(), "abc")
+
+
+class InterruptedRefill(RecoveryCase):
+    def interrupt_a_refill(self):
+        """Node 1 is dead, and the bucket has its mark but lacks one database."""
+        self.s3, cluster = self.use_s3(relayed=True), self.site(3)
+        for file in "a.db", "b.db":
+            self.write(cluster[1], file[0], file)
+            for node in cluster.nodes:
+                self.archived(node, file)
+        self.s3.stop()
+        (history,) = self.s3.bucket.glob("*/b.db")
+        shutil.rmtree(history)
+        cluster[1].kill()
+        return cluster
+
+    def assert_refilled_and_idle(self, node):
+        self.assertTrue(eventually(lambda: [*self.s3.bucket.glob("*/b.db/**/*.ltx")]))
+        for file in "a.db", "b.db":
+            self.archived(node, file)
+            self.assertEqual(self.text(name=file), file[0])
+        time.sleep(3)
+        self.s3.requests.clear()
+        time.sleep(3)
+        self.assertEqual([path for _, _, path in self.s3.requests if ".db" in path], [])
+
+    def test_a_successor_completes_it(self):
+        cluster = self.interrupt_a_refill()
+        self.s3.start()
+        self.assert_refilled_and_idle(cluster[2])
+
+    def test_a_restarted_node_completes_it(self):
+        node = self.interrupt_a_refill()[1]
+        node.start("-db-dir", node.folder / "data").wait_ready()
+        self.s3.start()
+        self.assert_refilled_and_idle(node)
 
 
 class Clones(RecoveryCase):
