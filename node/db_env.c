@@ -32,6 +32,13 @@ static bool env_path_is_outdated(void *data, const struct database *db)
     return location_is_outdated(data, db);
 }
 
+static bool env_restores_deleted(void *data)
+{
+    const struct node *n = data;
+
+    return n->options->rules.explicit_changes && n->n_members > 1;
+}
+
 static uint64_t env_lease_now(void *data)
 {
     (void)data;
@@ -201,6 +208,7 @@ int db_env_fill(struct node *n)
                              .leader = env_leader,
                              .term = env_term,
                              .applied = env_applied,
+                             .restores_deleted = env_restores_deleted,
                              .quorum_fresh = env_fresh,
                              .group_voters = env_voters,
                              .why_no_quorum = env_why,

@@ -59,6 +59,9 @@ struct db_env {
     /* Returns true if all members have FEATURE_EARLY_RETURN. NULL: they do not.
      */
     bool (*may_return_early)(void *data);
+    /* Returns true if the node always restores a deleted file, so that no
+     * program can create the database again. NULL: it does not. */
+    bool (*restores_deleted)(void *data);
     bool (*quorum_fresh)(void *data, unsigned group);
     void (*why_no_quorum)(void *data, unsigned group, char *out, size_t size);
     /* Is there no room for the log? NULL: there always is. */

@@ -12,8 +12,11 @@
 
 static bool may_be_made_anew(const struct database *db)
 {
+    const struct db_env *env = db->env;
+
     return db->copy.state == DB_RESTORING && !db->copy.change.reclaimed &&
-           !db->env->replica;
+           !env->replica &&
+           (env->restores_deleted == NULL || !env->restores_deleted(env->data));
 }
 
 /* Nobody has made it: as far as the whole log tells, and the logs of all groups
