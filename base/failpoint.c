@@ -103,6 +103,7 @@ static const struct point {
     {"file.opened", "a database is open, not read"},
     {"file.scanned", "the checksum of a database is known"},
     {"file.closing", "a database is checkpointed and about to be closed"},
+    {"file.abandoned", "a replaced file is closed, and its handle is freed"},
     {"file.member", "the member file is about to be renamed"},
     {"file.move_recorded", "a rename is in the journal, but not made"},
     {"file.moved", "a file has its new name, but its -wal has not"},

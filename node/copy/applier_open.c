@@ -55,6 +55,7 @@ void applier_abandon(struct database *db)
 {
     if (db->apply != NULL) {
         apply_close(db->apply, false);
+        FAILPOINT("file.abandoned");
         db->apply = NULL;
     }
 }

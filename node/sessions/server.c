@@ -169,6 +169,9 @@ void server_step(struct database *db)
     if (server != NULL && server->shared.apply != db->apply) {
         server_share(db);
     }
+    if (server != NULL && server->wal_wake_due) {
+        slot_file_wake_wal(server);
+    }
     if (db->slot != NULL && slot_take_too_large(db->slot)) {
         log_warn("transaction_too_large",
                  "db=%s why=\"a program's transaction changed more than 1 GiB "
@@ -397,6 +400,11 @@ static int explain(struct database *db, int rv, char *why, size_t size)
                  "another marmot node manages %s (its socket %s-marmot is "
                  "answered): stop that node or use another -db-path",
                  db->path, db->path);
+    } else if (rv == -ENOENT) {
+        snprintf(why, size,
+                 "cannot listen at %s-marmot: %s. Mount its disk, or create "
+                 "the directory",
+                 db->path, err_str(rv));
     } else if (rv == -EACCES) {
         snprintf(
             why, size,

@@ -21,6 +21,7 @@ struct server {
     uv_pipe_t pipe;
     struct database *db;
     unsigned connections;
+    bool wal_wake_due; /* A program connected during an exclusive job. */
     struct complaints complaints;
     struct refusal_log refusals;
     struct {
@@ -71,6 +72,9 @@ int slot_file_create(struct database *db, char *why, size_t size);
 /* Opens again what an idle database has closed. If that fails, it refuses the
  * session and returns false. */
 bool slot_file_wake(struct conn *c);
+/* Reopens a resting WAL. An exclusive job may be freeing db->apply, so in that
+ * case a later step does it. */
+void slot_file_wake_wal(struct server *server);
 
 /* ---- chain_memory.c ---- */
 

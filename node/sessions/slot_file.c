@@ -37,6 +37,16 @@ void server_rest(struct database *db)
     }
 }
 
+void slot_file_wake_wal(struct server *server)
+{
+    struct database *db = server->db;
+
+    server->wal_wake_due = gate_is_exclusive(&db->copy.gate);
+    if (!server->wal_wake_due && db->apply != NULL) {
+        apply_wake(db->apply);
+    }
+}
+
 bool slot_file_wake(struct conn *c)
 {
     struct database *db = c->session.db;
@@ -55,9 +65,7 @@ bool slot_file_wake(struct conn *c)
         }
         *db->slot = db->own_slot;
     }
-    if (db->apply != NULL) {
-        apply_wake(db->apply);
-    }
+    slot_file_wake_wal(c->server);
     return true;
 }
 

@@ -76,7 +76,9 @@ class DbPath(Case):
             self.assertIn("a.db-marmot", first_listing(top, "a.db"))
             self.sql(node, "INSERT INTO t VALUES(1)")
         other = self.file(self.nodes[2])
-        self.assertBecomes(lambda: marmot.read_plain(other, "SELECT sum(a) FROM t"), [(3,)])
+        self.assertBecomes(
+            lambda: marmot.read_plain(other, "SELECT sum(a) FROM t"), [(3,)]
+        )
 
     def test_the_socket_returns_before_the_first_content(self):
         node = self.start()
