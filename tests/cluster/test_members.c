@@ -175,7 +175,8 @@ static struct sim *away(enum sim_mutant mutant)
     pass(s, LONG_US);
     assert_true(s->nodes[D].leads[0] != 0);
     node_start(&s->nodes[C]);
-    pass(s, LONG_US);
+    pass(s, 2500 * MS); /* Later, D would yield to a node that reaches C. */
+    assert_true(s->nodes[D].leads[0] != 0);
     return s;
 }
 
@@ -193,6 +194,7 @@ static void who_was_away_is_told_of_a_leader_that_it_does_not_know(void **state)
     sim_free(s);
     s = away(MUTANT_NONE);
     assert_true(has_caught_up(s, C));
+    pass(s, LONG_US);
     assert_int_equal(s->nodes[C].node.n_told, 0); /* it has read it */
     assert_true(check_followed(s));
     sim_free(s);
