@@ -14,8 +14,8 @@ const struct command commands[] = {
     {"list", "[TEXT]", "list the databases on this node",
      "TEXT selects the databases whose names contain it.", show_list, -1},
     {"move", "SHARD NODE", "make a node the leader of a shard",
-     "NODE is a node id or a host name. It leads until it stops or until the "
-     "next shuffle.",
+     "NODE is a node id or a host name. It leads until it stops or is cut "
+     "off, or until the next shuffle.",
      lead_move, -1},
     {"shuffle", "",
      "spread the leaders of the shards evenly over the connected voters",

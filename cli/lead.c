@@ -111,8 +111,8 @@ int lead_move(const struct call *c)
     rv = wait_for(c, has_moved, &m);
     if (rv == 0) {
         return cli_fail("%s does not lead shard %" PRIu64
-                        " after %u s. It may be far behind, and becomes the "
-                        "leader when it has caught up",
+                        " after %u s. It may be far behind or have a broken "
+                        "link, and becomes the leader when it has recovered",
                         m.node.label, m.shard, PATIENCE_MS / 1000);
     }
     return rv < 0 ? 1 : print_moved(c, &m, from);
