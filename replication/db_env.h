@@ -60,7 +60,7 @@ struct db_env {
      */
     bool (*may_return_early)(void *data);
     /* Returns true if the node always restores a deleted file, so that no
-     * program can create the database again. NULL: it does not. */
+     * program can create the database again. A NULL pointer means false. */
     bool (*restores_deleted)(void *data);
     bool (*quorum_fresh)(void *data, unsigned group);
     void (*why_no_quorum)(void *data, unsigned group, char *out, size_t size);

@@ -65,7 +65,8 @@ struct tracked {
 
     bool known; /* `progress` is valid. */
     struct archive_progress progress;
-    /* This node has not seen the newest file since a peer was in charge. */
+    /* A peer has archived the database, and this node has not checked the
+     * newest file since. */
     bool from_peer;
     bool wants_full;
     bool wants_listing; /* The storage may lack what `progress` says. */

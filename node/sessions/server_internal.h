@@ -72,8 +72,8 @@ int slot_file_create(struct database *db, char *why, size_t size);
 /* Opens again what an idle database has closed. If that fails, it refuses the
  * session and returns false. */
 bool slot_file_wake(struct conn *c);
-/* Reopens a resting WAL. An exclusive job may be freeing db->apply, so in that
- * case a later step does it. */
+/* Reopens a WAL that was closed while idle. An exclusive job may be freeing
+ * db->apply, so during such a job the call is left to server_step(). */
 void slot_file_wake_wal(struct server *server);
 
 /* ---- chain_memory.c ---- */

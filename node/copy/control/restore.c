@@ -131,7 +131,8 @@ void restore_at_stop(struct database *db)
         (what != PATHS_BESIDE && database_is_of_directory(db))) {
         return;
     }
-    /* This is the last chance to save the content, even without a claim. */
+    /* If the claim fails, the file is still restored, because its content would
+     * be lost when the node exits. */
     if (!managed_is_protected(db->path)) {
         folder_claim_database(db->path);
     }
@@ -293,7 +294,8 @@ void restore_files(struct node *n, struct database *db)
     } else if ((rv = location_check_writable(db->path)) != 0) {
         try_later(db, rv);
     } else {
-        db_wake_after(db, SOCKET_POLL_US); /* file_watch.c recreates it. */
+        /* file_watch.c recreates the socket. */
+        db_wake_after(db, SOCKET_POLL_US);
     }
 }
 
