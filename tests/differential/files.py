@@ -150,6 +150,14 @@ def expand(call, method):
     return [(call.operation, name, *rest)]
 
 
+def part_mismatch(part, expected, actual):
+    """A checkpoint's frame counts may differ, but a copy needs it to complete."""
+    if part.operation != "checkpoint":
+        return mismatch(expected, actual)
+    complete = actual.code == 0 and actual.rows.startswith("0|")
+    return None if complete else "the checkpoint did not complete"
+
+
 def writes_to_copy(call, following):
     return (
         following is not None
@@ -203,7 +211,7 @@ class Comparison:
         actual = list(program.execute(self.prefix, calls))
         self.trace.append(Step(call, expected[-1], {}))
         for (part, _), one, other in zip(calls, expected, actual, strict=True):
-            if part.operation != "checkpoint" and (kind := mismatch(one, other)):
+            if kind := part_mismatch(part, one, other):
                 log = self.testbed.cluster[call.connection.node].log().splitlines()
                 detail = "\n  ".join(
                     [f"{call}: {part}{contrast(one, other)}", *log[-LOG_LINES:]]
