@@ -243,7 +243,8 @@ static void run_install(struct job *job)
         return;
     }
     if (!managed_is_protected(db->path)) {
-        snprintf(job->text, sizeof job->text, "the socket is missing");
+        snprintf(job->text, sizeof job->text,
+                 "the node cannot confirm its claim on the path, and retries");
         job->rv = -EAGAIN;
         return;
     }
