@@ -4,6 +4,7 @@ import os
 import shutil
 import signal
 import subprocess
+import time
 import unittest
 import urllib.request
 
@@ -173,6 +174,17 @@ class Checkpoints(ReadsCase):
         send_signal = node.process.send_signal
         send_signal(signal.SIGSTOP)
         self.assertCopyWaits(node.path(), lambda: send_signal(signal.SIGCONT), 3)
+
+    def test_a_new_connection_waits_for_a_node_that_stalls(self):
+        node = self.rows_cluster(1)[1]
+        answers = {"wal_checkpoint(FULL)": 0, "marmot_wait='now,30000'": "ok"}
+        for pragma, expected in answers.items():
+            with self.subTest(pragma), node.cluster.session(1) as session:
+                node.process.send_signal(signal.SIGSTOP)
+                session.send("sql", sql=f"PRAGMA {pragma}", parameters=[])
+                time.sleep(2)
+                node.process.send_signal(signal.SIGCONT)
+                self.assertEqual(session.receive()[0][0], expected)
 
     def test_health_names_a_reader_that_prevents_the_reset(self):
         cluster = self.rows_cluster(1)

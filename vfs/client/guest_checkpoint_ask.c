@@ -37,13 +37,13 @@ bool guest_checkpoint_is_supported(struct guest_client *c,
 static enum answer ask(struct guest_client *c,
                        const struct session_hello *hello)
 {
-    const struct session_wait wait = {.timeout_ms = COPY_WAIT_MS};
+    struct session_wait wait = {.timeout_ms = COPY_WAIT_MS};
     char text[TEXT_MAX + 1];
     bool complete;
     int rc;
 
     c->parked = false; /* An offer of the write lock may be skipped here. */
-    rc = guest_client_ready(c, hello);
+    rc = guest_client_await_ready(c, hello, &wait.timeout_ms);
     if (rc == 0 && !guest_checkpoint_is_supported(c, hello)) {
         return ANSWER_NONE;
     }

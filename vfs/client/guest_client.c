@@ -8,6 +8,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/err.h"
 #include "base/limits.h"
 #include "vfs/client/guest_clock.h"
@@ -185,20 +186,38 @@ int guest_client_ready(struct guest_client *c,
     return c->fd >= 0 && !c->greeting ? 0 : establish(c, hello);
 }
 
+int guest_client_await_ready(struct guest_client *c,
+                             const struct session_hello *hello,
+                             uint32_t *timeout_ms)
+{
+    uint64_t now, until_us = guest_talk_in_ms(*timeout_ms);
+    int rc = guest_client_ready(c, hello);
+
+    while (rc != 0 && c->greeting && *timeout_ms > 0) {
+        rc = guest_client_ready(c, hello);
+        now = clock_us();
+        *timeout_ms = now < until_us ? (uint32_t)((until_us - now) / 1000) : 0;
+    }
+    return rc;
+}
+
 int guest_client_ask(struct guest_client *c, const struct session_hello *hello,
                      enum session_kind kind, const struct session_wait *wait,
                      char *text, bool *ok)
 {
     struct session_message m = {.kind = (uint8_t)kind};
     uint64_t limit_ms = ANSWER_WAIT_MS;
-    int rc = guest_client_ready(c, hello);
+    int rc;
 
-    if (rc != 0) {
-        return rc;
-    }
     if (wait != NULL) {
         m.wait = *wait;
-        limit_ms = (uint64_t)wait->timeout_ms + WAIT_SLACK_MS;
+        rc = guest_client_await_ready(c, hello, &m.wait.timeout_ms);
+        limit_ms = (uint64_t)m.wait.timeout_ms + WAIT_SLACK_MS;
+    } else {
+        rc = guest_client_ready(c, hello);
+    }
+    if (rc != 0) {
+        return rc;
     }
     rc = guest_talk_send(c, &m);
     if (rc == 0) {

@@ -233,6 +233,12 @@ int guest_client_outcome(struct guest_client *c,
 int guest_client_read_empty(struct guest_client *c,
                             const struct session_hello *hello);
 
+/* Like guest_client_ready, but waits up to *timeout_ms for a stalled node to
+ * accept the session. Subtracts that wait from *timeout_ms. */
+int guest_client_await_ready(struct guest_client *c,
+                             const struct session_hello *hello,
+                             uint32_t *timeout_ms);
+
 /* SESSION_STATUS, SESSION_POSITION, or SESSION_WAIT with `wait`: the node's
  * text as a C string in `text` (TEXT_MAX + 1 bytes), and its flag. */
 int guest_client_ask(struct guest_client *c, const struct session_hello *hello,
