@@ -141,7 +141,7 @@ class Clones(RecoveryCase):
         self.assertEqual(self.text("-history", branch, "-at", early), "a")
 
     def test_three_nodes_agree_on_a_branch_after_their_clone_has_run_ahead(self):
-        self.use_s3()
+        self.use_s3(Minio)  # rclone does not replace about.json atomically.
         cluster = self.site(3)
         early = self.write(cluster[1], "a")
         base = state(cluster[1], "a.db")[0]["history"]
