@@ -5,12 +5,18 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <xxhash.h>
 
 #include "archive/document.h"
 #include "archive/timestamp.h"
 #include "base/err.h"
 
 #define NAMES_BYTES_MAX (256u << 20)
+
+uint64_t history_branch_id(uint64_t base, uint8_t branch)
+{
+    return branch == 0 ? base : XXH3_64bits_withSeed(&branch, 1, base);
+}
 
 bool history_id_valid(const char *text)
 {

@@ -63,6 +63,9 @@ struct histories {
     size_t count;
 };
 
+/* Returns the history id of a branch. Branch 0 is the base itself. */
+uint64_t history_branch_id(uint64_t base, uint8_t branch);
+
 bool history_id_valid(const char *text);
 
 /* Returns true if `text` is a list of history and cluster ids, with commas. */

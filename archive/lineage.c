@@ -36,6 +36,45 @@ static void infer_parent(struct histories *all, size_t index)
     }
 }
 
+static bool is_branch_of(const char *base_id, const struct history *h)
+{
+    uint64_t base = strtoull(base_id, NULL, 16), id = strtoull(h->id, NULL, 16);
+
+    for (unsigned branch = 0; branch <= UINT8_MAX; branch++) {
+        if (history_branch_id(base, (uint8_t)branch) == id) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The base may have been moved away, and remain only as a parent's id. */
+static bool share_base(const struct histories *all, const struct history *a,
+                       const struct history *b)
+{
+    for (size_t i = 0; i < all->count; i++) {
+        const char *id = all->list[i].id, *parent = all->list[i].origin.parent;
+        if ((is_branch_of(id, a) && is_branch_of(id, b)) ||
+            (is_branch_of(parent, a) && is_branch_of(parent, b))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A branch that has lost its about.json would pass for the successor of its
+ * competitor. The ids still show the divergence, but not the fork point, so the
+ * branch gets no parent. */
+static void infer_divergence(const struct histories *all, struct history *h)
+{
+    const struct history *parent = histories_parent(all, h);
+
+    if (!history_has_fork(h) && parent != NULL && parent->ended_ms == 0 &&
+        share_base(all, h, parent)) {
+        h->origin = (struct history_origin){.kind = ORIGIN_DIVERGED};
+    }
+}
+
 /* Returns true if the parent was still in use after `child` had begun. */
 static bool has_outlived(const struct history *parent,
                          const struct history *child)
@@ -98,6 +137,7 @@ void lineage_find_heads(struct histories *all)
         if (h->origin.kind == ORIGIN_UNRECORDED) {
             infer_parent(all, i);
         }
+        infer_divergence(all, h);
         judge(all, i);
         h->standing.is_head = h->standing.is_head && !settled;
         /* The operator has rejected the heads that existed then. */

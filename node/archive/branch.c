@@ -3,7 +3,6 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <limits.h>
-#include <xxhash.h>
 
 #include "base/err.h"
 #include "base/flags.h"
@@ -11,11 +10,6 @@
 #include "base/state_file.h"
 
 #define PATH_BYTES (PATH_MAX + 32)
-
-uint64_t branch_history(uint64_t base, uint8_t branch)
-{
-    return branch == 0 ? base : XXH3_64bits_withSeed(&branch, 1, base);
-}
 
 static void path_of(const char *raft_path, uint64_t base, char out[PATH_BYTES])
 {

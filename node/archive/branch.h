@@ -6,9 +6,6 @@
 
 #include <stdint.h>
 
-/* Returns the history id of a branch. Branch 0 is the base itself. */
-uint64_t branch_history(uint64_t base, uint8_t branch);
-
 /* Both return 0 or an error. Without a record, the branch is 0. */
 int branch_load(const char *raft_path, uint64_t base, uint8_t *branch);
 int branch_save(const char *raft_path, uint64_t base, uint8_t branch);

@@ -84,7 +84,7 @@ static int find_recovered(struct storage *s, const char *directory,
         base = history_of(&cluster, &scan->db);
         if (strcmp(old->cluster, scan->history.cluster) != 0 &&
             branch_load(scan->raft_path, base, &branch) == 0 &&
-            branch_history(base, branch) == strtoull(old->id, NULL, 16)) {
+            history_branch_id(base, branch) == strtoull(old->id, NULL, 16)) {
             int rv = lineage_read_newest(s, directory, old);
             origin->kind = ORIGIN_RESTORED;
             origin->txid = old->standing.txid;
@@ -131,7 +131,8 @@ static int begin(struct storage *s, struct history_scan *scan)
     rv = rv == 0 ? lineage_attach(s, &all, h) : rv;
     for (size_t i = all.count; h->origin.parent[0] == '\0' && i-- > 0;) {
         const struct history *other = &all.list[i];
-        if (other != own && other->standing.is_head && other->ended_ms == 0) {
+        if (other != own && other->standing.is_head && other->ended_ms == 0 &&
+            !history_has_fork(h)) {
             memcpy(scan->unrelated, other->id, sizeof scan->unrelated);
         }
     }
@@ -209,7 +210,7 @@ static int find_unused_branch(struct storage *s, const struct histories *all,
         json_t *reservation;
         int rv;
         snprintf(id, HISTORY_ID_BYTES, "%016" PRIx64,
-                 branch_history(base, *branch));
+                 history_branch_id(base, *branch));
         snprintf(key, STORAGE_KEY_BYTES, "@branch-%s.json", id);
         if (histories_find(all, id) != NULL) {
             continue;

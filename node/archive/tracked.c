@@ -237,7 +237,7 @@ void tracked_describe(const struct archiver *a, const struct tracked *t,
     *out = (struct history){.began_ms = t->began_ms};
     snprintf(out->name, sizeof out->name, "%s", t->name);
     snprintf(out->id, sizeof out->id, "%016" PRIx64,
-             branch_history(t->base, t->branch));
+             history_branch_id(t->base, t->branch));
     snprintf(out->old_name, sizeof out->old_name, "%s",
              t->old_name != NULL ? t->old_name : "");
     uuid_text(&cluster, out->cluster);
@@ -302,8 +302,8 @@ void tracked_set_branch(struct archiver *a, struct tracked *t, uint8_t branch)
                     " of database %s in the archive, or this cluster was "
                     "rolled back. This cluster continues in history %016" PRIx64
                     ". Stop the copy, and run marmot verify -archive",
-                    branch_history(t->base, t->branch), t->name,
-                    branch_history(t->base, branch));
+                    history_branch_id(t->base, t->branch), t->name,
+                    history_branch_id(t->base, branch));
     if (t->upload != NULL) {
         upload_abandon(t->upload);
     }

@@ -13,7 +13,6 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "base/out_of_memory.h"
-#include "node/archive/branch.h"
 #include "node/archive/internal.h"
 #include "node/core/catalog.h"
 
@@ -263,7 +262,8 @@ static void rescue_ended(struct archiver *a)
         struct database *db = catalog_find(a->node, marker + HISTORY_ID_BYTES);
         struct tracked *t = db != NULL ? db->archive : NULL;
         if (t != NULL && t->name != NULL &&
-            branch_history(t->base, t->branch) == strtoull(marker, NULL, 16)) {
+            history_branch_id(t->base, t->branch) ==
+                strtoull(marker, NULL, 16)) {
             t->wants_full = true;
             tracked_review(a, t);
         }

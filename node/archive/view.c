@@ -3,7 +3,6 @@
 #include <stdio.h>
 
 #include "base/err.h"
-#include "node/archive/branch.h"
 #include "node/archive/internal.h"
 #include "node/core/catalog.h"
 
@@ -61,7 +60,7 @@ void archiver_see_database(const struct node *n, const struct database *db,
 
     *out = (struct pane_archived){.tracked = t != NULL && t->name != NULL};
     if (out->tracked) {
-        out->history = branch_history(t->base, t->branch);
+        out->history = history_branch_id(t->base, t->branch);
         out->node = peers_archiver_of(n->archiver, t);
         out->stored = t->progress.point != 0;
         out->txid = t->progress.point - 1;

@@ -196,6 +196,22 @@ class OtherClusters(RecoveryCase):
             self.assertEqual(self.text("-history", own, name=file), "a")
         self.assertEqual(self.text(name="untouched.db"), "a")
 
+    def test_a_clone_stays_ambiguous_if_either_history_loses_its_description(self):
+        cluster = self.site(1)
+        self.write(cluster[1], "a")
+        clone = self.clone(cluster)
+        self.write(cluster[1], "b")
+        self.write(self.start_site(clone)[1], "x")
+        for node, rows in (clone[1], "axz"), (cluster[1], "abz"):
+            history = state(node, "a.db")[0]["history"]
+            about = pathlib.Path(self.url, "a.db", history, "about.json")
+            about.unlink()
+            self.assertIn(history, self.refused("a.db"))
+            self.write(node, "z")
+            self.assertTrue(about.exists())
+            self.assertIn(history, self.refused("a.db"))
+            self.assertEqual(self.text("-history", history), rows)
+
     def test_branches_under_two_names_of_a_database_get_different_ids(self):
         cluster, branches = self.site(1), set()
         self.write(cluster[1], "a")
