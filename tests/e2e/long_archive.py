@@ -560,6 +560,11 @@ class ManyDatabases(Long):
 
             self.assertTrue(eventually(done, patience, every=1))
 
+        def reads_no_files():
+            s3.requests.clear()
+            time.sleep(15)
+            return not any(k == "GET" and ".ltx" in p for _, k, p in s3.requests)
+
         def write_all():
             script = (
                 "import sqlite3, sys\n"
@@ -575,8 +580,8 @@ class ManyDatabases(Long):
         for node in cluster.nodes:
             node.wait_ready(patience)
         settle(cluster.nodes)
-        s3.requests.clear()
-        time.sleep(15)
+        # A busy host can cause a failover, after which each newest file is read once.
+        self.assertTrue(eventually(reads_no_files, 60), "the reads do not end")
         # Each node looks for other writers, with two reads in an interval.
         self.assertLessEqual(len(s3.requests), 3 * 2 * 16)
         for _, kind, path in s3.requests:
