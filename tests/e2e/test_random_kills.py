@@ -104,8 +104,21 @@ class RandomKills(FailCase):
             f"{n}:{self.random.randrange(1, 1 + LATE.get(n, 5))}:kill"
             for n in chosen)
 
-    def start(self, node):
+    def restart_late_deaths(self, switches, starting):
+        """A node that reached a point just before it was disarmed dies later,
+        and the starting node may need it for a majority."""
+        for node, armed in switches.items():
+            if node is not starting and node.process.poll() is not None:
+                self.note_death(node, armed)
+                node.start()
+
+    def start(self, node, switches):
         """Until it is up; it may die on the way."""
+        def is_ready_or_dead():
+            self.restart_late_deaths(switches, node)
+            return (f"ready node={node.id}" in node.log()
+                    or node.process.poll() is not None)
+
         armed = self.armed(node, self.rules())
         node.env = armed.environment()
         for last in False, True:
@@ -114,9 +127,7 @@ class RandomKills(FailCase):
             else:
                 armed.off()
             node.start()
-            up = marmot.eventually(
-                lambda: f"ready node={node.id}" in node.log()
-                or node.process.poll() is not None)
+            up = marmot.eventually(is_ready_or_dead)
             self.assertTrue(up, f"node {node.id} does not start")
             if node.process.poll() is None:
                 armed.off()  # or it dies while another one needs it
@@ -141,7 +152,7 @@ class RandomKills(FailCase):
                 armed[node].off()
                 continue
             self.note_death(node, armed[node])
-            armed[node] = self.start(node)
+            armed[node] = self.start(node, armed)
         for switch in armed.values():
             switch.off()
         time.sleep(0.2)  # A node may have reached a point just before that.
