@@ -40,10 +40,10 @@ class Nats(Case):
             node.wait_ready()
         return self.made
 
-    def stream(self):
+    def stream(self, last_only=False):
         client = self.server.client()
         try:
-            return client.stream("CHANGES")
+            return client.stream("CHANGES", last_only)
         finally:
             client.close()
 
@@ -100,7 +100,7 @@ class Nats(Case):
         last = lines.read(cluster[3])[-1]
         self.assertTrue(
             marmot.eventually(
-                lambda: self.stream()[-1][1]["Nats-Msg-Id"] == id_of(last), every=1
+                lambda: self.stream(last_only=True)[0][1]["Nats-Msg-Id"] == id_of(last)
             )
         )
         got = self.stream()

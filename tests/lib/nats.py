@@ -110,13 +110,13 @@ class Client:
         self.send("PUB", subject, self.inbox, len(data), body=data)
         return json.loads(self.next()[2])
 
-    def stream(self, name):
+    def stream(self, name, last_only=False):
         """All messages that it has, in order."""
         state = self.request(f"$JS.API.STREAM.INFO.{name}")
         if "state" not in state:
             return []
-        found = []
-        for number in range(1, state["state"]["last_seq"] + 1):
+        found, last = [], state["state"]["last_seq"]
+        for number in range(last if last_only else 1, last + 1):
             answer = self.request(f"$JS.API.STREAM.MSG.GET.{name}", {"seq": number})
             message = answer.get("message")
             if message:
