@@ -63,7 +63,8 @@ struct histories {
     size_t count;
 };
 
-/* Returns the history id of a branch. Branch 0 is the base itself. */
+/* Returns the history id of a branch. `base` is the id that the history had
+ * before any clone diverged, and is also the id of branch 0. */
 uint64_t history_branch_id(uint64_t base, uint8_t branch);
 
 bool history_id_valid(const char *text);
