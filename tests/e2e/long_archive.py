@@ -600,7 +600,12 @@ class ManyDatabases(Long):
             # A node's first uploads, at most four at once, write its mark.
             marks = sum(k == "PUT" and "%40writer" in p for _, k, p in s3.requests)
             self.assertLessEqual(marks, 2 * 4)
-            self.assertEqual((kinds["LIST"], kinds["PUT"] - marks), (0, count))
+            uploads = collections.defaultdict(list)
+            for _, kind, path in s3.requests:
+                if kind == "PUT":
+                    uploads[path.partition(".db/")[0]].append(path)
+            extra = [p for p in uploads.values() if p[1:] or ".ltx" not in p[0]]
+            self.assertEqual((kinds["LIST"], kinds["PUT"] - marks), (0, count), extra)
             self.assertLessEqual(peak, 5 * rate + 4)  # Four are under way at once.
             s3.requests.clear()
             cluster[1].kill()
