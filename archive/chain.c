@@ -117,6 +117,20 @@ static int note_entry(void *arg, const struct storage_entry *entry)
     return 0;
 }
 
+/* Litestream leaves the node id zero, where Marmot stores a checksum. */
+static int identify_writer(struct ltx_chain *c)
+{
+    for (size_t i = 0; i < c->count; i++) {
+        struct ltx_header header = {0};
+        int rv = ltx_chain_read_header(c, &c->files[i], &header);
+        if (rv != 0 || !c->files[i].bad) {
+            c->is_ours = header.node != 0;
+            return rv;
+        }
+    }
+    return 0;
+}
+
 /* Full files are listed first. Whatever follows one is then listed too, even
  * while new files arrive. */
 int ltx_chain_load(struct ltx_chain *c)
@@ -136,7 +150,7 @@ int ltx_chain_load(struct ltx_chain *c)
                             "Marmot does not read. Use `litestream restore`",
                             c->storage->url);
     }
-    return rv;
+    return rv == 0 && !c->is_ours ? identify_writer(c) : rv;
 }
 
 static int add_file_of_tree(void *arg, const struct storage_entry *entry)

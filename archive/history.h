@@ -72,6 +72,12 @@ bool history_id_valid(const char *text);
 /* Returns true if `text` is a list of history and cluster ids, with commas. */
 bool history_choice_valid(const char *text);
 
+/* Returns true if the history has a usable about.json. */
+static inline bool history_is_described(const struct history *h)
+{
+    return h->cluster[0] != '\0';
+}
+
 /* Returns true if the history began with its parent's content. */
 static inline bool history_has_fork(const struct history *h)
 {

@@ -138,6 +138,9 @@ void lineage_find_heads(struct histories *all)
             infer_parent(all, i);
         }
         infer_divergence(all, h);
+        if (!history_is_described(h)) {
+            h->origin.parent[0] = '\0'; /* It may have begun empty. */
+        }
         judge(all, i);
         h->standing.is_head = h->standing.is_head && !settled;
         /* The operator has rejected the heads that existed then. */
@@ -212,7 +215,7 @@ static void describe(const struct history *h, char *out, size_t size)
                  h->standing.bytes >> 10);
     }
     snprintf(out, size, " %s (cluster %s, began %s%s, %s);", h->id,
-             h->cluster[0] != '\0' ? h->cluster : "unknown",
+             history_is_described(h) ? h->cluster : "unknown",
              timestamp_utc(h->began_ms, began),
              h->standing.concurrent ? " beside a running cluster" : "", state);
 }
@@ -221,9 +224,13 @@ static int refuse(struct storage *s, const struct histories *all,
                   const char *remedy)
 {
     char heads[STORAGE_WHY_BYTES] = "";
+    const char *cause = "more than one cluster wrote to the archive";
     unsigned listed = 0;
 
     for (size_t i = all->count; i-- > 0 && listed < HEADS_LISTED_MAX;) {
+        if (!history_is_described(&all->list[i])) {
+            cause = "an about.json in the archive is missing or corrupt";
+        }
         if (all->list[i].standing.is_head) {
             size_t len = strlen(heads);
             describe(&all->list[i], heads + len, sizeof heads - len);
@@ -232,9 +239,9 @@ static int refuse(struct storage *s, const struct histories *all,
     }
     return storage_fail(
         s, ERR_MISMATCH,
-        "more than one cluster wrote to the archive, so the history of %s is "
+        "%s, so the history of %s is "
         "ambiguous. %s. The candidates are:%s `marmot history` lists all",
-        all->list[0].name, remedy, heads);
+        cause, all->list[0].name, remedy, heads);
 }
 
 /* A choice also stands for the histories that have taken over since it was
@@ -272,6 +279,38 @@ static unsigned count_heads(const struct histories *all, const char *choice,
     return count;
 }
 
+int lineage_check_successors(struct storage *s, const struct histories *all,
+                             const struct history *h)
+{
+    for (const struct history *later = all->list; later < h; later++) {
+        if (!history_is_described(later)) {
+            return storage_fail(
+                s, ERR_MISMATCH,
+                "the history of %s is ambiguous: %s has no usable about.json, "
+                "and may continue %s. Put that file back, choose the newest "
+                "history by its id, or move the directory %s out of the "
+                "archive",
+                h->name, later->id, h->id, later->id);
+        }
+    }
+    return 0;
+}
+
+const struct history *lineage_unfinished(const struct histories *all,
+                                         const struct history *used,
+                                         bool has_files)
+{
+    const struct history *newest = all->list;
+
+    /* A renamed history has its earlier files under the old name. */
+    if (all->count == 0 || newest->ended_ms != 0 ||
+        newest->old_name[0] != '\0') {
+        return NULL;
+    }
+    return newest->standing.is_empty || (newest == used && !has_files) ? newest
+                                                                       : NULL;
+}
+
 int lineage_choose(struct storage *s, const struct histories *all,
                    const char *choice, const char *remedy,
                    const struct history **out)
@@ -279,6 +318,7 @@ int lineage_choose(struct storage *s, const struct histories *all,
     const struct history *h = NULL;
     unsigned count = choice != NULL ? count_heads(all, choice, &h) : 0;
     bool undecided;
+    int rv = 0;
 
     for (size_t i = 0; count != 1 && i < all->count; i++) {
         if (is_listed(all->list[i].id, choice) &&
@@ -295,11 +335,12 @@ int lineage_choose(struct storage *s, const struct histories *all,
         undecided = h != NULL && !h->standing.is_head && h->old_name[0] != '\0';
     }
     if (undecided) {
-        *out = NULL;
-        return refuse(s, all, remedy);
+        rv = refuse(s, all, remedy);
+    } else if (h != NULL) {
+        rv = lineage_check_successors(s, all, h);
     }
-    *out = h;
-    return 0;
+    *out = rv == 0 ? h : NULL;
+    return rv;
 }
 
 /* ---- new histories ------------------------------------------------------- */

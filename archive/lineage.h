@@ -27,6 +27,24 @@ int lineage_choose(struct storage *s, const struct histories *all,
                    const char *choice, const char *remedy,
                    const struct history **out);
 
+/* Returns ERR_MISMATCH if a history after `h` has no about.json. That history
+ * may hold the later commits of `h`. */
+int lineage_check_successors(struct storage *s, const struct histories *all,
+                             const struct history *h);
+
+/* Returns the newest history if it has begun but has no files, or else NULL.
+ * `has_files` describes `used`, which the caller has listed, and may be NULL.
+ */
+const struct history *lineage_unfinished(const struct histories *all,
+                                         const struct history *used,
+                                         bool has_files);
+
+/* The arguments are the history's id and name. */
+#define LINEAGE_UNFINISHED_FORMAT                                            \
+    "history %s of %s has no files, so its commits cannot be restored. Its " \
+    "first upload did not finish, or the archive is incomplete. If the "     \
+    "archive is a copy, complete it and restore again"
+
 /* Records that `cluster` restores its database `name` from this origin. Any of
  * its nodes may later create the history. */
 int lineage_note_restore(struct storage *s, const char *cluster,

@@ -61,13 +61,14 @@ static int add_chain(struct ltx_chain *c, const struct history *h,
         bytes += c->files[i].bytes;
     }
     json_array_append_new(
-        list, json_pack("{s:s?, s:s?, s:s?, s:s, s:b, s:I, s:I, s:o, s:o?}",
-                        "database", h != NULL && h->name[0] ? h->name : NULL,
-                        "history", h != NULL ? h->id : NULL, "cluster",
-                        h != NULL && h->cluster[0] ? h->cluster : NULL, "state",
-                        state, "gaps", broken, "files", (json_int_t)c->count,
-                        "bytes", (json_int_t)bytes, "ranges", ranges, "origin",
-                        h != NULL ? history_origin_encode(&h->origin) : NULL));
+        list,
+        json_pack("{s:s?, s:s?, s:s?, s:s, s:b, s:I, s:I, s:o, s:o?}",
+                  "database", h != NULL && h->name[0] ? h->name : NULL,
+                  "history", h != NULL ? h->id : NULL, "cluster",
+                  h != NULL && history_is_described(h) ? h->cluster : NULL,
+                  "state", state, "gaps", broken, "files", (json_int_t)c->count,
+                  "bytes", (json_int_t)bytes, "ranges", ranges, "origin",
+                  h != NULL ? history_origin_encode(&h->origin) : NULL));
     return rv;
 }
 

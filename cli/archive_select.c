@@ -1,13 +1,44 @@
 /* Chooses the history and the files that a restore reads. */
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/err.h"
 #include "cli/archive.h"
 
 /* A new database gets its first file within this time. If its oldest file is
  * later, earlier ones have expired. */
 #define FIRST_FILE_MS 60000
+
+/* A successor was restored from `fork_txid`, so the history once reached it.
+ * Fails if the target may be among the transactions whose files are missing. */
+static int check_end(struct selection *s, const struct history *h,
+                     uint64_t fork_txid)
+{
+    struct ltx_chain *c = &s->chain;
+    bool before_gap;
+    int rv = 0;
+
+    if (c->count > 0) {
+        struct ltx_file *newest = &c->files[c->count - 1];
+        if (newest->last - 1 >= fork_txid) {
+            return 0;
+        }
+        rv = ltx_chain_read_time(c, newest);
+        before_gap = s->target.time_ms <= newest->time_ms;
+    } else {
+        before_gap = s->target.time_ms < h->began_ms;
+    }
+    if (rv != 0 || before_gap) {
+        return rv;
+    }
+    return storage_fail(s->storage, ERR_NOT_FOUND,
+                        "history %s of %s reached txid %" PRIu64
+                        ", but its last files are missing. Put them back, or "
+                        "restore what remains with -history %s",
+                        h->id, h->name, fork_txid, h->id);
+}
 
 /* Loads the files of `h` up to `last_txid`. */
 static int load(struct selection *s, const char *directory,
@@ -22,6 +53,11 @@ static int load(struct selection *s, const char *directory,
     ltx_chain_close(c);
     rv = history_load_chain(s->storage, directory, h, c);
     had_files = c->count > 0 || h->ended_ms != 0;
+    /* Files also expire after a drop, or remain under an earlier name. */
+    if (rv == 0 && last_txid != UINT64_MAX && h->ended_ms == 0 &&
+        (c->count > 0 || h->old_name[0] == '\0')) {
+        rv = check_end(s, h, last_txid);
+    }
     while (c->count > 0 && c->files[c->count - 1].last - 1 > last_txid) {
         c->count--;
     }
@@ -89,7 +125,7 @@ static const struct history *find_chosen(const struct histories *all,
         if (strstr(choice, h->id) != NULL) {
             return h;
         }
-        if (h->cluster[0] != '\0' && strstr(choice, h->cluster) != NULL) {
+        if (history_is_described(h) && strstr(choice, h->cluster) != NULL) {
             newest = newest != NULL ? newest : h;
             diverged = diverged || h->origin.kind == ORIGIN_DIVERGED;
         }
@@ -114,6 +150,17 @@ static bool began_beside_data(const struct histories *all,
     return false;
 }
 
+static void warn_if_unfinished(const struct selection *s,
+                               const struct histories *all)
+{
+    const struct history *h = lineage_unfinished(
+        all, histories_find(all, s->history.id), s->chain.count > 0);
+
+    if (h != NULL && h->began_ms <= s->target.time_ms) {
+        cli_fail("warning: " LINEAGE_UNFINISHED_FORMAT, h->id, h->name);
+    }
+}
+
 int archive_select(struct selection *s, const char *name)
 {
     char directory[LTX_CHAIN_DIRECTORY_BYTES];
@@ -126,6 +173,9 @@ int archive_select(struct selection *s, const char *name)
     s->has_histories = all.count > 0;
     head = s->choice != NULL ? find_chosen(&all, s->choice) : NULL;
     s->is_chosen = head != NULL;
+    if (s->is_chosen && strstr(s->choice, head->id) == NULL) {
+        rv = lineage_check_successors(s->storage, &all, head);
+    }
     head = head != NULL ? head : histories_find(&all, s->live);
     if (rv == 0 && !s->is_chosen) {
         const struct history *only;
@@ -141,6 +191,9 @@ int archive_select(struct selection *s, const char *name)
     }
     if (rv == 0 && head != NULL) {
         rv = go_back(s, directory, &all, head);
+    }
+    if (rv == 0) {
+        warn_if_unfinished(s, &all);
     }
     free(all.list);
     return rv == 0 ? 0 : cli_fail("%s", s->storage->why);

@@ -406,6 +406,15 @@ static void warn_of_nothing(struct auto_restore *r)
                     named ? " " : "", r->name, r->task.storage->url);
 }
 
+static void warn_if_unfinished(const struct auto_restore *r)
+{
+    if (r->task.rv == 0 && r->lookup.unfinished[0] != '\0') {
+        archiver_notice(r->archiver, NOTICE_NOTHING_RESTORED, r->name,
+                        LINEAGE_UNFINISHED_FORMAT, r->lookup.unfinished,
+                        r->name);
+    }
+}
+
 static void retry_later(const struct auto_restore *r, struct tracked *t)
 {
     pause_database(r->archiver, t,
@@ -477,6 +486,7 @@ static void on_looked_up(struct task *task)
         return;
     }
     db_wake(t->db);
+    warn_if_unfinished(r);
     if (a->stopped || copy_is_leaving(t->db) || !is_undecided(a, t->db)) {
         become(a, t, AUTO_RESTORE_UNCHECKED);
     } else if (!succeeded) {
@@ -540,11 +550,15 @@ static void on_probed(struct task *task)
     struct auto_restore *r = auto_restore_of(task);
     struct node *n = r->archiver->node;
 
+    warn_if_unfinished(r);
     if (task->rv == ERR_MISMATCH) {
         archiver_notice(r->archiver, NOTICE_AMBIGUOUS, r->name,
                         "%s was not restored: %s", r->name, task->storage->why);
         archiver_wake_at(r->archiver, 0);
         /* Programs must wait for the choice, and not find an empty database. */
+        if (!history_is_described(&r->lookup.history)) {
+            (void)folder_names_decode(r->name, r->lookup.history.file);
+        }
         if (!n->stopping && catalog_find(n, r->name) == NULL &&
             folder_names_classify(r->lookup.history.file) ==
                 FOLDER_FILE_DATABASE) {

@@ -66,12 +66,13 @@ static int find_deciding(struct storage *s, const char *name,
                          const char *cluster, const char *choice,
                          struct lookup *out)
 {
-    const struct history *head = NULL;
+    const struct history *head = NULL, *unfinished;
     struct histories all;
     int rv = load(s, name, &all);
+    bool is_new = newest_of(&all, cluster) == NULL;
 
     out->known = all.count > 0;
-    if (rv == 0 && newest_of(&all, cluster) == NULL) {
+    if (rv == 0 && is_new) {
         rv = choose(s, &all, choice, &head, &out->chosen);
     }
     if (head != NULL) {
@@ -80,6 +81,10 @@ static int find_deciding(struct storage *s, const char *name,
         rv = out->found ? 0 : has_files(s, head, &out->found);
     } else if (rv != 0 && all.count > 0) {
         out->history = all.list[0];
+    }
+    unfinished = lineage_unfinished(&all, head, out->found);
+    if (rv == 0 && is_new && unfinished != NULL) {
+        memcpy(out->unfinished, unfinished->id, sizeof out->unfinished);
     }
     free(all.list);
     return rv;

@@ -10,6 +10,7 @@ struct lookup {
     bool found;             /* `history` is to be restored. */
     bool chosen;            /* The operator has chosen the history. */
     struct history history; /* If a choice is needed, it gives the file. */
+    char unfinished[HISTORY_ID_BYTES]; /* See lineage_unfinished(); or "". */
 };
 
 /* Finds the history that the new cluster `cluster` continues. There is none if
