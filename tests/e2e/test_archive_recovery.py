@@ -276,6 +276,9 @@ class OtherClusters(RecoveryCase):
             for node in cluster.nodes:
                 node.program = released
             times[text] = self.write(self.start_site(cluster)[1], text[-1])
+            # A released node hangs if a database arrives while it stops.
+            for node in cluster.nodes:
+                node.wait_log(r"attached db=a\.db")
             if not flags:
                 cluster.stop()
         self.assertEqual(self.text(), "ab")
