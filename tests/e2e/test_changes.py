@@ -383,7 +383,7 @@ class Changes(lines.LinesCase):
         other = cluster.session(3, "other", busy_ms=20000)
         for i in range(40):
             other.sql(f"CREATE TABLE t{i}(a)")
-        self.wait_compacted(cluster)
+        self.wait_compacted(cluster, followers=[cluster[3]])
         holder.sql("BEGIN IMMEDIATE")
         cluster[3].kill()
         session = cluster.session(1, busy_ms=20000)

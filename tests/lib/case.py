@@ -64,14 +64,15 @@ class Case(unittest.TestCase):
         eventually(check)
         self.assertEqual(seen, expected)
 
-    def wait_compacted(self, cluster):
+    def wait_compacted(self, cluster, followers=None):
         """Wait until the logs of all running nodes are within -max-log-entries.
 
         Compaction runs on a timer, so it can begin after the last commit. Every
         running node must be needed for a majority, because a leader may keep
-        more entries for a follower that lags."""
+        more entries for a follower that lags. Otherwise, name the followers to
+        wait for."""
         limit = int(cluster.flags[cluster.flags.index("-max-log-entries") + 1])
-        running = [node for node in cluster.nodes if node.running()]
+        running = followers or [node for node in cluster.nodes if node.running()]
         self.assertBecomes(lambda: [
             (node.id, group) for node in running
             for group in pane.status(node)["groups"]
