@@ -390,28 +390,47 @@ static int by_value(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
+/* A change of leader can lose a proposal, so this proposes once in each term.
+ * Returns the number of retries. */
+static unsigned commit_one(struct cluster *c, struct node *node)
+{
+    enum { DEADLINE_MS = 15000 };
+    uint64_t end = clock_ms() + DEADLINE_MS, proposed_in = 0;
+    unsigned applied = node->n[0], proposals = 0;
+
+    while (proposals == 0 || node->n[0] == applied) {
+        uint64_t term = groups_term(node->g, 0);
+
+        assert_true(clock_ms() < end);
+        if (term != proposed_in && propose(node, 0, 4096) != 0) {
+            proposed_in = term;
+            proposals++;
+        }
+        uv_run(&c->loop, UV_RUN_ONCE);
+    }
+    return proposals - 1;
+}
+
 static void report_serial(struct cluster *c, struct node *node,
                           const char *where)
 {
     enum { COUNT = 1000 };
     static uint64_t us[COUNT];
     uint64_t begin = clock_us(), total;
+    unsigned retries = 0;
 
     for (unsigned k = 0; k < COUNT; k++) {
         uint64_t t = clock_us();
-        unsigned n = node->n[0];
-        assert_true(propose(node, 0, 4096) != 0);
-        while (node->n[0] == n) {
-            uv_run(&c->loop, UV_RUN_ONCE);
-        }
+        retries += commit_one(c, node);
         us[k] = clock_us() - t;
     }
     total = clock_us() - begin;
     qsort(us, COUNT, sizeof *us, by_value);
     print_message("serial 4 KiB from the %s: %" PRIu64
-                  " commits/s, p50 %" PRIu64 " us, p99 %" PRIu64 " us\n",
+                  " commits/s, p50 %" PRIu64 " us, p99 %" PRIu64
+                  " us, %u retries\n",
                   where, (uint64_t)COUNT * 1000000 / total, us[COUNT / 2],
-                  us[COUNT * 99 / 100]);
+                  us[COUNT * 99 / 100], retries);
 }
 
 /* Each group has one entry under way, proposed at node `s % 3`. */
