@@ -207,6 +207,8 @@ class Creation(FailCase):
         self.assertEqual(died.exception.name, "DIED")
         self.assertDies(victim.process, point)
         for i, node in enumerate(cluster.nodes):
+            if node.id != 1:
+                self.assertSees(node, [], "SELECT * FROM rows LIMIT 0")
             self.writes(cluster.session(node.id, busy_ms=20000),
                         f"INSERT INTO rows VALUES('after', {i})")
         self.assertWhole(cluster, {("after", i) for i in range(3)})

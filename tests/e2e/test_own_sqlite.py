@@ -134,6 +134,8 @@ class Dying(FailCase):
             victim.sql(ROWS)
         self.assertDies(victim.process, "guest.created")
         for node in cluster.nodes:
+            if node.id != 1:
+                self.assertSees(node, [], "SELECT * FROM rows LIMIT 0")
             self.writes(
                 cluster.session(node.id, busy_ms=20000),
                 f"INSERT INTO rows VALUES('after', {node.id})",
