@@ -186,6 +186,9 @@ void group_note_sent(struct group *g, unsigned slot,
         end = ae->leader_commit;
     }
     if (end > g->commit_sent[slot]) {
+        if (g->commit_sent[slot] < g->proposed[slot]) {
+            g->all->members[slot].outcome_ms = groups_now(g->all);
+        }
         g->commit_sent[slot] = end;
     }
 }

@@ -57,6 +57,7 @@ struct member {
     bool known;
     /* the connection */
     bool up;               /* as the transport says */
+    uint64_t outcome_ms;   /* The commit of its last proposal was sent then. */
     bool ready;            /* up, and its store is recorded: it counts */
     struct store_peer now; /* who is at the other end of it */
     uint64_t sent_ms;

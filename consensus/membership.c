@@ -20,6 +20,7 @@
 #define SAY_AGAIN_MS 1000u
 #define RETRY_MS 500u
 #define KEPT_MS 20000u
+#define OUTCOME_MS 5000u
 
 /* ---- the list ------------------------------------------------------------ */
 
@@ -241,6 +242,27 @@ static bool has_unapplied_proposals(const struct group *g, uint64_t id)
             (applied < g->proposed[slot] && applied < core_last(g->core)));
 }
 
+/* A member can return its lease before it learns that its last proposal has
+ * committed, and nothing tells it after its removal. The wait is bounded,
+ * because the member may be unable to store that entry. */
+static bool awaits_outcome(const struct group *g, uint64_t id)
+{
+    const struct member *m = groups_member(g->all, id);
+    uint64_t now = groups_now(g->all), since_ms;
+    unsigned slot;
+
+    if (m == NULL || !m->ready) {
+        return false;
+    }
+    slot = (unsigned)(m - g->all->members);
+    since_ms = g->kept == id && g->kept_ms > m->changed_ms ? g->kept_ms
+                                                           : m->changed_ms;
+    /* The removal closes the connection, which can lose a packet in transit. */
+    return now - since_ms < OUTCOME_MS &&
+           (g->commit_sent[slot] < g->proposed[slot] ||
+            now - m->outcome_ms <= 2 * links_round_trip_us(m) / 1000);
+}
+
 /* Returns true when something was tried. Until then others may come: who leads
  * and leaves can hand over to nobody else, perhaps. */
 static bool start_removal(struct group *g, uint64_t id, int *rv)
@@ -249,7 +271,8 @@ static bool start_removal(struct group *g, uint64_t id, int *rv)
         leadership_hand_over(g); /* who takes it does it */
         return g->transferring;
     }
-    if (must_stay(g, id) || has_unapplied_proposals(g, id)) {
+    if (must_stay(g, id) || has_unapplied_proposals(g, id) ||
+        awaits_outcome(g, id)) {
         log_debug("member_kept", "shard=%u node=%" PRIu64, g->number, id);
         return false;
     }

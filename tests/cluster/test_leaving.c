@@ -1,4 +1,4 @@
-/* Imports and failures that race with the removal of a node. */
+/* Imports, commits and failures that race with the removal of a node. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -11,7 +11,7 @@
 #include "node/cluster/membership.h"
 #include "node/cluster/role.h"
 #include "pane/summary.h"
-#include "tests/cluster/pass.h"
+#include "tests/cluster/timing.h"
 #include "tests/sim/check.h"
 
 #define PLACE 1u /* Its name belongs to shard 1. */
@@ -117,6 +117,47 @@ static void a_node_that_knows_of_its_removal_imports_nothing(void **state)
     sim_free(s);
 }
 
+/* The other voters commit C's last transaction before C has stored it. */
+static void a_slow_node_learns_of_its_last_commit_before_it_leaves(void **state)
+{
+    (void)state;
+    for (unsigned seed = 1; seed <= 24; seed++) {
+        struct sim *s = timing_start((struct sim_plan){.seed = seed,
+                                                       .voters = 3 + seed % 3,
+                                                       .members = true,
+                                                       .quiet = true});
+        struct sim_node *c = &s->nodes[C];
+        struct timing_writer writer = {.guest = c->guests[0]};
+
+        c->disk.low_us = c->disk.high_us = 80 * MS;
+        net_distance(s, C, seed % 2 * 30 * MS);
+        timing_run(s, &writer, 1, SECOND + seed * 7 * MS);
+        assert_true(writer.commits > 0);
+        remove_c(s);
+        timing_run(s, &writer, 1, 5 * SECOND);
+        assert_int_equal(check_registry(s)->n, s->n_nodes - 1);
+        assert_int_not_equal(writer.guest->state, GUEST_WAITING);
+        assert_int_equal(s->report.unknown, 0);
+        sim_free(s);
+    }
+}
+
+static void a_writer_whose_disk_hangs_is_still_removed(void **state)
+{
+    struct sim *s = timing_start((struct sim_plan){
+        .seed = 1, .voters = 3, .members = true, .quiet = true});
+    struct sim_node *c = &s->nodes[C];
+    struct timing_writer writer = {.guest = c->guests[0]};
+
+    (void)state;
+    timing_run(s, &writer, 1, 100 * MS);
+    c->disk.low_us = c->disk.high_us = 600 * SECOND;
+    remove_c(s);
+    timing_run(s, &writer, 1, 8 * SECOND);
+    assert_int_equal(check_registry(s)->n, 2);
+    sim_free(s);
+}
+
 static void silence_b(struct sim *s, bool silent)
 {
     net_block(s, B, A, silent);
@@ -211,6 +252,9 @@ int main(void)
         cmocka_unit_test(
             an_import_that_races_with_the_removal_is_whole_or_void),
         cmocka_unit_test(a_node_that_knows_of_its_removal_imports_nothing),
+        cmocka_unit_test(
+            a_slow_node_learns_of_its_last_commit_before_it_leaves),
+        cmocka_unit_test(a_writer_whose_disk_hangs_is_still_removed),
         cmocka_unit_test(a_removal_waits_while_the_majority_needs_the_vote),
         cmocka_unit_test(a_demotion_waits_while_the_majority_needs_the_vote),
     };
