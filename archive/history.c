@@ -137,6 +137,8 @@ static int decode(const json_t *about, struct history *out)
         clock_steps_add(&h.steps,
                         (uint64_t)json_integer_value(json_array_get(steps, i)));
     }
+    h.last_point = (uint64_t)json_integer_value(json_object_get(about, "last"));
+    h.reopened = json_is_true(json_object_get(about, "reopened"));
     h.claim = (uint8_t)json_integer_value(json_object_get(about, "claim"));
     history_origin_decode(json_object_get(about, "origin"), &h.origin);
     uuid_text(&cluster, h.cluster);
@@ -147,11 +149,17 @@ static int decode(const json_t *about, struct history *out)
 
 int history_read(struct storage *s, const char *directory, struct history *out)
 {
+    return history_read_as(s, directory, "about.json", out);
+}
+
+int history_read_as(struct storage *s, const char *directory, const char *file,
+                    struct history *out)
+{
     char key[STORAGE_KEY_BYTES];
     json_t *about;
     int rv;
 
-    snprintf(key, sizeof key, "%sabout.json", directory);
+    snprintf(key, sizeof key, "%s%s", directory, file);
     rv = document_read(s, key, &about);
     if (rv == 0 && decode(about, out) != 0) {
         rv = storage_fail(s, ERR_CORRUPT, "%s/%s is corrupt", s->url, key);
@@ -162,19 +170,32 @@ int history_read(struct storage *s, const char *directory, struct history *out)
 
 int history_write(struct storage *s, const struct history *h)
 {
+    return history_write_as(s, "about.json", h);
+}
+
+int history_write_as(struct storage *s, const char *file,
+                     const struct history *h)
+{
     char began[TIMESTAMP_BYTES], ended[TIMESTAMP_BYTES];
-    char key[STORAGE_KEY_BYTES], file[3 * HISTORY_FILE_BYTES];
+    char key[STORAGE_KEY_BYTES], path[3 * HISTORY_FILE_BYTES];
     json_t *about, *steps = json_array();
 
-    encode_file(h->file, file);
+    encode_file(h->file, path);
     about =
         json_pack("{s:i, s:s, s:s, s:s, s:s?, s:s, s:s?, s:s?, s:s?}", "claim",
                   h->claim, "database", h->name, "history", h->id, "cluster",
-                  h->cluster, "file", file[0] != '\0' ? file : NULL, "began",
+                  h->cluster, "file", path[0] != '\0' ? path : NULL, "began",
                   timestamp_utc(h->began_ms, began), "ended",
                   h->ended_ms != 0 ? timestamp_utc(h->ended_ms, ended) : NULL,
                   "why", h->ended_ms != 0 ? h->why : NULL, "renamed_to",
                   h->new_name[0] != '\0' ? h->new_name : NULL);
+    if (h->ended_ms != 0) {
+        json_object_set_new(about, "last",
+                            json_integer((json_int_t)h->last_point));
+    }
+    if (h->reopened) {
+        json_object_set_new(about, "reopened", json_true());
+    }
     if (h->access.mode != 0) {
         json_object_set_new(about, "mode", json_sprintf("%o", h->access.mode));
         json_object_set_new(about, "owner", json_string(h->access.owner));
@@ -188,7 +209,7 @@ int history_write(struct storage *s, const struct history *h)
     }
     json_object_set_new(about, "clock_steps", steps);
     json_object_set_new(about, "origin", history_origin_encode(&h->origin));
-    snprintf(key, sizeof key, "%s/%s/about.json", h->name, h->id);
+    snprintf(key, sizeof key, "%s/%s/%s", h->name, h->id, file);
     return document_write(s, key, about);
 }
 
@@ -238,7 +259,7 @@ static int add_history(struct storage *s, const char *parent, const char *id,
                        struct histories *out)
 {
     char directory[LTX_CHAIN_DIRECTORY_BYTES];
-    struct history h = {.began_ms = 0}, *list;
+    struct history h = {.began_ms = 0};
     int rv;
 
     snprintf(directory, sizeof directory, "%s%s/", parent, id);
@@ -256,12 +277,19 @@ static int add_history(struct storage *s, const char *parent, const char *id,
         snprintf(h.name, sizeof h.name, "%.*s", (int)strlen(parent) - 1,
                  parent);
     }
-    list = realloc(out->list, (out->count + 1) * sizeof h);
+    return histories_add(s, out, &h);
+}
+
+int histories_add(struct storage *s, struct histories *all,
+                  const struct history *h)
+{
+    struct history *list = realloc(all->list, (all->count + 1) * sizeof *h);
+
     if (list == NULL) {
         return storage_fail(s, -ENOMEM, "out of memory");
     }
-    out->list = list;
-    out->list[out->count++] = h;
+    all->list = list;
+    all->list[all->count++] = *h;
     return 0;
 }
 
@@ -273,6 +301,13 @@ static int newest_first(const void *left, const void *right)
         return a->began_ms > b->began_ms ? -1 : 1;
     }
     return strcmp(a->id, b->id);
+}
+
+void histories_sort(struct histories *all)
+{
+    if (all->count > 1) {
+        qsort(all->list, all->count, sizeof *all->list, newest_first);
+    }
 }
 
 int histories_load(struct storage *s, const char *directory,
@@ -291,9 +326,8 @@ int histories_load(struct storage *s, const char *directory,
     if (rv != 0) {
         free(out->list);
         *out = (struct histories){0};
-    } else if (out->count > 1) {
-        qsort(out->list, out->count, sizeof *out->list, newest_first);
     }
+    histories_sort(out);
     return rv;
 }
 
@@ -308,12 +342,20 @@ const struct history *histories_find(const struct histories *all,
     return NULL;
 }
 
+const struct history *histories_find_older(const struct histories *all,
+                                           const struct history *than,
+                                           const char *id)
+{
+    size_t skipped = (size_t)(than - all->list) + 1;
+    const struct histories older = {all->list + skipped, all->count - skipped};
+
+    return histories_find(&older, id);
+}
+
 const struct history *histories_parent(const struct histories *all,
                                        const struct history *h)
 {
-    const struct history *parent = histories_find(all, h->origin.parent);
-
-    return parent != NULL && parent > h ? parent : NULL;
+    return histories_find_older(all, h, h->origin.parent);
 }
 
 int history_load_chain(struct storage *s, const char *directory,

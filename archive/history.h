@@ -49,9 +49,11 @@ struct history {
     struct file_access access; /* A private database stays private. */
     int64_t began_ms;
     int64_t ended_ms; /* It is 0 unless the database was dropped or renamed. */
-    char why[16];     /* "dropped", "renamed", or "" */
+    uint64_t last_point; /* The newest file ended here at that time; or 0. */
+    char why[16];        /* "dropped", "renamed", or "" */
     char new_name[DB_NAME_MAX + 1]; /* It is "" unless it was renamed. */
     char old_name[DB_NAME_MAX + 1]; /* The name before a rename, or "". */
+    bool reopened; /* It has earlier periods (archive/periods.h). */
     uint8_t claim; /* struct archive_progress explains this counter. */
     struct clock_steps steps;
     struct history_origin origin;
@@ -96,6 +98,12 @@ void history_directory(const struct history *h,
 int history_read(struct storage *s, const char *directory, struct history *out);
 int history_write(struct storage *s, const struct history *h);
 
+/* These two use `file` instead of about.json. */
+int history_read_as(struct storage *s, const char *directory, const char *file,
+                    struct history *out);
+int history_write_as(struct storage *s, const char *file,
+                     const struct history *h);
+
 /* Appends the terminated name of each subdirectory that could be a database. */
 int history_names(struct storage *s, const char *directory, struct buf *out);
 
@@ -105,9 +113,17 @@ int history_names(struct storage *s, const char *directory, struct buf *out);
 int histories_load(struct storage *s, const char *directory,
                    struct histories *out);
 
-/* These two return NULL if `all` has no such history. A parent is older. */
+/* Call histories_sort() after the last histories_add(). */
+int histories_add(struct storage *s, struct histories *all,
+                  const struct history *h);
+void histories_sort(struct histories *all);
+
+/* These return NULL if `all` has no such history. A parent is older. */
 const struct history *histories_find(const struct histories *all,
                                      const char *id);
+const struct history *histories_find_older(const struct histories *all,
+                                           const struct history *than,
+                                           const char *id);
 const struct history *histories_parent(const struct histories *all,
                                        const struct history *h);
 

@@ -7,6 +7,7 @@
 
 #include "archive/document.h"
 #include "archive/manifest.h"
+#include "archive/periods.h"
 #include "archive/timestamp.h"
 #include "base/err.h"
 
@@ -107,6 +108,20 @@ static bool is_unchanged(const struct history *h)
             (history_has_fork(h) && h->standing.checksum == o->checksum));
 }
 
+/* If a history's parent has expired, it follows the histories that its cluster
+ * had ended before. */
+static bool follows(const struct histories *all, const struct history *child,
+                    const struct history *h)
+{
+    const struct history *parent = histories_parent(all, child);
+
+    if (parent != NULL || child->origin.parent[0] == '\0') {
+        return parent == h;
+    }
+    return child->origin.kind == ORIGIN_CREATED && h->ended_ms != 0 &&
+           same_cluster(child, h);
+}
+
 /* Children are newer, so they have been judged before their parent. */
 static void judge(struct histories *all, size_t index)
 {
@@ -116,8 +131,7 @@ static void judge(struct histories *all, size_t index)
 
     for (size_t i = 0; i < index; i++) {
         const struct history *child = &all->list[i];
-        if (child->standing.matters &&
-            strcmp(child->origin.parent, h->id) == 0) {
+        if (child->standing.matters && follows(all, child, h)) {
             has_child = true;
             taken_over = taken_over || !has_outlived(h, child);
         }
@@ -175,6 +189,7 @@ int lineage_load(struct storage *s, const char *directory,
     struct manifest manifest = {.count = 0};
     int rv = histories_load(s, directory, out);
 
+    rv = rv == 0 ? periods_load(s, directory, out) : rv;
     if (rv == 0 && out->count > 0) {
         rv = manifest_read(s, &manifest);
     }
@@ -302,9 +317,7 @@ const struct history *lineage_unfinished(const struct histories *all,
 {
     const struct history *newest = all->list;
 
-    /* A renamed history has its earlier files under the old name. */
-    if (all->count == 0 || newest->ended_ms != 0 ||
-        newest->old_name[0] != '\0') {
+    if (all->count == 0 || newest->ended_ms != 0) {
         return NULL;
     }
     return newest->standing.is_empty || (newest == used && !has_files) ? newest

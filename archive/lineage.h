@@ -8,7 +8,8 @@
 
 #include "archive/history.h"
 
-/* Does what histories_load() does, and sets each history's `standing`. */
+/* Calls histories_load() and periods_load(), and sets each history's
+ * `standing`. */
 int lineage_load(struct storage *s, const char *directory,
                  struct histories *out);
 
@@ -39,7 +40,11 @@ const struct history *lineage_unfinished(const struct histories *all,
                                          const struct history *used,
                                          bool has_files);
 
-/* The arguments are the history's id and name. */
+/* The arguments of these warnings are the history's id and name. */
+#define LINEAGE_UNDESCRIBED_FORMAT                                           \
+    "history %s of %s has no usable about.json, so the database may have "   \
+    "been dropped or renamed, or may have had another path. If the archive " \
+    "is a copy, complete it and restore again"
 #define LINEAGE_UNFINISHED_FORMAT                                            \
     "history %s of %s has no files, so its commits cannot be restored. Its " \
     "first upload did not finish, or the archive is incomplete. If the "     \

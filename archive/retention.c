@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "archive/lineage.h"
+#include "archive/periods.h"
 #include "archive/timestamp.h"
 #include "base/err.h"
 #include "wire/ltx.h"
@@ -130,6 +131,7 @@ int retention_end(struct storage *s, const struct history *h)
         free(all.list);
     } else if (rv == 0 && about.ended_ms == 0) {
         about.ended_ms = h->ended_ms;
+        about.last_point = h->last_point;
         memcpy(about.why, h->why, sizeof about.why);
         memcpy(about.new_name, h->new_name, sizeof about.new_name);
         rv = history_write(s, &about);
@@ -173,7 +175,11 @@ static int delete_history(struct storage *s, const struct history *h,
     }
     free(all.list);
     snprintf(key, sizeof key, "%sabout.json", directory);
-    return rv == 0 && !hides_another ? storage_delete(s, key) : rv;
+    if (rv != 0 || hides_another) {
+        return rv;
+    }
+    rv = periods_delete(s, h);
+    return rv == 0 ? storage_delete(s, key) : rv;
 }
 
 static int sweep_one(struct storage *s, const char *cluster, const char *marker,

@@ -40,12 +40,20 @@ struct selection {
     struct ltx_chain chain; /* The caller closes it. */
     bool had_begun;         /* The history had begun by the target's time. */
     bool had_ended;         /* Its name was dropped or renamed by then. */
+    /* This file has the state at that time. Its `last` is 0 if there is none.
+     */
+    struct ltx_file state;
 };
 
 /* Selects among the histories of `name`, or those directly under the URL if it
  * is "". It starts from the chosen history, the live one or the only head, and
  * goes back to the ancestor that covers the time. */
 int archive_select(struct selection *s, const char *name);
+
+/* Call this after archive_select() and before reading the files. It selects an
+ * earlier name of the database if that has a later state for the target, and
+ * fails if the state may be in a missing file. */
+int archive_follow_renames(struct selection *s);
 
 /* Asks the node to archive the database as it is now, with a full file if
  * `full` is set, and waits for that. Returns the node's answer (docs/PANE.md),

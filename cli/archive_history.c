@@ -93,6 +93,9 @@ static int add_histories(struct storage *s, const char *directory,
     for (size_t i = all->count; rv == 0 && i-- > 0;) {
         const struct history *h = &all->list[i];
         struct ltx_chain c;
+        if (histories_find(all, h->id) != h) {
+            continue; /* The latest period stands for the history. */
+        }
         rv = history_load_chain(s, directory, h, &c) == 0
                  ? add_chain(&c, h, state_of(h, ambiguous), list)
                  : cli_fail("%s", s->why);

@@ -22,7 +22,6 @@
 #include "vfs/file/folder_names.h"
 
 #define RUN_BYTES (1u << 20)
-#define RENAMES_MAX 16u
 
 struct source {
     const char *url, *name; /* `name` may be NULL. */
@@ -197,30 +196,6 @@ static int parse_target(const struct call *c, struct rebuild_target *out)
     return 2;
 }
 
-/* Before a rename, the files of the same history are under the old name. */
-static int follow_renames(struct selection *from)
-{
-    int rv = 0;
-
-    for (unsigned i = 0; rv == 0 && i < RENAMES_MAX && !from->had_begun &&
-                         from->history.old_name[0] != '\0';
-         i++) {
-        const struct history later = from->history;
-        struct selection earlier = {.storage = from->storage,
-                                    .target = from->target,
-                                    .choice = later.id};
-        rv = archive_select(&earlier, later.old_name);
-        if (rv != 0 || !earlier.is_chosen) {
-            ltx_chain_close(&earlier.chain);
-            break;
-        }
-        ltx_chain_close(&from->chain);
-        earlier.choice = from->choice;
-        *from = earlier;
-    }
-    return rv;
-}
-
 /* The URL names the files of a single history, or Litestream's. */
 static int select_files(struct source *s)
 {
@@ -264,7 +239,8 @@ static int find_source(const struct call *c, struct source *s)
         return cli_fail("%s has no history %s. `marmot history` lists them",
                         s->url, from->choice);
     }
-    return from->history.id[0] != '\0' ? follow_renames(from) : select_files(s);
+    return from->history.id[0] != '\0' ? archive_follow_renames(from)
+                                       : select_files(s);
 }
 
 /* ---- one database -------------------------------------------------------- */
@@ -482,13 +458,62 @@ static int replace_or_create(const struct call *c, struct source *s,
     return replace_live(c, s, beside, file);
 }
 
+/* Notes a database that had another name at the time, if that name may not
+ * lead to it. `renamed` maps history ids to names that have their files. */
+static int note_renamed(struct selection *from, json_t *renamed)
+{
+    const struct history *h = &from->history;
+    char directory[LTX_CHAIN_DIRECTORY_BYTES];
+    struct history next;
+    bool existed = false;
+
+    if (!from->had_ended) {
+        if (archive_follow_renames(from) != 0) {
+            return 1;
+        }
+        existed = from->had_begun;
+    } else if (h->new_name[0] != '\0' && from->chain.count > 0) {
+        snprintf(directory, sizeof directory, "%s/%s/", h->new_name, h->id);
+        existed = history_read(from->storage, directory, &next) != 0;
+    }
+    if (existed) {
+        json_object_set_new(renamed, h->id, json_string(h->name));
+    }
+    return 0;
+}
+
+/* Returns the number of renamed databases that no name has restored. */
+static unsigned report_omitted(const char *url, json_t *renamed,
+                               const json_t *done)
+{
+    unsigned count = 0;
+    const char *id;
+    json_t *name;
+
+    json_object_foreach(renamed, id, name)
+    {
+        if (json_object_get(done, id) == NULL) {
+            cli_fail(
+                "%s was not restored: it was renamed, and the archive lacks "
+                "its name at that time. If the archive is a copy, complete it. "
+                "Otherwise, restore %s/%s with -o and -history %s",
+                json_string_value(name), url, json_string_value(name), id);
+            count++;
+        }
+    }
+    return count;
+}
+
 /* Restores the database if it existed at the time. `done` holds the histories
  * that have been restored, since a renamed one appears under two names. */
 static int restore_one_of_all(const struct call *c, struct source *s,
-                              const json_t *status, json_t *done)
+                              const json_t *status, json_t *done,
+                              json_t *renamed)
 {
-    struct history *h = &s->from.history;
+    const struct history *h = &s->from.history;
     const json_t *database = status_database(status, s->name);
+    char file[HISTORY_FILE_BYTES];
+    bool had_name;
 
     note_live(c, s, database);
     if (archive_select(&s->from, s->name) != 0) {
@@ -497,35 +522,34 @@ static int restore_one_of_all(const struct call *c, struct source *s,
     if (s->from.choice != NULL && !s->from.is_chosen) {
         cli_fail("warning: -history names no history of %s", s->name);
     }
-    if (h->began_ms <= s->from.target.time_ms &&
-        follow_renames(&s->from) != 0) {
+    memcpy(file, h->file, sizeof file);
+    had_name = !s->from.had_ended && (h->old_name[0] == '\0' ||
+                                      h->began_ms <= s->from.target.time_ms);
+    if ((had_name ? archive_follow_renames(&s->from)
+                  : note_renamed(&s->from, renamed)) != 0) {
         return 1;
     }
-    if (strcmp(h->name, s->name) != 0) {
-        s->from.had_ended = false; /* The new name had no file yet. */
-    }
-    if (!s->from.had_begun || s->from.had_ended ||
-        json_object_get(done, h->id) != NULL ||
-        (h->old_name[0] != '\0' && h->began_ms > s->from.target.time_ms)) {
+    if (!had_name || !s->from.had_begun ||
+        json_object_get(done, h->id) != NULL) {
         if (database != NULL) {
             cli_fail("%s: no database had this name at that time", s->name);
         }
         return 0;
     }
     json_object_set_new(done, h->id, json_true());
-    if (folder_names_classify(h->file) != FOLDER_FILE_DATABASE &&
-        !folder_names_decode(s->name, h->file)) {
-        snprintf(h->file, sizeof h->file, "%s", s->name);
+    if (folder_names_classify(file) != FOLDER_FILE_DATABASE &&
+        !folder_names_decode(s->name, file)) {
+        snprintf(file, sizeof file, "%s", s->name);
     }
-    return status != NULL ? replace_or_create(c, s, status, h->file)
-                          : write_below(c, s, h->file);
+    return status != NULL ? replace_or_create(c, s, status, file)
+                          : write_below(c, s, file);
 }
 
 /* One failure does not keep the other databases from being restored. */
 static int restore_all(const struct call *c, const struct source *common)
 {
     struct storage *storage = common->from.storage;
-    json_t *status = NULL, *done;
+    json_t *status = NULL, *done, *renamed;
     struct buf names;
     unsigned failed = 0;
     int rv;
@@ -535,16 +559,18 @@ static int restore_all(const struct call *c, const struct source *common)
         return 1;
     }
     done = json_object();
+    renamed = json_object();
     rv = history_names(storage, "", &names) == 0 ? 0
                                                  : cli_fail("%s", storage->why);
     for (size_t at = 0; rv == 0 && at < names.len;) {
         struct source s = *common;
         s.name = (const char *)names.data + at;
         at += strlen(s.name) + 1;
-        failed += restore_one_of_all(c, &s, status, done) != 0;
+        failed += restore_one_of_all(c, &s, status, done, renamed) != 0;
         scratch_remove(s.temporary);
         ltx_chain_close(&s.from.chain);
     }
+    failed += report_omitted(common->url, renamed, done);
     if (failed > 0) {
         rv = cli_fail("%u of the databases failed; see above", failed);
     } else if (rv == 0 && json_object_size(done) == 0 &&
@@ -561,6 +587,7 @@ static int restore_all(const struct call *c, const struct source *common)
     }
     buf_close(&names);
     json_decref(done);
+    json_decref(renamed);
     json_decref(status);
     return rv;
 }

@@ -10,19 +10,26 @@
 /* A new database gets its first file within this time. If its oldest file is
  * later, earlier ones have expired. */
 #define FIRST_FILE_MS 60000
+#define RENAMES_MAX 16u
 
-/* A successor was restored from `fork_txid`, so the history once reached it.
- * Fails if the target may be among the transactions whose files are missing. */
+/* The history once had a file that ended at `txid`. Fails if the target may be
+ * among the transactions whose files are missing. */
 static int check_end(struct selection *s, const struct history *h,
-                     uint64_t fork_txid)
+                     uint64_t txid)
 {
     struct ltx_chain *c = &s->chain;
+    size_t count = c->count;
     bool before_gap;
     int rv = 0;
 
-    if (c->count > 0) {
-        struct ltx_file *newest = &c->files[c->count - 1];
-        if (newest->last - 1 >= fork_txid) {
+    /* Files beyond the end belong to a later period. */
+    while (h->ended_ms != 0 && count > 0 &&
+           c->files[count - 1].last - 1 > txid) {
+        count--;
+    }
+    if (count > 0) {
+        struct ltx_file *newest = &c->files[count - 1];
+        if (newest->last - 1 >= txid) {
             return 0;
         }
         rv = ltx_chain_read_time(c, newest);
@@ -35,9 +42,9 @@ static int check_end(struct selection *s, const struct history *h,
     }
     return storage_fail(s->storage, ERR_NOT_FOUND,
                         "history %s of %s reached txid %" PRIu64
-                        ", but its last files are missing. Put them back, or "
-                        "restore what remains with -history %s",
-                        h->id, h->name, fork_txid, h->id);
+                        ", but its last files are missing or have expired. Put "
+                        "them back, or restore what remains with -history %s",
+                        h->id, h->name, txid, h->id);
 }
 
 /* Loads the files of `h` up to `last_txid`. */
@@ -62,22 +69,30 @@ static int load(struct selection *s, const char *directory,
         c->count--;
     }
     s->history = *h;
+    s->state = (struct ltx_file){0};
     s->had_ended = h->ended_ms != 0 && last_txid == UINT64_MAX &&
                    (!by_time || h->ended_ms <= s->target.time_ms);
     s->had_begun =
         c->count > 0 ||
         (had_files && (!by_time || h->began_ms <= s->target.time_ms));
+    if (rv == 0 && s->target.kind == REBUILD_NEWEST && c->count > 0 &&
+        (h->old_name[0] != '\0' || h->new_name[0] != '\0')) {
+        rv = ltx_chain_read_time(c, &c->files[c->count - 1]);
+        s->state = c->files[c->count - 1];
+    }
     if (rv == 0 && by_time &&
         plan_next_range(c->files, c->count, &first, &last)) {
         struct ltx_file *found = NULL, *other;
         rv = ltx_chain_read_time(c, &c->files[first]);
         rv = rv == 0 ? ltx_chain_find_time(c, s->target.time_ms, &found, &other)
                      : rv;
-        /* A predecessor must not stand in for files that have expired. */
+        s->state = found != NULL ? *found : s->state;
+        /* A predecessor must not stand in for expired or damaged files. */
         s->had_begun =
             found != NULL ||
             (h->began_ms <= s->target.time_ms &&
              (h->origin.parent[0] != '\0' || h->old_name[0] != '\0' ||
+              first > 0 || c->files[first].bad ||
               c->files[first].time_ms > h->began_ms + FIRST_FILE_MS));
     }
     return rv;
@@ -99,13 +114,23 @@ static bool needs_parent(const struct selection *s, const struct history *h,
            (parent->ended_ms == 0 || parent->ended_ms > s->target.time_ms);
 }
 
+/* Returns true if the parent is the same database in an earlier cluster. */
+static bool was_recovered(const struct histories *all, const struct history *h)
+{
+    return history_has_fork(h) ||
+           (h->old_name[0] == '\0' && histories_parent(all, h)->ended_ms == 0);
+}
+
+/* With `by_name`, this also reaches other databases that had the name. */
 static int go_back(struct selection *s, const char *directory,
-                   const struct histories *all, const struct history *h)
+                   const struct histories *all, const struct history *h,
+                   bool by_name)
 {
     uint64_t last_txid = UINT64_MAX;
     int rv = load(s, directory, h, last_txid);
 
-    while (rv == 0 && needs_parent(s, h, histories_parent(all, h))) {
+    while (rv == 0 && needs_parent(s, h, histories_parent(all, h)) &&
+           (by_name || was_recovered(all, h))) {
         last_txid = history_has_fork(h) ? h->origin.txid : UINT64_MAX;
         h = histories_parent(all, h);
         rv = load(s, directory, h, last_txid);
@@ -150,14 +175,21 @@ static bool began_beside_data(const struct histories *all,
     return false;
 }
 
-static void warn_if_unfinished(const struct selection *s,
+static void warn_if_incomplete(const struct selection *s,
                                const struct histories *all)
 {
-    const struct history *h = lineage_unfinished(
-        all, histories_find(all, s->history.id), s->chain.count > 0);
+    const struct history *h = lineage_unfinished(all, NULL, false);
 
+    if (s->history.id[0] != '\0' && s->history.ended_ms == 0 &&
+        s->chain.count == 0) {
+        h = &s->history;
+    }
     if (h != NULL && h->began_ms <= s->target.time_ms) {
         cli_fail("warning: " LINEAGE_UNFINISHED_FORMAT, h->id, h->name);
+    }
+    if (s->history.id[0] != '\0' && !history_is_described(&s->history)) {
+        cli_fail("warning: " LINEAGE_UNDESCRIBED_FORMAT, s->history.id,
+                 s->history.name);
     }
 }
 
@@ -190,11 +222,96 @@ int archive_select(struct selection *s, const char *name)
         head = head != NULL ? head : only;
     }
     if (rv == 0 && head != NULL) {
-        rv = go_back(s, directory, &all, head);
+        rv = go_back(s, directory, &all, head, true);
     }
     if (rv == 0) {
-        warn_if_unfinished(s, &all);
+        warn_if_incomplete(s, &all);
     }
     free(all.list);
+    return rv == 0 ? 0 : cli_fail("%s", s->storage->why);
+}
+
+/* ---- earlier names ------------------------------------------------------- */
+
+/* Selects the period that ended with the rename to `later`. Sets s->is_chosen
+ * if the old name has that history. */
+static int select_old_name(struct selection *s, const struct history *later)
+{
+    char directory[LTX_CHAIN_DIRECTORY_BYTES];
+    const struct history *h, *older;
+    struct histories all;
+    int rv;
+
+    snprintf(directory, sizeof directory, "%s/", later->old_name);
+    rv = lineage_load(s->storage, directory, &all);
+    h = histories_find(&all, later->id);
+    while (h != NULL && h->began_ms > later->began_ms &&
+           (older = histories_find_older(&all, h, h->id)) != NULL) {
+        h = older;
+    }
+    s->is_chosen = h != NULL;
+    if (rv == 0 && later->began_ms > s->target.time_ms &&
+        (h == NULL || !history_is_described(h) ||
+         (h->old_name[0] != '\0' && h->began_ms > later->began_ms))) {
+        cli_fail(
+            "warning: %s was renamed from %s after that time, and the archive "
+            "has no record of it under that name. The result may lack the "
+            "database or some of its commits",
+            later->name, later->old_name);
+    }
+    if (h != NULL) {
+        rv = go_back(s, directory, &all, h, false);
+    }
+    free(all.list);
+    return rv;
+}
+
+/* A state from before the rename may be left from an earlier period. */
+static bool needs_old_name(const struct selection *s)
+{
+    return s->history.old_name[0] != '\0' &&
+           (!s->had_begun ||
+            (s->state.last != 0 && s->state.time_ms < s->history.began_ms));
+}
+
+/* `best` has the latest state that was found so far. */
+static int check_ended(struct selection *s, const struct selection *best)
+{
+    const struct history *h = &s->history;
+
+    if (h->last_point <= best->state.last || h->last_point <= s->state.last ||
+        s->target.kind == REBUILD_TXID ||
+        (s->choice != NULL && strstr(s->choice, h->id) != NULL)) {
+        return 0;
+    }
+    return check_end(s, h, h->last_point - 1);
+}
+
+int archive_follow_renames(struct selection *s)
+{
+    struct history later = s->history;
+    bool continues = needs_old_name(s);
+    int rv = check_ended(s, s);
+
+    for (unsigned i = 0; rv == 0 && continues && i < RENAMES_MAX; i++) {
+        struct selection old = {
+            .storage = s->storage, .target = s->target, .choice = s->choice};
+        rv = select_old_name(&old, &later);
+        if (rv != 0 || !old.is_chosen ||
+            (s->had_begun && strcmp(old.history.id, later.id) != 0)) {
+            ltx_chain_close(&old.chain);
+            break;
+        }
+        rv = check_ended(&old, s);
+        continues = needs_old_name(&old) &&
+                    (!old.had_begun || old.history.began_ms <= later.began_ms);
+        later = old.history;
+        if (!s->had_begun || old.state.last > s->state.last) {
+            ltx_chain_close(&s->chain);
+            *s = old;
+        } else {
+            ltx_chain_close(&old.chain);
+        }
+    }
     return rv == 0 ? 0 : cli_fail("%s", s->storage->why);
 }

@@ -406,12 +406,11 @@ static void warn_of_nothing(struct auto_restore *r)
                     named ? " " : "", r->name, r->task.storage->url);
 }
 
-static void warn_if_unfinished(const struct auto_restore *r)
+static void warn_if_incomplete(const struct auto_restore *r)
 {
-    if (r->task.rv == 0 && r->lookup.unfinished[0] != '\0') {
-        archiver_notice(r->archiver, NOTICE_NOTHING_RESTORED, r->name,
-                        LINEAGE_UNFINISHED_FORMAT, r->lookup.unfinished,
-                        r->name);
+    if (r->task.rv == 0 && r->lookup.warning[0] != '\0') {
+        archiver_notice(r->archiver, NOTICE_NOTHING_RESTORED, r->name, "%s",
+                        r->lookup.warning);
     }
 }
 
@@ -486,7 +485,7 @@ static void on_looked_up(struct task *task)
         return;
     }
     db_wake(t->db);
-    warn_if_unfinished(r);
+    warn_if_incomplete(r);
     if (a->stopped || copy_is_leaving(t->db) || !is_undecided(a, t->db)) {
         become(a, t, AUTO_RESTORE_UNCHECKED);
     } else if (!succeeded) {
@@ -550,7 +549,7 @@ static void on_probed(struct task *task)
     struct auto_restore *r = auto_restore_of(task);
     struct node *n = r->archiver->node;
 
-    warn_if_unfinished(r);
+    warn_if_incomplete(r);
     if (task->rv == ERR_MISMATCH) {
         archiver_notice(r->archiver, NOTICE_AMBIGUOUS, r->name,
                         "%s was not restored: %s", r->name, task->storage->why);

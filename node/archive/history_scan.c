@@ -7,6 +7,7 @@
 
 #include "archive/document.h"
 #include "archive/lineage.h"
+#include "archive/periods.h"
 #include "base/err.h"
 #include "node/archive/branch.h"
 #include "node/archive/schedule.h"
@@ -109,6 +110,17 @@ int history_scan_recovered(struct storage *s, struct history_scan *scan)
     return rv;
 }
 
+static int reopen(struct storage *s, const struct history *ended,
+                  struct history *h)
+{
+    h->reopened = true;
+    /* A node that has restarted since the rename does not know the old name. */
+    if (h->old_name[0] == '\0') {
+        memcpy(h->old_name, ended->new_name, sizeof h->old_name);
+    }
+    return periods_save(s, ended);
+}
+
 /* Writes about.json for a history that is new, has lost it, or is reopened. */
 static int begin(struct storage *s, struct history_scan *scan)
 {
@@ -125,6 +137,7 @@ static int begin(struct storage *s, struct history_scan *scan)
         h->steps = own->steps;
         h->origin = own == all.list ? own->origin : h->origin;
         rv = read_progress(s, h, &scan->progress);
+        rv = rv == 0 && own->ended_ms != 0 ? reopen(s, own, h) : rv;
     } else if (rv == 0) {
         rv = find_recovered(s, directory, &all, scan);
     }

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "archive/lineage.h"
+#include "base/err.h"
 
 #define RENAMES_MAX 16u
 #define REMEDY                                                                 \
@@ -84,7 +85,8 @@ static int find_deciding(struct storage *s, const char *name,
     }
     unfinished = lineage_unfinished(&all, head, out->found);
     if (rv == 0 && is_new && unfinished != NULL) {
-        memcpy(out->unfinished, unfinished->id, sizeof out->unfinished);
+        snprintf(out->warning, sizeof out->warning, LINEAGE_UNFINISHED_FORMAT,
+                 unfinished->id, name);
     }
     free(all.list);
     return rv;
@@ -133,12 +135,40 @@ static int follow(struct storage *s, const char *cluster, const char *choice,
     if (continues) {
         *h = *next;
     } else if (rv == 0) {
+        snprintf(out->warning, sizeof out->warning, LINEAGE_UNFINISHED_FORMAT,
+                 h->id, h->new_name);
         h->ended_ms = 0;
         h->new_name[0] = '\0';
         rv = has_files(s, h, &out->found);
     }
     free(all.list);
     return rv;
+}
+
+/* If a database was renamed back to a name, the files there are outdated until
+ * its next upload has finished. */
+static int check_old_name(struct storage *s, struct history *h)
+{
+    char directory[LTX_CHAIN_DIRECTORY_BYTES];
+    struct history old;
+    int rv;
+
+    snprintf(directory, sizeof directory, "%s/%s/", h->old_name, h->id);
+    rv = history_read(s, directory, &old);
+    if (rv != 0) {
+        return rv == ERR_NOT_FOUND || rv == ERR_CORRUPT ? 0 : rv;
+    }
+    snprintf(directory, sizeof directory, "%s/", h->name);
+    rv = lineage_read_newest(s, directory, h);
+    if (rv != 0 || h->standing.txid + 1 >= old.last_point) {
+        return rv;
+    }
+    return storage_fail(
+        s, ERR_MISMATCH,
+        "the newest commits of %s are archived under its former name %s. Stop "
+        "the node, write the database's file with `marmot restore -o FILE "
+        "%s/%s`, and start the node again",
+        h->name, h->old_name, s->url, h->name);
 }
 
 int lookup_history(struct storage *s, const char *name, const char *cluster,
@@ -154,5 +184,12 @@ int lookup_history(struct storage *s, const char *name, const char *cluster,
         rv = follow(s, cluster, choice, out);
     }
     out->found = rv == 0 && out->found && out->history.ended_ms == 0;
+    if (out->found && !history_is_described(&out->history)) {
+        snprintf(out->warning, sizeof out->warning, LINEAGE_UNDESCRIBED_FORMAT,
+                 out->history.id, out->history.name);
+    } else if (out->found && out->history.old_name[0] != '\0') {
+        rv = check_old_name(s, &out->history);
+        out->found = rv == 0;
+    }
     return rv;
 }

@@ -10,14 +10,15 @@ struct lookup {
     bool found;             /* `history` is to be restored. */
     bool chosen;            /* The operator has chosen the history. */
     struct history history; /* If a choice is needed, it gives the file. */
-    char unfinished[HISTORY_ID_BYTES]; /* See lineage_unfinished(); or "". */
+    char warning[STORAGE_WHY_BYTES]; /* The archive is incomplete; or "". */
 };
 
 /* Finds the history that the new cluster `cluster` continues. There is none if
  * the database was dropped, or if that cluster has had the name itself. Renames
  * are followed, so the history may have another name.
  *
- * Returns 0, ERR_MISMATCH as lineage_choose() does, or an error of the storage.
+ * Returns 0, ERR_MISMATCH if the operator must decide, or an error of the
+ * storage.
  */
 int lookup_history(struct storage *s, const char *name, const char *cluster,
                    const char *choice, struct lookup *out);

@@ -207,10 +207,10 @@ static int end_own_history(struct storage *s, const struct chore *c,
     history_directory(&c->history, directory);
     ltx_chain_init(&chain, s, directory);
     rv = ltx_chain_load_native(&chain);
-    if (rv == 0 && chain.count > 0 &&
-        chain.files[chain.count - 1].last > c->progress.point) {
-        rv = ERR_MISMATCH;
-    } else if (rv == 0 && chain.count == 0) {
+    if (rv == 0 && chain.count > 0) {
+        scan.history.last_point = chain.files[chain.count - 1].last;
+        rv = scan.history.last_point > c->progress.point ? ERR_MISMATCH : 0;
+    } else if (rv == 0) {
         /* No upload has recorded the origin yet. */
         rv = history_scan_recovered(s, &scan);
     }

@@ -1,6 +1,5 @@
 """Restores from an archive that lacks files, as after an interrupted copy."""
 
-import contextlib
 import itertools
 import pathlib
 
@@ -19,14 +18,6 @@ class Incomplete(RecoveryCase):
         history = state(cluster[1], "a.db")[0]["history"]
         cluster.stop()
         return pathlib.Path(self.url, "a.db", history), times
-
-    @contextlib.contextmanager
-    def without(self, path):
-        aside = path.rename(self.folder / "aside")
-        try:
-            yield
-        finally:
-            aside.rename(path)
 
     def silent_result(self, url, *flags):
         """Returns the restored values, or None after a refusal or a warning."""

@@ -1,5 +1,6 @@
 """Other clusters in the archive, and an archive that is in trouble."""
 
+import contextlib
 import datetime
 import os
 import pathlib
@@ -41,6 +42,14 @@ class RecoveryCase(SiteCase):
 
         eventually(lambda: text in warnings())
         self.assertIn(text, warnings())
+
+    @contextlib.contextmanager
+    def without(self, path):
+        aside = path.rename(self.folder / "aside")
+        try:
+            yield
+        finally:
+            aside.rename(path)
 
     def contents(self):
         files = [p for p in pathlib.Path(self.url).rglob("*") if p.is_file()]

@@ -1,0 +1,236 @@
+"""Restores of databases that were renamed, replaced and dropped."""
+
+import contextlib
+import datetime
+import itertools
+import json
+import pathlib
+import random
+import shutil
+import string
+import time
+
+import drill
+import marmot
+from test_archive_recovery import VALUES, RecoveryCase
+
+from archive import state
+
+NAMES = "a.db", "b.db", "c.db"
+THERE_AND_BACK = ("a.db", "b.db"), ("b.db", "a.db")
+
+
+class RenameCase(RecoveryCase):
+    """`values` models the directory, and `moments` has its earlier states."""
+
+    def begin(self, *flags):
+        pathlib.Path(self.url).mkdir(exist_ok=True)
+        self.node = self.site(1, *flags)[1]
+
+    def setUp(self):
+        super().setUp()
+        self.values, self.moments = {}, {}
+        self.letters = itertools.cycle(string.ascii_letters)
+        self.begin()
+        self.append("other.db")
+
+    def note_moment(self):
+        time.sleep(0.005)
+        now = datetime.datetime.now(datetime.UTC).isoformat()
+        self.moments[now] = dict(self.values)
+        time.sleep(0.005)
+
+    def append(self, name):
+        letter = next(self.letters)
+        self.write(self.node, letter, name)
+        self.values[name] = self.values.get(name, "") + letter
+        self.note_moment()
+
+    @contextlib.contextmanager
+    def ending(self, *names):
+        histories = {
+            name: state(self.node, name)[0]["history"]
+            for name in names
+            if name in self.values
+        }
+        yield
+        for name, history in histories.items():
+            self.wait_ended(name, history)
+
+    def move(self, old, new):
+        data = self.node.folder / "data"
+        with self.ending(old, new):
+            done = marmot.run(["mv", data / old, data / new], preload=True)
+            self.assertEqual(done.returncode, 0, done.stdout)
+        self.flush(self.node, new)
+        self.values[new] = self.values.pop(old)
+        self.note_moment()
+
+    def drop(self, name):
+        with self.ending(name):
+            self.command("drop", name, "-yes", node=self.node)
+        del self.values[name]
+        self.note_moment()
+
+    def recover(self):
+        self.node.stop()
+        self.begin("-archive-restore")
+        for name, values in self.values.items():
+            self.assert_values(self.node, name, values)
+            self.flush(self.node, name)
+
+    def write_and_move(self, *moves):
+        """Writes twice under each name."""
+        for old, new in moves:
+            self.append(old)
+            self.append(old)
+            self.move(old, new)
+
+    def restore_all(self, at):
+        """Returns the values by file, or the text of a refusal or a warning."""
+        out = self.folder / "all"
+        shutil.rmtree(out, ignore_errors=True)
+        flags = "-all", "-o", out, self.url, "-at", at
+        done = marmot.run([marmot.MARMOT, "restore", *flags])
+        self.assertIn(done.returncode, (0, 1), done.stdout)
+        if done.returncode != 0 or "warning" in done.stdout:
+            return done.stdout
+        return {p.name: marmot.read_plain(p, VALUES)[0][0] for p in out.glob("*.db")}
+
+    def assert_exact(self):
+        for at, values in self.moments.items():
+            result = self.restore_all(at)
+            self.assertEqual(result, values, result)
+            for name in values.keys() & NAMES:
+                self.assertEqual(self.text("-at", at, name=name), values[name])
+
+    def assert_never_silently_wrong(self):
+        for at, values in self.moments.items():
+            result = self.restore_all(at)
+            if isinstance(result, dict):
+                self.assertEqual(result, values, at)
+
+    def objects(self, pattern):
+        paths = sorted(pathlib.Path(self.url).glob(pattern))
+        self.assertTrue(paths, pattern)
+        return paths
+
+    def drill(self, seed):
+        chance = random.Random(seed)
+        for _ in range(24):
+            name, other = chance.sample(NAMES, 2)
+            roll = chance.random()
+            if name not in self.values and other in self.values and roll < 0.7:
+                self.move(other, name)
+            elif name not in self.values or roll < 0.5:
+                self.append(name)
+            elif roll < 0.8:
+                self.move(name, other)
+            elif roll < 0.9:
+                self.drop(name)
+            else:
+                self.recover()
+        self.assert_exact()
+
+
+class Generated(RenameCase):
+    """long_archive_renames.py runs more seeds."""
+
+
+drill.add_seeds(Generated, [5, 8, 18])
+
+
+class Directed(RenameCase):
+    def assert_has_every_state(self, name):
+        for at, values in self.moments.items():
+            for then in values.keys() & NAMES:
+                self.assertEqual(self.text("-at", at, name=name), values[then])
+
+    def test_a_name_has_the_states_from_all_names_in_between(self):
+        self.write_and_move(*THERE_AND_BACK, ("a.db", "c.db"), ("c.db", "a.db"))
+        self.assert_exact()
+        self.assert_has_every_state("a.db")
+
+    def test_an_archive_without_the_records_of_periods(self):
+        """Earlier releases wrote neither those records nor these keys."""
+        self.write_and_move(*THERE_AND_BACK)
+        self.node.stop()
+        for path in self.objects("*/*/about-*.json"):
+            path.unlink()
+        for path in self.objects("*/*/about.json"):
+            about = json.loads(path.read_text())
+            about.pop("last", None)
+            about.pop("reopened", None)
+            path.write_text(json.dumps(about))
+        self.assert_never_silently_wrong()
+        self.assert_has_every_state("a.db")
+
+    def test_the_records_of_periods_expire_with_the_history(self):
+        self.write_and_move(*THERE_AND_BACK)
+        self.drop("a.db")
+        (record,) = self.objects("*/*/about-*.json")
+        self.node.stop()
+        self.node.start("-db-dir", self.node.folder / "data", "-archive-keep", "1s")
+        self.assertBecomes(record.exists, False)
+
+    def test_a_recovery_needs_no_choice_after_a_history_in_between_expires(self):
+        self.write_and_move(("a.db", "b.db"))
+        self.append("a.db")
+        history = state(self.node, "a.db")[0]["history"]
+        self.drop("a.db")
+        self.append("a.db")
+        shutil.rmtree(*self.objects(f"a.db/{history}"))
+        self.recover()
+
+    def test_a_recovery_needs_no_choice_after_an_undone_swap(self):
+        self.append("a.db")
+        self.recover()
+        self.write_and_move(("a.db", "b.db"), ("c.db", "a.db"), ("b.db", "a.db"))
+        self.recover()
+        self.assert_exact()
+
+    def test_a_missing_or_empty_file_never_changes_a_result_silently(self):
+        self.write_and_move(*THERE_AND_BACK)
+        self.append("a.db")
+        self.drop("a.db")
+        self.node.stop()
+        self.assert_exact()
+        for path in self.objects("[ab].db/**/*"):
+            is_file = path.is_file()
+            with self.subTest(path=path), self.without(path):
+                self.assert_never_silently_wrong()
+                if is_file:
+                    path.touch()
+                    self.assert_never_silently_wrong()
+
+    def test_a_recovery_warns_about_an_incomplete_rename(self):
+        self.write_and_move(("a.db", "b.db"))
+        self.append("b.db")
+        self.node.stop()
+        for pattern, warning in (
+            ("a.db/*/about.json", "a.db has no usable about.json"),
+            ("b.db/*/about.json", "b.db has no usable about.json"),
+            ("b.db/*/ltx", "b.db has no files"),
+            ("b.db", "b.db has no files"),
+        ):
+            with self.subTest(pattern), self.without(*self.objects(pattern)):
+                self.assert_never_silently_wrong()
+                flags = "-archive-restore-from", self.url
+                cluster = self.site(1, *flags, archives=False)
+                self.assert_warns(cluster[1], warning)
+                cluster.stop()
+
+    def test_all_hosts_are_lost_during_the_upload_after_a_rename_back(self):
+        self.write_and_move(*THERE_AND_BACK)
+        self.node.stop()
+        self.objects("a.db/*/ltx/9/*")[-1].unlink()
+        cluster = self.site(1, "-archive-restore", start=False)
+        node, data = cluster[1], cluster[1].folder / "data"
+        data.mkdir()
+        node.start("-db-dir", data).wait_log("under its former name b.db")
+        node.stop()
+        flags = "-o", data / "a.db", f"{self.url}/a.db"
+        done = marmot.run([marmot.MARMOT, "restore", *flags])
+        self.assertEqual(done.returncode, 0, done.stdout)
+        self.write(self.start_site(cluster)[1], "z")
+        self.assert_values(node, "a.db", self.values["a.db"] + "z")
