@@ -138,6 +138,8 @@ static int decode(const json_t *about, struct history *out)
                         (uint64_t)json_integer_value(json_array_get(steps, i)));
     }
     h.last_point = (uint64_t)json_integer_value(json_object_get(about, "last"));
+    h.never_uploaded =
+        json_object_get(about, "last") != NULL && h.last_point == 0;
     h.reopened = json_is_true(json_object_get(about, "reopened"));
     h.claim = (uint8_t)json_integer_value(json_object_get(about, "claim"));
     history_origin_decode(json_object_get(about, "origin"), &h.origin);
@@ -189,7 +191,7 @@ int history_write_as(struct storage *s, const char *file,
                   h->ended_ms != 0 ? timestamp_utc(h->ended_ms, ended) : NULL,
                   "why", h->ended_ms != 0 ? h->why : NULL, "renamed_to",
                   h->new_name[0] != '\0' ? h->new_name : NULL);
-    if (h->ended_ms != 0) {
+    if (h->last_point != 0 || h->never_uploaded) {
         json_object_set_new(about, "last",
                             json_integer((json_int_t)h->last_point));
     }

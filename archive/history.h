@@ -50,6 +50,7 @@ struct history {
     int64_t began_ms;
     int64_t ended_ms; /* It is 0 unless the database was dropped or renamed. */
     uint64_t last_point; /* The newest file ended here at that time; or 0. */
+    bool never_uploaded; /* It is known to have ended without a file. */
     char why[16];        /* "dropped", "renamed", or "" */
     char new_name[DB_NAME_MAX + 1]; /* It is "" unless it was renamed. */
     char old_name[DB_NAME_MAX + 1]; /* The name before a rename, or "". */

@@ -108,18 +108,29 @@ static bool is_unchanged(const struct history *h)
             (history_has_fork(h) && h->standing.checksum == o->checksum));
 }
 
-/* If a history's parent has expired, it follows the histories that its cluster
- * had ended before. */
-static bool follows(const struct histories *all, const struct history *child,
-                    const struct history *h)
+/* Earlier releases dated a history after its successor if they recorded it
+ * late. It then appears to end before it begins. */
+static bool is_misdated(const struct histories *all, const struct history *h)
 {
-    const struct history *parent = histories_parent(all, child);
-
-    if (parent != NULL || child->origin.parent[0] == '\0') {
-        return parent == h;
+    if (h->ended_ms == 0 || h->ended_ms > h->began_ms || history_has_fork(h)) {
+        return false;
     }
-    return child->origin.kind == ORIGIN_CREATED && h->ended_ms != 0 &&
-           same_cluster(child, h);
+    for (const struct history *older = h + 1; older < all->list + all->count;
+         older++) {
+        if (same_cluster(older, h) && older->ended_ms == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A cluster has one database of a name at a time. That orders its histories
+ * even if a parent has expired, or was recorded after its child. */
+static bool has_reused_name(const struct history *later,
+                            const struct history *h)
+{
+    return h->ended_ms != 0 && later->origin.kind != ORIGIN_DIVERGED &&
+           h->origin.kind != ORIGIN_DIVERGED && same_cluster(later, h);
 }
 
 /* Children are newer, so they have been judged before their parent. */
@@ -131,14 +142,20 @@ static void judge(struct histories *all, size_t index)
 
     for (size_t i = 0; i < index; i++) {
         const struct history *child = &all->list[i];
-        if (child->standing.matters && follows(all, child, h)) {
+        if (child->standing.matters &&
+            strcmp(child->origin.parent, h->id) == 0 &&
+            histories_parent(all, child) == h) {
             has_child = true;
             taken_over = taken_over || !has_outlived(h, child);
+        } else if (child->standing.matters && has_reused_name(child, h)) {
+            taken_over = true;
         }
     }
     h->standing.matters =
-        has_child || !is_unchanged(h) ||
-        (!h->standing.is_empty && (parent == NULL || !has_outlived(parent, h)));
+        has_child ||
+        (!is_misdated(all, h) &&
+         (!is_unchanged(h) || (!h->standing.is_empty &&
+                               (parent == NULL || !has_outlived(parent, h)))));
     h->standing.is_head = h->standing.matters && !taken_over;
 }
 
@@ -406,15 +423,37 @@ static int find_origin(struct storage *s, const struct histories *all,
     return 0;
 }
 
-int lineage_attach(struct storage *s, const struct histories *all,
-                   struct history *h)
+/* A history that ends before its first upload can be recorded after its
+ * successors. Returns the histories that precede `h`, judged without the rest.
+ */
+static struct histories predecessors(struct histories *all,
+                                     const struct history *h)
 {
-    if (all->count > 0 && all->list[0].began_ms >= h->began_ms) {
-        h->began_ms = all->list[0].began_ms + 1;
+    struct histories older = *all;
+
+    for (size_t i = 0; h->ended_ms != 0 && i < all->count; i++) {
+        if (same_cluster(&all->list[i], h) &&
+            (all->list[i].began_ms > h->began_ms ||
+             (!h->reopened && strcmp(all->list[i].id, h->id) == 0))) {
+            older = (struct histories){all->list + i + 1, all->count - i - 1};
+        }
+    }
+    if (older.count < all->count) {
+        lineage_find_heads(&older);
+    }
+    return older;
+}
+
+int lineage_attach(struct storage *s, struct histories *all, struct history *h)
+{
+    const struct histories older = predecessors(all, h);
+
+    if (older.count > 0 && older.list[0].began_ms >= h->began_ms) {
+        h->began_ms = older.list[0].began_ms + 1;
     }
     if (h->origin.kind != ORIGIN_UNRECORDED) {
         return 0;
     }
     h->origin.kind = ORIGIN_CREATED;
-    return all->count > 0 ? find_origin(s, all, h) : 0;
+    return older.count > 0 ? find_origin(s, &older, h) : 0;
 }

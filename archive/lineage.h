@@ -56,8 +56,8 @@ int lineage_note_restore(struct storage *s, const char *cluster,
                          const char *name, const struct history_origin *origin);
 
 /* Prepares `h`, which is new, for history_write(): finds its parent in `all`
- * unless it has one, and dates it after them, whatever the clocks say. */
-int lineage_attach(struct storage *s, const struct histories *all,
-                   struct history *h);
+ * unless it has one, and dates it after them, whatever the clocks say. If it
+ * has ended already, it stays before its cluster's later histories. */
+int lineage_attach(struct storage *s, struct histories *all, struct history *h);
 
 #endif

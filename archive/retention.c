@@ -114,24 +114,50 @@ int retention_prune(struct storage *s, const struct history *h,
     return rv;
 }
 
+/* Returns true if the database came back to the name after `stored` had ended,
+ * and left it before an upload. Other nodes may report the same period late. */
+static bool is_later_period(const struct history *h,
+                            const struct history *stored)
+{
+    return stored->ended_ms != 0 && h->began_ms > stored->ended_ms &&
+           h->old_name[0] != '\0' &&
+           (strcmp(h->old_name, stored->old_name) != 0 ||
+            strcmp(h->new_name, stored->new_name) != 0);
+}
+
+static int describe_ended(struct storage *s, struct history *h)
+{
+    char directory[LTX_CHAIN_DIRECTORY_BYTES];
+    struct histories all;
+    int rv;
+
+    snprintf(directory, sizeof directory, "%s/", h->name);
+    rv = lineage_load(s, directory, &all);
+    rv = rv == 0 ? lineage_attach(s, &all, h) : rv;
+    free(all.list);
+    return rv == 0 ? history_write(s, h) : rv;
+}
+
 int retention_end(struct storage *s, const struct history *h)
 {
     char directory[LTX_CHAIN_DIRECTORY_BYTES], marker[STORAGE_KEY_BYTES];
     struct history about = *h;
-    struct histories all;
     int rv;
 
     history_directory(h, directory);
     rv = history_read(s, directory, &about);
     if (rv == ERR_NOT_FOUND || rv == ERR_CORRUPT) {
-        snprintf(directory, sizeof directory, "%s/", h->name);
-        rv = lineage_load(s, directory, &all);
-        rv = rv == 0 ? lineage_attach(s, &all, &about) : rv;
-        rv = rv == 0 ? history_write(s, &about) : rv;
-        free(all.list);
+        rv = describe_ended(s, &about);
+    } else if (rv == 0 && is_later_period(h, &about)) {
+        struct history later = *h;
+        later.reopened = true;
+        later.steps = about.steps;
+        rv = periods_save(s, &about);
+        rv = rv == 0 ? describe_ended(s, &later) : rv;
     } else if (rv == 0 && about.ended_ms == 0) {
         about.ended_ms = h->ended_ms;
         about.last_point = h->last_point;
+        about.never_uploaded = h->never_uploaded;
         memcpy(about.why, h->why, sizeof about.why);
         memcpy(about.new_name, h->new_name, sizeof about.new_name);
         rv = history_write(s, &about);

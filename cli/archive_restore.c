@@ -436,7 +436,8 @@ static int replace_or_create(const struct call *c, struct source *s,
         json_object_get(json_object_get(status, "node"), "db_dir"));
     char beside[PATH_MAX], room[32];
 
-    for (size_t i = 0; database == NULL && i < json_array_size(databases);
+    for (size_t i = 0; strcmp(history_in(database), s->from.history.id) != 0 &&
+                       i < json_array_size(databases);
          i++) {
         const json_t *other = json_array_get(databases, i);
         if (strcmp(history_in(other), s->from.history.id) == 0 &&
@@ -444,6 +445,14 @@ static int replace_or_create(const struct call *c, struct source *s,
             database = other;
             s->name = json_string_value(json_object_get(database, "name"));
         }
+    }
+    if (database != NULL && s->from.history.file[0] != '\0' &&
+        strcmp(history_in(database), s->from.history.id) != 0 &&
+        has_moved(database, directory, file)) {
+        return cli_fail(
+            "%s was the file %s at that time, but is now %s. Restore it to a "
+            "file with -o",
+            s->name, file, show_text(database, "path", room));
     }
     if (database != NULL) {
         return replace_live(c, s, show_text(database, "path", room), NULL);
@@ -474,7 +483,8 @@ static int note_renamed(struct selection *from, json_t *renamed)
         existed = from->had_begun;
     } else if (h->new_name[0] != '\0' && from->chain.count > 0) {
         snprintf(directory, sizeof directory, "%s/%s/", h->new_name, h->id);
-        existed = history_read(from->storage, directory, &next) != 0;
+        existed = history_read(from->storage, directory, &next) != 0 ||
+                  (next.new_name[0] != '\0' && next.began_ms < h->began_ms);
     }
     if (existed) {
         json_object_set_new(renamed, h->id, json_string(h->name));

@@ -59,7 +59,9 @@ static int load(struct selection *s, const char *directory,
 
     ltx_chain_close(c);
     rv = history_load_chain(s->storage, directory, h, c);
-    had_files = c->count > 0 || h->ended_ms != 0;
+    had_files =
+        c->count > 0 ||
+        (h->ended_ms != 0 && !(h->never_uploaded && h->old_name[0] != '\0'));
     /* Files also expire after a drop, or remain under an earlier name. */
     if (rv == 0 && last_txid != UINT64_MAX && h->ended_ms == 0 &&
         (c->count > 0 || h->old_name[0] == '\0')) {
@@ -255,8 +257,8 @@ static int select_old_name(struct selection *s, const struct history *later)
          (h->old_name[0] != '\0' && h->began_ms > later->began_ms))) {
         cli_fail(
             "warning: %s was renamed from %s after that time, and the archive "
-            "has no record of it under that name. The result may lack the "
-            "database or some of its commits",
+            "has no record of it under that name. Check the result: it may "
+            "lack commits, or be another database",
             later->name, later->old_name);
     }
     if (h != NULL) {
@@ -303,8 +305,8 @@ int archive_follow_renames(struct selection *s)
             break;
         }
         rv = check_ended(&old, s);
-        continues = needs_old_name(&old) &&
-                    (!old.had_begun || old.history.began_ms <= later.began_ms);
+        continues =
+            needs_old_name(&old) && old.history.began_ms <= later.began_ms;
         later = old.history;
         if (!s->had_begun || old.state.last > s->state.last) {
             ltx_chain_close(&s->chain);

@@ -23,6 +23,7 @@
 #include "node/archive/internal.h"
 #include "node/archive/lookup.h"
 #include "node/archive/pending_name.h"
+#include "node/archive/restore_path.h"
 #include "node/catalog/db_group.h"
 #include "node/catalog/detach.h"
 #include "node/copy/applier.h"
@@ -146,15 +147,6 @@ static int look_up_unused(struct auto_restore *r)
                                   err_str(rv));
 }
 
-/* Writes the name that the history's file has in -db-dir, or "". */
-static void name_of_file(const struct history *h, char name[DB_NAME_MAX + 1])
-{
-    name[0] = '\0';
-    if (folder_names_classify(h->file) == FOLDER_FILE_DATABASE) {
-        folder_names_encode(h->file, name);
-    }
-}
-
 static int run_lookup(struct task *task)
 {
     struct auto_restore *r = auto_restore_of(task);
@@ -162,7 +154,7 @@ static int run_lookup(struct task *task)
     int rv = look_up_unused(r);
 
     /* If the file has moved with the rename, the old name is free. */
-    name_of_file(&r->lookup.history, name);
+    restore_path_name(&r->lookup.history, name);
     if (name[0] != '\0' && strcmp(name, r->name) != 0 &&
         strcmp(r->lookup.history.name, r->name) != 0) {
         r->lookup.found = false;
@@ -182,7 +174,7 @@ static int run_probe(struct task *task)
     int rv = look_up_unused(r);
 
     r->lookup.found = r->lookup.found && strcmp(h->name, r->name) == 0;
-    name_of_file(h, name);
+    restore_path_name(h, name);
     fits = strcmp(name, r->name) == 0;
     if (r->lookup.found && name[0] != '\0' && !fits) {
         rv = look_up(r, name, &other);
@@ -377,7 +369,7 @@ static void meet_renamed(struct auto_restore *r, struct tracked *t)
     struct archiver *a = r->archiver;
     char text[TEXT_MAX], name[DB_NAME_MAX + 1];
 
-    name_of_file(&r->lookup.history, name);
+    restore_path_name(&r->lookup.history, name);
     if (strcmp(name, r->name) != 0) {
         become(a, t, AUTO_RESTORE_ABSENT);
         return;
@@ -390,6 +382,23 @@ static void meet_renamed(struct auto_restore *r, struct tracked *t)
              r->lookup.history.file, r->lookup.history.name,
              catalog_find(a->node, r->lookup.history.name)->path,
              r->lookup.history.name);
+    if (archiver_set_text(&a->auto_restores.problem, text)) {
+        log_error("archive_restore_failed", "db=%s why=\"%s\"", r->name, text);
+    }
+}
+
+static void refuse_misplaced(struct auto_restore *r, struct tracked *t)
+{
+    struct archiver *a = r->archiver;
+    char text[TEXT_MAX];
+
+    pause_database(a, t, RENAMED_RETRY_US);
+    snprintf(
+        text, sizeof text,
+        "database %s cannot return to its file %s, because its name or that "
+        "file's name is in use. Write all files with `marmot restore -all -o "
+        "DIR URL`, and start a new cluster on them without -archive-restore",
+        r->name, r->lookup.history.file);
     if (archiver_set_text(&a->auto_restores.problem, text)) {
         log_error("archive_restore_failed", "db=%s why=\"%s\"", r->name, text);
     }
@@ -502,6 +511,8 @@ static void on_looked_up(struct task *task)
         if (!follow_rename(r, t->db)) {
             pause_database(a, t, RENAMED_RETRY_US);
         }
+    } else if (restore_path_is_wrong(a->node, &r->lookup.history, t->db)) {
+        refuse_misplaced(r, t);
     } else if (a->node->env.replica) {
         become(a, t, AUTO_RESTORE_BY_VOTER);
     } else if (former_names_report_doubt(a, r->name)) {
@@ -532,7 +543,7 @@ static void host_file(struct auto_restore *r)
     if (!r->needs_name) {
         return;
     }
-    name_of_file(h, name);
+    restore_path_name(h, name);
     db = catalog_find(n, name);
     if (db != NULL && database_is_of_directory(db) && db->m == NULL &&
         is_vacant(db)) {

@@ -111,6 +111,15 @@ static const struct history *continuation(const struct histories *all,
     return NULL;
 }
 
+/* A history that was recorded after its successor is not a parent of it. */
+static const struct history *find_superseded(const struct histories *all,
+                                             const char *id)
+{
+    const struct history *h = histories_find(all, id);
+
+    return h != NULL && h->ended_ms != 0 && !h->standing.is_head ? h : NULL;
+}
+
 /* Replaces the history, which ended in a rename, with its continuation. If the
  * new name has no files of it yet, the history itself can be restored. */
 static int follow(struct storage *s, const char *cluster, const char *choice,
@@ -127,6 +136,7 @@ static int follow(struct storage *s, const char *cluster, const char *choice,
     if (rv == 0 && (next == NULL || next->standing.is_empty)) {
         rv = choose(s, &all, choice, &head, &chosen);
         next = continuation(&all, head, h->id);
+        next = next == NULL && rv == 0 ? find_superseded(&all, h->id) : next;
     }
     if (next != NULL) {
         continues = next->ended_ms != 0;
@@ -182,6 +192,13 @@ int lookup_history(struct storage *s, const char *name, const char *cluster,
                          out->history.new_name[0] != '\0' && i < RENAMES_MAX;
          i++) {
         rv = follow(s, cluster, choice, out);
+    }
+    if (rv == 0 && out->found && out->history.new_name[0] != '\0') {
+        snprintf(out->warning, sizeof out->warning,
+                 "%s was not restored: it was renamed back to an earlier name, "
+                 "and the archive does not show what happened then. If you "
+                 "need it, use marmot restore -o",
+                 name);
     }
     out->found = rv == 0 && out->found && out->history.ended_ms == 0;
     if (out->found && !history_is_described(&out->history)) {

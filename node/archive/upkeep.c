@@ -20,6 +20,11 @@
 #define SWEEP_EVERY_MS 86400000u
 #define RETRY_US 5000000u
 #define RECLAIM_EVERY_MS 3600000u
+/* A replaced database waits this long for its successor to be enrolled, and
+ * this long for its successor's first upload. */
+#define ENROLLMENT_US 10000000u
+#define FIRST_UPLOAD_US 3600000000u
+#define POLL_US 100000u
 #define CONFIRM_EVERY_US 60000000u
 
 enum chore_kind {
@@ -37,6 +42,8 @@ struct chore {
     struct uuid db;         /* The history of this database ends. */
     /* This file is to be confirmed, or the history ends at this point. */
     struct archive_progress progress;
+    uint64_t ended_us;
+    bool made_anew; /* Another database is about to take the name. */
 };
 
 static struct archiver *archiver_of(struct task *task)
@@ -141,6 +148,8 @@ void upkeep_end(struct archiver *a, const struct tracked *t,
     tracked_describe(a, t, h);
     c->db = t->db->m->uuid;
     c->progress.point = t->db->m->position.txid + 1;
+    c->ended_us = archiver_now_us(a);
+    c->made_anew = t->db->m->made_anew;
     h->ended_ms = timestamp_now();
     snprintf(h->why, sizeof h->why, "%s",
              new_name != NULL ? "renamed" : "dropped");
@@ -211,6 +220,7 @@ static int end_own_history(struct storage *s, const struct chore *c,
         scan.history.last_point = chain.files[chain.count - 1].last;
         rv = scan.history.last_point > c->progress.point ? ERR_MISMATCH : 0;
     } else if (rv == 0) {
+        scan.history.never_uploaded = true;
         /* No upload has recorded the origin yet. */
         rv = history_scan_recovered(s, &scan);
     }
@@ -358,6 +368,40 @@ static bool has_abandoned_upload(const struct archiver *a)
     return false;
 }
 
+/* A replaced database stays current in the archive until its successor has a
+ * file there. A recovery would otherwise restore neither of them. */
+static bool awaits_successor(const struct archiver *a, const struct chore *c)
+{
+    const struct machine_db *m = catalog_lookup(a->node, c->history.name);
+    const struct database *db = m != NULL ? m->local : NULL;
+    const struct tracked *t = db != NULL ? db->archive : NULL;
+    uint64_t waited_us = archiver_now_us(a) - c->ended_us;
+
+    if (c->history.new_name[0] != '\0' || waited_us >= FIRST_UPLOAD_US) {
+        return false;
+    }
+    if (t == NULL || m->pages == 0) {
+        return (m != NULL || c->made_anew) && waited_us < ENROLLMENT_US &&
+               a->drain_us == 0;
+    }
+    return t->name == NULL || strcmp(t->name, m->name) != 0 ||
+           t->progress.point < t->ready_point;
+}
+
+/* Removes and returns the first ending that can be recorded now, or NULL. */
+static struct chore *take_ending(struct archiver *a)
+{
+    struct upkeep *k = &a->upkeep;
+
+    for (struct list *l = k->endings.next; l != &k->endings; l = l->next) {
+        if (!awaits_successor(a, chore_of(l))) {
+            list_remove(l);
+            return chore_of(l);
+        }
+    }
+    return NULL;
+}
+
 void upkeep_dispatch(struct archiver *a)
 {
     struct upkeep *k = &a->upkeep;
@@ -375,13 +419,13 @@ void upkeep_dispatch(struct archiver *a)
             uuid_text(&cluster, add_chore(a, CHORE_SWEEP)->history.cluster);
         }
     }
-    if (!list_empty(&k->endings) && now >= k->retry_us) {
-        k->running = chore_of(list_pop(&k->endings));
-    } else if (!list_empty(&k->chores)) {
+    k->running = now >= k->retry_us ? take_ending(a) : NULL;
+    if (k->running == NULL && !list_empty(&k->chores)) {
         k->running = chore_of(list_pop(&k->chores));
-    } else {
+    }
+    if (k->running == NULL) {
         archiver_wake_at(a,
-                         list_empty(&k->endings) ? k->sweep_us : k->retry_us);
+                         list_empty(&k->endings) ? k->sweep_us : now + POLL_US);
         return;
     }
     k->deleted = 0;

@@ -23,9 +23,10 @@ THERE_AND_BACK = ("a.db", "b.db"), ("b.db", "a.db")
 class RenameCase(RecoveryCase):
     """`values` models the directory, and `moments` has its earlier states."""
 
-    def begin(self, *flags):
+    def begin(self, *flags, size=1):
         pathlib.Path(self.url).mkdir(exist_ok=True)
-        self.node = self.site(1, *flags)[1]
+        self.nodes = self.site(size, *flags)
+        self.node = self.nodes[1]
 
     def setUp(self):
         super().setUp()
@@ -57,13 +58,16 @@ class RenameCase(RecoveryCase):
         for name, history in histories.items():
             self.wait_ended(name, history)
 
-    def move(self, old, new):
+    def move_file(self, old, new):
         data = self.node.folder / "data"
-        with self.ending(old, new):
-            done = marmot.run(["mv", data / old, data / new], preload=True)
-            self.assertEqual(done.returncode, 0, done.stdout)
-        self.flush(self.node, new)
+        done = marmot.run(["mv", data / old, data / new], preload=True)
+        self.assertEqual(done.returncode, 0, done.stdout)
         self.values[new] = self.values.pop(old)
+
+    def move(self, old, new):
+        with self.ending(old, new):
+            self.move_file(old, new)
+        self.flush(self.node, new)
         self.note_moment()
 
     def drop(self, name):
@@ -72,9 +76,9 @@ class RenameCase(RecoveryCase):
         del self.values[name]
         self.note_moment()
 
-    def recover(self):
-        self.node.stop()
-        self.begin("-archive-restore")
+    def recover(self, size=1):
+        self.nodes.stop()
+        self.begin("-archive-restore", size=size)
         for name, values in self.values.items():
             self.assert_values(self.node, name, values)
             self.flush(self.node, name)
@@ -86,6 +90,9 @@ class RenameCase(RecoveryCase):
             self.append(old)
             self.move(old, new)
 
+    def has_warning(self, output):
+        return "warning" in output
+
     def restore_all(self, at):
         """Returns the values by file, or the text of a refusal or a warning."""
         out = self.folder / "all"
@@ -93,7 +100,7 @@ class RenameCase(RecoveryCase):
         flags = "-all", "-o", out, self.url, "-at", at
         done = marmot.run([marmot.MARMOT, "restore", *flags])
         self.assertIn(done.returncode, (0, 1), done.stdout)
-        if done.returncode != 0 or "warning" in done.stdout:
+        if done.returncode != 0 or self.has_warning(done.stdout):
             return done.stdout
         return {p.name: marmot.read_plain(p, VALUES)[0][0] for p in out.glob("*.db")}
 
@@ -138,6 +145,43 @@ class Generated(RenameCase):
 
 
 drill.add_seeds(Generated, [5, 8, 18])
+
+
+class BurstCase(RenameCase):
+    """Files move in bursts, and the archive catches up only between them."""
+
+    def has_warning(self, output):
+        """A quick rename back can go unrecorded. The rows must still be exact."""
+        return output.count("warning") > output.count("has no record of it")
+
+    def burst(self, chance):
+        for _ in range(chance.randint(2, 7)):
+            name, other = chance.sample(NAMES, 2)
+            if name in self.values and chance.random() < 0.7:
+                self.move_file(name, other)
+            else:
+                letter = next(self.letters)
+                self.add(self.node, name, letter)
+                self.values[name] = self.values.get(name, "") + letter
+
+    def drill(self, seed):
+        chance = random.Random(seed)
+        for size in 1, 3:
+            self.recover(size)
+            for _ in range(3):
+                self.burst(chance)
+                for name in self.values:
+                    self.flush(self.node, name)
+                self.note_moment()
+        self.recover()
+        self.assert_exact()
+
+
+class Bursts(BurstCase):
+    """long_archive_renames.py runs more seeds."""
+
+
+drill.add_seeds(Bursts, [0])
 
 
 class Directed(RenameCase):
@@ -234,3 +278,76 @@ class Directed(RenameCase):
         self.assertEqual(done.returncode, 0, done.stdout)
         self.write(self.start_site(cluster)[1], "z")
         self.assert_values(node, "a.db", self.values["a.db"] + "z")
+
+
+class FasterThanUploads(RenameCase):
+    def replace(self, value):
+        self.add(self.node, "next.db", value)
+        self.values["next.db"] = value
+        self.move_file("next.db", "a.db")
+
+    def test_a_recovery_restores_the_last_of_many_replacements(self):
+        self.append("a.db")
+        self.node.stop()
+        self.node.start("-db-dir", self.node.folder / "data", "-archive-rate", 20)
+        self.node.wait_ready()
+        for value in "123456":
+            self.replace(value)
+        self.flush(self.node, "a.db")
+        self.note_moment()
+        self.assertBecomes(lambda: len(self.objects("@ended/*/*")), 12)
+        self.recover()
+        self.assert_exact()
+
+    def test_a_replaced_database_is_kept_until_its_successor_is_archived(self):
+        self.append("a.db")
+        before = self.values["a.db"]
+        self.replace("1")
+        archive = pathlib.Path(self.url)
+        self.assertBecomes(lambda: len([*archive.glob("@ended/*/*.next.db")]), 1)
+        self.node.kill()
+        if len(self.objects("a.db/*/ltx/9/*.ltx")) == 1:
+            self.values["a.db"] = before
+        self.recover()
+
+    def test_a_history_that_an_earlier_release_recorded_late_hides_nothing(self):
+        self.append("a.db")
+        (path,) = self.objects("a.db/*/about.json")
+        about = json.loads(path.read_text())
+        about["origin"]["parent"] = about["history"]
+        about.update(ended=about["began"], began=max(self.moments), why="dropped")
+        late = path.parent.with_name("0" * 16)
+        late.mkdir()
+        (late / "about.json").write_text(json.dumps(about))
+        self.recover()
+
+
+class ExchangedNames(RenameCase):
+    """marmot rename changes the names, and leaves the files where they are."""
+
+    def setUp(self):
+        super().setUp()
+        self.append("a.db")
+        self.append("b.db")
+        for old, new in ("a.db", "c.db"), ("b.db", "a.db"), ("c.db", "b.db"):
+            with self.ending(old):
+                self.command("rename", old, new, node=self.node)
+            self.flush(self.node, new)
+
+    def test_a_live_restore_gives_each_file_its_own_rows(self):
+        self.add(self.node, "a.db", "z")
+        at = max(self.moments)
+        self.command("restore", "-all", self.url, "-at", at, node=self.node)
+        for name, values in self.values.items():
+            self.assert_values(self.node, name, values)
+
+    def test_a_recovery_never_gives_a_file_the_rows_of_another(self):
+        self.note_moment()
+        self.node.stop()
+        cluster = self.site(1, "-archive-restore", start=False)
+        (cluster[1].folder / "data").mkdir()
+        cluster[1].start("-db-dir", cluster[1].folder / "data")
+        for name in "ab":
+            cluster[1].wait_log(f"database {name}.db cannot return to its file")
+            self.assertRefused(cluster.session(1, f"data/{name}", busy_ms=100), VALUES)
+        self.assertEqual(self.restore_all(max(self.moments)), self.values)

@@ -250,7 +250,9 @@ class Drill(SiteCase):
             done = pane.command("restore", "-json", *words, *choice, node=node)
         print(" ", *words, done.stdout, file=self.trace)
         if done.returncode != 0 and "-at" in words and self.may_have_expired():
-            self.assertRegex(done.stdout, "begins later|no usable full copy|is missing")
+            self.assertRegex(
+                done.stdout, "begins later|no usable full copy|is missing|have expired"
+            )
             return None
         self.assertEqual(done.returncode, 0, done.stdout)
         lines = [x for x in done.stdout.splitlines() if not x.startswith("marmot: ")]
