@@ -71,6 +71,9 @@ static int load(struct selection *s, const char *directory,
         c->count--;
     }
     s->history = *h;
+    if (h->last_point != 0 && h->last_point - 1 > last_txid) {
+        s->history.last_point = 0; /* It ended after the fork point. */
+    }
     s->state = (struct ltx_file){0};
     s->had_ended = h->ended_ms != 0 && last_txid == UINT64_MAX &&
                    (!by_time || h->ended_ms <= s->target.time_ms);
