@@ -124,13 +124,22 @@ static bool is_misdated(const struct histories *all, const struct history *h)
     return false;
 }
 
-/* A cluster has one database of a name at a time. That orders its histories
- * even if a parent has expired, or was recorded after its child. */
-static bool has_reused_name(const struct history *later,
+/* A cluster has one database of a name at a time, unless it has a clone. That
+ * orders its histories even if a parent has expired, or was recorded late. */
+static bool was_name_reused(const struct histories *all,
                             const struct history *h)
 {
-    return h->ended_ms != 0 && later->origin.kind != ORIGIN_DIVERGED &&
-           h->origin.kind != ORIGIN_DIVERGED && same_cluster(later, h);
+    bool reused = false;
+
+    for (size_t i = 0; h->ended_ms != 0 && i < all->count; i++) {
+        const struct history *other = &all->list[i];
+        if (other->origin.kind == ORIGIN_DIVERGED) {
+            return false;
+        }
+        reused = reused || (other < h && other->standing.matters &&
+                            same_cluster(other, h));
+    }
+    return reused;
 }
 
 /* Children are newer, so they have been judged before their parent. */
@@ -138,7 +147,7 @@ static void judge(struct histories *all, size_t index)
 {
     struct history *h = &all->list[index];
     const struct history *parent = histories_parent(all, h);
-    bool has_child = false, taken_over = false;
+    bool has_child = false, taken_over = was_name_reused(all, h);
 
     for (size_t i = 0; i < index; i++) {
         const struct history *child = &all->list[i];
@@ -147,8 +156,6 @@ static void judge(struct histories *all, size_t index)
             histories_parent(all, child) == h) {
             has_child = true;
             taken_over = taken_over || !has_outlived(h, child);
-        } else if (child->standing.matters && has_reused_name(child, h)) {
-            taken_over = true;
         }
     }
     h->standing.matters =

@@ -22,7 +22,7 @@ class Drill(drill.Drill):
     """long_drill.py runs more seeds."""
 
 
-drill.add_seeds(Drill, [1, 2, 9, 10])
+drill.add_seeds(Drill, [1, 2, 9, 10, 104])
 
 
 class RecoveryCase(SiteCase):
