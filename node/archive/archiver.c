@@ -261,6 +261,20 @@ static bool await_last_commits(struct archiver *a)
     return waits;
 }
 
+/* Commits can be uploaded after a restart, but drops and renames are forgotten.
+ * The stop therefore waits while they are being recorded. */
+static uint64_t drain_deadline_us(const struct archiver *a)
+{
+    uint64_t recorded_us = a->upkeep.recorded_us,
+             latest_us = a->drain_us + EXEC_DRAIN_US;
+
+    if (!upkeep_is_ending(a, NULL) || recorded_us < a->drain_us) {
+        return a->drain_us + DRAIN_US;
+    }
+    return recorded_us + DRAIN_US < latest_us ? recorded_us + DRAIN_US
+                                              : latest_us;
+}
+
 bool archiver_drain(struct node *n)
 {
     struct archiver *a = n->archiver;
@@ -281,9 +295,15 @@ bool archiver_drain(struct node *n)
         return false;
     }
     if (n->exit_status == 0 && n->groups != NULL && has_work(a) &&
-        archiver_now_us(a) < a->drain_us + DRAIN_US) {
-        archiver_wake_at(a, a->drain_us + DRAIN_US);
+        archiver_now_us(a) < drain_deadline_us(a)) {
+        archiver_wake_at(a, drain_deadline_us(a));
         return false;
+    }
+    if (upkeep_is_ending(a, NULL)) {
+        log_warn("archive_upkeep_failed",
+                 "why=\"the node stops before it has archived a drop or a "
+                 "rename. Unless another node does that, a restore will bring "
+                 "the old name back. Check with marmot history\"");
     }
     if (n->groups != NULL) {
         peer_batch_send(&a->reports);

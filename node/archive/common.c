@@ -74,6 +74,7 @@ void archiver_succeeded(struct archiver *a, const struct tracked *t)
     if (t == NULL) {
         a->storage_failures = 0;
         a->paused_until_us = 0;
+        a->succeeded_us = archiver_now_us(a);
     }
     if (a->problem != NULL && a->problem_of == (t == NULL ? 0 : t->place)) {
         (void)archiver_set_text(&a->problem, NULL);

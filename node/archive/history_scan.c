@@ -169,21 +169,42 @@ static int check_renamed(struct storage *s, const struct history *stored)
     return rv == 0 && next.new_name[0] != '\0' ? ERR_NOT_FOUND : rv;
 }
 
+/* Another database may have had the name meanwhile. It would count as the
+ * successor unless the history begins a new period. */
+static int record_undone(struct storage *s, const struct undone_rename *undone,
+                         struct history *stored)
+{
+    struct archive_progress progress = {0};
+    int rv = read_progress(s, stored, &progress);
+
+    stored->ended_ms = undone->time_ms;
+    stored->last_point = progress.point;
+    stored->never_uploaded = progress.point == 0;
+    snprintf(stored->why, sizeof stored->why, "renamed");
+    memcpy(stored->new_name, undone->new_name, sizeof stored->new_name);
+    return rv == 0 ? history_write(s, stored) : rv;
+}
+
 /* Returns ERR_NOT_FOUND if about.json has to be written. */
-static int read_about(struct storage *s, struct history *h)
+static int read_about(struct storage *s, struct history_scan *scan)
 {
     char directory[LTX_CHAIN_DIRECTORY_BYTES];
+    struct history *h = &scan->history;
     struct history stored;
     int rv;
 
     history_directory(h, directory);
     rv = history_read(s, directory, &stored);
+    memcpy(stored.name, h->name, sizeof stored.name);
+    memcpy(stored.id, h->id, sizeof stored.id);
+    if (rv == 0 && stored.ended_ms == 0 &&
+        stored.began_ms < scan->undone.time_ms) {
+        rv = record_undone(s, &scan->undone, &stored);
+    }
     if (rv == 0 && stored.new_name[0] != '\0') {
         rv = h->old_name[0] != '\0' ? ERR_NOT_FOUND : check_renamed(s, &stored);
     }
     if (rv == 0) {
-        memcpy(stored.name, h->name, sizeof stored.name);
-        memcpy(stored.id, h->id, sizeof stored.id);
         *h = stored;
     }
     return rv == ERR_CORRUPT ? ERR_NOT_FOUND : rv;
@@ -192,7 +213,7 @@ static int read_about(struct storage *s, struct history *h)
 int history_scan(struct storage *s, struct history_scan *scan)
 {
     const struct history *h = &scan->history;
-    int rv = read_about(s, &scan->history);
+    int rv = read_about(s, scan);
     bool exists = rv == 0;
 
     if (exists && !scan->listed && h->ended_ms == 0 &&

@@ -10,6 +10,12 @@
 int history_scan_confirm(struct storage *s, const struct history *h,
                          const struct archive_progress *p);
 
+/* A rename that was undone before this node had recorded it in the archive. */
+struct undone_rename {
+    int64_t time_ms; /* It is 0 if there is none. */
+    char new_name[DB_NAME_MAX + 1];
+};
+
 struct history_scan {
     const char *raft_path;
     struct uuid db;
@@ -19,6 +25,7 @@ struct history_scan {
     /* The progress comes from a listing if the caller sets `listed`, or if the
      * storage contradicts the caller's progress. */
     struct archive_progress progress;
+    struct undone_rename undone;
     bool listed;
     bool confirms; /* The newest file of the caller's progress is looked up. */
     /* A new history has begun beside this live one, without its data; or "". */

@@ -50,6 +50,7 @@ struct tracked {
     struct states states;
     /* This is the name before a rename that this node saw, or NULL. */
     char *old_name;
+    struct chore *suspended_end; /* It is owned, or NULL. */
     /* This name was last passed to used_names_add(). It is owned, or NULL. */
     char *used_name;
     /* The newest transaction was accepted at this time; or 0. */
@@ -165,7 +166,9 @@ struct upkeep {
     struct buf ended;
     struct other_writers found;
     /* Each kind of work waits until its time. */
-    uint64_t sweep_us, retry_us, reclaim_us, confirm_us;
+    uint64_t sweep_us, reclaim_us, confirm_us;
+    /* These are the times of the last failed and successful endings. */
+    uint64_t failed_us, recorded_us;
     uint64_t deleted;
     char *problem; /* The last deletion failed for this reason; or NULL. */
 };
@@ -245,7 +248,7 @@ struct archiver {
     struct auto_restores auto_restores;
 
     unsigned storage_failures; /* This counts consecutive failures. */
-    uint64_t paused_until_us;
+    uint64_t paused_until_us, succeeded_us;
     char *problem; /* An upload has failed for this reason; or NULL. */
     /* This is tracked.place of the database that `problem` concerns, or 0 for a
      * failure of the storage. */
@@ -334,10 +337,11 @@ void upkeep_reclaim(struct archiver *a);
 void upkeep_confirm(struct archiver *a, const struct tracked *t);
 void upkeep_create_directory(struct archiver *a);
 /* `new_name` is NULL if the database was dropped. */
-void upkeep_end(struct archiver *a, const struct tracked *t,
-                const char *new_name);
-/* The history is in use again, after a rename back to its name. */
-void upkeep_cancel_end(struct archiver *a, const struct history *h);
+void upkeep_end(struct archiver *a, struct tracked *t, const char *new_name);
+/* After a rename back, a pending ending would end the history that is in use.
+ * This sets it aside. The next upload or upkeep_end() records it. */
+void upkeep_suspend_end(struct archiver *a, struct tracked *t);
+struct undone_rename upkeep_undone_rename(const struct tracked *t);
 /* Returns true if an ending for that name, or for any if it is NULL, has not
  * been stored yet. */
 bool upkeep_is_ending(const struct archiver *a, const char *name);

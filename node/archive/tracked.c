@@ -256,7 +256,6 @@ static void begin_history(struct archiver *a, struct tracked *t)
     const struct machine_db *m = t->db->m;
     struct uuid cluster = groups_cluster(a->node->groups);
     const char *raft_path = a->node->options->raft_path;
-    struct history h;
     int rv;
 
     if (uuid_is_none(&cluster)) {
@@ -284,8 +283,7 @@ static void begin_history(struct archiver *a, struct tracked *t)
         XXH3_64bits_withSeed(a->url, strlen(a->url), t->base));
     t->began_ms = timestamp_now();
     t->ready_point = m->position.txid + 1;
-    tracked_describe(a, t, &h);
-    upkeep_cancel_end(a, &h);
+    upkeep_suspend_end(a, t);
 }
 
 void tracked_set_branch(struct archiver *a, struct tracked *t, uint8_t branch)
@@ -331,6 +329,8 @@ static void leave_history(struct archiver *a, struct tracked *t)
     archiver_succeeded(a, t);
     free(t->name);
     t->name = NULL;
+    free(t->suspended_end);
+    t->suspended_end = NULL;
     t->known = t->from_peer = t->wants_full = t->wants_listing = false;
     t->progress = (struct archive_progress){0};
     t->clone_check = CLONE_CHECK_NONE;

@@ -19,6 +19,7 @@
 #define FIRST_SWEEP_MS 3600000u
 #define SWEEP_EVERY_MS 86400000u
 #define RETRY_US 5000000u
+#define DRAIN_RETRY_US 200000u
 #define RECLAIM_EVERY_MS 3600000u
 /* A replaced database waits this long for its successor to be enrolled, and
  * this long for its successor's first upload. */
@@ -44,6 +45,7 @@ struct chore {
     struct archive_progress progress;
     uint64_t ended_us;
     bool made_anew; /* Another database is about to take the name. */
+    bool resumed;   /* A later ending of the same history follows this one. */
 };
 
 static struct archiver *archiver_of(struct task *task)
@@ -84,13 +86,20 @@ void upkeep_close(struct archiver *a)
 
 /* ---- the queue ----------------------------------------------------------- */
 
-static struct chore *add_chore(struct archiver *a, enum chore_kind kind)
+static struct chore *new_chore(void)
 {
     struct chore *c = calloc(1, sizeof *c);
 
     if (c == NULL) {
         out_of_memory(sizeof *c);
     }
+    return c;
+}
+
+static struct chore *add_chore(struct archiver *a, enum chore_kind kind)
+{
+    struct chore *c = new_chore();
+
     c->kind = kind;
     list_push(kind == CHORE_END ? &a->upkeep.endings : &a->upkeep.chores,
               &c->link);
@@ -138,13 +147,22 @@ void upkeep_confirm(struct archiver *a, const struct tracked *t)
     }
 }
 
-void upkeep_end(struct archiver *a, const struct tracked *t,
-                const char *new_name)
+static bool has_unrecorded_end(const struct tracked *t)
+{
+    return t->suspended_end != NULL && !t->known;
+}
+
+void upkeep_end(struct archiver *a, struct tracked *t, const char *new_name)
 {
     struct upkeep *k = &a->upkeep;
     struct chore *c = add_chore(a, CHORE_END);
     struct history *h = &c->history;
 
+    if (has_unrecorded_end(t)) {
+        t->suspended_end->resumed = true;
+        list_push_front(&k->endings, &t->suspended_end->link);
+        t->suspended_end = NULL;
+    }
     tracked_describe(a, t, h);
     c->db = t->db->m->uuid;
     c->progress.point = t->db->m->position.txid + 1;
@@ -181,17 +199,39 @@ static struct chore *find_ending(const struct upkeep *k, const char *name,
     return NULL;
 }
 
-void upkeep_cancel_end(struct archiver *a, const struct history *h)
+void upkeep_suspend_end(struct archiver *a, struct tracked *t)
 {
-    struct chore *c = find_ending(&a->upkeep, h->name, h->id);
+    struct upkeep *k = &a->upkeep;
+    struct history h;
+    struct chore *c;
 
-    if (c != NULL) {
+    tracked_describe(a, t, &h);
+    if (is_ending(k->running, h.name, h.id)) {
+        atomic_store(&k->task.cancelled, true);
+        t->suspended_end = new_chore();
+        *t->suspended_end = *k->running;
+    }
+    /* The earliest ending belongs to the period that the archive has. */
+    while ((c = find_ending(k, h.name, h.id)) != NULL) {
         list_remove(&c->link);
-        free(c);
+        if (t->suspended_end == NULL) {
+            t->suspended_end = c;
+        } else {
+            free(c);
+        }
     }
-    if (is_ending(a->upkeep.running, h->name, h->id)) {
-        atomic_store(&a->upkeep.task.cancelled, true);
+}
+
+struct undone_rename upkeep_undone_rename(const struct tracked *t)
+{
+    struct undone_rename undone = {0};
+
+    if (has_unrecorded_end(t)) {
+        const struct history *h = &t->suspended_end->history;
+        undone.time_ms = h->ended_ms;
+        memcpy(undone.new_name, h->new_name, sizeof undone.new_name);
     }
+    return undone;
 }
 
 bool upkeep_is_ending(const struct archiver *a, const char *name)
@@ -214,6 +254,15 @@ static int end_own_history(struct storage *s, const struct chore *c,
     int rv;
 
     history_directory(&c->history, directory);
+    if (c->resumed) {
+        struct history stored;
+        /* A peer may have recorded it, and begun the next period. */
+        rv = history_read(s, directory, &stored);
+        if (rv == 0 ? stored.began_ms >= c->history.ended_ms
+                    : rv != ERR_NOT_FOUND && rv != ERR_CORRUPT) {
+            return rv;
+        }
+    }
     ltx_chain_init(&chain, s, directory);
     rv = ltx_chain_load_native(&chain);
     if (rv == 0 && chain.count > 0) {
@@ -331,6 +380,9 @@ static void on_chore_done(struct task *task)
     archiver_wake_at(a, 0);
     watch_take(a, &k->found);
     rescue_ended(a);
+    if (c->kind == CHORE_END && task->rv == 0) {
+        k->recorded_us = archiver_now_us(a);
+    }
     if (c->kind == CHORE_CONFIRM) {
         note_confirmation(a, c, task->rv);
     } else if (task->rv == ERR_MISMATCH) {
@@ -340,8 +392,8 @@ static void on_chore_done(struct task *task)
                         "it. Give each cluster its own prefix",
                         c->history.name, c->history.why, c->history.id);
     } else if (note_result(a, c) && c->kind == CHORE_END) {
-        list_push(&k->endings, &c->link);
-        k->retry_us = archiver_now_us(a) + RETRY_US;
+        (c->resumed ? list_push_front : list_push)(&k->endings, &c->link);
+        k->failed_us = archiver_now_us(a);
         return;
     }
     free(c);
@@ -388,6 +440,17 @@ static bool awaits_successor(const struct archiver *a, const struct chore *c)
            t->progress.point < t->ready_point;
 }
 
+/* The endings are only in memory, so a stop must not wait out the backoff. Nor
+ * may they stay behind the uploads after an outage. */
+static bool may_try_ending(const struct archiver *a)
+{
+    uint64_t failed_us = a->upkeep.failed_us;
+
+    return failed_us <= a->succeeded_us ||
+           archiver_now_us(a) - failed_us >=
+               (a->drain_us != 0 ? DRAIN_RETRY_US : RETRY_US);
+}
+
 /* Removes and returns the first ending that can be recorded now, or NULL. */
 static struct chore *take_ending(struct archiver *a)
 {
@@ -419,7 +482,7 @@ void upkeep_dispatch(struct archiver *a)
             uuid_text(&cluster, add_chore(a, CHORE_SWEEP)->history.cluster);
         }
     }
-    k->running = now >= k->retry_us ? take_ending(a) : NULL;
+    k->running = may_try_ending(a) ? take_ending(a) : NULL;
     if (k->running == NULL && !list_empty(&k->chores)) {
         k->running = chore_of(list_pop(&k->chores));
     }
