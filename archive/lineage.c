@@ -348,6 +348,24 @@ const struct history *lineage_unfinished(const struct histories *all,
                                                                        : NULL;
 }
 
+const struct history *lineage_hidden(const struct histories *all)
+{
+    const struct history *newest = all->list;
+
+    for (size_t i = 1; i < all->count; i++) {
+        const struct history *h = &all->list[i];
+        if (!same_cluster(h, newest) || history_has_fork(&all->list[i - 1])) {
+            break;
+        }
+        if (h->ended_ms == 0 && !h->standing.is_empty && !h->standing.is_head &&
+            !newest->standing.is_empty &&
+            (newest->ended_ms != 0 || h->standing.time_ms > newest->began_ms)) {
+            return h;
+        }
+    }
+    return NULL;
+}
+
 int lineage_choose(struct storage *s, const struct histories *all,
                    const char *choice, const char *remedy,
                    const struct history **out)

@@ -40,7 +40,15 @@ const struct history *lineage_unfinished(const struct histories *all,
                                          const struct history *used,
                                          bool has_files);
 
+/* Returns a history that may be current although a newer one of its cluster has
+ * taken the name, or NULL. Its end or its return to the name went unrecorded.
+ */
+const struct history *lineage_hidden(const struct histories *all);
+
 /* The arguments of these warnings are the history's id and name. */
+#define LINEAGE_HIDDEN_FORMAT                                                 \
+    "history %s of %s has a successor but no recorded end, so it may be the " \
+    "current database. Check it with marmot restore -o FILE -history ID"
 #define LINEAGE_UNDESCRIBED_FORMAT                                           \
     "history %s of %s has no usable about.json, so the database may have "   \
     "been dropped or renamed, or may have had another path. If the archive " \

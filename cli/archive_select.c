@@ -10,7 +10,8 @@
 /* A new database gets its first file within this time. If its oldest file is
  * later, earlier ones have expired. */
 #define FIRST_FILE_MS 60000
-#define RENAMES_MAX 16u
+/* Only a cycle of names has this many renames within one millisecond. */
+#define SIMULTANEOUS_RENAMES_MAX 16u
 
 /* The history once had a file that ended at `txid`. Fails if the target may be
  * among the transactions whose files are missing. */
@@ -192,6 +193,10 @@ static void warn_if_incomplete(const struct selection *s,
     if (h != NULL && h->began_ms <= s->target.time_ms) {
         cli_fail("warning: " LINEAGE_UNFINISHED_FORMAT, h->id, h->name);
     }
+    h = s->is_chosen ? NULL : lineage_hidden(all);
+    if (h != NULL && h->began_ms <= s->target.time_ms) {
+        cli_fail("warning: " LINEAGE_HIDDEN_FORMAT, h->id, h->name);
+    }
     if (s->history.id[0] != '\0' && !history_is_described(&s->history)) {
         cli_fail("warning: " LINEAGE_UNDESCRIBED_FORMAT, s->history.id,
                  s->history.name);
@@ -296,9 +301,10 @@ int archive_follow_renames(struct selection *s)
 {
     struct history later = s->history;
     bool continues = needs_old_name(s);
+    unsigned simultaneous = 0;
     int rv = check_ended(s, s);
 
-    for (unsigned i = 0; rv == 0 && continues && i < RENAMES_MAX; i++) {
+    while (rv == 0 && continues && simultaneous < SIMULTANEOUS_RENAMES_MAX) {
         struct selection old = {
             .storage = s->storage, .target = s->target, .choice = s->choice};
         rv = select_old_name(&old, &later);
@@ -310,6 +316,8 @@ int archive_follow_renames(struct selection *s)
         rv = check_ended(&old, s);
         continues =
             needs_old_name(&old) && old.history.began_ms <= later.began_ms;
+        simultaneous =
+            old.history.began_ms == later.began_ms ? simultaneous + 1 : 0;
         later = old.history;
         if (!s->had_begun || old.state.last > s->state.last) {
             ltx_chain_close(&s->chain);

@@ -7,7 +7,8 @@
 #include "archive/lineage.h"
 #include "base/err.h"
 
-#define RENAMES_MAX 16u
+/* Each round of a cycle of names has a rename that goes back in time. */
+#define BACKWARD_RENAMES_MAX 16u
 #define REMEDY                                                                 \
     "Restart every node with -archive-restore=ID, where ID is the history or " \
     "the cluster to restore"
@@ -67,7 +68,7 @@ static int find_deciding(struct storage *s, const char *name,
                          const char *cluster, const char *choice,
                          struct lookup *out)
 {
-    const struct history *head = NULL, *unfinished;
+    const struct history *head = NULL, *unfinished, *hidden;
     struct histories all;
     int rv = load(s, name, &all);
     bool is_new = newest_of(&all, cluster) == NULL;
@@ -87,6 +88,11 @@ static int find_deciding(struct storage *s, const char *name,
     if (rv == 0 && is_new && unfinished != NULL) {
         snprintf(out->warning, sizeof out->warning, LINEAGE_UNFINISHED_FORMAT,
                  unfinished->id, name);
+    }
+    hidden = lineage_hidden(&all);
+    if (head != NULL && hidden != NULL && hidden != head) {
+        snprintf(out->warning, sizeof out->warning, LINEAGE_HIDDEN_FORMAT,
+                 hidden->id, name);
     }
     free(all.list);
     return rv;
@@ -184,14 +190,16 @@ static int check_old_name(struct storage *s, struct history *h)
 int lookup_history(struct storage *s, const char *name, const char *cluster,
                    const char *choice, struct lookup *out)
 {
+    unsigned backward = 0;
     int rv;
 
     *out = (struct lookup){.found = false};
     rv = find_deciding(s, name, cluster, choice, out);
-    for (unsigned i = 0; rv == 0 && out->found &&
-                         out->history.new_name[0] != '\0' && i < RENAMES_MAX;
-         i++) {
+    while (rv == 0 && out->found && out->history.new_name[0] != '\0' &&
+           backward < BACKWARD_RENAMES_MAX) {
+        int64_t began_ms = out->history.began_ms;
         rv = follow(s, cluster, choice, out);
+        backward += out->history.began_ms <= began_ms;
     }
     if (rv == 0 && out->found && out->history.new_name[0] != '\0') {
         snprintf(out->warning, sizeof out->warning,
