@@ -14,6 +14,7 @@ import drill
 import marmot
 from test_archive_recovery import VALUES, RecoveryCase
 
+import pane
 from archive import state
 
 NAMES = "a.db", "b.db", "c.db"
@@ -23,8 +24,10 @@ THERE_AND_BACK = ("a.db", "b.db"), ("b.db", "a.db")
 class RenameCase(RecoveryCase):
     """`values` models the directory, and `moments` has its earlier states."""
 
-    def begin(self, *flags, size=1):
+    def create_archive(self):
         pathlib.Path(self.url).mkdir(exist_ok=True)
+
+    def begin(self, *flags, size=1):
         self.nodes = self.site(size, *flags)
         self.node = self.nodes[1]
 
@@ -32,6 +35,7 @@ class RenameCase(RecoveryCase):
         super().setUp()
         self.values, self.moments = {}, {}
         self.letters = itertools.cycle(string.ascii_letters)
+        self.create_archive()
         self.begin()
         self.append("other.db")
 
@@ -98,7 +102,7 @@ class RenameCase(RecoveryCase):
         out = self.folder / "all"
         shutil.rmtree(out, ignore_errors=True)
         flags = "-all", "-o", out, self.url, "-at", at
-        done = marmot.run([marmot.MARMOT, "restore", *flags])
+        done = marmot.run([marmot.MARMOT, "restore", *flags], env=self.env)
         self.assertIn(done.returncode, (0, 1), done.stdout)
         if done.returncode != 0 or self.has_warning(done.stdout):
             return done.stdout
@@ -351,3 +355,41 @@ class ExchangedNames(RenameCase):
             cluster[1].wait_log(f"database {name}.db cannot return to its file")
             self.assertRefused(cluster.session(1, f"data/{name}", busy_ms=100), VALUES)
         self.assertEqual(self.restore_all(max(self.moments)), self.values)
+
+
+class UndoneSwap(RenameCase):
+    """Another database has the name for a moment, while the archive is away."""
+
+    def setUp(self):
+        super().setUp()
+        self.append("a.db")
+        (self.about,) = self.objects("a.db/*/about.json")
+        self.before = self.about.read_text()
+        archive = pathlib.Path(self.url)
+        with self.without(archive):
+            self.move_file("a.db", "b.db")
+            self.add(self.node, "a.db", "0")
+            self.move_file("b.db", "a.db")
+        self.flush(self.node, "a.db")
+        self.note_moment()
+        self.assertBecomes(lambda: any(archive.glob("@ended/*/*.a.db")), True)
+
+    def test_a_recovery_restores_the_database_or_warns_without_its_records(self):
+        self.node.stop()
+        with self.without(self.about):
+            self.about.write_text(self.before)
+            self.assertIn("no recorded end", self.restore_all(max(self.moments)))
+            staging = self.site(1, "-archive-restore-from", self.url, archives=False)
+            self.assert_warns(staging[1], "no recorded end")
+        self.recover()
+        self.assert_exact()
+
+
+class ManyRenames(RenameCase):
+    def test_restores_follow_every_rename(self):
+        self.write_and_move(*[(f"{n}.db", f"{n + 1}.db") for n in range(20)])
+        at = sorted(self.moments)[1]
+        self.assertEqual(self.text("-at", at, name="20.db"), self.moments[at]["0.db"])
+        self.recover()
+        self.append("new.db")  # It waits until every name has been considered.
+        self.assertNotIn("not restored", str(pane.status(self.node)["health"]))
