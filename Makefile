@@ -231,6 +231,7 @@ help:
 	@echo "singleton  MINUTES=10 of faults under marmot run -singleton, and takeover times"
 	@echo "cluster    build/tests/sim/sim: whole clusters in one process"
 	@echo "sim-coverage  the lines of the file life cycle that SEEDS=300 simulated runs cover"
+	@echo "sim-mutants  check that the simulation detects deliberate bugs"
 	@echo "sim-tenants  DATABASES=50000 on three simulated nodes"
 	@echo "power      CUTS=500 power cuts in one process, 20 on real file systems"
 	@echo "hosts      three hosts with the package: cut links, lost disks, upgrades; DEBIAN=12|13"
@@ -253,5 +254,5 @@ help:
 	@echo "format lint compile_commands.json install uninstall clean"
 
 -include $(shell find $(BUILD) -name '*.d' -type f 2>/dev/null)
-.PHONY: FORCE libraries missing-dependencies all unit cluster sim-coverage sim-tenants test long pauses read-your-writes recipes singleton soak power hosts asan-build asan-faults model failpoint-build failpoints asan tsan fuzz bench bench-full format lint install uninstall deb clean help
+.PHONY: FORCE libraries missing-dependencies all unit cluster sim-coverage sim-mutants sim-tenants test long pauses read-your-writes recipes singleton soak power hosts asan-build asan-faults model failpoint-build failpoints asan tsan fuzz bench bench-full format lint install uninstall deb clean help
 .SECONDARY:

@@ -82,6 +82,9 @@ $(SCALE): $(SCALE_SOURCES:%.c=$(TESTS)/obj/scale/%.o) $(call archives,node)
 	$(CC) $(LDFLAGS) $(addprefix -Wl$(COMMA)--wrap=,$(shell sed -n '$(WRAPPED)' \
 	    $(SCALE_SOURCES))) -o $@ $^ $(LIBS) -lcmocka
 
+sim-mutants: $(BUILD)/tests/cluster/test_mutants
+	$<
+
 sim-tenants: $(SCALE)
 	MARMOT_DATABASES=$(or $(DATABASES),50000) $(SCALE)
 
