@@ -26,7 +26,8 @@ mount --rbind /dev root/dev && mount -t proc proc root/proc &&
 mkdir root/mnt/build && mount --bind -o ro "$3" root/mnt/build &&
 ip link set lo up || exit
 echo made
-make -s -C "$2" -o all install BUILD="$3" DESTDIR="$1/root" || exit
+make -s -C "$2" -o all install BUILD="$3" DESTDIR="$1/root" \
+    PREFIX=/usr/local LIBDIR=/usr/local/lib || exit
 exec chroot root sh -c 'echo installed; cd /mnt; exec sleep infinity'
 """
 OWN = ["--mount", "--net", "--pid"]
