@@ -256,3 +256,5 @@ help:
 -include $(shell find $(BUILD) -name '*.d' -type f 2>/dev/null)
 .PHONY: FORCE libraries missing-dependencies all unit cluster sim-coverage sim-mutants sim-tenants test long pauses read-your-writes recipes singleton soak power hosts asan-build asan-faults model failpoint-build failpoints asan tsan fuzz bench bench-full format lint install uninstall deb clean help
 .SECONDARY:
+# Otherwise make tries its built-in rules on every source and dependency file.
+.SUFFIXES:

@@ -1,6 +1,6 @@
 /* The system's headers that most files read. Tests and builds with a sanitizer
- * get them precompiled, which spares a quarter of their time; the products are
- * built without, so a missing include shows. */
+ * or -O0 get them precompiled, which spares a quarter of their time; the
+ * products are built without, so a missing include shows. */
 #include <errno.h>
 #include <inttypes.h>
 #include <sqlite3.h>

@@ -28,13 +28,14 @@ archives = $(foreach m,$(call module,$(1)) $(USES_$(call module,$(1))),$(BUILD)/
 # To optimize a unit test takes longer than to run it.
 $(BUILD)/obj/tests/unit/%.o: private override CFLAGS += $(QUICK)
 
-$(BUILD)/system.h.gch: tests/system.h
+$(BUILD)/system.h.gch: tests/system.h | $(MISSING)
 	@mkdir -p $(@D)
 	cp $< $(@:.gch=)
 	$(CC) $(CFLAGS) -x c-header -o $@ $(@:.gch=)
 
 WITH_HEADERS := $(patsubst %.c,$(BUILD)/obj/%.o,$(wildcard tests/unit/*/*.c \
-                tests/cluster/*.c tests/sim/*.c) $(if $(SANITIZE),$(call sources,$(MODULES))))
+                tests/cluster/*.c tests/sim/*.c) \
+                $(if $(SANITIZE)$(filter -O0,$(OPT)),$(call sources,$(MODULES))))
 $(WITH_HEADERS): $(BUILD)/system.h.gch
 $(WITH_HEADERS): PRECOMPILED = -include $(BUILD)/system.h
 
