@@ -385,6 +385,20 @@ class UndoneSwap(RenameCase):
         self.assert_exact()
 
 
+class StopDuringOutage(RenameCase):
+    def test_the_node_warns_only_if_a_rename_is_not_archived(self):
+        warning = "stops before it has archived a drop or a rename"
+        self.move("other.db", "a.db")
+        self.node.stop()
+        self.assertNotIn(warning, self.node.log())
+        self.start_site(self.nodes)
+        self.append("a.db")
+        with self.without(pathlib.Path(self.url)):
+            self.move_file("a.db", "b.db")
+            self.node.stop()
+        self.assertIn(warning, self.node.log())
+
+
 class ManyRenames(RenameCase):
     def test_restores_follow_every_rename(self):
         self.write_and_move(*[(f"{n}.db", f"{n + 1}.db") for n in range(20)])
