@@ -1,6 +1,7 @@
-"""Run the end-to-end suites: run.py [--long] [PATTERN...]
+"""Run the end-to-end suites: run.py [--short|--long] [PATTERN...]
 
-The suites are the files test_*.py, or long_*.py with --long.
+The suites are the files test_*.py. --short omits their tests that are marked
+@marmot.expensive. --long runs those tests and the files long_*.py.
 
 A pattern selects tests whose name (test_file.Class.test) contains it. Prints
 what each test took, the logs of the nodes behind a failure, and totals; appends
@@ -109,6 +110,25 @@ def tests_in(suite):
             yield test
 
 
+def is_expensive(test):
+    method = getattr(test, test.id().rpartition(".")[2], None)
+    return hasattr(test, "expensive") or hasattr(method, "expensive")
+
+
+def select_tests(directory, option):
+    """Returns the tests for "--short", "--long" or None."""
+
+    def discover(files):
+        return list(tests_in(unittest.TestLoader().discover(str(directory), files)))
+
+    tests = discover("test_*.py")
+    if option == "--short":
+        return [test for test in tests if not is_expensive(test)]
+    if option == "--long":
+        return discover("long_*.py") + [test for test in tests if is_expensive(test)]
+    return tests
+
+
 def apart(tests):
     """Lists of tests that may run at the same time: each test is one, but those
     of a class with a cluster for all its tests stay together, and so do those
@@ -198,12 +218,10 @@ def main(patterns):
         print(f"e2e: {missing[0]} is missing: run make first")
         return 1
     signal.signal(signal.SIGTERM, interrupt)
-    loader = unittest.TestLoader()
-    files = "test_*.py"
-    if patterns[:1] == ["--long"]:
-        files, patterns = "long_*.py", patterns[1:]
-    suite = loader.discover(str(pathlib.Path(__file__).parent), files)
-    chosen = [test for test in tests_in(suite)
+    option = None
+    if patterns[:1] in (["--short"], ["--long"]):
+        option, *patterns = patterns
+    chosen = [test for test in select_tests(pathlib.Path(__file__).parent, option)
               if not patterns or any(p in test.id() for p in patterns)]
     workers = int(os.environ.get("MARMOT_E2E_WORKERS", 1 if patterns else 6))
     started = time.monotonic()

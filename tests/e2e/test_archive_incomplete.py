@@ -28,6 +28,7 @@ class Incomplete(RecoveryCase):
             return None
         return marmot.read_plain(out, VALUES)[0][0]
 
+    @marmot.expensive
     def test_a_missing_file_never_changes_a_result_silently(self):
         url = pathlib.Path(self.url, "a.db")
         expected = {(url,): "abcdef"}

@@ -237,6 +237,7 @@ class Directed(RenameCase):
         self.recover()
         self.assert_exact()
 
+    @marmot.expensive
     def test_a_missing_or_empty_file_never_changes_a_result_silently(self):
         self.write_and_move(*THERE_AND_BACK)
         self.append("a.db")

@@ -54,6 +54,7 @@ class Changes(lines.LinesCase):
         time.sleep(chance.choice((0, 0, 3)))
         self.start(node).wait_ready()
 
+    @marmot.expensive
     def test_lines_make_the_same_database_whatever_happens(self):
         """Writers on all nodes, of which one after the other is killed, away or
         the leader."""

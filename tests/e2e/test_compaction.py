@@ -123,6 +123,7 @@ class Bounded(CompactionCase):
         self.assertWrites(cluster)
         self.assertWhole(cluster)
 
+    @marmot.expensive
     def test_a_transaction_larger_than_the_bound(self):
         cluster = self.small_cluster()
         session = cluster.session(2, busy_ms=20000)
@@ -353,6 +354,7 @@ class Away(CompactionCase):
         self.assertWrites(cluster)
         self.assertWhole(cluster)
 
+    @marmot.expensive
     def test_killed_while_it_catches_up(self):
         """kill -9 of the node that comes back, ten times, at any moment, while
         the others go on."""
@@ -452,6 +454,7 @@ class Points(FailCase):
                 self.write(300_000)
                 self.comes_back()
 
+    @marmot.expensive
     def test_coming_back(self):
         """With a snapshot, and with an image of the database."""
         for point in ("raft.settled:1", "file.member:1", "raft.restored:2",

@@ -608,6 +608,7 @@ class Follower(Rows):
         self.dies_at("store.row", wide=1_200_000)  # too large for the ring
         self.finish()
 
+    @marmot.expensive
     def test_checkpointing(self):
         for point, passage in (("synced", 1), ("page", 500), ("moved", 1),
                                ("done", 1), ("reset", 1), ("was_reset", 1)):

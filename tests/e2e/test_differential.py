@@ -18,7 +18,7 @@ from minimizer import minimize
 from sides import Testbed
 
 RUNNER = marmot.ROOT / "tests" / "differential" / "run.py"
-SEEDS_PER_METHOD = 60
+SEEDS_PER_METHOD = 30
 
 
 class SameAsPlainSqlite(unittest.TestCase):

@@ -208,6 +208,7 @@ class RepairedSender(Case):
             faulty.propose([(2, data[SIZE:2 * SIZE])], len(data) // SIZE)
             self.assertEqual(faulty.receive()[0], guest.COMMITTED)
 
+    @marmot.expensive
     def test_a_node_is_repaired_while_another_fetches_from_it(self):
         """Both have the content afterwards."""
         cluster = self.cluster(3, start=False)

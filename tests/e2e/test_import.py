@@ -93,6 +93,7 @@ class Import(RestoreCase):
             [[(1,)], [(1,)]],
         )
 
+    @marmot.expensive
     def test_a_large_file_and_a_restore_under_a_reader(self):
         cluster = self.cluster(3, start=False)
         cluster[2].start("-changes", cluster[2].folder / "changes")

@@ -69,6 +69,7 @@ class Nats(Case):
         for _, headers, text in got:
             self.assertEqual(headers["Nats-Msg-Id"], id_of(json.loads(text)))
 
+    @marmot.expensive
     def test_every_line_once_whoever_dies(self):
         """The server is away, the publisher is killed, and its successor."""
         cluster = self.start_all("/CHANGES")

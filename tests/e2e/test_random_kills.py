@@ -157,6 +157,7 @@ class RandomKills(FailCase):
             switch.off()
         time.sleep(0.2)  # A node may have reached a point just before that.
 
+    @marmot.expensive
     def test_nothing_is_lost_or_made_up(self):
         print(f"     random kills: seed {SEED}, {SECONDS:.0f} s", flush=True)
         cluster = self.fail_cluster()

@@ -67,6 +67,7 @@ class Renamed(Case):
                                 each.log())
                 self.assertNotIn(old, names(each))
 
+    @marmot.expensive
     def test_programs_write_on_while_it_moves(self):
         """Through all groups and back, with a writer on each node."""
         cluster = self.begin()

@@ -85,6 +85,7 @@ class Room(Case):
         self.assertSmall(cluster.nodes, wal_size, WAL_MAX)
         self.assertSamePages(cluster)
 
+    @marmot.expensive
     def test_a_large_transaction_does_not_fill_the_memory(self):
         """Its pages are in the log of each node, and wait for the file: far more
         than the page cache, one packet or the log's bound."""

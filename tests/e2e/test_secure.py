@@ -113,6 +113,7 @@ class Secret(SecureCase):
         cluster.flags += ["-secret-file", path, "-insecure"]
         self.join(cluster, 2).wait_ready()
 
+    @marmot.expensive
     def test_from_plain_to_a_secret_while_it_runs(self):
         """Each node is restarted twice: with both, then with the secret."""
         cluster = self.prepare()

@@ -61,6 +61,7 @@ class More(Case):
                                 "rows ORDER BY tag, n", name)
             self.assertSamePages(cluster, name)
 
+    @marmot.expensive
     def test_programs_write_on_while_databases_move(self):
         """Twenty databases, four shards that become eight, then eleven."""
         cluster = self.begin()

@@ -198,6 +198,7 @@ class WriteBack(Case):
 
 
 class Random(Case):
+    @marmot.expensive
     def test_random_transactions_on_changing_nodes(self):
         """Replicas are compared with the origin after every 250."""
         seed = random.randrange(1 << 30)

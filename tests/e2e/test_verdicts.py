@@ -38,6 +38,23 @@ int main(void)
            cmocka_run_group_tests(tests, NULL, NULL);
 }
 """
+MARKED = """
+import marmot, unittest
+
+class Mixed(unittest.TestCase):
+    def test_cheap(self): pass
+    @marmot.expensive
+    def test_method(self): pass
+
+@marmot.expensive
+class Whole(unittest.TestCase):
+    def test_class(self): pass
+"""
+SELECTOR = """
+import run, sys
+for option in None, "--short", "--long":
+    print(*(test.id().split("_")[-1] for test in run.select_tests(sys.argv[1], option)))
+"""
 PASSED, FAILED, SKIPPED = (1, 0, 0), (0, 1, 0), (0, 0, 1)
 UNLESS_ROOT = FAILED if os.geteuid() == 0 else SKIPPED
 
@@ -140,6 +157,14 @@ class Verdicts(unittest.TestCase):
         self.check_cmocka("bad", "fail()", (0, 2, 0), MARMOT_FAILED=names)
         self.assertEqual(
             names.read_text(), "FAIL Sample.runTest\nFAIL sample.bad (unit)\n"
+        )
+
+    def test_the_long_run_has_what_the_short_run_omits(self):
+        pathlib.Path(self.folder, "test_marked.py").write_text(MARKED)
+        pathlib.Path(self.folder, "long_broken.py").write_text("import missing")
+        self.assertEqual(
+            self.output(marmot.PYTHON, "-c", SELECTOR, self.folder).splitlines(),
+            ["cheap method class", "cheap", "broken method class"],
         )
 
     def test_cmocka_programs(self):

@@ -127,6 +127,12 @@ def eventually(check, timeout=DEADLINE, every=0.05):
         time.sleep(max(every, min(1, 4 * (time.thread_time() - used))))
 
 
+def expensive(test):
+    """Marks a test or a class that `make long` runs and scripts/test omits."""
+    test.expensive = True
+    return test
+
+
 def fast_folder():
     """A place in memory, where there is enough of it; None: the usual one.
     What disks do to nodes has tests of its own.

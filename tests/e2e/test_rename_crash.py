@@ -14,6 +14,7 @@ POINTS = ("move.begin", "move.held", "move.adopt", "move.moved",
           "move.renamed", "file.member")
 
 
+@marmot.expensive
 class Dying(FailCase):
     slow = True
 

@@ -16,6 +16,7 @@ POINTS = ("shards.begin", "shards.grow", "shards.stored", "shards.rule",
           "shards.move", "shards.done", "move.adopt", "move.moved")
 
 
+@marmot.expensive
 class Dying(FailCase):
     slow = True
 
