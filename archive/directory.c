@@ -1,6 +1,9 @@
 /* An object is written as KEY.tmp-RANDOM, synced and renamed. Several hosts may
  * share the directory. Subdirectories appear and disappear with their objects,
- * but the top directory is never created here: it may be an unmounted disk. */
+ * but the top directory is never created here: it may be an unmounted disk.
+ *
+ * Reads, listings and deletions start from a descriptor of the top directory.
+ * With a full path, ENOENT could also mean that it was away for a moment. */
 #include "archive/directory.h"
 
 #include <dirent.h>
@@ -27,32 +30,56 @@ static void path_of(const struct storage *s, const char *key,
     snprintf(path, PATH_BYTES, "%s/%s", s->url, key);
 }
 
-static int fail(struct storage *s, const char *verb, const char *path, int rv)
+/* The prefix keeps an empty key, or one with a leading slash, inside the top
+ * directory. */
+static void relative_path_of(const char *key, char path[PATH_BYTES])
+{
+    snprintf(path, PATH_BYTES, "./%s", key);
+}
+
+static int fail_top(struct storage *s, const char *verb, int rv)
 {
     struct stat st;
 
     if (rv != -ENOENT && rv != -ENOTDIR) {
-        return storage_fail(s, rv, "cannot %s %s: %s", verb, path, err_str(rv));
-    }
-    rv = probe_stat(s->url, &st);
-    if (rv != 0 && rv != ERR_NOT_FOUND) {
         return storage_fail(s, rv, "cannot %s %s: %s", verb, s->url,
                             err_str(rv));
     }
-    if (rv == 0 && !S_ISDIR(st.st_mode)) {
+    if (probe_stat(s->url, &st) == 0 && !S_ISDIR(st.st_mode)) {
         return storage_fail(s, ERR_IO,
                             "%s is a file, and not an archive. Restore a "
                             "backup file without -at, -txid, -history and -o",
                             s->url);
     }
-    if (rv != 0) {
-        return storage_fail(s, ERR_IO,
-                            "the directory %s does not exist. Check the path "
-                            "and the database name, or mount or create it. "
-                            "marmot history lists the names in an archive",
-                            s->url);
+    return storage_fail(s, ERR_IO,
+                        "the directory %s does not exist. Check the path "
+                        "and the database name, or mount or create it. "
+                        "marmot history lists the names in an archive",
+                        s->url);
+}
+
+/* Returns a descriptor, or an error other than ERR_NOT_FOUND. */
+static int open_top(struct storage *s, const char *verb)
+{
+    int top = open(s->url, O_PATH | O_DIRECTORY | O_CLOEXEC);
+
+    return top >= 0 ? top : fail_top(s, verb, -errno);
+}
+
+static int fail(struct storage *s, const char *verb, const char *key, int rv)
+{
+    int top;
+
+    if (rv != -ENOENT && rv != -ENOTDIR) {
+        return storage_fail(s, rv, "cannot %s %s/%s: %s", verb, s->url, key,
+                            err_str(rv));
     }
-    return storage_fail(s, ERR_NOT_FOUND, "%s does not exist", path);
+    top = open_top(s, verb);
+    if (top < 0) {
+        return top;
+    }
+    close(top);
+    return storage_fail(s, ERR_NOT_FOUND, "%s/%s does not exist", s->url, key);
 }
 
 static int make_parents(const struct storage *s, char *path)
@@ -155,7 +182,7 @@ static int directory_put(struct storage *s, const char *key,
     }
     if (rv != 0) {
         unlink(temporary);
-        return fail(s, "write", path, rv);
+        return fail(s, "write", key, rv);
     }
     return 0;
 }
@@ -164,16 +191,21 @@ static int directory_get(struct storage *s, const char *key, uint64_t limit,
                          storage_bytes_cb cb, void *arg)
 {
     char path[PATH_BYTES];
-    int fd, rv, error;
+    int top = open_top(s, "read"), fd, rv, error;
 
-    path_of(s, key, path);
-    fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    if (top < 0) {
+        return top;
+    }
+    relative_path_of(key, path);
+    fd = openat(top, path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    error = -errno;
+    close(top);
     if (fd < 0) {
-        return fail(s, "read", path, -errno);
+        return fail(s, "read", key, error);
     }
     rv = stream(s, fd, limit == 0 ? UINT64_MAX : limit, cb, arg, &error);
     close(fd);
-    return error != 0 ? fail(s, "read", path, error) : rv;
+    return error != 0 ? fail(s, "read", key, error) : rv;
 }
 
 static int by_name(const struct dirent **a, const struct dirent **b)
@@ -181,18 +213,19 @@ static int by_name(const struct dirent **a, const struct dirent **b)
     return strcmp((*a)->d_name, (*b)->d_name);
 }
 
-static int list_entry(struct storage *s, const char *directory,
+static int list_entry(struct storage *s, int top, const char *directory,
                       const char *name, storage_entry_cb cb, void *arg)
 {
-    char path[PATH_BYTES + NAME_MAX + 1];
+    char key[STORAGE_KEY_BYTES + NAME_MAX], path[PATH_BYTES];
     struct stat st;
 
     if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0) {
         return 0;
     }
-    snprintf(path, sizeof path, "%s%s", directory, name);
-    if (stat(path, &st) != 0) {
-        return errno == ENOENT ? 0 : fail(s, "list", path, -errno);
+    snprintf(key, sizeof key, "%s%s", directory, name);
+    relative_path_of(key, path);
+    if (fstatat(top, path, &st, 0) != 0) {
+        return errno == ENOENT ? 0 : fail(s, "list", key, -errno);
     }
     return cb(arg, &(struct storage_entry){.name = name,
                                            .is_directory = S_ISDIR(st.st_mode),
@@ -204,19 +237,26 @@ static int directory_list(struct storage *s, const char *directory,
 {
     char path[PATH_BYTES];
     struct dirent **entries;
-    int count, rv = 0;
+    int top = open_top(s, "list"), count, rv = 0;
 
-    path_of(s, directory, path);
-    count = scandir(path, &entries, NULL, by_name);
+    if (top < 0) {
+        return top;
+    }
+    relative_path_of(directory, path);
+    count = scandirat(top, path, &entries, NULL, by_name);
     if (count < 0) {
-        rv = fail(s, "list", path, -errno);
+        rv = fail(s, "list", directory, -errno);
+        close(top);
         return rv == ERR_NOT_FOUND ? 0 : rv;
     }
     for (int i = 0; i < count; i++) {
-        rv = rv == 0 ? list_entry(s, path, entries[i]->d_name, cb, arg) : rv;
+        if (rv == 0) {
+            rv = list_entry(s, top, directory, entries[i]->d_name, cb, arg);
+        }
         free(entries[i]);
     }
     free((void *)entries);
+    close(top);
     return rv;
 }
 
@@ -224,17 +264,22 @@ static int directory_remove(struct storage *s, const char *key)
 {
     char path[PATH_BYTES], *slash;
     int rv = storage_sleep(s, 0);
+    int top = rv == 0 ? open_top(s, "delete") : rv;
 
-    path_of(s, key, path);
-    if (rv == 0 && unlink(path) != 0 && errno != ENOENT) {
-        return fail(s, "delete", path, -errno);
+    if (top < 0) {
+        return top;
     }
-    while ((slash = strrchr(path + strlen(s->url) + 1, '/')) != NULL) {
+    relative_path_of(key, path);
+    if (unlinkat(top, path, 0) != 0 && errno != ENOENT) {
+        rv = fail(s, "delete", key, -errno);
+    }
+    while (rv == 0 && (slash = strrchr(path + strlen("./"), '/')) != NULL) {
         *slash = '\0';
-        if (rmdir(path) != 0) {
+        if (unlinkat(top, path, AT_REMOVEDIR) != 0) {
             break;
         }
     }
+    close(top);
     return rv;
 }
 
