@@ -268,15 +268,18 @@ static void choose_pages(struct upload *u)
 
 /* The time is that of the last commit and not that of the read, so a node that
  * was cut off cannot give an old state a new time. It goes back only if a clock
- * was wrong by more than the usual skew. */
-static int64_t time_of_file(const struct tracked *t)
+ * was wrong by more than the usual skew. A state that is archived again keeps
+ * its time, plus the 1 ms by which peers recognize the newer file. */
+static int64_t time_of_file(const struct tracked *t, uint64_t point)
 {
     int64_t ms = t->changed_ms != 0 ? t->changed_ms : timestamp_now();
+    int64_t previous_ms = t->progress.time_ms;
+    bool is_repeated = point == t->progress.point && previous_ms != 0;
 
-    return ms > t->progress.time_ms ||
-                   timestamp_now() < t->progress.time_ms - CLOCK_SKEW_MS
-               ? ms
-               : t->progress.time_ms + 1;
+    if (timestamp_now() < previous_ms - CLOCK_SKEW_MS) {
+        return ms;
+    }
+    return is_repeated || ms <= previous_ms ? previous_ms + 1 : ms;
 }
 
 static bool other_is_large(const struct upload *u)
@@ -343,7 +346,7 @@ static bool on_granted(struct copy_request *request)
                                           .pages = at->pages,
                                           .first = u->file.first,
                                           .last = point,
-                                          .time_ms = time_of_file(t),
+                                          .time_ms = time_of_file(t, point),
                                           .node = at->checksum};
     choose_pages(u);
     task_start(&u->task, run_spool, on_spooled);

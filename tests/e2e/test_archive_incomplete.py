@@ -81,3 +81,27 @@ class Incomplete(RecoveryCase):
                 cluster = self.site(1, *flags, archives=False)
                 self.assert_warns(cluster[1], f"{history.name} of a.db has no files")
                 cluster.stop()
+
+
+class ReplacedFile(RecoveryCase):
+    """A node that has restarted no longer knows the time of the last commit."""
+
+    def setUp(self):
+        super().setUp()
+        cluster = self.site(1)
+        self.node = cluster[1]
+        self.times = {text: self.write(self.node, text[-1]) for text in ("a", "ab")}
+        cluster.stop()
+        self.start_site(cluster)
+        self.flush(self.node, "a.db")
+
+    def newest_files(self):
+        last = self.archived(self.node, "a.db") + 1
+        return list(pathlib.Path(self.url).rglob(f"*-{last:016x}.ltx"))
+
+    def test_a_state_keeps_its_time_when_it_is_archived_again(self):
+        (newest,) = self.newest_files()
+        newest.unlink()
+        self.assertTrue(marmot.eventually(self.newest_files))
+        for text, time in self.times.items():
+            self.assertEqual(self.text("-at", time), text)
