@@ -553,7 +553,7 @@ class Trouble(RecoveryCase):
         self.write(node, "a")
         (mark,) = pathlib.Path(self.url).glob("@writer-*.json")
         node.stop()
-        slow = ["strace", "-Df", "-o", "/dev/null", "-P", mark]
+        slow = ["strace", "-Df", "-o", "/dev/null", "-P", f"./{mark.name}"]
         slow += ["-e", "inject=/^open:delay_enter=30s"]
         node.start_command([*slow, *node.command("-db-dir", node.folder / "data")])
         node.wait_log("trap is set")
