@@ -102,7 +102,7 @@ static void decode_file(const char *text, char out[HISTORY_FILE_BYTES])
     out[len] = '\0';
 }
 
-static int decode(const json_t *about, struct history *out)
+int history_decode(const json_t *about, struct history *out)
 {
     const json_t *steps = json_object_get(about, "clock_steps");
     const char *ended = document_text(about, "ended");
@@ -163,7 +163,7 @@ int history_read_as(struct storage *s, const char *directory, const char *file,
 
     snprintf(key, sizeof key, "%s%s", directory, file);
     rv = document_read(s, key, &about);
-    if (rv == 0 && decode(about, out) != 0) {
+    if (rv == 0 && history_decode(about, out) != 0) {
         rv = storage_fail(s, ERR_CORRUPT, "%s/%s is corrupt", s->url, key);
     }
     json_decref(about);
@@ -175,11 +175,10 @@ int history_write(struct storage *s, const struct history *h)
     return history_write_as(s, "about.json", h);
 }
 
-int history_write_as(struct storage *s, const char *file,
-                     const struct history *h)
+json_t *history_encode(const struct history *h)
 {
     char began[TIMESTAMP_BYTES], ended[TIMESTAMP_BYTES];
-    char key[STORAGE_KEY_BYTES], path[3 * HISTORY_FILE_BYTES];
+    char path[3 * HISTORY_FILE_BYTES];
     json_t *about, *steps = json_array();
 
     encode_file(h->file, path);
@@ -211,8 +210,16 @@ int history_write_as(struct storage *s, const char *file,
     }
     json_object_set_new(about, "clock_steps", steps);
     json_object_set_new(about, "origin", history_origin_encode(&h->origin));
+    return about;
+}
+
+int history_write_as(struct storage *s, const char *file,
+                     const struct history *h)
+{
+    char key[STORAGE_KEY_BYTES];
+
     snprintf(key, sizeof key, "%s/%s/%s", h->name, h->id, file);
-    return document_write(s, key, about);
+    return document_write(s, key, history_encode(h));
 }
 
 /* ---- listing ------------------------------------------------------------- */

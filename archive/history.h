@@ -99,6 +99,11 @@ void history_directory(const struct history *h,
 int history_read(struct storage *s, const char *directory, struct history *out);
 int history_write(struct storage *s, const struct history *h);
 
+/* These convert the content of about.json. The encoder returns NULL if memory
+ * runs out, and the decoder returns 0 or ERR_CORRUPT. */
+json_t *history_encode(const struct history *h);
+int history_decode(const json_t *about, struct history *out);
+
 /* These two use `file` instead of about.json. */
 int history_read_as(struct storage *s, const char *directory, const char *file,
                     struct history *out);

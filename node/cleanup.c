@@ -18,6 +18,7 @@
 #include "base/log.h"
 #include "base/probe.h"
 #include "base/sidecar.h"
+#include "node/archive/ending_file.h"
 #include "node/archive/used_names.h"
 #include "node/catalog/attached_list.h"
 #include "node/copy/enrollment_record.h"
@@ -420,6 +421,7 @@ static void remove_store(struct options *o)
     (void)member_record_each(o->raft_path, forget_member, o);
     enrollment_record_remove_all(o->raft_path);
     used_names_clear(o->raft_path);
+    ending_files_clear(o->raft_path);
     for (unsigned i = 0; i < sizeof files / sizeof files[0]; i++) {
         snprintf(path, sizeof path, "%s/%s", o->raft_path, files[i]);
         unlink(path);

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/err.h"
 #include "base/log.h"
 #include "node/archive/internal.h"
 
@@ -96,6 +97,7 @@ int archiver_start(struct node *n, char *why, size_t size)
     const struct archive_options *o = &n->options->archive;
     char reason[STORAGE_WHY_BYTES];
     struct archiver *a;
+    int rv;
 
     if (o->url[0] == '\0' && !o->restore) {
         return 0;
@@ -135,6 +137,12 @@ int archiver_start(struct node *n, char *why, size_t size)
         return 0;
     }
     memcpy(a->url, a->upkeep.task.storage->url, sizeof a->url);
+    rv = endings_load(a);
+    if (rv != 0) {
+        snprintf(why, size, "cannot list %s: %s", n->options->raft_path,
+                 err_str(rv));
+        return rv;
+    }
     /* With -archive-restore, a missing directory must not read as empty. */
     if (!storage_is_bucket(a->upkeep.task.storage) &&
         !auto_restore_reads_own_archive(a)) {
@@ -161,7 +169,7 @@ static bool has_work(const struct archiver *a)
             return true;
         }
     }
-    return upkeep_is_ending(a, NULL) || watch_is_draining(a) ||
+    return endings_pending(a, NULL) || watch_is_draining(a) ||
            audit_is_draining(a) ||
            (first != NULL &&
             LIST_ENTRY(first, struct tracked, queue_link)->due_us == 0);
@@ -247,11 +255,12 @@ static bool await_last_commits(struct archiver *a)
             tracked_hurry(a, t);
         }
     }
-    waits = missing != NULL || watch_is_draining(a) || audit_is_draining(a);
+    waits = missing != NULL || endings_pending(a, NULL) ||
+            watch_is_draining(a) || audit_is_draining(a);
     if (waits && now >= a->drain_us + EXEC_DRAIN_US) {
         log_error("archive_incomplete",
-                  "db=%s why=\"the archive may lack commits of one or more "
-                  "databases. Keep this node's volume, start it again with the "
+                  "db=%s why=\"the archive may lack commits, drops or "
+                  "renames. Keep this node's volume, start it again with the "
                   "archive available, and run marmot verify -archive\"",
                   missing != NULL ? missing->db->name : "-");
         a->node->exit_status = 1;
@@ -261,14 +270,14 @@ static bool await_last_commits(struct archiver *a)
     return waits;
 }
 
-/* Commits can be uploaded after a restart, but drops and renames are forgotten.
- * The stop therefore waits while they are being recorded. */
+/* Another node can upload the commits, but may have missed a drop or a rename.
+ * The stop therefore waits while those are being recorded. */
 static uint64_t drain_deadline_us(const struct archiver *a)
 {
     uint64_t recorded_us = a->upkeep.recorded_us,
              latest_us = a->drain_us + EXEC_DRAIN_US;
 
-    if (!upkeep_is_ending(a, NULL) || recorded_us < a->drain_us) {
+    if (!endings_pending(a, NULL) || recorded_us < a->drain_us) {
         return a->drain_us + DRAIN_US;
     }
     return recorded_us + DRAIN_US < latest_us ? recorded_us + DRAIN_US
@@ -299,10 +308,11 @@ bool archiver_drain(struct node *n)
         archiver_wake_at(a, drain_deadline_us(a));
         return false;
     }
-    if (upkeep_is_ending(a, NULL)) {
+    if (endings_pending(a, NULL)) {
         log_warn("archive_upkeep_failed",
                  "why=\"the node stops before it has archived a drop or a "
-                 "rename. Unless another node does that, a restore will bring "
+                 "rename. Until it restarts or another node does that, a "
+                 "restore will bring "
                  "the old name back. Check with marmot history\"");
     }
     if (n->groups != NULL) {

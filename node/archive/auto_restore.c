@@ -616,7 +616,7 @@ static void begin_database(struct auto_restore *r, struct tracked *t)
 
     if (!is_undecided(a, db)) {
         become(a, t, AUTO_RESTORE_UNCHECKED);
-    } else if (upkeep_is_ending(a, db->name) || was_used(a->node, db->name)) {
+    } else if (endings_pending(a, db->name) || was_used(a->node, db->name)) {
         /* This node has seen a database lose this name. */
         become(a, t, AUTO_RESTORE_ABSENT);
         db_wake(db);

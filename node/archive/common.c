@@ -1,4 +1,6 @@
-/* The archiver's timer, and its record of failures. */
+/* The archiver's timer, its record of failures, and the description of a
+ * history. */
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -6,6 +8,7 @@
 
 #include "base/log.h"
 #include "node/archive/internal.h"
+#include "node/directory/location.h"
 
 #define FIRST_PAUSE_US 250000u
 #define PAUSE_DOUBLINGS_MAX 6u
@@ -103,5 +106,27 @@ void archiver_notice(struct archiver *a, enum archive_notice kind,
     log_warn(events[kind], "db=%s why=\"%s\"", db, text);
     if (a->notices[kind] == NULL) {
         (void)archiver_set_text(&a->notices[kind], text);
+    }
+}
+
+void tracked_describe(const struct archiver *a, const struct tracked *t,
+                      struct history *out)
+{
+    const char *file = location_relative(a->node, t->db->path);
+    struct uuid cluster = groups_cluster(a->node->groups);
+
+    *out = (struct history){.began_ms = t->began_ms};
+    snprintf(out->name, sizeof out->name, "%s", t->name);
+    snprintf(out->id, sizeof out->id, "%016" PRIx64,
+             history_branch_id(t->base, t->branch));
+    snprintf(out->old_name, sizeof out->old_name, "%s",
+             t->old_name != NULL ? t->old_name : "");
+    uuid_text(&cluster, out->cluster);
+    if (t->db->m != NULL) {
+        out->access = t->db->m->access;
+    }
+    if (file != NULL) {
+        snprintf(out->file, sizeof out->file, "%.*s", HISTORY_FILE_BYTES - 1,
+                 file);
     }
 }

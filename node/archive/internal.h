@@ -1,11 +1,12 @@
 /* The archiver's state, for the files of this directory.
  *
  *   archiver.c  start, stop, and the tick that begins all work
- *   common.c    the timer, failures and warnings
+ *   common.c    the timer, failures, warnings, and the description of a history
  *   tracked.c   one database: its stamps, its history, and when it is due
  *   peers.c     MESSAGE_ARCHIVED, and which node archives a database
  *   upload.c    one database's turn: survey, read, upload
  *   upkeep.c    pruning, and the ends of histories
+ *   endings.c   the drops and renames that wait for upkeep.c
  *   watch.c     other clusters and clones that write to the prefix
  *   audit.c     the newest files of idle databases
  *   auto_restore.c    -archive-restore
@@ -162,6 +163,7 @@ struct upkeep {
     struct task task;
     struct list endings, chores; /* Endings come first. */
     struct chore *running;
+    uint64_t last_ending; /* It is the highest number of an ending's file. */
     /* These are the results of a sweep. */
     struct buf ended;
     struct other_writers found;
@@ -282,12 +284,12 @@ void archiver_notice(struct archiver *a, enum archive_notice kind,
     __attribute__((format(printf, 4, 5)));
 /* Files are kept for -archive-keep and this much longer. */
 int64_t archiver_grace_ms(const struct archiver *a);
+void tracked_describe(const struct archiver *a, const struct tracked *t,
+                      struct history *out);
 
 /* ---- tracked.c ---- */
 
 void tracked_free(struct archiver *a, struct tracked *t);
-void tracked_describe(const struct archiver *a, const struct tracked *t,
-                      struct history *out);
 /* Leaves the history, and any upload to it, for a later branch. */
 void tracked_set_branch(struct archiver *a, struct tracked *t, uint8_t branch);
 /* Returns true if the archive may lack transactions of the database. */
@@ -336,16 +338,28 @@ void upkeep_reclaim(struct archiver *a);
 /* Checks now and then that this node sees the file that a peer has reported. */
 void upkeep_confirm(struct archiver *a, const struct tracked *t);
 void upkeep_create_directory(struct archiver *a);
+void upkeep_dispatch(struct archiver *a);
+
+/* ---- endings.c ---- */
+
+/* Queues the endings that an earlier process left. Returns 0 or -errno. */
+int endings_load(struct archiver *a);
 /* `new_name` is NULL if the database was dropped. */
-void upkeep_end(struct archiver *a, struct tracked *t, const char *new_name);
+void endings_add(struct archiver *a, struct tracked *t, const char *new_name);
 /* After a rename back, a pending ending would end the history that is in use.
- * This sets it aside. The next upload or upkeep_end() records it. */
-void upkeep_suspend_end(struct archiver *a, struct tracked *t);
-struct undone_rename upkeep_undone_rename(const struct tracked *t);
+ * This sets it aside. The next upload or endings_add() records it. */
+void endings_suspend(struct archiver *a, struct tracked *t);
+void endings_release_suspended(struct archiver *a, struct tracked *t);
+/* Returns the pending ending by which the database got its name before the
+ * node's restart, or NULL. */
+const struct history *endings_saved_rename(const struct archiver *a,
+                                           const struct tracked *t);
+struct undone_rename endings_undone_rename(const struct tracked *t);
 /* Returns true if an ending for that name, or for any if it is NULL, has not
  * been stored yet. */
-bool upkeep_is_ending(const struct archiver *a, const char *name);
-void upkeep_dispatch(struct archiver *a);
+bool endings_pending(const struct archiver *a, const char *name);
+/* Removes and returns the first ending that can be recorded now, or NULL. */
+struct chore *endings_take(struct archiver *a);
 
 /* ---- audit.c ---- */
 

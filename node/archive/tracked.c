@@ -20,7 +20,6 @@
 #include "node/archive/internal.h"
 #include "node/archive/pending_name.h"
 #include "node/core/history.h"
-#include "node/directory/location.h"
 
 /* Peers get this long to report before this node lists the storage itself. */
 #define SETTLE_US 1000000u
@@ -228,34 +227,13 @@ void tracked_advanced(struct archiver *a, struct tracked *t, uint64_t as_of_us)
     archiver_succeeded(a, t);
 }
 
-void tracked_describe(const struct archiver *a, const struct tracked *t,
-                      struct history *out)
-{
-    const char *file = location_relative(a->node, t->db->path);
-    struct uuid cluster = groups_cluster(a->node->groups);
-
-    *out = (struct history){.began_ms = t->began_ms};
-    snprintf(out->name, sizeof out->name, "%s", t->name);
-    snprintf(out->id, sizeof out->id, "%016" PRIx64,
-             history_branch_id(t->base, t->branch));
-    snprintf(out->old_name, sizeof out->old_name, "%s",
-             t->old_name != NULL ? t->old_name : "");
-    uuid_text(&cluster, out->cluster);
-    if (t->db->m != NULL) {
-        out->access = t->db->m->access;
-    }
-    if (file != NULL) {
-        snprintf(out->file, sizeof out->file, "%.*s", HISTORY_FILE_BYTES - 1,
-                 file);
-    }
-}
-
 /* The log has been replayed, so the database's name is current. */
 static void begin_history(struct archiver *a, struct tracked *t)
 {
     const struct machine_db *m = t->db->m;
     struct uuid cluster = groups_cluster(a->node->groups);
     const char *raft_path = a->node->options->raft_path;
+    const struct history *renamed;
     int rv;
 
     if (uuid_is_none(&cluster)) {
@@ -282,8 +260,13 @@ static void begin_history(struct archiver *a, struct tracked *t)
         m->name, strlen(m->name),
         XXH3_64bits_withSeed(a->url, strlen(a->url), t->base));
     t->began_ms = timestamp_now();
+    renamed = t->old_name == NULL ? endings_saved_rename(a, t) : NULL;
+    if (renamed != NULL) {
+        (void)archiver_set_text(&t->old_name, renamed->name);
+        t->began_ms = renamed->ended_ms;
+    }
     t->ready_point = m->position.txid + 1;
-    upkeep_suspend_end(a, t);
+    endings_suspend(a, t);
 }
 
 void tracked_set_branch(struct archiver *a, struct tracked *t, uint8_t branch)
@@ -329,8 +312,7 @@ static void leave_history(struct archiver *a, struct tracked *t)
     archiver_succeeded(a, t);
     free(t->name);
     t->name = NULL;
-    free(t->suspended_end);
-    t->suspended_end = NULL;
+    endings_release_suspended(a, t);
     t->known = t->from_peer = t->wants_full = t->wants_listing = false;
     t->progress = (struct archive_progress){0};
     t->clone_check = CLONE_CHECK_NONE;
@@ -340,7 +322,7 @@ static void leave_history(struct archiver *a, struct tracked *t)
 static void end_history(struct archiver *a, struct tracked *t,
                         const char *new_name)
 {
-    upkeep_end(a, t, new_name);
+    endings_add(a, t, new_name);
     (void)archiver_set_text(&t->old_name, new_name != NULL ? t->name : NULL);
     leave_history(a, t);
 }

@@ -12,7 +12,7 @@
 #include "archive/timestamp.h"
 #include "base/err.h"
 #include "base/log.h"
-#include "base/out_of_memory.h"
+#include "node/archive/chore.h"
 #include "node/archive/internal.h"
 #include "node/core/catalog.h"
 
@@ -21,41 +21,12 @@
 #define RETRY_US 5000000u
 #define DRAIN_RETRY_US 200000u
 #define RECLAIM_EVERY_MS 3600000u
-/* A replaced database waits this long for its successor to be enrolled, and
- * this long for its successor's first upload. */
-#define ENROLLMENT_US 10000000u
-#define FIRST_UPLOAD_US 3600000000u
 #define POLL_US 100000u
 #define CONFIRM_EVERY_US 60000000u
-
-enum chore_kind {
-    CHORE_END,
-    CHORE_PRUNE,
-    CHORE_SWEEP,
-    CHORE_CONFIRM,
-    CHORE_CREATE_DIRECTORY
-};
-
-struct chore {
-    struct list link;
-    enum chore_kind kind;
-    struct history history; /* A sweep uses only its cluster. */
-    struct uuid db;         /* The history of this database ends. */
-    /* This file is to be confirmed, or the history ends at this point. */
-    struct archive_progress progress;
-    uint64_t ended_us;
-    bool made_anew; /* Another database is about to take the name. */
-    bool resumed;   /* A later ending of the same history follows this one. */
-};
 
 static struct archiver *archiver_of(struct task *task)
 {
     return LIST_ENTRY(task, struct archiver, upkeep.task);
-}
-
-static struct chore *chore_of(const struct list *link)
-{
-    return LIST_ENTRY(link, struct chore, link);
 }
 
 /* Returns the time after `ms`, or after -archive-keep if that is shorter. */
@@ -86,35 +57,14 @@ void upkeep_close(struct archiver *a)
 
 /* ---- the queue ----------------------------------------------------------- */
 
-static struct chore *new_chore(void)
-{
-    struct chore *c = calloc(1, sizeof *c);
-
-    if (c == NULL) {
-        out_of_memory(sizeof *c);
-    }
-    return c;
-}
-
-static struct chore *add_chore(struct archiver *a, enum chore_kind kind)
-{
-    struct chore *c = new_chore();
-
-    c->kind = kind;
-    list_push(kind == CHORE_END ? &a->upkeep.endings : &a->upkeep.chores,
-              &c->link);
-    archiver_wake_at(a, 0);
-    return c;
-}
-
 void upkeep_create_directory(struct archiver *a)
 {
-    (void)add_chore(a, CHORE_CREATE_DIRECTORY);
+    (void)chore_add(a, CHORE_CREATE_DIRECTORY);
 }
 
 void upkeep_prune(struct archiver *a, const struct history *h)
 {
-    add_chore(a, CHORE_PRUNE)->history = *h;
+    chore_add(a, CHORE_PRUNE)->history = *h;
 }
 
 void upkeep_reclaim(struct archiver *a)
@@ -129,7 +79,7 @@ void upkeep_reclaim(struct archiver *a)
     for_each_database (db, a->node) {
         const struct tracked *t = db->archive;
         if (t != NULL && t->name != NULL && t->doubt_us == 0) {
-            tracked_describe(a, t, &add_chore(a, CHORE_PRUNE)->history);
+            tracked_describe(a, t, &chore_add(a, CHORE_PRUNE)->history);
         }
     }
 }
@@ -140,104 +90,11 @@ void upkeep_confirm(struct archiver *a, const struct tracked *t)
 
     if (t->progress.point != 0 && archiver_now_us(a) >= k->confirm_us &&
         !storage_is_bucket(k->task.storage)) {
-        struct chore *c = add_chore(a, CHORE_CONFIRM);
+        struct chore *c = chore_add(a, CHORE_CONFIRM);
         tracked_describe(a, t, &c->history);
         c->progress = t->progress;
         k->confirm_us = UINT64_MAX;
     }
-}
-
-static bool has_unrecorded_end(const struct tracked *t)
-{
-    return t->suspended_end != NULL && !t->known;
-}
-
-void upkeep_end(struct archiver *a, struct tracked *t, const char *new_name)
-{
-    struct upkeep *k = &a->upkeep;
-    struct chore *c = add_chore(a, CHORE_END);
-    struct history *h = &c->history;
-
-    if (has_unrecorded_end(t)) {
-        t->suspended_end->resumed = true;
-        list_push_front(&k->endings, &t->suspended_end->link);
-        t->suspended_end = NULL;
-    }
-    tracked_describe(a, t, h);
-    c->db = t->db->m->uuid;
-    c->progress.point = t->db->m->position.txid + 1;
-    c->ended_us = archiver_now_us(a);
-    c->made_anew = t->db->m->made_anew;
-    h->ended_ms = timestamp_now();
-    snprintf(h->why, sizeof h->why, "%s",
-             new_name != NULL ? "renamed" : "dropped");
-    snprintf(h->new_name, sizeof h->new_name, "%s",
-             new_name != NULL ? new_name : "");
-    if (k->running != NULL && k->running->kind == CHORE_SWEEP) {
-        k->sweep_us = 0; /* The sweep yields, and continues afterwards. */
-        atomic_store(&k->task.cancelled, true);
-    }
-}
-
-/* `name` and `id` may be NULL to match any. */
-static bool is_ending(const struct chore *c, const char *name, const char *id)
-{
-    return c != NULL && c->kind == CHORE_END &&
-           (name == NULL || strcmp(c->history.name, name) == 0) &&
-           (id == NULL || strcmp(c->history.id, id) == 0);
-}
-
-static struct chore *find_ending(const struct upkeep *k, const char *name,
-                                 const char *id)
-{
-    for (const struct list *l = k->endings.next; l != &k->endings;
-         l = l->next) {
-        if (is_ending(chore_of(l), name, id)) {
-            return chore_of(l);
-        }
-    }
-    return NULL;
-}
-
-void upkeep_suspend_end(struct archiver *a, struct tracked *t)
-{
-    struct upkeep *k = &a->upkeep;
-    struct history h;
-    struct chore *c;
-
-    tracked_describe(a, t, &h);
-    if (is_ending(k->running, h.name, h.id)) {
-        atomic_store(&k->task.cancelled, true);
-        t->suspended_end = new_chore();
-        *t->suspended_end = *k->running;
-    }
-    /* The earliest ending belongs to the period that the archive has. */
-    while ((c = find_ending(k, h.name, h.id)) != NULL) {
-        list_remove(&c->link);
-        if (t->suspended_end == NULL) {
-            t->suspended_end = c;
-        } else {
-            free(c);
-        }
-    }
-}
-
-struct undone_rename upkeep_undone_rename(const struct tracked *t)
-{
-    struct undone_rename undone = {0};
-
-    if (has_unrecorded_end(t)) {
-        const struct history *h = &t->suspended_end->history;
-        undone.time_ms = h->ended_ms;
-        memcpy(undone.new_name, h->new_name, sizeof undone.new_name);
-    }
-    return undone;
-}
-
-bool upkeep_is_ending(const struct archiver *a, const char *name)
-{
-    return is_ending(a->upkeep.running, name, NULL) ||
-           find_ending(&a->upkeep, name, NULL) != NULL;
 }
 
 /* ---- the work ------------------------------------------------------------ */
@@ -254,7 +111,7 @@ static int end_own_history(struct storage *s, const struct chore *c,
     int rv;
 
     history_directory(&c->history, directory);
-    if (c->resumed) {
+    if (c->resumed || c->loaded) {
         struct history stored;
         /* A peer may have recorded it, and begun the next period. */
         rv = history_read(s, directory, &stored);
@@ -395,8 +252,10 @@ static void on_chore_done(struct task *task)
         (c->resumed ? list_push_front : list_push)(&k->endings, &c->link);
         k->failed_us = archiver_now_us(a);
         return;
+    } else if (task->rv != 0) {
+        c->file = 0; /* The next process repeats a cancelled ending. */
     }
-    free(c);
+    chore_finish(a, c);
 }
 
 static bool is_lowest(const struct archiver *a)
@@ -420,28 +279,8 @@ static bool has_abandoned_upload(const struct archiver *a)
     return false;
 }
 
-/* A replaced database stays current in the archive until its successor has a
- * file there. A recovery would otherwise restore neither of them. */
-static bool awaits_successor(const struct archiver *a, const struct chore *c)
-{
-    const struct machine_db *m = catalog_lookup(a->node, c->history.name);
-    const struct database *db = m != NULL ? m->local : NULL;
-    const struct tracked *t = db != NULL ? db->archive : NULL;
-    uint64_t waited_us = archiver_now_us(a) - c->ended_us;
-
-    if (c->history.new_name[0] != '\0' || waited_us >= FIRST_UPLOAD_US) {
-        return false;
-    }
-    if (t == NULL || m->pages == 0) {
-        return (m != NULL || c->made_anew) && waited_us < ENROLLMENT_US &&
-               a->drain_us == 0;
-    }
-    return t->name == NULL || strcmp(t->name, m->name) != 0 ||
-           t->progress.point < t->ready_point;
-}
-
-/* The endings are only in memory, so a stop must not wait out the backoff. Nor
- * may they stay behind the uploads after an outage. */
+/* A stopping node may never return, so it must not wait out the backoff. Nor
+ * may the endings stay behind the uploads after an outage. */
 static bool may_try_ending(const struct archiver *a)
 {
     uint64_t failed_us = a->upkeep.failed_us;
@@ -449,20 +288,6 @@ static bool may_try_ending(const struct archiver *a)
     return failed_us <= a->succeeded_us ||
            archiver_now_us(a) - failed_us >=
                (a->drain_us != 0 ? DRAIN_RETRY_US : RETRY_US);
-}
-
-/* Removes and returns the first ending that can be recorded now, or NULL. */
-static struct chore *take_ending(struct archiver *a)
-{
-    struct upkeep *k = &a->upkeep;
-
-    for (struct list *l = k->endings.next; l != &k->endings; l = l->next) {
-        if (!awaits_successor(a, chore_of(l))) {
-            list_remove(l);
-            return chore_of(l);
-        }
-    }
-    return NULL;
 }
 
 void upkeep_dispatch(struct archiver *a)
@@ -479,10 +304,10 @@ void upkeep_dispatch(struct archiver *a)
         k->sweep_us = after_at_most(a, SWEEP_EVERY_MS);
         if (is_lowest(a) && !uuid_is_none(&cluster) &&
             a->node->env.quorum_fresh(a->node, 0)) {
-            uuid_text(&cluster, add_chore(a, CHORE_SWEEP)->history.cluster);
+            uuid_text(&cluster, chore_add(a, CHORE_SWEEP)->history.cluster);
         }
     }
-    k->running = may_try_ending(a) ? take_ending(a) : NULL;
+    k->running = may_try_ending(a) ? endings_take(a) : NULL;
     if (k->running == NULL && !list_empty(&k->chores)) {
         k->running = chore_of(list_pop(&k->chores));
     }

@@ -586,7 +586,7 @@ void upload_begin(struct upload *u, struct tracked *t, bool quiet)
         .raft_path = a->node->options->raft_path,
         .db = t->uuid,
         .progress = t->progress,
-        .undone = upkeep_undone_rename(t),
+        .undone = endings_undone_rename(t),
         .listed = !t->known || t->wants_listing || t->progress.point == 0 ||
                   t->wants_full,
         .confirms = t->from_peer || !storage_is_bucket(u->task.storage)};

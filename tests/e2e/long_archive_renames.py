@@ -3,7 +3,7 @@
 import pathlib
 
 import drill
-from test_archive_renames import BurstCase, RenameCase
+from test_archive_renames import BurstCase, RenameCase, RestartCase
 
 from archive import Minio
 
@@ -16,7 +16,7 @@ class Bursts(BurstCase):
     """Each seed is one test."""
 
 
-class BurstsDuringOutages(BurstCase):
+class OutageCase(RestartCase):
     def recover(self, size=1):
         """With -archive-restore, a new name would wait for the archive."""
         super().recover(size)
@@ -26,9 +26,31 @@ class BurstsDuringOutages(BurstCase):
         for name in self.values:
             self.flush(self.node, name)
 
+
+class BurstsDuringOutages(OutageCase):
     def burst(self, chance):
         with self.without(pathlib.Path(self.url)):
             super().burst(chance)
+
+
+class CrashesDuringOutages(OutageCase):
+    def burst(self, chance):
+        with self.outage():
+            super().burst(chance)
+            self.crash()
+
+
+class Exec(RestartCase):
+    def test_the_exit_status_reports_a_drop_that_is_not_archived(self):
+        self.nodes.stop()
+        self.nodes.flags += ["-exec", "sleep 600"]
+        self.start_site(self.nodes)
+        self.append("other.db")
+        pathlib.Path(self.url, "@ended").touch()  # Only endings fail.
+        self.command("drop", "other.db", "-yes", node=self.node)
+        self.node.process.terminate()
+        self.assertEqual(self.node.wait_exit(60), 1)
+        self.assertIn("archive_incomplete", self.node.log())
 
 
 class BurstsInABucket(BurstCase):
@@ -37,6 +59,7 @@ class BurstsInABucket(BurstCase):
 
 
 drill.add_seeds(BurstsDuringOutages, range(20))
+drill.add_seeds(CrashesDuringOutages, range(20))
 drill.add_seeds(BurstsInABucket, range(5))
 drill.add_seeds(Bursts, range(50))
 drill.add_seeds(Generated, range(100))

@@ -400,6 +400,109 @@ class StopDuringOutage(RenameCase):
         self.assertIn(warning, self.node.log())
 
 
+class RestartCase(BurstCase):
+    @contextlib.contextmanager
+    def outage(self):
+        """A starting node would create a missing directory, so a file replaces it."""
+        archive = pathlib.Path(self.url)
+        with self.without(archive):
+            archive.touch()
+            yield
+            archive.unlink()
+
+    def crash(self):
+        for node in self.nodes.nodes:
+            node.kill()
+        self.start_site(self.nodes)
+        for name, values in self.values.items():
+            self.assert_values(self.node, name, values)
+
+
+class RestartDuringOutage(RestartCase):
+    def saved(self):
+        return [p for node in self.nodes.nodes for p in node.raft.glob("*.ending")]
+
+    def assert_archived(self):
+        for name in self.values:
+            self.flush(self.node, name)
+        self.note_moment()
+        self.nodes.stop()
+        self.assert_exact()
+        self.assertEqual(self.saved(), [])
+
+    def drop_and_stop(self):
+        self.append("a.db")
+        with self.outage():
+            self.command("drop", "a.db", "-yes", node=self.node)
+            del self.values["a.db"]
+            self.node.stop()
+
+    def test_a_drop_survives_a_stop(self):
+        self.drop_and_stop()
+        self.start_site(self.nodes)
+        self.assert_archived()
+
+    def test_renames_survive_crashes(self):
+        self.append("a.db")
+        self.append("c.db")
+        with self.outage():
+            for old, new in ("a.db", "b.db"), ("b.db", "c.db"):
+                self.move_file(old, new)
+                self.crash()
+        self.assert_archived()
+
+    def test_a_rename_back_survives_a_crash(self):
+        self.append("a.db")
+        with self.outage():
+            for old, new in THERE_AND_BACK:
+                self.move_file(old, new)
+            self.crash()
+        self.assert_archived()
+
+    def test_a_returning_node_does_not_repeat_a_rename_that_was_undone(self):
+        self.recover(3)
+        self.append("a.db")
+        absent = self.nodes[3]
+        self.flush(absent, "a.db")
+        with self.outage():
+            self.move_file("a.db", "b.db")
+            self.assertBecomes(lambda: len(self.saved()), 3)
+            absent.kill()
+        self.append("b.db")
+        self.move("b.db", "a.db")
+        absent.start("-db-dir", absent.folder / "data").wait_ready()
+        self.assert_values(absent, "a.db", self.values["a.db"])
+        self.flush(absent, "a.db")
+        self.assert_archived()
+
+    def test_cleanup_removes_the_records(self):
+        self.drop_and_stop()
+        self.assertEqual(len(self.saved()), 1)
+        self.node.start("-db-dir", self.node.folder / "data", "-cleanup")
+        self.assertEqual(self.node.wait_exit(), 0)
+        self.assertEqual(self.saved(), [])
+
+    def test_a_corrupt_record_is_reported_and_kept(self):
+        self.drop_and_stop()
+        (record,) = self.saved()
+        record.write_text("{")
+        self.start_site(self.nodes)
+        self.node.wait_log(f"archive_upkeep_failed .*cannot read {record}")
+        self.drop("other.db")
+        self.assertEqual(record.read_text(), "{")
+
+    def test_a_cluster_with_a_new_id_only_warns(self):
+        self.drop_and_stop()
+        (record,) = self.saved()
+        ending = json.loads(record.read_text())
+        ending["about"]["cluster"] = ending["uuid"]
+        record.write_text(json.dumps(ending))
+        self.start_site(self.nodes)
+        self.node.wait_log("a.db was dropped before this cluster got its new id")
+        self.node.stop()
+        self.assertFalse(pathlib.Path(self.url, "@ended").exists())
+
+
 class ManyRenames(RenameCase):
     def test_restores_follow_every_rename(self):
         self.write_and_move(*[(f"{n}.db", f"{n + 1}.db") for n in range(20)])
