@@ -156,19 +156,37 @@ void endings_release_suspended(struct archiver *a, struct tracked *t)
     t->suspended_end = NULL;
 }
 
-const struct history *endings_saved_rename(const struct archiver *a,
-                                           const struct tracked *t)
+static void recall_rename(struct tracked *t, const struct chore *c)
+{
+    (void)archiver_set_text(&t->old_name, c->history.name);
+    t->began_ms = c->history.ended_ms;
+    if (t->ready_point == c->progress.point) {
+        t->changed_ms = c->history.ended_ms;
+    }
+}
+
+void endings_recall(const struct archiver *a, struct tracked *t)
 {
     const struct list *endings = &a->upkeep.endings;
+    const struct chore *predecessor = NULL;
 
     for (const struct list *l = endings->prev; l != endings; l = l->prev) {
         const struct chore *c = chore_of(l);
         if (c->loaded && uuid_equal(&c->db, &t->uuid) &&
             strcmp(c->history.new_name, t->name) == 0) {
-            return &c->history;
+            recall_rename(t, c);
+            return;
+        }
+        if (predecessor == NULL && is_ending(c, t->name, NULL)) {
+            predecessor = c;
         }
     }
-    return NULL;
+    /* The database may have had the name since then. A restore to that time
+     * must refuse, and not conclude that the name was vacant. */
+    if (predecessor != NULL && predecessor->loaded &&
+        !uuid_equal(&predecessor->db, &t->uuid) && t->db->m->pages != 0) {
+        t->began_ms = predecessor->history.ended_ms;
+    }
 }
 
 struct undone_rename endings_undone_rename(const struct tracked *t)
@@ -209,14 +227,19 @@ static bool awaits_successor(const struct archiver *a, const struct chore *c)
            t->progress.point < t->ready_point;
 }
 
-/* The database of a loaded ending may have been renamed back. The node knows
- * that when it has read the logs, and the database has begun its history. */
+static bool lacks_history(const struct database *db)
+{
+    return db != NULL && db->m != NULL &&
+           (db->archive == NULL || db->archive->name == NULL);
+}
+
+/* A loaded ending waits until the logs show whether it was undone. Its database
+ * and the present holder of the name also need it for endings_recall(). */
 static bool awaits_replay(const struct archiver *a, const struct chore *c)
 {
-    const struct database *db = catalog_find_uuid(a->node, &c->db);
-
     return !db_group_all_read(a->node) ||
-           (db != NULL && (db->archive == NULL || db->archive->name == NULL));
+           lacks_history(catalog_find_uuid(a->node, &c->db)) ||
+           lacks_history(catalog_find(a->node, c->history.name));
 }
 
 /* A loaded ending must not end a live history, or that of another cluster. */

@@ -350,10 +350,9 @@ void endings_add(struct archiver *a, struct tracked *t, const char *new_name);
  * This sets it aside. The next upload or endings_add() records it. */
 void endings_suspend(struct archiver *a, struct tracked *t);
 void endings_release_suspended(struct archiver *a, struct tracked *t);
-/* Returns the pending ending by which the database got its name before the
- * node's restart, or NULL. */
-const struct history *endings_saved_rename(const struct archiver *a,
-                                           const struct tracked *t);
+/* Takes the old name and the times of a beginning history from the endings that
+ * an earlier process left. */
+void endings_recall(const struct archiver *a, struct tracked *t);
 struct undone_rename endings_undone_rename(const struct tracked *t);
 /* Returns true if an ending for that name, or for any if it is NULL, has not
  * been stored yet. */

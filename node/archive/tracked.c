@@ -183,6 +183,9 @@ void tracked_review(struct archiver *a, struct tracked *t)
 {
     enum archive_offer offer = offer_of(t);
 
+    if (t->known) {
+        endings_release_suspended(a, t);
+    }
     if (t->name == NULL) {
         return;
     }
@@ -233,7 +236,6 @@ static void begin_history(struct archiver *a, struct tracked *t)
     const struct machine_db *m = t->db->m;
     struct uuid cluster = groups_cluster(a->node->groups);
     const char *raft_path = a->node->options->raft_path;
-    const struct history *renamed;
     int rv;
 
     if (uuid_is_none(&cluster)) {
@@ -260,12 +262,10 @@ static void begin_history(struct archiver *a, struct tracked *t)
         m->name, strlen(m->name),
         XXH3_64bits_withSeed(a->url, strlen(a->url), t->base));
     t->began_ms = timestamp_now();
-    renamed = t->old_name == NULL ? endings_saved_rename(a, t) : NULL;
-    if (renamed != NULL) {
-        (void)archiver_set_text(&t->old_name, renamed->name);
-        t->began_ms = renamed->ended_ms;
-    }
     t->ready_point = m->position.txid + 1;
+    if (t->old_name == NULL) {
+        endings_recall(a, t);
+    }
     endings_suspend(a, t);
 }
 

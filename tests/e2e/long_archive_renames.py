@@ -33,11 +33,26 @@ class BurstsDuringOutages(OutageCase):
             super().burst(chance)
 
 
-class CrashesDuringOutages(OutageCase):
+class CrashCase(OutageCase):
     def burst(self, chance):
         with self.outage():
             super().burst(chance)
             self.crash()
+
+
+class CrashesDuringOutages(CrashCase):
+    def burst(self, chance):
+        self.assertBecomes(self.saved, [])
+        super().burst(chance)
+
+
+class CrashesWithABacklog(CrashCase):
+    """A name can be reused while its ending from an earlier burst is pending. The
+    crash loses the time of the reuse, so a restore to a time in between can refuse."""
+
+    def assert_exact(self):
+        self.assert_never_silently_wrong()
+        self.assertEqual(self.restore_all(max(self.moments)), self.values)
 
 
 class Exec(RestartCase):
@@ -60,6 +75,7 @@ class BurstsInABucket(BurstCase):
 
 drill.add_seeds(BurstsDuringOutages, range(20))
 drill.add_seeds(CrashesDuringOutages, range(20))
+drill.add_seeds(CrashesWithABacklog, range(20))
 drill.add_seeds(BurstsInABucket, range(5))
 drill.add_seeds(Bursts, range(50))
 drill.add_seeds(Generated, range(100))

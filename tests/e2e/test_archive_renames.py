@@ -410,6 +410,9 @@ class RestartCase(BurstCase):
             yield
             archive.unlink()
 
+    def saved(self):
+        return [p for node in self.nodes.nodes for p in node.raft.glob("*.ending")]
+
     def crash(self):
         for node in self.nodes.nodes:
             node.kill()
@@ -419,9 +422,6 @@ class RestartCase(BurstCase):
 
 
 class RestartDuringOutage(RestartCase):
-    def saved(self):
-        return [p for node in self.nodes.nodes for p in node.raft.glob("*.ending")]
-
     def assert_archived(self):
         for name in self.values:
             self.flush(self.node, name)
@@ -450,6 +450,31 @@ class RestartDuringOutage(RestartCase):
                 self.move_file(old, new)
                 self.crash()
         self.assert_archived()
+
+    def test_a_renamed_database_restores_to_a_time_before_the_crash(self):
+        with self.outage():
+            self.move_file("other.db", "a.db")
+            self.assert_values(self.node, "a.db", self.values["a.db"])
+            self.note_moment()
+            self.crash()
+        self.assert_archived()
+
+    def test_a_reused_name_is_not_omitted_at_a_time_before_the_crash(self):
+        self.append("a.db")
+        for vacate in (
+            lambda: self.command("drop", "a.db", "-yes", node=self.node),
+            lambda: self.move_file("a.db", "b.db"),
+        ):
+            with self.outage():
+                vacate()
+                self.values["a.db"] = next(self.letters)
+                self.add(self.node, "a.db", self.values["a.db"])
+                self.note_moment()
+                self.crash()
+            for name in self.values:
+                self.flush(self.node, name)
+            self.assertBecomes(self.saved, [])
+            self.assert_never_silently_wrong()
 
     def test_a_rename_back_survives_a_crash(self):
         self.append("a.db")
