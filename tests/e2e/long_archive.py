@@ -531,6 +531,8 @@ class Speed(Long):
 
 
 class ManyDatabases(Long):
+    alone = True  # Load from other tests causes elections, which add requests.
+
     def test_requests_when_idle_busy_and_after_a_failover(self):
         count, rate = size("DATABASES", 2000), size("RATE", 50)
         s3 = self.use_s3(relayed=True)
