@@ -41,6 +41,7 @@ class Servers(RecoveryCase):
         self.command("drop", "dropped.db", "-yes", node=cluster[1])
         cluster[1].wait_log("archive_pruned db=-")
         cluster.session(1, "data/a").sql(LARGE)
+        self.archived(cluster[1], "a.db", timeout=90)
         self.write(cluster[1], "a")
         self.command("verify", "-archive", node=cluster[1])
         self.assertNotRegex(cluster[1].log(), r"archive\w*_failed")
