@@ -40,6 +40,9 @@ struct selection {
     struct ltx_chain chain; /* The caller closes it. */
     bool had_begun;         /* The history had begun by the target's time. */
     bool had_ended;         /* Its name was dropped or renamed by then. */
+    /* The search began with this history, and left its database to follow the
+     * name; or "". */
+    char passed_over[HISTORY_ID_BYTES];
     /* This file has the state at that time. Its `last` is 0 if there is none.
      */
     struct ltx_file state;
@@ -54,6 +57,11 @@ int archive_select(struct selection *s, const char *name);
  * earlier name of the database if that has a later state for the target, and
  * fails if the state may be in a missing file. */
 int archive_follow_renames(struct selection *s);
+
+/* A restore of one database calls this instead of archive_follow_renames(). It
+ * prefers the database that archive_select() began with, if -history names it
+ * or if no database had `name` at the time. */
+int archive_follow_database(struct selection *s, const char *name);
 
 /* Asks the node to archive the database as it is now, with a full file if
  * `full` is set, and waits for that. Returns the node's answer (docs/PANE.md),

@@ -120,7 +120,8 @@ static int rebuild_beside(struct source *s, const char *beside, bool durable)
     rv = rebuild(&s->from.chain, &s->from.target, &sink, &s->result);
     progress_end(&o->progress);
     if (rv != 0) {
-        rv = cli_fail("%s. Nothing was changed", s->from.storage->why);
+        rv = cli_fail("%s: %s. Nothing was changed",
+                      s->name != NULL ? s->name : s->url, s->from.storage->why);
     } else if ((rv = flush(o)) != 0 || (durable && fsync(o->fd) != 0)) {
         rv = cli_fail("cannot write beside %s: %s. Nothing was changed", beside,
                       err_str(rv != 0 ? rv : -errno));
@@ -223,13 +224,14 @@ static int select_files(struct source *s)
 static int find_source(const struct call *c, struct source *s)
 {
     struct selection *from = &s->from;
-    char name[DB_NAME_MAX + 1];
-    int rv = s->name != NULL && db_name_valid(s->name)
-                 ? archive_select(from, s->name)
-                 : 0;
+    const char *name = s->name;
+    char in_url[DB_NAME_MAX + 1];
+    int rv =
+        name != NULL && db_name_valid(name) ? archive_select(from, name) : 0;
 
     if (rv == 0 && !from->has_histories) {
-        rv = archive_open_parent(c, &from->storage, name);
+        rv = archive_open_parent(c, &from->storage, in_url);
+        name = in_url;
         rv = rv == 0 ? archive_select(from, name) : rv;
     }
     if (rv != 0) {
@@ -239,7 +241,7 @@ static int find_source(const struct call *c, struct source *s)
         return cli_fail("%s has no history %s. `marmot history` lists them",
                         s->url, from->choice);
     }
-    return from->history.id[0] != '\0' ? archive_follow_renames(from)
+    return from->history.id[0] != '\0' ? archive_follow_database(from, name)
                                        : select_files(s);
 }
 

@@ -13,6 +13,11 @@
 /* Only a cycle of names has this many renames within one millisecond. */
 #define SIMULTANEOUS_RENAMES_MAX 16u
 
+static bool is_chosen_by_id(const struct selection *s, const char *id)
+{
+    return s->choice != NULL && strstr(s->choice, id) != NULL;
+}
+
 /* The history once had a file that ended at `txid`. Fails if the target may be
  * among the transactions whose files are missing. */
 static int check_end(struct selection *s, const struct history *h,
@@ -132,11 +137,15 @@ static int go_back(struct selection *s, const char *directory,
                    const struct histories *all, const struct history *h,
                    bool by_name)
 {
+    const struct history *start = h;
     uint64_t last_txid = UINT64_MAX;
     int rv = load(s, directory, h, last_txid);
 
     while (rv == 0 && needs_parent(s, h, histories_parent(all, h)) &&
            (by_name || was_recovered(all, h))) {
+        if (!was_recovered(all, h)) {
+            memcpy(s->passed_over, start->id, sizeof s->passed_over);
+        }
         last_txid = history_has_fork(h) ? h->origin.txid : UINT64_MAX;
         h = histories_parent(all, h);
         rv = load(s, directory, h, last_txid);
@@ -215,7 +224,7 @@ int archive_select(struct selection *s, const char *name)
     s->has_histories = all.count > 0;
     head = s->choice != NULL ? find_chosen(&all, s->choice) : NULL;
     s->is_chosen = head != NULL;
-    if (s->is_chosen && strstr(s->choice, head->id) == NULL) {
+    if (s->is_chosen && !is_chosen_by_id(s, head->id)) {
         rv = lineage_check_successors(s->storage, &all, head);
     }
     head = head != NULL ? head : histories_find(&all, s->live);
@@ -290,8 +299,7 @@ static int check_ended(struct selection *s, const struct selection *best)
     const struct history *h = &s->history;
 
     if (h->last_point <= best->state.last || h->last_point <= s->state.last ||
-        s->target.kind == REBUILD_TXID ||
-        (s->choice != NULL && strstr(s->choice, h->id) != NULL)) {
+        s->target.kind == REBUILD_TXID || is_chosen_by_id(s, h->id)) {
         return 0;
     }
     return check_end(s, h, h->last_point - 1);
@@ -327,4 +335,67 @@ int archive_follow_renames(struct selection *s)
         }
     }
     return rv == 0 ? 0 : cli_fail("%s", s->storage->why);
+}
+
+/* ---- one database -------------------------------------------------------- */
+
+/* Selects the database of history `id`, under the name that it had then. */
+static int select_database(struct selection *s, const char *name,
+                           const char *id)
+{
+    char directory[LTX_CHAIN_DIRECTORY_BYTES];
+    const struct history *h;
+    struct histories all;
+    int rv;
+
+    snprintf(directory, sizeof directory, "%s%s", name, name[0] ? "/" : "");
+    rv = lineage_load(s->storage, directory, &all);
+    h = histories_find(&all, id);
+    if (rv == 0) {
+        rv = h != NULL
+                 ? go_back(s, directory, &all, h, false)
+                 : storage_fail(
+                       s->storage, ERR_NOT_FOUND,
+                       "history %s was deleted during the restore. Try again",
+                       id);
+    }
+    free(all.list);
+    return rv == 0 ? archive_follow_renames(s)
+                   : cli_fail("%s", s->storage->why);
+}
+
+static bool got_name_later(const struct selection *s)
+{
+    return s->history.began_ms > s->target.time_ms &&
+           (s->history.old_name[0] != '\0' || !s->had_begun);
+}
+
+int archive_follow_database(struct selection *s, const char *name)
+{
+    const struct history *h = &s->history;
+
+    if (s->passed_over[0] != '\0' && (s->had_ended || got_name_later(s) ||
+                                      is_chosen_by_id(s, s->passed_over))) {
+        struct selection own = {
+            .storage = s->storage, .target = s->target, .choice = s->choice};
+        int rv = select_database(&own, name, s->passed_over);
+        if (rv != 0 || own.had_begun || got_name_later(s)) {
+            ltx_chain_close(&s->chain);
+            *s = own;
+            return rv;
+        }
+        ltx_chain_close(&own.chain);
+        cli_fail(
+            "warning: history %s has no state for that time; using history %s, "
+            "which had the name %s before it",
+            s->passed_over, h->id, h->name);
+    }
+    if (s->had_ended && h->new_name[0] != '\0' &&
+        s->target.kind != REBUILD_TXID) {
+        cli_fail(
+            "warning: %s was renamed to %s. For the commits after that, "
+            "restore from the new name",
+            h->name, h->new_name);
+    }
+    return archive_follow_renames(s);
 }

@@ -108,6 +108,18 @@ class RenameCase(RecoveryCase):
             return done.stdout
         return {p.name: marmot.read_plain(p, VALUES)[0][0] for p in out.glob("*.db")}
 
+    def restore_one(self, name, *flags):
+        """Returns the values, or None after a refusal or a warning."""
+        out = self.folder / "one"
+        shutil.rmtree(out, ignore_errors=True)
+        out.mkdir()
+        flags = "-o", out / name, f"{self.url}/{name}", *flags
+        done = marmot.run([marmot.MARMOT, "restore", *flags], env=self.env)
+        self.assertIn(done.returncode, (0, 1), done.stdout)
+        if done.returncode != 0 or "warning" in done.stdout:
+            return None
+        return marmot.read_plain(out / name, VALUES)[0][0]
+
     def assert_exact(self):
         for at, values in self.moments.items():
             result = self.restore_all(at)
@@ -120,6 +132,19 @@ class RenameCase(RecoveryCase):
             result = self.restore_all(at)
             if isinstance(result, dict):
                 self.assertEqual(result, values, at)
+
+    def assert_follows_each_database(self, may_refuse=False):
+        """The first letter identifies a database under all of its names."""
+        for name in self.values.keys() & NAMES:
+            history = state(self.node, name)[0]["history"]
+            for at, values in self.moments.items():
+                own = [v for v in values.values() if v[0] == self.values[name][0]]
+                allowed = [*own, None] if may_refuse or not own else own
+                with self.subTest(name=name, values=values):
+                    result = self.restore_one(name, "-at", at, "-history", history)
+                    self.assertIn(result, allowed)
+                    if name not in values:
+                        self.assertIn(self.restore_one(name, "-at", at), allowed)
 
     def objects(self, pattern):
         paths = sorted(pathlib.Path(self.url).glob(pattern))
@@ -142,6 +167,7 @@ class RenameCase(RecoveryCase):
             else:
                 self.recover()
         self.assert_exact()
+        self.assert_follows_each_database()
 
 
 class Generated(RenameCase):
@@ -179,6 +205,7 @@ class BurstCase(RenameCase):
                 self.note_moment()
         self.recover()
         self.assert_exact()
+        self.assert_follows_each_database(may_refuse=True)
 
 
 class Bursts(BurstCase):
@@ -198,6 +225,29 @@ class Directed(RenameCase):
         self.write_and_move(*THERE_AND_BACK, ("a.db", "c.db"), ("c.db", "a.db"))
         self.assert_exact()
         self.assert_has_every_state("a.db")
+
+    def test_a_database_that_took_the_name_later_is_not_restored(self):
+        self.append("c.db")
+        self.write_and_move(("a.db", "b.db"))
+        self.append("b.db")
+        at, expected = max(self.moments), self.values["b.db"]
+        self.write_and_move(("c.db", "a.db"), ("a.db", "c.db"), ("b.db", "a.db"))
+        self.assert_exact()
+        self.assert_follows_each_database()
+        self.command("restore", "a.db", self.url, "-at", at, node=self.node)
+        self.assert_values(self.node, "a.db", expected)
+
+    def test_a_restore_by_a_former_name_warns(self):
+        self.write_and_move(("a.db", "b.db"))
+        flags = "-o", self.folder / "out", f"{self.url}/a.db"
+        done = marmot.run([marmot.MARMOT, "restore", *flags], env=self.env)
+        self.assertEqual(done.returncode, 0, done.stdout)
+        self.assertRegex(done.stdout, "warning: .* was renamed to b.db")
+
+    def test_a_failure_among_all_databases_names_the_database(self):
+        for path in self.objects("other.db/*/ltx/*/*.ltx"):
+            path.write_bytes(b"")
+        self.assertIn("marmot: other.db: ", self.restore_all(max(self.moments)))
 
     def test_an_archive_without_the_records_of_periods(self):
         """Earlier releases wrote neither those records nor these keys."""
