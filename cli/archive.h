@@ -35,6 +35,7 @@ struct selection {
     char live[HISTORY_ID_BYTES];
 
     bool has_histories;
+    bool has_live;          /* `live` is one of them. */
     bool is_chosen;         /* `choice` names one of them. */
     struct history history; /* Its id is "" if none was selected. */
     struct ltx_chain chain; /* The caller closes it. */

@@ -231,6 +231,9 @@ static int find_source(const struct call *c, struct source *s)
 
     if (rv == 0 && !from->has_histories) {
         rv = archive_open_parent(c, &from->storage, in_url);
+        if (name != NULL && in_url[0] != '\0' && strcmp(name, in_url) != 0) {
+            from->live[0] = '\0'; /* The URL asks for another name. */
+        }
         name = in_url;
         rv = rv == 0 ? archive_select(from, name) : rv;
     }
@@ -344,7 +347,9 @@ static int replace_live(const struct call *c, struct source *s,
         return rv;
     }
     undo = archive_present(c, s);
-    undo = strcmp(s->from.live, s->from.history.id) == 0 ? undo : -1;
+    if (!s->from.has_live && strcmp(s->from.live, s->from.history.id) != 0) {
+        undo = -1; /* The node may write to another archive. */
+    }
     more = describe(s, label, sizeof label);
     json_object_set_new(more, "undo_txid",
                         undo < 0 ? json_null() : json_integer(undo));

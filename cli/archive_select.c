@@ -53,6 +53,23 @@ static int check_end(struct selection *s, const struct history *h,
                         h->id, h->name, txid, h->id);
 }
 
+/* Sets s->state if the target is a txid or the newest state. */
+static int find_state_by_txid(struct selection *s)
+{
+    struct ltx_chain *c = &s->chain;
+
+    for (size_t i = c->count; i-- > 0;) {
+        if (s->target.kind == REBUILD_NEWEST ||
+            ltx_chain_txid(c, c->files[i].last) <= s->target.txid) {
+            int rv = ltx_chain_read_time(c, &c->files[i]);
+            s->state = c->files[i];
+            return rv;
+        }
+    }
+    s->had_begun = false;
+    return 0;
+}
+
 /* Loads the files of `h` up to `last_txid`. */
 static int load(struct selection *s, const char *directory,
                 const struct history *h, uint64_t last_txid)
@@ -86,10 +103,9 @@ static int load(struct selection *s, const char *directory,
     s->had_begun =
         c->count > 0 ||
         (had_files && (!by_time || h->began_ms <= s->target.time_ms));
-    if (rv == 0 && s->target.kind == REBUILD_NEWEST && c->count > 0 &&
+    if (rv == 0 && !by_time && c->count > 0 &&
         (h->old_name[0] != '\0' || h->new_name[0] != '\0')) {
-        rv = ltx_chain_read_time(c, &c->files[c->count - 1]);
-        s->state = c->files[c->count - 1];
+        rv = find_state_by_txid(s);
     }
     if (rv == 0 && by_time &&
         plan_next_range(c->files, c->count, &first, &last)) {
@@ -222,6 +238,7 @@ int archive_select(struct selection *s, const char *name)
     snprintf(directory, sizeof directory, "%s%s", name, name[0] ? "/" : "");
     rv = lineage_load(s->storage, directory, &all);
     s->has_histories = all.count > 0;
+    s->has_live = histories_find(&all, s->live) != NULL;
     head = s->choice != NULL ? find_chosen(&all, s->choice) : NULL;
     s->is_chosen = head != NULL;
     if (s->is_chosen && !is_chosen_by_id(s, head->id)) {
@@ -251,6 +268,15 @@ int archive_select(struct selection *s, const char *name)
 }
 
 /* ---- earlier names ------------------------------------------------------- */
+
+/* Returns an empty selection that can later replace `s`. */
+static struct selection another_search(const struct selection *s)
+{
+    return (struct selection){.storage = s->storage,
+                              .target = s->target,
+                              .choice = s->choice,
+                              .has_live = s->has_live};
+}
 
 /* Selects the period that ended with the rename to `later`. Sets s->is_chosen
  * if the old name has that history. */
@@ -313,8 +339,7 @@ int archive_follow_renames(struct selection *s)
     int rv = check_ended(s, s);
 
     while (rv == 0 && continues && simultaneous < SIMULTANEOUS_RENAMES_MAX) {
-        struct selection old = {
-            .storage = s->storage, .target = s->target, .choice = s->choice};
+        struct selection old = another_search(s);
         rv = select_old_name(&old, &later);
         if (rv != 0 || !old.is_chosen ||
             (s->had_begun && strcmp(old.history.id, later.id) != 0)) {
@@ -376,8 +401,7 @@ int archive_follow_database(struct selection *s, const char *name)
 
     if (s->passed_over[0] != '\0' && (s->had_ended || got_name_later(s) ||
                                       is_chosen_by_id(s, s->passed_over))) {
-        struct selection own = {
-            .storage = s->storage, .target = s->target, .choice = s->choice};
+        struct selection own = another_search(s);
         int rv = select_database(&own, name, s->passed_over);
         if (rv != 0 || own.had_begun || got_name_later(s)) {
             ltx_chain_close(&s->chain);

@@ -237,6 +237,35 @@ class Directed(RenameCase):
         self.command("restore", "a.db", self.url, "-at", at, node=self.node)
         self.assert_values(self.node, "a.db", expected)
 
+    def test_a_txid_is_found_under_every_earlier_name(self):
+        states = {}
+        for old, new in *THERE_AND_BACK, ("a.db", "c.db"):
+            for _ in range(2):
+                self.append(old)
+                states[self.flush(self.node, old)] = self.values[old]
+            self.move(old, new)
+            for txid, values in states.items():
+                self.assertEqual(self.restore_one(new, "-txid", str(txid)), values)
+
+    def test_another_name_in_the_url_gives_the_same_rows_live_as_in_a_file(self):
+        self.write_and_move(("a.db", "b.db"))
+        self.append("a.db")
+        at = "-at", max(self.moments)
+        self.command("restore", "b.db", f"{self.url}/a.db", *at, node=self.node)
+        self.assert_values(self.node, "b.db", self.text(*at))
+
+    def test_a_restore_from_an_earlier_history_can_be_undone(self):
+        self.append("a.db")
+        at, before = max(self.moments), self.values["a.db"]
+        self.drop("a.db")
+        self.append("a.db")
+        said = self.command("restore", "a.db", self.url, "-at", at, node=self.node)
+        self.assert_values(self.node, "a.db", before)
+        _, found, undo = said.partition("to undo this, run: marmot ")
+        self.assertTrue(found, said)
+        self.command(*undo.splitlines()[0].split(), node=self.node)
+        self.assert_values(self.node, "a.db", self.values["a.db"])
+
     def test_a_restore_by_a_former_name_warns(self):
         self.write_and_move(("a.db", "b.db"))
         flags = "-o", self.folder / "out", f"{self.url}/a.db"
