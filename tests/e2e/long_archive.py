@@ -465,10 +465,12 @@ class Speed(Long):
     alone = True
 
     def test_commit_rate(self):
-        """Each measurement spans two default intervals of the archive."""
+        """Each measurement spans two intervals of the archive. They are shorter than
+        the default, because a machine's speed drifts by far more than 5% in a minute."""
         self.use_s3()
-        seconds, rounds = size("SECONDS", 20), size("ROUNDS", 5)
-        apps = [self.rows_cluster().session(1), self.started(flags=[]).session(1)]
+        seconds, rounds = size("SECONDS", 2), size("ROUNDS", 75)
+        flags = ["-archive-every", f"{seconds * 500}ms"]
+        apps = [self.rows_cluster().session(1), self.started(flags=flags).session(1)]
         ratios = []
         for i in range(rounds):
             counts = [0, 0]
