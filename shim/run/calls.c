@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <pthread.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -51,11 +52,21 @@ static enum region region_of(int fd)
  * file to the program until the program exits, even if the supervisor dies. */
 static void lend_life(const struct seccomp_notif *call, struct use *u)
 {
-    int life = syscall_db_life(u->door);
+    static pthread_mutex_t choosing = PTHREAD_MUTEX_INITIALIZER;
+    int life = syscall_db_life(u->door), number;
+    struct stat st;
 
-    if (life >= 0) {
-        (void)reply_lend(call, life, REGION_LIFE, O_CLOEXEC);
+    if (life < 0 || fstat(life, &st) != 0) {
+        return;
     }
+    pthread_mutex_lock(&choosing);
+    number = served_claim_life(u, (pid_t)call->pid);
+    number = number >= 0 ? reply_replace(call, life, number)
+                         : reply_lend(call, life, REGION_LIFE, O_CLOEXEC);
+    if (number >= 0) {
+        served_give(u, number, &st);
+    }
+    pthread_mutex_unlock(&choosing);
 }
 
 /* Makes *ours refer to the same file as the program's descriptor. The file is
@@ -254,8 +265,8 @@ static int decide_write(const struct seccomp_notif *call, struct use *u,
                : ask(call, u, syscall_db_write_other);
 }
 
-/* A daemon has inherited the -shm from a parent that has exited, and the
- * parent's descriptors are forgotten. */
+/* A daemon has inherited the -shm from a parent that has exited or closed the
+ * database, and the parent's descriptors are forgotten. */
 static bool refuses_orphan(pid_t tid, int fd)
 {
     char path[PATH_MAX];
@@ -270,8 +281,9 @@ static bool refuses_orphan(pid_t tid, int fd)
     }
     guest_report_refusal(
         path, tid,
-        "the connection was opened by a parent process that has exited. "
-        "Run the program in the foreground, or open the database after fork()");
+        "the connection was opened by a parent process that has exited or "
+        "closed it. Run the program in the foreground, or open the database "
+        "after fork()");
     return true;
 }
 

@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/fsuid.h>
@@ -242,6 +243,26 @@ bool program_stat(pid_t tid, int fd, struct stat *st)
         drop_owner();
     }
     return rv == 0;
+}
+
+/* After its first thread has exited, /proc/PID shows neither the descriptors
+ * nor the executable of a process that is still running. */
+bool program_has_closed(pid_t pid, int fd, dev_t dev, ino_t inode)
+{
+    struct stat st;
+    int executable;
+
+    if (program_stat(pid, fd, &st)) {
+        return st.st_dev != dev || st.st_ino != inode;
+    }
+    if (errno != ENOENT) {
+        return false;
+    }
+    executable = program_open(pid, "exe", O_PATH);
+    if (executable >= 0) {
+        close(executable);
+    }
+    return executable >= 0 || (kill(pid, 0) != 0 && errno == ESRCH);
 }
 
 struct description {

@@ -36,6 +36,9 @@ bool program_name(pid_t tid, int folder, const char *name, char *to,
 bool program_path(pid_t tid, int fd, char path[PATH_MAX]);
 /* Examines its descriptor. errno is ENOENT if that is not open. */
 bool program_stat(pid_t tid, int fd, struct stat *st);
+/* Returns true only if the process certainly does not have that file open as
+ * `fd` any more. */
+bool program_has_closed(pid_t pid, int fd, dev_t dev, ino_t inode);
 /* Open the same file for reading and writing. Returns -1 unless the program's
  * own descriptor allows both. */
 int program_reopen(pid_t tid, int fd);

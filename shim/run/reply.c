@@ -1,6 +1,7 @@
 #include "shim/run/reply.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <sys/ioctl.h>
 #include <sys/resource.h>
 
@@ -107,4 +108,15 @@ int reply_lend(const struct seccomp_notif *call, int fd, enum region region,
         number = lend_in(call, &add, &regions.first[BAND_HIGH][region]);
     }
     return number;
+}
+
+int reply_replace(const struct seccomp_notif *call, int fd, int number)
+{
+    struct seccomp_notif_addfd add = {.id = call->id,
+                                      .flags = SECCOMP_ADDFD_FLAG_SETFD,
+                                      .srcfd = (uint32_t)fd,
+                                      .newfd = (uint32_t)number,
+                                      .newfd_flags = O_CLOEXEC};
+
+    return ioctl(listener, SECCOMP_IOCTL_NOTIF_ADDFD, &add);
 }

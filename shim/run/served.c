@@ -13,7 +13,11 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "shim/run/program.h"
+
+/* close() is not intercepted, so the descriptors are examined this often. */
+#define SWEEP_MS 2000
 
 /* This mutex protects all variables below. */
 static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
@@ -22,13 +26,18 @@ static struct served *all;
 static struct regions regions;
 static int news;
 
-/* Records a descriptor that was given to a program, and its file. */
+/* Records a descriptor that a process has received or inherited, and its file.
+ * A liveness descriptor stays in the process after its use has ended. Its
+ * record then has no use, and the next session takes over the number. */
 static struct given {
     struct use *use;
+    pid_t pid;
     dev_t dev;
     ino_t inode;
     struct given *next;
 } * given[NUMBERS_MAX];
+static unsigned n_given;
+static uint64_t swept_us;
 
 /* Each thread caches its last lookup, because a program often reads many rows
  * in succession. */
@@ -157,9 +166,6 @@ static struct use *find_or_make(pid_t pid, const char *path, int file,
             return u;
         }
     }
-    for (struct use *u = uses; u != NULL; u = u->next) {
-        u->replaced = u->replaced || is_at(u, pid, path);
-    }
     return make(pid, path, file, c);
 }
 
@@ -238,45 +244,133 @@ void served_replace(struct use *u, int *place, int fd)
 
 /* ---- by descriptor ------------------------------------------------------- */
 
-void served_give(struct use *u, int fd, const struct stat *file)
+static bool is_life(int fd)
+{
+    return fd >= filter_band_of(&regions, fd)[REGION_LIFE];
+}
+
+static struct given **record_of(pid_t pid, int fd)
+{
+    struct given **at = &given[fd];
+
+    while (*at != NULL && (*at)->pid != pid) {
+        at = &(*at)->next;
+    }
+    return at;
+}
+
+static void forget(struct given **at, int fd)
+{
+    struct given *g = *at;
+
+    if (!is_life(fd) && --g->use->given == 0) {
+        served_changed();
+    }
+    *at = g->next;
+    free(g);
+    n_given--;
+    age++;
+}
+
+static void record(struct use *u, int fd, dev_t dev, ino_t inode)
 {
     int span = fd + 1 - filter_band_of(&regions, fd)[REGION_WAL];
-    struct given *g;
+    struct given **at = record_of(u->pid, fd);
+    struct given *g = malloc(sizeof *g);
 
-    pthread_mutex_lock(&mutex);
-    age++;
-    u->wal_span = span > u->wal_span ? span : u->wal_span;
-    for (g = given[fd]; g != NULL && g->use->pid != u->pid; g = g->next) {
+    if (!is_life(fd)) {
+        u->given += g != NULL;
+        u->wal_span = span > u->wal_span ? span : u->wal_span;
     }
-    if (g == NULL) {
-        g = calloc(1, sizeof *g);
-        if (g != NULL) {
-            g->next = given[fd];
-            given[fd] = g;
-        }
-    } else {
-        g->use->given--;
+    if (*at != NULL) {
+        forget(at, fd);
     }
     if (g != NULL) {
-        u->given++;
-        g->use = u;
-        g->dev = file->st_dev;
-        g->inode = file->st_ino;
+        *g = (struct given){u, u->pid, dev, inode, given[fd]};
+        given[fd] = g;
+        n_given++;
     }
+    age++;
+}
+
+void served_give(struct use *u, int fd, const struct stat *file)
+{
+    pthread_mutex_lock(&mutex);
+    record(u, fd, file->st_dev, file->st_ino);
     pthread_mutex_unlock(&mutex);
 }
 
-static void take_all(const struct use *u)
+static bool is_recorded_file(const struct given *g, const struct stat *file)
 {
-    for (int fd = 0; u->given > 0 && fd < NUMBERS_MAX; fd++) {
-        for (struct given **at = &given[fd], *g; (g = *at) != NULL;) {
-            if (g->use == u) {
-                *at = g->next;
-                free(g);
-            } else {
-                at = &g->next;
-            }
+    return g->dev == file->st_dev && g->inode == file->st_ino;
+}
+
+/* The program may have closed the descriptor, and used the number itself. */
+static int claim_life_in(struct use *u, const int *first, pid_t tid)
+{
+    struct stat st;
+
+    for (int fd = first[REGION_LIFE]; fd < first[REGIONS]; fd++) {
+        struct given *g = *record_of(u->pid, fd);
+
+        if (g != NULL && (g->use == NULL || g->use == u) &&
+            program_stat(tid, fd, &st) && is_recorded_file(g, &st)) {
+            g->use = u;
+            return fd;
         }
+    }
+    return -1;
+}
+
+int served_claim_life(struct use *u, pid_t tid)
+{
+    int fd = -1;
+
+    pthread_mutex_lock(&mutex);
+    for (int band = 0; band < BANDS && fd < 0; band++) {
+        fd = claim_life_in(u, regions.first[band], tid);
+    }
+    pthread_mutex_unlock(&mutex);
+    return fd;
+}
+
+/* Calls `visit` for each record. It may remove or add records of that number.
+ */
+static void each_record(void (*visit)(struct given **at, int fd, void *arg),
+                        void *arg)
+{
+    for (int fd = 0; fd < NUMBERS_MAX; fd++) {
+        for (struct given *g = given[fd], *next; g != NULL; g = next) {
+            next = g->next;
+            visit(record_of(g->pid, fd), fd, arg);
+        }
+    }
+}
+
+static void take_back(struct given **at, int fd, void *use)
+{
+    if ((*at)->use == use && is_life(fd)) {
+        (*at)->use = NULL;
+    } else if ((*at)->use == use) {
+        forget(at, fd);
+    }
+}
+
+struct heritage {
+    const struct use *parent;
+    struct use *child;
+};
+
+/* The child gets all records at once. If the parent ended its use in between,
+ * the child could take the write lock and then write the WAL unnoticed. */
+static void inherit(struct given **at, int fd, void *arg)
+{
+    const struct heritage *h = arg;
+    const struct given *g = *at;
+
+    if (g->use == h->parent && !is_life(fd) &&
+        *record_of(h->child->pid, fd) == NULL) {
+        record(h->child, fd, g->dev, g->inode);
     }
 }
 
@@ -286,10 +380,10 @@ static struct use *use_of(pid_t pid, int fd, const struct stat *file)
     const struct given *found = NULL;
 
     for (const struct given *g = given[fd]; g != NULL; g = g->next) {
-        if (g->dev != file->st_dev || g->inode != file->st_ino) {
+        if (g->use == NULL || !is_recorded_file(g, file)) {
             continue;
         }
-        if (g->use->pid == pid) {
+        if (g->pid == pid) {
             return g->use;
         }
         found = g;
@@ -316,6 +410,10 @@ struct use *served_find(pid_t tid, int fd, bool *ours)
         parent = u;
         u = find_or_make(pid, syscall_db_path(parent->door), parent->pin,
                          &parent->caller);
+        if (u != NULL) {
+            record(u, fd, file.st_dev, file.st_ino);
+            each_record(inherit, &(struct heritage){parent, u});
+        }
     }
     if (u != NULL) {
         u->busy++;
@@ -347,7 +445,7 @@ static int count_in(const struct use *u, enum band band)
          fd++) {
         for (const struct given *g = given[fd]; g != NULL; g = g->next) {
             n += g->use == u && program_stat(u->pid, fd, &st) &&
-                 st.st_dev == g->dev && st.st_ino == g->inode;
+                 is_recorded_file(g, &st);
         }
     }
     return n;
@@ -373,14 +471,48 @@ static bool has_ended(const struct use *u)
     return poll(&p, 1, 0) == 1;
 }
 
-/* All its numbers have been reused, so the process has closed the file. A
- * database that is still at its path keeps its session for the next open. */
-static bool is_obsolete(const struct use *u)
+/* The node would leave a held write lock with the process, which lives on. */
+static bool is_closed(const struct use *u)
 {
-    struct stat st;
+    return u->given == 0 && !syscall_db_is_held(u->door);
+}
 
-    return u->given == 0 && (u->replaced || u->fillable ||
-                             (fstat(u->pin, &st) == 0 && st.st_nlink == 0));
+/* One open descriptor keeps a use, so its other descriptors are not examined.
+ */
+static void forget_if_closed(struct given **at, int fd, void *unused)
+{
+    const struct given *g = *at;
+    struct use *u = g->use;
+
+    (void)unused;
+    if (u != NULL && (u->busy > 0 || u->open_us == swept_us || is_life(fd))) {
+        return;
+    }
+    if (program_has_closed(g->pid, fd, g->dev, g->inode)) {
+        forget(at, fd);
+    } else if (u != NULL) {
+        u->open_us = swept_us;
+    }
+}
+
+static void lower_timeout(int *timeout_ms, int ms)
+{
+    if (ms >= 0 && (*timeout_ms < 0 || ms < *timeout_ms)) {
+        *timeout_ms = ms;
+    }
+}
+
+static void sweep_if_due(int *timeout_ms)
+{
+    uint64_t now = clock_us();
+
+    if (now - swept_us >= SWEEP_MS * UINT64_C(1000)) {
+        swept_us = now;
+        each_record(forget_if_closed, NULL);
+    }
+    if (n_given > 0 || uses != NULL) {
+        lower_timeout(timeout_ms, SWEEP_MS - (int)((now - swept_us) / 1000));
+    }
 }
 
 /* Releases the mutex, because syscall_db_hold() may block briefly. */
@@ -402,21 +534,19 @@ static int hold(struct use *u)
 int served_look(struct pollfd *p, int max, int *timeout_ms)
 {
     struct use **at = &uses, *u;
-    int n = 0, ms;
+    int n = 0;
 
     pthread_mutex_lock(&mutex);
+    sweep_if_due(timeout_ms);
     while ((u = *at) != NULL) {
-        if (u->busy == 0 && (has_ended(u) || is_obsolete(u))) {
+        if (u->busy == 0 && (is_closed(u) || has_ended(u))) {
             *at = u->next;
             age++;
-            take_all(u);
+            each_record(take_back, u);
             close_use(u);
             continue;
         }
-        ms = hold(u);
-        if (ms >= 0 && (*timeout_ms < 0 || ms < *timeout_ms)) {
-            *timeout_ms = ms;
-        }
+        lower_timeout(timeout_ms, hold(u));
         if (n + 2 <= max) {
             p[n++] = (struct pollfd){.fd = u->pidfd, .events = POLLIN};
             p[n++] = (struct pollfd){.fd = syscall_db_turn(u->door),

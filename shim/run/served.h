@@ -22,8 +22,9 @@ struct use {
      * inode number from being reused; it is -1 if the path was empty. */
     struct stat file;
     int pin;
-    bool replaced;  /* The process has opened another file at the path. */
-    unsigned given; /* This many descriptor numbers lead to this use. */
+    /* This many descriptors of the process lead here. At 0, the use ends. */
+    unsigned given;
+    uint64_t open_us; /* The sweep of this time found one of them open. */
     atomic_bool
         opening; /* SQLite has locked the file, and opens its WAL next. */
     /* The identity with which the database was first opened. Like a descriptor,
@@ -59,6 +60,10 @@ bool served_is_file(int fd, const struct stat *file);
 void served_replace(struct use *u, int *place, int fd);
 /* Records that the program has received this file as descriptor `fd`. */
 void served_give(struct use *u, int fd, const struct stat *file);
+/* Returns the number of a liveness descriptor that the process no longer needs,
+ * and reserves it for `u`. Returns -1 if there is none. `tid` is a thread of
+ * the process. */
+int served_claim_life(struct use *u, pid_t tid);
 /* Finds the use by the program's descriptor, which a child may have inherited.
  * Returns NULL for an unrelated file. Returns NULL and sets *ours for a managed
  * file that cannot be served. */
@@ -75,9 +80,10 @@ void served_changed(void);
 /* served_news() returns a descriptor that becomes readable when served_look()
  * is due.
  *
- * served_look() removes exited processes and does the pending work of the
- * others. It fills `p` with at most `max` descriptors to poll, returns their
- * number, and lowers *timeout_ms to the time until its next call. */
+ * served_look() ends the uses whose process has exited or closed the database,
+ * and does the pending work of the others. It fills `p` with at most `max`
+ * descriptors to poll, returns their number, and lowers *timeout_ms to the time
+ * until its next call. */
 int served_news(void);
 int served_look(struct pollfd *p, int max, int *timeout_ms);
 

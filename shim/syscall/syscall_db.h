@@ -79,6 +79,8 @@ int syscall_db_turn(struct syscall_db *d);
 int syscall_db_hold(struct syscall_db *d);
 /* Returns true if syscall_db_hold has a turn to wait for or to give back. */
 bool syscall_db_awaits_turn(struct syscall_db *d);
+/* Returns true if it has one to give back. */
+bool syscall_db_is_held(struct syscall_db *d);
 /* Sleeps in place of a refused thread of the program, until that thread should
  * try again or the time is over. */
 void syscall_db_sleep_for_program(struct syscall_db *d, uint64_t microseconds);

@@ -90,6 +90,16 @@ bool syscall_db_awaits_turn(struct syscall_db *d)
     return awaits;
 }
 
+bool syscall_db_is_held(struct syscall_db *d)
+{
+    bool held;
+
+    pthread_mutex_lock(&d->mutex);
+    held = d->held_until_us != 0;
+    pthread_mutex_unlock(&d->mutex);
+    return held;
+}
+
 void syscall_db_set_held(struct syscall_db *d, bool held)
 {
     const struct guest_client *c = &d->db->client;
@@ -153,9 +163,14 @@ static void take_turn(struct syscall_db *d)
 {
     struct pollfd p = {.fd = syscall_db_turn(d), .events = POLLIN};
 
-    if (p.fd >= 0 &&
-        (guest_client_has_news(&d->db->client) || poll(&p, 1, 0) == 1)) {
+    if (p.fd < 0 ||
+        (!guest_client_has_news(&d->db->client) && poll(&p, 1, 0) != 1)) {
+        return;
+    }
+    if (syscall_db_tries_again(d)) {
         syscall_db_lock_for_sleeper(d);
+    } else {
+        d->db->client.parked = false; /* Its busy timeout has ended. */
     }
 }
 
