@@ -82,8 +82,7 @@ static void end_stale_offer(struct database *db)
     if (age < most) {
         db->env->wake_after(db->env->data, db, most - age);
     } else if (chain_withdraw(db)) {
-        list_remove(&s->wait);
-        session_turn(s, TURN_NONE);
+        session_missed_turn(s);
     }
 }
 

@@ -5,6 +5,9 @@
 
 #include "replication/database.h"
 
+/* A session in SQLite's busy handler repeats its request every 0.1 to 0.2 s. */
+#define SILENT_US 300000u
+
 #define TO(s) (1u << TURN_##s)
 static const unsigned may_become[] = {
     [TURN_NONE] = TO(WAITING) | TO(NONE),
@@ -25,6 +28,35 @@ void session_turn(struct session *s, enum turn next)
     s->turn = next;
     s->local_lock = s->local_lock && next != TURN_NONE;
     s->since_us = s->db->env->now_us(s->db->env->data);
+}
+
+static void leave_queue(struct session *s)
+{
+    list_remove(&s->wait);
+    session_turn(s, TURN_NONE);
+}
+
+/* SQLite does not report the end of a busy timeout, so sessions that gave up
+ * stay queued, and an offer to each would block the database. Silence alone
+ * does not cost a session its place, because a custom busy handler may sleep
+ * for longer. The message ends such a sleep, and the session asks again. */
+void session_missed_turn(struct session *s)
+{
+    static const struct session_message ask_again = {.kind = SESSION_OFFER};
+    struct database *db = s->db;
+    uint64_t now = db_now(db);
+
+    leave_queue(s);
+    for (struct list *l = db->waiters.next, *next; l != &db->waiters;
+         l = next) {
+        struct session *other = LIST_ENTRY(l, struct session, wait);
+
+        next = l->next;
+        if (other->turn == TURN_PARKED && now - other->since_us > SILENT_US) {
+            leave_queue(other);
+            db->env->session_send(db->env->data, other, &ask_again);
+        }
+    }
 }
 
 void session_refuse(struct session *s, uint8_t reason, const char *text)

@@ -114,6 +114,9 @@ struct proposal {
 
 /* The functions below that return a pointer return NULL if nothing matches. */
 void session_turn(struct session *s, enum turn next);
+/* Removes `s` from the queue, because it has not taken the turn that it was
+ * offered. Other sessions that have stopped asking leave the queue with it. */
+void session_missed_turn(struct session *s);
 void session_refuse(struct session *s, uint8_t reason, const char *text);
 /* Returns true if a waiting session may begin a write transaction. */
 bool session_may_begin(const struct database *db);

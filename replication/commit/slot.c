@@ -123,8 +123,7 @@ static void end_stale_offer(struct database *db)
     }
     age = now(db) - s->since_us;
     if (age >= db->env->times.offer_us && slot_claim(db)) {
-        list_remove(&s->wait);
-        session_turn(s, TURN_NONE);
+        session_missed_turn(s);
     } else if (age < db->env->times.offer_us) {
         db->env->wake_after(db->env->data, db, db->env->times.offer_us - age);
     }

@@ -152,6 +152,41 @@ static void offers_go_round_when_none_of_the_parked_comes(void **state)
     world_assert_free(w);
 }
 
+static void sessions_that_gave_up_cost_one_offer_in_all(void **state)
+{
+    struct world *w = *state;
+    struct guest *owner = guest_owner(w), *live = guest_open(w);
+    struct guest *a = guest_parked(w), *b = guest_parked(w);
+    struct guest *c = guest_parked(w);
+
+    world_pass(w, 400000);
+    guest_lock(w, live);
+    guest_unlock(w, owner, UNLOCK_NOTHING);
+    guest_told(a, SESSION_OFFER);
+    world_pass(w, w->env.times.offer_us);
+    guest_told(live, SESSION_GRANT);
+    guest_told(b, SESSION_OFFER); /* It asks again if it was only asleep. */
+    assert_false(guest_retake(w, b));
+    assert_int_equal(c->session.turn, TURN_NONE);
+}
+
+static void sessions_that_sleep_long_keep_their_order(void **state)
+{
+    struct world *w = *state;
+    struct guest *owner = guest_owner(w), *eager = guest_open(w);
+    struct guest *a = guest_parked(w), *b = guest_parked(w);
+
+    world_pass(w, 400000);
+    guest_lock(w, eager);
+    guest_unlock(w, owner, UNLOCK_NOTHING);
+    guest_told(a, SESSION_OFFER);
+    assert_true(guest_retake(w, a));
+    assert_false(guest_leave(w, a, UNLOCK_NOTHING, false));
+    guest_told(b, SESSION_OFFER);
+    assert_true(guest_retake(w, b));
+    guest_not_told(eager);
+}
+
 static void a_parked_session_that_asks_again_waits_in_its_place(void **state)
 {
     struct world *w = *state;
@@ -254,6 +289,8 @@ int main(void)
         T(an_offered_slot_is_taken_back_for_what_others_committed),
         T(an_offered_slot_is_free_when_its_session_ends),
         T(offers_go_round_when_none_of_the_parked_comes),
+        T(sessions_that_gave_up_cost_one_offer_in_all),
+        T(sessions_that_sleep_long_keep_their_order),
         T(a_parked_session_that_asks_again_waits_in_its_place),
         T(an_offer_that_can_no_longer_be_kept_becomes_a_wait_in_front),
         T(an_offer_without_a_quorum_is_refused_and_ends_in_its_time),
