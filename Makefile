@@ -232,6 +232,7 @@ help:
 	@echo "cluster    build/tests/sim/sim: whole clusters in one process"
 	@echo "sim-coverage  the lines of the file life cycle that SEEDS=300 simulated runs cover"
 	@echo "sim-mutants  check that the simulation detects deliberate bugs"
+	@echo "sim-short-histories  SEEDS=300 simulated runs in which every bounded history has two entries"
 	@echo "sim-tenants  DATABASES=50000 on three simulated nodes"
 	@echo "power      CUTS=500 power cuts in one process, 20 on real file systems"
 	@echo "hosts      three hosts with the package: cut links, lost disks, upgrades; DEBIAN=12|13"

@@ -5,6 +5,14 @@
 #ifndef BASE_LIMITS_H
 #define BASE_LIMITS_H
 
+/* `make sim-short-histories` builds with SHORT_HISTORIES, so that every bounded
+ * history overflows within one simulated run. */
+#ifdef SHORT_HISTORIES
+#define HISTORY_LENGTH(entries) 2u
+#else
+#define HISTORY_LENGTH(entries) (entries)
+#endif
+
 /* One packet between nodes. A proposal part is at most PART_BYTES_MAX of raw
  * pages plus one page, page numbers and msgpack overhead. */
 #define PACKET_BYTES_MAX (4u << 20)
@@ -30,9 +38,12 @@
 /* At this length the WAL is checkpointed even while programs write. */
 #define CHECKPOINT_DUE_FRAMES 3000u
 
+/* A database remembers the tokens of this many recent transactions. */
+#define TOKEN_RING HISTORY_LENGTH(64u)
+
 /* Group commit. Transactions of a chain that the file lacks: fewer than
  * TOKEN_RING, so that the log can tell the outcome of each. */
-#define CHAIN_LENGTH_MAX 48u
+#define CHAIN_LENGTH_MAX (TOKEN_RING * 3u / 4u)
 /* A chain may have so many transactions although a checkpoint is due. */
 #define CHAIN_TOTAL_MIN 512u
 /* Pages that they have changed and the file lacks. Each writer is given all of
@@ -85,7 +96,6 @@
 #endif
 #define DATABASES_MAX 65536 /* per node */
 #define SESSIONS_MAX 4096   /* per node: one socket each */
-#define TOKEN_RING 64       /* recent (txid, token) pairs kept per database */
 #define MSGPACK_DEPTH_MAX 8 /* nesting in anything we decode */
 #define EXEC_BYTES_MAX 4096 /* the command of -exec */
 #define TEXT_MAX 4096       /* status and error texts to a session */

@@ -20,6 +20,7 @@
 #include "node/cluster/move.h"
 #include "node/copy/before_forgetting.h"
 #include "node/copy/known_positions.h"
+#include "node/copy/redundancy.h"
 #include "node/core/catalog.h"
 #include "node/core/catalog_change.h"
 #include "node/core/features.h"
@@ -79,6 +80,14 @@ static void on_enrolled(void *data, struct machine_db *m)
     folder_enrolled(g->node, m->name);
 }
 
+static void on_adopted(void *data, struct machine_db *m)
+{
+    const struct group_state *g = data;
+
+    redundancy_adopted(g->node, g->group, m);
+    on_enrolled(data, m);
+}
+
 static void on_renamed(void *data, struct machine_db *m)
 {
     struct group_state *g = data;
@@ -96,7 +105,13 @@ static void on_left(void *data, struct machine_db *m, uint32_t to)
     struct group_state *g = data;
 
     reports_mark(g->node, g->group, &m->uuid);
-    db_group_left(g, m, to);
+    if (to == GROUP_UNKNOWN) {
+        archiver_note_name(g->node, m->name);
+    }
+    if (to == GROUP_UNKNOWN && m->local == NULL) {
+        roles_dropped(g, m); /* If it has moved, its new shard has the role. */
+    }
+    db_group_left(g, m);
 }
 
 static void on_shards(void *data, uint32_t shards, bool exact)
@@ -166,11 +181,19 @@ static void on_dropped(void *data, struct machine_db *m)
     struct group_state *g = data;
 
     reports_mark(g->node, g->group, &m->uuid);
-    roles_dropped(g->node, m);
+    roles_dropped(g, m);
     archiver_note_name(g->node, m->name);
     if (m->local != NULL) {
         archiver_dropped(g->node, m->local);
         dropped_now(g->node, m->local);
+    }
+}
+
+void events_find_shard(struct node *n, struct database *db)
+{
+    if (db_group_step(n, db)) {
+        on_dropped(&n->group[db->group], db->limbo);
+        db_group_end_limbo(db);
     }
 }
 
@@ -198,7 +221,7 @@ void events_init_group(struct node *n, unsigned group)
                                         .accepted = on_accepted,
                                         .decided = on_decided,
                                         .renamed = on_renamed,
-                                        .adopted = on_enrolled,
+                                        .adopted = on_adopted,
                                         .left = on_left,
                                         .shards = on_shards,
                                         .singleton_changed = roles_changed,
@@ -304,6 +327,7 @@ static int on_restore(struct node *n, unsigned group, const void *bytes,
 {
     int rv = machine_restore(&n->group[group].machine, bytes, len);
 
+    db_group_restored(n);
     log_tail_forget(&n->group[group].unread);
     reports_mark_all(n, group);
     roles_scan(&n->group[group]);

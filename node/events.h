@@ -13,5 +13,8 @@ void events_close(struct node *n);
 void events_fill(struct node *n, struct groups_options *o);
 /* One that begins later. */
 void events_init_group(struct node *n, unsigned group);
+/* If `db` has left its shard, binds it to the next one, or reports its drop
+ * once that is certain. */
+void events_find_shard(struct node *n, struct database *db);
 
 #endif

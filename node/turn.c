@@ -8,7 +8,6 @@
 #include "base/log.h"
 #include "node/archive/archiver.h"
 #include "node/catalog/attached_list.h"
-#include "node/catalog/db_group.h"
 #include "node/catalog/detach.h"
 #include "node/catalog/rename.h"
 #include "node/changes/changes.h"
@@ -25,6 +24,7 @@
 #include "node/core/notify.h"
 #include "node/core/roles.h"
 #include "node/directory/relocate.h"
+#include "node/events.h"
 #include "node/files/file_request.h"
 #include "node/import/pause.h"
 #include "node/import/staging.h"
@@ -59,7 +59,7 @@ static void database_step(struct node *n, struct database *db)
 {
     chain_receive(db);
     slot_look(db);
-    db_group_step(n, db);
+    events_find_shard(n, db);
     if (copy_is_leaving(db)) {
         return;
     }

@@ -86,6 +86,16 @@ $(SCALE): $(SCALE_SOURCES:%.c=$(TESTS)/obj/scale/%.o) $(call archives,node)
 sim-mutants: $(BUILD)/tests/cluster/test_mutants
 	$<
 
+# Every bounded history has two entries, while databases change their shards all
+# the time. The mutant concludes a drop from a snapshot, and must be detected.
+SHORT_HISTORIES := $(BUILD)/short-histories
+.PHONY: sim-short-histories
+sim-short-histories:
+	$(MAKE) BUILD=$(SHORT_HISTORIES) CPPFLAGS="-DSHORT_HISTORIES -DSHARDS_MAX=16" \
+	    $(SHORT_HISTORIES)/tests/sim/sim $(SHORT_HISTORIES)/tests/cluster/test_mutants
+	MARMOT_TEST='*absence*' $(SHORT_HISTORIES)/tests/cluster/test_mutants
+	$(SHORT_HISTORIES)/tests/sim/sim 1-$(SEEDS) --quiet --churn
+
 sim-tenants: $(SCALE)
 	MARMOT_DATABASES=$(or $(DATABASES),50000) $(SCALE)
 

@@ -17,9 +17,9 @@
 #include "wire/unpack.h"
 
 /* A shard remembers the verdicts of this many recent commands. */
-#define CATALOG_VERDICTS 64u
+#define CATALOG_VERDICTS HISTORY_LENGTH(64u)
 /* A prime, so that the names of one shard spread over all buckets. */
-#define CATALOG_BUCKETS 61u
+#define CATALOG_BUCKETS HISTORY_LENGTH(61u)
 
 enum change_action {
     CHANGE_ENROLL = 1,

@@ -11,8 +11,9 @@
 #include "wire/ids.h"
 #include "wire/unpack.h"
 
-/* Databases that went elsewhere and are remembered; the oldest goes first. */
-#define MOVES_LEFT_MAX 256u
+/* A shard remembers this many departures, for nodes up to version 0.9.0. They
+ * take any other database that a snapshot lacks for dropped. */
+#define MOVES_LEFT_MAX HISTORY_LENGTH(256u)
 
 /* The last move out of another group that was decided here. */
 struct move_decided {

@@ -24,7 +24,7 @@
 #include "wire/ids.h"
 
 #define STORE_MEMBERS_MAX 1024
-#define STORE_OPENED_MAX 256u
+#define STORE_OPENED_MAX HISTORY_LENGTH(256u)
 #define STORE_CORRUPTION_MAX 256
 /* The repair term of a corrupt store that peers cannot repair. */
 #define STORE_UNREPAIRABLE ((uint64_t)INT64_MAX)

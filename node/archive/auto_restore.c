@@ -671,7 +671,7 @@ void auto_restore_dispatch(struct archiver *a)
         return;
     }
     if (now < all->retry_us || uuid_is_none(&cluster) ||
-        !db_group_all_read(a->node)) {
+        !db_group_absence_is_certain(a->node)) {
         archiver_wake_at(a,
                          now < all->retry_us ? all->retry_us : now + POLL_US);
         return;

@@ -237,7 +237,7 @@ static bool lacks_history(const struct database *db)
  * and the present holder of the name also need it for endings_recall(). */
 static bool awaits_replay(const struct archiver *a, const struct chore *c)
 {
-    return !db_group_all_read(a->node) ||
+    return !db_group_absence_is_certain(a->node) ||
            lacks_history(catalog_find_uuid(a->node, &c->db)) ||
            lacks_history(catalog_find(a->node, c->history.name));
 }

@@ -4,7 +4,10 @@
  * shard's log separately, so it may see the departure before the arrival. In
  * between, the database uses a copy of its last state (db->limbo). The shard
  * with the newest state owns the database, because its transactions form a
- * single chain, whichever shards accepted them. */
+ * single chain, whichever shards accepted them.
+ *
+ * A database that a snapshot lacks is in limbo too. It counts as dropped only
+ * when db_group_absence_is_certain(). */
 #include "node/catalog/db_group.h"
 
 #include <inttypes.h>
@@ -52,7 +55,7 @@ static bool is_later(const struct machine_db *a, const struct machine_db *b)
            (a->position.txid == b->position.txid && b->frozen && !a->frozen);
 }
 
-static void end_limbo(struct database *db)
+void db_group_end_limbo(struct database *db)
 {
     free(db->limbo);
     db->limbo = NULL;
@@ -116,7 +119,7 @@ static void change_group(struct group_state *g, struct database *db,
     database_bind(db, g->group, db->m);
     file_position_switched(db, m);
     catalog_reindex(n, db);
-    end_limbo(db);
+    db_group_end_limbo(db);
     lease_moved(db);
     proposal_judge(db);
     proposal_send_again(db);
@@ -237,29 +240,40 @@ bool db_group_all_read(const struct node *n)
     return true;
 }
 
-/* Returns true if the database is leaving or has left a shard, and this node
- * has not yet read the outcome. A snapshot can show the database already frozen
- * for its next move, and is_later() cannot order two such states. */
-static bool is_awaited(const struct node *n, const struct uuid *uuid)
+/* The new shard adopts a database before the old one forgets it, so at any
+ * moment some shard has it. If this node has applied all that the shards had
+ * committed at a moment after the last departure, it has seen that shard. */
+bool db_group_absence_is_certain(struct node *n)
+{
+    bool certain = n->group[0].machine.shards <= n->options->shards;
+
+    if (n->groups == NULL || !db_group_all_read(n)) {
+        return false;
+    }
+    for (unsigned i = 0; i < n->options->shards; i++) {
+        certain &=
+            read_index_confirm(&n->group[i], n->catalog.departure_us + 1, NULL);
+    }
+    return certain;
+}
+
+void db_group_restored(struct node *n)
+{
+    n->catalog.departure_us = lease_clock_us(&n->env);
+}
+
+/* seek() cannot order two frozen states, so it may miss a database that a
+ * snapshot shows in its next move. */
+static bool was_dropped(struct node *n, const struct uuid *uuid)
 {
     for (unsigned i = 0; i < n->options->shards; i++) {
         const struct moves *v = &n->group[i].machine.moves;
-        const struct move_left *left = moves_left(v, uuid);
-        const struct move_decided *d;
+
         if (v->active && uuid_equal(&v->db, uuid)) {
-            return true;
-        }
-        if (left == NULL) {
-            continue;
-        }
-        d = left->to < n->options->shards
-                ? moves_decided(&n->group[left->to].machine.moves, i)
-                : NULL;
-        if (d == NULL || d->number < left->number) {
-            return true;
+            return false;
         }
     }
-    return false;
+    return db_group_absence_is_certain(n);
 }
 
 /* An abandoned import can leave the file of a dropped database bound to a newer
@@ -295,7 +309,7 @@ bool db_group_waits(struct node *n, struct database *db)
     if (db->m != NULL) {
         return false;
     }
-    if (!db_group_all_read(n) || is_awaited(n, &db->follows)) {
+    if (!was_dropped(n, &db->follows)) {
         db->env->wake_after(db->env->data, db, SEEK_AGAIN_US);
         return true;
     }
@@ -312,11 +326,12 @@ bool db_group_waits(struct node *n, struct database *db)
 }
 
 /* The database stays in limbo until the destination's log has been read. */
-void db_group_left(struct group_state *g, struct machine_db *m, uint32_t to)
+void db_group_left(struct group_state *g, struct machine_db *m)
 {
     struct database *db = m->local;
     struct machine_db *copy;
 
+    g->node->catalog.departure_us = lease_clock_us(&g->node->env);
     if (db == NULL) {
         return;
     }
@@ -329,29 +344,27 @@ void db_group_left(struct group_state *g, struct machine_db *m, uint32_t to)
     list_init(&copy->link);
     list_init(&copy->parts);
     m->local = NULL;
-    end_limbo(db);
+    db_group_end_limbo(db);
     db->limbo = copy;
     database_bind(db, db->group, copy);
-    log_debug("left", "db=%s from=%u to=%u", db->name, g->group, to);
+    log_debug("left", "db=%s from=%u", db->name, g->group);
     seek(g->node, db, &copy->uuid);
     node_wake(g->node, db);
 }
 
-void db_group_step(struct node *n, struct database *db)
+bool db_group_step(struct node *n, struct database *db)
 {
+    if (db->limbo != NULL) {
+        seek(n, db, &db->limbo->uuid);
+    }
     if (db->limbo == NULL) {
-        return;
+        return false;
     }
-    seek(n, db, &db->limbo->uuid);
-    if (db->limbo == NULL) {
-        return;
+    if (was_dropped(n, &db->limbo->uuid)) {
+        return true;
     }
-    if (db_group_all_read(n) && !is_awaited(n, &db->limbo->uuid)) {
-        dropped_now(n, db); /* It was dropped in the destination shard. */
-        end_limbo(db);
-    } else {
-        db->env->wake_after(db->env->data, db, SEEK_AGAIN_US);
-    }
+    db_wake_after(db, SEEK_AGAIN_US);
+    return false;
 }
 
 void db_group_moved(struct node *n, const struct uuid *uuid)

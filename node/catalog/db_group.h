@@ -22,8 +22,10 @@ const struct machine_db *db_group_match_name(struct group_state *g,
  * name. Returns as db_group_match_name(). */
 const struct machine_db *db_group_leave_predecessor(struct node *n,
                                                     struct database *db);
-/* Call this when the database has left `g` for shard `to`. */
-void db_group_left(struct group_state *g, struct machine_db *m, uint32_t to);
+/* Call this when `g` no longer has the database, and has not dropped it. */
+void db_group_left(struct group_state *g, struct machine_db *m);
+/* Call this after a snapshot. Databases may have come and gone within it. */
+void db_group_restored(struct node *n);
 /* Call this when a shard has decided a step of the database's move. */
 void db_group_moved(struct node *n, const struct uuid *uuid);
 
@@ -32,8 +34,13 @@ void db_group_moved(struct node *n, const struct uuid *uuid);
 /* Binds a newly attached database to the shard that already knows it, if
  * any. */
 void db_group_meet(struct node *n, struct database *db);
-/* Returns true if the node has read the logs of all shards to the end. */
+/* Returns true if the node has caught up with every shard once since its start.
+ * It may lag again, so this does not prove that a database is gone. */
 bool db_group_all_read(const struct node *n);
+/* Returns true if a database that this node once knew, and that none of its
+ * shards has now, was dropped. Otherwise it asks the leaders, and the caller
+ * tries again later. */
+bool db_group_absence_is_certain(struct node *n);
 /* Returns true if only a former name ties the file to `db->m`, and this node
  * may have enrolled the file under that name since. */
 bool db_group_name_in_doubt(const struct node *n, const struct database *db);
@@ -43,8 +50,10 @@ bool db_group_name_in_doubt(const struct node *n, const struct database *db);
 bool db_group_waits(struct node *n, struct database *db);
 /* Looks up the position of a scanned file in this node's logs of all shards. */
 void db_group_place(struct node *n, struct database *db);
-/* Advances a database that is moving between two shards. */
-void db_group_step(struct node *n, struct database *db);
+/* Advances a database whose shard is unknown. Returns true if it was dropped.
+ * The caller then reports the drop, and calls db_group_end_limbo(). */
+bool db_group_step(struct node *n, struct database *db);
+void db_group_end_limbo(struct database *db);
 
 /* Puts a database that no shard knows into the shard of its name. */
 void db_group_place_by_name(struct node *n, struct database *db);

@@ -150,7 +150,7 @@ bool dropped_before_join(struct node *n, struct database *db)
         !copy_has_content(&db->copy)) {
         return false;
     }
-    if (!db_group_all_read(n)) {
+    if (!db_group_absence_is_certain(n)) {
         db_wake_after(db, REREAD_US);
         return true;
     }

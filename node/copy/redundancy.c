@@ -159,6 +159,14 @@ void redundancy_compacting(struct node *n, unsigned group, struct machine_db *m)
     }
 }
 
+void redundancy_adopted(struct node *n, unsigned group, struct machine_db *m)
+{
+    if (m->position.txid > 0 && m->n_holders < 2 && n->groups != NULL &&
+        n->group[group].caught_up) {
+        set_single_copy(n, group, m, true);
+    }
+}
+
 /* Reports take a moment to arrive after a start or a received snapshot, so a
  * missing second copy counts only after HEALTH_PATIENCE_US. */
 void redundancy_update(struct node *n, unsigned group, struct machine_db *m)

@@ -17,6 +17,10 @@ bool redundancy_is_enough(const struct node *n, unsigned group,
 /* Returns true if the log is so large that it must be compacted regardless. */
 bool redundancy_bound_passed(const struct node *n);
 
+/* The new shard's log has none of the database's transactions. If only one file
+ * has them, this reports the database as on one disk. */
+void redundancy_adopted(struct node *n, unsigned group, struct machine_db *m);
+
 /* Records that the log drops everything up to m->filed.wanted. If that leaves
  * the database on one disk, this is reported before the function returns. */
 void redundancy_compacting(struct node *n, unsigned group,

@@ -21,6 +21,7 @@ struct catalog_request {
     unsigned group;
     struct entry_change change;
     uint64_t deadline_us;
+    uint64_t move;    /* The rename has begun the move of this number; or 0. */
     bool sent_legacy; /* A copy without a token may be in the log. */
     bool watched;     /* A caller holds the request and will close it. */
     int result;
@@ -227,12 +228,34 @@ static bool took_effect(const struct catalog_request *r)
     return db != NULL && uuid_equal(&db->uuid, &e->db);
 }
 
+/* Later commands can displace the verdict while the move lasts. */
+static enum change_verdict verdict_of(const struct catalog_request *r)
+{
+    struct machine *m = &r->node->group[r->group].machine;
+    enum change_verdict verdict =
+        catalog_verdict_of(&m->catalog, &r->change.token);
+    const struct machine_db *db = machine_find_uuid(m, &r->change.db);
+
+    if (verdict != 0 || r->move == 0) {
+        return verdict;
+    }
+    if (db == NULL) {
+        return took_effect(r) ? CHANGE_ACCEPTED : CHANGE_MOVING;
+    }
+    return !db->frozen && m->moves.number == r->move ? CHANGE_NOT_ADOPTED
+                                                     : CHANGE_MOVING;
+}
+
 static void check(struct catalog_request *r)
 {
     const struct entry_change *e = &r->change;
-    const struct catalog_state *c = &r->node->group[r->group].machine.catalog;
-    enum change_verdict verdict = catalog_verdict_of(c, &e->token);
+    const struct machine *m = &r->node->group[r->group].machine;
+    const struct catalog_state *c = &m->catalog;
+    enum change_verdict verdict = verdict_of(r);
 
+    if (verdict == CHANGE_MOVING && r->move == 0) {
+        r->move = m->moves.number;
+    }
     if (verdict == CHANGE_ACCEPTED || (r->sent_legacy && took_effect(r))) {
         finish(r, 0, "accepted");
     } else if (verdict == 0 && c->decided - e->base > CATALOG_VERDICTS) {
@@ -310,7 +333,7 @@ void catalog_requests_tick(struct node *n)
         if (n->groups == NULL || n->stopping ||
             n->env.now_us(n->env.data) >= r->deadline_us) {
             finish_unknown(r);
-        } else {
+        } else if (r->move == 0) {
             send_request(r);
         }
     }

@@ -26,6 +26,9 @@ struct catalog_index {
     struct list unchecked; /* copy/control/file_watch.c looks at these soon. */
     /* copy/hard_links.c reads no directory before this time. */
     uint64_t next_scan_us;
+    /* A database may last have left this node's view of a shard at this time of
+     * the lease clock. catalog/db_group.c owns it. */
+    uint64_t departure_us;
     struct list *cursors[CURSORS]; /* These point into node.databases. */
 };
 

@@ -106,11 +106,11 @@ void roles_changed(void *data, struct machine_db *m)
     }
 }
 
-void roles_dropped(const struct node *n, const struct machine_db *m)
+void roles_dropped(const struct group_state *g, const struct machine_db *m)
 {
-    struct role *r = role_find(n, m->name);
+    struct role *r = role_find(g->node, m->name);
 
-    if (r != NULL && uuid_equal(&r->db, &m->uuid)) {
+    if (r != NULL && r->shard == g->group && uuid_equal(&r->db, &m->uuid)) {
         forget_database(r);
     }
 }

@@ -68,7 +68,7 @@ struct role *role_get(struct node *n, const char *name);
  * it drops one, and after it has loaded a snapshot. `data` is its group_state.
  */
 void roles_changed(void *data, struct machine_db *m);
-void roles_dropped(const struct node *n, const struct machine_db *m);
+void roles_dropped(const struct group_state *g, const struct machine_db *m);
 void roles_scan(struct group_state *g);
 
 /* Call once a second. Frees the records that are no longer needed. */

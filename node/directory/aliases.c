@@ -213,7 +213,7 @@ bool aliases_hold_back(struct node *n, struct database *db)
         db->m == NULL && db->import == NULL ? find_alias(n, db) : NULL;
     const struct machine_db *m = a != NULL ? resolve(n, a) : NULL;
 
-    if (a == NULL || (m == NULL && db_group_all_read(n))) {
+    if (a == NULL || (m == NULL && db_group_absence_is_certain(n))) {
         copy_unblocked(db, BLOCKED_ALIAS);
         return false;
     }

@@ -15,8 +15,8 @@
 /* A block holds up to TOKEN_RING transactions. The newest OUTCOME_BLOCKS_MIN
  * blocks are always kept. Others are kept for OUTCOME_KEEP_US, which exceeds
  * the deadline of a commit, up to a total of OUTCOME_BLOCKS_MAX. */
-#define OUTCOME_BLOCKS_MIN 1024u
-#define OUTCOME_BLOCKS_MAX 65536u
+#define OUTCOME_BLOCKS_MIN HISTORY_LENGTH(1024u)
+#define OUTCOME_BLOCKS_MAX HISTORY_LENGTH(65536u)
 #define OUTCOME_KEEP_US 30000000u
 
 struct outcomes {

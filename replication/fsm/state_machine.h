@@ -91,6 +91,8 @@ enum machine_verdict {
                            when it stays */
 };
 
+#define GROUP_UNKNOWN UINT32_MAX
+
 struct machine_events {
     void *data;
     void (*cluster)(void *data, const struct entry_cluster *e);
@@ -112,7 +114,9 @@ struct machine_events {
     void (*renamed)(void *data, struct machine_db *db);
     /* From another group; otherwise as `enrolled`. */
     void (*adopted)(void *data, struct machine_db *db);
-    /* It is in group `to` now, or was; freed afterwards. */
+    /* It has moved to group `to`, and is freed afterwards. If a snapshot lacks
+     * the database, `to` is GROUP_UNKNOWN: it was moved or dropped, and only
+     * the other groups can tell which. */
     void (*left)(void *data, struct machine_db *db, uint32_t to);
     /* There are so many groups now. `exact`: the registry is as it was when
      * that was decided. */

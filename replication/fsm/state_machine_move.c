@@ -182,14 +182,8 @@ void machine_moved(struct machine *m, const struct entry_move *e)
 
 void machine_gone(struct machine *m, struct machine_db *db)
 {
-    const struct move_left *left = moves_left(&m->moves, &db->uuid);
-
-    if (left == NULL) {
-        machine_drop_db(m, db);
-    } else {
-        m->events->left(m->events->data, db, left->to);
-        machine_forget(m, db);
-    }
+    m->events->left(m->events->data, db, GROUP_UNKNOWN);
+    machine_forget(m, db);
 }
 
 /* ---- where it goes --------------------------------------------------------

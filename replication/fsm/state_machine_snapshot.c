@@ -114,7 +114,7 @@ static void restore_db(struct machine *m, const struct snapshot_db *s)
     }
 }
 
-/* What the snapshot does not have was dropped on the way to it, or left. */
+/* A database that the snapshot lacks was dropped, or has moved. */
 static void sweep(struct machine *m)
 {
     struct list *next;

@@ -207,6 +207,40 @@ static void a_drop_that_a_rename_overtook_reports_its_rejection(void **state)
     finish(s, r, ERR_MISMATCH, 0);
 }
 
+static bool hide_shard_1_from_a(struct sim *s, unsigned from, unsigned to,
+                                const struct packet *p)
+{
+    (void)s;
+    return (from != A && to != A) || p->group != 1;
+}
+
+/* Shard 0 rejects many commands while its move waits for shard 1. */
+static void a_rename_whose_verdict_is_displaced_reports_success(void **state)
+{
+    struct sim *s = start(3);
+    struct node *a = &s->nodes[A].node;
+    struct entry_change stale = {.action = CHANGE_DROP, .name = "gone"};
+    struct catalog_request *r = NULL;
+    char why[TEXT_MAX];
+
+    (void)state;
+    assert_int_equal(groups_leader(a->groups, 0), A + 1);
+    s->net.orderly = false;
+    s->net.gate = hide_shard_1_from_a;
+    assert_int_equal(move_rename(a, "shops", "shops-3", &r, why, sizeof why),
+                     0);
+    for (unsigned i = 0; i <= CATALOG_VERDICTS; i++) {
+        draw_bytes(s, &stale.token, sizeof stale.token);
+        draw_bytes(s, &stale.db, sizeof stale.db);
+        assert_int_equal(catalog_propose(a, 0, &stale), 0);
+        node_turn_soon(&s->nodes[A]);
+        pass(s, 30 * MS);
+    }
+    assert_true(a->group[0].machine.moves.active);
+    assert_true(a->group[0].machine.catalog.decided > CATALOG_VERDICTS);
+    finish(s, r, 0, 0);
+}
+
 static void a_command_without_a_verdict_ends_and_is_not_repeated(void **state)
 {
     struct sim *s = start(3);
@@ -253,6 +287,7 @@ int main(void)
         cmocka_unit_test(a_late_enrollment_does_not_undo_a_drop),
         cmocka_unit_test(a_late_enrollment_does_not_undo_a_rename),
         cmocka_unit_test(a_lost_command_is_repeated),
+        cmocka_unit_test(a_rename_whose_verdict_is_displaced_reports_success),
         cmocka_unit_test(a_drop_that_a_rename_overtook_reports_its_rejection),
         cmocka_unit_test(a_command_without_a_verdict_ends_and_is_not_repeated),
         cmocka_unit_test(a_detach_waits_for_the_verdict_of_the_import),

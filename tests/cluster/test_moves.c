@@ -4,6 +4,8 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
+#include <string.h>
 
 #include <cmocka.h>
 
@@ -12,6 +14,7 @@
 #include "node/cluster/move.h"
 #include "tests/cluster/pass.h"
 #include "tests/sim/check.h"
+#include "wire/placement.h"
 
 #define KEEP 16u
 
@@ -40,16 +43,20 @@ static struct sim *start(unsigned running)
     return s;
 }
 
-static void move_to_shard_1(struct sim *s)
+static void rename_and_wait(struct sim *s, const char *from, const char *to)
 {
     char why[TEXT_MAX] = "";
 
-    if (move_rename(&s->nodes[A].node, "shops", "shops-3", NULL, why,
-                    sizeof why) != 0) {
+    if (move_rename(&s->nodes[A].node, from, to, NULL, why, sizeof why) != 0) {
         fail_msg("%s", why);
     }
     node_turn_soon(&s->nodes[A]);
     pass(s, 2 * SECOND);
+}
+
+static void move_to_shard_1(struct sim *s)
+{
+    rename_and_wait(s, "shops", "shops-3");
     assert_int_equal(node_db(&s->nodes[A], 0)->group, 1);
 }
 
@@ -144,12 +151,75 @@ static void a_drop_in_the_new_shard_reaches_a_file_with_a_gap(void **state)
     sim_free(s);
 }
 
+static bool isolate_c(struct sim *s, unsigned from, unsigned to,
+                      const struct packet *p)
+{
+    (void)s;
+    (void)p;
+    return from != C && to != C;
+}
+
+/* While C is cut off, the database moves to shard 1, and shard 0 forgets that.
+ * C then receives only the snapshot of shard 0. */
+static struct sim *miss_a_move(enum sim_mutant mutant)
+{
+    struct sim *s = start(3);
+    char home[2][DB_NAME_MAX + 1] = {"", ""};
+
+    for (unsigned i = 0; home[0][0] == '\0' || home[1][0] == '\0'; i++) {
+        char name[DB_NAME_MAX + 1];
+
+        snprintf(name, sizeof name, "%s-%u", sim_places[1], i);
+        memcpy(home[placement_group(name, SIM_SHARDS)], name, sizeof name);
+    }
+    s->plan.mutant = mutant;
+    file_bring_new(&s->nodes[A].files[1]);
+    pass(s, 5 * SECOND);
+    rename_and_wait(s, sim_places[1], home[0]);
+    s->net.gate = isolate_c;
+    pass(s, 5 * SECOND);
+    rename_and_wait(s, "shops", "shops-3");
+    for (unsigned i = 0; i < 2 * MOVES_LEFT_MAX + 2 * KEEP; i++) {
+        rename_and_wait(s, home[i % 2], home[1 - i % 2]);
+    }
+    s->net.gate = hide_shard_1_from_c;
+    assert_false(s->report.violated);
+    (void)sim_pass(s, 10 * SECOND);
+    return s;
+}
+
+static void a_move_that_the_shard_has_forgotten_is_no_drop(void **state)
+{
+    struct sim *s = miss_a_move(MUTANT_NONE);
+    struct sim_node *c = &s->nodes[C];
+
+    (void)state;
+    assert_non_null(node_db(c, 0)->limbo);
+    s->net.gate = NULL;
+    pass(s, 10 * SECOND);
+    commit(s, 1);
+    assert_int_equal(s->report.put_aside, 0);
+    assert_int_equal(node_db(c, 0)->copy.at.position.txid, check_txid(s, 0));
+    sim_free(s);
+}
+
+static void the_checks_notice_a_drop_that_follows_from_absence(void **state)
+{
+    struct sim *s = miss_a_move(MUTANT_ABSENT_IS_DROPPED);
+
+    (void)state;
+    assert_non_null(strstr(s->report.why, "a database not dropped"));
+    sim_free(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_new_shard_keeps_its_log_until_the_file_follows),
         cmocka_unit_test(a_name_that_a_move_frees_returns_to_its_shard),
         cmocka_unit_test(a_drop_in_the_new_shard_reaches_a_file_with_a_gap),
+        cmocka_unit_test(a_move_that_the_shard_has_forgotten_is_no_drop),
+        cmocka_unit_test(the_checks_notice_a_drop_that_follows_from_absence),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -32,6 +32,9 @@ static void provoke(struct sim_plan *plan)
     bool members = plan->off != 0 || m == MUTANT_ANY_STORE;
 
     plan->files = m == MUTANT_HIDDEN_OVERWRITE || m == MUTANT_DROPPED_IN_TWO;
+    if (m == MUTANT_ABSENT_IS_DROPPED) {
+        sim_plan_churn(plan);
+    }
     if (catalog || votes || members) {
         plan->voters = 3;
         plan->readers = plan->crowded = plan->bursts = plan->witness = false;
@@ -258,6 +261,14 @@ static void earlier_faults_of_the_file_life_cycle_are_noticed(void **state)
     assert_reported(MUTANT_FETCHED_STAYS, "that nobody has brought");
 }
 
+#ifdef SHORT_HISTORIES
+static void a_drop_that_follows_from_absence_is_noticed(void **state)
+{
+    (void)state;
+    assert_reported(MUTANT_ABSENT_IS_DROPPED, "a database not dropped");
+}
+#endif
+
 static void a_rollback_that_returns_busy_is_noticed(void **state)
 {
     (void)state;
@@ -321,6 +332,9 @@ int main(void)
         cmocka_unit_test(a_turn_that_is_passed_too_early_is_noticed),
         cmocka_unit_test(mistakes_with_a_corrupt_log_are_noticed),
         cmocka_unit_test(earlier_faults_of_the_file_life_cycle_are_noticed),
+#ifdef SHORT_HISTORIES
+        cmocka_unit_test(a_drop_that_follows_from_absence_is_noticed),
+#endif
         cmocka_unit_test(a_rollback_that_returns_busy_is_noticed),
         cmocka_unit_test(a_result_that_is_not_held_back_is_noticed),
         cmocka_unit_test(a_place_that_is_not_noted_costs_copies_only),

@@ -214,6 +214,7 @@ static void check_file_kept(struct sim_node *n, unsigned group,
 
     /* What has left the group is where it went, in the files of a majority. */
     f->excused = received || !m->in[group].here || m->in[group].frozen ||
+                 txid < m->in[group].arrived ||
                  (f->excused && db == NULL); /* See files_note_unlink(). */
     if (f->excused != received || db == NULL || db->m == NULL ||
         !uuid_equal(&n->kept[group][m->place], &d->db) ||
@@ -227,6 +228,17 @@ static void check_file_kept(struct sim_node *n, unsigned group,
                   "node %u db %u: its log forgets up to %" PRIu64
                   " what its file may lose",
                   n->number + 1, m->place, txid);
+    }
+}
+
+/* A peer's snapshot replaces the entries that could identify a file that the
+ * node has not located yet, also if its database has left the group since. */
+static void excuse_unread_files(struct sim_node *n)
+{
+    for (unsigned i = 0; i < SIM_DBS; i++) {
+        const struct database *db = node_db(n, i);
+
+        n->files[i].excused |= db != NULL && !db->copy.located;
     }
 }
 
@@ -247,6 +259,9 @@ void check_snapshot(struct sim_node *n, unsigned group,
         violation(n->sim, "node %u stores a snapshot that does not parse",
                   n->number + 1);
         return;
+    }
+    if (received) {
+        excuse_unread_files(n);
     }
     snapshot_begin(&u, s->data, s->data_len, &h);
     for (uint32_t i = 0; i < h.n_dbs; i++) {

@@ -26,6 +26,7 @@ struct model_in {
     bool here, frozen;
     char name[DB_NAME_MAX + 1];
     struct position position;
+    uint64_t arrived; /* The group last adopted it at this txid. */
 };
 
 /* What was enrolled once, under whatever name. */

@@ -7,6 +7,7 @@
 #include "tests/sim/sim.h"
 
 #define DOWN_MAX_US (6 * SECOND)
+#define ABSENCE_US (8 * SECOND)
 #define BLOCK_MAX_US (8 * SECOND)
 #define HANG_MAX_US (12 * SECOND) /* many election timeouts */
 
@@ -441,6 +442,12 @@ static void on_fault(struct sim *s, void *data)
 {
     (void)data;
     if (!s->faulty) {
+        return;
+    }
+    /* One node misses many moves, which no other fault holds up meanwhile. */
+    if (s->plan.churn && chance(s, 1, 6)) {
+        split_into(s, 1ull << draw(s, s->n_nodes), ABSENCE_US);
+        sim_after(s, ABSENCE_US, on_fault, 0);
         return;
     }
     something_happens(s);

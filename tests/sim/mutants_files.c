@@ -4,6 +4,7 @@
 #include "node/catalog/detach.h"
 #include "node/copy/member_file.h"
 #include "node/copy/save_dropped.h"
+#include "replication/fsm/state_machine_internal.h"
 
 #include "tests/sim/sim.h"
 #include "tests/sim/wrap.h"
@@ -18,6 +19,7 @@ WRAP(int, apply_sync_all, (struct apply * a));
 WRAP(enum foreign_write, stamp_compare, (const struct apply *a));
 WRAP(void, copy_path_reclaimed, (struct database * db, bool reclaimed));
 WRAP(int, base_files_open, (const char *path, struct base_files *f));
+WRAP(void, machine_gone, (struct machine * m, struct machine_db *db));
 
 static bool is(enum sim_mutant mutant)
 {
@@ -77,4 +79,14 @@ int sim_base_files_open(const char *path, struct base_files *f)
         memset(f->before, 0, sizeof f->before);
     }
     return rv;
+}
+
+void sim_machine_gone(struct machine *m, struct machine_db *db)
+{
+    if (is(MUTANT_ABSENT_IS_DROPPED) &&
+        moves_left(&m->moves, &db->uuid) == NULL) {
+        machine_drop_db(m, db);
+    } else {
+        real_machine_gone(m, db);
+    }
 }

@@ -293,6 +293,28 @@ static bool stays(const char *name, const char *to)
     return placement_group(name, SIM_SHARDS) == placement_group(to, SIM_SHARDS);
 }
 
+/* The first database rests for long, so that the others make its shard forget
+ * that it has left. */
+static void move_one(struct sim *s)
+{
+    struct sim_node *via = any_that_listens(s);
+    unsigned place = chance(s, 1, 6) ? 0 : 1 + (unsigned)draw(s, SIM_DBS - 1);
+    const char *name = check_name(s, place, 0);
+    char to[DB_NAME_MAX + 1], why[TEXT_MAX];
+
+    if (via == NULL || name == NULL) {
+        return;
+    }
+    do {
+        snprintf(to, sizeof to, "%s-%u", sim_places[place],
+                 (unsigned)draw(s, 8));
+    } while (stays(name, to));
+    if (move_rename(&via->node, name, to, NULL, why, sizeof why) == 0) {
+        trace(s, via->number + 1, "rename", place, 0, 0);
+        node_turn_soon(via);
+    }
+}
+
 /* As `marmot rename`. The new name begins with the old one's place. */
 static void rename_one(struct sim *s)
 {
@@ -630,6 +652,9 @@ static void on_operate(struct sim *s, void *data)
         attach_missing(s);
         correct_names(s);
         cancel_withdrawn_imports(s);
+    }
+    if (s->faulty && s->plan.churn) {
+        move_one(s);
     }
     if (s->faulty && s->plan.names && chance(s, 1, 4)) {
         race(s);

@@ -25,6 +25,14 @@ static void shorten(struct sim_plan *p)
     p->log_bytes_keep = (x >> 2 & 3) == 0 ? 16u << 10 : 1u << 20;
 }
 
+void sim_plan_churn(struct sim_plan *p)
+{
+    p->churn = p->names = p->far_names = true;
+    p->operator_pause_us = 600 * MS;
+    p->log_entries_keep = 16;
+    p->log_bytes_keep = 1u << 20;
+}
+
 struct sim_plan sim_plan_of(uint64_t seed)
 {
     struct sim_plan p = {

@@ -2,6 +2,7 @@
  * sim FROM-TO           many, one after the other; stops at none
  *
  * --quiet prints violations only;  --far-names renames between groups, too;
+ * --churn does that all the time, with short logs;
  * --pauses pauses jobs between two file system calls;
  * --bursts makes the sessions write in bursts, and so in long chains;
  * --many does that with 12 writers on each node;
@@ -65,6 +66,24 @@ static void print_report(uint64_t seed, const struct sim_report *r)
            r->backups, r->violated ? ": " : "", r->violated ? r->why : "");
 }
 
+static void add_options(struct sim_plan *plan, const struct sim_plan *extra)
+{
+    plan->print = extra->print;
+    plan->mutant = extra->mutant;
+    plan->off = extra->off;
+    plan->checkpoints = plan->checkpoints || extra->checkpoints;
+    plan->far_names = extra->far_names;
+    plan->pauses = plan->pauses || extra->pauses;
+    plan->bursts = plan->bursts || extra->bursts;
+    plan->crowded = plan->crowded || extra->bursts;
+    if (extra->extra_writers != 0) {
+        plan->extra_writers = extra->extra_writers;
+    }
+    if (extra->churn) {
+        sim_plan_churn(plan);
+    }
+}
+
 int main(int argc, char **argv)
 {
     uint64_t from, to, failed = 0;
@@ -84,6 +103,7 @@ int main(int argc, char **argv)
         extra.print = extra.print || strcmp(argv[i], "--trace") == 0;
         extra.far_names =
             extra.far_names || strcmp(argv[i], "--far-names") == 0;
+        extra.churn |= strcmp(argv[i], "--churn") == 0;
         extra.checkpoints |= strcmp(argv[i], "--checkpoints") == 0;
         extra.pauses = extra.pauses || strcmp(argv[i], "--pauses") == 0;
         extra.bursts = extra.bursts || strcmp(argv[i], "--bursts") == 0;
@@ -110,17 +130,7 @@ int main(int argc, char **argv)
         struct sim_report r;
         snprintf(last_words, sizeof last_words, "seed %" PRIu64 " died\n",
                  seed);
-        plan.print = extra.print;
-        plan.mutant = extra.mutant;
-        plan.off = extra.off;
-        plan.checkpoints = plan.checkpoints || extra.checkpoints;
-        plan.far_names = extra.far_names;
-        plan.pauses = plan.pauses || extra.pauses;
-        plan.bursts = plan.bursts || extra.bursts;
-        plan.crowded = plan.crowded || extra.bursts;
-        if (extra.extra_writers != 0) {
-            plan.extra_writers = extra.extra_writers;
-        }
+        add_options(&plan, &extra);
         r = sim_run(&plan);
         failed += r.violated;
         if (r.violated || !quiet) {

@@ -99,7 +99,8 @@ enum sim_mutant {
     MUTANT_ENROLL_UNSYNCED,  /* A file is enrolled before it is synced. */
     MUTANT_HIDDEN_OVERWRITE, /* The WAL hides that the file was overwritten. */
     MUTANT_VACATED_IS_DELETED, /* A restore looks like a deletion. */
-    MUTANT_IDENTITY_BY_PATH, /* An open trusts the paths that it finds last. */
+    MUTANT_IDENTITY_BY_PATH,  /* An open trusts the paths that it finds last. */
+    MUTANT_ABSENT_IS_DROPPED, /* A forgotten departure counts as a drop. */
 };
 
 struct sim_plan {
@@ -111,6 +112,7 @@ struct sim_plan {
     bool files;     /* Programs and disks change the database files. */
     bool pauses;    /* Jobs pause between two file system calls. */
     bool far_names; /* new names may belong to another group */
+    bool churn;     /* The operator moves a database at each of its turns. */
     bool print;     /* the trace, to stdout */
     bool crowded;   /* most sessions write one database, in chains */
     bool bursts;    /* In turn, the sessions of each node write without rest. */
@@ -574,5 +576,7 @@ bool sim_pass(struct sim *s, uint64_t us);
 struct sim_report sim_run(const struct sim_plan *plan);
 /* The plan of a seed: its size, its world. */
 struct sim_plan sim_plan_of(uint64_t seed);
+/* Makes databases move between groups all the time, with short logs. */
+void sim_plan_churn(struct sim_plan *p);
 
 #endif

@@ -419,7 +419,7 @@ static void a_snapshot_keeps_what_was_decided(void **state)
     machine_close(&other.w.machine);
 }
 
-static void a_snapshot_tells_what_left_from_what_was_dropped(void **state)
+static void a_snapshot_never_reports_a_drop(void **state)
 {
     struct pair *p = *state;
     static struct group other;
@@ -436,9 +436,9 @@ static void a_snapshot_tells_what_left_from_what_was_dropped(void **state)
     entry_encode_drop(&e, &drop);
     apply(&p->from.w, &drop);
     restore_into(&other, &p->from);
-    assert_int_equal(other.left, 1);
-    assert_int_equal(other.left_to, 2);
-    assert_int_equal(other.dropped, 1);
+    assert_int_equal(other.left, 2);
+    assert_int_equal(other.left_to, GROUP_UNKNOWN);
+    assert_int_equal(other.dropped, 0);
     assert_int_equal(other.w.machine.n_dbs, 0);
     machine_close(&other.w.machine);
 }
@@ -537,7 +537,7 @@ int main(void)
         TEST(an_end_of_another_move_ends_nothing),
         TEST(a_snapshot_keeps_what_is_under_way),
         TEST(a_snapshot_keeps_what_was_decided),
-        TEST(a_snapshot_tells_what_left_from_what_was_dropped),
+        TEST(a_snapshot_never_reports_a_drop),
         TEST(a_snapshot_tells_of_a_new_name),
         cmocka_unit_test(whatever_comes_in_whatever_order_it_is_in_one_group),
     };

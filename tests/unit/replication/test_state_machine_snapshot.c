@@ -155,11 +155,12 @@ static void what_is_known_jumps_and_what_is_not_is_enrolled(void **state)
     machine_close(&old.machine);
 }
 
-static void find_other(void *data, struct machine_db *db)
+static void find_other(void *data, struct machine_db *db, uint32_t to)
 {
     struct world *w = data;
     const struct machine_db *other = machine_find(&w->machine, db->name);
 
+    assert_int_equal(to, GROUP_UNKNOWN);
     assert_ptr_not_equal(other, db);
     assert_true(uuid_equal(&other->uuid, &(struct uuid){{2}}));
     w->held++;
@@ -172,7 +173,7 @@ static void a_name_means_the_new_one_when_the_old_one_goes(void **state)
 
     enroll(w, "main", 2);
     world_init(&other);
-    other.events.dropped = find_other;
+    other.events.left = find_other;
     enroll(&other, "main", 1);
     other.held = 0;
     carry(w, &other);
