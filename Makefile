@@ -226,6 +226,7 @@ help:
 	@echo "conformance  SQLite's own tests on replicated databases; FILES=wal selects some"
 	@echo "read-your-writes  ROUNDS=10000 writes, each read at once on the other nodes"
 	@echo "soak       MINUTES=30 of faults under load, and what became of the data"
+	@echo "year       SEEDS=6 runs of ordinary events on three hosts, 120 s each; needs root"
 	@echo "drivers    fifteen SQLite drivers on three nodes and on a plain file"
 	@echo "recipes    Django, Rails, Gitea and other applications on three nodes"
 	@echo "singleton  MINUTES=10 of faults under marmot run -singleton, and takeover times"

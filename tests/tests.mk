@@ -175,13 +175,14 @@ ROUNDS ?= 10000
 read-your-writes: all failpoint-build
 	MARMOT_ROUNDS=$(ROUNDS) scripts/run-tests e2e --long long_read_your_writes
 
-# Nodes, clients and networks that fail for MINUTES (30).
+# Nodes, clients and networks that fail for MINUTES (30), and then `make year`.
 soak: all failpoint-build cluster
 	$(BUILD)/tests/sim/sim 1-1000 --quiet
 	MARMOT_KILL_SECONDS=60 scripts/run-tests e2e RandomKills
 	MARMOT_KILL_SECONDS=60 scripts/run-tests e2e whatever_happens
 	MARMOT_AWAY_SECONDS=60 MARMOT_HOOK_CALLS=60 scripts/run-tests e2e test_nats test_publish
 	scripts/soak $(MINUTES)
+	$(MAKE) year
 
 # Power cuts: under the files of a copy and of the log in one process, CUTS of
 # them each, and 20 under whole nodes (root, nbdkit, nbdfuse).
