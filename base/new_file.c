@@ -93,6 +93,28 @@ int file_publish(const char *temp, const char *path)
     return rv;
 }
 
+/* An existing file is not opened, because closing it would drop its locks. */
+int file_make_private(const char *path, bool create)
+{
+    struct stat st;
+    int fd;
+
+    if (stat(path, &st) == 0) {
+        return (st.st_mode & 0077) == 0 || chmod(path, st.st_mode & 0700) == 0
+                   ? 0
+                   : -errno;
+    }
+    if (errno != ENOENT || !create) {
+        return errno == ENOENT ? 0 : -errno;
+    }
+    fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (fd < 0) {
+        return -errno;
+    }
+    close(fd);
+    return 0;
+}
+
 int folder_make(const char *path)
 {
     if (mkdir(path, 0777) != 0) {

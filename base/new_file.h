@@ -8,6 +8,7 @@
 #ifndef BASE_NEW_FILE_H
 #define BASE_NEW_FILE_H
 
+#include <stdbool.h>
 #include <stdio.h>
 
 /* Open `path`.new for writing. NULL: errno says why. */
@@ -27,6 +28,10 @@ int file_publish(const char *temp, const char *path);
 /* Make a folder, unless it is there, that a power cut does not take away.
  * Returns 0 or -errno. */
 int folder_make(const char *path);
+
+/* Lets only the owner use the file at `path`, if there is one. With `create`,
+ * a missing file is created empty. Returns 0 or -errno. */
+int file_make_private(const char *path, bool create);
 
 /* What was made, renamed or deleted in the folder of `path` stays so after a
  * power cut. Returns 0 or -errno. */

@@ -19,6 +19,7 @@
 #include "cli/restore.h"
 #include "cli/scratch.h"
 #include "vfs/shared/db_header.h"
+#include "vfs/shared/rights.h"
 
 #define AUTO_VACUUM_AT 52
 #define TEXT_ENCODING_AT 56
@@ -38,19 +39,6 @@ static bool cannot_write(struct restore *r, int code)
         code == SQLITE_READONLY
             ? "Run the command on a voter, as a user who can write the file"
             : "Check marmot status");
-}
-
-/* Gives a scratch file the owner and the permissions of the database. If the
- * group cannot be set, the file stays private. */
-static void share_like_database(const struct restore *r, int fd)
-{
-    struct stat like;
-
-    if (stat(r->path, &like) == 0 &&
-        (fchown(fd, like.st_uid, like.st_gid) == 0 ||
-         fchown(fd, (uid_t)-1, like.st_gid) == 0)) {
-        (void)fchmod(fd, like.st_mode & 0666);
-    }
 }
 
 /* ---- the old content ----------------------------------------------------- */
@@ -73,7 +61,7 @@ static const char *write_saved(struct restore *r, const char *scratch, int fd)
     if (problem != NULL) {
         return problem;
     }
-    share_like_database(r, fd);
+    (void)rights_copy(fd, r->path, RIGHTS_SAME);
     rv = fsync(fd) != 0 ? -errno
                         : saved_file_make(scratch, r->path, SAVED_REPLACED,
                                           SAVED_BY_RENAME, name);
@@ -225,7 +213,7 @@ static uint64_t hand_over(struct restore *r)
     bool refused;
 
     if (fd >= 0) {
-        share_like_database(r, fd);
+        (void)rights_copy(fd, r->path, RIGHTS_SAME);
         close(fd);
     }
     http_path_query(path, sizeof path, "restore", r->name, r->file);

@@ -6,12 +6,23 @@
 
 #include <stdint.h>
 
+#include "wire/ids.h"
+
 struct file_access {
     uint32_t mode; /* 0 if the file was not restricted. */
     /* The name of the file's owner, or the decimal uid of a user without a
      * name. Empty if the owner was the node's own user. */
     char owner[33];
 };
+
+/* The log cannot carry permissions until every member is known to read them.
+ * Until then, the id of a restricted database carries its mode, which older
+ * nodes take for random bits. Does nothing for a mode of 0. */
+void file_access_mark_id(const struct file_access *access, struct uuid *id);
+/* Returns `recorded`, or else the mode that the id carries, without an owner.
+ */
+struct file_access file_access_of(const struct file_access *recorded,
+                                  const struct uuid *id);
 
 struct buf;
 struct unpack;

@@ -344,6 +344,18 @@ static int find_next_row(struct store_db *s)
     return rv == SQLITE_CORRUPT ? SQLITE_OK : rv;
 }
 
+/* The log holds the pages of private databases. SQLite would create a file that
+ * everyone can read, as earlier releases let it, and gives a new -wal the mode
+ * of that file. If the file cannot be created, SQLite reports the reason. */
+static void make_private(const char *path, bool create)
+{
+    char wal[PATH_MAX + 8];
+
+    (void)file_make_private(path, create);
+    snprintf(wal, sizeof wal, "%s-wal", path);
+    (void)file_make_private(wal, false);
+}
+
 /* Creates the store if there is none, unless `o` is NULL. */
 static int connect_file(struct store_db *s, const struct store_options *o,
                         const char *path, bool *fresh, char *why,
@@ -351,8 +363,10 @@ static int connect_file(struct store_db *s, const struct store_options *o,
 {
     int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX |
                 (o != NULL ? SQLITE_OPEN_CREATE : 0);
-    int rv = sqlite3_open_v2(path, &s->db, flags, NULL);
+    int rv;
 
+    make_private(path, o != NULL);
+    rv = sqlite3_open_v2(path, &s->db, flags, NULL);
     if (rv == SQLITE_OK) {
         rv = configure(s);
     }

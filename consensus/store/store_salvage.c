@@ -153,6 +153,7 @@ static int build(const char *path, const struct store_db *old,
     unlink(path);
     to->shards = old->shards;
     to->next_row = 1;
+    (void)file_make_private(path, true);
     rv = sqlite3_open(path, &to->db);
     if (rv == SQLITE_OK) {
         rv = sqlite3_exec(to->db,

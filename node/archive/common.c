@@ -123,7 +123,7 @@ void tracked_describe(const struct archiver *a, const struct tracked *t,
              t->old_name != NULL ? t->old_name : "");
     uuid_text(&cluster, out->cluster);
     if (t->db->m != NULL) {
-        out->access = t->db->m->access;
+        out->access = machine_access(t->db->m);
     }
     if (file != NULL) {
         snprintf(out->file, sizeof out->file, "%.*s", HISTORY_FILE_BYTES - 1,

@@ -157,7 +157,7 @@ static void start_batch(struct node *n, struct database *db)
                ->position.txid == db->copy.at.position.txid + 1);
     list_init(&b->pending);
     if (db->apply == NULL && db->m != NULL) {
-        b->access = db->m->access;
+        b->access = machine_access(db->m);
     }
     while (count < BATCH_COUNT && bytes < BATCH_BYTES &&
            may_come_along(b, db)) {

@@ -160,6 +160,7 @@ void import_end(struct node *n, struct database *db,
 
 struct install_job {
     struct job job;
+    struct file_access access;
     char aside[PATH_MAX];
 };
 
@@ -190,7 +191,8 @@ static void run_install(struct job *job)
     struct image_writer *w;
 
     job->rv = managed_is_protected(db->path)
-                  ? image_writer_open(db->path, o->page_size, o->pages, &w)
+                  ? image_writer_create(db->path, o->page_size, o->pages,
+                                        &i->access, &w)
                   : ERR_BUSY;
     if (job->rv != 0) {
         return;
@@ -234,6 +236,9 @@ void import_install(struct node *n, struct database *db)
 {
     struct install_job *i = must_alloc(sizeof *i);
 
+    if (db->m != NULL) {
+        i->access = machine_access(db->m);
+    }
     applier_release(db);
     db->import->installed++;
     job_start(n, db, &i->job, run_install, install_done);

@@ -136,14 +136,10 @@ int import_draft(const char *directory, const char *name,
 {
     struct import_content content = {0};
     char draft[IMPORT_PATH_BYTES];
-    int fd, rv;
+    int rv;
 
     copy_database_remove(import_path(directory, name, IMPORT_DRAFT, draft));
-    /* The node may be another user. The directory keeps the file private. */
-    fd = open(draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
-    if (fd >= 0) {
-        close(fd);
-    }
+    (void)file_make_private(draft, true);
     rv = import_source_read(source, draft, why, size);
     if (rv == 0) {
         rv = import_validate(draft, source->page_size, &content, why, size);

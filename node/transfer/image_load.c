@@ -101,7 +101,7 @@ void image_load_prepare(struct node *n, struct database *db)
     struct job *job = must_alloc(sizeof *job);
 
     if (db->m != NULL) {
-        db->fetch->access = db->m->access;
+        db->fetch->access = machine_access(db->m);
     }
     job_start(n, db, job, run_prepare, prepare_done);
 }

@@ -181,6 +181,12 @@ bool machine_is_done(const struct machine *m, uint32_t group);
 /* Does this group know that rule, or a later one? */
 bool machine_has_rule(const struct machine *m, uint32_t from, uint32_t to);
 
+/* Returns the permissions that a new copy of the database gets. */
+static inline struct file_access machine_access(const struct machine_db *db)
+{
+    return file_access_of(&db->access, &db->uuid);
+}
+
 bool machine_holds(const struct machine_db *db, uint64_t node);
 /* Returns true if the database was enrolled with content, has no transaction,
  * and no other node has announced a copy. */

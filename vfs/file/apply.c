@@ -161,19 +161,6 @@ static int note_identity(struct apply *a)
     return err;
 }
 
-static int note_owner(struct apply *a)
-{
-    struct stat st;
-
-    if (stat(a->files.name, &st) != 0) {
-        return -errno;
-    }
-    a->owner = st.st_uid;
-    a->group = st.st_gid;
-    a->mode = st.st_mode;
-    return 0;
-}
-
 /* Programs keep the -shm alive after its -wal has been deleted. That index is
  * removed, so that the next attempt builds one for the -wal at the path. */
 static int check_index_has_wal(struct apply *a)
@@ -223,9 +210,6 @@ static int open_index(struct apply *a)
     }
     if (err == 0) {
         err = note_identity(a);
-    }
-    if (err == 0) {
-        err = note_owner(a);
     }
     return err;
 }

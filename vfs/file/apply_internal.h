@@ -36,9 +36,6 @@ struct apply {
     struct file_identity identity[IDENTITIES];
     struct stamp stamp;
     struct late_log late_log;
-    uid_t owner; /* of the database */
-    gid_t group;
-    mode_t mode;
     _Atomic uint64_t identified_us; /* they were still there */
     uint32_t sequence;              /* of resets; only informs */
     apply_record_cb record;

@@ -14,6 +14,7 @@
 
 #include "base/invariant.h"
 #include "base/sidecar.h"
+#include "vfs/shared/rights.h"
 
 #define PENDING_BYTE 0x40000000
 #define SHARED_FIRST (PENDING_BYTE + 2)
@@ -396,6 +397,17 @@ sqlite3_vfs *db_handle_vfs(void)
 bool db_handle_stat(sqlite3_file *file, struct stat *st)
 {
     return file->pMethods == &methods && fstat(handle_of(file)->fd, st) == 0;
+}
+
+int db_handle_copy_rights(sqlite3_file *file, int fd)
+{
+    char name[32];
+
+    if (file->pMethods != &methods) {
+        return -EBADF;
+    }
+    snprintf(name, sizeof name, "/proc/self/fd/%d", handle_of(file)->fd);
+    return rights_copy(fd, name, RIGHTS_SAME);
 }
 
 /* ---- the locks of others ------------------------------------------------- */

@@ -19,6 +19,7 @@
 #include "base/untimed_stat.h"
 #include "vfs/file/apply_internal.h"
 #include "vfs/file/cut_file.h"
+#include "vfs/file/db_handle.h"
 #include "vfs/file/displace.h"
 #include "vfs/file/image/image.h"
 #include "vfs/file/image/image_internal.h"
@@ -214,23 +215,20 @@ static int replay_wal(struct apply *a, uint32_t limit, struct image_writer *w,
                                                      : sqlite_code_err(rc);
 }
 
-/* The copy gets the owner and the mode that the file had. If `indexed` is
+/* The copy gets the permissions of the open file. If `indexed` is
  * false, it gets no pages from the WAL. */
 static int copy(struct apply *a, uint32_t pages, bool indexed,
                 struct image_writer **out)
 {
+    static const struct file_access private = {.mode = 0600};
     struct image_writer *w;
-    int err = image_writer_open(a->files.name, apply_page_size(a), pages, &w);
+    int err = image_writer_create(a->files.name, apply_page_size(a), pages,
+                                  &private, &w);
 
     if (err != 0) {
         return err;
     }
-    if (fchown(w->fd, a->owner, a->group) != 0 && errno != EPERM) {
-        err = -errno;
-    }
-    if (err == 0 && fchmod(w->fd, a->mode & 0777) != 0) {
-        err = -errno;
-    }
+    err = db_handle_copy_rights(a->files.db, w->fd);
     if (err == 0) {
         err = copy_pages(a, indexed, w);
     }

@@ -131,14 +131,22 @@ static bool add_permissions(struct node *n, struct database *db,
     if (e->access.mode == 0 || features_enabled(n, FEATURE_APPLICATIONS)) {
         return true;
     }
-    if (awaits_features(db, 0)) {
+    if (e->access.owner[0] != '\0' && awaits_features(db, 0)) {
         return false;
     }
-    log_warn("permissions_not_replicated",
-             "db=%s mode=%o why=\"some nodes have not run this version yet, so "
-             "the copies get the default permissions of their directories. "
-             "Restrict them with chmod on each host\"",
-             db->name, e->access.mode);
+    if (e->access.owner[0] != '\0' || db->import != NULL) {
+        log_warn("permissions_not_replicated",
+                 "db=%s mode=%o why=\"some nodes have not run this version "
+                 "yet, so the other copies may get another owner. Check the "
+                 "owner and the mode on each host\"",
+                 db->name, e->access.mode);
+    }
+    if (db->import == NULL) {
+        if (uuid_random(&e->token) != 0) {
+            return false;
+        }
+        file_access_mark_id(&e->access, &e->token);
+    }
     e->access = (struct file_access){0};
     return true;
 }

@@ -156,6 +156,26 @@ static int reserve(struct image_writer *w)
     return ftruncate(w->fd, size) != 0 ? -errno : 0;
 }
 
+/* A program on this host may have created the file that will be filled. If the
+ * node may not change that file, the program's choice stands. */
+static void restrict_empty_file(const char *path,
+                                const struct file_access *restricted)
+{
+    char folder[PATH_MAX];
+    struct stat st, directory;
+    int fd = open(path, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+
+    if (fd < 0) {
+        return;
+    }
+    folder_of(path, folder);
+    if (fstat(fd, &st) == 0 && S_ISREG(st.st_mode) && st.st_size == 0 &&
+        (st.st_mode & S_IROTH) != 0 && stat(folder, &directory) == 0) {
+        (void)restricted_give(fd, &directory, restricted);
+    }
+    close(fd);
+}
+
 static int create_temp(struct image_writer *w,
                        const struct file_access *restricted)
 {
@@ -168,6 +188,9 @@ static int create_temp(struct image_writer *w,
 
     if (err != 0) {
         return err;
+    }
+    if (replaces && restricted != NULL && restricted->mode != 0) {
+        restrict_empty_file(w->path, restricted);
     }
     /* Never by truncating: it may be the database itself under a second name,
      * left by a death between link and unlink. */
